@@ -167,6 +167,9 @@ func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit,
 
 // groupForCommit returns the group of a request. A commit without a generation creates it.
 func (s *shard) groupForCommit(r *kmsg.OffsetCommitRequest) (*group, int16) {
+	if g := s.groups[r.Group]; g != nil && g.share != nil {
+		return nil, codeGroupNotFound
+	}
 	if r.Generation < 0 {
 		if g := s.admitGroup(r.Group); g != nil {
 			return g, codeNone

@@ -87,6 +87,9 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, rep
 		code = codeUnknownMember
 	case g.deleting:
 		code = codeNotAvailable
+	case g.share != nil:
+		code = codeInconsistent
+		s.warn(g.id, "rejected a consumer: its group is a share group; use another group id")
 	case g.consumer != nil && !g.empty():
 		g.joinConsumerGroup(j)
 	case g.consumer != nil && r.MemberID != "":

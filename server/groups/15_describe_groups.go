@@ -62,12 +62,12 @@ func (c *Coordinator) describeGroup(id string, version int16) kmsg.DescribeGroup
 	}
 	defer s.Unlock()
 	g := s.group(id, false)
-	if g == nil || g.consumer != nil {
+	if g == nil || g.consumer != nil || g.share != nil {
 		out.State = string(Dead)
 		if version >= 6 {
 			out.ErrorCode = codeGroupNotFound
-			out.ErrorMessage = wire.Nullable("Group " + id + " not found.")
-			if g != nil {
+			out.ErrorMessage = errNoGroup(id, g, "classic").Text()
+			if g != nil && g.consumer != nil {
 				out.ErrorMessage = wire.Nullable("Group " + id + " is a consumer group, not a classic group; use ConsumerGroupDescribe.")
 			}
 		}

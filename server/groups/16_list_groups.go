@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/consumergroup"
+	"github.com/millrace/millrace/server/internal/sharegroup"
 )
 
 // ListGroups, key 16: the groups that this broker coordinates.
@@ -23,6 +24,9 @@ func (g *group) kind() kind {
 	if g.consumer != nil {
 		return kind{"consumer", g.consumer.State()}
 	}
+	if g.share != nil {
+		return kind{sharegroup.Type, g.share.State()}
+	}
 	return kind{"classic", string(g.state)}
 }
 
@@ -30,8 +34,9 @@ func (c *Coordinator) listGroups(r *kmsg.ListGroupsRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.ListGroupsResponse)
 	listed := map[kind]bool{}
 	for groupType, states := range map[string][]State{
-		"classic":  {Empty, Preparing, Completing, Stable},
-		"consumer": {consumergroup.Empty, consumergroup.Assigning, consumergroup.Reconciling, consumergroup.Stable},
+		sharegroup.Type: {Empty, Stable},
+		"classic":       {Empty, Preparing, Completing, Stable},
+		"consumer":      {consumergroup.Empty, consumergroup.Assigning, consumergroup.Reconciling, consumergroup.Stable},
 	} {
 		for _, state := range states {
 			listed[kind{groupType, string(state)}] = passes(r.TypesFilter, groupType, strings.ToLower) &&

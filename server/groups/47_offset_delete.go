@@ -43,7 +43,7 @@ func (c *Coordinator) beginOffsetDelete(r *kmsg.OffsetDeleteRequest, reply chan<
 	defer s.Unlock()
 	g := s.group(r.Group, false)
 	switch {
-	case g == nil:
+	case g == nil || g.share != nil:
 		resp.ErrorCode = codeGroupNotFound
 		return resp
 	case g.deleting:

@@ -60,14 +60,14 @@ func (c *Coordinator) beginConsumerHeartbeat(id string, h *consumergroup.Heartbe
 		g.consumer.Heartbeat(h, reply)
 		return nil
 	}
-	if !h.Joins() {
-		return errNoGroup(id, g)
+	if !h.Joins() || g != nil && g.share != nil {
+		return errNoGroup(id, g, consumerType)
 	}
 	switch g = s.admitGroup(id); {
 	case g == nil:
-		return apierror.New(kerr.PolicyViolation, "this broker coordinates too many groups; delete unused ones, or raise millrace.max.groups")
+		return errTooManyGroups
 	case g.deleting:
-		return apierror.New(kerr.CoordinatorNotAvailable, "the group is being deleted; try again")
+		return errDeleting
 	case len(g.members) > 0 && !caughtUp:
 		return errCatchUp
 	}

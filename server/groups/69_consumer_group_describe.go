@@ -51,7 +51,7 @@ func (c *Coordinator) describeConsumerGroup(id string) kmsg.ConsumerGroupDescrib
 	defer s.Unlock()
 	g := s.group(id, false)
 	if g == nil || g.consumer == nil {
-		failure := errNoGroup(id, g)
+		failure := errNoGroup(id, g, consumerType)
 		out.ErrorCode, out.ErrorMessage = failure.Code, failure.Text()
 		return out
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/server/internal/api/apierror"
 )
 
 // The Kafka error codes that this package responds with.
@@ -33,6 +35,8 @@ var (
 	codeGroupSubscribed   = kerr.GroupSubscribedToTopic.Code
 	codeUnstableOffset    = kerr.UnstableOffsetCommit.Code
 	codePolicyViolation   = kerr.PolicyViolation.Code
+	errTooManyGroups      = apierror.New(kerr.PolicyViolation, "this broker coordinates too many groups; delete unused ones, or raise millrace.max.groups")
+	errDeleting           = apierror.New(kerr.CoordinatorNotAvailable, "the group is being deleted; try again")
 	errQueueFull          = errors.New("groups: too many writes are waiting")
 	errTooLarge           = errors.New("groups: a write is over the largest append")
 )

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/consumergroup"
+	"github.com/millrace/millrace/server/internal/sharegroup"
 )
 
 // Limits on names. Kafka's records hold a length in 16 bits, and Kafka accepts no longer string,
@@ -108,6 +109,8 @@ type Config struct {
 
 	// Consumer is set by package server. Without it the coordinator serves only classic groups.
 	Consumer consumergroup.Settings
+	// Share is set by package server. Without it the coordinator skips the records of share groups.
+	Share sharegroup.Settings
 }
 
 func (c Config) withDefaults() Config {

@@ -26,18 +26,21 @@ func newConsumerBroker(cfg *Config) *consumergroup.Broker {
 // skips their records as unknown.
 func (c *Coordinator) servesConsumerGroups() bool { return c.cfg.Consumer.Topics != nil }
 
-// size returns the number of members, in either kind of group.
+// size returns the number of members, in any kind of group.
 func (g *group) size() int {
 	if g.consumer != nil {
 		return g.consumer.Len()
 	}
+	if g.share != nil {
+		return g.share.Len()
+	}
 	return len(g.members)
 }
 
-// empty reports whether the group is in the state Empty, in either kind.
+// empty reports whether the group is in the state Empty, in any kind.
 func (g *group) empty() bool { return g.state == Empty && g.size() == 0 }
 
-// owner implements consumergroup.Owner.
+// owner implements consumergroup.Owner and sharegroup.Owner.
 type owner struct{ g *group }
 
 func (o owner) Affords(more, size int, known bool) bool { return o.g.affords(more, size, known) }
@@ -165,10 +168,10 @@ func (g *group) joinConsumerGroup(j joinRequest) {
 	})
 }
 
-// errNoGroup is for a request of KIP-848 that names a group that does not exist, or a classic one.
-func errNoGroup(id string, g *group) *apierror.Error {
+// errNoGroup is for a request that names a group that does not exist, or is not of the wanted type.
+func errNoGroup(id string, g *group, wanted string) *apierror.Error {
 	if g == nil {
 		return apierror.New(kerr.GroupIDNotFound, "Group "+id+" not found.")
 	}
-	return apierror.New(kerr.GroupIDNotFound, "Group "+id+" is a classic group, not a consumer group.")
+	return apierror.New(kerr.GroupIDNotFound, "Group "+id+" is a "+g.kind().groupType+" group, not a "+wanted+" group.")
 }

@@ -24,6 +24,7 @@
 //	int16 0|1, group, topic, int32 partition         committed offset, v3
 //	int16 2, group                                   generation and members, v3
 //	int16 3|6, group and int16 5|7|8, group, member  a consumer group of KIP-848
+//	int16 10000 to 10003, group, ...                 a share group, in formats of our own
 //
 // The last record of a key counts. A rebalance in progress, sessions and waiting requests are in
 // memory only. A new leader takes over the last generation with its members and restarts their

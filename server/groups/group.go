@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/consumergroup"
 	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/sharegroup"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 
@@ -45,6 +46,7 @@ type group struct {
 	id string
 
 	consumer *consumergroup.Group // nil in a classic group; see consumer.go
+	share    *sharegroup.Group    // nil in other kinds of group; see share.go
 
 	state        State
 	since        time.Time // when state was entered
@@ -184,7 +186,8 @@ func (g *group) ordered() []*member {
 
 // vacant reports whether the group has no members, no offsets and no deletion in flight.
 func (g *group) vacant() bool {
-	return g.empty() && len(g.members)+len(g.pending)+len(g.offsets)+len(g.inFlight)+len(g.transactional()) == 0 && !g.deleting
+	return g.empty() && len(g.members)+len(g.pending)+len(g.offsets)+len(g.inFlight)+len(g.transactional()) == 0 && !g.deleting &&
+		(g.share == nil || g.share.Vacant())
 }
 
 // abandon retires the group: it responds to all waiting joins and syncs with code, stops the
@@ -195,6 +198,9 @@ func (g *group) abandon(code int16) {
 	g.abandoned = true
 	if g.consumer != nil {
 		g.consumer.Close(code)
+	}
+	if g.share != nil {
+		g.share.Close()
 	}
 	g.dismiss(code)
 }

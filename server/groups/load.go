@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/consumergroup"
+	"github.com/millrace/millrace/server/internal/sharegroup"
 )
 
 // image is the state of a partition during a load. The last record of each key wins, and group
@@ -15,6 +16,7 @@ import (
 type image struct {
 	groups    map[string]kmsg.GroupMetadataValue
 	consumers consumergroup.Image
+	shares    sharegroup.Image
 	offsets   map[string]map[topicPartition]offsetEntry
 	pending   pendingOffsets
 	skipped   int // records of other group protocols, or with a corrupt key
@@ -22,7 +24,7 @@ type image struct {
 }
 
 func newImage() image {
-	return image{consumers: consumergroup.Image{}, groups: map[string]kmsg.GroupMetadataValue{}, offsets: map[string]map[topicPartition]offsetEntry{}}
+	return image{consumers: consumergroup.Image{}, shares: sharegroup.Image{}, groups: map[string]kmsg.GroupMetadataValue{}, offsets: map[string]map[topicPartition]offsetEntry{}}
 }
 
 // Replay implements coordinator.StateMachine.
@@ -63,12 +65,16 @@ func (img *image) apply(r segment.Record) {
 	case groupKeyV2:
 		img.applyGroup(key, r)
 	default:
-		img.applyConsumer(r)
+		img.applyOtherKind(r)
 	}
 }
 
-func (img *image) applyConsumer(r segment.Record) {
-	if known, corrupt := img.consumers.Apply(r); !known {
+func (img *image) applyOtherKind(r segment.Record) {
+	known, corrupt := img.shares.Apply(r)
+	if !known {
+		known, corrupt = img.consumers.Apply(r)
+	}
+	if !known {
 		img.skipped++
 	} else if corrupt {
 		img.corrupt++
@@ -100,6 +106,11 @@ func (s *shard) install(img *image) {
 		for id, stored := range img.consumers {
 			s.group(id, true).restoreConsumer(stored)
 			delete(img.groups, id)
+		}
+	}
+	if s.c.cfg.Share.View != nil {
+		for id, stored := range img.shares {
+			s.group(id, true).attachShare(stored)
 		}
 	}
 	for id, v := range img.groups {

@@ -232,6 +232,9 @@ func (s *shard) forgetDeleted() {
 	deleted := s.deleted
 	s.deleted = make(map[string]uint64)
 	for _, g := range s.groups {
+		if g.share != nil {
+			g.share.ForgetDeletedTopics()
+		}
 		var targets []topicPartition
 		for target := range g.everything {
 			p, created := g.offsets[target], g.unstableCreated(target)

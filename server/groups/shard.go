@@ -55,7 +55,7 @@ func (s *shard) group(id string, create bool) *group {
 // dropIfVacant removes a group that has no records in the log and no waiting requests, such as one
 // that a rejected join or commit left behind.
 func (s *shard) dropIfVacant(g *group) {
-	if g.vacant() && g.consumer == nil && g.generation == 0 && !g.hadOffsets && s.groups[g.id] == g {
+	if g.vacant() && g.consumer == nil && g.share == nil && g.generation == 0 && !g.hadOffsets && s.groups[g.id] == g {
 		g.abandon(codeUnknownMember)
 		delete(s.groups, g.id)
 	}

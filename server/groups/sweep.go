@@ -64,9 +64,12 @@ func (g *group) expired(now time.Time) []topicPartition {
 // erase writes tombstones for all of a group's records and then removes the group. Until they are
 // durable the group rejects joins and commits, which the tombstones would erase.
 func (g *group) erase(done func(error)) {
-	if !g.dissolveConsumer() {
+	if g.s.QueueFull() || !g.dissolveConsumer() {
 		done(errQueueFull)
 		return
+	}
+	if g.share != nil {
+		g.share.Dissolve()
 	}
 	g.deleting = true
 	g.tombstone(slices.SortedFunc(g.everything, compareTargets), true, func(err error) {

@@ -15,6 +15,9 @@ import (
 type fetchHandler struct{ *fetch.Handler }
 
 func (h fetchHandler) fetch(ctx context.Context, r *request) (*network.Response, error) {
-	c := r.client
-	return h.Handle(ctx, r.Request, fetch.Client{Session: c.Session, Caller: c.caller, Software: c.software, Usage: &r.usage})
+	return h.Handle(ctx, r.Request, r.fetcher())
+}
+
+func (r *request) fetcher() fetch.Client {
+	return fetch.Client{Session: r.client.Session, Caller: r.client.caller, Software: r.client.software, Usage: &r.usage}
 }

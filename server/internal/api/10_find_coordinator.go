@@ -72,7 +72,7 @@ func (h *metadataHandlers) coordinatorTopic(ctx context.Context, c *client, kind
 		}
 		name, create = txnrpc.StateTopic, h.creator.transactions
 	case kind != groupCoordinator:
-		return nil, apierror.New(kerr.InvalidRequest, "this version coordinates consumer groups and transactions only: share groups are not available")
+		return nil, apierror.New(kerr.InvalidRequest, "there are coordinators for groups and transactions only; a share group has a group coordinator")
 	case len(key) > maxCoordinatorKey:
 		return nil, apierror.New(kerr.InvalidGroupID, "the group id is too long")
 	}

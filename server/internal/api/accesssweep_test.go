@@ -18,12 +18,14 @@ import (
 	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // The resources that the sweep's requests name.
 const (
 	secretTopic       = "secret-topic"
 	secretGroup       = "secret-group"
+	secretQueue       = "secret-queue"
 	secretTransaction = "secret-transaction"
 )
 
@@ -52,6 +54,7 @@ func newGuardedScene(t *testing.T, filled bool) *guardedScene {
 		s.fake.Replica(secretTopic, 1).Fill(scriptBatch("k=secret", 1))
 		s.mustPass(s.sample(kmsg.OffsetCommit.Int16(), 9))
 		s.mustPass(s.sample(kmsg.ConsumerGroupHeartbeat.Int16(), 1))
+		s.mustPass(s.sample(kmsg.ShareGroupHeartbeat.Int16(), 1))
 		id := s.mustPass(&kmsg.InitProducerIDRequest{Version: 2, TransactionalID: new(secretTransaction), TransactionTimeoutMillis: 600_000, ProducerID: -1, ProducerEpoch: -1})
 		add := s.sample(kmsg.AddPartitionsToTxn.Int16(), 3).(*kmsg.AddPartitionsToTxnRequest)
 		add.ProducerID = id.(*kmsg.InitProducerIDResponse).ProducerID
@@ -94,6 +97,9 @@ func (s *guardedScene) grant(needs ...access.Permission) {
 	var acls []metadata.ACL
 	for _, p := range needs {
 		acls = append(acls, allowing("User:alice", p.Operation, p.Type, secretNames[p.Type]))
+		if p.Type == acl.Group {
+			acls = append(acls, allowing("User:alice", p.Operation, p.Type, secretQueue))
+		}
 	}
 	s.setACLs(acls...)
 }
@@ -154,6 +160,7 @@ func (s *guardedScene) sample(key, version int16) kmsg.Request {
 	values := map[string]any{
 		"Topic": secretTopic, "TopicNames": []string{secretTopic}, "SubscribedTopicNames": []string{secretTopic}, "TopicID": [16]byte(id), "ResourceName": secretTopic,
 		"Group": secretGroup, "Groups": []string{secretGroup}, "CoordinatorKey": secretGroup, "CoordinatorKeys": []string{secretGroup},
+		"GroupID": secretQueue, "GroupIDs": []string{secretQueue},
 		"TransactionalID": secretTransaction, "TransactionalIDs": []string{secretTransaction}, "ResourceType": kmsg.ConfigResourceTypeTopic,
 		"Partition": int32(1), "Partitions": []int32{1}, "Records": scriptBatch("k=v", 1), "Acks": int16(-1), "PartitionMaxBytes": int32(1 << 20),
 	}
@@ -195,6 +202,14 @@ func makeEffective(req kmsg.Request) {
 		r.SessionTimeoutMillis, r.RebalanceTimeoutMillis, r.ProtocolType, r.Protocols[0].Name = 10_000, 1000, "other", "p"
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		r.MemberID, r.RebalanceTimeoutMillis, r.Topics = "m", 1000, r.Topics[:0]
+	case *kmsg.ShareGroupHeartbeatRequest:
+		r.MemberID = "m"
+	case *kmsg.ShareFetchRequest:
+		r.GroupID, r.MemberID, r.MaxRecords = new(secretQueue), new("m"), 1
+		r.ForgottenTopicsData, r.Topics[0].Partitions[0].AcknowledgementBatches = nil, nil
+	case *kmsg.ShareAcknowledgeRequest:
+		r.GroupID, r.MemberID = new(secretQueue), new("m")
+		r.UnknownTags.Set(tags.Sessionless, nil)
 	case *kmsg.CreateACLsRequest:
 		r.Creations[0] = kmsg.CreateACLsRequestCreation{ResourceType: 2, ResourceName: "*", ResourcePatternType: 3, Principal: "User:alice", Host: "*", Operation: 2, PermissionType: 3}
 	case *kmsg.DeleteACLsRequest:
@@ -245,7 +260,7 @@ func TestEveryAPIDeniesAPrincipalWithoutRights(t *testing.T) {
 			if got := codesOf(resp); !slices.Equal(got, want) {
 				t.Errorf("%s: codes %v, want %v: %s", name, got, want, asJSON(resp))
 			}
-			for _, secret := range []string{secretTopic, secretGroup, secretTransaction} {
+			for _, secret := range []string{secretTopic, secretGroup, secretQueue, secretTransaction} {
 				if strings.Contains(string(resp.AppendTo(nil)), secret) && !strings.Contains(string(req.AppendTo(nil)), secret) {
 					t.Errorf("%s tells %s: %s", name, secret, asJSON(resp))
 				}

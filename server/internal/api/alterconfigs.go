@@ -205,7 +205,7 @@ func (h *configHandlers) planGroupConfigs(view *metadata.View, a alteration) ([]
 	if maps.Equal(edited, seen) {
 		return nil, nil
 	}
-	if err := view.Require(metadata.ConsumerGroupsLevel, "the configuration of a group"); err != nil {
+	if err := configs.CheckGroupLevel(view, seen, edited); err != nil {
 		return nil, apierror.FromLevel(err, kerr.InvalidConfig)
 	}
 	cmd := &metadata.ReplaceGroupConfigs{Group: a.name, Seen: seen, Configs: edited}

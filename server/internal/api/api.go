@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/fetch"
 	"github.com/millrace/millrace/server/internal/api/produce"
 	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/api/share"
 	"github.com/millrace/millrace/server/internal/audit"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
@@ -83,6 +84,7 @@ type Dispatcher struct {
 	accepted     atomic.Uint64 // client connections so far
 	groups       *groupHandlers
 	transactions *transactionHandlers
+	share        *share.Handler
 	deletions    *deletionWatcher
 	authorizer   *acl.Authorizer
 	audit        *audit.Log // nil if it is off
@@ -101,6 +103,7 @@ func New(deps Deps) *Dispatcher {
 type handlers struct {
 	produce      produceHandler
 	fetch        fetchHandler
+	share        shareHandlers
 	markers      markerHandler
 	acls         aclHandlers
 	logs         *logHandlers
@@ -133,12 +136,14 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, transactions: d.transactions.coordinator, process: deps.Process, switches: deps.Switches}
 	d.users = users.New(users.Config{Cluster: deps.Cluster, Switches: deps.Switches, RPCTLSOptional: deps.RPCTLSOptional,
 		Superusers: live.Static().SuperUsers(), Bootstrap: deps.BootstrapUser, Bootstrapped: d.audit.Bootstrapped, Logger: logger})
+	reading := fetch.Deps{Router: router, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining}
+	d.share = share.New(share.Deps{Deps: reading, Cluster: deps.Cluster, Groups: d.groups.coordinator, RecentView: meta.recentView, OffsetsTopic: creator.offsets})
 	h := handlers{
 		produce: produceHandler{produce.New(produce.Deps{
 			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining,
 			Coordinators: rpc, CaughtUp: meta.caughtUpSoon})},
-		fetch: fetchHandler{fetch.New(fetch.Deps{
-			Router: router, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining})},
+		fetch:        fetchHandler{fetch.New(reading)},
+		share:        shareHandlers{d.share},
 		logs:         &logHandlers{router: router, configs: live, searches: make(chan struct{}, searchSlots)},
 		metadata:     &metadataHandlers{meta: meta, router: router, configs: live, creator: creator, logger: logger},
 		groups:       d.groups,
@@ -199,6 +204,9 @@ func (d *Dispatcher) Run(ctx context.Context) {
 // Groups returns the group coordinator, for metrics.
 func (d *Dispatcher) Groups() *groups.Coordinator { return d.groups.coordinator }
 
+// Share returns the handler of share groups, for metrics.
+func (d *Dispatcher) Share() *share.Handler { return d.share }
+
 // Quotas returns the quotas of this broker's clients, for metrics.
 func (d *Dispatcher) Quotas() *quota.Manager { return d.quotas }
 
@@ -210,6 +218,7 @@ func (d *Dispatcher) TransactionStats() transactions.Stats { return d.transactio
 
 // Close stops the coordinators. The caller must have closed all connections.
 func (d *Dispatcher) Close() error {
+	d.share.Close()
 	d.transactions.coordinator.Close()
 	return d.groups.coordinator.Close()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/api/share"
 	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
@@ -71,6 +72,7 @@ func newGroupHandlers(d Deps, meta *metadataClient, rpc *txnrpc.Client, nextConn
 		MaxMetadataBytes:      metadataBytes,
 		MaxAppendBytes:        maxGroupWrite,
 		Consumer:              consumerSettings(d.Configs, meta, d.Switches),
+		Share:                 share.GroupSettings(d.Configs, meta.View),
 		Retention:             time.Duration(max(s.Number("offsets.retention.minutes"), 0)) * time.Minute,
 	})}
 }

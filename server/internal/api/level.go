@@ -23,6 +23,7 @@ var kafkaFeatures = []struct {
 	level   metadata.Level
 }{
 	{"group.version", 1, metadata.ConsumerGroupsLevel},
+	{"share.version", 1, metadata.ShareGroupsLevel},
 	{"transaction.version", 2, metadata.TransactionsLevel},
 }
 

@@ -74,6 +74,13 @@ var apiPurposes = map[string]string{
 	"DescribeDelegationToken":      noTokens,
 	"DescribeUserScramCredentials": "List users and their SCRAM mechanisms.",
 	"AlterUserScramCredentials":    "Create and delete users, and set their passwords.",
+	"ShareGroupHeartbeat":          "Join a share group, stay in it, and leave it.",
+	"ShareGroupDescribe":           "The members of share groups.",
+	"ShareFetch":                   "Lock and read records for a worker, and acknowledge earlier ones.",
+	"ShareAcknowledge":             "Accept, release or reject records, or renew their locks.",
+	"DescribeShareGroupOffsets":    "A share group's start offsets and lag.",
+	"AlterShareGroupOffsets":       "Reset the start offsets of a share group without members.",
+	"DeleteShareGroupOffsets":      "Delete them for a topic.",
 }
 
 const noTokens = "Nothing: the response is DELEGATION_TOKEN_AUTH_DISABLED."
@@ -83,7 +90,6 @@ var missingAPIs = []struct {
 	feature string
 	keys    []int16
 }{
-	{"Share groups", []int16{76, 77, 78, 79, 90, 91, 92}},
 	{"Streams groups", []int16{88, 89}},
 	{"Client metrics", []int16{71, 72}},
 	{"Choosing the voters of the metadata quorum", []int16{80, 81}},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/access"
+	"github.com/millrace/millrace/server/internal/api/share"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -124,7 +125,7 @@ func newTable(h handlers) table {
 		{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, handle: encoded(h.metadata.describeTopicPartitions),
 			access: access.DescribeTopicPartitions, idempotent: true},
 	}
-	t = slices.Concat(t, consumerGroupRows(h), userRows(h), aclRows(h), transactionRows(h), quotaRows(h), loginRows())
+	t = slices.Concat(t, consumerGroupRows(h), shareRows(h), userRows(h), aclRows(h), transactionRows(h), quotaRows(h), loginRows())
 	slices.SortFunc(t, func(a, b row) int { return cmp.Compare(a.key, b.key) })
 	return t
 }
@@ -136,6 +137,30 @@ func consumerGroupRows(h handlers) table {
 			access: access.ConsumerGroupHeartbeat, level: metadata.ConsumerGroupsLevel},
 		{key: 69, name: "ConsumerGroupDescribe", min: 0, max: 1, handle: encoded(h.groups.consumerGroupDescribe),
 			access: access.ConsumerGroupDescribe, idempotent: true, level: metadata.ConsumerGroupsLevel},
+	}
+}
+
+// shareHandlers connects package share to the table.
+type shareHandlers struct{ *share.Handler }
+
+// shareRows returns the rows of the APIs of share groups.
+func shareRows(h handlers) table {
+	const level = metadata.ShareGroupsLevel
+	return table{
+		{key: 76, name: "ShareGroupHeartbeat", min: 1, max: 1, handle: encoded(h.share.shareGroupHeartbeat),
+			access: access.ShareGroupHeartbeat, level: level},
+		{key: 77, name: "ShareGroupDescribe", min: 1, max: 1, handle: encoded(h.share.shareGroupDescribe),
+			access: access.ShareGroupDescribe, idempotent: true, level: level},
+		{key: 78, name: "ShareFetch", min: 1, max: 2, handle: h.share.shareFetch,
+			access: access.ShareFetch, mode: network.LongPoll, level: level},
+		{key: 79, name: "ShareAcknowledge", min: 1, max: 2, handle: encoded(h.share.shareAcknowledge),
+			access: access.ShareAcknowledge, level: level},
+		{key: 90, name: "DescribeShareGroupOffsets", min: 0, max: 1, handle: encoded(h.share.describeShareGroupOffsets),
+			access: access.DescribeShareGroupOffsets, idempotent: true, level: level},
+		{key: 91, name: "AlterShareGroupOffsets", min: 0, max: 0, handle: encoded(h.share.alterShareGroupOffsets),
+			access: access.AlterShareGroupOffsets, level: level},
+		{key: 92, name: "DeleteShareGroupOffsets", min: 0, max: 0, handle: encoded(h.share.deleteShareGroupOffsets),
+			access: access.DeleteShareGroupOffsets, level: level},
 	}
 }
 

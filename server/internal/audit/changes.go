@@ -52,6 +52,8 @@ var describers = map[kmsg.Key]describer{
 	kmsg.WriteTxnMarkers:           describe(writeTxnMarkers),
 	kmsg.DeleteGroups:              describe(deleteGroups),
 	kmsg.OffsetDelete:              describe(offsetDelete),
+	kmsg.AlterShareGroupOffsets:    describe(alterShareOffsets),
+	kmsg.DeleteShareGroupOffsets:   describe(deleteShareOffsets),
 	kmsg.ElectLeaders:              describe(electLeaders),
 	kmsg.AlterPartitionAssignments: describe(reassign),
 	kmsg.UpdateFeatures:            describe(updateFeatures),

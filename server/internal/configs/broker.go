@@ -41,6 +41,7 @@ type Broker struct {
 	Scrub              replication.Scrub
 
 	group          GroupSettings // of a group without configs
+	share          ShareGroup
 	maxConnections int
 	maxPerAddress  int
 	addressLimits  map[string]int // overrides maxPerAddress
@@ -115,7 +116,7 @@ func (s *Broker) parse() {
 	s.maxConnections = int(s.Number(connectionsKey))
 	s.maxPerAddress = int(s.Number("max.connections.per.ip"))
 	s.addressLimits, _ = parseOverrides(s.text(OverridesKey)) // it was checked
-	s.group = s.parseGroup(nil)
+	s.group, s.share = s.parseGroup("consumer", nil), s.parseShareGroup(nil)
 	s.SessionSlots = int(s.Number("max.incremental.fetch.session.cache.slots"))
 	s.OffsetPartitions = int32(s.Number("offsets.topic.num.partitions"))
 	s.OffsetReplicas = int16(s.Number("offsets.topic.replication.factor"))

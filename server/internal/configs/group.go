@@ -9,6 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// Both kinds of group have these keys, after "consumer" or "share".
+const sessionTimeoutSuffix, heartbeatIntervalSuffix = ".session.timeout.ms", ".heartbeat.interval.ms"
+
 // GroupSettings is the effective configuration of a consumer group.
 type GroupSettings struct {
 	SessionTimeout    time.Duration // consumer.session.timeout.ms
@@ -20,17 +23,17 @@ func (l *Live) Group(id string) GroupSettings {
 	view := l.view()
 	broker := l.At(view)
 	if configs := view.GroupConfigs(id); configs != nil {
-		return broker.parseGroup(configs)
+		return broker.parseGroup("consumer", configs)
 	}
 	return broker.group
 }
 
 // parseGroup resolves a group's configs. Release 0.1.0 started with any values of the broker keys,
 // so an interval that would expire every member is lowered and not rejected.
-func (s *Broker) parseGroup(configs map[string]string) GroupSettings {
+func (s *Broker) parseGroup(kind string, configs map[string]string) GroupSettings {
 	g := GroupSettings{
-		SessionTimeout:    milliseconds(s.groupNumber(configs, sessionTimeoutKey)),
-		HeartbeatInterval: milliseconds(s.groupNumber(configs, heartbeatIntervalKey)),
+		SessionTimeout:    milliseconds(s.groupNumber(configs, kind+sessionTimeoutSuffix)),
+		HeartbeatInterval: milliseconds(s.groupNumber(configs, kind+heartbeatIntervalSuffix)),
 	}
 	if g.HeartbeatInterval >= g.SessionTimeout {
 		g.HeartbeatInterval = g.SessionTimeout / 3
@@ -42,6 +45,11 @@ func (s *Broker) parseGroup(configs map[string]string) GroupSettings {
 func (s *Broker) groupNumber(configs map[string]string, name string) int64 {
 	key, _ := findKey(groupKeys, name)
 	return key.number(effective(key, configs, kmsg.ConfigSourceGroupConfig, s).value)
+}
+
+func (s *Broker) groupText(configs map[string]string, name string) string {
+	key, _ := findKey(groupKeys, name)
+	return effective(key, configs, kmsg.ConfigSourceGroupConfig, s).value
 }
 
 // DescribeGroup lists the keys of a group that has these configs.
@@ -63,7 +71,7 @@ func (s *Broker) EditGroup(before map[string]string, edits []Edit, replace bool)
 	}
 	for _, e := range edits {
 		kind, _, _ := strings.Cut(e.Name, ".")
-		if (kind == "share" || kind == "streams") && e.Op != kmsg.IncrementalAlterConfigOpDelete {
+		if kind == "streams" && e.Op != kmsg.IncrementalAlterConfigOpDelete {
 			return nil, fmt.Errorf("%.128s cannot be set: Millrace has no %s groups", e.Name, kind)
 		}
 	}
@@ -73,23 +81,33 @@ func (s *Broker) EditGroup(before map[string]string, edits []Edit, replace bool)
 	if maps.Equal(configs, before) || len(configs) == 0 {
 		return configs, nil
 	}
-	for _, name := range []string{heartbeatIntervalKey, sessionTimeoutKey} {
-		if value, set := configs[name]; set && value != before[name] {
-			if err := s.checkGroupBounds(name, s.groupNumber(configs, name)); err != nil {
+	for _, name := range sortedKeys(configs) {
+		if configs[name] != before[name] {
+			if err := s.checkGroupValue(configs, name); err != nil {
 				return nil, err
 			}
 		}
 	}
-	if session, interval := s.groupNumber(configs, sessionTimeoutKey), s.groupNumber(configs, heartbeatIntervalKey); session <= interval {
-		return nil, fmt.Errorf("%s=%d must be greater than %s=%d", sessionTimeoutKey, session, heartbeatIntervalKey, interval)
+	for _, kind := range []string{"consumer", "share"} {
+		long, short := kind+sessionTimeoutSuffix, kind+heartbeatIntervalSuffix
+		if session, interval := s.groupNumber(configs, long), s.groupNumber(configs, short); session <= interval && configs[long]+configs[short] != "" {
+			return nil, fmt.Errorf("%s=%d must be greater than %s=%d", long, session, short, interval)
+		}
 	}
 	return configs, nil
 }
 
-// checkGroupBounds compares the value of a group key with the broker's bounds for it.
-func (s *Broker) checkGroupBounds(name string, value int64) error {
-	rest := strings.TrimPrefix(name, "consumer.")
-	low, high := "group.consumer.min."+rest, "group.consumer.max."+rest
+// checkGroupValue compares the value of a group key with the broker's bounds for it, if there are any.
+func (s *Broker) checkGroupValue(configs map[string]string, name string) error {
+	if name == letterTopicKey {
+		return s.checkLetterTopic(s.groupText(configs, name))
+	}
+	kind, rest, _ := strings.Cut(name, ".")
+	low, high := "group."+kind+".min."+rest, "group."+kind+".max."+rest
+	if bound, exists := findKey(brokerKeys, low); !exists || bound.ignored() {
+		return nil
+	}
+	value := s.groupNumber(configs, name)
 	if value < s.Number(low) || value > s.Number(high) {
 		return fmt.Errorf("%s=%d: want a number from %d to %d, or start the brokers with another %s or %s",
 			name, value, s.Number(low), s.Number(high), low, high)

@@ -23,7 +23,7 @@ func TestEditGroup(t *testing.T) {
 		"consumer.session.timeout.ms=soon":     "want a whole number",
 		"consumer.heartbeat.interval.ms=4999":  "another group.consumer.min.heartbeat.interval.ms",
 		"consumer.sesion.timeout.ms=50000":     "consumer.session.timeout.ms",
-		"share.record.lock.duration.ms=100000": "Millrace has no share groups",
+		"share.record.lock.duration.ms=100000": "want a number from 15000 to 60000",
 	} {
 		name, value, _ := strings.Cut(edit, "=")
 		if got := fmt.Sprint(broker.EditGroup(nil, []Edit{{Name: name, Value: &value}}, false)); !strings.Contains(got, want) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The keys of a group that have an effect.
+// The keys of a consumer group that have an effect.
 const (
 	sessionTimeoutKey    = "consumer.session.timeout.ms"
 	heartbeatIntervalKey = "consumer.heartbeat.interval.ms"
@@ -18,7 +18,7 @@ var groupKeys = sortedTable([]configKey{
 	{name: sessionTimeoutKey, kind: typeInt, value: "45000", low: 1, broker: []synonym{{key: "group.consumer.session.timeout.ms"}}, doc: "How long a member may send no heartbeat before it is removed, in milliseconds; from group.consumer.min.session.timeout.ms to group.consumer.max.session.timeout.ms."},
 }, ignored("the coordinator decides when to run the assignor", []configKey{
 	{name: "consumer.assignment.interval.ms", kind: typeInt, value: "1000", broker: []synonym{{key: "group.consumer.assignment.interval.ms"}}},
-}))
+}), shareGroupKeys)
 
 // consumerGroupBrokerKeys are the broker keys for the consumer groups of KIP-848.
 var consumerGroupBrokerKeys = []configKey{

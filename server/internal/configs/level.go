@@ -1,6 +1,10 @@
 package configs
 
-import "github.com/millrace/millrace/replication/metadata"
+import (
+	"cmp"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
 
 // CheckTopicLevel returns the error of [metadata.View.Require] if a change of a topic's configs
 // sets a key that the cluster's level lacks. before is nil for a new topic.
@@ -11,6 +15,11 @@ func CheckTopicLevel(view *metadata.View, before, after map[string]string) error
 // CheckBrokerLevel is CheckTopicLevel for the dynamic configs of a broker, or of all brokers.
 func CheckBrokerLevel(view *metadata.View, before, after map[string]string) error {
 	return checkLevel(view, brokerKeys, before, after)
+}
+
+// CheckGroupLevel is CheckTopicLevel for the configs of a group.
+func CheckGroupLevel(view *metadata.View, before, after map[string]string) error {
+	return cmp.Or(checkLevel(view, groupKeys, before, after), view.Require(metadata.ConsumerGroupsLevel, "the configuration of a group"))
 }
 
 // checkLevel rejects keys that a broker of an earlier release would silently ignore. Keeping or

@@ -39,7 +39,8 @@ Values read back as in Kafka: as they were set, in the usual spelling of their t
 const groupIntro = `
 ## Group keys
 
-These are for consumer groups of KIP-848, and need [level 3](../operations/upgrades.md#cluster-levels).
+The keys 'consumer.*' are for consumer groups of KIP-848, and need
+[level 3](../operations/upgrades.md#cluster-levels). The others are for share groups, and need level 5.
 Members of classic groups choose their own timings. A group need not exist to be configured, and
 keeps its keys when it is deleted. At most 10,000 groups can have keys.`
 
@@ -71,7 +72,7 @@ Also rejected:
 - Host names in 'max.connections.per.ip.overrides'. Use IP addresses.
 - A limit on connections that would keep the client that sets it from connecting again.
 - Another 'cleanup.policy' for an internal topic. Its other keys can be set, and these have an effect: %s.
-- Keys of share and streams groups, and of client metrics subscriptions.
+- Keys of streams groups, and of client metrics subscriptions.
 
 ## Loggers
 

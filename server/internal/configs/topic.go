@@ -23,6 +23,7 @@ type Topic struct {
 	AtRest        segment.Codec  // millrace.compression
 	Inflate       string         // millrace.fetch.inflate
 	MinInSync     int            // min.insync.replicas as set; see EffectiveMinInSync
+	TakesLetters  bool           // errors.deadletterqueue.group.enable
 	InflatedBytes int64          // millrace.batch.inflated.max.bytes
 }
 
@@ -43,6 +44,7 @@ func (s *Broker) Topic(configs map[string]string, internal bool) *Topic {
 		Codec:         codecNames[compression],
 		Level:         int(number("compression." + compression + ".level")),
 		AtRest:        codecNames[get("millrace.compression")],
+		TakesLetters:  get(TakesLettersKey) == "true",
 		Inflate:       get("millrace.fetch.inflate"),
 		MinInSync:     int(number("min.insync.replicas")),
 		InflatedBytes: number("millrace.batch.inflated.max.bytes"),

@@ -42,14 +42,7 @@ func (c *Client) Serve(h Handlers) {
 
 // serve returns the transport's handler for one method.
 func serve[R any](decode func([]byte) (R, error), handle func(context.Context, R) VerifyResponse) transport.Handler {
-	var used atomic.Int64
-	return func(r *transport.Request) {
-		cost := int64(requestMemory + len(r.Body))
-		defer used.Add(-cost)
-		if total := used.Add(cost); total > methodMemory && total > cost {
-			r.ReplyError(errBusy)
-			return
-		}
+	return Bounded(func(r *transport.Request) {
 		request, err := decode(r.Body)
 		if err != nil {
 			r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()})
@@ -58,5 +51,19 @@ func serve[R any](decode func([]byte) (R, error), handle func(context.Context, R
 		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 		defer cancel()
 		r.Reply(handle(ctx, request).encode())
+	})
+}
+
+// Bounded rejects the calls of a method beyond methodMemory.
+func Bounded(handle transport.Handler) transport.Handler {
+	var used atomic.Int64
+	return func(r *transport.Request) {
+		cost := int64(requestMemory + len(r.Body))
+		defer used.Add(-cost)
+		if total := used.Add(cost); total > methodMemory && total > cost {
+			r.ReplyError(errBusy)
+			return
+		}
+		handle(r)
 	}
 }

@@ -112,6 +112,16 @@ var requestSchemas = [...]requestSchema{
 	kmsg.ConsumerGroupDescribe:   {plain(text), num(1)},
 	kmsg.ListConfigResources:     {since(1, plain(num(1)))},
 	kmsg.DescribeTopicPartitions: {array(text), num(4), optional(text, num(4))},
+	kmsg.ShareGroupHeartbeat:     {text, text, num(4), text, plain(text)},
+	kmsg.ShareGroupDescribe:      {plain(text), num(1)},
+	kmsg.ShareFetch: {
+		text, text, num(4), num(4), num(4), num(4), since(1, num(4)), since(1, num(4)), since(2, num(1)), since(2, num(1)),
+		array(num(16), array(num(4), until(0, num(4)), array(num(8), num(8), plain(num(1))))), array(num(16), plain(num(4))),
+	},
+	kmsg.ShareAcknowledge:          {text, text, num(4), since(2, num(1)), array(num(16), array(num(4), array(num(8), num(8), plain(num(1)))))},
+	kmsg.DescribeShareGroupOffsets: {array(text, array(text, plain(num(4))))},
+	kmsg.AlterShareGroupOffsets:    {text, array(text, array(num(4), num(8)))},
+	kmsg.DeleteShareGroupOffsets:   {text, array(text)},
 }
 
 // schemaOf returns the schema of a key's requests, or nil.

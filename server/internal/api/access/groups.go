@@ -93,9 +93,13 @@ func deleteGroups(c *call[kmsg.DeleteGroupsRequest, *kmsg.DeleteGroupsResponse])
 
 // consumerGroupHeartbeat leaves patterns to the coordinator, which gets the caller's Viewer.
 func consumerGroupHeartbeat(c *Caller, body *kmsg.ConsumerGroupHeartbeatRequest) *apierror.Error {
-	failure := c.need(acl.Read, acl.Group, body.Group)
-	for i := 0; failure == nil && i < len(body.SubscribedTopicNames); i++ {
-		failure = c.DescribeTopic(body.SubscribedTopicNames[i])
+	return c.subscribe(body.Group, body.SubscribedTopicNames)
+}
+
+func (c *Caller) subscribe(group string, topics []string) *apierror.Error {
+	failure := c.ReadGroup(group)
+	for i := 0; failure == nil && i < len(topics); i++ {
+		failure = c.DescribeTopic(topics[i])
 	}
 	return failure
 }
@@ -109,8 +113,7 @@ func consumerGroupDescribe(c *call[kmsg.ConsumerGroupDescribeRequest, *kmsg.Cons
 	resp := c.serve()
 	for i := range resp.Groups {
 		if g := &resp.Groups[i]; !c.seesAssignments(g) {
-			*g = entry(&g.Group, apierror.New(kerr.TopicAuthorizationFailed,
-				c.session.Principal+" lacks Describe on a topic that is assigned in the group"))
+			*g = entry(&g.Group, c.hiddenAssignment())
 		}
 	}
 	resp.Groups = append(denied, resp.Groups...)
@@ -129,4 +132,8 @@ func (c *Caller) seesAssignments(g *kmsg.ConsumerGroupDescribeResponseGroup) boo
 		}
 	}
 	return true
+}
+
+func (c *Caller) hiddenAssignment() *apierror.Error {
+	return apierror.New(kerr.TopicAuthorizationFailed, c.session.Principal+" lacks Describe on a topic that is assigned in the group")
 }

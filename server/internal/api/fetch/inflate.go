@@ -49,6 +49,11 @@ func decodesAll(software string) bool {
 	return false
 }
 
+// Inflates reports whether a client of that name gets batches decompressed. mode is millrace.fetch.inflate.
+func Inflates(mode, software string) bool {
+	return mode == "always" || mode != "never" && !decodesAll(software)
+}
+
 // zstdVersion is the first Fetch version whose clients know zstd (KIP-110).
 const zstdVersion = 10
 
@@ -65,7 +70,7 @@ func (f *request) inflates(codec segment.Codec, mode string) (inflate bool, fail
 		}
 		return false, nil
 	default:
-		return mode == "always" || old || !decodesAll(f.client.Software), nil
+		return old || Inflates(mode, f.client.Software), nil
 	}
 }
 

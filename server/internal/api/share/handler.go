@@ -1,0 +1,103 @@
+// Package share serves the APIs of share groups (KIP-932). A group's coordinator serves its heartbeats and
+// offsets, and each partition's leader its fetches and acknowledgments, within share sessions.
+package share
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/fetch"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/sharepartition"
+	"github.com/millrace/millrace/server/internal/sharerpc"
+	"github.com/millrace/millrace/server/internal/sharestate"
+	"github.com/millrace/millrace/server/internal/txnrpc"
+)
+
+// Deps is what a Handler needs.
+type Deps struct {
+	fetch.Deps
+	Cluster txnrpc.Cluster
+	Groups  *groups.Coordinator
+	// RecentView returns the metadata after a short wait for its latest changes.
+	RecentView func(context.Context) *metadata.View
+	// OffsetsTopic returns __consumer_offsets, and creates it if there is none.
+	OffsetsTopic func(context.Context) (*metadata.Topic, *apierror.Error)
+}
+
+// Handler serves all connections of a broker.
+type Handler struct {
+	deps       Deps
+	rpc        *sharerpc.Client
+	partitions *sharepartition.Manager
+	sessions   sessions
+}
+
+// New returns a Handler, which the caller must close.
+func New(d Deps) *Handler {
+	h, calls := &Handler{deps: d}, &peerCalls{groups: d.Groups}
+	h.rpc = sharerpc.New(d.Cluster, calls)
+	h.partitions = sharepartition.NewManager(sharepartition.Config{Router: d.Router, Configs: d.Configs, Peers: h.rpc, Logger: d.Logger})
+	h.sessions = sessions{limit: int(d.Configs.Static().Number("group.share.max.share.sessions")), all: map[member]*session{}, leave: h.leave}
+	calls.Manager = h.partitions
+	h.rpc.Serve()
+	return h
+}
+
+// Close drops all locks.
+func (h *Handler) Close() { h.partitions.Close() }
+
+// GroupSettings connects the coordinator's share groups to the broker.
+func GroupSettings(live *configs.Live, view func() *metadata.View) sharegroup.Settings {
+	return sharegroup.Settings{View: view, MaxSize: int(live.Static().Number("group.share.max.size")),
+		Timeouts: func(group string) (session, interval time.Duration) {
+			s := live.ShareGroup(group)
+			return s.SessionTimeout, s.HeartbeatInterval
+		}}
+}
+
+// leave ends a member's locks, unless its session ends only because this broker stops.
+func (h *Handler) leave(m member, id sharegroup.Partition) {
+	if p, _ := h.partitions.Find(m.group, id); p != nil && !h.deps.Router.Stopping() {
+		p.Leave(m.id)
+	}
+}
+
+// peerCalls implements sharerpc.Handlers.
+type peerCalls struct {
+	*sharepartition.Manager
+	groups *groups.Coordinator
+}
+
+func (c *peerCalls) Open(ctx context.Context, r sharerpc.Open) (stored sharestate.Stored, failure *apierror.Error) {
+	failure = c.groups.WithShareGroup(ctx, string(r.Group), r.Create, func(g *sharegroup.Group) (failure *apierror.Error) {
+		stored, failure = g.Open(r.Partition, r.Writer, r.Origin, r.Start)
+		return failure
+	})
+	return stored, failure
+}
+
+func (c *peerCalls) Write(ctx context.Context, r sharerpc.Write) *apierror.Error {
+	return c.groups.WithShareGroup(ctx, string(r.Group), false, func(g *sharegroup.Group) *apierror.Error {
+		return g.Write(r.Partition, r.Writer, r.Sequence, r.Change)
+	})
+}
+
+// fields returns a failure, which may be nil, as a response has it.
+func fields(failure *apierror.Error) (code int16, message *string) {
+	if failure == nil {
+		return 0, nil
+	}
+	return failure.Code, failure.Text()
+}
+
+func hasTag(all *kmsg.Tags, tag uint32) (found bool) {
+	all.Each(func(key uint32, _ []byte) { found = found || key == tag })
+	return found
+}

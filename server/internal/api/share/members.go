@@ -1,0 +1,50 @@
+package share
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/api/access"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/sharegroup"
+)
+
+// Heartbeat serves ShareGroupHeartbeat.
+func (h *Handler) Heartbeat(ctx context.Context, r *kmsg.ShareGroupHeartbeatRequest, client sharegroup.Client) kmsg.Response {
+	resp, failure := kmsg.NewPtrShareGroupHeartbeatResponse(), sharegroup.CheckHeartbeat(r)
+	if failure == nil {
+		failure = h.deps.Groups.WithShareGroup(ctx, r.GroupID, r.MemberEpoch == 0, func(g *sharegroup.Group) *apierror.Error {
+			return g.Heartbeat(r, client, resp)
+		})
+	}
+	if failure != nil {
+		return &kmsg.ShareGroupHeartbeatResponse{ErrorCode: failure.Code, ErrorMessage: failure.Text()}
+	}
+	return resp
+}
+
+// Describe serves ShareGroupDescribe. It describes a group once, however often it is named.
+func (h *Handler) Describe(ctx context.Context, r *kmsg.ShareGroupDescribeRequest, caller *access.Caller) kmsg.Response {
+	resp, seen := kmsg.NewPtrShareGroupDescribeResponse(), map[string]bool{}
+	for _, id := range r.GroupIDs {
+		if seen[id] {
+			continue
+		}
+		out := kmsg.NewShareGroupDescribeResponseGroup()
+		failure := h.deps.Groups.WithShareGroup(ctx, id, false, func(g *sharegroup.Group) *apierror.Error {
+			g.Describe(&out)
+			return nil
+		})
+		if failure != nil {
+			out = kmsg.NewShareGroupDescribeResponseGroup()
+			out.ErrorCode, out.ErrorMessage = fields(failure)
+		} else if r.IncludeAuthorizedOperations {
+			out.AuthorizedOperations = caller.Operations(acl.Group, id)
+		}
+		out.GroupID, seen[id] = id, true
+		resp.Groups = append(resp.Groups, out)
+	}
+	return resp
+}

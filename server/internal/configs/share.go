@@ -1,0 +1,93 @@
+package configs
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// ShareGroup is the effective configuration of a share group.
+type ShareGroup struct {
+	GroupSettings
+	LockDuration         time.Duration
+	DeliveryLimit        int16
+	MaxLocks, MaxDelayed int
+	Backoff, MaxBackoff  time.Duration
+	ReadCommitted, Renew bool
+	Reset                OffsetReset
+	DeadLetterTopic      string // "" for none
+	CopyRecords          bool
+}
+
+// OffsetReset is share.auto.offset.reset. The zero value is its default, latest.
+type OffsetReset struct {
+	Set, Earliest bool
+	Age           time.Duration
+}
+
+// ShareGroup returns a share group's effective configuration.
+func (l *Live) ShareGroup(id string) ShareGroup {
+	view := l.view()
+	broker := l.At(view)
+	if configs := view.GroupConfigs(id); configs != nil {
+		return broker.parseShareGroup(configs)
+	}
+	return broker.share
+}
+
+func (s *Broker) parseShareGroup(configs map[string]string) ShareGroup {
+	duration := func(name string) time.Duration { return time.Duration(s.groupNumber(configs, name)) * time.Millisecond }
+	reset, _ := parseOffsetReset(s.groupText(configs, offsetResetKey)) // it was checked when it was set
+	_, reset.Set = configs[offsetResetKey]
+	return ShareGroup{
+		GroupSettings:   s.parseGroup("share", configs),
+		LockDuration:    duration(lockDurationKey),
+		DeliveryLimit:   int16(s.groupNumber(configs, deliveryLimitKey)),
+		MaxLocks:        int(s.groupNumber(configs, maxLocksKey)),
+		MaxDelayed:      int(s.Number(maxDelayedKey)),
+		Backoff:         duration(backoffKey),
+		MaxBackoff:      duration(maxBackoffKey),
+		ReadCommitted:   s.groupText(configs, isolationKey) == "read_committed",
+		Renew:           s.groupText(configs, renewKey) == "true",
+		Reset:           reset,
+		DeadLetterTopic: s.groupText(configs, letterTopicKey),
+		CopyRecords:     s.groupText(configs, copyRecordsKey) == "true",
+	}
+}
+
+// byDuration matches the durations of ISO 8601 that Java reads: days at most.
+var byDuration = regexp.MustCompile(`^by_duration:(?i:P(?:(\d{1,5})D)?(?:T((?:\d+H)?(?:\d+M)?(?:\d+(?:\.\d+)?S)?))?)$`)
+
+func parseOffsetReset(value string) (OffsetReset, error) {
+	if value == "earliest" || value == "latest" {
+		return OffsetReset{Earliest: value == "earliest"}, nil
+	}
+	if parts := byDuration.FindStringSubmatch(value); parts != nil && parts[1]+parts[2] != "" {
+		days, _ := strconv.Atoi(parts[1]) // 0 if there are none
+		if age, err := time.ParseDuration(fmt.Sprint(24*days, "h", strings.ToLower(parts[2]))); err == nil {
+			return OffsetReset{Age: age}, nil
+		}
+	}
+	return OffsetReset{}, fmt.Errorf("%s=%.80q: want earliest, latest, or a duration such as by_duration:PT2H or by_duration:P1D", offsetResetKey, value)
+}
+
+func checkOffsetReset(value string) error {
+	_, err := parseOffsetReset(value)
+	return err
+}
+
+// checkLetterTopic checks only the name. The topic may be created later, or be deleted at any time.
+func (s *Broker) checkLetterTopic(name string) error {
+	switch prefix, err := s.text(letterPrefixKey), metadata.CheckTopicName(name); {
+	case name == "":
+	case err != nil:
+		return fmt.Errorf("%s=%.80q: %w", letterTopicKey, name, err)
+	case !strings.HasPrefix(name, prefix):
+		return fmt.Errorf("%s=%q: want a name that begins with %q, or start the brokers with another %s", letterTopicKey, name, prefix, letterPrefixKey)
+	}
+	return nil
+}

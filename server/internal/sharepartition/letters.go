@@ -1,0 +1,166 @@
+package sharepartition
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/sharerpc"
+	"github.com/millrace/millrace/server/internal/sharestate"
+)
+
+const (
+	// letterPrefix begins the headers of a dead letter (KIP-1191).
+	letterPrefix = "__dlq.errors."
+	// A batch of dead letters ends at so many records or bytes.
+	letterRecords, letterBytes = 500, 512 << 10
+	// maxCopy is the largest record that a dead letter copies.
+	maxCopy = 16 << 20
+)
+
+// writeLetters sends the archiving records to the dead-letter topic, and never gives one up. It first waits
+// until they are stored as such: a new leader then repeats the letter, and not the delivery.
+func (p *Partition) writeLetters() {
+	for await(p, p.dying) {
+		var dead []sharestate.Returned
+		var settings configs.ShareGroup
+		var stored Ticket
+		p.update(func(time.Time) {
+			if dead, settings = p.state.Archiving(letterRecords), p.settings; len(dead) > 0 {
+				stored = p.ticket()
+			}
+		})
+		if len(dead) == 0 || stored.Wait(p.ctx) != nil {
+			continue
+		}
+		written, err := p.sendLetters(dead, settings)
+		p.update(func(time.Time) {
+			if p.letterProblem = ""; err != nil {
+				p.letterProblem = "dead letters cannot be written: " + err.Error()
+				p.warn("dead letters cannot be written; they are kept, and stop the partition for the group at share.partition.max.record.locks", "err", err)
+				return
+			}
+			p.state.Archived(written)
+			signal(p.unstored)
+		})
+		if err != nil {
+			await(p, time.After(maxRetry))
+		}
+	}
+}
+
+// sendLetters appends one batch, and returns how many of the records that covers.
+func (p *Partition) sendLetters(dead []sharestate.Returned, s configs.ShareGroup) (int, error) {
+	if s.DeadLetterTopic == "" { // an operator has removed it
+		return len(dead), nil
+	}
+	target, err := p.letterTopic(s.DeadLetterTopic)
+	if err != nil {
+		return 0, err
+	}
+	var letters []segment.Record
+	originals := reader{log: p.replica.Log()}
+	for size := 0; len(letters) < len(dead) && size < letterBytes && originals.work < maxRead; {
+		r := dead[len(letters)]
+		var original []byte
+		if s.CopyRecords {
+			if original, err = originals.record(r.Offset); err != nil {
+				return 0, fmt.Errorf("read offset %d: %w", r.Offset, err)
+			}
+		}
+		letter, err := p.letter(r, original)
+		if err != nil {
+			return 0, fmt.Errorf("decode offset %d: %w", r.Offset, err)
+		}
+		letters, size = append(letters, letter), size+len(original)+len(p.group)
+	}
+	config := p.manager.Configs.Topic(target)
+	codec := config.Codec
+	if config.KeepCodec {
+		codec = config.AtRest
+	}
+	to := sharegroup.Partition{Topic: target.ID, Number: p.Number % int32(target.Announced())}
+	if failure := p.manager.Peers.Append(p.ctx, sharerpc.Append{Partition: to, Batch: segment.Build(letters, segment.BuildOptions{Codec: codec})}); failure != nil {
+		return 0, fmt.Errorf("topic %q: %w", target.Name, failure)
+	}
+	return len(letters), nil
+}
+
+// letterTopic finds a dead-letter topic. No principal writes the letters, so the topic must ask for them.
+func (p *Partition) letterTopic(name string) (*metadata.Topic, error) {
+	target, exists := p.manager.Router.View().TopicNamed(name)
+	switch {
+	case !exists:
+		return nil, fmt.Errorf("topic %q does not exist; run: millrace topic create %[1]s -c %s=true", name, configs.TakesLettersKey)
+	case target.ID == p.topic.ID:
+		return nil, fmt.Errorf("the group reads %q, its own dead-letter topic; set another errors.deadletterqueue.topic.name", name)
+	case target.Internal || !p.manager.Configs.Topic(target).TakesLetters:
+		return nil, fmt.Errorf("topic %q does not allow them; set %s=true on it", name, configs.TakesLettersKey)
+	case p.manager.Configs.Topic(target).Limits.RequireKeys:
+		return nil, fmt.Errorf("topic %q is compacted, and would drop some; set cleanup.policy=delete on it", name)
+	}
+	return target, nil
+}
+
+// letter returns the dead letter of a record. original is its batch, or nil.
+func (p *Partition) letter(r sharestate.Returned, original []byte) (letter segment.Record, err error) {
+	copied := original != nil && len(original) <= maxCopy
+	if copied {
+		records, err := segment.Records(original, maxCopy)
+		if err != nil {
+			return letter, err
+		}
+		letter = records[0]
+		letter.Headers = slices.DeleteFunc(letter.Headers, func(h segment.RecordHeader) bool { return strings.HasPrefix(h.Key, letterPrefix) })
+	}
+	add := func(name string, value any) {
+		letter.Headers = append(letter.Headers, segment.RecordHeader{Key: letterPrefix + name, Value: fmt.Append(nil, value)})
+	}
+	add("topic", p.topic.Name)
+	add("partition", p.Number)
+	add("offset", r.Offset)
+	add("group", p.group)
+	add("delivery.count", r.Deliveries)
+	if r.Cause == sharestate.Rejected {
+		add("message", "a worker rejected the record")
+	} else {
+		add("message", "the record reached share.delivery.count.limit")
+	}
+	if !copied { // otherwise the letter would pass for the copy of a tombstone
+		add("copied", false)
+	}
+	letter.Timestamp = time.Now().UnixMilli() // retention must not count the time before it
+	return letter, nil
+}
+
+// Append implements a part of [sharerpc.Handlers]. The topic's max.message.bytes does not apply, since the
+// headers could push a record beyond it.
+func (m *Manager) Append(ctx context.Context, r sharerpc.Append) *apierror.Error {
+	_, replica, _, failure := m.leading(r.Partition)
+	if failure != nil {
+		return failure
+	}
+	if _, err := segment.Check(r.Batch, segment.Limits{}); err != nil {
+		return apierror.FromBatch(err)
+	}
+	proposal := replica.Propose(ctx, r.Batch, replication.Guard{})
+	select {
+	case <-proposal.Done():
+		if _, err := proposal.Result(); err != nil {
+			return apierror.FromProposal(err)
+		}
+		return nil
+	case <-ctx.Done():
+		return apierror.New(kerr.RequestTimedOut, "no majority of its replicas responds")
+	}
+}

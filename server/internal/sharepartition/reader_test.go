@@ -1,0 +1,35 @@
+package sharepartition
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/sharestate"
+)
+
+func TestCutKeepsExactlyTheAcquiredRecords(t *testing.T) {
+	var records []segment.Record
+	for i := range 20 {
+		records = append(records, segment.Record{Timestamp: int64(1000 + i), Value: fmt.Append(nil, 100+i)})
+	}
+	for _, codec := range []segment.Codec{segment.CodecNone, segment.CodecZstd, segment.CodecGzip} {
+		dense := segment.Build(records, segment.BuildOptions{Codec: codec, BaseOffset: 100})
+		compacted, _, _ := segment.Filter(dense, func(r segment.Record) bool { return r.Offset%5 != 0 })
+		for _, frame := range [][]byte{dense, compacted} {
+			batches, err1 := split(frame, nil, 120)
+			r := reader{batches: batches}
+			b, err2 := r.at(100, 120)
+			out, err3 := r.cut(b, []sharestate.Range{{First: 101, Last: 102}, {First: 119, Last: 119}}, false)
+			kept, err4 := segment.Records(out, 1<<20)
+			var got string
+			for _, k := range kept {
+				got += fmt.Sprintf("%d=%s@%d ", k.Offset, k.Value, k.Timestamp)
+			}
+			if err := errors.Join(err1, err2, err3, err4); err != nil || !segment.ChecksumOK(out) || got != "101=101@1001 102=102@1002 119=119@1019 " {
+				t.Errorf("%v: %s %v", codec, got, err)
+			}
+		}
+	}
+}
