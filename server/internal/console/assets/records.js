@@ -20,11 +20,14 @@ async function loadMore(wanted) {
   stop.hidden = !document.querySelector("progress");
   const page = await load(href);
   loading = false;
-  if (page) {
+  // The tail takes the link away when it drops rows, which it may have done meanwhile.
+  if (page && document.getElementById("more")) {
     const focused = document.activeElement?.id === "more";
     const first = page.querySelector("summary");
     rows.append(...page.querySelectorAll("#rows > *"));
-    for (const id of ["progress", "failures", "end"]) {
+    // Only the page on which the expression first failed names that record.
+    const failed = document.getElementById("failures")?.textContent;
+    for (const id of failed ? ["progress", "end"] : ["progress", "failures", "end"]) {
       document.getElementById(id)?.replaceChildren(...(page.getElementById(id)?.childNodes ?? []));
     }
     if (focused) (first ?? document.getElementById("more"))?.focus();
