@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -218,9 +217,8 @@ func (t *Topic) readRange(ctx context.Context, offsets offsetRange, visit record
 
 // readAhead is readRange that fetches the next response while it visits one. The memory of that one is
 // bounded only by the slots of Browse.
-func (t *Topic) readAhead(ctx context.Context, offsets offsetRange, visit recordsOnly) (err error) {
+func (t *Topic) readAhead(ctx context.Context, offsets offsetRange, visit recordsOnly) error {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	var failure error
 	responses := make(chan []*kgo.Record)
 	go func() {
@@ -236,14 +234,19 @@ func (t *Topic) readAhead(ctx context.Context, offsets offsetRange, visit record
 			responses <- records
 		}
 	}()
+	defer func() { // also after a panic, or the reader would keep its memory for good
+		cancel()
+		for range responses {
+		}
+	}()
 	for records := range responses {
-		for i := 0; i < len(records) && err == nil; i++ {
-			if err = visit(records[i]); err != nil {
-				cancel()
+		for _, r := range records {
+			if err := visit(r); err != nil {
+				return err
 			}
 		}
 	}
-	return cmp.Or(err, failure)
+	return failure
 }
 
 // WithRecord calls use with one record, whose memory counts until use returns.
