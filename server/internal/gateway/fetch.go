@@ -145,7 +145,9 @@ func (t *Topic) decodePart(ctx context.Context, part *fetchPart, p *kmsg.FetchRe
 			return unreachable(p.Partition, err)
 		}
 		if part.next, part.deleted = start, true; start <= part.from {
-			return errorf(kerr.OffsetOutOfRange, "the cursor is at offset %d of partition %d, beyond its end: start anew with from", part.from, p.Partition)
+			failure := errorf(kerr.OffsetOutOfRange, "the cursor is at offset %d of partition %d, beyond its end: start anew with from", part.from, p.Partition)
+			failure.Partition = p.Partition
+			return failure
 		}
 		return nil
 	}

@@ -92,6 +92,8 @@ type Error struct {
 	Unknown bool
 	// RetryAfter is set if the caller is over a quota.
 	RetryAfter time.Duration
+	// Partition is set in a Reader's OFFSET_OUT_OF_RANGE.
+	Partition int32
 }
 
 func (e *Error) Error() string { return e.Message }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -130,8 +129,9 @@ func (p *poll) read(ctx context.Context, name string, offsets map[int32]int64, d
 		if len(p.found) == 0 && reader.CaughtUp() && time.Now().After(deadline) || len(p.found) > 0 && (reader.CaughtUp() || time.Now().After(patience)) {
 			break
 		}
-		if err := reader.Poll(pollPause, p); gateway.HasCode(err, kerr.OffsetOutOfRange) {
-			return p.resetBeyondEnd(ctx, topic, offsets)
+		err := reader.Poll(pollPause, p)
+		if failure, ok := errors.AsType[*gateway.Error](err); ok && failure.Code == kerr.OffsetOutOfRange {
+			return p.resetBeyondEnd(ctx, topic, failure.Partition)
 		} else if err != nil {
 			return err
 		}
@@ -144,21 +144,17 @@ func (p *poll) read(ctx context.Context, name string, offsets map[int32]int64, d
 
 var errOutOfRange = coded(codeIllegalState, "a position is outside its partition's log, and auto.offset.reset is none: set another with positions")
 
-func (p *poll) resetBeyondEnd(ctx context.Context, topic *gateway.Topic, offsets map[int32]int64) error {
+// resetBeyondEnd resets the one position that a leader has rejected. Others may be beyond the last
+// stable offset, and valid all the same.
+func (p *poll) resetBeyondEnd(ctx context.Context, topic *gateway.Topic, partition int32) error {
 	if p.reset == nil {
 		return errOutOfRange
 	}
-	ranges, err := topic.Seek(ctx, slices.Collect(maps.Keys(offsets)), *p.reset, &gateway.End)
-	if err != nil {
-		return err
+	offsets, err := topic.Offsets(ctx, []int32{partition}, *p.reset)
+	if err == nil {
+		p.positions[gateway.TopicPartition{Topic: topic.Name(), Partition: partition}].next = offsets[partition]
 	}
-	resets := ranges.Offsets()
-	for partition, end := range ranges.Following().Offsets() {
-		if offsets[partition] > end {
-			p.positions[gateway.TopicPartition{Topic: topic.Name(), Partition: partition}].next = resets[partition]
-		}
-	}
-	return nil
+	return err
 }
 
 // Gap implements gateway.Visitor. Even with latest, the consumer goes on at the oldest record that is left.
