@@ -27,8 +27,9 @@ type Problem struct {
 	Hint    string `json:"hint"`
 	Outcome string `json:"outcome,omitempty"`
 
-	Status     int `json:"-"`
-	retryAfter time.Duration
+	Status int `json:"-"`
+	// RetryAfter is exported so that gob carries it from the broker that has a consumer.
+	RetryAfter time.Duration `json:"-"`
 }
 
 func (p *Problem) Error() string { return p.Message }
@@ -63,7 +64,7 @@ func ProblemOf(err error) *Problem {
 	} else if !ok {
 		return p
 	}
-	p.Code, p.retryAfter = failure.Code.Message, failure.RetryAfter
+	p.Code, p.RetryAfter = failure.Code.Message, failure.RetryAfter
 	switch code := failure.Code; {
 	case failure.Unknown:
 		p.Status, p.Outcome, p.Hint = http.StatusGatewayTimeout, Unknown, "it may have been written; to send it again may write it twice"
@@ -91,7 +92,7 @@ func ProblemOf(err error) *Problem {
 func (c *Call) AdviseRetry(p *Problem) bool {
 	passing := p.Status == http.StatusTooManyRequests || p.Status == http.StatusServiceUnavailable
 	if passing {
-		c.W.Header().Set("Retry-After", strconv.Itoa(int(p.retryAfter/time.Second)+1))
+		c.W.Header().Set("Retry-After", strconv.Itoa(int(p.RetryAfter/time.Second)+1))
 	}
 	return passing
 }
