@@ -200,8 +200,8 @@ func jsonBytes(value json.RawMessage) ([]byte, error) {
 	case !bytes.Contains(value, []byte(`\`)):
 		return value[1 : len(value)-1], nil
 	}
-	if err := checkEscapes(value); err != nil {
-		return nil, err
+	if err := CheckEscapes(value); err != nil {
+		return nil, fmt.Errorf(`%w: give such bytes as base64, with "encoding":"base64"`, err)
 	}
 	var text string
 	err := json.Unmarshal(value, &text)
@@ -310,9 +310,9 @@ func parseJSONHeader(object json.RawMessage) (kgo.RecordHeader, error) {
 	return kgo.RecordHeader{Key: string(key), Value: value}, nil
 }
 
-// checkEscapes rejects the escape of half a surrogate pair, which the decoder would replace with
+// CheckEscapes rejects the escape of half a surrogate pair, which the decoder would replace with
 // U+FFFD.
-func checkEscapes(line []byte) error {
+func CheckEscapes(line []byte) error {
 	for i := 0; i+1 < len(line); i++ {
 		if line[i] != '\\' {
 			continue
@@ -324,7 +324,7 @@ func checkEscapes(line []byte) error {
 		}
 		low, ok := escapedUnit(line[i+5:])
 		if !ok || utf16.DecodeRune(unit, low) == utf8.RuneError {
-			return fmt.Errorf(`\u%04x is half a character: give such bytes as base64, with "encoding":"base64"`, unit)
+			return fmt.Errorf(`\u%04x is half a character`, unit)
 		}
 		i += 10
 	}

@@ -181,7 +181,7 @@ func (p *poll) Record(r *kgo.Record) error {
 		out.Key, out.Value = json.RawMessage(r.Key), json.RawMessage(r.Value)
 	}
 	for _, h := range r.Headers {
-		out.Headers = append(out.Headers, header{Key: h.Key, Value: h.Value})
+		out.Headers = append(out.Headers, header{Key: exactString(h.Key), Value: h.Value})
 	}
 	p.found = append(p.found, out)
 	p.positions[gateway.TopicPartition{Topic: r.Topic, Partition: r.Partition}].next = r.Offset + 1

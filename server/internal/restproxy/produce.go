@@ -35,9 +35,11 @@ func (f format) bytesOf(member json.RawMessage) (data []byte, err error) {
 	case f == asJSON:
 		return recordtext.OnOneLine(member, true), nil
 	case f == asString && member[0] == '"':
-		var text string
-		err = json.Unmarshal(member, &text)
-		return []byte(text), err
+		var text exactString
+		if err := text.UnmarshalJSON(member); err != nil {
+			return nil, unprocessable("%v: send such bytes with the type BINARY", err)
+		}
+		return []byte(text), nil
 	case f == asString:
 		return nil, unprocessable("%.40q is not a string", member)
 	case f != asBinary:
@@ -48,17 +50,25 @@ func (f format) bytesOf(member json.RawMessage) (data []byte, err error) {
 	return data, nil
 }
 
+// exactString is a string of a record, which must not be altered on its way in.
+type exactString string
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (s *exactString) UnmarshalJSON(text []byte) error {
+	return cmp.Or(json.Unmarshal(text, (*string)(s)), recordtext.CheckEscapes(text))
+}
+
 // header has its name as key in version 2, and as name in version 3.
 type header struct {
-	Key   string `json:"key"`
-	Name  string `json:"name,omitempty"`
-	Value []byte `json:"value"`
+	Key   exactString `json:"key"`
+	Name  exactString `json:"name,omitempty"`
+	Value []byte      `json:"value"`
 }
 
 func newRecord(partition *int32, headers []header) *kgo.Record {
 	r := &kgo.Record{Partition: *cmp.Or(partition, new(int32(gateway.AnyPartition)))}
 	for _, h := range headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: cmp.Or(h.Key, h.Name), Value: h.Value})
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(cmp.Or(h.Key, h.Name)), Value: h.Value})
 	}
 	return r
 }
