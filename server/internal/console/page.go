@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -143,9 +142,6 @@ func send[R kmsg.Response](p *page, request kmsg.Request, check func(R) error) e
 // fail shows a problem above what the page has so far, such as the form with the mistake.
 func (p *page) fail(problem *web.Problem) {
 	p.status, p.Title = problem.Status, cmp.Or(p.Title, http.StatusText(problem.Status))
-	if problem.Code == kerr.UnknownTopicOrPartition.Message {
-		problem.Hint = ""
-	}
 	p.Blocks = slices.Insert(p.Blocks, 0, any(notice{Tone: bad, Title: sentence(problem.Message), Text: sentence(problem.Hint)}))
 }
 

@@ -136,6 +136,8 @@ func (p *page) addFailures(all []*kgo.Record, failures map[*kgo.Record]*gateway.
 		snippet{"Records whose outcome is unknown", cmp.Or(joined(byUnknown[true]), none)})
 }
 
+var uploadHints = web.LineHints{Gzip: "the file is gzip: unpack it first", Joined: "put each object on a line of its own"}
+
 func upload(p *page) (*change, error) {
 	topic, err := p.openForProduce()
 	if err != nil {
@@ -152,7 +154,7 @@ func upload(p *page) (*change, error) {
 			return p.planWrite(topic, batch, "curl --data-binary @FILE "+quoted(p.Origin()+"/api/v1/topics/"+topic.Name()+"/records")),
 				batch.Add(&kgo.Record{Value: content, Partition: gateway.AnyPartition})
 		case "json":
-			flags, err = append(flags, "-f", "json"), batch.AddLines(content)
+			flags, err = append(flags, "-f", "json"), batch.AddLines(content, uploadHints)
 		default:
 			err = addValues(batch, content)
 		}

@@ -17,6 +17,11 @@ const ndjson = "application/x-ndjson"
 // lineTypes are the names that people use for one JSON object a line.
 var lineTypes = []string{ndjson, "application/ndjson", "application/jsonl", "application/x-jsonl", "application/jsonlines", "application/x-jsonlines"}
 
+var lineHints = web.LineHints{
+	Gzip:   "the body is gzip: say so with Content-Encoding: gzip",
+	Joined: "each line is one object; curl -d drops the line breaks of a file, and --data-binary keeps them",
+}
+
 // result is where a record was written, or why not.
 type result struct {
 	Partition int32  `json:"partition"`
@@ -69,7 +74,7 @@ func postRecords(c *call) error {
 	case !slices.Contains(lineTypes, c.MediaType()):
 		return w.sendOne(&kgo.Record{Partition: gateway.AnyPartition, Value: w.content})
 	}
-	if err := w.AddLines(w.content); err != nil {
+	if err := w.AddLines(w.content, lineHints); err != nil {
 		return err
 	}
 	w.sendAll()

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace/millrace/server/internal/web"
 )
 
@@ -53,6 +55,9 @@ func (c *call) follows() bool {
 func (c *call) fail(p *web.Problem, results *batchResult) {
 	if c.R.Method == http.MethodPost {
 		p.Outcome = cmp.Or(p.Outcome, web.NotWritten)
+	}
+	if p.Status == http.StatusNotFound && p.Code == kerr.UnknownTopicOrPartition.Message {
+		p.Hint = "the API creates no topic; see: millrace topic create --help"
 	}
 	if c.AdviseRetry(p) && c.follows() && c.R.Header.Get("Last-Event-ID") != "" {
 		c.W.Header().Set("Content-Type", eventStream) // a browser reconnects again only after a 200

@@ -115,7 +115,7 @@ func fail(c *web.Call, p *web.Problem) {
 	code, _ := strconv.Atoi(p.Code)
 	switch {
 	case p.Code == kerr.UnknownTopicOrPartition.Message:
-		code = codeNoTopic
+		code, p.Hint = codeNoTopic, "the REST Proxy creates no topic; see: millrace topic create --help"
 	case p.Code == kerr.InvalidPartitions.Message:
 		code, p.Status = codeNoPartition, http.StatusNotFound
 	case p.Status == http.StatusUnauthorized, p.Status == http.StatusForbidden:

@@ -46,23 +46,27 @@ func (b *Batch) Add(r *kgo.Record) error {
 	return b.check(r)
 }
 
+// LineHints has the advice that depends on how NDJSON was sent: for content that is gzip, and for
+// several objects on one line.
+type LineHints struct{ Gzip, Joined string }
+
 // AddLines adds a record for each line of NDJSON.
-func (b *Batch) AddLines(content []byte) error {
+func (b *Batch) AddLines(content []byte, hints LineHints) error {
 	number := 0
 	for line := range bytes.Lines(content) {
 		number++
-		if err := b.addLine(line); err != nil {
+		if err := b.addLine(line, hints); err != nil {
 			return fmt.Errorf("line %d: %w", number, err)
 		}
 	}
 	return nil
 }
 
-func (b *Batch) addLine(line []byte) error {
+func (b *Batch) addLine(line []byte, hints LineHints) error {
 	in, err := Parse(b.call, recordtext.ParseJSON, line)
 	switch {
 	case err != nil:
-		return Invalid("%v", err).WithHint(lineHint(line))
+		return Invalid("%v", err).WithHint(hints.of(line))
 	case in == nil:
 		return nil
 	case in.Topic != "" && in.Topic != b.topic.Name() && !in.Consumed:
@@ -73,14 +77,14 @@ func (b *Batch) addLine(line []byte) error {
 	return b.Add(&in.Record)
 }
 
-func lineHint(line []byte) string {
+func (h LineHints) of(line []byte) string {
 	switch {
 	case bytes.HasPrefix(line, []byte("\x1f\x8b")):
-		return "the body is gzip: say so with Content-Encoding: gzip"
+		return h.Gzip
 	case bytes.HasPrefix(line, []byte("\xff\xfe")), bytes.HasPrefix(line, []byte("\xfe\xff")), bytes.Contains(line, []byte("{\x00")):
-		return "the body is UTF-16 or UTF-32: convert it to UTF-8, such as with iconv"
+		return "the text is UTF-16 or UTF-32: convert it to UTF-8, such as with iconv"
 	case bytes.Contains(line, []byte("}{")):
-		return "each line is one object; curl -d drops the line breaks of a file, and --data-binary keeps them"
+		return h.Joined
 	}
 	return cmp.Or(recordtext.JSONHint(line), `each line is one object, such as {"key":"k","value":"text"}; wrap your own objects with: jq -c '{value: .}'`)
 }

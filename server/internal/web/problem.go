@@ -71,11 +71,11 @@ func ProblemOf(err error) *Problem {
 	case code == kerr.TopicAuthorizationFailed, code == kerr.GroupAuthorizationFailed, code == kerr.ClusterAuthorizationFailed:
 		p.Status, p.Hint = http.StatusForbidden, "see: millrace acl --help"
 	case code == kerr.UnknownTopicOrPartition:
-		p.Status, p.Hint = http.StatusNotFound, "the API creates no topic; see: millrace topic create --help"
+		p.Status = http.StatusNotFound
 	case code == kerr.MessageTooLarge:
 		p.Status = http.StatusRequestEntityTooLarge
 	case code == kerr.ThrottlingQuotaExceeded:
-		p.Status, p.Hint = http.StatusTooManyRequests, "wait for the seconds in Retry-After"
+		p.Status, p.Hint = http.StatusTooManyRequests, fmt.Sprintf("try again in %d s", p.retrySeconds())
 	case code == kerr.InconsistentTopicID, code == kerr.OffsetOutOfRange:
 		p.Status = http.StatusConflict
 	case code == kerr.UnknownServerError:
@@ -88,11 +88,13 @@ func ProblemOf(err error) *Problem {
 	return p
 }
 
+func (p *Problem) retrySeconds() int { return int(p.RetryAfter/time.Second) + 1 }
+
 // AdviseRetry sets Retry-After if the same request may succeed later, and reports that.
 func (c *Call) AdviseRetry(p *Problem) bool {
 	passing := p.Status == http.StatusTooManyRequests || p.Status == http.StatusServiceUnavailable
 	if passing {
-		c.W.Header().Set("Retry-After", strconv.Itoa(int(p.RetryAfter/time.Second)+1))
+		c.W.Header().Set("Retry-After", strconv.Itoa(p.retrySeconds()))
 	}
 	return passing
 }
