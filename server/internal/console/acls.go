@@ -32,7 +32,8 @@ func questionFields(more ...kmsg.ACLOperation) []field {
 
 // readACL is the inverse of aclLink.
 func readACL(v url.Values) (a admin.ACL, err error) {
-	a = admin.ACL{Principal: principals.Of(strings.TrimPrefix(v.Get("user"), principals.Of(""))), Resource: v.Get("resource"), Host: strings.TrimSpace(v.Get("host")),
+	user, _ := principals.Name(v.Get("user"))
+	a = admin.ACL{Principal: principals.Of(user), Resource: v.Get("resource"), Host: strings.TrimSpace(v.Get("host")),
 		Prefixed: v.Get("prefixed") != "", Deny: v.Get("deny") != ""}
 	a.Operation, _ = kmsg.ParseACLOperation(v.Get("operation")) // Validate rejects what is unknown
 	a.ResourceType, _ = kmsg.ParseACLResourceType(v.Get("type"))

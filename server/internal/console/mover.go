@@ -17,8 +17,6 @@ const resultTime = 10 * time.Minute
 // mover runs one job of moves at a time, beyond the request that began it. The cluster completes the moves
 // in flight by itself; the job only begins the next ones.
 type mover struct {
-	running sync.WaitGroup
-
 	mu     sync.Mutex // guards the rest
 	owner  string
 	state  notice
@@ -44,7 +42,7 @@ func (m *mover) start(ctx context.Context, owner string, options admin.MoveOptio
 		defer m.mu.Unlock()
 		m.state.Text = fmt.Sprintf("%d of %d are done, and %d in flight.", len(p.Moves)-p.Running-p.Waiting, len(p.Moves), p.Running)
 	}
-	m.running.Go(func() {
+	go func() {
 		defer close(done)
 		defer cancel()
 		result, err := run(ctx, options)
@@ -56,7 +54,7 @@ func (m *mover) start(ctx context.Context, owner string, options admin.MoveOptio
 		} else if err != nil {
 			m.state = notice{Tone: bad, Title: "The moves have stopped; the same action goes on with them", Text: sentence(err.Error())}
 		}
-	})
+	}()
 	return nil
 }
 
@@ -80,7 +78,4 @@ func (m *mover) stop() {
 }
 
 // Wait returns when the console's job has ended. The broker must have begun to stop.
-func (c *Console) Wait() {
-	c.mover.stop()
-	c.mover.running.Wait()
-}
+func (c *Console) Wait() { c.mover.stop() }

@@ -61,9 +61,7 @@ func countIf[T any](items []T, counts func(T) bool) (n int) {
 	return n
 }
 
-func (p *page) isUp(b *metadata.Broker) bool {
-	return b.Node == p.config.Cluster.Node() || p.config.Cluster.Alive(b.Node)
-}
+func (p *page) isUp(b *metadata.Broker) bool { return p.config.Cluster.Alive(b.Node) }
 
 func overviewPage(p *page) error {
 	p.Title, p.Subtitle, p.Live = "Overview", "Cluster "+p.view.ClusterID(), true

@@ -181,7 +181,10 @@ func (p *page) Theme() string {
 }
 
 // User returns the caller's name.
-func (p *page) User() string { return strings.TrimPrefix(p.Subject.Principal, principals.Of("")) }
+func (p *page) User() string {
+	name, _ := principals.Name(p.Subject.Principal)
+	return name
+}
 
 // Broker says who serves the page.
 func (p *page) Broker() string {

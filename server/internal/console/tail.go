@@ -96,7 +96,7 @@ func (f *follower) Record(r *kgo.Record) error {
 		}
 		return nil
 	}
-	if time.Since(f.second) > time.Second && f.sent < tailBurst {
+	if time.Since(f.second) > time.Second {
 		f.second, f.sent = time.Now(), 0
 	}
 	if err := f.row("recordRow", recordRow{gateway.ExcerptOf(r)}); err != nil {

@@ -48,8 +48,12 @@ func Check(code int16, message *string) error {
 	if code == 0 {
 		return nil
 	}
+	return errorOf("", code, message)
+}
+
+func errorOf(prefix string, code int16, message *string) *Error {
 	known := kerr.TypedErrorForCode(code)
-	return errorf(known, "%s", *cmp.Or(message, &known.Description))
+	return &Error{Code: known, Message: prefix + *cmp.Or(message, &known.Description)}
 }
 
 // HasCode reports whether err is an Error with one of these codes.

@@ -4,7 +4,6 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -41,6 +40,7 @@ const (
 type Cluster interface {
 	Node() metadata.NodeID
 	Controller() (metadata.NodeID, bool)
+	// Alive reports whether a broker is this one, or one that it reaches.
 	Alive(metadata.NodeID) bool
 	View() *metadata.View
 	CaughtUp(context.Context) error
@@ -107,8 +107,7 @@ func partitionError(partition int32, code int16, message *string) *Error {
 	if code == 0 {
 		return nil
 	}
-	known := kerr.TypedErrorForCode(code)
-	return errorf(known, "partition %d: %s", partition, *cmp.Or(message, &known.Description))
+	return errorOf(fmt.Sprintf("partition %d: ", partition), code, message)
 }
 
 func unreachable(partition int32, why any) *Error {

@@ -44,7 +44,7 @@ const peerMemory = transport.DefaultPeerMemory / 2
 type Peers interface {
 	Node() metadata.NodeID
 	View() *metadata.View
-	// Alive reports whether this broker reaches another.
+	// Alive reports whether a broker is this one, or one that it reaches.
 	Alive(metadata.NodeID) bool
 	Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error)
 	Handle(method transport.Method, handler transport.Handler)

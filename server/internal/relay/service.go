@@ -62,7 +62,7 @@ func (s Service[Request, Response]) AskAll(ctx context.Context, wait time.Durati
 	}
 	results, asked := make(chan result, view.BrokerCount()), 0
 	for b := range view.Brokers() {
-		if b.Node == peers.Node() || peers.Alive(b.Node) {
+		if peers.Alive(b.Node) {
 			asked++
 			go func() { // not awaited, since this broker's own disk may hang; Stop waits for it
 				response, err := s.Ask(ctx, b.Node, request)

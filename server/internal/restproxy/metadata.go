@@ -15,7 +15,7 @@ import (
 func (p *Proxy) listBrokers(*web.Call) (any, error) {
 	var up []metadata.NodeID
 	for b := range p.cluster.View().Brokers() {
-		if b.Node == p.cluster.Node() || p.cluster.Alive(b.Node) {
+		if p.cluster.Alive(b.Node) {
 			up = append(up, b.Node)
 		}
 	}

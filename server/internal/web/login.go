@@ -47,7 +47,8 @@ func (g *Guard) acceptCertificate(c *Call) bool {
 		c.Subject.Principal, c.holds = g.Certificate(c.R)
 	}
 	if c.LoggedIn() {
-		g.Logins.AcceptedCertificate(c.Subject.Client, strings.TrimPrefix(c.Subject.Principal, principals.Of("")))
+		name, _ := principals.Name(c.Subject.Principal)
+		g.Logins.AcceptedCertificate(c.Subject.Client, name)
 	}
 	return c.LoggedIn()
 }
