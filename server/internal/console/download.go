@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"mime"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,7 +36,6 @@ func download(p *page) error {
 
 // export sends the records that a page lists, whole. It gathers them first, so that a file is complete.
 func export(p *page) error {
-	const maxRecords, maxBytes = 2000, 16 << 20
 	p.Title = "Export"
 	topic, err := p.openTopic(acl.Read)
 	if err == nil {
@@ -44,28 +44,55 @@ func export(p *page) error {
 	if err != nil {
 		return err
 	}
-	var out bytes.Buffer
-	write, mediaType, extension := recordtext.AppendJSON, "application/x-ndjson", ".ndjson"
+	write, mediaType, extension, head := recordtext.AppendJSON, "application/x-ndjson", ".ndjson", ""
 	if p.word("format") == "csv" {
 		write, mediaType, extension = appendCSV, "text/csv; charset=utf-8", ".csv"
-		out.WriteString("\ufeffpartition,offset,timestamp,key,value,encoding,headers\n") // spreadsheets need the mark
+		head = "\ufeffpartition,offset,timestamp,key,value,encoding,headers\n" // spreadsheets need the mark
 	}
-	for i, place := range p.posted["record"] {
-		partition, offset, _ := strings.Cut(place, ":")
-		err := p.withRecordAt(topic, partition, offset, func(r *kgo.Record) error {
-			before := out.Len()
-			if i < maxRecords && before+gateway.Memory(r) <= maxBytes {
-				return cmp.Or(write(&out, r), p.Reserve(out.Len()-before))
-			}
-			return web.Invalid("an export has %d records and %d MiB at most", maxRecords, maxBytes>>20).WithHint("use: " + commandOn("consume", r.Topic, "-e", "-f", "json"))
-		})
-		if err != nil {
-			return err
-		}
+	texts, err := p.gather(topic, p.posted["record"], write)
+	if err != nil {
+		return err
 	}
 	p.beginDownload(mediaType, topic.Name()+extension)
-	_, _ = p.Write(out.Bytes()) // fails only if the client is gone
+	_, _ = p.Write(slices.Concat(slices.Insert(texts, 0, []byte(head))...)) // fails only if the client is gone
 	return nil
+}
+
+// gather returns the texts of the listed records, each once, in the order of the list. It reads
+// them in the order of the logs, so that neighbors share a fetch.
+func (p *page) gather(topic *gateway.Topic, listed []string, write func(*bytes.Buffer, *kgo.Record) error) ([][]byte, error) {
+	const maxRecords, maxBytes = 2000, 16 << 20
+	tooLarge := web.Invalid("an export has %d records and %d MiB at most", maxRecords, maxBytes>>20).
+		WithHint("use: " + commandOn("consume", topic.Name(), "-e", "-f", "json"))
+	if len(listed) > maxRecords {
+		return nil, tooLarge
+	}
+	index, byPartition := map[place]int{}, map[int32][]int64{}
+	for i, text := range listed {
+		partition, offset, _ := strings.Cut(text, ":")
+		at, err := parsePlace(partition, offset)
+		if err != nil {
+			return nil, err
+		}
+		index[at], byPartition[at.partition] = i, append(byPartition[at.partition], at.offset)
+	}
+	texts, total := make([][]byte, len(listed)), 0
+	for partition, offsets := range byPartition {
+		slices.Sort(offsets)
+		err := topic.WithRecords(p.ctx, partition, slices.Compact(offsets), func(r *kgo.Record) error {
+			if total+gateway.Memory(r) > maxBytes {
+				return tooLarge
+			}
+			var out bytes.Buffer
+			err := write(&out, r)
+			texts[index[place{partition, r.Offset}]], total = out.Bytes(), total+out.Len()
+			return cmp.Or(err, p.Reserve(out.Len()))
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return texts, nil
 }
 
 func appendCSV(out *bytes.Buffer, r *kgo.Record) error {

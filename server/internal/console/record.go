@@ -95,16 +95,23 @@ func (p *page) withRecord(use func(*kgo.Record) error) error {
 	if err != nil {
 		return err
 	}
-	return p.withRecordAt(topic, p.query.Get("partition"), p.query.Get("offset"), use)
-}
-
-func (p *page) withRecordAt(topic *gateway.Topic, partitionText, offsetText string, use func(*kgo.Record) error) error {
-	partition, badPartition := number[int32]("partition", cmp.Or(partitionText, none))
-	offset, badOffset := number[int64]("offset", cmp.Or(offsetText, none))
-	if err := cmp.Or(badPartition, badOffset); err != nil {
+	at, err := parsePlace(p.query.Get("partition"), p.query.Get("offset"))
+	if err != nil {
 		return err
 	}
-	return topic.WithRecord(p.ctx, partition, offset, use)
+	return topic.WithRecord(p.ctx, at.partition, at.offset, use)
+}
+
+// place is where a record is in its topic.
+type place struct {
+	partition int32
+	offset    int64
+}
+
+func parsePlace(partitionText, offsetText string) (place, error) {
+	partition, badPartition := number[int32]("partition", cmp.Or(partitionText, none))
+	offset, badOffset := number[int64]("offset", cmp.Or(offsetText, none))
+	return place{partition, offset}, cmp.Or(badPartition, badOffset)
 }
 
 func recordPage(p *page) error {

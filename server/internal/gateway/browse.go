@@ -206,17 +206,8 @@ func (f recordsOnly) Record(r *kgo.Record) error { return f(r) }
 // Gap implements Visitor.
 func (recordsOnly) Gap(Gap) error { return nil }
 
-func (t *Topic) readRange(ctx context.Context, offsets offsetRange, visit recordsOnly) (err error) {
-	reader := t.NewReader(ctx, &Cursor{topic: t.meta.ID, ranges: []offsetRange{offsets}})
-	defer reader.Close()
-	for err == nil && !reader.CaughtUp() {
-		err = reader.Poll(leaderTimeout, visit)
-	}
-	return err
-}
-
-// readAhead is readRange that fetches the next response while it visits one. The memory of that one is
-// bounded only by the slots of Browse.
+// readAhead visits a range, and fetches the next response while it visits one. The memory of that
+// one is bounded only by the slots of Browse.
 func (t *Topic) readAhead(ctx context.Context, offsets offsetRange, visit recordsOnly) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var failure error
@@ -251,17 +242,38 @@ func (t *Topic) readAhead(ctx context.Context, offsets offsetRange, visit record
 
 // WithRecord calls use with one record, whose memory counts until use returns.
 func (t *Topic) WithRecord(ctx context.Context, partition int32, offset int64, use func(*kgo.Record) error) error {
+	return t.WithRecords(ctx, partition, []int64{offset}, use)
+}
+
+// WithRecords is WithRecord for ascending offsets. Those that are near each other share a fetch.
+func (t *Topic) WithRecords(ctx context.Context, partition int32, offsets []int64, use func(*kgo.Record) error) (err error) {
 	if err := t.checkPartition(partition); err != nil {
 		return err
 	}
-	var result error = errorf(kerr.OffsetOutOfRange, "partition %d has no record at offset %d: it is not written yet, was deleted or compacted, "+
-		"is a transaction's marker, or is not committed", partition, offset)
-	err := t.readRange(ctx, offsetRange{partition, offset, offset + 1}, func(r *kgo.Record) error {
-		result = use(r)
-		return errEnough
+	cursor := t.CursorAt(map[int32]int64{partition: 0})
+	reader, unread := t.NewReader(ctx, cursor), &cursor.ranges[0]
+	defer reader.Close()
+	var ofUse error
+	visit := recordsOnly(func(r *kgo.Record) error {
+		if r.Offset == offsets[0] {
+			if ofUse, offsets = use(r), offsets[1:]; ofUse != nil || len(offsets) == 0 {
+				return errEnough
+			}
+		}
+		return nil
 	})
-	if err == nil || err == errEnough || HasCode(err, kerr.OffsetOutOfRange) {
-		return result
+	for err == nil && len(offsets) > 0 && unread.next <= offsets[0] {
+		if unread.next = offsets[0]; reader.CaughtUp() {
+			break
+		}
+		err = reader.Poll(leaderTimeout, visit)
 	}
-	return err
+	switch {
+	case ofUse != nil || len(offsets) == 0:
+		return ofUse
+	case err != nil && !HasCode(err, kerr.OffsetOutOfRange):
+		return err
+	}
+	return errorf(kerr.OffsetOutOfRange, "partition %d has no record at offset %d: it is not written yet, was deleted or compacted, "+
+		"is a transaction's marker, or is not committed", partition, offsets[0])
 }
