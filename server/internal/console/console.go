@@ -43,8 +43,9 @@ type Config struct {
 // Console is an http.Handler.
 type Console struct {
 	*http.ServeMux
-	config Config
-	mover  mover
+	config  Config
+	mover   mover
+	samples samples
 }
 
 // route is a row of the console's table.

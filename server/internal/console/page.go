@@ -35,6 +35,7 @@ type page struct {
 
 	config        *Config
 	mover         *mover
+	samples       *samples
 	ctx           context.Context
 	view          *metadata.View
 	query, posted url.Values
@@ -43,7 +44,8 @@ type page struct {
 
 func (c *Console) newPage(ctx context.Context, call *web.Call, section string) *page {
 	call.W.Header().Set("Content-Security-Policy", contentPolicy)
-	return &page{Call: call, Section: section, config: &c.config, mover: &c.mover, ctx: ctx, view: c.config.Cluster.View(), query: call.R.URL.Query(), status: http.StatusOK}
+	return &page{Call: call, Section: section, config: &c.config, mover: &c.mover, samples: &c.samples,
+		ctx: ctx, view: c.config.Cluster.View(), query: call.R.URL.Query(), status: http.StatusOK}
 }
 
 // link is a link or a button. Denied says why it cannot be used.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/gateway"
 	"github.com/millrace/millrace/server/internal/history"
@@ -75,7 +77,8 @@ func (p *page) topicHref(name string) string {
 	return to("records", "topic", name)
 }
 
-func (p *page) measureTopics(rows []*topicRow) {
+// measureTopics fills in the rows, and returns all groups, which it has had to measure.
+func (p *page) measureTopics(rows []*topicRow) []*group {
 	var states map[metadata.NodeID]history.Broker
 	var asking sync.WaitGroup
 	asking.Go(func() { states = p.config.History.Brokers(p.ctx, true) })
@@ -102,6 +105,7 @@ func (p *page) measureTopics(rows []*topicRow) {
 		}
 	}
 	p.warnUnless(complete && len(states) == p.view.BrokerCount())
+	return all
 }
 
 func (p *page) warnUnless(complete bool) {
@@ -138,13 +142,12 @@ func topicPage(p *page) error {
 	name, row := topic.Name(), &topicRow{Topic: topic.Metadata()}
 	p.Live, p.Buttons = true, []link{p.button("Add partitions", to("add-partitions", "topic", name), "", onTopic(acl.Alter, name)),
 		p.button("Delete", to("delete-topic", "topic", name), "danger", onTopic(acl.Delete, name))}
-	p.measureTopics([]*topicRow{row})
+	all := p.measureTopics([]*topicRow{row})
 	partitions := p.partitionsOf(row.Topic)
 	traffic, _ := p.trafficCharts(row.ID)
 	p.add(stats{{"Partitions", count(len(partitions)), plural(len(row.Partitions[0].Replicas), "replica") + " each"},
-		{"Size", size(row.bytes), "of all replicas"}, p.compression(partitions), {"Groups", count(row.groups), "with committed offsets"}}, traffic)
+		{"Size", size(row.bytes), "of all replicas"}, p.compression(row.ID, partitions), {"Groups", count(row.groups), "with committed offsets"}}, traffic)
 	if row.groups > 0 {
-		all, _ := p.groups()
 		p.addGroups(newGroupTable("Groups"), slices.DeleteFunc(all, func(g *group) bool {
 			return !slices.ContainsFunc(g.Lags, func(l history.Lag) bool { return l.Topic == name })
 		}))
@@ -180,9 +183,12 @@ func ledNumbers(all []partition) (led []int32) {
 }
 
 // compression asks the leaders of the first partitions for a sample, which they read from their disks.
-func (p *page) compression(partitions []partition) stat {
+func (p *page) compression(topic segment.TopicID, partitions []partition) stat {
 	if !p.may(acl.OnCluster(acl.Describe)) {
 		return stat{"Compression", none, "needs Describe on the cluster"}
+	}
+	if recent, exists := p.samples.get(topic); exists {
+		return recent
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, time.Second)
 	defer cancel()
@@ -194,10 +200,40 @@ func (p *page) compression(partitions []partition) stat {
 			continue
 		}
 		if u := usageIn(response.(*kmsg.DescribeLogDirsResponse)); u.SampledBytes > 0 {
-			return stat{"Compression", fmt.Sprintf("%.1f×", float64(u.SampledPlainBytes)/float64(u.SampledBytes)), fmt.Sprint("in a sample of partition ", q.number)}
+			ratio := stat{"Compression", fmt.Sprintf("%.1f×", float64(u.SampledPlainBytes)/float64(u.SampledBytes)), fmt.Sprint("in a sample of partition ", q.number)}
+			p.samples.put(topic, ratio)
+			return ratio
 		}
 	}
 	return stat{"Compression", none, "no sample"}
+}
+
+// samples keeps the compression of topics for a minute, since a live page asks every few seconds.
+type samples struct {
+	mu  sync.Mutex
+	all map[segment.TopicID]sample // guarded by mu
+}
+
+type sample struct {
+	stat
+	taken time.Time
+}
+
+func (s *samples) get(topic segment.TopicID) (stat, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.all, func(_ segment.TopicID, old sample) bool { return time.Since(old.taken) > time.Minute })
+	found, exists := s.all[topic]
+	return found.stat, exists
+}
+
+func (s *samples) put(topic segment.TopicID, ratio stat) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.all == nil {
+		s.all = map[segment.TopicID]sample{}
+	}
+	s.all[topic] = sample{ratio, time.Now()}
 }
 
 func usageIn(r *kmsg.DescribeLogDirsResponse) (usage log.Usage) {
