@@ -192,27 +192,37 @@ func (c *consumer) seek(_ context.Context, op operation) (any, error) {
 	return nil, nil
 }
 
-func (c *consumer) seekToEdge(ctx context.Context, op operation) (any, error) {
+func (c *consumer) seekToEdge(ctx context.Context, op operation) (_ any, err error) {
 	edge := gateway.Start
 	if strings.HasSuffix(op.Route, "/end") {
 		edge = gateway.End
 	}
-	op.Body.Offsets = nil
-	for _, at := range op.Body.Partitions {
-		offset, err := c.offsetOf(ctx, at, edge)
-		if err != nil {
-			return nil, err
-		}
-		op.Body.Offsets = append(op.Body.Offsets, gateway.Committed{TopicPartition: at, Offset: offset})
+	if op.Body.Offsets, err = c.offsetsOf(ctx, op.Body.Partitions, edge); err != nil {
+		return nil, err
 	}
 	return c.seek(ctx, op)
 }
 
-func (c *consumer) offsetOf(ctx context.Context, at gateway.TopicPartition, edge gateway.Position) (int64, error) {
-	topic, err := c.open(ctx, at.Topic)
-	if err != nil {
-		return 0, err
+// offsetsOf looks up the partitions of each topic together.
+func (c *consumer) offsetsOf(ctx context.Context, partitions []gateway.TopicPartition, edge gateway.Position) (all []gateway.Committed, _ error) {
+	byTopic := map[string][]int32{}
+	for _, at := range partitions {
+		byTopic[at.Topic] = append(byTopic[at.Topic], at.Partition)
 	}
-	offsets, err := topic.Offsets(ctx, []int32{at.Partition}, edge)
-	return offsets[at.Partition], err
+	for name, numbers := range byTopic {
+		topic, err := c.open(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		for some := range slices.Chunk(numbers, gateway.MaxPartitions) {
+			offsets, err := topic.Offsets(ctx, some, edge)
+			if err != nil {
+				return nil, err
+			}
+			for partition, offset := range offsets {
+				all = append(all, gateway.Committed{TopicPartition: gateway.TopicPartition{Topic: name, Partition: partition}, Offset: offset})
+			}
+		}
+	}
+	return all, nil
 }

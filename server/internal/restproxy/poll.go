@@ -20,11 +20,18 @@ import (
 const (
 	// responseBytes bounds a response, but for its first record.
 	responseBytes = 1 << 20
-	// pollPause is the time between two rounds over several topics. A single one gets a long poll.
+	// pollPause is how long a round over a consumer's topics takes while they have no records.
 	pollPause = 100 * time.Millisecond
+	// longPollTopics bounds the topics of a consumer that waits by long polls, each of which holds
+	// memory at a leader. One with more fetches them anew in each round.
+	longPollTopics = 8
 )
 
-var errFull = errors.New("the response is full")
+// These end a poll early, and are no failures.
+var (
+	errFull  = errors.New("the response is full")
+	errReset = errors.New("a position was reset")
+)
 
 type consumed struct {
 	Topic     string   `json:"topic"`
@@ -64,18 +71,9 @@ func (c *consumer) records(ctx context.Context, op operation) (any, error) {
 		topics[at.Topic][at.Partition] = p.next
 	}
 	p := &poll{consumer: c, found: []consumed{}, room: op.MaxBytes}
-	if len(topics) != 1 {
-		op.Wait = 0
-	}
-	for name, offsets := range topics { // in random order, so that none starves
-		if err := p.read(ctx, name, offsets, time.Now().Add(op.Wait)); err != nil && len(p.found) == 0 {
-			return nil, err
-		} else if err != nil { // what has failed fails again in a later poll
-			break
-		}
-	}
-	if len(topics) != 1 && len(p.found) == 0 {
-		<-time.After(pollPause)
+	// If there are records, what has failed fails again in a later poll.
+	if err := p.read(ctx, topics, time.Now().Add(op.Wait)); err != nil && err != errReset && len(p.found) == 0 {
+		return nil, err
 	}
 	if ctx.Err() != nil { // the client has hung up, and gets none of them
 		for _, r := range slices.Backward(p.found) {
@@ -91,6 +89,7 @@ func (c *consumer) findPositions(ctx context.Context) error {
 	committed := sync.OnceValues(func() (map[gateway.TopicPartition]gateway.Committed, error) {
 		return c.client().Committed(ctx, c.id.Group)
 	})
+	var uncommitted []gateway.TopicPartition
 	for at, p := range c.positions {
 		if now, exists := c.proxy.cluster.View().TopicNamed(at.Topic); exists && now.ID != p.topic {
 			*p = *newPosition(now.ID) // the topic was deleted and created again
@@ -107,54 +106,86 @@ func (c *consumer) findPositions(ctx context.Context) error {
 		case c.reset == nil:
 			return coded(codeIllegalState, "partition %d of topic %q has no committed offset, and auto.offset.reset is none", at.Partition, at.Topic)
 		default:
-			offset, err := c.offsetOf(ctx, at, *c.reset)
-			if err != nil {
-				return err
-			}
-			p.next = offset
+			uncommitted = append(uncommitted, at)
 		}
 	}
-	return nil
-}
-
-func (p *poll) read(ctx context.Context, name string, offsets map[int32]int64, deadline time.Time) error {
-	topic, err := p.open(ctx, name)
-	if err != nil {
-		return err
-	}
-	cursor := topic.CursorAt(offsets)
-	reader := topic.NewReader(ctx, cursor)
-	defer reader.Close()
-	for patience := time.Now().Add(shortPoll); ; {
-		if len(p.found) == 0 && reader.CaughtUp() && time.Now().After(deadline) || len(p.found) > 0 && (reader.CaughtUp() || time.Now().After(patience)) {
-			break
-		}
-		err := reader.Poll(pollPause, p)
-		if failure, ok := errors.AsType[*gateway.Error](err); ok && failure.Code == kerr.OffsetOutOfRange {
-			return p.resetBeyondEnd(ctx, topic, failure.Partition)
-		} else if err != nil {
-			return err
-		}
-	}
-	for partition, offset := range cursor.Offsets() { // past markers and aborted records
-		p.positions[gateway.TopicPartition{Topic: name, Partition: partition}].next = offset
-	}
-	return nil
+	return c.resetPositions(ctx, uncommitted...)
 }
 
 var errOutOfRange = coded(codeIllegalState, "a position is outside its partition's log, and auto.offset.reset is none: set another with positions")
 
-// resetBeyondEnd resets the one position that a leader has rejected. Others may be beyond the last
-// stable offset, and valid all the same.
-func (p *poll) resetBeyondEnd(ctx context.Context, topic *gateway.Topic, partition int32) error {
-	if p.reset == nil {
+func (c *consumer) resetPositions(ctx context.Context, partitions ...gateway.TopicPartition) error {
+	switch {
+	case len(partitions) == 0:
+		return nil
+	case c.reset == nil:
 		return errOutOfRange
 	}
-	offsets, err := topic.Offsets(ctx, []int32{partition}, *p.reset)
-	if err == nil {
-		p.positions[gateway.TopicPartition{Topic: topic.Name(), Partition: partition}].next = offsets[partition]
+	offsets, err := c.offsetsOf(ctx, partitions, *c.reset)
+	for _, o := range offsets {
+		c.positions[o.TopicPartition].next = o.Offset
 	}
 	return err
+}
+
+// source is a topic that a poll reads.
+type source struct {
+	*gateway.Reader
+	topic  string
+	cursor *gateway.Cursor
+}
+
+// read takes what the topics have, and if that is nothing waits for records until the deadline.
+func (p *poll) read(ctx context.Context, topics map[string]map[int32]int64, deadline time.Time) error {
+	var waiting []source
+	for name, offsets := range topics { // in random order, so that none starves
+		topic, err := p.open(ctx, name)
+		if err != nil {
+			return err
+		}
+		cursor := topic.CursorAt(offsets)
+		s := source{topic.NewReader(ctx, cursor), name, cursor}
+		release := sync.OnceFunc(s.Close)
+		defer release()
+		if err := p.catchUp(ctx, s, pollPause); err != nil {
+			return err
+		}
+		if len(p.found) == 0 && len(topics) <= longPollTopics {
+			waiting = append(waiting, s)
+		} else {
+			release()
+		}
+	}
+	for i := 0; len(p.found) == 0 && time.Now().Before(deadline); i++ {
+		if len(waiting) == 0 {
+			<-time.After(pollPause)
+			break
+		}
+		if err := p.catchUp(ctx, waiting[i%len(waiting)], pollPause/time.Duration(len(waiting))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// catchUp reads a topic to its end. With records in hand it does not wait long for a slow leader.
+func (p *poll) catchUp(ctx context.Context, s source, wait time.Duration) error {
+	for patience := time.Now().Add(shortPoll); ; {
+		err := s.Poll(wait, p)
+		if failure, ok := errors.AsType[*gateway.Error](err); ok && failure.Code == kerr.OffsetOutOfRange {
+			// Only this one: others may be beyond the last stable offset, and valid all the same.
+			return cmp.Or(p.resetPositions(ctx, gateway.TopicPartition{Topic: s.topic, Partition: failure.Partition}), errReset)
+		} else if err != nil {
+			return err
+		}
+		if s.CaughtUp() || len(p.found) > 0 && time.Now().After(patience) {
+			break
+		}
+	}
+	for partition, offset := range s.cursor.Offsets() { // past markers and aborted records
+		p.positions[gateway.TopicPartition{Topic: s.topic, Partition: partition}].next = offset
+	}
+	return nil
 }
 
 // Gap implements gateway.Visitor. Even with latest, the consumer goes on at the oldest record that is left.
