@@ -40,6 +40,7 @@ func (b *Broker) addRoutes(config *httpapi.Config, live *configs.Live) {
 		}),
 	})
 	recorder := history.New(history.Config{Relay: b.relay, View: cluster.View, Storage: b.host, Meters: b.meters, Groups: b.api.Groups(),
+		OnDemand: guard.Mode == configs.HTTPOff,
 		Process: func() (int, []tags.Warning) {
 			p := b.process()
 			return p.Connections, p.Warnings

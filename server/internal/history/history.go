@@ -4,6 +4,7 @@ package history
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/replication"
@@ -43,6 +44,9 @@ type Config struct {
 	Groups  *groups.Coordinator
 	// Process returns the number of clients' connections, and the broker's warnings.
 	Process func() (connections int, warnings []tags.Warning)
+	// OnDemand delays the samples until a console first asks. A broker whose own console is off may
+	// still be shown in that of another.
+	OnDemand bool
 }
 
 // Recorder is safe for concurrent use.
@@ -51,6 +55,9 @@ type Recorder struct {
 	rings  rings
 	lag    lagTracker
 
+	firstAsk sync.Once
+	asked    chan struct{} // see Config.OnDemand
+
 	seriesOf relay.Service[seriesRequest, [][]float32]
 	brokerOf relay.Service[bool, Broker]
 	groupsOf relay.Service[groupsRequest, groupsResponse]
@@ -58,11 +65,18 @@ type Recorder struct {
 
 // New returns a Recorder, before the relay has started.
 func New(config Config) *Recorder {
-	r := &Recorder{config: config, rings: rings{all: map[Key]*ring{}}, lag: lagTracker{watched: map[string]time.Time{}}}
-	r.seriesOf = relay.Register(config.Relay, "series", func(_ context.Context, q seriesRequest) [][]float32 { return r.rings.read(q) })
-	r.brokerOf = relay.Register(config.Relay, "broker", r.describeBroker)
-	r.groupsOf = relay.Register(config.Relay, "groups", r.describeGroups)
+	r := &Recorder{config: config, rings: rings{all: map[Key]*ring{}}, lag: lagTracker{watched: map[string]time.Time{}}, asked: make(chan struct{})}
+	r.seriesOf = register(r, "series", func(_ context.Context, q seriesRequest) [][]float32 { return r.rings.read(q) })
+	r.brokerOf = register(r, "broker", r.describeBroker)
+	r.groupsOf = register(r, "groups", r.describeGroups)
 	return r
+}
+
+func register[Request, Response any](r *Recorder, name string, serve func(context.Context, Request) Response) relay.Service[Request, Response] {
+	return relay.Register(r.config.Relay, name, func(ctx context.Context, q Request) Response {
+		r.firstAsk.Do(func() { close(r.asked) })
+		return serve(ctx, q)
+	})
 }
 
 // stepAt numbers the steps by the clock, so that those of all brokers line up.
@@ -70,6 +84,12 @@ func stepAt(t time.Time) int64 { return t.UnixNano() / int64(Step) }
 
 // Run takes samples until ctx ends.
 func (r *Recorder) Run(ctx context.Context) {
+	if r.config.OnDemand {
+		select {
+		case <-r.asked:
+		case <-ctx.Done():
+		}
+	}
 	var before map[Key]int64
 	for last := time.Now(); ; {
 		select {
