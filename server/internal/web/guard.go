@@ -53,7 +53,7 @@ func (g *Guard) admit(c *Call, audience Audience) (responded bool, err error) {
 		return false, Errorf(http.StatusForbidden, "the console and the HTTP API are off: %s=off", configs.HTTPAPIKey)
 	case g.Mode != configs.HTTPOpen && !g.HasLogin && !g.Loopback:
 		return false, Errorf(http.StatusForbidden, "the console and the HTTP API are closed, since other machines can reach this address and the cluster has no login").
-			WithHint("set up a login, or let everybody who reaches it read and write with " + configs.HTTPAPIKey + "=open")
+			WithHint("set up a login, or let everybody who reaches it read, write and administer the cluster with " + configs.HTTPAPIKey + "=open")
 	}
 	if done, err := g.checkOrigin(c.W, c.R, audience); done || err != nil {
 		return done, err
