@@ -181,6 +181,11 @@ func (p *poll) catchUp(ctx context.Context, s source, wait time.Duration) error 
 		if s.CaughtUp() || len(p.found) > 0 && time.Now().After(patience) {
 			break
 		}
+		// This fails for a caller who is throttled by now. The Reader would wait for up to a minute,
+		// in which the consumer sends no heartbeat.
+		if _, err := p.open(ctx, s.topic); gateway.HasCode(err, kerr.ThrottlingQuotaExceeded) {
+			return err
+		}
 	}
 	for partition, offset := range s.cursor.Offsets() { // past markers and aborted records
 		p.positions[gateway.TopicPartition{Topic: s.topic, Partition: partition}].next = offset
