@@ -116,6 +116,74 @@ func TestConsolePagesHaveEachRecordOnce(t *testing.T) {
 	c.with("Host: elsewhere.example").want("GET", "/ui/", "", 421)
 }
 
+// Of 3,000 offsets, compaction leaves some at each end, with a hole of many pages between them.
+func TestConsolePagesAndExportsACompactedTopic(t *testing.T) {
+	b := openBroker(t, withKeys(testConfig(t), "log.cleanup.policy=compact log.cleaner.max.compaction.lag.ms=1 log.cleaner.backoff.ms=20 "+
+		"millrace.cleaner.horizon.interval.ms=10 log.retention.check.interval.ms=20"))
+	createTopic1(t, apitest.NewClient(t, []string{b.KafkaAddr()}), "t", 1, 1)
+	c := apiClient{TB: t, broker: b}
+	var want []string
+	for hundred := range 30 {
+		var lines strings.Builder
+		for i := 100 * hundred; i < 100*(hundred+1); i++ {
+			key := "replaced"
+			if i%7 == 1 && (i < 500 || i > 2500) {
+				key = fmt.Sprint(i)
+			}
+			if fmt.Fprintf(&lines, `{"key":%q,"value":"v%d"}`+"\n", key, i); key != "replaced" || i == 2999 {
+				want = append(want, fmt.Sprint(i))
+			}
+		}
+		c.with(asLines).want("POST", recordsOfT, lines.String(), 200)
+	}
+	apitest.Eventually(t, "the topic is compacted", func() bool {
+		values, _ := c.values("")
+		return len(values) == len(want)
+	})
+	for _, query := range []string{"", "q=v"} {
+		forward, backward := c.browse(query + "&from=start")["0"], c.browse(query)["0"]
+		if slices.Reverse(backward); !slices.Equal(forward, want) || !slices.Equal(backward, want) {
+			t.Errorf("%q: forward %v, backward %v, want %v", query, forward, backward, want)
+		}
+	}
+	text, _ := c.want("POST", "/ui/export?topic=t", "record=0:2999&record=0:1&record=0:8", 200)
+	wantText(t, regexp.MustCompile(`v\d+`).FindAllString(text, -1), "[v2999 v1 v8]")
+	for _, offset := range []string{"2", "1500", "3000", "3001", "9223372036854775807"} {
+		c.want("POST", "/ui/export?topic=t", "record=0:1&record=0:"+offset, 409, "no record at offset "+offset)
+		c.want("GET", "/ui/record?topic=t&partition=0&offset="+offset, "", 409, "no record at offset "+offset)
+	}
+	c.want("POST", "/ui/export?topic=t", strings.Repeat("record=0:1&", 2001), 400, "2000 records")
+}
+
+func TestConsoleShowsRecordsAsText(t *testing.T) {
+	c, _ := openAPIBroker(t, 1)
+	c.want("POST", recordsOfT+"?key=<i>&header=<i>:<i>", "<i>\u202e", 200)
+	if text, _ := c.want("GET", "/ui/records?topic=t", "", 200, `&lt;i&gt;\u202e`); strings.Contains(text, "<i>") || strings.Contains(text, "\u202e") {
+		t.Errorf("a record has become markup:\n%s", text)
+	}
+	c.want("POST", "/ui/upload?topic=t", "as=json&file={}{}", 400, "a line of its own")
+}
+
+func TestConsoleListsOnlyWhatTheUserMayDescribe(t *testing.T) {
+	b := openBroker(t, httpLoginConfig(t, "millrace.authorizer=enforce", "super.users=User:root"))
+	changeUser(t, b, "root", "r")
+	changeUser(t, b, "alice", "a")
+	c := apiClient{TB: t, broker: b}
+	root, alice := c.as("root:r"), c.as("alice:a")
+	root.want("POST", "/ui/create-topic", "name=secret-topic", 200)
+	for _, group := range []string{"billing", "secret-group"} {
+		root.want("POST", "/consumers/"+group, `{"name":"c"}`, 200)
+		root.want("POST", "/consumers/"+group+"/instances/c/offsets", `{"offsets":[{"topic":"secret-topic","partition":0,"offset":-1}]}`, 200)
+	}
+	root.want("POST", "/ui/add-acl", "user=alice&operation=Describe&type=group&resource=billing", 200)
+	for _, path := range []string{"/ui/groups", "/ui/group?id=billing"} {
+		root.want("GET", path, "", 200, "secret-topic")
+		if text, _ := alice.want("GET", path, "", 200, "billing"); strings.Contains(text, "secret") {
+			t.Errorf("%s names %s", path, regexp.MustCompile(`secret-\w+`).FindAllString(text, -1))
+		}
+	}
+}
+
 // BenchmarkSearchRatio searches 1 KiB events for a text that none has, and consumes them, in turn.
 func BenchmarkSearchRatio(b *testing.B) {
 	const count = 200_000

@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -60,7 +62,11 @@ func (c apiClient) send(method, path, body string) *http.Response {
 		request.Header.Add(name, value)
 	}
 	request.Close, request.Host = true, request.Header.Get("Host")
-	response, err := (&http.Client{Timeout: time.Minute, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}).Do(request)
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
+		return c.broker.config.Dial(ctx, address)
+	} // the network may be virtual
+	response, err := (&http.Client{Timeout: time.Minute, Transport: &http.Transport{DialContext: dial},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}).Do(request)
 	apitest.Must(c, err)
 	c.Cleanup(func() { response.Body.Close() })
 	return response
@@ -195,7 +201,7 @@ func TestHTTPMistakesWriteNothing(t *testing.T) {
 	} {
 		c.with(row.header).want("POST", recordsOfT+row.query, row.body, row.status, row.text, `"outcome":"not_written"`)
 	}
-	c.want("POST", "topics/none/records", good, 404, "does not exist")
+	c.want("POST", "topics/none/records", good, 404, "does not exist", "creates no topic")
 	c.want("PUT", recordsOfT, good, 405, "GET and POST")
 	for _, query := range []string{"cursor=abc", "cursor=", "from=yesterday", "wait=5", "limit=0", "partition=1", "values=xml"} {
 		c.want("GET", recordsOfT+"?"+query, "", 400, strings.Split(query, "=")[0])

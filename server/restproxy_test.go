@@ -1,8 +1,16 @@
 package server
 
 import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
@@ -16,6 +24,8 @@ func TestRESTProxy(t *testing.T) {
 		apiClient{TB: t, broker: brokers[turn%3]}.with("Content-Type: application/vnd.kafka.json.v2+json").want(method, path, body, status, texts...)
 	}
 	want("POST", "/topics/t", `{"records":[{"value":1},{"vaule":2}]}`, 422, "record 2")
+	want("POST", "/topics/t", `{"records":[{"headers":[{"key":"\ud83d"}]}]}`, 422, "half a character")
+	want("POST", "/v3/clusters/"+brokers[0].Info().Cluster+"/topics/t/records", `{"value":{"type":"STRING","data":"\ud83d"}}`, 422, "half a character")
 	want("POST", "/topics/none", `{"records":[{"value":1}]}`, 404, "40401")
 	want("POST", "/topics/t/partitions/1", `{"records":[{"value":1}]}`, 404, "40402")
 	want("POST", "/topics/t", `{"records":[{"key":"k","value":{"n": 9223372036854775807}},{"value":null}]}`, 200, `{"partition":0,"offset":1,"error_code":null`)
@@ -47,4 +57,90 @@ func TestRESTProxy(t *testing.T) {
 	want("DELETE", instance+"/subscription", "", 204)
 	want("POST", instance+"/subscription", `{"topic_pattern":"t.*"}`, 204)
 	want("GET", poll+"&max_bytes=1", "", 200, `"offset":1}]`)
+}
+
+// subscribe creates a consumer in group g, and returns its path.
+func (c apiClient) subscribe(name string, topics ...string) string {
+	c.Helper()
+	path := "/consumers/g/instances/" + name
+	c.want("POST", "/consumers/g", `{"name":"`+name+`","format":"json","auto.offset.reset":"earliest"}`, 200)
+	c.want("POST", path+"/subscription", `{"topics":["`+strings.Join(topics, `","`)+`"]}`, 204)
+	return path
+}
+
+func (c apiClient) awaitAssignment(consumer string, partitions int) {
+	c.Helper()
+	apitest.Eventually(c, fmt.Sprint(consumer, " has ", partitions, " partitions"), func() bool {
+		text, _ := c.want("GET", consumer+"/assignments", "", 200)
+		return strings.Count(text, `"topic"`) == partitions
+	})
+}
+
+func TestRESTProxyKeepsAPositionBehindAnOpenTransaction(t *testing.T) {
+	c, _ := openAPIBroker(t, 2)
+	c.want("POST", recordsOfT+"?partition=0", `"handled"`, 200)
+	c.want("POST", recordsOfT+"?partition=1", `"again"`, 200)
+	producer := apitest.NewClient(t, []string{c.broker.KafkaAddr()}, kgo.TransactionalID("x"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	apitest.Must(t, producer.BeginTransaction())
+	apitest.Must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr())
+	consumer := c.subscribe("c", "t")
+	c.awaitAssignment(consumer, 2)
+	c.want("POST", consumer+"/positions", `{"offsets":[{"topic":"t","partition":0,"offset":2},{"topic":"t","partition":1,"offset":99}]}`, 204)
+	c.want("GET", consumer+"/records?timeout=30000", "", 200, `[{"topic":"t","key":null,"value":"again","partition":1,"offset":0}]`)
+}
+
+// A Kafka client has used up the quota, so the poll learns of it only from its fetch.
+func TestRESTProxyTellsAThrottledPollHowLongToWait(t *testing.T) {
+	c, _ := openAPIBroker(t, 1)
+	c.want("POST", recordsOfT, strings.Repeat("1", 100_000), 200)
+	consumer := c.subscribe("c", "t")
+	c.awaitAssignment(consumer, 1)
+	applyCommand(t, c.broker, &metadata.AlterQuotas{Entity: metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: "ANONYMOUS"}},
+		Set: map[string]float64{"consumer_byte_rate": 1}})
+	read(t, []string{c.broker.KafkaAddr()}, "t", 1)
+	_, h := c.want("GET", consumer+"/records", "", 429, "over its quota")
+	if seconds, _ := strconv.Atoi(h.Get("Retry-After")); seconds < 2 {
+		t.Errorf("Retry-After is %d", seconds)
+	}
+}
+
+// Each consumer lives on a broker of its own, and is used through the third.
+func TestRESTProxyRebalance(t *testing.T) {
+	_, brokers, addrs := openThree(t)
+	topics := []string{"t", "u"}
+	for _, name := range topics {
+		createTopic1(t, apitest.NewClient(t, addrs), name, 2, 3)
+	}
+	c, written, seen := apiClient{TB: t, broker: brokers[2]}, map[int]int{}, map[int]int{}
+	round := func(consumers ...string) {
+		t.Helper()
+		for _, consumer := range consumers {
+			c.awaitAssignment(consumer, 4/len(consumers))
+		}
+		for i := range 4 {
+			c.want("POST", fmt.Sprintf("topics/%s/records?partition=%d", topics[i/2], i%2), fmt.Sprint(len(written)), 200)
+			written[len(written)] = 1
+		}
+		apitest.Eventually(t, "all is read, and committed by a further poll", func() bool {
+			complete := len(seen) == len(written)
+			for _, consumer := range consumers {
+				var records []struct{ Value int }
+				text, _ := c.want("GET", consumer+"/records?timeout=100", "", 200)
+				apitest.Must(t, json.Unmarshal([]byte(text), &records))
+				for _, r := range records {
+					seen[r.Value]++
+				}
+			}
+			return complete
+		})
+		if !maps.Equal(seen, written) {
+			t.Fatalf("the values were read so often: %v", seen)
+		}
+	}
+	first := apiClient{TB: t, broker: brokers[0]}.subscribe("first", topics...)
+	round(first)
+	second := apiClient{TB: t, broker: brokers[1]}.subscribe("second", topics...)
+	round(first, second)
+	c.want("DELETE", first, "", 204)
+	round(second)
 }

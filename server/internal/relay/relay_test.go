@@ -1,0 +1,55 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// mirror hands a broker's calls to its own handler, as if they came from a peer.
+type mirror struct {
+	Peers
+	handler transport.Handler
+}
+
+func (*mirror) Node() metadata.NodeID { return 1 }
+
+func (m *mirror) Handle(_ transport.Method, handler transport.Handler) { m.handler = handler }
+
+func (m *mirror) Call(ctx context.Context, _ metadata.NodeID, class transport.Class, method transport.Method, body []byte) (reply []byte, err error) {
+	m.handler(transport.NewRequest(ctx, transport.Peer{Cluster: "c"}, class, method, body,
+		func(bodies [][]byte, failure error) { reply, err = slices.Concat(bodies...), failure }))
+	return reply, err
+}
+
+func TestRequestsOfPeersAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, proceed := New(t.Context(), &mirror{}, nil, slog.Default()), make(chan bool)
+		service := Register(r, "wait", func(context.Context, []byte) bool { return <-proceed })
+		r.Start()
+		results := make(chan error)
+		for range 2 { // the second round needs the memory of the first
+			for range 3 {
+				go func() {
+					_, err := service.Ask(t.Context(), 2, make([]byte, peerMemory/3))
+					results <- err
+				}()
+			}
+			if err := <-results; !errors.Is(err, ErrNotSent) {
+				t.Fatalf("the request beyond the bound: %v", err)
+			}
+			for range 2 {
+				proceed <- true
+				if err := <-results; err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	})
+}
