@@ -74,6 +74,8 @@ type groupPosition struct {
 }
 
 type lagTracker struct {
+	timestamps Timestamps
+
 	mu      sync.Mutex
 	watched map[string]time.Time        // by group: when somebody last looked
 	stalled map[groupPosition]time.Time // since when; replaced by each sample, and never changed
@@ -147,13 +149,13 @@ func (r *Recorder) fillLags(ctx context.Context, all []Group, positions []replic
 		return r.config.Storage.Backlogs(ctx, positions, dated)
 	}
 	counts := ask(positions, false)
-	var lagging []replication.Position
-	for at, b := range counts {
-		if dated && b.Records > 0 {
-			lagging = append(lagging, at)
-		}
+	var dates map[replication.Position]UnreadRecord
+	if dated {
+		dates = r.lag.timestamps.Lookup(slices.Collect(maps.Values(counts)),
+			func(missing []replication.Position) map[replication.Position]replication.Backlog {
+				return ask(missing, true)
+			})
 	}
-	dates := ask(lagging, true)
 	r.lag.mu.Lock()
 	stalled := r.lag.stalled
 	r.lag.mu.Unlock()
@@ -163,7 +165,7 @@ func (r *Recorder) fillLags(ctx context.Context, all []Group, positions []replic
 			if b, known := counts[at]; known {
 				l.Next, l.Records = int64(b.From), b.Records
 			}
-			if b, known := dates[at]; l.Records == 0 || known && b.Records == 0 { // only markers are left
+			if b, known := dates[at]; l.Records == 0 || known && b.NoneIn > 0 { // only markers are left
 				l.Seconds = 0
 			} else if known && b.Timestamp >= 0 {
 				l.Seconds = max(time.Since(time.UnixMilli(b.Timestamp)).Seconds(), 0.001)

@@ -66,6 +66,7 @@ type Recorder struct {
 // New returns a Recorder, before the relay has started.
 func New(config Config) *Recorder {
 	r := &Recorder{config: config, rings: rings{all: map[Key]*ring{}}, lag: lagTracker{watched: map[string]time.Time{}}, asked: make(chan struct{})}
+	r.lag.timestamps.Keep = 2 * lagSteps * Step // pages ask for other groups between two samples
 	r.seriesOf = register(r, "series", func(_ context.Context, q seriesRequest) [][]float32 { return r.rings.read(q) })
 	r.brokerOf = register(r, "broker", r.describeBroker)
 	r.groupsOf = register(r, "groups", r.describeGroups)

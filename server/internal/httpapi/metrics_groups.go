@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/history"
 )
 
 // A group's series come from its coordinator alone. Its lag in a topic is that of the partitions in
@@ -65,20 +66,9 @@ func (b brokerMetrics) groupMetrics(s *sample) {
 // groupLag measures consumer lag. Records and seconds are separate sources, because only the second
 // needs disks.
 type groupLag struct {
-	ctx    context.Context // see New
-	broker brokerMetrics
-	// timestamps caches, from the last scrape, the timestamp of the first unread record at each
-	// committed offset, so that a stopped group does not keep the files of idle partitions open.
-	// Only seconds uses it, which never runs twice at a time.
-	timestamps map[replication.Position]unreadRecord
-}
-
-// unreadRecord is the first record after a committed offset.
-type unreadRecord struct {
-	timestamp int64
-	// noneIn is not 0 if there is no such record, and says for how many offsets that is known. They
-	// are markers, or belong to transactions that are aborted or still open.
-	noneIn int64
+	ctx        context.Context // see New
+	broker     brokerMetrics
+	timestamps history.Timestamps
 }
 
 // groupTopic holds the labels of a lag series.
@@ -108,10 +98,10 @@ func (l *groupLag) committedOffsets(s *sample) map[groupTopic][]replication.Posi
 	return all
 }
 
-func (l *groupLag) askLeaders(positions map[replication.Position]bool, dated bool) map[replication.Position]replication.Backlog {
+func (l *groupLag) askLeaders(positions []replication.Position, dated bool) map[replication.Position]replication.Backlog {
 	ctx, cancel := context.WithTimeout(l.ctx, backlogTimeout)
 	defer cancel()
-	return l.broker.Storage.Backlogs(ctx, slices.Collect(maps.Keys(positions)), dated)
+	return l.broker.Storage.Backlogs(ctx, positions, dated)
 }
 
 // backlogs returns the non-empty backlogs of each series whose leaders have all responded.
@@ -122,7 +112,7 @@ func (l *groupLag) backlogs(s *sample) map[groupTopic][]replication.Backlog {
 			distinct[at] = true
 		}
 	}
-	responses, all := l.askLeaders(distinct, false), map[groupTopic][]replication.Backlog{}
+	responses, all := l.askLeaders(slices.Collect(maps.Keys(distinct)), false), map[groupTopic][]replication.Backlog{}
 	for series, some := range positions {
 		all[series] = nil
 		for _, at := range some {
@@ -153,15 +143,18 @@ func (l *groupLag) records(s *sample) {
 
 func (l *groupLag) seconds(s *sample) {
 	all := l.backlogs(s)
-	l.fetchTimestamps(all)
+	dates := l.timestamps.Lookup(slices.Concat(slices.Collect(maps.Values(all))...),
+		func(missing []replication.Position) map[replication.Position]replication.Backlog {
+			return l.askLeaders(missing, true)
+		})
 	now := time.Now().UnixMilli()
 	for series, backlogs := range all {
 		oldest := now
 		for _, b := range backlogs {
-			if unread, known := l.timestamps[firstUnread(b)]; !known {
+			if unread, known := dates[b.Position]; !known {
 				oldest = -1
-			} else if unread.noneIn == 0 {
-				oldest = min(oldest, unread.timestamp)
+			} else if unread.NoneIn == 0 {
+				oldest = min(oldest, unread.Timestamp)
 			}
 		}
 		if oldest < 0 {
@@ -171,30 +164,4 @@ func (l *groupLag) seconds(s *sample) {
 		s.add(prometheus.GaugeValue, "consumer_group_lag_seconds", "Age, by its timestamp, of the oldest record at a group's committed positions; 0 if it has read all up to the last stable offset.",
 			float64(now-oldest)/1000, "group", series.group, "topic", series.topic)
 	}
-}
-
-// fetchTimestamps asks for the timestamps that are not cached, and drops those no longer needed.
-func (l *groupLag) fetchTimestamps(all map[groupTopic][]replication.Backlog) {
-	kept, missing := map[replication.Position]unreadRecord{}, map[replication.Position]bool{}
-	offsets := map[replication.Position]int64{}
-	for _, backlogs := range all {
-		for _, b := range backlogs {
-			at := firstUnread(b)
-			if unread, known := l.timestamps[at]; known && (unread.noneIn == 0 || unread.noneIn == b.Records) {
-				kept[at] = unread
-			} else {
-				missing[at], offsets[at] = true, b.Records
-			}
-		}
-	}
-	for at, b := range l.askLeaders(missing, true) {
-		if kept[at] = (unreadRecord{timestamp: b.Timestamp}); b.Records == 0 {
-			kept[at] = unreadRecord{noneIn: offsets[at]}
-		}
-	}
-	l.timestamps = kept
-}
-
-func firstUnread(b replication.Backlog) replication.Position {
-	return replication.Position{Topic: b.Topic, Partition: b.Partition, Offset: b.From}
 }
