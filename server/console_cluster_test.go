@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"html"
+	"io"
 	"regexp"
 	"strings"
 	"testing"
@@ -160,6 +161,21 @@ func TestConsoleTailSaysWhatItSkips(t *testing.T) {
 		c.want("POST", recordsOfT, "afterwards", 200)
 		if readUpTo("afterwards"); shown != 500 {
 			t.Errorf("the tail has shown %d of the first records", shown)
+		}
+	})
+}
+
+func TestHTTPClosesAReaderThatStalls(t *testing.T) {
+	onVirtualConsole(t, 1, func(t *testing.T, _ *rpcCluster, c apiClient) {
+		for range 12 {
+			c.want("POST", recordsOfT, strings.Repeat("x", 1e6), 200)
+		}
+		for stall, want := range map[time.Duration]error{25 * time.Second: nil, 35 * time.Second: io.ErrUnexpectedEOF} {
+			response := c.with(asStream).send("GET", recordsOfT+"?until=end", "")
+			apitest.Elapse(stall)
+			if n, err := io.Copy(io.Discard, response.Body); !errors.Is(err, want) {
+				t.Errorf("after %v: %d bytes and %v, want %v", stall, n, err, want)
+			}
 		}
 	})
 }

@@ -57,3 +57,23 @@ func TestNeighborsShareAFetch(t *testing.T) {
 		t.Errorf("got %v (%v), by fetches at %v", got, err, fetched)
 	}
 }
+
+func TestASearchOutOfTimeGoesOnAtItsCursor(t *testing.T) {
+	for _, backward := range []bool{false, true} {
+		topic := endlessTopic(t, new([]int64))
+		search, err := topic.gateway.NewSearch("", "offset % 400 == 1")
+		apitest.Must(t, err)
+		cursor, pages := &Cursor{topic: topic.meta.ID, ranges: []offsetRange{{until: 4 * searchWindow}}}, 0
+		var got []int64
+		for ; cursor.Left() > 0; pages++ {
+			found, err := topic.Browse(t.Context(), cursor, Page{Search: search, Backward: backward, Limit: 50})
+			apitest.Must(t, err)
+			for _, e := range found {
+				got = append(got, e.Offset)
+			}
+		}
+		if slices.Sort(got); pages != 4 || !slices.Equal(got, []int64{1, 401, 801}) {
+			t.Errorf("backward %t: %v on %d pages", backward, got, pages)
+		}
+	}
+}
