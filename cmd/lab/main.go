@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/cmd/lab/internal/idle"
 	"github.com/millrace/millrace/cmd/lab/internal/migrate"
+	"github.com/millrace/millrace/cmd/lab/internal/queuebench"
 	"github.com/millrace/millrace/cmd/lab/internal/soak"
 	"github.com/millrace/millrace/cmd/lab/internal/starts"
 	"github.com/millrace/millrace/cmd/lab/internal/stress"
@@ -28,6 +29,7 @@ var commands = []command.Command{
 	cluster.Command,
 	idle.Command,
 	migrate.Command,
+	queuebench.Command,
 	soak.Command,
 	starts.Command,
 	stress.Command,
