@@ -192,7 +192,7 @@ func TestOtherPermissionsOfARequest(t *testing.T) {
 			}
 		}
 		s.setACLs(onCluster(acl.Describe))
-		if groups := s.mustPass(&kmsg.ListGroupsRequest{}).(*kmsg.ListGroupsResponse).Groups; len(groups) != 1 {
+		if groups := s.mustPass(&kmsg.ListGroupsRequest{}).(*kmsg.ListGroupsResponse).Groups; len(groups) != 2 {
 			t.Errorf("with Describe on the cluster the groups are %v", groups)
 		}
 		s.setACLs(onTopic(kmsg.ACLOperationAll, "*"))

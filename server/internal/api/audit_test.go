@@ -17,6 +17,7 @@ func TestEveryAdministrativeAPIIsAudited(t *testing.T) {
 	}
 	for _, row := range apis {
 		want := slices.ContainsFunc(row.access.Needs, administers) && row.name != "AlterReplicaLogDirs" // which moves nothing
+		want = want || row.name == "AlterShareGroupOffsets"                                             // which needs only Read, but no worker sends it
 		if got := audit.IsChange(kmsg.RequestForKey(row.key)); got != want {
 			t.Errorf("%s is audited: %v", row.name, got)
 		}

@@ -218,16 +218,12 @@ func (s *scene) act(line string) error {
 		if verb == "confirmed" {
 			s.fake.MustChange(&metadata.ConfirmLevel{Node: metadata.NodeID(node), Incarnation: metadata.Incarnation(node), Level: 2})
 		}
-	case "consumer-groups": // their level
+	case "consumer-groups", "security", "share-groups": // their level
 		s.fake.Mu.Lock()
 		s.fake.Up[4], s.fake.Up[5] = true, true
 		s.fake.Mu.Unlock()
-		s.fake.MustChange(&metadata.SetLevel{Level: metadata.ConsumerGroupsLevel})
-	case "security": // its level
-		s.fake.Mu.Lock()
-		s.fake.Up[4], s.fake.Up[5] = true, true
-		s.fake.Mu.Unlock()
-		s.fake.MustChange(&metadata.SetLevel{Level: metadata.SecurityLevel})
+		s.fake.MustChange(&metadata.SetLevel{Level: map[string]metadata.Level{"consumer-groups": metadata.ConsumerGroupsLevel,
+			"security": metadata.SecurityLevel, "share-groups": metadata.ShareGroupsLevel}[verb]})
 	case "took": // the last response
 		if s.took.String() != argument {
 			return fmt.Errorf("it took %v", s.took)
@@ -246,6 +242,8 @@ func (s *scene) act(line string) error {
 		s.fake.Replica("t", 1).Fill(apitest.TransactionalBatch(7, 2, 0, "aborted"), apitest.Marker(7, 2, false))
 		apitest.Elapse(time.Millisecond)
 		s.fake.Replica("t", 1).Fill(apitest.TransactionalBatch(8, 3, 9, "open"))
+	case "batch-of-two": // in t/1
+		s.fake.Replica("t", 1).Fill(segment.Build(make([]segment.Record, 2), segment.BuildOptions{}))
 	case "hand-over": // t/1
 		return s.fake.Cluster.MoveLeader(s.t.Context(), topic.ID, 1, 2)
 	case "leaderless": // t/1
@@ -260,6 +258,10 @@ func (s *scene) act(line string) error {
 		s.reload()
 	case "unreadable-position": // of group g in t/1
 		key := []byte("\x00\x01\x00\x01g\x00\x01t\x00\x00\x00\x01")
+		s.fake.Replica(offsetsTopic, 0).Fill(segment.Build([]segment.Record{{Key: key, Value: []byte{0, 99}}}, segment.BuildOptions{}))
+		s.reload()
+	case "corrupt-share-state": // of group q in t/1
+		key := fmt.Appendf(nil, "\x27\x12\x02q%s\x00\x00\x00\x01", topic.ID[:])
 		s.fake.Replica(offsetsTopic, 0).Fill(segment.Build([]segment.Record{{Key: key, Value: []byte{0, 99}}}, segment.BuildOptions{}))
 		s.reload()
 	case "commit": // for t/1 in group g, by a client that does not wait

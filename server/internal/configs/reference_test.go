@@ -124,9 +124,13 @@ func TestReferenceConfiguration(t *testing.T) {
 		p.Row(quoted(k.name), strings.ToLower(k.kind.String()), defaultText(&k), valuesText(&k), when, prose(k.doc))
 	}
 	p.Line("%s", markdown(groupIntro))
-	p.Table("Key", "Broker key for the default", "Meaning")
+	p.Table("Key", "Default", "Broker key for the default", "Meaning")
 	for _, k := range effective(groupKeys) {
-		p.Row(quoted(k.name), quoted(k.broker[0].key), prose(k.doc))
+		var source string
+		if len(k.broker) > 0 {
+			source = quoted(k.broker[0].key)
+		}
+		p.Row(quoted(k.name), defaultText(&k), source, prose(k.doc))
 	}
 	writeCaps(p)
 	p.Line("%s", markdown(ignoredIntro))

@@ -42,7 +42,7 @@ var wrongLogKeys = map[string]string{
 
 // firstLogKey is where the keys begin among the arguments of a logger's methods.
 var firstLogKey = map[string]int{"With": 0, "Debug": 1, "Info": 1, "Warn": 1, "Error": 1,
-	"DebugContext": 2, "InfoContext": 2, "WarnContext": 2, "ErrorContext": 2, "Log": 3, "warn": 2}
+	"DebugContext": 2, "InfoContext": 2, "WarnContext": 2, "ErrorContext": 2, "Log": 3, "warn": 2, "warnLimited": 1}
 
 var logKey = regexp.MustCompile(`^"[a-z]+(_[a-z]+)*"$`)
 

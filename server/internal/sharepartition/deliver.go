@@ -90,7 +90,7 @@ func (p *Partition) Acquire(f Fetch) (d Delivery, failure *apierror.Error) {
 	case p.reader.work > maxRead || errors.Is(out.err, log.ErrOffsetOutOfRange) && p.replica.Log().StartOffset() > segment.Offset(out.offset):
 		signal(f.Wake) // it has passed only aborted records, or the log's start has just moved
 	case out.err != nil:
-		p.warn("a share group cannot read a partition", "offset", out.offset, "err", out.err)
+		p.warnLimited("a share group cannot read a partition", "offset", out.offset, "err", out.err)
 		return d, apierror.FromRead(out.err)
 	case p.state.Holds(f.Member):
 		d.HeldSince = w.acquired

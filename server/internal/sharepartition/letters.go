@@ -47,7 +47,7 @@ func (p *Partition) writeLetters() {
 		p.update(func(time.Time) {
 			if p.letterProblem = ""; err != nil {
 				p.letterProblem = "dead letters cannot be written: " + err.Error()
-				p.warn("dead letters cannot be written; they are kept, and stop the partition for the group at share.partition.max.record.locks", "err", err)
+				p.warnLimited("dead letters cannot be written; they are kept, and stop the partition for the group at share.partition.max.record.locks", "err", err)
 				return
 			}
 			p.state.Archived(written)

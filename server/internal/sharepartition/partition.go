@@ -129,7 +129,7 @@ func (p *Partition) maintain() time.Duration {
 			p.reader.batches = nil
 		}
 		if p.state.Full() {
-			p.warn(fullProblem, "limit", p.settings.MaxDelayed)
+			p.warnLimited(fullProblem, "limit", p.settings.MaxDelayed)
 		}
 		p.wakeAt = p.state.NextEvent(now, now.Add(tick))
 		wait = p.wakeAt.Sub(now)
@@ -153,7 +153,7 @@ func (p *Partition) update(change func(now time.Time)) (open bool) {
 	p.follow(now)
 	change(now)
 	if p.state.Dead() > dead && !p.state.Policy.DeadLetters {
-		p.warn("a share group has given up records that were rejected or ran out of deliveries; " +
+		p.warnLimited("a share group has given up records that were rejected or ran out of deliveries; " +
 			"set errors.deadletterqueue.topic.name on the group to keep them")
 	}
 	if len(p.state.Archiving(1)) > 0 {
@@ -181,7 +181,7 @@ func (p *Partition) follow(now time.Time) {
 		}
 	}
 	if missed := p.state.Trim(int64(p.replica.Log().StartOffset())); missed > 0 {
-		p.warn("records were deleted before a share group had finished them; see retention.ms and retention.bytes of the topic", "records", missed)
+		p.warnLimited("records were deleted before a share group had finished them; see retention.ms and retention.bytes of the topic", "records", missed)
 	}
 }
 
@@ -204,8 +204,8 @@ func (p *Partition) figures(w sharegroup.Writer) (f *sharerpc.Figures) {
 	return f
 }
 
-// warn logs a constant message, at a limited rate.
-func (p *Partition) warn(message string, args ...any) {
+// warnLimited logs a constant message, at a limited rate.
+func (p *Partition) warnLimited(message string, args ...any) {
 	if args, ok := p.manager.warnings.Allow(time.Now(), message, p.group, args); ok {
 		p.manager.Logger.Warn(message, append([]any{"group", p.group, "topic", p.topic.Name, "partition", p.Number}, args...)...)
 	}

@@ -77,7 +77,7 @@ func (p *Partition) retry(call func() *apierror.Error) bool {
 		case failure.Code == kerr.NotLeaderForPartition.Code || !kerr.TypedErrorForCode(failure.Code).Retriable:
 			p.end(failure)
 		case time.Since(began) > quietRetries && p.ctx.Err() == nil:
-			p.warn(problem, "err", failure)
+			p.warnLimited(problem, "err", failure)
 			p.update(func(time.Time) { p.storeProblem = problem })
 		}
 		if !await(p, time.After(pause)) {
@@ -105,7 +105,7 @@ func (p *Partition) open(sessionless bool) bool {
 	}
 	state, err := sharestate.Load(stored)
 	if err != nil {
-		p.warn("a share group cannot read a partition", "err", err)
+		p.warnLimited("a share group cannot read a partition", "err", err)
 		p.end(apierror.New(kerr.KafkaStorageError, err.Error()))
 		return false
 	}
@@ -114,7 +114,7 @@ func (p *Partition) open(sessionless bool) bool {
 			p.end(failure)
 			return false
 		}
-		p.warn("a share group stood beyond the end of a partition, and continues from there", "offset", end)
+		p.warnLimited("a share group stood beyond the end of a partition, and continues from there", "offset", end)
 	}
 	p.mu.Lock()
 	p.state, p.writer = state, request.Writer
