@@ -67,6 +67,10 @@ type Client struct {
 
 	timestamps timestampCache // of the records before which groups stand, for Admin.Lag
 
+	queues     sync.WaitGroup  // calls of RunQueue
+	closing    context.Context // ends them
+	beginClose context.CancelCauseFunc
+
 	closeTimeout time.Duration
 	ended        chan struct{} // closed when Close is done
 	closeErr     error         // valid once ended is closed
@@ -100,6 +104,7 @@ func Open(ctx context.Context, addresses []string, options ...Option) (*Client, 
 		closeTimeout: closeTimeout, ended: make(chan struct{}), subscriptions: map[*Subscription]struct{}{},
 		transactors: map[*Transactor]struct{}{},
 	}
+	c.closing, c.beginClose = context.WithCancelCause(context.Background())
 	c.config.connections = &connections{warner: c.warner, hook: cfg.hooks.Connection, login: cfg.login, brokers: map[string]brokerState{}}
 	c.dialer = newDialer(cfg.addresses, cfg.tls)
 	cfg.warn(c.warner)
@@ -237,6 +242,7 @@ func (c *Client) Close() error {
 		return c.closeErr
 	}
 	c.closed = true
+	c.beginClose(ErrClosed)
 	c.sender.stopAccepting()
 	open := make([]*Subscription, 0, len(c.subscriptions))
 	for s := range c.subscriptions {
@@ -255,6 +261,7 @@ func (c *Client) Close() error {
 		closing.Go(t.Close)
 	}
 	closing.Wait()
+	c.queues.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), c.closeTimeout)
 	defer cancel()
 	if err := c.flush(ctx); err != nil {
@@ -286,6 +293,16 @@ func (c *Client) register(s *Subscription) bool {
 	}
 	c.subscriptions[s] = struct{}{}
 	return true
+}
+
+// registerQueue adds one to queues; false if the client is closed.
+func (c *Client) registerQueue() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.queues.Add(1)
+	}
+	return !c.closed
 }
 
 func (c *Client) forget(s *Subscription) {

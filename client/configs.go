@@ -22,7 +22,7 @@ type Resource struct {
 func TopicResource(name string) Resource { return Resource{kmsg.ConfigResourceTypeTopic, name} }
 
 // GroupResource is a consumer group, which need not exist yet. Its configurations, such as
-// consumer.session.timeout.ms, apply to members with [ConsumerProtocol].
+// consumer.session.timeout.ms, apply to members with [ConsumerProtocol], and share.* to a queue.
 func GroupResource(name string) Resource { return Resource{kmsg.ConfigResourceTypeGroupConfig, name} }
 
 // BrokerResource is one broker, which has to be up.
@@ -47,7 +47,7 @@ func (r Resource) answered(code int16, message *string) error {
 	if r.kind == kmsg.ConfigResourceTypeTopic {
 		topic = r.name
 	}
-	return withMessage(kerr.ErrorForCode(code), textOf(message), topic)
+	return responseError(code, message, topic)
 }
 
 func textOf(s *string) string {

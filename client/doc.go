@@ -44,6 +44,13 @@
 // [NewTopic] gives a topic a type for its values: it sends values, and runs handlers that get them
 // decoded. Package outbox ties both to a database's transactions.
 //
+// # Queues
+//
+// [Client.RunQueue] shares the records of a topic among any number of workers, in no order. The
+// brokers retry those that fail, as [Admin.ConfigureQueue] has told them:
+//
+//	err := c.RunQueue(ctx, send, client.Topics("mails"), client.Group("mailer"), client.Concurrency(20))
+//
 // # Transactions
 //
 // [Transactor.Transact] runs a function in a transaction: readers get all that it sends with its

@@ -35,6 +35,8 @@ var (
 	ErrUnknownGroup = errors.New("unknown group")
 	// ErrGroupInUse: the group has members, so it cannot be changed from outside.
 	ErrGroupInUse = errors.New("group has members")
+	// ErrGroupType: a consumer group was used as a queue.
+	ErrGroupType = errors.New("wrong type of group")
 	// ErrNoOffsets: the group has committed no offset in what was asked for.
 	ErrNoOffsets = errors.New("no committed offset")
 	// ErrOffsetOutOfRange: the offset is below the start or above the end of
@@ -166,6 +168,7 @@ var kinds = map[int16]kind{
 	kerr.SaslAuthenticationFailed.Code:           {ErrDenied, hintCredentials, ""},
 	kerr.UnsupportedSaslMechanism.Code:           {ErrDenied, hintCredentials, ""},
 	kerr.GroupIDNotFound.Code:                    {ErrUnknownGroup, hintGroups, ""},
+	kerr.InconsistentGroupProtocol.Code:          {nil, "the group may be a queue, which takes RunQueue or consume --share; see its TYPE with: millrace group list", ""},
 	kerr.NonEmptyGroup.Code:                      {ErrGroupInUse, hintMembers, ""},
 	kerr.GroupSubscribedToTopic.Code:             {ErrGroupInUse, hintMembers, ""},
 	kerr.OffsetOutOfRange.Code:                   {ErrOffsetOutOfRange, "see the range with: millrace topic describe", ""},
@@ -202,6 +205,9 @@ func Hint(err error) string {
 	var unreachable *UnreachableError
 	if errors.As(err, &unreachable) {
 		return "is the cluster running and the address right? start one with: millrace dev"
+	}
+	if errors.Is(err, ErrGroupType) {
+		return "a group keeps its type: choose another name; " + hintGroups
 	}
 	if errors.As(err, new(bufferError)) {
 		return "send smaller records"
@@ -290,6 +296,11 @@ func withMessage(err error, message, topic string) error {
 		answered.Message = message
 	}
 	return converted
+}
+
+// responseError is the error in the fields of a response, or nil.
+func responseError(code int16, message *string, topic string) error {
+	return withMessage(kerr.ErrorForCode(code), textOf(message), topic)
 }
 
 // Typed gives an error of franz-go's clients (see [Client.Kgo] and [Admin.Kadm])

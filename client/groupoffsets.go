@@ -51,14 +51,19 @@ func (o GroupOffsets) only(these []TopicPartitions) (GroupOffsets, error) {
 // Committed gives the offsets that a group has committed, in all partitions or only in these. One
 // that is named and has none is an error that matches [ErrNoOffsets]; a group that does not exist,
 // [ErrUnknownGroup]. If the coordinator cannot read some offsets, those are -1 and the result comes
-// with the error; after any other error it is nil.
+// with the error; after any other error it is nil. Of a queue it gives the first offsets that are
+// not done.
 func (a *Admin) Committed(ctx context.Context, group string, only ...TopicPartitions) (GroupOffsets, error) {
 	all, unreadable, err := a.fetchOffsets(ctx, group)
 	if err != nil {
 		return nil, err
 	}
 	if len(all) == 0 { // a coordinator says the same of a group that it does not know
-		if _, err := a.Groups(ctx, group); err != nil {
+		groups, err := a.Groups(ctx, group)
+		if err == nil && groups[0].IsQueue() {
+			all, err = a.queueStarts(ctx, group)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -98,7 +103,8 @@ func (a *Admin) fetchOffsets(ctx context.Context, group string) (all GroupOffset
 // DeleteOffsets makes a group forget its offsets in these partitions, so that they no longer count
 // as lag and a member would begin there as a new group does. The group may have members, but none
 // that subscribes to the topic ([ErrGroupInUse]). Nothing is deleted if [Admin.Committed] refuses
-// the arguments; otherwise the error joins one for each topic that has kept an offset.
+// the arguments; otherwise the error joins one for each topic that has kept an offset. A queue
+// must have no members, and forgets only whole topics.
 func (a *Admin) DeleteOffsets(ctx context.Context, group string, topics ...TopicPartitions) error {
 	if len(topics) == 0 {
 		return fmt.Errorf("delete offsets of group %q: name a topic; DeleteGroups deletes all", group)
@@ -106,6 +112,12 @@ func (a *Admin) DeleteOffsets(ctx context.Context, group string, topics ...Topic
 	offsets, err := a.Committed(ctx, group, topics...)
 	if offsets == nil {
 		return err
+	}
+	if a.describeQueues(ctx, []string{group})[group].IsQueue() {
+		if err := a.deleteQueueOffsets(ctx, group, offsets); err != nil {
+			return fmt.Errorf("delete offsets of group %q: %w", group, err)
+		}
+		return nil
 	}
 	doomed := kadm.TopicsSet{}
 	for topic, partitions := range offsets {

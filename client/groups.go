@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// GroupInfo is a consumer group as it is.
+// GroupInfo is a consumer group or a queue as it is.
 type GroupInfo struct {
 	// Name is its name.
 	Name string
@@ -34,7 +34,7 @@ type GroupInfo struct {
 	Members []GroupMember
 	// Err says why the members are not known, or in a [GroupLag] why one of its figures is not.
 	Err error
-	// Type is "classic", or "consumer" for a group of KIP-848 (see [ConsumerProtocol]).
+	// Type is "classic", "consumer" for a group of KIP-848 (see [ConsumerProtocol]), or "share".
 	Type string
 	// Epoch counts the changes of a consumer group's members and topics; 0 in a classic group.
 	Epoch int32
@@ -55,7 +55,7 @@ type GroupMember struct {
 	// Assigned are the partitions that it reads, sorted.
 	Assigned []TopicPartitions
 
-	// The other fields are set only in a group of the type "consumer".
+	// The other fields are set in a group of the type "consumer"; Epoch and Topics also in a queue.
 
 	// Epoch is the group's AssignmentEpoch that the member has reached.
 	Epoch int32
@@ -205,6 +205,15 @@ func (a *Admin) describeGroups(ctx context.Context, names []string) []GroupInfo 
 	for i, name := range names {
 		if d, answered := newer[name]; answered && d.Err == nil {
 			groups[i] = toNewerGroupInfo(d)
+			notFound = slices.DeleteFunc(notFound, func(other string) bool { return other == name })
+		}
+	}
+	if len(notFound) > 0 {
+		queues := a.describeQueues(ctx, notFound)
+		for i, name := range names {
+			if g, found := queues[name]; found {
+				groups[i] = g
+			}
 		}
 	}
 	return groups

@@ -16,6 +16,8 @@ const (
 	HeaderErrorDeliveryCount = "__dlq.errors.delivery.count"
 	// HeaderErrorMessage is the error of the last attempt, cut to 1 KiB.
 	HeaderErrorMessage = "__dlq.errors.message"
+	// HeaderErrorCopied is "false" on a dead letter of a queue that lacks its record's key and value.
+	HeaderErrorCopied = "__dlq.errors.copied"
 )
 
 // HeaderValue returns the value of the record's last header of that name, and whether it has one.

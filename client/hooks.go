@@ -30,7 +30,7 @@ type Hooks struct {
 	// Connection is called when a connection to a broker is opened, closed or cannot be opened.
 	Connection func(ConnectionEvent)
 
-	// Handling is called before each attempt of a handler of [Client.Run] or [Client.RunBatches].
+	// Handling is called before each attempt of a handler of [Client.Run] and its variants.
 	// The handler gets the context that it returns, and done, unless nil, gets the outcome.
 	Handling func(ctx context.Context, call HandlerCall) (_ context.Context, done func(error))
 	// Forwarded is called when a record that failed is durable in a retry or dead-letter topic.

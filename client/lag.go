@@ -26,6 +26,8 @@ type GroupLag struct {
 	// Partitions are those in which the group has committed an offset, and those that are assigned
 	// to a member, sorted.
 	Partitions []PartitionLag
+	// Queue is the sum over the partitions of a queue, with the first Problem.
+	Queue QueueFigures
 }
 
 // PartitionLag is how far a group is behind in one partition.
@@ -53,6 +55,9 @@ type PartitionLag struct {
 	Time time.Duration
 	// Err says why Records or Time is not known.
 	Err error
+	// Queue is set for a queue. There Committed is the first offset that is not done, and Records
+	// leaves out the later ones that are.
+	Queue QueueFigures
 }
 
 // Lag tells how far the groups named, or all if none are, are behind, in records and in time.
@@ -80,6 +85,7 @@ func (a *Admin) lag(ctx context.Context, names []string, withTimes bool) ([]Grou
 	a.client.settle(ctx)
 	// The offsets are asked for before the ends, so that none seems to lie behind its end.
 	lags := a.committed(ctx, groups)
+	a.addQueuePartitions(ctx, lags)
 	wanted := map[topicPartition]bool{}
 	for _, g := range lags {
 		for _, p := range g.Partitions {
@@ -111,7 +117,7 @@ func canceled(ctx context.Context) error {
 func (a *Admin) committed(ctx context.Context, groups []GroupInfo) []GroupLag {
 	var names []string
 	for _, g := range groups {
-		if g.Err == nil {
+		if g.Err == nil && !g.IsQueue() {
 			names = append(names, g.Name)
 		}
 	}
@@ -120,6 +126,10 @@ func (a *Admin) committed(ctx context.Context, groups []GroupInfo) []GroupLag {
 	fetched, err := abandoning(ctx, func() (kadm.FetchOffsetsResponses, error) { return a.kadm.FetchManyOffsets(ctx, names...), nil })
 	lags := make([]GroupLag, len(groups))
 	for i, g := range groups {
+		if g.IsQueue() {
+			lags[i].GroupInfo = g
+			continue
+		}
 		answer, answered := fetched[g.Name]
 		if !answered {
 			answer.Err = cmp.Or(err, errLeftOut)
@@ -153,9 +163,11 @@ func partitionsOf(g GroupInfo, committed kadm.OffsetResponses) []PartitionLag {
 			}
 		}
 	}
-	return slices.SortedFunc(maps.Values(all), func(x, y PartitionLag) int {
-		return cmp.Or(strings.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
-	})
+	return slices.SortedFunc(maps.Values(all), comparePartitions)
+}
+
+func comparePartitions(x, y PartitionLag) int {
+	return cmp.Or(strings.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
 }
 
 // measure counts as the broker's metrics do, and like them leaves out topics that were deleted.
@@ -163,7 +175,7 @@ func (g *GroupLag) measure(logs map[topicPartition]*partitionLog) {
 	g.Partitions = slices.DeleteFunc(g.Partitions, func(p PartitionLag) bool { return logs[topicPartition{p.Topic, p.Partition}] == nil })
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
-		log := logs[topicPartition{p.Topic, p.Partition}]
+		log, notDone := logs[topicPartition{p.Topic, p.Partition}], p.Records
 		p.Start, p.End, p.Records, p.Time = unknown, unknown, unknown, unknown
 		if log.err == nil {
 			p.Start, p.End = log.start, log.end
@@ -171,7 +183,10 @@ func (g *GroupLag) measure(logs map[topicPartition]*partitionLog) {
 		if p.Err = cmp.Or(p.Err, log.err); p.Err != nil {
 			continue
 		}
-		if p.Records = max(0, p.End-p.firstUnread()); p.Records == 0 {
+		if p.Records = max(0, p.End-p.firstUnread()); g.IsQueue() {
+			p.Records = notDone
+		}
+		if p.Records == 0 {
 			p.Time = 0
 		}
 	}
@@ -195,7 +210,7 @@ func (a *Admin) addTimes(ctx context.Context, lags []GroupLag, logs map[topicPar
 	now := time.Now()
 	for at, partitions := range behind {
 		for _, p := range partitions {
-			if p.Time, p.Err = found[at].age(now); p.Err == nil && found[at].timestamp.IsZero() {
+			if p.Time, p.Err = found[at].age(now); p.Err == nil && found[at].timestamp.IsZero() && p.Queue == (QueueFigures{}) {
 				p.Records = 0 // only markers, aborted records or gaps are left
 			}
 		}
@@ -205,10 +220,13 @@ func (a *Admin) addTimes(ctx context.Context, lags []GroupLag, logs map[topicPar
 func (g *GroupLag) total() {
 	if g.Err != nil {
 		g.Records, g.Time = unknown, unknown
+		if g.IsQueue() {
+			g.Queue = unknownFigures
+		}
 		return
 	}
 	for _, p := range g.Partitions {
-		g.Err = cmp.Or(g.Err, p.Err)
+		g.Err, g.Queue = cmp.Or(g.Err, p.Err), g.Queue.plus(p.Queue)
 		g.Records, g.Time = g.Records+p.Records, max(g.Time, p.Time)
 	}
 	if slices.ContainsFunc(g.Partitions, func(p PartitionLag) bool { return p.Records < 0 }) {

@@ -30,17 +30,16 @@ func (c *Client) final(e *SecurityError) bool {
 	return e != nil && aboutIdentity(e) && (e.Kind != ErrCredentials || c.config.login.user != "")
 }
 
-// watchLockout calls end, having set s.lockout, once the cluster no longer accepts the client.
-func (s *Subscription) watchLockout(ctx context.Context, end func()) {
-	c, since := s.client, time.Now()
+// watchLockout calls end once the cluster no longer accepts the client.
+func (c *Client) watchLockout(ctx context.Context, end func(*SecurityError)) {
+	since := time.Now()
 	every(ctx, lockoutInterval, func() {
 		rejected, _ := c.config.connections.rejectedSince(since)
 		if !c.final(rejected) {
 			return
 		}
 		if rejected = c.lockout(ctx); rejected != nil && ctx.Err() == nil {
-			s.lockout.Store(rejected)
-			end()
+			end(rejected)
 		}
 		since = time.Now()
 	})

@@ -177,6 +177,14 @@ func (t *TypedTopic[T]) RunBatches(ctx context.Context, handle func(ctx context.
 	return t.client.RunBatches(ctx, t.BatchHandler(handle), append([]RunOption{Topics(t.name)}, options...)...)
 }
 
+// RunQueue is [Client.RunQueue] for this topic, with [TypedTopic.Handler] of handle.
+func (t *TypedTopic[T]) RunQueue(ctx context.Context, handle func(ctx context.Context, m *Message[T]) error, options ...RunOption) error {
+	if err := t.readable(); err != nil {
+		return err
+	}
+	return t.client.RunQueue(ctx, t.Handler(handle), append([]RunOption{Topics(t.name)}, options...)...)
+}
+
 // readable fails before anything is read: without a codec, every record would become a dead letter.
 func (t *TypedTopic[T]) readable() error {
 	switch {

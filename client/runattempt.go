@@ -51,7 +51,8 @@ func (e *PanicError) Unwrap() error {
 type attemptKey struct{}
 
 // Attempt tells a handler which attempt this is, counted from 1 and over retry topics. Attempts
-// that were made in a topic before a restart or a rebalance are not counted.
+// that were made in a topic before a restart or a rebalance are not counted. Under
+// [Client.RunQueue] it is the record's delivery count, which the brokers keep.
 func Attempt(ctx context.Context) int {
 	if n, ok := ctx.Value(attemptKey{}).(int); ok {
 		return n

@@ -32,6 +32,7 @@ type runConfig struct {
 	batches bool // of RunBatches
 
 	workers        int
+	stopAfter      int64
 	maxBytes       int64
 	handlerTimeout time.Duration
 	batchRecords   int
@@ -149,8 +150,7 @@ func DeadLetter(topic string) RunOption {
 	return runOption("DeadLetter", topic, func(c *runConfig) { c.deadLetter = topic })
 }
 
-// newRunConfig applies the options, reports every fault at once, and fills in the defaults.
-func newRunConfig(batches, hasHandler bool, options []RunOption) (runConfig, error) {
+func applyRunOptions(batches bool, options []RunOption) runConfig {
 	c := runConfig{subscribeConfig: defaultSubscribeConfig(), batches: batches, workers: 1, maxBytes: defaultMaxBufferedBytes}
 	if batches {
 		c.batchRecords = defaultBatchRecords
@@ -160,6 +160,12 @@ func newRunConfig(batches, hasHandler bool, options []RunOption) (runConfig, err
 			o.applyRun(&c)
 		}
 	}
+	return c
+}
+
+// newRunConfig applies the options, reports every fault at once, and fills in the defaults.
+func newRunConfig(batches, hasHandler bool, options []RunOption) (runConfig, error) {
+	c := applyRunOptions(batches, options)
 	faults := slices.Concat(c.subscribeConfig.faults(), c.contradictions(), c.badValues())
 	if !hasHandler {
 		faults = append(faults, errors.New("the handler is nil"))
@@ -191,6 +197,9 @@ func (c *runConfig) contradictions() (faults faultList) {
 	faults.addIf(c.has("ByKey") && c.has("ByPartition"), "ByKey and ByPartition exclude each other")
 	faults.addIf(c.commitEvery == 0, "CommitManually cannot be used with Run, which commits what its handler has finished")
 	faults.addIf(c.has("FinishManually"), "FinishManually cannot be used with Run: a handler finishes its record by returning nil")
+	for _, name := range queueOptions {
+		faults.addIf(c.has(name), "%s is an option of RunQueue; Run has ByKey, ByPartition and Until", name)
+	}
 	if c.batches {
 		faults.addIf(c.has("ByKey"), "ByKey cannot be used with RunBatches, whose batches are consecutive records of a partition: use ByPartition")
 		faults.addIf(c.has("Use"), "Use cannot be used with RunBatches: use UseBatch")
@@ -213,7 +222,7 @@ func (c *runConfig) contradictions() (faults faultList) {
 }
 
 func (c *runConfig) badValues() (faults faultList) {
-	for _, name := range []string{"ByPartition", "ByKey"} {
+	for _, name := range []string{"ByPartition", "ByKey", "Concurrency"} {
 		workers, given := c.given[name].(int)
 		faults.addIf(given && workers < 1, "%s(%d): at least one worker is needed", name, workers)
 	}

@@ -25,6 +25,8 @@ type SeekPlan struct {
 	Group string
 	// Moves are sorted by topic and partition.
 	Moves []SeekMove
+	// Queue says that the group is a queue. Set it to create a group that does not exist as one.
+	Queue bool
 }
 
 // SeekMove is what a seek changes in one partition.
@@ -53,7 +55,8 @@ func Shift(n int64) SeekTarget { return seekShift(n) }
 func OffsetsOf(group string) SeekTarget { return seekGroup(group) }
 
 // Seek moves the committed offsets of a group, in all partitions or only in these, and tells what
-// it has changed. It is [Admin.PlanSeek] followed by [Admin.ApplySeek].
+// it has changed. It is [Admin.PlanSeek] followed by [Admin.ApplySeek]. A queue forgets which
+// records of those partitions were done, delayed or dead.
 func (a *Admin) Seek(ctx context.Context, group string, to SeekTarget, only ...TopicPartitions) (SeekPlan, error) {
 	plan, err := a.PlanSeek(ctx, group, to, only...)
 	if err == nil {
@@ -76,10 +79,16 @@ func (a *Admin) PlanSeek(ctx context.Context, group string, to SeekTarget, only 
 	if to == nil {
 		return SeekPlan{}, fmt.Errorf("move group %q: the target is nil", group)
 	}
-	if err := a.checkIdle(ctx, group); err != nil {
+	queue, err := a.checkIdle(ctx, group)
+	if err != nil {
 		return SeekPlan{}, err
 	}
-	committed, _, err := a.fetchOffsets(ctx, group)
+	var committed GroupOffsets
+	if queue {
+		committed, err = a.queueStarts(ctx, group)
+	} else {
+		committed, _, err = a.fetchOffsets(ctx, group)
+	}
 	if err != nil {
 		return SeekPlan{}, err
 	}
@@ -88,7 +97,7 @@ func (a *Admin) PlanSeek(ctx context.Context, group string, to SeekTarget, only 
 	if err != nil {
 		return SeekPlan{}, err
 	}
-	plan := SeekPlan{Group: group}
+	plan := SeekPlan{Group: group, Queue: queue}
 	for _, topic := range slices.Sorted(maps.Keys(asked)) {
 		partitions := slices.Sorted(maps.Keys(asked[topic]))
 		if _, known := s.logs[topicPartition{topic, partitions[0]}]; !known {
@@ -114,7 +123,8 @@ func (a *Admin) PlanSeek(ctx context.Context, group string, to SeekTarget, only 
 // ApplySeek commits the To of each move, in one request. The error matches [ErrGroupInUse] if the
 // group has got a member since the plan was made.
 func (a *Admin) ApplySeek(ctx context.Context, plan SeekPlan) error {
-	if err := a.checkIdle(ctx, plan.Group); err != nil {
+	queue, err := a.checkIdle(ctx, plan.Group)
+	if err != nil {
 		return err
 	}
 	var offsets kadm.Offsets
@@ -124,6 +134,9 @@ func (a *Admin) ApplySeek(ctx context.Context, plan SeekPlan) error {
 	if len(offsets) == 0 {
 		return nil
 	}
+	if queue || plan.Queue {
+		return a.seekQueue(ctx, plan)
+	}
 	answers, err := a.kadm.CommitOffsets(ctx, plan.Group, offsets)
 	if err != nil {
 		return fmt.Errorf("move group %q: %w", plan.Group, Typed(err))
@@ -132,32 +145,36 @@ func (a *Admin) ApplySeek(ctx context.Context, plan SeekPlan) error {
 	if len(failed) == 0 {
 		return nil
 	}
-	err = convert(failed[0].Err, failed[0].Topic, failed[0].Partition)
+	return plan.failed(len(plan.Moves)-len(failed), convert(failed[0].Err, failed[0].Topic, failed[0].Partition))
+}
+
+// failed is the error of a seek that has moved only so many partitions.
+func (plan SeekPlan) failed(moved int, err error) error {
 	switch {
 	case errors.Is(err, ErrLostPartitions): // the coordinator's words for a commit from outside
 		return groupInUse(plan.Group, "a member has just joined it")
-	case len(failed) < len(plan.Moves):
-		return fmt.Errorf("group %q was moved in only %d of %d partitions: %w", plan.Group, len(plan.Moves)-len(failed), len(plan.Moves), err)
+	case moved > 0:
+		return fmt.Errorf("group %q was moved in only %d of %d partitions: %w", plan.Group, moved, len(plan.Moves), err)
 	}
 	return fmt.Errorf("move group %q: %w", plan.Group, err)
 }
 
 // checkIdle refuses a group that has members, and a new one without a name.
-func (a *Admin) checkIdle(ctx context.Context, group string) error {
+func (a *Admin) checkIdle(ctx context.Context, group string) (queue bool, _ error) {
 	groups, err := a.Groups(ctx, group)
 	switch {
 	case errors.Is(err, ErrUnknownGroup) && group == "": // the broker would create it, and no consumer could join it
-		return errors.New("move group: the group's name is empty")
+		return false, errors.New("move group: the group's name is empty")
 	case errors.Is(err, ErrUnknownGroup):
-		return nil
+		return false, nil
 	case err != nil:
-		return err
+		return false, err
 	case len(groups[0].Members) == 1:
-		return groupInUse(group, "it has 1 member")
+		return false, groupInUse(group, "it has 1 member")
 	case len(groups[0].Members) > 1:
-		return groupInUse(group, fmt.Sprintf("it has %d members", len(groups[0].Members)))
+		return false, groupInUse(group, fmt.Sprintf("it has %d members", len(groups[0].Members)))
 	}
-	return nil
+	return groups[0].IsQueue(), nil
 }
 
 func groupInUse(group, why string) error {

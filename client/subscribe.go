@@ -57,7 +57,7 @@ func (c *Client) subscribe(ctx context.Context, cfg subscribeConfig, t tracker, 
 	}
 	if cfg.has("ConsumerProtocol") {
 		// franz-go would use the classic protocol without saying so.
-		if err := c.require(ctx, kmsg.ConsumerGroupHeartbeat, "groups of KIP-848"); err != nil {
+		if err := c.require(ctx, kmsg.ConsumerGroupHeartbeat, "groups of KIP-848", 3); err != nil {
 			return nil, fmt.Errorf("subscribe: ConsumerProtocol: %w", err)
 		}
 		opts = append(opts, kgo.ServerSideBalancer())

@@ -141,7 +141,12 @@ func (s *Subscription) watch(ctx context.Context) (polling context.Context, stop
 		watchers.Go(func() { every(polling, pause, func() { look(polling) }) })
 	}
 	if s.client.config.secure() {
-		watchers.Go(func() { s.watchLockout(polling, cancel) })
+		watchers.Go(func() {
+			s.client.watchLockout(polling, func(rejected *SecurityError) {
+				s.lockout.Store(rejected)
+				cancel()
+			})
+		})
 	}
 	if s.horizon != nil {
 		watchers.Go(func() { cancelWhenDone(polling, cancel, s.horizon.done) })

@@ -19,6 +19,7 @@ func readOnly(key kmsg.Key) bool {
 	case kmsg.ApiVersions, kmsg.Metadata, kmsg.FindCoordinator, kmsg.InitProducerID,
 		kmsg.ListOffsets, kmsg.OffsetFetch, kmsg.OffsetForLeaderEpoch,
 		kmsg.ListGroups, kmsg.DescribeGroups, kmsg.ConsumerGroupDescribe,
+		kmsg.ShareGroupDescribe, kmsg.DescribeShareGroupOffsets,
 		kmsg.DescribeCluster, kmsg.DescribeQuorum, kmsg.DescribeConfigs, kmsg.DescribeLogDirs,
 		kmsg.DescribeTopicPartitions, kmsg.ListConfigResources, kmsg.ListPartitionReassignments,
 		kmsg.GetTelemetrySubscriptions:

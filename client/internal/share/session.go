@@ -1,0 +1,299 @@
+package share
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// pollWait is the longest poll. Acknowledgments and renewals wait behind it, and the shortest
+	// lock lasts one second.
+	pollWait = 250 * time.Millisecond
+	// maxRenewPause also keeps franz-go from closing the connection as idle, which would end the locks.
+	maxRenewPause = 5 * time.Second
+	// requestWait outlasts a broker's wait for a new coordinator.
+	requestWait = 15 * time.Second
+	// fetchBytes and fetchRecords bound a response.
+	fetchBytes, fetchRecords = 4 << 20, 10_000
+	// recordLimit is the ShareAcquireMode in which MaxRecords is exact (KIP-1206).
+	recordLimit = 1
+)
+
+// session is the share session at one broker. It has one request in flight at most.
+type session struct {
+	node          int32
+	epoch         int32
+	wanted, added map[partition]bool // to fetch, and known to the broker
+	locks         map[place]*lock
+	finished      []*lock // those of locks that wait to be acknowledged
+	lockTime      time.Duration
+
+	busy  bool
+	asked int64   // records that the request in flight may bring
+	sent  []*lock // that it acknowledges
+	// idle says that the last fetch brought nothing. The next one then waits, for a single record.
+	idle                      bool
+	fetched, renewed, retryAt time.Time
+}
+
+func newSession(node int32) *session {
+	return &session{node: node, wanted: map[partition]bool{}, locks: map[place]*lock{}}
+}
+
+func (w *worker) sendRequests() {
+	now := time.Now()
+	slices.SortFunc(w.sessions, func(a, b *session) int { return a.fetched.Compare(b.fetched) }) // so that none starves
+	for _, s := range w.sessions {
+		if s.busy {
+			continue
+		}
+		switch room := w.room(now); {
+		case len(s.locks) > len(s.finished) && now.Sub(s.renewed) > min(s.lockTime/4, maxRenewPause):
+			w.renew(s)
+		case room > 0 && len(s.wanted) > 0 && now.After(s.retryAt):
+			w.fetch(s, room)
+		case len(s.finished) > 0:
+			w.acknowledge(s, s.takeFinished(), false, func(_ partition, err error) {
+				if err != nil {
+					w.unacknowledged(err)
+				}
+			})
+		}
+	}
+}
+
+// send makes a request. read takes the response, and returns the error of the whole request.
+func (w *worker) send(s *session, request kmsg.Request, read func(kmsg.Response) error) {
+	s.busy, s.epoch = true, max(s.epoch+1, 1)
+	w.calls.Go(func() {
+		ctx, cancel := context.WithTimeout(w.life, requestWait)
+		defer cancel()
+		response, err := w.Client.Broker(int(s.node)).Request(ctx, request)
+		w.post(func() {
+			if err == nil {
+				err = read(response)
+			}
+			if err != nil {
+				w.reset(s, err)
+			}
+			s.busy, s.asked, s.sent = false, 0, nil
+		})
+	})
+}
+
+// reset gives up a session with its locks.
+func (w *worker) reset(s *session, err error) {
+	if w.fetchFailed(s, err); len(s.sent) > 0 {
+		w.unacknowledged(err)
+	}
+	w.loseLocks(s, err, func(*lock) bool { return true })
+	s.epoch, s.added, s.idle = 0, nil, true
+}
+
+func (w *worker) fetchFailed(s *session, err error) {
+	if s.idle { // otherwise its other partitions have records
+		s.retryAt = time.Now().Add(tick)
+	}
+	w.refreshLeaders()
+	// The client logs lost connections itself.
+	if errors.As(err, new(*kerr.Error)) && !moved(err) && !errors.Is(err, kerr.ShareSessionNotFound) {
+		w.report("a fetch failed; the worker keeps trying", err)
+	}
+}
+
+// moved reports whether a broker does not lead a partition. Metadata tells if the topic is gone.
+func moved(err error) bool {
+	return errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.FencedLeaderEpoch) || errors.Is(err, kerr.FencedStateEpoch) ||
+		errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)
+}
+
+// partitionError returns the error of a partition, whose locks are gone if it has moved.
+func (w *worker) partitionError(s *session, p partition, code int16, message *string) error {
+	err := w.Error(code, message, w.topics[p.topic].Topic)
+	if moved(err) {
+		w.loseLocks(s, err, func(l *lock) bool { return l.partition == p })
+	}
+	return err
+}
+
+type ackBatch = kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch
+
+// batches are the acknowledgments of a request.
+type batches map[partition][]ackBatch
+
+func newBatches(locks []*lock, outcome func(*lock) kgo.AckStatus) batches {
+	slices.SortFunc(locks, func(a, b *lock) int { return cmp.Compare(a.offset, b.offset) })
+	all := batches{}
+	for _, l := range locks {
+		list, kind := all[l.partition], int8(outcome(l))
+		if last := len(list) - 1; last >= 0 && list[last].LastOffset+1 == l.offset && list[last].AcknowledgeTypes[0] == kind {
+			list[last].LastOffset++
+		} else {
+			all[l.partition] = append(list, ackBatch{FirstOffset: l.offset, LastOffset: l.offset, AcknowledgeTypes: []int8{kind}})
+		}
+	}
+	return all
+}
+
+func (b batches) topics() (topics []kmsg.ShareFetchRequestTopic) {
+	for _, p := range slices.SortedFunc(maps.Keys(b), func(x, y partition) int { return bytes.Compare(x.topic[:], y.topic[:]) }) {
+		if len(topics) == 0 || topics[len(topics)-1].TopicID != p.topic {
+			topics = append(topics, kmsg.ShareFetchRequestTopic{TopicID: p.topic})
+		}
+		t := &topics[len(topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p.number, AcknowledgementBatches: b[p]})
+	}
+	return topics
+}
+
+func (s *session) takeFinished() batches {
+	s.sent, s.finished = s.finished, nil
+	for _, l := range s.sent {
+		delete(s.locks, l.place)
+	}
+	return newBatches(s.sent, func(l *lock) kgo.AckStatus { return l.outcome })
+}
+
+// renew extends all locks, also of the records that wait for a handler. It has a request of its
+// own, since a group may forbid it, which would fail the other acknowledgments too.
+func (w *worker) renew(s *session) {
+	locks := slices.Collect(maps.Values(s.locks))
+	w.acknowledge(s, newBatches(locks, func(*lock) kgo.AckStatus { return kgo.AckRenew }), true, func(p partition, err error) {
+		if s.renewed = time.Now(); err != nil {
+			w.Warn("locks could not be renewed", err)
+			return
+		}
+		for _, l := range locks {
+			if l.partition == p {
+				l.expires = s.renewed.Add(s.lockTime)
+			}
+		}
+	})
+}
+
+func (w *worker) acknowledge(s *session, acks batches, renews bool, result func(partition, error)) {
+	request := &kmsg.ShareAcknowledgeRequest{GroupID: &w.Group, MemberID: &w.id, ShareSessionEpoch: s.epoch, IsRenewAck: renews}
+	for _, t := range acks.topics() {
+		topic := kmsg.ShareAcknowledgeRequestTopic{TopicID: t.TopicID}
+		for _, p := range t.Partitions {
+			part := kmsg.ShareAcknowledgeRequestTopicPartition{Partition: p.Partition}
+			for _, b := range p.AcknowledgementBatches {
+				part.AcknowledgementBatches = append(part.AcknowledgementBatches, kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch(b))
+			}
+			topic.Partitions = append(topic.Partitions, part)
+		}
+		request.Topics = append(request.Topics, topic)
+	}
+	w.send(s, request, func(r kmsg.Response) error {
+		response := r.(*kmsg.ShareAcknowledgeResponse)
+		s.setLockTime(response.AcquisitionLockTimeoutMillis)
+		for _, t := range response.Topics {
+			for _, p := range t.Partitions {
+				id := partition{t.TopicID, p.Partition}
+				result(id, w.partitionError(s, id, p.ErrorCode, p.ErrorMessage))
+			}
+		}
+		return w.Error(response.ErrorCode, response.ErrorMessage, "")
+	})
+}
+
+func (s *session) setLockTime(millis int32) {
+	if millis > 0 {
+		s.lockTime = time.Duration(millis) * time.Millisecond
+	}
+}
+
+func (w *worker) fetch(s *session, room int64) {
+	request := &kmsg.ShareFetchRequest{GroupID: &w.Group, MemberID: &w.id, ShareSessionEpoch: s.epoch,
+		MinBytes: 1, MaxBytes: fetchBytes, ShareAcquireMode: recordLimit}
+	if s.asked, s.fetched = min(room, fetchRecords), time.Now(); s.idle {
+		s.asked, request.MaxWaitMillis = 1, int32(pollWait.Milliseconds())
+	}
+	request.MaxRecords, request.BatchSize = int32(s.asked), int32(s.asked)
+	named, known := s.takeFinished(), map[partition]bool{}
+	maps.Copy(known, s.added)
+	for p := range named { // an acknowledgment adds its partition to the session
+		known[p] = true
+	}
+	for p := range s.wanted {
+		if !known[p] {
+			named[p] = nil
+		}
+	}
+	for p := range known {
+		if !s.wanted[p] {
+			request.ForgottenTopicsData = append(request.ForgottenTopicsData, kmsg.ShareFetchRequestForgottenTopicsData{TopicID: p.topic, Partitions: []int32{p.number}})
+		}
+	}
+	request.Topics, s.added = named.topics(), maps.Clone(s.wanted)
+	w.send(s, request, func(r kmsg.Response) error { return w.fetched(s, r.(*kmsg.ShareFetchResponse)) })
+}
+
+func (w *worker) fetched(s *session, response *kmsg.ShareFetchResponse) error {
+	if s.setLockTime(response.AcquisitionLockTimeoutMillis); len(s.locks) == 0 {
+		s.renewed = time.Now()
+	}
+	s.idle = true
+	var failures []error
+	for _, t := range response.Topics {
+		for _, p := range t.Partitions {
+			id := partition{t.TopicID, p.Partition}
+			if err := w.partitionError(s, id, p.AcknowledgeErrorCode, p.AcknowledgeErrorMessage); err != nil {
+				w.unacknowledged(err)
+			}
+			if err := w.partitionError(s, id, p.ErrorCode, p.ErrorMessage); err != nil {
+				failures = append(failures, err)
+			} else if len(p.AcquiredRecords) > 0 {
+				s.idle = false
+				w.acquired(s, id, &p)
+			}
+		}
+	}
+	for _, err := range failures {
+		w.fetchFailed(s, err)
+	}
+	return w.Error(response.ErrorCode, response.ErrorMessage, "")
+}
+
+// acquired queues the records of a response that are locked for this worker. Its batches may have
+// others too.
+func (w *worker) acquired(s *session, id partition, p *kmsg.ShareFetchResponseTopicPartition) {
+	topic := w.topics[id.topic].Topic
+	decoded, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Topic: topic, Partition: id.number},
+		&kmsg.FetchResponseTopicPartition{Partition: id.number, RecordBatches: p.Records}, w.codecs, nil)
+	if decoded.Err != nil {
+		w.Warn("records cannot be decoded, and are released", fmt.Errorf("topic %q partition %d: %w", topic, id.number, decoded.Err))
+	}
+	expires := time.Now().Add(s.lockTime)
+	for _, acquired := range p.AcquiredRecords {
+		for offset := acquired.FirstOffset; offset <= acquired.LastOffset; offset++ {
+			l := &lock{place: place{id, offset}, session: s, delivery: int(acquired.DeliveryCount), expires: expires}
+			for _, other := range w.sessions {
+				if earlier := other.locks[l.place]; earlier != nil {
+					earlier.lose()
+				}
+			}
+			s.locks[l.place] = l
+			i, found := slices.BinarySearchFunc(decoded.Records, offset, func(r *kgo.Record, offset int64) int { return cmp.Compare(r.Offset, offset) })
+			switch {
+			case found:
+				l.record = decoded.Records[i]
+				w.waiting, w.waitingBytes = append(w.waiting, l), w.waitingBytes+size(l.record)
+			case decoded.Err != nil || offset >= next:
+				l.finish(kgo.AckRelease)
+			default: // a marker, or a gap that compaction has left
+				l.finish(0)
+			}
+		}
+	}
+}

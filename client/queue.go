@@ -1,0 +1,251 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client/internal/share"
+)
+
+// Concurrency runs the handler of [Client.RunQueue] on up to this many records at once; default 1.
+func Concurrency(n int) RunOption {
+	return runOption("Concurrency", n, func(c *runConfig) { c.workers = n })
+}
+
+// StopAfter ends [Client.RunQueue] after n calls of the handler. No further record is fetched, so
+// none loses a delivery.
+func StopAfter(n int64) RunOption {
+	return runOption("StopAfter", n, func(c *runConfig) { c.stopAfter = n })
+}
+
+// UntilEmpty ends [Client.RunQueue] when it has nothing to do and no record is waiting. It does not
+// wait for records that are delayed, or in flight at other workers.
+func UntilEmpty() RunOption { return runOption("UntilEmpty", true, func(*runConfig) {}) }
+
+// RunQueue is a worker of a queue, which is a share group (KIP-932): it calls the handler for
+// records of the [Topics] until ctx ends. Any number of workers with the same [Group] share the
+// records, also those of one partition. Each is handled at least once, in no particular order.
+//
+// When the handler returns nil, the record is accepted. After an error or a panic it is released,
+// and delivered again after the queue's backoff; [Attempt] tells its delivery count. After a
+// [Permanent] error, or at the delivery limit, it is dead: it goes to the queue's dead-letter topic,
+// and without one is only counted. See [Admin.ConfigureQueue].
+//
+// A record's lock is renewed until its handler returns. If it is lost all the same, as when the
+// partition gets a new leader, the handler's context ends and the record is delivered again.
+//
+// A new queue begins with the oldest record, unless its group has share.auto.offset.reset. It also
+// gets the records of aborted transactions, unless it has share.isolation.level=read_committed.
+//
+// When ctx ends, RunQueue handles the records that it has fetched, for at most [DrainTimeout], and
+// returns nil once they are acknowledged. With [StopAfter] or [UntilEmpty] it then returns ctx's
+// cause. Its other options are [Concurrency], [HandlerTimeout], [MaxBufferedBytes], [Use] and
+// [SubscribeKgo]. The error matches [ErrGroupType] for a consumer group, and [errors.ErrUnsupported]
+// if the cluster has no queues. Outages and a closed client are treated as by [Client.Run].
+func (c *Client) RunQueue(ctx context.Context, handler Handler, options ...RunOption) error {
+	cfg, err := newQueueConfig(handler != nil, options)
+	if err != nil {
+		return fmt.Errorf("run queue: %w", err)
+	}
+	for _, mistake := range cfg.mistakes() {
+		c.warner.warn(mistake, "topics", cfg.topics, "group", cfg.group)
+	}
+	for _, wrap := range slices.Backward(cfg.use) {
+		handler = wrap(handler)
+	}
+	q := queue{handling{runner: &runner{client: c, config: cfg,
+		handler: func(ctx context.Context, records []*Record) error { return handler(ctx, records[0]) }}}}
+	if err = q.prepare(ctx); err == nil {
+		err = q.run(ctx)
+	} else if errors.Is(ctx.Err(), context.Canceled) {
+		err = nil
+	}
+	if cfg.has("StopAfter") || cfg.has("UntilEmpty") {
+		err = cmp.Or(err, context.Cause(ctx))
+	}
+	if err != nil {
+		return fmt.Errorf("run queue: %w", c.explainSubscribe(ctx, err, &cfg.subscribeConfig))
+	}
+	return nil
+}
+
+// queueOptions are those that only RunQueue takes.
+var queueOptions = []string{"Concurrency", "StopAfter", "UntilEmpty"}
+
+func newQueueConfig(hasHandler bool, options []RunOption) (runConfig, error) {
+	c := applyRunOptions(false, options)
+	faults := slices.Concat(c.subscribeConfig.faults(), c.badValues())
+	faults.addIf(!hasHandler, "the handler is nil")
+	faults.addIf(c.group == "", "the queue has no name: use Group")
+	faults.addIf(c.has("StopAfter") && c.stopAfter < 1, "StopAfter(%d) is less than 1", c.stopAfter)
+	for _, name := range slices.Sorted(maps.Keys(c.given)) {
+		instead := "use Run"
+		switch name {
+		case "Group", "DrainTimeout", "HandlerTimeout", "MaxBufferedBytes", "Use":
+			continue
+		case "ByKey", "ByPartition":
+			instead = "a queue has no order; use Concurrency"
+		case "Retry", "RetryTopics", "DeadLetter":
+			instead = "the brokers do that; use Admin.ConfigureQueue"
+		case "From":
+			instead = "set the group's share.auto.offset.reset, or use Admin.Seek"
+		case "Until":
+			instead = "use UntilEmpty"
+		case "ReadUncommitted":
+			instead = "the group's share.isolation.level decides"
+		}
+		faults.addIf(!slices.Contains(queueOptions, name), "%s cannot be used with RunQueue: %s", name, instead)
+	}
+	return c, errors.Join(faults...)
+}
+
+// queue is one call of RunQueue.
+type queue struct{ handling }
+
+func (q *queue) prepare(ctx context.Context) error {
+	if transactionOf(ctx) != nil { // the handlers' contexts would inherit it
+		return errors.New("the context is part of a transaction; call RunQueue outside of it")
+	}
+	a := q.client.Admin()
+	if err := a.checkQueue(ctx, q.config.group); err != nil {
+		return err
+	}
+	_, err := retry(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, q.begin(ctx, a) })
+	return err
+}
+
+// begin returns nil once the group has a start offset in every partition, and asks for those that
+// it lacks. A fetch of no records without a session sets them, by the rule that RunQueue promises.
+// Unlike AlterShareGroupOffsets it cannot undo the progress of another worker, works while the group
+// has members, and needs no permission to read the group's configuration.
+func (q *queue) begin(ctx context.Context, a *Admin) error {
+	topics, err := describeTopics(ctx, a.kadm, q.config.topics)
+	if err != nil {
+		return err
+	}
+	starts, err := a.queueStarts(ctx, q.config.group)
+	if errors.Is(err, kerr.GroupAuthorizationFailed) { // the broker names Describe, which would not be enough
+		return Typed(kerr.GroupAuthorizationFailed)
+	} else if err != nil {
+		return err
+	}
+	var pending error
+	for _, t := range topics {
+		byLeader := map[int32][]kmsg.ShareFetchRequestTopicPartition{}
+		for number, p := range t.Partitions {
+			if _, begun := starts[t.Topic][number]; !begun {
+				byLeader[p.Leader] = append(byLeader[p.Leader], kmsg.ShareFetchRequestTopicPartition{Partition: number})
+				pending = fmt.Errorf("the queue has no start offset yet: %w", convert(kerr.LeaderNotAvailable, t.Topic, number))
+			}
+		}
+		delete(byLeader, -1)
+		for leader, partitions := range byLeader {
+			request := &kmsg.ShareFetchRequest{GroupID: &q.config.group, MemberID: new("start"), ShareSessionEpoch: -1,
+				Topics: []kmsg.ShareFetchRequestTopic{{TopicID: t.ID, Partitions: partitions}}}
+			request.UnknownTags.Set(sessionlessTag, []byte{1})
+			response, err := askBroker[*kmsg.ShareFetchResponse](ctx, a, leader, request)
+			if err != nil {
+				return err
+			}
+			if response.ErrorCode == kerr.ShareSessionNotFound.Code { // Kafka does not know the tag
+				return nil
+			}
+			err = responseError(response.ErrorCode, response.ErrorMessage, "")
+			for _, topic := range response.Topics {
+				for _, p := range topic.Partitions {
+					err = cmp.Or(err, responseError(p.ErrorCode, p.ErrorMessage, t.Topic))
+				}
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return pending
+}
+
+func (q *queue) run(ctx context.Context) error {
+	c, cfg := q.client, &q.config
+	if !c.registerQueue() {
+		return ErrClosed
+	}
+	defer c.queues.Done()
+	own, err := c.dialer.newClient(slices.Concat(c.config.base(), c.config.extra, cfg.extra)...)
+	if err != nil {
+		return err
+	}
+	defer own.Close()
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	aborted, abort := context.WithCancelCause(c.closing)
+	defer abort(nil)
+	if c.config.secure() {
+		watching.Go(func() { c.watchLockout(aborted, func(rejected *SecurityError) { abort(rejected) }) })
+	}
+	worker := share.Config{
+		Client: own, Group: cfg.group, Topics: cfg.topics, Handlers: cfg.workers, Limit: cfg.stopAfter,
+		MaxBytes: cfg.maxBytes, DrainTimeout: cfg.drainTimeout, Handle: q.deliver, Error: responseError, Warn: q.warn,
+		Describe: func(ctx context.Context) (kadm.TopicDetails, error) {
+			return describeTopics(ctx, kadm.NewClient(own), cfg.topics)
+		},
+		Final: func(err error) bool { return errors.As(Typed(err), new(*KafkaError)) && !Retryable(Typed(err)) },
+	}
+	if cfg.has("UntilEmpty") {
+		worker.Empty = q.empty
+	}
+	err = share.Run(ctx, aborted, worker)
+	return cmp.Or(context.Cause(aborted), Typed(err))
+}
+
+func (q *queue) warn(message string, err error) {
+	q.client.warner.warnRarely(message, "group", q.config.group, "err", err)
+}
+
+// deliver makes one attempt at a record. The protocol has no room for the error, so it is logged.
+func (q *queue) deliver(ctx context.Context, record *Record, delivery int) kgo.AckStatus {
+	read := *record // the handler may set its fields
+	switch err := q.attempt(ctx, source{}, []*Record{record}, delivery); {
+	case err == nil:
+		return kgo.AckAccept
+	case ctx.Err() != nil, q.client.isClosed(): // probably not the record's fault
+	case IsPermanent(err):
+		q.warnFailure("the handler failed for good, and the record is rejected", &read, err, "delivery", delivery)
+		return kgo.AckReject
+	default:
+		q.warnFailure("the handler failed, and the record is released", &read, err, "delivery", delivery)
+	}
+	return kgo.AckRelease
+}
+
+// empty reports whether it is known that no record of the topics is waiting.
+func (q *queue) empty(ctx context.Context) bool {
+	lags, err := q.client.Admin().LagInRecords(ctx, q.config.group)
+	if err == nil {
+		err = lags[0].Err
+	}
+	if err != nil {
+		if ctx.Err() == nil {
+			q.warn("it is not known whether the queue is empty; the worker keeps asking", err)
+		}
+		return false
+	}
+	for _, p := range lags[0].Partitions {
+		if p.Queue.Waiting != 0 && slices.Contains(q.config.topics, p.Topic) {
+			if p.Queue.Problem != "" {
+				q.warn("the queue is held up", errors.New(p.Queue.Problem))
+			}
+			return false
+		}
+	}
+	return true
+}
