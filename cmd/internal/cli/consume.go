@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -35,7 +36,9 @@ transaction; a note says so. --read-uncommitted prints them all.
 With -g a record is committed only after it was written to standard output, or left out by
 --grep or --filter. That includes records in a pipe that its reader never takes, so use -n
 instead of head. When the pipe is closed or the terminal hangs up, consume leaves the group
-and ends with exit code 141 or 129.`
+and ends with exit code 141 or 129.
+
+` + shareHelp
 
 type consumeOptions struct {
 	app         *app
@@ -55,6 +58,7 @@ type consumeOptions struct {
 	counted     bool            // -n was reached
 	uncommitted bool
 	protocol    string
+	share       bool
 	selection   selection
 }
 
@@ -68,7 +72,8 @@ func newConsumeCmd(a *app) *cobra.Command {
   millrace consume orders payments -o -10 -f '%t %p %o %k %v\n'
   millrace consume -r 'orders\..*' -o @-1h:end -f json
   millrace consume orders --filter 'value.total > 100' --json-values
-  millrace consume orders -g billing`,
+  millrace consume orders -g billing
+  millrace consume mails -g mailer --share`,
 	}
 	flags := c.Flags()
 	flags.BoolVarP(&o.regex, "regex", "r", false, "take each TOPIC as a regular expression for whole names")
@@ -81,9 +86,10 @@ func newConsumeCmd(a *app) *cobra.Command {
 	flags.BoolVarP(&o.exit, "exit", "e", false, "end at the end of the log")
 	flags.BoolVar(&o.uncommitted, "read-uncommitted", false, "also print the records of open and aborted transactions")
 	flags.StringVar(&o.protocol, "group-protocol", classicProtocol, "with -g: classic, or consumer for that of KIP-848")
+	flags.BoolVar(&o.share, "share", false, "with -g: the group is a queue (a share group)")
 	o.selection.addFlags(c)
 	completeFlag(c, "group-protocol", oneOf(classicProtocol, consumerProtocol))
-	commandLineOnly(c, "regex", "json-values", "read-uncommitted", "group-protocol") // they change what a script's command line means
+	commandLineOnly(c, "regex", "json-values", "read-uncommitted", "group-protocol", "share") // they change what a script's command line means
 	completeFlag(c, "offset", oneOf("start", "end"))
 	completeFlag(c, "layout", oneOf(jsonLayout))
 	kafka := addKafkaFlags(c, consumeHints)
@@ -93,7 +99,7 @@ func newConsumeCmd(a *app) *cobra.Command {
 		o.layoutGiven = cmd.Flags().Changed("layout")
 		format, badFormat := o.formatter()
 		subscription, badSubscription := o.subscription()
-		err := errors.Join(kafka.conflicts, o.name(append(kafka.topics, args...)), badSubscription, badFormat, o.selection.compile(a.Now))
+		err := errors.Join(kafka.conflicts, o.name(append(kafka.topics, args...)), o.checkShare(cmd), badSubscription, badFormat, o.selection.compile(a.Now))
 		if err != nil {
 			return err
 		}
@@ -106,12 +112,19 @@ func (o *consumeOptions) run(ctx context.Context, subscription []client.Subscrib
 	ctx, stop := o.app.untilOutputCloses(ctx)
 	defer stop()
 	limited, done := o.app.limit(ctx)
-	c, err := o.app.open(limited)
+	var notes client.Option
+	if o.share {
+		notes = client.WithLogger(slog.New(queueNotes{slog.DiscardHandler, o.app}))
+	}
+	c, err := o.app.open(limited, notes)
 	done()
 	if err != nil {
 		return outputClosed(ctx, err)
 	}
 	defer c.Close()
+	if o.share {
+		return outputClosed(ctx, o.consumeQueue(ctx, c, format))
+	}
 	return outputClosed(ctx, o.consume(ctx, c, subscription, format))
 }
 
@@ -214,7 +227,7 @@ func (o *consumeOptions) subscription() (opts []client.SubscribeOption, _ error)
 		r, err := parseRange(o.offset, o.app.Now())
 		if err != nil {
 			faults = append(faults, usagef("-o: %s", err))
-		} else if o.group != "" && (r.until != nil || r.from != client.Start() && r.from != client.End()) {
+		} else if o.group != "" && !o.share && (r.until != nil || r.from != client.Start() && r.from != client.End()) {
 			faults = append(faults, usagef("with -g, -o is start or end, for partitions without a committed position").
 				withHint("move the group with: millrace group seek "+shellWord(o.group)+" --to ..."))
 		}

@@ -17,7 +17,7 @@ const (
 func newGroupCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "group",
-		Short: "List, describe, move, configure and delete consumer groups",
+		Short: "List, describe, move, configure and delete groups and queues",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  runGroup,
 	}

@@ -44,8 +44,8 @@ func newGroupConfigCmd(a *app) *cobra.Command {
 		Short: "Show and alter the configurations of a group",
 		Long: `Show and alter the configurations of a group, which need not exist yet.
 
-They hold for the members that use the consumer protocol (KIP-848). A member of the classic
-protocol brings its own session timeout and heartbeat interval.`,
+The keys consumer.* hold for the members that use the consumer protocol (KIP-848), and the others
+for a queue. A member of the classic protocol brings its own session timeout and heartbeat interval.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: runGroup,
 	}
@@ -60,11 +60,11 @@ protocol brings its own session timeout and heartbeat interval.`,
 		sub.Flags().BoolVar(&o.dryRun, "dry-run", false, "only check and show what would change")
 	}
 	set.Long = set.Short + ".\n\nA time takes a unit, as in 50s or 1m. A plain number is in milliseconds."
-	c.AddCommand(list, get, set, remove)
+	c.AddCommand(list, get, set, remove, o.queueCommand())
 	return c
 }
 
-// command makes one of the four. more is what it needs after the group, if anything, and one and
+// command makes a subcommand. more is what it needs after the group, if anything, and one and
 // two end its examples.
 func (o *groupConfigOptions) command(use, short, more string, run func(context.Context, *client.Client) error, one, two string) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Args: exactly(1, "the name of a group")}
@@ -127,7 +127,11 @@ func (o *groupConfigOptions) describe(ctx context.Context, c *client.Client, key
 }
 
 func (o *groupConfigOptions) show(ctx context.Context, c *client.Client) error {
-	configs, err := o.describe(ctx, c, o.keys)
+	return o.showKeys(ctx, c, o.keys)
+}
+
+func (o *groupConfigOptions) showKeys(ctx context.Context, c *client.Client, keys []string) error {
+	configs, err := o.describe(ctx, c, keys)
 	if err != nil {
 		return err
 	}

@@ -41,6 +41,8 @@ type groupDescribeOutput struct {
 	Type            string              `json:"type"`
 	Epoch           int32               `json:"epoch"` // 0 in a classic group, like the next
 	AssignmentEpoch int32               `json:"assignment_epoch"`
+
+	Queue *client.QueueFigures `json:"queue,omitempty"`
 }
 
 type groupMemberOutput struct {
@@ -72,6 +74,8 @@ type groupOffsetOutput struct {
 	Lag            int64   `json:"lag"`
 	LagSeconds     float64 `json:"lag_seconds"`
 	Member         string  `json:"member"` // its id; empty: none
+
+	Queue *client.QueueFigures `json:"queue,omitempty"`
 }
 
 func newGroupDescribeCmd(a *app) *cobra.Command {
@@ -79,7 +83,7 @@ func newGroupDescribeCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "describe GROUP [--watch]",
 		Short: "Show a group's members, committed positions and lag",
-		Long:  "Show a group's members, committed positions and lag.\n\n" + lagHelp + "\n\n" + typeHelp + "\n\n" + memberHelp,
+		Long:  "Show a group's members, committed positions and lag.\n\n" + lagHelp + "\n\n" + typeHelp + "\n\n" + queueHelp + "\n\n" + memberHelp,
 		Example: `  millrace group describe billing
   millrace group describe billing --watch
   millrace group describe billing --format json`,
@@ -104,6 +108,10 @@ func (o *groupDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	}
 	err = o.app.print(describedGroup(g), func(w io.Writer) { writeGroup(w, g) })
 	noteUnknownLag(o.app.Err, lags)
+	if g.IsQueue() {
+		o.app.noteQueueProblems(lags)
+		return err
+	}
 	noteOffsetsOutside(o.app.Err, g.Partitions)
 	o.noteUnstable(ctx, c, g)
 	return err
@@ -153,7 +161,7 @@ func describedGroup(g client.GroupLag) groupDescribeOutput {
 	out := groupDescribeOutput{
 		Group: g.Name, State: g.State, Protocol: g.Protocol, Assignor: g.Assignor, Coordinator: g.Coordinator,
 		Lag: g.Records, LagSeconds: grouptext.Seconds(g.Time), Members: []groupMemberOutput{}, Offsets: []groupOffsetOutput{},
-		Type: g.Type, Epoch: g.Epoch, AssignmentEpoch: g.AssignmentEpoch,
+		Type: g.Type, Epoch: g.Epoch, AssignmentEpoch: g.AssignmentEpoch, Queue: queueOutput(g, g.Queue),
 	}
 	for _, m := range g.Members {
 		waitsFor, givesUp := moving(g.GroupInfo, m)
@@ -165,7 +173,7 @@ func describedGroup(g client.GroupLag) groupDescribeOutput {
 	for _, p := range g.Partitions {
 		out.Offsets = append(out.Offsets, groupOffsetOutput{
 			Topic: p.Topic, Partition: p.Partition, Committed: p.Committed, LogStartOffset: p.Start, LogEndOffset: p.End,
-			Lag: p.Records, LagSeconds: grouptext.Seconds(p.Time), Member: p.Member,
+			Lag: p.Records, LagSeconds: grouptext.Seconds(p.Time), Member: p.Member, Queue: queueOutput(g, p.Queue),
 		})
 	}
 	return out
@@ -215,6 +223,10 @@ func writeGroup(w io.Writer, g client.GroupLag) {
 		headers = append(headers, "MEMBER")
 	}
 	if len(g.Partitions) == 0 {
+		return
+	}
+	if g.IsQueue() {
+		writeQueuePartitions(w, g.Partitions)
 		return
 	}
 	t := newTable(headers...)

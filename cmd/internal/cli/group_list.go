@@ -31,14 +31,16 @@ type groupOutput struct {
 	Type        string  `json:"type"`
 	Assignor    string  `json:"assignor"`
 	Epoch       int32   `json:"epoch"` // 0 in a classic group
+
+	Queue *client.QueueFigures `json:"queue,omitempty"`
 }
 
 func newGroupListCmd(a *app) *cobra.Command {
 	o := groupListOptions{app: a}
 	c := &cobra.Command{
 		Use:   "list [--watch]",
-		Short: "List consumer groups with their lag",
-		Long:  "List consumer groups with their lag.\n\n" + lagHelp + "\n\n" + typeHelp,
+		Short: "List consumer groups and queues with their lag",
+		Long:  "List consumer groups and queues with their lag.\n\n" + lagHelp + "\n\n" + typeHelp + "\n\n" + queueHelp,
 		Example: `  millrace group list
   millrace group list --watch
   millrace group list --format json`,
@@ -68,11 +70,15 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 		out.Groups = append(out.Groups, groupOutput{
 			Group: g.Name, State: g.State, Protocol: g.Protocol, Coordinator: g.Coordinator,
 			Members: members, Lag: g.Records, LagSeconds: grouptext.Seconds(g.Time),
-			Type: g.Type, Assignor: g.Assignor, Epoch: g.Epoch,
+			Type: g.Type, Assignor: g.Assignor, Epoch: g.Epoch, Queue: queueOutput(g, g.Queue),
 		})
 		t.add(g.Name, g.State, g.Protocol, g.Coordinator, grouptext.Number(int64(members)), grouptext.Number(g.Records), grouptext.Age(g.Time), g.Type)
 	}
-	printErr := o.app.print(out, t.write)
+	printErr := o.app.print(out, func(w io.Writer) {
+		t.write(w)
+		writeQueues(w, groups)
+	})
+	o.app.noteQueueProblems(groups)
 	noteUnknownLag(o.app.Err, groups)
 	return errors.Join(printErr, err)
 }

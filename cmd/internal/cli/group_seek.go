@@ -28,6 +28,7 @@ type groupSeekOptions struct {
 	toGroup string
 	toFile  string
 	topics  []string
+	share   bool
 	yes     bool
 	dryRun  bool
 
@@ -65,7 +66,10 @@ has committed.
 offset for. The file has lines of topic, partition and offset, separated by
 spaces or commas, or is the output of group describe --format json.
 
-An offset that is outside the log is replaced by the nearest end, with a note.`,
+An offset that is outside the log is replaced by the nearest end, with a note.
+
+A queue delivers every record from its new position on, also those that were
+accepted or dead.`,
 		Example: `  millrace group seek billing --to start --dry-run
   millrace group seek billing --to @-1h --topics orders -y
   millrace group seek billing --shift -100 --topics orders:0,1
@@ -82,6 +86,8 @@ An offset that is outside the log is replaced by the nearest end, with a note.`,
 	c.Flags().StringVar(&o.toGroup, "to-group", "", "to the offsets of another `GROUP`")
 	c.Flags().StringVar(&o.toFile, "to-file", "", "to the offsets in a `FILE`; - is standard input")
 	c.Flags().StringSliceVar(&o.topics, "topics", nil, "only these topics, or partitions: orders:0,1")
+	c.Flags().BoolVar(&o.share, "share", false, "if the group does not exist, create it as a queue")
+	commandLineOnly(c, "share")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would change")
 	completeFlag(c, "to", oneOf("start", "end"))
@@ -102,6 +108,12 @@ func (o *groupSeekOptions) run(ctx context.Context) (err error) {
 	var plan client.SeekPlan
 	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		plan, err = c.Admin().PlanSeek(ctx, o.group, target, only...)
+		if err == nil && o.share && !plan.Queue {
+			if _, err := c.Admin().Groups(ctx, o.group); err == nil {
+				return fmt.Errorf("--share: %w: %q is a consumer group, not a queue", client.ErrGroupType, o.group)
+			}
+			plan.Queue = true
+		}
 		return o.explain(ctx, c, err)
 	})
 	if err != nil {

@@ -24,7 +24,7 @@ headers, with their own key, value and headers. It reads up to the end that it s
 it starts, and sends nothing if a selected record has nowhere to go.
 
 Every group that reads the original topic gets such a record again. With --to-retry-topic
-only the group that failed does, by way of its first retry topic.
+only the group that failed does, by way of its first retry topic. A queue has none.
 
 The dead letters stay. The group millrace-redrive.TOPIC remembers which were sent, so that
 a later run sends only the others: the new ones, and those that were not selected.
@@ -258,6 +258,8 @@ func (o *topicRedriveOptions) explain(err error) error {
 		return err
 	case lost.Header != "":
 		return advise(err, fmt.Sprintf(`name a topic with --to, or leave such records out: --filter '(headers[%q] ?? "") != ""'`, lost.Header)).named(codeInput)
+	case lost.Reason == redrive.ErrNotCopied:
+		return advise(err, fmt.Sprintf(`its headers say where the record was; leave such letters out: --filter '(headers[%q] ?? "") != "false"'`, client.HeaderErrorCopied)).named(codeInput)
 	case lost.Reason != redrive.ErrNoTopic:
 		return advise(err, "name another topic with --to, or leave such records out with --filter").named(codeInput)
 	case o.ToRetryTopic:

@@ -33,6 +33,7 @@ func (e *UnroutableError) Error() string {
 // The reasons of an UnroutableError.
 var (
 	ErrNoTopic   = errors.New("there is no such topic")
+	ErrNotCopied = errors.New("the dead letter has no copy of its record's key and value")
 	errSameTopic = errors.New("that is the dead-letter topic itself")
 	errInternal  = errors.New("it is the cluster's own")
 	errNoKey     = errors.New("it is compacted, and the record has no key")
@@ -110,6 +111,9 @@ func (j *Job) route(ctx context.Context, r *client.Record) (_ *client.Record, la
 	}
 	if t.compacted && r.Key == nil {
 		t.unfit = errNoKey
+	}
+	if header(r, client.HeaderErrorCopied) == "false" { // it would arrive as a tombstone
+		t.unfit = ErrNotCopied
 	}
 	if t.unfit != nil {
 		return nil, false, &UnroutableError{Place: place(r), Topic: topic, Reason: t.unfit}

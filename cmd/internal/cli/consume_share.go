@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+)
+
+const shareHelp = `With --share the group is a queue, and consume is one of its workers. A record is accepted
+after it was written. -n fetches no more than it prints, and -e ends when no record is waiting.`
+
+// checkShare rejects the flags that a queue has no use for.
+func (o *consumeOptions) checkShare(cmd *cobra.Command) error {
+	if !o.share {
+		return nil
+	}
+	if o.group == "" {
+		return usagef("--share needs -g").withHint("name the queue with -g GROUP")
+	}
+	var faults []error
+	reject := func(given bool, flag, hint string) {
+		if given {
+			faults = append(faults, usagef("%s cannot be used with --share", flag).withHint(hint))
+		}
+	}
+	const unseen = "no worker would get the records that it leaves out; search the topic without -g and --share"
+	reject(o.offset != "", "-o", "move the queue with: millrace group seek "+shellWord(o.group)+" --share --topics TOPIC --to ...")
+	reject(o.regex, "-r", "name the topics")
+	reject(cmd.Flags().Changed("grep"), "--grep", unseen)
+	reject(cmd.Flags().Changed("filter"), "--filter", unseen)
+	reject(o.uncommitted, "--read-uncommitted", "the group's configuration share.isolation.level decides")
+	reject(cmd.Flags().Changed("group-protocol"), "--group-protocol", "leave one of them out")
+	return errors.Join(faults...)
+}
+
+// consumeQueue prints records as a worker of a queue, until ctx ends.
+func (o *consumeOptions) consumeQueue(ctx context.Context, c *client.Client, format recordFormatter) error {
+	options := []client.RunOption{client.Topics(o.topics.all()...), client.Group(o.group)}
+	if o.count > 0 {
+		options = append(options, client.StopAfter(o.count))
+	}
+	if o.exit {
+		options = append(options, client.UntilEmpty())
+	}
+	working, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var line []byte
+	var failed error // it also releases the records that were fetched ahead
+	err := c.RunQueue(working, func(_ context.Context, record *client.Record) error {
+		if failed == nil {
+			line, failed = format(line[:0], record)
+		}
+		if failed == nil {
+			if _, err := o.app.Out.Write(line); err != nil {
+				failed = outputFailed(err)
+			}
+		}
+		if failed != nil {
+			stop(failed)
+		}
+		return failed
+	}, options...)
+	if cause := context.Cause(working); err == nil || errors.Is(err, cause) {
+		return ignoreCancel(ctx, cause)
+	}
+	return o.aboutTopics(ctx, c, cmp.Or(errors.Unwrap(err), err))
+}
+
+// queueNotes is a [slog.Handler] that prints the warnings of a worker as notes: nothing else tells
+// that a record may be printed twice.
+type queueNotes struct {
+	slog.Handler
+	app *app
+}
+
+func (queueNotes) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
+
+func (n queueNotes) Handle(_ context.Context, r slog.Record) error {
+	text := strings.TrimPrefix(r.Message, "millrace: ")
+	for attr := range r.Attrs {
+		if err, ok := attr.Value.Any().(error); ok {
+			if errors.As(err, new(*hinted)) { // the command ends with it
+				return nil
+			}
+			text += ": " + oneLine(err)
+		}
+	}
+	n.app.notef("%s", text)
+	return nil
+}

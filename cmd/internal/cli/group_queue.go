@@ -1,0 +1,118 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/grouptext"
+)
+
+const queueHelp = `A group of the TYPE share is a queue. Its records are WAITING for a worker, IN-FLIGHT at one, or
+DELAYED after a failure. DEAD counts those that were rejected or ran out of deliveries.`
+
+// queueFlags are the flags of group config queue, each with the key that it sets.
+var queueFlags = [][2]string{
+	{"backoff", "millrace.share.redelivery.backoff.ms"}, {"max-backoff", "millrace.share.redelivery.backoff.max.ms"},
+	{"delivery-limit", "share.delivery.count.limit"}, {"dead-letter", "errors.deadletterqueue.topic.name"},
+}
+
+func (o *groupConfigOptions) queueCommand() *cobra.Command {
+	var spec client.QueueSpec
+	c := o.command("queue GROUP [--backoff TIME] [--delivery-limit N] [--dead-letter TOPIC]", "Set a queue's retries and dead-letter topic", "",
+		func(ctx context.Context, c *client.Client) error { return o.configureQueue(ctx, c, spec) },
+		" --backoff 10s --dead-letter dlq.billing", " --delivery-limit 8 --max-backoff 5m")
+	c.Long = c.Short + `, and show them. The queue need not exist yet.
+
+The dead-letter topic is created, or dead letters are enabled on the one that exists. What no flag
+names stays as it is; group config delete takes a value back.`
+	flags := c.Flags()
+	flags.DurationVar(&spec.Backoff, "backoff", 0, "the delay after a record's first failure; it doubles with each further one")
+	flags.DurationVar(&spec.MaxBackoff, "max-backoff", 0, "the longest delay")
+	flags.IntVar(&spec.DeliveryLimit, "delivery-limit", 0, "how often a record is delivered before it is dead")
+	flags.StringVar(&spec.DeadLetter, "dead-letter", "", "the `TOPIC` for dead records, such as dlq.billing")
+	commandLineOnly(c, "backoff", "max-backoff", "delivery-limit", "dead-letter")
+	c.PreRunE = func(_ *cobra.Command, args []string) error {
+		for i, empty := range []bool{spec.Backoff < time.Millisecond, spec.MaxBackoff < time.Millisecond, spec.DeliveryLimit < 1, spec.DeadLetter == ""} {
+			if f := c.Flag(queueFlags[i][0]); f.Changed && empty {
+				return usagef("--%s cannot be %q", f.Name, f.Value).
+					withHint("go back to the default with: millrace group config delete " + shellWord(args[0]) + " " + queueFlags[i][1])
+			}
+		}
+		return nil
+	}
+	return c
+}
+
+func (o *groupConfigOptions) configureQueue(ctx context.Context, c *client.Client, spec client.QueueSpec) error {
+	if spec != (client.QueueSpec{}) {
+		if err := c.Admin().ConfigureQueue(ctx, o.group, spec); errors.Is(err, kerr.InvalidConfig) {
+			return advise(err, "nothing was changed; "+o.listHint())
+		} else if err != nil {
+			return err
+		}
+	}
+	var keys []string
+	for _, flag := range queueFlags {
+		keys = append(keys, flag[1])
+	}
+	return o.showKeys(ctx, c, keys)
+}
+
+// queueOutput is the member "queue" in JSON, which other groups lack.
+func queueOutput(g client.GroupLag, f client.QueueFigures) *client.QueueFigures {
+	if !g.IsQueue() {
+		return nil
+	}
+	return &f
+}
+
+func newQueueTable(first ...string) *table {
+	return newTable(append(first, ">WAITING", ">IN-FLIGHT", ">DELAYED", ">DEAD")...)
+}
+
+func queueRow(f client.QueueFigures, first ...any) []any {
+	return append(first, grouptext.Number(f.Waiting), grouptext.Number(f.InFlight), grouptext.Number(f.Delayed), grouptext.Number(f.Dead))
+}
+
+// writeQueues follows the table of all groups, if some are queues.
+func writeQueues(w io.Writer, groups []client.GroupLag) {
+	t, found := newQueueTable("QUEUE"), false
+	for _, g := range groups {
+		if g.IsQueue() {
+			found = true
+			t.add(queueRow(g.Queue, g.Name)...)
+		}
+	}
+	if found {
+		io.WriteString(w, "\n")
+		t.write(w)
+	}
+}
+
+func writeQueuePartitions(w io.Writer, partitions []client.PartitionLag) {
+	t := newQueueTable("TOPIC", ">PARTITION", ">START", ">LOG-END")
+	for _, p := range partitions {
+		t.add(queueRow(p.Queue, p.Topic, p.Partition, grouptext.Number(p.Committed), grouptext.Number(p.End))...)
+	}
+	io.WriteString(w, "\n")
+	t.write(w)
+}
+
+// noteQueueProblems tells each problem of a queue once, with the first partition that has it.
+func (a *app) noteQueueProblems(groups []client.GroupLag) {
+	for _, g := range groups {
+		told := map[string]bool{"": true}
+		for _, p := range g.Partitions {
+			if problem := p.Queue.Problem; !told[problem] {
+				told[problem] = true
+				a.notef("queue %q, topic %q partition %d: %s", g.Name, p.Topic, p.Partition, escape(problem))
+			}
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/client"
+)
+
+func TestQueueCommands(t *testing.T) {
+	t.Parallel()
+	b := startOwnBroker(t, t.TempDir())
+	b.want("", "topic create t", exitOK)
+	b.want("a\nb\nc\nd\ne\n", "produce t", exitOK)
+	b.want("", "consume t --share", exitUsage, "needs -g")
+	b.want("", "consume t --share -g q --grep a", exitUsage, "--grep cannot be used with --share")
+	b.want("", "consume tt --share -g q", exitError, `"tt" does not exist`)
+	b.want("", "group config queue q --backoff 0", exitUsage, "group config delete q millrace.share.redelivery.backoff.ms")
+	b.want("", "group config queue q --dead-letter dead", exitError, `begins with "dlq."`)
+	b.want("", "topic describe dead", exitError)
+	// With a backoff, a record that was fetched and not printed would be missing from the next run.
+	b.want("", "group config queue q --backoff 1h --delivery-limit 2", exitOK, "3600000")
+	b.wantExactly("consume t --share -g q -n 1", "a\n", "")
+	b.wantExactly("consume t --share -g q -n 3", "b\nc\nd\n", "")
+	b.wantExactly("consume t -g g -n 1", "a\n", "")
+	b.want("", "consume t --share -g g", exitError, "a consumer group, not a queue", "choose another name")
+	b.want("", "consume t -g q", exitError, "--share")
+	b.want("", "group list", exitOK, "classic\n", "share\n", "QUEUE  WAITING  IN-FLIGHT  DELAYED  DEAD\nq            1          0        0     0\n")
+	b.want("", "group describe q --format json", exitOK, `"type": "share"`, `"waiting": 1`, `"committed": 4`)
+
+	worker := b.start("consume t --share -g q")
+	pollUntil(t, func() bool { return worker.out.String() == "e\n" })
+	b.want("", "group describe q", exitOK, "MEMBERS   1\n", "millrace-cli", "IN-FLIGHT")
+	b.want("", "group seek q --to start -y", exitError, "NON_EMPTY_GROUP")
+	b.want("", "group delete q -y", exitError, "NON_EMPTY_GROUP")
+	worker.cancel(errTerminated)
+	wantOutcome(t, worker.wait(), exitOK)
+
+	b.want("", "group seek q --shift -2 -y", exitOK, "moved group q")
+	b.wantExactly("consume t --share -g q -e", "d\ne\n", "")
+	b.want("", "group seek g --share --to start --dry-run", exitError, "not a queue")
+	b.want("", "group seek new --share --to-group g -y", exitOK)
+	b.wantExactly("consume t --share -g new -n 1", "b\n", "")
+	b.want("", "group offset-delete new t -y", exitOK)
+	b.wantExactly("consume t --share -g new -n 1", "a\n", "")
+	b.want("", "group delete q new -y", exitOK, "deleted group q")
+	b.want("", "group describe q", exitError, "GROUP_ID_NOT_FOUND")
+}
+
+func (b ownBroker) quietClient() *client.Client {
+	c, err := client.Open(b.t.Context(), []string{b.KafkaAddr()}, client.WithLogger(slog.New(slog.DiscardHandler)))
+	check(b.t, err)
+	b.t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// oneLineOutput fails after its first write.
+type oneLineOutput struct{ written bool }
+
+func (o *oneLineOutput) Write(p []byte) (int, error) {
+	if o.written {
+		return 0, errors.New("disk full")
+	}
+	o.written = true
+	return len(p), nil
+}
+
+func TestQueueAcceptsOnlyWhatWasWritten(t *testing.T) {
+	t.Parallel()
+	b := startOwnBroker(t, t.TempDir())
+	b.want("", "topic create t", exitOK)
+	b.want("a\nb\nc\nd\n", "produce t", exitOK)
+	o := consumeOptions{app: &app{}, group: "q"}
+	o.app.Out = &oneLineOutput{}
+	o.topics.add("t")
+	err := o.consumeQueue(t.Context(), b.quietClient(), func(_ []byte, r *client.Record) ([]byte, error) { return r.Value, nil })
+	if err == nil || !strings.Contains(err.Error(), "disk full") {
+		t.Fatal(err)
+	}
+	b.wantExactly("consume t --share -g q -e", "b\nc\nd\n", "")
+}
+
+func TestQueueDeadLetters(t *testing.T) {
+	t.Parallel()
+	b := startOwnBroker(t, t.TempDir())
+	b.want("", "topic create t", exitOK)
+	rejectOne := func(then string) {
+		b.want("bad\n", "produce t", exitOK)
+		check(t, b.quietClient().RunQueue(t.Context(), func(context.Context, *client.Record) error { return client.Permanent(errors.New("no")) },
+			client.Topics("t"), client.Group("q"), client.StopAfter(1)))
+		pollUntil(t, func() bool { return strings.Contains(b.run("", "group list --format json").out, then) })
+	}
+	b.want("", "topic create dlq.t", exitOK)
+	b.want("", "group config set q errors.deadletterqueue.topic.name=dlq.t", exitOK)
+	rejectOne("does not allow them")
+	b.want("", "group describe q", exitOK, `note: queue "q", topic "t" partition 0: dead letters cannot be written`)
+	b.want("", "group config queue q --dead-letter dlq.t", exitOK)
+	b.wantExactly("consume dlq.t -n 1", "bad\n", "")
+	b.want("", "topic redrive dlq.t -y", exitOK, "redrove 1 record to topic t", "every group")
+	b.wantExactly(`consume t --share -g q -e -f %o:%v%h{%k}`, "1:bad", "")
+
+	b.want("", "group config set q errors.deadletterqueue.copy.record.enable=false", exitOK)
+	rejectOne(`"archiving": 0`)
+	b.want("", "topic redrive dlq.t -y", exitError, "nothing was redriven", "no copy")
+	b.want("", "topic redrive dlq.t -y --to t", exitError, "no copy")
+	b.want("", `topic redrive dlq.t -y --start-over --filter (headers["__dlq.errors.copied"]??"")!="false"`, exitOK, "redrove 1 record")
+}
