@@ -40,6 +40,7 @@ func TestUpgradeGolden(t *testing.T) {
 	do("", "cluster upgrade status")
 	do("", "cluster upgrade status --format json")
 	do("", "cluster config set millrace.max.topics=5")
+	do("", "consume t -g q --share")
 	do("", "cluster upgrade finalize --dry-run")
 	do("", "cluster upgrade finalize")
 	do(terminal("n\n"), "cluster upgrade finalize")

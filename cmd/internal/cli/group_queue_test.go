@@ -51,7 +51,7 @@ func TestQueueCommands(t *testing.T) {
 }
 
 func (b ownBroker) quietClient() *client.Client {
-	c, err := client.Open(b.t.Context(), []string{b.KafkaAddr()}, client.WithLogger(slog.New(slog.DiscardHandler)))
+	c, err := client.Open(b.t.Context(), []string{b.address}, client.WithLogger(slog.New(slog.DiscardHandler)))
 	check(b.t, err)
 	b.t.Cleanup(func() { c.Close() })
 	return c
