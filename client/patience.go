@@ -69,6 +69,9 @@ func pastFrozen[T any](ctx context.Context, a *Admin, read func() (T, error)) (T
 	for {
 		result, err := read()
 		if !frozen(err) {
+			if errors.As(err, new(*kadm.ShardErrors)) { // or the next call would ask a dead coordinator again
+				a.client.kgo.ForceMetadataRefresh()
+			}
 			return result, err
 		}
 		select {
