@@ -70,8 +70,16 @@ func (c *Client) explain(err error, a access) error {
 	return &denial{strings.Replace(err.Error(), answered.Error(), explained.Error(), 1), &explained, err}
 }
 
-// explainRead is explain for a subscription.
+// explainRead is explain for a subscription. It also tells if the group is a queue, which the codes
+// of a failed join do not.
 func (s *Subscription) explainRead(err error) error {
+	if errors.Is(err, kerr.InconsistentGroupProtocol) || errors.Is(err, kerr.GroupIDNotFound) {
+		ctx, cancel := context.WithTimeout(s.life, brokerPatience)
+		defer cancel()
+		if s.client.Admin().isQueue(ctx, s.config.group) {
+			return fmt.Errorf("%w: %q is a queue, not a consumer group", ErrGroupType, s.config.group)
+		}
+	}
 	a := access{operation: "Read", group: s.config.group}
 	if len(s.config.topics) == 1 {
 		a.topic = s.config.topics[0]

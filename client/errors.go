@@ -35,7 +35,7 @@ var (
 	ErrUnknownGroup = errors.New("unknown group")
 	// ErrGroupInUse: the group has members, so it cannot be changed from outside.
 	ErrGroupInUse = errors.New("group has members")
-	// ErrGroupType: a consumer group was used as a queue.
+	// ErrGroupType: a consumer group was used as a queue, or a queue as a consumer group.
 	ErrGroupType = errors.New("wrong type of group")
 	// ErrNoOffsets: the group has committed no offset in what was asked for.
 	ErrNoOffsets = errors.New("no committed offset")
@@ -168,7 +168,6 @@ var kinds = map[int16]kind{
 	kerr.SaslAuthenticationFailed.Code:           {ErrDenied, hintCredentials, ""},
 	kerr.UnsupportedSaslMechanism.Code:           {ErrDenied, hintCredentials, ""},
 	kerr.GroupIDNotFound.Code:                    {ErrUnknownGroup, hintGroups, ""},
-	kerr.InconsistentGroupProtocol.Code:          {nil, "the group may be a queue, which takes RunQueue or consume --share; see its TYPE with: millrace group list", ""},
 	kerr.NonEmptyGroup.Code:                      {ErrGroupInUse, hintMembers, ""},
 	kerr.GroupSubscribedToTopic.Code:             {ErrGroupInUse, hintMembers, ""},
 	kerr.OffsetOutOfRange.Code:                   {ErrOffsetOutOfRange, "see the range with: millrace topic describe", ""},
@@ -207,7 +206,7 @@ func Hint(err error) string {
 		return "is the cluster running and the address right? start one with: millrace dev"
 	}
 	if errors.Is(err, ErrGroupType) {
-		return "a group keeps its type: choose another name; " + hintGroups
+		return "a group keeps its type: choose another name; only RunQueue and consume --share read a queue"
 	}
 	if errors.As(err, new(bufferError)) {
 		return "send smaller records"

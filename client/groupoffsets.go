@@ -113,7 +113,7 @@ func (a *Admin) DeleteOffsets(ctx context.Context, group string, topics ...Topic
 	if offsets == nil {
 		return err
 	}
-	if a.describeQueues(ctx, []string{group})[group].IsQueue() {
+	if a.isQueue(ctx, group) {
 		if err := a.deleteQueueOffsets(ctx, group, offsets); err != nil {
 			return fmt.Errorf("delete offsets of group %q: %w", group, err)
 		}

@@ -152,6 +152,10 @@ func (a *Admin) checkQueue(ctx context.Context, group string) error {
 	return nil
 }
 
+func (a *Admin) isQueue(ctx context.Context, group string) bool {
+	return a.describeQueues(ctx, []string{group})[group].IsQueue()
+}
+
 // describeQueues returns those of the groups that are queues. A broker that does not know the
 // request has none.
 func (a *Admin) describeQueues(ctx context.Context, names []string) map[string]GroupInfo {

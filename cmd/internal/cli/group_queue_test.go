@@ -27,7 +27,8 @@ func TestQueueCommands(t *testing.T) {
 	b.wantExactly("consume t --share -g q -n 3", "b\nc\nd\n", "")
 	b.wantExactly("consume t -g g -n 1", "a\n", "")
 	b.want("", "consume t --share -g g", exitError, "a consumer group, not a queue", "choose another name")
-	b.want("", "consume t -g q", exitError, "--share")
+	b.want("", "consume t -g q", exitError, "is a queue", "--share")
+	b.want("", "consume t -g q --group-protocol consumer", exitError, "is a queue")
 	b.want("", "group list", exitOK, "classic\n", "share\n", "QUEUE  WAITING  IN-FLIGHT  DELAYED  DEAD\nq            1          0        0     0\n")
 	b.want("", "group describe q --format json", exitOK, `"type": "share"`, `"waiting": 1`, `"committed": 4`)
 
