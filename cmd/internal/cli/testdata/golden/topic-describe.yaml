@@ -9,6 +9,7 @@ configs:
   compression.type: producer
   compression.zstd.level: "3"
   delete.retention.ms: "86400000"
+  errors.deadletterqueue.group.enable: "false"
   file.delete.delay.ms: "60000"
   flush.messages: "9223372036854775807"
   flush.ms: "9223372036854775807"
