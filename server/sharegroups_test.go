@@ -271,3 +271,15 @@ func TestShareGroupsKeepTheirKind(t *testing.T) {
 	s.call(commit, nil)
 	s.call(&kmsg.ShareGroupHeartbeatRequest{GroupID: "classic", MemberID: "m", SubscribedTopicNames: []string{"jobs"}}, kerr.GroupIDNotFound)
 }
+
+func TestShareWorkerHasOneLastDeliveryAtATime(t *testing.T) {
+	s := newShareScene(t, "share.delivery.count.limit=2")
+	s.produce(s.client, "ab")
+	crashed, w := s.join("a"), s.join("b")
+	crashed.take("a1b1")
+	crashed.conn.Close()
+	w.take("a2")
+	w.take("")
+	w.ack(0, "+", nil)
+	w.take("b2")
+}

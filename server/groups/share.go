@@ -65,6 +65,9 @@ func (c *Coordinator) useShareGroup(id string, create bool, use func(*sharegroup
 	case g != nil && g.deleting:
 		return errDeleting
 	case g == nil || g.share == nil:
+		if create {
+			s.warn(id, "rejected a worker of a share group: its group is a consumer group; use another group id")
+		}
 		return errNoGroup(id, g, sharegroup.Type)
 	}
 	failure := use(g.share)

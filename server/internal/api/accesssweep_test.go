@@ -334,3 +334,16 @@ func TestModeLogChangesNoResponse(t *testing.T) {
 		}
 	})
 }
+
+func TestNamingADeadLetterTopicNeedsARightOnIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, req := newGuardedScene(t, false), apitest.EditRequest("q", "errors.deadletterqueue.topic.name=dlq.x")
+		req.Resources[0].ResourceType = kmsg.ConfigResourceTypeGroupConfig
+		for op, passes := range map[kmsg.ACLOperation]bool{acl.Read: false, acl.Write: true, acl.AlterConfigs: true} {
+			s.setACLs(allowing("User:alice", acl.AlterConfigs, acl.Group, "q"), allowing("User:alice", op, acl.Topic, "dlq.x"))
+			if codes := codesOf(s.call(req)); (len(codes) == 0) != passes {
+				t.Errorf("with %v: codes %v", op, codes)
+			}
+		}
+	})
+}

@@ -99,7 +99,7 @@ func (s *Broker) EditGroup(before map[string]string, edits []Edit, replace bool)
 
 // checkGroupValue compares the value of a group key with the broker's bounds for it, if there are any.
 func (s *Broker) checkGroupValue(configs map[string]string, name string) error {
-	if name == letterTopicKey {
+	if name == LetterTopicKey {
 		return s.checkLetterTopic(s.groupText(configs, name))
 	}
 	kind, rest, _ := strings.Cut(name, ".")

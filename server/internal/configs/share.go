@@ -54,7 +54,7 @@ func (s *Broker) parseShareGroup(configs map[string]string) ShareGroup {
 		ReadCommitted:   s.groupText(configs, isolationKey) == "read_committed",
 		Renew:           s.groupText(configs, renewKey) == "true",
 		Reset:           reset,
-		DeadLetterTopic: s.groupText(configs, letterTopicKey),
+		DeadLetterTopic: s.groupText(configs, LetterTopicKey),
 		CopyRecords:     s.groupText(configs, copyRecordsKey) == "true",
 	}
 }
@@ -85,9 +85,9 @@ func (s *Broker) checkLetterTopic(name string) error {
 	switch prefix, err := s.text(letterPrefixKey), metadata.CheckTopicName(name); {
 	case name == "":
 	case err != nil:
-		return fmt.Errorf("%s=%.80q: %w", letterTopicKey, name, err)
+		return fmt.Errorf("%s=%.80q: %w", LetterTopicKey, name, err)
 	case !strings.HasPrefix(name, prefix):
-		return fmt.Errorf("%s=%q: want a name that begins with %q, or start the brokers with another %s", letterTopicKey, name, prefix, letterPrefixKey)
+		return fmt.Errorf("%s=%q: want a name that begins with %q, or start the brokers with another %s", LetterTopicKey, name, prefix, letterPrefixKey)
 	}
 	return nil
 }

@@ -114,10 +114,11 @@ func (g *Group) Reset(p Partition, origin Origin, start int64) *apierror.Error {
 			return apierror.New(kerr.PolicyViolation, "the coordinator keeps too many offsets; delete unused groups, or raise millrace.max.committed.offsets")
 		}
 		g.owner.CountOffsets(1)
+		g.state(p).origin = origin
 	}
 	s := g.state(p)
 	g.clearBuckets(p, s)
-	s.Writer, s.origin = Writer{}, origin
+	s.Writer = Writer{}
 	g.apply(p, s, sharestate.New(start).Changes())
 	g.flush() // the records of many partitions may not fit one write
 	return nil

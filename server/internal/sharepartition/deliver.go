@@ -38,6 +38,8 @@ type Fetch struct {
 	// Records is how many it wants. Unless Exact, it may get more to finish a batch.
 	Records int
 	Exact   bool
+	// HoldsLast is sharestate.Demand.HoldsLast.
+	HoldsLast bool
 	// Inflate says that the client may lack a codec.
 	Inflate bool
 	// Fits reports whether the response has room for a batch of that size, and counts it if so.
@@ -51,6 +53,8 @@ type Fetch struct {
 type Delivery struct {
 	Acquired []sharestate.Range
 	Batches  [][]byte
+	// Last says that the member now has the last delivery of a record.
+	Last bool
 	// HeldSince is when the member last got records, if it got none now and still holds some.
 	HeldSince time.Time
 }
@@ -70,7 +74,7 @@ func (p *Partition) Acquire(f Fetch) (d Delivery, failure *apierror.Error) {
 		return d, nil
 	}
 	p.follow(now)
-	demand, w := sharestate.Demand{Member: f.Member, Records: min(f.Records, maxPortion), End: p.logEnd()}, p.workers[f.Member]
+	demand, w := sharestate.Demand{Member: f.Member, Records: min(f.Records, maxPortion), End: p.logEnd(), HoldsLast: f.HoldsLast}, p.workers[f.Member]
 	if w == nil {
 		w = &worker{}
 	}
@@ -86,7 +90,7 @@ func (p *Partition) Acquire(f Fetch) (d Delivery, failure *apierror.Error) {
 	d.Acquired = p.state.Acquire(demand, out, now)
 	switch d.Batches = out.batches; {
 	case len(d.Acquired) > 0:
-		w.acquired = now
+		w.acquired, d.Last = now, p.state.HoldsLast(f.Member)
 	case p.reader.work > maxRead || errors.Is(out.err, log.ErrOffsetOutOfRange) && p.replica.Log().StartOffset() > segment.Offset(out.offset):
 		signal(f.Wake) // it has passed only aborted records, or the log's start has just moved
 	case out.err != nil:
@@ -113,11 +117,18 @@ func (p *Partition) portion(w *worker, end int64) int {
 func (p *Partition) StopWaiting(wake chan<- struct{}) {
 	p.mu.Lock()
 	p.waiters = slices.DeleteFunc(p.waiters, func(w chan<- struct{}) bool { return w == wake })
-	others := len(p.waiters) > 0
+	due := len(p.waiters) > 0 || p.state != nil && p.state.Retries() > 0 // the next fetch, or the next backoff
 	p.mu.Unlock()
-	if others {
+	if due {
 		p.update(func(time.Time) {})
 	}
+}
+
+// HoldsLast reports whether a member has the last delivery of a record.
+func (p *Partition) HoldsLast(member string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state != nil && p.ctx.Err() == nil && p.state.HoldsLast(member)
 }
 
 // Confirm returns nil if this broker still leads. A deposed leader would deliver records that were accepted

@@ -75,7 +75,7 @@ func (p *Partition) sendLetters(dead []sharestate.Returned, s configs.ShareGroup
 		var original []byte
 		if s.CopyRecords {
 			if original, err = originals.record(r.Offset); err != nil {
-				return 0, fmt.Errorf("read offset %d: %w", r.Offset, err)
+				return 0, fmt.Errorf("read offset %d: %w; if no repair mends that, set errors.deadletterqueue.copy.record.enable=false", r.Offset, err)
 			}
 		}
 		letter, err := p.letter(r, original)

@@ -37,6 +37,8 @@ type Config struct {
 	Configs *configs.Live
 	Peers   Peers
 	Logger  *slog.Logger
+	// RecentView returns the metadata after a short wait for its latest changes.
+	RecentView func(context.Context) *metadata.View
 }
 
 // Manager holds the Partitions of a broker. It is safe for concurrent use.
@@ -46,6 +48,7 @@ type Manager struct {
 	cancel   context.CancelCauseFunc
 	running  sync.WaitGroup
 	attempts atomic.Uint64 // see sharegroup.Writer
+	retries  atomic.Int64  // see maxRetries
 	warnings logging.Limiter
 
 	mu         sync.Mutex
@@ -104,7 +107,7 @@ func (m *Manager) Get(group string, id sharegroup.Partition, sessionless bool) (
 	switch p := m.partitions[k]; {
 	case m.ctx.Err() != nil:
 		return nil, errNotLeader
-	case p != nil && p.term >= term && p.ctx.Err() == nil:
+	case p != nil && p.term >= term && (p.ctx.Err() == nil || p.broken()):
 		return p, nil
 	case p != nil:
 		p.end(ErrDropped)
@@ -112,7 +115,13 @@ func (m *Manager) Get(group string, id sharegroup.Partition, sessionless bool) (
 	p := newPartition(m, k, topic, replica, term)
 	m.partitions[k] = p
 	m.running.Go(func() {
-		p.run(sessionless)
+		if p.run(sessionless); p.broken() { // otherwise every fetch would open it again, which is a write
+			p.warnLimited("a share group cannot read a partition", "err", p.Ended())
+			select {
+			case <-time.After(tick):
+			case <-m.ctx.Done():
+			}
+		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if m.partitions[k] == p {

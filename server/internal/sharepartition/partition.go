@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apierror"
@@ -24,6 +26,9 @@ const (
 	// maxIdle is how long a Partition, or what it knows of a worker, is kept without a fetch. It is longer
 	// than any long poll.
 	maxIdle = 2 * time.Minute
+	// While maxRetries records wait for redelivery on a broker, which take about 250 MB, the limit of each
+	// Partition is crowdedRetries.
+	maxRetries, crowdedRetries = 5_000_000, 1000
 )
 
 // Partition is one share group's use of one partition, in one term. It is safe for concurrent use.
@@ -49,6 +54,7 @@ type Partition struct {
 	verified time.Time      // when the coordinator last confirmed the writer
 	fetched  time.Time
 	wakeAt   time.Time
+	retries  int // its part of Manager.retries
 	workers  map[string]*worker
 	waiters  []chan<- struct{} // of fetches that found nothing, oldest first
 	reader   reader
@@ -70,6 +76,12 @@ func (p *Partition) Topic() *metadata.Topic { return p.topic }
 func (p *Partition) Ended() *apierror.Error {
 	failure, _ := context.Cause(p.ctx).(*apierror.Error)
 	return failure
+}
+
+// broken reports whether the Partition has ended for a reason that lasts until an operator acts.
+func (p *Partition) broken() bool {
+	failure := p.Ended()
+	return failure != nil && (failure.Code == kerr.KafkaStorageError.Code || failure.Code == kerr.PolicyViolation.Code)
 }
 
 // run follows the log and the clock until the Partition ends.
@@ -101,6 +113,7 @@ func (p *Partition) run(sessionless bool) {
 		case <-p.ctx.Done():
 			p.mu.Lock()
 			defer p.mu.Unlock()
+			p.manager.retries.Add(-int64(p.retries))
 			for _, w := range p.waiters {
 				signal(w)
 			}
@@ -128,9 +141,7 @@ func (p *Partition) maintain() time.Duration {
 		if now.Sub(p.reader.used) > tick {
 			p.reader.batches = nil
 		}
-		if p.state.Full() {
-			p.warnLimited(fullProblem, "limit", p.settings.MaxDelayed)
-		}
+		p.limitRetries()
 		p.wakeAt = p.state.NextEvent(now, now.Add(tick))
 		wait = p.wakeAt.Sub(now)
 	})
@@ -140,6 +151,16 @@ func (p *Partition) maintain() time.Duration {
 		p.end(ErrDropped)
 	}
 	return wait
+}
+
+func (p *Partition) limitRetries() {
+	total := p.manager.retries.Add(int64(p.state.Retries() - p.retries))
+	if p.retries, p.state.Policy.MaxReturned = p.state.Retries(), p.settings.MaxDelayed; total >= maxRetries {
+		p.state.Policy.MaxReturned = min(p.settings.MaxDelayed, crowdedRetries)
+	}
+	if p.state.Full() {
+		p.warnLimited(fullProblem, "records", p.retries, "broker_records", total)
+	}
 }
 
 // update calls change with the lock held, unless the state is not open, and then starts what that has made due.
@@ -188,7 +209,7 @@ func (p *Partition) follow(now time.Time) {
 func (p *Partition) logEnd() int64 { return endOf(p.replica.Log(), p.settings.ReadCommitted) }
 
 const fullProblem = "a share group gets no new records, since too many wait for a retry; " +
-	"mend what fails them, or raise millrace.share.partition.max.delayed.records"
+	"mend what fails them, or raise millrace.share.partition.max.delayed.records (a broker keeps 5 million in all)"
 
 // figures returns nil unless the state is that of a writer.
 func (p *Partition) figures(w sharegroup.Writer) (f *sharerpc.Figures) {

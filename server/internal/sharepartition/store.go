@@ -105,7 +105,6 @@ func (p *Partition) open(sessionless bool) bool {
 	}
 	state, err := sharestate.Load(stored)
 	if err != nil {
-		p.warnLimited("a share group cannot read a partition", "err", err)
 		p.end(apierror.New(kerr.KafkaStorageError, err.Error()))
 		return false
 	}
@@ -125,6 +124,7 @@ func (p *Partition) open(sessionless bool) bool {
 
 // firstOffset returns where the group begins if it has no state yet.
 func (p *Partition) firstOffset(sessionless bool) (int64, error) {
+	p.manager.RecentView(p.ctx) // the group may have been configured a moment ago
 	s, records := p.manager.Configs.ShareGroup(p.group), p.replica.Log()
 	end := endOf(records, s.ReadCommitted)
 	switch {

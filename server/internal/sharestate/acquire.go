@@ -40,6 +40,8 @@ type Demand struct {
 	Records, WholeBatch int
 	// End is the offset up to which the log can be read.
 	End int64
+	// HoldsLast says that the member has the last delivery of a record, in any partition.
+	HoldsLast bool
 }
 
 // Acquire locks records for a member, first those that are due again, and returns them by offset. Offsets
@@ -49,7 +51,7 @@ func (s *State) Acquire(d Demand, source Source, now time.Time) (acquired []Rang
 	if s.Full() {
 		d.End = 0
 	}
-	due, alone := s.takeDue(now, wanted)
+	due, alone := s.takeDue(now, wanted, d.HoldsLast)
 	if alone {
 		d.End = 0
 	}
@@ -99,15 +101,17 @@ func (s *State) Acquire(d Demand, source Source, now time.Time) (acquired []Rang
 // takeDue takes up to n records out of waiting, and returns them by offset.
 //
 // A record that crashes or hangs its worker costs the others of that response a delivery too. So a record
-// that came back unacknowledged gets its last delivery alone.
-func (s *State) takeDue(now time.Time, n int) (due []Returned, alone bool) {
+// that came back unacknowledged gets its last delivery alone, at a worker that has no other.
+func (s *State) takeDue(now time.Time, n int, holdsLast bool) (due []Returned, alone bool) {
 	for len(due) < n && !alone && s.hasDue(now) {
 		b, i, _ := s.find(s.waiting[0].offset)
 		r := s.buckets[b][i]
-		if alone = r.Cause != Released && r.Deliveries+1 >= s.Policy.DeliveryLimit; !alone || len(due) == 0 {
-			heap.Pop(&s.waiting)
-			due = append(due, r)
+		if alone = r.Cause != Released && r.Deliveries+1 >= s.Policy.DeliveryLimit; alone && (holdsLast || len(due) > 0) {
+			alone = false
+			break
 		}
+		heap.Pop(&s.waiting)
+		due = append(due, r)
 	}
 	slices.SortFunc(due, func(a, b Returned) int { return cmp.Compare(a.Offset, b.Offset) })
 	return due, alone

@@ -79,6 +79,14 @@ func New(start int64) *State {
 // Holds reports whether a member has a lock.
 func (s *State) Holds(member string) bool { return s.held[member] > 0 }
 
+// HoldsLast reports whether a member has the last delivery of a record.
+func (s *State) HoldsLast(member string) bool {
+	return slices.ContainsFunc(s.locks, func(l lock) bool { return l.Deliveries >= s.Policy.DeliveryLimit && l.member == member })
+}
+
+// Retries counts the records that wait for another delivery.
+func (s *State) Retries() int { return len(s.waiting) }
+
 // Dead returns QueueFigures.Dead.
 func (s *State) Dead() int64 { return s.dead }
 

@@ -140,7 +140,7 @@ func TestRandomWorkers(t *testing.T) {
 			member := fmt.Sprint(random.IntN(4))
 			switch now = now.Add(time.Second / 8); random.IntN(12) {
 			case 0, 1, 2:
-				demand := Demand{member, 1 + random.IntN(30), random.IntN(40), end}
+				demand := Demand{member, 1 + random.IntN(30), random.IntN(40), end, s.HoldsLast(member)}
 				for _, r := range s.Acquire(demand, &testLog{gap: gap, room: random.IntN(3)}, now) {
 					for o := r.First; o <= r.Last; o++ {
 						if holders[o] != "" || done[o] || gap(o) || r.Deliveries > policy.DeliveryLimit {

@@ -3,6 +3,7 @@ package access
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -10,11 +11,13 @@ import (
 	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 const (
 	configsNote = "For a group, the same on that; for a broker or its loggers, on the cluster."
-	alterNote   = configsNote + " Draining a broker also needs Alter on the cluster. The security switches and revocations need a superuser."
+	alterNote   = configsNote + " Draining a broker also needs Alter on the cluster. The security switches and revocations need a superuser." +
+		" Naming a dead-letter topic needs Write or AlterConfigs on it."
 )
 
 // The rules of the APIs about configs.
@@ -39,7 +42,14 @@ func (c *Caller) configs(op kmsg.ACLOperation, kind kmsg.ConfigResourceType, nam
 // alter checks an alteration of the keys of one resource.
 func (c *Caller) alter(a alteration) *apierror.Error {
 	if a.kind != kmsg.ConfigResourceTypeBroker {
-		return c.configs(acl.AlterConfigs, a.kind, a.name)
+		failure := c.configs(acl.AlterConfigs, a.kind, a.name)
+		// The brokers write dead letters in nobody's name, so who names their topic vouches for them.
+		if i := slices.Index(a.keys, configs.LetterTopicKey); failure == nil && i >= 0 {
+			if topic := strings.TrimSpace(wire.Text(a.values[i])); topic != "" && !c.may(acl.AlterConfigs, acl.Topic, topic) {
+				return c.need(acl.Write, acl.Topic, topic)
+			}
+		}
+		return failure
 	}
 	if i := slices.IndexFunc(a.keys, configs.IsSecurityMark); i >= 0 && !c.Superuser() {
 		return c.RequireSuperuser("alter " + a.keys[i])
@@ -69,9 +79,10 @@ func describeConfigs(c *call[kmsg.DescribeConfigsRequest, *kmsg.DescribeConfigsR
 
 // alteration is what the rules of AlterConfigs and IncrementalAlterConfigs see of one resource.
 type alteration struct {
-	kind kmsg.ConfigResourceType
-	name string
-	keys []string
+	kind   kmsg.ConfigResourceType
+	name   string
+	keys   []string
+	values []*string
 }
 
 // alterResult is a resource in the response of either API. The two have the same fields.
@@ -97,7 +108,7 @@ func alterConfigs(c *call[kmsg.AlterConfigsRequest, *kmsg.AlterConfigsResponse])
 		if err == nil && configs.PerBroker(c.authorizer.View(), metadata.NodeID(id))[configs.CordonedKey] != "" {
 			keys = append(keys, configs.CordonedKey) // leaving it out ends the drain
 		}
-		return alteration{r.ResourceType, r.ResourceName, keys}
+		return alteration{r.ResourceType, r.ResourceName, keys, each(r.Configs, func(e *kmsg.AlterConfigsRequestResourceConfig) *string { return e.Value })}
 	})
 	resp := c.serve()
 	resp.Resources = append(resp.Resources, denied...)
@@ -106,7 +117,8 @@ func alterConfigs(c *call[kmsg.AlterConfigsRequest, *kmsg.AlterConfigsResponse])
 
 func incrementalAlterConfigs(c *call[kmsg.IncrementalAlterConfigsRequest, *kmsg.IncrementalAlterConfigsResponse]) *kmsg.IncrementalAlterConfigsResponse {
 	denied := takeDenied[kmsg.IncrementalAlterConfigsResponseResource](c.Caller, &c.body.Resources, func(r *kmsg.IncrementalAlterConfigsRequestResource) alteration {
-		return alteration{r.ResourceType, r.ResourceName, each(r.Configs, func(e *kmsg.IncrementalAlterConfigsRequestResourceConfig) string { return e.Name })}
+		return alteration{r.ResourceType, r.ResourceName, each(r.Configs, func(e *kmsg.IncrementalAlterConfigsRequestResourceConfig) string { return e.Name }),
+			each(r.Configs, func(e *kmsg.IncrementalAlterConfigsRequestResourceConfig) *string { return e.Value })}
 	})
 	resp := c.serve()
 	resp.Resources = append(resp.Resources, denied...)

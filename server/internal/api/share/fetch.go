@@ -87,10 +87,9 @@ func (f *poll) serve(ctx context.Context) (*kmsg.ShareFetchResponse, error) {
 		f.sessions.close(f.member, f.session)
 	case body.MaxRecords > 0 && !f.client.Usage.Exceeded(quota.FetchedBytes):
 		f.open(ctx, fetched)
-		if err := f.gather(ctx, wait); err != nil {
+		if err := f.deliver(ctx, wait); err != nil {
 			return nil, err
 		}
-		f.confirm(ctx)
 		f.delayFailure(ctx, wait)
 	default:
 		f.open(ctx, fetched)
@@ -127,7 +126,7 @@ func (f *poll) begin(ctx context.Context) (fetched map[sharegroup.Partition]bool
 	if failure != nil {
 		return nil, failure
 	}
-	return f.sessions.update(f.session, f.parts, body.ForgottenTopicsData)
+	return f.sessions.update(f.session, f.parts, body.ForgottenTopicsData, f.deps.Router.View())
 }
 
 // open finds the partitions, in random order so that none starves. For those that the session adds it waits
@@ -170,6 +169,19 @@ func (f *poll) find(p *part) bool {
 	return p.failure == nil
 }
 
+// deliver acquires records while the session lasts.
+func (f *poll) deliver(ctx context.Context, wait time.Duration) error {
+	if f.sessionless {
+		f.session = &session{} // for this request only
+	}
+	if !f.sessions.beginFetch(f.session) {
+		return nil
+	}
+	defer f.session.fetches.Done()
+	defer f.confirm(ctx)
+	return f.gather(ctx, wait)
+}
+
 // gather waits until it has acquired records, a partition has failed, or the time is up.
 func (f *poll) gather(ctx context.Context, wait time.Duration) error {
 	defer f.stopWaiting()
@@ -195,6 +207,8 @@ func (f *poll) gather(ctx context.Context, wait time.Duration) error {
 		select {
 		case <-f.wake:
 		case <-time.After(left):
+			return nil
+		case <-f.session.ending:
 			return nil
 		case <-f.deps.Draining.Done():
 			return nil
@@ -223,6 +237,9 @@ func (f *poll) acquire() (heldSince time.Time) {
 			}
 			return !full
 		}}
+	if last := f.session.last.Load(); last != nil {
+		ask.HoldsLast = last.HoldsLast(f.id)
+	}
 	view := f.deps.Router.View()
 	for _, p := range f.wanted {
 		for ask.Records > 0 && !full && f.find(p) {
@@ -235,6 +252,10 @@ func (f *poll) acquire() (heldSince time.Time) {
 		}
 		for _, r := range p.delivery.Acquired {
 			ask.Records -= r.Len()
+		}
+		if p.delivery.Last && !ask.HoldsLast {
+			ask.HoldsLast = true
+			f.session.last.Store(p.partition)
 		}
 		if p.delivery.HeldSince.After(heldSince) {
 			heldSince = p.delivery.HeldSince
@@ -253,7 +274,7 @@ func (f *poll) confirm(ctx context.Context) {
 		}
 	}
 	confirming.Wait()
-	gone := ctx.Err() != nil || f.session != nil && !f.sessions.current(f.member, f.session)
+	gone := ctx.Err() != nil || f.session.over()
 	for _, p := range f.wanted {
 		if len(p.delivery.Acquired) > 0 && (gone || p.failure != nil) {
 			p.partition.Withdraw(f.id, p.delivery)
@@ -276,9 +297,13 @@ func (f *poll) delayFailure(ctx context.Context, wait time.Duration) {
 	if len(leaderless) > 0 {
 		f.deps.Router.AwaitLeaders(ctx, leaderless, wait, nil)
 	} else if lasting {
-		select {
-		case <-time.After(min(wait, failedWait)):
-		case <-ctx.Done():
-		}
+		pause(ctx, min(wait, failedWait))
+	}
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
 	}
 }

@@ -80,5 +80,7 @@ func (s *Standing) fill(leader *sharerpc.Figures) {
 	}
 	leader = cmp.Or(leader, &sharerpc.Figures{})
 	state.Trim(leader.Start)
-	s.QueueFigures = state.Figures(time.Now(), leader.End)
+	if s.QueueFigures = state.Figures(time.Now(), leader.End); s.Archiving > 0 {
+		s.Problem = "dead letters are not written until the queue is read again; start a worker"
+	}
 }

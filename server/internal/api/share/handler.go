@@ -43,8 +43,9 @@ type Handler struct {
 func New(d Deps) *Handler {
 	h, calls := &Handler{deps: d}, &peerCalls{groups: d.Groups}
 	h.rpc = sharerpc.New(d.Cluster, calls)
-	h.partitions = sharepartition.NewManager(sharepartition.Config{Router: d.Router, Configs: d.Configs, Peers: h.rpc, Logger: d.Logger})
-	h.sessions = sessions{limit: int(d.Configs.Static().Number("group.share.max.share.sessions")), all: map[member]*session{}, leave: h.leave}
+	h.partitions = sharepartition.NewManager(sharepartition.Config{Router: d.Router, Configs: d.Configs, Peers: h.rpc, Logger: d.Logger, RecentView: d.RecentView})
+	h.sessions = sessions{limit: int(d.Configs.Static().Number("group.share.max.share.sessions")), all: map[member]*session{},
+		byConnection: map[context.Context]int{}, leave: h.leave}
 	calls.Manager = h.partitions
 	h.rpc.Serve()
 	return h

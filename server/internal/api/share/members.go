@@ -3,6 +3,7 @@ package share
 import (
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/acl"
@@ -20,6 +21,9 @@ func (h *Handler) Heartbeat(ctx context.Context, r *kmsg.ShareGroupHeartbeatRequ
 		})
 	}
 	if failure != nil {
+		if r.MemberEpoch == 0 && failure.Code == kerr.GroupIDNotFound.Code { // franz-go joins again at once, for ever
+			pause(ctx, failedWait)
+		}
 		return &kmsg.ShareGroupHeartbeatResponse{ErrorCode: failure.Code, ErrorMessage: failure.Text()}
 	}
 	return resp

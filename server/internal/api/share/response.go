@@ -23,8 +23,8 @@ func (r *request) response() *kmsg.ShareFetchResponse {
 		out := kmsg.ShareFetchResponseTopicPartition{Partition: p.id.Number}
 		out.ErrorCode, out.ErrorMessage = fields(messages.Limit(p.failure))
 		out.AcknowledgeErrorCode, out.AcknowledgeErrorMessage = fields(messages.Limit(p.ackFailure))
-		if out.ErrorCode == kerr.GroupIDNotFound.Code && !r.sessionless { // Java's client stops at codes that it does not expect
-			out.ErrorCode = kerr.UnknownTopicOrPartition.Code
+		if !r.sessionless {
+			out.ErrorCode = expectedCode(out.ErrorCode)
 		}
 		if routing.NeedsHint(out.ErrorCode) || routing.NeedsHint(out.AcknowledgeErrorCode) {
 			hint := r.deps.Router.Hint(p.id.Topic, p.id.Number)
@@ -57,4 +57,15 @@ func (r *request) response() *kmsg.ShareFetchResponse {
 		}
 	}
 	return resp
+}
+
+// expectedCode replaces the codes at which Java's client would stop. The message stays.
+func expectedCode(code int16) int16 {
+	switch code {
+	case kerr.GroupIDNotFound.Code:
+		return kerr.UnknownTopicOrPartition.Code
+	case kerr.PolicyViolation.Code, kerr.OffsetOutOfRange.Code:
+		return kerr.KafkaStorageError.Code
+	}
+	return code
 }
