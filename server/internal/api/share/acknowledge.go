@@ -101,6 +101,9 @@ func (r *request) acknowledge(ctx context.Context, renews bool) {
 		if p.ticket != (sharepartition.Ticket{}) {
 			p.ackFailure = p.ticket.Wait(ctx)
 			p.stored = p.ackFailure == nil
+			if !p.stored && r.sessionless { // any other code would pass for a rejection
+				p.ackFailure = apierror.New(kerr.RequestTimedOut, "the group's coordinator has not confirmed the acknowledgment")
+			}
 		}
 	}
 }
