@@ -17,6 +17,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/server/deadletter"
 )
 
 const redriveHelp = `Write the records of a dead-letter topic back to the topic and partition in their
@@ -133,7 +134,7 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 	o.selection.Failures, o.selection.FirstFailure = plan.Failures, plan.FirstFailure
 	o.selection.noteFailures(o.app)
 	out := topicRedriveOutput{
-		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: redrive.Group(o.Topic),
+		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: deadletter.Group(o.Topic),
 		Selected: plan.Records, NotSelected: plan.NotSelected, Summary: orEmpty(plan.Rows),
 	}
 	switch {

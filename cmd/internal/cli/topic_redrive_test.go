@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/server/deadletter"
 )
 
 // newDeadLetters creates a topic of two partitions, and its dead-letter topic NAME.dlq of one.
@@ -24,7 +25,7 @@ func newDeadLetters(t *testing.T, name string, flags ...string) (dlq string) {
 	newTopic(t, name, append(flags, "-p", "2")...)
 	newTopic(t, name+".dlq", "-p", "1")
 	t.Cleanup(func() { // it is there only if something was sent
-		Main([]string{"group", "delete", redrive.Group(name + ".dlq"), "-y", "-b", brokerAddress}, backgroundEnvironment())
+		Main([]string{"group", "delete", deadletter.Group(name + ".dlq"), "-y", "-b", brokerAddress}, backgroundEnvironment())
 	})
 	return name + ".dlq"
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/deadletter"
 )
 
 // maxErrors bounds the different error messages in a plan. They may hold an ID of each record.
@@ -24,15 +25,12 @@ const maxErrors = 1000
 // OtherErrors stands in a plan for the messages beyond that bound.
 const OtherErrors = "(other errors)"
 
-// Group is the group that keeps the progress of a dead-letter topic.
-func Group(topic string) string { return "millrace-redrive." + topic }
-
 // Options say what a job sends, and where.
 type Options struct {
 	Topic        string // of the dead letters
 	To           string // in place of the topic in each record's header
 	ToRetryTopic bool   // in place of that topic, the first retry topic of the failed group
-	Selection    Selection
+	Selection    deadletter.Selection
 	Limit        int64 // of the records to send; 0 is none
 	StartOver    bool  // forget what has been sent
 	// Timeout limits each wait for the cluster.
@@ -52,7 +50,7 @@ type Job struct {
 type partition struct {
 	number   int32
 	end      int64
-	progress progress
+	progress deadletter.Progress
 }
 
 // Open looks up the topic's ends and its progress. The client must write a record to the partition
@@ -76,11 +74,11 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Job, error) {
 	for _, number := range slices.Sorted(maps.Keys(ends)) {
 		p := partition{number: number, end: ends[number]}
 		if stored, ok := j.stored[number]; ok && !o.StartOver {
-			if p.progress, err = parseProgress(stored.At, stored.Metadata); err != nil || stored.At > p.end {
-				return nil, fmt.Errorf("group %q, partition %d: %w", Group(o.Topic), number, ErrBadProgress)
+			if p.progress, err = deadletter.ParseProgress(stored.At, stored.Metadata); err != nil || stored.At > p.end {
+				return nil, fmt.Errorf("group %q, partition %d: %w", deadletter.Group(o.Topic), number, ErrBadProgress)
 			}
 		}
-		p.progress.offset = max(p.progress.offset, starts[number])
+		p.progress.Offset = max(p.progress.Offset, starts[number])
 		j.partitions = append(j.partitions, p)
 	}
 	return j, nil
@@ -110,7 +108,7 @@ type Row struct {
 
 // Plan reads the dead letters that have not been sent, and changes nothing.
 func (j *Job) Plan(ctx context.Context) (*Plan, error) {
-	selected, err := j.Selection.compile()
+	selected, err := compile(j.Selection)
 	if err != nil {
 		return nil, err
 	}
@@ -153,15 +151,15 @@ func (j *Job) Plan(ctx context.Context) (*Plan, error) {
 // scan visits the dead letters of a partition that no earlier run has sent, and tells of each
 // whether it is selected.
 func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit func(r *client.Record, taken bool) error) error {
-	earlier := make([]*matcher, len(p.progress.passes))
-	for i, pass := range p.progress.passes {
+	earlier := make([]*matcher, len(p.progress.Passes))
+	for i, pass := range p.progress.Passes {
 		var err error
-		if earlier[i], err = pass.compile(); err != nil {
-			return fmt.Errorf("group %q, partition %d: %w: %w", Group(j.Topic), p.number, ErrBadProgress, err)
+		if earlier[i], err = compile(pass.Selection); err != nil {
+			return fmt.Errorf("group %q, partition %d: %w: %w", deadletter.Group(j.Topic), p.number, ErrBadProgress, err)
 		}
 	}
 	return j.read(ctx, p, func(r *client.Record) error {
-		for i, pass := range p.progress.passes {
+		for i, pass := range p.progress.Passes {
 			if r.Offset >= pass.Until {
 				continue
 			}
@@ -179,7 +177,7 @@ func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit fu
 
 // read visits the records from a partition's committed offset to the end that Open saw.
 func (j *Job) read(ctx context.Context, p partition, visit func(*client.Record) error) error {
-	if p.progress.offset >= p.end {
+	if p.progress.Offset >= p.end {
 		return nil
 	}
 	// The subscription would wait for ever for a partition without a leader.
@@ -189,7 +187,7 @@ func (j *Job) read(ctx context.Context, p partition, visit func(*client.Record) 
 	silence := time.AfterFunc(j.Timeout, func() { cancel(late) })
 	defer silence.Stop()
 	sub, err := j.client.Subscribe(reading, client.Topics(j.Topic), client.Partitions(p.number),
-		client.From(client.At(p.progress.offset)), client.Until(client.At(p.end)))
+		client.From(client.At(p.progress.Offset)), client.Until(client.At(p.end)))
 	if err != nil {
 		return cmp.Or(context.Cause(reading), err)
 	}

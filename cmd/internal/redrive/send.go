@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/deadletter"
 )
 
 // The progress is committed after each batch, so a crash repeats at most one.
@@ -42,7 +43,7 @@ type Tally struct {
 // Send sends what Plan has counted. When ctx ends it finishes the batch under way, so that no
 // record is written without being remembered.
 func (j *Job) Send(ctx context.Context, tally *Tally) error {
-	selected, err := j.Selection.compile()
+	selected, err := compile(j.Selection)
 	if err != nil {
 		return err
 	}
@@ -69,12 +70,7 @@ func (j *Job) Send(ctx context.Context, tally *Tally) error {
 func (j *Job) begin(ctx context.Context) error {
 	offsets := map[int32]kadm.Offset{}
 	for _, p := range j.partitions {
-		metadata := p.progress.metadata()
-		if j.Selection != (Selection{}) && p.progress.offset < p.end {
-			longest := p.progress.after(j.Selection, p.end, p.progress.offset).metadata()
-			metadata = fmt.Sprintf("%s%*s", metadata, max(len(longest)-len(metadata), 0), "")
-		}
-		offsets[p.number] = kadm.Offset{At: p.progress.offset, Metadata: metadata}
+		offsets[p.number] = kadm.Offset{At: p.progress.Offset, Metadata: p.progress.Padded(j.Selection, p.end)}
 	}
 	if err := j.checkAlone(ctx); err != nil {
 		return err
@@ -148,8 +144,8 @@ func (s *sender) flush(ctx context.Context, until int64) error {
 		return err
 	}
 	s.tally.Sent.Add(int64(acknowledged))
-	next := s.partition.progress.after(s.Selection, until, s.left)
-	commitErr := s.commit(ctx, map[int32]kadm.Offset{s.partition.number: {At: next.offset, Metadata: next.metadata()}})
+	next := s.partition.progress.After(s.Selection, until, s.left)
+	commitErr := s.commit(ctx, map[int32]kadm.Offset{s.partition.number: {At: next.Offset, Metadata: next.Metadata()}})
 	if commitErr != nil {
 		whole = 0
 	}
@@ -161,12 +157,12 @@ func (s *sender) flush(ctx context.Context, until int64) error {
 func (j *Job) fetch(ctx context.Context) (map[int32]kadm.Offset, error) {
 	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
 	defer cancel()
-	fetched, err := j.client.Admin().Kadm().FetchOffsets(ctx, Group(j.Topic))
+	fetched, err := j.client.Admin().Kadm().FetchOffsets(ctx, deadletter.Group(j.Topic))
 	if err == nil {
 		err = fetched.Error()
 	}
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, fmt.Errorf("read the progress in group %q: %w", Group(j.Topic), client.Typed(err))
+		return nil, fmt.Errorf("read the progress in group %q: %w", deadletter.Group(j.Topic), client.Typed(err))
 	}
 	stored := map[int32]kadm.Offset{}
 	for number, o := range fetched[j.Topic] {
@@ -194,12 +190,12 @@ func (j *Job) commit(ctx context.Context, offsets map[int32]kadm.Offset) error {
 	for number, o := range offsets {
 		request.Add(kadm.Offset{Topic: j.Topic, Partition: number, At: o.At, LeaderEpoch: -1, Metadata: o.Metadata})
 	}
-	err := j.client.Admin().Kadm().CommitAllOffsets(ctx, Group(j.Topic), request)
+	err := j.client.Admin().Kadm().CommitAllOffsets(ctx, deadletter.Group(j.Topic), request)
 	switch {
 	case errors.Is(err, kerr.OffsetMetadataTooLarge):
 		return ErrTooManySelections
 	case err != nil:
-		return fmt.Errorf("store the progress in group %q: %w", Group(j.Topic), client.Typed(err))
+		return fmt.Errorf("store the progress in group %q: %w", deadletter.Group(j.Topic), client.Typed(err))
 	}
 	maps.Copy(j.stored, offsets)
 	return nil

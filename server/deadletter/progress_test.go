@@ -1,4 +1,4 @@
-package redrive
+package deadletter
 
 import (
 	"math"
@@ -15,27 +15,30 @@ func TestProgressIsExact(t *testing.T) {
 		groups := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 1, 30).Draw(t, "dead letters")
 		takes := func(s Selection, offset int64) bool { return s.Group == "" || s.Group == groups[offset] }
 		sent := make([]bool, len(groups))
-		var p progress
+		var p Progress
 		for range 8 {
 			s := Selection{Group: rapid.SampledFrom([]string{"", "a", "b", "c"}).Draw(t, "selection")}
-			until, left := rapid.Int64Range(p.offset, int64(len(groups))).Draw(t, "until"), int64(math.MaxInt64)
-			for offset := p.offset; offset < until; offset++ {
+			until, left := rapid.Int64Range(p.Offset, int64(len(groups))).Draw(t, "until"), int64(math.MaxInt64)
+			for offset := p.Offset; offset < until; offset++ {
 				if sent[offset] = sent[offset] || takes(s, offset); !sent[offset] {
 					left = min(left, offset)
 				}
 			}
-			next := p.after(s, until, left)
+			next := p.After(s, until, left)
 			var err error
-			if p, err = parseProgress(next.offset, next.metadata()+"  "); err != nil {
+			if p, err = ParseProgress(next.Offset, next.Metadata()+"  "); err != nil {
 				t.Fatal(err)
 			}
 			for offset := range int64(len(groups)) {
-				passed := slices.ContainsFunc(p.passes, func(pass pass) bool { return offset < pass.Until && takes(pass.Selection, offset) })
-				if remembered := offset < p.offset || passed; remembered != sent[offset] {
+				if next, exact := p.Next(groups[offset]); !exact || offset < next != sent[offset] {
+					t.Fatalf("offset %d: sent %v, but its group goes on at %d", offset, sent[offset], next)
+				}
+				passed := slices.ContainsFunc(p.Passes, func(pass Pass) bool { return offset < pass.Until && takes(pass.Selection, offset) })
+				if remembered := offset < p.Offset || passed; remembered != sent[offset] {
 					t.Fatalf("offset %d: sent %v, but the progress is %+v", offset, sent[offset], p)
 				}
 			}
-			if len(p.passes) > 3 {
+			if len(p.Passes) > 3 {
 				t.Fatalf("a selection is stored twice: %+v", p)
 			}
 		}
