@@ -64,8 +64,17 @@ func HasCode(err error, codes ...*kerr.Error) bool {
 
 // TopicConfigs returns the configuration of a topic, with the defaults and the documentation.
 func (c Client) TopicConfigs(ctx context.Context, topic string) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
+	return c.configs(ctx, kmsg.ConfigResourceTypeTopic, topic)
+}
+
+// GroupConfigs is TopicConfigs for a group.
+func (c Client) GroupConfigs(ctx context.Context, group string) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
+	return c.configs(ctx, kmsg.ConfigResourceTypeGroupConfig, group)
+}
+
+func (c Client) configs(ctx context.Context, kind kmsg.ConfigResourceType, name string) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
 	response, _, err := c.Request(ctx, &kmsg.DescribeConfigsRequest{IncludeSynonyms: true, IncludeDocumentation: true,
-		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}}})
+		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name}}})
 	if err != nil {
 		return nil, err
 	}

@@ -138,3 +138,11 @@ func (t *Topic) Growing(c *Cursor) *Cursor {
 	c.grows = len(c.ranges) >= int(t.Partitions())
 	return c
 }
+
+// Until makes a cursor end at these offsets, and returns it.
+func (c *Cursor) Until(ends map[int32]int64) *Cursor {
+	for i, r := range c.ranges {
+		c.ranges[i].until = ends[r.partition]
+	}
+	return c
+}

@@ -32,6 +32,8 @@ const (
 
 var decompressor = kgo.DefaultDecompressor()
 
+var errNoReadMemory = errors.New("slow readers hold the memory for its records (millrace.request.memory.bytes)")
+
 // fetch is one request to a leader, and its result.
 type fetch struct {
 	node   metadata.NodeID
@@ -63,7 +65,7 @@ func (t *Topic) fetch(ctx context.Context, f *fetch) {
 		err = t.receive(ctx, f, request, pollBytes)
 	}
 	if f.wait == 0 || errors.Is(err, relay.ErrTooLarge) {
-		slots := t.gateway.slotsOf(f.node)
+		slots := t.gateway.slotsOf(fetchKind{f.node, kmsg.Fetch})
 		if err = slots.Acquire(ctx, 1); err == nil {
 			request.MaxWaitMillis = 0
 			err = t.receive(ctx, f, request, maxResponse)
@@ -80,13 +82,19 @@ func (t *Topic) fetch(ctx context.Context, f *fetch) {
 	}
 }
 
-func (g *Gateway) slotsOf(node metadata.NodeID) *semaphore.Weighted {
+// fetchKind has its own slots, since a ShareFetch may wait for a coordinator.
+type fetchKind struct {
+	node metadata.NodeID
+	key  kmsg.Key
+}
+
+func (g *Gateway) slotsOf(kind fetchKind) *semaphore.Weighted {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.largeFetches[node] == nil {
-		g.largeFetches[node] = semaphore.NewWeighted(fetchSlots)
+	if g.largeFetches[kind] == nil {
+		g.largeFetches[kind] = semaphore.NewWeighted(fetchSlots)
 	}
-	return g.largeFetches[node]
+	return g.largeFetches[kind]
 }
 
 // receive takes memory for the records before it decodes them. Without any it fails, so that nobody
@@ -106,7 +114,7 @@ func (t *Topic) receive(ctx context.Context, f *fetch, request *kmsg.FetchReques
 		return relay.ErrTooLarge
 	}
 	if memory = min(memory, t.gateway.config.ReadMemory); !t.gateway.memory.TryAcquire(memory) {
-		return errors.New("slow readers hold the memory for its records (millrace.request.memory.bytes)")
+		return errNoReadMemory
 	}
 	f.memory = memory
 	for _, p := range partitions {

@@ -67,8 +67,8 @@ type Gateway struct {
 	browsing, searching, filtering chan struct{}
 
 	mu           sync.Mutex
-	throttled    map[usage]time.Time                     // until when; guarded by mu
-	largeFetches map[metadata.NodeID]*semaphore.Weighted // see fetchSlots; guarded by mu
+	throttled    map[usage]time.Time               // until when; guarded by mu
+	largeFetches map[fetchKind]*semaphore.Weighted // see fetchSlots; guarded by mu
 }
 
 // usage is what a throttle time applies to.
@@ -81,7 +81,7 @@ type usage struct {
 func New(config Config) *Gateway {
 	return &Gateway{config: config, memory: semaphore.NewWeighted(config.ReadMemory), throttled: map[usage]time.Time{},
 		browsing: make(chan struct{}, 4), searching: make(chan struct{}, 2), filtering: make(chan struct{}, 2),
-		largeFetches: map[metadata.NodeID]*semaphore.Weighted{}}
+		largeFetches: map[fetchKind]*semaphore.Weighted{}}
 }
 
 // Error is a failure, with Kafka's code for it.
@@ -166,7 +166,7 @@ func (g *Gateway) Open(ctx context.Context, who acl.Subject, operation kmsg.ACLO
 	}
 	t := &Topic{caller: caller{g, who, operation}}
 	if wait := t.throttleLeft(); wait > 0 {
-		return nil, &Error{Code: kerr.ThrottlingQuotaExceeded, Message: who.Principal + " is over its quota", RetryAfter: wait}
+		return nil, t.overQuota(wait)
 	}
 	var exists bool
 	if t.meta, exists = g.config.Cluster.View().TopicNamed(name); exists {
@@ -235,6 +235,10 @@ func (c caller) request(ctx context.Context, node metadata.NodeID, request kmsg.
 		}
 	}
 	return response, nil
+}
+
+func (c caller) overQuota(wait time.Duration) *Error {
+	return &Error{Code: kerr.ThrottlingQuotaExceeded, Message: c.who.Principal + " is over its quota", RetryAfter: wait}
 }
 
 func (c caller) throttleLeft() time.Duration {

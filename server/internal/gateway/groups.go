@@ -121,3 +121,26 @@ func (c Client) Commit(ctx context.Context, group string, by Member, offsets []C
 	})
 	return err
 }
+
+// ResetQueue sets the start offsets of a share group that has no members.
+func (c Client) ResetQueue(ctx context.Context, group string, offsets []Committed) error {
+	request := &kmsg.AlterShareGroupOffsetsRequest{GroupID: group}
+	for _, o := range offsets {
+		if n := len(request.Topics); n == 0 || request.Topics[n-1].Topic != o.Topic {
+			request.Topics = append(request.Topics, kmsg.AlterShareGroupOffsetsRequestTopic{Topic: o.Topic})
+		}
+		t := &request.Topics[len(request.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: o.Partition, StartOffset: o.Offset})
+	}
+	_, err := AtCoordinator(ctx, c, group, request, func(r *kmsg.AlterShareGroupOffsetsResponse) error {
+		for _, t := range r.Topics {
+			for _, p := range t.Partitions {
+				if failure := partitionError(p.Partition, p.ErrorCode, p.ErrorMessage); failure != nil {
+					return fmt.Errorf("not all offsets are reset: topic %q, %w", t.Topic, failure)
+				}
+			}
+		}
+		return Check(r.ErrorCode, r.ErrorMessage)
+	})
+	return err
+}

@@ -139,11 +139,8 @@ func (t *Topic) send(ctx context.Context, node metadata.NodeID, batch []*kgo.Rec
 	partition := batch[0].Partition
 	response, err := t.request(ctx, node, &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: int32(leaderTimeout.Milliseconds()),
 		Topics: []kmsg.ProduceRequestTopic{{Topic: t.Name(), Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: frame}}}}}, maxResponse)
-	switch {
-	case errors.Is(err, relay.ErrNotSent):
-		return unreachable(partition, err)
-	case err != nil:
-		return &Error{Code: kerr.RequestTimedOut, Message: fmt.Sprintf("partition %d: no response from %v", partition, err), Unknown: true}
+	if err != nil {
+		return unanswered(partition, err)
 	}
 	for _, topic := range response.(*kmsg.ProduceResponse).Topics {
 		for _, p := range topic.Partitions {
@@ -160,4 +157,12 @@ func (t *Topic) send(ctx context.Context, node metadata.NodeID, batch []*kgo.Rec
 		}
 	}
 	return &Error{Code: kerr.UnknownServerError, Message: fmt.Sprintf("the response lacks partition %d", partition), Unknown: true}
+}
+
+// unanswered is the failure of a write that has no response.
+func unanswered(partition int32, err error) *Error {
+	if errors.Is(err, relay.ErrNotSent) {
+		return unreachable(partition, err)
+	}
+	return &Error{Code: kerr.RequestTimedOut, Message: fmt.Sprintf("partition %d: no response from %v", partition, err), Unknown: true}
 }

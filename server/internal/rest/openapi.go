@@ -37,8 +37,10 @@ func openAPI() object {
 
 func (row route) operation() object {
 	text, parameters, headers := object{"type": "string"}, []object{}, object{}
-	if strings.Contains(row.path, "{topic}") {
-		parameters = append(parameters, object{"name": "topic", "in": "path", "required": true, "schema": text})
+	for _, name := range []string{"topic", "group"} {
+		if strings.Contains(row.path, "{"+name+"}") {
+			parameters = append(parameters, object{"name": name, "in": "path", "required": true, "schema": text})
+		}
 	}
 	for _, p := range row.parameters {
 		schema := object{"type": p.kind}

@@ -53,7 +53,7 @@ func (c *call) follows() bool {
 
 // fail responds with a problem, and with the result of each record if some were sent.
 func (c *call) fail(p *web.Problem, results *batchResult) {
-	if c.R.Method == http.MethodPost {
+	if c.R.Method == http.MethodPost && !strings.HasSuffix(c.R.Pattern, "/receive") {
 		p.Outcome = cmp.Or(p.Outcome, web.NotWritten)
 	}
 	if p.Status == http.StatusNotFound && p.Code == kerr.UnknownTopicOrPartition.Message {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/server/internal/sharestate"
 	"github.com/millrace/millrace/server/internal/web"
 )
 
@@ -43,8 +44,10 @@ var readParameters = []parameter{
 	{name: "wait", kind: "string", doc: "How long a page waits for its first record, such as 30s; 60s at most."},
 	{name: "contains", kind: "string", doc: "Only records with this text in the key, the value or a header. Case matters."},
 	{name: "filter", kind: "string", doc: "Only records for which this expression is true, such as value.total > 100."},
-	{name: "values", kind: "string", oneOf: []string{"text", "json"}, doc: "With json, a value that is a JSON object, array, number or boolean is not put into a string."},
+	valuesParameter,
 }
+
+var valuesParameter = parameter{name: "values", kind: "string", oneOf: []string{"text", "json"}, doc: "With json, a value that is a JSON object, array, number or boolean is not put into a string."}
 
 func routes() []route {
 	type names = map[string]string
@@ -62,6 +65,14 @@ func routes() []route {
 		{method: http.MethodPost, path: "topics/{topic}/events", id: "writeEvents", handle: postEvents, parameters: writeParameters,
 			summary: "Write CloudEvents 1.0 in binary (with headers such as ce-id), structured or batch mode.",
 			takes:   names{anyType: "Bytes", eventType: "CloudEvent", eventBatchType: "CloudEvents"}, gives: names{asJSON: "Written"}},
+		{method: http.MethodGet, path: queuePath, id: "describeQueue", handle: getQueue,
+			summary: "Count what is waiting, in flight, delayed and dead for a share group.", gives: names{asJSON: "Queue"}},
+		{method: http.MethodPost, path: queuePath + "/receive", id: "receiveRecords", handle: postReceive, parameters: receiveParameters,
+			summary: "Lock records for this caller. The first receive creates the share group.", gives: names{ndjson: "Delivery"}},
+		acknowledgeRoute("accept", sharestate.Accept, "Finish records."),
+		acknowledgeRoute("release", sharestate.Release, "Give records back for another delivery."),
+		acknowledgeRoute("reject", sharestate.Reject, "Give records up, to the group's dead-letter topic if it has one."),
+		acknowledgeRoute("renew", sharestate.Renew, "Begin the locks of records anew."),
 		{method: http.MethodGet, path: "openapi.json", id: "describeAPI", handle: getOpenAPI,
 			summary: "Describe this API.", gives: names{asJSON: "OpenAPI"}},
 	}

@@ -30,3 +30,15 @@ type QueueFigures struct {
 
 // Lag counts the offsets that are not done.
 func (f QueueFigures) Lag() int64 { return f.Waiting + f.InFlight + f.Delayed + f.Archiving }
+
+// Add adds the counts of another partition, and keeps the first problem.
+func (f *QueueFigures) Add(other QueueFigures) {
+	f.Waiting += other.Waiting
+	f.InFlight += other.InFlight
+	f.Delayed += other.Delayed
+	f.Archiving += other.Archiving
+	f.Dead += other.Dead
+	if f.Problem == "" {
+		f.Problem = other.Problem
+	}
+}

@@ -109,7 +109,7 @@ func WriteProblem(records []*kgo.Record, failures map[*kgo.Record]*gateway.Error
 	written := len(records) - len(failures)
 	p := ProblemOf(fmt.Errorf("%d of %d records are acknowledged: %w", written, len(records), worst))
 	if written > 0 && !worst.Unknown {
-		p.Status, p.Outcome, p.Hint = http.StatusBadGateway, partial, "send again only the records whose results have no offset"
+		p.Status, p.Outcome, p.Hint = http.StatusBadGateway, Partial, "send again only the records whose results have no offset"
 	}
 	return p
 }

@@ -17,7 +17,7 @@ import (
 const (
 	NotWritten = "not_written"
 	Unknown    = "unknown"
-	partial    = "partial"
+	Partial    = "partial"
 )
 
 // Problem is the one form of all errors, which is that of the command line's JSON.
@@ -78,6 +78,8 @@ func ProblemOf(err error) *Problem {
 		p.Status, p.Hint = http.StatusTooManyRequests, fmt.Sprintf("try again in %d s", p.retrySeconds())
 	case code == kerr.InconsistentTopicID, code == kerr.OffsetOutOfRange:
 		p.Status = http.StatusConflict
+	case code == kerr.InvalidRecordState:
+		p.Status, p.Hint = http.StatusConflict, "a record that is not finished is delivered again, with a new receipt"
 	case code == kerr.UnknownServerError:
 		p.Status = http.StatusInternalServerError
 	case code.Retriable:
