@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/certs/certstest"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/referencetest"
@@ -52,6 +55,9 @@ func TestReferenceMetrics(t *testing.T) {
 	s.create(b, "t", []int32{1})
 	s.write(b, "t", 0, hourly(time.Now(), 1))
 	s.commit(b, "g", 1)
+	_, err := apitest.NewClient(t, []string{b.KafkaAddr()}).Request(t.Context(), &kmsg.AlterShareGroupOffsetsRequest{GroupID: "q",
+		Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "t", Partitions: make([]kmsg.AlterShareGroupOffsetsRequestTopicPartition, 1)}}})
+	s.ok(err)
 	s.reach(series{lagRecords: 0, lagSeconds: 0}, b)
 
 	scraped := httptest.NewRecorder()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/millrace/millrace/server"
@@ -40,6 +41,9 @@ func scrape(t *testing.T) string {
 	defer producer.Close()
 	must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "events"}).FirstErr())
 	must(t, kadm.NewClient(producer).CommitAllOffsets(t.Context(), "g", kadm.OffsetsList{{Topic: "events"}}.Offsets()))
+	_, err = producer.Request(t.Context(), &kmsg.AlterShareGroupOffsetsRequest{GroupID: "q",
+		Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "events", Partitions: make([]kmsg.AlterShareGroupOffsetsRequestTopicPartition, 1)}}})
+	must(t, err)
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		response, err := http.Get("http://" + broker.Info().HTTP + "/metrics")
 		must(t, err)
@@ -47,7 +51,8 @@ func scrape(t *testing.T) string {
 		response.Body.Close()
 		must(t, err)
 		page := string(text)
-		if strings.Contains(page, "lag_seconds{") && strings.Contains(page, "lag_records{") && !regexp.MustCompile(`source_late\{.* 1`).MatchString(page) {
+		if strings.Contains(page, "lag_seconds{") && strings.Contains(page, "lag_records{") && strings.Contains(page, "share_group_records{") &&
+			!regexp.MustCompile(`source_late\{.* 1`).MatchString(page) {
 			return page
 		}
 	}

@@ -79,6 +79,9 @@ func alertCases() map[string][]series {
 	const (
 		requests  = `1 millrace_kafka_requests_total api=`
 		lag       = `1 millrace_consumer_group_lag_seconds group="g",topic="t"`
+		archiving = `1 millrace_share_group_records group="q",topic="t",state="archiving"`
+		problems  = `1 millrace_share_group_problem_partitions group="q",topic="t"`
+		dead      = `1 millrace_share_group_dead_records_total group="q",topic="t"`
 		changes   = "1 millrace_raft_leadership_changes_total"
 		refused   = "1 millrace_kafka_connections_refused_total"
 		openFor   = "1 millrace_partition_oldest_transaction_age_seconds"
@@ -115,6 +118,7 @@ func alertCases() map[string][]series {
 		},
 		"ConnectionsRefused":       {{refused: "0+1x60"}, {refused: "0x10 100x50"}},
 		"ConsumerGroupFallsBehind": {{lag: "0+60x60"}, {lag: "9000-60x60"}, {lag: "0+1x60"}},
+		"DeadLettersNotWritten":    {{archiving: "3x60", problems: "1x60"}, {archiving: "3x60", problems: "0x60", dead: "0+9x60"}, {archiving: "0x60", problems: "1x60"}},
 		"TransactionHanging":       {{openFor: "0+60x60"}, {openFor: "0+60x15 0x45"}},
 		"CertificateExpiring":      {{`1 millrace_tls_expiry_seconds file="node.crt"`: "1000000-60x60"}, {`1 millrace_tls_expiry_seconds file="node.crt"`: "2000000-60x60"}},
 		"CertificateNotReloaded":   gauge("millrace_tls_reload_failing", 5),

@@ -13,6 +13,8 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/share"
 	"github.com/millrace/millrace/server/internal/audit"
 	"github.com/millrace/millrace/server/internal/certs"
 	"github.com/millrace/millrace/server/internal/login"
@@ -44,6 +46,8 @@ type Config struct {
 	Cluster Cluster
 	Storage Storage
 	Groups  Groups
+	// Standings is [share.Handler.Standings].
+	Standings func(ctx context.Context, ids []string) ([]share.Standing, map[string]*apierror.Error)
 	// Transactions describes the transactional ids that are coordinated here.
 	Transactions func() transactions.Stats
 	// Throttled yields the sum of the throttle times of each kind of client quota.

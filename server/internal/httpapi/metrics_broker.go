@@ -37,6 +37,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 		{name: "quotas", read: b.quotaMetrics},
 		{name: "lag_records", read: lag.records},
 		{name: "lag_seconds", read: lag.seconds},
+		{name: "share_groups", read: lag.queues},
 	}
 }
 

@@ -45,7 +45,10 @@ func groupLabel(id string) string {
 // exportedGroups returns the groups that get series, and how many do not. Groups with members go
 // first, because abandoned ones pile up.
 func (b brokerMetrics) exportedGroups() (exported []groups.Summary, dropped int) {
-	all := b.Groups.Summaries()
+	return b.limitGroups(b.Groups.Summaries())
+}
+
+func (b brokerMetrics) limitGroups(all []groups.Summary) (exported []groups.Summary, dropped int) {
 	slices.SortFunc(all, func(x, y groups.Summary) int {
 		return cmp.Or(cmp.Compare(min(y.Members, 1), min(x.Members, 1)), cmp.Compare(x.ID, y.ID))
 	})

@@ -165,6 +165,18 @@ groups:
           summary: The group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}.
           description: It is not catching up. See "millrace group describe", or delete it if it is unused.
 
+      # A busy queue may always have some letters on their way, so that alone is no trouble.
+      - alert: MillraceDeadLettersNotWritten
+        expr: |-
+          max by (job, group, topic) (millrace_share_group_records{[[.Job]], state="archiving"}) > 0
+            and (max by (job, group, topic) (millrace_share_group_problem_partitions{[[.Job]]}) > 0
+              or max by (job, group, topic) (changes(millrace_share_group_dead_records_total{[[.Job]]}[5m])) == 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The share group {{ $labels.group }} cannot write {{ $value }} dead letters of {{ $labels.topic }}.
+          description: They are kept, and stop their partition once they take all its locks. See "millrace group describe".
+
       # A coordinator aborts a transaction after transaction.max.timeout.ms, by default 15 minutes.
       - alert: MillraceTransactionHanging
         expr: millrace_partition_oldest_transaction_age_seconds{[[.Job]]} > 900
