@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -21,6 +22,7 @@ import (
 	"github.com/millrace/millrace/server/internal/rest"
 	"github.com/millrace/millrace/server/internal/restproxy"
 	"github.com/millrace/millrace/server/internal/sasl"
+	"github.com/millrace/millrace/server/internal/sharestate"
 	"github.com/millrace/millrace/server/internal/tags"
 	"github.com/millrace/millrace/server/internal/web"
 	"github.com/millrace/millrace/server/recordtext"
@@ -40,7 +42,7 @@ func (b *Broker) addRoutes(config *httpapi.Config, live *configs.Live) {
 		}),
 	})
 	recorder := history.New(history.Config{Relay: b.relay, View: cluster.View, Storage: b.host, Meters: b.meters, Groups: b.api.Groups(),
-		OnDemand: guard.Mode == configs.HTTPOff,
+		Queues: b.queueLags, OnDemand: guard.Mode == configs.HTTPOff,
 		Process: func() (int, []tags.Warning) {
 			p := b.process()
 			return p.Connections, p.Warnings
@@ -58,6 +60,22 @@ func (b *Broker) addRoutes(config *httpapi.Config, live *configs.Live) {
 		proxy.Wait()
 		pages.Wait()
 	})
+}
+
+// queueLags is history.Config.Queues.
+func (b *Broker) queueLags(ctx context.Context, ids []string) (map[string][]history.Lag, bool) {
+	standings, failures := b.api.Share().Standings(ctx, ids)
+	lags := map[string][]history.Lag{}
+	for _, s := range standings {
+		l := history.Lag{Topic: s.Topic.Name, Partition: s.Partition, Records: -1, Seconds: -1, Queue: s.QueueFigures}
+		if s.Current {
+			l.Records = s.Lag()
+		} else if s.Corrupt {
+			l.Queue.Problem = sharestate.ErrCorrupt.Error()
+		}
+		lags[s.Group] = append(lags[s.Group], l)
+	}
+	return lags, len(failures) == 0
 }
 
 // apiGuard accepts the logins that some listener accepts by themselves, so that the API lets nobody

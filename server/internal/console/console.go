@@ -46,6 +46,8 @@ type Console struct {
 	config  Config
 	mover   mover
 	samples samples
+	// redriving lets one redrive send at a time, so that a double click sends nothing twice.
+	redriving chan struct{}
 }
 
 // route is a row of the console's table.
@@ -80,7 +82,7 @@ func routes() []route {
 	for section, actions := range map[string]map[string]action{
 		"Topics": {"create-topic": createTopic, "delete-topic": deleteTopic, "add-partitions": addPartitions, "set-config": setConfig,
 			"produce": produce, "upload": upload, "send-again": sendAgain},
-		"Groups":  {"reset-group": resetGroup, "delete-group": deleteGroup},
+		"Groups":  {"reset-group": resetGroup, "delete-group": deleteGroup, "redrive": redriveQueue},
 		"Brokers": {"move": move, "balance": balance, "cancel-moves": cancelMoves, "drain": drain, "undrain": undrain, "decommission": decommission},
 		"Access": {"create-user": createUser, "reset-password": resetPassword, "delete-user": deleteUser,
 			"add-acl": addACL, "delete-acl": deleteACL, "set-quota": setQuota},
@@ -104,7 +106,7 @@ func (r route) fullPattern() string { return strings.Replace(r.pattern, " ", " "
 
 // New returns a Console.
 func New(config Config) *Console {
-	c := &Console{ServeMux: http.NewServeMux(), config: config}
+	c := &Console{ServeMux: http.NewServeMux(), config: config, redriving: make(chan struct{}, 1)}
 	for _, r := range routes() {
 		c.handle(web.Browser, r)
 	}

@@ -22,9 +22,13 @@ func deleteGroup(p *page) (*change, error) {
 	if err != nil {
 		return nil, err
 	}
+	preview := warning("The group's committed offsets will be deleted", "Its consumers would then begin as their auto.offset.reset says.")
+	if g.IsQueue() {
+		preview = warning("The queue will forget which records are finished", "Its topics and dead letters stay. A worker would create it anew, and skip what is waiting or get finished records again.")
+	}
 	return &change{back: g.href(), plan: func() (*plan, error) {
 		return g.unlessInUse(&plan{
-			preview: warning("The group's committed offsets will be deleted", "Its consumers would then begin as their auto.offset.reset says."),
+			preview: preview,
 			command: commandOn("group delete", g.ID), confirm: typable(g.ID), done: "The group is deleted", next: "groups",
 			apply: func() error {
 				_, err := gateway.AtCoordinator(p.ctx, p.client(), g.ID, &kmsg.DeleteGroupsRequest{Groups: []string{g.ID}},
@@ -39,8 +43,12 @@ func deleteGroup(p *page) (*change, error) {
 func (g *group) unlessInUse(planned *plan) *plan {
 	if g.Members > 0 {
 		planned.apply = nil
-		planned.preview = slices.Insert(planned.preview, 0, any(notice{Tone: bad, Title: "Stop the group's consumers first",
-			Text: "It has " + plural(g.Members, "member") + ", which would commit their own offsets again."}))
+		n := notice{Tone: bad, Title: "Stop the group's consumers first",
+			Text: "It has " + plural(g.Members, "member") + ", which would commit their own offsets again."}
+		if g.IsQueue() {
+			n.Title, n.Text = "Stop the queue's workers first", "It has "+plural(g.Members, "worker")+"."
+		}
+		planned.preview = slices.Insert(planned.preview, 0, any(n))
 	}
 	return planned
 }
@@ -124,7 +132,7 @@ func (r reset) targets(p *page, name string, partitions []int32) (offsets, ends 
 }
 
 func (p *page) planReset(g *group) (*plan, error) {
-	committed, err := p.client().Committed(p.ctx, g.ID)
+	committed, err := p.offsets(g)
 	if err != nil {
 		return nil, err
 	}
@@ -158,17 +166,24 @@ func (p *page) planReset(g *group) (*plan, error) {
 		return nil, web.Invalid("there are no committed offsets to begin from")
 	}
 	pinned, _ := json.Marshal(moved) // no field can fail
-	return g.unlessInUse(&plan{preview: []any{t}, command: commandOn("group seek", g.ID, r.flags...), confirm: typable(g.ID), pinned: string(pinned),
-		done: "The offsets are reset", apply: func() error { return p.commitPinned(g.ID) }}), nil
+	var preview []any
+	if g.IsQueue() {
+		preview = warning("Every record from the new offsets on will be delivered", "That includes those that are finished or dead. Locks, delays and counts begin anew.")
+	}
+	return g.unlessInUse(&plan{preview: append(preview, t), command: commandOn("group seek", g.ID, r.flags...), confirm: typable(g.ID), pinned: string(pinned),
+		done: "The offsets are reset", apply: func() error { return p.commitPinned(g) }}), nil
 }
 
 // commitPinned commits what the user has seen, although the end or "two hours ago" is elsewhere by now.
-func (p *page) commitPinned(id string) error {
+func (p *page) commitPinned(g *group) error {
 	var seen []gateway.Committed
 	if text := p.word("pinned"); len(text) > 2<<20 || json.Unmarshal([]byte(text), &seen) != nil {
 		return web.Invalid("the preview is missing or too large: reset one topic at a time")
 	}
-	return p.client().Commit(p.ctx, id, gateway.NoMember, seen)
+	if g.IsQueue() {
+		return p.client().ResetQueue(p.ctx, g.ID, seen)
+	}
+	return p.client().Commit(p.ctx, g.ID, gateway.NoMember, seen)
 }
 
 func describeReset(committed map[gateway.TopicPartition]gateway.Committed, after gateway.Committed) (before any, effect cell) {

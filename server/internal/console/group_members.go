@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/server/internal/gateway"
 )
 
-// member is a member of a group of either protocol.
+// member is a member of a group of any kind.
 type member struct {
 	id, client, host string
 	assigned         []gateway.TopicPartition
@@ -26,6 +26,8 @@ func (p *page) members(g *group) (all []member, err error) {
 	case g.Members == 0:
 	case g.Type == "consumer":
 		all, err = p.consumerMembers(g.ID)
+	case g.IsQueue():
+		all, err = p.shareMembers(g.ID)
 	default:
 		all, err = p.classicMembers(g.ID)
 	}
@@ -67,6 +69,24 @@ func (p *page) classicMembers(id string) (all []member, err error) {
 			for _, t := range assignment.Topics {
 				m.assign(t.Topic, t.Partitions)
 			}
+		}
+		all = append(all, m)
+	}
+	return all, nil
+}
+
+func (p *page) shareMembers(id string) (all []member, err error) {
+	response, err := gateway.AtCoordinator(p.ctx, p.client(), id, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{id}},
+		func(r *kmsg.ShareGroupDescribeResponse) error {
+			return gateway.Check(r.Groups[0].ErrorCode, r.Groups[0].ErrorMessage)
+		})
+	if err != nil {
+		return nil, err
+	}
+	for _, described := range response.Groups[0].Members {
+		m := member{id: described.MemberID, client: described.ClientID, host: described.ClientHost}
+		for _, t := range described.Assignment.TopicPartitions {
+			m.assign(t.Topic, t.Partitions)
 		}
 		all = append(all, m)
 	}

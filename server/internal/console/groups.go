@@ -38,6 +38,9 @@ func (p *page) groups(ids ...string) (visible []*group, complete bool) {
 		}
 		g := &group{Group: described}
 		g.Lags = slices.DeleteFunc(g.Lags, func(l history.Lag) bool { return !p.may(onTopic(acl.Describe, l.Topic)) })
+		if g.IsQueue() && len(described.Lags) == 0 && !complete { // its coordinator may have failed to tell
+			g.lag.Records = -1
+		}
 		for _, l := range g.Lags {
 			g.lag.Add(l)
 		}
@@ -99,18 +102,29 @@ func newGroupTable(title string) *table {
 	return newTable(title, "Name", "State", "Topics?", ">Members?", ">Lag", ">Behind?")
 }
 
+func (p *page) topicsOf(g *group) cell {
+	if len(g.Lags) == 1 {
+		return cell{Text: g.Lags[0].Topic, Href: p.topicHref(g.Lags[0].Topic)}
+	}
+	return cell{Text: plural(len(g.Lags), "topic")}
+}
+
+// addGroups puts the queues into a table of their own.
 func (p *page) addGroups(t *table, all []*group) {
+	if queues := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return !g.IsQueue() }); len(queues) > 0 {
+		p.addQueues(queues)
+		if t.Title, all = "Consumer groups", slices.DeleteFunc(all, (*group).IsQueue); len(all) == 0 {
+			return
+		}
+	}
 	sortRows(p, t, all, map[string]func(*group) float64{
 		"Members": func(g *group) float64 { return float64(g.Members) },
 		"Lag":     func(g *group) float64 { return float64(g.lag.Records) },
 	})
 	for _, g := range p.dated(paged(p, t, all)) {
-		topics, records, seconds := cell{Text: plural(len(g.Lags), "topic")}, count(g.lag.Records), span(g.lag.Seconds)
-		switch len(g.Lags) {
-		case 0:
+		topics, records, seconds := p.topicsOf(g), count(g.lag.Records), span(g.lag.Seconds)
+		if len(g.Lags) == 0 {
 			topics.Text, records, seconds = "No commits yet", none, none
-		case 1:
-			topics = cell{Text: g.Lags[0].Topic, Href: p.topicHref(g.Lags[0].Topic)}
 		}
 		t.add(named(cmp.Or(shorten(g.ID, 100), `""`), g.href()), g.state(), topics, count(g.Members), records, seconds)
 	}
@@ -140,6 +154,9 @@ func groupPage(p *page) error {
 	}
 	p.Live, p.Buttons = true, []link{p.button("Reset offsets", to("reset-group", "id", g.ID), "", onGroup(acl.Read, g.ID)),
 		p.button("Delete", to("delete-group", "id", g.ID), "danger", onGroup(acl.Delete, g.ID))}
+	if g.IsQueue() {
+		return p.showQueue(g)
+	}
 	if g.stuck() {
 		p.add(g.stuckNotice())
 	}
@@ -153,13 +170,16 @@ func groupPage(p *page) error {
 	members, err := p.members(g)
 	p.addLags(g, members)
 	if len(members) > 0 {
-		t := newTable("Members", "Client", "Host", ">Partitions")
-		for _, m := range paged(p, t, members) {
-			t.add(cell{Text: m.client, Note: m.id, Class: "name"}, strings.TrimPrefix(m.host, "/"), count(len(m.assigned)))
-		}
-		p.add(t)
+		p.addMembers(newTable("Members", "Client", "Host", ">Partitions"), members)
 	}
 	return err
+}
+
+func (p *page) addMembers(t *table, members []member) {
+	for _, m := range paged(p, t, members) {
+		t.add(cell{Text: m.client, Note: m.id, Class: "name"}, strings.TrimPrefix(m.host, "/"), count(len(m.assigned)))
+	}
+	p.add(t)
 }
 
 func (p *page) addLags(g *group, members []member) {

@@ -83,6 +83,7 @@ func overviewPage(p *page) error {
 		stored = stat{"Stored", size(total), "on " + plural(len(states), "broker")}
 	}
 	p.addStuckGroups(all)
+	p.addQueueProblems(all)
 	if len(p.Blocks) == 0 {
 		p.add(notice{Tone: good, Title: "No problems found", Text: "All brokers are up, and every partition that you can see has a leader and all its replicas."})
 	}

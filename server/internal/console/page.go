@@ -36,6 +36,7 @@ type page struct {
 	config        *Config
 	mover         *mover
 	samples       *samples
+	redriving     chan struct{}
 	ctx           context.Context
 	view          *metadata.View
 	query, posted url.Values
@@ -44,7 +45,7 @@ type page struct {
 
 func (c *Console) newPage(ctx context.Context, call *web.Call, section string) *page {
 	call.W.Header().Set("Content-Security-Policy", contentPolicy)
-	return &page{Call: call, Section: section, config: &c.config, mover: &c.mover, samples: &c.samples,
+	return &page{Call: call, Section: section, config: &c.config, mover: &c.mover, samples: &c.samples, redriving: c.redriving,
 		ctx: ctx, view: c.config.Cluster.View(), query: call.R.URL.Query(), status: http.StatusOK}
 }
 

@@ -12,13 +12,15 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // maxWatched bounds the groups whose lag in seconds is sampled. That may read the disk, so it is done
 // only for an hour after somebody has looked.
 const maxWatched = 200
 
-// Group is the state of a consumer group at its coordinator.
+// Group is the state of a group at its coordinator.
 type Group struct {
 	ID, State, Type string
 	Members         int
@@ -26,6 +28,9 @@ type Group struct {
 	// for each topic.
 	Lags []Lag
 }
+
+// IsQueue reports whether it is a share group.
+func (g Group) IsQueue() bool { return g.Type == sharegroup.Type }
 
 // Lag is what a group has yet to read. Records and Seconds are -1 if they are not known.
 type Lag struct {
@@ -36,6 +41,8 @@ type Lag struct {
 	Seconds         float64
 	// Stalled is for how long the group has had members and lag, and has committed no other offset.
 	Stalled time.Duration
+	// Queue is set for a share group, whose Records are those that it has not finished.
+	Queue tags.QueueFigures
 }
 
 // Add makes l the lag of both. The sum is unknown if a part is: it would look like a group that catches up.
@@ -48,6 +55,7 @@ func (l *Lag) Add(other Lag) {
 		seconds = -1
 	}
 	l.Records, l.Seconds, l.Stalled = records, seconds, max(l.Stalled, other.Stalled)
+	l.Queue.Add(other.Queue)
 }
 
 // ByTopic adds up the neighbors that have the same topic.
@@ -104,7 +112,7 @@ func (r *Recorder) describeGroups(ctx context.Context, q groupsRequest) groupsRe
 	for i, g := range response.Groups {
 		if len(q.IDs) == 0 {
 			response.Groups[i].Lags = ByTopic(g.Lags)
-		} else if _, watched := r.lag.watched[g.ID]; len(q.IDs) == 1 && (watched || len(r.lag.watched) < maxWatched) {
+		} else if _, watched := r.lag.watched[g.ID]; len(q.IDs) == 1 && !g.IsQueue() && (watched || len(r.lag.watched) < maxWatched) {
 			r.lag.watched[g.ID] = time.Now()
 		}
 	}
@@ -122,11 +130,16 @@ func (r *Recorder) measure(ctx context.Context, ids []string) (response groupsRe
 	listed := coordinator.Handle(ctx, &kmsg.ListGroupsRequest{Version: 5}, groups.ClientInfo{}).(*kmsg.ListGroupsResponse)
 	response.Loading = listed.ErrorCode != 0
 	var positions []replication.Position // of all Lags, in their order
+	var queues []Group
 	for _, l := range listed.Groups {
 		if len(ids) > 0 && !slices.Contains(ids, l.Group) {
 			continue
 		}
 		g := Group{ID: l.Group, State: l.GroupState, Type: l.GroupType, Members: members[l.Group]}
+		if g.IsQueue() {
+			queues = append(queues, g)
+			continue
+		}
 		for _, o := range coordinator.UnconfirmedOffsets(g.ID) {
 			if t, exists := view.TopicNamed(o.Topic); exists && o.Offset >= 0 {
 				g.Lags = append(g.Lags, Lag{Topic: o.Topic, Partition: o.Partition, Committed: int64(o.Offset), Records: -1, Seconds: -1})
@@ -135,8 +148,28 @@ func (r *Recorder) measure(ctx context.Context, ids []string) (response groupsRe
 		}
 		response.Groups = append(response.Groups, g)
 	}
+	var asking sync.WaitGroup
+	if len(queues) > 0 {
+		asking.Go(func() { response.Loading = !r.fillQueues(ctx, queues) || response.Loading })
+	}
 	r.fillLags(ctx, response.Groups, positions, len(ids) > 0)
+	asking.Wait()
+	response.Groups = append(response.Groups, queues...)
 	return response
+}
+
+func (r *Recorder) fillQueues(ctx context.Context, queues []Group) (complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, 2*leaderTimeout)
+	defer cancel()
+	var ids []string
+	for _, g := range queues {
+		ids = append(ids, g.ID)
+	}
+	lags, complete := r.config.Queues(ctx, ids)
+	for i, g := range queues {
+		queues[i].Lags = lags[g.ID]
+	}
+	return complete
 }
 
 func (r *Recorder) fillLags(ctx context.Context, all []Group, positions []replication.Position, dated bool) {
@@ -188,7 +221,7 @@ func (r *Recorder) sampleLag(ctx context.Context) map[Key]float32 {
 	}
 	for _, g := range r.measure(ctx, nil).Groups {
 		for _, l := range g.Lags {
-			if l.Records > 0 && g.Members > 0 {
+			if l.Records > 0 && g.Members > 0 && !g.IsQueue() {
 				at := replication.Position{Topic: idOf(l), Partition: l.Partition, Offset: segment.Offset(l.Committed)}
 				stalled[groupPosition{g.ID, at}] = time.Now().Add(-l.Stalled)
 			}

@@ -42,6 +42,8 @@ type Config struct {
 	Storage Storage
 	Meters  *metrics.Meters
 	Groups  *groups.Coordinator
+	// Queues returns the partitions of share groups that this broker coordinates, by topic and number.
+	Queues func(ctx context.Context, ids []string) (lags map[string][]Lag, complete bool)
 	// Process returns the number of clients' connections, and the broker's warnings.
 	Process func() (connections int, warnings []tags.Warning)
 	// OnDemand delays the samples until a console first asks. A broker whose own console is off may
