@@ -78,6 +78,8 @@ func TestHTTPQueueLocksOnlyWhatItReturns(t *testing.T) {
 		}
 		polling.Wait()
 		c.want("GET", queueOfT, "", 200, `{"waiting":3,"in_flight":3,`)
+		c.want("POST", "topics/t/queues/new/receive", "", 200)
+		c.want("GET", "topics/t/queues/new", "", 200, `{"waiting":14,"in_flight":1,`)
 	})
 }
 

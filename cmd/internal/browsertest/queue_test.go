@@ -13,7 +13,7 @@ import (
 
 func TestQueue(t *testing.T) {
 	t.Parallel()
-	c, kafka := startCluster(t, 1, false)
+	c, kafka := startCluster(t, 1, false, "group.share.max.record.lock.duration.ms=600000", "group.share.record.lock.duration.ms=300000")
 	b := openBrowser(t, "http://"+c.HTTPAddr(1))
 	millrace := func(words string) {
 		out, err := exec.CommandContext(t.Context(), "../../../bin/millrace", append(strings.Fields(words), "-b", c.Addrs()[0])...).CombinedOutput()
@@ -54,7 +54,8 @@ func TestQueue(t *testing.T) {
 	b.open("groups")
 	b.check("queues", "Queues", "Consumer groups")
 	b.follow("mailers")
-	b.check("queue")
+	b.eval("scrollTo(0, document.body.scrollHeight)")
+	b.check("queue", "Retries and dead letters")
 	b.follow("Dead letters")
 	b.sees("7 found")
 

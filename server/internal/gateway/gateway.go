@@ -68,6 +68,7 @@ type Gateway struct {
 
 	mu           sync.Mutex
 	throttled    map[usage]time.Time               // until when; guarded by mu
+	begun        map[[2]string]time.Time           // by group and topic; see receive.begin; guarded by mu
 	largeFetches map[fetchKind]*semaphore.Weighted // see fetchSlots; guarded by mu
 }
 
@@ -81,7 +82,7 @@ type usage struct {
 func New(config Config) *Gateway {
 	return &Gateway{config: config, memory: semaphore.NewWeighted(config.ReadMemory), throttled: map[usage]time.Time{},
 		browsing: make(chan struct{}, 4), searching: make(chan struct{}, 2), filtering: make(chan struct{}, 2),
-		largeFetches: map[fetchKind]*semaphore.Weighted{}}
+		begun: map[[2]string]time.Time{}, largeFetches: map[fetchKind]*semaphore.Weighted{}}
 }
 
 // Error is a failure, with Kafka's code for it.

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,6 +26,8 @@ import (
 const (
 	// A receive that finds nothing asks again after a pause that doubles up to maxReceivePause.
 	minReceivePause, maxReceivePause = 10 * time.Millisecond, 200 * time.Millisecond
+	// The gateway remembers up to maxBegun queues for begunTime, and waits beginTime for their leaders.
+	maxBegun, begunTime, beginTime = 1000, 10 * time.Second, time.Second
 	// recordLimit is the ShareAcquireMode in which MaxRecords is exact.
 	recordLimit = 1
 )
@@ -64,6 +67,7 @@ type Delivery struct {
 func (q *Queue) Receive(ctx context.Context, limit int32, wait time.Duration, check func() error, deliver func([]Delivery) error) error {
 	began, r := time.Now(), &receive{Queue: q, member: memberID{rand.Uint64(), rand.Uint64()}, limit: limit}
 	defer r.hold(0)
+	r.begin(ctx)
 	for pause := minReceivePause; ; pause = min(2*pause, maxReceivePause) {
 		byLeader, failure := q.leaders()
 		nodes := slices.Collect(maps.Keys(byLeader))
@@ -135,6 +139,39 @@ func (r *receive) hold(memory int64) bool {
 	return true
 }
 
+func (r *receive) request(partitions []kmsg.ShareFetchRequestTopicPartition, records int32) kmsg.Request {
+	request := &kmsg.ShareFetchRequest{Version: 2, GroupID: &r.group, MemberID: new(r.member.String()), MaxBytes: fetchBytes, MaxRecords: records,
+		ShareAcquireMode: recordLimit, Topics: []kmsg.ShareFetchRequestTopic{{TopicID: r.topic.meta.ID, Partitions: partitions}}}
+	request.UnknownTags.Set(tags.Sessionless, nil)
+	return request
+}
+
+// begin asks every leader for no records, unless that was done lately. A group has only the
+// partitions that were asked for, and the figures of a new one would otherwise lack the rest.
+func (r *receive) begin(ctx context.Context) {
+	g, key := r.topic.gateway, [2]string{r.group, r.topic.Name()}
+	g.mu.Lock()
+	due := time.Since(g.begun[key]) > begunTime
+	if due {
+		if len(g.begun) == maxBegun {
+			clear(g.begun)
+		}
+		g.begun[[2]string{strings.Clone(key[0]), key[1]}] = time.Now() // not a part of a long URL
+	}
+	g.mu.Unlock()
+	if !due {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, beginTime)
+	defer cancel()
+	var asking sync.WaitGroup
+	byLeader, _ := r.leaders()
+	for node, partitions := range byLeader {
+		asking.Go(func() { _, _ = r.topic.request(ctx, node, r.request(partitions, 0), maxResponse) }) // ask reports failures
+	}
+	asking.Wait()
+}
+
 // ask takes the memory for a usual response first, since giving records back costs a delivery.
 func (r *receive) ask(ctx context.Context, node metadata.NodeID, partitions []kmsg.ShareFetchRequestTopicPartition) *Error {
 	slots, first := r.topic.gateway.slotsOf(fetchKind{node, kmsg.ShareFetch}), partitions[0].Partition
@@ -145,11 +182,8 @@ func (r *receive) ask(ctx context.Context, node metadata.NodeID, partitions []km
 	if !r.hold(decodedBytes) {
 		return unreachable(first, errNoReadMemory)
 	}
-	request := &kmsg.ShareFetchRequest{Version: 2, GroupID: &r.group, MemberID: new(r.member.String()), MaxBytes: fetchBytes, MaxRecords: r.limit,
-		ShareAcquireMode: recordLimit, Topics: []kmsg.ShareFetchRequestTopic{{TopicID: r.topic.meta.ID, Partitions: partitions}}}
-	request.UnknownTags.Set(tags.Sessionless, nil)
 	sent := time.Now()
-	got, err := r.topic.request(context.WithoutCancel(ctx), node, request, maxResponse) // to learn what to release
+	got, err := r.topic.request(context.WithoutCancel(ctx), node, r.request(partitions, r.limit), maxResponse) // to learn what to release
 	if errors.Is(err, relay.ErrTooLarge) {
 		return errorf(kerr.RecordListTooLarge, "the records have more than %d MiB: receive fewer, or use a Kafka client", maxResponse>>20)
 	} else if err != nil {
