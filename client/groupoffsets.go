@@ -62,6 +62,7 @@ func (a *Admin) Committed(ctx context.Context, group string, only ...TopicPartit
 		groups, err := a.Groups(ctx, group)
 		if err == nil && groups[0].IsQueue() {
 			all, err = a.queueStarts(ctx, group)
+			unreadable = unreadableStarts(all)
 		}
 		if err != nil {
 			return nil, err

@@ -227,8 +227,8 @@ func (q *queue) deliver(ctx context.Context, record *Record, delivery int) kgo.A
 	return kgo.AckRelease
 }
 
-// empty reports whether it is known that no record of the topics is waiting.
-func (q *queue) empty(ctx context.Context) bool {
+// empty reports whether it is known that no record of the topics is waiting, or if asked in flight.
+func (q *queue) empty(ctx context.Context, inFlight bool) bool {
 	lags, err := q.client.Admin().LagInRecords(ctx, q.config.group)
 	if err == nil {
 		err = lags[0].Err
@@ -240,7 +240,7 @@ func (q *queue) empty(ctx context.Context) bool {
 		return false
 	}
 	for _, p := range lags[0].Partitions {
-		if p.Queue.Waiting != 0 && slices.Contains(q.config.topics, p.Topic) {
+		if (p.Queue.Waiting != 0 || inFlight && p.Queue.InFlight > 0) && slices.Contains(q.config.topics, p.Topic) {
 			if p.Queue.Problem != "" {
 				q.warn("the queue is held up", errors.New(p.Queue.Problem))
 			}

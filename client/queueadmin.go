@@ -263,6 +263,17 @@ func (a *Admin) queueStarts(ctx context.Context, group string) (GroupOffsets, er
 	return starts, err
 }
 
+func unreadableStarts(starts GroupOffsets) (unreadable []kadm.OffsetResponse) {
+	for topic, partitions := range starts {
+		for number, start := range partitions {
+			if start < 0 {
+				unreadable = append(unreadable, kadm.OffsetResponse{Offset: kadm.Offset{Topic: topic, Partition: number}, Err: kerr.KafkaStorageError})
+			}
+		}
+	}
+	return unreadable
+}
+
 func (a *Admin) seekQueue(ctx context.Context, plan SeekPlan) error {
 	if err := a.checkQueue(ctx, plan.Group); err != nil {
 		return err

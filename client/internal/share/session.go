@@ -98,6 +98,7 @@ func (w *worker) reset(s *session, err error) {
 	}
 	w.loseLocks(s, err, func(*lock) bool { return true })
 	s.epoch, s.added, s.idle = 0, nil, true
+	w.lostUntil = time.Now().Add(cmp.Or(s.lockTime, time.Minute)) // by default no lock is longer
 }
 
 func (w *worker) fetchFailed(s *session, err error) {
@@ -259,6 +260,8 @@ func (w *worker) fetched(s *session, response *kmsg.ShareFetchResponse) error {
 			}
 		}
 	}
+	// A stop releases the records that still wait, so those with the fewest deliveries left go first.
+	slices.SortStableFunc(w.waiting, func(a, b *lock) int { return cmp.Compare(b.delivery, a.delivery) })
 	for _, err := range failures {
 		w.fetchFailed(s, err)
 	}
@@ -274,10 +277,10 @@ func (w *worker) acquired(s *session, id partition, p *kmsg.ShareFetchResponseTo
 	if decoded.Err != nil {
 		w.Warn("records cannot be decoded, and are released", fmt.Errorf("topic %q partition %d: %w", topic, id.number, decoded.Err))
 	}
-	expires := time.Now().Add(s.lockTime)
+	now := time.Now()
 	for _, acquired := range p.AcquiredRecords {
 		for offset := acquired.FirstOffset; offset <= acquired.LastOffset; offset++ {
-			l := &lock{place: place{id, offset}, session: s, delivery: int(acquired.DeliveryCount), expires: expires}
+			l := &lock{place: place{id, offset}, session: s, delivery: int(acquired.DeliveryCount), fetched: now, expires: now.Add(s.lockTime)}
 			for _, other := range w.sessions {
 				if earlier := other.locks[l.place]; earlier != nil {
 					earlier.lose()

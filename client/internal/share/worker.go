@@ -28,6 +28,8 @@ const (
 	// aheadTime is how much work is fetched ahead, up to maxAhead records. It hides the round trips
 	// from quick handlers, and leaves the records of slow ones to other workers.
 	aheadTime, maxAhead = 100 * time.Millisecond, 1000
+	// maxQueued is how long a record that was fetched ahead waits behind slow handlers.
+	maxQueued = 30 * time.Second
 	// closeWait bounds the last acknowledgments, and again the leaving of the group.
 	closeWait = 5 * time.Second
 	// cancelWait is how long handlers get to return after the drain has ended their contexts.
@@ -54,8 +56,9 @@ type Config struct {
 	Handle func(ctx context.Context, r *kgo.Record, delivery int) kgo.AckStatus
 	// Describe looks up the topics.
 	Describe func(context.Context) (kadm.TopicDetails, error)
-	// Empty, unless nil, is asked when the worker has nothing to do. True ends it.
-	Empty func(context.Context) bool
+	// Empty, unless nil, is asked when the worker has nothing to do. True ends it. With inFlight set, records
+	// in flight count too: they may be locked for a session that this worker has lost.
+	Empty func(ctx context.Context, inFlight bool) bool
 	// Error makes the error of a response, which is nil for code 0.
 	Error func(code int16, message *string, topic string) error
 	// Final reports whether an error ends the worker.
@@ -76,13 +79,13 @@ type place struct {
 // lock is a record that was delivered to this worker.
 type lock struct {
 	place
-	session  *session
-	record   *kgo.Record
-	delivery int
-	expires  time.Time
-	cancel   context.CancelCauseFunc // of its handler, once that runs
-	finished bool
-	outcome  kgo.AckStatus // 0 for an offset without a record
+	session          *session
+	record           *kgo.Record
+	delivery         int
+	fetched, expires time.Time
+	cancel           context.CancelCauseFunc // of its handler, once that runs
+	finished         bool
+	outcome          kgo.AckStatus // 0 for an offset without a record
 }
 
 type worker struct {
@@ -104,6 +107,7 @@ type worker struct {
 	started      int64
 	meanTime     time.Duration // of a handler
 	askingEmpty  bool
+	lostUntil    time.Time // when the locks of its lost sessions have timed out
 
 	stop     context.CancelFunc
 	stopping bool
@@ -159,6 +163,7 @@ func (w *worker) work(ctx, handlers context.Context, done func() bool) {
 		case <-ctx.Done():
 		case <-ticker.C:
 			w.expireLocks()
+			w.releaseQueued()
 			w.checkEmpty()
 		case event := <-w.events:
 			event()
@@ -267,15 +272,28 @@ func (w *worker) checkEmpty() {
 	if w.Empty == nil || w.askingEmpty || w.stopping || slices.ContainsFunc(w.sessions, active) {
 		return
 	}
-	started := w.started
+	started, inFlight := w.started, time.Now().Before(w.lostUntil)
 	w.askingEmpty = true
 	w.calls.Go(func() {
-		empty := w.Empty(w.life)
+		empty := w.Empty(w.life, inFlight)
 		w.post(func() {
 			if w.askingEmpty = false; empty && w.started == started {
 				w.stop()
 			}
 		})
+	})
+}
+
+// releaseQueued leaves records that have waited too long to other workers. It does so only at their first
+// delivery, so that waiting alone never makes one dead.
+func (w *worker) releaseQueued() {
+	w.waiting = slices.DeleteFunc(w.waiting, func(l *lock) bool {
+		if l.delivery > 1 || time.Since(l.fetched) < maxQueued {
+			return false
+		}
+		w.waitingBytes -= size(l.record)
+		l.finish(kgo.AckRelease)
+		return true
 	})
 }
 

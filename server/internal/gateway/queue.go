@@ -28,6 +28,8 @@ const (
 	minReceivePause, maxReceivePause = 10 * time.Millisecond, 200 * time.Millisecond
 	// The gateway remembers up to maxBegun queues for begunTime, and waits beginTime for their leaders.
 	maxBegun, begunTime, beginTime = 1000, 10 * time.Second, time.Second
+	// slotWait is how long a receive waits for its turn at one leader before it tries the others.
+	slotWait = 500 * time.Millisecond
 	// recordLimit is the ShareAcquireMode in which MaxRecords is exact.
 	recordLimit = 1
 )
@@ -107,7 +109,7 @@ func (q *Queue) leaders() (byLeader map[metadata.NodeID][]kmsg.ShareFetchRequest
 	}
 	byLeader = map[metadata.NodeID][]kmsg.ShareFetchRequestTopicPartition{}
 	for partition := range int32(now.Announced()) {
-		if node, led := q.topic.leader(partition); led {
+		if node, led := q.topic.leader(partition); led && q.topic.gateway.config.Cluster.Alive(node) {
 			byLeader[node] = append(byLeader[node], kmsg.ShareFetchRequestTopicPartition{Partition: partition})
 		} else {
 			failure = unreachable(partition, "it has no leader")
@@ -133,6 +135,19 @@ func (r *receive) hold(memory int64) bool {
 	if memory = min(memory, g.config.ReadMemory); memory <= r.memory {
 		g.memory.Release(r.memory - memory)
 	} else if !g.memory.TryAcquire(memory - r.memory) {
+		return false
+	}
+	r.memory = memory
+	return true
+}
+
+// await is hold that waits. The slots bound the responses that are uncounted meanwhile.
+func (r *receive) await(ctx context.Context, memory int64, atMost time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, atMost)
+	defer cancel()
+	r.hold(0)
+	g := r.topic.gateway
+	if memory = min(memory, g.config.ReadMemory); g.memory.Acquire(ctx, memory) != nil {
 		return false
 	}
 	r.memory = memory
@@ -175,8 +190,10 @@ func (r *receive) begin(ctx context.Context) {
 // ask takes the memory for a usual response first, since giving records back costs a delivery.
 func (r *receive) ask(ctx context.Context, node metadata.NodeID, partitions []kmsg.ShareFetchRequestTopicPartition) *Error {
 	slots, first := r.topic.gateway.slotsOf(fetchKind{node, kmsg.ShareFetch}), partitions[0].Partition
-	if err := slots.Acquire(ctx, 1); err != nil {
-		return unreachable(first, err)
+	turn, cancel := context.WithTimeout(ctx, slotWait)
+	defer cancel()
+	if slots.Acquire(turn, 1) != nil {
+		return unreachable(first, "its leader is busy with other receives")
 	}
 	defer slots.Release(1)
 	if !r.hold(decodedBytes) {
@@ -193,11 +210,11 @@ func (r *receive) ask(ctx context.Context, node metadata.NodeID, partitions []km
 	if response.ErrorCode != 0 {
 		return errorOf("", response.ErrorCode, response.ErrorMessage)
 	}
-	return r.take(response, sent.Add(time.Duration(response.AcquisitionLockTimeoutMillis)*time.Millisecond))
+	return r.take(ctx, response, sent.Add(time.Duration(response.AcquisitionLockTimeoutMillis)*time.Millisecond))
 }
 
 // take notes what a response has locked, and returns the failure of one of its partitions.
-func (r *receive) take(response *kmsg.ShareFetchResponse, until time.Time) (failure *Error) {
+func (r *receive) take(ctx context.Context, response *kmsg.ShareFetchResponse, until time.Time) (failure *Error) {
 	var memory int64
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
@@ -218,7 +235,7 @@ func (r *receive) take(response *kmsg.ShareFetchResponse, until time.Time) (fail
 			}
 		}
 	}
-	if !r.hold(memory) {
+	if !r.hold(memory) && !r.await(ctx, memory, time.Until(until)/2) {
 		r.unusable = errorf(kerr.BrokerNotAvailable, "the queue is not available: %v", errNoReadMemory)
 	}
 	return failure
