@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/cmd/internal/checker"
+	"github.com/millrace/millrace/cmd/internal/durability/rawclient"
 )
 
 const (
@@ -31,10 +32,10 @@ type copier struct {
 // run is the loop of a copier. It finishes its transaction when until ends.
 func (c *copier) run(ctx, until context.Context) {
 	c.positions = map[int32]int64{}
-	for c.pause(until, c.config.Pause) && c.ready(until) {
-		if c.epoch > 0 && c.oneIn(leaveOneIn) {
+	for c.Pause(until, c.config.Pause) && c.ready(until) {
+		if c.epoch > 0 && c.OneIn(leaveOneIn) {
 			c.leave(ctx)
-			c.pause(until, rebalanceTimeout/2)
+			c.Pause(until, rebalanceTimeout/2)
 			continue
 		}
 		before, epoch := c.partitions(), c.epoch
@@ -42,10 +43,10 @@ func (c *copier) run(ctx, until context.Context) {
 			continue
 		}
 		owned := c.partitions()
-		if len(owned) < len(before) && c.oneIn(2) {
+		if len(owned) < len(before) && c.OneIn(2) {
 			// The member misses its rebalance timeout, and goes on with what it had.
-			sleep(until, rebalanceTimeout+time.Duration(c.rng.IntN(200)-50)*time.Millisecond)
-			if memberFenced(c.copy(ctx, before[c.rng.IntN(len(before))], epoch)) {
+			rawclient.Sleep(until, rebalanceTimeout+time.Duration(c.Rand.IntN(200)-50)*time.Millisecond)
+			if memberFenced(c.copy(ctx, before[c.Rand.IntN(len(before))], epoch)) {
 				c.count(ZombieFenced)
 			}
 		}
@@ -53,7 +54,7 @@ func (c *copier) run(ctx, until context.Context) {
 			clear(c.positions)
 		}
 		if len(owned) > 0 && c.ready(until) {
-			_ = c.copy(ctx, owned[c.rng.IntN(len(owned))], c.epoch) // the next round tries again
+			_ = c.copy(ctx, owned[c.Rand.IntN(len(owned))], c.epoch) // the next round tries again
 		}
 	}
 }
@@ -75,16 +76,16 @@ func (c *copier) heartbeatRequest(epoch int32) *kmsg.ConsumerGroupHeartbeatReque
 // heartbeat reports what the member owns, and takes its assignment. It returns false on an error.
 func (c *copier) heartbeat(ctx context.Context) bool {
 	req := c.heartbeatRequest(c.epoch)
-	resp, err := c.call(ctx, groupCoordinator(), req)
+	resp, err := c.Call(ctx, groupCoordinator, req)
 	switch {
 	case err == nil:
-	case retriable(err):
+	case rawclient.Retriable(err):
 		return false
-	case is(err, kerr.FencedMemberEpoch, kerr.UnknownMemberID):
+	case rawclient.Is(err, kerr.FencedMemberEpoch, kerr.UnknownMemberID):
 		c.epoch, c.owned = 0, nil
 		return false
 	default:
-		c.unexpected(req, err)
+		c.Unexpected(req, err)
 		return false
 	}
 	r := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
@@ -99,7 +100,7 @@ func (c *copier) heartbeat(ctx context.Context) bool {
 
 func (c *copier) leave(ctx context.Context) {
 	c.epoch, c.owned = 0, nil
-	_, _ = c.call(ctx, groupCoordinator(), c.heartbeatRequest(-1)) // if it fails, the next join has the same effect
+	_, _ = c.Call(ctx, groupCoordinator, c.heartbeatRequest(-1)) // if it fails, the next join has the same effect
 }
 
 // copy copies what an input partition has after the committed offset, in one transaction.

@@ -10,10 +10,9 @@
 //
 // # The clients
 //
-// They speak the Kafka protocol without a client library, which would choose the versions, hide
-// which attempt an error belongs to, and never send a late request. Only the filtering of aborted
-// records is franz-go's. Half of the producers keep their epoch and use the versions of librdkafka;
-// the others follow KIP-890 part 2.
+// They are those of package rawclient. Only the filtering of aborted records is franz-go's. Half of
+// the producers keep their epoch and use the versions of librdkafka; the others follow KIP-890
+// part 2.
 //
 //	writers     write to the partitions of InputTopic and to the compacted TableTopic
 //	copiers     members of a KIP-848 group, which copy InputTopic to OutputTopic and commit their
@@ -22,8 +21,7 @@
 //	inspector   reads again from anywhere, polls last stable offsets and committed offsets, and
 //	            deletes records that the others are done with
 //
-// Most transactions commit or abort. The others make a [Move]. All clients now and then drop a
-// response, as if the connection had broken.
+// Most transactions commit or abort. The others make a [Move].
 //
 // # What is promised to whom
 //

@@ -12,10 +12,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/cmd/internal/checker"
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/rawclient"
 )
 
 // The topics and the group of the load.
@@ -27,9 +27,6 @@ const (
 )
 
 var output, table = checker.Partition{Topic: OutputTopic}, checker.Partition{Topic: TableTopic}
-
-// pollInterval is the pause between two looks at a condition.
-const pollInterval = 20 * time.Millisecond
 
 // BrokerArgs make a broker process compact within a short run, and keep its internal topics small.
 var BrokerArgs = []string{
@@ -111,8 +108,7 @@ type Load struct {
 	history    *checker.Transactions
 	partitions []*partition
 	writing    []*worker
-	clients    atomic.Int64
-	cluster    atomic.Pointer[string] // the id that the first broker reported
+	cluster    *rawclient.Cluster
 	commits    chan int32
 
 	cancel                    context.CancelFunc
@@ -124,15 +120,11 @@ type Load struct {
 
 // Start starts the clients. Violations go to faults.
 func Start(config Config, faults *durability.Faults) *Load {
-	if config.Dial == nil {
-		config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
-		}
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &Load{
 		config: config, faults: faults, commits: make(chan int32), moves: map[Move]int{},
-		cancel: cancel, writers: newCrew(ctx), copiers: newCrew(ctx), readers: newCrew(ctx),
+		cluster: &rawclient.Cluster{Seeds: config.Seeds, Dial: config.Dial, Seed: config.Seed, Patience: config.Patience, Faults: faults},
+		cancel:  cancel, writers: newCrew(ctx), copiers: newCrew(ctx), readers: newCrew(ctx),
 		history: checker.NewTransactions(func(v checker.Violation, detail string) { faults.Add(durability.TX, "%s: %s", v, detail) }),
 	}
 	for _, t := range config.Topics() {
@@ -151,10 +143,10 @@ func Start(config Config, faults *durability.Faults) *Load {
 	}
 	for _, p := range l.partitions {
 		c := l.newClient()
-		l.readers.Go(func() { defer c.close(); c.follow(l.readers.until, p) })
+		l.readers.Go(func() { defer c.Disconnect(); c.follow(l.readers.until, p) })
 	}
 	c := l.newClient()
-	l.readers.Go(func() { defer c.close(); c.inspect(l.readers.until) })
+	l.readers.Go(func() { defer c.Disconnect(); c.inspect(l.readers.until) })
 	return l
 }
 
@@ -200,24 +192,10 @@ func (l *Load) announce(coordinator int32) {
 	}
 }
 
-// unexpected records an error that no client should get.
-func (l *Load) unexpected(req kmsg.Request, err error) {
-	l.faults.Add(durability.CE, "%s version %d: %v", kmsg.NameForKey(req.Key()), req.GetVersion(), err)
-}
-
-// await polls until pending returns nil. If ctx ends first, it returns what is pending.
-func await(ctx context.Context, pending func() error) error {
-	for {
-		if err := pending(); err == nil || !sleep(ctx, pollInterval) {
-			return err
-		}
-	}
-}
-
 // AwaitCommits waits until every writer has committed another transaction.
 func (l *Load) AwaitCommits(ctx context.Context) error {
 	before := l.writerCommits()
-	return await(ctx, func() error { return l.allCommitted(before) })
+	return rawclient.Await(ctx, func() error { return l.allCommitted(before) })
 }
 
 // writerCommits returns how many transactions each writer has committed.
@@ -245,13 +223,13 @@ func (l *Load) Drain(ctx context.Context) error {
 	defer l.Close()
 	defer context.AfterFunc(ctx, l.cancel)()
 	c := l.newClient()
-	defer c.close()
+	defer c.Disconnect()
 	l.writers.stop()
 	l.writers.Wait()
 	if err := c.awaitRead(ctx, l.partitions[:l.config.Partitions]); err != nil {
 		return err
 	}
-	if err := await(ctx, l.owed); err != nil {
+	if err := rawclient.Await(ctx, l.owed); err != nil {
 		l.history.Finish()
 		return err
 	}
@@ -270,12 +248,12 @@ func (l *Load) owed() error {
 // awaitStable waits until no transaction is open in a partition, and returns its end.
 func (c *client) awaitStable(ctx context.Context, p checker.Partition) (int64, error) {
 	var stable, high int64
-	err := await(ctx, func() error {
+	err := rawclient.Await(ctx, func() error {
 		s, err := c.lastStable(ctx, p)
 		if err != nil {
 			return err
 		}
-		h, err := c.logEnd(ctx, p, readUncommitted)
+		h, err := c.LogEnd(ctx, p, rawclient.ReadUncommitted)
 		if err != nil {
 			return err
 		}
@@ -297,7 +275,7 @@ func (c *client) awaitRead(ctx context.Context, partitions []*partition) error {
 		if err != nil {
 			return err
 		}
-		if err := await(ctx, func() error { return below(p, p.read.Load(), end) }); err != nil {
+		if err := rawclient.Await(ctx, func() error { return below(p, p.read.Load(), end) }); err != nil {
 			return err
 		}
 	}
@@ -315,9 +293,9 @@ func below(p *partition, offset, end int64) error {
 func (c *client) awaitOffsets(ctx context.Context) error {
 	for p := range c.config.Partitions {
 		pending := false
-		err := await(ctx, func() error {
+		err := rawclient.Await(ctx, func() error {
 			_, err := c.committed(ctx, p)
-			pending = pending || is(err, kerr.UnstableOffsetCommit)
+			pending = pending || rawclient.Is(err, kerr.UnstableOffsetCommit)
 			return err
 		})
 		if err != nil && pending {
@@ -333,14 +311,14 @@ func (c *client) awaitOffsets(ctx context.Context) error {
 // Verify reads all partitions once more after Drain, and finishes the history.
 func (l *Load) Verify(ctx context.Context) error {
 	c := l.newClient()
-	defer c.close()
+	defer c.Disconnect()
 	for _, p := range l.partitions {
 		end, err := c.awaitStable(ctx, p.Partition)
 		if err != nil {
 			return err
 		}
 		offset := p.trimmed.Load()
-		err = await(ctx, func() (err error) {
+		err = rawclient.Await(ctx, func() (err error) {
 			if _, offset, err = c.fetch(ctx, p.Partition, offset, fetchBytes, 0); err != nil {
 				return fmt.Errorf("read %s from offset %d: %w", p.Partition, offset, err)
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/cmd/internal/checker"
+	"github.com/millrace/millrace/cmd/internal/durability/rawclient"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -75,19 +76,19 @@ func (p *producer) initialize(ctx context.Context) error {
 		Version: 4, TransactionalID: &p.identity.name, TransactionTimeoutMillis: int32(p.timeout.Milliseconds()),
 		ProducerID: p.id, ProducerEpoch: p.epoch,
 	}
-	err := retry(ctx, func() error {
-		resp, err := p.call(ctx, coordinatorOf(p.identity.name), req)
+	err := rawclient.Retry(ctx, func() error {
+		resp, err := p.Call(ctx, rawclient.CoordinatorOf(p.identity.name), req)
 		if err == nil {
 			r := resp.(*kmsg.InitProducerIDResponse)
 			p.setEpoch(r.ProducerID, r.ProducerEpoch)
 		}
-		if is(err, errNoResponse) {
+		if rawclient.Is(err, rawclient.ErrNoResponse) {
 			p.strays.Store(true)
 		}
 		return err
 	})
-	if err != nil && !retriable(err) && (p.id < 0 || !is(err, kerr.ProducerFenced)) {
-		p.unexpected(req, err)
+	if err != nil && !rawclient.Retriable(err) && (p.id < 0 || !rawclient.Is(err, kerr.ProducerFenced)) {
+		p.Unexpected(req, err)
 	}
 	return err
 }
@@ -106,31 +107,31 @@ func (p *producer) disturbed() bool { return p.replaced.Load() || p.strays.Load(
 // check returns the error that has ended a request. It is a violation unless it is retriable, or
 // says that the producer is fenced and there is a reason for that.
 func (t *transaction) check(req kmsg.Request, err error) error {
-	fenced := is(err, kerr.ProducerFenced, kerr.InvalidProducerEpoch)
+	fenced := rawclient.Is(err, kerr.ProducerFenced, kerr.InvalidProducerEpoch)
 	if key := kmsg.Key(req.Key()); key == kmsg.Produce || key == kmsg.TxnOffsetCommit {
-		fenced = fenced || is(err, kerr.InvalidTxnState, kerr.TransactionAbortable)
+		fenced = fenced || rawclient.Is(err, kerr.InvalidTxnState, kerr.TransactionAbortable)
 	}
 	switch age := time.Since(t.began); {
-	case err == nil || retriable(err):
+	case err == nil || rawclient.Retriable(err):
 	case !fenced:
-		t.unexpected(req, fmt.Errorf("transaction %d of %s: %w", t.number, t.identity.name, err))
+		t.Unexpected(req, fmt.Errorf("transaction %d of %s: %w", t.number, t.identity.name, err))
 	case !t.disturbed() && age < t.timeout*9/10:
-		t.unexpected(req, fmt.Errorf("nothing has fenced transaction %d of %s, which is %v old: %w", t.number, t.identity.name, age, err))
+		t.Unexpected(req, fmt.Errorf("nothing has fenced transaction %d of %s, which is %v old: %w", t.number, t.identity.name, age, err))
 	}
 	return err
 }
 
 // request retries a request of the open transaction for as long as that can live.
-func (t *transaction) request(ctx context.Context, to route, req kmsg.Request) (resp kmsg.Response, err error) {
+func (t *transaction) request(ctx context.Context, to rawclient.Route, req kmsg.Request) (resp kmsg.Response, err error) {
 	retrying, cancel := context.WithDeadline(ctx, t.began.Add(t.timeout))
 	defer cancel()
-	err = retry(retrying, func() error {
-		resp, err = t.call(ctx, to, req)
+	err = rawclient.Retry(retrying, func() error {
+		resp, err = t.Call(ctx, to, req)
 		switch key := kmsg.Key(req.Key()); {
-		case !t.keepsEpoch || !is(err, errNoResponse, kerr.RequestTimedOut, kerr.CoordinatorNotAvailable, kerr.NotCoordinator):
+		case !t.keepsEpoch || !rawclient.Is(err, rawclient.ErrNoResponse, kerr.RequestTimedOut, kerr.CoordinatorNotAvailable, kerr.NotCoordinator):
 		case key == kmsg.TxnOffsetCommit:
 			t.unsettled = true
-		case key != kmsg.Produce && is(err, errNoResponse):
+		case key != kmsg.Produce && rawclient.Is(err, rawclient.ErrNoResponse):
 			t.strays.Store(true)
 		}
 		return err
@@ -147,7 +148,7 @@ func (t *transaction) add(ctx context.Context, p checker.Partition) error {
 		TransactionalID: t.identity.name, ProducerID: t.id, ProducerEpoch: t.epoch,
 		Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: p.Topic, Partitions: []int32{p.Number}}},
 	}
-	_, err := t.request(ctx, coordinatorOf(t.identity.name), req)
+	_, err := t.request(ctx, rawclient.CoordinatorOf(t.identity.name), req)
 	t.added[p] = err == nil
 	return t.check(req, err)
 }
@@ -182,7 +183,7 @@ func (t *transaction) write(ctx context.Context, writes ...checker.Write) error 
 		return err
 	}
 	req, ids := t.batch(writes...)
-	resp, err := t.request(ctx, leaderOf(p), req)
+	resp, err := t.request(ctx, rawclient.LeaderOf(p), req)
 	if err != nil {
 		return t.check(req, err)
 	}
@@ -196,7 +197,7 @@ func (t *transaction) write(ctx context.Context, writes ...checker.Write) error 
 func (t *transaction) commitOffset(ctx context.Context, member string, memberEpoch, partition int32, offset int64) error {
 	if t.keepsEpoch {
 		add := &kmsg.AddOffsetsToTxnRequest{TransactionalID: t.identity.name, ProducerID: t.id, ProducerEpoch: t.epoch, Group: Group}
-		if _, err := t.request(ctx, coordinatorOf(t.identity.name), add); err != nil {
+		if _, err := t.request(ctx, rawclient.CoordinatorOf(t.identity.name), add); err != nil {
 			return t.check(add, err)
 		}
 	}
@@ -207,7 +208,7 @@ func (t *transaction) commitOffset(ctx context.Context, member string, memberEpo
 			Topic: InputTopic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Partition: partition, Offset: offset, LeaderEpoch: -1}},
 		}},
 	}
-	_, err := t.request(ctx, groupCoordinator(), req)
+	_, err := t.request(ctx, groupCoordinator, req)
 	if memberFenced(err) {
 		return err
 	}
@@ -215,7 +216,9 @@ func (t *transaction) commitOffset(ctx context.Context, member string, memberEpo
 }
 
 // memberFenced reports whether the group has rejected an offset commit because of its member.
-func memberFenced(err error) bool { return is(err, kerr.UnknownMemberID, kerr.IllegalGeneration) }
+func memberFenced(err error) bool {
+	return rawclient.Is(err, kerr.UnknownMemberID, kerr.IllegalGeneration)
+}
 
 func (t *transaction) endRequest(commit bool) *kmsg.EndTxnRequest {
 	return &kmsg.EndTxnRequest{Version: t.endTxn, TransactionalID: t.identity.name, ProducerID: t.id, ProducerEpoch: t.epoch, Commit: commit}
@@ -227,18 +230,18 @@ func (t *transaction) end(ctx context.Context, commit bool) (unknown bool, err e
 	retrying, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	req := t.endRequest(commit)
-	err = retry(retrying, func() error {
-		resp, err := t.call(ctx, coordinatorOf(t.identity.name), req)
+	err = rawclient.Retry(retrying, func() error {
+		resp, err := t.Call(ctx, rawclient.CoordinatorOf(t.identity.name), req)
 		if r, _ := resp.(*kmsg.EndTxnResponse); err == nil && !t.keepsEpoch {
 			t.setEpoch(r.ProducerID, r.ProducerEpoch)
 		}
-		if is(err, errNoResponse, kerr.CoordinatorNotAvailable, kerr.NotCoordinator) {
-			if unknown = true; t.oneIn(4) {
+		if rawclient.Is(err, rawclient.ErrNoResponse, kerr.CoordinatorNotAvailable, kerr.NotCoordinator) {
+			if unknown = true; t.OneIn(4) {
 				giveUp()
 			}
 		}
-		if is(err, kerr.RequestTimedOut) { // librdkafka would take it for a failed commit
-			t.unexpected(req, err)
+		if rawclient.Is(err, kerr.RequestTimedOut) { // librdkafka would take it for a failed commit
+			t.Unexpected(req, err)
 		}
 		return err
 	})
@@ -252,8 +255,8 @@ func (t *transaction) commit(ctx context.Context) error {
 	switch {
 	case err == nil:
 		t.history.Ended(t.number, checker.Committed)
-		t.announce(t.routes[coordinatorOf(t.identity.name)].node)
-	case unknown && (retriable(err) || t.disturbed()):
+		t.announce(t.Node(rawclient.CoordinatorOf(t.identity.name)))
+	case unknown && (rawclient.Retriable(err) || t.disturbed()):
 		t.history.Ended(t.number, checker.Unknown)
 	default:
 		t.history.Ended(t.number, checker.Rejected)

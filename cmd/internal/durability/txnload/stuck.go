@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/checker"
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/rawclient"
 )
 
 const (
@@ -47,11 +48,11 @@ func (w *workClock) overdue() bool {
 // the load, might free what is stuck. A transaction that outlives stuckTimeouts is a violation.
 func (l *Load) AwaitEnded(ctx context.Context) error {
 	c := l.newClient()
-	defer c.close()
+	defer c.Disconnect()
 	ends := make([]int64, len(l.partitions))
 	for i, p := range l.partitions {
-		err := await(ctx, func() (err error) {
-			ends[i], err = c.logEnd(ctx, p.Partition, readUncommitted)
+		err := rawclient.Await(ctx, func() (err error) {
+			ends[i], err = c.LogEnd(ctx, p.Partition, rawclient.ReadUncommitted)
 			return err
 		})
 		if err != nil {
@@ -74,7 +75,7 @@ func (l *Load) AwaitEnded(ctx context.Context) error {
 	for p := range l.config.Partitions {
 		err := clock.await(ctx, committedName(p), func() (bool, error) {
 			_, err := c.committed(ctx, p)
-			return is(err, kerr.UnstableOffsetCommit), err
+			return rawclient.Is(err, kerr.UnstableOffsetCommit), err
 		})
 		if err != nil {
 			return err
@@ -95,7 +96,7 @@ func (w *workClock) await(ctx context.Context, what string, ask func() (open boo
 		}
 		if open && overdue {
 			w.faults.Add(durability.TX, "%s: %s, after %v without faults: %v", checker.Stuck, what, stuckTimeouts*w.config.Timeout, err)
-		} else if sleep(ctx, pollInterval) {
+		} else if rawclient.Sleep(ctx, rawclient.PollInterval) {
 			continue
 		}
 		return fmt.Errorf("%s: %w", what, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/checker"
+	"github.com/millrace/millrace/cmd/internal/durability/rawclient"
 )
 
 // Move is an unusual way to end a transaction. Its text names it in counts.
@@ -69,7 +70,7 @@ func (w *worker) ready(ctx context.Context) bool {
 	if w.producer == nil {
 		w.ids++
 		id := &identity{dialect: w.dialect, name: fmt.Sprintf("%s-%d", w.name, w.ids), timeout: w.config.Timeout}
-		if !w.failed && w.oneIn(2) {
+		if !w.failed && w.OneIn(2) {
 			id.timeout /= shortTimeout
 		}
 		w.producer = w.newProducer(ctx, id)
@@ -79,7 +80,7 @@ func (w *worker) ready(ctx context.Context) bool {
 
 func (w *worker) close() {
 	w.release()
-	w.client.close()
+	w.Disconnect()
 }
 
 func (w *worker) release() {
@@ -106,7 +107,7 @@ func (w *worker) transact(ctx context.Context, content func(*transaction) error)
 	case w.producer != t.producer:
 	case err != nil && !errors.Is(err, errAborted), t.unsettled:
 		w.recover(ctx)
-	case w.oneIn(100):
+	case w.OneIn(100):
 		w.producer = nil
 	}
 	return err
@@ -116,7 +117,7 @@ func (w *worker) transact(ctx context.Context, content func(*transaction) error)
 func (w *worker) fail(ctx context.Context, t *transaction) {
 	if t.keepsEpoch {
 		t.history.Ended(t.number, checker.Aborted)
-	} else if t.abort(ctx) == nil && w.oneIn(2) {
+	} else if t.abort(ctx) == nil && w.OneIn(2) {
 		return
 	}
 	w.recover(ctx)
@@ -125,7 +126,7 @@ func (w *worker) fail(ctx context.Context, t *transaction) {
 // recover raises the epoch. If that fails, the worker takes a new id. It does so at other times
 // too, or an id whose timeout is too short for the cluster would never be replaced.
 func (w *worker) recover(ctx context.Context) {
-	if w.producer.initialize(ctx) != nil || w.oneIn(2) {
+	if w.producer.initialize(ctx) != nil || w.OneIn(2) {
 		w.producer = nil
 	}
 }
@@ -133,11 +134,11 @@ func (w *worker) recover(ctx context.Context) {
 // draw picks how a transaction ends: by a move, or plainly.
 func (w *worker) draw(t *transaction) Move {
 	move := w.config.Favor
-	if move == "" || !w.oneIn(3) {
-		if !w.oneIn(moveOneIn) {
+	if move == "" || !w.OneIn(3) {
+		if !w.OneIn(moveOneIn) {
 			return ""
 		}
-		move = Moves[w.rng.IntN(len(Moves))]
+		move = Moves[w.Rand.IntN(len(Moves))]
 	}
 	if (move == Abandon || move == Deadline) && t.timeout == w.config.Timeout {
 		return ""
@@ -149,7 +150,7 @@ func (w *worker) draw(t *transaction) Move {
 // finish ends a transaction whose requests have all succeeded. It returns errAborted if the
 // producer can go on after an abort.
 func (w *worker) finish(ctx context.Context, t *transaction) error {
-	commit := !w.oneIn(abortOneIn)
+	commit := !w.OneIn(abortOneIn)
 	switch w.draw(t) {
 	case Abandon:
 		t.history.Ended(t.number, checker.Aborted)
@@ -160,11 +161,11 @@ func (w *worker) finish(ctx context.Context, t *transaction) error {
 	case Race:
 		return w.race(ctx, t)
 	case LateEnd:
-		w.late = w.hold(ctx, coordinatorOf(t.identity.name), t.endRequest(commit))
+		w.late = w.Hold(ctx, rawclient.CoordinatorOf(t.identity.name), t.endRequest(commit))
 	case LateBatch:
 		return w.abortBeforeBatch(ctx, t)
 	case Deadline:
-		sleep(ctx, time.Until(t.began.Add(t.timeout))+time.Duration(w.rng.IntN(24)-8)*time.Millisecond)
+		rawclient.Sleep(ctx, time.Until(t.began.Add(t.timeout))+time.Duration(w.Rand.IntN(24)-8)*time.Millisecond)
 		commit = true
 	}
 	if commit {
@@ -185,7 +186,7 @@ func (w *worker) fence(ctx context.Context, t *transaction) error {
 		return errAborted
 	}
 	var err error
-	switch w.rng.IntN(3) {
+	switch w.Rand.IntN(3) {
 	case 0:
 		return t.commit(ctx)
 	case 1:
@@ -194,7 +195,7 @@ func (w *worker) fence(ctx context.Context, t *transaction) error {
 		t.history.Ended(t.number, checker.Aborted)
 		err = t.initialize(ctx)
 	}
-	if retriable(err) {
+	if rawclient.Retriable(err) {
 		return errAborted
 	}
 	next := t.begin()
@@ -210,12 +211,12 @@ func (w *worker) fence(ctx context.Context, t *transaction) error {
 func (w *worker) race(ctx context.Context, t *transaction) error {
 	t.replaced.Store(true)
 	other := w.newClient()
-	defer other.close()
+	defer other.Disconnect()
 	var successor *producer
 	var initializing sync.WaitGroup
-	_, _ = other.find(ctx, coordinatorOf(t.identity.name))
+	other.Resolve(ctx, rawclient.CoordinatorOf(t.identity.name))
 	initializing.Go(func() { successor = other.newProducer(ctx, t.identity) })
-	w.pause(ctx, 2*time.Millisecond)
+	w.Pause(ctx, 2*time.Millisecond)
 	err := t.commit(ctx)
 	initializing.Wait()
 	if w.producer = successor; successor != nil {
@@ -230,11 +231,11 @@ func (w *worker) abortBeforeBatch(ctx context.Context, t *transaction) error {
 	write := w.input()
 	if t.add(ctx, write.Partition) == nil {
 		req, _ := t.batch(write)
-		w.late = w.hold(ctx, leaderOf(write.Partition), req)
+		w.late = w.Hold(ctx, rawclient.LeaderOf(write.Partition), req)
 	}
 	err := t.abort(ctx)
 	if t.unsettled = t.keepsEpoch; t.unsettled {
-		w.pause(ctx, 5*time.Millisecond)
+		w.Pause(ctx, 5*time.Millisecond)
 		w.release()
 	}
 	if err != nil {
@@ -245,23 +246,23 @@ func (w *worker) abortBeforeBatch(ctx context.Context, t *transaction) error {
 
 // input returns a record for a random partition of InputTopic.
 func (w *worker) input() checker.Write {
-	return checker.Write{Partition: checker.Partition{Topic: InputTopic, Number: w.rng.Int32N(w.config.Partitions)}, Transformed: true}
+	return checker.Write{Partition: checker.Partition{Topic: InputTopic, Number: w.Rand.Int32N(w.config.Partitions)}, Transformed: true}
 }
 
 // row returns a record for TableTopic. Keys 0 and 1 are those of the abort and the commit marker.
 func (w *worker) row() checker.Write {
-	return checker.Write{Partition: table, Key: string([]byte{0, 0, 0, byte(w.rng.IntN(tableKeys))})}
+	return checker.Write{Partition: table, Key: string([]byte{0, 0, 0, byte(w.Rand.IntN(tableKeys))})}
 }
 
 // write is the loop of a writer. It finishes its transaction when until ends.
 func (w *worker) write(ctx, until context.Context) {
-	for w.pause(until, w.config.Pause/4) && w.ready(until) {
+	for w.Pause(until, w.config.Pause/4) && w.ready(until) {
 		_ = w.transact(ctx, func(t *transaction) error {
-			for range 1 + w.rng.IntN(3) {
+			for range 1 + w.Rand.IntN(3) {
 				writes := []checker.Write{w.input()}
-				if w.oneIn(3) {
+				if w.OneIn(3) {
 					writes = []checker.Write{w.row(), w.row()}
-				} else if w.oneIn(2) {
+				} else if w.OneIn(2) {
 					writes = append(writes, writes[0], writes[0])
 				}
 				if err := t.write(ctx, writes...); err != nil {
@@ -269,7 +270,7 @@ func (w *worker) write(ctx, until context.Context) {
 				}
 			}
 			// Faults and late requests should mostly find the transaction open.
-			w.pause(until, w.config.Pause*3/4)
+			w.Pause(until, w.config.Pause*3/4)
 			return nil
 		})
 	}
