@@ -16,7 +16,8 @@
 // Events are numbered densely from 0, so that ten million take about 300 MB: 16
 // bytes an event, 8 an offset.
 //
-// [Transactions] does the same for transactions and read_committed readers.
+// [Transactions] does the same for transactions and read_committed readers, and [Queue] for the
+// workers of a share group.
 package checker
 
 import (

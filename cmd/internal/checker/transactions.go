@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Violation names a broken promise of transactions.
+// Violation names a broken promise of transactions or of share groups.
 type Violation string
 
 // The violations that [Transactions] reports.

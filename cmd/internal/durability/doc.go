@@ -36,6 +36,7 @@
 //	    records of a partition are in the order in which it sent them
 //	LV  writes resume within 5 s of a majority being ready
 //	TX  transactions are atomic, isolated and fenced, and end; package txnload has their load
+//	QU  a share group gives a record to one worker at a time, until it is done; see queueload
 //
 // [Ledger.Check] reads a replica's segment files directly, so that it also sees what no consumer
 // receives. [Faults] collects the violations.

@@ -20,6 +20,7 @@ const (
 	ND Mark = "ND"
 	LV Mark = "LV"
 	TX Mark = "TX"
+	QU Mark = "QU"
 	// CE is any other violation: an error that no client should get, or a broker that exits
 	// unexpectedly.
 	CE Mark = "CE"
