@@ -15,4 +15,6 @@ const (
 	NoLeaderSyncWait   = false
 	NoJournalSync      = false
 	NoJournalRelease   = false
+	NoAckWait          = false
+	NoStoredLocks      = false
 )

@@ -9,11 +9,14 @@ var chosen = os.Getenv(Variable)
 // Chosen reports whether a bug is enabled.
 func Chosen() bool {
 	return NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
-		NoJournalSync || NoJournalRelease || InTransactions()
+		NoJournalSync || NoJournalRelease || InTransactions() || InShareGroups()
 }
 
 // InTransactions reports whether a bug is enabled that only transactions can show.
 func InTransactions() bool { return NoStampGuard || NoCheckpointAborts || NoMarkersAfterLoad }
+
+// InShareGroups reports whether a bug is enabled that only share groups can show.
+func InShareGroups() bool { return NoAckWait || NoStoredLocks }
 
 // The bugs, of which at most one is enabled. The Name constants describe them.
 var (
@@ -28,4 +31,6 @@ var (
 	NoLeaderSyncWait   = chosen == NameNoLeaderSyncWait
 	NoJournalSync      = chosen == NameNoJournalSync
 	NoJournalRelease   = chosen == NameNoJournalRelease
+	NoAckWait          = chosen == NameNoAckWait
+	NoStoredLocks      = chosen == NameNoStoredLocks
 )

@@ -51,4 +51,10 @@ const (
 	// NameNoJournalRelease leaves out the release record, so that a replay brings back a truncated
 	// suffix (docs/internals/journal.md#rules).
 	NameNoJournalRelease = "journal-not-released"
+	// NameNoAckWait confirms a worker's acknowledgments before the coordinator has stored them, so
+	// that a new leader delivers accepted records again.
+	NameNoAckWait = "acks-not-awaited"
+	// NameNoStoredLocks leaves the locked records out of a share group's stored state, so that a
+	// new leader takes them for done.
+	NameNoStoredLocks = "locks-not-stored"
 )

@@ -157,6 +157,13 @@ func newCluster(seed uint64, tr *trace, faults *durability.Faults) *cluster {
 	return c
 }
 
+func (c *cluster) kafkaAddresses() (addresses []string) {
+	for _, n := range c.nodes {
+		addresses = append(addresses, n.kafkaAddress())
+	}
+	return addresses
+}
+
 // current returns the running process, or nil.
 func (n *node) current() *process {
 	n.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/millrace/millrace/cmd/internal/durability/queueload"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -104,6 +105,7 @@ func (m *nemesis) moveLeaders() error {
 		topics := []*metadata.Topic{m.topic}
 		if m.whole {
 			topics = append(topics, m.transactionalTopics()...)
+			topics = append(topics, m.topicsNamed(queueload.JobTopic, queueload.LetterTopic)...)
 		}
 		t := topics[m.rng.IntN(len(topics))]
 		p, to := int32(m.rng.IntN(len(t.Partitions))), m.nodes[m.rng.IntN(len(m.nodes))]

@@ -14,7 +14,8 @@
 //
 // In three runs of eleven the nodes are whole brokers instead, and most of the load is that of
 // package txnload: transactions and a KIP-848 group, over the Kafka protocol. Half of the victims
-// of such a run are coordinators that have just responded to a commit.
+// of such a run are coordinators that have just responded to a commit. Beside it runs the share
+// group of package queueload, whose state is in the same partition as the committed offsets.
 //
 // # The faults
 //
@@ -63,6 +64,8 @@
 //
 // checker.Transactions judges the transactions (property TX). After the last power loss they are
 // read once more, no replica may have one open, and the replicas must agree on the aborts.
+// checker.Queue judges the share group (property QU), which is drained before that power loss and
+// again after it.
 //
 // # A seed
 //
@@ -90,6 +93,9 @@
 //	a marker's stamp is not checked             41
 //	aborts are left out of the checkpoint       42
 //	markers are not sent again after a load      9
+//
+// The same seeds have a queue. The first of them, 8, violates QU if acknowledgments are confirmed
+// before they are stored, and also if locked records are left out of the stored state.
 //
 // It also found bugs that were not planted. The failure detector replaces a live leader whose
 // connections are all reset and refused before that leader's lease is over, and such a leader

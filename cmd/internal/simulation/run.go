@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/checker"
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/queueload"
 	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
@@ -38,6 +39,8 @@ type Result struct {
 	Trims int
 	// Transactions are the totals of the transactional load, in a run that has one.
 	Transactions checker.TransactionCounts
+	// Queue are the totals of the queue load, which the same runs have.
+	Queue checker.QueueCounts
 	// Steps counts the faults by their names.
 	Steps map[string]int
 	// Trace has a line for each event.
@@ -87,6 +90,9 @@ func simulate(seed uint64) *Result {
 			r.Steps[string(move)] = n
 		}
 	}
+	if s.queue != nil {
+		r.Queue = s.queue.Counts()
+	}
 	return r
 }
 
@@ -127,9 +133,10 @@ type simulation struct {
 	ledger  *durability.Ledger
 	cluster *cluster
 	load    *load
-	table   *table         // nil in a run without compaction
-	steps   map[string]int // counts the injected faults by name
-	holders [][]*node      // by partition: the nodes that have a replica at the end
+	table   *table          // nil in a run without compaction
+	queue   *queueload.Load // nil unless the nodes are whole brokers
+	steps   map[string]int  // counts the injected faults by name
+	holders [][]*node       // by partition: the nodes that have a replica at the end
 	logs    string
 }
 
@@ -167,7 +174,7 @@ func (s *simulation) run(partitions int) error {
 	if err := m.restoreReplicas(); err != nil {
 		return err
 	}
-	if err := errors.Join(s.endLoad(), s.withTransactions((*txnload.Load).Drain)); err != nil {
+	if err := errors.Join(s.endLoad(), s.withQueue((*queueload.Load).Drain), s.withTransactions((*txnload.Load).Drain)); err != nil {
 		return err
 	}
 	return s.verify(m)
@@ -192,7 +199,7 @@ func (s *simulation) injectAndHeal(m *nemesis, times int, name string) error {
 // createOthers creates the topics beside the main one, and starts what writes to them.
 func (s *simulation) createOthers() error {
 	if s.cluster.whole {
-		return s.startTransactions()
+		return errors.Join(s.startTransactions(), s.startQueue())
 	}
 	positions := map[string]string{}
 	if s.seed%7 >= 5 {
@@ -220,7 +227,7 @@ func (s *simulation) settled(after string) error {
 			}
 		}
 	}
-	if err := s.withTransactions((*txnload.Load).AwaitCommits); err != nil {
+	if err := errors.Join(s.withTransactions((*txnload.Load).AwaitCommits), s.withQueue((*queueload.Load).AwaitAccepts)); err != nil {
 		s.faults.Add(durability.LV, "%v after %s: %v", recovery, after, err)
 		return err
 	}
@@ -275,6 +282,9 @@ func (s *simulation) verify(m *nemesis) error {
 		return err
 	}
 	if err := errors.Join(s.withTransactions((*txnload.Load).Verify), s.withTransactions(s.checkReplicas)); err != nil {
+		return err
+	}
+	if err := s.withQueue((*queueload.Load).Drain); err != nil {
 		return err
 	}
 	s.stopNodes()
@@ -410,6 +420,9 @@ func (s *simulation) stop() {
 	s.load.wait.Wait()
 	if s.cluster.transactions != nil {
 		s.cluster.transactions.Close()
+	}
+	if s.queue != nil {
+		s.queue.Close()
 	}
 	s.stopNodes()
 	for _, n := range s.cluster.nodes {

@@ -19,7 +19,7 @@ import (
 var (
 	seedsFlag = flag.Int("seeds", 0, "how many fresh seeds TestFreshSeeds runs")
 	seedFlag  = flag.Uint64("seed", 0, "the first seed that TestFreshSeeds runs; 0 draws it")
-	txnFlag   = flag.Bool("transactions", false, "TestFreshSeeds skips the seeds without transactions")
+	txnFlag   = flag.Bool("transactions", false, "TestFreshSeeds skips the seeds without transactions and a queue")
 	traceFlag = flag.Bool("trace", false, "print what happened in every run")
 	againFlag = flag.Int("again", 10, "how often a seed that failed is tried again")
 )
@@ -36,6 +36,8 @@ const (
 	minCommits    = 300
 	// minTransactions is the same for committed transactions, in the runs that have them.
 	minTransactions = 20
+	// minAccepts is the same for the records that the workers of those runs accept.
+	minAccepts = 100
 	// manySeeds is the number of runs within which each kind of fault must occur.
 	manySeeds = 100
 	// manyTransactionalRuns is the same for the moves of the transactional load. Any manySeeds
@@ -150,18 +152,19 @@ func TestFreshSeeds(t *testing.T) {
 // TestIdleRunsProveNothing: however few the runs are.
 func TestIdleRunsProveNothing(t *testing.T) {
 	for name, c := range map[string]struct {
-		operations, commits, transactions int
-		idle                              bool
+		operations, commits, transactions, accepts int
+		idle                                       bool
 	}{
-		"all at work":            {30 * minOperations, 30 * minCommits, 5 * minTransactions, false},
-		"hardly a record":        {30*minOperations - 1, 30 * minCommits, 5 * minTransactions, true},
-		"hardly a position":      {30 * minOperations, 30*minCommits - 1, 5 * minTransactions, true},
-		"hardly a transaction":   {30 * minOperations, 30 * minCommits, 5*minTransactions - 1, true},
-		"nothing, and no faults": {0, 0, 0, true},
+		"all at work":            {30 * minOperations, 30 * minCommits, 5 * minTransactions, 5 * minAccepts, false},
+		"hardly a record":        {30*minOperations - 1, 30 * minCommits, 5 * minTransactions, 5 * minAccepts, true},
+		"hardly a position":      {30 * minOperations, 30*minCommits - 1, 5 * minTransactions, 5 * minAccepts, true},
+		"hardly a transaction":   {30 * minOperations, 30 * minCommits, 5*minTransactions - 1, 5 * minAccepts, true},
+		"hardly an accept":       {30 * minOperations, 30 * minCommits, 5 * minTransactions, 5*minAccepts - 1, true},
+		"nothing, and no faults": {0, 0, 0, 0, true},
 	} {
 		total := newTally()
 		total.runs, total.operations, total.commits = 35, c.operations, c.commits
-		total.transactionalRuns, total.transactions = 5, c.transactions
+		total.transactionalRuns, total.transactions, total.accepts = 5, c.transactions, c.accepts
 		if err := total.idle(); (err != nil) != c.idle {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -173,7 +176,7 @@ type tally struct {
 	began                                                            time.Time
 	runs, acknowledged, refused, unknown, operations, trims, commits int
 	longest                                                          int
-	transactionalRuns, transactions, outputs                         int
+	transactionalRuns, transactions, outputs, accepts                int
 	steps                                                            map[string]int
 }
 
@@ -193,8 +196,23 @@ func (s *tally) add(r *Result) {
 	}
 	s.transactions += r.Transactions.Committed
 	s.outputs += r.Transactions.Outputs
+	s.accepts += r.Queue.Accepted
+	for name, n := range queueEvents(r.Queue) {
+		s.steps[name] += n
+	}
 	for name, n := range r.Steps {
 		s.steps[name] += n
+	}
+}
+
+// queueEvents names what the queue's oracle needs to have seen, beside accepts.
+func queueEvents(c checker.QueueCounts) map[string]int {
+	return map[string]int{
+		"a worker holds a record in a known term": c.Holds,
+		"a worker releases a record":              c.Released,
+		"a worker rejects a record":               c.Rejected,
+		"a worker renews a lock":                  c.Renewed,
+		"a record runs out of deliveries":         c.Exhausted,
 	}
 }
 
@@ -203,7 +221,8 @@ func (s *tally) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d runs in %v: %d batches acknowledged, %d refused, %d unknown; %d trims; %d commits and fetches, and %d operations linearizable, %d in one history",
 		s.runs, time.Since(s.began).Round(time.Millisecond), s.acknowledged, s.refused, s.unknown, s.trims, s.commits, s.operations, s.longest)
-	fmt.Fprintf(&b, "; in %d runs %d transactions committed, with %d outputs", s.transactionalRuns, s.transactions, s.outputs)
+	fmt.Fprintf(&b, "; in %d runs %d transactions committed, with %d outputs, and workers accepted %d records",
+		s.transactionalRuns, s.transactions, s.outputs, s.accepts)
 	for _, name := range slices.Sorted(maps.Keys(s.steps)) {
 		fmt.Fprintf(&b, "\n    %5d times: %s", s.steps[name], name)
 	}
@@ -214,6 +233,9 @@ func (s *tally) String() string {
 func (s *tally) idle() error {
 	if s.transactions < s.transactionalRuns*minTransactions {
 		return fmt.Errorf("%d transactions committed in %d runs; must be %d each on average", s.transactions, s.transactionalRuns, minTransactions)
+	}
+	if s.accepts < s.transactionalRuns*minAccepts {
+		return fmt.Errorf("%d records accepted in %d runs; must be %d each on average", s.accepts, s.transactionalRuns, minAccepts)
 	}
 	if runs := s.runs - s.transactionalRuns; s.operations < runs*minOperations || s.commits < runs*minCommits {
 		return fmt.Errorf("%d operations, and %d commits and fetches of groups, in %d runs; must be %d and %d each on average",
@@ -245,6 +267,11 @@ func (s *tally) enough(t *testing.T) {
 // enoughMoves fails the test if many runs with transactions left out a move, or fenced no zombie.
 func (s *tally) enoughMoves(t *testing.T) {
 	t.Helper()
+	for name := range queueEvents(checker.QueueCounts{}) {
+		if s.steps[name] == 0 {
+			t.Errorf("in %d runs with a queue never: %s", s.transactionalRuns, name)
+		}
+	}
 	for _, move := range append(slices.Clone(txnload.Moves), txnload.ZombieFenced) {
 		if s.steps[string(move)] == 0 {
 			t.Errorf("in %d runs with transactions never: %s", s.transactionalRuns, move)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/queueload"
 	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -18,7 +19,7 @@ import (
 // stateTopic is where the transaction coordinators keep their state.
 const stateTopic = "__transaction_state"
 
-// transactional reports whether a seed's run has whole brokers and a load of transactions.
+// transactional reports whether a seed's run has whole brokers, with transactions and a queue.
 func transactional(seed uint64) bool { return seed%11 >= 8 }
 
 // openBroker starts a whole broker around the replication layer that config describes.
@@ -26,8 +27,11 @@ func (n *node) openBroker(p *process, config replication.Config) (err error) {
 	p.broker, err = server.Open(context.Background(), server.Config{
 		DataDir: dataDir, NodeID: int32(n.id), KafkaAddr: config.KafkaAddress, RPCAddr: config.RPCAddress, HTTPAddr: "none",
 		Join: config.Join, Logger: p.logger,
-		Settings: map[string]string{"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"},
-		Listen:   func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
+		Settings: map[string]string{
+			"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
+			queueload.MinLockKey: fmt.Sprint(queueLock.Milliseconds()),
+		},
+		Listen: func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
 		OpenHost: func(ctx context.Context, given replication.Config) (_ *replication.Host, err error) {
 			config.Listener = given.Listener
 			p.host, err = replication.Open(ctx, config)
@@ -39,13 +43,10 @@ func (n *node) openBroker(p *process, config replication.Config) (err error) {
 
 // startTransactions creates the topics of the transactional load, and starts it.
 func (s *simulation) startTransactions() error {
-	s.trace.add("the nodes are whole brokers, with transactions")
+	s.trace.add("the nodes are whole brokers, with transactions and a queue")
 	config := txnload.Config{
-		Dial: s.cluster.network.Dialer("client"), Seed: s.seed, Partitions: 2, Writers: 1,
+		Seeds: s.cluster.kafkaAddresses(), Dial: s.cluster.network.Dialer("client"), Seed: s.seed, Partitions: 2, Writers: 1,
 		Pause: 100 * time.Millisecond, Patience: maxPatience, Timeout: 4 * time.Second,
-	}
-	for _, n := range s.cluster.nodes {
-		config.Seeds = append(config.Seeds, n.kafkaAddress())
 	}
 	for _, t := range config.Topics() {
 		configs := map[string]string{}
@@ -65,12 +66,16 @@ func (s *simulation) startTransactions() error {
 // withTransactions runs a step of the transactional load, if there is one. The cluster has the time
 // of a recovery for it.
 func (s *simulation) withTransactions(step func(*txnload.Load, context.Context) error) error {
-	if s.cluster.transactions == nil {
+	return withLoad(s.cluster.transactions, step)
+}
+
+func withLoad[L any](load *L, step func(*L, context.Context) error) error {
+	if load == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), recovery)
 	defer cancel()
-	return step(s.cluster.transactions, ctx)
+	return step(load, ctx)
 }
 
 // coordinatorAtCommit returns a transaction's coordinator just after it has responded to a commit,
@@ -86,9 +91,14 @@ func (m *nemesis) coordinatorAtCommit() *node {
 }
 
 // transactionalTopics returns the topics that transactions write to.
-func (c *cluster) transactionalTopics() (topics []*metadata.Topic) {
+func (c *cluster) transactionalTopics() []*metadata.Topic {
+	return c.topicsNamed(txnload.InputTopic, txnload.OutputTopic, txnload.TableTopic, positionsTopic, stateTopic)
+}
+
+// topicsNamed returns those of the topics that exist.
+func (c *cluster) topicsNamed(names ...string) (topics []*metadata.Topic) {
 	if view := c.view(); view != nil {
-		for _, name := range []string{txnload.InputTopic, txnload.OutputTopic, txnload.TableTopic, positionsTopic, stateTopic} {
+		for _, name := range names {
 			if t, ok := view.TopicNamed(name); ok {
 				topics = append(topics, t)
 			}

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kbin"
+
+	"github.com/millrace/millrace/segment/planted"
 )
 
 // Stored is a state, or a change of one, as the coordinator keeps it. All numbers are zigzag varints, and
@@ -39,6 +41,9 @@ func (s *State) Changes() Stored {
 	var ranges []Range
 	for _, l := range s.locks {
 		ranges = extend(ranges, l.Range)
+	}
+	if planted.NoStoredLocks {
+		ranges = nil
 	}
 	last := int64(-1)
 	for _, r := range ranges {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/fetch"
 	"github.com/millrace/millrace/server/internal/sharegroup"
@@ -94,6 +95,9 @@ func (r *request) acknowledge(ctx context.Context, renews bool) {
 		if len(p.acks) > 0 {
 			p.ticket, p.ackFailure = r.apply(p, renews)
 		}
+	}
+	if planted.NoAckWait {
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeWait)
 	defer cancel()
