@@ -82,12 +82,15 @@ func (s *soak) runNemesis(ctx context.Context) error {
 	return nil
 }
 
-// awaitEnded holds the next fault back until the open transactions have ended, because it might
-// free one that is stuck.
+// awaitEnded holds the next fault back until the open transactions have ended and the queue
+// moves, because it might free what is stuck.
 func (s *soak) awaitEnded(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, readLimit)
 	defer cancel()
-	return s.transactions.AwaitEnded(waiting)
+	if err := s.transactions.AwaitEnded(waiting); err != nil {
+		return err
+	}
+	return s.queue.AwaitAccepts(waiting)
 }
 
 // enough reports whether the run has reached all three minimums. A long run must also have fenced

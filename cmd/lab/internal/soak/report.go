@@ -39,7 +39,8 @@ func (s *soak) summary(counts durability.Counts) string {
 			len(took), name, took[len(took)/2].Milliseconds(), longest.Milliseconds())
 	}
 	fmt.Printf("  transactions: %s; %d zombie members fenced\n", s.transactions, s.transactions.Moves()[txnload.ZombieFenced])
-	return fmt.Sprintf("soak: ok seed=%d seconds=%d kills=%d acknowledged=%d refused=%d unknown=%d lost=0 duplicated=0 conflicting=0 slowest_resume_ms=%d longest_gap_ms=%d transactions=%d",
+	fmt.Printf("  queue: %s\n", s.queue)
+	return fmt.Sprintf("soak: ok seed=%d seconds=%d kills=%d acknowledged=%d refused=%d unknown=%d lost=0 duplicated=0 conflicting=0 slowest_resume_ms=%d longest_gap_ms=%d transactions=%d accepted=%d",
 		s.seed, int(time.Since(s.began).Seconds()), s.kills, counts.Acknowledged, counts.Refused, counts.Unknown,
-		slowest.Milliseconds(), s.load.Gaps().Longest().Milliseconds(), s.transactions.Counts().Committed)
+		slowest.Milliseconds(), s.load.Gaps().Longest().Milliseconds(), s.transactions.Counts().Committed, s.queue.Counts().Accepted)
 }

@@ -5,11 +5,11 @@
 //
 // The load is idempotent producers, a producer that sends each batch once, a consumer group that
 // commits and has a member of each protocol, a reader from the start and one with
-// auto.offset.reset=latest, and the transactions of package txnload. Meanwhile a nemesis with a
-// printed seed picks faults: SIGKILL of a partition's leader, of two brokers or of all three, which
-// restart in any order; SIGKILL during a start; SIGTERM of a leader or of all. Package durability
-// has the load and the properties that are checked. At the end the brokers are stopped, and the
-// segment files of all replicas are read and compared.
+// auto.offset.reset=latest, the transactions of package txnload, and the share group of package
+// queueload. Meanwhile a nemesis with a printed seed picks faults: SIGKILL of a partition's leader,
+// of two brokers or of all three, which restart in any order; SIGKILL during a start; SIGTERM of a
+// leader or of all. Package durability has the load and the properties that are checked. At the end
+// the brokers are stopped, and the segment files of all replicas are read and compared.
 //
 // The last line is "soak: ok ..." or "soak: FAILED ...". A run fails if a property is violated, or
 // if it does not reach -duration, -kills and -records; either way it prints what it did. It leaves
@@ -30,6 +30,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/queueload"
 	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 	"github.com/millrace/millrace/cmd/internal/localcluster"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
@@ -51,6 +52,8 @@ const (
 	readLimit = 2 * time.Minute
 	// stopLimit bounds a graceful stop.
 	stopLimit = 30 * time.Second
+	// queueLock is how long a worker may hold a record.
+	queueLock = time.Second
 )
 
 // options are the flags.
@@ -136,12 +139,26 @@ func run(ctx context.Context, o options) (line string, err error) {
 	}
 	s.transactions = txnload.Start(transactions, faults)
 	defer s.transactions.Close()
+	if err := s.startQueue(ctx); err != nil {
+		return "", err
+	}
+	defer s.queue.Close()
 	return s.play(ctx)
+}
+
+func (s *soak) startQueue(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, readLimit)
+	defer cancel()
+	s.queue, err = queueload.Start(ctx, queueload.Config{
+		Seeds: s.cluster.Addrs(), Dial: s.user.Dial, Seed: uint64(s.seed), Pause: 50 * time.Millisecond, Patience: 3 * time.Second, Lock: queueLock,
+	}, s.faults)
+	return err
 }
 
 // startCluster starts three brokers.
 func startCluster(ctx context.Context, o options, dir string, ports []localcluster.Ports) (*localcluster.Cluster, error) {
-	c, err := localcluster.New(localcluster.Config{Binary: o.binary, Dir: dir, Ports: ports, Secure: o.secure, Args: txnload.BrokerArgs})
+	args := append([]string{"-c", fmt.Sprintf("%s=%d", queueload.MinLockKey, queueLock.Milliseconds())}, txnload.BrokerArgs...)
+	c, err := localcluster.New(localcluster.Config{Binary: o.binary, Dir: dir, Ports: ports, Secure: o.secure, Args: args})
 	if err != nil {
 		return nil, err
 	}
@@ -163,6 +180,9 @@ func createTopics(ctx context.Context, c *localcluster.Cluster, transactions txn
 	if err = errors.Join(err, resp.Err); err != nil {
 		return fmt.Errorf("create topic: %w", err)
 	}
+	if err := queueload.CreateTopics(ctx, kadm.NewClient(client), replicas); err != nil {
+		return err
+	}
 	return transactions.CreateTopics(ctx, kadm.NewClient(client), replicas)
 }
 
@@ -176,6 +196,7 @@ type soak struct {
 	load         *durability.Load
 	crowd        *durability.Crowd
 	transactions *txnload.Load
+	queue        *queueload.Load
 	rng          *rand.Rand
 	began        time.Time
 

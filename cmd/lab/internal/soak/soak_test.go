@@ -25,7 +25,7 @@ func TestShortSoak(t *testing.T) {
 	if err != nil {
 		t.Fatalf("seed %d: %v", o.seed, err)
 	}
-	if !regexp.MustCompile(`^soak: ok seed=\d+ seconds=\d+ kills=\d+ acknowledged=\d+ .*lost=0 duplicated=0 .* transactions=[1-9]`).MatchString(line) {
+	if !regexp.MustCompile(`^soak: ok seed=\d+ seconds=\d+ kills=\d+ acknowledged=\d+ .*lost=0 duplicated=0 .* transactions=[1-9]\d* accepted=[1-9]`).MatchString(line) {
 		t.Errorf("last line: %s", line)
 	}
 }
