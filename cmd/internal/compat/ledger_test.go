@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/cmd/internal/durability/queueload"
 	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 )
 
@@ -215,7 +216,7 @@ func (l *ledger) describe() (ids, configs []string) {
 	admin := l.admin()
 	metadata, err := admin.Metadata(l.context())
 	must(l.t, err)
-	for _, later := range []string{stateTopic, txnload.InputTopic, txnload.OutputTopic, txnload.TableTopic} {
+	for _, later := range []string{stateTopic, txnload.InputTopic, txnload.OutputTopic, txnload.TableTopic, queueload.JobTopic, queueload.LetterTopic} {
 		delete(metadata.Topics, later)
 	}
 	ids = []string{metadata.Cluster}

@@ -26,9 +26,10 @@ func TestBootstrapWithBothBuilds(t *testing.T) {
 	if status := c.status(); status.Level != 1 || !status.CanGoBack {
 		t.Errorf("the status is %+v", status)
 	}
-	c.rejectsFinalize("broker 2 does not support level 4")
-	c.rejectsLevel(1, 4, kerr.InvalidUpdateVersion, "level 4 is not supported by broker 2")
+	c.rejectsFinalize("broker 2 does not support level 5")
+	c.rejectsLevel(1, 5, kerr.InvalidUpdateVersion, "level 5 is not supported by broker 2")
 	c.rejectsSecurity()
+	c.rejectsQueues(1)
 	c.stopAndVerify(released)
 }
 
@@ -94,11 +95,11 @@ func (c *cluster) finalize() {
 		_, err := c.cli("cluster", "upgrade", "finalize", "-y")
 		return err
 	})
-	if status := c.status(); status.State != "finalized" || status.Level != 4 || status.CanGoBack {
+	if status := c.status(); status.State != "finalized" || status.Level != 5 || status.CanGoBack {
 		c.t.Fatalf("after finalizing, the status is %+v", status)
 	}
 	for n := 1; n <= c.Nodes(); n++ {
-		c.wantFormat(n, 28)
+		c.wantFormat(n, 29)
 	}
 }
 
@@ -147,7 +148,7 @@ func (c *cluster) rejectsLevel(n int, level int16, code *kerr.Error, reason stri
 func (r *rolling) rejectsFinalizeWithoutBroker(n int) {
 	r.t.Helper()
 	r.kill(n)
-	r.rejectsLevel(n%3+1, 4, kerr.FeatureUpdateFailed, fmt.Sprintf("no response from broker %d:", n))
+	r.rejectsLevel(n%3+1, 5, kerr.FeatureUpdateFailed, fmt.Sprintf("no response from broker %d:", n))
 	r.rejectsFinalize(fmt.Sprintf("broker %d is away", n))
 	r.startWith(n, current)
 	r.awaitHealth()
@@ -156,7 +157,7 @@ func (r *rolling) rejectsFinalizeWithoutBroker(n int) {
 func (c *cluster) rejectsOtherLevels() {
 	c.t.Helper()
 	c.rejectsLevel(1, 1, kerr.InvalidUpdateVersion, "a level never falls")
-	c.rejectsLevel(2, 5, kerr.InvalidUpdateVersion, "supports levels 1 to 4")
+	c.rejectsLevel(2, 6, kerr.InvalidUpdateVersion, "supports levels 1 to 5")
 }
 
 // backUp returns a copy of a broker's data directory.
@@ -181,7 +182,7 @@ func (r *rolling) rejectsRelease(n int, backup string) {
 	must(r.t, r.StartNode(n))
 	select {
 	case exit := <-r.Exits():
-		if !strings.Contains(exit.Err.Error(), `says "millrace 28": written by a newer version`) {
+		if !strings.Contains(exit.Err.Error(), `says "millrace 29": written by a newer version`) {
 			r.t.Fatal(exit.Err)
 		}
 	case <-r.context().Done():
@@ -229,7 +230,7 @@ func (c *cluster) awaitRejection(n int) {
 	c.t.Helper()
 	c.builds[n] = released
 	must(c.t, c.StartNode(n))
-	c.awaitLog(n, fmt.Sprintf("the cluster is finalized at level 4, and broker %d runs a version that supports only up to level 1", n))
+	c.awaitLog(n, fmt.Sprintf("the cluster is finalized at level 5, and broker %d runs a version that supports only up to level 1", n))
 	must(c.t, c.Kill(n))
 }
 

@@ -23,9 +23,10 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Parallel()
 		r := startRolling(t, released)
 		r.takeStateTopic()
-		r.rejectsFinalize("brokers 1, 2, 3 do not support level 4")
+		r.rejectsFinalize("brokers 1, 2, 3 do not support level 5")
 		r.roll(current, r.wipe, r.kill, r.stop)
 		r.rejectsFinalizeWithoutBroker(2)
+		r.rejectsQueues(3)
 		r.roll(released, r.wipe, r.stop, r.kill)
 		r.roll(current, r.kill, r.stop, r.stop)
 		backup := r.backUp(3)
@@ -34,6 +35,7 @@ func TestRollingUpgrade(t *testing.T) {
 		r.createsUser()
 		r.rejectsRelease(3, backup)
 		r.runTransactions()
+		r.runQueue(r.killAll)
 		r.finish()
 	})
 	if !*full {
@@ -48,7 +50,9 @@ func TestRollingUpgrade(t *testing.T) {
 		r.roll(old, r.wipe, r.kill, r.kill)
 		r.roll(next, r.kill, r.kill, r.kill)
 		r.finalizeWithCrashes(next)
-		r.runTransactions(func() { r.roll(next, r.wipe, r.kill, r.stop) }) // with snapshots of the new level
+		r.runQueue(func() {
+			r.runTransactions(func() { r.roll(next, r.wipe, r.kill, r.stop) }) // with snapshots of the new level
+		})
 		r.finish()
 	})
 }
@@ -189,7 +193,7 @@ func (r *rolling) awaitAcknowledgements() {
 func (r *rolling) wantLevel(n int) {
 	r.t.Helper()
 	if r.finalized {
-		r.wantFormat(n, 28)
+		r.wantFormat(n, 29)
 	} else {
 		r.wantFormat(n, 23)
 	}
