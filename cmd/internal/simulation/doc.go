@@ -90,9 +90,9 @@
 // (The incarnation check was only tried from seed 1000.) The bugs in transactions only take the
 // seeds that have some. From seed 1 on, these were the first to violate TX:
 //
-//	a marker's stamp is not checked             41
-//	aborts are left out of the checkpoint       42
-//	markers are not sent again after a load      9
+//	a marker's stamp is not checked             63
+//	aborts are left out of the checkpoint       21
+//	markers are not sent again after a load     10
 //
 // The same seeds have a queue. The first of them, 8, violates QU if acknowledgments are confirmed
 // before they are stored, and also if locked records are left out of the stored state.
