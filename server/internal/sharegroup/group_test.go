@@ -12,7 +12,7 @@ type unlimited struct{ Owner }
 
 func (unlimited) CountOffsets(int) {}
 
-// Only the latest opening of the latest term may write, and each write only once.
+// Only the latest opening of the latest term may write, and never an older state.
 func TestWritersAreFenced(t *testing.T) {
 	g, p, change := New("g", nil, nil, Settings{}, unlimited{}), Partition{Number: 1}, sharestate.New(7).Changes()
 	g.state(p)
@@ -24,6 +24,9 @@ func TestWritersAreFenced(t *testing.T) {
 	change.Buckets[3] = []byte{1}
 	if !opens(Writer{2, 5}) || !writes(Writer{2, 5}, 9) || !opens(Writer{3, 2}) || !writes(Writer{3, 2}, 2) {
 		t.Fatal("the current leader is rejected")
+	}
+	if !writes(Writer{3, 2}, 2) {
+		t.Fatal("a copy of the last write fences its writer")
 	}
 	img := Image{}
 	for _, r := range g.records {

@@ -80,9 +80,11 @@ func (g *Group) Open(p Partition, w Writer, origin Origin, start int64) (sharest
 
 // Write applies a change, which covers all earlier ones that were not confirmed. With none, it only checks
 // the writer.
+//
+// A copy of the last write passes: its response may come first, and a fenced leader drops its locks.
 func (g *Group) Write(p Partition, w Writer, sequence uint64, change *sharestate.Stored) *apierror.Error {
 	s := g.states[p]
-	if s == nil || s.Writer != w || sequence <= s.sequence {
+	if s == nil || s.Writer != w || sequence < s.sequence {
 		return errFenced
 	}
 	if change != nil {
