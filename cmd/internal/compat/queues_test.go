@@ -64,7 +64,7 @@ func (c *cluster) rejectsQueues(n int) {
 	c.wantNoExit()
 }
 
-// wantShareAPIs waits until broker n advertises all APIs of share groups and their feature, or none.
+// wantShareAPIs waits until broker n advertises all share APIs and their feature, or none.
 func (c *cluster) wantShareAPIs(n int, want bool) {
 	c.t.Helper()
 	broker := c.client().Broker(n)

@@ -102,5 +102,6 @@
 // served a stale read. About one fresh seed in 140 hit this, until leaders confirmed their reads
 // (Partition.Confirm). And the replicas on an old copy of a disk mistook the registration of the
 // process that ran after the copy for their own, took part in an election, and elected a leader
-// that lacked what that process had acknowledged.
+// that lacked what that process had acknowledged. A coordinator rejected the second copy of a share
+// group's write as fenced, and a leader that got this response first dropped its workers' locks.
 package simulation
