@@ -94,7 +94,10 @@ func selectAsked(view *metadata.View, all []describedTopic, asked []kmsg.Describ
 	return topics
 }
 
-var errNotEmpty = apierror.New(kerr.NonEmptyGroup, "the share group has members; stop its workers first")
+var (
+	errNotEmpty = apierror.New(kerr.NonEmptyGroup, "the share group has members; stop its workers first")
+	errUnknown  = apierror.New(kerr.UnknownTopicOrPartition, "This server does not host this topic or partition: it does not exist")
+)
 
 // AlterOffsets serves AlterShareGroupOffsets. As in Kafka, it creates the group.
 func (h *Handler) AlterOffsets(ctx context.Context, r *kmsg.AlterShareGroupOffsetsRequest) kmsg.Response {
@@ -115,7 +118,7 @@ func (h *Handler) AlterOffsets(ctx context.Context, r *kmsg.AlterShareGroupOffse
 				var failure *apierror.Error
 				switch id := (sharegroup.Partition{Topic: out.TopicID, Number: p.Partition}); {
 				case !exists || p.Partition < 0 || int(p.Partition) >= topic.Announced():
-					failure = apierror.New(kerr.UnknownTopicOrPartition, "")
+					failure = errUnknown
 				case p.StartOffset < 0 || seen[id]:
 					failure = apierror.New(kerr.InvalidRequest, "a partition takes one start offset, of 0 or more")
 				default:
@@ -147,7 +150,9 @@ func (h *Handler) DeleteOffsets(ctx context.Context, r *kmsg.DeleteShareGroupOff
 				continue
 			}
 			out := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: t.Topic}
-			if topic, exists := view.TopicNamed(t.Topic); exists && g.DeleteTopic(topic.ID) {
+			if topic, exists := view.TopicNamed(t.Topic); !exists {
+				out.ErrorCode, out.ErrorMessage = fields(errUnknown)
+			} else if g.DeleteTopic(topic.ID) {
 				out.TopicID = topic.ID
 			} else {
 				out.ErrorCode, out.ErrorMessage = kerr.UnknownTopicOrPartition.Code, new("the group has no offsets for it")
