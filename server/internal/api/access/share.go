@@ -99,7 +99,9 @@ func alterShareGroupOffsets(c *call[kmsg.AlterShareGroupOffsetsRequest, *kmsg.Al
 	if c.body.Topics = passed; len(passed) > 0 || len(denied) == 0 { // a denied request must not create the group
 		resp = c.serve()
 	}
-	resp.Topics = append(resp.Topics, denied...)
+	if resp.ErrorCode == 0 {
+		resp.Topics = append(resp.Topics, denied...)
+	}
 	return resp
 }
 
@@ -117,6 +119,8 @@ func deleteShareGroupOffsets(c *call[kmsg.DeleteShareGroupOffsetsRequest, *kmsg.
 	if c.body.Topics = passed; len(passed) > 0 || len(denied) == 0 {
 		resp = c.serve()
 	}
-	resp.Topics = append(resp.Topics, denied...)
+	if resp.ErrorCode == 0 {
+		resp.Topics = append(resp.Topics, denied...)
+	}
 	return resp
 }
