@@ -91,7 +91,7 @@ func parseRow(cells []string) (*Accepted, error) {
 			path, rest = append(path, Step{match[1], match[2]}), rest[len(match[0]):]
 		}
 		last := path[len(path)-1].Field
-		if (last == "ErrorCode" || last == "connection") && (row.When == "" || row.kafka == nil || row.millrace == nil) {
+		if (strings.HasSuffix(last, "ErrorCode") || last == "connection") && (row.When == "" || row.kafka == nil || row.millrace == nil) {
 			return nil, fmt.Errorf("a row for %s needs a condition and both values", last)
 		}
 		row.fields = append(row.fields, path)

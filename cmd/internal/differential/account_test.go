@@ -121,7 +121,9 @@ func (c *client) must(req kmsg.Request, labels ...string) kmsg.Response {
 func (c *client) try(req kmsg.Request, labels ...string) *exchange {
 	c.scene.t.Helper()
 	e := c.send(req, labels...)
-	e.receive()
+	if e.receive(); e.millrace != nil && denied(e.millrace) {
+		e.labels = append(e.labels, "a right is missing")
+	}
 	e.judge(e.differences())
 	c.scene.diverged = false
 	return e

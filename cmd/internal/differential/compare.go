@@ -50,14 +50,14 @@ var keyPhrases = []string{
 // keyFields identify an entry of a list.
 var keyFields = []string{
 	"ResourceName", "Topic", "Partition", "Name", "Key", "Group", "InstanceID", "ApiKey", "NodeID", "BaseOffset", "RelativeOffset",
-	"TransactionalID", "User", "Mechanism",
+	"TransactionalID", "User", "Mechanism", "GroupID",
 }
 
 // orderedLists are the lists whose order has a meaning. Their entries are paired by position.
 var orderedLists = []string{"ConfigSynonyms", "Records", "Headers"}
 
 // sets are the lists of numbers or names whose order has no meaning.
-var sets = []string{"Partitions", "SubscribedTopics", "UnknownStateFilters", "SupportedMechanisms"}
+var sets = []string{"Partitions", "SubscribedTopics", "SubscribedTopicNames", "UnknownStateFilters", "SupportedMechanisms"}
 
 // sorted returns a sorted copy of such a list.
 func sorted(list reflect.Value) reflect.Value {
@@ -109,6 +109,22 @@ func withoutLaterAborts(partition reflect.Value) reflect.Value {
 	return reflect.ValueOf(p)
 }
 
+// withJoinedRanges returns a partition of ShareFetch whose acquired records are in as few ranges as
+// can be. Where a range ends means nothing to a worker.
+func withJoinedRanges(partition reflect.Value) reflect.Value {
+	p := partition.Interface().(kmsg.ShareFetchResponseTopicPartition)
+	var joined []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord
+	for _, r := range p.AcquiredRecords {
+		if i := len(joined) - 1; i >= 0 && joined[i].LastOffset+1 == r.FirstOffset && joined[i].DeliveryCount == r.DeliveryCount {
+			joined[i].LastOffset = r.LastOffset
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	p.AcquiredRecords = joined
+	return reflect.ValueOf(p)
+}
+
 // A Comparer compares the responses of one conversation with both brokers.
 type Comparer struct {
 	IDs
@@ -152,6 +168,9 @@ func (c *Comparer) structs(path []Step, at place, k, m reflect.Value) {
 	if k.Type() == reflect.TypeFor[kmsg.FetchResponseTopicPartition]() {
 		k, m = withoutLaterAborts(k), withoutLaterAborts(m)
 	}
+	if k.Type() == reflect.TypeFor[kmsg.ShareFetchResponseTopicPartition]() {
+		k, m = withJoinedRanges(k), withJoinedRanges(m)
+	}
 	at = at.enter(k)
 	for f, value := range k.Fields() {
 		if f.IsExported() {
@@ -163,7 +182,11 @@ func (c *Comparer) structs(path []Step, at place, k, m reflect.Value) {
 func (c *Comparer) values(path []Step, at place, k, m reflect.Value) {
 	field := path[len(path)-1].Field
 	switch kind := idKind(field, k); {
-	case field == "ErrorMessage":
+	case field == "AcknowledgeErrorCode":
+		c.report(path, codeName(k), codeName(m))
+	case field == "Records" && k.Type() == reflect.TypeFor[[]byte](): // of ShareFetch
+		c.values(append(slices.Clone(path[:len(path)-1]), Step{Field: "RecordBatches"}), at, k, m)
+	case strings.HasSuffix(field, "ErrorMessage"):
 		for _, phrase := range keyPhrases {
 			if strings.Contains(text(k), phrase) && !strings.Contains(text(m), phrase) {
 				c.report(path, phrase, text(m))
@@ -182,6 +205,7 @@ func (c *Comparer) values(path []Step, at place, k, m reflect.Value) {
 		if !c.same(kind, k, m) {
 			c.report(path, text(k), text(m)+map[bool]string{true: " (another)"}[k.Equal(m)])
 		}
+	case field == "LeaderEpoch" && c.api == kmsg.DescribeShareGroupOffsets && k.IsZero() && m.IsZero(): // none yet
 	case isEpoch(c.api, field) && k.Int() >= 0 && m.Int() >= 0:
 		c.report(path, text(k), strconv.FormatInt(m.Int()-int64(c.epochs[at]), 10))
 	case k.Kind() == reflect.Struct:

@@ -202,8 +202,8 @@ var _ = []bool{
 	configCondition("cleanup.policy of an internal topic is altered", func(c configChange) bool {
 		return c.resource == "__consumer_offsets" && c.Name == "cleanup.policy"
 	}),
-	configCondition("a key of share groups, streams groups or client metrics is altered", func(c configChange) bool {
-		return c.kind == groupResource && hasPrefix(c.Name, "share.", "streams.") || c.kind == metricsResource && c.Value != nil
+	configCondition("a key of streams groups or client metrics is altered", func(c configChange) bool {
+		return c.kind == groupResource && hasPrefix(c.Name, "streams.") || c.kind == metricsResource && c.Value != nil
 	}),
 	configCondition("a value breaks a rule that only Kafka needs", func(c configChange) bool {
 		return strings.Contains(c.Name, "thread") || strings.Contains(c.Name, ".assignment.interval.") || strings.HasSuffix(c.Name, ".throttled.replicas") ||

@@ -20,7 +20,8 @@
 // Entries of a list are paired by their name, partition or id, in any order. Where error codes
 // differ, the fields beside and below them are not reported as well. Record batches are decoded.
 // An aborted transaction that begins after the fetched records is ignored, and so is the time of a
-// marker. An error message is compared by the phrases that tools look for (see keyPhrases).
+// marker. Adjacent ranges of acquired records count as one. An error message is compared by the
+// phrases that tools look for (see keyPhrases).
 //
 // Ids that each broker invents (topics, members, producers, fetch sessions, the cluster, leader
 // epochs) are mapped: a test sees and sends Kafka's, and Millrace gets its own in their place.
@@ -52,7 +53,8 @@
 // whose send returns at once, for requests that block. s.eventually repeats a request until the
 // brokers agree. After a request that changes metadata the scene waits until both have applied it,
 // and after one that ends a transaction until both have written its markers. A transactor makes the
-// requests of a transactional producer, and a consumer those of a member of a group of KIP-848.
+// requests of a transactional producer, a consumer those of a member of a group of KIP-848, and a
+// worker those of a member of a share group.
 //
 // newSecureScene gives a scene on the second pair, whose connections are a superuser's. s.userWith
 // creates a user with some ACLs, and returns a connection that has logged in as that user.

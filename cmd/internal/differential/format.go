@@ -71,7 +71,7 @@ func format(field string, v reflect.Value) string {
 	switch {
 	case v.Kind() == reflect.Pointer && !v.IsNil():
 		return format(field, v.Elem())
-	case field == "ErrorCode":
+	case strings.HasSuffix(field, "ErrorCode"):
 		return codeName(v)
 	case v.Kind() == reflect.String:
 		return shorten(strconv.Quote(v.String()))

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/server"
 )
 
@@ -110,5 +112,10 @@ func (l *launcher) start(kafka string, superuser *account, config server.Config)
 			return p, err
 		}
 	}
-	return p, nil
+	c := &conn{address: p.kafka, account: superuser}
+	defer c.close()
+	return p, poll("Kafka's share coordinator", func() (bool, error) {
+		resp, err := c.call(&kmsg.FindCoordinatorRequest{Version: 6, CoordinatorType: 2, CoordinatorKeys: []string{"a:AAAAAAAAAAAAAAAAAAAAAg:0"}})
+		return accepted(resp), err
+	})
 }

@@ -42,6 +42,14 @@ var brokerSettings = map[string]string{
 	"group.consumer.assignment.interval.ms":    "0",
 	"group.consumer.session.timeout.ms":        "600000",
 	"group.consumer.max.session.timeout.ms":    "600000",
+
+	"group.share.assignment.interval.ms":               "0",
+	"group.share.session.timeout.ms":                   "600000",
+	"group.share.max.session.timeout.ms":               "600000",
+	"group.share.min.record.lock.duration.ms":          "1000",
+	"share.coordinator.state.topic.num.partitions":     "1",
+	"share.coordinator.state.topic.replication.factor": "1",
+	"share.coordinator.state.topic.min.isr":            "1",
 }
 
 // conditions recognize the requests that a row of the table means by the words under "When".

@@ -2,7 +2,11 @@
 
 package differential
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // A target is the resources that one request is about. They all exist, or none does.
 type target struct {
@@ -24,7 +28,7 @@ func probeOf[R kmsg.Request](name string, request func(target) R, needs ...strin
 
 // probes has every API but those of the login.
 func (s *scene) probes() (all []probe) {
-	for _, part := range [][]probe{s.topicProbes(), s.groupProbes(), s.transactionProbes(), s.configProbes(), s.clusterProbes(), s.securityProbes()} {
+	for _, part := range [][]probe{s.topicProbes(), s.groupProbes(), s.shareProbes(), s.transactionProbes(), s.configProbes(), s.clusterProbes(), s.securityProbes()} {
 		all = append(all, part...)
 	}
 	return all
@@ -110,6 +114,29 @@ func (s *scene) groupProbes() []probe {
 		probeOf("", func(t target) *kmsg.ConsumerGroupDescribeRequest {
 			return &kmsg.ConsumerGroupDescribeRequest{Groups: []string{t.group}, IncludeAuthorizedOperations: true}
 		}),
+	}
+}
+
+// shareProbes find no share group and no session. TestShareGroupRights has those that succeed.
+func (s *scene) shareProbes() []probe {
+	stranger := func(t target) *worker {
+		return &worker{client: s.client, group: t.group, id: "stranger", topic: t.topic, version: 1, session: 5}
+	}
+	return []probe{
+		probeOf("", func(t target) *shareHeartbeat {
+			return &shareHeartbeat{GroupID: t.group, MemberID: "stranger", MemberEpoch: 5, SubscribedTopicNames: []string{t.topic}}
+		}),
+		probeOf("", func(t target) *kmsg.ShareGroupDescribeRequest { return describeWorkersOf(t.group) }),
+		probeOf("", func(t target) *shareFetch { return stranger(t).fetchRequest() }),
+		probeOf("", func(t target) *shareAcknowledge { return stranger(t).ackRequest(ack(0, 0, accept)) }),
+		probeOf("", func(t target) *kmsg.DescribeShareGroupOffsetsRequest { return at(0, startsOf(t.group, t.topic, 0)) }),
+		probeOf("", func(t target) *kmsg.AlterShareGroupOffsetsRequest {
+			if prefix, _, missing := strings.Cut(t.group, "missing"); missing { // the request would create it
+				t.group = prefix + "there"
+			}
+			return alterStartsOf(t.group, t.topic, 0, 0)
+		}),
+		probeOf("", func(t target) *kmsg.DeleteShareGroupOffsetsRequest { return deleteStartsOf(t.group, t.topic) }),
 	}
 }
 

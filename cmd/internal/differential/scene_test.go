@@ -108,9 +108,15 @@ type exchange struct {
 
 // send is do without the wait for the responses.
 func (c *client) send(req kmsg.Request, labels ...string) *exchange {
+	c.scene.t.Helper()
+	return c.sendEach(req, req, labels...)
+}
+
+// sendEach is send with a request of its own for Millrace, which also has Kafka's ids.
+func (c *client) sendEach(req, forMillrace kmsg.Request, labels ...string) *exchange {
 	s := c.scene
 	s.t.Helper()
-	if err := errors.Join(c.kafka.write(req), c.millrace.write(s.compare.Translate(req))); err != nil {
+	if err := errors.Join(c.kafka.write(req), c.millrace.write(s.compare.Translate(forMillrace))); err != nil {
 		s.t.Fatal(err)
 	}
 	run.mu.Lock()
@@ -197,7 +203,7 @@ func (e *exchange) judge(differences []Difference) {
 	var report []string
 	for _, d := range differences {
 		field := d.Path[len(d.Path)-1].Field
-		oneSucceeded := field == "connection" || field == "ErrorCode" && (d.Kafka == "NONE" || d.Millrace == "NONE")
+		oneSucceeded := field == "connection" || strings.HasSuffix(field, "ErrorCode") && (d.Kafka == "NONE" || d.Millrace == "NONE")
 		s.diverged = s.diverged || oneSucceeded && !readsOnly(d.API)
 		if row := e.acceptedBy(d); row != nil {
 			run.matched[row] = true

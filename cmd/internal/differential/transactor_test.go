@@ -4,6 +4,7 @@ package differential
 
 import (
 	"reflect"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -74,7 +75,7 @@ func accepted(resp kmsg.Response) bool {
 		switch {
 		case v.Kind() == reflect.Struct:
 			for f, value := range v.Fields() {
-				if f.Name == "ErrorCode" && value.Int() != 0 || !clean(value) {
+				if strings.HasSuffix(f.Name, "ErrorCode") && value.Int() != 0 || !clean(value) {
 					return false
 				}
 			}
