@@ -38,6 +38,7 @@ var programs = []struct {
 	{"apache-connect", connect},
 	{"apache-mirrormaker", mirrorMaker},
 	{"apache-tools", tools},
+	{"apache-share-tools", shareTools},
 }
 
 func init() {

@@ -18,11 +18,13 @@ import (
 
 // scripts are the classes that Kafka's scripts run.
 var scripts = map[string]string{
-	"kafka-acls.sh":            "org.apache.kafka.tools.AclCommand",
-	"kafka-configs.sh":         "kafka.admin.ConfigCommand",
-	"kafka-consumer-groups.sh": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
-	"kafka-features.sh":        "org.apache.kafka.tools.FeatureCommand",
-	"kafka-transactions.sh":    "org.apache.kafka.tools.TransactionsCommand",
+	"kafka-acls.sh":                   "org.apache.kafka.tools.AclCommand",
+	"kafka-configs.sh":                "kafka.admin.ConfigCommand",
+	"kafka-console-share-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
+	"kafka-consumer-groups.sh":        "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+	"kafka-features.sh":               "org.apache.kafka.tools.FeatureCommand",
+	"kafka-share-groups.sh":           "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
+	"kafka-transactions.sh":           "org.apache.kafka.tools.TransactionsCommand",
 }
 
 // toolbox runs Kafka's tools, and knows which commands of the manual it has not run yet.
@@ -32,9 +34,30 @@ type toolbox struct {
 	ran     int
 }
 
+// newToolbox has the commands under a heading of the manual to try.
+func newToolbox(t *testing.T, s *stage, heading string) *toolbox {
+	t.Helper()
+	b := &toolbox{stage: s}
+	for _, block := range recipes(t, heading, "sh") {
+		for line := range strings.Lines(block) {
+			b.untried = append(b.untried, strings.Join(strings.Fields(strings.Replace(line, "--bootstrap-server $B", "", 1)), " "))
+		}
+	}
+	return b
+}
+
+func (b *toolbox) verdict(t *testing.T) string {
+	t.Helper()
+	if len(b.untried) > 0 {
+		t.Errorf("%s has commands that the test does not run: %q", manual, b.untried)
+	}
+	return fmt.Sprintf("%d commands print what they should", b.ran)
+}
+
 // start runs a command. On a secure cluster it has the superuser's ready file, unless it names one.
 func (b *toolbox) start(t *testing.T, command string) *jvm {
 	t.Helper()
+	b.untried = slices.DeleteFunc(b.untried, func(line string) bool { return line == command })
 	words := strings.Fields(command)
 	args := []string{"--bootstrap-server", b.brokers}
 	if b.nodes.Secure() && !slices.Contains(words, "--command-config") {
@@ -48,8 +71,11 @@ func (b *toolbox) start(t *testing.T, command string) *jvm {
 func (b *toolbox) prints(t *testing.T, command string, want ...string) {
 	t.Helper()
 	b.ran++
-	b.untried = slices.DeleteFunc(b.untried, func(line string) bool { return line == command })
-	out := b.start(t, command).finish(t)
+	hasLines(t, command, b.start(t, command).finish(t), want)
+}
+
+func hasLines(t *testing.T, command, out string, want []string) {
+	t.Helper()
 	missing, surplus := slices.Clone(want), 0
 	for line := range strings.Lines(out) {
 		line = strings.Join(strings.Fields(line), " ")
@@ -106,12 +132,7 @@ func (s *stage) join(t *testing.T, group string, options ...kgo.Opt) *kgo.Client
 // tools: Kafka's tools describe two open transactions and a group of each kind, before and after
 // the kill of a coordinator. Then they end the transactions and reset the groups' offsets.
 func tools(t *testing.T, s *stage) string {
-	b := &toolbox{stage: s}
-	for _, block := range recipes(t, "Command-line tools", "sh") {
-		for line := range strings.Lines(block) {
-			b.untried = append(b.untried, strings.Join(strings.Fields(strings.Replace(line, "--bootstrap-server $B", "", 1)), " "))
-		}
-	}
+	b := newToolbox(t, s, "Command-line tools")
 	s.write(t, s.create(t, "events"), plain, corpus(0, 5*partitions))
 	s.create(t, "ledger")
 	before := s.write(t, "ledger", plain, corpus(0, partitions))
@@ -137,10 +158,7 @@ func tools(t *testing.T, s *stage) string {
 			"GROUP TOPIC PARTITION NEW-OFFSET", group+" events 0 3", group+" events 1 3", group+" events 2 3")
 		s.committed(t, group, "events", []record{{partition: 0, offset: 2}, {partition: 1, offset: 2}, {partition: 2, offset: 2}})
 	}
-	if len(b.untried) > 0 {
-		t.Errorf("%s has commands that the test does not run: %q", manual, b.untried)
-	}
-	return fmt.Sprintf("%d commands print what they should", b.ran)
+	return b.verdict(t)
 }
 
 // describe runs the commands that change nothing.
@@ -149,6 +167,7 @@ func (b *toolbox) describe(t *testing.T, billing, audit openTransaction) {
 	b.prints(t, "kafka-features.sh describe",
 		"Feature: group.version SupportedMinVersion: 1 SupportedMaxVersion: 1 FinalizedVersionLevel: 1 Epoch: *",
 		"Feature: millrace.version SupportedMinVersion: 1 SupportedMaxVersion: * FinalizedVersionLevel: * Epoch: *",
+		"Feature: share.version SupportedMinVersion: 1 SupportedMaxVersion: 1 FinalizedVersionLevel: 1 Epoch: *",
 		"Feature: transaction.version SupportedMinVersion: 2 SupportedMaxVersion: 2 FinalizedVersionLevel: 2 Epoch: *")
 
 	b.prints(t, "kafka-transactions.sh list", "TransactionalId Coordinator ProducerId TransactionState",

@@ -20,9 +20,9 @@ var only = flag.String("clients", "^(franz-go|sarama|kafka-go)-", "a regular exp
 
 const (
 	// minimumEach and minimumAll are how many scenarios must pass for one client and in a
-	// run of all; transactions and KIP-848 each add minimumMore for a client that has them.
-	// They are written out so that a lost row or column is noticed.
-	minimumEach, minimumMore, minimumAll = 8, 3, 177
+	// run of all; transactions and KIP-848 each add minimumMore for a client that has them,
+	// and each mode of a queue adds one. They are written out so that a lost row or column is noticed.
+	minimumEach, minimumMore, minimumAll = 8, 3, 185
 	// atOnce is how many scenarios run at a time; most of them wait for a client's timers.
 	atOnce = 12
 	// perStage is how many clients share a cluster and its kill.
@@ -31,14 +31,15 @@ const (
 
 // client is a library as installed, and what is expected of it.
 type client struct {
-	name       string  // for drivers/install
-	codecs     []codec // those that it has
-	software   string  // what it calls itself in ApiVersions
-	getsStored bool    // the broker knows that name, and does not inflate
-	complaint  string  // what it says of zstd that is not inflated; empty if it reads that
-	idempotent bool    // its producer is: no duplicate is excused
-	fenced     string  // what it says when another has taken its transactional id; empty: no transactions
-	has848     bool    // it has the group protocol of KIP-848
+	name       string      // for drivers/install
+	codecs     []codec     // those that it has
+	software   string      // what it calls itself in ApiVersions
+	getsStored bool        // the broker knows that name, and does not inflate
+	complaint  string      // what it says of zstd that is not inflated; empty if it reads that
+	idempotent bool        // its producer is: no duplicate is excused
+	fenced     string      // what it says when another has taken its transactional id; empty: no transactions
+	has848     bool        // it has the group protocol of KIP-848
+	queues     []queueMode // how it can work in a share group
 
 	setsNoTime   bool // its producer cannot be given timestamps
 	emptyIsNull  bool // its consumer gives null for bytes of length 0
@@ -63,12 +64,14 @@ const (
 var (
 	gzipOnly = codecs[:2]
 
-	franz  = client{name: "franz-go-1.22.2", codecs: codecs, software: "kgo", getsStored: true, idempotent: true, fenced: "PRODUCER_FENCED", has848: true}
+	franz = client{name: "franz-go-1.22.2", codecs: codecs, software: "kgo", getsStored: true, idempotent: true, fenced: "PRODUCER_FENCED", has848: true,
+		queues: []queueMode{explicit, renewing}}
 	sarama = client{name: "sarama-1.62.0", codecs: codecs, software: "sarama", getsStored: true, fenced: "newer producer with the same transactionalId"}
 
 	clients = []client{
 		{name: "kcat-1.7.1", codecs: codecs, software: "librdkafka", setsNoTime: true},
-		{name: "confluent-kafka-2.16.1", codecs: codecs, software: "confluent-kafka-python", getsStored: true, fenced: "_FENCED", has848: true},
+		{name: "confluent-kafka-2.16.1", codecs: codecs, software: "confluent-kafka-python", getsStored: true, fenced: "_FENCED", has848: true,
+			queues: []queueMode{explicit, implicit}},
 		{name: "confluent-kafka-2.16.1-idempotent", codecs: codecs, software: "confluent-kafka-python", getsStored: true, idempotent: true},
 		{name: "confluent-kafka-1.7.0-debian", codecs: codecs, software: "confluent-kafka-python", getsStored: true},
 		{name: "kafka-python-3.0.12", codecs: gzipOnly, complaint: noExtras, software: "kafka-python", idempotent: true, fenced: "ProducerFencedError"},
@@ -78,7 +81,8 @@ var (
 		{name: "aiokafka-0.14.0", codecs: gzipOnly, complaint: noExtras},
 		{name: "aiokafka-0.14.0-idempotent-codecs", codecs: codecs, idempotent: true},
 		{name: "kafkajs-2.2.4", codecs: gzipOnly, complaint: "ZSTD compression not implemented", sendsApart: true, leaksAborts: true, fenced: "INVALID_PRODUCER_EPOCH"},
-		{name: "java-4.3.1", codecs: codecs, software: "apache-kafka-java", getsStored: true, idempotent: true, fenced: javaFenced, has848: true},
+		{name: "java-4.3.1", codecs: codecs, software: "apache-kafka-java", getsStored: true, idempotent: true, fenced: javaFenced, has848: true,
+			queues: queueModes},
 		{name: "java-3.9.2", codecs: codecs, software: "apache-kafka-java", getsStored: true, idempotent: true, fenced: javaFenced},
 		{name: "java-2.8.2", codecs: codecs, software: "apache-kafka-java", getsStored: true, fenced: javaFenced},
 		franz,
@@ -159,6 +163,7 @@ func TestClients(t *testing.T) {
 	}
 	minimum := minimumEach * len(chosen)
 	for _, c := range chosen {
+		minimum += len(c.queues)
 		if c.transacts() {
 			minimum += minimumMore
 		}
@@ -214,11 +219,15 @@ func (b *table) print(chosen []client, minimum int) {
 	b.printPart(chosen, always, "produce", "tombstones", "offset", "time", "rebalance", "positions", "kill", "inflate")
 	b.printPart(chosen, client.transacts, "transactions", "compacted", "copy")
 	b.printPart(chosen, client.speaks848, "rebalance-848", "roll", "copy-848")
+	for _, mode := range queueModes {
+		b.printPart(chosen, mode.suits, mode.name)
+	}
 	fmt.Print(`kill: no record may be lost. Duplicates in the log are excused, and counted, only where the producer is not idempotent;
   "reread" counts what a group's member read again from its last commit. kafka-python 2.0.2, sarama and kafka-go
   are given more retries than they have by default, and kcat -E.
 inflate: what the client calls itself, and how it is sent compressed batches; "needed": it cannot read them otherwise.
 copy: consume, produce and commit offsets in transactions, while the broker is killed that coordinates them.
+queue: two workers of a share group, while its coordinator is killed; "unconfirmed" counts acknowledgments that failed.
 `)
 	for _, c := range chosen {
 		for _, limit := range c.limits() {

@@ -18,6 +18,7 @@
 //	driver group    BROKERS TOPIC GROUP         from its positions, or else the start
 //	driver transact BROKERS TOPIC ID            produces in transactions
 //	driver copy     BROKERS TOPIC GROUP,ID      to TOPIC.copy, with the offsets in the transaction
+//	driver work     BROKERS TOPIC GROUP         as a member of a share group
 //
 // A record is a line, in which bytes are "x" and hexadecimal digits, and null is "-":
 //
@@ -38,6 +39,15 @@
 // each commit with a transaction that writes the same records, sets the offsets to 0, and
 // is aborted. Both exit at the first error that the library does not call retriable.
 //
+// work rejects the offsets that end in 7, releases those that end in 3 at their first delivery,
+// and accepts the rest. After each poll it waits for the broker's response, and prints each record
+// followed by:
+//
+//	| RECORDS-IN-THE-POLL DELIVERY-COUNT accept|release|reject|renew CONFIRMED
+//
+// With IMPLICIT it leaves it to its library to accept all, with RENEW it first renews each lock, and
+// with RECORD_LIMIT it asks for at most that many records.
+//
 // # Files
 //
 //	clients_test.go         the clients, what is expected of each, and the table
@@ -46,6 +56,7 @@
 //	kill_test.go            a broker killed under producers, consumers and groups
 //	transactions_test.go    commits, aborts, fencing, compaction, and copying through the kill
 //	kip848_test.go          groups of KIP-848: rebalances, patterns, a roll from classic
+//	queue_test.go           share groups through the kill: releases, renewals, dead letters
 //	inflate_test.go         who is sent stored batches, and who can decode them
 //	sendfile_linux_test.go  franz-go gets the bytes of the segment files, by sendfile
 //	kcat_test.go, compacted_test.go  kcat as it is used in a shell

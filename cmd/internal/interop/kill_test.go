@@ -36,6 +36,7 @@ var trials = []trial{
 	{"kill", always, (*killing).survives},
 	{"copy", client.transacts, (*killing).copies},
 	{"copy-848", client.speaks848, (*killing).copies848},
+	explicit.trial(), implicit.trial(), renewing.trial(), limited.trial(),
 }
 
 // killUnder takes the clients through a kill, which uses up the stage.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -130,11 +131,60 @@ func franzConsume(ctx context.Context, j job) {
 		}
 		fetches.EachError(franzError)
 		for m := range fetches.RecordsAll() {
-			r := record{m.Partition, m.Offset, m.Timestamp, m.Key, m.Value, nil}
-			for _, h := range m.Headers {
-				r.headers = append(r.headers, [2][]byte{[]byte(h.Key), h.Value})
-			}
-			r.show()
+			fromFranz(m).show()
 		}
+	}
+}
+
+func fromFranz(m *kgo.Record) record {
+	r := record{m.Partition, m.Offset, m.Timestamp, m.Key, m.Value, nil}
+	for _, h := range m.Headers {
+		r.headers = append(r.headers, [2][]byte{[]byte(h.Key), h.Value})
+	}
+	return r
+}
+
+func franzWork(ctx context.Context, j job) {
+	var failed sync.Map // the partitions with an acknowledgment that was not confirmed
+	options := append(franzConsumerOptions(j), kgo.ShareGroup(j.argument), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+		for _, r := range results {
+			if r.Err != nil {
+				fmt.Fprintln(os.Stderr, r.Err)
+				failed.Store(r.Partition, true)
+			}
+		}
+	}))
+	client := must(kgo.NewClient(options...))
+	defer client.Close()
+	statuses := map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject, "renew": kgo.AckRenew}
+	acknowledge := func(records []*kgo.Record, outcome func(*kgo.Record) string) {
+		failed.Clear()
+		for _, m := range records {
+			m.Ack(statuses[outcome(m)])
+		}
+		check(client.FlushAcks(context.Background()))
+		for _, m := range records {
+			_, unconfirmed := failed.Load(m.Partition)
+			fromFranz(m).show("|", len(records), m.DeliveryCount(), outcome(m), !unconfirmed)
+		}
+	}
+	for {
+		fetches := client.PollFetches(ctx)
+		if ctx.Err() != nil && fetches.NumRecords() == 0 {
+			return
+		}
+		fetches.EachError(franzError)
+		if os.Getenv("RENEW") != "" {
+			acknowledge(fetches.Records(), func(*kgo.Record) string { return "renew" })
+		}
+		acknowledge(fetches.Records(), func(m *kgo.Record) string {
+			switch {
+			case m.Offset%10 == 7:
+				return "reject"
+			case m.Offset%10 == 3 && m.DeliveryCount() == 1:
+				return "release"
+			}
+			return "accept"
+		})
 	}
 }

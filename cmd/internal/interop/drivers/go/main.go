@@ -53,6 +53,8 @@ func main() {
 		l.transact(context.Background(), j)
 	case "copy":
 		l.copy(untilInputEnds(), j)
+	case "work":
+		franzWork(untilInputEnds(), j)
 	default:
 		l.consume(untilInputEnds(), j)
 	}
@@ -99,13 +101,13 @@ func chunks(yield func([]record, string) bool) {
 	check(lines.Err())
 }
 
-// show prints the record with one write, so it may be called concurrently.
-func (r record) show() {
+// show prints the record and more fields with one write, so it may be called concurrently.
+func (r record) show(more ...any) {
 	fields := []any{r.partition, r.offset, r.time.UnixMilli(), encode(r.key), encode(r.value)}
 	for _, h := range r.headers {
 		fields = append(fields, encode(h[0]), encode(h[1]))
 	}
-	fmt.Println(fields...)
+	fmt.Println(append(fields, more...)...)
 }
 
 func decode(field string) []byte {

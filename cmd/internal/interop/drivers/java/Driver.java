@@ -38,6 +38,8 @@ public class Driver {
                 case "produce" -> produce(args[2], args[3]);
                 case "transact" -> transact(args[2], args[3]);
                 case "copy" -> copy(args[2], args[3].split(",")[0], args[3].split(",")[1]);
+                // By reflection, because older libraries cannot compile the class.
+                case "work" -> Class.forName("Worker").getMethod("work", String.class, String.class).invoke(null, args[2], args[3]);
                 default -> consume(args[0], args[2], args[3]);
             }
         } catch (Throwable e) {
@@ -144,7 +146,7 @@ public class Driver {
                 starts.forEach((p, offset) -> consumer.seek(p, offset));
             }
             var ended = CompletableFuture.supplyAsync(() -> input.lines().count());
-            while (!ended.isDone()) consumer.poll(Duration.ofMillis(100)).forEach(Driver::show);
+            while (!ended.isDone()) consumer.poll(Duration.ofMillis(100)).forEach(r -> System.out.println(format(r)));
         }
     }
 
@@ -154,10 +156,10 @@ public class Driver {
         return record;
     }
 
-    static void show(ConsumerRecord<byte[], byte[]> r) {
+    static String format(ConsumerRecord<byte[], byte[]> r) {
         var line = r.partition() + " " + r.offset() + " " + r.timestamp() + encode(r.key()) + encode(r.value());
         for (var h : r.headers()) line += encode(h.key().getBytes(UTF_8)) + encode(h.value());
-        System.out.println(line);
+        return line;
     }
 
     static byte[] decode(String field) {

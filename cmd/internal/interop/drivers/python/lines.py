@@ -8,6 +8,7 @@ import threading
 PARTITIONS = range(3)
 IDEMPOTENT = "IDEMPOTENT" in os.environ
 READ_COMMITTED = "READ_COMMITTED" in os.environ
+IMPLICIT = "IMPLICIT" in os.environ
 KIP_848 = "KIP_848" in os.environ
 SETTINGS_FILE = pathlib.Path(os.environ.get("SETTINGS", os.devnull))
 SETTINGS = dict(line.split("=", 1) for line in SETTINGS_FILE.read_text().splitlines() if line[:1].isalpha())
@@ -50,12 +51,12 @@ def chunks():
         yield [record[1:] for record in chunk]
 
 
-def show(partition, offset, timestamp, key, value, headers):
-    """Prints a record."""
+def show(partition, offset, timestamp, key, value, headers, *more):
+    """Prints a record, and more fields."""
     fields = [key, value]
     for k, v in headers or ():
         fields += [k.encode(), v]
-    print(partition, offset, timestamp, *map(_encode, fields), flush=True)
+    print(partition, offset, timestamp, *map(_encode, fields), *more, flush=True)
 
 
 def at_end(action):

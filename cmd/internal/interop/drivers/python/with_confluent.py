@@ -105,4 +105,31 @@ def consume():
     consumer.close()
 
 
-{"produce": produce, "transact": transact, "copy": copy}.get(verb, consume)()
+def outcome(m):
+    if lines.IMPLICIT:
+        return "accept"
+    if m.offset() % 10 == 7:
+        return "reject"
+    return "release" if m.offset() % 10 == 3 and m.delivery_count() == 1 else "accept"
+
+
+def work():
+    from confluent_kafka import AcknowledgeType, ShareConsumer  # older versions lack them
+
+    mode = "implicit" if lines.IMPLICIT else "explicit"
+    with ShareConsumer({**config, "group.id": argument, "share.acknowledgement.mode": mode}) as consumer:
+        consumer.subscribe([topic])
+        for _ in lines.turns():
+            messages = list(consumer.poll(0.1))
+            for m in messages:
+                if m.error():
+                    sys.exit(str(m.error()))
+                if not lines.IMPLICIT:
+                    consumer.acknowledge(m, AcknowledgeType[outcome(m).upper()])
+            confirmed = {p.partition for p, error in consumer.commit_sync().items() if error is None}
+            for m in messages:
+                lines.show(m.partition(), m.offset(), m.timestamp()[1], m.key(), m.value(), m.headers(),
+                           "|", len(messages), m.delivery_count(), outcome(m), m.partition() in confirmed)
+
+
+{"produce": produce, "transact": transact, "copy": copy, "work": work}.get(verb, consume)()
