@@ -255,6 +255,9 @@ func queuePartitions(group string, response *kmsg.DescribeShareGroupOffsetsRespo
 func (a *Admin) queueStarts(ctx context.Context, group string) (GroupOffsets, error) {
 	request := kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
 	response, err := request.RequestWith(ctx, a.client.kgo)
+	if err != nil { // or a retry would ask a dead coordinator again
+		a.client.kgo.ForceMetadataRefresh()
+	}
 	partitions, err := queuePartitions(group, response, err)
 	starts := GroupOffsets{}
 	for _, p := range partitions {
