@@ -24,9 +24,11 @@ const (
 	budgetMiB = 256
 	// tlsKiB is what TLS may add to that for each connection (docs/limits.md#memory).
 	tlsKiB = 32
-	// calmFor and crowdedFor are how long the probe measures without and with a crowd. The broker
-	// checks for stalled clients twice during the latter.
-	calmFor, crowdedFor = 3 * time.Second, 7 * time.Second
+	// calmFor and crowdedFor are how long the probe measures without and with a crowd. The latter spans
+	// one cycle of the broker's garbage collector. Half of that would count a collection twice or not at all.
+	calmFor, crowdedFor = 3 * time.Second, 14 * time.Second
+	// strangersFor replaces crowdedFor for clients that the broker closes since they do not log in.
+	strangersFor = 7 * time.Second
 	// loginLimit is the 10 s that a broker gives for a login, and a margin.
 	loginLimit      = 12 * time.Second
 	requests        = 64 // that a client sends at once
@@ -209,7 +211,11 @@ func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, user 
 		refused = errors.Join(bad.arrive(ctx, address, o.clients, h, user), accepted(ctx, address, user))
 	})
 	came := time.Since(began)
-	there, err4 := good.measureUndisturbed(ctx, func() { bad.stay(ctx, crowdedFor, h.repeats) })
+	stay := crowdedFor
+	if h.reaches != loggedIn {
+		stay = strangersFor
+	}
+	there, err4 := good.measureUndisturbed(ctx, func() { bad.stay(ctx, stay, h.repeats) })
 	if err := errors.Join(err1, err2, err3, err4, refused); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", h.name, err)
 	}
@@ -234,7 +240,7 @@ func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, user 
 		err = errors.Join(err, fmt.Errorf("%s: the broker has grown by more than %d MiB", h.name, limit))
 	}
 	if h.reaches != loggedIn {
-		bad.stay(ctx, loginLimit-crowdedFor, h.repeats)
+		bad.stay(ctx, loginLimit-stay, h.repeats)
 		if open := bad.open(); open > 0 {
 			err = errors.Join(err, fmt.Errorf("%s: %d are still connected after %s", h.name, open, loginLimit))
 		}
