@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -206,4 +207,22 @@ func FuzzLoad(f *testing.F) {
 			t.Fatal("the state changes when it is stored again:", err)
 		}
 	})
+}
+
+func BenchmarkDelayedMemory(b *testing.B) {
+	const records = 100_000
+	heapBytes := func() float64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapAlloc)
+	}
+	for b.Loop() {
+		before, s := heapBytes(), newState(func(p *Policy) { p.Backoff = time.Hour })
+		for i := range int64(records) {
+			s.fail(Range{10 * i, 10 * i, 1}, Released, epoch.Add(time.Duration(i)*time.Millisecond))
+		}
+		b.ReportMetric((heapBytes()-before)/records, "leader-B/record")
+		b.ReportMetric(float64(len(slices.Concat(slices.Collect(maps.Values(s.Changes().Buckets))...)))/records, "stored-B/record")
+	}
 }
