@@ -213,7 +213,7 @@ func (o *topicRedriveOptions) writeNothing(w io.Writer, plan *redrive.Plan) {
 
 func (o *topicRedriveOptions) noteAudience(plan *redrive.Plan) {
 	if o.To == "" && !o.ToRetryTopic && plan.Unroutable == 0 {
-		o.app.notef("every group that reads the original topic gets %s again; with --to-retry-topic only the failed group does",
+		o.app.notef("every group that reads the original topic gets %s again; with --to-retry-topic only a failed consumer group does",
 			plural(plan.Records, "the record", "these records"))
 	}
 }
