@@ -155,6 +155,7 @@ func TestConsoleTailSaysWhatItSkips(t *testing.T) {
 			for lines.Scan() && !strings.Contains(lines.Text(), text) {
 				shown += min(strings.Count(lines.Text(), "early"), 1)
 			}
+			apitest.Must(t, lines.Err())
 			wantText(t, lines.Text(), text)
 		}
 		readUpTo("Skipped 200 offsets")
