@@ -41,6 +41,7 @@ type worker struct {
 	topic       [16]byte
 	// strays says that a request without a response may still act on the member's locks.
 	strays bool
+	former []string // its earlier ids that may still be members
 }
 
 func (l *Load) startWorker(ctx context.Context, p *partition, steady bool) {
@@ -52,7 +53,7 @@ func (w *worker) run(ctx context.Context) {
 	defer w.beats.Disconnect()
 	for w.rename(); w.Pause(ctx, w.config.Pause); w.Disconnect() {
 		if w.strays {
-			w.heartbeat(ctx, lastEpoch)
+			w.former = append(w.former, w.member)
 			w.rename()
 		}
 		if w.stayMember(ctx); w.topic == [16]byte{} {
@@ -72,12 +73,25 @@ func (w *worker) rename() {
 // stayMember sends a heartbeat if one is due. Like a real client, a worker goes on if that fails.
 func (w *worker) stayMember(ctx context.Context) {
 	if time.Now().After(w.nextBeat) {
-		w.heartbeat(ctx, w.memberEpoch)
+		if w.heartbeat(ctx); w.memberEpoch > 0 {
+			w.leaveFormer(ctx)
+		}
 	}
 }
 
-func (w *worker) heartbeat(ctx context.Context, epoch int32) {
-	req := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: Group, MemberID: w.member, MemberEpoch: epoch, SubscribedTopicNames: []string{JobTopic}}
+// leaveFormer takes the worker's earlier ids out of the group. They would otherwise fill it: every new
+// coordinator starts their sessions anew, and under faults none lasts until they time out.
+func (w *worker) leaveFormer(ctx context.Context) {
+	for ; len(w.former) > 0; w.former = w.former[1:] {
+		req := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: Group, MemberID: w.former[0], MemberEpoch: lastEpoch}
+		if _, err := w.beats.Call(ctx, coordinator, req); !rawclient.Is(err, kerr.UnknownMemberID) && !succeeded(w.beats, req, err) {
+			return
+		}
+	}
+}
+
+func (w *worker) heartbeat(ctx context.Context) {
+	req := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: Group, MemberID: w.member, MemberEpoch: w.memberEpoch, SubscribedTopicNames: []string{JobTopic}}
 	resp, err := w.beats.Call(ctx, coordinator, req)
 	if !succeeded(w.beats, req, err, kerr.UnknownMemberID, kerr.FencedMemberEpoch) {
 		w.memberEpoch, w.nextBeat = 0, time.Now().Add(w.config.Patience/4)
