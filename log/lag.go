@@ -1,7 +1,6 @@
 package log
 
 import (
-	"fmt"
 	"slices"
 	"sort"
 
@@ -91,12 +90,9 @@ func (l *Log) storedBatch(from, limit segment.Offset) (b batchAt, err error) {
 		return b, err
 	}
 	defer slice.Release()
-	frame := slice.Bytes
-	if slice.File != nil {
-		frame = make([]byte, slice.Length)
-		if _, err := slice.File.ReadAt(frame, slice.Position); err != nil {
-			return b, fmt.Errorf("read the batch at offset %d: %w", slice.First, err)
-		}
+	frame, err := slice.Load()
+	if err != nil {
+		return b, err
 	}
 	h, err := segment.DecodeHeader(frame)
 	if err != nil {

@@ -31,6 +31,19 @@ type Slice struct {
 	release func()
 }
 
+// Load returns the batches, from Bytes or from File. They stay valid after Release, and must not be
+// modified.
+func (s *Slice) Load() ([]byte, error) {
+	if s.File == nil {
+		return s.Bytes, nil
+	}
+	frames := make([]byte, s.Length)
+	if _, err := s.File.ReadAt(frames, s.Position); err != nil {
+		return nil, fmt.Errorf("read the batch at offset %d: %w", s.First, err)
+	}
+	return frames, nil
+}
+
 // Release ends the use of the slice.
 func (s *Slice) Release() {
 	if s.release != nil {

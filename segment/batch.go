@@ -253,6 +253,14 @@ func SetAppendTime(frame []byte, now int64) {
 	setMaxTimestamp(frame, now)
 }
 
+// SetRecordCount updates the count, the length and the CRC of an uncompressed frame, in place, after
+// the caller has removed records from it.
+func SetRecordCount(frame []byte, records int32) {
+	binary.BigEndian.PutUint32(frame[atLength:], uint32(len(frame)-lengthEnd))
+	binary.BigEndian.PutUint32(frame[atNumRecords:], uint32(records))
+	binary.BigEndian.PutUint32(frame[atCRC:], checksum(frame))
+}
+
 // setMaxTimestamp writes the max timestamp and recomputes the CRC.
 func setMaxTimestamp(frame []byte, max int64) {
 	binary.BigEndian.PutUint64(frame[atMaxTime:], uint64(max))

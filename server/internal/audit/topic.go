@@ -106,14 +106,7 @@ func (t *Topic) appendHere(ctx context.Context, lines [][]byte) error {
 	for i, line := range lines {
 		records[i] = segment.Record{Timestamp: now, Value: line}
 	}
-	proposal := partition.Propose(ctx, segment.Build(records, segment.BuildOptions{}), replication.Guard{})
-	select {
-	case <-proposal.Done():
-		_, err := proposal.Result()
-		return err
-	case <-ctx.Done():
-		return fmt.Errorf("no majority of the replicas of %s responds: %w", metadata.AuditTopic, ctx.Err())
-	}
+	return routing.Append(ctx, partition, segment.Build(records, segment.BuildOptions{}))
 }
 
 // serve handles transport.MethodAudit. Each broker has one call in flight at most.

@@ -100,7 +100,7 @@ func (g *Group) adopt(classic ClassicGroup) (obstacle string) {
 		g.putProgress(m)
 	}
 	g.chargePartitions(len(g.holders))
-	if recordsSize(g.records) > g.cfg.MaxWriteBytes/2 { // the rest is for the member that joins
+	if g.steps.Size() > g.cfg.MaxWriteBytes/2 { // the rest is for the member that joins
 		return "its state is too large to store in one write"
 	}
 	return ""
@@ -137,8 +137,8 @@ func (g *Group) downgrade() bool {
 	g.put(targetEpochType, "", nil)
 	g.put(epochType, "", nil)
 	g.put(classicType, "", value.AppendTo(nil))
-	if recordsSize(g.records) > g.cfg.MaxStateBytes {
-		g.records = nil
+	if g.steps.Size() > g.cfg.MaxStateBytes {
+		g.steps.Records = nil
 		return false
 	}
 	g.flush()

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
@@ -58,9 +57,8 @@ type Group struct {
 	charged int // bytes of memory, see Owner.Charge
 	stored  int // bytes of the members' records, see Config.MaxStateBytes
 
-	records  []segment.Record // of the current step; flush queues them
-	inFlight int              // writes that are not durable yet
-	closed   bool
+	steps  coordinator.Steps
+	closed bool
 }
 
 // NewGroup returns a group without members. It writes nothing before it accepts a heartbeat; then
@@ -127,29 +125,12 @@ func (g *Group) raiseEpoch() {
 	g.putEpoch()
 }
 
-// flush queues the records of the current step as one write, so that they reach the log together.
-func (g *Group) flush() {
-	records := g.records
-	if len(records) == 0 {
-		return
-	}
-	g.records = nil
-	g.inFlight++
-	g.shard.Enqueue(&coordinator.Write{
-		Applied: true, Size: recordsSize(records),
-		Records: func() []segment.Record { return records },
-		Done:    func(error) { g.inFlight-- },
-	})
-}
+func (g *Group) flush() { g.steps.Flush(g.shard.Shard) }
 
 // afterDurable calls respond once all that the group has queued is durable, or with the failure
 // that makes the shard drop its state.
 func (g *Group) afterDurable(respond func(*apierror.Error)) {
-	if g.inFlight == 0 {
-		respond(nil)
-		return
-	}
-	g.shard.AfterDurable(func(err error) {
+	g.steps.AfterDurable(g.shard.Shard, func(err error) {
 		switch {
 		case err == nil:
 			respond(nil)

@@ -66,7 +66,7 @@ func (p *profile) size() int {
 // three records, without partitions.
 func (g *Group) footprint(id string, p *profile) (memory, stored int) {
 	names := len(g.id) + len(id)
-	return memberBytes + names + p.size(), 3*(2*recordOverhead+names) + p.size() + len(p.subscription.key)
+	return memberBytes + names + p.size(), 3*(2*coordinator.RecordOverhead+names) + p.size() + len(p.subscription.key)
 }
 
 // admit checks that the group has room for a member with a profile, in place of old unless that is

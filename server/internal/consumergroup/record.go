@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 
@@ -22,9 +23,6 @@ const (
 	progressType    = 8 // ConsumerGroupCurrentMemberAssignment
 )
 
-// recordOverhead is the most bytes that a record takes around its key and value.
-const recordOverhead = 32
-
 func ofMember(kind int16) bool {
 	return kind == profileType || kind == targetType || kind == progressType
 }
@@ -39,7 +37,7 @@ func encodeKey(kind int16, group, member string) []byte {
 
 // put adds a record to the current step. A nil value is a tombstone.
 func (g *Group) put(kind int16, member string, value []byte) {
-	g.records = append(g.records, segment.Record{Timestamp: g.cfg.Now().UnixMilli(), Key: encodeKey(kind, g.id, member), Value: value})
+	g.steps.Records = append(g.steps.Records, segment.Record{Timestamp: g.cfg.Now().UnixMilli(), Key: encodeKey(kind, g.id, member), Value: value})
 }
 
 func (g *Group) putEpoch() { g.put(epochType, "", encodeEpoch(g.epoch, g.topicsHash)) }
@@ -59,16 +57,8 @@ func (g *Group) putTombstones(m *member) {
 	}
 }
 
-// recordsSize bounds the bytes of records in a batch.
-func recordsSize(records []segment.Record) (n int) {
-	for _, r := range records {
-		n += recordOverhead + len(r.Key) + len(r.Value)
-	}
-	return n
-}
-
 // epochRecordsSize bounds the bytes of the group's two records with epochs.
-func (g *Group) epochRecordsSize() int { return 2 * (2*recordOverhead + len(g.id)) }
+func (g *Group) epochRecordsSize() int { return 2 * (2*coordinator.RecordOverhead + len(g.id)) }
 
 // newValue returns the start of a value: its version.
 func newValue() []byte { return make([]byte, 2, 64) }

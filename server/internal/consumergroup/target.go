@@ -280,8 +280,8 @@ func (g *Group) storeTarget(r *run) bool {
 	for _, m := range changed {
 		g.put(targetType, m.member.id, encodeTarget(m.target))
 	}
-	if size := recordsSize(g.records) + g.epochRecordsSize(); size > g.cfg.MaxWriteBytes {
-		g.records = nil
+	if size := g.steps.Size() + g.epochRecordsSize(); size > g.cfg.MaxWriteBytes {
+		g.steps.Records = nil
 		g.owner.Warn("a group gets no assignment: it is too large to store; subscribe to fewer topics",
 			"bytes", size, "limit", g.cfg.MaxWriteBytes, "partitions", r.partitions)
 		return false

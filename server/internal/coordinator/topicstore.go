@@ -221,12 +221,9 @@ func replaySlice(l Log, from, limit segment.Offset, each func(segment.Header, se
 	if slice.Next <= from {
 		return from, fmt.Errorf("read at offset %d of %d made no progress", from, limit)
 	}
-	frames := slice.Bytes
-	if slice.File != nil {
-		frames = make([]byte, slice.Length)
-		if _, err := slice.File.ReadAt(frames, slice.Position); err != nil {
-			return from, fmt.Errorf("read segment: %w", err)
-		}
+	frames, err := slice.Load()
+	if err != nil {
+		return from, err
 	}
 	for len(frames) > 0 {
 		h, err := segment.DecodeHeader(frames)

@@ -49,9 +49,7 @@ type Group struct {
 	shard    *coordinator.Shard
 	settings Settings
 	owner    Owner
-
-	records  []segment.Record // of the current step
-	inFlight int              // writes that are not durable yet
+	steps    coordinator.Steps
 }
 
 // New returns a group that was loaded, or a new one if stored is nil. Sessions start now.
@@ -101,32 +99,15 @@ func (g *Group) Dissolve() {
 
 // AfterDurable queues the current step, and calls respond once all of the group's writes have ended.
 func (g *Group) AfterDurable(respond func(error)) {
-	if g.flush(); g.inFlight == 0 {
-		respond(nil)
-		return
-	}
-	g.shard.AfterDurable(respond)
+	g.flush()
+	g.steps.AfterDurable(g.shard, respond)
 }
 
 func (g *Group) put(key, value []byte) {
-	g.records = append(g.records, segment.Record{Timestamp: time.Now().UnixMilli(), Key: key, Value: value})
+	g.steps.Records = append(g.steps.Records, segment.Record{Timestamp: time.Now().UnixMilli(), Key: key, Value: value})
 }
 
-// flush queues the records of the current step as one write, so that they reach the log together.
-func (g *Group) flush() {
-	const recordOverhead = 32
-	records, size := g.records, 0
-	if len(records) == 0 {
-		return
-	}
-	for _, r := range records {
-		size += recordOverhead + len(r.Key) + len(r.Value)
-	}
-	g.records = nil
-	g.inFlight++
-	g.shard.Enqueue(&coordinator.Write{Applied: true, Size: size,
-		Records: func() []segment.Record { return records }, Done: func(error) { g.inFlight-- }})
-}
+func (g *Group) flush() { g.steps.Flush(g.shard) }
 
 func (g *Group) raiseEpoch() {
 	g.epoch = max(g.epoch+1, 1)

@@ -29,7 +29,7 @@ func TestWritersAreFenced(t *testing.T) {
 		t.Fatal("a copy of the last write fences its writer")
 	}
 	img := Image{}
-	for _, r := range g.records {
+	for _, r := range g.steps.Records {
 		img.Apply(r)
 	}
 	if !reflect.DeepEqual(img["g"], g.Stored) {

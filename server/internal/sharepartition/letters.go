@@ -7,12 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/sharegroup"
 	"github.com/millrace/millrace/server/internal/sharerpc"
@@ -153,14 +151,8 @@ func (m *Manager) Append(ctx context.Context, r sharerpc.Append) *apierror.Error
 	if _, err := segment.Check(r.Batch, segment.Limits{}); err != nil {
 		return apierror.FromBatch(err)
 	}
-	proposal := replica.Propose(ctx, r.Batch, replication.Guard{})
-	select {
-	case <-proposal.Done():
-		if _, err := proposal.Result(); err != nil {
-			return apierror.FromProposal(err)
-		}
-		return nil
-	case <-ctx.Done():
-		return apierror.New(kerr.RequestTimedOut, "no majority of its replicas responds")
+	if err := routing.Append(ctx, replica, r.Batch); err != nil {
+		return &apierror.Error{Code: apierror.FromProposal(err).Code, Message: err.Error()}
 	}
+	return nil
 }

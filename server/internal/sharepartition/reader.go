@@ -3,10 +3,8 @@ package sharepartition
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"math"
 	"slices"
@@ -81,12 +79,9 @@ func (r *reader) read(offset, end int64) (err error) {
 	if int64(slice.Next) <= offset {
 		return fmt.Errorf("a read at offset %d of %d made no progress", offset, end)
 	}
-	frames := slice.Bytes
-	if slice.File != nil {
-		frames = make([]byte, slice.Length)
-		if _, err := slice.File.ReadAt(frames, slice.Position); err != nil {
-			return fmt.Errorf("read segment: %w", err)
-		}
+	frames, err := slice.Load()
+	if err != nil {
+		return err
 	}
 	r.from, r.work = offset, r.work+len(frames)
 	r.batches, err = split(frames, aborted, int64(slice.Next))
@@ -146,8 +141,6 @@ func (r *reader) index(b *batch) (err error) {
 	return nil
 }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // cut returns a batch with only these records, as compaction would leave it. Otherwise a hundred workers that
 // take ten records each would all receive and decompress a thousand.
 func (r *reader) cut(b *batch, ranges []sharestate.Range, inflate bool) ([]byte, error) {
@@ -169,11 +162,8 @@ func (r *reader) cut(b *batch, ranges []sharestate.Range, inflate bool) ([]byte,
 		}
 		parts = append(parts, b.plain[b.positions[i]:b.positions[i+part.Len()]])
 	}
-	const lengthAt, crcAt, countAt = 8, 17, 57 // in a batch's header
 	frame := bytes.Join(parts, nil)
-	binary.BigEndian.PutUint32(frame[lengthAt:], uint32(len(frame)-lengthAt-4))
-	binary.BigEndian.PutUint32(frame[countAt:], uint32(count))
-	binary.BigEndian.PutUint32(frame[crcAt:], crc32.Checksum(frame[crcAt+4:], castagnoli))
+	segment.SetRecordCount(frame, count)
 	return frame, nil
 }
 
