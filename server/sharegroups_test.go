@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/sharegroup"
 	"github.com/millrace/millrace/server/internal/tags"
 )
 
@@ -199,8 +200,8 @@ func TestDeadLettersWaitForTheirTopic(t *testing.T) {
 	s.restart()
 	createTopic1(t, s.client, "dlq.jobs", 1, 1)
 	s.produce(s.client, "c")
+	s.await(tags.QueueFigures{End: 3, Waiting: 1, Archiving: 2, Problem: "does not allow them"}) // without a worker
 	s.join("a").take("c1")
-	s.await(tags.QueueFigures{End: 3, InFlight: 1, Archiving: 2, Problem: "does not allow them"})
 	s.call(apitest.EditRequest("dlq.jobs", "errors.deadletterqueue.group.enable=true"), nil)
 	s.await(tags.QueueFigures{Start: 2, End: 3, InFlight: 1, Dead: 2})
 	for i, r := range read(t, []string{s.broker.KafkaAddr()}, "dlq.jobs", 2) {
@@ -208,6 +209,31 @@ func TestDeadLettersWaitForTheirTopic(t *testing.T) {
 		if want := fmt.Sprintf("%c [{h } {topic jobs} {partition 0} {offset %d} {group q} {delivery.count %d} {message ", 'a'+i, i, i+1); !strings.HasPrefix(got, want) {
 			t.Errorf("letter %s, want %s", got, want)
 		}
+	}
+}
+
+func TestAResetKeepsUnwrittenLettersAndTheTerm(t *testing.T) {
+	s := newShareScene(t, "errors.deadletterqueue.topic.name=dlq.jobs")
+	s.produce(s.client, "abc")
+	w := s.join("a")
+	w.take("a1b1c1")
+	w.ack(0, "x<x", nil)
+	w.heartbeat(-1, nil)
+	s.broker.api.Groups().WithShareGroup(t.Context(), "q", false, func(g *sharegroup.Group) *apierror.Error {
+		p := sharegroup.Partition{Topic: s.topic}
+		deposed := sharegroup.Writer{Term: g.Snapshots()[p].Writer.Term - 1, Attempt: 9}
+		g.Reset(p, sharegroup.Origin{}, 2)
+		if _, failure := g.Open(p, deposed, sharegroup.Origin{}, 0); failure == nil {
+			t.Error("a deposed leader has opened the state")
+		}
+		return nil
+	})
+	s.await(tags.QueueFigures{End: 3, Waiting: 1, Archiving: 1})
+	createTopic1(t, s.client, "dlq.jobs", 1, 1)
+	s.call(apitest.EditRequest("dlq.jobs", "errors.deadletterqueue.group.enable=true"), nil)
+	s.await(tags.QueueFigures{Start: 2, End: 3, Waiting: 1, Dead: 1})
+	if letter := read(t, []string{s.broker.KafkaAddr()}, "dlq.jobs", 1)[0]; string(letter.Value) != "a" {
+		t.Errorf("the letter has %q", letter.Value)
 	}
 }
 

@@ -126,7 +126,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpap
 		MaxNames:       int(live.Static().Number(httpapi.MaxNamesKey)),
 		Ready:          b.ready, Stopping: b.stopping.Done(),
 		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Transactions: b.api.TransactionStats, Meters: b.meters,
-		Standings: b.api.Share().Standings,
+		ShareGroups: b.api.Share().Groups, Standings: b.api.Share().Standings,
 		Listeners: b.listeners.byLabel(),
 		TLS:       b.httpTLS(), Certificates: b.certificates.all,
 		Access:        b.httpAccess(live.Static()),

@@ -25,6 +25,18 @@ func (g *group) attachShare(stored *sharegroup.Stored) {
 	g.protocolType, g.share = sharegroup.Type, sharegroup.New(g.id, stored, g.s.Shard, g.s.c.cfg.Share, owner{g})
 }
 
+// ShareGroups is for package server. It yields each share group that this broker has loaded, with
+// its shard's lock held.
+func (c *Coordinator) ShareGroups(yield func(string, *sharegroup.Group) bool) {
+	for s := range c.runtime.All() {
+		for id, g := range s.groups {
+			if g.share != nil && !yield(id, g.share) {
+				return
+			}
+		}
+	}
+}
+
 // WithShareGroup is for package server. It calls use with the shard's lock held, and returns once all that
 // use may have seen or changed is durable.
 func (c *Coordinator) WithShareGroup(ctx context.Context, id string, create bool, use func(*sharegroup.Group) *apierror.Error) *apierror.Error {

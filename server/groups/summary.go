@@ -9,8 +9,6 @@ type Summary struct {
 	// Rebalances is the number of generations that have begun since this broker loaded the group.
 	// In a consumer group each target assignment counts as one.
 	Rebalances int64
-	// Share says that it is a share group.
-	Share bool
 }
 
 // Summaries returns a Summary of each group that this broker coordinates and has loaded, in no
@@ -18,7 +16,7 @@ type Summary struct {
 func (c *Coordinator) Summaries() (all []Summary) {
 	for s := range c.runtime.All() {
 		for _, g := range s.groups {
-			summary := Summary{g.id, g.size(), g.rebalances, g.share != nil}
+			summary := Summary{g.id, g.size(), g.rebalances}
 			if g.consumer != nil {
 				summary.Rebalances += g.consumer.Rebalances()
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,7 +15,8 @@ import (
 )
 
 const queueHelp = `A group of the TYPE share is a queue. Its records are WAITING for a worker, IN-FLIGHT at one, or
-DELAYED after a failure. DEAD counts those that were rejected or ran out of deliveries.`
+DELAYED after a failure. DEAD counts those that were rejected or ran out of deliveries. While
+some wait for their dead letter, the column ARCHIVING counts them.`
 
 // queueFlags are the flags of group config queue, each with the key that it sets.
 var queueFlags = [][2]string{
@@ -72,36 +74,49 @@ func queueOutput(g client.GroupLag, f client.QueueFigures) *client.QueueFigures 
 	return &f
 }
 
-func newQueueTable(first ...string) *table {
-	return newTable(append(first, ">WAITING", ">IN-FLIGHT", ">DELAYED", ">DEAD")...)
+// queueRow is the first cells of a row, and the figures that follow them.
+type queueRow struct {
+	first   []any
+	figures client.QueueFigures
 }
 
-func queueRow(f client.QueueFigures, first ...any) []any {
-	return append(first, grouptext.Number(f.Waiting), grouptext.Number(f.InFlight), grouptext.Number(f.Delayed), grouptext.Number(f.Dead))
+// writeQueueTable leaves out ARCHIVING, which is nearly always 0, to fit 80 columns.
+func writeQueueTable(w io.Writer, rows []queueRow, first ...string) {
+	columns := append(first, ">WAITING", ">IN-FLIGHT", ">DELAYED", ">DEAD")
+	if slices.ContainsFunc(rows, func(r queueRow) bool { return r.figures.Archiving > 0 }) {
+		columns = append(columns, ">ARCHIVING")
+	}
+	t := newTable(columns...)
+	for _, r := range rows {
+		cells, f := r.first, r.figures
+		for _, n := range []int64{f.Waiting, f.InFlight, f.Delayed, f.Dead, f.Archiving} {
+			cells = append(cells, grouptext.Number(n))
+		}
+		t.add(cells[:len(columns)]...)
+	}
+	io.WriteString(w, "\n")
+	t.write(w)
 }
 
 // writeQueues follows the table of all groups, if some are queues.
 func writeQueues(w io.Writer, groups []client.GroupLag) {
-	t, found := newQueueTable("QUEUE"), false
+	var rows []queueRow
 	for _, g := range groups {
 		if g.IsQueue() {
-			found = true
-			t.add(queueRow(g.Queue, g.Name)...)
+			rows = append(rows, queueRow{[]any{g.Name}, g.Queue})
 		}
 	}
-	if found {
-		io.WriteString(w, "\n")
-		t.write(w)
+	if len(rows) > 0 {
+		writeQueueTable(w, rows, "QUEUE")
 	}
 }
 
 func writeQueuePartitions(w io.Writer, partitions []client.PartitionLag) {
-	t := newQueueTable("TOPIC", ">PARTITION", ">START", ">LOG-END")
+	var rows []queueRow
 	for _, p := range partitions {
-		t.add(queueRow(p.Queue, p.Topic, p.Partition, grouptext.Number(p.Committed), grouptext.Number(p.End))...)
+		rows = append(rows, queueRow{[]any{p.Topic, p.Partition, grouptext.Number(p.Committed), grouptext.Number(p.End)}, p.Queue})
 	}
-	io.WriteString(w, "\n")
-	t.write(w)
+	writeQueueTable(w, rows, "TOPIC", ">PARTITION", ">START", ">LOG-END")
 }
 
 // noteQueueProblems tells each problem of a queue once, with the first partition that has it.

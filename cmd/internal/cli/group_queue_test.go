@@ -98,6 +98,7 @@ func TestQueueDeadLetters(t *testing.T) {
 	b.want("", "group config set q errors.deadletterqueue.topic.name=dlq.t", exitOK)
 	rejectOne("does not allow them")
 	b.want("", "group describe q", exitOK, `note: queue "q", topic "t" partition 0: dead letters cannot be written`)
+	b.want("", "group describe q", exitOK, "DEAD  ARCHIVING")
 	b.want("", "group config queue q --dead-letter dlq.t", exitOK)
 	b.wantExactly("consume dlq.t -n 1", "bad\n", "")
 	b.want("", "topic redrive dlq.t -y", exitOK, "redrove 1 record to topic t", "every group")

@@ -39,6 +39,13 @@ func (l *Live) ShareGroup(id string) ShareGroup {
 	return broker.share
 }
 
+// ShareLockDuration returns ShareGroup(id).LockDuration, which every response has, without parsing
+// the other keys.
+func (l *Live) ShareLockDuration(id string) time.Duration {
+	view := l.view()
+	return time.Duration(l.At(view).groupNumber(view.GroupConfigs(id), lockDurationKey)) * time.Millisecond
+}
+
 func (s *Broker) parseShareGroup(configs map[string]string) ShareGroup {
 	duration := func(name string) time.Duration { return time.Duration(s.groupNumber(configs, name)) * time.Millisecond }
 	reset, _ := parseOffsetReset(s.groupText(configs, offsetResetKey)) // it was checked when it was set

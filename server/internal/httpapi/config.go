@@ -46,6 +46,8 @@ type Config struct {
 	Cluster Cluster
 	Storage Storage
 	Groups  Groups
+	// ShareGroups is [share.Handler.Groups].
+	ShareGroups func() []groups.Summary
 	// Standings is [share.Handler.Standings].
 	Standings func(ctx context.Context, ids []string) ([]share.Standing, map[string]*apierror.Error)
 	// Transactions describes the transactional ids that are coordinated here.

@@ -2,9 +2,7 @@ package httpapi
 
 import (
 	"context"
-	"slices"
 
-	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/tags"
 )
 
@@ -19,7 +17,7 @@ type queueSum struct {
 // responded.
 func (l *groupLag) queues(s *sample) {
 	const seriesOfSum = 6
-	exported, dropped := l.broker.limitGroups(slices.DeleteFunc(l.broker.Groups.Summaries(), func(g groups.Summary) bool { return !g.Share }))
+	exported, dropped := l.broker.limitGroups(l.broker.ShareGroups())
 	if s.dropped += seriesOfSum * dropped; len(exported) == 0 {
 		return
 	}

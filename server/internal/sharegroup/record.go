@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/sharestate"
 )
 
 // The types of keys in __consumer_offsets, far above Kafka's. A key is its type, the group, and what the
@@ -54,6 +55,7 @@ func (s *state) encode() []byte {
 }
 
 func (s *state) setBucket(bucket uint16, encoded []byte) {
+	s.archiving += sharestate.CountArchiving(bucket, encoded) - sharestate.CountArchiving(bucket, s.Buckets[bucket])
 	if s.Buckets[bucket] = encoded; len(encoded) == 0 {
 		delete(s.Buckets, bucket)
 	}

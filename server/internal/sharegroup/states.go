@@ -46,8 +46,9 @@ type Snapshot struct {
 
 type state struct {
 	Snapshot
-	origin   Origin
-	sequence uint64 // of the writer's last write
+	origin    Origin
+	sequence  uint64 // of the writer's last write
+	archiving int    // records that wait for their dead letter
 }
 
 func (s *state) copy() Snapshot {
@@ -119,17 +120,10 @@ func (g *Group) Reset(p Partition, origin Origin, start int64) *apierror.Error {
 		g.state(p).origin = origin
 	}
 	s := g.state(p)
-	g.clearBuckets(p, s)
-	s.Writer = Writer{}
-	g.apply(p, s, sharestate.New(start).Changes())
+	s.Writer.Attempt = 0 // the term stays, so that a deposed leader still cannot open the state
+	g.apply(p, s, s.Reset(start))
 	g.flush() // the records of many partitions may not fit one write
 	return nil
-}
-
-func (g *Group) clearBuckets(p Partition, s *state) {
-	for bucket := range s.Buckets {
-		g.setBucket(p, s, bucket, nil)
-	}
 }
 
 // DeleteTopic removes the states of a topic, and reports whether it had any.
@@ -147,15 +141,22 @@ func (g *Group) ForgetDeletedTopics() {
 }
 
 func (g *Group) deleteStates(gone func(Partition, *state) bool) (found bool) {
+	var unwritten int
 	for p, s := range g.states {
 		if gone(p, s) {
-			g.clearBuckets(p, s)
+			unwritten += s.archiving
+			for bucket := range s.Buckets {
+				g.setBucket(p, s, bucket, nil)
+			}
 			g.put(g.stateKey(headType, p), nil)
 			g.flush()
 			g.owner.CountOffsets(-1)
 			delete(g.states, p)
 			found = true
 		}
+	}
+	if unwritten > 0 {
+		g.shard.Logger().Warn("a share group, its offsets or its topic were deleted before all dead letters were written", "group", g.id, "records", unwritten)
 	}
 	return found
 }
@@ -167,4 +168,17 @@ func (g *Group) Snapshots() map[Partition]Snapshot {
 		all[p] = s.copy()
 	}
 	return all
+}
+
+// Has reports whether a partition has a state.
+func (g *Group) Has(p Partition) bool { return g.states[p] != nil }
+
+// Archiving returns the partitions with records that wait for their dead letter.
+func (g *Group) Archiving() (partitions []Partition) {
+	for p, s := range g.states {
+		if s.archiving > 0 {
+			partitions = append(partitions, p)
+		}
+	}
+	return partitions
 }

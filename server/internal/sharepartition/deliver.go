@@ -88,6 +88,7 @@ func (p *Partition) Acquire(f Fetch) (d Delivery, failure *apierror.Error) {
 	out := &source{reader: &p.reader, fetch: f, end: demand.End}
 	p.reader.work = 0
 	d.Acquired = p.state.Acquire(demand, out, now)
+	p.reader.keep()
 	switch d.Batches = out.batches; {
 	case len(d.Acquired) > 0:
 		w.acquired, d.Last = now, p.state.HoldsLast(f.Member)

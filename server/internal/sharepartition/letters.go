@@ -1,6 +1,7 @@
 package sharepartition
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -41,46 +42,61 @@ func (p *Partition) writeLetters() {
 		if len(dead) == 0 || stored.Wait(p.ctx) != nil {
 			continue
 		}
-		written, err := p.sendLetters(dead, settings)
+		sent, err := p.sendLetters(dead, settings)
 		p.update(func(time.Time) {
 			if p.letterProblem = ""; err != nil {
 				p.letterProblem = "dead letters cannot be written: " + err.Error()
 				p.warnLimited("dead letters cannot be written; they are kept, and stop the partition for the group at share.partition.max.record.locks", "err", err)
-				return
 			}
-			p.state.Archived(written)
-			signal(p.unstored)
+			if p.state.Archived(sent.records, sent.unreadable...); p.state.Changed() {
+				signal(p.unstored)
+			}
 		})
-		if err != nil {
+		if sent.records == len(sent.unreadable) {
 			await(p, time.After(maxRetry))
 		}
 	}
 }
 
-// sendLetters appends one batch, and returns how many of the records that covers.
-func (p *Partition) sendLetters(dead []sharestate.Returned, s configs.ShareGroup) (int, error) {
-	if s.DeadLetterTopic == "" { // an operator has removed it
-		return len(dead), nil
+// covered says which of the dead records have a letter: the first so many, but for the unreadable.
+type covered struct {
+	records    int
+	unreadable []sharestate.Returned
+}
+
+// buildLetters returns the letters of one batch, and the error of the first record that it cannot read.
+func (p *Partition) buildLetters(dead []sharestate.Returned, copyRecords bool) (letters []segment.Record, c covered, firstErr error) {
+	originals := reader{log: p.reader.log, memory: p.manager.memory}
+	for size := 0; c.records < len(dead) && size < letterBytes && originals.work < maxRead; c.records++ {
+		r := dead[c.records]
+		var original []byte
+		var readErr error
+		if copyRecords {
+			original, readErr = originals.record(r.Offset)
+		}
+		letter, err := p.letter(r, original)
+		if err = cmp.Or(readErr, err); err != nil {
+			c.unreadable = append(c.unreadable, r)
+			firstErr = cmp.Or(firstErr, fmt.Errorf("read offset %d: %w; if no repair mends that, set errors.deadletterqueue.copy.record.enable=false", r.Offset, err))
+			continue
+		}
+		letters, size = append(letters, letter), size+len(original)+len(p.group)
+	}
+	return letters, c, firstErr
+}
+
+// sendLetters appends one batch. What it returns is covered also if there is an error.
+func (p *Partition) sendLetters(dead []sharestate.Returned, s configs.ShareGroup) (covered, error) {
+	if s.DeadLetterTopic == "" { // an operator has removed it, and update logs the loss
+		return covered{records: len(dead)}, nil
 	}
 	target, err := p.letterTopic(s.DeadLetterTopic)
 	if err != nil {
-		return 0, err
+		return covered{}, err
 	}
-	var letters []segment.Record
-	originals := reader{log: p.replica.Log()}
-	for size := 0; len(letters) < len(dead) && size < letterBytes && originals.work < maxRead; {
-		r := dead[len(letters)]
-		var original []byte
-		if s.CopyRecords {
-			if original, err = originals.record(r.Offset); err != nil {
-				return 0, fmt.Errorf("read offset %d: %w; if no repair mends that, set errors.deadletterqueue.copy.record.enable=false", r.Offset, err)
-			}
-		}
-		letter, err := p.letter(r, original)
-		if err != nil {
-			return 0, fmt.Errorf("decode offset %d: %w", r.Offset, err)
-		}
-		letters, size = append(letters, letter), size+len(original)+len(p.group)
+	letters, c, readErr := p.buildLetters(dead, s.CopyRecords)
+	if len(letters) == 0 {
+		return c, readErr
 	}
 	config := p.manager.Configs.Topic(target)
 	codec := config.Codec
@@ -89,9 +105,9 @@ func (p *Partition) sendLetters(dead []sharestate.Returned, s configs.ShareGroup
 	}
 	to := sharegroup.Partition{Topic: target.ID, Number: p.Number % int32(target.Announced())}
 	if failure := p.manager.Peers.Append(p.ctx, sharerpc.Append{Partition: to, Batch: segment.Build(letters, segment.BuildOptions{Codec: codec})}); failure != nil {
-		return 0, fmt.Errorf("topic %q: %w", target.Name, failure)
+		return covered{}, fmt.Errorf("topic %q: %w", target.Name, failure)
 	}
-	return len(letters), nil
+	return c, readErr
 }
 
 // letterTopic finds a dead-letter topic. No principal writes the letters, so the topic must ask for them.

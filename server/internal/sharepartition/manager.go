@@ -49,6 +49,7 @@ type Manager struct {
 	running  sync.WaitGroup
 	attempts atomic.Uint64 // see sharegroup.Writer
 	retries  atomic.Int64  // see maxRetries
+	memory   *readMemory
 	warnings logging.Limiter
 
 	mu         sync.Mutex
@@ -69,7 +70,7 @@ var (
 
 // NewManager returns a Manager, which the caller must close.
 func NewManager(c Config) *Manager {
-	m := &Manager{Config: c, partitions: map[key]*Partition{}, warnings: logging.Limiter{Period: time.Minute, Lines: 10, OncePerSubject: true}}
+	m := &Manager{Config: c, memory: newReadMemory(maxKept), partitions: map[key]*Partition{}, warnings: logging.Limiter{Period: time.Minute, Lines: 10, OncePerSubject: true}}
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
 	return m
 }
@@ -95,8 +96,31 @@ func (m *Manager) leading(id sharegroup.Partition) (*metadata.Topic, routing.Par
 	return topic, replica, leadership.Term, failure
 }
 
+// opener is what has a Partition opened.
+type opener int
+
+const (
+	bySession     opener = iota
+	bySessionless        // creates the group too
+	byResume             // creates nothing, since the state may just have been deleted
+)
+
+// Resume implements a part of [sharerpc.Handlers].
+func (m *Manager) Resume(states sharerpc.Resume) {
+	for _, s := range states {
+		_, _ = m.get(string(s.Group), s.Partition, byResume) // the coordinator asks again
+	}
+}
+
 // Get returns a group's Partition, and begins to open it if there is none. See [tags.Sessionless].
 func (m *Manager) Get(group string, id sharegroup.Partition, sessionless bool) (*Partition, *apierror.Error) {
+	if sessionless {
+		return m.get(group, id, bySessionless)
+	}
+	return m.get(group, id, bySession)
+}
+
+func (m *Manager) get(group string, id sharegroup.Partition, by opener) (*Partition, *apierror.Error) {
 	topic, replica, term, failure := m.leading(id)
 	if failure != nil {
 		return nil, failure
@@ -115,7 +139,7 @@ func (m *Manager) Get(group string, id sharegroup.Partition, sessionless bool) (
 	p := newPartition(m, k, topic, replica, term)
 	m.partitions[k] = p
 	m.running.Go(func() {
-		if p.run(sessionless); p.broken() { // otherwise every fetch would open it again, which is a write
+		if p.run(by); p.broken() { // otherwise every fetch would open it again, which is a write
 			p.warnLimited("a share group cannot read a partition", "err", p.Ended())
 			select {
 			case <-time.After(tick):

@@ -65,6 +65,7 @@ type Partition struct {
 func newPartition(m *Manager, k key, topic *metadata.Topic, replica routing.Partition, term segment.Term) *Partition {
 	p := &Partition{key: k, manager: m, topic: topic, replica: replica, term: term, workers: map[string]*worker{}, fetched: time.Now(),
 		rescheduled: make(chan struct{}, 1), unstored: make(chan struct{}, 1), dying: make(chan struct{}, 1)}
+	p.reader = reader{log: replica.Log(), memory: m.memory}
 	p.ctx, p.end = context.WithCancelCause(m.ctx)
 	return p
 }
@@ -85,11 +86,11 @@ func (p *Partition) broken() bool {
 }
 
 // run follows the log and the clock until the Partition ends.
-func (p *Partition) run(sessionless bool) {
+func (p *Partition) run(by opener) {
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	helpers.Go(func() {
-		if p.open(sessionless) {
+		if p.open(by) {
 			helpers.Go(p.writeLetters)
 			p.store()
 		}
@@ -113,6 +114,7 @@ func (p *Partition) run(sessionless bool) {
 		case <-p.ctx.Done():
 			p.mu.Lock()
 			defer p.mu.Unlock()
+			p.reader.drop()
 			p.manager.retries.Add(-int64(p.retries))
 			for _, w := range p.waiters {
 				signal(w)
@@ -139,7 +141,7 @@ func (p *Partition) maintain() time.Duration {
 		}
 		maps.DeleteFunc(p.workers, func(_ string, w *worker) bool { return now.Sub(w.fetched) > maxIdle })
 		if now.Sub(p.reader.used) > tick {
-			p.reader.batches = nil
+			p.reader.drop()
 		}
 		p.limitRetries()
 		p.wakeAt = p.state.NextEvent(now, now.Add(tick))
@@ -195,7 +197,8 @@ func (p *Partition) follow(now time.Time) {
 	if view := p.manager.Router.View(); view != p.view {
 		s, before := p.manager.Configs.ShareGroup(p.group), p.settings
 		if p.view, p.settings = view, s; s != before {
-			p.reader = reader{log: p.replica.Log(), committed: s.ReadCommitted}
+			p.reader.drop()
+			p.reader.committed = s.ReadCommitted
 			p.state.Policy = sharestate.Policy{LockDuration: s.LockDuration, DeliveryLimit: s.DeliveryLimit, MaxLocks: s.MaxLocks,
 				MaxReturned: s.MaxDelayed, Backoff: s.Backoff, MaxBackoff: s.MaxBackoff, DeadLetters: s.DeadLetterTopic != ""}
 			p.state.ClampDelays(now)

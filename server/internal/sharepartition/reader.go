@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"time"
 
@@ -24,9 +23,12 @@ const readAhead = 256 << 10
 // reader keeps the batches of its last read, since many workers take their records from the same one.
 type reader struct {
 	log       routing.Log
+	memory    *readMemory
+	kept      int64 // its part of memory.kept
 	committed bool
 	from      int64 // batches has all records from this offset on, up to its last
 	batches   []batch
+	size      int // of that read, which stays in memory as a whole
 	used      time.Time
 	work      int // bytes read and inflated; the caller resets it
 }
@@ -83,7 +85,7 @@ func (r *reader) read(offset, end int64) (err error) {
 	if err != nil {
 		return err
 	}
-	r.from, r.work = offset, r.work+len(frames)
+	r.from, r.size, r.work = offset, len(frames), r.work+len(frames)
 	r.batches, err = split(frames, aborted, int64(slice.Next))
 	return err
 }
@@ -120,7 +122,7 @@ func (r *reader) index(b *batch) (err error) {
 	}
 	plain := b.frame
 	if b.header.Attributes.Codec() != segment.CodecNone {
-		if plain, err = segment.Inflate(plain, math.MaxInt32); err != nil { // Produce has bounded it
+		if plain, err = r.memory.inflate(plain); err != nil {
 			return err
 		}
 		r.work += len(plain)

@@ -1,7 +1,6 @@
 package sharepartition
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -27,9 +26,10 @@ type Ticket struct {
 	confirmed <-chan struct{}
 }
 
-var errUnconfirmed = apierror.New(kerr.RequestTimedOut, "the group's coordinator has not responded in time; acknowledgments may still take effect")
+var errUnconfirmed = apierror.New(kerr.RequestTimedOut, "the group's coordinator has not confirmed the acknowledgment, which may still take effect")
 
-// Wait returns nil once the coordinator has confirmed.
+// Wait returns nil once the coordinator has confirmed. Otherwise the outcome is unknown, also if the
+// Partition has ended: its last write may be stored. Any other code would pass for a rejection.
 func (t Ticket) Wait(ctx context.Context) *apierror.Error {
 	if t.partition == nil {
 		return nil
@@ -43,7 +43,7 @@ func (t Ticket) Wait(ctx context.Context) *apierror.Error {
 	case <-t.confirmed:
 		return nil
 	default:
-		return cmp.Or(t.partition.Ended(), errUnconfirmed)
+		return errUnconfirmed
 	}
 }
 
@@ -87,18 +87,21 @@ func (p *Partition) retry(call func() *apierror.Error) bool {
 }
 
 // open loads the state from the coordinator, which fences all earlier writers.
-func (p *Partition) open(sessionless bool) bool {
-	start, err := p.firstOffset(sessionless)
+func (p *Partition) open(by opener) bool {
+	start, err := p.firstOffset(by == bySessionless)
 	if err != nil {
 		p.end(apierror.FromRead(err))
 		return false
 	}
 	request := sharerpc.Open{State: sharerpc.State{Group: []byte(p.group), Partition: p.Partition},
-		Origin: sharegroup.OriginOf(p.topic), Start: start, Create: sessionless}
+		Origin: sharegroup.OriginOf(p.topic), Start: start, Create: by == bySessionless, Existing: by == byResume}
 	var stored sharestate.Stored
 	if !p.retry(func() (failure *apierror.Error) {
 		request.Writer = sharegroup.Writer{Term: p.term, Attempt: p.manager.attempts.Add(1)}
 		stored, failure = p.manager.Peers.Open(p.ctx, request)
+		if by == byResume && fenced(failure) {
+			return ErrDropped
+		}
 		return failure
 	}) {
 		return false
@@ -159,7 +162,7 @@ func (p *Partition) store() {
 			}
 			p.mu.Unlock()
 			failure := p.manager.Peers.Write(p.ctx, request)
-			if failure != nil && (failure.Code == kerr.FencedStateEpoch.Code || failure.Code == kerr.GroupIDNotFound.Code) {
+			if fenced(failure) {
 				return ErrDropped
 			}
 			return failure
@@ -173,4 +176,9 @@ func (p *Partition) store() {
 		p.verified, p.storeProblem = time.Now(), ""
 		p.mu.Unlock()
 	}
+}
+
+// fenced reports whether the coordinator has no state that this Partition may write.
+func fenced(failure *apierror.Error) bool {
+	return failure != nil && (failure.Code == kerr.FencedStateEpoch.Code || failure.Code == kerr.GroupIDNotFound.Code)
 }

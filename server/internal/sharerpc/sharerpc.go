@@ -1,6 +1,6 @@
 // Package sharerpc carries the calls between brokers that share groups need. A partition's leader opens and
 // writes its state at the group's coordinator, and sends dead letters to their leader. The coordinator asks
-// the leaders for figures.
+// the leaders for figures, and has them resume dead letters.
 //
 // A [Client] calls its own [Handlers] directly where the other broker is this one, and never retries. The
 // caller must use it only at [metadata.ShareGroupsLevel].
@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -39,6 +40,7 @@ const (
 	opWrite
 	opFigures
 	opAppend
+	opResume
 )
 
 // State names the state of a group for a partition, and its writer.
@@ -55,7 +57,12 @@ type Open struct {
 	Start  int64             `json:"start"`
 	// Create says to create the group if there is none.
 	Create bool `json:"create"`
+	// Existing says to create no state, and to fail with FENCED_STATE_EPOCH if there is none.
+	Existing bool `json:"existing,omitempty"`
 }
+
+// Resume names states with dead letters that are not written yet.
+type Resume []State
 
 // Write is a call of [sharegroup.Group.Write].
 type Write struct {
@@ -84,6 +91,7 @@ type Handlers interface {
 	// Figures returns an element for each state, which is nil if this broker does not lead its partition.
 	Figures(context.Context, []State) []*Figures
 	Append(context.Context, Append) *apierror.Error
+	Resume(Resume)
 }
 
 type response struct {
@@ -121,6 +129,20 @@ func (c *Client) Write(ctx context.Context, r Write) *apierror.Error {
 func (c *Client) Append(ctx context.Context, r Append) *apierror.Error {
 	_, failure := c.call(ctx, c.leader(r.Partition), opAppend, &r)
 	return failure
+}
+
+// Resume calls all leaders at once. It reports no failure, since the coordinator repeats it.
+func (c *Client) Resume(ctx context.Context, states Resume) {
+	byLeader := map[metadata.NodeID]Resume{}
+	for _, s := range states {
+		node := c.leader(s.Partition)
+		byLeader[node] = append(byLeader[node], s)
+	}
+	var calls sync.WaitGroup
+	for node, request := range byLeader {
+		calls.Go(func() { _, _ = c.call(ctx, node, opResume, &request) })
+	}
+	calls.Wait()
 }
 
 // Figures asks all leaders at once, and returns an element for each state: nil without a response in time.
@@ -205,6 +227,8 @@ func (c *Client) handle(ctx context.Context, request any) (got response, failure
 		failure = c.local.Write(ctx, *r)
 	case *[]State:
 		got.Figures = c.local.Figures(ctx, *r)
+	case *Resume:
+		c.local.Resume(*r)
 	case *Append:
 		failure = c.local.Append(ctx, *r)
 	}
@@ -239,6 +263,8 @@ func decode(body []byte) (request any) {
 		request = new(Write)
 	case opFigures:
 		request = new([]State)
+	case opResume:
+		request = new(Resume)
 	case opAppend:
 		request = new(Append)
 	}

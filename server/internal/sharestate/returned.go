@@ -27,6 +27,8 @@ type Returned struct {
 	Cause      Cause
 }
 
+func (r Returned) dead() bool { return r.Cause >= Rejected }
+
 // bucketOf spreads returned records over 1,024 buckets, so that a change rewrites few of them. Neighbors
 // tend to change together, and share one. Stored states depend on this function.
 func bucketOf(offset int64) uint16 { return uint16(uint64(offset>>6) * 0x9e3779b97f4a7c15 >> 54) }
@@ -40,7 +42,7 @@ func (s *State) find(offset int64) (bucket uint16, index int, found bool) {
 func (s *State) add(r Returned) {
 	b, i, _ := s.find(r.Offset)
 	s.buckets[b], s.dirty[b], s.changed = slices.Insert(s.buckets[b], i, r), true, true
-	if r.Cause >= Rejected {
+	if r.dead() {
 		s.archiving = append(s.archiving, r)
 	} else {
 		heap.Push(&s.waiting, dueOffset{r.due, r.Offset})
@@ -110,12 +112,16 @@ func (s *State) Archiving(n int) []Returned {
 	return slices.Clone(s.archiving[:min(n, len(s.archiving))])
 }
 
-// Archived says that the first n records of Archiving have their dead letters.
-func (s *State) Archived(n int) {
+// Archived says that the first n records of Archiving have their dead letters, except for some.
+// Those go to the end, so that they hold up no others.
+func (s *State) Archived(n int, except ...Returned) {
 	for _, r := range s.archiving[:n] {
-		s.remove(r.Offset)
+		if !slices.Contains(except, r) {
+			s.remove(r.Offset)
+			s.dead++
+		}
 	}
-	s.archiving, s.dead = slices.Delete(s.archiving, 0, n), s.dead+int64(n)
+	s.archiving = append(slices.Delete(s.archiving, 0, n), except...)
 }
 
 func (s *State) hasDue(now time.Time) bool {

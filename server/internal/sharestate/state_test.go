@@ -103,6 +103,33 @@ func TestUnwrittenLettersStopThePartition(t *testing.T) {
 	wantAcquired(t, s, 0, 500, "[{100 102 1}]")
 }
 
+func wantStoredFigures(t *testing.T, stored Stored, now time.Time, logStart, end int64) {
+	t.Helper()
+	loaded, _ := Load(stored)
+	loaded.Trim(logStart)
+	if got, err := stored.Figures(now, logStart, end); err != nil || got != loaded.Figures(now, end) {
+		t.Fatalf("got %+v, %v; want %+v", got, err, loaded.Figures(now, end))
+	}
+}
+
+func TestCorruptStatesFailUntilAReset(t *testing.T) {
+	for name, numbers := range map[string][2][]int64{
+		"later version":       {{2, 9, 0}, {}},
+		"cut off":             {{1, 9, 0, 1, 0}, {}},
+		"locked beyond next":  {{1, 9, 0, 9, 1, 1}, {}},
+		"locked twice":        {{1, 9, 0, 1, 2, 1, 0, 0, 1}, {}},
+		"locked and returned": {{1, 9, 0, 1, 2, 1}, {2, 0, 1, 0}},
+		"returned twice":      {{1, 9, 0}, {2, 0, 1, 3, 0, 0, 1, 3}},
+		"never delivered":     {{1, 9, 0}, {9, 0, 1, 0}},
+	} {
+		stored := Stored{appendNumbers(nil, numbers[0]...), map[uint16][]byte{0: appendNumbers(nil, numbers[1]...)}}
+		_, before := Load(stored)
+		if _, after := Load(stored.Reset(5)); before != ErrCorrupt || after != nil {
+			t.Errorf("%s: %v, and then %v", name, before, after)
+		}
+	}
+}
+
 func TestTrimAndTruncate(t *testing.T) {
 	s := newState(func(*Policy) {})
 	wantAcquired(t, s, 0, 30, "[{0 29 1}]")
@@ -168,6 +195,7 @@ func TestRandomWorkers(t *testing.T) {
 				if s, err = Load(stored); err != nil {
 					t.Fatal(seed, err)
 				}
+				wantStoredFigures(t, stored, now, random.Int64N(s.next+9), end)
 				s.Policy, holders = p, map[int64]string{}
 			default:
 				for _, o := range slices.Sorted(maps.Keys(holders)) {
@@ -202,6 +230,7 @@ func FuzzLoad(f *testing.F) {
 		if err != nil {
 			return
 		}
+		wantStoredFigures(t, Stored{head, map[uint16][]byte{0: bucket}}, epoch, 4, 50)
 		s.dirty[0] = true
 		if again, err := Load(s.Changes()); err != nil || again.Figures(epoch, 0) != s.Figures(epoch, 0) {
 			t.Fatal("the state changes when it is stored again:", err)

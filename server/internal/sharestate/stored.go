@@ -6,10 +6,13 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sort"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"github.com/millrace/millrace/segment/planted"
+	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // Stored is a state, or a change of one, as the coordinator keeps it. All numbers are zigzag varints, and
@@ -76,41 +79,128 @@ func appendNumbers(b []byte, numbers ...int64) []byte {
 	return b
 }
 
-// Load decodes a state. Records that were locked can be delivered at once, and that delivery does not count.
-func Load(stored Stored) (*State, error) {
-	head := kbin.Reader{Src: stored.Head}
-	version, s := head.Varlong(), New(head.Varlong())
-	if s.dead = head.Varlong(); !head.Ok() || version != storedVersion || s.next < 0 {
-		return nil, ErrCorrupt
-	}
-	valid := func(offset, deliveries int64) bool {
-		_, _, twice := s.find(offset)
-		return offset >= 0 && offset < s.next && !twice && deliveries >= 0 && deliveries < math.MaxInt16
-	}
-	for b, encoded := range stored.Buckets {
-		var offset, due int64
-		for in := (kbin.Reader{Src: encoded}); len(in.Src) > 0; {
-			offset, due = offset+in.Varlong(), due+in.Varlong()
-			deliveries, cause := in.Varlong(), in.Varlong()
-			if !in.Ok() || !valid(offset, deliveries) || bucketOf(offset) != b || uint64(cause) > uint64(Exhausted) {
-				return nil, ErrCorrupt
-			}
-			s.add(Returned{offset, due, int16(deliveries), Cause(cause)})
+// decodeBucket visits the records of a bucket, and reports false if it is corrupt.
+func decodeBucket(bucket uint16, encoded []byte, visit func(Returned)) bool {
+	var offset, due, least int64
+	for in := (kbin.Reader{Src: encoded}); len(in.Src) > 0; least = offset + 1 {
+		offset, due = offset+in.Varlong(), due+in.Varlong()
+		deliveries, cause := uint64(in.Varlong()), uint64(in.Varlong())
+		if !in.Ok() || offset < least || offset == math.MaxInt64 || bucketOf(offset) != bucket || deliveries >= math.MaxInt16 || cause > uint64(Exhausted) {
+			return false
 		}
+		visit(Returned{offset, due, int16(deliveries), Cause(cause)})
+	}
+	return true
+}
+
+// CountArchiving counts the records of a stored bucket that wait for their dead letter.
+func CountArchiving(bucket uint16, encoded []byte) (n int) {
+	decodeBucket(bucket, encoded, func(r Returned) {
+		if r.dead() {
+			n++
+		}
+	})
+	return n
+}
+
+// head is a decoded Stored.Head.
+type head struct {
+	next, dead int64
+	locked     []Range // by offset
+}
+
+func decodeHead(encoded []byte) (h head, ok bool) {
+	in := kbin.Reader{Src: encoded}
+	version := in.Varlong()
+	h.next, h.dead = in.Varlong(), in.Varlong()
+	for last, room := int64(-1), int64(maxStoredLocks); len(in.Src) > 0; {
+		first, more, deliveries := last+in.Varlong(), in.Varlong(), in.Varlong()
+		if first <= last || more < 0 || more >= min(room, h.next-first) || deliveries < 1 || deliveries > math.MaxInt16 {
+			return h, false
+		}
+		last, room = first+more, room-more-1
+		h.locked = append(h.locked, Range{first, last, int16(deliveries)})
+	}
+	return h, in.Ok() && version == storedVersion && h.next >= 0
+}
+
+// allows reports whether the record at an offset can have returned.
+func (h head) allows(offset int64) bool {
+	i := sort.Search(len(h.locked), func(i int) bool { return h.locked[i].Last >= offset })
+	return offset < h.next && (i == len(h.locked) || offset < h.locked[i].First)
+}
+
+// decode returns the head, and visits the returned records in no order.
+func (s Stored) decode(visit func(Returned)) (head, error) {
+	h, ok := decodeHead(s.Head)
+	for bucket, encoded := range s.Buckets {
+		intact := decodeBucket(bucket, encoded, func(r Returned) {
+			ok = ok && h.allows(r.Offset)
+			visit(r)
+		})
+		ok = ok && intact
+	}
+	if !ok {
+		return head{}, ErrCorrupt
+	}
+	return h, nil
+}
+
+// Load decodes a state. Records that were locked can be delivered at once, and that delivery does
+// not count.
+func Load(stored Stored) (*State, error) {
+	s := New(0)
+	h, err := stored.decode(s.add)
+	if err != nil {
+		return nil, err
 	}
 	slices.SortFunc(s.archiving, func(a, b Returned) int { return cmp.Compare(a.Offset, b.Offset) })
-	s.changed, s.dirty = false, map[uint16]bool{}
-	for last, locked := int64(-1), 0; len(head.Src) > 0; {
-		first, more, deliveries := last+head.Varlong(), head.Varlong(), head.Varlong()
-		if last = first + more; !head.Ok() || last < first {
-			return nil, ErrCorrupt
-		}
-		for offset := first; offset <= last; offset++ {
-			if locked++; locked > maxStoredLocks || !valid(offset, deliveries-1) {
-				return nil, ErrCorrupt
-			}
-			s.undeliver(Range{offset, offset, int16(deliveries)})
-		}
+	s.next, s.dead, s.changed, s.dirty = h.next, h.dead, false, map[uint16]bool{}
+	for _, r := range h.locked {
+		s.undeliver(r)
 	}
 	return s, nil
+}
+
+// Figures returns what Load, Trim and State.Figures would, without the memory for the records.
+func (s Stored) Figures(now time.Time, logStart, end int64) (tags.QueueFigures, error) {
+	f, millis := tags.QueueFigures{Start: math.MaxInt64, End: end}, now.UnixMilli()
+	h, err := s.decode(func(r Returned) {
+		switch {
+		case r.dead():
+			f.Archiving++
+		case r.Offset < logStart:
+			return
+		case r.due > millis:
+			f.Delayed++
+		default:
+			f.Waiting++
+		}
+		f.Start = min(f.Start, r.Offset)
+	})
+	if err != nil {
+		return tags.QueueFigures{}, err
+	}
+	for _, r := range append(h.locked, Range{First: h.next, Last: end - 1}) {
+		if r.First = max(r.First, logStart); r.First <= r.Last {
+			f.Start, f.Waiting = min(f.Start, r.First), f.Waiting+r.Last-r.First+1
+		}
+	}
+	f.Start, f.Dead = max(min(f.Start, h.next), logStart), h.dead
+	return f, nil
+}
+
+// Reset returns the change after which the state begins anew at an offset. A dead record before that
+// is not delivered again, so it keeps waiting for its letter.
+func (s Stored) Reset(start int64) Stored {
+	next := New(start)
+	for bucket, encoded := range s.Buckets {
+		next.dirty[bucket] = true
+		decodeBucket(bucket, encoded, func(r Returned) { // a reset also mends a corrupt state
+			if r.dead() && r.Offset < start {
+				next.add(r)
+			}
+		})
+	}
+	return next.Changes()
 }

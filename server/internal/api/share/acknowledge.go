@@ -105,9 +105,6 @@ func (r *request) acknowledge(ctx context.Context, renews bool) {
 		if p.ticket != (sharepartition.Ticket{}) {
 			p.ackFailure = p.ticket.Wait(ctx)
 			p.stored = p.ackFailure == nil
-			if !p.stored && r.sessionless { // any other code would pass for a rejection
-				p.ackFailure = apierror.New(kerr.RequestTimedOut, "the group's coordinator has not confirmed the acknowledgment")
-			}
 		}
 	}
 }
@@ -159,7 +156,7 @@ func decodeAcks(batches []ackBatch, renews bool) (acks []sharestate.Ack, _ *apie
 }
 
 func (r *request) lockMillis() int32 {
-	return int32(r.deps.Configs.ShareGroup(r.group).LockDuration.Milliseconds())
+	return int32(r.deps.Configs.ShareLockDuration(r.group).Milliseconds())
 }
 
 // Acknowledge serves ShareAcknowledge.

@@ -82,17 +82,13 @@ func (f *poll) serve(ctx context.Context) (*kmsg.ShareFetchResponse, error) {
 		return &kmsg.ShareFetchResponse{ErrorCode: failure.Code, ErrorMessage: failure.Text()}, nil
 	}
 	f.acknowledge(ctx, body.IsRenewAck)
-	switch {
-	case f.session != nil && body.ShareSessionEpoch == closeEpoch:
+	if f.session != nil && body.ShareSessionEpoch == closeEpoch {
 		f.sessions.close(f.member, f.session)
-	case body.MaxRecords > 0 && !f.client.Usage.Exceeded(quota.FetchedBytes):
-		f.open(ctx, fetched)
+	} else if f.open(ctx, fetched); body.MaxRecords > 0 && !f.client.Usage.Exceeded(quota.FetchedBytes) {
 		if err := f.deliver(ctx, wait); err != nil {
 			return nil, err
 		}
 		f.delayFailure(ctx, wait)
-	default:
-		f.open(ctx, fetched)
 	}
 	if size := int64(len(f.parts)) * partBytes; !f.memory.TryAdd(size) && f.bytes == 0 {
 		if err := f.memory.ReservePaced(ctx, size); err != nil {

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/sharegroup"
 	"github.com/millrace/millrace/server/internal/sharerpc"
-	"github.com/millrace/millrace/server/internal/sharestate"
 	"github.com/millrace/millrace/server/internal/tags"
 )
 
@@ -38,17 +40,14 @@ func (h *Handler) Standings(ctx context.Context, ids []string) (all []Standing, 
 	defer cancel()
 	view := h.deps.Router.View()
 	failures = map[string]*apierror.Error{}
-	for _, id := range ids {
-		var snapshots map[sharegroup.Partition]sharegroup.Snapshot
-		if failure := h.deps.Groups.WithShareGroup(ctx, id, false, func(g *sharegroup.Group) *apierror.Error {
-			snapshots = g.Snapshots()
-			return nil
-		}); failure != nil {
-			failures[id] = failure
+	for i, g := range h.snapshots(ctx, ids) {
+		id := ids[i]
+		if g.failure != nil {
+			failures[id] = g.failure
 			continue
 		}
 		first := len(all)
-		for p, snapshot := range snapshots {
+		for p, snapshot := range g.states {
 			if topic, exists := view.Topic(p.Topic); exists {
 				all = append(all, Standing{Group: id, Topic: topic, Partition: p.Number, snapshot: snapshot})
 			}
@@ -73,14 +72,40 @@ func (s *Standing) fill(leader *sharerpc.Figures) {
 		s.QueueFigures = leader.QueueFigures
 		return
 	}
-	state, err := sharestate.Load(s.snapshot.Stored)
-	if s.Corrupt = err != nil; s.Corrupt {
-		s.Current = false
-		return
-	}
 	leader = cmp.Or(leader, &sharerpc.Figures{})
-	state.Trim(leader.Start)
-	if s.QueueFigures = state.Figures(time.Now(), leader.End); s.Archiving > 0 {
-		s.Problem = "dead letters are not written until the queue is read again; start a worker"
+	var err error
+	if s.QueueFigures, err = s.snapshot.Figures(time.Now(), leader.Start, leader.End); err != nil {
+		s.Corrupt, s.Current = true, false
 	}
+}
+
+type groupSnapshot struct {
+	states  map[sharegroup.Partition]sharegroup.Snapshot
+	failure *apierror.Error
+}
+
+// snapshots copies the groups' states concurrently, since each copy waits for the writes in flight.
+func (h *Handler) snapshots(ctx context.Context, ids []string) []groupSnapshot {
+	all := make([]groupSnapshot, len(ids))
+	var copying errgroup.Group
+	copying.SetLimit(256)
+	for i, id := range ids {
+		copying.Go(func() error {
+			all[i].failure = h.deps.Groups.WithShareGroup(ctx, id, false, func(g *sharegroup.Group) *apierror.Error {
+				all[i].states = g.Snapshots()
+				return nil
+			})
+			return nil
+		})
+	}
+	_ = copying.Wait() // the failures are in all
+	return all
+}
+
+// Groups returns the share groups that this broker coordinates, in no order.
+func (h *Handler) Groups() (all []groups.Summary) {
+	for id, g := range h.deps.Groups.ShareGroups {
+		all = append(all, groups.Summary{ID: id, Members: g.Len()})
+	}
+	return all
 }

@@ -4,8 +4,10 @@ package share
 
 import (
 	"context"
+	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -37,6 +39,8 @@ type Handler struct {
 	rpc        *sharerpc.Client
 	partitions *sharepartition.Manager
 	sessions   sessions
+	stop       context.CancelFunc
+	resuming   sync.WaitGroup
 }
 
 // New returns a Handler, which the caller must close.
@@ -48,11 +52,33 @@ func New(d Deps) *Handler {
 		byConnection: map[context.Context]int{}, leave: h.leave}
 	calls.Manager = h.partitions
 	h.rpc.Serve()
+	ctx, stop := context.WithCancel(context.Background())
+	h.stop = stop
+	h.resuming.Go(func() { h.resumeLetters(ctx) })
 	return h
 }
 
 // Close drops all locks.
-func (h *Handler) Close() { h.partitions.Close() }
+func (h *Handler) Close() {
+	h.stop()
+	h.resuming.Wait()
+	h.partitions.Close()
+}
+
+// resumeLetters has the leaders open the states with dead letters to write. A new leader would
+// otherwise learn of them only at a fetch, which a queue without workers never sends.
+func (h *Handler) resumeLetters(ctx context.Context) {
+	const interval = 3 * time.Second
+	for pause(ctx, interval); ctx.Err() == nil; pause(ctx, interval) {
+		var states sharerpc.Resume
+		for id, g := range h.deps.Groups.ShareGroups {
+			for _, p := range g.Archiving() {
+				states = append(states, sharerpc.State{Group: []byte(id), Partition: p})
+			}
+		}
+		h.rpc.Resume(ctx, states)
+	}
+}
 
 // GroupSettings connects the coordinator's share groups to the broker.
 func GroupSettings(live *configs.Live, view func() *metadata.View) sharegroup.Settings {
@@ -78,6 +104,9 @@ type peerCalls struct {
 
 func (c *peerCalls) Open(ctx context.Context, r sharerpc.Open) (stored sharestate.Stored, failure *apierror.Error) {
 	failure = c.groups.WithShareGroup(ctx, string(r.Group), r.Create, func(g *sharegroup.Group) (failure *apierror.Error) {
+		if r.Existing && !g.Has(r.Partition) {
+			return apierror.New(kerr.FencedStateEpoch, "")
+		}
 		stored, failure = g.Open(r.Partition, r.Writer, r.Origin, r.Start)
 		return failure
 	})
