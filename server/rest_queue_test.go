@@ -102,7 +102,9 @@ func TestHTTPQueueJudgesEachReceipt(t *testing.T) {
 		c.acknowledge("release", first[3:4], 200)
 		c.want("GET", queueOfT, "", 200, `{"waiting":1,"in_flight":1,"delayed":0,"archiving":0,"dead":1,`)
 
-		c.want("POST", queueOfT+"/receive?max=0", "", 400, "1 to 1000")
+		if body, _ := c.want("POST", queueOfT+"/receive?max=0", "", 400, "1 to 1000"); strings.Contains(body, "outcome") {
+			t.Errorf("a failed receive claims an outcome: %s", body)
+		}
 		c.want("POST", queueOfT+"/receive", "max=2", 400, "no body")
 		c.with("Sec-Fetch-Site: cross-site").want("POST", queueOfT+"/receive", "", 403)
 		c.want("GET", queueOfT+"/receive", "", 405)

@@ -19,27 +19,28 @@ const Prefix = "/api/v1/"
 // call is a request to the API.
 type call struct {
 	*web.Call
-	query url.Values
+	query     url.Values
+	noOutcome bool // of its route
 }
 
 // New returns the API.
 func New(server *web.Server) http.Handler {
 	mux, methods := http.NewServeMux(), map[string][]string{}
-	handle := func(pattern string, serve func(*call) error) {
-		mux.Handle(pattern, server.Handler(web.Program, func(c *web.Call) error { return serve(&call{Call: c}) },
-			func(c *web.Call, p *web.Problem) { (&call{Call: c}).fail(p, nil) }))
+	handle := func(pattern string, noOutcome bool, serve func(*call) error) {
+		mux.Handle(pattern, server.Handler(web.Program, func(c *web.Call) error { return serve(&call{Call: c, noOutcome: noOutcome}) },
+			func(c *web.Call, p *web.Problem) { (&call{Call: c, noOutcome: noOutcome}).fail(p, nil) }))
 	}
 	for _, row := range routes() {
 		methods[row.path] = append(methods[row.path], row.method)
-		handle(row.method+" "+Prefix+row.path, row.serve)
+		handle(row.method+" "+Prefix+row.path, row.noOutcome, row.serve)
 	}
 	for path, allowed := range methods {
-		handle(Prefix+path, func(c *call) error {
+		handle(Prefix+path, false, func(c *call) error {
 			c.W.Header().Set("Allow", strings.Join(allowed, ", "))
 			return web.Errorf(http.StatusMethodNotAllowed, "this route takes %s", strings.Join(allowed, " and "))
 		})
 	}
-	handle(Prefix, func(c *call) error {
+	handle(Prefix, false, func(c *call) error {
 		return web.Errorf(http.StatusNotFound, "there is no route %.100q", c.R.URL.Path).
 			WithHint("records are at " + Prefix + "topics/NAME/records; " + Prefix + "openapi.json lists all routes")
 	})
@@ -53,7 +54,7 @@ func (c *call) follows() bool {
 
 // fail responds with a problem, and with the result of each record if some were sent.
 func (c *call) fail(p *web.Problem, results *batchResult) {
-	if c.R.Method == http.MethodPost && !strings.HasSuffix(c.R.Pattern, "/receive") {
+	if c.R.Method == http.MethodPost && !c.noOutcome {
 		p.Outcome = cmp.Or(p.Outcome, web.NotWritten)
 	}
 	if p.Status == http.StatusNotFound && p.Code == kerr.UnknownTopicOrPartition.Message {

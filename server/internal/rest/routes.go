@@ -21,6 +21,8 @@ type route struct {
 	takes, gives map[string]string
 	headers      map[string]string // of a success, with their meanings
 	handle       func(*call) error
+	// noOutcome marks a POST whose failure cannot promise that nothing has changed.
+	noOutcome bool
 }
 
 // parameter is a parameter of the query.
@@ -67,7 +69,7 @@ func routes() []route {
 			takes:   names{anyType: "Bytes", eventType: "CloudEvent", eventBatchType: "CloudEvents"}, gives: names{asJSON: "Written"}},
 		{method: http.MethodGet, path: queuePath, id: "describeQueue", handle: getQueue,
 			summary: "Count what is waiting, in flight, delayed and dead for a share group.", gives: names{asJSON: "Queue"}},
-		{method: http.MethodPost, path: queuePath + "/receive", id: "receiveRecords", handle: postReceive, parameters: receiveParameters,
+		{method: http.MethodPost, path: queuePath + "/receive", id: "receiveRecords", handle: postReceive, parameters: receiveParameters, noOutcome: true,
 			summary: "Lock records for this caller. The first receive creates the share group.", gives: names{ndjson: "Delivery"}},
 		acknowledgeRoute("accept", sharestate.Accept, "Finish records."),
 		acknowledgeRoute("release", sharestate.Release, "Give records back for another delivery."),
