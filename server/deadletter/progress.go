@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// HeaderPrefix begins the names of the headers that a dead letter adds to its record.
+const HeaderPrefix = "__dlq.errors."
+
 // Group is the group that keeps the progress of a dead-letter topic.
 func Group(topic string) string { return "millrace-redrive." + topic }
 

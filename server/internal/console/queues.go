@@ -9,13 +9,12 @@ import (
 
 	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/gateway"
 	"github.com/millrace/millrace/server/internal/history"
 )
 
 // A queue is a share group.
-
-const letterTopicKey = "errors.deadletterqueue.topic.name"
 
 // figures returns what is waiting, in flight, delayed and dead.
 func figures(l history.Lag) (waiting, inFlight, delayed, dead cell) {
@@ -134,7 +133,7 @@ func (p *page) addQueueSettings(g *group) error {
 	t.Note = "Change them with: millrace group config set"
 	for _, o := range options("share.record.lock.duration.ms", "A lock lasts", "share.delivery.count.limit", "Deliveries at most",
 		"millrace.share.redelivery.backoff.ms", "First retry after", "millrace.share.redelivery.backoff.max.ms", "The delay doubles up to",
-		letterTopicKey, "Dead-letter topic", "errors.deadletterqueue.copy.record.enable", "Letters copy their records") {
+		configs.LetterTopicKey, "Dead-letter topic", "errors.deadletterqueue.copy.record.enable", "Letters copy their records") {
 		value := cell{Text: cmp.Or(values[o.Value], "None: dead records are only counted")}
 		if millis, err := strconv.ParseFloat(value.Text, 64); err == nil && strings.HasSuffix(o.Value, ".ms") {
 			value.Text = span(millis / 1000)
@@ -142,9 +141,9 @@ func (p *page) addQueueSettings(g *group) error {
 		t.add(o.Text, value, o.Value)
 	}
 	p.add(t)
-	name := values[letterTopicKey]
+	name := values[configs.LetterTopicKey]
 	if _, exists := p.view.TopicNamed(name); exists && p.may(onTopic(acl.Describe, name)) {
-		own := to("records", "topic", name, "in", "filter", "q", fmt.Sprintf("headers[%q] == %q", letterPrefix+"group", g.ID))
+		own := to("records", "topic", name, "in", "filter", "q", fmt.Sprintf("headers[%q] == %q", deadletter.HeaderPrefix+"group", g.ID))
 		p.Buttons = slices.Insert(p.Buttons, 0, p.button("Dead letters", own, "", onTopic(acl.Read, name)),
 			p.button("Redrive", to("redrive", "id", g.ID), "", onGroup(acl.Read, deadletter.Group(name))))
 	}

@@ -17,16 +17,13 @@ import (
 
 	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/gateway"
 	"github.com/millrace/millrace/server/internal/web"
 )
 
-const (
-	// letterPrefix begins the headers of a dead letter.
-	letterPrefix = "__dlq.errors."
-	// One redrive ends at so many letters or bytes, or after reading for so long.
-	redriveLetters, redriveBytes, redriveTime = 5000, 8 << 20, 8 * time.Second
-)
+// One redrive ends at so many letters or bytes, or after reading for so long.
+const redriveLetters, redriveBytes, redriveTime = 5000, 8 << 20, 8 * time.Second
 
 var errRedriveFull = errors.New("the redrive is full")
 
@@ -73,9 +70,9 @@ func redriveQueue(p *page) (*change, error) {
 	if err != nil {
 		return nil, err
 	}
-	name := settings[letterTopicKey]
+	name := settings[configs.LetterTopicKey]
 	if name == "" {
-		return nil, web.Invalid("the group has no dead-letter topic").WithHint("set " + letterTopicKey + " on it")
+		return nil, web.Invalid("the group has no dead-letter topic").WithHint("set " + configs.LetterTopicKey + " on it")
 	}
 	topic, err := p.Open(acl.Read, name)
 	if err := cmp.Or(err, p.require(onGroup(acl.Read, deadletter.Group(name)))); err != nil {
@@ -225,7 +222,7 @@ func (r *redrive) Record(letter *kgo.Record) error {
 func openLetter(letter *kgo.Record) (*kgo.Record, map[string]string) {
 	record, about := &kgo.Record{Partition: gateway.AnyPartition, Key: bytes.Clone(letter.Key), Value: bytes.Clone(letter.Value)}, map[string]string{}
 	for _, h := range slices.Backward(letter.Headers) {
-		name, added := strings.CutPrefix(h.Key, letterPrefix)
+		name, added := strings.CutPrefix(h.Key, deadletter.HeaderPrefix)
 		if _, seen := about[name]; added && !seen {
 			about[name] = string(h.Value)
 		} else {
