@@ -73,7 +73,9 @@ func percentiles(buckets string) (queries []query) {
 	return queries
 }
 
-func rows() []row { return []row{clusterRow(), topicsRow(), lagRow(), storageRow(), runtimeRow()} }
+func rows() []row {
+	return []row{clusterRow(), topicsRow(), lagRow(), queuesRow(), storageRow(), runtimeRow()}
+}
 
 func clusterRow() row {
 	return row{"Cluster", []panel{
@@ -119,6 +121,18 @@ func lagRow() row {
 		newPanel("Members and rebalances", number, "Rebalances are those of the last five minutes.",
 			top(sumBy("group", "millrace_consumer_group_members"+ofGroups)).suffixed("members"),
 			top(sumBy("group", "increase(millrace_consumer_group_rebalances_total"+ofGroups+"[5m]) > 0")).suffixed("rebalances")),
+	}}
+}
+
+func queuesRow() row {
+	byQueue := func(expr string) query {
+		return top(query{"max by (group, topic) (" + expr + ")", "{{group}} {{topic}}"})
+	}
+	return row{title: "Queues", graphs: []panel{
+		newPanel("Unfinished records", number, "Waiting, in flight, delayed, or archiving until their dead letters are written.",
+			top(query{"max by (group, topic, state) (millrace_share_group_records" + ofLags + ")", "{{group}} {{topic}} {{state}}"})),
+		newPanel("Dead records", perSecond, "Rejected, or out of deliveries.", byQueue(rate("millrace_share_group_dead_records_total"+ofLags))),
+		newPanel("Partitions with a problem", number, `"millrace group describe" names the problem.`, byQueue("millrace_share_group_problem_partitions"+ofLags)),
 	}}
 }
 

@@ -177,6 +177,17 @@ groups:
           summary: The share group {{ $labels.group }} cannot write {{ $value }} dead letters of {{ $labels.topic }}.
           description: They are kept, and stop their partition once they take all its locks. See "millrace group describe".
 
+      # While letters wait, the alert above reports the problem.
+      - alert: MillraceQueueHasProblem
+        expr: |-
+          max by (job, group, topic) (millrace_share_group_problem_partitions{[[.Job]]}) > 0
+            unless max by (job, group, topic) (min_over_time(millrace_share_group_records{[[.Job]], state="archiving"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The share group {{ $labels.group }} has a problem in {{ $value }} partitions of {{ $labels.topic }}.
+          description: It cannot store its state, or has too many delayed records. See "millrace group describe".
+
       # A coordinator aborts a transaction after transaction.max.timeout.ms, by default 15 minutes.
       - alert: MillraceTransactionHanging
         expr: millrace_partition_oldest_transaction_age_seconds{[[.Job]]} > 900
