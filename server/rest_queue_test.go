@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/apitest"
@@ -185,6 +186,7 @@ func TestConsoleRedrivesEachLetterOnce(t *testing.T) {
 		c.acknowledge("reject", receipts[:2], 200)
 		c.awaitPage("/ui/", "Dead letters cannot be written")
 		c.want("GET", "/ui/groups", "", 200, "Problem", "2 to be written")
+		brokers := admin.KgoTransport(s.client)
 		admin := kadm.NewClient(s.client)
 		_, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, "dlq.t")
 		apitest.Must(t, err)
@@ -197,6 +199,11 @@ func TestConsoleRedrivesEachLetterOnce(t *testing.T) {
 		c.want("POST", "topics/dlq.t/records?header=__dlq.errors.group:other&header=__dlq.errors.topic:t", "v", 200)
 		c.acknowledge("reject", receipts[2:], 200)
 		c.awaitPage(queueOfT, `"dead":3`)
+		lock, err := deadletter.Acquire(t.Context(), brokers, "dlq.t", time.Minute)
+		apitest.Must(t, err)
+		c.want("POST", redrive, form, 409, "under way")
+		c.wantValues("partition=2&from=3", "")
+		lock.Release()
 		var clicks sync.WaitGroup
 		for range 3 {
 			clicks.Go(func() { c.want("POST", redrive, form, 200) })

@@ -1,4 +1,5 @@
-// Package deadletter remembers which records of a dead-letter topic have been redriven.
+// Package deadletter remembers which records of a dead-letter topic have been redriven, and lets
+// one redrive of it run at a time.
 //
 // The command line and the broker share it, as they do package recordtext. It is not for programs.
 package deadletter

@@ -249,7 +249,9 @@ func (o *topicRedriveOptions) unroutable(plan *redrive.Plan) error {
 func (o *topicRedriveOptions) explain(err error) error {
 	var lost *redrive.UnroutableError
 	switch {
-	case errors.Is(err, redrive.ErrConcurrent):
+	case errors.Is(err, redrive.ErrConcurrent), errors.Is(err, deadletter.ErrLockLost):
+		return advise(err, "run this command again for what is left")
+	case errors.Is(err, deadletter.ErrLocked):
 		return advise(err, "wait for it to end, and run this command again")
 	case errors.Is(err, redrive.ErrTooManySelections):
 		return advise(err, "redrive the rest without --failed-group, --grep and --filter, or use a shorter filter")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
@@ -170,6 +171,39 @@ func TestInterruptedRedriveGoesOn(t *testing.T) {
 		t.Errorf("then %+v, %v", out, err)
 	}
 	expectValues(t, "resumed", values.String())
+}
+
+func TestRedriveExcludesOthersUntilItIsRemoved(t *testing.T) {
+	dlq := newDeadLetters(t, "alone")
+	must(t, deadLetter("alone", 0, "g", "a")+deadLetter("alone", 0, "g", "b"), "produce", dlq, "-f", "json")
+	var c *client.Client
+	meanwhile := func() { // the first has read the progress, and written nothing yet
+		run(t, "", "topic", "redrive", dlq, "-y").expect(t, exitError, "under way", "wait for it")
+		groups, err := c.Admin().Kadm().DescribeGroups(t.Context(), deadletter.Group(dlq))
+		if err != nil {
+			t.Fatal(err)
+		}
+		instance := *groups[deadletter.Group(dlq)].Members[0].InstanceID
+		if _, err := c.Admin().Kadm().LeaveGroup(t.Context(), kadm.LeaveGroup(deadletter.Group(dlq)).InstanceIDs(instance)); err != nil {
+			t.Fatal(err)
+		}
+		must(t, "", "topic", "redrive", dlq, "-y")
+	}
+	c, err := client.Open(t.Context(), []string{brokerAddress}, client.WithKgo(kgo.RecordPartitioner(inputPartitioner{}), kgo.WithHooks(onBuffered(meanwhile))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	job, err := redrive.Open(t.Context(), c, redrive.Options{Topic: dlq, Limit: 1, Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var tally redrive.Tally
+	if err := job.Send(t.Context(), &tally); !errors.Is(err, deadletter.ErrLockLost) || tally.Repeats != 1 {
+		t.Fatalf("%d repeats: %v", tally.Repeats, err)
+	}
+	must(t, "", "topic", "redrive", dlq, "-y") // it would send b if the first had stored its progress
+	expectValues(t, "alone", "aba")
 }
 
 // onBuffered is called when a client takes a record to produce.

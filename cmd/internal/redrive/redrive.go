@@ -13,8 +13,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/server/deadletter"
 )
@@ -41,8 +39,10 @@ type Options struct {
 type Job struct {
 	Options
 	client     *client.Client
+	topicID    [16]byte
 	partitions []partition
-	stored     map[int32]kadm.Offset // what the group had when this job last looked or committed
+	stored     map[int32]deadletter.Offset // what the group had at Open
+	lock       *deadletter.Lock            // held during Send
 	targets    map[string]target
 }
 
@@ -58,7 +58,11 @@ type partition struct {
 func Open(ctx context.Context, c *client.Client, o Options) (*Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	j := &Job{Options: o, client: c, targets: map[string]target{}}
+	topics, err := c.Admin().Kadm().ListTopicsWithInternal(ctx, o.Topic)
+	if err = cmp.Or(err, topics.Error()); err != nil {
+		return nil, client.Typed(err)
+	}
+	j := &Job{Options: o, client: c, topicID: topics[o.Topic].ID, targets: map[string]target{}}
 	starts, err := c.Offsets(ctx, o.Topic, client.Start())
 	if err != nil {
 		return nil, err

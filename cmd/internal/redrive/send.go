@@ -8,10 +8,10 @@ import (
 	"math"
 	"sync/atomic"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/deadletter"
 )
 
@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	// ErrConcurrent stops a job that finds another one at work on its topic.
+	// ErrConcurrent stops a job whose plan another one has made out of date.
 	ErrConcurrent = errors.New("another redrive of this topic has sent records meanwhile")
 	// ErrTooManySelections stops a job, before it sends anything, that could not store its progress.
 	ErrTooManySelections = errors.New("the selections of this run and of earlier ones do not fit into offset.metadata.max.bytes")
@@ -47,6 +47,15 @@ func (j *Job) Send(ctx context.Context, tally *Tally) error {
 	if err != nil {
 		return err
 	}
+	if j.lock, err = deadletter.Acquire(ctx, admin.KgoTransport(j.client.Kgo()), j.Topic, j.Timeout); err != nil {
+		return j.typed(err)
+	}
+	defer j.lock.Release()
+	if stored, err := j.fetch(ctx); err != nil {
+		return err
+	} else if !maps.Equal(stored, j.stored) {
+		return ErrConcurrent
+	}
 	if err := j.begin(ctx); err != nil {
 		return err
 	}
@@ -68,12 +77,9 @@ func (j *Job) Send(ctx context.Context, tally *Tally) error {
 // begin commits where each partition starts, with metadata as long as it can get. So a group that
 // takes no such commit stops the job before it has sent anything.
 func (j *Job) begin(ctx context.Context) error {
-	offsets := map[int32]kadm.Offset{}
+	offsets := map[int32]deadletter.Offset{}
 	for _, p := range j.partitions {
-		offsets[p.number] = kadm.Offset{At: p.progress.Offset, Metadata: p.progress.Padded(j.Selection, p.end)}
-	}
-	if err := j.checkAlone(ctx); err != nil {
-		return err
+		offsets[p.number] = deadletter.Offset{At: p.progress.Offset, Metadata: p.progress.Padded(j.Selection, p.end)}
 	}
 	return j.commit(ctx, offsets)
 }
@@ -122,8 +128,8 @@ func (s *sender) visit(ctx context.Context, r *client.Record, taken bool) error 
 func (s *sender) flush(ctx context.Context, until int64) error {
 	batch, offsets := s.batch, s.offsets
 	s.batch, s.offsets, s.bytes = nil, nil, 0
-	if err := s.checkAlone(ctx); err != nil {
-		return err
+	if err := s.lock.Check(ctx); err != nil {
+		return s.typed(err)
 	}
 	ctx = context.WithoutCancel(ctx)
 	limited, cancel := context.WithTimeout(ctx, s.Timeout)
@@ -145,7 +151,7 @@ func (s *sender) flush(ctx context.Context, until int64) error {
 	}
 	s.tally.Sent.Add(int64(acknowledged))
 	next := s.partition.progress.After(s.Selection, until, s.left)
-	commitErr := s.commit(ctx, map[int32]kadm.Offset{s.partition.number: {At: next.Offset, Metadata: next.Metadata()}})
+	commitErr := s.commit(ctx, map[int32]deadletter.Offset{s.partition.number: {At: next.Offset, Metadata: next.Metadata()}})
 	if commitErr != nil {
 		whole = 0
 	}
@@ -153,8 +159,16 @@ func (s *sender) flush(ctx context.Context, until int64) error {
 	return errors.Join(err, commitErr)
 }
 
+// typed is client.Typed for an error of the lock. That keeps only the code, so this names the group.
+func (j *Job) typed(err error) error {
+	if typed := client.Typed(err); typed != err {
+		return fmt.Errorf("keep the progress in group %q: %w", deadletter.Group(j.Topic), typed)
+	}
+	return err
+}
+
 // fetch returns the group's committed offsets in the topic.
-func (j *Job) fetch(ctx context.Context) (map[int32]kadm.Offset, error) {
+func (j *Job) fetch(ctx context.Context) (map[int32]deadletter.Offset, error) {
 	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
 	defer cancel()
 	fetched, err := j.client.Admin().Kadm().FetchOffsets(ctx, deadletter.Group(j.Topic))
@@ -164,39 +178,19 @@ func (j *Job) fetch(ctx context.Context) (map[int32]kadm.Offset, error) {
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, fmt.Errorf("read the progress in group %q: %w", deadletter.Group(j.Topic), client.Typed(err))
 	}
-	stored := map[int32]kadm.Offset{}
+	stored := map[int32]deadletter.Offset{}
 	for number, o := range fetched[j.Topic] {
 		if o.At >= 0 {
-			stored[number] = kadm.Offset{At: o.At, Metadata: o.Metadata}
+			stored[number] = deadletter.Offset{At: o.At, Metadata: o.Metadata}
 		}
 	}
 	return stored, nil
 }
 
-// checkAlone fails if someone else has committed since the job last did. It is no lock: two jobs
-// that write at the same moment may both send a batch.
-func (j *Job) checkAlone(ctx context.Context) error {
-	stored, err := j.fetch(ctx)
-	if err == nil && !maps.Equal(stored, j.stored) {
-		return ErrConcurrent
-	}
-	return err
-}
-
-func (j *Job) commit(ctx context.Context, offsets map[int32]kadm.Offset) error {
-	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
-	defer cancel()
-	var request kadm.Offsets
-	for number, o := range offsets {
-		request.Add(kadm.Offset{Topic: j.Topic, Partition: number, At: o.At, LeaderEpoch: -1, Metadata: o.Metadata})
-	}
-	err := j.client.Admin().Kadm().CommitAllOffsets(ctx, deadletter.Group(j.Topic), request)
-	switch {
-	case errors.Is(err, kerr.OffsetMetadataTooLarge):
+func (j *Job) commit(ctx context.Context, offsets map[int32]deadletter.Offset) error {
+	err := j.lock.Commit(ctx, j.topicID, offsets)
+	if errors.Is(err, kerr.OffsetMetadataTooLarge) {
 		return ErrTooManySelections
-	case err != nil:
-		return fmt.Errorf("store the progress in group %q: %w", deadletter.Group(j.Topic), client.Typed(err))
 	}
-	maps.Copy(j.stored, offsets)
-	return nil
+	return j.typed(err)
 }

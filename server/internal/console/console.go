@@ -46,7 +46,8 @@ type Console struct {
 	config  Config
 	mover   mover
 	samples samples
-	// redriving lets one redrive send at a time, so that a double click sends nothing twice.
+	// redriving lets one redrive hold letters in memory at a time. It also has the second of a
+	// double click wait for the first, whose lock would reject it.
 	redriving chan struct{}
 }
 

@@ -35,8 +35,8 @@ type redrive struct {
 	// previewed is where the preview has ended in each partition. It is nil in the preview itself,
 	// which keeps no records.
 	previewed map[int32]int64
+	lock      *deadletter.Lock // nil in the preview
 
-	stored       map[gateway.TopicPartition]gateway.Committed
 	partitions   map[int32]*letterPartition
 	targets      map[string]*redriveTarget
 	count, bytes int
@@ -136,9 +136,10 @@ func (r *redrive) preview() (blocks []any) {
 
 // begin finds what is left to read. It reads the progress before the ends, so that no other redrive
 // can have taken it beyond them.
-func (r *redrive) begin() (_ *gateway.Cursor, err error) {
+func (r *redrive) begin() (*gateway.Cursor, error) {
 	p, name := r.page, r.topic.Name()
-	if r.stored, err = p.client().Committed(p.ctx, deadletter.Group(name)); err != nil {
+	committed, err := p.client().Committed(p.ctx, deadletter.Group(name))
+	if err != nil {
 		return nil, err
 	}
 	whole, err := r.topic.Seek(p.ctx, nil, gateway.Start, &gateway.End)
@@ -148,7 +149,7 @@ func (r *redrive) begin() (_ *gateway.Cursor, err error) {
 	r.partitions, r.targets = map[int32]*letterPartition{}, map[string]*redriveTarget{}
 	from, ends := whole.Offsets(), whole.Following().Offsets()
 	for number, end := range ends {
-		stored, at := r.stored[gateway.TopicPartition{Topic: name, Partition: number}], &letterPartition{until: end, left: end, offsets: map[*kgo.Record]int64{}}
+		stored, at := committed[gateway.TopicPartition{Topic: name, Partition: number}], &letterPartition{until: end, left: end, offsets: map[*kgo.Record]int64{}}
 		if at.progress, err = deadletter.ParseProgress(stored.Offset, stored.Metadata); err != nil || stored.Offset > end {
 			return nil, web.Errorf(http.StatusConflict, "the offsets of group %q are not the progress of a redrive", deadletter.Group(name)).WithHint("delete that group to send all letters again")
 		}
@@ -267,6 +268,14 @@ func (r *redrive) apply() error {
 	case <-p.ctx.Done():
 		return p.ctx.Err()
 	}
+	var err error
+	r.lock, err = deadletter.Acquire(p.ctx, p.client(), r.topic.Name(), pageTimeout)
+	if errors.Is(err, deadletter.ErrLocked) {
+		return web.Errorf(http.StatusConflict, "nothing was sent, since %v", err).WithHint("wait for it to end, and open the redrive again")
+	} else if err != nil {
+		return err
+	}
+	defer r.lock.Release()
 	if err := r.read(); err != nil {
 		return err
 	}
@@ -278,11 +287,7 @@ func (r *redrive) apply() error {
 	}
 	// A browser that leaves must not come between the records and their progress.
 	ctx := context.WithoutCancel(p.ctx)
-	if now, err := p.client().Committed(ctx, deadletter.Group(r.topic.Name())); err != nil {
-		return err
-	} else if !maps.Equal(now, r.stored) {
-		return web.Errorf(http.StatusConflict, "another redrive of this topic is under way, so nothing was sent")
-	}
+	// This commit also shows that the lock is still held.
 	if err := r.commit(ctx, func(at *letterPartition) (int64, string) {
 		return at.progress.Offset, at.progress.Padded(r.selection, at.until)
 	}); err != nil {
@@ -314,11 +319,10 @@ func (r *redrive) send(ctx context.Context) (err error) {
 }
 
 func (r *redrive) commit(ctx context.Context, progress func(*letterPartition) (offset int64, metadata string)) error {
-	var all []gateway.Committed
+	offsets := map[int32]deadletter.Offset{}
 	for number, at := range r.partitions {
-		c := gateway.Committed{TopicPartition: gateway.TopicPartition{Topic: r.topic.Name(), Partition: number}}
-		c.Offset, c.Metadata = progress(at)
-		all = append(all, c)
+		offset, metadata := progress(at)
+		offsets[number] = deadletter.Offset{At: offset, Metadata: metadata}
 	}
-	return r.page.client().Commit(ctx, deadletter.Group(r.topic.Name()), gateway.NoMember, all)
+	return r.lock.Commit(ctx, r.topic.Metadata().ID, offsets)
 }
