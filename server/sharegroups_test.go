@@ -237,6 +237,21 @@ func TestAResetKeepsUnwrittenLettersAndTheTerm(t *testing.T) {
 	}
 }
 
+func TestMaxBytesBoundsTheDecodedRecordsOfASessionlessFetch(t *testing.T) {
+	s := newShareScene(t)
+	s.call(apitest.EditRequest("jobs", "millrace.fetch.inflate=never"), nil)
+	for range 3 {
+		apitest.Must(t, s.client.ProduceSync(t.Context(), &kgo.Record{Value: make([]byte, 600<<10)}).FirstErr())
+	}
+	request := &kmsg.ShareFetchRequest{Version: 2, GroupID: new("q"), MemberID: new("a"), MaxWaitMillis: 60_000, MaxBytes: 1 << 20, MaxRecords: 3,
+		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: s.topic, Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1)}}}
+	request.UnknownTags.Set(tags.Sessionless, nil)
+	p := s.join("a").conn.Request(t, request).(*kmsg.ShareFetchResponse).Topics[0].Partitions[0]
+	if len(p.Records) < 600<<10 || len(p.AcquiredRecords) != 1 || p.AcquiredRecords[0].LastOffset != 0 {
+		t.Errorf("%d bytes for %+v", len(p.Records), p.AcquiredRecords)
+	}
+}
+
 func TestShareReadCommitted(t *testing.T) {
 	s := newShareScene(t, "share.isolation.level=read_committed")
 	w, producer := s.join("a"), apitest.NewClient(t, []string{s.broker.KafkaAddr()}, kgo.TransactionalID("t"))

@@ -128,30 +128,22 @@ func (t *Topic) receive(ctx context.Context, f *fetch, request *kmsg.FetchReques
 // trim cuts off the batches beyond decodedBytes, and estimates the memory of the rest by their headers.
 func trim(partitions []kmsg.FetchResponseTopicPartition) (memory int64) {
 	for i := range partitions {
-		p := &partitions[i]
-		p.RecordBatches, memory = trimBatches(p.RecordBatches, memory, decodedBytes, func(frame []byte, codec segment.Codec) int64 {
-			return cmp.Or(segment.StatedSize(frame, codec), decodedBytes)
-		})
+		batches, at := partitions[i].RecordBatches, 0
+		for at < len(batches) && memory < decodedBytes {
+			h, err := segment.DecodeHeader(batches[at:])
+			if err != nil { // decodePart reports it, or decodes a batch that is larger than any stored one
+				memory, at = memory+2*int64(len(batches)-at), len(batches)
+				break
+			}
+			memory += int64(h.FrameSize()) + int64(h.NumRecords)*RecordOverhead
+			if codec := h.Attributes.Codec(); codec != segment.CodecNone { // with millrace.fetch.inflate=never
+				memory += cmp.Or(segment.StatedSize(batches[at:], codec), decodedBytes)
+			}
+			at = min(at+h.FrameSize(), len(batches))
+		}
+		partitions[i].RecordBatches = batches[:at]
 	}
 	return memory
-}
-
-// trimBatches adds what batches take when decoded to memory, and cuts them off once that is enough.
-func trimBatches(batches []byte, memory, enough int64, inflated func([]byte, segment.Codec) int64) ([]byte, int64) {
-	at := 0
-	for at < len(batches) && memory < enough {
-		h, err := segment.DecodeHeader(batches[at:])
-		if err != nil { // decoding reports it, unless the batch is only larger than any stored one
-			return batches, memory + 2*int64(len(batches)-at)
-		}
-		end := min(at+h.FrameSize(), len(batches))
-		memory += int64(h.FrameSize()) + int64(h.NumRecords)*RecordOverhead
-		if codec := h.Attributes.Codec(); codec != segment.CodecNone { // with millrace.fetch.inflate=never
-			memory += inflated(batches[at:end], codec)
-		}
-		at = end
-	}
-	return batches[:at], memory
 }
 
 func (t *Topic) decodePart(ctx context.Context, part *fetchPart, p *kmsg.FetchResponseTopicPartition) *Error {

@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/relay"
 	"github.com/millrace/millrace/server/internal/sharegroup"
 	"github.com/millrace/millrace/server/internal/sharestate"
@@ -78,7 +77,7 @@ func (q *Queue) Receive(ctx context.Context, limit int32, wait time.Duration, ch
 			if err := cmp.Or(context.Cause(ctx), check()); err != nil {
 				return err
 			}
-			if failure = cmp.Or(r.ask(ctx, nodes[i], byLeader[nodes[i]]), failure); len(r.locked)+len(r.surplus) > 0 {
+			if failure = cmp.Or(r.ask(ctx, nodes[i], byLeader[nodes[i]]), failure); len(r.locked) > 0 {
 				return r.finish(ctx, deliver)
 			}
 			if r.hold(0); failure != nil && !failure.Code.Retriable {
@@ -126,8 +125,6 @@ type receive struct {
 	limit  int32
 	memory int64
 	locked []Delivery
-	// surplus is locked too, but was not decoded.
-	surplus []Receipt
 	// unusable says why what is locked cannot be delivered.
 	unusable error
 }
@@ -205,7 +202,7 @@ func (r *receive) ask(ctx context.Context, node metadata.NodeID, partitions []km
 	sent := time.Now()
 	got, err := r.topic.request(context.WithoutCancel(ctx), node, r.request(partitions, r.limit), maxResponse) // to learn what to release
 	if errors.Is(err, relay.ErrTooLarge) {
-		return recordsTooLarge()
+		return errorf(kerr.RecordListTooLarge, "the records have more than %d MiB: receive fewer, or use a Kafka client", maxResponse>>20)
 	} else if err != nil {
 		return unreachable(first, err)
 	}
@@ -216,71 +213,32 @@ func (r *receive) ask(ctx context.Context, node metadata.NodeID, partitions []km
 	return r.take(ctx, response, sent.Add(time.Duration(response.AcquisitionLockTimeoutMillis)*time.Millisecond))
 }
 
-func recordsTooLarge() *Error {
-	return errorf(kerr.RecordListTooLarge, "the records have more than %d MiB: receive fewer, or use a Kafka client", maxResponse>>20)
-}
-
-// take notes what a response has locked, and returns the failure of one of its partitions. It takes
-// memory for the records before it decodes them, and decodes no batch after the first maxResponse
-// bytes. That is more than a Reader's share, since the surplus loses a delivery.
+// take notes what a response has locked, and returns the failure of one of its partitions.
 func (r *receive) take(ctx context.Context, response *kmsg.ShareFetchResponse, until time.Time) (failure *Error) {
-	var partitions []kmsg.ShareFetchResponseTopicPartition
+	var memory int64
 	for _, t := range response.Topics {
-		partitions = append(partitions, t.Partitions...)
-	}
-	kept, memory := make([][]byte, len(partitions)), int64(0)
-	for i, p := range partitions {
-		kept[i], memory = trimBatches(p.Records, memory, maxResponse, r.measure)
-	}
-	if r.reserve(ctx, memory, until); r.unusable != nil {
-		clear(kept)
-	}
-	for i, p := range partitions {
-		failure = cmp.Or(failure, partitionError(p.Partition, p.ErrorCode, p.ErrorMessage))
-		decoded, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Topic: r.topic.Name(), Partition: p.Partition},
-			&kmsg.FetchResponseTopicPartition{Partition: p.Partition, RecordBatches: kept[i]}, decompressor, nil)
-		records := map[int64]*kgo.Record{}
-		for _, record := range decoded.Records {
-			records[record.Offset], memory = record, memory+int64(HeaderOverhead*len(record.Headers))
-		}
-		for _, a := range p.AcquiredRecords {
-			for offset := a.FirstOffset; offset <= a.LastOffset; offset++ {
-				receipt := Receipt{r.member, p.Partition, offset}
-				if records[offset] != nil {
-					r.locked = append(r.locked, Delivery{records[offset], receipt, a.DeliveryCount, until})
-					continue
-				}
-				r.surplus = append(r.surplus, receipt)
-				if decoded.Err != nil || len(kept[i]) == len(p.Records) {
-					r.unusable = errorf(kerr.UnknownServerError, "offset %d of partition %d cannot be decoded: %v", offset, p.Partition, decoded.Err)
+		for _, p := range t.Partitions {
+			failure = cmp.Or(failure, partitionError(p.Partition, p.ErrorCode, p.ErrorMessage))
+			decoded, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Topic: r.topic.Name(), Partition: p.Partition},
+				&kmsg.FetchResponseTopicPartition{Partition: p.Partition, RecordBatches: p.Records}, decompressor, nil)
+			records := map[int64]*kgo.Record{}
+			for _, record := range decoded.Records {
+				records[record.Offset], memory = record, memory+int64(Memory(record))
+			}
+			for _, a := range p.AcquiredRecords {
+				for offset := a.FirstOffset; offset <= a.LastOffset; offset++ {
+					if records[offset] == nil {
+						r.unusable = errorf(kerr.UnknownServerError, "offset %d of partition %d cannot be decoded: %v", offset, p.Partition, decoded.Err)
+					}
+					r.locked = append(r.locked, Delivery{records[offset], Receipt{r.member, p.Partition, offset}, a.DeliveryCount, until})
 				}
 			}
 		}
 	}
-	r.reserve(ctx, memory, until) // only decoding tells how many headers there are
-	return failure
-}
-
-// measure returns the inflated size of a batch, and keeps nothing. Most codecs state none, and a
-// Reader's guess would make a surplus of small batches. The slots bound how many are inflated.
-func (r *receive) measure(frame []byte, _ segment.Codec) int64 {
-	plain, err := segment.Inflate(frame, maxResponse)
-	switch {
-	case err == nil:
-		return int64(len(plain))
-	case errors.Is(err, segment.ErrInflatedTooLarge):
-		r.unusable = recordsTooLarge()
-	default:
-		r.unusable = errorf(kerr.UnknownServerError, "a batch of topic %q cannot be decoded: %v", r.topic.Name(), err)
-	}
-	return maxResponse
-}
-
-// reserve waits for memory for half of the time that the locks have left.
-func (r *receive) reserve(ctx context.Context, memory int64, until time.Time) {
-	if r.unusable == nil && !r.hold(memory) && !r.await(ctx, memory, time.Until(until)/2) {
+	if !r.hold(memory) && !r.await(ctx, memory, time.Until(until)/2) {
 		r.unusable = errorf(kerr.BrokerNotAvailable, "the queue is not available: %v", errNoReadMemory)
 	}
+	return failure
 }
 
 func (r *receive) finish(ctx context.Context, deliver func([]Delivery) error) error {
@@ -289,12 +247,12 @@ func (r *receive) finish(ctx context.Context, deliver func([]Delivery) error) er
 		err = deliver(r.locked)
 	}
 	if err != nil {
+		var receipts []Receipt
 		for _, d := range r.locked {
-			r.surplus = append(r.surplus, d.Receipt)
+			receipts = append(receipts, d.Receipt)
 		}
-	}
-	if r.locked = nil; len(r.surplus) > 0 {
-		r.Acknowledge(ctx, r.surplus, sharestate.Release) // if that fails, the locks time out
+		r.locked = nil
+		r.Acknowledge(ctx, receipts, sharestate.Release) // if that fails, the locks time out
 	}
 	return err
 }

@@ -40,7 +40,7 @@ type Fetch struct {
 	Exact   bool
 	// HoldsLast is sharestate.Demand.HoldsLast.
 	HoldsLast bool
-	// Inflate says that the client may lack a codec.
+	// Inflate asks for batches without compression.
 	Inflate bool
 	// Fits reports whether the response has room for a batch of that size, and counts it if so.
 	Fits func(bytes int) bool

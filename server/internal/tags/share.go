@@ -3,7 +3,8 @@ package tags
 const (
 	// Sessionless in a ShareFetch or ShareAcknowledge request asks for no share session: the request names
 	// its partitions, and locks outlive the connection. Such a fetch creates its group, which begins at the
-	// start of the log unless it has share.auto.offset.reset.
+	// start of the log unless it has share.auto.offset.reset. Its batches are never compressed,
+	// so MaxBytes also bounds the memory of the broker that decodes them for HTTP.
 	Sessionless uint32 = 10_000
 	// Queue in a DescribeShareGroupOffsets request asks for QueueFigures. The response has them in the same
 	// field of each partition whose leader has responded, as JSON.

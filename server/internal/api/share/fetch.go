@@ -240,7 +240,7 @@ func (f *poll) acquire() (heldSince time.Time) {
 	for _, p := range f.wanted {
 		for ask.Records > 0 && !full && f.find(p) {
 			if topic, exists := view.Topic(p.id.Topic); exists {
-				ask.Inflate = fetch.Inflates(f.deps.Configs.Topic(topic).Inflate, f.client.Software)
+				ask.Inflate = f.sessionless || fetch.Inflates(f.deps.Configs.Topic(topic).Inflate, f.client.Software)
 			}
 			if p.delivery, p.failure = p.partition.Acquire(ask); p.failure != sharepartition.ErrDropped {
 				break
