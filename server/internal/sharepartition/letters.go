@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
@@ -19,8 +20,6 @@ import (
 )
 
 const (
-	// letterPrefix begins the headers of a dead letter (KIP-1191).
-	letterPrefix = "__dlq.errors."
 	// A batch of dead letters ends at so many records or bytes.
 	letterRecords, letterBytes = 500, 512 << 10
 	// maxCopy is the largest record that a dead letter copies.
@@ -135,10 +134,10 @@ func (p *Partition) letter(r sharestate.Returned, original []byte) (letter segme
 			return letter, err
 		}
 		letter = records[0]
-		letter.Headers = slices.DeleteFunc(letter.Headers, func(h segment.RecordHeader) bool { return strings.HasPrefix(h.Key, letterPrefix) })
+		letter.Headers = slices.DeleteFunc(letter.Headers, func(h segment.RecordHeader) bool { return strings.HasPrefix(h.Key, deadletter.HeaderPrefix) })
 	}
 	add := func(name string, value any) {
-		letter.Headers = append(letter.Headers, segment.RecordHeader{Key: letterPrefix + name, Value: fmt.Append(nil, value)})
+		letter.Headers = append(letter.Headers, segment.RecordHeader{Key: deadletter.HeaderPrefix + name, Value: fmt.Append(nil, value)})
 	}
 	add("topic", p.topic.Name)
 	add("partition", p.Number)
