@@ -22,8 +22,7 @@ func Concurrency(n int) RunOption {
 	return runOption("Concurrency", n, func(c *runConfig) { c.workers = n })
 }
 
-// StopAfter ends [Client.RunQueue] after n calls of the handler. No further record is fetched, so
-// none loses a delivery.
+// StopAfter ends [Client.RunQueue] after n calls of the handler. No further record is fetched.
 func StopAfter(n int64) RunOption {
 	return runOption("StopAfter", n, func(c *runConfig) { c.stopAfter = n })
 }
@@ -63,7 +62,7 @@ func (c *Client) RunQueue(ctx context.Context, handler Handler, options ...RunOp
 	for _, wrap := range slices.Backward(cfg.use) {
 		handler = wrap(handler)
 	}
-	q := queue{handling{runner: &runner{client: c, config: cfg,
+	q := queue{handling: handling{runner: &runner{client: c, config: cfg,
 		handler: func(ctx context.Context, records []*Record) error { return handler(ctx, records[0]) }}}}
 	if err = q.prepare(ctx); err == nil {
 		err = q.run(ctx)
@@ -110,7 +109,10 @@ func newQueueConfig(hasHandler bool, options []RunOption) (runConfig, error) {
 }
 
 // queue is one call of RunQueue.
-type queue struct{ handling }
+type queue struct {
+	handling
+	begun kadm.TopicDetails
+}
 
 func (q *queue) prepare(ctx context.Context) error {
 	if transactionOf(ctx) != nil { // the handlers' contexts would inherit it
@@ -140,6 +142,7 @@ func (q *queue) begin(ctx context.Context, a *Admin) error {
 		return err
 	}
 	var pending error
+	q.begun = topics
 	for _, t := range topics {
 		byLeader := map[int32][]kmsg.ShareFetchRequestTopicPartition{}
 		for number, p := range t.Partitions {
@@ -196,9 +199,11 @@ func (q *queue) run(ctx context.Context) error {
 		Client: own, Group: cfg.group, Topics: cfg.topics, Handlers: cfg.workers, Limit: cfg.stopAfter,
 		MaxBytes: cfg.maxBytes, DrainTimeout: cfg.drainTimeout, Handle: q.deliver, Error: responseError, Warn: q.warn,
 		Describe: func(ctx context.Context) (kadm.TopicDetails, error) {
-			return describeTopics(ctx, kadm.NewClient(own), cfg.topics)
+			return q.describe(ctx, kadm.NewClient(own))
 		},
-		Final: func(err error) bool { return errors.As(Typed(err), new(*KafkaError)) && !Retryable(Typed(err)) },
+		Final: func(err error) bool {
+			return errors.Is(err, errRecreated) || errors.As(Typed(err), new(*KafkaError)) && !Retryable(Typed(err))
+		},
 	}
 	if cfg.has("UntilEmpty") {
 		worker.Empty = q.empty
@@ -206,6 +211,20 @@ func (q *queue) run(ctx context.Context) error {
 	err = share.Run(ctx, aborted, worker)
 	return cmp.Or(context.Cause(aborted), Typed(err))
 }
+
+// describe fails for a topic that was deleted, also if its name is in use again. A session would
+// begin the new one at its end, and skip records.
+func (q *queue) describe(ctx context.Context, cluster *kadm.Client) (kadm.TopicDetails, error) {
+	topics, err := describeTopics(ctx, cluster, q.config.topics)
+	for name, t := range topics {
+		if t.ID != q.begun[name].ID {
+			return nil, fmt.Errorf("topic %q %w", name, errRecreated)
+		}
+	}
+	return topics, err
+}
+
+var errRecreated = errors.New("was deleted and created again; start the worker again to read the new one")
 
 func (q *queue) warn(message string, err error) {
 	q.client.warner.warnRarely(message, "group", q.config.group, "err", err)

@@ -141,6 +141,34 @@ func TestQueueStopsWithoutLosingDeliveries(t *testing.T) {
 	q.reaches(client.QueueFigures{})
 }
 
+func TestQueueCountsNoDeliveryOfRecordsFetchedAhead(t *testing.T) {
+	q := newQueue(t, 3000, client.SetConfig("millrace.share.redelivery.backoff.ms", "600000"))
+	ctx, stop := context.WithCancel(limited(t))
+	defer stop()
+	q.check(q.run(ctx, func(ctx context.Context, r *client.Record) error {
+		if r.Offset < 500 {
+			return nil
+		}
+		stop()
+		return untilCancelled(ctx, r)
+	}, client.DrainTimeout(time.Millisecond)))
+	q.reaches(client.QueueFigures{Delayed: 1, Waiting: 2499})
+	q.check(q.run(limited(t), q.firstDelivery, client.UntilEmpty()))
+}
+
+func TestQueueSkipsNothingOfARecreatedTopic(t *testing.T) {
+	q := newQueue(t, 1)
+	outer := limited(t)
+	err := q.run(outer, func(context.Context, *client.Record) error {
+		return errors.Join(q.c.Admin().Delete(outer, q.name), q.c.Admin().Create(outer, client.TopicSpec{Name: q.name}))
+	}, client.DrainTimeout(time.Minute))
+	if !errors.Is(err, client.ErrUnknownTopic) && !strings.Contains(fmt.Sprint(err), "created again") {
+		t.Fatal(err)
+	}
+	numbers(t, open(t), q.name, 3)
+	q.check(q.run(limited(t), q.firstDelivery, client.StopAfter(3)))
+}
+
 func TestQueueStart(t *testing.T) {
 	q := newQueue(t, 3, client.SetConfig("share.auto.offset.reset", "latest"))
 	stop := q.start(untilCancelled)

@@ -196,11 +196,11 @@ func TestDeadLettersWaitForTheirTopic(t *testing.T) {
 	w.ack(0, "x<", nil)
 	w.take("b2")
 	w.ack(1, "<", nil)
-	s.await(tags.QueueFigures{End: 2, Archiving: 2, Problem: "millrace topic create dlq.jobs"})
+	s.await(tags.QueueFigures{Start: 2, End: 2, Archiving: 2, Problem: "millrace topic create dlq.jobs"})
 	s.restart()
 	createTopic1(t, s.client, "dlq.jobs", 1, 1)
 	s.produce(s.client, "c")
-	s.await(tags.QueueFigures{End: 3, Waiting: 1, Archiving: 2, Problem: "does not allow them"}) // without a worker
+	s.await(tags.QueueFigures{Start: 2, End: 3, Waiting: 1, Archiving: 2, Problem: "does not allow them"}) // without a worker
 	s.join("a").take("c1")
 	s.call(apitest.EditRequest("dlq.jobs", "errors.deadletterqueue.group.enable=true"), nil)
 	s.await(tags.QueueFigures{Start: 2, End: 3, InFlight: 1, Dead: 2})
@@ -228,7 +228,7 @@ func TestAResetKeepsUnwrittenLettersAndTheTerm(t *testing.T) {
 		}
 		return nil
 	})
-	s.await(tags.QueueFigures{End: 3, Waiting: 1, Archiving: 1})
+	s.await(tags.QueueFigures{Start: 2, End: 3, Waiting: 1, Archiving: 1})
 	createTopic1(t, s.client, "dlq.jobs", 1, 1)
 	s.call(apitest.EditRequest("dlq.jobs", "errors.deadletterqueue.group.enable=true"), nil)
 	s.await(tags.QueueFigures{Start: 2, End: 3, Waiting: 1, Dead: 1})

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,6 +28,10 @@ const (
 	fetchBytes, fetchRecords = 4 << 20, 10_000
 	// recordLimit is the ShareAcquireMode in which MaxRecords is exact (KIP-1206).
 	recordLimit = 1
+	// unhandled is sent as a release with unhandledTag, for which Millrace counts no delivery. Kafka
+	// ignores the tag.
+	unhandled    kgo.AckStatus = -1
+	unhandledTag               = 10_000
 )
 
 // session is the share session at one broker. It has one request in flight at most.
@@ -143,6 +148,14 @@ func newBatches(locks []*lock, outcome func(*lock) kgo.AckStatus) batches {
 			all[l.partition] = append(list, ackBatch{FirstOffset: l.offset, LastOffset: l.offset, AcknowledgeTypes: []int8{kind}})
 		}
 	}
+	for _, list := range all {
+		for i := range list {
+			if b := &list[i]; b.AcknowledgeTypes[0] == int8(unhandled) {
+				b.AcknowledgeTypes[0] = int8(kgo.AckRelease)
+				b.UnknownTags.Set(unhandledTag, []byte{1})
+			}
+		}
+	}
 	return all
 }
 
@@ -169,17 +182,43 @@ func (s *session) takeFinished() batches {
 // own, since a group may forbid it, which would fail the other acknowledgments too.
 func (w *worker) renew(s *session) {
 	locks := slices.Collect(maps.Values(s.locks))
+	again := false // at once, without the oldest locks
 	w.acknowledge(s, newBatches(locks, func(*lock) kgo.AckStatus { return kgo.AckRenew }), true, func(p partition, err error) {
-		if s.renewed = time.Now(); err != nil {
+		now := time.Now()
+		if s.renewed, again = now, again || notHeld(err); again {
+			s.renewed = time.Time{}
+		}
+		if notHeld(err) {
+			w.loseOldest(s, p, err)
+			return
+		} else if err != nil {
 			w.Warn("locks could not be renewed", err)
 			return
 		}
 		for _, l := range locks {
 			if l.partition == p {
-				l.expires = s.renewed.Add(s.lockTime)
+				l.expires = now.Add(s.lockTime)
 			}
 		}
 	})
+}
+
+// notHeld reports whether a renewal has named a lock that has ended. A group that forbids renewals
+// gives the same code, so only the message tells.
+func notHeld(err error) bool {
+	return errors.Is(err, kerr.InvalidRecordState) && !strings.Contains(err.Error(), "enable")
+}
+
+// loseOldest gives up the locks of a partition's oldest fetch. The broker does not list the locks
+// that have ended, but they end in the order of their age.
+func (w *worker) loseOldest(s *session, p partition, cause error) {
+	oldest := time.Now()
+	for _, l := range s.locks {
+		if l.partition == p && l.fetched.Before(oldest) {
+			oldest = l.fetched
+		}
+	}
+	w.loseLocks(s, cause, func(l *lock) bool { return l.partition == p && l.fetched.Equal(oldest) })
 }
 
 func (w *worker) acknowledge(s *session, acks batches, renews bool, result func(partition, error)) {
@@ -260,8 +299,6 @@ func (w *worker) fetched(s *session, response *kmsg.ShareFetchResponse) error {
 			}
 		}
 	}
-	// A stop releases the records that still wait, so those with the fewest deliveries left go first.
-	slices.SortStableFunc(w.waiting, func(a, b *lock) int { return cmp.Compare(b.delivery, a.delivery) })
 	for _, err := range failures {
 		w.fetchFailed(s, err)
 	}

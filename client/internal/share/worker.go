@@ -30,6 +30,8 @@ const (
 	aheadTime, maxAhead = 100 * time.Millisecond, 1000
 	// maxQueued is how long a record that was fetched ahead waits behind slow handlers.
 	maxQueued = 30 * time.Second
+	// stuckTime is how long after the last return of a handler the worker still fetches ahead.
+	stuckTime = time.Second
 	// closeWait bounds the last acknowledgments, and again the leaving of the group.
 	closeWait = 5 * time.Second
 	// cancelWait is how long handlers get to return after the drain has ended their contexts.
@@ -106,6 +108,7 @@ type worker struct {
 	running      int
 	started      int64
 	meanTime     time.Duration // of a handler
+	returned     time.Time     // when the last one did
 	askingEmpty  bool
 	lostUntil    time.Time // when the locks of its lost sessions have timed out
 
@@ -212,7 +215,7 @@ func (w *worker) startHandlers(ctx context.Context) {
 		case time.Now().After(l.expires): // the process was suspended
 			l.lose()
 		case ctx.Err() != nil, w.Limit > 0 && w.started == w.Limit:
-			l.finish(kgo.AckRelease)
+			l.finish(unhandled)
 		default:
 			w.startHandler(ctx, l)
 		}
@@ -229,7 +232,7 @@ func (w *worker) startHandler(ctx context.Context, l *lock) {
 			took := time.Since(begin)
 			l.cancel(nil)
 			w.post(func() {
-				w.running--
+				w.running, w.returned = w.running-1, time.Now()
 				w.meanTime = (7*cmp.Or(w.meanTime, took)+took)/8 + 1
 				l.finish(outcome)
 			})
@@ -252,7 +255,7 @@ func (w *worker) room(now time.Time) int64 {
 		return 0
 	}
 	room, left := int64(w.Handlers-w.running-len(w.waiting)), w.Limit-w.started-int64(len(w.waiting))
-	if w.meanTime > 0 {
+	if w.meanTime > 0 && now.Sub(w.returned) < stuckTime {
 		room += min(int64(min(w.Handlers, maxAhead))*int64(aheadTime)/int64(w.meanTime), w.started-int64(w.running), maxAhead)
 	}
 	for _, s := range w.sessions {
@@ -284,15 +287,14 @@ func (w *worker) checkEmpty() {
 	})
 }
 
-// releaseQueued leaves records that have waited too long to other workers. It does so only at their first
-// delivery, so that waiting alone never makes one dead.
+// releaseQueued leaves records that have waited too long to other workers.
 func (w *worker) releaseQueued() {
 	w.waiting = slices.DeleteFunc(w.waiting, func(l *lock) bool {
-		if l.delivery > 1 || time.Since(l.fetched) < maxQueued {
+		if time.Since(l.fetched) < maxQueued {
 			return false
 		}
 		w.waitingBytes -= size(l.record)
-		l.finish(kgo.AckRelease)
+		l.finish(unhandled)
 		return true
 	})
 }

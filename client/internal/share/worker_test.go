@@ -1,20 +1,43 @@
 package share
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-func TestRecordsBehindASlowHandlerAreReleasedOnce(t *testing.T) {
+func TestRecordsBehindASlowHandlerAreLeftToOthers(t *testing.T) {
 	var w worker
 	s, long := newSession(1), time.Now().Add(-maxQueued)
 	for i, l := range []*lock{{delivery: 2, fetched: long}, {delivery: 1, fetched: long}, {delivery: 1, fetched: time.Now().Add(time.Hour)}} {
 		l.offset, l.session, l.record = int64(i), s, &kgo.Record{}
 		s.locks[l.place], w.waiting = l, append(w.waiting, l)
 	}
-	if w.releaseQueued(); len(w.waiting) != 2 || len(s.finished) != 1 || s.finished[0].offset != 1 || s.finished[0].outcome != kgo.AckRelease {
+	if w.releaseQueued(); len(w.waiting) != 1 || len(s.finished) != 2 || s.finished[0].outcome != unhandled {
 		t.Errorf("%d wait, and finished are %v", len(w.waiting), s.finished)
+	}
+}
+
+func TestAStuckWorkerFetchesNothingAhead(t *testing.T) {
+	w := worker{Config: Config{Handlers: 1, MaxBytes: 1}, running: 1, started: 500, meanTime: time.Millisecond, returned: time.Now()}
+	if quick, stuck := w.room(w.returned), w.room(w.returned.Add(stuckTime)); quick != 100 || stuck != 0 {
+		t.Errorf("room for %d, and then for %d", quick, stuck)
+	}
+}
+
+func TestARejectedRenewalEndsOnlyTheOldestLocks(t *testing.T) {
+	w, s, now := worker{Config: Config{Warn: func(string, error) {}}}, newSession(1), time.Now()
+	var cancelled []int
+	for i, age := range []time.Duration{2, 2, 1, 3} {
+		l := &lock{place: place{partition{number: int32(i / 3)}, int64(i)}, session: s, fetched: now.Add(-age),
+			cancel: func(error) { cancelled = append(cancelled, i) }}
+		s.locks[l.place] = l
+	}
+	w.loseOldest(s, partition{}, kerr.InvalidRecordState)
+	if slices.Sort(cancelled); !slices.Equal(cancelled, []int{0, 1}) || len(s.locks) != 2 {
+		t.Errorf("cancelled %v, and %d locks are left", cancelled, len(s.locks))
 	}
 }

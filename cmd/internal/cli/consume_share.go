@@ -51,22 +51,20 @@ func (o *consumeOptions) consumeQueue(ctx context.Context, c *client.Client, for
 	working, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var line []byte
-	var failed error // it also releases the records that were fetched ahead
-	err := c.RunQueue(working, func(_ context.Context, record *client.Record) error {
-		if failed == nil {
-			line, failed = format(line[:0], record)
-		}
-		if failed == nil {
+	err := c.RunQueue(working, func(handling context.Context, record *client.Record) (failed error) {
+		if line, failed = format(line[:0], record); failed == nil {
 			if _, err := o.app.Out.Write(line); err != nil {
 				failed = outputFailed(err)
 			}
 		}
 		if failed != nil {
 			stop(failed)
+			go c.Close() // ends the drain, so that the records that were fetched ahead lose no delivery
+			<-handling.Done()
 		}
 		return failed
 	}, options...)
-	if cause := context.Cause(working); err == nil || errors.Is(err, cause) {
+	if cause := context.Cause(working); err == nil || errors.Is(err, cause) || errors.Is(err, client.ErrClosed) {
 		return ignoreCancel(ctx, cause)
 	}
 	return o.aboutTopics(ctx, c, cmp.Or(errors.Unwrap(err), err))
@@ -85,9 +83,6 @@ func (n queueNotes) Handle(_ context.Context, r slog.Record) error {
 	text := strings.TrimPrefix(r.Message, "millrace: ")
 	for attr := range r.Attrs {
 		if err, ok := attr.Value.Any().(error); ok {
-			if errors.As(err, new(*hinted)) { // the command ends with it
-				return nil
-			}
 			text += ": " + oneLine(err)
 		}
 	}

@@ -3,6 +3,7 @@ package configs
 import (
 	"fmt"
 	"maps"
+	"strconv"
 	"strings"
 	"time"
 
@@ -74,19 +75,18 @@ func (s *Broker) EditGroup(before map[string]string, edits []Edit, replace bool)
 		if kind == "streams" && e.Op != kmsg.IncrementalAlterConfigOpDelete {
 			return nil, fmt.Errorf("%.128s cannot be set: Millrace has no %s groups", e.Name, kind)
 		}
+		// The broker's bounds come first, since they are narrower than the key's own.
+		if _, known := findKey(groupKeys, e.Name); known && e.Op == kmsg.IncrementalAlterConfigOpSet && e.Value != nil && *e.Value != before[e.Name] {
+			if err := s.checkGroupValue(e.Name, strings.TrimSpace(*e.Value)); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if err := applyEdits(configs, edits, groupKeys, "group", func(name string) string { return before[name] }); err != nil {
 		return nil, err
 	}
 	if maps.Equal(configs, before) || len(configs) == 0 {
 		return configs, nil
-	}
-	for _, name := range sortedKeys(configs) {
-		if configs[name] != before[name] {
-			if err := s.checkGroupValue(configs, name); err != nil {
-				return nil, err
-			}
-		}
 	}
 	for _, kind := range []string{"consumer", "share"} {
 		long, short := kind+sessionTimeoutSuffix, kind+heartbeatIntervalSuffix
@@ -98,17 +98,17 @@ func (s *Broker) EditGroup(before map[string]string, edits []Edit, replace bool)
 }
 
 // checkGroupValue compares the value of a group key with the broker's bounds for it, if there are any.
-func (s *Broker) checkGroupValue(configs map[string]string, name string) error {
+func (s *Broker) checkGroupValue(name, text string) error {
 	if name == LetterTopicKey {
-		return s.checkLetterTopic(s.groupText(configs, name))
+		return s.checkLetterTopic(text)
 	}
 	kind, rest, _ := strings.Cut(name, ".")
 	low, high := "group."+kind+".min."+rest, "group."+kind+".max."+rest
 	if bound, exists := findKey(brokerKeys, low); !exists || bound.ignored() {
 		return nil
 	}
-	value := s.groupNumber(configs, name)
-	if value < s.Number(low) || value > s.Number(high) {
+	value, err := strconv.ParseInt(text, 10, 64) // applyEdits rejects what is no number
+	if err == nil && (value < s.Number(low) || value > s.Number(high)) {
 		return fmt.Errorf("%s=%d: want a number from %d to %d, or start the brokers with another %s or %s",
 			name, value, s.Number(low), s.Number(high), low, high)
 	}

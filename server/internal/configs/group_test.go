@@ -23,6 +23,7 @@ func TestEditGroup(t *testing.T) {
 		"consumer.session.timeout.ms=soon":     "want a whole number",
 		"consumer.heartbeat.interval.ms=4999":  "another group.consumer.min.heartbeat.interval.ms",
 		"consumer.sesion.timeout.ms=50000":     "consumer.session.timeout.ms",
+		"share.delivery.count.limit=1":         "from 2 to 10,",
 		"share.record.lock.duration.ms=100000": "want a number from 15000 to 60000",
 	} {
 		name, value, _ := strings.Cut(edit, "=")

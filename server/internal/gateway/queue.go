@@ -187,7 +187,7 @@ func (r *receive) begin(ctx context.Context) {
 	asking.Wait()
 }
 
-// ask takes the memory for a usual response first, since giving records back costs a delivery.
+// ask takes the memory for a usual response first, so that it seldom has to give records back.
 func (r *receive) ask(ctx context.Context, node metadata.NodeID, partitions []kmsg.ShareFetchRequestTopicPartition) *Error {
 	slots, first := r.topic.gateway.slotsOf(fetchKind{node, kmsg.ShareFetch}), partitions[0].Partition
 	turn, cancel := context.WithTimeout(ctx, slotWait)
@@ -252,7 +252,11 @@ func (r *receive) finish(ctx context.Context, deliver func([]Delivery) error) er
 			receipts = append(receipts, d.Receipt)
 		}
 		r.locked = nil
-		r.Acknowledge(ctx, receipts, sharestate.Release) // if that fails, the locks time out
+		outcome := sharestate.Release
+		if failure, ok := errors.AsType[*Error](err); ctx.Err() != nil || ok && failure.Code == kerr.BrokerNotAvailable {
+			outcome = sharestate.Unhandled // the records are not at fault
+		}
+		r.Acknowledge(ctx, receipts, outcome) // if that fails, the locks time out
 	}
 	return err
 }

@@ -105,8 +105,12 @@ func (q *Queue) Acknowledge(ctx context.Context, receipts []Receipt, outcome sha
 func (q *Queue) acknowledge(ctx context.Context, node metadata.NodeID, set []Receipt, outcome sharestate.Outcome) (lockedUntil time.Time, _ *Error) {
 	p := kmsg.ShareAcknowledgeRequestTopicPartition{Partition: set[0].Partition}
 	for _, r := range set {
-		p.AcknowledgementBatches = append(p.AcknowledgementBatches,
-			kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{FirstOffset: r.Offset, LastOffset: r.Offset, AcknowledgeTypes: []int8{int8(outcome)}})
+		batch := kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{FirstOffset: r.Offset, LastOffset: r.Offset, AcknowledgeTypes: []int8{int8(outcome)}}
+		if outcome == sharestate.Unhandled {
+			batch.AcknowledgeTypes[0] = int8(sharestate.Release)
+			batch.UnknownTags.Set(tags.Unhandled, nil)
+		}
+		p.AcknowledgementBatches = append(p.AcknowledgementBatches, batch)
 	}
 	request := &kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: &q.group, MemberID: new(set[0].Member.String()), IsRenewAck: outcome == sharestate.Renew,
 		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: q.topic.meta.ID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{p}}}}

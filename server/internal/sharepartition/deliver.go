@@ -186,17 +186,23 @@ type source struct {
 	offset  int64
 	current *batch
 	batches [][]byte
+	full    bool
 	err     error
 }
 
 func (s *source) Batch(offset int64) (sharestate.Batch, bool) {
-	if s.offset = offset; offset >= s.end || s.reader.work > maxRead {
+	if s.offset = offset; offset >= s.end || s.reader.work > maxRead || s.full {
 		return sharestate.Batch{}, false
 	}
 	if s.current, s.err = s.reader.at(offset, s.end); s.err != nil {
 		return sharestate.Batch{}, false
 	}
-	return s.current.Batch, true
+	part := s.current.Batch
+	if s.fetch.Sessionless && part.First <= part.Last { // the HTTP API rejects a very large response
+		part.Last, s.err = s.reader.lastWithin(s.current, offset, maxRead)
+		s.full = part.Last < s.current.Last
+	}
+	return part, s.err == nil
 }
 
 func (s *source) Send(ranges []sharestate.Range) bool {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -143,6 +144,32 @@ func (r *reader) index(b *batch) (err error) {
 	return nil
 }
 
+// indexOf returns how many records of an indexed batch come before an offset.
+func (b *batch) indexOf(offset int64) int {
+	if b.Offsets == nil {
+		return int(max(offset-b.First, 0))
+	}
+	i, _ := slices.BinarySearch(b.Offsets, offset)
+	return i
+}
+
+// lastWithin returns the offset up to which a batch's records fit a size, beginning at an offset.
+// The first always fits.
+func (r *reader) lastWithin(b *batch, offset int64, size int32) (int64, error) {
+	if err := r.index(b); err != nil {
+		return 0, err
+	}
+	first, count := b.indexOf(offset), int(b.header.NumRecords)
+	switch end := sort.Search(count, func(i int) bool { return i > first && b.positions[i+1]-b.positions[first] > size }); {
+	case end == count:
+		return b.Last, nil
+	case b.Offsets == nil:
+		return b.First + int64(end) - 1, nil
+	default:
+		return b.Offsets[end] - 1, nil
+	}
+}
+
 // cut returns a batch with only these records, as compaction would leave it. Otherwise a hundred workers that
 // take ten records each would all receive and decompress a thousand.
 func (r *reader) cut(b *batch, ranges []sharestate.Range, inflate bool) ([]byte, error) {
@@ -158,10 +185,7 @@ func (r *reader) cut(b *batch, ranges []sharestate.Range, inflate bool) ([]byte,
 	}
 	parts := [][]byte{b.plain[:segment.HeaderSize]}
 	for _, part := range ranges {
-		i := int(part.First - b.First)
-		if b.Offsets != nil {
-			i, _ = slices.BinarySearch(b.Offsets, part.First)
-		}
+		i := b.indexOf(part.First)
 		parts = append(parts, b.plain[b.positions[i]:b.positions[i+part.Len()]])
 	}
 	frame := bytes.Join(parts, nil)

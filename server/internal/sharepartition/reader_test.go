@@ -3,7 +3,9 @@ package sharepartition
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/sharestate"
@@ -30,6 +32,25 @@ func TestCutKeepsExactlyTheAcquiredRecords(t *testing.T) {
 			if err := errors.Join(err1, err2, err3, err4); err != nil || !segment.ChecksumOK(out) || got != "101=101@1001 102=102@1002 119=119@1019 " {
 				t.Errorf("%v: %s %v", codec, got, err)
 			}
+		}
+	}
+}
+
+func TestASessionlessFetchTakesAPartOfALargeBatch(t *testing.T) {
+	records := slices.Repeat([]segment.Record{{Value: make([]byte, maxRead/3)}}, 6)
+	records[4].Value = make([]byte, maxRead)
+	dense := segment.Build(records, segment.BuildOptions{})
+	compacted, _, _ := segment.Filter(dense, func(r segment.Record) bool { return r.Offset%3 != 2 })
+	for want, frame := range map[string][]byte{"[{0 1 1}][{2 3 1}][{4 4 1}][{5 5 1}]": dense, "[{0 1 1}][{3 3 1}][{4 4 1}][]": compacted} {
+		batches, _ := split(frame, nil, 6)
+		r, state, got := &reader{batches: batches}, sharestate.New(0), ""
+		state.Policy = sharestate.Policy{MaxLocks: 100, MaxReturned: 100}
+		for range 4 {
+			out := &source{reader: r, end: 6, fetch: Fetch{Sessionless: true, Fits: func(int) bool { return true }}}
+			got += fmt.Sprint(state.Acquire(sharestate.Demand{Records: 100, End: 6}, out, time.Now()))
+		}
+		if got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

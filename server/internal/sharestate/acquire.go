@@ -101,17 +101,27 @@ func (s *State) Acquire(d Demand, source Source, now time.Time) (acquired []Rang
 // takeDue takes up to n records out of waiting, and returns them by offset.
 //
 // A record that crashes or hangs its worker costs the others of that response a delivery too. So a record
-// that came back unacknowledged gets its last delivery alone, at a worker that has no other.
+// that came back unacknowledged gets its last delivery in a response of its own, at a worker that has no
+// other last delivery. For one that has, takeDue passes over up to maxPassed such records.
 func (s *State) takeDue(now time.Time, n int, holdsLast bool) (due []Returned, alone bool) {
-	for len(due) < n && !alone && s.hasDue(now) {
+	const maxPassed = 10_000
+	var passed []any
+	for len(due) < n && !alone && len(passed) < maxPassed && s.hasDue(now) {
 		b, i, _ := s.find(s.waiting[0].offset)
 		r := s.buckets[b][i]
-		if alone = r.Cause != Released && r.Deliveries+1 >= s.Policy.DeliveryLimit; alone && (holdsLast || len(due) > 0) {
-			alone = false
+		last := r.Cause != Released && r.Deliveries+1 >= s.Policy.DeliveryLimit
+		if last && holdsLast {
+			passed = append(passed, heap.Pop(&s.waiting))
+			continue
+		}
+		if last && len(due) > 0 {
 			break
 		}
 		heap.Pop(&s.waiting)
-		due = append(due, r)
+		due, alone = append(due, r), last
+	}
+	for _, w := range passed {
+		heap.Push(&s.waiting, w)
 	}
 	slices.SortFunc(due, func(a, b Returned) int { return cmp.Compare(a.Offset, b.Offset) })
 	return due, alone

@@ -24,6 +24,7 @@ const (
 	Release
 	Reject
 	Renew
+	Unhandled // not in the protocol: a Release with tags.Unhandled
 )
 
 // Ack acknowledges consecutive records.
@@ -93,6 +94,8 @@ func (s *State) Acknowledge(member string, acks []Ack, now time.Time) (unlocked 
 			switch s.count(member, -l.Len()); a.Outcome {
 			case Release:
 				s.fail(l.Range, Released, now)
+			case Unhandled:
+				s.undeliver(l.Range)
 			case Reject:
 				s.fail(l.Range, Rejected, now)
 			}

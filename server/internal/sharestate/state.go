@@ -153,14 +153,11 @@ func (s *State) Figures(now time.Time, end int64) tags.QueueFigures {
 	f := tags.QueueFigures{Start: s.next, End: end, InFlight: int64(s.locked), Archiving: int64(len(s.archiving)), Dead: s.dead}
 	millis := now.UnixMilli()
 	for _, w := range s.waiting {
-		if w.due > millis {
+		if f.Start = min(f.Start, w.offset); w.due > millis {
 			f.Delayed++
 		}
 	}
 	f.Waiting = s.Undelivered(end) + int64(len(s.waiting)) - f.Delayed
-	for _, bucket := range s.buckets {
-		f.Start = min(f.Start, bucket[0].Offset)
-	}
 	if len(s.locks) > 0 {
 		f.Start = min(f.Start, s.locks[0].First)
 	}

@@ -94,6 +94,17 @@ func TestRenewalAndTheLastDeliveryAlone(t *testing.T) {
 	mustAck(t, s, 40*time.Second, Ack{1, 1, Accept})
 }
 
+func TestWaitingLastDeliveriesHoldUpNoRetry(t *testing.T) {
+	s := newState(func(p *Policy) { p.DeliveryLimit = 2 })
+	wantAcquired(t, s, 0, 3, "[{0 2 1}]")
+	mustAck(t, s, 0, Ack{2, 2, Release})
+	s.Abandon("a", epoch)
+	if got := fmt.Sprint(s.Acquire(Demand{Member: "a", Records: 5, HoldsLast: true}, &testLog{}, epoch)); got != "[{2 2 2}]" {
+		t.Error(got)
+	}
+	wantAcquired(t, s, 0, 5, "[{0 0 2}]")
+}
+
 func TestUnwrittenLettersStopThePartition(t *testing.T) {
 	s := newState(func(*Policy) {})
 	wantAcquired(t, s, 0, 500, "[{0 99 1}]")
@@ -199,7 +210,7 @@ func TestRandomWorkers(t *testing.T) {
 				s.Policy, holders = p, map[int64]string{}
 			default:
 				for _, o := range slices.Sorted(maps.Keys(holders)) {
-					a := Ack{o, o + random.Int64N(2), Accept + Outcome(random.IntN(4))}
+					a := Ack{o, o + random.Int64N(2), Accept + Outcome(random.IntN(5))}
 					_, _, err := s.Acknowledge(member, []Ack{a}, now)
 					if held := holders[a.First] == member && holders[a.Last] == member; held != (err == nil) {
 						t.Fatalf("seed %d: %v: %v", seed, a, err)

@@ -169,6 +169,7 @@ func (s Stored) Figures(now time.Time, logStart, end int64) (tags.QueueFigures, 
 		switch {
 		case r.dead():
 			f.Archiving++
+			return
 		case r.Offset < logStart:
 			return
 		case r.due > millis:

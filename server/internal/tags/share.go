@@ -4,8 +4,11 @@ const (
 	// Sessionless in a ShareFetch or ShareAcknowledge request asks for no share session: the request names
 	// its partitions, and locks outlive the connection. Such a fetch creates its group, which begins at the
 	// start of the log unless it has share.auto.offset.reset. Its batches are never compressed,
-	// so MaxBytes also bounds the memory of the broker that decodes them for HTTP.
+	// and large ones are cut, which bounds the memory of the broker that decodes them for HTTP.
 	Sessionless uint32 = 10_000
+	// Unhandled in an acknowledgment batch says that no handler has seen the records that it
+	// releases. Their delivery does not count, and they get no backoff.
+	Unhandled uint32 = 10_000
 	// Queue in a DescribeShareGroupOffsets request asks for QueueFigures. The response has them in the same
 	// field of each partition whose leader has responded, as JSON.
 	Queue uint32 = 10_000
@@ -13,7 +16,7 @@ const (
 
 // QueueFigures say where the records of one partition stand for a share group.
 type QueueFigures struct {
-	// Start is the first offset that is not done, and End the offset up to which the group can read.
+	// Start is the first offset that is neither done nor dead. The group can read up to End.
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
 	// Waiting records can be delivered now. Like a lag it counts offsets, so also markers and gaps.

@@ -146,6 +146,8 @@ func decodeAcks(batches []ackBatch, renews bool) (acks []sharestate.Ack, _ *apie
 				return invalid("renews a lock, which needs version 2 and IsRenewAck")
 			case i > 0 && kind == b.AcknowledgeTypes[i-1]:
 				acks[len(acks)-1].Last = offset
+			case outcome == sharestate.Release && hasTag(&b.UnknownTags, tags.Unhandled):
+				acks = append(acks, sharestate.Ack{First: offset, Last: offset, Outcome: sharestate.Unhandled})
 			default:
 				acks = append(acks, sharestate.Ack{First: offset, Last: offset, Outcome: outcome})
 			}
