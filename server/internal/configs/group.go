@@ -77,7 +77,7 @@ func (s *Broker) EditGroup(before map[string]string, edits []Edit, replace bool)
 		}
 		// The broker's bounds come first, since they are narrower than the key's own.
 		if _, known := findKey(groupKeys, e.Name); known && e.Op == kmsg.IncrementalAlterConfigOpSet && e.Value != nil && *e.Value != before[e.Name] {
-			if err := s.checkGroupValue(e.Name, strings.TrimSpace(*e.Value)); err != nil {
+			if err := s.checkGroupValue(e.Name, trimValue(*e.Value)); err != nil {
 				return nil, err
 			}
 		}
