@@ -31,7 +31,7 @@ const (
 	// unhandled is sent as a release with unhandledTag, for which Millrace counts no delivery. Kafka
 	// ignores the tag.
 	unhandled    kgo.AckStatus = -1
-	unhandledTag               = 10_000
+	unhandledTag uint32        = 10_000
 )
 
 // session is the share session at one broker. It has one request in flight at most.
