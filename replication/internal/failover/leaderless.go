@@ -40,7 +40,7 @@ type leaderlessGroup struct {
 	backoff    time.Duration // multiplies electionTimeout
 	noMajority bool          // no majority agreed in the last poll
 	last       *groupPoll    // nil before the first poll
-	polled     bool          // a peer has polled about the group since
+	polled     bool          // a peer has polled about the group in the term of last
 }
 
 // watchLeaderless finds leaderless groups and starts their elections until ctx ends. When a
@@ -222,7 +222,10 @@ func (d *Detector) electOne(ctx context.Context, g *leaderlessGroup, s *groupPol
 		g.backoff = 1
 	}
 	now, wait := time.Now(), d.timeout(g.backoff, others)
-	g.noMajority, g.last, g.polled = !majority, s, false
+	// This poll may have come between a peer's poll and its campaign, so endBackoffs still has to
+	// watch for the next term.
+	g.polled = g.polled && !majority && s.Term == g.last.Term
+	g.noMajority, g.last = !majority, s
 	if majority && g.agreed.IsZero() {
 		g.agreed = now
 	}
