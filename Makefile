@@ -90,7 +90,7 @@ lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
 	$(GO) -C cmd/internal/browsertest run $(STATICCHECK) .
 
 docs: ## generate docs/reference from the code
-	$(GO) test -count=1 -run '^TestReference' ./server ./server/internal/api ./server/internal/configs ./server/internal/rest ./cmd/internal/cli -update
+	$(GO) test -count=1 -run '^TestReference' ./server ./server/internal/api ./server/internal/configs ./server/internal/http/rest ./cmd/internal/cli -update
 	$(GO) test -count=1 -run '^TestReference' ./cmd/internal/configkeys -update
 
 race: export CGO_ENABLED = 1
@@ -99,11 +99,11 @@ race: ## run the tests of PACKAGES under the race detector (needs a C compiler)
 
 test-external: ## the outbox on PostgreSQL, top in tmux, alerts in promtool, TLS files in OpenSSL (needs those)
 	$(GO) test -count=1 -vet=off -tags external -run '^TestExternal' $(GOTESTFLAGS) \
-	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./server/internal/certs
+	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./server/internal/auth/certs
 
 browser-test: build ## the console in Chromium, and the lint and types of its scripts (needs chromium and npm)
 	cd cmd/internal/browsertest && npm install --no-package-lock --no-audit --no-fund --ignore-scripts && npx tsc
-	cmd/internal/browsertest/node_modules/.bin/oxlint --deny-warnings server/internal/console/assets
+	cmd/internal/browsertest/node_modules/.bin/oxlint --deny-warnings server/internal/http/console/assets
 	$(GO) -C cmd/internal/browsertest test -count=1 -vet=off $(GOTESTFLAGS) .
 
 compat: ## check the Go API, the commands and the data folders of each release

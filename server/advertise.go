@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // lookupTimeout bounds a lookup that only helps to choose among addresses.

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/api/routing"
-	"github.com/millrace/millrace/server/internal/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // clientAddress is what the advertiser knows about one listener for clients.

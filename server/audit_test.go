@@ -17,10 +17,10 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/certs"
-	"github.com/millrace/millrace/server/internal/certs/certstest"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/auth/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs/certstest"
 )
 
 // auditSecret is as long as a salted password of SCRAM-SHA-256.

@@ -11,13 +11,13 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/internal/api"
-	"github.com/millrace/millrace/server/internal/api/routing"
-	"github.com/millrace/millrace/server/internal/httpapi"
-	"github.com/millrace/millrace/server/internal/login"
+	"github.com/millrace/millrace/server/internal/auth/login"
+	"github.com/millrace/millrace/server/internal/auth/oauth"
+	"github.com/millrace/millrace/server/internal/auth/users"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
 	"github.com/millrace/millrace/server/internal/metrics"
-	"github.com/millrace/millrace/server/internal/oauth"
 	"github.com/millrace/millrace/server/internal/relay"
-	"github.com/millrace/millrace/server/internal/users"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 const (
@@ -40,7 +40,7 @@ type Broker struct {
 	logins    *login.Service
 	verifiers map[string]*oauth.Verifier // by listener
 	signOn    *oauth.CodeFlow            // of the console, or nil
-	http      *httpapi.Server
+	http      *monitoring.Server
 	meters    *metrics.Meters
 	info      Info
 	opened    time.Time

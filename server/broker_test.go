@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
 )
 
 // testConfig configures a broker with free ports and a temporary data directory.
@@ -367,7 +367,7 @@ func TestHTTP(t *testing.T) {
 			t.Errorf("%s: %d %s", path, code, body)
 		}
 	}
-	var h httpapi.Health
+	var h monitoring.Health
 	if _, body := get("/healthz"); json.Unmarshal([]byte(body), &h) != nil || !h.Healthy || h.Brokers != 1 {
 		t.Errorf("/healthz: %s", body)
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/relay"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/console"
-	"github.com/millrace/millrace/server/internal/restproxy"
+	"github.com/millrace/millrace/server/internal/http/console"
+	"github.com/millrace/millrace/server/internal/http/restproxy"
 )
 
 func (c apiClient) logIn(name, password string) apiClient {

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 const hintSecure = `keep others out with a firewall, or set up security: millrace security init --help`

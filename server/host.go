@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // hostCluster adapts a replication.Host to api.Cluster.
@@ -59,7 +59,7 @@ func (h hostCluster) DiskSpace() replication.DiskSpace { return h.host.DiskSpace
 // Unhealed implements api.Cluster.
 func (h hostCluster) Unhealed() []replication.Unhealed { return h.host.Unhealed() }
 
-// LowOnSpace implements httpapi.Cluster.
+// LowOnSpace implements monitoring.Cluster.
 func (h hostCluster) LowOnSpace(node metadata.NodeID) bool { return h.host.LowOnSpace(node) }
 
 // Change implements api.Cluster.

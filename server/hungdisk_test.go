@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
 )
 
 // A broker alone keeps the leadership when its disk hangs. It says that it should get
@@ -38,7 +38,7 @@ func TestReadyzNamesAHungDisk(t *testing.T) {
 	acked := make(chan error, 1)
 	client.Produce(t.Context(), &kgo.Record{Topic: "events", Value: []byte("late")}, func(_ *kgo.Record, err error) { acked <- err })
 
-	var hung httpapi.Check
+	var hung monitoring.Check
 	apitest.Eventually(t, "the hang to be noticed", func() bool {
 		status, checks := readyChecks(t, b)
 		hung = checks["disk_answers"]
@@ -66,7 +66,7 @@ func TestReadyzNamesAHungDisk(t *testing.T) {
 }
 
 // readyChecks returns the checks of /readyz?verbose.
-func readyChecks(t *testing.T, b *Broker) (status int, checks map[string]httpapi.Check) {
+func readyChecks(t *testing.T, b *Broker) (status int, checks map[string]monitoring.Check) {
 	t.Helper()
 	resp, err := http.Get("http://" + b.Info().HTTP + "/readyz?verbose")
 	if err != nil {
@@ -77,11 +77,11 @@ func readyChecks(t *testing.T, b *Broker) (status int, checks map[string]httpapi
 	if err != nil {
 		t.Fatal(err)
 	}
-	var answer struct{ Checks []httpapi.Check }
+	var answer struct{ Checks []monitoring.Check }
 	if err := json.Unmarshal(body, &answer); err != nil {
 		t.Fatalf("%s: %v", body, err)
 	}
-	checks = map[string]httpapi.Check{}
+	checks = map[string]monitoring.Check{}
 	for _, c := range answer.Checks {
 		checks[c.Name] = c
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace/millrace/server/internal/api"
 	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -116,8 +116,8 @@ func (ls *listeners) connections() map[string]int {
 }
 
 // byLabel returns the listeners by the value of their label in metrics.
-func (ls *listeners) byLabel() map[string]httpapi.Listener {
-	labeled := map[string]httpapi.Listener{}
+func (ls *listeners) byLabel() map[string]monitoring.Listener {
+	labeled := map[string]monitoring.Listener{}
 	for _, l := range ls.all {
 		labeled[strings.ToLower(l.config.Name)] = l.Listener
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/certs/certstest"
+	"github.com/millrace/millrace/server/internal/auth/certs/certstest"
 	"github.com/millrace/millrace/server/internal/configs"
 )
 

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace/millrace/server/internal/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs"
+	"github.com/millrace/millrace/server/internal/auth/login"
+	"github.com/millrace/millrace/server/internal/auth/oauth"
+	"github.com/millrace/millrace/server/internal/auth/sasl"
 	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/httpapi"
-	"github.com/millrace/millrace/server/internal/login"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
 	"github.com/millrace/millrace/server/internal/network"
-	"github.com/millrace/millrace/server/internal/oauth"
-	"github.com/millrace/millrace/server/internal/sasl"
 	"github.com/millrace/millrace/server/internal/tags"
 )
 
@@ -66,8 +66,8 @@ func (b *Broker) saslConfig(l configs.Listener) *network.SASL {
 }
 
 // httpAccess says who may use the HTTP address.
-func (b *Broker) httpAccess(settings *configs.Broker) *httpapi.Access {
-	a := &httpapi.Access{Logins: b.logins, Authorizer: b.api.Authorizer(), CaughtUp: b.caughtUp}
+func (b *Broker) httpAccess(settings *configs.Broker) *monitoring.Access {
+	a := &monitoring.Access{Logins: b.logins, Authorizer: b.api.Authorizer(), CaughtUp: b.caughtUp}
 	a.ForMetrics, a.FailureDelay = settings.HTTPLogin()
 	a.HasLogin = slices.ContainsFunc(b.config.listeners, identifiesClients)
 	return a

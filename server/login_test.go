@@ -20,8 +20,8 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/auth/sasl"
 	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/sasl"
 	"github.com/millrace/millrace/testdata/oauthtest"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/certs/certstest"
+	"github.com/millrace/millrace/server/internal/auth/certs/certstest"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/referencetest"
 )

@@ -22,9 +22,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 	"github.com/millrace/millrace/server/internal/admission"
-	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
 )
 
 // Each metric that a broker shows is moved by a known amount in one of these scenes.
@@ -185,7 +185,7 @@ func (s scraper) cluster() {
 // names has more topics and groups than may have series.
 func (s scraper) names() {
 	config := s.config()
-	config.Settings[httpapi.MaxNamesKey] = "2"
+	config.Settings[monitoring.MaxNamesKey] = "2"
 	b := openBroker(s, config)
 	s.create(b, "t", []int32{1})
 	s.commit(b, "a\xff\"\n", 0)

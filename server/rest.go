@@ -13,29 +13,29 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/auth/oauth"
+	"github.com/millrace/millrace/server/internal/auth/sasl"
 	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/console"
-	"github.com/millrace/millrace/server/internal/gateway"
-	"github.com/millrace/millrace/server/internal/history"
-	"github.com/millrace/millrace/server/internal/httpapi"
-	"github.com/millrace/millrace/server/internal/oauth"
-	"github.com/millrace/millrace/server/internal/rest"
-	"github.com/millrace/millrace/server/internal/restproxy"
-	"github.com/millrace/millrace/server/internal/sasl"
-	"github.com/millrace/millrace/server/internal/sharestate"
+	"github.com/millrace/millrace/server/internal/http/console"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/history"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
+	"github.com/millrace/millrace/server/internal/http/rest"
+	"github.com/millrace/millrace/server/internal/http/restproxy"
+	"github.com/millrace/millrace/server/internal/http/web"
+	"github.com/millrace/millrace/server/internal/queue/sharestate"
 	"github.com/millrace/millrace/server/internal/tags"
-	"github.com/millrace/millrace/server/internal/web"
 	"github.com/millrace/millrace/server/recordtext"
 )
 
 // addRoutes puts the console, the HTTP API and the REST Proxy into the configuration of the HTTP address.
 // Their memory is apart from that of the listeners, so that stalled HTTP clients hold up no Kafka client.
 // A broker without the address needs them too, for what the others ask it.
-func (b *Broker) addRoutes(config *httpapi.Config, live *configs.Live) {
+func (b *Broker) addRoutes(config *monitoring.Config, live *configs.Live) {
 	cluster, guard := hostCluster{b.host}, b.apiGuard(config, live.Static())
 	memory := live.Static().Budgets().HTTP
 	shared := web.New(web.Config{
-		Guard: guard, BodyMemory: memory, MaxStreams: config.MaxConnections, Detach: httpapi.Detach, Stopping: b.stopping,
+		Guard: guard, BodyMemory: memory, MaxStreams: config.MaxConnections, Detach: monitoring.Detach, Stopping: b.stopping,
 		Gateway: gateway.New(gateway.Config{
 			Cluster: cluster, Authorizer: b.api.Authorizer(), Request: b.relay.Request, ReadMemory: memory,
 			Limits: func(t *metadata.Topic) segment.Limits { return live.Topic(t).Limits },
@@ -80,7 +80,7 @@ func (b *Broker) queueLags(ctx context.Context, ids []string) (map[string][]hist
 
 // apiGuard accepts the logins that some listener accepts by themselves, so that the API lets nobody
 // in who could not use the Kafka protocol.
-func (b *Broker) apiGuard(config *httpapi.Config, settings *configs.Broker) web.Guard {
+func (b *Broker) apiGuard(config *monitoring.Config, settings *configs.Broker) web.Guard {
 	guard := web.Guard{
 		HTTPAPI: settings.HTTPAPI(), TLS: config.TLS != nil, Loopback: net.ParseIP(hostOf(b.info.HTTP)).IsLoopback(),
 		HasLogin: config.Access.HasLogin, Logins: b.logins, FailureDelay: config.Access.FailureDelay,

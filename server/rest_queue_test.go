@@ -14,8 +14,8 @@ import (
 
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/deadletter"
-	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/relay"
 	"github.com/millrace/millrace/server/internal/tags"
 )

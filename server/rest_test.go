@@ -23,7 +23,7 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/rest"
+	"github.com/millrace/millrace/server/internal/http/rest"
 	"github.com/millrace/millrace/server/recordtext"
 	"github.com/millrace/millrace/testdata/oauthtest"
 )

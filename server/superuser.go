@@ -5,8 +5,8 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api"
+	"github.com/millrace/millrace/server/internal/auth/users"
 	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/users"
 )
 
 // switchesInForce returns api.Deps.Switches.

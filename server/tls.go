@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/internal/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs"
 	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -135,7 +135,7 @@ func (b *Broker) certificateLogins() (all []*listenerTLS) {
 
 // checkHTTPCertificate is web.Guard.Certificate.
 func (b *Broker) checkHTTPCertificate(r *http.Request) (principal string, holds func() bool) {
-	chain := httpapi.PeerCertificates(r)
+	chain := monitoring.PeerCertificates(r)
 	if len(chain) == 0 {
 		return "", nil
 	}

@@ -25,8 +25,8 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/certs"
-	"github.com/millrace/millrace/server/internal/certs/certstest"
+	"github.com/millrace/millrace/server/internal/auth/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs/certstest"
 )
 
 // onLoopback describes the certificate of a broker of these tests.

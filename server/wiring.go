@@ -9,12 +9,12 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/httpapi"
-	"github.com/millrace/millrace/server/internal/login"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/relay"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // hostConfig returns the configuration of the replication layer.
@@ -89,7 +89,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	config := b.httpConfig(deps.Configs, deps.Memory)
 	b.addRoutes(&config, deps.Configs)
 	if s.http != nil {
-		b.http = httpapi.New(b.context, config)
+		b.http = monitoring.New(b.context, config)
 		b.workers.Go(func() { b.http.Serve(s.http) })
 	}
 	b.workers.Go(func() { b.router.Run(b.context) })
@@ -123,11 +123,11 @@ func (b *Broker) process() api.Process {
 }
 
 // httpConfig connects the HTTP server with the parts of the broker that it reports on.
-func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpapi.Config {
-	return httpapi.Config{
+func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) monitoring.Config {
+	return monitoring.Config{
 		Version: b.config.Version, Logger: b.config.Logger,
 		MaxConnections: network.MaxHTTPConnections(network.FileLimit()),
-		MaxNames:       int(live.Static().Number(httpapi.MaxNamesKey)),
+		MaxNames:       int(live.Static().Number(monitoring.MaxNamesKey)),
 		Ready:          b.ready, Stopping: b.stopping.Done(),
 		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Transactions: b.api.TransactionStats, Meters: b.meters,
 		ShareGroups: b.api.Share().Groups, Standings: b.api.Share().Standings,

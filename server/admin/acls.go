@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 )
 
 // ACL allows or denies a principal one operation on resources.

@@ -3,7 +3,7 @@ package admin
 import (
 	"crypto/tls"
 
-	"github.com/millrace/millrace/server/internal/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs"
 )
 
 // ClientTLS returns the TLS configuration of a client from PEM files, which it reads as a broker

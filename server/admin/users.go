@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/sasl"
+	"github.com/millrace/millrace/server/internal/auth/sasl"
 	"github.com/millrace/millrace/server/internal/tags"
 )
 

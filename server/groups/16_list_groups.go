@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/consumergroup"
-	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )
 
 // ListGroups, key 16: the groups that this broker coordinates.

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/consumergroup"
-	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )
 
 // Limits on names. Kafka's records hold a length in 16 bits, and Kafka accepts no longer string,

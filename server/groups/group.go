@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/consumergroup"
 	"github.com/millrace/millrace/server/internal/coordinator"
-	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/consumergroup"
-	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )
 
 // image is the state of a partition during a load. The last record of each key wins, and group

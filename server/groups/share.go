@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )
 
 // A share group (KIP-932) is a group whose field share is set. It has no committed offsets, and never

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs"
 	"github.com/millrace/millrace/server/internal/configs"
 )
 

@@ -18,7 +18,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/server/internal/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs"
 )
 
 const (

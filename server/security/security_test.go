@@ -17,8 +17,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/millrace/millrace/server/internal/certs"
-	"github.com/millrace/millrace/server/internal/users"
+	"github.com/millrace/millrace/server/internal/auth/certs"
+	"github.com/millrace/millrace/server/internal/auth/users"
 )
 
 func check(t testing.TB, err error) {

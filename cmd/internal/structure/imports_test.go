@@ -29,13 +29,13 @@ var layers = [][]string{
 
 	{"server/internal/rawjson"},
 	{"server/internal/principals", "server/internal/tags", "server/recordtext", "server/recordfilter", "server/deadletter"},
-	under("server/internal", "certs", "sasl", "sharestate", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "api/apierror"),
-	under("server/internal", "txnrpc", "oauth", "users", "consumergroup", "sharegroup", "acl"),
-	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "quota", "sharerpc")),
-	under("server/internal", "api/routing", "login", "api/access", "relay"),
-	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls", "audit", "gateway", "history", "sharepartition"),
-	under("server/internal", "web", "api/share"),
-	under("server/internal", "api", "httpapi", "rest", "restproxy", "console"),
+	under("server/internal", "auth/certs", "auth/sasl", "queue/sharestate", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "apierror"),
+	under("server/internal", "txnrpc", "auth/oauth", "auth/users", "consumergroup", "queue/sharegroup", "auth/acl"),
+	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "auth/quota", "queue/sharerpc")),
+	under("server/internal", "routing", "auth/login", "api/access", "relay"),
+	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls", "auth/audit", "http/gateway", "http/history", "queue/sharepartition"),
+	under("server/internal", "http/web", "api/share"),
+	under("server/internal", "api", "http/monitoring", "http/rest", "http/restproxy", "http/console"),
 	{"server"},
 }
 
@@ -43,7 +43,7 @@ var layers = [][]string{
 var testSupport = []string{
 	"segment/paired", "segment/vfs/crashfs", "replication/metamodel", "replication/transport/transporttest",
 	"replication/internal/testutil", "replication/internal/hosttest", "server/internal/api/apitest", "server/internal/referencetest",
-	"server/internal/certs/certstest",
+	"server/internal/auth/certs/certstest",
 }
 
 // forbidden are imports that the layers would allow.

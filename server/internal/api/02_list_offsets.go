@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // ListOffsets (key 2). Version 1 asks for one offset, 2 adds isolation levels, 4 leader epochs, 6

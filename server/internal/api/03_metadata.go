@@ -13,11 +13,11 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/acl"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/auth/quota"
 	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/quota"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // metadataHandlers serves the APIs with which clients find topics, leaders and coordinators.

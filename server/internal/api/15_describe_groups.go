@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 )
 
 // describeGroups handles DescribeGroups (key 15), which returns the state and members of groups.

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // offsetForLeaderEpoch handles OffsetForLeaderEpoch (key 23). Version 2 adds the current leader

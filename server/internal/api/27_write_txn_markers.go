@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/groups"
-	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/markers"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // WriteTxnMarkers (key 27). Version 1 has flexible encoding, 2 adds the transaction version.

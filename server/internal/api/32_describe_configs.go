@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/auth/users"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
-	"github.com/millrace/millrace/server/internal/users"
 )
 
 // configHandlers serves the APIs that describe and alter the configs of topics, brokers,

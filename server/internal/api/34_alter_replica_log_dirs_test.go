@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 )
 
 func TestMovingAReplicaOfAnotherBroker(t *testing.T) {

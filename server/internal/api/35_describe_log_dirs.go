@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/tags"
 )
 

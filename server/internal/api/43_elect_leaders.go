@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // ElectLeaders (key 43, KIP-183 and KIP-460). Version 1 adds the election type and a top-level

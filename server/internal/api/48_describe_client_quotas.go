@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/quota"
+	"github.com/millrace/millrace/server/internal/auth/quota"
 )
 
 // quotaHandlers serves the APIs of client quotas (KIP-546).

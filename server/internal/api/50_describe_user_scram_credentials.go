@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/users"
+	"github.com/millrace/millrace/server/internal/auth/users"
 )
 
 // userHandlers serves the APIs of users. Package users has their logic.

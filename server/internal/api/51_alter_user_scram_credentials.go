@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/users"
+	"github.com/millrace/millrace/server/internal/auth/users"
 )
 
 // alterUsers handles AlterUserScramCredentials (key 51, KIP-554). The response waits until the

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/apierror"
 )
 
 // describeProducers handles DescribeProducers (key 61, KIP-664), which has one version.

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/apierror"
 )
 
 // unregisterBroker handles UnregisterBroker (key 64, KIP-500).

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/access"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 )
 
 // describeTopicPartitions handles DescribeTopicPartitions (key 75, KIP-966).

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )
 
 // shareGroupHeartbeat handles key 76. A worker joins, learns its partitions, and leaves.

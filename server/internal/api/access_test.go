@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/principals"
 	"github.com/millrace/millrace/server/internal/tags"

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // AlterConfigs and IncrementalAlterConfigs change each resource atomically. The broker catches up

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/access"
-	"github.com/millrace/millrace/server/internal/audit"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/auth/audit"
 )
 
 func TestEveryAdministrativeAPIIsAudited(t *testing.T) {

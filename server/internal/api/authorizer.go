@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/acls"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 )
 
 func newAuthorizer(d Deps, report func(*acl.Denial)) *acl.Authorizer {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/produce"
+	"github.com/millrace/millrace/server/internal/auth/quota"
 	"github.com/millrace/millrace/server/internal/network"
-	"github.com/millrace/millrace/server/internal/quota"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 

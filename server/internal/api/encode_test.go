@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/configs"
 )
 

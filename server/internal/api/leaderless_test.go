@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // A client that asks while a partition is leaderless gets the next leader, not an error.

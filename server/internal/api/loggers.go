@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
 )

@@ -21,7 +21,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
 )
 
 func TestMetadata(t *testing.T) {
@@ -170,13 +170,13 @@ func TestHealthCountsAsClientsDo(t *testing.T) {
 	n.Cluster.Mu.Unlock()
 
 	recorder := httptest.NewRecorder()
-	server := httpapi.New(t.Context(), httpapi.Config{Limits: n.dispatcher.Limits, Cluster: n.Cluster, Logger: n.Logger})
+	server := monitoring.New(t.Context(), monitoring.Config{Limits: n.dispatcher.Limits, Cluster: n.Cluster, Logger: n.Logger})
 	server.ServeHTTP(recorder, httptest.NewRequest("GET", "/healthz", nil))
-	var got httpapi.Health
+	var got monitoring.Health
 	if err := json.Unmarshal(recorder.Body.Bytes(), &got); err != nil {
 		t.Fatal(err)
 	}
-	want := httpapi.Health{Controller: 1, Brokers: 3, Topics: 3, Leaderless: 2, UnderReplicated: 3, BrokersDown: []int32{3}}
+	want := monitoring.Health{Controller: 1, Brokers: 3, Topics: 3, Leaderless: 2, UnderReplicated: 3, BrokersDown: []int32{3}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}

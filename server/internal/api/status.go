@@ -10,10 +10,10 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/groups"
-	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/api/share"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/tags"
 	"github.com/millrace/millrace/server/internal/transactions"
 )

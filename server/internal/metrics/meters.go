@@ -1,4 +1,4 @@
-// Package metrics counts what passes through a broker. Package httpapi exports the counts.
+// Package metrics counts what passes through a broker. Package monitoring exports the counts.
 //
 // A broker has one [Meters], which it gives to its replicas as their observer and to its request
 // handlers:

@@ -10,7 +10,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/millrace/millrace/server/internal/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs"
 )
 
 const (

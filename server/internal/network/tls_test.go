@@ -20,8 +20,8 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server/internal/admission"
-	"github.com/millrace/millrace/server/internal/certs"
-	"github.com/millrace/millrace/server/internal/certs/certstest"
+	"github.com/millrace/millrace/server/internal/auth/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs/certstest"
 	"github.com/millrace/millrace/server/internal/principals"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/certs"
-	"github.com/millrace/millrace/server/internal/certs/certstest"
+	"github.com/millrace/millrace/server/internal/auth/certs"
+	"github.com/millrace/millrace/server/internal/auth/certs/certstest"
 )
 
 // onLoopback starts a listener on a real socket. It returns how to connect, and how to stop the

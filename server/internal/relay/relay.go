@@ -23,7 +23,7 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/network"
 )
 

@@ -3,8 +3,8 @@ package access
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/acl"
-	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/tags"
 )
 

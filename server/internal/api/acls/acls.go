@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/acl"
-	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/tags"
 )

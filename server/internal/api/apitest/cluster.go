@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // SetInSync says who leads a partition, and which of its replicas are in sync.

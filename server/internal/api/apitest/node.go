@@ -25,12 +25,12 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api/access"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // Options describes a Node.

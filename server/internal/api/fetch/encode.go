@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"encoding/binary"
 
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/admission"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 const (

@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // Every version must decode with the generated decoder to what was meant:

@@ -23,10 +23,10 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api/access"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/auth/quota"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/network"
-	"github.com/millrace/millrace/server/internal/quota"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // Meter counts what consumers read.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/configs"
 )
 

@@ -8,9 +8,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/auth/quota"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
-	"github.com/millrace/millrace/server/internal/quota"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 

@@ -23,8 +23,8 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 

@@ -29,8 +29,8 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/admission"
-	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/internal/admission"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // If a topic's compression.type is uncompressed, or a weaker codec than the producer's, a batch

@@ -6,7 +6,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 const (

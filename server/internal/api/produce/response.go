@@ -10,9 +10,9 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // Finish waits for the results of the proposals and returns the response, which is nil for acks=0.

@@ -11,11 +11,11 @@ import (
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/planted"
-	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/fetch"
-	"github.com/millrace/millrace/server/internal/sharegroup"
-	"github.com/millrace/millrace/server/internal/sharepartition"
-	"github.com/millrace/millrace/server/internal/sharestate"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharepartition"
+	"github.com/millrace/millrace/server/internal/queue/sharestate"
 	"github.com/millrace/millrace/server/internal/tags"
 	"github.com/millrace/millrace/server/internal/wire"
 )

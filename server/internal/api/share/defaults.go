@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )
 
 const (

@@ -12,13 +12,13 @@ import (
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/admission"
-	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/fetch"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/auth/quota"
 	"github.com/millrace/millrace/server/internal/network"
-	"github.com/millrace/millrace/server/internal/quota"
-	"github.com/millrace/millrace/server/internal/sharegroup"
-	"github.com/millrace/millrace/server/internal/sharepartition"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharepartition"
+	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 

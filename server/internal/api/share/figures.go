@@ -10,9 +10,9 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/groups"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/sharegroup"
-	"github.com/millrace/millrace/server/internal/sharerpc"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharerpc"
 	"github.com/millrace/millrace/server/internal/tags"
 )
 

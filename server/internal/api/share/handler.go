@@ -13,14 +13,14 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/groups"
-	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/fetch"
+	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
-	"github.com/millrace/millrace/server/internal/sharegroup"
-	"github.com/millrace/millrace/server/internal/sharepartition"
-	"github.com/millrace/millrace/server/internal/sharerpc"
-	"github.com/millrace/millrace/server/internal/sharestate"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharepartition"
+	"github.com/millrace/millrace/server/internal/queue/sharerpc"
+	"github.com/millrace/millrace/server/internal/queue/sharestate"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 

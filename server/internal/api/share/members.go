@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
-	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/access"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )
 
 // Heartbeat serves ShareGroupHeartbeat.

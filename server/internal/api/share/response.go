@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/access"
-	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // response has the partitions that the request names, and those with records or a failure.

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/api/apierror"
-	"github.com/millrace/millrace/server/internal/sharegroup"
-	"github.com/millrace/millrace/server/internal/sharepartition"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharepartition"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/millrace/millrace/server/internal/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )
 
 // The end of a session waits for its fetch, and the member's next session waits for that end.

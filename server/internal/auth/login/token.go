@@ -1,0 +1,66 @@
+package login
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/millrace/millrace/server/internal/auth/sasl"
+)
+
+// TokenVerifier checks the tokens of one provider.
+type TokenVerifier interface {
+	// Verify returns who a token stands for. The error is a *sasl.Failure, or that of ctx.
+	Verify(ctx context.Context, token string) (*sasl.Identity, error)
+}
+
+// CheckToken checks and reports a login by HTTP's Bearer scheme. One of the verifiers, of which there
+// must be some, has to accept it. If all reject it for good, otherwise decides, unless it is nil.
+func (s *Service) CheckToken(ctx context.Context, listener, client, token string, verifiers []TokenVerifier, otherwise sasl.Check) (*sasl.Identity, error) {
+	identity, err := verifyByAny(ctx, token, verifiers)
+	if err != nil && !isUnavailable(err) && otherwise != nil {
+		identity, err = otherwise(ctx)
+	}
+	outcome := Outcome{Listener: listener, Client: client, Mechanism: "Bearer"}
+	if err == nil {
+		outcome.User = identity.Name
+	}
+	if err == nil || errors.As(err, &outcome.Failure) {
+		s.report(outcome)
+	}
+	return identity, err
+}
+
+// verifyByAny fails with the error of a verifier that may accept the token later, else the first.
+func verifyByAny(ctx context.Context, token string, verifiers []TokenVerifier) (_ *sasl.Identity, failure error) {
+	for _, v := range verifiers {
+		identity, err := v.Verify(ctx, token)
+		if err == nil {
+			return identity, nil
+		}
+		if failure == nil || isUnavailable(err) {
+			failure = err
+		}
+	}
+	return nil, failure
+}
+
+func isUnavailable(err error) bool {
+	f, ok := errors.AsType[*sasl.Failure](err)
+	return ok && f.Reason == sasl.Unavailable
+}
+
+// Holds reports whether an identity has neither expired nor lost its user.
+func (s *Service) Holds(identity *sasl.Identity) bool {
+	return !s.deleted(identity) && (identity.Until.IsZero() || time.Now().Before(identity.Until))
+}
+
+// AcceptedCertificate reports a login over HTTP by a client's certificate.
+func (s *Service) AcceptedCertificate(client, user string) {
+	s.report(Outcome{Listener: HTTPListener, Client: client, Mechanism: "Certificate", User: user})
+}
+
+// RejectedCertificate reports a client's certificate that cannot serve for a login over HTTP.
+func (s *Service) RejectedCertificate(client, why string) {
+	s.report(Outcome{Listener: HTTPListener, Client: client, Mechanism: "Certificate", Failure: &sasl.Failure{Reason: sasl.BadCredentials, Message: why}})
+}

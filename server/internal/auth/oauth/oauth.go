@@ -1,0 +1,223 @@
+// Package oauth is the SASL mechanism OAUTHBEARER (RFC 7628). It accepts JSON Web Tokens that one
+// provider has signed for one of the expected audiences, and nothing else.
+//
+//	verifier, err := oauth.New(oauth.Config{...})
+//	go verifier.Run(ctx) // fetches the provider's keys
+//	identity, err := verifier.Verify(ctx, token)
+//
+// No error holds a token.
+package oauth
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/auth/sasl"
+)
+
+// algorithms are the asymmetric ones. With a symmetric one, whoever can check a token can make one.
+var algorithms = []jose.SignatureAlgorithm{
+	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
+
+const audienceClaimKey = "millrace.sasl.oauthbearer.audience.claim.name"
+
+// Config has the values of the sasl.oauthbearer keys.
+type Config struct {
+	// Issuer and Audiences are required.
+	Issuer    string
+	Audiences []string
+	// AudienceClaim is the claim that must have one of Audiences; "" for aud.
+	AudienceClaim string
+	// KeysURL is an https, http or file URL of the provider's keys. Without it, OpenID Connect
+	// Discovery finds them from Issuer.
+	KeysURL string
+	// Refresh is how often the keys are fetched.
+	Refresh time.Duration
+	// Roots are the CAs of the provider's certificate; nil for the system's.
+	Roots *x509.CertPool
+	// SubjectClaim is the claim that holds the user's name.
+	SubjectClaim string
+	ClockSkew    time.Duration
+	Logger       *slog.Logger
+}
+
+// Verifier checks tokens, and is a sasl.Mechanism. It is safe for concurrent use.
+type Verifier struct {
+	config Config
+	source *keySource
+	keys   *keyCache
+}
+
+// New checks the configuration, and reads the keys if they are in a file. It uses no network, so a
+// broker starts while its provider is down.
+func New(c Config) (*Verifier, error) {
+	var missing []string
+	if c.Issuer == "" {
+		missing = append(missing, "sasl.oauthbearer.expected.issuer (the claim iss of your tokens)")
+	}
+	if len(c.Audiences) == 0 {
+		missing = append(missing, "sasl.oauthbearer.expected.audience (their claim aud; if they have none, the claim that "+audienceClaimKey+" names, such as client_id)")
+	}
+	if c.SubjectClaim == "" {
+		missing = append(missing, "sasl.oauthbearer.sub.claim.name (the claim with the user's name)")
+	}
+	if missing != nil {
+		return nil, errors.New("OAUTHBEARER needs " + strings.Join(missing, " and "))
+	}
+	source, err := newKeySource(c)
+	if err != nil {
+		return nil, err
+	}
+	return &Verifier{config: c, source: source, keys: newKeyCache(source, c.Refresh, c.Logger)}, nil
+}
+
+// Run keeps the provider's keys up to date until ctx ends. Verify needs it.
+func (v *Verifier) Run(ctx context.Context) { v.keys.run(ctx) }
+
+// Trouble returns why the last attempt to fetch the keys failed, or nil, and whether there are keys
+// from an earlier one.
+func (v *Verifier) Trouble() (hasKeys bool, err error) {
+	keys, err := v.keys.current()
+	return len(keys) > 0, err
+}
+
+// token is a token whose signature is not checked yet.
+type token struct {
+	*jwt.JSONWebToken
+	claims  jwt.Claims
+	all     map[string]any
+	subject string // "" if the claim is missing, or no string
+}
+
+func (v *Verifier) parse(text string) (*token, error) {
+	parsed, err := jwt.ParseSigned(text, algorithms)
+	if _, ok := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); ok {
+		return nil, invalid("the token is unsigned, or its algorithm is not one of RS*, PS*, ES* and EdDSA")
+	}
+	t := &token{JSONWebToken: parsed}
+	if err != nil || parsed.UnsafeClaimsWithoutVerification(&t.claims, &t.all) != nil { // the errors may quote the token
+		return nil, invalid("the token is no signed JSON Web Token; opaque and encrypted tokens cannot be checked")
+	}
+	t.subject, _ = t.all[v.config.SubjectClaim].(string)
+	return t, nil
+}
+
+func invalid(message string) *sasl.Failure {
+	return &sasl.Failure{Reason: sasl.BadCredentials, Message: message}
+}
+
+// Verify returns who a token stands for. The error is a *sasl.Failure, or that of ctx.
+func (v *Verifier) Verify(ctx context.Context, text string) (*sasl.Identity, error) {
+	t, err := v.parse(text)
+	if err != nil {
+		return nil, err
+	}
+	return v.verify(ctx, t, v.checkAudience)
+}
+
+func (v *Verifier) verify(ctx context.Context, t *token, checkAudience func(*token) *sasl.Failure) (*sasl.Identity, error) {
+	if t.claims.Issuer != v.config.Issuer { // first, since "unknown key" would say less
+		f := invalid("the token is from another issuer than the broker expects")
+		f.Detail = fmt.Sprintf("the token's issuer is %.200q, but sasl.oauthbearer.expected.issuer is %q", t.claims.Issuer, v.config.Issuer)
+		return nil, f
+	}
+	if err := v.checkSignature(ctx, t); err != nil {
+		return nil, err
+	}
+	if err := metadata.CheckUserName(t.subject); err != nil {
+		return nil, invalid(fmt.Sprintf("the token's claim %q (sasl.oauthbearer.sub.claim.name) is missing, or is no user name: %v", v.config.SubjectClaim, err))
+	}
+	if f := cmp.Or(checkAudience(t), v.checkTimes(&t.claims)); f != nil {
+		f.User = t.subject
+		return nil, f
+	}
+	until := t.claims.Expiry.Time()
+	if time.Until(until) <= 0 { // it passes only by the allowed skew
+		until = until.Add(v.config.ClockSkew)
+	}
+	return &sasl.Identity{Name: t.subject, Until: until}, nil
+}
+
+// checkSignature fetches the keys again if none fits, since the provider may have a new one.
+func (v *Verifier) checkSignature(ctx context.Context, t *token) error {
+	keys, _ := v.keys.current()
+	if t.signedBy(keys) {
+		return nil
+	}
+	id := t.Headers[0].KeyID
+	known := id != "" && slices.ContainsFunc(keys, func(k jose.JSONWebKey) bool { return k.KeyID == id })
+	sought, err := v.keys.awaitFresh(ctx, id)
+	if err != nil {
+		return err
+	}
+	switch keys, err := v.keys.current(); {
+	case t.signedBy(keys):
+		return nil
+	case known: // the signature is wrong, whether or not the provider is up
+	case !sought:
+		return &sasl.Failure{Reason: sasl.Unavailable, Message: "the broker has not asked the provider for the token's key yet; try again"}
+	case errors.Is(err, errUnusableKeys): // the provider has responded, and waiting cures nothing
+		return &sasl.Failure{Reason: sasl.BadCredentials, Message: "the broker can use none of the provider's keys; its log says why", Detail: err.Error()}
+	case err != nil:
+		const message = "the broker cannot get the provider's keys to check the token"
+		return &sasl.Failure{Reason: sasl.Unavailable, Message: message + "; its log says why", Detail: message + ": " + err.Error()}
+	}
+	return invalid("the token's signature fits none of the provider's keys")
+}
+
+// signedBy goes only by keys, never by a key or a URL that the token itself carries.
+func (t *token) signedBy(keys []jose.JSONWebKey) bool {
+	header := t.Headers[0]
+	return slices.ContainsFunc(keys, func(k jose.JSONWebKey) bool {
+		return (header.KeyID == "" || k.KeyID == "" || k.KeyID == header.KeyID) &&
+			(k.Algorithm == "" || k.Algorithm == header.Algorithm) && t.Claims(k.Key) == nil
+	})
+}
+
+func (v *Verifier) checkAudience(t *token) *sasl.Failure {
+	claim := cmp.Or(v.config.AudienceClaim, "aud")
+	values, isList := t.all[claim].([]any)
+	if !isList {
+		values = []any{t.all[claim]}
+	}
+	var audience jwt.Audience
+	for _, value := range values {
+		if text, ok := value.(string); ok {
+			audience = append(audience, text)
+		}
+	}
+	switch {
+	case len(audience) == 0:
+		return invalid(fmt.Sprintf("the token has no audience in its claim %q; the broker's %s can name another claim", claim, audienceClaimKey))
+	case slices.ContainsFunc(v.config.Audiences, audience.Contains):
+		return nil
+	}
+	f := invalid("the token is for another audience than the broker expects")
+	f.Detail = fmt.Sprintf("the token's audience is %.200q (claim %s), but sasl.oauthbearer.expected.audience is %q",
+		strings.Join(audience, ","), claim, strings.Join(v.config.Audiences, ","))
+	return f
+}
+
+func (v *Verifier) checkTimes(c *jwt.Claims) *sasl.Failure {
+	if c.Expiry == nil {
+		return invalid("the token has no claim exp, so it would never expire")
+	}
+	switch err := c.ValidateWithLeeway(jwt.Expected{}, v.config.ClockSkew); {
+	case err == nil:
+		return nil
+	case errors.Is(err, jwt.ErrExpired):
+		return invalid("the token expired at " + c.Expiry.Time().UTC().Format(time.RFC3339) + "; get a new one")
+	}
+	return invalid("the token is not valid yet; compare the clocks of the broker and the provider")
+}

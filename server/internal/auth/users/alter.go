@@ -1,0 +1,184 @@
+package users
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/auth/sasl"
+	"github.com/millrace/millrace/server/internal/principals"
+	"github.com/millrace/millrace/server/internal/tags"
+)
+
+// Caller is who has sent a request.
+type Caller struct {
+	Principal, Address string
+	// Superuser is set if the caller may do what needs a superuser.
+	Superuser bool
+}
+
+// alteration is what a request asks for one user.
+type alteration struct {
+	metadata.UserChange
+	// tagged is set if tags.AlterUser names the user, which may then have one operation for each
+	// mechanism. Kafka allows one in all.
+	tagged  bool
+	named   []metadata.Mechanism
+	failure *apierror.Error // the first
+}
+
+func (a *alteration) fail(code *kerr.Error, message string) {
+	if a.failure == nil {
+		a.failure = apierror.New(code, message)
+	}
+}
+
+// name notes an operation on a mechanism, and reports whether the user is still without failure.
+func (a *alteration) name(m metadata.Mechanism) bool {
+	switch {
+	case slices.Contains(a.named, m) || len(a.named) > 0 && !a.tagged:
+		a.fail(kerr.DuplicateResource, "the request alters the user more than once: send one request for each mechanism")
+	case m.KeySize() == 0:
+		a.fail(kerr.UnsupportedSaslMechanism, fmt.Sprintf("SCRAM %s is unknown: want 1 (SCRAM-SHA-256) or 2 (SCRAM-SHA-512)", m))
+	default:
+		a.named = append(a.named, m)
+	}
+	return a.failure == nil
+}
+
+// alterations are those of a request, in the order in which it first names the users.
+type alterations struct {
+	all    []*alteration
+	byName map[string]*alteration
+}
+
+func (as *alterations) of(name string) *alteration {
+	a := as.byName[name]
+	if a == nil {
+		a = &alteration{UserChange: metadata.UserChange{Name: name}}
+		if err := metadata.CheckUserName(name); err != nil {
+			a.fail(kerr.UnacceptableCredential, err.Error())
+		}
+		as.all, as.byName[name] = append(as.all, a), a
+	}
+	return a
+}
+
+// parseAlterations validates a request as far as that needs no metadata.
+func parseAlterations(req *kmsg.AlterUserSCRAMCredentialsRequest) []*alteration {
+	as := alterations{byName: map[string]*alteration{}}
+	var tagErr error
+	req.UnknownTags.Each(func(tag uint32, value []byte) {
+		var options tags.UserOptions
+		if tag != tags.AlterUser {
+			return
+		}
+		if tagErr = json.Unmarshal(value, &options); tagErr != nil {
+			return
+		}
+		a := as.of(options.Name)
+		a.tagged = true
+		if options.Superuser != nil {
+			a.Superuser = map[bool]metadata.Mark{true: metadata.SetMark, false: metadata.ClearMark}[*options.Superuser]
+		}
+		if options.Exists != nil {
+			a.MustExist, a.MustBeNew = *options.Exists, !*options.Exists
+		}
+	})
+	for _, d := range req.Deletions {
+		if a, m := as.of(d.Name), metadata.Mechanism(d.Mechanism); a.name(m) {
+			a.Remove = append(a.Remove, m)
+		}
+	}
+	for _, u := range req.Upsertions {
+		if a, m := as.of(u.Name), metadata.Mechanism(u.Mechanism); a.name(m) {
+			c, err := sasl.FromSaltedPassword(m, u.Salt, u.SaltedPassword, u.Iterations)
+			if err != nil {
+				a.fail(kerr.UnacceptableCredential, err.Error())
+			}
+			a.Set = append(a.Set, c)
+		}
+	}
+	for _, a := range as.all {
+		if tagErr != nil {
+			a.fail(kerr.InvalidRequest, "the request's tagged field with the options of a user is malformed")
+		}
+	}
+	return as.all
+}
+
+// Alter responds to AlterUserScramCredentials. The users that pass validation are changed together.
+// Unless behind is nil, the view could not catch up, and that is the error of all of them.
+func (s *Service) Alter(ctx context.Context, caller Caller, req *kmsg.AlterUserSCRAMCredentialsRequest, behind *apierror.Error) *kmsg.AlterUserSCRAMCredentialsResponse {
+	view, all := s.config.Cluster.View(), parseAlterations(req)
+	cmd := &metadata.AlterUsers{Unprivileged: !caller.Superuser, KeepSuperuser: len(s.config.Superusers) == 0}
+	addsCredentials := false
+	for _, a := range all {
+		if a.failure == nil {
+			a.failure = behind
+		}
+		if a.failure == nil {
+			a.failure = s.check(view, *cmd, a.UserChange)
+		}
+		if a.failure == nil {
+			cmd.Changes, addsCredentials = append(cmd.Changes, a.UserChange), addsCredentials || len(a.Set) > 0
+		}
+	}
+	var failure *apierror.Error
+	if len(cmd.Changes) > 0 {
+		failure = fromChange(s.change(ctx, cmd, addsCredentials))
+	}
+	resp := kmsg.NewPtrAlterUserSCRAMCredentialsResponse()
+	for _, a := range all {
+		if a.failure == nil {
+			a.failure = failure
+		}
+		result := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
+		if result.User = a.Name; a.failure != nil {
+			result.ErrorCode, result.ErrorMessage = a.failure.Code, a.failure.Text()
+		} else {
+			s.log(caller, a.Name)
+		}
+		resp.Results = append(resp.Results, result)
+	}
+	return resp
+}
+
+// check returns the error that cmd would get with this change alone.
+func (s *Service) check(view *metadata.View, cmd metadata.AlterUsers, change metadata.UserChange) *apierror.Error {
+	if cmd.Unprivileged && slices.Contains(s.config.Superusers, principals.Of(change.Name)) {
+		return apierror.New(kerr.ClusterAuthorizationFailed, "only a superuser may change a user that super.users names")
+	}
+	if failure := s.checkRPC(); failure != nil && len(change.Set) > 0 {
+		return failure
+	}
+	cmd.Changes = []metadata.UserChange{change}
+	return fromChange(view.Try(&cmd))
+}
+
+func fromChange(err error) *apierror.Error {
+	if err == nil {
+		return nil
+	}
+	if rejected, ok := errors.AsType[*metadata.Refusal](err); ok && rejected.Code == metadata.Malformed {
+		return apierror.New(kerr.UnacceptableCredential, rejected.Detail)
+	}
+	return apierror.FromChange(err)
+}
+
+// log records a change of a user, and who has made it.
+func (s *Service) log(caller Caller, name string) {
+	logger := s.config.Logger.With("user", name, "principal", caller.Principal, "client", caller.Address)
+	if user, ok := s.config.Cluster.View().User(name); ok {
+		logger.Info("altered a user", "superuser", user.Superuser)
+	} else {
+		logger.Info("deleted a user")
+	}
+}

@@ -1,0 +1,117 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+)
+
+var alterCluster = acl.OnCluster(acl.Alter)
+
+func brokersPage(p *page) error {
+	p.Title = "Brokers"
+	if err := p.require(acl.OnCluster(acl.Describe)); err != nil {
+		return err
+	}
+	p.Live, p.Buttons = true, []link{p.button("Balance", "balance", "", alterCluster)}
+	partitions := p.partitionsOf(p.Server.Gateway.Topics(p.Subject)...)
+	p.addMoves(partitions)
+	p.addBrokers(partitions)
+	p.addReplicaMap(partitions)
+	return nil
+}
+
+func (p *page) addBrokers(partitions []partition) {
+	t := newTable("", "Broker", "State", "Version?", ">Leads?", ">Replicas?", ">Connections?", ">Stored?", ">")
+	states, replicas := p.config.History.Brokers(p.ctx, false), p.view.ReplicaCounts()
+	controller, _ := p.config.Cluster.Controller()
+	for b := range p.view.Brokers() {
+		state, toggle := badge("Up", good), p.button("Drain", to("drain", "broker", b.Node), "", alterCluster)
+		if b.Drained {
+			state, toggle = badge("Drained", warn), p.button("Undrain", to("undrain", "broker", b.Node), "", alterCluster)
+		}
+		if !p.isUp(b) {
+			state = badge("Down", bad)
+		} else if b.Node == controller {
+			state.Text += ", controller"
+		}
+		connections, stored := unknown, cell{Text: unknown}
+		if s, known := states[b.Node]; known && s.HungDisks == nil {
+			if connections, stored.Text = count(s.Connections), size(s.Bytes); s.DiskTotal > 0 {
+				stored.Note = size(s.DiskFree) + " free"
+			}
+		}
+		release, _ := metadata.SplitVersion(b.Version)
+		t.add(cell{Text: fmt.Sprint("Broker ", b.Node), Note: strings.TrimSuffix(b.KafkaAddress+", rack "+b.Rack, ", rack "), Class: "name"}, state, shorten(release, 20),
+			count(countIf(partitions, func(q partition) bool { return q.leader == b.Node })), count(replicas[b.Node]), connections, stored,
+			buttons(toggle, p.button("Decommission", to("decommission", "broker", b.Node), "", alterCluster)))
+	}
+	p.add(t)
+}
+
+func (p *page) addMoves(partitions []partition) {
+	n, running := p.mover.report(p.Subject.Principal)
+	if moving := countIf(partitions, partition.moving); moving > 0 {
+		if !running {
+			n, running = notice{Tone: neutral, Title: plural(moving, "partition") + " moving"}, true
+		}
+		if reversed, err := p.admin().PlanCancel(p.ctx, "", nil); err == nil {
+			for i, m := range reversed {
+				reversed[i].From, reversed[i].To = m.To, m.From
+			}
+			if left, known := p.admin().BytesLeft(p.ctx, reversed); known {
+				n.Text += " " + size(left) + " are left to copy for the moves in flight."
+			}
+		}
+	}
+	if running {
+		n.Link = p.button("Cancel the moves", "cancel-moves", "", alterCluster)
+	}
+	if n.Title != "" {
+		p.add(n)
+	}
+}
+
+func (p *page) addReplicaMap(partitions []partition) {
+	names := []string{"Partition", "State?"}
+	for b := range p.view.Brokers() {
+		names = append(names, fmt.Sprint("Broker ", b.Node))
+	}
+	t := newTable("Replica map", append(names, ">")...)
+	t.Empty = empty{Title: "No partitions to show"}
+	passes := p.addFilter(t, "Topic", field{Name: "problems", Label: "Only problems and moves", Kind: "checkbox"}, field{Name: "internal", Label: "Internal topics", Kind: "checkbox"})
+	partitions = slices.DeleteFunc(partitions, func(q partition) bool {
+		if p.query.Has("problems") {
+			return !passes(q.topic.Name) || health(q).Tone == good
+		}
+		return !passes(q.topic.Name) || q.topic.Internal && !p.query.Has("internal")
+	})
+	for _, q := range paged(p, t, partitions) {
+		row := []any{named(fmt.Sprintf("%s/%d", q.topic.Name, q.number), to("topic", "topic", q.topic.Name)), health(q)}
+		for b := range p.view.Brokers() {
+			row = append(row, q.roleOf(b.Node))
+		}
+		t.add(append(row, buttons(p.button("Move", to("move", "topic", q.topic.Name, "partitions", q.number), "", alterCluster)))...)
+	}
+	p.add(t)
+}
+
+func (q partition) roleOf(node metadata.NodeID) cell {
+	adding, removing := q.target().Moves()
+	switch _, holds := q.target().On(node); {
+	case slices.Contains(adding, node):
+		return badge("Joining", warn)
+	case slices.Contains(removing, node):
+		return badge("Leaving", warn)
+	case q.leader == node:
+		return badge("Leader", "accent")
+	case slices.Contains(q.inSync, node):
+		return badge("In sync", neutral)
+	case holds:
+		return badge("Not in sync", bad)
+	}
+	return cell{}
+}

@@ -1,0 +1,145 @@
+// Package console serves the pages under /ui/ (docs/console.md). A handler describes its page as blocks,
+// which one set of templates renders, so all text passes the same escaping. All pages are in one
+// directory and name their subject in the query, so every link is relative.
+//
+// The console has no rights of its own. It reads records and changes things by Kafka requests in the
+// caller's name, and filters what it reads from memory by the same authorizer.
+package console
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/auth/oauth"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/history"
+	"github.com/millrace/millrace/server/internal/http/web"
+)
+
+const (
+	// Prefix is the path below which the console is served.
+	Prefix      = "/ui/"
+	pageTimeout = 30 * time.Second
+
+	contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +
+		"form-action 'self'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types fragments"
+)
+
+// Config is what a Console needs.
+type Config struct {
+	Server     *web.Server
+	Cluster    gateway.Cluster
+	Authorizer *acl.Authorizer
+	History    *history.Recorder
+	Version    string
+	// SignOn is nil without single sign-on. RedirectURL overrides where the provider sends browsers back.
+	SignOn      *oauth.CodeFlow
+	RedirectURL string
+}
+
+// Console is an http.Handler.
+type Console struct {
+	*http.ServeMux
+	config  Config
+	mover   mover
+	samples samples
+	// redriving lets one redrive hold letters in memory at a time. It also has the second of a
+	// double click wait for the first, whose lock would reject it.
+	redriving chan struct{}
+}
+
+// route is a row of the console's table.
+type route struct {
+	pattern, section string
+	serve            func(*page) error
+}
+
+func routes() []route {
+	all := []route{
+		{"GET {$}", "Overview", overviewPage},
+		{"GET topics", "Topics", topicsPage},
+		{"GET topic", "Topics", topicPage},
+		{"GET topic-config", "Topics", topicConfigPage},
+		{"GET records", "Topics", recordsPage},
+		{"GET record", "Topics", recordPage},
+		{"GET download", "Topics", download},
+		{"POST export", "Topics", export},
+		{"GET tail", "Topics", tail},
+		{"GET groups", "Groups", groupsPage},
+		{"GET group", "Groups", groupPage},
+		{"GET brokers", "Brokers", brokersPage},
+		{"GET users", "Access", usersPage},
+		{"GET acls", "Access", aclsPage},
+		{"GET check", "Access", checkPage},
+		{"GET denials", "Access", denialsPage},
+		{"GET quotas", "Access", quotasPage},
+		{"GET audit", "Access", auditPage},
+		{"GET connect", "Connect", connectPage},
+		{"POST logout", "", logOut},
+	}
+	for section, actions := range map[string]map[string]action{
+		"Topics": {"create-topic": createTopic, "delete-topic": deleteTopic, "add-partitions": addPartitions, "set-config": setConfig,
+			"produce": produce, "upload": upload, "send-again": sendAgain},
+		"Groups":  {"reset-group": resetGroup, "delete-group": deleteGroup, "redrive": redriveQueue},
+		"Brokers": {"move": move, "balance": balance, "cancel-moves": cancelMoves, "drain": drain, "undrain": undrain, "decommission": decommission},
+		"Access": {"create-user": createUser, "reset-password": resetPassword, "delete-user": deleteUser,
+			"add-acl": addACL, "delete-acl": deleteACL, "set-quota": setQuota},
+	} {
+		for name, a := range actions {
+			all = append(all, route{"GET " + name, section, a.serve}, route{"POST " + name, section, a.serve})
+		}
+	}
+	return all
+}
+
+// Patterns returns the routes that need a login, as http.ServeMux spells them.
+func Patterns() (patterns []string) {
+	for _, r := range routes() {
+		patterns = append(patterns, r.fullPattern())
+	}
+	return patterns
+}
+
+func (r route) fullPattern() string { return strings.Replace(r.pattern, " ", " "+Prefix, 1) }
+
+// New returns a Console.
+func New(config Config) *Console {
+	c := &Console{ServeMux: http.NewServeMux(), config: config, redriving: make(chan struct{}, 1)}
+	for _, r := range routes() {
+		c.handle(web.Browser, r)
+	}
+	for pattern, serve := range map[string]func(*page) error{"GET login": logIn, "POST login": logIn, "GET sso": beginSignOn, "GET sso-done": finishSignOn} {
+		c.handle(web.Visitor, route{pattern: pattern, serve: serve})
+	}
+	c.handle(web.Browser, route{pattern: "GET {other}", serve: func(*page) error { return web.Errorf(http.StatusNotFound, "there is no such page") }})
+	c.HandleFunc("GET "+Prefix+"assets/{name}", serveAsset)
+	return c
+}
+
+func (c *Console) handle(audience web.Audience, r route) {
+	c.Handle(r.fullPattern(), c.config.Server.Handler(audience, func(call *web.Call) error {
+		ctx, cancel := context.WithTimeout(call.R.Context(), pageTimeout)
+		defer cancel()
+		p := c.newPage(ctx, call, r.section)
+		err := c.config.Server.Gateway.CheckLevel()
+		if err == nil {
+			err = r.serve(p)
+		}
+		if err != nil {
+			p.fail(web.ProblemOf(err))
+		}
+		p.render()
+		return nil
+	}, func(call *web.Call, problem *web.Problem) {
+		p := c.newPage(call.R.Context(), call, r.section)
+		if problem.Status == http.StatusUnauthorized {
+			p.askForLogin()
+		} else {
+			p.fail(problem)
+		}
+		p.render()
+	}))
+}

@@ -1,0 +1,117 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"mime"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/web"
+	"github.com/millrace/millrace/server/recordtext"
+)
+
+func (p *page) beginDownload(mediaType, name string) {
+	p.W.Header().Set("Content-Type", mediaType)
+	p.W.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+	p.status = 0
+}
+
+// download sends a value as it is stored, whatever its headers say of its type.
+func download(p *page) error {
+	return p.withRecord(func(r *kgo.Record) error {
+		p.beginDownload("application/octet-stream", fmt.Sprintf("%s-%d-%d.bin", r.Topic, r.Partition, r.Offset))
+		_, _ = p.Write(r.Value) // fails only if the client is gone
+		return nil
+	})
+}
+
+// export sends the records that a page lists, whole. It gathers them first, so that a file is complete.
+func export(p *page) error {
+	p.Title = "Export"
+	topic, err := p.openTopic(acl.Read)
+	if err == nil {
+		err = p.readForm()
+	}
+	if err != nil {
+		return err
+	}
+	write, mediaType, extension, head := recordtext.AppendJSON, "application/x-ndjson", ".ndjson", ""
+	if p.word("format") == "csv" {
+		write, mediaType, extension = appendCSV, "text/csv; charset=utf-8", ".csv"
+		head = "\ufeffpartition,offset,timestamp,key,value,encoding,headers\n" // spreadsheets need the mark
+	}
+	texts, err := p.gather(topic, p.posted["record"], write)
+	if err != nil {
+		return err
+	}
+	p.beginDownload(mediaType, topic.Name()+extension)
+	_, _ = p.Write(slices.Concat(slices.Insert(texts, 0, []byte(head))...)) // fails only if the client is gone
+	return nil
+}
+
+// gather returns the texts of the listed records, each once, in the order of the list. It reads
+// them in the order of the logs, so that neighbors share a fetch.
+func (p *page) gather(topic *gateway.Topic, listed []string, write func(*bytes.Buffer, *kgo.Record) error) ([][]byte, error) {
+	const maxRecords, maxBytes = 2000, 16 << 20
+	tooLarge := web.Invalid("an export has %d records and %d MiB at most", maxRecords, maxBytes>>20).
+		WithHint("use: " + commandOn("consume", topic.Name(), "-e", "-f", "json"))
+	if len(listed) > maxRecords {
+		return nil, tooLarge
+	}
+	index, byPartition := map[place]int{}, map[int32][]int64{}
+	for i, text := range listed {
+		partition, offset, _ := strings.Cut(text, ":")
+		at, err := parsePlace(partition, offset)
+		if err != nil {
+			return nil, err
+		}
+		index[at], byPartition[at.partition] = i, append(byPartition[at.partition], at.offset)
+	}
+	texts, total := make([][]byte, len(listed)), 0
+	for partition, offsets := range byPartition {
+		slices.Sort(offsets)
+		err := topic.WithRecords(p.ctx, partition, slices.Compact(offsets), func(r *kgo.Record) error {
+			if total+gateway.Memory(r) > maxBytes {
+				return tooLarge
+			}
+			var out bytes.Buffer
+			err := write(&out, r)
+			texts[index[place{partition, r.Offset}]], total = out.Bytes(), total+out.Len()
+			return cmp.Or(err, p.Reserve(out.Len()))
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return texts, nil
+}
+
+func appendCSV(out *bytes.Buffer, r *kgo.Record) error {
+	content := recordtext.ContentOf(r)
+	headers, err := json.Marshal(content.Headers)
+	fmt.Fprintf(out, "%d,%d,%s,%s,%s,%s,%s\n", r.Partition, r.Offset, timeText(r.Timestamp, time.RFC3339Nano, ""),
+		asText(textOf(content.Key)), asText(textOf(content.Value)), content.Encoding, asText(string(headers)))
+	return err
+}
+
+// formula finds where a spreadsheet may begin a formula. One that splits at semicolons or tabs sees
+// the quotes in the middle of a cell and ignores them, so for it a line break begins a cell too.
+var formula = regexp.MustCompile(`(^|[;\t\r\n])([ "]*[-=+@＝＋－＠])`)
+
+// asText returns a cell of which no spreadsheet computes a part. Package csv would not quote for
+// other separators than its own.
+func asText(content string) string {
+	if content = formula.ReplaceAllString(content, "$1'$2"); strings.ContainsAny(content, ",;\" \t\r\n") {
+		return `"` + strings.ReplaceAll(content, `"`, `""`) + `"`
+	}
+	return content
+}

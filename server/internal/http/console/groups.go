@@ -1,0 +1,260 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/history"
+	"github.com/millrace/millrace/server/internal/http/web"
+)
+
+// stuckAfter is how long a group with members and lag may commit nothing new for a partition.
+const stuckAfter = time.Minute
+
+// group is a group with only the topics that the caller may describe.
+type group struct {
+	history.Group
+	lag history.Lag // of all of them
+}
+
+// groups returns the named groups, or all that the caller may describe, by id.
+func (p *page) groups(ids ...string) (visible []*group, complete bool) {
+	all, complete := p.config.History.Groups(p.ctx, ids...)
+	for _, described := range all {
+		if !p.may(onGroup(acl.Describe, described.ID)) {
+			continue
+		}
+		g := &group{Group: described}
+		g.Lags = slices.DeleteFunc(g.Lags, func(l history.Lag) bool { return !p.may(onTopic(acl.Describe, l.Topic)) })
+		if g.IsQueue() && len(described.Lags) == 0 && !complete { // its coordinator may have failed to tell
+			g.lag.Records = -1
+		}
+		for _, l := range g.Lags {
+			g.lag.Add(l)
+		}
+		visible = append(visible, g)
+	}
+	slices.SortFunc(visible, func(a, b *group) int { return cmp.Compare(a.ID, b.ID) })
+	return visible, complete
+}
+
+// dated adds the lag in seconds to a few groups.
+func (p *page) dated(some []*group) []*group {
+	lagging := map[string]*group{}
+	for _, g := range some {
+		if g.lag.Records > 0 {
+			lagging[g.ID] = g
+		}
+	}
+	if len(lagging) > 0 {
+		again, _ := p.groups(slices.Collect(maps.Keys(lagging))...)
+		for _, g := range again {
+			lagging[g.ID].lag = g.lag
+		}
+	}
+	return some
+}
+
+func (g *group) href() string { return to("group", "id", g.ID) }
+func (g *group) stuck() bool  { return g.lag.Stalled >= stuckAfter }
+
+func (g *group) state() cell {
+	switch {
+	case g.Members == 0:
+		return badge("No members", neutral)
+	case g.State != string(groups.Stable):
+		return badge("Rebalancing", warn)
+	case g.stuck():
+		return badge("Stuck", bad)
+	}
+	return badge("Active", good)
+}
+
+func (g *group) stuckNotice() notice {
+	return notice{Tone: warn, Title: "Group " + shorten(g.ID, 100) + " is stuck",
+		Text: "It has members, and a partition with lag has not moved for " + span(g.lag.Stalled.Seconds()) + ". Look at that partition's next record, and at the consumer's log."}
+}
+
+func groupsPage(p *page) error {
+	p.Title, p.Live = "Groups", true
+	t := newGroupTable("")
+	t.Empty = empty{Title: "No groups yet", Text: "A group appears when a consumer joins it. Try: millrace consume orders --group billing"}
+	passes := p.addFilter(t, "Name")
+	all, complete := p.groups()
+	p.warnUnless(complete)
+	p.addGroups(t, slices.DeleteFunc(all, func(g *group) bool { return !passes(g.ID) }))
+	return nil
+}
+
+func newGroupTable(title string) *table {
+	return newTable(title, "Name", "State", "Topics?", ">Members?", ">Lag", ">Behind?")
+}
+
+func (p *page) topicsOf(g *group) cell {
+	if len(g.Lags) == 1 {
+		return cell{Text: g.Lags[0].Topic, Href: p.topicHref(g.Lags[0].Topic)}
+	}
+	return cell{Text: plural(len(g.Lags), "topic")}
+}
+
+// addGroups puts the queues into a table of their own.
+func (p *page) addGroups(t *table, all []*group) {
+	if queues := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return !g.IsQueue() }); len(queues) > 0 {
+		p.addQueues(queues)
+		if t.Title, all = "Consumer groups", slices.DeleteFunc(all, (*group).IsQueue); len(all) == 0 {
+			return
+		}
+	}
+	sortRows(p, t, all, map[string]func(*group) float64{
+		"Members": func(g *group) float64 { return float64(g.Members) },
+		"Lag":     func(g *group) float64 { return float64(g.lag.Records) },
+	})
+	for _, g := range p.dated(paged(p, t, all)) {
+		topics, records, seconds := p.topicsOf(g), count(g.lag.Records), span(g.lag.Seconds)
+		if len(g.Lags) == 0 {
+			topics.Text, records, seconds = "No commits yet", none, none
+		}
+		t.add(named(cmp.Or(shorten(g.ID, 100), `""`), g.href()), g.state(), topics, count(g.Members), records, seconds)
+	}
+	p.add(t)
+}
+
+// openGroup returns the group that the query names.
+func (p *page) openGroup(operation kmsg.ACLOperation) (*group, error) {
+	id := p.query.Get("id")
+	p.Crumbs = []link{{Text: "Groups", Href: "groups"}, {Text: shorten(id, 100), Href: to("group", "id", id)}}
+	if err := p.require(onGroup(operation, id)); err != nil {
+		return nil, err
+	}
+	switch found, complete := p.groups(id); {
+	case len(found) > 0:
+		return found[0], nil
+	case complete:
+		return nil, web.Errorf(http.StatusNotFound, "there is no such group")
+	}
+	return nil, errors.New("the brokers that respond do not have this group; its coordinator may be down or loading")
+}
+
+func groupPage(p *page) error {
+	g, err := p.openGroup(acl.Describe)
+	if p.Title, p.Crumbs = shorten(p.query.Get("id"), 200), p.Crumbs[:1]; err != nil {
+		return err
+	}
+	p.Live, p.Buttons = true, []link{p.button("Reset offsets", to("reset-group", "id", g.ID), "", onGroup(acl.Read, g.ID)),
+		p.button("Delete", to("delete-group", "id", g.ID), "danger", onGroup(acl.Delete, g.ID))}
+	for _, n := range p.lossNotices(g) {
+		p.add(n)
+	}
+	if g.IsQueue() {
+		return p.showQueue(g)
+	}
+	if g.stuck() {
+		p.add(g.stuckNotice())
+	}
+	inRecords, inSeconds := p.lagHistory(g, history.LagRecords, float64(g.lag.Records)), p.lagHistory(g, history.LagSeconds, g.lag.Seconds)
+	steps := visibleSteps(inRecords)
+	if len(g.Lags) > 0 {
+		p.add(stats{{"State", g.state().Text, plural(g.Members, "member") + ", " + g.Type + " protocol"}, {"Lag", count(g.lag.Records), "records"},
+			{"Behind", span(g.lag.Seconds), "age of the next record"}, catchUp(g, inRecords)},
+			charts{newChart("Lag in records", inRecords, steps, amount), newChart("Lag in time", inSeconds, steps, span)})
+	}
+	members, err := p.members(g)
+	p.addLags(g, members)
+	if len(members) > 0 {
+		p.addMembers(newTable("Members", "Client", "Host", ">Partitions"), members)
+	}
+	return err
+}
+
+func (p *page) addMembers(t *table, members []member) {
+	for _, m := range paged(p, t, members) {
+		t.add(cell{Text: m.client, Note: m.id, Class: "name"}, strings.TrimPrefix(m.host, "/"), count(len(m.assigned)))
+	}
+	p.add(t)
+}
+
+func (p *page) addLags(g *group, members []member) {
+	owners := map[gateway.TopicPartition]string{}
+	for _, m := range members {
+		for _, at := range m.assigned {
+			owners[at] = shorten(m.client, 40)
+		}
+	}
+	t := newTable("Partitions", "Topic", ">Partition", "Consumer?", ">Committed?", ">Lag", ">Behind?", ">")
+	t.Empty = empty{Title: "No committed offsets", Text: "Lag is measured from a group's first commit on."}
+	sortRows(p, t, g.Lags, map[string]func(history.Lag) float64{"Lag": func(l history.Lag) float64 { return float64(l.Records) }})
+	for _, l := range paged(p, t, g.Lags) {
+		committed, lag, next := cell{Text: fmt.Sprint(l.Committed)}, cell{Text: count(l.Records)}, cell{}
+		if l.Next > l.Committed {
+			committed.Note = count(l.Next-l.Committed) + " deleted unread"
+		}
+		if l.Stalled >= stuckAfter {
+			lag = badge("Stuck: "+lag.Text, bad)
+		}
+		if l.Records > 0 {
+			next = cell{Text: "Next record", Href: to("records", "topic", l.Topic, "partition", l.Partition, "from", l.Next)}
+		}
+		t.add(named(l.Topic, p.topicHref(l.Topic)), l.Partition, cmp.Or(owners[gateway.TopicPartition{Topic: l.Topic, Partition: l.Partition}], none), committed, lag, span(l.Seconds), next)
+	}
+	p.add(t)
+}
+
+// lagHistory combines the series of a group's topics, and ends with the present value. A topic has none
+// until it first lags, and from then on a missing sample makes the sum incomplete.
+func (p *page) lagHistory(g *group, kind history.Kind, now float64) *history.Series {
+	var keys []history.Key
+	for _, l := range history.ByTopic(g.Lags) {
+		if t, exists := p.view.TopicNamed(l.Topic); exists {
+			keys = append(keys, history.GroupKey(kind, g.ID, t.ID))
+		}
+	}
+	sum := &history.Series{End: time.Now(), Values: [history.Steps]float64(slices.Repeat([]float64{math.NaN()}, history.Steps))}
+	for _, s := range p.config.History.Series(p.ctx, keys...) {
+		begun := false
+		for i, v := range s.Values {
+			switch begun = begun || !math.IsNaN(v); {
+			case math.IsNaN(v):
+				sum.Partial[i] = sum.Partial[i] || begun
+			case math.IsNaN(sum.Values[i]):
+				sum.Values[i] = v
+			case kind == history.LagSeconds:
+				sum.Values[i] = max(sum.Values[i], v)
+			default:
+				sum.Values[i] += v
+			}
+		}
+	}
+	if now >= 0 {
+		sum.Values[history.Steps-1] = now
+	}
+	return sum
+}
+
+// catchUp extends the trend of the last one to five minutes.
+func catchUp(g *group, lag *history.Series) stat {
+	const label, minute = "Catches up", int(time.Minute / history.Step)
+	if g.lag.Seconds >= 0 && g.lag.Seconds < 10 && g.Members > 0 || g.lag.Seconds == 0 { // clients commit every 5 s
+		return stat{label, "Up to date", "within ten seconds"}
+	}
+	for ago := 5 * minute; ago >= minute && g.lag.Records > 0; ago-- {
+		switch gained := (lag.Values[history.Steps-1-ago] - float64(g.lag.Records)) / (float64(ago) * history.Step.Seconds()); {
+		case gained > 0:
+			return stat{label, "In " + span(math.Ceil(float64(g.lag.Records)/gained)), "lag falls by " + rate(gained)}
+		case gained <= 0:
+			return stat{label, "Not at this rate", "lag grows by " + rate(math.Abs(gained))}
+		}
+	}
+	return stat{label, none, "needs a minute of history"}
+}

@@ -1,0 +1,153 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/history"
+)
+
+// partition is a partition as this broker sees it.
+type partition struct {
+	topic  *metadata.Topic
+	number int32
+	leader metadata.NodeID // replication.NoLeader for none
+	inSync []metadata.NodeID
+}
+
+func (p *page) partitionsOf(topics ...*metadata.Topic) (all []partition) {
+	for _, t := range topics {
+		for number := range int32(t.Announced()) {
+			l, known := p.config.Cluster.Leader(t.ID, number)
+			if !known {
+				l = replication.LeaderInfo{Node: replication.NoLeader}
+			}
+			all = append(all, partition{t, number, l.Node, l.InSync})
+		}
+	}
+	return all
+}
+
+func (q partition) target() metadata.Partition { return q.topic.Partitions[q.number] }
+func (q partition) leaderless() bool           { return q.leader == replication.NoLeader }
+func (q partition) underReplicated() bool {
+	return !q.leaderless() && len(q.inSync) < q.target().Needed()
+}
+func (q partition) moving() bool { return !q.target().IsSettled() }
+
+// health returns the state of the worst of some partitions.
+func health(all ...partition) cell {
+	switch {
+	case slices.ContainsFunc(all, partition.leaderless):
+		return badge("No leader", bad)
+	case slices.ContainsFunc(all, partition.underReplicated):
+		return badge("Under-replicated", warn)
+	case slices.ContainsFunc(all, partition.moving):
+		return badge("Moving", neutral)
+	}
+	return badge("Healthy", good)
+}
+
+func countIf[T any](items []T, counts func(T) bool) (n int) {
+	for _, item := range items {
+		if counts(item) {
+			n++
+		}
+	}
+	return n
+}
+
+func (p *page) isUp(b *metadata.Broker) bool { return p.config.Cluster.Alive(b.Node) }
+
+func overviewPage(p *page) error {
+	p.Title, p.Subtitle, p.Live = "Overview", "Cluster "+p.view.ClusterID(), true
+	topics, brokers := p.Server.Gateway.Topics(p.Subject), slices.Collect(p.view.Brokers())
+	partitions, seesCluster := p.partitionsOf(topics...), p.may(acl.OnCluster(acl.Describe))
+	all, _ := p.groups()
+	p.addClusterProblems(brokers, partitions)
+	stored := stat{"Stored", none, "needs Describe on the cluster"}
+	if seesCluster {
+		var total int64
+		states := p.config.History.Brokers(p.ctx, false)
+		for _, b := range brokers {
+			state, responded := states[b.Node]
+			if total += state.Bytes; !responded && p.isUp(b) {
+				p.add(notice{Tone: warn, Title: fmt.Sprintf("Broker %d has not reported its state", b.Node), Text: "It is starting, stopping or overloaded. See its log if that lasts."})
+			}
+			p.addBrokerProblems(b.Node, state)
+		}
+		stored = stat{"Stored", size(total), "on " + plural(len(states), "broker")}
+	}
+	p.addStuckGroups(all)
+	p.addQueueProblems(all)
+	p.addLosses(all)
+	if len(p.Blocks) == 0 {
+		p.add(notice{Tone: good, Title: "No problems found", Text: "All brokers are up, and every partition that you can see has a leader and all its replicas."})
+	}
+	own := countIf(topics, func(t *metadata.Topic) bool { return !t.Internal })
+	p.add(stats{
+		{"Brokers", count(countIf(brokers, p.isUp)), fmt.Sprintf("of %d up", len(brokers))},
+		{"Topics", count(own), plural(countIf(partitions, func(q partition) bool { return !q.topic.Internal }), "partition")},
+		{"Groups", count(len(all)), count(countIf(all, func(g *group) bool { return g.Members > 0 })) + " with members"}, stored})
+	if own == 0 {
+		p.add(p.noTopics())
+		p.addConnections()
+	} else if seesCluster {
+		traffic, steps := p.trafficCharts(segment.TopicID{})
+		p.add(append(traffic, newChart("Commit time, p99", p.config.History.CommitTime(p.ctx, 0.99), steps, span)))
+	}
+	return nil
+}
+
+func (p *page) addClusterProblems(brokers []*metadata.Broker, partitions []partition) {
+	affected := link{Text: "Show the partitions", Href: to("brokers", "problems", "on")}
+	if _, known := p.config.Cluster.Controller(); !known {
+		p.add(notice{Tone: bad, Title: "The cluster has no controller", Text: "Topics, users and settings cannot change until a majority of the brokers reach each other."})
+	}
+	if n := countIf(partitions, partition.leaderless); n > 0 {
+		p.add(notice{bad, plural(n, "partition") + " without a leader", "They can be neither written nor read until a majority of their replicas is up. Start the brokers that are down.", affected})
+	}
+	for _, b := range brokers {
+		if !p.isUp(b) {
+			p.add(notice{bad, fmt.Sprintf("Broker %d is down", b.Node), "Start it again, or check the network to it. If it is gone for good, decommission it.", link{Text: "Show the brokers", Href: "brokers"}})
+		}
+	}
+	if n := countIf(partitions, partition.underReplicated); n > 0 {
+		p.add(notice{warn, plural(n, "partition") + " with too few replicas in sync", "Replicas catch up by themselves once their brokers are up. Stop no other broker until then.", affected})
+	}
+}
+
+func (p *page) addBrokerProblems(node metadata.NodeID, b history.Broker) {
+	add := func(tone, what, advice string) {
+		p.add(notice{Tone: tone, Title: fmt.Sprintf("Broker %d: %s", node, what), Text: advice})
+	}
+	const makeRoom = "Enlarge the volume, shorten the retention of large topics, or add a broker."
+	for _, folder := range b.HungDisks {
+		add(bad, "the disk of "+folder+" hangs", "The broker commits nothing meanwhile. Check the device and the kernel's log.")
+	}
+	if b.DiskLow {
+		add(bad, "its disk is full, so it rejects records", makeRoom)
+	} else if b.DiskTotal > 0 && b.DiskFree < b.DiskTotal/10 {
+		add(warn, "its disk has only "+size(b.DiskFree)+" free", makeRoom)
+	}
+	if b.Corrupt > 0 {
+		add(bad, plural(b.Corrupt, "corrupt replica")+" could not be repaired yet", "Start the brokers that have the other replicas. For the details, run: millrace cluster health")
+	}
+	for _, w := range b.Warnings {
+		add(map[bool]string{true: bad, false: warn}[w.Failure], w.Message, sentence(w.Hint))
+	}
+}
+
+func (p *page) addStuckGroups(all []*group) {
+	suspects := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return !g.stuck() })
+	stuck := slices.DeleteFunc(p.dated(suspects[:min(len(suspects), rowsOfPage)]), func(g *group) bool { return !g.stuck() })
+	for _, g := range stuck[:min(len(stuck), 3)] {
+		n := g.stuckNotice()
+		n.Link = link{Text: "Show the group", Href: g.href()}
+		p.add(n)
+	}
+}

@@ -1,0 +1,213 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/web"
+)
+
+// openForProduce sets up the two tabs for writing to a topic.
+func (p *page) openForProduce() (*gateway.Topic, error) {
+	p.Title = "Produce"
+	p.addTab("One record", to("produce", "topic", p.query.Get("topic")))
+	p.addTab("A file", to("upload", "topic", p.query.Get("topic")))
+	return p.openTopic(acl.Write)
+}
+
+// isEditable reports whether the form would give a record back unchanged.
+func isEditable(r *kgo.Record) bool {
+	plain := func(text string) bool { return line(text) == text }
+	return r.Value != nil && gateway.Memory(r) < 1<<20 && lines(string(r.Value)) == string(r.Value) && plain(string(r.Key)) && (r.Key == nil || len(r.Key) > 0) &&
+		!slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool {
+			return h.Value == nil || strings.Contains(h.Key, ":") || !plain(h.Key) || !plain(string(h.Value))
+		})
+}
+
+func produce(p *page) (*change, error) {
+	topic, err := p.openForProduce()
+	var key, value, headers string
+	if err == nil && p.query.Has("offset") && p.R.Method != http.MethodPost {
+		err = p.withRecord(func(r *kgo.Record) error {
+			if !isEditable(r) {
+				return web.Invalid("a form would alter this record").WithHint(`use "Send again"`)
+			}
+			key, value = string(r.Key), string(r.Value)
+			for _, h := range r.Headers {
+				headers += h.Key + ": " + string(h.Value) + "\n"
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &change{verb: "Produce", back: p.topicHref(topic.Name()), plan: func() (*plan, error) { return p.planRecord(topic) }, fields: []field{
+		{Name: "key", Label: "Key", Value: key, Placeholder: "None", Help: "Records with the same key stay in order."},
+		{Name: "value", Label: "Value", Kind: "textarea", Value: value},
+		{Name: "as", Label: "The value is", Options: options("", "Text", "json", "JSON, to be checked", "base64", "Binary, in base64", "null", "Null: a tombstone, which deletes its key")},
+		{Name: "headers", Label: "Headers", Kind: "textarea", Value: headers, Placeholder: "name: value", Help: "One on each line."},
+		{Name: "to", Label: "Partition", Value: p.query.Get("partition"), Placeholder: "By the key"},
+	}}, nil
+}
+
+// area returns the text of a textarea, whose line breaks a browser sends as CRLF.
+func (p *page) area(name string) string { return strings.ReplaceAll(p.posted.Get(name), "\r\n", "\n") }
+
+func (p *page) postedValue() (value []byte, err error) {
+	switch value = []byte(p.area("value")); p.word("as") {
+	case "json":
+		if err := json.Unmarshal(value, new(json.RawMessage)); err != nil {
+			return nil, web.Invalid("the value is not JSON: %v", err)
+		}
+	case "base64":
+		if value, err = base64.StdEncoding.DecodeString(p.word("value")); err != nil {
+			return nil, web.Invalid("the value has %v", err)
+		}
+	case "null":
+		if len(value) > 0 || p.posted.Get("key") == "" {
+			return nil, web.Invalid("a tombstone has a key and no value")
+		}
+		return nil, nil
+	}
+	return value, nil
+}
+
+func (p *page) planRecord(topic *gateway.Topic) (*plan, error) {
+	const maxHeaders = 10_000
+	value, badValue := p.postedValue()
+	partition, badPartition := number[int32]("partition", p.word("to"))
+	r := &kgo.Record{Value: value, Partition: partition}
+	if key := p.posted.Get("key"); key != "" {
+		r.Key = []byte(key)
+	}
+	flags := given("-k", string(r.Key), "-p", p.word("to"))
+	if value == nil {
+		flags = append(flags, "--tombstone")
+	}
+	for text := range strings.SplitSeq(p.area("headers"), "\n") {
+		switch name, value, found := strings.Cut(text, ":"); {
+		case len(r.Headers) > maxHeaders:
+			return nil, web.Invalid("the form takes %s at most", plural(maxHeaders, "header"))
+		case found:
+			value = strings.TrimPrefix(value, " ")
+			r.Headers, flags = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)}), append(flags, "-H", name+":"+value)
+		case strings.TrimSpace(text) != "":
+			return nil, web.Invalid("the header %.40q has no colon: write it as name: value", text)
+		}
+	}
+	batch := p.NewBatch(topic)
+	return p.planWrite(topic, batch, commandOn("produce", topic.Name(), flags...)), cmp.Or(badValue, badPartition, batch.Add(r))
+}
+
+func (p *page) planWrite(topic *gateway.Topic, batch *web.Batch, command string) *plan {
+	planned := &plan{command: command, next: p.topicHref(topic.Name())}
+	planned.apply = func() error {
+		failures := batch.Send()
+		if problem := web.WriteProblem(batch.Records, failures); problem != nil {
+			if problem.Outcome = cmp.Or(problem.Outcome, web.NotWritten); len(failures) < len(batch.Records) {
+				problem.Hint = "to send the whole file again writes the acknowledged records twice"
+				p.addFailures(batch.Records, failures)
+			}
+			return problem
+		}
+		if planned.done = plural(len(batch.Records), "record") + " written"; len(batch.Records) == 1 {
+			planned.done = fmt.Sprintf("Written at offset %d of partition %d", batch.Records[0].Offset, batch.Records[0].Partition)
+		}
+		return nil
+	}
+	return planned
+}
+
+func (p *page) addFailures(all []*kgo.Record, failures map[*kgo.Record]*gateway.Error) {
+	byUnknown := map[bool][]int{}
+	for i, r := range all {
+		if failure := failures[r]; failure != nil {
+			byUnknown[failure.Unknown] = append(byUnknown[failure.Unknown], i+1)
+		}
+	}
+	p.add(snippet{"Records that were not written, counted from 1", cmp.Or(joined(byUnknown[false]), none)},
+		snippet{"Records whose outcome is unknown", cmp.Or(joined(byUnknown[true]), none)})
+}
+
+var uploadHints = web.LineHints{Gzip: "the file is gzip: unpack it first", Joined: "put each object on a line of its own"}
+
+func upload(p *page) (*change, error) {
+	topic, err := p.openForProduce()
+	if err != nil {
+		return nil, err
+	}
+	c := &change{verb: "Produce", back: p.topicHref(topic.Name()), fields: []field{
+		{Name: "file", Label: "File", Kind: "file", Required: true, Help: "Up to 8 MiB and 50,000 records. All are checked before any is sent."},
+		{Name: "as", Label: "It holds", Options: options("", "A value on each line; empty lines are skipped", "json", "A record on each line, as in an NDJSON export", "whole", "One value, byte for byte")},
+	}}
+	c.plan = func() (*plan, error) {
+		batch, content, flags := p.NewBatch(topic), []byte(p.posted.Get("file")), []any{"FILE"}
+		switch p.word("as") {
+		case "whole":
+			return p.planWrite(topic, batch, "curl --data-binary @FILE "+quoted(p.Origin()+"/api/v1/topics/"+topic.Name()+"/records")),
+				batch.Add(&kgo.Record{Value: content, Partition: gateway.AnyPartition})
+		case "json":
+			flags, err = append(flags, "-f", "json"), batch.AddLines(content, uploadHints)
+		default:
+			err = addValues(batch, content)
+		}
+		if err == nil && len(batch.Records) == 0 {
+			err = web.Invalid("the file has no records")
+		}
+		return p.planWrite(topic, batch, commandOn("produce", topic.Name(), flags...)), err
+	}
+	return c, nil
+}
+
+// addValues adds a record for each line of a text, whichever way its lines end.
+func addValues(batch *web.Batch, text []byte) error {
+	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
+		return web.Invalid("the file is not UTF-8 text").WithHint("if it is compressed, unpack it; if it is UTF-16 or has another encoding, save it as UTF-8")
+	}
+	for value := range bytes.FieldsFuncSeq(bytes.TrimPrefix(text, []byte("\ufeff")), func(r rune) bool { return r == '\n' || r == '\r' }) {
+		number := len(batch.Records) + 1
+		if err := batch.Add(&kgo.Record{Value: value, Partition: gateway.AnyPartition}); err != nil {
+			return fmt.Errorf("record %d: %w", number, err)
+		}
+	}
+	return nil
+}
+
+func sendAgain(p *page) (*change, error) {
+	p.Title = "Send again"
+	var original kgo.Record
+	err := p.withRecord(func(r *kgo.Record) error {
+		original = *r
+		return p.Reserve(gateway.Memory(r))
+	})
+	if err != nil {
+		return nil, err
+	}
+	p.Subtitle = fmt.Sprintf("The key, value and headers of offset %d of partition %d, byte for byte, with a new timestamp.", original.Offset, original.Partition)
+	c := &change{verb: "Send", back: p.topicHref(original.Topic), fields: []field{{Name: "to", Label: "To topic", Value: original.Topic, Required: true}}}
+	c.plan = func() (*plan, error) {
+		target, err := p.Open(acl.Write, p.word("to"))
+		if err != nil {
+			return nil, err
+		}
+		batch, r := p.NewBatch(target), &kgo.Record{Key: original.Key, Value: original.Value, Headers: original.Headers, Partition: gateway.AnyPartition}
+		if target.Name() == original.Topic { // its producer may place keys in another way
+			r.Partition = original.Partition
+		}
+		return p.planWrite(target, batch, commandOn("consume", original.Topic, "-p", original.Partition, "-o", original.Offset, "-n", 1, "-f", "json")+
+			" | "+commandOn("produce", target.Name(), "-f", "json")), batch.Add(r)
+	}
+	return c, nil
+}

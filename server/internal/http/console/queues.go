@@ -1,0 +1,165 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/server/deadletter"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/history"
+)
+
+// A queue is a share group.
+
+// figures returns what is waiting, in flight, delayed and dead.
+func figures(l history.Lag) (waiting, inFlight, delayed, dead cell) {
+	show := func(n int64) cell {
+		if l.Records < 0 {
+			return cell{Text: unknown}
+		}
+		return cell{Text: count(n)}
+	}
+	if dead = show(l.Queue.Dead); l.Queue.Archiving > 0 {
+		dead.Note = "+" + count(l.Queue.Archiving) + " to be written"
+	}
+	return show(l.Queue.Waiting), show(l.Queue.InFlight), show(l.Queue.Delayed), dead
+}
+
+func (g *group) queueState() cell {
+	switch {
+	case g.lag.Queue.Problem != "":
+		return badge("Problem", bad)
+	case g.Members > 0 || g.lag.Queue.InFlight > 0: // workers over HTTP are no members
+		return badge("Active", good)
+	}
+	return badge("Idle", neutral)
+}
+
+func (g *group) problemNotice() notice {
+	text := []rune(g.lag.Queue.Problem) // not by sentence, whose period would become part of a command
+	return notice{Tone: bad, Title: "Queue " + shorten(g.ID, 100) + " has a problem", Text: strings.ToUpper(string(text[:1])) + string(text[1:])}
+}
+
+func (p *page) addQueueProblems(all []*group) {
+	troubled := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return g.lag.Queue.Problem == "" })
+	for _, g := range troubled[:min(len(troubled), 3)] {
+		n := g.problemNotice()
+		n.Link = link{Text: "Show the queue", Href: g.href()}
+		p.add(n)
+	}
+}
+
+func (p *page) addQueues(all []*group) {
+	t := newTable("Queues", "Name", "State", "Topics?", ">Workers?", ">Waiting", ">In flight?", ">Delayed?", ">Dead")
+	sortRows(p, t, all, map[string]func(*group) float64{
+		"Waiting": func(g *group) float64 { return float64(g.lag.Queue.Waiting) },
+		"Dead":    func(g *group) float64 { return float64(g.lag.Queue.Dead) },
+	})
+	for _, g := range paged(p, t, all) {
+		waiting, inFlight, delayed, dead := figures(g.lag)
+		t.add(named(shorten(g.ID, 100), g.href()), g.queueState(), p.topicsOf(g), count(g.Members), waiting, inFlight, delayed, dead)
+	}
+	p.add(t)
+}
+
+func (p *page) showQueue(g *group) error {
+	if p.Subtitle = "Queue (share group)"; g.lag.Queue.Problem != "" {
+		p.add(g.problemNotice())
+	}
+	waiting, inFlight, delayed, dead := figures(g.lag)
+	unfinished := p.lagHistory(g, history.LagRecords, float64(g.lag.Records))
+	p.add(stats{{"Waiting", waiting.Text, "for a worker"}, {"In flight", inFlight.Text, "locked by a worker"},
+		{"Delayed", delayed.Text, "until their next delivery"}, {"Dead", dead.Text, cmp.Or(dead.Note, "so far, redriven or not")}},
+		charts{newChart("Unfinished records", unfinished, visibleSteps(unfinished), amount)})
+	p.addQueuePartitions(g)
+	return cmp.Or(p.addWorkers(g), p.addQueueSettings(g))
+}
+
+func (p *page) addQueuePartitions(g *group) {
+	t := newTable("Partitions", "Topic", ">Partition", ">Waiting", ">In flight?", ">Delayed?", ">Dead", ">?")
+	t.Empty = empty{Title: "No partitions yet", Text: "They appear when a worker first asks for records."}
+	sortRows(p, t, g.Lags, map[string]func(history.Lag) float64{"Waiting": func(l history.Lag) float64 { return float64(l.Queue.Waiting) }})
+	for _, l := range paged(p, t, g.Lags) {
+		number, oldest := cell{Text: fmt.Sprint(l.Partition)}, cell{}
+		if l.Queue.Problem != "" {
+			number = badge("Problem in "+number.Text, bad)
+		}
+		if l.Records > 0 {
+			oldest = cell{Text: "Oldest unfinished", Href: to("records", "topic", l.Topic, "partition", l.Partition, "from", l.Queue.Start)}
+		}
+		waiting, inFlight, delayed, dead := figures(l)
+		t.add(named(l.Topic, p.topicHref(l.Topic)), number, waiting, inFlight, delayed, dead, oldest)
+	}
+	p.add(t)
+}
+
+func (p *page) addWorkers(g *group) error {
+	members, err := p.members(g)
+	if err != nil {
+		return err
+	}
+	t := newTable("Workers", "Client", "Host", ">Partitions")
+	t.Note, t.Empty = "Those that use the HTTP API are not listed.", empty{Title: "No workers are connected"}
+	p.addMembers(t, members)
+	return nil
+}
+
+func (p *page) queueSettings(g *group) (map[string]string, error) {
+	described, err := p.client().GroupConfigs(p.ctx, g.ID)
+	values := map[string]string{}
+	for _, c := range described {
+		values[c.Name] = *cmp.Or(c.Value, new(string))
+	}
+	return values, err
+}
+
+// addQueueSettings also adds the buttons that need the dead-letter topic.
+func (p *page) addQueueSettings(g *group) error {
+	t := newTable("Retries and dead letters", "Setting", "Value", "Key?")
+	if needed := onGroup(acl.DescribeConfigs, g.ID); !p.may(needed) {
+		t.Empty = empty{Title: "You may not see them", Text: "That needs " + needed.String() + "."}
+		p.add(t)
+		return nil
+	}
+	values, err := p.queueSettings(g)
+	if err != nil {
+		return err
+	}
+	t.Note = "Change them with: millrace group config set"
+	for _, o := range options("share.record.lock.duration.ms", "A lock lasts", "share.delivery.count.limit", "Deliveries at most",
+		"millrace.share.redelivery.backoff.ms", "First retry after", "millrace.share.redelivery.backoff.max.ms", "The delay doubles up to",
+		configs.LetterTopicKey, "Dead-letter topic", "errors.deadletterqueue.copy.record.enable", "Letters copy their records",
+		"share.isolation.level", "Records of transactions") {
+		value := cell{Text: cmp.Or(values[o.Value], "None: dead records are only counted")}
+		if millis, err := strconv.ParseFloat(value.Text, 64); err == nil && strings.HasSuffix(o.Value, ".ms") {
+			value.Text = span(millis / 1000)
+		}
+		t.add(o.Text, value, o.Value)
+	}
+	p.add(t)
+	name := values[configs.LetterTopicKey]
+	if _, exists := p.view.TopicNamed(name); exists && p.may(onTopic(acl.Describe, name)) {
+		own := to("records", "topic", name, "in", "filter", "q", fmt.Sprintf("headers[%q] == %q", deadletter.HeaderPrefix+"group", g.ID))
+		p.Buttons = slices.Insert(p.Buttons, 0, p.button("Dead letters", own, "", onTopic(acl.Read, name)),
+			p.button("Redrive", to("redrive", "id", g.ID), "", onGroup(acl.Read, deadletter.Group(name))))
+	}
+	return nil
+}
+
+// offsets returns a group's committed offsets, or a queue's start offsets.
+func (p *page) offsets(g *group) (map[gateway.TopicPartition]gateway.Committed, error) {
+	if !g.IsQueue() {
+		return p.client().Committed(p.ctx, g.ID)
+	}
+	all := map[gateway.TopicPartition]gateway.Committed{}
+	for _, l := range g.Lags {
+		at := gateway.TopicPartition{Topic: l.Topic, Partition: l.Partition}
+		all[at] = gateway.Committed{TopicPartition: at, Offset: l.Queue.Start}
+	}
+	return all, nil
+}

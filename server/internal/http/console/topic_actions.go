@@ -1,0 +1,110 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+)
+
+// changeMillis is how long a broker may take for a change of a topic.
+const changeMillis = 10_000
+
+func createTopic(p *page) (*change, error) {
+	p.Title, p.Crumbs = "Create topic", []link{{Text: "Topics", Href: "topics"}}
+	const byDefault = "The cluster's default"
+	c := &change{verb: p.Title, back: "topics", fields: []field{
+		{Name: "name", Label: "Name", Required: true, Help: "Letters, digits, dots, dashes and underscores."},
+		{Name: "partitions", Label: "Partitions", Placeholder: byDefault, Help: "A group can use one consumer for each. You can add more later."},
+		{Name: "replicas", Label: "Replicas", Placeholder: byDefault, Help: "Three survive the loss of one broker."},
+		{Name: "keep", Label: "Keep records", Options: options("", byDefault, "retention.ms=86400000", "For a day", "retention.ms=604800000", "For a week",
+			"retention.ms=2592000000", "For 30 days", "retention.ms=-1", "Forever", "cleanup.policy=compact", "The last of each key")},
+	}}
+	c.plan = func() (*plan, error) {
+		partitions, badPartitions := number[int32]("number of partitions", p.word("partitions"))
+		replicas, badReplicas := number[int16]("number of replicas", p.word("replicas"))
+		t := kmsg.CreateTopicsRequestTopic{Topic: p.word("name"), NumPartitions: partitions, ReplicationFactor: replicas}
+		if key, value, given := strings.Cut(p.word("keep"), "="); given {
+			t.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: key, Value: &value}}
+		}
+		return &plan{
+			command: commandOn("topic create", t.Topic, given("-p", p.word("partitions"), "-r", p.word("replicas"), "-c", p.word("keep"))...),
+			done:    "Topic " + t.Topic + " is created", next: p.topicHref(t.Topic),
+			apply: func() error {
+				return send(p, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: changeMillis},
+					func(r *kmsg.CreateTopicsResponse) error {
+						return gateway.Check(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
+					})
+			},
+		}, cmp.Or(badPartitions, badReplicas)
+	}
+	return c, nil
+}
+
+// given takes flags and values in turn, and returns those that have a value.
+func given(pairs ...string) (words []any) {
+	for pair := range slices.Chunk(pairs, 2) {
+		if pair[1] != "" {
+			words = append(words, pair[0], pair[1])
+		}
+	}
+	return words
+}
+
+func deleteTopic(p *page) (*change, error) {
+	p.Title = "Delete topic"
+	topic, err := p.openTopic(acl.Delete)
+	if err != nil {
+		return nil, err
+	}
+	name, row := topic.Name(), &topicRow{Topic: topic.Metadata()}
+	return &change{back: to("topic", "topic", name), plan: func() (*plan, error) {
+		p.measureTopics([]*topicRow{row})
+		return &plan{
+			preview: append(warning("All records of "+name+" will be deleted", "That cannot be undone. Its groups lose their committed offsets."),
+				stats{{Label: "Size", Value: size(row.bytes)}, {Label: "Records produced", Value: rate(row.rate)}, {Label: "Groups", Value: count(row.groups)}}),
+			command: commandOn("topic delete", name), confirm: typable(name), done: "Topic " + name + " is deleted", next: "topics",
+			apply: func() error {
+				return send(p, &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}, TimeoutMillis: changeMillis},
+					func(r *kmsg.DeleteTopicsResponse) error {
+						return gateway.Check(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
+					})
+			},
+		}, nil
+	}}, nil
+}
+
+func addPartitions(p *page) (*change, error) {
+	p.Title = "Add partitions"
+	topic, err := p.openTopic(acl.Alter)
+	if err != nil {
+		return nil, err
+	}
+	name := topic.Name()
+	c := &change{verb: "Preview", back: to("topic", "topic", name),
+		fields: []field{{Name: "partitions", Label: "Partitions in all", Required: true, Help: "The topic has " + count(topic.Partitions()) + " now."}}}
+	c.plan = func() (*plan, error) {
+		total, err := number[int32]("number of partitions", p.word("partitions"))
+		if err != nil {
+			return nil, err
+		}
+		grow := func(validateOnly bool) error {
+			return send(p, &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: total}}, TimeoutMillis: changeMillis, ValidateOnly: validateOnly},
+				func(r *kmsg.CreatePartitionsResponse) error {
+					return gateway.Check(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
+				})
+		}
+		return &plan{
+			preview: warning(fmt.Sprintf("From %d to %d partitions", topic.Partitions(), total),
+				"Most keys will go to another partition than their earlier records, which breaks their order once. Partitions cannot be removed."),
+			command: commandOn("topic alter", name, "-p", total), confirm: typable(name), done: "The topic has " + plural(total, "partition"),
+			apply: func() error { return grow(false) },
+		}, grow(true)
+	}
+	return c, nil
+}

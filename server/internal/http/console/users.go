@@ -1,0 +1,110 @@
+package console
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/admin"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/web"
+	"github.com/millrace/millrace/server/internal/principals"
+)
+
+// openAccess sets up a page of the section Access.
+func (p *page) openAccess() {
+	p.Title = "Access"
+	for _, tab := range options("users", "Users", "acls", "ACLs", "check", "Check", "denials", "Denials", "quotas", "Quotas", "audit", "Audit") {
+		p.addTab(tab.Text, tab.Value)
+	}
+	if mode := p.config.Authorizer.Mode(); mode != metadata.AuthorizerEnforce {
+		p.Subtitle = fmt.Sprintf("ACLs are not enforced: the authorizer's mode is %v. See: millrace security --help", mode)
+	}
+}
+
+// accessChange sets a page up for a change of users or ACLs.
+func (p *page) accessChange(title, back string, planned func() (*plan, error), fields ...field) (*change, error) {
+	p.Title, p.Crumbs = title, []link{{Text: "Access", Href: back}}
+	return &change{verb: title, back: back, fields: fields, plan: planned}, denied(p.config.Authorizer.Guard(p.Subject, alterCluster))
+}
+
+func usersPage(p *page) error {
+	p.openAccess()
+	all, err := p.admin().Users(p.ctx)
+	if err != nil {
+		return err
+	}
+	p.Buttons = []link{p.button("Create user", "create-user", "primary", alterCluster)}
+	t := newTable("", "Name", "Rights", ">")
+	t.Empty = empty{Title: "No users yet", Text: "A user logs in with a password: from a Kafka client, over HTTP, and here."}
+	passes := p.addFilter(t, "Name")
+	for _, u := range paged(p, t, slices.DeleteFunc(all, func(u admin.User) bool { return !passes(u.Name) })) {
+		rights := cell{Text: "By ACLs", Href: to("acls", "q", principals.Of(u.Name))}
+		if u.Superuser {
+			rights = badge("Superuser", "accent")
+		}
+		t.add(named(u.Name, ""), rights, buttons(p.button("New password", to("reset-password", "user", u.Name), "", alterCluster),
+			p.button("Delete", to("delete-user", "user", u.Name), "danger", alterCluster)))
+	}
+	p.add(t)
+	return nil
+}
+
+// withNewPassword makes a password, and shows it if set accepts it.
+func (p *page) withNewPassword(set func(password string) error) func() error {
+	return func() error {
+		password := rand.Text()
+		err := set(password)
+		if err == nil {
+			p.add(snippet{"The password, which is shown only this once", password})
+		}
+		return err
+	}
+}
+
+func createUser(p *page) (*change, error) {
+	return p.accessChange("Create user", "users", func() (*plan, error) {
+		name, options := p.word("name"), admin.UserOptions{Superuser: p.posted.Has("superuser")}
+		if err := metadata.CheckUserName(name); err != nil {
+			return nil, web.Invalid("%v", err)
+		}
+		planned := &plan{command: commandOn("user create", name), done: "User " + name + " is created",
+			apply: p.withNewPassword(func(password string) error { return p.admin().CreateUser(p.ctx, name, password, options) })}
+		if options.Superuser {
+			planned.command = commandOn("user create", name, "--superuser")
+		}
+		return planned, nil
+	}, field{Name: "name", Label: "Name", Required: true, Help: "The broker makes the password."}, field{Name: "superuser", Label: "Superuser: no ACL restricts it", Kind: "checkbox"})
+}
+
+func resetPassword(p *page) (*change, error) {
+	name := p.query.Get("user")
+	return p.accessChange("Replace password", "users", func() (*plan, error) {
+		return &plan{preview: warning("The password of "+name+" will stop working", "Its Kafka connections stay open, and its browsers are logged out."),
+			command: commandOn("user password", name), confirm: typable(name), done: "User " + name + " has a new password",
+			apply: p.withNewPassword(func(password string) error { return p.admin().SetPassword(p.ctx, name, password) })}, nil
+	})
+}
+
+func deleteUser(p *page) (*change, error) {
+	name := p.query.Get("user")
+	return p.accessChange("Delete user", "users", func() (*plan, error) {
+		return &plan{preview: warning("User "+name+" will be deleted", "Its connections are closed. Its ACLs and quotas stay."),
+			command: commandOn("user delete", name), confirm: typable(name), done: "User " + name + " is deleted",
+			apply: func() error { return p.admin().DeleteUser(p.ctx, name) }}, nil
+	})
+}
+
+func auditPage(p *page) error {
+	const name = "__audit"
+	p.openAccess()
+	if err := p.require(onTopic(acl.Read, name)); err != nil {
+		return err
+	}
+	if _, exists := p.view.TopicNamed(name); exists {
+		p.redirect(to("records", "topic", name))
+	}
+	p.add(empty{Title: "The audit is off", Text: "It records logins, denials and changes. Start the brokers with: -c millrace.audit.enable=true"})
+	return nil
+}

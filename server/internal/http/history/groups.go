@@ -1,0 +1,256 @@
+package history
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
+	"github.com/millrace/millrace/server/internal/tags"
+)
+
+// maxWatched bounds the groups whose lag in seconds is sampled. That may read the disk, so it is done
+// only for an hour after somebody has looked.
+const maxWatched = 200
+
+// Group is the state of a group at its coordinator.
+type Group struct {
+	ID, State, Type string
+	Members         int
+	// Lags has an entry for each partition with a committed offset, or in a list of all groups their sum
+	// for each topic.
+	Lags []Lag
+}
+
+// IsQueue reports whether it is a share group.
+func (g Group) IsQueue() bool { return g.Type == sharegroup.Type }
+
+// Lag is what a group has yet to read. Records and Seconds are -1 if they are not known.
+type Lag struct {
+	Topic           string
+	Partition       int32
+	Committed, Next int64 // Next is above Committed if retention has passed that
+	Records         int64
+	Seconds         float64
+	// Missed counts the offsets between Committed and Next, also in a sum.
+	Missed int64
+	// Stalled is for how long the group has had members and lag, and has committed no other offset.
+	Stalled time.Duration
+	// Queue is set for a share group, whose Records are those that it has not finished.
+	Queue tags.QueueFigures
+}
+
+// Add makes l the lag of both. The sum is unknown if a part is: it would look like a group that catches up.
+func (l *Lag) Add(other Lag) {
+	records, seconds := l.Records+other.Records, max(l.Seconds, other.Seconds)
+	if l.Records < 0 || other.Records < 0 {
+		records = -1
+	}
+	if l.Seconds < 0 || other.Seconds < 0 {
+		seconds = -1
+	}
+	l.Records, l.Seconds, l.Stalled = records, seconds, max(l.Stalled, other.Stalled)
+	l.Missed += other.Missed
+	l.Queue.Add(other.Queue)
+}
+
+// ByTopic adds up the neighbors that have the same topic.
+func ByTopic(lags []Lag) (sums []Lag) {
+	for _, l := range lags {
+		if n := len(sums); n == 0 || sums[n-1].Topic != l.Topic {
+			sums = append(sums, Lag{Topic: l.Topic})
+		}
+		sums[len(sums)-1].Add(l)
+	}
+	return sums
+}
+
+type groupsRequest struct{ IDs []string }
+
+type groupsResponse struct {
+	Groups  []Group
+	Loading bool
+}
+
+type groupPosition struct {
+	group string
+	replication.Position
+}
+
+type lagTracker struct {
+	timestamps Timestamps
+
+	mu      sync.Mutex
+	watched map[string]time.Time        // by group: when somebody last looked
+	stalled map[groupPosition]time.Time // since when; replaced by each sample, and never changed
+}
+
+// Groups returns the named groups with each partition's lag in records and seconds, or all groups with
+// their lag in records. complete is false if a coordinator is loading, or a broker does not respond.
+func (r *Recorder) Groups(ctx context.Context, ids ...string) (all []Group, complete bool) {
+	responses, seen := r.groupsOf.AskAll(ctx, peerTimeout, groupsRequest{ids}), map[string]bool{}
+	complete = len(responses) == r.config.View().BrokerCount()
+	for _, response := range responses {
+		complete = complete && !response.Loading
+		for _, g := range response.Groups {
+			if !seen[g.ID] { // its coordinator may just be changing
+				seen[g.ID], all = true, append(all, g)
+			}
+		}
+	}
+	return all, complete
+}
+
+func (r *Recorder) describeGroups(ctx context.Context, q groupsRequest) groupsResponse {
+	response := r.measure(ctx, q.IDs)
+	r.lag.mu.Lock()
+	defer r.lag.mu.Unlock()
+	for i, g := range response.Groups {
+		if len(q.IDs) == 0 {
+			response.Groups[i].Lags = ByTopic(g.Lags)
+		} else if _, watched := r.lag.watched[g.ID]; len(q.IDs) == 1 && !g.IsQueue() && (watched || len(r.lag.watched) < maxWatched) {
+			r.lag.watched[g.ID] = time.Now()
+		}
+	}
+	return response
+}
+
+// measure describes the groups that this broker coordinates: all, or the named ones with their seconds.
+func (r *Recorder) measure(ctx context.Context, ids []string) (response groupsResponse) {
+	coordinator, view, members := r.config.Groups, r.config.View(), map[string]int{}
+	for _, s := range coordinator.Summaries() {
+		if s.Members > 0 {
+			members[s.ID] = s.Members
+		}
+	}
+	listed := coordinator.Handle(ctx, &kmsg.ListGroupsRequest{Version: 5}, groups.ClientInfo{}).(*kmsg.ListGroupsResponse)
+	response.Loading = listed.ErrorCode != 0
+	var positions []replication.Position // of all Lags, in their order
+	var queues []Group
+	for _, l := range listed.Groups {
+		if len(ids) > 0 && !slices.Contains(ids, l.Group) {
+			continue
+		}
+		g := Group{ID: l.Group, State: l.GroupState, Type: l.GroupType, Members: members[l.Group]}
+		if g.IsQueue() {
+			queues = append(queues, g)
+			continue
+		}
+		for _, o := range coordinator.UnconfirmedOffsets(g.ID) {
+			if t, exists := view.TopicNamed(o.Topic); exists && o.Offset >= 0 {
+				g.Lags = append(g.Lags, Lag{Topic: o.Topic, Partition: o.Partition, Committed: int64(o.Offset), Records: -1, Seconds: -1})
+				positions = append(positions, replication.Position{Topic: t.ID, Partition: o.Partition, Offset: o.Offset})
+			}
+		}
+		response.Groups = append(response.Groups, g)
+	}
+	var asking sync.WaitGroup
+	if len(queues) > 0 {
+		asking.Go(func() { response.Loading = !r.fillQueues(ctx, queues) || response.Loading })
+	}
+	r.fillLags(ctx, response.Groups, positions, len(ids) > 0)
+	asking.Wait()
+	response.Groups = append(response.Groups, queues...)
+	return response
+}
+
+func (r *Recorder) fillQueues(ctx context.Context, queues []Group) (complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, 2*leaderTimeout)
+	defer cancel()
+	var ids []string
+	for _, g := range queues {
+		ids = append(ids, g.ID)
+	}
+	lags, complete := r.config.Queues(ctx, ids)
+	for i, g := range queues {
+		queues[i].Lags = lags[g.ID]
+	}
+	return complete
+}
+
+func (r *Recorder) fillLags(ctx context.Context, all []Group, positions []replication.Position, dated bool) {
+	if len(r.config.Storage.HungDisks()) > 0 {
+		return
+	}
+	ask := func(positions []replication.Position, dated bool) map[replication.Position]replication.Backlog {
+		ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+		defer cancel()
+		return r.config.Storage.Backlogs(ctx, positions, dated)
+	}
+	counts := ask(positions, false)
+	var dates map[replication.Position]UnreadRecord
+	if dated {
+		dates = r.lag.timestamps.Lookup(slices.Collect(maps.Values(counts)),
+			func(missing []replication.Position) map[replication.Position]replication.Backlog {
+				return ask(missing, true)
+			})
+	}
+	r.lag.mu.Lock()
+	stalled := r.lag.stalled
+	r.lag.mu.Unlock()
+	for _, g := range all {
+		for i, at := range positions[:len(g.Lags)] {
+			l := &g.Lags[i]
+			if b, known := counts[at]; known {
+				l.Next, l.Records = int64(b.From), b.Records
+				l.Missed = rules.Missed(g.ID, l.Committed, l.Next)
+			}
+			if b, known := dates[at]; l.Records == 0 || known && b.NoneIn > 0 { // only markers are left
+				l.Seconds = 0
+			} else if known && b.Timestamp >= 0 {
+				l.Seconds = max(time.Since(time.UnixMilli(b.Timestamp)).Seconds(), 0.001)
+			}
+			if since, known := stalled[groupPosition{g.ID, at}]; known && l.Seconds != 0 && g.Members > 0 {
+				l.Stalled = time.Since(since)
+			}
+		}
+		positions = positions[len(g.Lags):]
+	}
+}
+
+func (r *Recorder) sampleLag(ctx context.Context) map[Key]float32 {
+	view, values, stalled := r.config.View(), map[Key]float32{}, map[groupPosition]time.Time{}
+	idOf := func(l Lag) (id segment.TopicID) {
+		if t, exists := view.TopicNamed(l.Topic); exists {
+			id = t.ID
+		}
+		return id
+	}
+	for _, g := range r.measure(ctx, nil).Groups {
+		for _, l := range g.Lags {
+			if l.Records > 0 && g.Members > 0 && !g.IsQueue() {
+				at := replication.Position{Topic: idOf(l), Partition: l.Partition, Offset: segment.Offset(l.Committed)}
+				stalled[groupPosition{g.ID, at}] = time.Now().Add(-l.Stalled)
+			}
+		}
+		for _, l := range ByTopic(g.Lags) {
+			if l.Records >= 0 {
+				values[GroupKey(LagRecords, g.ID, idOf(l))] = float32(l.Records)
+			}
+		}
+	}
+	r.lag.mu.Lock()
+	r.lag.stalled = stalled
+	maps.DeleteFunc(r.lag.watched, func(_ string, at time.Time) bool { return time.Since(at) > Steps*Step })
+	watched := slices.Collect(maps.Keys(r.lag.watched))
+	r.lag.mu.Unlock()
+	if len(watched) == 0 {
+		return values
+	}
+	for _, g := range r.measure(ctx, watched).Groups {
+		for _, l := range ByTopic(g.Lags) {
+			if l.Seconds >= 0 {
+				values[GroupKey(LagSeconds, g.ID, idOf(l))] = float32(l.Seconds)
+			}
+		}
+	}
+	return values
+}

@@ -1,0 +1,34 @@
+package monitoring
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/principals"
+)
+
+func TestWhoGetsProfilesWithoutALogin(t *testing.T) {
+	for _, c := range []struct {
+		superusers    []string
+		forMetrics    bool
+		local, remote int
+	}{
+		{nil, false, http.StatusOK, http.StatusForbidden},
+		{[]string{"User:root"}, false, http.StatusUnauthorized, http.StatusUnauthorized},
+		{[]string{principals.Anonymous}, false, http.StatusOK, http.StatusUnauthorized},
+		{[]string{principals.Anonymous}, true, http.StatusUnauthorized, http.StatusUnauthorized},
+	} {
+		a := &Access{ForMetrics: c.forMetrics, Authorizer: acl.New(acl.Config{View: metadata.NewState().View, SuperUsers: c.superusers,
+			Mode: func() metadata.AuthorizerMode { return metadata.AuthorizerOff }})}
+		for client, want := range map[string]int{"127.0.0.1:1": c.local, "192.0.2.1:1": c.remote} {
+			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/debug/pprof/", nil)
+			r.RemoteAddr = client
+			if a.forProfiles(func(http.ResponseWriter, *http.Request) {})(w, r); w.Code != want {
+				t.Errorf("%+v: %s got %d", c, client, w.Code)
+			}
+		}
+	}
+}

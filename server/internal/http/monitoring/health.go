@@ -1,0 +1,122 @@
+package monitoring
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/replication"
+)
+
+// Check is one condition of readiness, as /readyz?verbose lists it.
+type Check struct {
+	// Name says what is checked.
+	Name string `json:"name"`
+	// OK is the outcome.
+	OK bool `json:"ok"`
+	// Detail says what is wrong, where the name does not.
+	Detail string `json:"detail,omitempty"`
+}
+
+// checkDisks fails while a disk hangs. Such a broker commits nothing, and gives up every leadership
+// that another broker can take.
+func (s *Server) checkDisks() Check {
+	c := Check{Name: "disk_answers", OK: true}
+	for _, hung := range s.config.Storage.HungDisks() {
+		c.OK = false
+		c.Detail = strings.TrimPrefix(fmt.Sprintf("%s; the disk of %s hangs since %s", c.Detail, hung.Folder, hung.Since.UTC().Format(time.RFC3339)), "; ")
+	}
+	return c
+}
+
+// readyz reports whether traffic should be sent to this broker.
+func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
+	checks := []Check{
+		{Name: "ready", OK: isClosed(s.config.Ready)},
+		{Name: "not_stopping", OK: !isClosed(s.config.Stopping)},
+		s.checkDisks(),
+	}
+	status := http.StatusOK
+	for _, c := range checks {
+		if !c.OK {
+			status = http.StatusServiceUnavailable
+		}
+	}
+	if r.URL.Query().Has("verbose") {
+		writeJSON(w, status, map[string]any{"ready": status == http.StatusOK, "checks": checks})
+		return
+	}
+	text := "ok\n"
+	if status != http.StatusOK {
+		text = "not ready\n"
+	}
+	writeText(w, status, text)
+}
+
+// Health is the body of /healthz.
+type Health struct {
+	// Healthy is true if there is a controller and the fields below report no fault.
+	Healthy bool `json:"healthy"`
+	// Controller is the leader of the metadata group, or -1 if none is known.
+	Controller int32 `json:"controller"`
+	// Brokers counts the registered brokers.
+	Brokers int `json:"brokers"`
+	// Topics counts the topics, internal ones included.
+	Topics int `json:"topics"`
+	// Leaderless counts partitions without a known ready leader.
+	Leaderless int `json:"leaderless"`
+	// UnderReplicated counts partitions with too few replicas in sync, as `millrace cluster health`
+	// does. That includes leaderless ones, of which no replica is known to be in sync. A partition
+	// that is being moved counts only if it has fewer than it had before.
+	UnderReplicated int `json:"under_replicated"`
+	// BrokersDown are the registered brokers that this one cannot reach.
+	BrokersDown []int32 `json:"brokers_down"`
+	// DisksFull are the brokers that reject records for lack of space.
+	DisksFull []int32 `json:"disks_full,omitempty"`
+	// LimitsReached are the settings at whose limit this broker rejects what is new.
+	LimitsReached []string `json:"limits_reached,omitempty"`
+}
+
+// healthz shows the cluster as this broker sees it. The status is 200 even if the cluster is not
+// healthy, because this broker is.
+func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
+	cluster := s.config.Cluster
+	view := cluster.View()
+	h := Health{Controller: controllerID(cluster), Brokers: view.BrokerCount(), Topics: view.TopicCount(), BrokersDown: []int32{}}
+	for b := range view.Brokers() {
+		if cluster.LowOnSpace(b.Node) {
+			h.DisksFull = append(h.DisksFull, int32(b.Node))
+		}
+		if !alive(cluster, b.Node) {
+			h.BrokersDown = append(h.BrokersDown, int32(b.Node))
+		}
+	}
+	for t := range view.Topics() {
+		for i := range t.Partitions {
+			l, ok := cluster.Leader(t.ID, int32(i))
+			if !ok || l.Node == replication.NoLeader {
+				h.Leaderless++
+			}
+			if len(l.InSync) < t.Partitions[i].Needed() {
+				h.UnderReplicated++
+			}
+		}
+	}
+	for _, l := range s.config.Limits() {
+		if l.Reached() {
+			h.LimitsReached = append(h.LimitsReached, l.Key)
+		}
+	}
+	h.Healthy = h.Controller >= 0 && h.Leaderless == 0 && h.UnderReplicated == 0 && len(h.BrokersDown)+len(h.DisksFull)+len(h.LimitsReached) == 0
+	writeJSON(w, http.StatusOK, h)
+}
+
+func isClosed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,175 @@
+package monitoring
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/http/history"
+)
+
+// A group's series come from its coordinator alone. Its lag in a topic is that of the partitions in
+// which it has a committed offset. If the leader of one does not respond, the series is left out:
+// the sum of the others would look like a group that is catching up.
+
+const (
+	// backlogTimeout is how long to wait for leaders. Two such waits fit into sourceTimeout.
+	backlogTimeout = 800 * time.Millisecond
+	// maxGroupLabel is the longest name, in bytes, that is a label as it is.
+	maxGroupLabel = 200
+	// lagsPerName times MaxNames bounds the pairs of a group and a topic.
+	lagsPerName = 5
+)
+
+// groupLabel makes a label of a group id, which may be 32 KiB of any bytes. An id that had to be
+// changed ends in an ellipsis and a hash. Ids that contain an ellipsis get those too, so that no
+// client can choose another group's label.
+func groupLabel(id string) string {
+	if len(id) <= maxGroupLabel && utf8.ValidString(id) && !strings.Contains(id, "…") {
+		return id
+	}
+	sum := sha256.Sum256([]byte(id))
+	return fmt.Sprintf("%s…%x", strings.ToValidUTF8(id[:min(len(id), maxGroupLabel)], "?"), sum[:16])
+}
+
+// exportedGroups returns the groups that get series, and how many do not. Groups with members go
+// first, because abandoned ones pile up.
+func (b brokerMetrics) exportedGroups() (exported []groups.Summary, dropped int) {
+	return b.limitGroups(b.Groups.Summaries())
+}
+
+func (b brokerMetrics) limitGroups(all []groups.Summary) (exported []groups.Summary, dropped int) {
+	slices.SortFunc(all, func(x, y groups.Summary) int {
+		return cmp.Or(cmp.Compare(min(y.Members, 1), min(x.Members, 1)), cmp.Compare(x.ID, y.ID))
+	})
+	n := min(len(all), b.MaxNames)
+	return all[:n], len(all) - n
+}
+
+func (b brokerMetrics) groupMetrics(s *sample) {
+	exported, dropped := b.exportedGroups()
+	s.dropped += 2 * dropped
+	for _, g := range exported {
+		label := groupLabel(g.ID)
+		s.gauge("consumer_group_members", "Members of a group that this broker coordinates.", int64(g.Members), "group", label)
+		s.counter("consumer_group_rebalances_total", "Generations of a group that have begun at this coordinator.", g.Rebalances, "group", label)
+	}
+}
+
+// groupLag measures consumer lag. Records and seconds are separate sources, because only the second
+// needs disks.
+type groupLag struct {
+	ctx        context.Context // see New
+	broker     brokerMetrics
+	timestamps history.Timestamps
+}
+
+// groupTopic holds the labels of a lag series.
+type groupTopic struct{ group, topic string }
+
+// committedOffsets returns the committed offsets of each series for which there is room.
+func (l *groupLag) committedOffsets(s *sample) map[groupTopic][]replication.Position {
+	b := l.broker
+	view, room := b.Cluster.View(), lagsPerName*b.MaxNames
+	all := map[groupTopic][]replication.Position{}
+	exported, _ := l.broker.exportedGroups()
+	for _, g := range exported {
+		label := groupLabel(g.ID)
+		for _, p := range b.Groups.UnconfirmedOffsets(g.ID) { // by topic
+			t, exists := view.TopicNamed(p.Topic)
+			if !exists || p.Offset < 0 {
+				continue
+			}
+			series := groupTopic{label, t.Name}
+			if all[series] == nil && len(all) >= room {
+				s.dropped++
+				break
+			}
+			all[series] = append(all[series], replication.Position{Topic: t.ID, Partition: p.Partition, Offset: p.Offset})
+		}
+	}
+	return all
+}
+
+func (l *groupLag) askLeaders(positions []replication.Position, dated bool) map[replication.Position]replication.Backlog {
+	ctx, cancel := context.WithTimeout(l.ctx, backlogTimeout)
+	defer cancel()
+	return l.broker.Storage.Backlogs(ctx, positions, dated)
+}
+
+// backlogs returns the backlogs of each series whose leaders have all responded.
+func (l *groupLag) backlogs(s *sample) map[groupTopic][]replication.Backlog {
+	positions, distinct := l.committedOffsets(s), map[replication.Position]bool{}
+	for _, some := range positions {
+		for _, at := range some {
+			distinct[at] = true
+		}
+	}
+	responses, all := l.askLeaders(slices.Collect(maps.Keys(distinct)), false), map[groupTopic][]replication.Backlog{}
+	for series, some := range positions {
+		all[series] = nil
+		for _, at := range some {
+			b, responded := responses[at]
+			if !responded {
+				delete(all, series)
+				s.dropped++
+				break
+			}
+			all[series] = append(all[series], b)
+		}
+	}
+	return all
+}
+
+func (l *groupLag) records(s *sample) {
+	for series, backlogs := range l.backlogs(s) {
+		var sum, missed int64
+		for _, b := range backlogs {
+			sum += b.Records
+			missed += rules.Missed(series.group, int64(b.Offset), int64(b.From))
+		}
+		s.gauge("consumer_group_missed_records", "Offsets after a group's committed positions that retention or a trim has deleted.",
+			missed, "group", series.group, "topic", series.topic)
+		s.gauge("consumer_group_lag_records", "Offsets between a group's committed positions and the ends of their partitions.",
+			sum, "group", series.group, "topic", series.topic)
+	}
+}
+
+func (l *groupLag) seconds(s *sample) {
+	all := l.backlogs(s)
+	for series, backlogs := range all {
+		all[series] = slices.DeleteFunc(backlogs, func(b replication.Backlog) bool { return b.Records == 0 })
+	}
+	dates := l.timestamps.Lookup(slices.Concat(slices.Collect(maps.Values(all))...),
+		func(missing []replication.Position) map[replication.Position]replication.Backlog {
+			return l.askLeaders(missing, true)
+		})
+	now := time.Now().UnixMilli()
+	for series, backlogs := range all {
+		oldest := now
+		for _, b := range backlogs {
+			if unread, known := dates[b.Position]; !known {
+				oldest = -1
+			} else if unread.NoneIn == 0 {
+				oldest = min(oldest, unread.Timestamp)
+			}
+		}
+		if oldest < 0 {
+			s.dropped++
+			continue
+		}
+		s.add(prometheus.GaugeValue, "consumer_group_lag_seconds", "Age, by its timestamp, of the oldest record at a group's committed positions; 0 if it has read all up to the last stable offset.",
+			float64(now-oldest)/1000, "group", series.group, "topic", series.topic)
+	}
+}

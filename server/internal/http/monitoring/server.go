@@ -1,0 +1,110 @@
+package monitoring
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"runtime"
+	"strings"
+	"time"
+)
+
+const (
+	// headerTimeout bounds how long a client may take to send the header of a request.
+	headerTimeout = 10 * time.Second
+	// idleTimeout bounds how long a connection may be idle.
+	idleTimeout = time.Minute
+	// maxHeaderBytes bounds the header of a request.
+	maxHeaderBytes = 64 << 10
+)
+
+// Server serves the HTTP routes of one broker. Its methods may be called concurrently.
+type Server struct {
+	config  Config
+	server  *http.Server
+	metrics *exporter
+	conns   *connLimit
+}
+
+// New returns a server that does not serve yet. ctx ends with the broker: from then on a scrape
+// does not wait for other brokers.
+func New(ctx context.Context, config Config) *Server {
+	s := &Server{config: config, conns: newConnLimit(config.MaxConnections)}
+	s.metrics = newExporter(metricSources(ctx, &s.config), config.Logger)
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok\n") })
+	mux.HandleFunc("GET /readyz", s.readyz)
+	mux.HandleFunc("GET /healthz", config.Access.forMonitoring(s.healthz))
+	mux.HandleFunc("GET /metrics", config.Access.forMonitoring(s.metrics.ServeHTTP))
+	mux.HandleFunc("GET /{$}", s.index)
+	for pattern, handler := range config.Routes {
+		mux.Handle(pattern, s.conns.inTurn(handler))
+	}
+	mux.HandleFunc("GET /version", s.version)
+	mux.HandleFunc("/debug/pprof/", config.Access.forProfiles(pprof.Index))
+	mux.HandleFunc("/debug/pprof/cmdline", config.Access.forProfiles(pprof.Cmdline))
+	mux.HandleFunc("/debug/pprof/profile", config.Access.forProfiles(pprof.Profile))
+	mux.HandleFunc("/debug/pprof/symbol", config.Access.forProfiles(pprof.Symbol))
+	mux.HandleFunc("/debug/pprof/trace", config.Access.forProfiles(pprof.Trace))
+	s.server = &http.Server{Handler: s.conns.protect(relativeRedirects(mux)), ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes}
+	s.server.ConnState = s.conns.changed
+	s.server.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
+	s.server.ErrorLog = slog.NewLogLogger(config.Logger.Handler(), slog.LevelWarn)
+	return s
+}
+
+// ServeHTTP implements http.Handler.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.server.Handler.ServeHTTP(w, r) }
+
+// Serve accepts connections until Close, and logs any other reason to stop.
+func (s *Server) Serve(socket net.Listener) {
+	if s.config.TLS != nil {
+		socket = newTLSListener(socket, &s.config)
+	}
+	if err := s.server.Serve(socket); !errors.Is(err, http.ErrServerClosed) {
+		s.config.Logger.Error("the HTTP listener failed", "err", err)
+	}
+}
+
+// Close gives requests in flight a second and ends all connections. It then waits for the sources
+// of metrics that are still being read.
+func (s *Server) Close() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	s.conns.close()
+	if s.server.Shutdown(ctx) != nil {
+		s.server.Close()
+	}
+	s.metrics.close()
+}
+
+func (s *Server) index(w http.ResponseWriter, r *http.Request) {
+	status := http.StatusOK
+	if s.config.Console && strings.Contains(r.Header.Get("Accept"), "application/xhtml+xml") { // Java's client asks for text/html too
+		w.Header().Set("Location", "ui/")
+		status = http.StatusFound
+	}
+	writeText(w, status, "/livez\n/readyz?verbose\n/healthz\n/metrics\n/version\n/debug/pprof/\n/api/v1/openapi.json\n/ui/\n")
+}
+
+func (s *Server) version(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, http.StatusOK, map[string]string{"version": s.config.Version, "go": runtime.Version(),
+		"os": runtime.GOOS, "arch": runtime.GOARCH})
+}
+
+func writeText(w http.ResponseWriter, status int, text string) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.Header().Set("X-Content-Type-Options", "nosniff") // a text may hold the name of a user
+	w.WriteHeader(status)
+	_, _ = w.Write([]byte(text)) // fails only if the client is gone
+}
+
+func writeJSON(w http.ResponseWriter, status int, value any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(value)
+}

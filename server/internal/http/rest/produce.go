@@ -1,0 +1,125 @@
+package rest
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/web"
+)
+
+const ndjson = "application/x-ndjson"
+
+// lineTypes are the names that people use for one JSON object a line.
+var lineTypes = []string{ndjson, "application/ndjson", "application/jsonl", "application/x-jsonl", "application/jsonlines", "application/x-jsonlines"}
+
+var lineHints = web.LineHints{
+	Gzip:   "the body is gzip: say so with Content-Encoding: gzip",
+	Joined: "each line is one object; curl -d drops the line breaks of a file, and --data-binary keeps them",
+}
+
+// result is where a record was written, or why not.
+type result struct {
+	Partition int32  `json:"partition"`
+	Offset    *int64 `json:"offset,omitempty"`
+	// Code and Outcome are those of a problem. The messages would repeat a thousandfold.
+	Code    string `json:"code,omitempty"`
+	Outcome string `json:"outcome,omitempty"`
+}
+
+type batchResult struct {
+	Written int      `json:"written"`
+	Results []result `json:"results"`
+}
+
+// write is a POST of records.
+type write struct {
+	*call
+	*web.Batch
+	content []byte
+}
+
+func (c *call) beginWrite() (*write, error) {
+	topic, err := c.Open(acl.Write, c.R.PathValue("topic"))
+	if err != nil {
+		return nil, err
+	}
+	w := &write{call: c, Batch: c.NewBatch(topic)}
+	if w.Given.Partition, err = c.number("partition", gateway.AnyPartition, 0, topic.Partitions()-1); err != nil {
+		return nil, err
+	}
+	if c.query.Has("key") {
+		w.Given.Key = []byte(c.query.Get("key"))
+	}
+	for _, header := range c.query["header"] {
+		name, value, ok := strings.Cut(header, ":")
+		if !ok {
+			return nil, web.Invalid("header is %.40q, want NAME:VALUE", header)
+		}
+		w.Given.Headers = append(w.Given.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
+	}
+	w.content, err = c.Body()
+	return w, err
+}
+
+func postRecords(c *call) error {
+	w, err := c.beginWrite()
+	switch {
+	case err != nil:
+		return err
+	case !slices.Contains(lineTypes, c.MediaType()):
+		return w.sendOne(&kgo.Record{Partition: gateway.AnyPartition, Value: w.content})
+	}
+	if err := w.AddLines(w.content, lineHints); err != nil {
+		return err
+	}
+	w.sendAll()
+	return nil
+}
+
+func (w *write) sendOne(r *kgo.Record) error {
+	if err := w.Add(r); err != nil {
+		return err
+	}
+	if failure := w.Send()[r]; failure != nil {
+		return failure
+	}
+	w.succeed(result{Partition: r.Partition, Offset: &r.Offset})
+	return nil
+}
+
+func (w *write) sendAll() {
+	if all, p := summarize(w.Records, w.Send()); p != nil {
+		w.fail(p, all)
+	} else {
+		w.succeed(all)
+	}
+}
+
+func (w *write) succeed(results any) {
+	if w.query.Get("response") == "empty" {
+		w.W.WriteHeader(http.StatusAccepted)
+	} else {
+		w.Respond(http.StatusOK, results)
+	}
+}
+
+// summarize returns the result of each record, and a problem unless all were written.
+func summarize(records []*kgo.Record, failures map[*kgo.Record]*gateway.Error) (*batchResult, *web.Problem) {
+	all := &batchResult{Written: len(records) - len(failures), Results: make([]result, len(records))}
+	for i, r := range records {
+		failure := failures[r]
+		if failure == nil {
+			all.Results[i] = result{Partition: r.Partition, Offset: &r.Offset}
+			continue
+		}
+		if all.Results[i] = (result{Partition: r.Partition, Code: failure.Code.Message, Outcome: web.NotWritten}); failure.Unknown {
+			all.Results[i].Outcome = web.Unknown
+		}
+	}
+	return all, web.WriteProblem(records, failures)
+}

@@ -1,0 +1,224 @@
+package rest
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/web"
+	"github.com/millrace/millrace/server/recordtext"
+)
+
+const (
+	defaultLimit = 1000
+	// pageBytes ends a page with the record that reaches it.
+	pageBytes = 1 << 20
+	maxWait   = time.Minute
+	// pageTime ends a page whose leaders are slow, or whose caller is throttled.
+	pageTime = 15 * time.Second
+
+	cursorHeader, moreHeader, skippedHeader = "Millrace-Cursor", "Millrace-More", "Millrace-Skipped"
+	failuresHeader                          = "Millrace-Filter-Failures"
+)
+
+var (
+	errFull     = errors.New("the response is full")
+	errStopping = errors.New("this broker is stopping")
+)
+
+// read is a GET of records.
+type read struct {
+	*call
+	cursor     *gateway.Cursor
+	reader     *gateway.Reader
+	limit      int64 // 0 for none
+	jsonValues bool
+	search     *gateway.Search
+	count      int64
+	out        bytes.Buffer
+}
+
+func getRecords(c *call) error {
+	topic, err := c.Open(acl.Read, c.R.PathValue("topic"))
+	if err != nil {
+		return err
+	}
+	limit, badLimit := c.number("limit", 0, 1, math.MaxInt32)
+	wait, badWait := c.wait()
+	if err := cmp.Or(badLimit, badWait); err != nil {
+		return err
+	}
+	r := &read{call: c, limit: int64(limit), jsonValues: c.query.Get("values") == "json"}
+	if r.search, err = c.Server.Gateway.NewSearch(c.R.Context(), c.query.Get("contains"), c.query.Get("filter")); err != nil {
+		return err
+	}
+	if c.follows() || wait > 0 {
+		end, err := c.BeginStream()
+		if err != nil {
+			return err
+		}
+		defer end()
+	}
+	ctx, cancel := context.WithCancelCause(c.R.Context())
+	defer cancel(nil)
+	defer context.AfterFunc(c.Server.Stopping, func() { cancel(errStopping) })()
+	if r.cursor, err = c.seek(ctx, topic); err != nil {
+		return err
+	}
+	r.reader = topic.NewReader(ctx, r.cursor)
+	defer r.reader.Close()
+	if c.follows() {
+		stream{r}.serve()
+		return nil
+	}
+	return (&page{read: r}).serve(wait)
+}
+
+// seek returns where a read begins. A cursor overrides the range, since a browser that reconnects
+// sends it beside the first URL.
+func (c *call) seek(ctx context.Context, topic *gateway.Topic) (*gateway.Cursor, error) {
+	if text := cmp.Or(c.R.Header.Get("Last-Event-ID"), c.query.Get("cursor")); text != "" || c.query.Has("cursor") {
+		return topic.Resume(ctx, text)
+	}
+	var partitions []int32
+	for _, list := range c.query["partition"] {
+		for text := range strings.SplitSeq(list, ",") {
+			n, err := strconv.ParseInt(text, 10, 32)
+			if err != nil {
+				return nil, web.Invalid("partition is %.40q, want numbers such as 0 or 0,2", list)
+			}
+			partitions = append(partitions, int32(n))
+		}
+	}
+	from, badFrom := c.position("from", "start")
+	until, badUntil := c.position("until", "")
+	if err := cmp.Or(badFrom, badUntil); err != nil {
+		return nil, err
+	}
+	return topic.Seek(ctx, partitions, *from, until)
+}
+
+// position returns nil if the parameter and its default are empty.
+func (c *call) position(name, otherwise string) (*gateway.Position, error) {
+	text := cmp.Or(c.query.Get(name), otherwise)
+	if text == "" {
+		return nil, nil
+	}
+	for _, text := range []string{text, strings.ReplaceAll(text, " ", "+")} { // a + in a URL arrives as a space
+		if p, ok := gateway.ParsePosition(text, time.Now()); ok {
+			return &p, nil
+		}
+	}
+	return nil, web.Invalid("%s is %.40q, which is no position", name, text).WithHint("give start, end, an offset, +10, -10, @-1h or @2026-11-01T10:00:00Z")
+}
+
+func (c *call) wait() (time.Duration, error) {
+	text := cmp.Or(c.query.Get("wait"), "0")
+	wait, err := time.ParseDuration(text)
+	if err != nil || wait < 0 || wait > maxWait {
+		return 0, web.Invalid("wait is %.40q, want a time with its unit, such as 500ms or 30s, up to 60s", text)
+	}
+	return wait, nil
+}
+
+// appendLine adds a record to the output as one line, whatever it holds.
+func (r *read) appendLine(record *kgo.Record) error {
+	if r.count++; r.jsonValues && recordtext.IsEmbeddable(record.Value) {
+		return recordtext.AppendWithJSONValue(&r.out, record, recordtext.OnOneLine(record.Value, false))
+	}
+	return recordtext.AppendJSON(&r.out, record)
+}
+
+// page is a response in NDJSON. It is built in memory, since its cursor is a header.
+type page struct {
+	*read
+	skipped int64
+}
+
+// Record implements gateway.Visitor.
+func (p *page) Record(record *kgo.Record) error {
+	if !p.search.Match(record) {
+		return nil
+	}
+	err := p.appendLine(record)
+	if err == nil && (p.count == cmp.Or(p.limit, defaultLimit) || p.out.Len() >= pageBytes) {
+		return errFull
+	}
+	return err
+}
+
+// Gap implements gateway.Visitor.
+func (p *page) Gap(gap gateway.Gap) error {
+	p.skipped += gap.Until - gap.From
+	return nil
+}
+
+func (p *page) serve(wait time.Duration) (err error) {
+	for began := time.Now(); err == nil && !p.reader.Done(); {
+		var patience time.Duration
+		if p.count == 0 {
+			patience = wait
+		}
+		if !p.reader.CaughtUp() {
+			patience += pageTime
+		}
+		left := patience - time.Since(began)
+		if p.count == 0 && p.reader.LacksMemory() { // an empty page would look like an empty topic
+			left = pageTime
+		} else if left <= 0 {
+			break
+		}
+		// A page that there is no memory to keep ends early.
+		release, noMemory := p.Server.Gateway.Hold(p.out.Cap())
+		if err = errFull; noMemory == nil || p.count == 0 {
+			err = p.reader.Poll(left, p)
+		}
+		release()
+	}
+	if p.count > 0 { // what has failed fails again for the next page
+		err = nil
+	}
+	if err := cmp.Or(p.CheckLogin(), err); err != nil {
+		return err
+	}
+	h := p.W.Header()
+	h.Set("Content-Type", ndjson)
+	h.Set("Content-Length", strconv.Itoa(p.out.Len()))
+	h.Set(cursorHeader, p.cursor.String())
+	h.Set(moreHeader, strconv.FormatBool(!p.reader.CaughtUp()))
+	if p.search.Failures > 0 {
+		h.Set(failuresHeader, strconv.Itoa(p.search.Failures))
+	}
+	if p.skipped > 0 {
+		h.Set(skippedHeader, strconv.FormatInt(p.skipped, 10))
+	}
+	release, _ := p.Server.Gateway.Hold(p.out.Cap())
+	defer release()
+	p.reader.Close()              // a slow client holds only its page
+	_, _ = p.Write(p.out.Bytes()) // fails only if the client is gone
+	return nil
+}
+
+func getTopics(c *call) error {
+	type topic struct {
+		Name       string `json:"name"`
+		Partitions int    `json:"partitions"`
+		Internal   bool   `json:"internal"`
+	}
+	all := []topic{}
+	for _, t := range c.Server.Gateway.Topics(c.Subject) {
+		all = append(all, topic{t.Name, t.Announced(), t.Internal})
+	}
+	c.Respond(http.StatusOK, map[string]any{"topics": all})
+	return nil
+}

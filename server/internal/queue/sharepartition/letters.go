@@ -1,0 +1,194 @@
+package sharepartition
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/deadletter"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
+	"github.com/millrace/millrace/server/internal/queue/sharerpc"
+	"github.com/millrace/millrace/server/internal/queue/sharestate"
+	"github.com/millrace/millrace/server/internal/routing"
+)
+
+const (
+	// A batch of dead letters ends at so many records or bytes.
+	letterRecords, letterBytes = 500, 512 << 10
+	// maxCopy is the largest record that a dead letter copies.
+	maxCopy = 16 << 20
+)
+
+// writeLetters sends the archiving records to the dead-letter topic, and never gives one up. It first waits
+// until they are stored as such: a new leader then repeats the letter, and not the delivery.
+func (p *Partition) writeLetters() {
+	for await(p, p.dying) {
+		var dead []sharestate.Returned
+		var settings configs.ShareGroup
+		var stored Ticket
+		p.update(func(time.Time) {
+			if dead, settings = p.state.Archiving(letterRecords), p.settings; len(dead) > 0 {
+				stored = p.ticket()
+			}
+		})
+		if len(dead) == 0 || stored.Wait(p.ctx) != nil {
+			continue
+		}
+		sent, err := p.sendLetters(dead, settings)
+		p.update(func(time.Time) {
+			if p.letterProblem = ""; err != nil {
+				p.letterProblem = "dead letters cannot be written: " + err.Error()
+				p.warnLimited("dead letters cannot be written; they are kept, and stop the partition for the group at share.partition.max.record.locks", "err", err)
+			}
+			if p.state.Archived(sent.records, sent.unreadable...); p.state.Changed() {
+				signal(p.unstored)
+			}
+		})
+		if sent.records == len(sent.unreadable) {
+			await(p, time.After(maxRetry))
+		}
+	}
+}
+
+// covered says which of the dead records have a letter: the first so many, but for the unreadable.
+type covered struct {
+	records    int
+	unreadable []sharestate.Returned
+}
+
+// buildLetters returns the letters of one batch, and the error of the first record that it cannot read.
+func (p *Partition) buildLetters(dead []sharestate.Returned, copyRecords bool) (letters []segment.Record, c covered, firstErr error) {
+	originals := reader{log: p.reader.log, memory: p.manager.memory}
+	for size := 0; c.records < len(dead) && size < letterBytes && originals.work < maxRead; c.records++ {
+		r := dead[c.records]
+		var original []byte
+		var readErr error
+		if copyRecords {
+			original, readErr = originals.record(r.Offset)
+		}
+		letter, err := p.letter(r, original)
+		if err = cmp.Or(readErr, err); err != nil {
+			c.unreadable = append(c.unreadable, r)
+			firstErr = cmp.Or(firstErr, fmt.Errorf("read offset %d: %w; if no repair mends that, set errors.deadletterqueue.copy.record.enable=false", r.Offset, err))
+			continue
+		}
+		letters, size = append(letters, letter), size+len(original)+len(p.group)
+	}
+	return letters, c, firstErr
+}
+
+// sendLetters appends one batch. What it returns is covered also if there is an error.
+func (p *Partition) sendLetters(dead []sharestate.Returned, s configs.ShareGroup) (covered, error) {
+	if s.DeadLetterTopic == "" { // an operator has removed it, and update logs the loss
+		return covered{records: len(dead)}, nil
+	}
+	if s.DefaultLetterTopic {
+		if err := p.prepareDefaultTopic(s.DeadLetterTopic); err != nil {
+			return covered{}, fmt.Errorf("%w; name a topic with: millrace group config queue GROUP --dead-letter TOPIC", err)
+		}
+	}
+	target, err := p.letterTopic(s.DeadLetterTopic)
+	if err != nil {
+		return covered{}, err
+	}
+	letters, c, readErr := p.buildLetters(dead, s.CopyRecords)
+	if len(letters) == 0 {
+		return c, readErr
+	}
+	config := p.manager.Configs.Topic(target)
+	codec := config.Codec
+	if config.KeepCodec {
+		codec = config.AtRest
+	}
+	to := sharegroup.Partition{Topic: target.ID, Number: p.Number % int32(target.Announced())}
+	if failure := p.manager.Peers.Append(p.ctx, sharerpc.Append{Partition: to, Batch: segment.Build(letters, segment.BuildOptions{Codec: codec})}); failure != nil {
+		return covered{}, fmt.Errorf("topic %q: %w", target.Name, failure)
+	}
+	return c, readErr
+}
+
+// prepareDefaultTopic creates the group's default dead-letter topic. Nobody with a right on it has
+// named it, so it must be the group's own, and show the records to no new reader.
+func (p *Partition) prepareDefaultTopic(name string) error {
+	if p.manager.Letters.Exposes(p.topic.Name, name) {
+		return fmt.Errorf("the ACLs let somebody read topic %q who may not read %q", name, p.topic.Name)
+	}
+	target, failure := p.manager.Letters.Create(p.ctx, name, p.group)
+	if failure != nil {
+		return fmt.Errorf("topic %q cannot be created: %w", name, failure)
+	} else if !configs.IsLetterTopicOf(target, p.group) {
+		return fmt.Errorf("topic %q was not created for this group", name)
+	}
+	return nil
+}
+
+// letterTopic finds a dead-letter topic. No principal writes the letters, so the topic must ask for them.
+func (p *Partition) letterTopic(name string) (*metadata.Topic, error) {
+	target, exists := p.manager.Router.View().TopicNamed(name)
+	switch {
+	case !exists:
+		return nil, fmt.Errorf("topic %q does not exist; run: %s -c %s=true", name, rules.CreateLetterTopic(name), configs.TakesLettersKey)
+	case target.ID == p.topic.ID:
+		return nil, fmt.Errorf("the group reads %q, its own dead-letter topic; set another errors.deadletterqueue.topic.name", name)
+	case target.Internal || !p.manager.Configs.Topic(target).TakesLetters:
+		return nil, fmt.Errorf("topic %q does not allow them; set %s=true on it", name, configs.TakesLettersKey)
+	case p.manager.Configs.Topic(target).Limits.RequireKeys:
+		return nil, fmt.Errorf("topic %q is compacted, and would drop some; set cleanup.policy=delete on it", name)
+	}
+	return target, nil
+}
+
+// letter returns the dead letter of a record. original is its batch, or nil.
+func (p *Partition) letter(r sharestate.Returned, original []byte) (letter segment.Record, err error) {
+	copied := original != nil && len(original) <= maxCopy
+	if copied {
+		records, err := segment.Records(original, maxCopy)
+		if err != nil {
+			return letter, err
+		}
+		letter = records[0]
+		letter.Headers = slices.DeleteFunc(letter.Headers, func(h segment.RecordHeader) bool { return strings.HasPrefix(h.Key, deadletter.HeaderPrefix) })
+	}
+	add := func(name string, value any) {
+		letter.Headers = append(letter.Headers, segment.RecordHeader{Key: deadletter.HeaderPrefix + name, Value: fmt.Append(nil, value)})
+	}
+	add("topic", p.topic.Name)
+	add("partition", p.Number)
+	add("offset", r.Offset)
+	add("group", p.group)
+	add("delivery.count", r.Deliveries)
+	if r.Cause == sharestate.Rejected {
+		add("message", "a worker rejected the record")
+	} else {
+		add("message", "the record reached share.delivery.count.limit")
+	}
+	if !copied { // otherwise the letter would pass for the copy of a tombstone
+		add("copied", false)
+	}
+	letter.Timestamp = time.Now().UnixMilli() // retention must not count the time before it
+	return letter, nil
+}
+
+// Append implements a part of [sharerpc.Handlers]. The topic's max.message.bytes does not apply, since the
+// headers could push a record beyond it.
+func (m *Manager) Append(ctx context.Context, r sharerpc.Append) *apierror.Error {
+	_, replica, _, failure := m.leading(r.Partition)
+	if failure != nil {
+		return failure
+	}
+	if _, err := segment.Check(r.Batch, segment.Limits{}); err != nil {
+		return apierror.FromBatch(err)
+	}
+	if err := routing.Append(ctx, replica, r.Batch); err != nil {
+		return &apierror.Error{Code: apierror.FromProposal(err).Code, Message: err.Error()}
+	}
+	return nil
+}
