@@ -57,8 +57,8 @@ cluster-clean: lab ## stop the three brokers and remove their data
 test: export GOGC = 300
 test: ## run the tests, with a sample of each campaign (about 5 minutes on two cores)
 	$(GO) test -count=1 -vet=off -p 4 -parallel 3 -timeout 15m $(GOTESTFLAGS) \
-	  ./cmd/internal/cli ./cmd/internal/localcluster ./server ./cmd/internal/interop ./cmd/demo ./log ./client \
-	  ./cmd/internal/durability ./cmd/internal/simulation ./cmd/lab/... ./replication/... ./server/... ./...
+	  ./cmd/internal/cli ./internal/testing/localcluster ./server ./internal/testing/interop ./cmd/demo ./log ./client \
+	  ./internal/testing/durability ./internal/testing/simulation ./cmd/lab/... ./replication/... ./server/... ./...
 	$(GO) -C client/millraceotel test -count=1 -vet=off $(GOTESTFLAGS) .
 
 help: ## show this list
@@ -79,15 +79,15 @@ lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet -tags $(TEST_TAGS) ./... ./testdata/oauthtest
 	$(GO) vet -tags nolinkname ./segment/vfs
-	$(GO) -C cmd/internal/interop/drivers/go vet .
+	$(GO) -C internal/testing/interop/drivers/go vet .
 	$(GO) -C client/millraceotel vet .
-	$(GO) -C cmd/internal/crossvet vet .
-	$(GO) -C cmd/internal/browsertest vet .
-	$(GO) -C cmd/internal/crossvet build -o '$(CURDIR)/bin/crossvet' .
+	$(GO) -C internal/testing/crossvet vet .
+	$(GO) -C internal/testing/browsertest vet .
+	$(GO) -C internal/testing/crossvet build -o '$(CURDIR)/bin/crossvet' .
 	set -e; for system in $(SYSTEMS); do GOOS=$$system bin/crossvet $(WITHOUT_SQLITE); done
 	$(GO) run $(STATICCHECK) -tags $(TEST_TAGS) ./... ./testdata/oauthtest
 	$(GO) -C client/millraceotel run $(STATICCHECK) .
-	$(GO) -C cmd/internal/browsertest run $(STATICCHECK) .
+	$(GO) -C internal/testing/browsertest run $(STATICCHECK) .
 
 docs: ## generate docs/reference from the code
 	$(GO) test -count=1 -run '^TestReference' ./server ./server/internal/api ./server/internal/configs ./server/internal/http/rest ./cmd/internal/cli -update
@@ -102,12 +102,12 @@ test-external: ## the outbox on PostgreSQL, top in tmux, alerts in promtool, TLS
 	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./server/internal/auth/certs
 
 browser-test: build ## the console in Chromium, and the lint and types of its scripts (needs chromium and npm)
-	cd cmd/internal/browsertest && npm install --no-package-lock --no-audit --no-fund --ignore-scripts && npx tsc
-	cmd/internal/browsertest/node_modules/.bin/oxlint --deny-warnings server/internal/http/console/assets
-	$(GO) -C cmd/internal/browsertest test -count=1 -vet=off $(GOTESTFLAGS) .
+	cd internal/testing/browsertest && npm install --no-package-lock --no-audit --no-fund --ignore-scripts && npx tsc
+	internal/testing/browsertest/node_modules/.bin/oxlint --deny-warnings server/internal/http/console/assets
+	$(GO) -C internal/testing/browsertest test -count=1 -vet=off $(GOTESTFLAGS) .
 
 compat: ## check the Go API, the commands and the data folders of each release
-	$(GO) test -count=1 -vet=off -parallel 4 -tags compat $(GOTESTFLAGS) ./cmd/internal/compat
+	$(GO) test -count=1 -vet=off -parallel 4 -tags compat $(GOTESTFLAGS) ./internal/testing/compat
 
 test-install: ## install from an archive and from a clone, and follow the README as typed
 	$(GO) test -count=1 -tags install $(GOTESTFLAGS) ./cmd/internal/release
@@ -121,11 +121,11 @@ dist: ## write archives, Debian packages and checksums to dist/
 .PHONY: differential interop schemas
 
 differential: ## send the same requests to Apache Kafka and Millrace (needs Java, Maven)
-	$(GO) test -count=1 -tags differential -timeout 30m -v ./cmd/internal/differential $(GOTESTFLAGS)
+	$(GO) test -count=1 -tags differential -timeout 30m -v ./internal/testing/differential $(GOTESTFLAGS)
 
 interop: $(if $(value ONLY),,schemas)
 interop: ## install and try Kafka clients and programs (ONLY=regexp selects)
-	$(GO) -C cmd/internal/interop test -count=1 -tags interop -timeout 30m $(GOTESTFLAGS) -clients '$(value ONLY)'
+	$(GO) -C internal/testing/interop test -count=1 -tags interop -timeout 30m $(GOTESTFLAGS) -clients '$(value ONLY)'
 
 schemas: ## compare all APIs with the definitions in Kafka's client jar (needs Maven)
 	$(GO) test -count=1 -tags interop -run TestSchemas -v ./server/internal/api
@@ -145,7 +145,7 @@ planted: export GOMAXPROCS = 1
 planted: export GODEBUG = asyncpreemptoff=1
 planted: ## put each of the planted BUGS into the product and let the simulator find it
 	@set -e; for bug in $(BUGS); do \
-	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -timeout 60m -v -tags plantedbug -run TestPlantedBugIsFound ./cmd/internal/simulation -seed 1; \
+	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -timeout 60m -v -tags plantedbug -run TestPlantedBugIsFound ./internal/testing/simulation -seed 1; \
 	done
 
 soak: build lab ## kill, stop and restart brokers under load, for 10 minutes or more
@@ -158,7 +158,7 @@ rolling: build lab ## ten rolling restarts under load: no client error, no gap a
 	@bin/lab stress -millrace bin/millrace $(SECURE_FLAG) rolling
 
 upgrade: ## roll each release forward, back and forward under load, with kills; finalize with crashes
-	$(GO) test -count=1 -timeout 30m -tags compat -v -run 'Upgrade|Bootstrap' $(GOTESTFLAGS) ./cmd/internal/compat -full
+	$(GO) test -count=1 -timeout 30m -tags compat -v -run 'Upgrade|Bootstrap' $(GOTESTFLAGS) ./internal/testing/compat -full
 
 migrate: build lab ## secure a running cluster under load, with a kill in each step
 	@bin/lab migrate -millrace bin/millrace
@@ -174,7 +174,7 @@ storage-torture: lab ## crash the storage engine at every point; leave out each 
 	@GO=$(GO) bin/lab torture $(if $(ONLY),-only '$(ONLY)')
 
 proof: ## produce a gigabyte and prove that the segment files are the log
-	$(GO) test -count=1 -run TestSegmentsAreTheLog -v ./cmd/internal/durability -proof-megabytes 1024
+	$(GO) test -count=1 -run TestSegmentsAreTheLog -v ./internal/testing/durability -proof-megabytes 1024
 
 strace-proof: build ## show by system calls: a sync before each response, sendfile for consumers
 	@testdata/scripts/strace-proof bin/millrace

@@ -14,10 +14,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/testing/referencetest"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/auth/certs/certstest"
 	"github.com/millrace/millrace/server/internal/metrics"
-	"github.com/millrace/millrace/server/internal/referencetest"
 )
 
 const metricsReferencePage = "../docs/reference/metrics.md"

@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/checker"
+	"github.com/millrace/millrace/internal/testing/checker"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/checker"
-	"github.com/millrace/millrace/cmd/internal/testbinary"
+	"github.com/millrace/millrace/internal/testing/checker"
+	"github.com/millrace/millrace/internal/testing/testbinary"
 )
 
 const events = "../../testdata/events/github.ndjson.gz"

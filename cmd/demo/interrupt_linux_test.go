@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/testbinary"
+	"github.com/millrace/millrace/internal/testing/testbinary"
 )
 
 // interruptLimit bounds how long Ctrl-C may take on a busy machine.

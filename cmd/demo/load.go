@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/checker"
+	"github.com/millrace/millrace/internal/testing/checker"
 )
 
 // load produces the events, as fast as the cluster takes them.

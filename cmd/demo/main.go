@@ -30,8 +30,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/checker"
-	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/internal/testing/checker"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/checker"
+	"github.com/millrace/millrace/internal/testing/checker"
 )
 
 // members are the two members of the group, each a client of its own.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
 const (

@@ -1,5 +1,5 @@
 // Package planted holds switches for mutation testing: deliberate bugs that show whether the
-// simulator's oracle (cmd/internal/simulation) detects them. Product code guards each mutant with a
+// simulator's oracle (internal/testing/simulation) detects them. Product code guards each mutant with a
 // switch:
 //
 //	if planted.NoSync {

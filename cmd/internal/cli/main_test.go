@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/millrace/millrace/cmd/internal/testbinary"
+	"github.com/millrace/millrace/internal/testing/testbinary"
 	"github.com/millrace/millrace/server"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/server"
 	"github.com/millrace/millrace/server/security"
 )

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

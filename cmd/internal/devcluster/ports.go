@@ -6,7 +6,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
 // The tests in this file follow the procedures that involve three machines. A directory stands for

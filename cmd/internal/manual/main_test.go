@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cmd/internal/cli"
-	"github.com/millrace/millrace/cmd/internal/testbinary"
+	"github.com/millrace/millrace/internal/testing/testbinary"
 )
 
 // root is the top directory of the repository.

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/localcluster"
-	"github.com/millrace/millrace/cmd/internal/testbinary"
+	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/testing/testbinary"
 )
 
 // tmux is a terminal of 80x24 with a shell in it, on a tmux server of its own.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/testing/referencetest"
 	"github.com/millrace/millrace/server/internal/logging"
-	"github.com/millrace/millrace/server/internal/referencetest"
 )
 
 const configurationIntro = `

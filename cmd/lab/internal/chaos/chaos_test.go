@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/internal/testing/durability"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

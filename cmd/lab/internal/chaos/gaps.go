@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/durability"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/testing/durability"
 )
 
 // The names of the figures for what an idempotent producer sees when a broker goes down: the

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/durability"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/testing/durability"
 )
 
 // needlessLimit is how many elections, over all partitions, a fault may cause if it leaves each

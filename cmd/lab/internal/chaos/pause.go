@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
-	"github.com/millrace/millrace/cmd/internal/durability"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/testing/durability"
 )
 
 // pausedLeader suspends a leader for 30 s. When it resumes it does not know that it was replaced,

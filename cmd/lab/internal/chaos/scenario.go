@@ -8,8 +8,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/durability"
-	"github.com/millrace/millrace/cmd/internal/durability/txnload"
+	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/durability/txnload"
 )
 
 // scenario is one fault of the catalog.

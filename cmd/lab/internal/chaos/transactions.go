@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/testing/durability/txnload"
 )
 
 const (

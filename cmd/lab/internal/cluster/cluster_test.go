@@ -15,8 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/localcluster"
-	"github.com/millrace/millrace/cmd/internal/testbinary"
+	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/testing/testbinary"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -12,7 +12,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
 // cost is what one broker costs while nothing happens.

@@ -24,10 +24,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/durability"
-	"github.com/millrace/millrace/cmd/internal/durability/txnload"
-	"github.com/millrace/millrace/cmd/internal/localcluster"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/durability/txnload"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/server/security"
 )
 

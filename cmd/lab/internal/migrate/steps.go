@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/server/security"
 )
 

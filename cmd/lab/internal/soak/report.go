@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/durability"
-	"github.com/millrace/millrace/cmd/internal/durability/txnload"
+	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/durability/txnload"
 )
 
 // progressInterval is how often a line of progress is printed.

@@ -29,11 +29,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/cmd/internal/durability"
-	"github.com/millrace/millrace/cmd/internal/durability/queueload"
-	"github.com/millrace/millrace/cmd/internal/durability/txnload"
-	"github.com/millrace/millrace/cmd/internal/localcluster"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/durability/queueload"
+	"github.com/millrace/millrace/internal/testing/durability/txnload"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/millrace/millrace/cmd/internal/testbinary"
+	"github.com/millrace/millrace/internal/testing/testbinary"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -7,8 +7,8 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/durability"
-	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/segment/vfs"
 )
 

@@ -18,12 +18,12 @@ var roots = []string{"log", "replication", "segment"}
 
 // exempt are the packages whose syncs are not mutated, with the reason.
 var exempt = map[string]string{
-	"segment/vfs/crashfs":     "is the crashing file system",
-	"replication/metamodel":   "stands in for raft-boltdb in tests",
-	"cmd/internal/simulation": "syncs only to inject faults",
-	"cmd/internal/doctor":     "measures the disk with a scratch file",
-	"cmd/internal/profile":    "writes the CLI's settings, not a broker's data",
-	"server/security":         "writes certificates and settings, not a broker's data",
+	"segment/vfs/crashfs":         "is the crashing file system",
+	"replication/metamodel":       "stands in for raft-boltdb in tests",
+	"internal/testing/simulation": "syncs only to inject faults",
+	"cmd/internal/doctor":         "measures the disk with a scratch file",
+	"cmd/internal/profile":        "writes the CLI's settings, not a broker's data",
+	"server/security":             "writes certificates and settings, not a broker's data",
 }
 
 // countingOnly are the packages with syncs whose tests would take too long in full. As in packages
@@ -31,7 +31,7 @@ var exempt = map[string]string{
 var countingOnly = []string{"replication/internal/host", "replication/internal/metagroup"}
 
 // mountTests is the package of the tests on real file systems.
-const mountTests = "cmd/internal/volumes"
+const mountTests = "internal/testing/volumes"
 
 // randomTests prefixes the tests that draw new steps on each run, and so cannot judge a site.
 const randomTests = "TestModel"

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/testing/referencetest"
 	"github.com/millrace/millrace/server/internal/http/gateway"
-	"github.com/millrace/millrace/server/internal/referencetest"
 )
 
 func TestReferenceOpenAPI(t *testing.T) {

@@ -1,0 +1,236 @@
+//go:build compat
+
+package compat
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/testing/testbinary"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+const (
+	module = "github.com/millrace/millrace"
+	// patience bounds every wait. It is far above what an overloaded machine needs.
+	patience = 2 * time.Minute
+)
+
+// build is a source tree and the binary built from it.
+type build struct {
+	name, commit   string
+	level          metadata.Level // the highest that it supports
+	packages       int            // that another module can import
+	source, binary string
+	environ        []string // for a broker, as KEY=VALUE
+}
+
+// TestMain adds the sources and the binaries.
+var (
+	releases = []build{
+		{name: "0.1.0", commit: "034f00b313ada01bada13dbf7d2ae5f1e30e8b56", level: 1, packages: 19},
+		{name: "0.2.0", commit: "1b101dc32381d8a38a34325187c6a3e81f3a718e", level: 5, packages: 26},
+	}
+	current = build{name: "the working tree", level: metadata.NewestLevel, source: "../../.."}
+)
+
+// isFirst reports whether the build is 0.1.0, which has no users, transactions, queues or HTTP API.
+func (b build) isFirst() bool { return b.level == metadata.BaseLevel }
+
+// eachRelease runs a parallel subtest for each release.
+func eachRelease(t *testing.T, test func(t *testing.T, released build)) {
+	for _, released := range releases {
+		t.Run(released.name, func(t *testing.T) {
+			t.Parallel()
+			test(t, released)
+		})
+	}
+}
+
+func TestMain(m *testing.M) {
+	testbinary.HideProfiles()
+	dir, err := os.MkdirTemp("", "millrace-compat-")
+	if err == nil {
+		defer os.RemoveAll(dir)
+		err = buildAll(dir)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.RemoveAll(dir)
+		os.Exit(1)
+	}
+	m.Run()
+}
+
+func buildAll(dir string) error {
+	for i := range releases {
+		if err := buildRelease(dir, &releases[i]); err != nil {
+			return err
+		}
+	}
+	current.binary = filepath.Join(dir, "current", "millrace")
+	_, err := output(current.source, "go", "build", "-ldflags=-w", "-o", current.binary, "./cmd/millrace")
+	return err
+}
+
+func buildRelease(dir string, released *build) error {
+	released.source, released.binary = filepath.Join(dir, released.name), filepath.Join(dir, released.name, "millrace")
+	if _, err := output(current.source, "git", "cat-file", "-e", released.commit+"^{commit}"); err != nil {
+		return fmt.Errorf("these tests build release %s from commit %.7s, which this checkout lacks: "+
+			"use a full clone, or run \"git fetch --unshallow\" in a shallow one\n%w", released.name, released.commit, err)
+	}
+	archive := filepath.Join(dir, "source.tar")
+	for _, step := range []struct {
+		dir  string
+		line []string
+	}{
+		{current.source, []string{"git", "archive", "--prefix", released.name + "/", "-o", archive, released.commit}},
+		{dir, []string{"tar", "-xf", archive}},
+		{released.source, []string{"go", "build", "-ldflags=-w", "-o", released.binary, "./cmd/millrace"}},
+	} {
+		if _, err := output(step.dir, step.line...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// command prepares a command without the user's MILLRACE_ settings. The go command gets -trimpath,
+// so the build cache serves the release although it is unpacked to a new directory each time.
+func command(dir string, line ...string) *exec.Cmd {
+	cmd := exec.Command(line[0], line[1:]...)
+	cmd.Dir = dir
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MILLRACE_") })
+	cmd.Env = append(cmd.Env, "CGO_ENABLED=0", "GOFLAGS=-trimpath -buildvcs=false", "GOWORK=off")
+	return cmd
+}
+
+// output returns a command's standard output. The error quotes both of its streams.
+func output(dir string, line ...string) (string, error) {
+	var stderr bytes.Buffer
+	cmd := command(dir, line...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s%s", strings.Join(line, " "), err, out, &stderr)
+	}
+	return string(out), nil
+}
+
+func run(t *testing.T, dir string, line ...string) string {
+	t.Helper()
+	out, err := output(dir, line...)
+	must(t, err)
+	return out
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// eventually polls until check returns nil.
+func eventually(t *testing.T, check func() error) {
+	t.Helper()
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(patience); ; <-tick.C {
+		err := check()
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// cluster is a set of broker processes, each of which can be restarted with another build.
+type cluster struct {
+	*localcluster.Cluster
+	t        *testing.T
+	builds   map[int]build // by node id
+	released build         // the oldest of its first builds, which decides its first level
+}
+
+// startCluster starts brokers of one build.
+func startCluster(t *testing.T, b build, brokers int) *cluster {
+	t.Helper()
+	return startMixed(t, slices.Repeat([]build{b}, brokers)...)
+}
+
+// startMixed starts one broker of each build.
+func startMixed(t *testing.T, builds ...build) *cluster {
+	t.Helper()
+	c := newCluster(t, builds)
+	must(t, c.Start(t.Context()))
+	return c
+}
+
+// newCluster prepares brokers with further arguments. They compact within a fraction of a second.
+func newCluster(t *testing.T, builds []build, args ...string) *cluster {
+	t.Helper()
+	ports, err := localcluster.FreePorts(len(builds))
+	must(t, err)
+	c := &cluster{t: t, builds: map[int]build{}}
+	c.released = slices.MinFunc(builds, func(a, b build) int { return int(a.level - b.level) })
+	c.Cluster, err = localcluster.New(localcluster.Config{
+		Dir: t.TempDir(), Ports: ports,
+		Args: append([]string{"--rack", "a", "-c", "group.initial.rebalance.delay.ms=0",
+			"-c", "offsets.topic.num.partitions=2", "-c", "log.cleaner.backoff.ms=50",
+			"-c", "millrace.cleaner.horizon.interval.ms=50", "-c", "log.retention.check.interval.ms=100"}, args...),
+		Wrap: func(n int, line []string) []string {
+			if i := slices.Index(line, "--kafka-addr"); slices.Contains(args, "--bootstrap-user-file") { // it wants logins
+				line[i], line[i+1] = "-c", "listeners=SASL_PLAINTEXT://"+line[i+1]
+			}
+			return slices.Concat([]string{"env"}, c.builds[n].environ, []string{c.builds[n].binary}, line[1:])
+		},
+	})
+	must(t, err)
+	for n := 1; n <= len(builds); n++ {
+		c.builds[n] = builds[n-1]
+		t.Cleanup(func() { must(t, c.Kill(n)) })
+	}
+	return c
+}
+
+// startWith starts a broker that is down with another build, on the same data directory.
+func (c *cluster) startWith(n int, b build) {
+	c.t.Helper()
+	c.builds[n] = b
+	must(c.t, c.Start(c.t.Context()))
+}
+
+// context bounds one exchange with the brokers.
+func (c *cluster) context() context.Context {
+	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	c.t.Cleanup(cancel)
+	return ctx
+}
+
+// client returns a franz-go client, so that no code under test is on the client's side.
+func (c *cluster) client(options ...kgo.Opt) *kgo.Client {
+	c.t.Helper()
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.Addrs()...),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.MetadataMinAge(10*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond))...)
+	must(c.t, err)
+	c.t.Cleanup(client.Close)
+	return client
+}
+
+func (c *cluster) admin() *kadm.Client { return kadm.NewClient(c.client()) }

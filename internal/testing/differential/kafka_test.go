@@ -1,0 +1,173 @@
+//go:build differential
+
+package differential
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"github.com/millrace/millrace/internal/testing/localcluster"
+)
+
+const kafkaVersion = "4.3.0"
+
+const pom = `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
+<groupId>millrace</groupId><artifactId>differential</artifactId><version>1</version><packaging>pom</packaging>
+<dependencies>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>` + kafkaVersion + `</version></dependency>
+<dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-slf4j-impl</artifactId><version>2.25.4</version></dependency>
+</dependencies></project>
+`
+
+const log4j = `<Configuration>
+<Appenders><Console name="out"><PatternLayout pattern="[%d] %p %m (%c)%n"/></Console></Appenders>
+<Loggers><Root level="WARN"><AppenderRef ref="out"/></Root><Logger name="kafka.server.KafkaRaftServer" level="INFO"/></Loggers>
+</Configuration>
+`
+
+// kafkaProperties takes the client port, the controller port and the data folder. The time-outs
+// are long so that a busy machine does not make the controller fence its only broker. Like Millrace,
+// Kafka is to abort a transaction as soon as it times out.
+const kafkaProperties = `process.roles=broker,controller
+node.id=1
+listeners=PLAINTEXT://127.0.0.1:%[1]d,CONTROLLER://127.0.0.1:%[2]d
+controller.listener.names=CONTROLLER
+controller.quorum.voters=1@127.0.0.1:%[2]d
+controller.quorum.append.linger.ms=0
+broker.session.timeout.ms=600000
+initial.broker.registration.timeout.ms=600000
+log.initial.task.delay.ms=86400000
+log.dirs=%[3]s
+transaction.state.log.min.isr=1
+transaction.abort.timed.out.transaction.cleanup.interval.ms=100
+`
+
+// secureKafkaProperties replace some of kafkaProperties. They take the client port, the controller
+// port, the port on which Kafka sends to itself, and the password of the superuser.
+const secureKafkaProperties = `listeners=SASL_PLAINTEXT://127.0.0.1:%[1]d,CONTROLLER://127.0.0.1:%[2]d,PLAINTEXT://127.0.0.1:%[3]d
+listener.security.protocol.map=SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
+super.users=User:admin;User:ANONYMOUS
+listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="%[4]s";
+listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+`
+
+// kafkaLibs returns the folder with Kafka's jars, which Maven fills the first time.
+func kafkaLibs(ctx context.Context) (string, error) {
+	dir := os.Getenv("KAFKA_LIBS")
+	if dir == "" {
+		cache, err := os.UserCacheDir()
+		if err != nil {
+			return "", fmt.Errorf("%w; set KAFKA_LIBS to a folder for Kafka's jars", err)
+		}
+		dir = filepath.Join(cache, "millrace", "kafka-"+kafkaVersion)
+	}
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return "", err
+	}
+	complete, project := filepath.Join(dir, ".complete"), filepath.Join(dir, "pom.xml")
+	if _, err := os.Stat(complete); err == nil {
+		return dir, nil
+	}
+	fmt.Printf("fetching Kafka %s into %s\n", kafkaVersion, dir)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", err
+	}
+	if err := os.WriteFile(project, []byte(pom), 0o644); err != nil {
+		return "", err
+	}
+	mvn := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", project, "dependency:copy-dependencies", "-DoutputDirectory="+dir)
+	if out, err := mvn.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("fetch Kafka with Maven: %w\n%s", err, out)
+	}
+	return dir, os.WriteFile(complete, nil, 0o644)
+}
+
+// startKafka runs one broker with its files in dir, until stop is called. A secure one asks for a
+// login and enforces ACLs.
+func startKafka(ctx context.Context, dir string, secure bool) (address string, stop func(), err error) {
+	libs, err := kafkaLibs(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+	ports, err := localcluster.FreePorts(1)
+	if err != nil {
+		return "", nil, err
+	}
+	properties := fmt.Sprintf(kafkaProperties, ports[0].Kafka, ports[0].RPC, filepath.ToSlash(filepath.Join(dir, "kafka")))
+	format := []string{"kafka.tools.StorageTool", "format", "-t", "ZGlmZmVyZW50aWFsLXRlcw", "-c", "kafka.properties"}
+	settings := brokerSettings
+	if secure {
+		settings = secureSettings()
+		properties += fmt.Sprintf(secureKafkaProperties, ports[0].Kafka, ports[0].RPC, ports[0].HTTP, admin.password)
+		for _, mechanism := range []string{scram256, scram512} {
+			format = append(format, "--add-scram", fmt.Sprintf("%s=[name=%s,password=%s]", mechanism, admin.name, admin.password))
+		}
+	}
+	for key, value := range settings {
+		properties += key + "=" + value + "\n"
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", nil, err
+	}
+	for name, content := range map[string]string{"kafka.properties": properties, "log4j2.xml": log4j} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
+			return "", nil, err
+		}
+	}
+	java := func(args ...string) *exec.Cmd {
+		cmd := exec.CommandContext(ctx, "java", append([]string{"-Xmx1G", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+			"-Dlog4j2.configurationFile=log4j2.xml", "-cp", filepath.Join(libs, "*")}, args...)...)
+		cmd.Dir, cmd.SysProcAttr = dir, childAttributes()
+		return cmd
+	}
+	if out, err := java(format...).CombinedOutput(); err != nil {
+		return "", nil, fmt.Errorf("format Kafka's storage (Java 17 or later is needed): %w\n%s", err, out)
+	}
+	stop, err = runUntilStarted(java("kafka.Kafka", "kafka.properties"), filepath.Join(dir, "kafka.log"))
+	return fmt.Sprintf("127.0.0.1:%d", ports[0].Kafka), stop, err
+}
+
+// runUntilStarted starts Kafka and returns once its log says that it serves.
+func runUntilStarted(cmd *exec.Cmd, logName string) (stop func(), err error) {
+	logFile, err := os.Create(logName)
+	if err != nil {
+		return nil, err
+	}
+	defer logFile.Close()
+	cmd.Stdout, cmd.Stderr = logFile, logFile
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	exited := make(chan struct{})
+	go func() {
+		_ = cmd.Wait() // Kafka is killed in the end, and its log explains an earlier exit
+		close(exited)
+	}()
+	stop = func() {
+		_ = cmd.Process.Kill() // fails only if Kafka has exited
+		<-exited
+	}
+	deadline := time.After(5 * time.Minute)
+	for {
+		logged, _ := os.ReadFile(logName)
+		if bytes.Contains(logged, []byte("Kafka Server started")) {
+			return stop, nil
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+			continue
+		case <-exited:
+		case <-deadline:
+		}
+		stop()
+		logged, _ = os.ReadFile(logName)
+		return nil, fmt.Errorf("the Kafka broker did not start:\n%s", logged)
+	}
+}

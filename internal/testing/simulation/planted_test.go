@@ -1,0 +1,45 @@
+//go:build plantedbug
+
+package simulation
+
+import (
+	"os"
+	"testing"
+
+	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/segment/planted"
+)
+
+// enoughForBugs is the number of seeds within which every planted bug must be found.
+const enoughForBugs = 400
+
+// TestPlantedBugIsFound runs seeds with the bug that MILLRACE_PLANTED_BUG names switched on, and
+// expects one to fail. The oracle is unchanged. A bug in transactions must violate property TX,
+// and one in share groups QU.
+func TestPlantedBugIsFound(t *testing.T) {
+	bug := os.Getenv(planted.Variable)
+	if !planted.Chosen() {
+		t.Fatalf("%s=%q names no planted bug", planted.Variable, bug)
+	}
+	var mark durability.Mark
+	if planted.InTransactions() {
+		mark = durability.TX
+	} else if planted.InShareGroups() {
+		mark = durability.QU
+	}
+	first := max(1, *seedFlag)
+	for i := range uint64(enoughForBugs) {
+		if mark != "" && !transactional(first+i) {
+			continue
+		}
+		switch r := run(t, first+i); {
+		case r.Err == nil:
+		case mark != "" && r.Violations[mark] == 0:
+			t.Logf("seed %d fails, but does not violate %s:\n%v", first+i, mark, r.Err)
+		default:
+			t.Logf("%s is found after %d seeds:\n%v", bug, i+1, r.Err)
+			return
+		}
+	}
+	t.Errorf("%s is not found by %d seeds", bug, enoughForBugs)
+}
