@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/testing/referencetest"
-	"github.com/millrace/millrace/server/internal/logging"
 )
 
 const configurationIntro = `
@@ -84,8 +83,8 @@ kafka-configs.sh --bootstrap-server localhost:9092 --entity-type broker-loggers 
   --alter --add-config replication=DEBUG
 ~~~
 
-- Loggers: %s.
-- Levels: %s. 'TRACE' logs no more than 'DEBUG', and 'FATAL' logs nothing.
+- Loggers: 'groups', 'log', 'replication', 'root', 'server', 'transport'.
+- Levels: 'TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL'. 'TRACE' logs no more than 'DEBUG', and 'FATAL' logs nothing.
 - A logger without a level of its own, or whose level is deleted, follows 'root'. That starts at '--log-level'.
 - The Raft library's own messages are logged only for replicas that were opened at level 'DEBUG'.`
 
@@ -137,7 +136,7 @@ func TestReferenceConfiguration(t *testing.T) {
 	writeByReason(p, (*configKey).whyIgnored)
 	p.Line("%s", markdown(rejectedIntro))
 	writeByReason(p, func(k *configKey) string { return k.unsupported })
-	p.Line(markdown(otherRejections), quoted(internalKeys...), quoted(logging.Loggers()...), quoted(logging.LevelNames()...))
+	p.Line(markdown(otherRejections), quoted(internalKeys...))
 	p.Check(t, "../../../docs/reference/configuration.md")
 }
 

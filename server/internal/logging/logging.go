@@ -28,6 +28,9 @@ func New(logger *slog.Logger, node int32) *slog.Logger {
 // and set levels by component, so the value must not change when code moves.
 func componentOf(importPath string) string {
 	owner, internal, _ := strings.Cut(importPath, "/internal/")
+	if internal == "configs" { // the command line reads its table too, but only a broker logs
+		return "server"
+	}
 	component := path.Base(owner)
 	if top, _, _ := strings.Cut(internal, "/"); component == "server" && top == "coordinator" {
 		return "groups"

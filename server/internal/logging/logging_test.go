@@ -3,6 +3,7 @@ package logging
 import (
 	"errors"
 	"log/slog"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -43,12 +44,21 @@ func TestLoggersAreTheComponents(t *testing.T) {
 	logs, found := regexp.MustCompile(`\.(Debug|Info|Warn|Error)\("`), []string{Root}
 	for name, source := range brokerSources(t) {
 		if logs.Match(source) {
-			found = append(found, componentOf(path.Dir(name)))
+			found = append(found, componentOf("github.com/millrace/millrace/"+path.Dir(name)))
 		}
 	}
 	slices.Sort(found)
 	if found = slices.Compact(found); !slices.Equal(found, Loggers()) {
 		t.Errorf("Loggers returns %v, want %v", Loggers(), found)
+	}
+}
+
+func TestLoggersAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/reference/configuration.md")
+	for _, names := range [][]string{Loggers(), LevelNames()} {
+		if list := ": `" + strings.Join(names, "`, `") + "`."; !strings.Contains(string(page), list) {
+			t.Errorf("the reference lacks %q (%v): see internal/configs/reference_test.go", list, err)
+		}
 	}
 }
 
