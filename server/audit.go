@@ -3,7 +3,7 @@ package server
 import (
 	"fmt"
 
-	"github.com/millrace/millrace/server/internal/tags"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // auditWarnings returns what "cluster health" and "doctor" say about the audit.

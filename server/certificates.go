@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server/internal/auth/certs"
-	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 const (

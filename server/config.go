@@ -9,10 +9,10 @@ import (
 	"net"
 	"slices"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/network"
 )

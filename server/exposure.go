@@ -5,8 +5,8 @@ import (
 	"net"
 	"strings"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/routing"
 )
 

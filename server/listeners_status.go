@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // listenerWarnings returns what "cluster health" and "doctor" say about the broker's listeners.

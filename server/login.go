@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server/internal/auth/certs"
 	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/auth/oauth"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/http/monitoring"
 	"github.com/millrace/millrace/server/internal/network"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // newVerifiers returns the verifier of each listener that has OAUTHBEARER, by the listener's name.

@@ -17,11 +17,11 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/testdata/oauthtest"
 )
 

@@ -11,11 +11,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/auth/oauth"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/http/console"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/history"
@@ -24,7 +25,6 @@ import (
 	"github.com/millrace/millrace/server/internal/http/restproxy"
 	"github.com/millrace/millrace/server/internal/http/web"
 	"github.com/millrace/millrace/server/internal/queue/sharestate"
-	"github.com/millrace/millrace/server/internal/tags"
 	"github.com/millrace/millrace/server/recordtext"
 )
 

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/internal/api"
 	"github.com/millrace/millrace/server/internal/auth/certs"
-	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // rpcTLSMode returns the mode that the configuration asks for. The cluster may be stricter.

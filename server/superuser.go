@@ -3,10 +3,10 @@ package server
 import (
 	"fmt"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api"
 	"github.com/millrace/millrace/server/internal/auth/users"
-	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // switchesInForce returns api.Deps.Switches.

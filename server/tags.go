@@ -1,8 +1,8 @@
 package server
 
 import (
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server/internal/api"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // LowSpaceTag is a Millrace tagged field on a directory of DescribeLogDirs. It is present while the

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/tags"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // usualReplicas is how many replicas a partition needs to outlive a broker.

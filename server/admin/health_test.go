@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/tags"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 func TestHealth(t *testing.T) {

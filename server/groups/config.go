@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/consumergroup"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )

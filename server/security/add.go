@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/certs"
-	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // PlanNode returns a further broker on a host. It has the settings and listeners of the directory's

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/internal/configs"
 )
 
 // Broker is what the directory of one broker is written from. [Plan] makes it from a host's name.

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/server/internal/auth/certs"
 	"github.com/millrace/millrace/server/internal/auth/users"
-	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // Admin is the name of the superuser that [Dir.Init] prepares.

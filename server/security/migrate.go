@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/internal/configs"
 )
 
 // The keys that describe listeners.

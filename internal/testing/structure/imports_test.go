@@ -28,8 +28,8 @@ var layers = [][]string{
 	{"replication"},
 
 	{"server/internal/rawjson"},
-	{"server/internal/principals", "server/internal/tags", "server/recordtext", "server/recordfilter", "server/deadletter"},
-	under("server/internal", "auth/certs", "auth/sasl", "queue/sharestate", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "apierror"),
+	{"server/recordtext", "server/recordfilter", "server/deadletter"},
+	under("server/internal", "auth/certs", "auth/sasl", "queue/sharestate", "logging", "wire", "admission", "metrics", "coordinator", "assignor", "namepattern", "apierror"),
 	under("server/internal", "txnrpc", "auth/oauth", "auth/users", "consumergroup", "queue/sharegroup", "auth/acl"),
 	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "auth/quota", "queue/sharerpc")),
 	under("server/internal", "routing", "auth/login", "api/access", "relay"),
@@ -51,7 +51,7 @@ var forbidden = []struct{ from, to, except, why string }{
 	{from: "server/internal/wire", to: "replication", why: "framing knows nothing of the cluster"},
 	{from: "server/internal/admission", to: "replication", why: "memory budgets know nothing of the cluster"},
 	{from: "server/internal/network", to: "replication", why: "connections know only their Handler"},
-	{from: "server/internal/network", to: "server/internal/configs", why: "connections get their limits as values"},
+	{from: "server/internal/network", to: "internal/configs", why: "connections get their limits as values"},
 	{from: "server/admin", to: "replication", except: "replication/metadata", why: "the admin service uses only the Kafka protocol"},
 }
 
@@ -77,7 +77,7 @@ func objection(from, to string) string {
 	switch {
 	case within(to, "testdata"):
 		return "only tests import what is under testdata"
-	case within(from, "cmd"), within(from, "internal/testing"), within(to, "internal"):
+	case from == "internal/configs", from == "internal/protocol/tags", within(from, "cmd"), within(from, "internal/testing"), within(to, "internal"):
 		return ""
 	case within(from, "internal"):
 		return "what the SDK and the broker share links neither"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/internal/configs"
 )
 
 // alterConfigs handles AlterConfigs (key 33). Version 2 adds flexible encoding. Keys that the

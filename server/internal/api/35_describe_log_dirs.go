@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/routing"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // Storage is what DescribeLogDirs needs to know about the data directory.

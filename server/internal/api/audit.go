@@ -7,10 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/auth/audit"
-	"github.com/millrace/millrace/server/internal/configs"
 )
 
 var errAuditFull = apierror.New(kerr.PolicyViolation, "the broker cannot record this change: its audit queue is full, and millrace.audit.on.full "+

@@ -4,9 +4,9 @@ import (
 	"iter"
 	"time"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/consumergroup"
 )
 

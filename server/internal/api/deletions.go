@@ -3,10 +3,10 @@ package api
 import (
 	"context"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
-	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // deletionWatcher drops the state that the broker keeps for a topic once the topic is deleted.

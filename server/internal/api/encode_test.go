@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/apierror"
-	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // A message that quotes the client must fit the 16 bits that older versions have for its length.

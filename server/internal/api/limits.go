@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/tags"
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // nearLimit is the part of a limit from which the broker warns.

@@ -17,7 +17,7 @@ import (
 // tests, by its path in the module.
 func brokerSources(t *testing.T) map[string][]byte {
 	module, sources := os.DirFS("../../.."), map[string][]byte{}
-	for _, dir := range []string{"server", "replication", "log", "segment"} {
+	for _, dir := range []string{"server", "replication", "log", "segment", "internal/configs"} {
 		err := fs.WalkDir(module, dir, func(name string, _ fs.DirEntry, err error) error {
 			if err == nil && path.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") {
 				sources[name], err = fs.ReadFile(module, name)

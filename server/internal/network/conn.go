@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/internal/admission"
-	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // conn is one client connection. Its reader goroutine decodes requests and puts them, as calls,

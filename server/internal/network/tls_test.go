@@ -17,12 +17,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/auth/certs"
 	"github.com/millrace/millrace/server/internal/auth/certs/certstest"
-	"github.com/millrace/millrace/server/internal/principals"
 )
 
 const handshakeFailed = "a TLS handshake with a client failed"

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )

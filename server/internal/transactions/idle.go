@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/coordinator"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/auth/acl"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 const guardedNote = "In every mode, once there is a superuser."

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // CreateRequest creates one topic. configs alternates keys and values.

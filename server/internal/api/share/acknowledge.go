@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/server/internal/api/fetch"
@@ -16,7 +17,6 @@ import (
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 	"github.com/millrace/millrace/server/internal/queue/sharepartition"
 	"github.com/millrace/millrace/server/internal/queue/sharestate"
-	"github.com/millrace/millrace/server/internal/tags"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/logging"
-	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // Config configures an Authorizer. Its functions must neither lock nor allocate.

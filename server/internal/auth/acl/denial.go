@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // Denial is an action that a client asked for and that the ACLs do not allow.

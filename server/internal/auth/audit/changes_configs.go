@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/internal/configs"
 )
 
 const onLogger = "logger"

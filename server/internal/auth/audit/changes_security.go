@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/acl"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // aclChange returns a change of one ACL. It cuts each text, so that a long one hides no other.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace/millrace/server/internal/principals"
+	"github.com/millrace/millrace/internal/protocol/principals"
 )
 
 // Rules is a value of ssl.principal.mapping.rules, which turns subjects into the names of users.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/web"
-	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // resourceFlags are the types of resources, as the command line and the forms name them.

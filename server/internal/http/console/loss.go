@@ -3,10 +3,10 @@ package console
 import (
 	"strings"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/auth/acl"
-	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // addLosses tells on the overview of the first groups that have left work undone.

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/auth/acl"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/history"
 )

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/web"
-	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // openAccess sets up a page of the section Access.

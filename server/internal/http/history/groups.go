@@ -9,12 +9,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // maxWatched bounds the groups whose lag in seconds is sampled. That may read the disk, so it is done

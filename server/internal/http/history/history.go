@@ -7,13 +7,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/relay"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
-	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // Access says who may use the routes. /livez, /readyz and /version are open to all.

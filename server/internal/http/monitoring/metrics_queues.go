@@ -3,7 +3,7 @@ package monitoring
 import (
 	"context"
 
-	"github.com/millrace/millrace/server/internal/tags"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // queueSum is a share group's figures in a topic.

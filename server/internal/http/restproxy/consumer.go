@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
-	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // consumer is an instance of the API. It holds positions and no records: each poll fetches its own, so

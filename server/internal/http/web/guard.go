@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/auth/login"
-	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // Guard decides who may use the API.

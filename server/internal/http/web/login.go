@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
-	"github.com/millrace/millrace/server/internal/configs"
-	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // identify sets the principal of a call: by its Authorization header, its cookie or its certificate.

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
 	"github.com/millrace/millrace/server/internal/auth/users"
-	"github.com/millrace/millrace/server/internal/principals"
 	"github.com/millrace/millrace/server/internal/relay"
 )
 

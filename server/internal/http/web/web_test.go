@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/internal/configs"
 )
 
 // S15: an address that was bound for Prometheus opens nothing.

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/apierror"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 	"github.com/millrace/millrace/server/internal/queue/sharerpc"
 	"github.com/millrace/millrace/server/internal/queue/sharestate"

@@ -12,16 +12,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
-	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 	"github.com/millrace/millrace/server/internal/queue/sharerpc"
 	"github.com/millrace/millrace/server/internal/queue/sharestate"
 	"github.com/millrace/millrace/server/internal/routing"
-	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // Peers reaches the coordinators, and the leaders of dead-letter topics.

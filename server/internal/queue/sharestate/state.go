@@ -16,7 +16,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/server/internal/tags"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // Policy is the part of a group's configuration that the state follows.

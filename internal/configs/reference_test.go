@@ -137,7 +137,7 @@ func TestReferenceConfiguration(t *testing.T) {
 	p.Line("%s", markdown(rejectedIntro))
 	writeByReason(p, func(k *configKey) string { return k.unsupported })
 	p.Line(markdown(otherRejections), quoted(internalKeys...))
-	p.Check(t, "../../../docs/reference/configuration.md")
+	p.Check(t, "../../docs/reference/configuration.md")
 }
 
 // prose keeps a key's documentation from being read as Markdown.

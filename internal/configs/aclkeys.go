@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/server/internal/principals"
+	"github.com/millrace/millrace/internal/protocol/principals"
 )
 
 const (
