@@ -31,7 +31,7 @@ func TestManualQuotesExamples(t *testing.T) {
 		examples += unindent(read(name))
 	}
 	quoted := 0
-	for _, page := range glob("../docs/go-sdk.md", "../docs/sdk/*.md") {
+	for _, page := range glob("../docs/sdk/*.md") {
 		for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(page), -1) {
 			if quoted++; !strings.Contains(examples, "\n"+unindent(block[1])) {
 				t.Errorf("%s: no example has this block:\n%s", page, block[1])

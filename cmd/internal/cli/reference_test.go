@@ -17,13 +17,13 @@ const cliReferenceIntroduction = `# Command reference
 
 <!-- Generated from the commands by "make docs". Do not edit. -->
 
-This page holds the help of every command. [The command line](../command-line.md) explains output
+This page holds the help of every command. [The command line](../cli/README.md) explains output
 formats, exit codes and the configuration file.
 
 A flag can also be set in the environment (~--data-dir~ is ~MILLRACE_DATA_DIR~) or in the YAML file
 given with ~--config~ (~data-dir: /srv/millrace~), unless it is marked *command line only*. The
 command line overrides the environment, which overrides the file. For the address of the cluster,
-see also [Profiles](../command-line.md#profiles).
+see also [Profiles](../cli/README.md#profiles).
 
 `
 

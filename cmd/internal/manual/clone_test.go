@@ -82,7 +82,7 @@ until grep -q 127.0.0.1:9644/ui/ "$0/dev"; do kill -0 $dev || { cat "$0/dev"; ex
 
 func TestCloneServesTheModules(t *testing.T) {
 	t.Parallel()
-	for name, pkg := range map[string]string{"docs/go-sdk.md": "client", "docs/sdk/observability.md": "client/millraceotel"} {
+	for name, pkg := range map[string]string{"docs/sdk/README.md": "client", "docs/sdk/observability.md": "client/millraceotel"} {
 		blocks := readPage(t, name).blocks
 		i := slices.IndexFunc(blocks, func(b block) bool { return strings.Contains(b.text, "go mod edit ") })
 		if i < 0 {
