@@ -28,7 +28,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/client/millracetest/internal/inprocess"
+	"github.com/millrace/millrace/internal/inprocess"
 	"github.com/millrace/millrace/server/security"
 )
 

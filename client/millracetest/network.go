@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/millrace/millrace/client/millracetest/internal/inprocess"
+	"github.com/millrace/millrace/internal/inprocess"
 )
 
 // Isolate cuts the broker with this id off from all others, which reach each other. It is

@@ -77,7 +77,7 @@ func objection(from, to string) string {
 	switch {
 	case within(to, "testdata"):
 		return "only tests import what is under testdata"
-	case from == "internal/configs", from == "internal/protocol/tags", within(from, "cmd"), within(from, "internal/testing"), within(to, "internal"):
+	case from == "internal/configs", from == "internal/inprocess", from == "internal/protocol/tags", within(from, "cmd"), within(from, "internal/testing"), within(to, "internal"):
 		return ""
 	case within(from, "internal"):
 		return "what the SDK and the broker share links neither"
