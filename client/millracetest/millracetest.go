@@ -29,6 +29,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/inprocess"
+	"github.com/millrace/millrace/server"
 	"github.com/millrace/millrace/server/security"
 )
 
@@ -118,14 +119,18 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	}
 	dir := t.TempDir() // its removal is registered first, so it comes last
 	c := &Cluster{t: t, timeout: o.timeout}
-	config := inprocess.Config{Dir: dir, Nodes: o.nodes, Settings: o.settings, Logger: o.logger}
+	files := security.Dir(filepath.Join(dir, "security"))
 	if o.secure {
-		config.Security = security.Dir(filepath.Join(dir, "security"))
 		var err error
-		c.login, err = newLogin(config.Security, o.nodes)
+		c.login, err = newLogin(files, o.nodes)
 		c.check(err)
 	}
-	nodes, err := inprocess.Listen(config)
+	nodes, err := inprocess.Listen(inprocess.Config{Dir: dir, Nodes: o.nodes, OnConfig: func(b *server.Config) {
+		b.Settings, b.Logger = o.settings, o.logger
+		if o.secure {
+			b.CertsDir, b.BootstrapUserFile = files.Node(b.NodeID), files.BootstrapUserFile(b.NodeID)
+		}
+	}})
 	c.check(err)
 	c.nodes = nodes
 	t.Cleanup(func() { nodes.KillAll() })

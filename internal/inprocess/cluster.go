@@ -1,33 +1,52 @@
-// Package inprocess runs the brokers of package millracetest in one process, on the loopback
-// interface. It kills and restarts them, and cuts the network between them.
+// Package inprocess runs brokers in one process, on the loopback interface, for millrace dev,
+// package millracetest and other tests. It kills and restarts them, and cuts the network between
+// them.
+//
+// The defaults suit a test. A caller that needs something else alters the brokers' configuration:
+//
+//	cluster, err := inprocess.Listen(inprocess.Config{Dir: dir, Nodes: 3, OnConfig: func(c *server.Config) {
+//		c.Rack = fmt.Sprint("rack-", c.NodeID)
+//	}})
+//	...
+//	defer cluster.KillAll()
+//	err = cluster.StartAll(ctx)
 package inprocess
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server"
-	"github.com/millrace/millrace/server/security"
 )
 
 // Config says what [Listen] prepares.
 type Config struct {
-	// Dir gets a data directory for each broker: n1, n2 and so on.
+	// Dir gets a data directory for each broker: see [DataDir].
 	Dir string
 	// Nodes is the number of brokers; the first has the id 1.
 	Nodes int
-	// Settings and Logger are those of every broker; see [server.Config].
-	Settings map[string]string
-	Logger   *slog.Logger
-	// Security, unless empty, has the certificates and the first superuser of every broker.
-	Security security.Dir
+	// Ports has an entry for each broker, or is nil for free ports that a broker will most likely
+	// get back when it restarts.
+	Ports []Ports
+	// HTTP makes the brokers serve HTTP.
+	HTTP bool
+	// Sync makes the brokers sync their files, for data that must outlive a crash of the machine.
+	Sync bool
+	// OnConfig, unless nil, may alter a broker's configuration before each of its starts. Brokers
+	// that start together call it concurrently.
+	OnConfig func(*server.Config)
 }
+
+// DataDir is the data directory of a broker within Config.Dir. Data that millrace dev has kept is
+// found by this name.
+func DataDir(dir string, id int) string { return filepath.Join(dir, fmt.Sprintf("n%d", id)) }
 
 // Cluster is brokers, running or not. Its methods, and those of its nodes, may be called
 // concurrently.
@@ -42,8 +61,8 @@ type Cluster struct {
 type Node struct {
 	// ID is the broker's id.
 	ID int
-	// Kafka and RPC are its addresses, which a restart keeps.
-	Kafka, RPC string
+	// Kafka, HTTP and RPC are its addresses, which a restart keeps. HTTP needs Config.HTTP.
+	Kafka, HTTP, RPC string
 
 	cluster *Cluster
 
@@ -57,16 +76,13 @@ type Node struct {
 func Listen(config Config) (*Cluster, error) {
 	c := &Cluster{config: config}
 	for i := range config.Nodes {
-		n := &Node{ID: i + 1, cluster: c, bound: map[string]net.Listener{}}
-		c.nodes = append(c.nodes, n)
-		var err error
-		if n.Kafka, err = n.bind(); err == nil {
-			n.RPC, err = n.bind()
-		}
-		if err != nil {
-			return nil, errors.Join(err, c.KillAll())
-		}
-		if config.Nodes > 1 {
+		c.nodes = append(c.nodes, &Node{ID: i + 1, cluster: c, bound: map[string]net.Listener{}})
+	}
+	if err := c.bindAll(); err != nil {
+		return nil, errors.Join(err, c.KillAll())
+	}
+	if config.Nodes > 1 {
+		for _, n := range c.nodes {
 			c.join = append(c.join, n.RPC)
 		}
 	}
@@ -109,6 +125,9 @@ func (c *Cluster) StartAll(ctx context.Context) error {
 // KillAll ends all brokers as a crash would, and gives all ports back.
 func (c *Cluster) KillAll() error { return c.each((*Node).Kill) }
 
+// StopAll ends all brokers gracefully, and gives all ports back.
+func (c *Cluster) StopAll() error { return c.each((*Node).Stop) }
+
 // each calls f for all nodes at once.
 func (c *Cluster) each(f func(*Node) error) error {
 	errs := make([]error, len(c.nodes))
@@ -129,32 +148,40 @@ func (n *Node) Start(ctx context.Context) error {
 	}
 	c := n.cluster
 	config := server.Config{
-		DataDir: filepath.Join(c.config.Dir, fmt.Sprintf("n%d", n.ID)), NodeID: int32(n.ID),
-		KafkaAddr: n.Kafka, RPCAddr: n.RPC, HTTPAddr: "none", Join: c.join, Dial: n.dial,
-		Settings: c.config.Settings, Logger: c.config.Logger, FS: unsyncedFS{vfs.OS()},
+		DataDir: DataDir(c.config.Dir, n.ID), NodeID: int32(n.ID),
+		KafkaAddr: n.Kafka, RPCAddr: n.RPC, HTTPAddr: cmp.Or(n.HTTP, "none"), Join: c.join, Dial: n.dial,
 	}
-	if dir := c.config.Security; dir != "" {
-		config.CertsDir, config.BootstrapUserFile = dir.Node(config.NodeID), dir.BootstrapUserFile(config.NodeID)
+	if !c.config.Sync {
+		config.FS = unsyncedFS{vfs.OS()}
+	}
+	// With a Listen function clients wait for a starting broker, so that a test need not. One that a
+	// partition may keep from starting refuses them instead, and they turn to the other brokers.
+	if !slices.ContainsFunc(c.nodes, func(other *Node) bool { return !c.Reaches(n.ID, other.ID) }) {
+		config.Listen = n.listenLocked
+	}
+	if c.config.OnConfig != nil {
+		c.config.OnConfig(&config)
 	}
 	var err error
-	if n.broker, err = n.openLocked(ctx, config); err != nil {
+	if n.broker, err = open(ctx, config); err != nil {
 		return fmt.Errorf("start broker %d: %w", n.ID, err)
 	}
 	return nil
 }
 
-func (n *Node) current() *server.Broker {
+// Broker is the running broker, or nil while it is down.
+func (n *Node) Broker() *server.Broker {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.broker
 }
 
 // Runs reports whether the broker was started and not ended.
-func (n *Node) Runs() bool { return n.current() != nil }
+func (n *Node) Runs() bool { return n.Broker() != nil }
 
 // WaitReady is [server.Broker.WaitReady].
 func (n *Node) WaitReady(ctx context.Context) error {
-	broker := n.current()
+	broker := n.Broker()
 	if broker == nil {
 		return fmt.Errorf("broker %d is down", n.ID)
 	}

@@ -17,35 +17,84 @@ const (
 	// lowestPort and highestPort (not included) bound the ports of brokers: below the ephemeral
 	// ones of every system, which could become somebody's connection while their broker is down.
 	lowestPort, highestPort = 26_000, 32_000
+	// randomPort stands for any free port between them.
+	randomPort = -1
 	// portTries bounds how many ports are tried.
 	portTries = 100
 	// portTimeout bounds how long a restarted broker waits for its old port.
 	portTimeout = 5 * time.Second
 )
 
-// bind takes a free port for the node's first start, and returns its address.
-func (n *Node) bind() (address string, err error) {
-	for range portTries {
-		var l net.Listener
-		address = fmt.Sprintf("127.0.0.1:%d", lowestPort+rand.IntN(highestPort-lowestPort))
-		if l, err = net.Listen("tcp", address); err == nil {
-			n.bound[address] = l
-			return address, nil
-		}
-	}
-	return "", fmt.Errorf("listen on any of %d ports: %w", portTries, err)
+// Ports are those of one broker. For 0 the system chooses one, and so it does for an RPC port that
+// is taken, since only the brokers need to know that.
+type Ports struct{ Kafka, HTTP, RPC int }
+
+// PortError is a port that cannot be listened on.
+type PortError struct {
+	node, port int
+	use        string
+	cause      error
 }
 
-// openLocked opens the broker; the caller holds n.mu. After a restart the system may hold the old
-// ports for a moment.
-//
-// With a Listen function clients wait for a starting broker, so that a test need not. One that a
-// partition may keep from starting refuses them instead, and they turn to the other brokers.
-func (n *Node) openLocked(ctx context.Context, config server.Config) (*server.Broker, error) {
-	cutOff := func(other *Node) bool { return !n.cluster.Reaches(n.ID, other.ID) }
-	if !slices.ContainsFunc(n.cluster.nodes, cutOff) {
-		config.Listen = n.listenLocked
+// Error names port, broker and cause.
+func (e *PortError) Error() string {
+	return fmt.Sprintf("listen on port %d, the %s port of broker %d: %v", e.port, e.use, e.node, e.cause)
+}
+
+// InUse reports whether another program has the port.
+func (e *PortError) InUse() bool {
+	const onWindows = syscall.Errno(10048) // package syscall has no name for it
+	return errors.Is(e.cause, syscall.EADDRINUSE) || errors.Is(e.cause, onWindows)
+}
+
+// bindAll takes the ports of all brokers for their first start.
+func (c *Cluster) bindAll() (err error) {
+	ports := c.config.Ports
+	if ports == nil {
+		ports = slices.Repeat([]Ports{{randomPort, randomPort, randomPort}}, len(c.nodes))
 	}
+	for i, n := range c.nodes {
+		if n.Kafka, err = n.bind("Kafka", ports[i].Kafka); err == nil && c.config.HTTP {
+			n.HTTP, err = n.bind("HTTP", ports[i].HTTP)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for i, n := range c.nodes { // last, so that a replacement takes no port of a later broker
+		if n.RPC, err = n.bind("RPC", ports[i].RPC); err != nil && ports[i].RPC > 0 {
+			n.RPC, err = n.bind("RPC", 0)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bind takes a port, and returns its address.
+func (n *Node) bind(use string, port int) (address string, err error) {
+	if port == randomPort {
+		for range portTries {
+			if address, err = n.bind(use, lowestPort+rand.IntN(highestPort-lowestPort)); err == nil {
+				return address, nil
+			}
+		}
+		return "", fmt.Errorf("listen on any of %d ports: %w", portTries, err)
+	}
+	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	if err != nil {
+		if number, ok := errors.AsType[syscall.Errno](err); ok {
+			err = number
+		}
+		return "", &PortError{node: n.ID, port: port, use: use, cause: err}
+	}
+	n.bound[l.Addr().String()] = l
+	return l.Addr().String(), nil
+}
+
+// open opens a broker. After a restart the system may hold the old ports for a moment.
+func open(ctx context.Context, config server.Config) (*server.Broker, error) {
 	deadline := time.Now().Add(portTimeout)
 	for {
 		broker, err := server.Open(ctx, config)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/inprocess"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -175,9 +176,6 @@ func (d *dataDir) abandon() error {
 	return err
 }
 
-// of is the data directory of a broker.
-func (d *dataDir) of(id int) string { return filepath.Join(d.path, fmt.Sprintf("n%d", id)) }
-
 func (d *dataDir) lockPath() string { return filepath.Join(d.path, fmt.Sprintf(lockName, d.nodes)) }
 
 func (d *dataDir) markPath() string { return filepath.Join(d.path, temporaryMark) }
@@ -188,7 +186,7 @@ func (d *dataDir) markPath() string { return filepath.Join(d.path, temporaryMark
 func (d *dataDir) remove() error {
 	var errs []error
 	for id := 1; id <= d.nodes; id++ {
-		errs = append(errs, os.RemoveAll(d.of(id)))
+		errs = append(errs, os.RemoveAll(inprocess.DataDir(d.path, id)))
 	}
 	errs = append(errs, d.lock.Close(), os.RemoveAll(d.markPath()), os.RemoveAll(d.lockPath()))
 	if err := cmp.Or(errs...); err != nil {

@@ -9,8 +9,8 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"sync"
 
+	"github.com/millrace/millrace/internal/inprocess"
 	"github.com/millrace/millrace/server"
 )
 
@@ -43,17 +43,10 @@ func defaultSettings() map[string]string {
 	}
 }
 
-// Node is the id and the addresses of a broker.
-type Node struct {
-	ID               int
-	Kafka, HTTP, RPC string
-}
-
 // Cluster is a running cluster.
 type Cluster struct {
 	dir     *dataDir
-	nodes   []Node
-	brokers []*server.Broker
+	brokers *inprocess.Cluster
 	samples *samples // nil without
 	failed  chan error
 }
@@ -66,50 +59,45 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 	}
 	c := &Cluster{dir: dir, failed: make(chan error, dir.nodes)}
 	if err := c.start(ctx, config); err != nil {
-		c.end((*server.Broker).Kill)
 		return nil, errors.Join(err, dir.abandon())
 	}
 	return c, nil
 }
 
 func (c *Cluster) start(ctx context.Context, config Config) (err error) {
-	bound := listeners{}
-	defer bound.close()
-	if c.nodes, err = bound.bindAll(portsFrom(config.Port, c.dir.nodes)); err != nil {
-		return err
-	}
-	var join, addrs []string
-	for _, n := range c.nodes {
-		if addrs = append(addrs, n.Kafka); len(c.nodes) > 1 {
-			join = append(join, n.RPC)
-		}
-	}
 	settings := defaultSettings()
 	maps.Copy(settings, config.Settings)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for _, n := range c.nodes {
-		broker, err := server.Open(ctx, server.Config{
-			DataDir: c.dir.of(n.ID), NodeID: int32(n.ID), KafkaAddr: n.Kafka, HTTPAddr: n.HTTP, RPCAddr: n.RPC,
-			Join: join, Listen: bound.take, Settings: settings, Version: config.Version, Logger: config.Logger,
-			FinalizeUpgrades: true,
-			OnFatal: func(err error) {
-				c.failed <- fmt.Errorf("broker %d has stopped: %w", n.ID, err)
-				cancel() // the others may be waiting for this one
-			},
-		})
-		if err != nil {
-			return c.failure(fmt.Errorf("start broker %d: %w", n.ID, err))
+	configure := func(b *server.Config) {
+		b.Settings, b.Version, b.Logger, b.FinalizeUpgrades = settings, config.Version, config.Logger, true
+		b.OnFatal = func(err error) {
+			c.failed <- fmt.Errorf("broker %d has stopped: %w", b.NodeID, err)
+			cancel() // the others may be waiting for this one
 		}
-		c.brokers = append(c.brokers, broker)
 	}
-	for _, broker := range c.brokers {
-		if err := broker.WaitReady(ctx); err != nil {
+	c.brokers, err = inprocess.Listen(inprocess.Config{Dir: c.dir.path, Nodes: c.dir.nodes,
+		Ports: portsFrom(config.Port, c.dir.nodes), HTTP: true, Sync: true, OnConfig: configure})
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			c.brokers.KillAll()
+		}
+	}()
+	for _, n := range c.Nodes() { // in turn, so that the others' data is left alone if one fails
+		if err := n.Start(ctx); err != nil {
+			return c.failure(err)
+		}
+	}
+	for _, n := range c.Nodes() {
+		if err := n.WaitReady(ctx); err != nil {
 			return c.failure(err)
 		}
 	}
 	if config.Samples {
-		if c.samples, err = startSamples(ctx, addrs, config.Logger); err != nil {
+		if c.samples, err = startSamples(ctx, c.brokers.KafkaAddrs(), config.Logger); err != nil {
 			return c.failure(fmt.Errorf("create the samples: %w", err))
 		}
 	}
@@ -125,23 +113,8 @@ func (c *Cluster) failure(err error) error {
 	return err
 }
 
-// end ends all brokers at once.
-func (c *Cluster) end(how func(*server.Broker) error) error {
-	errs := make([]error, len(c.brokers))
-	var work sync.WaitGroup
-	for i, broker := range c.brokers {
-		work.Go(func() {
-			if err := how(broker); err != nil {
-				errs[i] = fmt.Errorf("stop broker %d: %w", i+1, err)
-			}
-		})
-	}
-	work.Wait()
-	return errors.Join(errs...)
-}
-
 // Nodes are the brokers, by id.
-func (c *Cluster) Nodes() []Node { return c.nodes }
+func (c *Cluster) Nodes() []*inprocess.Node { return c.brokers.Nodes() }
 
 // Dir is the directory of the data.
 func (c *Cluster) Dir() string { return c.dir.path }
@@ -155,8 +128,8 @@ func (c *Cluster) Close() error {
 		c.samples.close()
 	}
 	if c.dir.temporary {
-		c.end((*server.Broker).Kill) // what fails here concerns data that is about to go
+		c.brokers.KillAll() // what fails here concerns data that is about to go
 		return c.dir.close()
 	}
-	return cmp.Or(c.end((*server.Broker).Close), c.dir.close())
+	return cmp.Or(c.brokers.StopAll(), c.dir.close())
 }

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/inprocess"
 	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
@@ -171,10 +172,12 @@ func TestAFailedStartLeavesWhatItFound(t *testing.T) {
 }
 
 func TestPortsAreThoseOfMakeCluster(t *testing.T) {
-	if got := portsFrom(DefaultPort, 3); !slices.Equal(got, localcluster.StandardPorts()) {
-		t.Errorf("%+v", got)
+	for i, p := range localcluster.StandardPorts() {
+		if got := portsFrom(DefaultPort, 3)[i]; got != (inprocess.Ports{Kafka: p.Kafka, HTTP: p.HTTP, RPC: p.RPC}) {
+			t.Errorf("broker %d has %+v", i+1, got)
+		}
 	}
-	if last := portsFrom(MaxPort(9), 9)[8]; last != (localcluster.Ports{Kafka: 64983, HTTP: 65535}) {
+	if last := portsFrom(MaxPort(9), 9)[8]; last != (inprocess.Ports{Kafka: 64983, HTTP: 65535}) {
 		t.Errorf("the last broker above the highest port has %+v", last)
 	}
 }

@@ -1,12 +1,7 @@
 package devcluster
 
 import (
-	"errors"
-	"fmt"
-	"net"
-	"syscall"
-
-	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/inprocess"
 )
 
 const (
@@ -24,11 +19,11 @@ const (
 func MaxPort(nodes int) int { return lastPort - httpOffset - (nodes-1)*portStep }
 
 // portsFrom gives the ports of each broker; 0 is any free one.
-func portsFrom(first, nodes int) []localcluster.Ports {
-	ports := make([]localcluster.Ports, nodes)
+func portsFrom(first, nodes int) []inprocess.Ports {
+	ports := make([]inprocess.Ports, nodes)
 	for i := 0; i < nodes && first != 0; i++ {
 		kafka := first + i*portStep
-		ports[i] = localcluster.Ports{Kafka: kafka, HTTP: kafka + httpOffset}
+		ports[i] = inprocess.Ports{Kafka: kafka, HTTP: kafka + httpOffset}
 		if kafka+rpcOffset <= lastPort {
 			ports[i].RPC = kafka + rpcOffset
 		}
@@ -39,82 +34,13 @@ func portsFrom(first, nodes int) []localcluster.Ports {
 // FreePort is a Config.Port shortly after the given one whose ports are all free now, or else 0.
 func FreePort(after, nodes int) int {
 	for port := after + 1; port <= min(after+20, MaxPort(nodes)); port++ {
-		bound := listeners{}
-		_, err := bound.bindAll(portsFrom(port, nodes))
-		if bound.close(); err == nil {
+		if c, err := inprocess.Listen(inprocess.Config{Nodes: nodes, Ports: portsFrom(port, nodes), HTTP: true}); err == nil {
+			c.KillAll()
 			return port
 		}
 	}
 	return 0
 }
 
-// PortError is a port that cannot be listened on.
-type PortError struct {
-	node, port int
-	use        string
-	cause      error
-}
-
-// Error names port, broker and cause.
-func (e *PortError) Error() string {
-	return fmt.Sprintf("listen on port %d, the %s port of broker %d: %v", e.port, e.use, e.node, e.cause)
-}
-
-// InUse reports whether another program has the port.
-func (e *PortError) InUse() bool {
-	const onWindows = syscall.Errno(10048) // package syscall has no name for it
-	return errors.Is(e.cause, syscall.EADDRINUSE) || errors.Is(e.cause, onWindows)
-}
-
-// listeners are bound ports, by address.
-type listeners map[string]net.Listener
-
-// bindAll takes the ports of all brokers before any starts, so that each knows where the others
-// will be. An RPC port that is taken is replaced, since only the brokers need to know it.
-func (ls listeners) bindAll(ports []localcluster.Ports) (nodes []Node, err error) {
-	for i, p := range ports {
-		n := Node{ID: i + 1}
-		if n.Kafka, err = ls.bind(n.ID, "Kafka", p.Kafka); err != nil {
-			return nil, err
-		}
-		if n.HTTP, err = ls.bind(n.ID, "HTTP", p.HTTP); err != nil {
-			return nil, err
-		}
-		nodes = append(nodes, n)
-	}
-	for i, p := range ports { // last, so that a replacement takes no port of a later broker
-		if nodes[i].RPC, err = ls.bind(i+1, "RPC", p.RPC); err != nil {
-			nodes[i].RPC, err = ls.bind(i+1, "RPC", 0)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return nodes, nil
-}
-
-func (ls listeners) bind(node int, use string, port int) (address string, err error) {
-	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-	if err != nil {
-		if number, ok := errors.AsType[syscall.Errno](err); ok {
-			err = number
-		}
-		return "", &PortError{node: node, port: port, use: use, cause: err}
-	}
-	ls[l.Addr().String()] = l
-	return l.Addr().String(), nil
-}
-
-// take hands a listener to its broker, which closes it.
-func (ls listeners) take(_, address string) (net.Listener, error) {
-	l := ls[address]
-	delete(ls, address)
-	return l, nil
-}
-
-// close closes those that no broker has taken.
-func (ls listeners) close() {
-	for _, l := range ls {
-		l.Close()
-	}
-}
+// PortError is a port that [Start] cannot listen on.
+type PortError = inprocess.PortError
