@@ -5,14 +5,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
 
@@ -22,44 +20,10 @@ var addresses []string
 
 func TestMain(m *testing.M) {
 	flag.Set("test.parallel", "8") // the tests mostly wait; the command line overrides this
-	os.Exit(run(m))
-}
-
-func run(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "millrace-client-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	broker, err := server.Open(context.Background(), server.Config{
-		DataDir: filepath.Join(dir, "data"), NodeID: 1, KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none",
-		Settings: map[string]string{
-			"group.initial.rebalance.delay.ms": "0", "group.consumer.min.heartbeat.interval.ms": "100", "transaction.state.log.num.partitions": "2",
-			"group.share.min.record.lock.duration.ms": "1s",
-		},
-	})
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	select {
-	case <-broker.Ready():
-	case <-time.After(time.Minute):
-		fmt.Fprintln(os.Stderr, "the broker is not ready")
-		return 1
-	}
-	addresses = []string{broker.KafkaAddr()}
-	code := m.Run()
-	if err := broker.Close(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	if err := goleak.Find(); err != nil && code == 0 {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return code
+	os.Exit(testbroker.Main(m, func(b *server.Broker) { addresses = []string{b.KafkaAddr()} }, map[string]string{
+		"group.initial.rebalance.delay.ms": "0", "group.consumer.min.heartbeat.interval.ms": "100", "transaction.state.log.num.partitions": "2",
+		"group.share.min.record.lock.duration.ms": "1s",
+	}))
 }
 
 // limited is a context that no test outlives by much.

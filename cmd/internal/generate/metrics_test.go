@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 	"github.com/millrace/millrace/server/security"
 )
@@ -28,14 +29,10 @@ func must(t *testing.T, err error) {
 // scrape returns the metrics of a broker with a topic, a group and a certificate, without which
 // many have no series.
 func scrape(t *testing.T) string {
-	const free = "127.0.0.1:0"
 	files := security.Dir(t.TempDir())
-	must(t, files.Init(security.Broker{Hosts: []string{"localhost"}}))
-	broker, err := server.Open(t.Context(), server.Config{DataDir: t.TempDir(), RPCAddr: free, HTTPAddr: free, CertsDir: files.Node(0), PlainHTTP: true,
-		Settings: map[string]string{"offsets.topic.num.partitions": "1", "listeners": "PLAINTEXT://" + free, "super.users": "User:ANONYMOUS"}})
-	must(t, err)
-	defer broker.Close()
-	must(t, broker.WaitReady(t.Context()))
+	must(t, files.Init(security.Broker{ID: 1, Hosts: []string{"localhost"}}))
+	settings := map[string]string{"offsets.topic.num.partitions": "1", "listeners": "PLAINTEXT://127.0.0.1:0", "super.users": "User:ANONYMOUS"}
+	broker := testbroker.Start(t, settings, testbroker.WithHTTP, func(c *server.Config) { c.CertsDir, c.PlainHTTP = files.Node(1), true })
 	producer, err := kgo.NewClient(kgo.SeedBrokers(broker.KafkaAddr()), kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(10*time.Millisecond))
 	must(t, err)
 	defer producer.Close()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
 
@@ -136,12 +137,7 @@ func TestStartWithKafkasConfiguration(t *testing.T) {
 		}
 	}
 	settings["log.dirs"], settings["listeners"] = t.TempDir(), "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"
-	broker, err := server.Open(t.Context(), server.Config{RPCAddr: "127.0.0.1:0", HTTPAddr: "none", Settings: settings})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
-	<-broker.Ready()
+	broker := testbroker.Start(t, settings, func(c *server.Config) { c.NodeID, c.DataDir = 0, "" }) // the settings give them
 	c := &conn{address: broker.KafkaAddr()}
 	defer c.close()
 	for _, key := range mustCall[*kmsg.DescribeConfigsResponse](s, c, describeConfigs(brokerResource, "1")).Resources[0].Configs {

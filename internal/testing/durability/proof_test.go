@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/server"
 )
 
 // make proof runs TestSegmentsAreTheLog with a gigabyte. Less than a hundred megabytes
@@ -32,12 +32,7 @@ const (
 // decoder reads each of them from byte 0.
 func TestSegmentsAreTheLog(t *testing.T) {
 	dir := t.TempDir()
-	broker, err := server.Open(t.Context(), server.Config{
-		DataDir: dir, NodeID: 1, KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none",
-	})
-	must(t, err)
-	t.Cleanup(func() { _ = broker.Kill() })
-	<-broker.Ready()
+	broker := testbroker.Start(t, nil, testbroker.In(dir))
 	want := produceMegabytes(t, broker.KafkaAddr(), *proofFlag)
 	logs, others := folderBytes(t, dir, "journal") // a ring, whose size depends on timing and not on the load
 	t.Logf("%d MB produced: %d bytes of .log files, %d of all others (%.2f%%)", *proofFlag, logs, others, 100*float64(others)/float64(logs))

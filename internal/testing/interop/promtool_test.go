@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/server"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 )
 
 // promtoolPath finds promtool, or unpacks it from Debian's package: installing that would start a
@@ -52,11 +52,7 @@ func TestPromtoolAcceptsTheMetrics(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const free = "127.0.0.1:0"
-	broker, err := server.Open(t.Context(), server.Config{DataDir: t.TempDir(), KafkaAddr: free, RPCAddr: free, HTTPAddr: free})
-	ok(err)
-	defer broker.Close()
-	<-broker.Ready()
+	broker := testbroker.Start(t, nil, testbroker.WithHTTP)
 	producer, err := kgo.NewClient(kgo.SeedBrokers(broker.KafkaAddr()), kgo.AllowAutoTopicCreation())
 	ok(err)
 	defer producer.Close()
