@@ -153,7 +153,7 @@ func runTests(m *testing.M) error {
 }
 
 func readAccepted() error {
-	for _, name := range []string{"../../../docs/coming-from-kafka.md", *differencesFlag} {
+	for _, name := range []string{acceptedFile, *differencesFlag} {
 		if name == "" {
 			continue
 		}

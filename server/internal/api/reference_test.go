@@ -108,7 +108,7 @@ func TestReferenceKafkaAPIs(t *testing.T) {
 	p := referencetest.NewPage("Kafka APIs")
 	p.Line(`
 A broker serves the APIs and versions below, and any broker accepts the administrative ones.
-[Coming from Kafka](../coming-from-kafka.md) lists where a response differs from Kafka's.
+[Differences in responses](kafka-differences.md) lists where they do not behave as Kafka's do.
 The last column says what a request needs where [ACLs](../security/acls.md) are enforced: the
 operations apply to each resource that it names, and a filtered list leaves out what the client may
 not describe.
