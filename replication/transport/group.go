@@ -176,29 +176,29 @@ var (
 // GroupTransport is the raft.Transport of one raft instance of one group, over the mux that all
 // groups of the node share. It is closed with its instance, and the next instance gets a new one.
 // Besides carrying requests it does the following, each because stock raft alone would lose
-// something. The letters refer to docs/internals/transport.md.
+// something. docs/internals/transport.md and failover.md give the reasons.
 //
 // When sending, it
 //   - reads a partition's frames itself, and shortens a request to 1 MiB in place
 //   - throttles followers that lag far behind
-//   - holds entries for a peer that is unavailable (h)
-//   - batches heartbeats with those of other groups (b)
-//   - notifies idle followers of a commit (b)
+//   - holds entries for a peer that is unavailable
+//   - batches heartbeats with those of other groups
+//   - notifies idle followers of a commit
 //   - sends nothing to a follower that has nothing to learn
-//   - tracks what followers have acknowledged (d)
+//   - tracks what followers have acknowledged
 //   - makes raft step down when it has lost its majority
 //   - has a new follower seeded first, and waits for one that is being seeded
-//   - asks a majority whether it still leads (k)
+//   - asks a majority whether it still leads
 //
 // When receiving, it
 //   - verifies every frame, and fails the request if one is corrupt
-//   - clamps the commit index (a)
-//   - passes heartbeats through raft's main queue (b)
-//   - tells the leader where the logs agree (j)
+//   - clamps the commit index
+//   - passes heartbeats through raft's main queue
+//   - tells the leader where the logs agree
 //   - has a partition seeded, and keeps the snapshot away from raft
 //
-// It also campaigns on request (e), withholds votes, resigns a term whose leader's disk hangs (c),
-// and ends its own group's calls when it is closed (g).
+// It also campaigns on request, withholds votes, resigns a term whose leader's disk hangs,
+// and ends its own group's calls when it is closed.
 //
 // Raft calls it from many goroutines. It calls back into raft only through the non-blocking methods
 // of Instance, so its own methods may be called from raft's goroutines.

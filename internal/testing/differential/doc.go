@@ -31,10 +31,10 @@
 // The tables in accepted.md list them, and make docs generates docs/reference/kafka-differences.md
 // from those. -differences FILE adds the rows of another file.
 //
-// A difference without a row fails its test. A run without -run, -skip and -seed also fails
-// for a row that never matched, and for a version of an API that both brokers advertise and no
-// test sent. [ParseAccepted] describes the columns. The text under "When" is a label that the test
-// passes with the request, or is registered with condition (for requests) or outcome (for responses).
+// A difference without a row fails its test. A run without -run, -skip and -seed also fails for a
+// row that never matched, and for a version of an API that both brokers advertise and no test sent.
+// [ParseAccepted] describes the columns. The text under "When" is a label that the test passes with
+// the request, or is registered with condition (for requests) or outcome (for responses).
 //
 // # Adding tests
 //

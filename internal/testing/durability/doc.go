@@ -26,7 +26,7 @@
 //
 // # The oracle
 //
-// These properties must hold. Their marks are those of docs/testing.md.
+// These properties must hold. Their marks are those of docs/internals/fault-tests.md.
 //
 //	NL  an acknowledged record is at its offset, on every replica
 //	OI  an offset has one value: on all replicas, and in every read

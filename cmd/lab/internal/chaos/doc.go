@@ -1,4 +1,4 @@
-// Package chaos runs the fault catalog (docs/testing.md) against real broker processes. It is
+// Package chaos runs the fault catalog of docs/internals/fault-tests.md on real brokers. It is
 // behind make chaos:
 //
 //	lab chaos               # all scenarios
