@@ -1,4 +1,4 @@
-// Package client is the Go SDK of Millrace, a thin layer over franz-go with the
+// Package client is the Go SDK of Millrace, built on franz-go with the
 // defaults one wants: idempotent producing, acknowledged by a majority, zstd,
 // and errors that say what to do next. It works against every broker that
 // speaks the Kafka protocol.

@@ -52,6 +52,10 @@ var exactBackoff = Backoff{First: 50 * time.Millisecond, Max: 2 * time.Second}
 // One transaction takes all that was finished since the last; [CommitEvery] defaults to 100 ms. Run
 // chooses the transactional id. If the cluster has no transactions, the error of Run matches
 // [errors.ErrUnsupported].
+//
+// A send fails if its topic is missing or would reject the record. Without DescribeConfigs on the
+// topic only the commit finds such a record, and Run returns that error. With [ByKey], output waits
+// for the earlier records of its partition.
 func ExactlyOnce() RunOption { return runOption("ExactlyOnce", true, func(*runConfig) {}) }
 
 // output is what the successful attempt at a record, or at the batch that begins with it, has sent.

@@ -122,6 +122,11 @@ func WithLogger(l *slog.Logger) Option { return optionFunc(func(c *config) { c.l
 // take the safe defaults away. With kgo.ProducerBatchMaxBytes or a transactional id
 // the client does not follow the max.message.bytes of topics. With kgo.Dialer or
 // kgo.DialTLSConfig it does not detect frozen brokers.
+//
+// While the client detects frozen brokers, franz-go's hooks get a wrapper of each net.Conn.
+//
+// A client with kgo.ProducerBatchMaxBytes, or without [WithTLS] and a login, stays denied if it has
+// produced while it had Write on no topic at all. Open a new one after the grant.
 func WithKgo(options ...kgo.Opt) Option {
 	return optionFunc(func(c *config) { c.extra = append(c.extra, options...) })
 }

@@ -303,6 +303,10 @@ func (c *Client) failure(err error, topic string, partition int32, begin time.Ti
 // for its response however long that takes, since whether it was written is not known before; done
 // is called at the latest by [Client.Close], then with an error that matches [ErrOutcomeUnknown].
 // On a client that is closed already done is called before ProduceAsync returns, with [ErrClosed].
+//
+// A callback that produces into a full buffer waits until its context ends, so hand retries to a
+// goroutine. Records above 1 MB are sent one request at a time. A record that its topic rejects
+// fails alone, unless sending the rest of its batch again could repeat or reorder records.
 func (c *Client) ProduceAsync(ctx context.Context, record *Record, done func(*Record, error)) {
 	if record == nil {
 		c.notify(done, nil, "", failTransaction(ctx, errNilRecord))

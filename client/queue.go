@@ -32,6 +32,8 @@ func StopAfter(n int64) RunOption {
 // UntilEmpty ends [Client.RunQueue] when it has nothing to do and no record is waiting. It waits for
 // the retries of the default backoff, but not for those of a backoff that was set for the queue, nor
 // for records in flight at other workers.
+//
+// A queue that reads only committed records ends at an open transaction.
 func UntilEmpty() RunOption { return runOption("UntilEmpty", true, func(*runConfig) {}) }
 
 // RunQueue is a worker of a queue, which is a share group (KIP-932): it calls the handler for
@@ -55,6 +57,11 @@ func UntilEmpty() RunOption { return runOption("UntilEmpty", true, func(*runConf
 // cause. Its other options are [Concurrency], [HandlerTimeout], [MaxBufferedBytes], [Use] and
 // [SubscribeKgo]. The error matches [ErrGroupType] for a consumer group, and [errors.ErrUnsupported]
 // if the cluster has no queues. Outages and a closed client are treated as by [Client.Run].
+//
+// A worker fetches ahead what its handlers have lately finished in 100 ms, at most 1,000 records,
+// and gives back those that have waited for 30 s. Millrace counts no delivery for them, unlike
+// Kafka; a handler that is cut short counts as a failure. RunQueue returns an error if one of its
+// topics is deleted, even if it is created again.
 func (c *Client) RunQueue(ctx context.Context, handler Handler, options ...RunOption) error {
 	cfg, err := newQueueConfig(handler != nil, options)
 	if err != nil {

@@ -33,6 +33,10 @@ const runFetchBytes = 16 << 20
 // record that has failed for good and has no dead-letter topic, and [ErrClosed] if the client was
 // closed, which does not drain. A cluster that is unreachable after the start is waited for; one
 // that no longer accepts the client's password or certificate ends Run with a [*SecurityError].
+//
+// In the first half of a drain with [ByKey], Run still starts the records that lie before a
+// finished one, so that the next member repeats nothing. A deleted topic ends Run with
+// [ErrUnknownTopic].
 func (c *Client) Run(ctx context.Context, handler Handler, options ...RunOption) error {
 	cfg, err := newRunConfig(false, handler != nil, options)
 	if err != nil {

@@ -73,6 +73,8 @@ func ByKey(workers int) RunOption {
 // the others go on. Each partition may always hold one record. One fetch response for each broker
 // comes on top, and retry topics have a buffer of their own. [ExactlyOnce] may hold as much again
 // of output.
+//
+// A fetch response has up to 1 MiB a partition and 16 MiB in all, before decompression.
 func MaxBufferedBytes(n int64) RunOption {
 	return runOption("MaxBufferedBytes", n, func(c *runConfig) { c.maxBytes = n })
 }
@@ -137,6 +139,11 @@ func Retry(b Backoff) RunOption {
 //
 // Run creates the topics (see [RetryTopic]) and reads them as the group GROUP.retry. The handler
 // gets each record as it was first read, with its topic, partition, offset and timestamp.
+//
+// A retry topic has the partitions and replicas of its source. It keeps a record for its delay plus
+// the source's retention, or seven days if that is more. There the record also has the headers
+// __retry.due and __retry.timestamp, in milliseconds since 1970. If the program drops some delays,
+// Run still reads their topics: delete those when they are empty and the program is stopped.
 func RetryTopics(delays ...time.Duration) RunOption {
 	return runOption("RetryTopics", fmt.Sprint(delays), func(c *runConfig) { c.delays = slices.Clone(delays) })
 }

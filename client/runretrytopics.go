@@ -22,6 +22,8 @@ const (
 // RetryTopic is the name of a group's nth retry topic for a topic, counted from 1:
 // TOPIC.GROUP.retry.N. A record that someone else writes to it is handled as one of TOPIC, with no
 // delay of its own; it still waits for the earlier records of its partition or key.
+//
+// The topic a.b with the group c has the same retry topics as a with b.c, so use only one pair.
 func RetryTopic(topic, group string, n int) string {
 	return fmt.Sprintf("%s.%s.retry.%d", topic, group, n)
 }

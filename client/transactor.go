@@ -100,6 +100,9 @@ func (c *Client) Transactor(ctx context.Context, id string, options ...Transacto
 //   - [ErrFenced]: nothing was committed, and never will be: the id has a newer holder.
 //
 // Only the last ends the use of the Transactor. Concurrent calls take turns.
+//
+// After a failed transaction the Transactor asks for a new epoch. If that response is lost, it may
+// report ErrFenced although the id has no newer holder.
 func (t *Transactor) Transact(ctx context.Context, fn func(ctx context.Context) error) error {
 	ctx = orBackground(ctx)
 	switch {
