@@ -62,7 +62,7 @@ func TestBrokenLinksAreFound(t *testing.T) {
 	p := &page{path: "docs/limits.md"}
 	for link, works := range map[string]bool{
 		"../README.md": true, "../README.md#millrace": true, "operations/": true, "https://example.com/a#b": true,
-		"README.md": false, "../README.md#absent": false, "#absent": false, "../../README.md": false,
+		"CHANGELOG.md": false, "../README.md#absent": false, "#absent": false, "../../README.md": false,
 	} {
 		if err := p.follow(link); (err == nil) != works {
 			t.Errorf("%s: got %v, want it to work: %t", link, err, works)
@@ -76,20 +76,22 @@ func TestReadmeIsShort(t *testing.T) {
 	}
 }
 
-// A link to a page's directory counts, so that the README need not list all internals.
-func TestReadmeLinksEveryPage(t *testing.T) {
-	readme := readPage(t, "README.md")
-	linked := []string{readme.path}
-	for _, link := range readme.links {
-		file, _, err := readme.resolve(link)
-		check(t, err)
-		if file != "docs" {
-			linked = append(linked, file)
-		}
+// linksTo reports whether the page has a link to a file, which is relative to root.
+func (p *page) linksTo(target string) bool {
+	return slices.ContainsFunc(p.links, func(link string) bool {
+		file, _, _ := p.resolve(link) // TestLinks reports the error
+		return file == target
+	})
+}
+
+func TestIndexLinksEveryPage(t *testing.T) {
+	readme, index := readPage(t, "README.md"), readPage(t, "docs/README.md")
+	if !readme.linksTo(index.path) {
+		t.Errorf("%s does not link %s", readme.path, index.path)
 	}
 	for _, p := range readPages(t) {
-		if !slices.Contains(linked, p.path) && !slices.Contains(linked, path.Dir(p.path)) {
-			t.Errorf("README.md does not link %s", p.path)
+		if p.path != readme.path && p.path != index.path && !index.linksTo(p.path) {
+			t.Errorf("%s does not link %s: add it under the task that it serves", index.path, p.path)
 		}
 	}
 }
