@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/auth/quota"
 	"github.com/millrace/millrace/server/internal/routing"
+	"github.com/millrace/millrace/server/internal/topics"
 )
 
 // metadataHandlers serves the APIs with which clients find topics, leaders and coordinators.
@@ -25,7 +26,7 @@ type metadataHandlers struct {
 	meta    *metadataClient
 	router  *routing.Router
 	configs *configs.Live
-	creator *topicCreator
+	creator *topics.Creator
 	logger  *slog.Logger
 }
 
@@ -168,7 +169,7 @@ func creationDenial(r *request, name string, creates bool) *apierror.Error {
 // describeTopic returns a topic's entry.
 func (h *metadataHandlers) describeTopic(t *metadata.Topic) kmsg.MetadataResponseTopic {
 	entry := kmsg.NewMetadataResponseTopic()
-	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, internalTopic(t)
+	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, topics.IsInternal(t)
 	entry.AuthorizedOperations = math.MinInt32
 	entry.Partitions = make([]kmsg.MetadataResponseTopicPartition, t.Announced())
 	for i := range entry.Partitions {

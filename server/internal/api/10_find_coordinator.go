@@ -61,7 +61,7 @@ func (h *metadataHandlers) coordinatorEntry(ctx context.Context, r *request, kin
 
 // coordinatorTopic returns the internal topic that holds a key, and creates it if there is none.
 func (h *metadataHandlers) coordinatorTopic(ctx context.Context, c *client, kind int8, key string) (*metadata.Topic, *apierror.Error) {
-	name, create := offsetsTopic, h.creator.offsets
+	name, create := txnrpc.OffsetsTopic, h.creator.Offsets
 	switch {
 	case kind == transactionCoordinator && len(key) > transactions.MaxIDBytes:
 		return nil, apierror.New(kerr.InvalidRequest, fmt.Sprintf("the transactional id has %d bytes, and may have %d", len(key), transactions.MaxIDBytes))
@@ -70,7 +70,7 @@ func (h *metadataHandlers) coordinatorTopic(ctx context.Context, c *client, kind
 			h.logger.Info("rejected a transactional producer", "transactional_id", key, "client", c.RemoteAddr, "reason", failure.Message)
 			return nil, failure
 		}
-		name, create = txnrpc.StateTopic, h.creator.transactions
+		name, create = txnrpc.StateTopic, h.creator.Transactions
 	case kind != groupCoordinator:
 		return nil, apierror.New(kerr.InvalidRequest, "there are coordinators for groups and transactions only; a share group has a group coordinator")
 	case len(key) > maxCoordinatorKey:
@@ -79,7 +79,7 @@ func (h *metadataHandlers) coordinatorTopic(ctx context.Context, c *client, kind
 	topic, failure := create(ctx)
 	if failure != nil {
 		if ctx.Err() == nil { // otherwise the client has disconnected or the broker is stopping
-			h.creator.warnInternal(name, failure)
+			h.creator.WarnInternal(name, failure)
 		}
 		return nil, apierror.New(kerr.CoordinatorNotAvailable, failure.Message)
 	}

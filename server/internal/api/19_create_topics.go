@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/routing"
+	"github.com/millrace/millrace/server/internal/topics"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 
@@ -29,7 +30,7 @@ type topicHandlers struct {
 	meta    *metadataClient
 	router  *routing.Router
 	configs *configs.Live
-	creator *topicCreator
+	creator *topics.Creator
 }
 
 func (h *topicHandlers) createTopics(ctx context.Context, r *request) (kmsg.Response, error) {
@@ -58,11 +59,11 @@ func (h *topicHandlers) createTopics(ctx context.Context, r *request) (kmsg.Resp
 		}
 		resp.Topics = append(resp.Topics, entry)
 	}
-	waiting, cancelWait := context.WithTimeout(ctx, leadersWait)
+	waiting, cancelWait := context.WithTimeout(ctx, topics.LeadersWait)
 	defer cancelWait()
 	for i := range resp.Topics {
 		if t, ok := h.meta.View().Topic(resp.Topics[i].TopicID); ok {
-			h.creator.awaitLeaders(waiting, t)
+			h.creator.AwaitLeaders(waiting, t)
 		}
 	}
 	return resp, nil
@@ -77,58 +78,50 @@ func (h *topicHandlers) createTopic(ctx context.Context, want *kmsg.CreateTopics
 	}
 	var t *metadata.Topic
 	if validate {
-		t, failure = h.creator.validate(view, spec)
+		t, failure = h.creator.Validate(view, spec)
 	} else {
-		t, failure = h.creator.create(ctx, spec)
+		t, failure = h.creator.Create(ctx, spec)
 	}
 	if failure != nil {
 		return failure
 	}
-	entry.TopicID, entry.NumPartitions, entry.ReplicationFactor = t.ID, int32(len(t.Partitions)), int16(replicasOf(t.Partitions))
-	entry.Configs = h.configs.Broker().DescribeNewTopic(t.Configs, internalName(want.Topic))
+	entry.TopicID, entry.NumPartitions, entry.ReplicationFactor = t.ID, int32(len(t.Partitions)), int16(topics.ReplicasOf(t.Partitions))
+	entry.Configs = h.configs.Broker().DescribeNewTopic(t.Configs, t.Internal)
 	return nil
-}
-
-// replicasOf returns a topic's replication factor.
-func replicasOf(partitions []metadata.Partition) int {
-	if len(partitions) == 0 {
-		return 0
-	}
-	return len(partitions[0].Replicas)
 }
 
 // specOf parses a topic of the request. Of several errors it returns the one that Kafka does. In
 // particular, an existing topic is reported as such whatever else is wrong.
-func (h *topicHandlers) specOf(view *metadata.View, want *kmsg.CreateTopicsRequestTopic) (*topicSpec, *apierror.Error) {
-	if f := cmp.Or(checkNewName(view, want.Topic), checkReserved(want.Topic), h.creator.checkAuditName(want.Topic)); f != nil {
+func (h *topicHandlers) specOf(view *metadata.View, want *kmsg.CreateTopicsRequestTopic) (*topics.Spec, *apierror.Error) {
+	if f := cmp.Or(topics.CheckNewName(view, want.Topic), topics.CheckReserved(want.Topic), h.creator.CheckAuditName(want.Topic)); f != nil {
 		return nil, f
 	}
-	spec := &topicSpec{name: want.Topic, partitions: want.NumPartitions, factor: want.ReplicationFactor, configs: map[string]string{}}
+	spec := &topics.Spec{Name: want.Topic, Partitions: want.NumPartitions, Factor: want.ReplicationFactor, Configs: map[string]string{}}
 	for _, c := range want.Configs {
 		if c.Value == nil {
 			return nil, apierror.New(kerr.InvalidConfig, "Null value not supported for topic configs: "+c.Name)
 		}
-		spec.configs[c.Name] = configs.StoredTopicValue(c.Name, *c.Value) // of two the last one counts, as in Kafka
+		spec.Configs[c.Name] = configs.StoredTopicValue(c.Name, *c.Value) // of two the last one counts, as in Kafka
 	}
 	if len(want.ReplicaAssignment) == 0 {
 		return spec, nil
 	}
-	if f := h.creator.checkNewConfigs(view, spec.configs); f != nil {
+	if f := h.creator.CheckNewConfigs(view, spec.Configs); f != nil {
 		return nil, f
 	}
 	if want.NumPartitions != -1 || want.ReplicationFactor != -1 {
 		return nil, apierror.New(kerr.InvalidRequest, "with an assignment, partitions and replication factor must be -1")
 	}
 	var failure *apierror.Error
-	spec.assignment, failure = assignmentOf(want.ReplicaAssignment)
+	spec.Assignment, failure = assignmentOf(want.ReplicaAssignment)
 	return spec, failure
 }
 
 // assignmentOf parses a manual assignment. It must list each partition from 0 on exactly once, all
 // with the same number of replicas.
 func assignmentOf(want []kmsg.CreateTopicsRequestTopicReplicaAssignment) ([][]metadata.NodeID, *apierror.Error) {
-	if len(want) > maxPartitions {
-		return nil, apierror.New(kerr.InvalidPartitions, fmt.Sprintf("%d partitions; at most %d are possible", len(want), maxPartitions))
+	if len(want) > metadata.MaxPartitions {
+		return nil, apierror.New(kerr.InvalidPartitions, fmt.Sprintf("%d partitions; at most %d are possible", len(want), metadata.MaxPartitions))
 	}
 	assignment := make([][]metadata.NodeID, len(want))
 	for _, a := range want {

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/routing"
+	"github.com/millrace/millrace/server/internal/topics"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 
@@ -98,7 +99,7 @@ func (h *topicHandlers) deleteTopic(ctx context.Context, view *metadata.View, ve
 	ref := topicToDelete(&kmsg.DeleteTopicsRequestTopic{Topic: entry.Topic, TopicID: entry.TopicID})
 	t, failure := routing.FindTopic(view, ref)
 	if failure != nil {
-		return apierror.New(kerr.TypedErrorForCode(failure.Code), unknownTopicText)
+		return apierror.New(kerr.TypedErrorForCode(failure.Code), topics.UnknownText)
 	}
 	entry.Topic, entry.TopicID = &t.Name, t.ID
 	const disabled = "Topic deletion is disabled: delete.topic.enable is false on this broker"
@@ -107,26 +108,15 @@ func (h *topicHandlers) deleteTopic(ctx context.Context, view *metadata.View, ve
 		return apierror.New(kerr.InvalidRequest, disabled)
 	case !h.configs.Static().DeleteTopics:
 		return apierror.New(kerr.TopicDeletionDisabled, disabled)
-	case holdsTransactions(t):
+	case topics.HoldsTransactions(t):
 		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the state of all transactions", t.Name))
 	case t.HoldsAudit():
 		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the audit, which only its retention removes", t.Name))
-	case internalTopic(t):
+	case topics.IsInternal(t):
 		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the positions of all groups", t.Name))
 	}
-	if _, err := h.meta.Change(ctx, &metadata.DeleteTopic{ID: t.ID, LastTerm: lastTerm(h.router, t)}); err != nil {
+	if _, err := h.meta.Change(ctx, &metadata.DeleteTopic{ID: t.ID, LastTerm: topics.LastTerm(h.router, t)}); err != nil {
 		return apierror.FromChange(err)
 	}
 	return nil
-}
-
-// lastTerm returns the highest known leader epoch of a topic, so that a later topic of the same
-// name starts above it.
-func lastTerm(router *routing.Router, t *metadata.Topic) uint64 {
-	var last uint64
-	for i := range t.Partitions {
-		l, _ := router.Leader(t.ID, int32(i))
-		last = max(last, uint64(l.Term))
-	}
-	return last
 }

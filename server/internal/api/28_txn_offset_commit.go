@@ -19,13 +19,13 @@ func (h *groupHandlers) txnOffsetCommit(ctx context.Context, r *request) (kmsg.R
 // offsetsVerifier returns groups.Config.VerifyTransaction.
 func offsetsVerifier(meta *metadataClient, rpc *txnrpc.Client) func(context.Context, *kmsg.TxnOffsetCommitRequest, int32) (segment.TxnStamp, int16) {
 	return func(ctx context.Context, r *kmsg.TxnOffsetCommitRequest, partition int32) (segment.TxnStamp, int16) {
-		topic, exists := meta.View().TopicNamed(offsetsTopic)
+		topic, exists := meta.View().TopicNamed(txnrpc.OffsetsTopic)
 		if !exists {
 			return segment.TxnStamp{}, kerr.CoordinatorNotAvailable.Code
 		}
 		response := rpc.Verify(ctx, txnrpc.VerifyRequest{
 			TransactionalID: r.TransactionalID, ProducerID: r.ProducerID, Epoch: r.ProducerEpoch, Add: r.Version >= 5,
-			Partitions: []txnrpc.Partition{{Topic: offsetsTopic, TopicID: topic.ID, Number: partition}},
+			Partitions: []txnrpc.Partition{{Topic: txnrpc.OffsetsTopic, TopicID: topic.ID, Number: partition}},
 		})
 		return response.Stamp, response.Codes[0]
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/topics"
 )
 
 // alterPartitionReassignments handles AlterPartitionReassignments (key 45, KIP-455). Version 1 lets
@@ -100,5 +101,5 @@ func planReassignment(view *metadata.View, name string, want *kmsg.AlterPartitio
 	if has := len(topic.Partitions[want.Partition].Replicas); sameFactor && has != len(nodes) {
 		return nil, apierror.New(kerr.InvalidReplicationFactor, fmt.Sprintf("the partition has %d replicas, and the request forbids another number", has))
 	}
-	return view.Reassign(topic, want.Partition, nodes, newIncarnation), nil
+	return view.Reassign(topic, want.Partition, nodes, topics.NewIncarnation), nil
 }

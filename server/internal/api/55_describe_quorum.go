@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/topics"
 )
 
 // DescribeQuorum (key 55, KIP-595). Version 1 adds timestamps (KIP-836), 2 error messages,
@@ -21,9 +22,6 @@ import (
 // its offset; the log end and the high watermark are one above the last. A directory id holds the
 // incarnation of a broker's disk in its last eight bytes. Any broker responds, with what it gets
 // from the group's leader.
-
-// metadataTopic is the name of the metadata group as a topic. It has one partition.
-const metadataTopic = "__cluster_metadata"
 
 // quorumListener is the name of the address at which brokers reach each other.
 const quorumListener = "RPC"
@@ -45,7 +43,7 @@ func (h *clusterHandlers) describeQuorum(ctx context.Context, r *request) (kmsg.
 		return resp, nil
 	}
 	// As in Kafka, a request for anything but exactly that partition fails as a whole.
-	valid := len(body.Topics) == 1 && body.Topics[0].Topic == metadataTopic &&
+	valid := len(body.Topics) == 1 && body.Topics[0].Topic == topics.MetadataTopic &&
 		len(body.Topics[0].Partitions) == 1 && body.Topics[0].Partitions[0].Partition == 0
 	for i := range body.Topics {
 		t := kmsg.NewDescribeQuorumResponseTopic()
@@ -53,7 +51,7 @@ func (h *clusterHandlers) describeQuorum(ctx context.Context, r *request) (kmsg.
 		for _, p := range body.Topics[i].Partitions {
 			if !valid {
 				unknown := kmsg.NewDescribeQuorumResponseTopicPartition()
-				text := "This server does not host this topic: only " + metadataTopic + ", partition 0, has a quorum to describe; ask for it alone"
+				text := "This server does not host this topic: only " + topics.MetadataTopic + ", partition 0, has a quorum to describe; ask for it alone"
 				unknown.Partition, unknown.ErrorCode, unknown.ErrorMessage = p.Partition, kerr.UnknownTopicOrPartition.Code, &text
 				t.Partitions = append(t.Partitions, unknown)
 				continue

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/topics"
 )
 
 // describeProducers handles DescribeProducers (key 61, KIP-664), which has one version.
@@ -48,12 +49,12 @@ func (h *logHandlers) describeProducers(_ context.Context, r *request) (kmsg.Res
 
 // producersOf returns the producers that this broker's replica of a partition knows.
 func (h *logHandlers) producersOf(partition namedPartition) ([]log.ProducerInfo, *apierror.Error) {
-	if failure := checkName(partition.topic); failure != nil {
+	if failure := topics.CheckName(partition.topic); failure != nil {
 		return nil, failure
 	}
 	topic, exists := h.router.View().TopicNamed(partition.topic)
 	if !exists {
-		return nil, apierror.New(kerr.UnknownTopicOrPartition, unknownTopicText)
+		return nil, apierror.New(kerr.UnknownTopicOrPartition, topics.UnknownText)
 	}
 	_, l, failure := h.router.Leading(topic, partition.number, -1)
 	if failure != nil && failure.Code != kerr.NotLeaderForPartition.Code {

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/topics"
 )
 
 // describeTopicPartitions handles DescribeTopicPartitions (key 75, KIP-966).
@@ -107,7 +108,7 @@ func undescribed(name string, why *kerr.Error) kmsg.DescribeTopicPartitionsRespo
 // partition without a leader, or with an unreachable one, has no error.
 func (h *metadataHandlers) describePage(t *metadata.Topic, from, to int32, unreachable []int32) kmsg.DescribeTopicPartitionsResponseTopic {
 	entry := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, internalTopic(t)
+	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, topics.IsInternal(t)
 	for number := from; number < to; number++ {
 		p := h.describePartition(t, number)
 		if slices.Contains(unreachable, p.Leader) {

@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/queue/sharepartition"
 	"github.com/millrace/millrace/server/internal/routing"
+	"github.com/millrace/millrace/server/internal/topics"
 	"github.com/millrace/millrace/server/internal/transactions"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
@@ -128,18 +129,19 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	meta := &metadataClient{Metadata: deps.Cluster, stopping: deps.Stopping}
 	d.quotas = quota.New(meta.View, logger)
 	rpc := txnrpc.New(deps.Cluster, logger)
-	creator := newTopicCreator(meta, router, live, logger)
+	creator := topics.NewCreator(topics.Deps{Meta: meta, Router: router, Configs: live, Logger: logger, Stopping: deps.Stopping,
+		CatchUp: meta.catchUp, RecentView: meta.recentView, AwaitBootstrap: meta.awaitBootstrap})
 	d.audit = newAudit(deps, creator)
 	d.authorizer, d.meta = newAuthorizer(deps, d.audit.Denial), meta
 	nextConnection := func() uint64 { return d.accepted.Load() + 1 }
 	d.groups = newGroupHandlers(deps, meta, rpc, nextConnection)
-	d.transactions = newTransactionHandlers(deps, creator, rpc, nextConnection)
+	d.transactions = newTransactionHandlers(deps, meta, creator, rpc, nextConnection)
 	d.deletions = &deletionWatcher{meta: meta, groups: d.groups.coordinator, configs: live, meter: deps.Meter}
 	d.users = users.New(users.Config{Cluster: deps.Cluster, Switches: deps.Switches, RPCTLSOptional: deps.RPCTLSOptional,
 		Superusers: live.Static().SuperUsers(), Bootstrap: deps.BootstrapUser, Bootstrapped: d.audit.Bootstrapped, Logger: logger})
 	reading := fetch.Deps{Router: router, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining}
-	d.share = share.New(share.Deps{Deps: reading, Cluster: deps.Cluster, Groups: d.groups.coordinator, RecentView: meta.recentView, OffsetsTopic: creator.offsets,
-		ChangeEverywhere: meta.changeEverywhere, Letters: sharepartition.DefaultLetters{Create: creator.letters, Exposes: d.authorizer.CopyExposes}})
+	d.share = share.New(share.Deps{Deps: reading, Cluster: deps.Cluster, Groups: d.groups.coordinator, RecentView: meta.recentView, OffsetsTopic: creator.Offsets,
+		ChangeEverywhere: meta.changeEverywhere, Letters: sharepartition.DefaultLetters{Create: creator.Letters, Exposes: d.authorizer.CopyExposes}})
 	d.groups.deleted = d.share.ForgetDefaults
 	d.status = &statusReporter{router: router, configs: live, groups: d.groups.coordinator, transactions: d.transactions.coordinator,
 		share: d.share, process: deps.Process, switches: deps.Switches}

@@ -2,15 +2,14 @@ package api
 
 import (
 	"context"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/auth/audit"
+	"github.com/millrace/millrace/server/internal/topics"
 )
 
 var errAuditFull = apierror.New(kerr.PolicyViolation, "the broker cannot record this change: its audit queue is full, and millrace.audit.on.full "+
@@ -18,8 +17,8 @@ var errAuditFull = apierror.New(kerr.PolicyViolation, "the broker cannot record 
 
 // newAudit returns the broker's audit, or nil if it is off. The broker appends the records of others
 // in either case.
-func newAudit(d Deps, creator *topicCreator) *audit.Log {
-	topic := audit.NewTopic(d.Cluster, d.Router, creator.audit)
+func newAudit(d Deps, creator *topics.Creator) *audit.Log {
+	topic := audit.NewTopic(d.Cluster, d.Router, creator.Audit)
 	enabled, refuse := d.Configs.Static().Audit()
 	if !enabled {
 		return nil
@@ -50,8 +49,8 @@ func (r *request) audited(ctx context.Context, handle func(context.Context, *req
 
 // createAutomatically creates a topic that a Metadata request names, and records that unless another
 // request has been faster.
-func (r *request) createAutomatically(ctx context.Context, creator *topicCreator, name string) (*metadata.Topic, *apierror.Error) {
-	return creator.automatic(ctx, name, func(code int16) { r.client.dispatcher.audit.CreatedAutomatically(r.client.Session, name, code) })
+func (r *request) createAutomatically(ctx context.Context, creator *topics.Creator, name string) (*metadata.Topic, *apierror.Error) {
+	return creator.Automatic(ctx, name, func(code int16) { r.client.dispatcher.audit.CreatedAutomatically(r.client.Session, name, code) })
 }
 
 // auditRefusal rejects a change that the audit has no room for.
@@ -60,28 +59,6 @@ func (r *request) auditRefusal() *apierror.Error {
 		return errAuditFull
 	}
 	return nil
-}
-
-// audit returns the topic named __audit, and creates it if there is none. Brokers below level 4
-// would compact it.
-func (c *topicCreator) audit(ctx context.Context) (*metadata.Topic, *apierror.Error) {
-	if f := c.meta.catchUp(ctx, alterCatchUpWait); f != nil { // a broker that starts may not know all others
-		return nil, f
-	}
-	if f := apierror.FromLevel(c.meta.View().Require(metadata.SecurityLevel, "the audit"), kerr.InvalidRequest); f != nil {
-		return nil, f
-	}
-	return c.once(ctx, &topicSpec{name: metadata.AuditTopic, partitions: 1, factor: c.configs.Static().OffsetReplicas,
-		configs: configs.AuditTopicConfigs(), audit: true})
-}
-
-// checkAuditName rejects, while the audit is on, the name of its topic and those that collide with it.
-func (c *topicCreator) checkAuditName(name string) *apierror.Error {
-	if enabled, _ := c.configs.Static().Audit(); !enabled || strings.ReplaceAll(name, ".", "_") != metadata.AuditTopic {
-		return nil
-	}
-	return apierror.New(kerr.InvalidRequest, "Creation of topic "+name+" is prohibited: the broker creates "+metadata.AuditTopic+
-		" for "+configs.AuditKey+"; choose another name")
 }
 
 // checkAuditAlteration lets only a superuser alter the configuration of the audit's topic.

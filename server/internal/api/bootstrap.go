@@ -4,10 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/topics"
 )
 
 // awaitBootstrap waits until a new cluster can place topics, or fails with a retriable error
@@ -15,7 +13,7 @@ import (
 // startup scripts send their requests then. A topic placed before all bootstrap brokers have joined
 // would keep its few replicas permanently.
 func (m *metadataClient) awaitBootstrap(ctx context.Context) *apierror.Error {
-	if bootstrapping(m.View()) == nil {
+	if topics.Bootstrapping(m.View()) == nil {
 		return nil
 	}
 	if deadline, ok := ctx.Deadline(); ok { // the client must still be there to read the reason
@@ -26,7 +24,7 @@ func (m *metadataClient) awaitBootstrap(ctx context.Context) *apierror.Error {
 	changed := make(chan struct{}, 1)
 	defer m.WatchMetadata(changed)()
 	for {
-		f := bootstrapping(m.View())
+		f := topics.Bootstrapping(m.View())
 		if f == nil {
 			return nil
 		}
@@ -47,22 +45,11 @@ const brokersWait = 2 * time.Second
 // awaitBrokers delays the list of a new cluster's brokers while it is still growing. Clients take
 // an empty list for an error, and scripts derive replication factors from a short one.
 func (m *metadataClient) awaitBrokers(ctx context.Context) {
-	if bootstrapping(m.View()) == nil {
+	if topics.Bootstrapping(m.View()) == nil {
 		return
 	}
 	m.brokersDeadline.CompareAndSwap(nil, new(time.Now().Add(brokersWait)))
 	ctx, cancel := context.WithDeadline(ctx, *m.brokersDeadline.Load())
 	defer cancel()
 	_ = m.awaitBootstrap(ctx) // the response then lists the brokers that are there
-}
-
-// bootstrapping returns why topics cannot be placed yet, or nil.
-func bootstrapping(view *metadata.View) *apierror.Error {
-	if progress, founding := view.Bootstrapping(); founding {
-		return apierror.New(kerr.LeaderNotAvailable, progress+"; topics can be created after that")
-	}
-	if view.BrokerCount() == 0 {
-		return apierror.New(kerr.LeaderNotAvailable, "the first broker is registering; topics can be created after that")
-	}
-	return nil
 }

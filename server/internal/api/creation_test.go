@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,60 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/apierror"
 )
-
-// Many clients that name a new topic at once create it once.
-func TestAutomaticCreationHappensOnce(t *testing.T) {
-	n := newTestNode(t, 1, nil)
-	ids, attempts := make(chan segment.TopicID, 20), make(chan int16, 20)
-	for range cap(ids) {
-		go func() {
-			topic, failure := n.h.topics.creator.automatic(context.Background(), "new", func(code int16) { attempts <- code })
-			if failure != nil {
-				t.Error(failure)
-				ids <- segment.TopicID{}
-				return
-			}
-			ids <- topic.ID
-		}()
-	}
-	first := <-ids
-	for range cap(ids) - 1 {
-		if id := <-ids; id != first || id.IsZero() {
-			t.Fatalf("topics %s and %s", first, id)
-		}
-	}
-	if count := len(attempts); count != 1 || <-attempts != 0 {
-		t.Errorf("the audit would have %d creations, or a failed one", count)
-	}
-}
-
-func TestInvalidCompactionKeysAreRejected(t *testing.T) {
-	n := newTestNode(t, 1, map[string]string{"log.cleaner.min.compaction.lag.ms": "1000"})
-	for _, tt := range []struct {
-		configs map[string]string
-		refused bool
-	}{
-		{map[string]string{"min.compaction.lag.ms": "10", "max.compaction.lag.ms": "10"}, false},
-		{map[string]string{"min.compaction.lag.ms": "10", "max.compaction.lag.ms": "9"}, true},
-		{map[string]string{"max.compaction.lag.ms": "999"}, true},
-		{map[string]string{"min.cleanable.dirty.ratio": "Infinity"}, true},
-	} {
-		_, failure := n.h.topics.creator.plan(n.Cluster.View(), &topicSpec{name: "t", partitions: 1, factor: 1, configs: tt.configs})
-		if (failure != nil) != tt.refused || tt.refused && failure.Code != kerr.InvalidConfig.Code {
-			t.Errorf("%v: %+v", tt.configs, failure)
-		}
-	}
-	if _, err := configs.NewBroker(map[string]string{"log.cleaner.min.compaction.lag.ms": "10", "log.cleaner.max.compaction.lag.ms": "9"}); err == nil {
-		t.Error("a broker takes defaults with which no topic can be created")
-	}
-}
 
 func growthOf(name string, count int32) *kmsg.CreatePartitionsRequest {
 	return &kmsg.CreatePartitionsRequest{ValidateOnly: true, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: count}}}
@@ -161,22 +111,6 @@ func TestPartitionsMustFitIntoMemory(t *testing.T) {
 	n.expectTopic(t, growthOf("a", 1003), nil, "")
 }
 
-func TestConcurrentCreationsFillTheLimitExactly(t *testing.T) {
-	n := newTestNode(t, 1, map[string]string{"millrace.max.topics": "10"})
-	var created atomic.Int32
-	var requests sync.WaitGroup
-	for i := range 30 {
-		requests.Go(func() {
-			if _, f := n.h.topics.creator.create(t.Context(), &topicSpec{name: fmt.Sprint("t", i), partitions: 1, factor: 1}); f == nil {
-				created.Add(1)
-			}
-		})
-	}
-	if requests.Wait(); created.Load() != 10 {
-		t.Errorf("%d topics were created", created.Load())
-	}
-}
-
 // The controller gave up because its disk hangs. Those who asked for the controller
 // look for the next one; those who asked any broker try again.
 func TestResignedControllerRedirectsClients(t *testing.T) {
@@ -187,7 +121,7 @@ func TestResignedControllerRedirectsClients(t *testing.T) {
 	if got := n.Call(t, apitest.CreateRequest("x", 1, 1)).(*kmsg.CreateTopicsResponse).Topics[0]; got.ErrorCode != kerr.NotController.Code {
 		t.Errorf("create: code %d", got.ErrorCode)
 	}
-	if _, failure := n.h.topics.creator.automatic(t.Context(), "automatic", nil); failure == nil || failure.Code != kerr.LeaderNotAvailable.Code {
+	if _, failure := n.h.topics.creator.Automatic(t.Context(), "automatic", nil); failure == nil || failure.Code != kerr.LeaderNotAvailable.Code {
 		t.Errorf("a topic that is made because somebody asks for it: %v", failure)
 	}
 }
@@ -206,41 +140,10 @@ func TestGroupsWithoutTopicAreLogged(t *testing.T) {
 			if n.Logged("level=WARN") != want || n.Logged("replication factor of 3 cannot be reached") != want {
 				t.Errorf("want %d warnings:\n%s", want, n.Log())
 			}
-			apitest.Elapse(offsetsWarning)
+			apitest.Elapse(10 * time.Second)
 		}
-		if n.h.topics.creator.warnInternal(offsetsTopic, apierror.New(kerr.LeaderNotAvailable, "")); n.Logged("level=WARN") != 3 {
+		if n.h.topics.creator.WarnInternal(offsetsTopic, apierror.New(kerr.LeaderNotAvailable, "")); n.Logged("level=WARN") != 3 {
 			t.Errorf("another broker was faster, and that is logged as a warning: %s", n.Log())
-		}
-	})
-}
-
-// A creation waits for a partition's leader only while a majority of its brokers responds.
-func TestCreationDoesNotWaitForSilentBrokers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newQuietNode(t)
-		topic, done := n.Cluster.LeaderlessTopic(0, 1), make(chan struct{})
-		go func() {
-			defer close(done)
-			n.h.topics.creator.awaitLeaders(t.Context(), topic)
-		}()
-		for _, step := range []struct {
-			silent metadata.NodeID
-			waits  bool
-		}{{3, true}, {2, false}} {
-			synctest.Wait()
-			n.Cluster.Mu.Lock()
-			n.Cluster.Up[step.silent] = false
-			n.Cluster.Mu.Unlock()
-			select {
-			case <-done:
-				if step.waits {
-					t.Fatal("it did not wait for two of three brokers")
-				}
-			case <-time.After(time.Second):
-				if !step.waits {
-					t.Fatal("it waits for one of three brokers")
-				}
-			}
 		}
 	})
 }

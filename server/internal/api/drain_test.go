@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/topics"
 )
 
 // altered sends a request for one resource, and returns the name and message of its error.
@@ -137,7 +138,7 @@ func TestNothingIsPlacedOnADrainedBroker(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	before := n.Topic(t, "before", 1, nil, 2, 1)
 	n.Cluster.MustChange(&metadata.DrainBroker{Node: 2, Drained: true})
-	spread, failure := n.h.topics.creator.create(t.Context(), &topicSpec{name: "spread", partitions: 8, factor: 2})
+	spread, failure := n.h.topics.creator.Create(t.Context(), &topics.Spec{Name: "spread", Partitions: 8, Factor: 2})
 	if failure != nil {
 		t.Fatal(failure)
 	}
@@ -148,12 +149,12 @@ func TestNothingIsPlacedOnADrainedBroker(t *testing.T) {
 			}
 		}
 	}
-	for name, spec := range map[string]*topicSpec{
-		"three":    {name: "c", partitions: 1, factor: 3},
-		"default":  {name: "c", partitions: 1, factor: -1},
-		"assigned": {name: "c", assignment: [][]metadata.NodeID{{1, 2}}},
+	for name, spec := range map[string]*topics.Spec{
+		"three":    {Name: "c", Partitions: 1, Factor: 3},
+		"default":  {Name: "c", Partitions: 1, Factor: -1},
+		"assigned": {Name: "c", Assignment: [][]metadata.NodeID{{1, 2}}},
 	} {
-		if _, failure := n.h.topics.creator.create(t.Context(), spec); failure == nil || !strings.Contains(failure.Message, "drained") {
+		if _, failure := n.h.topics.creator.Create(t.Context(), spec); failure == nil || !strings.Contains(failure.Message, "drained") {
 			t.Errorf("%s: %v", name, failure)
 		}
 	}

@@ -120,7 +120,7 @@ func (h *groupHandlers) run(ctx context.Context) {
 
 // offsetsStore returns the store over this broker's replicas of __consumer_offsets.
 func offsetsStore(c routing.Cluster) *coordinator.TopicStore {
-	return coordinator.NewTopicStore(coordinatorCluster{c}, offsetsTopic)
+	return coordinator.NewTopicStore(coordinatorCluster{c}, txnrpc.OffsetsTopic)
 }
 
 // coordinatorCluster adapts a routing.Cluster to coordinator.Cluster.

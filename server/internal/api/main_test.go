@@ -20,6 +20,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+const offsetsTopic = apitest.OffsetsTopic
+
 // apis is the table without handlers behind it.
 var apis = newTable(handlers{})
 

@@ -33,7 +33,7 @@ func TestAdditionIsPlannedAnew(t *testing.T) {
 	first.Topic(t, "t", 1, nil)
 	second := newNode(t, apitest.Options{Cluster: first.Cluster}, &laggingCluster{first.Cluster, first.Cluster.View()})
 	for i, n := range []*testNode{first, second} {
-		if failure := n.h.topics.addPartitions(t.Context(), &kmsg.CreatePartitionsRequestTopic{Topic: "t", Count: int32(2 + i)}, false); failure != nil {
+		if failure := n.h.topics.creator.AddPartitions(t.Context(), &kmsg.CreatePartitionsRequestTopic{Topic: "t", Count: int32(2 + i)}, false); failure != nil {
 			t.Fatal(*failure.Text())
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/routing"
+	"github.com/millrace/millrace/server/internal/topics"
 	"github.com/millrace/millrace/server/internal/transactions"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
@@ -20,21 +21,21 @@ type transactionHandlers struct {
 	coordinator *transactions.Coordinator
 	store       *coordinator.TopicStore
 	producerIDs *producerIDs
-	creator     *topicCreator
+	creator     *topics.Creator
 	meta        *metadataClient
 	router      *routing.Router
 }
 
 // newTransactionHandlers starts the coordinator, which leads no partition until run tells it to.
 // nextConnection returns the number that the next client connection will get.
-func newTransactionHandlers(d Deps, creator *topicCreator, rpc *txnrpc.Client, nextConnection func() uint64) *transactionHandlers {
-	meta, s := creator.meta, d.Configs.Static()
+func newTransactionHandlers(d Deps, meta *metadataClient, creator *topics.Creator, rpc *txnrpc.Client, nextConnection func() uint64) *transactionHandlers {
+	s := d.Configs.Static()
 	store := coordinator.NewTopicStore(coordinatorCluster{d.Cluster}, txnrpc.StateTopic)
 	h := &transactionHandlers{store: store, producerIDs: newProducerIDs(meta, d.Logger), creator: creator, meta: meta, router: d.Router}
 	h.coordinator = transactions.New(transactions.Config{
 		Store: store,
 		Partitions: func() int32 {
-			if t, ok := transactionsTopic(meta.View()); ok {
+			if t, ok := topics.TransactionsTopic(meta.View()); ok {
 				return int32(len(t.Partitions))
 			}
 			return 0
@@ -63,7 +64,7 @@ func (h *transactionHandlers) run(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	defer h.meta.WatchMetadata(changed)()
 	for {
-		if _, ok := transactionsTopic(h.meta.View()); ok {
+		if _, ok := topics.TransactionsTopic(h.meta.View()); ok {
 			break
 		}
 		select {

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/topics"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
@@ -23,7 +24,7 @@ func (n *testNode) coordinateTransactions(t testing.TB) {
 			n.Cluster.MustChange(&metadata.ConfirmLevel{Node: b.Node, Incarnation: b.Incarnation, Level: metadata.TransactionsLevel})
 		}
 	}
-	_, failure := n.h.topics.creator.create(t.Context(), &topicSpec{name: txnrpc.StateTopic, assignment: [][]metadata.NodeID{{1}}})
+	_, failure := n.h.topics.creator.Create(t.Context(), &topics.Spec{Name: txnrpc.StateTopic, Assignment: [][]metadata.NodeID{{1}}})
 	if failure != nil {
 		t.Fatal(failure)
 	}
@@ -75,7 +76,7 @@ func TestTransactionsWaitForTheirLevel(t *testing.T) {
 		n.Cluster.MustChange(&metadata.ConfirmLevel{Node: 2, Incarnation: 2, Level: metadata.TransactionsLevel})
 		wantCode(t, n.findTransactionCoordinator(t, strings.Repeat("x", 1<<15)).ErrorCode, kerr.InvalidRequest)
 		wantCode(t, n.findTransactionCoordinator(t, "x").ErrorCode, nil)
-		topic, own := transactionsTopic(n.Cluster.View())
+		topic, own := topics.TransactionsTopic(n.Cluster.View())
 		if !own || !topic.Internal || len(topic.Partitions) != 16 || len(topic.Partitions[0].Replicas) != 2 || topic.Configs["cleanup.policy"] != "compact" {
 			t.Fatalf("%+v", topic)
 		}

@@ -1,4 +1,4 @@
-package api
+package topics
 
 import (
 	"fmt"
@@ -29,11 +29,11 @@ type growingTopic struct {
 }
 
 // reserve admits a new topic, or more partitions for one, and counts them until release is called.
-func (c *topicCreator) reserve(id segment.TopicID, existing int, added []metadata.Partition) (release func(), f *apierror.Error) {
+func (c *Creator) reserve(id segment.TopicID, existing int, added []metadata.Partition) (release func(), f *apierror.Error) {
 	l := &c.limits
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	view, settings := c.meta.View(), c.configs.Broker()
+	view, settings := c.deps.Meta.View(), c.deps.Configs.Broker()
 	topics, total := view.TopicCount(), 0
 	for t := range view.Topics() {
 		total += len(t.Partitions)
@@ -53,7 +53,7 @@ func (c *topicCreator) reserve(id segment.TopicID, existing int, added []metadat
 			"the cluster has %d partitions, and %d more would exceed millrace.max.partitions, which is %d: delete topics or raise that broker setting",
 			total, newPartitions, limit))
 	}
-	if f := checkReplicaMemory(view, c.router.Node(), added, settings.Budgets().Memory); f != nil {
+	if f := checkReplicaMemory(view, c.deps.Router.Node(), added, settings.Budgets().Memory); f != nil {
 		return nil, f
 	}
 	if l.inFlight == nil {

@@ -1,4 +1,4 @@
-package api
+package topics
 
 import (
 	"cmp"
@@ -31,21 +31,21 @@ func newTopicID(name string) segment.TopicID {
 	return id
 }
 
-// holdsTransactions reports whether t is the __transaction_state that a broker created.
-func holdsTransactions(t *metadata.Topic) bool {
+// HoldsTransactions reports whether t is the __transaction_state that a broker created.
+func HoldsTransactions(t *metadata.Topic) bool {
 	return t.Name == txnrpc.StateTopic && t.ID[uuidVersionByte]>>4 == ownUUIDVersion
 }
 
-// transactionsTopic returns the __transaction_state that a broker created, if there is one.
-func transactionsTopic(view *metadata.View) (*metadata.Topic, bool) {
+// TransactionsTopic returns the __transaction_state that a broker created, if there is one.
+func TransactionsTopic(view *metadata.View) (*metadata.Topic, bool) {
 	t, ok := view.TopicNamed(txnrpc.StateTopic)
-	return t, ok && holdsTransactions(t)
+	return t, ok && HoldsTransactions(t)
 }
 
-// transactions returns __transaction_state, and creates it if there is none. The caller has checked
+// Transactions returns __transaction_state, and creates it if there is none. The caller has checked
 // the cluster's level.
-func (c *topicCreator) transactions(ctx context.Context) (*metadata.Topic, *apierror.Error) {
-	t, own := transactionsTopic(c.meta.View())
+func (c *Creator) Transactions(ctx context.Context) (*metadata.Topic, *apierror.Error) {
+	t, own := TransactionsTopic(c.deps.Meta.View())
 	if own {
 		return t, nil
 	}
@@ -54,25 +54,25 @@ func (c *topicCreator) transactions(ctx context.Context) (*metadata.Topic, *apie
 			return nil, f
 		}
 	}
-	s := c.configs.Static()
-	t, f := c.once(ctx, &topicSpec{name: txnrpc.StateTopic, partitions: int32(s.Number("transaction.state.log.num.partitions")),
-		factor: cmp.Or(max(int16(s.Number("transaction.state.log.replication.factor")), 0), s.OffsetReplicas), configs: coordinatorTopicConfigs()})
-	if f == nil && !holdsTransactions(t) { // another broker has deleted it, and this one lags
+	s := c.deps.Configs.Static()
+	t, f := c.once(ctx, &Spec{Name: txnrpc.StateTopic, Partitions: int32(s.Number("transaction.state.log.num.partitions")),
+		Factor: cmp.Or(max(int16(s.Number("transaction.state.log.replication.factor")), 0), s.OffsetReplicas), Configs: coordinatorTopicConfigs()})
+	if f == nil && !HoldsTransactions(t) { // another broker has deleted it, and this one lags
 		return nil, apierror.New(kerr.LeaderNotAvailable, "")
 	}
 	return t, f
 }
 
 // deleteForeign deletes the __transaction_state that a client created, unless another broker has.
-func (c *topicCreator) deleteForeign(ctx context.Context, t *metadata.Topic) *apierror.Error {
+func (c *Creator) deleteForeign(ctx context.Context, t *metadata.Topic) *apierror.Error {
 	ctx, cancel := context.WithTimeout(ctx, automaticWait)
 	defer cancel()
-	_, err := c.meta.Change(ctx, &metadata.DeleteTopic{ID: t.ID, LastTerm: lastTerm(c.router, t)})
+	_, err := c.deps.Meta.Change(ctx, &metadata.DeleteTopic{ID: t.ID, LastTerm: LastTerm(c.deps.Router, t)})
 	switch _, rejected := errors.AsType[*metadata.Refusal](err); {
 	case err == nil:
-		c.logger.Info("replacing an empty internal topic that a client created", "topic", t.Name)
+		c.deps.Logger.Info("replacing an empty internal topic that a client created", "topic", t.Name)
 	case rejected:
-		c.meta.recentView(ctx)
+		c.deps.RecentView(ctx)
 	default:
 		return apierror.FromChange(err)
 	}

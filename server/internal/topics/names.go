@@ -1,4 +1,4 @@
-package api
+package topics
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/txnrpc"
@@ -16,19 +17,19 @@ const offsetsTopic = txnrpc.OffsetsTopic
 
 // reservedNames are Kafka's internal topics. A client may not create one: the broker decides how
 // such a topic is partitioned, and the last two are kept free for features to come.
-var reservedNames = []string{offsetsTopic, txnrpc.StateTopic, "__share_group_state", metadataTopic}
+var reservedNames = []string{offsetsTopic, txnrpc.StateTopic, "__share_group_state", MetadataTopic}
 
 // internalName reports whether a new topic of that name is one for the broker's own state.
 func internalName(name string) bool { return name == offsetsTopic || name == txnrpc.StateTopic }
 
-// internalTopic reports whether the broker keeps its own state in a topic. A __transaction_state
+// IsInternal reports whether the broker keeps its own state in a topic. A __transaction_state
 // that a client created under version 0.1.0 is empty, and is not meant.
-func internalTopic(t *metadata.Topic) bool {
-	return t.Name == offsetsTopic || holdsTransactions(t) || t.HoldsAudit()
+func IsInternal(t *metadata.Topic) bool {
+	return t.Name == offsetsTopic || HoldsTransactions(t) || t.HoldsAudit()
 }
 
-// checkReserved rejects a reserved name, and one that would collide with it.
-func checkReserved(name string) *apierror.Error {
+// CheckReserved rejects a reserved name, and one that would collide with it.
+func CheckReserved(name string) *apierror.Error {
 	for _, reserved := range reservedNames {
 		switch {
 		case name == offsetsTopic:
@@ -46,17 +47,17 @@ func checkReserved(name string) *apierror.Error {
 	return nil
 }
 
-// checkName rejects a name that no topic can have.
-func checkName(name string) *apierror.Error {
+// CheckName rejects a name that no topic can have.
+func CheckName(name string) *apierror.Error {
 	if err := metadata.CheckTopicName(name); err != nil {
 		return apierror.New(kerr.InvalidTopicException, "Topic name is invalid: "+err.Error())
 	}
 	return nil
 }
 
-// checkNewName rejects a name that is invalid or taken.
-func checkNewName(view *metadata.View, name string) *apierror.Error {
-	if failure := checkName(name); failure != nil {
+// CheckNewName rejects a name that is invalid or taken.
+func CheckNewName(view *metadata.View, name string) *apierror.Error {
+	if failure := CheckName(name); failure != nil {
 		return failure
 	}
 	if _, ok := view.TopicNamed(name); ok {
@@ -75,5 +76,17 @@ func topicExists(name string) *apierror.Error {
 	return apierror.New(kerr.TopicAlreadyExists, fmt.Sprintf("Topic '%s' already exists.", name))
 }
 
-// unknownTopicText has both phrases by which scripts recognize a missing topic in Kafka's tools.
-const unknownTopicText = "This server does not host this topic: it does not exist"
+// UnknownText has both phrases by which scripts recognize a missing topic in Kafka's tools.
+const UnknownText = "This server does not host this topic: it does not exist"
+
+// CheckAuditName rejects, while the audit is on, the name of its topic and those that collide with it.
+func (c *Creator) CheckAuditName(name string) *apierror.Error {
+	if enabled, _ := c.deps.Configs.Static().Audit(); !enabled || strings.ReplaceAll(name, ".", "_") != metadata.AuditTopic {
+		return nil
+	}
+	return apierror.New(kerr.InvalidRequest, "Creation of topic "+name+" is prohibited: the broker creates "+metadata.AuditTopic+
+		" for "+configs.AuditKey+"; choose another name")
+}
+
+// MetadataTopic is the name of the metadata group as a topic. It has one partition.
+const MetadataTopic = "__cluster_metadata"

@@ -1,4 +1,4 @@
-package api
+package topics
 
 import (
 	"cmp"
@@ -30,46 +30,70 @@ const (
 	// createTries bounds how often replicas are placed again because a broker's disk was replaced,
 	// or the broker was drained, before the change was applied.
 	createTries = 3
-	// leadersWait bounds how long a creation waits for the new partitions' leaders,
+	// LeadersWait bounds how long a creation waits for the new partitions' leaders,
 	// so that a client that writes at once finds them.
-	leadersWait = 5 * time.Second
+	LeadersWait = 5 * time.Second
 	// servingPoll is how often it checks meanwhile whether their brokers have gone silent.
 	servingPoll = 250 * time.Millisecond
 	// automaticWait bounds an automatic creation.
 	automaticWait = 10 * time.Second
+	// catchUpWait bounds the wait for current metadata of a broker that starts.
+	catchUpWait = 5 * time.Second
 	// offsetsWarning is the interval between warnings that an internal topic cannot be created:
 	// every member of every group asks several times a second.
 	offsetsWarning = 10 * time.Second
 )
 
-// topicCreator places and creates topics, both on request and automatically. It is safe for
+// Metadata is what a Creator needs of the metadata group.
+type Metadata interface {
+	// View returns this broker's copy of the metadata.
+	View() *metadata.View
+	// Change proposes a command through the leader, and returns once View shows its effect.
+	Change(ctx context.Context, cmd metadata.Command) (metadata.Result, error)
+}
+
+// Deps is what a Creator needs of its broker.
+type Deps struct {
+	Meta    Metadata
+	Router  *routing.Router
+	Configs *configs.Live
+	Logger  *slog.Logger
+	// Stopping is done once the broker begins to stop.
+	Stopping context.Context
+	// CatchUp waits until the view has every acknowledged change, and fails after the limit.
+	CatchUp func(ctx context.Context, limit time.Duration) *apierror.Error
+	// RecentView returns the view after a short attempt to catch up.
+	RecentView func(context.Context) *metadata.View
+	// AwaitBootstrap waits until [Bootstrapping] returns nil.
+	AwaitBootstrap func(context.Context) *apierror.Error
+}
+
+// Creator places and creates topics, both on request and automatically. It is safe for
 // concurrent use.
-type topicCreator struct {
-	meta    *metadataClient
-	router  *routing.Router
-	configs *configs.Live
-	logger  *slog.Logger
+type Creator struct {
+	deps Deps
 
 	limits     topicLimits
 	rejections rate.Sometimes // logs rejected automatic creations
 
 	mu       sync.Mutex
 	inFlight map[string]chan struct{} // automatic creations by name, closed when done; guarded by mu
-	warned   map[string]time.Time     // when warnInternal last logged, by topic; guarded by mu
+	warned   map[string]time.Time     // when WarnInternal last logged, by topic; guarded by mu
 }
 
-func newTopicCreator(meta *metadataClient, router *routing.Router, configs *configs.Live, logger *slog.Logger) *topicCreator {
-	return &topicCreator{meta: meta, router: router, configs: configs, logger: logger,
+// NewCreator returns the Creator of a broker.
+func NewCreator(deps Deps) *Creator {
+	return &Creator{deps: deps,
 		rejections: rate.Sometimes{Interval: offsetsWarning}, inFlight: map[string]chan struct{}{}, warned: map[string]time.Time{}}
 }
 
-// topicSpec is a topic to create; -1 stands for the broker's default.
-type topicSpec struct {
-	name       string
-	partitions int32
-	factor     int16
-	assignment [][]metadata.NodeID // instead of both, by partition
-	configs    map[string]string
+// Spec is a topic to create; -1 stands for the broker's default.
+type Spec struct {
+	Name       string
+	Partitions int32
+	Factor     int16
+	Assignment [][]metadata.NodeID // instead of both, by partition
+	Configs    map[string]string
 	audit      bool            // the broker's own __audit
 	id         segment.TopicID // unless it is zero
 	// tried, unless nil, gets the error code of an attempt by once that has not found the topic there.
@@ -77,34 +101,34 @@ type topicSpec struct {
 }
 
 // plan checks a topic against the cluster and places its replicas.
-func (c *topicCreator) plan(view *metadata.View, spec *topicSpec) (*metadata.CreateTopic, *apierror.Error) {
-	if f := checkNewName(view, spec.name); f != nil {
+func (c *Creator) plan(view *metadata.View, spec *Spec) (*metadata.CreateTopic, *apierror.Error) {
+	if f := CheckNewName(view, spec.Name); f != nil {
 		return nil, f
 	}
-	if f := bootstrapping(view); f != nil {
+	if f := Bootstrapping(view); f != nil {
 		return nil, f
 	}
-	if f := c.checkNewConfigs(view, spec.configs); f != nil {
+	if f := c.CheckNewConfigs(view, spec.Configs); f != nil {
 		return nil, f
 	}
 	partitions, failure := c.newPartitions(view, spec)
 	if failure != nil {
 		return nil, failure
 	}
-	cmd := &metadata.CreateTopic{Name: spec.name, ID: cmp.Or(spec.id, newTopicID(spec.name)), Configs: spec.configs, Partitions: partitions, Internal: internalName(spec.name) || spec.audit}
+	cmd := &metadata.CreateTopic{Name: spec.Name, ID: cmp.Or(spec.id, newTopicID(spec.Name)), Configs: spec.Configs, Partitions: partitions, Internal: internalName(spec.Name) || spec.audit}
 	return cmd, nil
 }
 
-// checkNewConfigs rejects a configuration that a new topic cannot have.
-func (c *topicCreator) checkNewConfigs(view *metadata.View, values map[string]string) *apierror.Error {
-	if err := c.configs.At(view).CheckNewTopic(values); err != nil {
+// CheckNewConfigs rejects a configuration that a new topic cannot have.
+func (c *Creator) CheckNewConfigs(view *metadata.View, values map[string]string) *apierror.Error {
+	if err := c.deps.Configs.At(view).CheckNewTopic(values); err != nil {
 		return apierror.New(kerr.InvalidConfig, err.Error())
 	}
 	return apierror.FromLevel(configs.CheckTopicLevel(view, nil, values), kerr.InvalidConfig)
 }
 
 // newPartitions places the replicas of new partitions and gives each an incarnation.
-func (c *topicCreator) newPartitions(view *metadata.View, spec *topicSpec) ([]metadata.Partition, *apierror.Error) {
+func (c *Creator) newPartitions(view *metadata.View, spec *Spec) ([]metadata.Partition, *apierror.Error) {
 	placed, failure := c.place(view, spec)
 	if failure != nil {
 		return nil, failure
@@ -117,7 +141,7 @@ func (c *topicCreator) newPartitions(view *metadata.View, spec *topicSpec) ([]me
 			if !ok {
 				return nil, apierror.New(kerr.InvalidReplicaAssignment, fmt.Sprintf("there is no broker %d", id))
 			}
-			p.Replicas = append(p.Replicas, metadata.Replica{Node: id, Incarnation: newIncarnation(), NodeIncarnation: b.Incarnation})
+			p.Replicas = append(p.Replicas, metadata.Replica{Node: id, Incarnation: NewIncarnation(), NodeIncarnation: b.Incarnation})
 		}
 		partitions = append(partitions, p)
 	}
@@ -131,8 +155,8 @@ func outdated(err error) bool {
 		(rejected.Code == metadata.StaleBroker || rejected.Code == metadata.DrainedBroker || rejected.Code == metadata.AssignmentChanged)
 }
 
-// newIncarnation returns the identity of a new replica: 64 random bits, not zero.
-func newIncarnation() uint64 {
+// NewIncarnation returns the identity of a new replica: 64 random bits, not zero.
+func NewIncarnation() uint64 {
 	for {
 		var b [8]byte
 		rand.Read(b[:]) // never fails since Go 1.24
@@ -143,13 +167,13 @@ func newIncarnation() uint64 {
 }
 
 // place chooses brokers for the replicas, or returns the manual assignment.
-func (c *topicCreator) place(view *metadata.View, spec *topicSpec) ([][]metadata.NodeID, *apierror.Error) {
-	if spec.assignment != nil {
-		return spec.assignment, nil
+func (c *Creator) place(view *metadata.View, spec *Spec) ([][]metadata.NodeID, *apierror.Error) {
+	if spec.Assignment != nil {
+		return spec.Assignment, nil
 	}
-	partitions, factor := spec.partitions, int(spec.factor)
+	partitions, factor := spec.Partitions, int(spec.Factor)
 	if partitions == -1 {
-		partitions = c.configs.Static().Partitions
+		partitions = c.deps.Configs.Static().Partitions
 	}
 	if factor == -1 {
 		factor = c.defaultFactor(view)
@@ -172,7 +196,7 @@ func (c *topicCreator) place(view *metadata.View, spec *topicSpec) ([][]metadata
 			continue
 		}
 		all = append(all, b)
-		if c.router.Alive(b.Node) {
+		if c.deps.Router.Alive(b.Node) {
 			alive = append(alive, b)
 		}
 	}
@@ -190,9 +214,9 @@ func (c *topicCreator) place(view *metadata.View, spec *topicSpec) ([][]metadata
 // defaultFactor returns the replication factor of a topic that is created without one. Drained
 // brokers count: while too few others are left, it is better to reject a topic than to give it
 // fewer replicas permanently.
-func (c *topicCreator) defaultFactor(view *metadata.View) int {
-	if c.configs.Static().ReplicationFactor > 0 {
-		return int(c.configs.Static().ReplicationFactor)
+func (c *Creator) defaultFactor(view *metadata.View) int {
+	if c.deps.Configs.Static().ReplicationFactor > 0 {
+		return int(c.deps.Configs.Static().ReplicationFactor)
 	}
 	return max(min(configs.DefaultFactor, view.BrokerCount()), 1)
 }
@@ -207,33 +231,33 @@ func placeable(view *metadata.View) (count int) {
 	return count
 }
 
-// create creates a topic. Its leaders are elected a moment later: see awaitLeaders.
-func (c *topicCreator) create(ctx context.Context, spec *topicSpec) (*metadata.Topic, *apierror.Error) {
+// Create creates a topic. Its leaders are elected a moment later: see AwaitLeaders.
+func (c *Creator) Create(ctx context.Context, spec *Spec) (*metadata.Topic, *apierror.Error) {
 	var cmd *metadata.CreateTopic
 	for try := 0; ; try++ {
 		var f *apierror.Error
-		if cmd, f = c.plan(c.meta.View(), spec); f != nil {
+		if cmd, f = c.plan(c.deps.Meta.View(), spec); f != nil {
 			return nil, f
 		}
 		release, f := c.admit(cmd)
 		if f != nil {
 			return nil, f
 		}
-		_, err := c.meta.Change(ctx, cmd)
+		_, err := c.deps.Meta.Change(ctx, cmd)
 		release()
 		if err == nil {
 			break
 		}
 		if try+1 < createTries && outdated(err) {
-			c.meta.recentView(ctx) // the rejection may arrive before the change that caused it
+			c.deps.RecentView(ctx) // the rejection may arrive before the change that caused it
 			continue
 		}
 		if f = apierror.FromChange(err); f.Code == kerr.TopicAlreadyExists.Code { // another request was faster
-			f = topicExists(spec.name)
+			f = topicExists(spec.Name)
 		}
 		return nil, f
 	}
-	t, ok := c.meta.View().Topic(cmd.ID)
+	t, ok := c.deps.Meta.View().Topic(cmd.ID)
 	if !ok {
 		return nil, apierror.New(kerr.UnknownTopicOrPartition, "the topic was deleted as soon as it was created")
 	}
@@ -242,20 +266,20 @@ func (c *topicCreator) create(ctx context.Context, spec *topicSpec) (*metadata.T
 
 // admit checks a new topic against the cluster's limits. Internal topics are exempt, since a full
 // cluster must still serve groups and transactions.
-func (c *topicCreator) admit(cmd *metadata.CreateTopic) (release func(), f *apierror.Error) {
+func (c *Creator) admit(cmd *metadata.CreateTopic) (release func(), f *apierror.Error) {
 	if cmd.Internal {
 		return func() {}, nil
 	}
 	return c.reserve(cmd.ID, 0, cmd.Partitions)
 }
 
-// awaitLeaders waits until this broker knows a ready leader of every partition that can elect one,
+// AwaitLeaders waits until this broker knows a ready leader of every partition that can elect one,
 // ctx ends, or the broker begins to stop.
-func (c *topicCreator) awaitLeaders(ctx context.Context, t *metadata.Topic) {
+func (c *Creator) AwaitLeaders(ctx context.Context, t *metadata.Topic) {
 	changed := make(chan struct{}, 1)
-	defer c.router.Watch(changed)()
+	defer c.deps.Router.Watch(changed)()
 	for next := 0; next < len(t.Partitions); {
-		if l, ok := c.router.Leader(t.ID, int32(next)); ok && l.Node != replication.NoLeader || !c.canElect(t.Partitions[next]) {
+		if l, ok := c.deps.Router.Leader(t.ID, int32(next)); ok && l.Node != replication.NoLeader || !c.canElect(t.Partitions[next]) {
 			next++
 			continue
 		}
@@ -264,7 +288,7 @@ func (c *topicCreator) awaitLeaders(ctx context.Context, t *metadata.Topic) {
 		case <-time.After(servingPoll):
 		case <-ctx.Done():
 			return
-		case <-c.meta.stopping.Done():
+		case <-c.deps.Stopping.Done():
 			return
 		}
 	}
@@ -272,50 +296,50 @@ func (c *topicCreator) awaitLeaders(ctx context.Context, t *metadata.Topic) {
 
 // canElect reports whether a majority of a partition's replicas is on brokers that respond. A
 // replica may have been placed on a broker that froze a moment before.
-func (c *topicCreator) canElect(p metadata.Partition) bool {
+func (c *Creator) canElect(p metadata.Partition) bool {
 	serving := 0
 	for _, r := range p.Replicas {
-		if c.router.Serving(r.Node) {
+		if c.deps.Router.Serving(r.Node) {
 			serving++
 		}
 	}
 	return serving > len(p.Replicas)/2
 }
 
-// automatic creates a topic with the default configuration because a client named it. See
-// topicSpec for tried.
-func (c *topicCreator) automatic(ctx context.Context, name string, tried func(code int16)) (*metadata.Topic, *apierror.Error) {
+// Automatic creates a topic with the default configuration because a client named it. See
+// Spec for tried.
+func (c *Creator) Automatic(ctx context.Context, name string, tried func(code int16)) (*metadata.Topic, *apierror.Error) {
 	if name == offsetsTopic { // its number of partitions is permanent
-		return c.offsets(ctx)
+		return c.Offsets(ctx)
 	}
-	if enabled, _ := c.configs.Static().Audit(); enabled && name == metadata.AuditTopic {
+	if enabled, _ := c.deps.Configs.Static().Audit(); enabled && name == metadata.AuditTopic {
 		return nil, apierror.New(kerr.LeaderNotAvailable, "") // the audit is about to create it
 	}
-	if f := cmp.Or(checkReserved(name), c.checkAuditName(name)); f != nil { // clients do not retry this code in Metadata
+	if f := cmp.Or(CheckReserved(name), c.CheckAuditName(name)); f != nil { // clients do not retry this code in Metadata
 		return nil, apierror.New(kerr.InvalidTopicException, f.Message)
 	}
-	t, f := c.once(ctx, &topicSpec{name: name, partitions: -1, factor: -1, tried: tried})
+	t, f := c.once(ctx, &Spec{Name: name, Partitions: -1, Factor: -1, tried: tried})
 	if f != nil && f.Code == kerr.PolicyViolation.Code { // Metadata has no field for the message
-		c.rejections.Do(func() { c.logger.Warn("a topic is not created automatically", "topic", name, "err", f) })
+		c.rejections.Do(func() { c.deps.Logger.Warn("a topic is not created automatically", "topic", name, "err", f) })
 	}
 	return t, f
 }
 
-// offsets returns __consumer_offsets, and creates it if there is none.
-func (c *topicCreator) offsets(ctx context.Context) (*metadata.Topic, *apierror.Error) {
-	if t, ok := c.meta.View().TopicNamed(offsetsTopic); ok {
+// Offsets returns __consumer_offsets, and creates it if there is none.
+func (c *Creator) Offsets(ctx context.Context) (*metadata.Topic, *apierror.Error) {
+	if t, ok := c.deps.Meta.View().TopicNamed(offsetsTopic); ok {
 		return t, nil
 	}
-	return c.once(ctx, &topicSpec{name: offsetsTopic, partitions: c.configs.Static().OffsetPartitions, factor: c.configs.Static().OffsetReplicas,
-		configs: coordinatorTopicConfigs()})
+	return c.once(ctx, &Spec{Name: offsetsTopic, Partitions: c.deps.Configs.Static().OffsetPartitions, Factor: c.deps.Configs.Static().OffsetReplicas,
+		Configs: coordinatorTopicConfigs()})
 }
 
-// letters creates the default dead-letter topic of a share group.
-func (c *topicCreator) letters(ctx context.Context, name, group string) (*metadata.Topic, *apierror.Error) {
-	if failure := cmp.Or(checkReserved(name), c.checkAuditName(name)); failure != nil {
+// Letters creates the default dead-letter topic of a share group.
+func (c *Creator) Letters(ctx context.Context, name, group string) (*metadata.Topic, *apierror.Error) {
+	if failure := cmp.Or(CheckReserved(name), c.CheckAuditName(name)); failure != nil {
 		return nil, failure
 	}
-	return c.once(ctx, &topicSpec{name: name, id: configs.NewLetterTopicID(group), partitions: 1, factor: -1, configs: rules.LetterTopicConfigs()})
+	return c.once(ctx, &Spec{Name: name, id: configs.NewLetterTopicID(group), Partitions: 1, Factor: -1, Configs: rules.LetterTopicConfigs()})
 }
 
 // coordinatorTopicConfigs returns the configuration that Kafka gives its internal topics.
@@ -323,9 +347,9 @@ func coordinatorTopicConfigs() map[string]string {
 	return map[string]string{"cleanup.policy": "compact", "compression.type": "producer", "segment.bytes": "104857600"}
 }
 
-// warnInternal logs, at a limited rate, why an internal topic cannot be created. Most clients hide
+// WarnInternal logs, at a limited rate, why an internal topic cannot be created. Most clients hide
 // the error and look for their coordinator forever.
-func (c *topicCreator) warnInternal(topic string, failure *apierror.Error) {
+func (c *Creator) WarnInternal(topic string, failure *apierror.Error) {
 	if failure.Code == kerr.LeaderNotAvailable.Code {
 		return // another request is creating it, or the metadata group has no leader and logs that itself
 	}
@@ -338,22 +362,22 @@ func (c *topicCreator) warnInternal(topic string, failure *apierror.Error) {
 	c.mu.Unlock()
 	switch {
 	case due && topic == offsetsTopic:
-		c.logger.Warn("no consumer group can be served, since their topic cannot be created", "topic", topic, "err", failure)
+		c.deps.Logger.Warn("no consumer group can be served, since their topic cannot be created", "topic", topic, "err", failure)
 	case due:
-		c.logger.Warn("no transaction can be served, since their topic cannot be created", "topic", topic, "err", failure)
+		c.deps.Logger.Warn("no transaction can be served, since their topic cannot be created", "topic", topic, "err", failure)
 	}
 }
 
 // once creates a topic unless it exists. If another request is creating it, once waits for that.
-func (c *topicCreator) once(ctx context.Context, spec *topicSpec) (*metadata.Topic, *apierror.Error) {
+func (c *Creator) once(ctx context.Context, spec *Spec) (*metadata.Topic, *apierror.Error) {
 	ctx, cancel := context.WithTimeout(ctx, automaticWait)
 	defer cancel()
-	if f := c.meta.awaitBootstrap(ctx); f != nil {
+	if f := c.deps.AwaitBootstrap(ctx); f != nil {
 		return nil, f
 	}
 	for {
 		c.mu.Lock()
-		busy, ok := c.inFlight[spec.name]
+		busy, ok := c.inFlight[spec.Name]
 		if !ok {
 			break
 		}
@@ -365,21 +389,21 @@ func (c *topicCreator) once(ctx context.Context, spec *topicSpec) (*metadata.Top
 		}
 	}
 	done := make(chan struct{})
-	c.inFlight[spec.name] = done
+	c.inFlight[spec.Name] = done
 	c.mu.Unlock()
 	defer func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.inFlight, spec.name)
+		delete(c.inFlight, spec.Name)
 		close(done)
 	}()
-	if t, ok := c.meta.View().TopicNamed(spec.name); ok {
+	if t, ok := c.deps.Meta.View().TopicNamed(spec.Name); ok {
 		return t, nil
 	}
 	if ctx.Err() != nil { // an attempt would only leave the outcome unknown
 		return nil, apierror.New(kerr.LeaderNotAvailable, "")
 	}
-	t, failure := c.create(ctx, spec)
+	t, failure := c.Create(ctx, spec)
 	switch {
 	case spec.tried == nil:
 	case failure == nil:
@@ -389,15 +413,15 @@ func (c *topicCreator) once(ctx context.Context, spec *topicSpec) (*metadata.Top
 	}
 	if failure != nil && failure.Code == kerr.TopicAlreadyExists.Code { // another broker was faster
 		var ok bool
-		if t, ok = c.meta.recentView(ctx).TopicNamed(spec.name); !ok {
+		if t, ok = c.deps.RecentView(ctx).TopicNamed(spec.Name); !ok {
 			return nil, apierror.New(kerr.LeaderNotAvailable, "")
 		}
 		failure = nil
 	}
 	if failure == nil {
-		waiting, cancel := context.WithTimeout(ctx, leadersWait)
+		waiting, cancel := context.WithTimeout(ctx, LeadersWait)
 		defer cancel()
-		c.awaitLeaders(waiting, t)
+		c.AwaitLeaders(waiting, t)
 	}
 	if failure != nil && failure.Code == kerr.NotController.Code { // the client did not ask for the controller
 		return nil, apierror.New(kerr.LeaderNotAvailable, "")
@@ -405,8 +429,8 @@ func (c *topicCreator) once(ctx context.Context, spec *topicSpec) (*metadata.Top
 	return t, failure
 }
 
-// validate returns the topic that create would make.
-func (c *topicCreator) validate(view *metadata.View, spec *topicSpec) (*metadata.Topic, *apierror.Error) {
+// Validate returns the topic that Create would make.
+func (c *Creator) Validate(view *metadata.View, spec *Spec) (*metadata.Topic, *apierror.Error) {
 	cmd, failure := c.plan(view, spec)
 	if failure != nil {
 		return nil, failure
@@ -420,4 +444,28 @@ func (c *topicCreator) validate(view *metadata.View, spec *topicSpec) (*metadata
 	}
 	release()
 	return &metadata.Topic{ID: cmd.ID, Partitions: cmd.Partitions, Configs: cmd.Configs}, nil
+}
+
+// Audit returns the topic named __audit, and creates it if there is none. Brokers below level 4
+// would compact it.
+func (c *Creator) Audit(ctx context.Context) (*metadata.Topic, *apierror.Error) {
+	if f := c.deps.CatchUp(ctx, catchUpWait); f != nil { // a broker that starts may not know all others
+		return nil, f
+	}
+	if f := apierror.FromLevel(c.deps.Meta.View().Require(metadata.SecurityLevel, "the audit"), kerr.InvalidRequest); f != nil {
+		return nil, f
+	}
+	return c.once(ctx, &Spec{Name: metadata.AuditTopic, Partitions: 1, Factor: c.deps.Configs.Static().OffsetReplicas,
+		Configs: configs.AuditTopicConfigs(), audit: true})
+}
+
+// Bootstrapping returns why topics cannot be placed yet, or nil.
+func Bootstrapping(view *metadata.View) *apierror.Error {
+	if progress, founding := view.Bootstrapping(); founding {
+		return apierror.New(kerr.LeaderNotAvailable, progress+"; topics can be created after that")
+	}
+	if view.BrokerCount() == 0 {
+		return apierror.New(kerr.LeaderNotAvailable, "the first broker is registering; topics can be created after that")
+	}
+	return nil
 }
