@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/routing"
+	"github.com/millrace/millrace/server/internal/topics"
 	"github.com/millrace/millrace/server/internal/transactions"
-	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 // FindCoordinator (key 10). Version 1 adds the coordinator type, 4 several keys in one request.
@@ -61,7 +61,7 @@ func (h *metadataHandlers) coordinatorEntry(ctx context.Context, r *request, kin
 
 // coordinatorTopic returns the internal topic that holds a key, and creates it if there is none.
 func (h *metadataHandlers) coordinatorTopic(ctx context.Context, c *client, kind int8, key string) (*metadata.Topic, *apierror.Error) {
-	name, create := txnrpc.OffsetsTopic, h.creator.Offsets
+	internal := topics.Offsets
 	switch {
 	case kind == transactionCoordinator && len(key) > transactions.MaxIDBytes:
 		return nil, apierror.New(kerr.InvalidRequest, fmt.Sprintf("the transactional id has %d bytes, and may have %d", len(key), transactions.MaxIDBytes))
@@ -70,17 +70,14 @@ func (h *metadataHandlers) coordinatorTopic(ctx context.Context, c *client, kind
 			h.logger.Info("rejected a transactional producer", "transactional_id", key, "client", c.RemoteAddr, "reason", failure.Message)
 			return nil, failure
 		}
-		name, create = txnrpc.StateTopic, h.creator.Transactions
+		internal = topics.Transactions
 	case kind != groupCoordinator:
 		return nil, apierror.New(kerr.InvalidRequest, "there are coordinators for groups and transactions only; a share group has a group coordinator")
 	case len(key) > maxCoordinatorKey:
 		return nil, apierror.New(kerr.InvalidGroupID, "the group id is too long")
 	}
-	topic, failure := create(ctx)
+	topic, failure := h.creator.EnsureOrWarn(ctx, internal)
 	if failure != nil {
-		if ctx.Err() == nil { // otherwise the client has disconnected or the broker is stopping
-			h.creator.WarnInternal(name, failure)
-		}
 		return nil, apierror.New(kerr.CoordinatorNotAvailable, failure.Message)
 	}
 	return topic, nil

@@ -93,7 +93,7 @@ func (h *topicHandlers) createTopic(ctx context.Context, want *kmsg.CreateTopics
 // specOf parses a topic of the request. Of several errors it returns the one that Kafka does. In
 // particular, an existing topic is reported as such whatever else is wrong.
 func (h *topicHandlers) specOf(view *metadata.View, want *kmsg.CreateTopicsRequestTopic) (*topics.Spec, *apierror.Error) {
-	if f := cmp.Or(topics.CheckNewName(view, want.Topic), topics.CheckReserved(want.Topic), h.creator.CheckAuditName(want.Topic)); f != nil {
+	if f := cmp.Or(topics.CheckNewName(view, want.Topic), h.creator.CheckReserved(want.Topic)); f != nil {
 		return nil, f
 	}
 	spec := &topics.Spec{Name: want.Topic, Partitions: want.NumPartitions, Factor: want.ReplicationFactor, Configs: map[string]string{}}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -108,12 +107,9 @@ func (h *topicHandlers) deleteTopic(ctx context.Context, view *metadata.View, ve
 		return apierror.New(kerr.InvalidRequest, disabled)
 	case !h.configs.Static().DeleteTopics:
 		return apierror.New(kerr.TopicDeletionDisabled, disabled)
-	case topics.HoldsTransactions(t):
-		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the state of all transactions", t.Name))
-	case t.HoldsAudit():
-		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the audit, which only its retention removes", t.Name))
-	case topics.IsInternal(t):
-		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the positions of all groups", t.Name))
+	}
+	if failure := topics.CheckDeletion(t); failure != nil {
+		return failure
 	}
 	if _, err := h.meta.Change(ctx, &metadata.DeleteTopic{ID: t.ID, LastTerm: topics.LastTerm(h.router, t)}); err != nil {
 		return apierror.FromChange(err)

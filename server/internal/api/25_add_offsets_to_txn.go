@@ -5,15 +5,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/server/internal/txnrpc"
+	"github.com/millrace/millrace/server/internal/topics"
 )
 
 // addOffsetsToTxn handles AddOffsetsToTxn (key 25). A producer sends it before it looks for the
 // group's coordinator, so it may be the first to need __consumer_offsets. Without that topic the
 // coordinator responds with a retriable code.
 func (h *transactionHandlers) addOffsetsToTxn(ctx context.Context, r *request) (kmsg.Response, error) {
-	if _, failure := h.creator.Offsets(ctx); failure != nil && ctx.Err() == nil {
-		h.creator.WarnInternal(txnrpc.OffsetsTopic, failure)
-	}
+	h.creator.EnsureOrWarn(ctx, topics.Offsets)
 	return h.coordinator.AddOffsetsToTxn(ctx, r.Body.(*kmsg.AddOffsetsToTxnRequest), r.client.connection()), nil
 }

@@ -140,8 +140,9 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	d.users = users.New(users.Config{Cluster: deps.Cluster, Switches: deps.Switches, RPCTLSOptional: deps.RPCTLSOptional,
 		Superusers: live.Static().SuperUsers(), Bootstrap: deps.BootstrapUser, Bootstrapped: d.audit.Bootstrapped, Logger: logger})
 	reading := fetch.Deps{Router: router, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining}
-	d.share = share.New(share.Deps{Deps: reading, Cluster: deps.Cluster, Groups: d.groups.coordinator, RecentView: meta.recentView, OffsetsTopic: creator.Offsets,
-		ChangeEverywhere: meta.changeEverywhere, Letters: sharepartition.DefaultLetters{Create: creator.Letters, Exposes: d.authorizer.CopyExposes}})
+	d.share = share.New(share.Deps{Deps: reading, Cluster: deps.Cluster, Groups: d.groups.coordinator, RecentView: meta.recentView,
+		OffsetsTopic: creator.Ensurer(topics.Offsets), ChangeEverywhere: meta.changeEverywhere,
+		Letters: sharepartition.DefaultLetters{Create: creator.Letters, Exposes: d.authorizer.CopyExposes}})
 	d.groups.deleted = d.share.ForgetDefaults
 	d.status = &statusReporter{router: router, configs: live, groups: d.groups.coordinator, transactions: d.transactions.coordinator,
 		share: d.share, process: deps.Process, switches: deps.Switches}

@@ -15,7 +15,6 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/apierror"
 )
 
 func growthOf(name string, count int32) *kmsg.CreatePartitionsRequest {
@@ -141,9 +140,6 @@ func TestGroupsWithoutTopicAreLogged(t *testing.T) {
 				t.Errorf("want %d warnings:\n%s", want, n.Log())
 			}
 			apitest.Elapse(10 * time.Second)
-		}
-		if n.h.topics.creator.WarnInternal(offsetsTopic, apierror.New(kerr.LeaderNotAvailable, "")); n.Logged("level=WARN") != 3 {
-			t.Errorf("another broker was faster, and that is logged as a warning: %s", n.Log())
 		}
 	})
 }

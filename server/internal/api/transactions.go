@@ -35,7 +35,7 @@ func newTransactionHandlers(d Deps, meta *metadataClient, creator *topics.Creato
 	h.coordinator = transactions.New(transactions.Config{
 		Store: store,
 		Partitions: func() int32 {
-			if t, ok := topics.TransactionsTopic(meta.View()); ok {
+			if t, ok := topics.Transactions.Find(meta.View()); ok {
 				return int32(len(t.Partitions))
 			}
 			return 0
@@ -64,7 +64,7 @@ func (h *transactionHandlers) run(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	defer h.meta.WatchMetadata(changed)()
 	for {
-		if _, ok := topics.TransactionsTopic(h.meta.View()); ok {
+		if _, ok := topics.Transactions.Find(h.meta.View()); ok {
 			break
 		}
 		select {

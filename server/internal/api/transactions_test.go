@@ -24,7 +24,7 @@ func (n *testNode) coordinateTransactions(t testing.TB) {
 			n.Cluster.MustChange(&metadata.ConfirmLevel{Node: b.Node, Incarnation: b.Incarnation, Level: metadata.TransactionsLevel})
 		}
 	}
-	_, failure := n.h.topics.creator.Create(t.Context(), &topics.Spec{Name: txnrpc.StateTopic, Assignment: [][]metadata.NodeID{{1}}})
+	_, failure := n.h.topics.creator.Create(t.Context(), &topics.Spec{Name: txnrpc.StateTopic, Internal: topics.Transactions, Assignment: [][]metadata.NodeID{{1}}})
 	if failure != nil {
 		t.Fatal(failure)
 	}
@@ -76,7 +76,7 @@ func TestTransactionsWaitForTheirLevel(t *testing.T) {
 		n.Cluster.MustChange(&metadata.ConfirmLevel{Node: 2, Incarnation: 2, Level: metadata.TransactionsLevel})
 		wantCode(t, n.findTransactionCoordinator(t, strings.Repeat("x", 1<<15)).ErrorCode, kerr.InvalidRequest)
 		wantCode(t, n.findTransactionCoordinator(t, "x").ErrorCode, nil)
-		topic, own := topics.TransactionsTopic(n.Cluster.View())
+		topic, own := topics.Transactions.Find(n.Cluster.View())
 		if !own || !topic.Internal || len(topic.Partitions) != 16 || len(topic.Partitions[0].Replicas) != 2 || topic.Configs["cleanup.policy"] != "compact" {
 			t.Fatalf("%+v", topic)
 		}

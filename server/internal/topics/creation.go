@@ -78,7 +78,7 @@ type Creator struct {
 
 	mu       sync.Mutex
 	inFlight map[string]chan struct{} // automatic creations by name, closed when done; guarded by mu
-	warned   map[string]time.Time     // when WarnInternal last logged, by topic; guarded by mu
+	warned   map[string]time.Time     // when warn last logged, by topic; guarded by mu
 }
 
 // NewCreator returns the Creator of a broker.
@@ -94,7 +94,7 @@ type Spec struct {
 	Factor     int16
 	Assignment [][]metadata.NodeID // instead of both, by partition
 	Configs    map[string]string
-	audit      bool            // the broker's own __audit
+	Internal   *Internal       // nil unless it is the broker's own
 	id         segment.TopicID // unless it is zero
 	// tried, unless nil, gets the error code of an attempt by once that has not found the topic there.
 	tried func(code int16)
@@ -115,7 +115,7 @@ func (c *Creator) plan(view *metadata.View, spec *Spec) (*metadata.CreateTopic, 
 	if failure != nil {
 		return nil, failure
 	}
-	cmd := &metadata.CreateTopic{Name: spec.Name, ID: cmp.Or(spec.id, newTopicID(spec.Name)), Configs: spec.Configs, Partitions: partitions, Internal: internalName(spec.Name) || spec.audit}
+	cmd := &metadata.CreateTopic{Name: spec.Name, ID: cmp.Or(spec.id, newTopicID(spec.Internal)), Configs: spec.Configs, Partitions: partitions, Internal: spec.Internal != nil}
 	return cmd, nil
 }
 
@@ -309,13 +309,14 @@ func (c *Creator) canElect(p metadata.Partition) bool {
 // Automatic creates a topic with the default configuration because a client named it. See
 // Spec for tried.
 func (c *Creator) Automatic(ctx context.Context, name string, tried func(code int16)) (*metadata.Topic, *apierror.Error) {
-	if name == offsetsTopic { // its number of partitions is permanent
-		return c.Offsets(ctx)
+	switch i := c.internalNamed(name); {
+	case i == nil:
+	case i.created == whenNamed:
+		return c.Ensure(ctx, i)
+	case i.created == atStart:
+		return nil, apierror.New(kerr.LeaderNotAvailable, "") // the broker is about to create it
 	}
-	if enabled, _ := c.deps.Configs.Static().Audit(); enabled && name == metadata.AuditTopic {
-		return nil, apierror.New(kerr.LeaderNotAvailable, "") // the audit is about to create it
-	}
-	if f := cmp.Or(CheckReserved(name), c.CheckAuditName(name)); f != nil { // clients do not retry this code in Metadata
+	if f := c.CheckReserved(name); f != nil { // clients do not retry this code in Metadata
 		return nil, apierror.New(kerr.InvalidTopicException, f.Message)
 	}
 	t, f := c.once(ctx, &Spec{Name: name, Partitions: -1, Factor: -1, tried: tried})
@@ -325,47 +326,12 @@ func (c *Creator) Automatic(ctx context.Context, name string, tried func(code in
 	return t, f
 }
 
-// Offsets returns __consumer_offsets, and creates it if there is none.
-func (c *Creator) Offsets(ctx context.Context) (*metadata.Topic, *apierror.Error) {
-	if t, ok := c.deps.Meta.View().TopicNamed(offsetsTopic); ok {
-		return t, nil
-	}
-	return c.once(ctx, &Spec{Name: offsetsTopic, Partitions: c.deps.Configs.Static().OffsetPartitions, Factor: c.deps.Configs.Static().OffsetReplicas,
-		Configs: coordinatorTopicConfigs()})
-}
-
 // Letters creates the default dead-letter topic of a share group.
 func (c *Creator) Letters(ctx context.Context, name, group string) (*metadata.Topic, *apierror.Error) {
-	if failure := cmp.Or(CheckReserved(name), c.CheckAuditName(name)); failure != nil {
+	if failure := c.CheckReserved(name); failure != nil {
 		return nil, failure
 	}
 	return c.once(ctx, &Spec{Name: name, id: configs.NewLetterTopicID(group), Partitions: 1, Factor: -1, Configs: rules.LetterTopicConfigs()})
-}
-
-// coordinatorTopicConfigs returns the configuration that Kafka gives its internal topics.
-func coordinatorTopicConfigs() map[string]string {
-	return map[string]string{"cleanup.policy": "compact", "compression.type": "producer", "segment.bytes": "104857600"}
-}
-
-// WarnInternal logs, at a limited rate, why an internal topic cannot be created. Most clients hide
-// the error and look for their coordinator forever.
-func (c *Creator) WarnInternal(topic string, failure *apierror.Error) {
-	if failure.Code == kerr.LeaderNotAvailable.Code {
-		return // another request is creating it, or the metadata group has no leader and logs that itself
-	}
-	now := time.Now()
-	c.mu.Lock()
-	due := now.Sub(c.warned[topic]) >= offsetsWarning
-	if due {
-		c.warned[topic] = now
-	}
-	c.mu.Unlock()
-	switch {
-	case due && topic == offsetsTopic:
-		c.deps.Logger.Warn("no consumer group can be served, since their topic cannot be created", "topic", topic, "err", failure)
-	case due:
-		c.deps.Logger.Warn("no transaction can be served, since their topic cannot be created", "topic", topic, "err", failure)
-	}
 }
 
 // once creates a topic unless it exists. If another request is creating it, once waits for that.
@@ -444,19 +410,6 @@ func (c *Creator) Validate(view *metadata.View, spec *Spec) (*metadata.Topic, *a
 	}
 	release()
 	return &metadata.Topic{ID: cmd.ID, Partitions: cmd.Partitions, Configs: cmd.Configs}, nil
-}
-
-// Audit returns the topic named __audit, and creates it if there is none. Brokers below level 4
-// would compact it.
-func (c *Creator) Audit(ctx context.Context) (*metadata.Topic, *apierror.Error) {
-	if f := c.deps.CatchUp(ctx, catchUpWait); f != nil { // a broker that starts may not know all others
-		return nil, f
-	}
-	if f := apierror.FromLevel(c.deps.Meta.View().Require(metadata.SecurityLevel, "the audit"), kerr.InvalidRequest); f != nil {
-		return nil, f
-	}
-	return c.once(ctx, &Spec{Name: metadata.AuditTopic, Partitions: 1, Factor: c.deps.Configs.Static().OffsetReplicas,
-		Configs: configs.AuditTopicConfigs(), audit: true})
 }
 
 // Bootstrapping returns why topics cannot be placed yet, or nil.

@@ -81,8 +81,8 @@ func (c *Creator) planAddition(view *metadata.View, t *metadata.Topic, want *kms
 	return cmd, c.checkElectable(cmd)
 }
 
-// checkElectable rejects partitions that could not elect a leader: they cannot be removed again, and the
-// producers of a healthy topic would wait for them.
+// checkElectable rejects partitions that could not elect a leader: they cannot be removed again,
+// and the producers of a healthy topic would wait for them.
 func (c *Creator) checkElectable(cmd *metadata.AddPartitions) *apierror.Error {
 	for i, p := range cmd.Partitions {
 		var down []metadata.NodeID

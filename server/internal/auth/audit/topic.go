@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -27,11 +29,7 @@ const (
 // blockedError is a failure that lasts until an operator acts.
 type blockedError struct{ error }
 
-var (
-	errForeign = blockedError{errors.New("a client has created a topic named " + metadata.AuditTopic + ", the name that the audit needs: " +
-		"copy what you need from it, then run: millrace topic delete " + metadata.AuditTopic)}
-	errNoLeader = errors.New(metadata.AuditTopic + " has no leader: see millrace cluster health")
-)
+var errNoLeader = errors.New(metadata.AuditTopic + " has no leader: see millrace cluster health")
 
 // Peers calls other brokers.
 type Peers interface {
@@ -41,7 +39,8 @@ type Peers interface {
 	Handle(method transport.Method, handler transport.Handler)
 }
 
-// Creator returns the topic named __audit, and creates it if there is none.
+// Creator returns the topic named __audit, and creates it if there is none. It fails with
+// TOPIC_ALREADY_EXISTS while a client's topic has the name.
 type Creator func(context.Context) (*metadata.Topic, *apierror.Error)
 
 // Topic appends records to __audit, whichever broker leads it. Records travel over the RPC port, so
@@ -79,17 +78,14 @@ func (t *Topic) Append(ctx context.Context, records [][]byte) error {
 }
 
 func (t *Topic) find(ctx context.Context) (*metadata.Topic, error) {
-	topic, exists := t.router.View().TopicNamed(metadata.AuditTopic)
-	if !exists {
-		var failure *apierror.Error
-		if topic, failure = t.create(ctx); failure != nil {
-			return nil, fmt.Errorf("%s cannot be created: %w", metadata.AuditTopic, failure)
-		}
+	topic, failure := t.create(ctx)
+	switch {
+	case failure == nil:
+		return topic, nil
+	case failure.Code == kerr.TopicAlreadyExists.Code:
+		return nil, blockedError{failure}
 	}
-	if !topic.HoldsAudit() {
-		return nil, errForeign
-	}
-	return topic, nil
+	return nil, fmt.Errorf("%s cannot be created: %w", metadata.AuditTopic, failure)
 }
 
 // appendHere appends records to the partition that this broker leads.
