@@ -51,6 +51,7 @@ func UntilEmpty() RunOption { return runOption("UntilEmpty", true, func(*runConf
 // A new queue begins with the oldest record, unless its group has share.auto.offset.reset. From
 // cluster level 6 on it has safe defaults: it reads only committed records, retries one for 17
 // minutes, and keeps dead ones in the topic dlq.GROUP. A queue that exists keeps its settings.
+// With Kafka it has Kafka's defaults, and begins after the newest record.
 //
 // When ctx ends, RunQueue handles the records that it has fetched, for at most [DrainTimeout], and
 // returns nil once they are acknowledged. With [StopAfter] or [UntilEmpty] it then returns ctx's
@@ -173,6 +174,8 @@ func (q *queue) begin(ctx context.Context, a *Admin) error {
 				return err
 			}
 			if response.ErrorCode == kerr.ShareSessionNotFound.Code { // Kafka does not know the tag
+				q.client.warner.warn("with Kafka a new queue skips the records that exist, unless its group has share.auto.offset.reset=earliest",
+					"topic", t.Topic, "group", q.config.group)
 				return nil
 			}
 			err = responseError(response.ErrorCode, response.ErrorMessage, "")

@@ -281,6 +281,9 @@ func queuePartitions(group string, response *kmsg.DescribeShareGroupOffsetsRespo
 		for _, d := range t.Partitions {
 			p := PartitionLag{Topic: t.Topic, Partition: d.Partition, Committed: d.StartOffset, Records: d.Lag,
 				Queue: unknownFigures, Err: responseError(d.ErrorCode, d.ErrorMessage, t.Topic)}
+			if d.StartOffset < 0 && p.Err == nil { // Kafka stores it with the first acknowledgment
+				p.Err = fmt.Errorf("the queue has no start offset yet in topic %q partition %d", t.Topic, d.Partition)
+			}
 			if p.Queue.Waiting = d.Lag; d.Lag < 0 { // Kafka tells only the lag
 				p.Err = cmp.Or(p.Err, convert(kerr.LeaderNotAvailable, t.Topic, d.Partition))
 			}
