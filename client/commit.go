@@ -161,9 +161,9 @@ func (s *Subscription) commit(ctx context.Context, records ...*Record) error {
 		defer func() { s.observeCommit(err) }()
 	}
 	if len(records) > 0 {
-		err = s.kgo.CommitRecords(ctx, records...)
+		err = s.kgo.CommitRecords(s.committing(ctx), records...)
 	} else {
-		err = s.kgo.CommitMarkedOffsets(ctx)
+		err = s.kgo.CommitMarkedOffsets(s.committing(ctx))
 	}
 	err = s.explainRead(convertCommit(err, "", -1))
 	s.noteCommit(err)

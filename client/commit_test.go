@@ -5,13 +5,21 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace/millrace/client"
 )
 
 // committed is the group's offset in a partition, -1 if it has none.
 func committed(t *testing.T, c *client.Client, group, topic string, partition int32) int64 {
 	t.Helper()
-	offsets, err := c.Admin().Kadm().FetchOffsets(limited(t), group)
+	var offsets kadm.OffsetResponses
+	var err error
+	waitUntil(t, "a coordinator", func() bool {
+		offsets, err = c.Admin().Kadm().FetchOffsets(limited(t), group)
+		return !kerr.IsRetriable(err)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

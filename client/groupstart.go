@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
-	"slices"
-	"sort"
+	"fmt"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -22,6 +21,8 @@ const (
 	coordinatorWait = 5 * time.Second
 	// latestOffset is the protocol's name for the end of a partition.
 	latestOffset = -1
+	// firstPartitions is the metadata of an offset that a member with From(End()) commits.
+	firstPartitions = "millrace.first.partitions=%d"
 )
 
 // groupStart is where a member with From(End()) starts in partitions without a committed offset.
@@ -32,6 +33,8 @@ type groupStart struct {
 	// no leader.
 	ends map[topicPartition]int64
 	time time.Time
+	// metadata has the text of firstPartitions by topic. It does not change after Subscribe.
+	metadata map[string]*string
 	// recreated, if set, reports whether the ends of a topic are those of a deleted one.
 	recreated func(topic string) bool
 }
@@ -61,17 +64,18 @@ func listGroupStart(ctx context.Context, adm *kadm.Client, topics kadm.TopicDeta
 func (g *groupStart) resume(ctx context.Context, adm *kadm.Client, group string, automatic bool) {
 	ctx, cancel := context.WithTimeout(ctx, coordinatorWait)
 	defer cancel()
-	committed, err := adm.FetchOffsets(ctx, group)
-	if err != nil && !errors.Is(Typed(err), ErrUnknownGroup) || committed.Error() != nil {
+	committed, err := retry(ctx, func(ctx context.Context) (kadm.OffsetResponses, error) {
+		committed, err := adm.FetchOffsets(ctx, group)
+		return committed, Typed(cmp.Or(err, committed.Error()))
+	})
+	if err != nil && !errors.Is(err, ErrUnknownGroup) {
 		return
 	}
-	for topic, offsets := range committed {
-		g.rewindAdded(ctx, adm, topic, offsets, automatic)
-	}
+	g.rewindAdded(committed)
 	var missing kadm.Offsets
 	for tp, end := range g.ends {
 		if o, ok := committed.Lookup(tp.topic, tp.partition); end >= 0 && (!ok || o.At < 0) {
-			missing.AddOffset(tp.topic, tp.partition, end, -1)
+			missing.Add(kadm.Offset{Topic: tp.topic, Partition: tp.partition, At: end, LeaderEpoch: -1, Metadata: *g.metadata[tp.topic]})
 		}
 	}
 	if automatic && len(missing) > 0 {
@@ -80,45 +84,62 @@ func (g *groupStart) resume(ctx context.Context, adm *kadm.Client, group string,
 }
 
 // rewindAdded has the partitions that were added since the group's first start read from offset 0.
-// The cluster does not say which those are. They follow the last committed one, and their records
-// are newer than all that the group has passed in some other. With automatic commits, a hole among
-// the commits shows a group that did not start with From(End()).
-func (g *groupStart) rewindAdded(ctx context.Context, adm *kadm.Client, topic string, committed map[int32]kadm.OffsetResponse, automatic bool) {
-	var count, next int32
-	for p, o := range committed {
-		if o.At >= 0 {
-			count, next = count+1, max(next, p+1)
+// The cluster does not say which those are, so members store the number of partitions of that time
+// with each commit. Where no commit has it, the partitions that exist now count as the first ones.
+func (g *groupStart) rewindAdded(committed kadm.OffsetResponses) {
+	first := map[string]int32{}
+	for tp := range g.ends {
+		first[tp.topic]++
+	}
+	committed.Each(func(o kadm.OffsetResponse) {
+		var count int32
+		if _, err := fmt.Sscanf(o.Metadata, firstPartitions, &count); err == nil && count > 0 {
+			first[o.Topic] = min(first[o.Topic], count)
+		}
+	})
+	g.metadata = map[string]*string{}
+	for tp := range g.ends {
+		if tp.partition >= first[tp.topic] {
+			g.ends[tp] = 0
+		} else if tp.partition == 0 {
+			g.metadata[tp.topic] = new(fmt.Sprintf(firstPartitions, first[tp.topic]))
 		}
 	}
-	var last []int32
-	for tp, end := range g.ends {
-		if tp.topic == topic && tp.partition >= next && end != 0 {
-			last = append(last, tp.partition)
-		}
+}
+
+// metadataOf returns what a member commits beside a topic's offsets, or nil. g may be nil.
+func (g *groupStart) metadataOf(topic string) *string {
+	if g == nil {
+		return nil
 	}
-	if count == 0 || last == nil || automatic && count != next {
-		return
-	}
-	oldest, _ := adm.ListOffsetsAfterMilli(ctx, 0, topic)
-	begun := func(p int32) int64 {
-		if l, ok := oldest.Lookup(topic, p); ok && l.Err == nil {
-			return max(l.Timestamp, 0)
-		}
-		return math.MaxInt64 // in doubt the member reads records rather than skip them
-	}
-	slices.SortFunc(last, func(a, b int32) int { return cmp.Compare(begun(a), begun(b)) })
-	old := sort.Search(len(last), func(i int) bool {
-		since, err := adm.ListOffsetsAfterMilli(ctx, begun(last[i]), topic)
-		for p, o := range committed {
-			if l := since[topic][p]; o.At >= 0 && (l.Err != nil || l.Offset >= o.At) {
-				return true
+	return g.metadata[topic]
+}
+
+// committing returns a context under which franz-go's commits have the metadata of the group's start.
+func (s *Subscription) committing(ctx context.Context) context.Context {
+	hook := kgo.PreCommitFnContext(context.Background(), func(request *kmsg.OffsetCommitRequest) error {
+		for _, t := range request.Topics {
+			for i, p := range t.Partitions {
+				t.Partitions[i].Metadata = cmp.Or(s.start.metadataOf(t.Topic), p.Metadata)
 			}
 		}
-		return err != nil
+		return nil
 	})
-	for _, p := range last[old:] {
-		g.ends[topicPartition{topic, p}] = 0
+	return withDefaults{ctx, hook}
+}
+
+// withDefaults has the values of a second context where the first has none. franz-go calls only one
+// hook before a commit, and a program's own must keep working.
+type withDefaults struct {
+	context.Context
+	defaults context.Context
+}
+
+func (c withDefaults) Value(key any) any {
+	if value := c.Context.Value(key); value != nil {
+		return value
 	}
+	return c.defaults.Value(key)
 }
 
 // apply replaces "the end" in the offsets of newly assigned partitions, and returns the offsets

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
 )
@@ -145,8 +147,9 @@ func TestPartitionAddedWhileTheGroupWasDown(t *testing.T) {
 	}
 }
 
-// The group has committed only what it read, so partition 1 lacks an offset although it is old.
-func TestOnlyNewerPartitionsCountAsAdded(t *testing.T) {
+// The group has committed only what it read, so the other partitions lack an offset although
+// they are old.
+func TestUncommittedPartitionsDoNotCountAsAdded(t *testing.T) {
 	t.Parallel()
 	c := open(t, client.WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner())))
 	topic := newTopic(t, c, 4)
@@ -161,8 +164,69 @@ func TestOnlyNewerPartitionsCountAsAdded(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, commits := range []client.SubscribeOption{client.CommitManually(), nil} {
-		if got := readAll(t, c, topic, client.Group(topic), client.From(client.End()), commits); !slices.Equal(got, []string{"1m0s"}) {
+		if got := readAll(t, c, topic, client.Group(topic), client.From(client.End()), commits); len(got) > 0 {
 			t.Errorf("case %d read %q", i, got)
 		}
+	}
+}
+
+func TestEachKindOfCommitKeepsTheFirstPartitions(t *testing.T) {
+	t.Parallel()
+	manual := client.WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	for _, kind := range []string{"automatic", "manual", "transactional"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			c := open(t, manual, quickGroups)
+			topic := newTopic(t, c, 1)
+			topics, group, from := client.Topics(topic), client.Group(topic), client.From(client.End())
+			awaitCommit := func(offset int64) {
+				waitUntil(t, "the commit", func() bool { return committed(t, c, topic, topic, 0) == offset })
+			}
+			var stop func() error
+			if kind == "manual" {
+				sub := subscribe(t, c, topics, group, from, client.CommitManually())
+				produceValue(t, c, topic, 0, "first")
+				commitFirst(limited(t), t, sub)
+				stop = sub.Close
+			} else {
+				options := []client.RunOption{topics, group, from, client.CommitEvery(100 * time.Millisecond)}
+				if kind == "transactional" {
+					options = append(options, client.ExactlyOnce())
+				}
+				stop = start(t, c, func(context.Context, *client.Record) error { return nil }, options...)
+				awaitCommit(0)
+				produceValue(t, c, topic, 0, "first")
+			}
+			awaitCommit(1)
+			backdated := &client.Record{Topic: topic, Partition: 1, Value: []byte("added"), Timestamp: time.Now().Add(-time.Hour)}
+			if err := errors.Join(stop(), c.Admin().Grow(limited(t), topic, 2), open(t, manual).Produce(limited(t), backdated)); err != nil {
+				t.Fatal(err)
+			}
+			if got := readAll(t, c, topic, group, from); !slices.Equal(got, []string{"added"}) {
+				t.Errorf("read %q", got)
+			}
+		})
+	}
+}
+
+func commitFirst(ctx context.Context, t *testing.T, sub *client.Subscription) {
+	t.Helper()
+	for r, err := range sub.Records(ctx) {
+		if err = errors.Join(err, sub.Commit(ctx, r)); err != nil {
+			t.Fatal(err)
+		}
+		break
+	}
+}
+
+func TestProgramKeepsItsCommitHook(t *testing.T) {
+	t.Parallel()
+	c := open(t)
+	topic, called := newTopic(t, c, 1), false
+	sub := subscribe(t, c, client.Topics(topic), client.Group(topic), client.From(client.End()), client.CommitManually())
+	produceValue(t, c, topic, 0, "first")
+	commitFirst(kgo.PreCommitFnContext(limited(t), func(*kmsg.OffsetCommitRequest) error { called = true; return nil }), t, sub)
+	if !called {
+		t.Error("the hook was not called")
 	}
 }

@@ -49,7 +49,7 @@ func (c *Client) subscribe(ctx context.Context, cfg subscribeConfig, t tracker, 
 		c.warner.warn(mistake, "topics", cfg.topics, "group", cfg.group)
 	}
 	s := newSubscription(c, cfg, t)
-	opts := append(append(c.config.base(), kgo.WithContext(s.life)), defaults...)
+	opts := append(append(c.config.base(), kgo.WithContext(s.committing(s.life))), defaults...)
 	if cfg.committed {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}

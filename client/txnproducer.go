@@ -383,7 +383,9 @@ func (tx *transaction) commitOffsets(ctx context.Context, s *Subscription, reque
 	for topic, partitions := range offsets {
 		t := kmsg.TxnOffsetCommitRequestTopic{Topic: topic}
 		for partition, at := range partitions {
-			t.Partitions = append(t.Partitions, kmsg.TxnOffsetCommitRequestTopicPartition{Partition: partition, Offset: at.Offset, LeaderEpoch: at.Epoch})
+			t.Partitions = append(t.Partitions, kmsg.TxnOffsetCommitRequestTopicPartition{
+				Partition: partition, Offset: at.Offset, LeaderEpoch: at.Epoch, Metadata: s.start.metadataOf(topic),
+			})
 		}
 		request.Topics = append(request.Topics, t)
 	}
