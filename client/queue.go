@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client/internal/share"
-	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // Concurrency runs the handler of [Client.RunQueue] on up to this many records at once; default 1.
@@ -277,7 +277,7 @@ func (q *queue) warn(message string, err error) {
 const kafkaDeliveryLimit = 5
 
 // deliver makes one attempt at a record. The protocol has no room for the error, so it is logged.
-func (q *queue) deliver(ctx context.Context, record *Record, delivery int, policy protocol.QueuePolicy) kgo.AckStatus {
+func (q *queue) deliver(ctx context.Context, record *Record, delivery int, policy tags.QueuePolicy) kgo.AckStatus {
 	read := *record // the handler may set its fields
 	cutShort := func() bool { return ctx.Err() != nil || q.client.isClosed() }
 	warnDead := func(message string, err error) {

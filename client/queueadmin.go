@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -330,7 +331,7 @@ func (a *Admin) seekQueue(ctx context.Context, plan SeekPlan) error {
 		return err
 	}
 	request := kmsg.AlterShareGroupOffsetsRequest{GroupID: plan.Group}
-	request.UnknownTags.Set(protocol.OwnQueueTag, []byte{1})
+	request.UnknownTags.Set(tags.OwnQueue, []byte{1})
 	for i, m := range plan.Moves {
 		if i == 0 || m.Topic != plan.Moves[i-1].Topic {
 			request.Topics = append(request.Topics, kmsg.AlterShareGroupOffsetsRequestTopic{Topic: m.Topic})

@@ -9,7 +9,6 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/server/internal/api"
 	"github.com/millrace/millrace/server/internal/auth/certs"
 )
 
@@ -79,17 +78,17 @@ func (b *Broker) guardRPCCertificate() {
 }
 
 // security returns the broker's part of "millrace security status".
-func (b *Broker) security() api.Security {
-	s := api.Security{RPC: b.host.Links(), Audit: b.api.Audit() != nil, AuditProblem: b.api.Audit().Stats().Problem}
+func (b *Broker) security() tags.Security {
+	s := tags.Security{RPC: rpcSecurity(b.host.Links()), Audit: b.api.Audit() != nil, AuditProblem: b.api.Audit().Stats().Problem}
 	for _, l := range b.listeners.all {
-		s.Listeners = append(s.Listeners, api.SecurityListener{Name: l.config.Name, Protocol: string(l.config.Protocol), Address: l.bound,
+		s.Listeners = append(s.Listeners, tags.SecurityListener{Name: l.config.Name, Protocol: string(l.config.Protocol), Address: l.bound,
 			Login: identifiesClients(l.config), Connections: l.Connections()})
 	}
 	return s
 }
 
 // linkWarnings returns what "cluster health" and "doctor" say about TLS between brokers.
-func linkWarnings(report replication.LinkReport) (all []tags.Warning) {
+func linkWarnings(report tags.RPCSecurity) (all []tags.Warning) {
 	const name, see = "rpc_tls", "see all links: millrace security status"
 	if report.Mode == replication.TLSOptional.String() {
 		all = append(all, tags.Warning{Name: name, Message: "TLS between brokers is optional, so anybody who reaches the RPC port can join as a broker",
@@ -104,4 +103,13 @@ func linkWarnings(report replication.LinkReport) (all []tags.Warning) {
 		}
 	}
 	return all
+}
+
+// rpcSecurity converts the report that brokers exchange into the one that clients get.
+func rpcSecurity(r replication.LinkReport) tags.RPCSecurity {
+	links := make([]tags.Link, len(r.Links))
+	for i, l := range r.Links {
+		links[i] = tags.Link{Node: int32(l.Node), Protocol: l.Protocol, Problem: l.Problem}
+	}
+	return tags.RPCSecurity{Mode: r.Mode, Problem: r.Problem, Links: links, TLS: r.TLS, Plaintext: r.Plaintext}
 }

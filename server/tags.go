@@ -22,13 +22,13 @@ const UsageTag = tags.Usage
 // [RecoverReport] in the same field.
 const (
 	// RecoverElection is the election type.
-	RecoverElection = api.RecoverElection
+	RecoverElection = tags.RecoverElection
 	// RecoverTag is the number of the tagged field, far above any of Kafka's.
 	RecoverTag = tags.Recover
 )
 
 // RecoverRequest holds the operator's decisions about a recovery.
-type RecoverRequest = api.RecoverRequest
+type RecoverRequest = tags.RecoverRequest
 
 // RecoverReport is the state of a partition that is to be recovered.
 type RecoverReport = api.RecoverReport

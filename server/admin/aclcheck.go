@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -127,7 +128,7 @@ func (s *Service) SuggestACLs(ctx context.Context) (ACLSuggestions, error) {
 	}
 	for i, m := range missing {
 		if ofTemporaryID(m) { // its producer stops at a denied Describe, but needs Write next
-			missing[i].Name, missing[i].Operation = tags.TemporaryIDPrefix, acl.Write
+			missing[i].Name, missing[i].Operation = protocol.TemporaryIDPrefix, acl.Write
 		}
 	}
 	for _, m := range acl.Reduce(missing) {
@@ -146,5 +147,5 @@ func (s *Service) SuggestACLs(ctx context.Context) (ACLSuggestions, error) {
 // What an ACL denies keeps its name: that ACL need not cover the whole prefix.
 func ofTemporaryID(m acl.Missing) bool {
 	return m.Type == kmsg.ACLResourceTypeTransactionalId && m.DeniedBy == (metadata.ACL{}) &&
-		strings.HasPrefix(m.Name, tags.TemporaryIDPrefix)
+		strings.HasPrefix(m.Name, protocol.TemporaryIDPrefix)
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/ops"
 )
 
 const (
@@ -15,61 +17,22 @@ const (
 	probeTimeout = 2 * time.Second
 	// pollInterval is the pause between two checks of something that takes a moment.
 	pollInterval = 100 * time.Millisecond
-	// abandonAfter is how long franz-go gets, once the context has ended, to return its last error,
-	// which says more than the context's.
-	abandonAfter = 100 * time.Millisecond
 )
 
 // Transport sends Kafka requests for a [Service]. It chooses the version of a request, and returns
-// when the context ends. It must be safe for concurrent use.
-type Transport interface {
-	// Request sends a request to any broker, or to the controller if it is a [kmsg.AdminRequest].
-	// It waits for a controller, and retries at another broker as needed. It also returns the ID of
-	// the broker that responded.
-	Request(ctx context.Context, request kmsg.Request) (response kmsg.Response, broker int32, err error)
-	// RequestBroker sends a request to one broker, once.
-	RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error)
-}
+// when the context ends. It must be safe for concurrent use. Its methods are:
+//
+//	Request(ctx context.Context, request kmsg.Request) (response kmsg.Response, broker int32, err error)
+//	RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error)
+//
+// Request sends to any broker, or to the controller if it gets a [kmsg.AdminRequest], retries as
+// needed, and also returns which broker responded. RequestBroker sends to one broker, once.
+type Transport = ops.Transport
 
 // KgoTransport returns a Transport that uses a franz-go client, such as the one that the Kgo method
 // of a Millrace client returns. That one passes over a frozen broker after a second, where a plain
 // franz-go client waits for ten. The caller closes the client.
-func KgoTransport(client *kgo.Client) Transport { return kgoTransport{client} }
-
-type kgoTransport struct{ client *kgo.Client }
-
-// Request implements [Transport]. The Service passes no request that franz-go would split.
-func (t kgoTransport) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, int32, error) {
-	shard := await(ctx, func() kgo.ResponseShard { return t.client.RequestSharded(ctx, request)[0] })
-	return shard.Resp, shard.Meta.NodeID, shard.Err
-}
-
-// RequestBroker implements [Transport].
-func (t kgoTransport) RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error) {
-	shard := await(ctx, func() (shard kgo.ResponseShard) {
-		shard.Resp, shard.Err = t.client.Broker(int(broker)).Request(ctx, request)
-		return shard
-	})
-	return shard.Resp, shard.Err
-}
-
-// await returns the result of send, or ctx's error soon after ctx ends. franz-go ignores the
-// context while it sets up a connection to a broker that accepts and does not respond.
-func await(ctx context.Context, send func() kgo.ResponseShard) kgo.ResponseShard {
-	done := make(chan kgo.ResponseShard, 1)
-	go func() { done <- send() }()
-	select {
-	case shard := <-done:
-		return shard
-	case <-ctx.Done():
-	}
-	select {
-	case shard := <-done:
-		return shard
-	case <-time.After(abandonAfter):
-		return kgo.ResponseShard{Err: ctx.Err()}
-	}
-}
+func KgoTransport(client *kgo.Client) Transport { return ops.KgoTransport(client) }
 
 // Service operates one cluster. It is safe for concurrent use and needs no closing.
 type Service struct{ transport Transport }

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 const (
@@ -34,7 +34,7 @@ func (w *worker) keepMembership() {
 	var epoch int32
 	for w.life.Err() == nil {
 		request := &kmsg.ShareGroupHeartbeatRequest{GroupID: w.Group, MemberID: w.id, MemberEpoch: epoch}
-		if request.UnknownTags.Set(protocol.OwnQueueTag, []byte{1}); epoch == 0 {
+		if request.UnknownTags.Set(tags.OwnQueue, []byte{1}); epoch == 0 {
 			request.SubscribedTopicNames = w.Topics
 		}
 		response, err := request.RequestWith(w.life, w.Client)
@@ -58,10 +58,10 @@ func (w *worker) keepMembership() {
 	}
 }
 
-func policyOf(response *kmsg.ShareGroupHeartbeatResponse) *protocol.QueuePolicy {
-	var policy protocol.QueuePolicy
+func policyOf(response *kmsg.ShareGroupHeartbeatResponse) *tags.QueuePolicy {
+	var policy tags.QueuePolicy
 	response.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == protocol.OwnQueueTag {
+		if tag == tags.OwnQueue {
 			_ = json.Unmarshal(value, &policy) // the worker can do without
 		}
 	})

@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 const (
@@ -57,7 +57,7 @@ type Config struct {
 	MaxBytes     int64 // of the records that wait for a handler
 	DrainTimeout time.Duration
 
-	Handle func(ctx context.Context, r *kgo.Record, delivery int, policy protocol.QueuePolicy) kgo.AckStatus
+	Handle func(ctx context.Context, r *kgo.Record, delivery int, policy tags.QueuePolicy) kgo.AckStatus
 	// Describe looks up the topics.
 	Describe func(context.Context) (kadm.TopicDetails, error)
 	// Empty, unless nil, is asked when the worker has nothing to do. True ends it. With inFlight set, records
@@ -105,7 +105,7 @@ type worker struct {
 	topics   map[[16]byte]kadm.TopicDetail
 	assigned []partition
 	sessions []*session
-	policy   *protocol.QueuePolicy // nil before the first heartbeat; zero if the brokers tell none
+	policy   *tags.QueuePolicy // nil before the first heartbeat; zero if the brokers tell none
 
 	waiting      []*lock
 	waitingBytes int64

@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 func TestRecordsBehindASlowHandlerAreLeftToOthers(t *testing.T) {
-	w := worker{policy: &protocol.QueuePolicy{}}
+	w := worker{policy: &tags.QueuePolicy{}}
 	s, long := newSession(1), time.Now().Add(-maxQueued)
 	for i, l := range []*lock{{delivery: 2, fetched: long}, {delivery: 1, fetched: long}, {delivery: 1, fetched: time.Now().Add(time.Hour)}} {
 		l.offset, l.session, l.record = int64(i), s, &kgo.Record{}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/cmd/internal/printable"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 const (
@@ -87,7 +88,7 @@ func (s *survey) checkBrokers(ownVersion string) (checks []Check) {
 }
 
 // checkWarnings passes on a broker's own warnings, and says so if none is about its certificates.
-func checkWarnings(node int32, s *brokerStatus) (checks []Check) {
+func checkWarnings(node int32, s *tags.BrokerStatus) (checks []Check) {
 	const expiry = "certificates"
 	for _, w := range s.Warnings {
 		if strings.HasPrefix(w.Name, "limit_") {
@@ -99,14 +100,14 @@ func checkWarnings(node int32, s *brokerStatus) (checks []Check) {
 		}
 		checks = append(checks, newCheck(areaHealth, w.Name).of(node).is(status, "broker %d: %s", node, w.Message).hint("%s", w.Hint))
 	}
-	if !s.CertificatesExpire.IsZero() && !slices.ContainsFunc(s.Warnings, func(w warning) bool { return w.Name == expiry }) {
+	if !s.CertificatesExpire.IsZero() && !slices.ContainsFunc(s.Warnings, func(w tags.Warning) bool { return w.Name == expiry }) {
 		checks = append(checks, newCheck(areaHealth, expiry).of(node).
 			is(OK, "the certificates of broker %d are valid until %s", node, s.CertificatesExpire.Format(time.DateOnly)))
 	}
 	return checks
 }
 
-func checkFileLimit(node int32, s *brokerStatus) Check {
+func checkFileLimit(node int32, s *tags.BrokerStatus) Check {
 	c := newCheck(areaLimits, "open_files").of(node)
 	switch {
 	case s.FileLimit <= 0:
@@ -120,7 +121,7 @@ func checkFileLimit(node int32, s *brokerStatus) Check {
 	return c.is(OK, "broker %d may open %d files", node, s.FileLimit)
 }
 
-func checkMemory(node int32, s *brokerStatus) Check {
+func checkMemory(node int32, s *tags.BrokerStatus) Check {
 	c, m, size := newCheck(areaLimits, "memory").of(node), s.Memory, printable.Size
 	budgets := fmt.Sprintf("%s for requests, %s for HTTP, %s of cache", size(m.Requests), size(m.HTTP), size(m.Cache))
 	switch {
@@ -153,7 +154,7 @@ func checkOwnFileLimit(limit int64) Check {
 func checkLimits(members []member) (checks []Check) {
 	type use struct {
 		node int32
-		limit
+		tags.Limit
 	}
 	var kinds []string
 	uses := map[string][]use{}
@@ -171,7 +172,7 @@ func checkLimits(members []member) (checks []Check) {
 		c := newCheck(areaLimits, strings.ReplaceAll(kind, " ", "_")).of(u.node)
 		text := fmt.Sprintf("%s: %d of %d", kind, u.Used, u.Max)
 		hint := cmp.Or(u.Hint, fmt.Sprintf("have the clients use fewer %s, or raise %s", kind, u.Key))
-		if u.Key == fileLimitKey {
+		if u.Key == tags.FileLimitKey {
 			hint = "close the connections that are not needed, or raise the broker's limit of open files"
 		}
 		switch {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/cmd/internal/credentials"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server"
 )
 
@@ -107,7 +108,7 @@ func TestBrokerSendsEveryFieldThatIsRead(t *testing.T) {
 	expectWithin(t, "status", read, sent)
 
 	// No setting bounds the connections here, so the limit of open files does.
-	if l := p.status.Limits[len(p.status.Limits)-1]; p.status.FileLimit != ownFileLimit() || l.Max < p.status.FileLimit && l.Key != fileLimitKey {
+	if l := p.status.Limits[len(p.status.Limits)-1]; p.status.FileLimit != ownFileLimit() || l.Max < p.status.FileLimit && l.Key != tags.FileLimitKey {
 		t.Errorf("with %d files the broker sent %s", ownFileLimit(), p.statusText)
 	}
 }

@@ -3,11 +3,13 @@ package doctor
 import (
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 func TestUpgradeThatIsNotFinalized(t *testing.T) {
 	at := func(level, highest int) member {
-		return member{probe: &probe{status: &brokerStatus{Level: level, MaxLevel: highest}}}
+		return member{probe: &probe{status: &tags.BrokerStatus{Level: level, MaxLevel: highest}}}
 	}
 	checks := checkLevel([]member{at(1, 1), at(1, 2)})
 	if len(checks) != 1 || checks[0].Status != Warning || !strings.Contains(checks[0].Hint, "millrace cluster upgrade status") {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/cmd/internal/credentials"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server"
 )
 
@@ -39,9 +40,9 @@ type probe struct {
 	cluster    string
 	node       int32
 	advertised []endpoint
-	status     *brokerStatus   // nil from Kafka and from Millrace 0.1.0
-	statusText json.RawMessage // the status as it was sent
-	statusErr  error           // the request for the status failed
+	status     *tags.BrokerStatus // nil from Kafka and from Millrace 0.1.0
+	statusText json.RawMessage    // the status as it was sent
+	statusErr  error              // the request for the status failed
 	clock      *clock
 	volumes    []volume
 	volumesErr error
@@ -157,14 +158,14 @@ func tagged(tags *kmsg.Tags, wanted uint32) (content []byte) {
 
 // askStatus also learns of the brokers that are down, which Metadata leaves out.
 func (p *probe) askStatus(ctx context.Context, broker *kgo.Broker) error {
-	d, content, err := describe(ctx, broker, statusTag)
+	d, content, err := describe(ctx, broker, tags.Status)
 	if err != nil {
 		return err
 	}
 	for _, b := range d.Brokers {
 		p.advertised = append(p.advertised, newEndpoint(b.NodeID, b.Host, b.Port))
 	}
-	var status brokerStatus
+	var status tags.BrokerStatus
 	if json.Unmarshal(content, &status) == nil { // another product may mean something else by the tag
 		p.status, p.statusText, p.node = &status, content, status.Node
 	}
@@ -202,7 +203,7 @@ func (p *probe) askIdentity(ctx context.Context, broker *kgo.Broker) {
 func (p *probe) readClock(ctx context.Context, broker *kgo.Broker) {
 	for range clockSamples {
 		sent := time.Now()
-		_, content, err := describe(ctx, broker, clockTag)
+		_, content, err := describe(ctx, broker, tags.Clock)
 		margin := time.Since(sent) / 2
 		theirs, unreadable := time.Parse(time.RFC3339Nano, string(content))
 		if errors.Join(err, unreadable) != nil {

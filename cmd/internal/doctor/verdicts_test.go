@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // world is what answers at each address. No test here opens a connection.
@@ -20,10 +22,10 @@ func threeBrokers() world {
 		remote := fmt.Sprintf("192.0.2.%d:9092", node)
 		p := &probe{cluster: "c", node: node, local: addrPort("192.0.2.99:5000"), remote: addrPort(remote),
 			clock: &clock{margin: time.Millisecond}, volumes: []volume{{total: 100e9, free: 50e9}},
-			status: &brokerStatus{Node: node, Version: "v1", Memory: memory{Requests: 256 << 20}, FileLimit: 65536, Local: remote, Remote: "192.0.2.99:5000"}}
+			status: &tags.BrokerStatus{Node: node, Version: "v1", Memory: tags.Memory{Requests: 256 << 20}, FileLimit: 65536, Local: remote, Remote: "192.0.2.99:5000"}}
 		for other := int32(1); other <= 3; other++ {
 			p.advertised = append(p.advertised, endpoint{other, fmt.Sprintf("b%d:9092", other)})
-			p.status.Brokers = append(p.status.Brokers, peer{Node: other, Version: "v1", RPC: fmt.Sprintf("b%d:33145", other), Reached: true})
+			p.status.Brokers = append(p.status.Brokers, tags.Peer{Node: other, Version: "v1", RPC: fmt.Sprintf("b%d:33145", other), Reached: true})
 		}
 		w[fmt.Sprintf("b%d:9092", node)] = p
 	}
@@ -111,8 +113,8 @@ func TestBrokerVerdicts(t *testing.T) {
 		"few files":     {func(w world) { w.broker(2).status.FileLimit = 1024 }, []string{"warning: broker 2 may open only 1024 files"}},
 		"many replicas": {func(w world) { s := w.broker(2).status; s.FileLimit, s.OpenSegments, s.Replicas = 8192, 1024, 3000 }, []string{"1024 of its 3000 replicas"}},
 		"the fullest broker": {func(w world) {
-			w.broker(1).status.Limits = []limit{{Key: "max.connections", Of: "connections", Used: 500, Max: 1000}}
-			w.broker(3).status.Limits = []limit{{Key: fileLimitKey, Of: "connections", Used: 400, Max: 448}}
+			w.broker(1).status.Limits = []tags.Limit{{Key: "max.connections", Of: "connections", Used: 500, Max: 1000}}
+			w.broker(3).status.Limits = []tags.Limit{{Key: tags.FileLimitKey, Of: "connections", Used: 400, Max: 448}}
 		}, []string{"warning: connections: 400 of 448 on broker 3", "limit of open files", "!500"}},
 		"low disk":  {func(w world) { w.broker(2).volumes[0].free = 9e9 }, []string{"warning: broker 2 has 9.0 GB of 100.0 GB free"}},
 		"hung disk": {func(w world) { w.broker(2).status.HungDisks = []string{"/data"} }, []string{"failure: broker 2: a write to /data"}},
@@ -136,7 +138,7 @@ func TestHTTPAddressLeadsOnlyToTheBroker(t *testing.T) {
 		{"tunnel", own, ownBroker, "127.0.0.1:6000", ownBroker, "127.0.0.1:9644", ""},
 		{"none", own, ownBroker, own, ownBroker, "", ""},
 	} {
-		p := probe{local: addrPort(c.from), remote: addrPort(c.to), status: &brokerStatus{Remote: c.seenFrom, Local: c.seenTo, HTTP: c.listens}}
+		p := probe{local: addrPort(c.from), remote: addrPort(c.to), status: &tags.BrokerStatus{Remote: c.seenFrom, Local: c.seenTo, HTTP: c.listens}}
 		if got, whyNot := p.httpAddress(); got != c.want || (got == "") == (whyNot == "") {
 			t.Errorf("%s: got %q, %q; want %q", c.name, got, whyNot, c.want)
 		}

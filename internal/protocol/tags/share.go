@@ -50,3 +50,15 @@ func (f *QueueFigures) Add(other QueueFigures) {
 		f.Problem = other.Problem
 	}
 }
+
+// OwnQueue in a ShareGroupHeartbeat or AlterShareGroupOffsets request gives the safe defaults
+// to a group that the request creates. In a heartbeat's response it holds a QueuePolicy as JSON.
+const OwnQueue uint32 = 10_000
+
+// QueuePolicy tells a worker, which may not read its group's configuration, what a failure does.
+type QueuePolicy struct {
+	DeliveryLimit int  `json:"delivery_limit"`
+	DeadLetters   bool `json:"dead_letters"`
+	// DefaultBackoff says that failed records are delayed although nobody has set a backoff.
+	DefaultBackoff bool `json:"default_backoff"`
+}

@@ -1,8 +1,78 @@
 package tags
 
-// Status in a DescribeCluster request asks for the broker's status. The response has it in the same
-// field, as JSON.
-const Status uint32 = 10_000
+import "time"
+
+const (
+	// Status in a DescribeCluster request asks for a BrokerStatus. The response has it in the same
+	// field, as JSON.
+	Status uint32 = 10_000
+	// Clock asks in the same way for the wall clock, as RFC 3339 text. It has a tag of its own so
+	// that the time to gather a status does not count as round trip.
+	Clock uint32 = 10_001
+)
+
+// BrokerStatus is one broker's view of itself and of its cluster.
+type BrokerStatus struct {
+	Node     int32     `json:"node"`
+	Version  string    `json:"version"`
+	Go       string    `json:"go"`
+	Platform string    `json:"platform"`
+	CPUs     int       `json:"cpus"`
+	Started  time.Time `json:"started"`
+
+	// Level is the cluster level in force, TargetLevel the one that was last set, and MaxLevel the
+	// highest that this broker supports.
+	Level       int `json:"level"`
+	TargetLevel int `json:"target_level"`
+	MaxLevel    int `json:"max_level"`
+
+	RPCListen string `json:"rpc_listen"` // the address at which it listens for brokers
+
+	HTTP  string `json:"http"` // the address to listen on; empty for none
+	HTTPS bool   `json:"https"`
+	// Local and Remote are the ends of the asking connection as the broker sees them. They tell
+	// the client whether addresses are translated on the way.
+	Local  string `json:"local"`
+	Remote string `json:"remote"`
+
+	Memory       Memory   `json:"memory"`
+	FileLimit    int64    `json:"file_limit"`    // 0 if it is not known
+	OpenSegments int      `json:"open_segments"` // replicas that it can write without reopening files
+	Replicas     int      `json:"replicas"`
+	Limits       []Limit  `json:"limits"`
+	HungDisks    []string `json:"hung_disks"` // directories in which a write does not return
+	Brokers      []Peer   `json:"brokers"`    // all registered ones, this one included
+
+	Security *Security `json:"security"` // nil from a version without security
+	Warnings []Warning `json:"warnings,omitempty"`
+	// CertificatesExpire is when the first certificate or CA in force expires.
+	CertificatesExpire time.Time `json:"certificates_expire,omitzero"`
+}
+
+// Memory is the broker's memory and its largest budgets, in bytes. Brokers up to 0.2.0 omit it.
+type Memory struct {
+	Limit    int64 `json:"limit"` // 0 for none
+	Minimum  int64 `json:"minimum"`
+	Requests int64 `json:"requests"`
+	HTTP     int64 `json:"http"`
+	Cache    int64 `json:"cache"`
+	Replicas int64 `json:"replicas"` // an estimate of what they take
+}
+
+// FileLimitKey is the Key of the connections that the limit of open files allows.
+const FileLimitKey = "ulimit -n"
+
+// Peer is a registered broker.
+type Peer struct {
+	Node    int32  `json:"node"`
+	Version string `json:"version"` // with which it last registered
+	RPC     string `json:"rpc"`
+	Reached bool   `json:"reached"` // by the broker that was asked
+	// MaxLevel is the highest level of that version. Confirmed is false while the target level
+	// waits for the broker.
+	MaxLevel  int  `json:"max_level"`
+	Confirmed bool `json:"confirmed"`
+}
 
 // Warning is an entry of "warnings" in a broker's status: something that an operator should correct.
 type Warning struct {

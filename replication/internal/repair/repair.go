@@ -38,6 +38,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/replica"
@@ -127,14 +128,7 @@ type Stats struct {
 type counters struct{ found, corrupt, fetched, replaced, scrubbed atomic.Int64 }
 
 // Unrepaired is a corrupt replica that could not be repaired at once.
-type Unrepaired struct {
-	// Topic is the name of its topic.
-	Topic string `json:"topic"`
-	// Partition is its number there.
-	Partition int32 `json:"partition"`
-	// Detail is why the last attempt failed, a line for people.
-	Detail string `json:"detail"`
-}
+type Unrepaired = tags.UnhealedReplica
 
 // Service is a node's repair. All methods may be called concurrently.
 type Service struct {

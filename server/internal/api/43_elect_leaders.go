@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -67,7 +68,7 @@ func (h *partitionHandlers) electLeaders(ctx context.Context, r *request) (kmsg.
 	stop := context.AfterFunc(h.meta.stopping, cancel)
 	defer stop()
 	resp := kmsg.NewPtrElectLeadersResponse()
-	if body.ElectionType == RecoverElection {
+	if body.ElectionType == tags.RecoverElection {
 		h.recoverPartition(ctx, body, resp)
 		return resp, nil
 	}

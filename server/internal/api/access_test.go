@@ -222,7 +222,7 @@ func TestAuthorizedOperationsAreComputed(t *testing.T) {
 }
 
 func TestWhatNeedsASuperuser(t *testing.T) {
-	recovery := &kmsg.ElectLeadersRequest{Version: 2, ElectionType: RecoverElection, Topics: []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{0}}}}
+	recovery := &kmsg.ElectLeadersRequest{Version: 2, ElectionType: tags.RecoverElection, Topics: []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{0}}}}
 	whole := &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
 		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "millrace.revoked.serials", Value: new("1f")}}}}}
 	privileged := []kmsg.Request{recovery, whole, apitest.EditRequest("", "millrace.revoked.serials+=2f"), apitest.EditRequest("", "millrace.rpc.tls"),

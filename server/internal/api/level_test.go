@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/network"
@@ -85,7 +85,7 @@ func TestQueueDefaultsWaitForTheirLevelAndExpire(t *testing.T) {
 			}
 			s.settle()
 			join := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: group, MemberID: "m", SubscribedTopicNames: []string{"absent"}}
-			join.UnknownTags.Set(protocol.OwnQueueTag, nil)
+			join.UnknownTags.Set(tags.OwnQueue, nil)
 			apitest.Must(t, s.ask(join, false))
 			return s.fake.View().GroupConfigs(group) != nil, strings.Contains(s.node.Log(), "group="+group+" cause=")
 		}

@@ -26,19 +26,6 @@ import (
 // start an unclean election if the command is sent to another cluster by mistake, not even with
 // --dry-run.
 
-// RecoverElection is the election type of a recovery.
-const RecoverElection = tags.RecoverElection
-
-// RecoverRequest holds the operator's decisions. It names brokers by id.
-type RecoverRequest struct {
-	// AcceptDataLoss starts the recovery. Without it the broker only reports.
-	AcceptDataLoss bool `json:"accept_data_loss"`
-	// From is the broker whose log is kept, or -1 for the longest log.
-	From int32 `json:"from"`
-	// Gone lists the brokers whose replicas, according to the operator, no process runs.
-	Gone []int32 `json:"gone"`
-}
-
 // RecoverReport is the state of a partition that is to be recovered.
 type RecoverReport struct {
 	// Leader is the partition's leader, or -1. With a leader there is nothing to recover.
@@ -60,12 +47,12 @@ type RecoverReport struct {
 // maxRecoverWait caps the timeout of a recovery.
 const maxRecoverWait = time.Minute
 
-// recoverPartition handles an ElectLeaders request of type RecoverElection.
+// recoverPartition handles an ElectLeaders request of type tags.RecoverElection.
 func (h *partitionHandlers) recoverPartition(ctx context.Context, body *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse) {
 	ctx, cancel := bounded(ctx, body.TimeoutMillis, maxRecoverWait)
 	defer cancel()
 	elections := electionsOf(h.meta.View(), body)
-	var asked RecoverRequest
+	var asked tags.RecoverRequest
 	var found bool
 	body.UnknownTags.Each(func(tag uint32, content []byte) {
 		found = found || tag == tags.Recover && json.Unmarshal(content, &asked) == nil
@@ -91,7 +78,7 @@ func (h *partitionHandlers) recoverPartition(ctx context.Context, body *kmsg.Ele
 }
 
 // recoverOne recovers a partition if the operator accepts data loss, and reports its state.
-func (h *partitionHandlers) recoverOne(ctx context.Context, e *election, asked *RecoverRequest) (*RecoverReport, *apierror.Error) {
+func (h *partitionHandlers) recoverOne(ctx context.Context, e *election, asked *tags.RecoverRequest) (*RecoverReport, *apierror.Error) {
 	var leader replication.LeaderInfo
 	if asked.AcceptDataLoss {
 		var gone []metadata.NodeID

@@ -17,7 +17,7 @@ import (
 // recoverRequest is an election of our own kind.
 func recoverRequest(t *testing.T, asked any, topics map[string][]int32) *kmsg.ElectLeadersRequest {
 	t.Helper()
-	req := electRequest(RecoverElection, topics)
+	req := electRequest(tags.RecoverElection, topics)
 	content, err := json.Marshal(asked)
 	if err != nil {
 		t.Fatal(err)
@@ -37,16 +37,16 @@ func TestRecoverElection(t *testing.T) {
 		{Node: 1, Up: true, Known: true, LastTerm: 3, LastIndex: 9, End: 4}, {Node: 2, Up: true, Known: true, LastTerm: 3, LastIndex: 10, End: 5}, {Node: 3}}}
 	n.Cluster.Mu.Unlock()
 	for name, req := range map[string]*kmsg.ElectLeadersRequest{
-		"no word":        electRequest(RecoverElection, one),
+		"no word":        electRequest(tags.RecoverElection, one),
 		"another word":   recoverRequest(t, "yes", one),
-		"two partitions": recoverRequest(t, RecoverRequest{AcceptDataLoss: true}, map[string][]int32{"t": {0, 1}}),
-		"all partitions": recoverRequest(t, RecoverRequest{AcceptDataLoss: true}, nil),
+		"two partitions": recoverRequest(t, tags.RecoverRequest{AcceptDataLoss: true}, map[string][]int32{"t": {0, 1}}),
+		"all partitions": recoverRequest(t, tags.RecoverRequest{AcceptDataLoss: true}, nil),
 	} {
 		if got := n.Call(t, req).(*kmsg.ElectLeadersResponse); got.ErrorCode != kerr.InvalidRequest.Code {
 			t.Errorf("%s: code %d", name, got.ErrorCode)
 		}
 	}
-	report := func(asked RecoverRequest) (r RecoverReport) {
+	report := func(asked tags.RecoverRequest) (r RecoverReport) {
 		t.Helper()
 		got := n.Call(t, recoverRequest(t, asked, one)).(*kmsg.ElectLeadersResponse)
 		if lines := elected(got); len(lines) != 1 || lines[0] != "t/1 OK" {
@@ -65,10 +65,10 @@ func TestRecoverElection(t *testing.T) {
 		return fmt.Sprint(n.Cluster.Recovered)
 	}
 	want := RecoverReport{Leader: -1, Recovering: true, Waiting: []int32{3}, Replicas: n.Cluster.SurvivorState.Replicas, Best: 2, MayRun: []int32{3}}
-	if diff := cmp.Diff(want, report(RecoverRequest{From: -1})); diff != "" || recovered() != "[]" {
+	if diff := cmp.Diff(want, report(tags.RecoverRequest{From: -1})); diff != "" || recovered() != "[]" {
 		t.Errorf("recovered %s (-want +got):\n%s", recovered(), diff)
 	}
-	if r := report(RecoverRequest{AcceptDataLoss: true, From: 2, Gone: []int32{3}}); r.LeaderEpoch != 1007 || recovered() != "[2 [3]]" {
+	if r := report(tags.RecoverRequest{AcceptDataLoss: true, From: 2, Gone: []int32{3}}); r.LeaderEpoch != 1007 || recovered() != "[2 [3]]" {
 		t.Errorf("%+v, recovered %s", r, recovered())
 	}
 	for err, want := range map[error]string{
@@ -84,7 +84,7 @@ func TestRecoverElection(t *testing.T) {
 		n.Cluster.Mu.Lock()
 		n.Cluster.RecoverErr = err
 		n.Cluster.Mu.Unlock()
-		got := n.Call(t, recoverRequest(t, RecoverRequest{AcceptDataLoss: true}, one)).(*kmsg.ElectLeadersResponse)
+		got := n.Call(t, recoverRequest(t, tags.RecoverRequest{AcceptDataLoss: true}, one)).(*kmsg.ElectLeadersResponse)
 		if lines := elected(got); len(lines) != 1 || lines[0] != want || got.Topics[0].Partitions[0].ErrorMessage == nil {
 			t.Errorf("%v: %v, want %s", err, lines, want)
 		}

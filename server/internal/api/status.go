@@ -18,81 +18,6 @@ import (
 	"github.com/millrace/millrace/server/internal/transactions"
 )
 
-// "millrace doctor" and "millrace cluster upgrade" get what the Kafka protocol has no fields for
-// from tagged fields of DescribeCluster. The response has such a field only if the request has one
-// with the same tag. Brokers and CLIs of different versions meet, so neither the tags nor the JSON
-// names may change.
-const (
-	// statusTag asks for a brokerStatus, as JSON.
-	statusTag = tags.Status
-	// clockTag asks for the wall clock, as RFC 3339 text. It has a tag of its own so that the time
-	// to gather a status does not count as round trip.
-	clockTag uint32 = 10_001
-)
-
-// brokerStatus is one broker's view of itself and of its cluster.
-type brokerStatus struct {
-	Node     int32     `json:"node"`
-	Version  string    `json:"version"`
-	Go       string    `json:"go"`
-	Platform string    `json:"platform"`
-	CPUs     int       `json:"cpus"`
-	Started  time.Time `json:"started"`
-
-	// Level is the cluster level in force, TargetLevel the one that was last set, and MaxLevel the
-	// highest that this broker supports.
-	Level       metadata.Level `json:"level"`
-	TargetLevel metadata.Level `json:"target_level"`
-	MaxLevel    metadata.Level `json:"max_level"`
-
-	RPCListen string `json:"rpc_listen"` // the address at which it listens for brokers
-
-	HTTP  string `json:"http"` // the address to listen on; empty for none
-	HTTPS bool   `json:"https"`
-	// Local and Remote are the ends of the asking connection as the broker sees them. They tell
-	// the client whether addresses are translated on the way.
-	Local  string `json:"local"`
-	Remote string `json:"remote"`
-
-	Memory       statusMemory `json:"memory"`
-	FileLimit    int64        `json:"file_limit"`
-	OpenSegments int          `json:"open_segments"`
-	Replicas     int          `json:"replicas"`
-	Limits       []tags.Limit `json:"limits"`
-	HungDisks    []string     `json:"hung_disks"`
-	Brokers      []statusPeer `json:"brokers"` // all registered ones, this one included
-
-	Security Security       `json:"security"`
-	Warnings []tags.Warning `json:"warnings,omitempty"`
-	// CertificatesExpire is when the first certificate or CA in force expires.
-	CertificatesExpire time.Time `json:"certificates_expire,omitzero"`
-}
-
-// statusMemory is the broker's memory and its largest budgets, in bytes.
-type statusMemory struct {
-	Limit    int64 `json:"limit"` // 0 for none
-	Minimum  int64 `json:"minimum"`
-	Requests int64 `json:"requests"`
-	HTTP     int64 `json:"http"`
-	Cache    int64 `json:"cache"`
-	Replicas int64 `json:"replicas"` // an estimate of what they take
-}
-
-// fileLimitKey is the Key of the connections that the limit of open files allows.
-const fileLimitKey = "ulimit -n"
-
-// statusPeer is a registered broker.
-type statusPeer struct {
-	Node    int32  `json:"node"`
-	Version string `json:"version"` // with which it last registered
-	RPC     string `json:"rpc"`
-	Reached bool   `json:"reached"` // by the broker that was asked
-	// MaxLevel is the highest level of that version. Confirmed is false while the target level
-	// waits for the broker.
-	MaxLevel  metadata.Level `json:"max_level"`
-	Confirmed bool           `json:"confirmed"`
-}
-
 // Process is what a status reports about the broker beyond the handlers' own state.
 type Process struct {
 	Version     string
@@ -103,13 +28,13 @@ type Process struct {
 	ByListener  map[string]int // Connections by the name of their listener
 	HungDisks   []string       // the directories whose disks hang
 
-	Security           Security
+	Security           tags.Security
 	HTTPS              bool
 	CertificatesExpire time.Time // zero without certificates
 	Warnings           []tags.Warning
 }
 
-// statusReporter builds the brokerStatus.
+// statusReporter builds the tags.BrokerStatus.
 type statusReporter struct {
 	router       *routing.Router
 	configs      *configs.Live
@@ -121,13 +46,13 @@ type statusReporter struct {
 	counted      sharedCounts
 }
 
-// addTags sets the fields statusTag and clockTag in the response if the request has them.
+// addTags sets the fields tags.Status and tags.Clock in the response if the request has them.
 func (r *statusReporter) addTags(asked, response *kmsg.Tags, c *client) {
 	asked.Each(func(tag uint32, _ []byte) {
 		switch {
-		case tag == clockTag:
+		case tag == tags.Clock:
 			response.Set(tag, time.Now().UTC().AppendFormat(nil, time.RFC3339Nano))
-		case tag == statusTag:
+		case tag == tags.Status:
 			text, _ := json.Marshal(r.status(c)) // strings and numbers cannot fail
 			response.Set(tag, text)
 		}
@@ -135,26 +60,26 @@ func (r *statusReporter) addTags(asked, response *kmsg.Tags, c *client) {
 }
 
 // status reads only memory, so that a broker whose disk hangs can still report that.
-func (r *statusReporter) status(c *client) brokerStatus {
+func (r *statusReporter) status(c *client) tags.BrokerStatus {
 	process, files := r.process(), network.FileLimit()
 	view, own := r.router.View(), r.router.Node()
-	s := brokerStatus{
+	s := tags.BrokerStatus{
 		Node: int32(own), Version: process.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 		CPUs: runtime.GOMAXPROCS(0), Started: process.Started.UTC(), HTTP: process.HTTP, Local: c.LocalAddr, Remote: c.RemoteAddr,
 		FileLimit: files, OpenSegments: network.MaxOpenSegments(files), HungDisks: append([]string{}, process.HungDisks...),
-		Level: view.Level(), TargetLevel: view.TargetLevel(), MaxLevel: metadata.NewestLevel,
+		Level: int(view.Level()), TargetLevel: int(view.TargetLevel()), MaxLevel: int(metadata.NewestLevel),
 		RPCListen: process.RPC, HTTPS: process.HTTPS, CertificatesExpire: process.CertificatesExpire, Warnings: process.Warnings,
 	}
 	s.Security = r.completeSecurity(process.Security, view)
 	for other := range view.Brokers() {
 		release, highest := metadata.SplitVersion(other.Version)
-		s.Brokers = append(s.Brokers, statusPeer{Node: int32(other.Node), Version: release, RPC: other.RPCAddress,
-			Reached: r.router.Alive(other.Node), MaxLevel: highest, Confirmed: view.Confirmed(other)})
+		s.Brokers = append(s.Brokers, tags.Peer{Node: int32(other.Node), Version: release, RPC: other.RPCAddress,
+			Reached: r.router.Alive(other.Node), MaxLevel: int(highest), Confirmed: view.Confirmed(other)})
 	}
 	counts := r.counted.get(r.count)
 	s.Replicas = counts.replicas
 	budgets := r.configs.Static().Budgets()
-	s.Memory = statusMemory{Limit: budgets.Memory, Requests: r.configs.Static().RequestMemory, HTTP: 2 * budgets.HTTP, Cache: budgets.Cache,
+	s.Memory = tags.Memory{Limit: budgets.Memory, Requests: r.configs.Static().RequestMemory, HTTP: 2 * budgets.HTTP, Cache: budgets.Cache,
 		Minimum: configs.MinMemory, Replicas: int64(s.Replicas) * configs.ReplicaBytes}
 	settings := r.configs.Broker()
 	connections := tags.Limit{Key: "max.connections", Of: "connections", Used: int64(process.Connections), Max: settings.Number("max.connections")}
@@ -162,7 +87,7 @@ func (r *statusReporter) status(c *client) brokerStatus {
 		connections.Key, connections.Used, connections.Max = key, int64(process.ByListener[c.Listener]), int64(own)
 	}
 	if byFiles := int64(network.MaxConnections(files)); byFiles < connections.Max {
-		connections.Key, connections.Used, connections.Max = fileLimitKey, int64(process.Connections), byFiles
+		connections.Key, connections.Used, connections.Max = tags.FileLimitKey, int64(process.Connections), byFiles
 	}
 	s.Limits = append(r.limits(counts), connections)
 	return s

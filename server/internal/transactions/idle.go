@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
@@ -70,7 +70,7 @@ func (s *shard) expireIDs() {
 	limits, now := s.c.cfg.Limits(), nowMillis()
 	for id, e := range s.entries {
 		expiration := limits.IDExpiration
-		if strings.HasPrefix(id, tags.TemporaryIDPrefix) {
+		if strings.HasPrefix(id, protocol.TemporaryIDPrefix) {
 			expiration = min(expiration, limits.TransactionTimeout)
 		}
 		if !e.open() {

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -17,7 +17,7 @@ import (
 // Heartbeat serves ShareGroupHeartbeat.
 func (h *Handler) Heartbeat(ctx context.Context, r *kmsg.ShareGroupHeartbeatRequest, client sharegroup.Client) kmsg.Response {
 	resp, failure := kmsg.NewPtrShareGroupHeartbeatResponse(), sharegroup.CheckHeartbeat(r)
-	own := hasTag(&r.UnknownTags, protocol.OwnQueueTag)
+	own := hasTag(&r.UnknownTags, tags.OwnQueue)
 	if failure == nil {
 		failure = h.withGroup(ctx, r.GroupID, r.MemberEpoch == 0, own, func(g *sharegroup.Group) *apierror.Error {
 			return g.Heartbeat(r, client, resp)
@@ -31,9 +31,9 @@ func (h *Handler) Heartbeat(ctx context.Context, r *kmsg.ShareGroupHeartbeatRequ
 	}
 	if own {
 		s := h.deps.Configs.ShareGroup(r.GroupID)
-		policy, _ := json.Marshal(protocol.QueuePolicy{ // no field can fail
+		policy, _ := json.Marshal(tags.QueuePolicy{ // no field can fail
 			DeliveryLimit: int(s.DeliveryLimit), DeadLetters: s.DeadLetterTopic != "", DefaultBackoff: s.DefaultBackoff})
-		resp.UnknownTags.Set(protocol.OwnQueueTag, policy)
+		resp.UnknownTags.Set(tags.OwnQueue, policy)
 	}
 	return resp
 }

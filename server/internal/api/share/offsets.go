@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/access"
@@ -109,7 +108,7 @@ var (
 // AlterOffsets serves AlterShareGroupOffsets. As in Kafka, it creates the group.
 func (h *Handler) AlterOffsets(ctx context.Context, r *kmsg.AlterShareGroupOffsetsRequest) kmsg.Response {
 	resp, view := kmsg.NewPtrAlterShareGroupOffsetsResponse(), h.deps.RecentView(ctx)
-	failure := h.withGroup(ctx, r.GroupID, true, hasTag(&r.UnknownTags, protocol.OwnQueueTag), func(g *sharegroup.Group) *apierror.Error {
+	failure := h.withGroup(ctx, r.GroupID, true, hasTag(&r.UnknownTags, tags.OwnQueue), func(g *sharegroup.Group) *apierror.Error {
 		if g.Len() > 0 {
 			return errNotEmpty
 		}

@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"context"
@@ -24,11 +24,14 @@ func TestKgoTransportReturnsWhenTheContextEnds(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.Close()
-		service := New(KgoTransport(client))
-		for name, send := range map[string]sendFunc{"Request": service.routed(), "RequestBroker": service.to(1)} {
+		transport, request := KgoTransport(client), kmsg.NewPtrMetadataRequest
+		for name, send := range map[string]func(context.Context) error{
+			"Request":       func(ctx context.Context) error { _, _, err := transport.Request(ctx, request()); return err },
+			"RequestBroker": func(ctx context.Context) error { _, err := transport.RequestBroker(ctx, 1, request()); return err },
+		} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			begun := time.Now()
-			_, err := send(ctx, kmsg.NewPtrMetadataRequest())
+			err := send(ctx)
 			cancel()
 			if took := time.Since(begun); took > time.Second+abandonAfter || !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("%s returns after %s with %v", name, took, err)

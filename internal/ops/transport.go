@@ -1,0 +1,62 @@
+package ops
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// abandonAfter is how long franz-go gets, once the context has ended, to return its last error,
+// which says more than the context's.
+const abandonAfter = 100 * time.Millisecond
+
+// Transport sends Kafka requests to a cluster. It chooses the version of a request, and returns
+// when the context ends. It must be safe for concurrent use.
+type Transport interface {
+	// Request sends a request to any broker, or to the controller if it is a [kmsg.AdminRequest].
+	// It waits for a controller, and retries at another broker as needed. It also returns the ID of
+	// the broker that responded.
+	Request(ctx context.Context, request kmsg.Request) (response kmsg.Response, broker int32, err error)
+	// RequestBroker sends a request to one broker, once.
+	RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error)
+}
+
+// KgoTransport returns a Transport that uses a franz-go client, which the caller closes.
+func KgoTransport(client *kgo.Client) Transport { return kgoTransport{client} }
+
+type kgoTransport struct{ client *kgo.Client }
+
+// Request implements [Transport]. The caller passes no request that franz-go would split.
+func (t kgoTransport) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, int32, error) {
+	shard := await(ctx, func() kgo.ResponseShard { return t.client.RequestSharded(ctx, request)[0] })
+	return shard.Resp, shard.Meta.NodeID, shard.Err
+}
+
+// RequestBroker implements [Transport].
+func (t kgoTransport) RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error) {
+	shard := await(ctx, func() (shard kgo.ResponseShard) {
+		shard.Resp, shard.Err = t.client.Broker(int(broker)).Request(ctx, request)
+		return shard
+	})
+	return shard.Resp, shard.Err
+}
+
+// await returns the result of send, or ctx's error soon after ctx ends. franz-go ignores the
+// context while it sets up a connection to a broker that accepts and does not respond.
+func await(ctx context.Context, send func() kgo.ResponseShard) kgo.ResponseShard {
+	done := make(chan kgo.ResponseShard, 1)
+	go func() { done <- send() }()
+	select {
+	case shard := <-done:
+		return shard
+	case <-ctx.Done():
+	}
+	select {
+	case shard := <-done:
+		return shard
+	case <-time.After(abandonAfter):
+		return kgo.ResponseShard{Err: ctx.Err()}
+	}
+}
