@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // Admin manages topics and consumer groups, tells their lag, and configures brokers. It uses
@@ -205,7 +207,7 @@ func sameSetting(want, have string) bool {
 // force: a majority of the replicas, which the broker never goes below. The topic is
 // as was asked, and more.
 func surpassed(key, want, inForce string) bool {
-	if key != "min.insync.replicas" {
+	if key != protocol.MinInSyncKey {
 		return false
 	}
 	asked, err := strconv.Atoi(want)

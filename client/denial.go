@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol/principals"
 )
 
 // access is what a call does, for the text of a denial: most responses have only a code.
@@ -62,7 +64,7 @@ func (c *Client) explain(err error, a access) error {
 	explained := *answered
 	explained.Message = "this client lacks " + missing
 	if user := c.config.login.user; user != "" {
-		explained.Message = "User:" + user + " lacks " + missing
+		explained.Message = principals.Of(user) + " lacks " + missing
 	}
 	if err == error(answered) {
 		return &explained
@@ -173,7 +175,7 @@ func denialHint(message string) string {
 	}
 	principal, resource := "USER", "--cluster"
 	if strings.HasPrefix(m[1], "-") {
-		m[1] = "User:" + m[1]
+		m[1] = principals.Of(m[1])
 	}
 	if m[1] != "" {
 		principal = shellWord(m[1])

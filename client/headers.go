@@ -1,23 +1,27 @@
 package client
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/millrace/millrace/internal/protocol"
+)
 
 // The headers that [DeadLetter] adds to a record, named as in KIP-1191. Their values are text.
 const (
 	// HeaderErrorTopic is the topic that the record was first read from.
-	HeaderErrorTopic = "__dlq.errors.topic"
+	HeaderErrorTopic = protocol.HeaderErrorTopic // __dlq.errors.topic
 	// HeaderErrorPartition is its partition there.
-	HeaderErrorPartition = "__dlq.errors.partition"
+	HeaderErrorPartition = protocol.HeaderErrorPartition // __dlq.errors.partition
 	// HeaderErrorOffset is its offset there.
-	HeaderErrorOffset = "__dlq.errors.offset"
+	HeaderErrorOffset = protocol.HeaderErrorOffset // __dlq.errors.offset
 	// HeaderErrorGroup is the group whose handler failed.
-	HeaderErrorGroup = "__dlq.errors.group"
+	HeaderErrorGroup = protocol.HeaderErrorGroup // __dlq.errors.group
 	// HeaderErrorDeliveryCount is how many attempts failed.
-	HeaderErrorDeliveryCount = "__dlq.errors.delivery.count"
+	HeaderErrorDeliveryCount = protocol.HeaderErrorDeliveryCount // __dlq.errors.delivery.count
 	// HeaderErrorMessage is the error of the last attempt, cut to 1 KiB.
-	HeaderErrorMessage = "__dlq.errors.message"
+	HeaderErrorMessage = protocol.HeaderErrorMessage // __dlq.errors.message
 	// HeaderErrorCopied is "false" on a dead letter of a queue that lacks its record's key and value.
-	HeaderErrorCopied = "__dlq.errors.copied"
+	HeaderErrorCopied = protocol.HeaderErrorCopied // __dlq.errors.copied
 )
 
 // HeaderValue returns the value of the record's last header of that name, and whether it has one.

@@ -71,7 +71,7 @@ type config struct {
 }
 
 func defaultConfig() config {
-	return config{clientID: "millrace-go", codec: Zstd, linger: 5 * time.Millisecond, longWait: longWait}
+	return config{clientID: protocol.SDKSoftware, codec: Zstd, linger: 5 * time.Millisecond, longWait: longWait}
 }
 
 // WithClientID sets the name that brokers show for this client; default

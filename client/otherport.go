@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // otherPort is the error of an address at which a broker serves something else than clients.
@@ -20,8 +22,6 @@ const (
 
 	hintOtherPort = "use the broker's Kafka port: 9092 by default, and kafka= in its ready line"
 
-	// rpcProtocol is the name of the RPC port in ALPN.
-	rpcProtocol = "millrace-rpc"
 	// identifyAfter is how long Open waits before it asks what is behind its addresses.
 	identifyAfter = 500 * time.Millisecond
 )
@@ -67,13 +67,13 @@ func (c *Client) portOfSeeds(ctx context.Context) (port otherPort) {
 // portAt sends nothing that a Kafka port would take amiss.
 func (c *Client) portAt(ctx context.Context, address string) otherPort {
 	config := c.config.tls.Clone()
-	config.NextProtos = append([]string{rpcProtocol, "http/1.1"}, config.NextProtos...)
+	config.NextProtos = append([]string{protocol.RPCProtocol, "http/1.1"}, config.NextProtos...)
 	conn, err := c.dialer.tls.Dial(ctx, "tcp", address, config)
 	if err != nil {
 		return ""
 	}
 	defer conn.NetConn().Close()
-	if conn.ConnectionState().NegotiatedProtocol == rpcProtocol {
+	if conn.ConnectionState().NegotiatedProtocol == protocol.RPCProtocol {
 		return rpcPort
 	}
 	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Now()) })()

@@ -168,7 +168,7 @@ func (q *queue) begin(ctx context.Context, a *Admin) error {
 		for leader, partitions := range byLeader {
 			request := &kmsg.ShareFetchRequest{GroupID: &q.config.group, MemberID: new("start"), ShareSessionEpoch: -1,
 				Topics: []kmsg.ShareFetchRequestTopic{{TopicID: t.ID, Partitions: partitions}}}
-			request.UnknownTags.Set(sessionlessTag, []byte{1})
+			request.UnknownTags.Set(tags.Sessionless, []byte{1})
 			response, err := askBroker[*kmsg.ShareFetchResponse](ctx, a, leader, request)
 			if err != nil {
 				return err

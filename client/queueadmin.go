@@ -22,11 +22,7 @@ import (
 	"github.com/millrace/millrace/internal/rules"
 )
 
-const (
-	shareType = "share"
-	// Millrace's own tagged fields, as in the broker's package tags.
-	sessionlessTag, figuresTag = 10_000, 10_000
-)
+const shareType = "share"
 
 // IsQueue reports whether the group is a share group; see [Client.RunQueue].
 func (g GroupInfo) IsQueue() bool { return g.Type == shareType }
@@ -159,7 +155,7 @@ func (a *Admin) newQueueDefaults(ctx context.Context, group string) ([]ConfigCha
 
 // warnOfExpiry warns if a dead-letter topic has a retention that nobody has chosen for it.
 func (a *Admin) warnOfExpiry(ctx context.Context, topic string) {
-	configs, _ := a.describeConfigs(ctx, TopicResource(topic), "retention.ms", "retention.bytes") // it may be denied
+	configs, _ := a.describeConfigs(ctx, TopicResource(topic), protocol.RetentionMsKey, protocol.RetentionBytesKey) // it may be denied
 	if slices.ContainsFunc(configs, func(c Config) bool { return c.Source != SourceTopic && c.Value != "-1" }) {
 		a.client.warner.warnRarely("dead letters expire by the brokers' default retention; set retention.ms and retention.bytes on their topic, to -1 to keep them", "topic", topic)
 	}
@@ -176,7 +172,7 @@ func (a *Admin) enableLetters(ctx context.Context, topic string) error {
 	switch configs, err := a.Configs(ctx, topic); {
 	case err != nil:
 		return err
-	case strings.Contains(configs["cleanup.policy"], "compact"):
+	case strings.Contains(configs[protocol.CleanupPolicyKey], "compact"):
 		return fmt.Errorf("%w: %q is compacted, and would drop dead letters; name another topic", ErrInvalidTopic, topic)
 	case configs[protocol.TakesLettersKey] == "true":
 		return nil
@@ -251,7 +247,7 @@ func (a *Admin) addQueuePartitions(ctx context.Context, lags []GroupLag) {
 	for node, queues := range byCoordinator {
 		asking.Go(func() {
 			request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-			request.UnknownTags.Set(figuresTag, nil) // with a value, the brokers take it for 0.2.0
+			request.UnknownTags.Set(tags.Queue, nil) // with a value, the brokers take it for 0.2.0
 			for _, g := range queues {
 				request.Groups = append(request.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: g.Name})
 			}
@@ -289,7 +285,7 @@ func queuePartitions(group string, response *kmsg.DescribeShareGroupOffsetsRespo
 				p.Err = cmp.Or(p.Err, convert(kerr.LeaderNotAvailable, t.Topic, d.Partition))
 			}
 			d.UnknownTags.Each(func(tag uint32, value []byte) {
-				if tag == figuresTag {
+				if tag == tags.Queue {
 					p.Err = cmp.Or(p.Err, json.Unmarshal(value, &p.Queue))
 				}
 			})

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 const (
@@ -117,10 +119,10 @@ func (r *runner) checkKeeps(ctx context.Context, topic string, delay time.Durati
 	if err != nil {
 		return err
 	}
-	if strings.Contains(configs["cleanup.policy"], "compact") {
+	if strings.Contains(configs[protocol.CleanupPolicyKey], "compact") {
 		return fmt.Errorf("topic %q is compacted, so it would keep only the last failed record of each key; set its cleanup.policy to delete", topic)
 	}
-	if ms, err := strconv.ParseInt(configs["retention.ms"], 10, 64); err == nil && ms >= 0 && ms <= delay.Milliseconds() {
+	if ms, err := strconv.ParseInt(configs[protocol.RetentionMsKey], 10, 64); err == nil && ms >= 0 && ms <= delay.Milliseconds() {
 		return fmt.Errorf("topic %q has retention.ms=%d, so it would delete records before they are handled; raise that", topic, ms)
 	}
 	return nil
@@ -195,11 +197,11 @@ func (r *runner) ensureRetryTopic(ctx context.Context, name, source string, dela
 		return err
 	}
 	spec := TopicSpec{Name: name, Partitions: len(like.Partitions), Replicas: like.Replicas(), Configs: map[string]string{
-		"cleanup.policy": "delete", "retention.bytes": "-1",
-		"retention.ms": retryRetentionMs(configs["retention.ms"], delay),
+		protocol.CleanupPolicyKey: "delete", protocol.RetentionBytesKey: "-1",
+		protocol.RetentionMsKey: retryRetentionMs(configs[protocol.RetentionMsKey], delay),
 	}}
-	if limit, err := strconv.ParseInt(configs["max.message.bytes"], 10, 32); err == nil {
-		spec.Configs["max.message.bytes"] = strconv.FormatInt(min(limit+forwardOverhead, math.MaxInt32), 10)
+	if limit, err := strconv.ParseInt(configs[protocol.MaxMessageBytesKey], 10, 32); err == nil {
+		spec.Configs[protocol.MaxMessageBytesKey] = strconv.FormatInt(min(limit+forwardOverhead, math.MaxInt32), 10)
 	}
 	_, err = retry(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, admin.Create(ctx, spec) })
 	err = r.client.explain(err, access{operation: "Create"})

@@ -16,7 +16,6 @@ const (
 	defaultSession = protocol.SDKSession
 	// longestHeartbeat is franz-go's interval.
 	longestHeartbeat = 3 * time.Second
-	sessionKey       = "consumer.session.timeout.ms"
 )
 
 // SessionTimeout sets how long the partitions of a member that has crashed wait before they move;
@@ -69,5 +68,5 @@ func (c *Client) setGroupSession(ctx context.Context, cfg *subscribeConfig) erro
 	if !cfg.has("SessionTimeout") {
 		return nil
 	}
-	return c.Admin().AlterConfigs(ctx, GroupResource(cfg.group), SetConfig(sessionKey, fmt.Sprint(cfg.session.Milliseconds())))
+	return c.Admin().AlterConfigs(ctx, GroupResource(cfg.group), SetConfig(protocol.SessionTimeoutKey, fmt.Sprint(cfg.session.Milliseconds())))
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // topicRules are the settings by which a broker rejects a whole batch for one of its records. The
@@ -26,9 +28,9 @@ func (c *Client) lookUpRules(ctx context.Context, topic string, r rights) (found
 	if !r.allow(kmsg.ACLOperationDescribeConfigs) {
 		return found, nil
 	}
-	const size, policy, timestamp = "max.message.bytes", "cleanup.policy", "message.timestamp."
 	configs, err := retry(ctx, func(ctx context.Context) ([]Config, error) {
-		configs, err := c.Admin().describeConfigs(ctx, TopicResource(topic), size, policy, timestamp+"type", timestamp+"before.max.ms", timestamp+"after.max.ms")
+		configs, err := c.Admin().describeConfigs(ctx, TopicResource(topic), protocol.MaxMessageBytesKey, protocol.CleanupPolicyKey,
+			protocol.TimestampTypeKey, protocol.TimestampBeforeKey, protocol.TimestampAfterKey)
 		if errors.Is(err, ErrUnknownTopic) { // final: a broker reads current metadata for this request
 			return nil, nil
 		}
@@ -38,16 +40,16 @@ func (c *Client) lookUpRules(ctx context.Context, topic string, r rights) (found
 	for _, config := range configs {
 		values[config.Key] = config.Value
 		for _, s := range config.Synonyms {
-			if s.Key == "millrace.effective."+config.Key { // the broker caps the value
+			if s.Key == protocol.EffectivePrefix+config.Key { // the broker caps the value
 				values[config.Key] = s.Value
 			}
 		}
 	}
-	found.limit, _ = strconv.ParseInt(values[size], 10, 64)
-	found.needsKey = strings.Contains(values[policy], "compact")
-	if values[timestamp+"type"] == "CreateTime" {
-		found.before, _ = strconv.ParseInt(values[timestamp+"before.max.ms"], 10, 64)
-		found.after, _ = strconv.ParseInt(values[timestamp+"after.max.ms"], 10, 64)
+	found.limit, _ = strconv.ParseInt(values[protocol.MaxMessageBytesKey], 10, 64)
+	found.needsKey = strings.Contains(values[protocol.CleanupPolicyKey], "compact")
+	if values[protocol.TimestampTypeKey] == "CreateTime" {
+		found.before, _ = strconv.ParseInt(values[protocol.TimestampBeforeKey], 10, 64)
+		found.after, _ = strconv.ParseInt(values[protocol.TimestampAfterKey], 10, 64)
 	}
 	return found, err
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 const (
@@ -62,7 +64,7 @@ func (p *txnProducer) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _
 func (c *Client) require(ctx context.Context, key kmsg.Key, what string, level int) error {
 	response, err := retry(ctx, func(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
 		request := kmsg.NewPtrApiVersionsRequest()
-		request.ClientSoftwareName, request.ClientSoftwareVersion = "millrace-go", "1"
+		request.ClientSoftwareName, request.ClientSoftwareVersion = protocol.SDKSoftware, "1"
 		response, err := request.RequestWith(ctx, c.kgo)
 		if err == nil {
 			err = kerr.ErrorForCode(response.ErrorCode)

@@ -156,7 +156,7 @@ func (c *certificates) expiryWarnings(now time.Time) (all []tags.Warning) {
 		if left < 0 {
 			verb = "has expired"
 		}
-		all = append(all, tags.Warning{Name: "certificates", Hint: hint,
+		all = append(all, tags.Warning{Name: tags.CertificatesWarning, Hint: hint,
 			Failure: left < 0 && !e.CA, // a CA may be left over from a rotation
 			Message: fmt.Sprintf("the %s %q in %s %s at %s", kind, e.Certificate.Subject, e.File, verb, e.Certificate.NotAfter.Format(time.RFC3339))})
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/api/apitest"
@@ -193,7 +194,7 @@ func TestOpenPortsAreWarnedOf(t *testing.T) {
 }
 
 func TestEnforcedACLsNeedAWordOnAnOpenRPCPort(t *testing.T) {
-	settings, err := configs.NewBroker(map[string]string{configs.AuthorizerKey: "enforce"})
+	settings, err := configs.NewBroker(map[string]string{protocol.AuthorizerKey: "enforce"})
 	apitest.Must(t, err)
 	for i, config := range []Config{{RPCAddr: ":1"}, {RPCAddr: "127.0.0.1:1"}, {RPCAddr: ":1", RPCTLS: "off"}, {RPCAddr: ":1", CertsDir: "c"}} {
 		config, err := config.withSettings()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/internal/auth/certs"
@@ -28,7 +29,7 @@ func (b *Broker) rpcTLSMode(settings *configs.Broker) replication.TLSMode {
 func (b *Broker) checkRPCTLS(settings *configs.Broker) error {
 	asked := "--rpc-tls=" + b.config.RPCTLS
 	if settings.StaticSwitches().RPCTLSRequired {
-		asked = configs.RPCTLSKey + "=" + configs.RPCTLSRequired
+		asked = protocol.RPCTLSKey + "=" + protocol.RPCTLSRequired
 	}
 	switch store := b.certificates.broker; {
 	case b.rpcTLSMode(settings) == replication.TLSOff:

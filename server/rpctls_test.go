@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
@@ -178,7 +179,7 @@ func TestRunningClusterComesToRequireTLS(t *testing.T) {
 		c := newRPCCluster(t)
 		c.open(0, 1, 2)
 		stop := c.load()
-		require := func() string { return c.mark(configs.RPCTLSKey, configs.RPCTLSRequired) }
+		require := func() string { return c.mark(protocol.RPCTLSKey, protocol.RPCTLSRequired) }
 		for i := range 3 {
 			wantText(t, require(), "broker 3 does not use TLS: restart it with --certs-dir")
 			c.brokers[i].close(i != 1)
@@ -283,7 +284,7 @@ func TestRPCTLSNeedsItsFiles(t *testing.T) {
 	withoutCA := map[string]string{configs.KeystoreKey: files.Certificate, configs.PrivateKeyKey: files.Key}
 	for want, change := range map[string]func(*Config){
 		"--rpc-tls=optional needs a certificate":        func(c *Config) { c.RPCTLS = "optional" },
-		"millrace.rpc.tls=required needs a certificate": func(c *Config) { c.RPCTLS, c.Settings = "off", map[string]string{configs.RPCTLSKey: "required"} },
+		"millrace.rpc.tls=required needs a certificate": func(c *Config) { c.RPCTLS, c.Settings = "off", map[string]string{protocol.RPCTLSKey: "required"} },
 		"needs the CA of their certificates":            func(c *Config) { c.RPCAddr, c.Join, c.Settings = "127.0.0.1:1", []string{"127.0.0.1:1"}, withoutCA },
 	} {
 		config := testConfig(t)

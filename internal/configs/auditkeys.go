@@ -1,5 +1,7 @@
 package configs
 
+import "github.com/millrace/millrace/internal/protocol"
+
 const (
 	// AuditKey turns the audit on.
 	AuditKey       = "millrace.audit.enable"
@@ -21,11 +23,11 @@ func (s *Broker) Audit() (enabled, refuse bool) {
 // AuditTopicConfigs returns the configuration of a new __audit: 90 days. It names every key that
 // removes records, so that the defaults of the brokers, which need no superuser, do not apply.
 func AuditTopicConfigs() map[string]string {
-	return map[string]string{"cleanup.policy": "delete", "retention.ms": "7776000000", "retention.bytes": "-1", "segment.ms": "86400000"}
+	return map[string]string{protocol.CleanupPolicyKey: "delete", protocol.RetentionMsKey: "7776000000", protocol.RetentionBytesKey: "-1", "segment.ms": "86400000"}
 }
 
 // auditAlterable are the keys of __audit that a superuser can alter.
-var auditAlterable = []string{"retention.ms", "retention.bytes", "segment.ms", "segment.bytes"}
+var auditAlterable = []string{protocol.RetentionMsKey, protocol.RetentionBytesKey, "segment.ms", "segment.bytes"}
 
 // IsPublic reports whether name is a key of a topic, a group or a broker that holds no secret.
 func IsPublic(name string) bool {

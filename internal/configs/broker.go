@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
 )
 
@@ -60,9 +61,9 @@ func NewBroker(set map[string]string) (*Broker, error) {
 		switch {
 		case !ok:
 			faults = append(faults, unknownKey(brokerKeys, "broker", name))
-		case name == DrainedKey && key.canonical(set[name]) != key.value, name == CordonedKey && set[name] != "":
+		case name == protocol.DrainedKey && key.canonical(set[name]) != key.value, name == CordonedKey && set[name] != "":
 			faults = append(faults, errors.New(name+" cannot be set here: the cluster keeps it; when the broker runs, use: millrace cluster drain"))
-		case name == RevokedKey && set[name] != "":
+		case name == protocol.RevokedKey && set[name] != "":
 			faults = append(faults, errors.New(name+" cannot be set here: the cluster keeps it; when the broker runs, use: millrace security revoke"))
 		default:
 			if err := key.check(set[name]); err != nil {

@@ -3,6 +3,7 @@ package configs
 import (
 	"math"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -24,14 +25,14 @@ var effectiveBrokerKeys = []configKey{
 	{name: "default.replication.factor", kind: typeInt, value: "-1", low: anyNumber, least: capAt(-1), most: capAt(math.MaxInt16), doc: "Replicas of a topic that is created without a number; -1: three, or as many as there are brokers."},
 	{name: "delete.topic.enable", kind: typeBoolean, value: "true", doc: "Whether topics can be deleted."},
 	{name: "fetch.max.bytes", kind: typeInt, value: "57671680", low: 1024, doc: "The most bytes in the response to one fetch, whatever it asks for."},
-	{name: FollowerRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker receives as segment files for replicas that are new or far behind. Altered with IncrementalAlterConfigs, for one broker or all; without, millrace.seeding.rate."},
+	{name: protocol.FollowerRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker receives as segment files for replicas that are new or far behind. Altered with IncrementalAlterConfigs, for one broker or all; without, millrace.seeding.rate."},
 	{name: "group.initial.rebalance.delay.ms", kind: typeInt, value: "3000", low: anyNumber, least: capAt(0), doc: "How long a new group waits for more members before its first assignment, in milliseconds."},
 	{name: "group.max.session.timeout.ms", kind: typeInt, value: "1800000", low: anyNumber, least: capAt(1), doc: "The longest session time-out a group member may ask for, in milliseconds."},
 	{name: "group.max.size", kind: typeInt, value: maxInt, low: 1, doc: "The most members of a group."},
 	{name: "group.min.session.timeout.ms", kind: typeInt, value: "6000", low: anyNumber, least: capAt(1), doc: "The shortest session time-out a group member may ask for, in milliseconds."},
 	{name: "leader.imbalance.check.interval.seconds", kind: typeLong, value: "300", low: 1, most: capAt(math.MaxInt32), doc: "How often this broker looks for leaderships to hand back to preferred replicas."},
 	{name: "leader.imbalance.per.broker.percentage", kind: typeInt, value: "10", low: 0, high: 100, doc: "How much of what a broker should lead may be led by others before anything is handed back to it."},
-	{name: LeaderRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker sends to replicas that are new or far behind, beside what is written meanwhile; one that writers wait for is not slowed down. Altered with IncrementalAlterConfigs, for one broker or all, and with cluster move --throttle; without, millrace.seeding.rate."},
+	{name: protocol.LeaderRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker sends to replicas that are new or far behind, beside what is written meanwhile; one that writers wait for is not slowed down. Altered with IncrementalAlterConfigs, for one broker or all, and with cluster move --throttle; without, millrace.seeding.rate."},
 	{name: OwnListener + creationRateKey, kind: typeInt, value: maxInt, least: capAt(1), dynamic: true, level: 2, hidden: true, doc: "As max.connection.creation.rate, for the listener PLAINTEXT alone. Both limits hold."},
 	{name: OwnListener + "max.connections", kind: typeInt, value: maxInt, dynamic: true, level: 2, hidden: true, doc: "As max.connections, for the listener PLAINTEXT alone. Both limits hold."},
 	{name: "log.cleaner.backoff.ms", kind: typeLong, value: "15000", dynamic: true, doc: "The pause between two checks for logs to compact, in milliseconds."},
@@ -71,7 +72,7 @@ var effectiveBrokerKeys = []configKey{
 	{name: "millrace.cleaner.horizon.interval.ms", kind: typeLong, value: "60000", low: 1, doc: "The least time between two entries by which a leader lets compaction go ahead, in milliseconds; for half of it a log that was copied from is left alone. Lower it in tests."},
 	{name: "millrace.compression", kind: typeString, value: "zstd", oneOf: []string{"none", "zstd", "lz4", "snappy", "gzip"}, doc: "Default of the topic key of this name."},
 	{name: "millrace.disk.reserve", kind: typeLong, value: "-1", low: -1, doc: "How many bytes of the data volume are kept free, 1 MiB at least: produce requests are rejected before, while reads, deletions and consumer groups go on. -1: 5 GiB or 5% of the volume, whichever is smaller; 0: none."},
-	{name: "millrace.drained", kind: typeBoolean, value: "false", shared: true, doc: "Whether this broker is drained: it gets no new replica, and no leadership that another broker can have. Kept in the cluster's metadata; altered with cluster drain and undrain, or IncrementalAlterConfigs."},
+	{name: protocol.DrainedKey, kind: typeBoolean, value: "false", shared: true, doc: "Whether this broker is drained: it gets no new replica, and no leadership that another broker can have. Kept in the cluster's metadata; altered with cluster drain and undrain, or IncrementalAlterConfigs."},
 	{name: "millrace.fetch.inflate", kind: typeString, value: "auto", oneOf: []string{"auto", "always", "never"}, doc: "Default of the topic key of this name."},
 	{name: "millrace.fetch.partition.max.bytes", kind: typeInt, value: "2097152", low: 1024, dynamic: true, doc: "The most bytes of one partition in a fetch response, beyond the consumer's fetch.min.bytes; it does not hold a larger batch back. Consumers decompress a whole response at once, and are slower with larger ones; raise it for those far away."},
 	{name: "millrace.group.memory.bytes", kind: typeLong, value: "268435456", low: 1 << 20, dynamic: true, level: 6, doc: "The memory that the members of all groups that a broker coordinates may hold together, with their subscriptions and assignments, in bytes. Members above 16 KiB are rejected when half of it is in use, new ones at three quarters; their clients try again."},
@@ -92,7 +93,7 @@ var effectiveBrokerKeys = []configKey{
 	{name: "millrace.scrub.interval.ms", kind: typeLong, value: "604800000", low: 0, doc: "How often the broker reads all files of its replicas to find and repair corruption, in milliseconds; 0: never."},
 	{name: "millrace.scrub.rate", kind: typeLong, value: "8388608", low: 1024, doc: "How fast a scrub reads at most, in bytes a second. The default is enough for 4 TB a week."},
 	{name: "millrace.seeding.rate", kind: typeLong, value: "67108864", low: minCopyRate, doc: "How fast replicas that are new or far behind are brought up to date, in bytes a second: one limit for all that this broker sends, and one for all that it receives. While brokers run: leader.replication.throttled.rate and follower.replication.throttled.rate."},
-	{name: "min.insync.replicas", kind: typeInt, value: "1", low: 1, doc: "Default of the topic key of this name."},
+	{name: protocol.MinInSyncKey, kind: typeInt, value: "1", low: 1, doc: "Default of the topic key of this name."},
 	{name: "num.partitions", kind: typeInt, value: "1", low: 1, most: capAt(metadata.MaxPartitions), doc: "Partitions of a topic that is created without a number."},
 	{name: "offset.metadata.max.bytes", kind: typeInt, value: "4096", low: anyNumber, least: capAt(0), most: capAt(math.MaxInt16), doc: "The longest text that may be stored with a committed offset."},
 	{name: "offsets.retention.minutes", kind: typeInt, value: "-1", low: -1, most: capAt(100 * 365 * 24 * 60), dynamic: true, level: 6, doc: "How long the committed offsets of a group without members are kept, in minutes; -1: as long as its topics exist."},
@@ -104,9 +105,6 @@ var effectiveBrokerKeys = []configKey{
 }
 
 const (
-	// DrainedKey says whether a broker is drained. It is a mark on one broker in the metadata, and
-	// cannot be set for all brokers.
-	DrainedKey = "millrace.drained"
 	// CordonedKey is Kafka's way to keep new replicas off a broker. It sets the same mark.
 	CordonedKey = "cordoned.log.dirs"
 	// DefaultFactor is the default replication factor in a cluster with enough brokers.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -31,14 +32,14 @@ const (
 func compactionOf(topic *metadata.Topic, broker *Broker, policy replication.Policy) *log.Compaction {
 	get := func(name string) string { return topicValue(name, topic.Configs, broker) } // checked: it can be parsed
 	enabled := broker.text("log.cleaner.enable") == "true" && broker.Number("log.cleaner.threads") > 0
-	if !topic.HoldsState() && (!enabled || !slices.Contains(SplitList(get("cleanup.policy")), "compact")) {
+	if !topic.HoldsState() && (!enabled || !slices.Contains(SplitList(get(protocol.CleanupPolicyKey)), "compact")) {
 		return nil
 	}
 	duration := func(name string) time.Duration {
 		n, _ := strconv.ParseInt(get(name), 10, 64)
 		return time.Duration(min(n, forever)) * time.Millisecond
 	}
-	c := &log.Compaction{MinLag: duration("min.compaction.lag.ms"), DeleteRetention: duration("delete.retention.ms"), MergeBytes: policy.SegmentBytes}
+	c := &log.Compaction{MinLag: duration(protocol.MinCompactionLagKey), DeleteRetention: duration(protocol.DeleteRetentionKey), MergeBytes: policy.SegmentBytes}
 	c.DirtyRatio, _ = strconv.ParseFloat(get("min.cleanable.dirty.ratio"), 64)
 	if math.IsNaN(c.DirtyRatio) { // Kafka accepts it, and no share is ever above it
 		c.DirtyRatio = 1
@@ -58,7 +59,7 @@ func compactionOf(topic *metadata.Topic, broker *Broker, policy replication.Poli
 // checkLags rejects a topic configuration whose effective minimum and maximum compaction lags
 // contradict each other, as Kafka does.
 func checkLags(configs map[string]string, broker *Broker) error {
-	least, _ := strconv.ParseInt(topicValue("min.compaction.lag.ms", configs, broker), 10, 64)
+	least, _ := strconv.ParseInt(topicValue(protocol.MinCompactionLagKey, configs, broker), 10, 64)
 	most, _ := strconv.ParseInt(topicValue("max.compaction.lag.ms", configs, broker), 10, 64)
 	if most < least {
 		return fmt.Errorf("max.compaction.lag.ms=%d: want at least min.compaction.lag.ms, which is %d", most, least)

@@ -3,6 +3,7 @@ package configs
 import (
 	"strconv"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -10,8 +11,6 @@ import (
 // listed in a topic's configuration, which its reassignment tool maintains. Here they apply to
 // exactly the replicas that are new or far behind.
 const (
-	LeaderRateKey   = "leader.replication.throttled.rate"
-	FollowerRateKey = "follower.replication.throttled.rate"
 	// minCopyRate is the lowest rate in bytes per second. Below it, copying the data of one request
 	// would outlast every timeout.
 	minCopyRate = 64 << 10
@@ -30,5 +29,5 @@ func (s *Broker) CopyRates(node metadata.NodeID, view *metadata.View) (send, rec
 		}
 		return s.seedRate
 	}
-	return rate(LeaderRateKey), rate(FollowerRateKey)
+	return rate(protocol.LeaderRateKey), rate(protocol.FollowerRateKey)
 }

@@ -9,15 +9,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
 // Description is one key in a DescribeConfigs response.
 type Description = kmsg.DescribeConfigsResponseResourceConfig
-
-// effectivePrefix starts the name of the synonym that carries a topic's effective value if that
-// differs from the value that was set. Tools copy keys from topic to topic, but never synonyms.
-const effectivePrefix = "millrace.effective."
 
 // DescribeTopic lists the keys of a topic. Each reads back as it was set. If the effective value
 // differs, the documentation and a last synonym say so.
@@ -29,7 +26,7 @@ func (s *Broker) DescribeTopic(t *metadata.Topic) (all []Description) {
 			continue
 		}
 		inForce, differs := key.capped(resolved.value)
-		if key.name == minInSyncKey && len(t.Partitions) > 0 {
+		if key.name == protocol.MinInSyncKey && len(t.Partitions) > 0 {
 			set := int(inForce)
 			if t.Internal { // the coordinators append without that check
 				set = 1
@@ -42,7 +39,7 @@ func (s *Broker) DescribeTopic(t *metadata.Topic) (all []Description) {
 			doc += " An internal topic does not follow this key."
 		}
 		if differs {
-			resolved.chain = append(resolved.chain, sourced{effectivePrefix + key.name, strconv.FormatInt(inForce, 10), kmsg.ConfigSourceDefaultConfig})
+			resolved.chain = append(resolved.chain, sourced{protocol.EffectivePrefix + key.name, strconv.FormatInt(inForce, 10), kmsg.ConfigSourceDefaultConfig})
 			doc = fmt.Sprintf("In force for this topic: %d. %s", inForce, doc)
 		}
 		described := describeKey(key, resolved, whyReadOnly(t, key.name) != "")
@@ -94,7 +91,7 @@ func (s *Broker) Describe(view *metadata.View, id metadata.NodeID, startup Start
 			resolved = settingOf(sourced{key.name, startup.value(key.name), kmsg.ConfigSourceStaticBrokerConfig})
 		case IsSecurityMark(key.name):
 			resolved = s.resolveMark(key, view)
-		case key.name == DrainedKey && view.Drained(id):
+		case key.name == protocol.DrainedKey && view.Drained(id):
 			resolved = settingOf(sourced{key.name, "true", kmsg.ConfigSourceDynamicBrokerConfig}, resolved.chain[0])
 		}
 		all = append(all, describeKey(key, resolved, !key.alterable() || IsSecurityMark(key.name))) // not for one broker

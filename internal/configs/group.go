@@ -42,7 +42,7 @@ func (l *Live) GroupForSDK(id string) GroupSettings {
 		key, _ := findKey(groupKeys, name)
 		return effective(key, view.GroupConfigs(id), kmsg.ConfigSourceGroupConfig, broker).source != kmsg.ConfigSourceDefaultConfig
 	}
-	if set(sessionTimeoutKey) || g.HeartbeatInterval > interval && set(heartbeatIntervalKey) ||
+	if set(protocol.SessionTimeoutKey) || g.HeartbeatInterval > interval && set(heartbeatIntervalKey) ||
 		milliseconds(broker.Number("group.consumer.min.session.timeout.ms")) > session {
 		return g
 	}

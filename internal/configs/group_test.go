@@ -42,7 +42,7 @@ func TestGroupSettingsFollowTheMetadata(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	state := stateWithGroup(t, "slow", map[string]string{sessionTimeoutKey: "50000"})
+	state := stateWithGroup(t, "slow", map[string]string{protocol.SessionTimeoutKey: "50000"})
 	live := NewLive(1, broker, state.View)
 	for group, want := range map[string]GroupSettings{"slow": {50 * time.Second, 5 * time.Second}, "other": {3 * time.Second, time.Second}} {
 		if got := live.Group(group); got != want {
@@ -50,7 +50,7 @@ func TestGroupSettingsFollowTheMetadata(t *testing.T) {
 		}
 	}
 	for _, d := range broker.DescribeGroup(state.View(), "slow") {
-		if own := d.Source == kmsg.ConfigSourceGroupConfig; own != (d.Name == sessionTimeoutKey) || own && *d.Value != "50000" {
+		if own := d.Source == kmsg.ConfigSourceGroupConfig; own != (d.Name == protocol.SessionTimeoutKey) || own && *d.Value != "50000" {
 			t.Errorf("%s is %s, from %v", d.Name, *d.Value, d.Source)
 		}
 	}
@@ -64,8 +64,8 @@ func TestSafeDefaultsOutlastAnOutageAndYieldToSettings(t *testing.T) {
 		want          string
 	}{
 		{nil, values{}, `17m3.75s "dlq.q" true`},
-		{nil, values{backoffKey: "0", LetterTopicKey: "", isolationKey: "read_uncommitted"}, `0s "" false`},
-		{nil, values{backoffKey: "60000", deliveryLimitKey: "3"}, `3m0s "dlq.q" true`},
+		{nil, values{protocol.BackoffKey: "0", LetterTopicKey: "", protocol.IsolationKey: "read_uncommitted"}, `0s "" false`},
+		{nil, values{protocol.BackoffKey: "60000", protocol.DeliveryLimitKey: "3"}, `3m0s "dlq.q" true`},
 		{values{"group.share.delivery.count.limit": "3", letterPrefixKey: "dead-"}, values{}, `750ms "dead-q" true`},
 	} {
 		broker, err := NewBroker(c.broker)
@@ -108,8 +108,8 @@ func TestSessionOfTheSDKYieldsToSettings(t *testing.T) {
 		{nil, nil, GroupSettings{10 * time.Second, 10 * time.Second / 3}},
 		{nil, values{heartbeatIntervalKey: "1000"}, GroupSettings{10 * time.Second, time.Second}},
 		{nil, values{heartbeatIntervalKey: "5000"}, usual},
-		{nil, values{sessionTimeoutKey: "45000"}, usual},
-		{values{"group." + sessionTimeoutKey: "45000"}, nil, usual},
+		{nil, values{protocol.SessionTimeoutKey: "45000"}, usual},
+		{values{"group." + protocol.SessionTimeoutKey: "45000"}, nil, usual},
 		{values{"group.consumer.min.session.timeout.ms": "20000"}, nil, usual},
 	} {
 		broker, err := NewBroker(c.broker)

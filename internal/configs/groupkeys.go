@@ -4,18 +4,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // The keys of a consumer group that have an effect.
 const (
-	sessionTimeoutKey    = "consumer.session.timeout.ms"
 	heartbeatIntervalKey = "consumer.heartbeat.interval.ms"
 )
 
 // groupKeys are the configuration keys of a group.
 var groupKeys = sortedTable([]configKey{
 	{name: heartbeatIntervalKey, kind: typeInt, value: "5000", low: 1, broker: []synonym{{key: "group.consumer.heartbeat.interval.ms"}}, doc: "The longest time between two heartbeats of a member, in milliseconds; from group.consumer.min.heartbeat.interval.ms to group.consumer.max.heartbeat.interval.ms."},
-	{name: sessionTimeoutKey, kind: typeInt, value: "45000", low: 1, broker: []synonym{{key: "group.consumer.session.timeout.ms"}}, doc: "How long a member may send no heartbeat before it is removed, in milliseconds; from group.consumer.min.session.timeout.ms to group.consumer.max.session.timeout.ms."},
+	{name: protocol.SessionTimeoutKey, kind: typeInt, value: "45000", low: 1, broker: []synonym{{key: "group.consumer.session.timeout.ms"}}, doc: "How long a member may send no heartbeat before it is removed, in milliseconds; from group.consumer.min.session.timeout.ms to group.consumer.max.session.timeout.ms."},
 }, ignored("the coordinator decides when to run the assignor", []configKey{
 	{name: "consumer.assignment.interval.ms", kind: typeInt, value: "1000", broker: []synonym{{key: "group.consumer.assignment.interval.ms"}}},
 }), shareGroupKeys)

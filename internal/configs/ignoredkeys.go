@@ -1,9 +1,13 @@
 package configs
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/millrace/millrace/internal/protocol"
+)
 
 // noEffect starts the documentation of every key that is accepted and changes nothing.
-const noEffect = "Has no effect: "
+const noEffect = protocol.NoEffect + ": "
 
 // Features of Kafka that several keys belong to.
 const (

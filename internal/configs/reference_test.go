@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/testing/referencetest"
 )
 
@@ -96,12 +97,9 @@ func quoted(names ...string) string { return "`" + strings.Join(names, "`, `") +
 func TestReferenceConfiguration(t *testing.T) {
 	p := referencetest.NewPage("Configuration")
 	p.Line("%s", markdown(configurationIntro))
-	effective := func(keys []configKey) []configKey {
-		return slices.DeleteFunc(slices.Clone(keys), func(k configKey) bool { return k.ignored() || k.unsupported != "" })
-	}
 	p.Line("\n## Topic keys\n\nAll can be altered at any time, except `millrace.durability`.")
 	p.Table("Key", "Type", "Default", "Values", "Broker key for the default", "Meaning")
-	for _, k := range effective(topicKeys) {
+	for _, k := range withEffect(topicKeys) {
 		var defaults []string
 		for _, s := range k.broker {
 			defaults = append(defaults, quoted(s.key))
@@ -110,9 +108,9 @@ func TestReferenceConfiguration(t *testing.T) {
 	}
 	p.Line("\n## Broker keys\n\nA key that is set \"at start\" needs `-c` and a restart. One that is set \"any time\" can also be altered\nwhile brokers run.")
 	p.Table("Key", "Type", "Default", "Values", "Set", "Meaning")
-	for _, k := range effective(brokerKeys) {
+	for _, k := range withEffect(brokerKeys) {
 		when := "at start"
-		if k.name == DrainedKey || k.name == CordonedKey {
+		if k.name == protocol.DrainedKey || k.name == CordonedKey {
 			when = "while running"
 		} else if k.alterable() {
 			when = "any time"
@@ -124,7 +122,7 @@ func TestReferenceConfiguration(t *testing.T) {
 	}
 	p.Line("%s", markdown(groupIntro))
 	p.Table("Key", "Default", "Broker key for the default", "Meaning")
-	for _, k := range effective(groupKeys) {
+	for _, k := range withEffect(groupKeys) {
 		var source string
 		if len(k.broker) > 0 {
 			source = quoted(k.broker[0].key)
@@ -156,7 +154,7 @@ func eachKey(do func(k *configKey, label string)) {
 func writeCaps(p *referencetest.Page) {
 	p.Line("%s", markdown(capsIntro))
 	p.Table("Key", "At least", "At most")
-	p.Row(quoted(minInSyncKey)+" (topic)", "a majority of the replicas", "the number of replicas")
+	p.Row(quoted(protocol.MinInSyncKey)+" (topic)", "a majority of the replicas", "the number of replicas")
 	text := func(n *int64) string {
 		if n == nil {
 			return ""

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -41,7 +42,7 @@ func (l *Live) ShareGroup(id string) ShareGroup {
 	}
 	all := broker.withSafeDefaults(view, id)
 	s := broker.parseShareGroup(all)
-	s.DefaultBackoff, s.DefaultLetterTopic = all[backoffKey] != own[backoffKey], all[LetterTopicKey] != own[LetterTopicKey]
+	s.DefaultBackoff, s.DefaultLetterTopic = all[protocol.BackoffKey] != own[protocol.BackoffKey], all[LetterTopicKey] != own[LetterTopicKey]
 	return s
 }
 
@@ -49,7 +50,7 @@ func (l *Live) ShareGroup(id string) ShareGroup {
 // the other keys.
 func (l *Live) ShareLockDuration(id string) time.Duration {
 	view := l.view()
-	return time.Duration(l.At(view).groupNumber(view.GroupConfigs(id), lockDurationKey)) * time.Millisecond
+	return time.Duration(l.At(view).groupNumber(view.GroupConfigs(id), protocol.LockDurationKey)) * time.Millisecond
 }
 
 func (s *Broker) parseShareGroup(configs map[string]string) ShareGroup {
@@ -58,17 +59,17 @@ func (s *Broker) parseShareGroup(configs map[string]string) ShareGroup {
 	_, reset.Set = configs[offsetResetKey]
 	return ShareGroup{
 		GroupSettings:   s.parseGroup("share", configs),
-		LockDuration:    duration(lockDurationKey),
-		DeliveryLimit:   int16(s.groupNumber(configs, deliveryLimitKey)),
+		LockDuration:    duration(protocol.LockDurationKey),
+		DeliveryLimit:   int16(s.groupNumber(configs, protocol.DeliveryLimitKey)),
 		MaxLocks:        int(s.groupNumber(configs, maxLocksKey)),
 		MaxDelayed:      int(s.Number(maxDelayedKey)),
-		Backoff:         duration(backoffKey),
-		MaxBackoff:      duration(maxBackoffKey),
-		ReadCommitted:   s.groupText(configs, isolationKey) == "read_committed",
+		Backoff:         duration(protocol.BackoffKey),
+		MaxBackoff:      duration(protocol.MaxBackoffKey),
+		ReadCommitted:   s.groupText(configs, protocol.IsolationKey) == "read_committed",
 		Renew:           s.groupText(configs, renewKey) == "true",
 		Reset:           reset,
 		DeadLetterTopic: s.groupText(configs, LetterTopicKey),
-		CopyRecords:     s.groupText(configs, copyRecordsKey) == "true",
+		CopyRecords:     s.groupText(configs, protocol.CopyRecordsKey) == "true",
 	}
 }
 

@@ -25,12 +25,12 @@ func (s *Broker) withSafeDefaults(view *metadata.View, group string) map[string]
 	if s.groupText(own, protocol.QueueDefaultsKey) == protocol.KafkaDefaults {
 		return own
 	}
-	all := map[string]string{isolationKey: "read_committed", LetterTopicKey: s.defaultLetterTopic(view, group)}
-	if _, set := own[backoffKey]; !set { // the low maximum would keep a long backoff from doubling
-		all[backoffKey], all[maxBackoffKey] = safeBackoff, safeMaxBackoff
+	all := map[string]string{protocol.IsolationKey: "read_committed", LetterTopicKey: s.defaultLetterTopic(view, group)}
+	if _, set := own[protocol.BackoffKey]; !set { // the low maximum would keep a long backoff from doubling
+		all[protocol.BackoffKey], all[protocol.MaxBackoffKey] = safeBackoff, safeMaxBackoff
 	}
-	if _, set := s.static["group."+deliveryLimitKey]; !set {
-		all[deliveryLimitKey] = strconv.FormatInt(min(safeDeliveryLimit, s.Number("group.share.max.delivery.count.limit")), 10)
+	if _, set := s.static["group."+protocol.DeliveryLimitKey]; !set {
+		all[protocol.DeliveryLimitKey] = strconv.FormatInt(min(safeDeliveryLimit, s.Number("group.share.max.delivery.count.limit")), 10)
 	}
 	maps.Copy(all, own)
 	return all

@@ -12,34 +12,28 @@ const LetterTopicKey = protocol.LetterTopicKey
 const TakesLettersKey = protocol.TakesLettersKey
 
 const (
-	lockDurationKey  = "share.record.lock.duration.ms"
-	deliveryLimitKey = protocol.DeliveryLimitKey
-	maxLocksKey      = "share.partition.max.record.locks"
-	offsetResetKey   = "share.auto.offset.reset"
-	isolationKey     = protocol.IsolationKey
-	renewKey         = "share.renew.acknowledge.enable"
-	backoffKey       = protocol.BackoffKey
-	maxBackoffKey    = protocol.MaxBackoffKey
-	maxDelayedKey    = "millrace.share.partition.max.delayed.records"
-	letterPrefixKey  = "errors.deadletterqueue.topic.name.prefix"
-	copyRecordsKey   = "errors.deadletterqueue.copy.record.enable"
+	maxLocksKey     = "share.partition.max.record.locks"
+	offsetResetKey  = "share.auto.offset.reset"
+	renewKey        = "share.renew.acknowledge.enable"
+	maxDelayedKey   = "millrace.share.partition.max.delayed.records"
+	letterPrefixKey = "errors.deadletterqueue.topic.name.prefix"
 )
 
 // shareGroupKeys are the group keys for share groups.
 var shareGroupKeys = atLevel(metadata.ShareGroupsLevel, append([]configKey{
 	{name: "share.heartbeat.interval.ms", kind: typeInt, value: "5000", low: 1, broker: []synonym{{key: "group.share.heartbeat.interval.ms"}}, doc: "The time between two heartbeats of a worker, in milliseconds; from group.share.min.heartbeat.interval.ms to group.share.max.heartbeat.interval.ms."},
 	{name: "share.session.timeout.ms", kind: typeInt, value: "45000", low: 1, broker: []synonym{{key: "group.share.session.timeout.ms"}}, doc: "How long a worker may send no heartbeat before it is removed, in milliseconds; from group.share.min.session.timeout.ms to group.share.max.session.timeout.ms."},
-	{name: lockDurationKey, kind: typeInt, value: "30000", low: 1000, broker: []synonym{{key: "group.share.record.lock.duration.ms"}}, doc: "How long a worker may hold a record without renewing its lock, in milliseconds; from group.share.min.record.lock.duration.ms to group.share.max.record.lock.duration.ms."},
-	{name: deliveryLimitKey, kind: typeInt, value: "5", low: 1, broker: []synonym{{key: "group.share.delivery.count.limit"}}, doc: "How often a record is delivered before it is dead; from group.share.min.delivery.count.limit to group.share.max.delivery.count.limit."},
+	{name: protocol.LockDurationKey, kind: typeInt, value: "30000", low: 1000, broker: []synonym{{key: "group.share.record.lock.duration.ms"}}, doc: "How long a worker may hold a record without renewing its lock, in milliseconds; from group.share.min.record.lock.duration.ms to group.share.max.record.lock.duration.ms."},
+	{name: protocol.DeliveryLimitKey, kind: typeInt, value: "5", low: 1, broker: []synonym{{key: "group.share.delivery.count.limit"}}, doc: "How often a record is delivered before it is dead; from group.share.min.delivery.count.limit to group.share.max.delivery.count.limit."},
 	{name: maxLocksKey, kind: typeInt, value: "2000", low: 100, broker: []synonym{{key: "group.share.partition.max.record.locks"}}, doc: "How many records of a partition may be in flight or wait for their dead letter; from group.share.min.partition.max.record.locks to group.share.max.partition.max.record.locks."},
 	{name: offsetResetKey, kind: typeString, value: "latest", validate: checkOffsetReset, doc: "Where a share group begins in a topic that it has not read: earliest, latest, or some time back, such as by_duration:PT2H."},
-	{name: isolationKey, kind: typeString, value: "read_uncommitted", oneOf: []string{"read_committed", "read_uncommitted"}, doc: "Whether a share group gets only the records of committed transactions, and those outside any."},
+	{name: protocol.IsolationKey, kind: typeString, value: "read_uncommitted", oneOf: []string{"read_committed", "read_uncommitted"}, doc: "Whether a share group gets only the records of committed transactions, and those outside any."},
 	{name: protocol.QueueDefaultsKey, kind: typeString, value: protocol.KafkaDefaults, oneOf: []string{protocol.KafkaDefaults, protocol.SafeDefaults, protocol.AutoDefaults}, level: metadata.QueueDefaultsLevel, doc: "Which defaults a share group has: with kafka those listed here; with safe 25 deliveries, a backoff from 250 ms to 1 minute, read_committed, and the dead-letter topic dlq.GROUP. auto is safe until the group is deleted; the brokers set it for a queue that the SDK, the command line or the HTTP API creates."},
 	{name: renewKey, kind: typeBoolean, value: "true", doc: "Whether workers may renew their locks."},
-	{name: backoffKey, kind: typeInt, value: "0", doc: "How long a record waits after its first failed delivery, in milliseconds. The delay doubles with each further one."},
-	{name: maxBackoffKey, kind: typeInt, value: "3600000", doc: "The delay at which millrace.share.redelivery.backoff.ms stops doubling, in milliseconds."},
+	{name: protocol.BackoffKey, kind: typeInt, value: "0", doc: "How long a record waits after its first failed delivery, in milliseconds. The delay doubles with each further one."},
+	{name: protocol.MaxBackoffKey, kind: typeInt, value: "3600000", doc: "The delay at which millrace.share.redelivery.backoff.ms stops doubling, in milliseconds."},
 	{name: LetterTopicKey, kind: typeString, doc: "The topic for the records that a share group's workers reject, or that run out of deliveries. It needs errors.deadletterqueue.group.enable=true. If empty, they are only counted."},
-	{name: copyRecordsKey, kind: typeBoolean, value: "true", doc: "Whether a dead letter has the key, value and headers of its record, beside the headers that say where that is."},
+	{name: protocol.CopyRecordsKey, kind: typeBoolean, value: "true", doc: "Whether a dead letter has the key, value and headers of its record, beside the headers that say where that is."},
 }, ignored("each member is assigned all partitions at once", []configKey{
 	{name: "share.assignment.interval.ms", kind: typeInt, value: "1000", broker: []synonym{{key: "group.share.assignment.interval.ms"}}},
 })...))

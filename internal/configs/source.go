@@ -93,10 +93,6 @@ func effective(key *configKey, configs map[string]string, own kmsg.ConfigSource,
 	return s
 }
 
-// minInSyncKey is the one topic key whose effective value depends on the topic's
-// replicas.
-const minInSyncKey = "min.insync.replicas"
-
 // convert turns a broker key's value into the topic key's unit. A negative time becomes the
 // broker key's least.
 func (s synonym) convert(value string) string {

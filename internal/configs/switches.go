@@ -8,18 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
-)
-
-// The security marks are keys of the whole cluster that the metadata does not store as
-// configurations, so that replacing all of those cannot erase them.
-const (
-	// AuthorizerKey is metadata.Switches.Authorizer.
-	AuthorizerKey = "millrace.authorizer"
-	// RPCTLSKey is metadata.Switches.RPCTLSRequired. Its only value is RPCTLSRequired.
-	RPCTLSKey, RPCTLSRequired = "millrace.rpc.tls", "required"
-	// RevokedKey lists the revoked certificates.
-	RevokedKey = "millrace.revoked.serials"
 )
 
 const (
@@ -29,37 +19,37 @@ const (
 
 var switchKeys = []configKey{
 	{name: authorizerClassKey, kind: typeString, validate: checkAuthorizerClass, doc: "Kafka's StandardAuthorizer, the only one, stands for millrace.authorizer=enforce on this broker."},
-	{name: AuthorizerKey, kind: typeString, value: "off", oneOf: []string{"off", "log", "enforce"}, dynamic: true, level: metadata.SecurityLevel, doc: "What brokers do with ACLs: off allows everything, log also records what it would deny, enforce denies it. Altered for the whole cluster; a stricter -c wins on its broker."},
-	{name: RevokedKey, kind: typeList, dynamic: true, level: metadata.SecurityLevel, doc: "The serial numbers of revoked certificates, in hexadecimal. Kept in the cluster's metadata; altered for the whole cluster."},
-	{name: RPCTLSKey, kind: typeString, nullable: true, validate: checkRPCTLS, dynamic: true, level: metadata.SecurityLevel, doc: "Set to required, no broker speaks plaintext to another, whatever its --rpc-tls says. Altered for the whole cluster, and for good."},
+	{name: protocol.AuthorizerKey, kind: typeString, value: "off", oneOf: []string{"off", "log", "enforce"}, dynamic: true, level: metadata.SecurityLevel, doc: "What brokers do with ACLs: off allows everything, log also records what it would deny, enforce denies it. Altered for the whole cluster; a stricter -c wins on its broker."},
+	{name: protocol.RevokedKey, kind: typeList, dynamic: true, level: metadata.SecurityLevel, doc: "The serial numbers of revoked certificates, in hexadecimal. Kept in the cluster's metadata; altered for the whole cluster."},
+	{name: protocol.RPCTLSKey, kind: typeString, nullable: true, validate: checkRPCTLS, dynamic: true, level: metadata.SecurityLevel, doc: "Set to required, no broker speaks plaintext to another, whatever its --rpc-tls says. Altered for the whole cluster, and for good."},
 }
 
 func checkAuthorizerClass(value string) error {
 	if value != "" && value != standardAuthorizer {
-		return fmt.Errorf("%s=%.120q: Millrace loads no Java classes; for Kafka's ACLs set %s=enforce instead", authorizerClassKey, value, AuthorizerKey)
+		return fmt.Errorf("%s=%.120q: Millrace loads no Java classes; for Kafka's ACLs set %s=enforce instead", authorizerClassKey, value, protocol.AuthorizerKey)
 	}
 	return nil
 }
 
 func checkRPCTLS(value string) error {
-	if value != RPCTLSRequired {
-		return fmt.Errorf("%s=%.80q: want %s; off and optional are values of a broker's --rpc-tls", RPCTLSKey, value, RPCTLSRequired)
+	if value != protocol.RPCTLSRequired {
+		return fmt.Errorf("%s=%.80q: want %s; off and optional are values of a broker's --rpc-tls", protocol.RPCTLSKey, value, protocol.RPCTLSRequired)
 	}
 	return nil
 }
 
 // IsSecurityMark reports whether a broker key is one of the security marks.
 func IsSecurityMark(name string) bool {
-	return name == AuthorizerKey || name == RPCTLSKey || name == RevokedKey
+	return name == protocol.AuthorizerKey || name == protocol.RPCTLSKey || name == protocol.RevokedKey
 }
 
 // StaticSwitches returns the switches that -c sets for this broker.
 func (s *Broker) StaticSwitches() (switches metadata.Switches) {
-	_ = switches.Authorizer.UnmarshalText([]byte(s.static[AuthorizerKey])) // off if it is not set
+	_ = switches.Authorizer.UnmarshalText([]byte(s.static[protocol.AuthorizerKey])) // off if it is not set
 	if s.static[authorizerClassKey] != "" {
 		switches.Authorizer = metadata.AuthorizerEnforce
 	}
-	switches.RPCTLSRequired = s.static[RPCTLSKey] == RPCTLSRequired
+	switches.RPCTLSRequired = s.static[protocol.RPCTLSKey] == protocol.RPCTLSRequired
 	return switches
 }
 
@@ -67,10 +57,10 @@ func (s *Broker) StaticSwitches() (switches metadata.Switches) {
 func switchValues(s metadata.Switches) map[string]string {
 	values := map[string]string{}
 	if s.Authorizer != metadata.AuthorizerOff {
-		values[AuthorizerKey] = s.Authorizer.String()
+		values[protocol.AuthorizerKey] = s.Authorizer.String()
 	}
 	if s.RPCTLSRequired {
-		values[RPCTLSKey] = RPCTLSRequired
+		values[protocol.RPCTLSKey] = protocol.RPCTLSRequired
 	}
 	return values
 }
@@ -79,7 +69,7 @@ func switchValues(s metadata.Switches) map[string]string {
 func markValues(view *metadata.View) map[string]string {
 	values := switchValues(view.Switches())
 	if serials := slices.Collect(view.RevokedSerials()); len(serials) > 0 {
-		values[RevokedKey] = strings.Join(serials, ",")
+		values[protocol.RevokedKey] = strings.Join(serials, ",")
 	}
 	return values
 }
@@ -93,7 +83,7 @@ func (s *Broker) resolveMark(key *configKey, view *metadata.View) setting {
 	}
 	if value, ok := switchValues(s.StaticSwitches())[key.name]; ok {
 		chain = append(chain, sourced{key.name, value, kmsg.ConfigSourceStaticBrokerConfig})
-		if key.name == AuthorizerKey && s.StaticSwitches().Authorizer > view.Switches().Authorizer {
+		if key.name == protocol.AuthorizerKey && s.StaticSwitches().Authorizer > view.Switches().Authorizer {
 			slices.Reverse(chain)
 		}
 	}
@@ -112,7 +102,7 @@ func EditMarks(view *metadata.View, edits []Edit) (commands []metadata.Command, 
 	before := view.Switches()
 	set := &metadata.SetSwitches{Switches: before, OnlyStricter: true}
 	for _, e := range edits {
-		if e.Name == RevokedKey {
+		if e.Name == protocol.RevokedKey {
 			revoke, err := editRevoked(view, e)
 			if err != nil {
 				return nil, err
@@ -122,15 +112,15 @@ func EditMarks(view *metadata.View, edits []Edit) (commands []metadata.Command, 
 			}
 			continue
 		}
-		if e.Name == RPCTLSKey && before.RPCTLSRequired && (e.Op != kmsg.IncrementalAlterConfigOpSet || trimValue(*e.Value) != RPCTLSRequired) {
-			return nil, errors.New(RPCTLSKey + " is required, and that cannot be taken back: every broker has stored it")
+		if e.Name == protocol.RPCTLSKey && before.RPCTLSRequired && (e.Op != kmsg.IncrementalAlterConfigOpSet || trimValue(*e.Value) != protocol.RPCTLSRequired) {
+			return nil, errors.New(protocol.RPCTLSKey + " is required, and that cannot be taken back: every broker has stored it")
 		}
 		values := map[string]string{}
 		if err := applyEdits(values, []Edit{e}, brokerKeys, "broker", nil); err != nil {
 			return nil, err
 		}
-		if e.Name == RPCTLSKey {
-			set.Switches.RPCTLSRequired = values[e.Name] == RPCTLSRequired
+		if e.Name == protocol.RPCTLSKey {
+			set.Switches.RPCTLSRequired = values[e.Name] == protocol.RPCTLSRequired
 			continue
 		}
 		set.Switches.Authorizer = metadata.AuthorizerOff
@@ -149,12 +139,12 @@ func editRevoked(view *metadata.View, e Edit) (*metadata.RevokeSerials, error) {
 	if e.Op != kmsg.IncrementalAlterConfigOpDelete {
 		items := SplitList(trimValue(*e.Value))
 		if len(items) > metadata.MaxRevoked {
-			return nil, fmt.Errorf("%s has %d items: want at most %d", RevokedKey, len(items), metadata.MaxRevoked)
+			return nil, fmt.Errorf("%s has %d items: want at most %d", protocol.RevokedKey, len(items), metadata.MaxRevoked)
 		}
 		for _, item := range items {
 			serial, err := metadata.ParseSerial(item)
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", RevokedKey, err)
+				return nil, fmt.Errorf("%s: %w", protocol.RevokedKey, err)
 			}
 			named = append(named, serial)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -39,26 +40,26 @@ func (s *Broker) Topic(configs map[string]string, internal bool) *Topic {
 	}
 	compression := get("compression.type")
 	t := &Topic{
-		AppendTime:    get("message.timestamp.type") == "LogAppendTime",
+		AppendTime:    get(protocol.TimestampTypeKey) == "LogAppendTime",
 		KeepCodec:     compression == "producer",
 		Codec:         codecNames[compression],
 		Level:         int(number("compression." + compression + ".level")),
 		AtRest:        codecNames[get("millrace.compression")],
 		TakesLetters:  get(TakesLettersKey) == "true",
 		Inflate:       get("millrace.fetch.inflate"),
-		MinInSync:     int(number("min.insync.replicas")),
+		MinInSync:     int(number(protocol.MinInSyncKey)),
 		InflatedBytes: number("millrace.batch.inflated.max.bytes"),
 	}
 	if internal { // the coordinators' records are stored as written
 		t.KeepCodec, t.AtRest = true, segment.CodecNone
 	}
 	t.Limits = segment.Limits{
-		MaxBatchBytes:    int(min(max(number("max.message.bytes"), 1), MaxBatchBytes)), // 0 would be no limit
+		MaxBatchBytes:    int(min(max(number(protocol.MaxMessageBytesKey), 1), MaxBatchBytes)), // 0 would be no limit
 		MaxInflatedBytes: t.InflatedBytes,
-		Before:           milliseconds(number("message.timestamp.before.max.ms")),
-		After:            milliseconds(number("message.timestamp.after.max.ms")),
+		Before:           milliseconds(number(protocol.TimestampBeforeKey)),
+		After:            milliseconds(number(protocol.TimestampAfterKey)),
 	}
-	for _, policy := range SplitList(get("cleanup.policy")) {
+	for _, policy := range SplitList(get(protocol.CleanupPolicyKey)) {
 		t.Limits.RequireKeys = t.Limits.RequireKeys || policy == "compact"
 	}
 	if t.AppendTime { // the producer's timestamps are replaced, so they are not checked
@@ -91,7 +92,7 @@ func (s *Broker) Policy(topic *metadata.Topic) replication.Policy {
 	policy := replication.Policy{
 		SegmentBytes: number("segment.bytes"),
 		SegmentAge:   milliseconds(number("segment.ms")),
-		Retention:    log.Retention{Age: -1, Bytes: number("retention.bytes")},
+		Retention:    log.Retention{Age: -1, Bytes: number(protocol.RetentionBytesKey)},
 	}
 	if n := number("segment.jitter.ms"); n > 0 {
 		policy.SegmentJitter = milliseconds(n)
@@ -99,12 +100,12 @@ func (s *Broker) Policy(topic *metadata.Topic) replication.Policy {
 	if topicValue("millrace.durability", topic.Configs, s) == "replicated" && !topic.Internal {
 		policy.FlushInterval = flushInterval(number("flush.ms"))
 	}
-	if n := number("retention.ms"); n == 0 {
+	if n := number(protocol.RetentionMsKey); n == 0 {
 		policy.Retention.Age = 0
 	} else if age := milliseconds(n); n > 0 && age > 0 {
 		policy.Retention.Age = age
 	}
-	for _, name := range SplitList(topicValue("cleanup.policy", topic.Configs, s)) {
+	for _, name := range SplitList(topicValue(protocol.CleanupPolicyKey, topic.Configs, s)) {
 		policy.Delete = policy.Delete || name == "delete" && !topic.HoldsState()
 	}
 	policy.Compaction = compactionOf(topic, s, policy)

@@ -4,13 +4,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
 // topicKeys are the configuration keys of a topic: Kafka's names, units and
 // defaults, and those of our own, which carry the prefix millrace.
 var topicKeys = sortedTable([]configKey{
-	{name: "cleanup.policy", kind: typeList, value: "delete", oneOf: []string{"delete", "compact"},
+	{name: protocol.CleanupPolicyKey, kind: typeList, value: "delete", oneOf: []string{"delete", "compact"},
 		broker: []synonym{{key: "log.cleanup.policy"}},
 		doc:    "What happens to old records: delete removes whole segments by time or size, compact keeps the last record of each key; both, or empty for neither. Records of a compacted topic must have keys."},
 	{name: "compression.gzip.level", kind: typeInt, value: "-1", low: -1, high: 9, notZero: true, broker: []synonym{{key: "compression.gzip.level"}}, doc: "Level for compression.type=gzip: 1 to 9, or -1 for the usual one. A batch that arrives in gzip is kept."},
@@ -19,7 +20,7 @@ var topicKeys = sortedTable([]configKey{
 		broker: []synonym{{key: "compression.type"}},
 		doc:    "The codec in which every batch is stored. producer keeps the codec of the producer; what it sends uncompressed is subject to millrace.compression."},
 	{name: "compression.zstd.level", kind: typeInt, value: "3", low: -131072, high: 22, broker: []synonym{{key: "compression.zstd.level"}}, doc: "Level for compression.type=zstd, in four steps: below 3, from 3, from 6, from 10. A batch that arrives in zstd is kept; millrace.compression has no level."},
-	{name: "delete.retention.ms", kind: typeLong, value: "86400000", broker: []synonym{{key: "log.cleaner.delete.retention.ms"}}, doc: "How long a tombstone of a compacted topic is kept, in milliseconds."},
+	{name: protocol.DeleteRetentionKey, kind: typeLong, value: "86400000", broker: []synonym{{key: "log.cleaner.delete.retention.ms"}}, doc: "How long a tombstone of a compacted topic is kept, in milliseconds."},
 	{name: TakesLettersKey, kind: typeBoolean, value: "false", level: metadata.ShareGroupsLevel, doc: "Whether share groups may write their dead letters to the topic."},
 	{name: "file.delete.delay.ms", kind: typeLong, value: "60000", broker: []synonym{{key: "log.segment.delete.delay.ms"}}, doc: "Has no effect: a removed segment file goes at once, and those who read it keep it until they are done."},
 	{name: "flush.messages", kind: typeLong, value: maxLong, low: 1, broker: []synonym{{key: "log.flush.interval.messages"}}, doc: "Has no effect: with millrace.durability=fsync every acknowledged record is synced, otherwise flush.ms counts."},
@@ -31,11 +32,11 @@ var topicKeys = sortedTable([]configKey{
 	{name: "local.retention.bytes", kind: typeLong, value: "-2", low: -2, broker: []synonym{{key: "log.local.retention.bytes"}}, doc: noEffect + lacksTieredStorage + "."},
 	{name: "local.retention.ms", kind: typeLong, value: "-2", low: -2, broker: []synonym{{key: "log.local.retention.ms"}}, doc: noEffect + lacksTieredStorage + "."},
 	{name: "max.compaction.lag.ms", kind: typeLong, value: maxLong, low: 1, broker: []synonym{{key: "log.cleaner.max.compaction.lag.ms"}}, doc: "The age in milliseconds at which a record makes compaction due, also in the segment being written; at least min.compaction.lag.ms."},
-	{name: "max.message.bytes", kind: typeInt, value: "1048588", most: capAt(MaxBatchBytes), broker: []synonym{{key: "message.max.bytes"}},
+	{name: protocol.MaxMessageBytesKey, kind: typeInt, value: "1048588", most: capAt(MaxBatchBytes), broker: []synonym{{key: "message.max.bytes"}},
 		doc: "The largest record batch accepted, in bytes, as sent and as stored."},
-	{name: "message.timestamp.after.max.ms", kind: typeLong, value: "3600000", broker: []synonym{{key: "log.message.timestamp.after.max.ms"}}, doc: "How far a record's timestamp may lie in the future, in milliseconds."},
-	{name: "message.timestamp.before.max.ms", kind: typeLong, value: maxLong, broker: []synonym{{key: "log.message.timestamp.before.max.ms"}}, doc: "How far a record's timestamp may lie in the past, in milliseconds."},
-	{name: "message.timestamp.type", kind: typeString, value: "CreateTime", oneOf: []string{"CreateTime", "LogAppendTime"}, broker: []synonym{{key: "log.message.timestamp.type"}}, doc: "Whether a record carries the producer's time or the leader's."},
+	{name: protocol.TimestampAfterKey, kind: typeLong, value: "3600000", broker: []synonym{{key: "log.message.timestamp.after.max.ms"}}, doc: "How far a record's timestamp may lie in the future, in milliseconds."},
+	{name: protocol.TimestampBeforeKey, kind: typeLong, value: maxLong, broker: []synonym{{key: "log.message.timestamp.before.max.ms"}}, doc: "How far a record's timestamp may lie in the past, in milliseconds."},
+	{name: protocol.TimestampTypeKey, kind: typeString, value: "CreateTime", oneOf: []string{"CreateTime", "LogAppendTime"}, broker: []synonym{{key: "log.message.timestamp.type"}}, doc: "Whether a record carries the producer's time or the leader's."},
 	{name: "millrace.batch.inflated.max.bytes", kind: typeLong, value: "104857600", low: 1 << 10, high: 1 << 31, broker: []synonym{{key: "millrace.batch.inflated.max.bytes"}}, doc: "The largest size of a batch once decompressed, in bytes; larger ones are rejected."},
 	{name: "millrace.compression", kind: typeString, value: "zstd", oneOf: []string{"none", "zstd", "lz4", "snappy", "gzip"}, broker: []synonym{{key: "millrace.compression"}},
 		doc: "The codec for batches that arrive uncompressed; applied where it makes them smaller."},
@@ -43,15 +44,15 @@ var topicKeys = sortedTable([]configKey{
 	{name: "millrace.fetch.inflate", kind: typeString, value: "auto", oneOf: []string{"auto", "always", "never"}, broker: []synonym{{key: "millrace.fetch.inflate"}},
 		doc: "Whether batches are sent uncompressed: auto does so for clients that are not known to read every codec."},
 	{name: "min.cleanable.dirty.ratio", kind: typeDouble, value: "0.5", low: 0, high: 1, broker: []synonym{{key: "log.cleaner.min.cleanable.ratio"}}, doc: "The share of uncompacted data at which compaction starts."},
-	{name: "min.compaction.lag.ms", kind: typeLong, value: "0", broker: []synonym{{key: "log.cleaner.min.compaction.lag.ms"}}, doc: "The shortest time a record stays uncompacted, in milliseconds."},
-	{name: "min.insync.replicas", kind: typeInt, value: "1", low: 1, broker: []synonym{{key: "min.insync.replicas"}},
+	{name: protocol.MinCompactionLagKey, kind: typeLong, value: "0", broker: []synonym{{key: "log.cleaner.min.compaction.lag.ms"}}, doc: "The shortest time a record stays uncompacted, in milliseconds."},
+	{name: protocol.MinInSyncKey, kind: typeInt, value: "1", low: 1, broker: []synonym{{key: protocol.MinInSyncKey}},
 		doc: "Replicas that must be in sync for a write with acks=all to be accepted; it is acknowledged once a majority has it. A value below the majority of the topic's replicas counts as the majority, one above their number as that number."},
 	{name: "preallocate", kind: typeBoolean, value: "false", broker: []synonym{{key: "log.preallocate"}}, doc: "Has no effect: segments grow in preallocated steps with the traffic."},
 	{name: "remote.log.copy.disable", kind: typeBoolean, value: "false", doc: noEffect + lacksTieredStorage + "."},
 	{name: "remote.log.delete.on.disable", kind: typeBoolean, value: "false", doc: noEffect + lacksTieredStorage + "."},
 	{name: "remote.storage.enable", kind: typeBoolean, value: "false", unsupported: lacksTieredStorage, doc: "Accepts only its default: " + lacksTieredStorage + "."},
-	{name: "retention.bytes", kind: typeLong, value: "-1", low: anyNumber, broker: []synonym{{key: "log.retention.bytes"}}, doc: "The size of a partition above which old segments are removed; negative: no limit."},
-	{name: "retention.ms", kind: typeLong, value: "604800000", low: -1, broker: []synonym{{key: "log.retention.ms"}, {key: "log.retention.minutes", times: 60_000}, {key: "log.retention.hours", times: 3_600_000}}, doc: "The age in milliseconds above which segments are removed; -1: no limit."},
+	{name: protocol.RetentionBytesKey, kind: typeLong, value: "-1", low: anyNumber, broker: []synonym{{key: "log.retention.bytes"}}, doc: "The size of a partition above which old segments are removed; negative: no limit."},
+	{name: protocol.RetentionMsKey, kind: typeLong, value: "604800000", low: -1, broker: []synonym{{key: "log.retention.ms"}, {key: "log.retention.minutes", times: 60_000}, {key: "log.retention.hours", times: 3_600_000}}, doc: "The age in milliseconds above which segments are removed; -1: no limit."},
 	{name: "segment.bytes", kind: typeInt, value: "1073741824", low: 1 << 20, broker: []synonym{{key: "log.segment.bytes"}}, doc: "The size at which a new segment file is begun."},
 	{name: "segment.index.bytes", kind: typeInt, value: "10485760", low: 4, broker: []synonym{{key: "log.index.size.max.bytes"}}, doc: "Has no effect: indexes grow with their segment."},
 	{name: "segment.jitter.ms", kind: typeLong, value: "0", broker: []synonym{{key: "log.roll.jitter.ms"}, {key: "log.roll.jitter.hours", times: 3_600_000}}, doc: "The most milliseconds that are taken off segment.ms at random, so that partitions do not all roll at once."},
@@ -74,13 +75,13 @@ func checkTopicConfig(name, value string) error {
 
 // internalKeys are the keys that internal topics follow. The others can be altered too, as in
 // Kafka, and have no effect there.
-var internalKeys = []string{"segment.bytes", "segment.ms", "segment.jitter.ms", "delete.retention.ms", "min.cleanable.dirty.ratio",
-	"min.compaction.lag.ms", "max.compaction.lag.ms", "millrace.fetch.inflate"}
+var internalKeys = []string{"segment.bytes", "segment.ms", "segment.jitter.ms", protocol.DeleteRetentionKey, "min.cleanable.dirty.ratio",
+	protocol.MinCompactionLagKey, "max.compaction.lag.ms", "millrace.fetch.inflate"}
 
 // followedBy reports whether a key has an effect on an internal topic.
 func followedBy(t *metadata.Topic, name string) bool {
 	if t.HoldsAudit() {
-		return slices.Contains(auditAlterable, name) || name == "cleanup.policy"
+		return slices.Contains(auditAlterable, name) || name == protocol.CleanupPolicyKey
 	}
 	return slices.Contains(internalKeys, name)
 }
@@ -90,7 +91,7 @@ func whyReadOnly(t *metadata.Topic, name string) string {
 	switch {
 	case t.HoldsAudit() && !slices.Contains(auditAlterable, name):
 		return "of " + t.Name + " only " + strings.Join(auditAlterable, ", ") + " can be altered"
-	case t.Internal && name == "cleanup.policy":
+	case t.Internal && name == protocol.CleanupPolicyKey:
 		return "internal topics are always compacted, and nothing expires from them"
 	case name == "millrace.durability":
 		// Each replica would switch when it applies the change. One that lags in the metadata would

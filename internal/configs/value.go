@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // Values are stored as they were typed, without the white space around them. Like Kafka, the
@@ -23,7 +25,7 @@ func (k *configKey) stored(value string) string {
 	switch {
 	case k.name == "log.retention.ms" && k.uncapped(value) < -1:
 		return "-1"
-	case strings.HasSuffix(k.name, "cleanup.policy") && strings.ContainsFunc(value, unicode.IsControl):
+	case strings.HasSuffix(k.name, protocol.CleanupPolicyKey) && strings.ContainsFunc(value, unicode.IsControl):
 		return k.canonical(value)
 	}
 	return value

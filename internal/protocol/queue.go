@@ -1,12 +1,14 @@
 package protocol
 
-// The configuration keys of queues that clients set.
+// The configuration keys of queues that clients read or set.
 const (
 	QueueDefaultsKey = "millrace.share.defaults"
 	BackoffKey       = "millrace.share.redelivery.backoff.ms"
 	MaxBackoffKey    = "millrace.share.redelivery.backoff.max.ms"
 	DeliveryLimitKey = "share.delivery.count.limit"
 	IsolationKey     = "share.isolation.level"
+	LockDurationKey  = "share.record.lock.duration.ms"
+	CopyRecordsKey   = "errors.deadletterqueue.copy.record.enable"
 	LetterTopicKey   = "errors.deadletterqueue.topic.name"
 	// TakesLettersKey is the topic key that lets the brokers write dead letters to it.
 	TakesLettersKey = "errors.deadletterqueue.group.enable"

@@ -3,12 +3,15 @@ package protocol
 import "time"
 
 const (
-	// SDKSoftware is the name that the SDK gives in ApiVersions.
+	// SDKSoftware is the name that the SDK gives in ApiVersions, and its default client id.
 	SDKSoftware = "millrace-go"
 	// SDKSession is the default session timeout of the SDK's members. Kafka's 45 s allow for the
 	// pauses of a JVM.
 	SDKSession = 10 * time.Second
 )
+
+// RPCProtocol is the name of the RPC port in ALPN. A broker's other ports have the same certificate.
+const RPCProtocol = "millrace-rpc"
 
 // TemporaryIDPrefix begins the transactional ids that their producers use for one run, as millrace
 // produce does. Kafka's protocol has no request that gives an id back.

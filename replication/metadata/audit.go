@@ -1,8 +1,10 @@
 package metadata
 
+import "github.com/millrace/millrace/internal/protocol"
+
 // AuditTopic is the name of the topic that holds the audit's records. A client's topic may have it
 // too: see [Topic.HoldsAudit].
-const AuditTopic = "__audit"
+const AuditTopic = protocol.AuditTopic // __audit
 
 // HoldsAudit reports whether t is the [AuditTopic] that a broker has created, which none does below
 // [SecurityLevel].

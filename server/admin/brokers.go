@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // Broker is a registered broker.
@@ -106,16 +108,13 @@ func (s *Service) probe(ctx context.Context, brokers brokerList) {
 		}
 		probes.Go(func() {
 			request := kmsg.NewPtrApiVersionsRequest()
-			request.ClientSoftwareName, request.ClientSoftwareVersion = "millrace-go", "1" // required
+			request.ClientSoftwareName, request.ClientSoftwareVersion = protocol.SDKSoftware, "1" // required
 			_, err := request.RequestWith(ctx, s.to(b.ID))
 			brokers[i].Up = err == nil
 		})
 	}
 	probes.Wait()
 }
-
-// drainedKey is the broker configuration that marks a broker as drained.
-const drainedKey = "millrace.drained"
 
 // describeConfigRequest asks for one configuration key of some brokers.
 func describeConfigRequest(key string, brokers ...Broker) *kmsg.DescribeConfigsRequest {
@@ -131,14 +130,14 @@ func describeConfigRequest(key string, brokers ...Broker) *kmsg.DescribeConfigsR
 
 // markDrained sets Drained. A cluster that does not know the key has no drained broker.
 func (s *Service) markDrained(ctx context.Context, brokers brokerList, send sendFunc) error {
-	response, err := describeConfigRequest(drainedKey, brokers...).RequestWith(ctx, send)
+	response, err := describeConfigRequest(protocol.DrainedKey, brokers...).RequestWith(ctx, send)
 	if err != nil {
 		return failed("describe brokers", err)
 	}
 	drained := map[string]bool{}
 	for _, r := range response.Resources {
 		for _, config := range r.Configs {
-			if config.Name == drainedKey && config.Value != nil {
+			if config.Name == protocol.DrainedKey && config.Value != nil {
 				drained[r.ResourceName] = *config.Value == "true"
 			}
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // cluster is a Transport with the state of a cluster behind it. It has one topic, t. The tests of
@@ -100,7 +102,7 @@ func (c *cluster) read(broker int32, request kmsg.Request, response kmsg.Respons
 	case *kmsg.DescribeConfigsResponse:
 		for id, drained := range c.drained {
 			r.Resources = append(r.Resources, kmsg.DescribeConfigsResponseResource{ResourceName: fmt.Sprint(id),
-				Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: drainedKey, Value: new(fmt.Sprint(drained))}}})
+				Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: protocol.DrainedKey, Value: new(fmt.Sprint(drained))}}})
 		}
 	case *kmsg.DescribeQuorumResponse:
 		var group kmsg.DescribeQuorumResponseTopicPartition
@@ -119,7 +121,7 @@ func (c *cluster) write(request kmsg.Request, response kmsg.Response) {
 	case *kmsg.IncrementalAlterConfigsRequest:
 		switch config := r.Resources[0].Configs[0]; {
 		case r.ValidateOnly:
-		case config.Name == drainedKey:
+		case config.Name == protocol.DrainedKey:
 			id, _ := strconv.Atoi(r.Resources[0].ResourceName)
 			c.drained[int32(id)] = *config.Value == "true"
 			note("drained %d %s", id, *config.Value)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // DrainOptions control [Service.Drain] and [Service.Undrain]. The zero value is valid.
@@ -82,7 +84,7 @@ func (s *Service) Undrain(ctx context.Context, broker int32, options DrainOption
 
 // setDrained marks a broker as drained or not, or only validates that.
 func (s *Service) setDrained(ctx context.Context, broker int32, drained, validate bool) error {
-	config := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: drainedKey, Value: new(strconv.FormatBool(drained))}
+	config := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: protocol.DrainedKey, Value: new(strconv.FormatBool(drained))}
 	rejection, err := s.alterBroker(ctx, strconv.Itoa(int(broker)), validate, config)
 	switch {
 	case err != nil:
@@ -161,7 +163,7 @@ func (s *Service) metadataQuorumWithout(ctx context.Context, broker int32, broke
 func (s *Service) metadataVoters(ctx context.Context) (voters []int32, err error) {
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	request.Topics = []kmsg.DescribeQuorumRequestTopic{{
-		Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}},
+		Topic: protocol.MetadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}},
 	}}
 	response, err := request.RequestWith(ctx, s.routed())
 	if err == nil {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -15,19 +15,19 @@ import (
 func (s *Service) RequireRPCTLS(ctx context.Context, validateOnly bool) error {
 	const op = "enforce TLS between brokers"
 	if validateOnly {
-		return s.checkMark(ctx, op, configs.RPCTLSKey, configs.RPCTLSRequired)
+		return s.checkMark(ctx, op, protocol.RPCTLSKey, protocol.RPCTLSRequired)
 	}
-	return s.alterMark(ctx, op, configs.RPCTLSKey, kmsg.IncrementalAlterConfigOpSet, configs.RPCTLSRequired)
+	return s.alterMark(ctx, op, protocol.RPCTLSKey, kmsg.IncrementalAlterConfigOpSet, protocol.RPCTLSRequired)
 }
 
 // CheckAuthorizer returns the error that [Service.SetAuthorizer] would, and changes nothing.
 func (s *Service) CheckAuthorizer(ctx context.Context, mode metadata.AuthorizerMode) error {
-	return s.checkMark(ctx, "set the authorizer", configs.AuthorizerKey, mode.String())
+	return s.checkMark(ctx, "set the authorizer", protocol.AuthorizerKey, mode.String())
 }
 
 // checkMark asks a broker whether it would set a security mark.
 func (s *Service) checkMark(ctx context.Context, op, key, value string) error {
-	rejection, err := s.alterBroker(ctx, "", true, configs.Edit{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value})
+	rejection, err := s.alterBroker(ctx, "", true, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value})
 	switch {
 	case err != nil:
 		return failed(op, err)

@@ -164,11 +164,10 @@ func (s *Service) diskFaults(ctx context.Context, brokers []int32) (faults DiskF
 				case tags.LowSpace:
 					faults.Full = append(faults.Full, FullDisk{broker, string(content)})
 				case tags.Unhealed:
-					var replicas []CorruptReplica
+					var replicas []tags.UnhealedReplica
 					_ = json.Unmarshal(content, &replicas) // another product may use the tag otherwise
 					for _, r := range replicas {
-						r.Broker = broker
-						faults.Corrupt = append(faults.Corrupt, r)
+						faults.Corrupt = append(faults.Corrupt, CorruptReplica{broker, r.Topic, r.Partition, r.Detail})
 					}
 				}
 			})

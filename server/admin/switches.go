@@ -8,16 +8,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
 // Switches returns the cluster's security switches. A broker that was started with stricter
 // settings goes by those.
 func (s *Service) Switches(ctx context.Context) (metadata.Switches, error) {
-	values, err := s.clusterWide(ctx, configs.AuthorizerKey, configs.RPCTLSKey)
-	switches := metadata.Switches{RPCTLSRequired: values[configs.RPCTLSKey] == configs.RPCTLSRequired}
-	if mode, set := values[configs.AuthorizerKey]; set {
+	values, err := s.clusterWide(ctx, protocol.AuthorizerKey, protocol.RPCTLSKey)
+	switches := metadata.Switches{RPCTLSRequired: values[protocol.RPCTLSKey] == protocol.RPCTLSRequired}
+	if mode, set := values[protocol.AuthorizerKey]; set {
 		err = switches.Authorizer.UnmarshalText([]byte(mode))
 	}
 	return switches, err
@@ -26,29 +26,32 @@ func (s *Service) Switches(ctx context.Context) (metadata.Switches, error) {
 // SetAuthorizer sets what all brokers do with ACLs, and returns once the reachable ones follow it.
 // They reject [metadata.AuthorizerEnforce] while there is no superuser.
 func (s *Service) SetAuthorizer(ctx context.Context, mode metadata.AuthorizerMode) error {
-	return s.alterMark(ctx, "set the authorizer", configs.AuthorizerKey, kmsg.IncrementalAlterConfigOpSet, mode.String())
+	return s.alterMark(ctx, "set the authorizer", protocol.AuthorizerKey, kmsg.IncrementalAlterConfigOpSet, mode.String())
 }
 
 // RevokedSerials returns the serial numbers of the revoked certificates, in lower-case hexadecimal.
 func (s *Service) RevokedSerials(ctx context.Context) ([]string, error) {
-	values, err := s.clusterWide(ctx, configs.RevokedKey)
-	return configs.SplitList(values[configs.RevokedKey]), err
+	values, err := s.clusterWide(ctx, protocol.RevokedKey)
+	if serials := values[protocol.RevokedKey]; serials != "" {
+		return strings.Split(serials, ","), nil
+	}
+	return nil, err
 }
 
 // Revoke makes all brokers reject the certificates with these serial numbers, and close their
 // connections. [metadata.ParseSerial] says how they may be spelled.
 func (s *Service) Revoke(ctx context.Context, serials ...string) error {
-	return s.alterMark(ctx, "revoke certificates", configs.RevokedKey, kmsg.IncrementalAlterConfigOpAppend, strings.Join(serials, ","))
+	return s.alterMark(ctx, "revoke certificates", protocol.RevokedKey, kmsg.IncrementalAlterConfigOpAppend, strings.Join(serials, ","))
 }
 
 // Unrevoke takes serial numbers off the list of revoked certificates.
 func (s *Service) Unrevoke(ctx context.Context, serials ...string) error {
-	return s.alterMark(ctx, "unrevoke certificates", configs.RevokedKey, kmsg.IncrementalAlterConfigOpSubtract, strings.Join(serials, ","))
+	return s.alterMark(ctx, "unrevoke certificates", protocol.RevokedKey, kmsg.IncrementalAlterConfigOpSubtract, strings.Join(serials, ","))
 }
 
 // alterMark edits one security mark of the cluster.
 func (s *Service) alterMark(ctx context.Context, op, key string, how kmsg.IncrementalAlterConfigOp, value string) error {
-	rejection, err := s.alterBroker(ctx, "", false, configs.Edit{Name: key, Op: how, Value: &value})
+	rejection, err := s.alterBroker(ctx, "", false, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: how, Value: &value})
 	switch {
 	case err != nil:
 		return failed(op, err)
@@ -92,7 +95,7 @@ func (s *Service) failedAtLevel(ctx context.Context, op, what string, cause erro
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	features, err := s.features(ctx)
-	level, millrace := features[levelFeature]
+	level, millrace := features[protocol.LevelFeature]
 	if err != nil || !millrace && len(features) > 0 {
 		return failed(op, cause)
 	}
@@ -102,9 +105,6 @@ func (s *Service) failedAtLevel(ctx context.Context, op, what string, cause erro
 	}
 	return failed(op, cause)
 }
-
-// levelFeature is the feature by which Millrace names its cluster level.
-const levelFeature = "millrace.version"
 
 // features returns the levels of the cluster's finalized features.
 func (s *Service) features(ctx context.Context) (map[string]metadata.Level, error) {

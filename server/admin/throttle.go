@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 const (
@@ -14,12 +16,6 @@ const (
 	NoThrottle int64 = -1
 	// MinThrottle is the lowest rate that brokers enforce, in bytes per second.
 	MinThrottle int64 = 64 << 10
-)
-
-// Kafka's keys for the rate at which brokers copy replicas.
-const (
-	leaderRateKey   = "leader.replication.throttled.rate"
-	followerRateKey = "follower.replication.throttled.rate"
 )
 
 func checkThrottle(rate int64) error {
@@ -36,7 +32,7 @@ func (s *Service) SetThrottle(ctx context.Context, rate int64) error {
 		return err
 	}
 	var configs []kmsg.IncrementalAlterConfigsRequestResourceConfig
-	for _, key := range []string{leaderRateKey, followerRateKey} {
+	for _, key := range []string{protocol.LeaderRateKey, protocol.FollowerRateKey} {
 		config := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}
 		if rate != NoThrottle {
 			config.Op, config.Value = kmsg.IncrementalAlterConfigOpSet, new(strconv.FormatInt(rate, 10))
@@ -56,7 +52,7 @@ func (s *Service) SetThrottle(ctx context.Context, rate int64) error {
 
 // throttle returns the rate that was set dynamically for a broker, or 0 if none is known.
 func (s *Service) throttle(ctx context.Context, broker Broker) int64 {
-	response, err := describeConfigRequest(leaderRateKey, broker).RequestWith(ctx, s.to(broker.ID))
+	response, err := describeConfigRequest(protocol.LeaderRateKey, broker).RequestWith(ctx, s.to(broker.ID))
 	if err != nil || len(response.Resources) != 1 || len(response.Resources[0].Configs) != 1 {
 		return 0
 	}

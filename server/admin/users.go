@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
@@ -133,7 +134,7 @@ func (s *Service) alterUser(ctx context.Context, verb string, request *kmsg.Alte
 // lacksUserTags reports whether the cluster is known to ignore tags.AlterUser, as Apache Kafka does.
 func (s *Service) lacksUserTags(ctx context.Context) bool {
 	features, err := s.features(ctx)
-	_, millrace := features[levelFeature]
+	_, millrace := features[protocol.LevelFeature]
 	return err == nil && !millrace
 }
 

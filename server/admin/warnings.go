@@ -2,13 +2,10 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 // Warning is something that a broker asks its operator to correct, such as a certificate that
@@ -31,10 +28,7 @@ func (s *Service) warnings(ctx context.Context, brokers []int32) []Warning {
 	var requests sync.WaitGroup
 	for i, broker := range brokers {
 		requests.Go(func() {
-			var status struct {
-				Warnings []tags.Warning `json:"warnings"`
-			}
-			if s.statusOf(ctx, broker, &status) {
+			if status, _, _ := ops.Status(ctx, s.to(broker)); status != nil {
 				for _, w := range status.Warnings {
 					byBroker[i] = append(byBroker[i], Warning{broker, w.Name, w.Message, w.Hint})
 				}
@@ -43,18 +37,4 @@ func (s *Service) warnings(ctx context.Context, brokers []int32) []Warning {
 	}
 	requests.Wait()
 	return slices.Concat(byBroker...)
-}
-
-// statusOf decodes a broker's status into status, and reports whether the broker sent one.
-func (s *Service) statusOf(ctx context.Context, broker int32, status any) (ok bool) {
-	request := kmsg.NewPtrDescribeClusterRequest()
-	request.UnknownTags.Set(tags.Status, nil)
-	response, err := request.RequestWith(ctx, s.to(broker))
-	if err != nil {
-		return false
-	}
-	response.UnknownTags.Each(func(tag uint32, content []byte) {
-		ok = ok || tag == tags.Status && json.Unmarshal(content, status) == nil
-	})
-	return ok
 }

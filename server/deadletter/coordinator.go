@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/ops"
 )
 
 const retryPause = 100 * time.Millisecond
@@ -31,13 +33,9 @@ type coordinator struct {
 func (c *coordinator) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
 	node := c.node.Load()
 	if node == nil {
-		response, _, err := c.brokers.Request(ctx, &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{c.group}})
+		found, err := ops.FindCoordinator(ctx, c.brokers, c.group)
 		if err != nil {
 			return nil, err
-		}
-		found := response.(*kmsg.FindCoordinatorResponse)
-		for _, one := range found.Coordinators { // from version 4 on
-			found.NodeID, found.ErrorCode = one.NodeID, one.ErrorCode
 		}
 		if found.ErrorCode != 0 {
 			return nil, kerr.ErrorForCode(found.ErrorCode)

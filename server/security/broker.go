@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // Broker is what the directory of one broker is written from. [Plan] makes it from a host's name.
@@ -37,7 +38,7 @@ type Broker struct {
 // secureSettings go into the millrace.yaml of every broker, unless Broker.Settings has the key. A
 // cluster that is being migrated gets them only in its final file.
 var secureSettings = []struct{ key, value, comment string }{
-	{configs.AuthorizerKey, "enforce", "Clients may do only what an ACL allows. With this line, no command can turn that off."},
+	{protocol.AuthorizerKey, "enforce", "Clients may do only what an ACL allows. With this line, no command can turn that off."},
 	{configs.AuditKey, "true", "Logins, denials and administrative changes are recorded in the topic __audit."},
 	{configs.MetricsLoginKey, "true", "/metrics names topics and groups, so it needs a user with Describe on the cluster."},
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // The keys that describe listeners.
@@ -149,7 +150,7 @@ func (b Broker) final() Broker {
 	b.setListeners(slices.DeleteFunc(slices.Clone(listeners), func(l configs.Listener) bool { return !l.Protocol.TLS() }))
 	maps.DeleteFunc(b.Settings, func(key, _ string) bool {
 		ofDropped := func(l configs.Listener) bool { return !l.Protocol.TLS() && strings.HasPrefix(key, l.Key("")) }
-		return key == configs.AuthorizerKey || key == "inter.broker.listener.name" || slices.ContainsFunc(listeners, ofDropped)
+		return key == protocol.AuthorizerKey || key == "inter.broker.listener.name" || slices.ContainsFunc(listeners, ofDropped)
 	})
 	return b
 }

@@ -33,6 +33,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 const (
@@ -292,7 +294,7 @@ func (m *Monitor) probe(ctx context.Context, address string) (latency time.Durat
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.SetDeadline(time.Now()) })()
-	request := kmsg.NewRequestFormatter(kmsg.FormatterClientID("millrace-go")).AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0)
+	request := kmsg.NewRequestFormatter(kmsg.FormatterClientID(protocol.SDKSoftware)).AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0)
 	if _, err := c.Write(request); err != nil {
 		return 0, false
 	}

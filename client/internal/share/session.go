@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 const (
@@ -30,10 +31,9 @@ const (
 	fetchBytes, fetchRecords = 4 << 20, 10_000
 	// recordLimit is the ShareAcquireMode in which MaxRecords is exact (KIP-1206).
 	recordLimit = 1
-	// unhandled is sent as a release with unhandledTag, for which Millrace counts no delivery. Kafka
+	// unhandled is sent as a release with tags.Unhandled, for which Millrace counts no delivery. Kafka
 	// ignores the tag.
-	unhandled    kgo.AckStatus = -1
-	unhandledTag uint32        = 10_000
+	unhandled kgo.AckStatus = -1
 )
 
 // session is the share session at one broker. It has one request in flight at most.
@@ -154,7 +154,7 @@ func newBatches(locks []*lock, outcome func(*lock) kgo.AckStatus) batches {
 		for i := range list {
 			if b := &list[i]; b.AcknowledgeTypes[0] == int8(unhandled) {
 				b.AcknowledgeTypes[0] = int8(kgo.AckRelease)
-				b.UnknownTags.Set(unhandledTag, []byte{1})
+				b.UnknownTags.Set(tags.Unhandled, []byte{1})
 			}
 		}
 	}

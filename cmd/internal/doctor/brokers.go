@@ -89,9 +89,9 @@ func (s *survey) checkBrokers(ownVersion string) (checks []Check) {
 
 // checkWarnings passes on a broker's own warnings, and says so if none is about its certificates.
 func checkWarnings(node int32, s *tags.BrokerStatus) (checks []Check) {
-	const expiry = "certificates"
+	const expiry = tags.CertificatesWarning
 	for _, w := range s.Warnings {
-		if strings.HasPrefix(w.Name, "limit_") {
+		if w.Name == tags.LimitNear || w.Name == tags.LimitReached {
 			continue // checkLimits has one line for all brokers
 		}
 		status := Warning

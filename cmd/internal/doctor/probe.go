@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -17,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/cmd/internal/credentials"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/server"
 )
 
 const (
@@ -135,39 +134,17 @@ func newEndpoint(node int32, host string, port int32) endpoint {
 	return endpoint{node, net.JoinHostPort(host, strconv.Itoa(int(port)))}
 }
 
-// describe sends DescribeCluster with a tagged field, and returns the response's field of that tag.
-func describe(ctx context.Context, broker *kgo.Broker, tag uint32) (*kmsg.DescribeClusterResponse, []byte, error) {
-	request := kmsg.NewPtrDescribeClusterRequest()
-	request.IncludeFencedBrokers = true
-	request.UnknownTags.Set(tag, nil)
-	d, err := request.RequestWith(ctx, broker)
-	if err != nil {
-		return nil, nil, err
-	}
-	return d, tagged(&d.UnknownTags, tag), kerr.ErrorForCode(d.ErrorCode)
-}
-
-func tagged(tags *kmsg.Tags, wanted uint32) (content []byte) {
-	tags.Each(func(tag uint32, value []byte) {
-		if tag == wanted {
-			content = value
-		}
-	})
-	return content
-}
-
 // askStatus also learns of the brokers that are down, which Metadata leaves out.
 func (p *probe) askStatus(ctx context.Context, broker *kgo.Broker) error {
-	d, content, err := describe(ctx, broker, tags.Status)
+	status, d, err := ops.Status(ctx, broker)
 	if err != nil {
 		return err
 	}
 	for _, b := range d.Brokers {
 		p.advertised = append(p.advertised, newEndpoint(b.NodeID, b.Host, b.Port))
 	}
-	var status tags.BrokerStatus
-	if json.Unmarshal(content, &status) == nil { // another product may mean something else by the tag
-		p.status, p.statusText, p.node = &status, content, status.Node
+	if status != nil {
+		p.status, p.statusText, p.node = status, tags.Get(&d.UnknownTags, tags.Status), status.Node
 	}
 	return nil
 }
@@ -203,10 +180,9 @@ func (p *probe) askIdentity(ctx context.Context, broker *kgo.Broker) {
 func (p *probe) readClock(ctx context.Context, broker *kgo.Broker) {
 	for range clockSamples {
 		sent := time.Now()
-		_, content, err := describe(ctx, broker, tags.Clock)
+		theirs, err := ops.Clock(ctx, broker)
 		margin := time.Since(sent) / 2
-		theirs, unreadable := time.Parse(time.RFC3339Nano, string(content))
-		if errors.Join(err, unreadable) != nil {
+		if err != nil {
 			return
 		}
 		if p.clock == nil || margin < p.clock.margin {
@@ -231,7 +207,7 @@ func (p *probe) askVolumes(ctx context.Context, broker *kgo.Broker) error {
 			err = fmt.Errorf("%s: %w", dir.Dir, failed)
 			continue
 		}
-		p.volumes = append(p.volumes, volume{dir.Dir, dir.TotalBytes, dir.UsableBytes, string(tagged(&dir.UnknownTags, server.LowSpaceTag))})
+		p.volumes = append(p.volumes, volume{dir.Dir, dir.TotalBytes, dir.UsableBytes, string(tags.Get(&dir.UnknownTags, tags.LowSpace))})
 	}
 	return err
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/server"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 const (
@@ -259,8 +259,8 @@ func (b *Broker) takeDirs(answer *kmsg.DescribeLogDirsResponse, partitions map[p
 			b.FreeBytes = b.FreeBytes.plus(Number(dir.UsableBytes))
 		}
 		dir.UnknownTags.Each(func(tag uint32, _ []byte) {
-			b.diskFull = b.diskFull || tag == server.LowSpaceTag
-			b.damaged = b.damaged || tag == server.UnhealedTag
+			b.diskFull = b.diskFull || tag == tags.LowSpace
+			b.damaged = b.damaged || tag == tags.Unhealed
 		})
 		for _, t := range dir.Topics {
 			for _, replica := range t.Partitions {

@@ -85,6 +85,9 @@ type Warning struct {
 	Failure bool `json:"failure"`
 }
 
+// CertificatesWarning is the name of the warning that a certificate expires soon, or has expired.
+const CertificatesWarning = "certificates"
+
 // The names of the warnings about a Limit.
 const (
 	LimitNear    = "limit_near"

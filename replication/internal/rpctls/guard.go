@@ -20,6 +20,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -75,8 +76,6 @@ func (g *Guard) Mode() Mode {
 }
 
 const (
-	// protocol is the port's name in ALPN. The broker's other ports have the same certificate.
-	protocol = "millrace-rpc"
 	// handshakeRecord is the first byte of TLS. That of the transport's hello is 'M'.
 	handshakeRecord = 0x16
 )
@@ -115,14 +114,14 @@ func (g *Guard) handshake(raw net.Conn, in io.Reader, dialed bool) (net.Conn, er
 		usage, side = x509.ExtKeyUsageServerAuth, tls.Client
 	}
 	c.tls = side(c.socket, &tls.Config{
-		MinVersion: tls.VersionTLS13, NextProtos: []string{protocol},
+		MinVersion: tls.VersionTLS13, NextProtos: []string{protocol.RPCProtocol},
 		SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own, nil },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil },
 		// VerifyConnection takes the place of the library's checks, which want a host name.
 		InsecureSkipVerify: true, ClientAuth: tls.RequestClientCert,
 		VerifyConnection: func(s tls.ConnectionState) (err error) {
-			if dialed && s.NegotiatedProtocol != protocol {
+			if dialed && s.NegotiatedProtocol != protocol.RPCProtocol {
 				return errOtherPort
 			}
 			c.peer, err = g.verify(peers, s.PeerCertificates, roots, usage)

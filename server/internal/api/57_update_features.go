@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 )
@@ -29,7 +30,7 @@ func (h *clusterHandlers) updateFeatures(ctx context.Context, r *request) (kmsg.
 	failure := checkFeatureUpdates(body.FeatureUpdates)
 	if failure == nil && len(body.FeatureUpdates) > 0 {
 		failure = h.updateLevel(ctx, body.FeatureUpdates[0], body.ValidateOnly)
-		resp.Results = []kmsg.UpdateFeaturesResponseResult{{Feature: levelFeature}}
+		resp.Results = []kmsg.UpdateFeaturesResponseResult{{Feature: protocol.LevelFeature}}
 	}
 	if failure != nil {
 		resp.ErrorCode, resp.ErrorMessage, resp.Results = failure.Code, failure.Text(), nil
@@ -40,10 +41,10 @@ func (h *clusterHandlers) updateFeatures(ctx context.Context, r *request) (kmsg.
 func checkFeatureUpdates(updates []kmsg.UpdateFeaturesRequestFeatureUpdate) *apierror.Error {
 	for i, update := range updates {
 		switch {
-		case update.Feature != levelFeature:
-			return apierror.New(kerr.InvalidUpdateVersion, fmt.Sprintf("feature %.80q cannot be updated: the only one that can is %s, and the others follow it", update.Feature, levelFeature))
+		case update.Feature != protocol.LevelFeature:
+			return apierror.New(kerr.InvalidUpdateVersion, fmt.Sprintf("feature %.80q cannot be updated: the only one that can is %s, and the others follow it", update.Feature, protocol.LevelFeature))
 		case i > 0:
-			return apierror.New(kerr.InvalidRequest, levelFeature+" is named more than once")
+			return apierror.New(kerr.InvalidRequest, protocol.LevelFeature+" is named more than once")
 		}
 	}
 	return nil

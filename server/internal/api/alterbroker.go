@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 )
@@ -83,15 +84,15 @@ func (h *configHandlers) planDrain(view *metadata.View, id metadata.NodeID, a al
 	}
 	cordons, before := configs.SplitList(values[configs.CordonedKey]), configs.PerBroker(view, id)
 	switch {
-	case id == metadata.EveryBroker && edited(configs.DrainedKey):
-		return nil, apierror.New(kerr.InvalidRequest, configs.DrainedKey+" belongs to one broker, and no broker id is given")
+	case id == metadata.EveryBroker && edited(protocol.DrainedKey):
+		return nil, apierror.New(kerr.InvalidRequest, protocol.DrainedKey+" belongs to one broker, and no broker id is given")
 	case id == metadata.EveryBroker && len(cordons) > 0:
 		return nil, apierror.New(kerr.InvalidRequest, configs.CordonedKey+" belongs to one broker, and no broker id is given")
-	case edited(configs.DrainedKey):
-		drained := strings.EqualFold(values[configs.DrainedKey], "true")
-		delete(values, configs.DrainedKey)
+	case edited(protocol.DrainedKey):
+		drained := strings.EqualFold(values[protocol.DrainedKey], "true")
+		delete(values, protocol.DrainedKey)
 		if drained != view.Drained(id) && !maps.Equal(values, before) { // two commands, of which only one might be applied
-			return nil, apierror.New(kerr.InvalidRequest, configs.DrainedKey+" cannot be altered together with other keys")
+			return nil, apierror.New(kerr.InvalidRequest, protocol.DrainedKey+" cannot be altered together with other keys")
 		}
 		if !drained {
 			delete(values, configs.CordonedKey)

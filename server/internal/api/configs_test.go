@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
@@ -161,8 +162,8 @@ func TestKafkasOtherKeysCanBeDeleted(t *testing.T) {
 	n.Topic(t, "t", 1, nil)
 	w := apitest.Dial(t, n.Addr)
 	defer w.Close()
-	w.MustEdit(t, "1", configs.LeaderRateKey+"=100000", configs.FollowerRateKey+"=100000")
-	w.MustEdit(t, "1", configs.LeaderRateKey, configs.FollowerRateKey, "replica.alter.log.dirs.io.max.bytes.per.second")
+	w.MustEdit(t, "1", protocol.LeaderRateKey+"=100000", protocol.FollowerRateKey+"=100000")
+	w.MustEdit(t, "1", protocol.LeaderRateKey, protocol.FollowerRateKey, "replica.alter.log.dirs.io.max.bytes.per.second")
 	w.MustEdit(t, "t", "local.retention.ms", "retention.ms=5", "remote.storage.enable")
 	view := n.Cluster.View()
 	topic, _ := view.TopicNamed("t")
@@ -271,7 +272,7 @@ func TestCopyRates(t *testing.T) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.SetVersion(4)
 		r := kmsg.NewDescribeConfigsRequestResource()
-		r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, broker, []string{configs.LeaderRateKey}
+		r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, broker, []string{protocol.LeaderRateKey}
 		req.Resources = append(req.Resources, r)
 		c := n.Call(t, req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs[0]
 		return apitest.Text(c.Value), c.Source
@@ -285,10 +286,10 @@ func TestCopyRates(t *testing.T) {
 		source2             kmsg.ConfigSource
 	}{
 		{"", nil, 1000000, 1000000, 1000000, "", kmsg.ConfigSourceDefaultConfig},
-		{"", []string{configs.LeaderRateKey, "500000", configs.FollowerRateKey, "600000"}, 500000, 600000, 500000, "500000", kmsg.ConfigSourceDynamicDefaultBrokerConfig},
-		{"2", []string{configs.LeaderRateKey, "9223372036854775807"}, 500000, 600000, 9223372036854775807, "9223372036854775807", kmsg.ConfigSourceDynamicBrokerConfig},
-		{"", []string{configs.LeaderRateKey, "-"}, 1000000, 600000, 9223372036854775807, "9223372036854775807", kmsg.ConfigSourceDynamicBrokerConfig},
-		{"2", []string{configs.LeaderRateKey, "-"}, 1000000, 600000, 1000000, "", kmsg.ConfigSourceDefaultConfig},
+		{"", []string{protocol.LeaderRateKey, "500000", protocol.FollowerRateKey, "600000"}, 500000, 600000, 500000, "500000", kmsg.ConfigSourceDynamicDefaultBrokerConfig},
+		{"2", []string{protocol.LeaderRateKey, "9223372036854775807"}, 500000, 600000, 9223372036854775807, "9223372036854775807", kmsg.ConfigSourceDynamicBrokerConfig},
+		{"", []string{protocol.LeaderRateKey, "-"}, 1000000, 600000, 9223372036854775807, "9223372036854775807", kmsg.ConfigSourceDynamicBrokerConfig},
+		{"2", []string{protocol.LeaderRateKey, "-"}, 1000000, 600000, 1000000, "", kmsg.ConfigSourceDefaultConfig},
 	} {
 		if step.pairs != nil {
 			if got, says := n.altered(t, apitest.AlterRequest(step.broker, step.pairs...)); got != "OK" {
@@ -304,10 +305,10 @@ func TestCopyRates(t *testing.T) {
 			t.Errorf("%q %v: broker 2 is told to have %q of %v", step.broker, step.pairs, value, source)
 		}
 	}
-	if got, says := n.altered(t, apitest.AlterRequest("", configs.FollowerRateKey, "0")); got != "OK" {
+	if got, says := n.altered(t, apitest.AlterRequest("", protocol.FollowerRateKey, "0")); got != "OK" {
 		t.Errorf("a rate below the least: %s (%s)", got, says)
 	}
-	if settings, err = configs.NewBroker(map[string]string{configs.LeaderRateKey: "2000000", configs.FollowerRateKey: "2000000"}); err != nil {
+	if settings, err = configs.NewBroker(map[string]string{protocol.LeaderRateKey: "2000000", protocol.FollowerRateKey: "2000000"}); err != nil {
 		t.Fatal(err)
 	}
 	if give, take := settings.CopyRates(1, n.Cluster.View()); give != 2000000 || take != 64<<10 {

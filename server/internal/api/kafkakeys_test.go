@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
@@ -226,8 +227,8 @@ func TestCordonDrains(t *testing.T) {
 		{"1", "log.roll.ms=5", "OK", "/data/ true"},
 		{"1", configs.CordonedKey, "OK", " false"},
 		{"1", configs.CordonedKey + "+=*", "OK", "* true"},
-		{"1", configs.DrainedKey, "OK", " false"},
-		{"1", configs.DrainedKey + "=True", "OK", " true"},
+		{"1", protocol.DrainedKey, "OK", " false"},
+		{"1", protocol.DrainedKey + "=True", "OK", " true"},
 		{"1", configs.CordonedKey + "=", "OK", " true"}, // it takes back only its own mark
 		{"1", configs.CordonedKey + "=/other", "INVALID_REQUEST", " true"},
 		{"", configs.CordonedKey + "=*", "INVALID_REQUEST", " true"},

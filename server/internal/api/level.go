@@ -7,13 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/network"
 )
-
-// levelFeature is the cluster level as a feature of the Kafka protocol (KIP-584).
-const levelFeature = "millrace.version"
 
 // kafkaFeatures are Kafka's features that follow the cluster level. Clients choose their protocol
 // by them: Java and franz-go use KIP-890 part 2 from transaction.version 2 on.
@@ -32,9 +30,9 @@ var kafkaFeatures = []struct {
 func addFeatures(resp *kmsg.ApiVersionsResponse, view *metadata.View) {
 	level := int16(view.Level())
 	resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{
-		{Name: levelFeature, MinVersion: int16(metadata.BaseLevel), MaxVersion: int16(metadata.NewestLevel)}}
+		{Name: protocol.LevelFeature, MinVersion: int16(metadata.BaseLevel), MaxVersion: int16(metadata.NewestLevel)}}
 	resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
-		{Name: levelFeature, MinVersionLevel: level, MaxVersionLevel: level}}
+		{Name: protocol.LevelFeature, MinVersionLevel: level, MaxVersionLevel: level}}
 	for _, f := range kafkaFeatures {
 		if view.Level() < f.level {
 			continue

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
@@ -22,7 +23,7 @@ func (r *statusReporter) completeSecurity(s tags.Security, view *metadata.View) 
 // checkRequiringTLS rejects an alteration that requires TLS between brokers while that would cut
 // one of them off, which could not be taken back.
 func (h *configHandlers) checkRequiringTLS(ctx context.Context, c *client, a alteration) *apierror.Error {
-	if !slices.ContainsFunc(a.edits, func(e configs.Edit) bool { return e.Name == configs.RPCTLSKey }) {
+	if !slices.ContainsFunc(a.edits, func(e configs.Edit) bool { return e.Name == protocol.RPCTLSKey }) {
 		return nil
 	}
 	commands, failure := h.planAlteration(c, a)

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 )
@@ -50,7 +51,7 @@ func (h *configHandlers) planBroker(view *metadata.View, c *client, a alteration
 func (h *configHandlers) checkSwitches(view *metadata.View, after metadata.Switches) *apierror.Error {
 	enforces := after.Authorizer == metadata.AuthorizerEnforce && view.Switches().Authorizer != metadata.AuthorizerEnforce
 	if enforces && !view.HasSuperuser() && len(h.configs.Static().SuperUsers()) == 0 {
-		return apierror.New(kerr.InvalidConfig, configs.AuthorizerKey+"=enforce would lock everybody out, because there is no superuser: "+
+		return apierror.New(kerr.InvalidConfig, protocol.AuthorizerKey+"=enforce would lock everybody out, because there is no superuser: "+
 			"first make one with millrace user create --superuser, --bootstrap-user-file or -c super.users=User:NAME")
 	}
 	return nil

@@ -20,6 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -29,10 +30,10 @@ import (
 
 const (
 	// StateTopic is the internal topic of the transaction coordinator.
-	StateTopic = "__transaction_state"
+	StateTopic = protocol.TransactionsTopic
 	// OffsetsTopic is that of the group coordinator, and the only internal topic that a transaction
 	// can include.
-	OffsetsTopic = "__consumer_offsets"
+	OffsetsTopic = protocol.OffsetsTopic
 )
 
 const (

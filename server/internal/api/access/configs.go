@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -57,7 +58,7 @@ func (c *Caller) alter(a alteration) *apierror.Error {
 	if failure := c.cluster(acl.AlterConfigs); failure != nil {
 		return failure
 	}
-	if slices.Contains(a.keys, configs.DrainedKey) || slices.Contains(a.keys, configs.CordonedKey) { // a cordon drains too
+	if slices.Contains(a.keys, protocol.DrainedKey) || slices.Contains(a.keys, configs.CordonedKey) { // a cordon drains too
 		return c.cluster(acl.Alter)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -289,7 +290,7 @@ func (c *Cluster) Lead(topic string, number int32, info replication.LeaderInfo) 
 }
 
 // OffsetsTopic is the internal topic of consumer groups.
-const OffsetsTopic = "__consumer_offsets"
+const OffsetsTopic = protocol.OffsetsTopic
 
 // createTopic creates a topic whose partitions all have their replicas on nodes, the first leading.
 func (c *Cluster) createTopic(name string, partitions int, configs map[string]string, nodes ...metadata.NodeID) *metadata.Topic {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
@@ -35,7 +36,7 @@ var codecClients = []string{
 	"confluent-kafka-javascript",
 	"krafka", // only its encoder of zstd is optional
 	"sarama",
-	"millrace-go", // package client, which the command line uses too
+	protocol.SDKSoftware, // package client, which the command line uses too
 }
 
 // Software returns the name by which a client's codecs are judged, or "" if its name says nothing.

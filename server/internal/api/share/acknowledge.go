@@ -53,7 +53,7 @@ type part struct {
 
 func (h *Handler) newRequest(group, id *string, tagged *kmsg.Tags, client fetch.Client) *request {
 	return &request{Handler: h, member: member{wire.Text(group), wire.Text(id)}, client: client,
-		sessionless: hasTag(tagged, tags.Sessionless), byID: map[sharegroup.Partition]*part{}}
+		sessionless: tags.Has(tagged, tags.Sessionless), byID: map[sharegroup.Partition]*part{}}
 }
 
 func (r *request) part(id sharegroup.Partition) *part {
@@ -146,7 +146,7 @@ func decodeAcks(batches []ackBatch, renews bool) (acks []sharestate.Ack, _ *apie
 				return invalid("renews a lock, which needs version 2 and IsRenewAck")
 			case i > 0 && kind == b.AcknowledgeTypes[i-1]:
 				acks[len(acks)-1].Last = offset
-			case outcome == sharestate.Release && hasTag(&b.UnknownTags, tags.Unhandled):
+			case outcome == sharestate.Release && tags.Has(&b.UnknownTags, tags.Unhandled):
 				acks = append(acks, sharestate.Ack{First: offset, Last: offset, Outcome: sharestate.Unhandled})
 			default:
 				acks = append(acks, sharestate.Ack{First: offset, Last: offset, Outcome: outcome})

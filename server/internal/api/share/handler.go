@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/singleflight"
 
 	"github.com/millrace/millrace/internal/configs"
@@ -138,9 +137,4 @@ func fields(failure *apierror.Error) (code int16, message *string) {
 		return 0, nil
 	}
 	return failure.Code, failure.Text()
-}
-
-func hasTag(all *kmsg.Tags, tag uint32) (found bool) {
-	all.Each(func(key uint32, _ []byte) { found = found || key == tag })
-	return found
 }

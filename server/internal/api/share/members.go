@@ -17,7 +17,7 @@ import (
 // Heartbeat serves ShareGroupHeartbeat.
 func (h *Handler) Heartbeat(ctx context.Context, r *kmsg.ShareGroupHeartbeatRequest, client sharegroup.Client) kmsg.Response {
 	resp, failure := kmsg.NewPtrShareGroupHeartbeatResponse(), sharegroup.CheckHeartbeat(r)
-	own := hasTag(&r.UnknownTags, tags.OwnQueue)
+	own := tags.Has(&r.UnknownTags, tags.OwnQueue)
 	if failure == nil {
 		failure = h.withGroup(ctx, r.GroupID, r.MemberEpoch == 0, own, func(g *sharegroup.Group) *apierror.Error {
 			return g.Heartbeat(r, client, resp)

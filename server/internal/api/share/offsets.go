@@ -40,7 +40,7 @@ func (h *Handler) DescribeOffsets(ctx context.Context, r *kmsg.DescribeShareGrou
 		}
 		byGroup[s.Group] = append(byGroup[s.Group], s)
 	}
-	resp, tagged := kmsg.NewPtrDescribeShareGroupOffsetsResponse(), hasTag(&r.UnknownTags, tags.Queue)
+	resp, tagged := kmsg.NewPtrDescribeShareGroupOffsetsResponse(), tags.Has(&r.UnknownTags, tags.Queue)
 	for _, id := range ids {
 		out := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: id}
 		if failure := failures[id]; failure != nil && failure.Code != kerr.GroupIDNotFound.Code {
@@ -108,7 +108,7 @@ var (
 // AlterOffsets serves AlterShareGroupOffsets. As in Kafka, it creates the group.
 func (h *Handler) AlterOffsets(ctx context.Context, r *kmsg.AlterShareGroupOffsetsRequest) kmsg.Response {
 	resp, view := kmsg.NewPtrAlterShareGroupOffsetsResponse(), h.deps.RecentView(ctx)
-	failure := h.withGroup(ctx, r.GroupID, true, hasTag(&r.UnknownTags, tags.OwnQueue), func(g *sharegroup.Group) *apierror.Error {
+	failure := h.withGroup(ctx, r.GroupID, true, tags.Has(&r.UnknownTags, tags.OwnQueue), func(g *sharegroup.Group) *apierror.Error {
 		if g.Len() > 0 {
 			return errNotEmpty
 		}

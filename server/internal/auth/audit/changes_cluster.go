@@ -127,9 +127,7 @@ func offsetDelete(q *kmsg.OffsetDeleteRequest, r *kmsg.OffsetDeleteResponse) (al
 func onlyReports(q *kmsg.ElectLeadersRequest) bool {
 	accepted := false
 	q.UnknownTags.Each(func(tag uint32, value []byte) {
-		var recovery struct {
-			AcceptDataLoss bool `json:"accept_data_loss"`
-		}
+		var recovery tags.RecoverRequest
 		accepted = accepted || tag == tags.Recover && json.Unmarshal(value, &recovery) == nil && recovery.AcceptDataLoss
 	})
 	return q.ElectionType == tags.RecoverElection && !accepted

@@ -1,6 +1,10 @@
 package quota
 
-import "time"
+import (
+	"time"
+
+	"github.com/millrace/millrace/internal/protocol"
+)
 
 // Kind is what a quota limits.
 type Kind uint8
@@ -32,13 +36,13 @@ var kinds = [numKinds]struct {
 	// highest is the highest value of a key that takes only whole numbers, and else 0.
 	highest float64
 }{
-	ProducedBytes: {"producer_byte_rate", time.Second, time.Minute, 1 << 63},
-	FetchedBytes:  {"consumer_byte_rate", time.Second, time.Minute, 1 << 63},
+	ProducedBytes: {protocol.ProducerRateKey, time.Second, time.Minute, 1 << 63},
+	FetchedBytes:  {protocol.ConsumerRateKey, time.Second, time.Minute, 1 << 63},
 	// A second at most, so that heartbeats get through, and so does the command that lifts the quota.
-	RequestTime: {"request_percentage", time.Second, time.Second, 0},
+	RequestTime: {protocol.RequestPercentageKey, time.Second, time.Second, 0},
 	// Topics are created in bursts, such as at an application's first start.
-	Mutations:   {"controller_mutation_rate", 10 * time.Second, time.Minute, 0},
-	Connections: {"connection_creation_rate", time.Second, time.Second, 1<<31 - 1},
+	Mutations:   {protocol.MutationRateKey, 10 * time.Second, time.Minute, 0},
+	Connections: {protocol.ConnectionRateKey, time.Second, time.Second, 1<<31 - 1},
 }
 
 // String returns Kafka's name of the quota, such as producer_byte_rate.

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/server/internal/auth/acl"
 )
 
-// Client sends administrative requests in a caller's name. It is an admin.Transport.
+// Client sends administrative requests in a caller's name. It is an ops.Transport.
 type Client struct{ caller }
 
 // Client returns the Client of a caller.

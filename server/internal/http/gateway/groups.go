@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/server/internal/relay"
 )
 
@@ -49,15 +50,15 @@ func AtCoordinator[R kmsg.Response](ctx context.Context, c Client, group string,
 		return response, errorf(kerr.InvalidGroupID, "the id of a group has 1 to %d bytes", math.MaxInt16)
 	}
 	try := func() error {
-		got, _, err := c.Request(ctx, &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: group})
+		found, err := ops.FindCoordinator(ctx, c, group)
 		if err != nil {
 			return err
 		}
-		found := got.(*kmsg.FindCoordinatorResponse)
 		if found.ErrorCode != 0 {
 			return Check(found.ErrorCode, found.ErrorMessage)
 		}
-		if got, err = c.RequestBroker(ctx, found.NodeID, request); err != nil {
+		got, err := c.RequestBroker(ctx, found.NodeID, request)
+		if err != nil {
 			return err
 		}
 		response = got.(R)

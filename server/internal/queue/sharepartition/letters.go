@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 	"github.com/millrace/millrace/server/internal/queue/sharerpc"
@@ -155,23 +155,23 @@ func (p *Partition) letter(r sharestate.Returned, original []byte) (letter segme
 			return letter, err
 		}
 		letter = records[0]
-		letter.Headers = slices.DeleteFunc(letter.Headers, func(h segment.RecordHeader) bool { return strings.HasPrefix(h.Key, deadletter.HeaderPrefix) })
+		letter.Headers = slices.DeleteFunc(letter.Headers, func(h segment.RecordHeader) bool { return strings.HasPrefix(h.Key, protocol.HeaderPrefix) })
 	}
 	add := func(name string, value any) {
-		letter.Headers = append(letter.Headers, segment.RecordHeader{Key: deadletter.HeaderPrefix + name, Value: fmt.Append(nil, value)})
+		letter.Headers = append(letter.Headers, segment.RecordHeader{Key: name, Value: fmt.Append(nil, value)})
 	}
-	add("topic", p.topic.Name)
-	add("partition", p.Number)
-	add("offset", r.Offset)
-	add("group", p.group)
-	add("delivery.count", r.Deliveries)
+	add(protocol.HeaderErrorTopic, p.topic.Name)
+	add(protocol.HeaderErrorPartition, p.Number)
+	add(protocol.HeaderErrorOffset, r.Offset)
+	add(protocol.HeaderErrorGroup, p.group)
+	add(protocol.HeaderErrorDeliveryCount, r.Deliveries)
 	if r.Cause == sharestate.Rejected {
-		add("message", "a worker rejected the record")
+		add(protocol.HeaderErrorMessage, "a worker rejected the record")
 	} else {
-		add("message", "the record reached share.delivery.count.limit")
+		add(protocol.HeaderErrorMessage, "the record reached share.delivery.count.limit")
 	}
 	if !copied { // otherwise the letter would pass for the copy of a tombstone
-		add("copied", false)
+		add(protocol.HeaderErrorCopied, false)
 	}
 	letter.Timestamp = time.Now().UnixMilli() // retention must not count the time before it
 	return letter, nil

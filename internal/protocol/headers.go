@@ -1,0 +1,15 @@
+package protocol
+
+// HeaderPrefix begins the names of the headers that a dead letter adds to its record.
+const HeaderPrefix = "__dlq.errors."
+
+// The headers of a dead letter, named as in KIP-1191. Package client says what each holds.
+const (
+	HeaderErrorTopic         = "__dlq.errors.topic"
+	HeaderErrorPartition     = "__dlq.errors.partition"
+	HeaderErrorOffset        = "__dlq.errors.offset"
+	HeaderErrorGroup         = "__dlq.errors.group"
+	HeaderErrorDeliveryCount = "__dlq.errors.delivery.count"
+	HeaderErrorMessage       = "__dlq.errors.message"
+	HeaderErrorCopied        = "__dlq.errors.copied"
+)
