@@ -27,7 +27,7 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	{"server/internal/rawjson"},
+	{"server/internal/rawjson", "internal/configs"},
 	{"server/recordtext", "server/recordfilter", "server/deadletter"},
 	under("server/internal", "auth/certs", "auth/sasl", "queue/sharestate", "logging", "wire", "admission", "metrics", "coordinator", "assignor", "namepattern", "apierror"),
 	under("server/internal", "txnrpc", "auth/oauth", "auth/users", "consumergroup", "queue/sharegroup", "auth/acl"),
@@ -37,6 +37,7 @@ var layers = [][]string{
 	under("server/internal", "http/web", "api/share"),
 	under("server/internal", "api", "http/monitoring", "http/rest", "http/restproxy", "http/console"),
 	{"server"},
+	{"internal/inprocess"},
 }
 
 // testSupport are the broker's packages that only tests and test programs may import.
@@ -46,13 +47,23 @@ var testSupport = []string{
 	"server/internal/auth/certs/certstest",
 }
 
-// forbidden are imports that the layers would allow.
+// areas group packages of the broker, and hold only a package comment.
+var areas = under("server/internal", "http", "auth", "queue")
+
+// shared are the packages that the SDK and the broker both import, with those below them.
+var shared = under("internal", "protocol", "rules", "ops")
+
+// forbidden is what a package may not link, directly or through others, although the layers would
+// allow it. A library is named by its import path.
 var forbidden = []struct{ from, to, except, why string }{
 	{from: "server/internal/wire", to: "replication", why: "framing knows nothing of the cluster"},
 	{from: "server/internal/admission", to: "replication", why: "memory budgets know nothing of the cluster"},
 	{from: "server/internal/network", to: "replication", why: "connections know only their Handler"},
 	{from: "server/internal/network", to: "internal/configs", why: "connections get their limits as values"},
 	{from: "server/admin", to: "replication", except: "replication/metadata", why: "the admin service uses only the Kafka protocol"},
+	{from: "server/admin", to: "github.com/hashicorp/raft", why: "the admin service uses only the Kafka protocol"},
+	{from: "cmd/millrace", to: "internal/testing", why: "the binary links nothing of the test rig"},
+	{from: "cmd/millrace", to: "client/millracetest", why: "the binary links nothing of the test rig"},
 }
 
 func under(dir string, names ...string) (paths []string) {
@@ -68,21 +79,47 @@ func layerOf(pkg string) int {
 
 func within(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") }
 
-func isBroker(pkg string) bool {
-	return !within(pkg, "cmd") && !within(pkg, "client") && !within(pkg, "testdata") && !within(pkg, "internal")
+func withinAny(pkg string, dirs ...string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return within(pkg, dir) })
 }
 
-// objection returns why one package's source may not import another, or "".
+func isBroker(pkg string) bool {
+	return withinAny(pkg, "server", "replication", "log", "segment", "internal/configs", "internal/inprocess")
+}
+
+const cli = "cmd/internal/cli"
+
+// nounOf returns the directory right below the command line's root that holds a package, or "".
+func nounOf(pkg string) string {
+	rest, below := strings.CutPrefix(pkg, cli+"/")
+	if noun, _, _ := strings.Cut(rest, "/"); below {
+		return noun
+	}
+	return ""
+}
+
+// objection returns why one package's source may not link another, or "".
 func objection(from, to string) string {
+	for _, rule := range forbidden {
+		if from == rule.from && within(to, rule.to) && to != rule.except {
+			return rule.why
+		}
+	}
 	switch {
+	case withinAny(to, shared...), within(to, "github.com/twmb/franz-go"):
+		return ""
+	case withinAny(from, shared...):
+		return "what the SDK and the broker share imports only the standard library and franz-go"
+	case isLibrary(to):
+		return ""
 	case within(to, "testdata"):
 		return "only tests import what is under testdata"
-	case from == "internal/configs", from == "internal/inprocess", from == "internal/protocol/tags", within(from, "cmd"), within(from, "internal/testing"), within(to, "internal"):
+	case nounOf(from) != "" && within(to, cli) && nounOf(to) != "app" && nounOf(to) != nounOf(from):
+		return "nouns do not import each other: move what they share to app"
+	case withinAny(from, "cmd", "internal/testing"):
 		return ""
-	case within(from, "internal"):
-		return "what the SDK and the broker share links neither"
-	case within(to, "cmd"):
-		return "only programs import what is under cmd"
+	case withinAny(to, "cmd", "internal/testing"):
+		return "only programs and the test rig import that package"
 	case within(from, "client"):
 		// millracetest runs brokers, so importing it links the broker too.
 		forTests := within(from, "client/millracetest") || from == "client/examples/internal/exampletest"
@@ -99,25 +136,48 @@ func objection(from, to string) string {
 	case layerOf(to) >= layerOf(from):
 		return "a package imports only from lower layers: define an interface, and wire it from above"
 	}
-	for _, rule := range forbidden {
-		if from == rule.from && within(to, rule.to) && to != rule.except {
-			return rule.why
-		}
-	}
 	return ""
 }
 
-func TestImportsGoOneWay(t *testing.T) {
-	for _, p := range sourceTree(t) {
-		if isBroker(p.dir) && layerOf(p.dir) < 0 && !slices.Contains(testSupport, p.dir) {
-			t.Errorf("%s is in no layer: add it to layers, and to docs/architecture.md", p.dir)
-			continue
-		}
-		for _, to := range p.imports {
-			if why := objection(p.dir, to); why != "" {
-				t.Errorf("%s imports %s: %s", p.dir, to, why)
+// wrongLinks returns the shortest chain of imports to each package that from may not link.
+func wrongLinks(imports map[string][]string, from string) (faults []string) {
+	chains := map[string]string{from: from}
+	for queue := []string{from}; len(queue) > 0; queue = queue[1:] {
+		for _, to := range imports[queue[0]] {
+			if chains[to] != "" {
+				continue
+			}
+			chains[to] = chains[queue[0]] + " -> " + to
+			if why := objection(from, to); why != "" {
+				faults = append(faults, chains[to]+": "+why)
+			} else {
+				queue = append(queue, to)
 			}
 		}
+	}
+	return faults
+}
+
+func TestImportsGoOneWay(t *testing.T) {
+	imports := map[string][]string{}
+	for _, p := range sourceTree(t) {
+		imports[p.dir] = p.imports
+	}
+	for _, p := range sourceTree(t) {
+		if isBroker(p.dir) && layerOf(p.dir) < 0 && !slices.Contains(slices.Concat(testSupport, areas), p.dir) {
+			t.Errorf("%s is in no layer: add it to layers, and to docs/internals/packages.md", p.dir)
+			continue
+		}
+		for _, fault := range wrongLinks(imports, p.dir) {
+			t.Error(fault)
+		}
+	}
+}
+
+func TestIndirectImportsCount(t *testing.T) {
+	imports := map[string][]string{"server/admin": {"internal/configs"}, "internal/configs": {"replication"}}
+	if got := wrongLinks(imports, "server/admin"); len(got) != 1 || !strings.HasPrefix(got[0], "server/admin -> internal/configs -> replication: ") {
+		t.Errorf("found %q", got)
 	}
 }
 
@@ -135,6 +195,11 @@ func TestImportRulesObject(t *testing.T) {
 		{"server/admin", "replication"},
 		{"client", "segment"},
 		{"internal/rules", "segment"},
+		{"internal/ops", "github.com/spf13/cobra"},
+		{"client", "internal/configs"},
+		{"cmd/millrace", "internal/testing/localcluster"},
+		{"cmd/internal/cli/topic", "cmd/internal/cli/group"},
+		{"cmd/internal/cli/app", "cmd/internal/cli/group"},
 		{"client/outbox", "client/millracetest"},
 		{"client/millracetest", "cmd/internal/cli"},
 	} {
@@ -146,7 +211,7 @@ func TestImportRulesObject(t *testing.T) {
 
 // TestLayersAreTheDocumentedPackages keeps the table above and the manual in step with the tree.
 func TestLayersAreTheDocumentedPackages(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "architecture.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "internals", "packages.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,8 +221,8 @@ func TestLayersAreTheDocumentedPackages(t *testing.T) {
 			t.Errorf("%s is listed, and does not exist", pkg)
 		}
 		_, name, internal := strings.Cut(pkg, "/internal/")
-		if internal && layerOf(pkg) >= 0 && !strings.Contains(string(page), "`"+name+"`") {
-			t.Errorf("docs/architecture.md does not describe %s", pkg)
+		if internal && !withinAny(pkg, areas...) && layerOf(pkg) >= 0 && !strings.Contains(string(page), "`"+name+"`") {
+			t.Errorf("docs/internals/packages.md does not describe %s", pkg)
 		}
 	}
 }

@@ -22,7 +22,7 @@ const (
 type sourcePackage struct {
 	dir     string // relative to the root, with slashes
 	files   []sourceFile
-	imports []string // the directories of this module that it imports
+	imports []string // the directories of this module that it imports, and the paths of libraries
 }
 
 type sourceFile struct {
@@ -57,7 +57,7 @@ var readTree = sync.OnceValues(func() (tree []*sourcePackage, err error) {
 		}
 		p.files = append(p.files, sourceFile{name, files.File(syntax.Pos()).LineCount(), syntax})
 		for _, spec := range syntax.Imports {
-			if dir, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module); ours && !slices.Contains(p.imports, dir) {
+			if dir, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module); (ours || isLibrary(dir)) && !slices.Contains(p.imports, dir) {
 				p.imports = append(p.imports, dir)
 			}
 		}
@@ -65,6 +65,12 @@ var readTree = sync.OnceValues(func() (tree []*sourcePackage, err error) {
 	})
 	return tree, err
 })
+
+// isLibrary reports whether an import path is neither of this module nor of the standard library.
+func isLibrary(pkg string) bool {
+	host, _, _ := strings.Cut(pkg, "/")
+	return strings.Contains(host, ".")
+}
 
 func sourceTree(t *testing.T) []*sourcePackage {
 	t.Helper()
