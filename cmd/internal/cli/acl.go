@@ -66,7 +66,7 @@ func newACLAddCmd(a *app) *cobra.Command {
   millrace acl add monitor --operation describe --cluster --topic '*'
   millrace acl add '*' --deny --operation delete --topic orders`,
 		Args:              namesSomebody(atLeastOne("a principal, such as the name of a user")),
-		ValidArgsFunction: a.completeUsers,
+		ValidArgsFunction: a.completeUsers(),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.create(cmd.Context(), args) },
 	}
 	o.add(a, c, true, true)
@@ -194,7 +194,7 @@ func newACLListCmd(a *app) *cobra.Command {
   millrace acl list billing
   millrace acl list --topic orders --format json`,
 		Args:              cobra.ArbitraryArgs,
-		ValidArgsFunction: a.completeUsers,
+		ValidArgsFunction: a.completeUsers(),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.list(cmd.Context(), args) },
 	}
 	o.add(a, c, true, false)
@@ -252,7 +252,7 @@ Names are compared as they are: --topic orders leaves the ACLs for '*' and for p
   millrace acl delete billing --dry-run
   millrace acl delete --topic old-orders -y`,
 		Args:              cobra.ArbitraryArgs,
-		ValidArgsFunction: a.completeUsers,
+		ValidArgsFunction: a.completeUsers(),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.delete(cmd.Context(), args) },
 	}
 	o.add(a, c, true, true)

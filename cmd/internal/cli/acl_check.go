@@ -39,7 +39,7 @@ func newACLCheckCmd(a *app) *cobra.Command {
 		Example: `  millrace acl check billing --producer --topic orders
   millrace acl check reports --operation read --group daily --host 10.0.0.7`,
 		Args:              namesSomebody(exactly(1, "a principal, such as the name of a user")),
-		ValidArgsFunction: byPosition(a.completeUsers),
+		ValidArgsFunction: byPosition(a.completeUsers()),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.check(cmd.Context(), args) },
 	}
 	o.add(a, c, false, true)
@@ -106,7 +106,9 @@ func newACLSuggestCmd(a *app) *cobra.Command {
 Each broker remembers that since it started. Read the commands before you run them: they allow whatever any client has tried.`,
 		Example: "  millrace acl suggest\n  millrace acl suggest > grants.sh",
 		Args:    exactly(0, "no argument"),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.request(cmd.Context(), a.suggestACLs) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.suggestACLs(ctx, c) })
+		},
 	}
 }
 

@@ -12,10 +12,10 @@ import (
 	"github.com/millrace/millrace/server/admin"
 )
 
-const (
-	userPrefix = "User:"
-	everybody  = userPrefix + "*"
-)
+// userPrefix begins the principal of a user.
+const userPrefix = "User:"
+
+const everybody = userPrefix + "*"
 
 // resourceKind is a type of resource as the command line knows it.
 type resourceKind struct {

@@ -86,7 +86,8 @@ type app struct {
 	mayComplete bool             // an argument may ask for completions
 	completing  bool             // the shell waits, so nothing may ask or block
 
-	throttle throttle // of commands that move partitions
+	version string // of this program
+	newRoot func(*app) *cobra.Command
 
 	settings *settings     // what the environment and the file say; set before a command runs
 	command  string        // the path of the command that runs, for hints
@@ -94,7 +95,7 @@ type app struct {
 	left     time.Duration // of timeout, less what the command has waited for the cluster
 	openWait time.Duration // timeout if somebody has set it; 0 leaves it to the SDK
 
-	signals, pipes chan os.Signal           // Main reads the first, and nobody the second
+	signals, pipes chan os.Signal           // runLine reads the first, and nobody the second
 	parting        *atomic.Pointer[parting] // holds nil if a second signal ends the command without a word
 }
 
@@ -147,11 +148,13 @@ var errTerminated = errors.New("terminated")
 // soon is the same one: timeout(1) signals its child and then the child's group.
 const echoWithin = 50 * time.Millisecond
 
-// Main runs one command line, without the program's name, and gives its exit
-// code. The first SIGINT or SIGTERM cancels the command's context, the second
-// gives up on it at once.
-func Main(args []string, env Environment) int {
-	a := &app{parting: new(atomic.Pointer[parting]), Environment: env, command: "millrace"}
+// Main runs one command line, without the program's name, and gives its exit code.
+func Main(args []string, env Environment) int { return runLine(args, env, newRootCmd) }
+
+// runLine runs a command line with the commands of newRoot, and gives its exit code. The first SIGINT
+// or SIGTERM cancels the command's context, the second gives up on it at once.
+func runLine(args []string, env Environment, newRoot func(*app) *cobra.Command) int {
+	a := &app{parting: new(atomic.Pointer[parting]), Environment: env, command: "millrace", newRoot: newRoot}
 	a.mayComplete = slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd)
 	a.Err = escapingWriter{env.Err}
 	ctx, cancel := context.WithCancelCause(env.Context)
@@ -164,7 +167,7 @@ func Main(args []string, env Environment) int {
 	}
 	result := make(chan int, 1)
 	go func() {
-		root := newRootCmd(a)
+		root := newRoot(a)
 		root.SetArgs(args)
 		help := &checkedWriter{Writer: a.Out} // cobra drops the errors of what it prints
 		root.SetOut(help)
@@ -203,6 +206,12 @@ func Main(args []string, env Environment) int {
 	}
 }
 
+// runOther runs another command line with this command's credentials, but without its input and
+// its environment variables.
+func (a *app) runOther(ctx context.Context, args []string, out, errOut io.Writer) {
+	runLine(args, Environment{Context: ctx, In: strings.NewReader(""), Out: out, Err: errOut, Now: a.Now, inherited: a.credentials}, a.newRoot)
+}
+
 // formatAsked finds --format on a command line that could not be parsed, so that
 // a script gets this error, too, in the form it can read.
 func formatAsked(args, environ []string) string {
@@ -231,34 +240,50 @@ const rootExample = `  millrace server   # a complete single node
 
 func newRootCmd(a *app) *cobra.Command {
 	root := &cobra.Command{
-		Use:           "millrace",
-		Short:         "An append-only, distributed event log that speaks the Kafka protocol",
-		Example:       rootExample,
-		SilenceUsage:  true,
-		SilenceErrors: true,
-		Version:       Version(),
-		Args:          cobra.ArbitraryArgs,
-		RunE:          runGroup,
-		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Name() == cobra.ShellCompRequestCmd {
-				a.completing = true
-				prepareCompletion(cmd.Root())
-				return nil
-			}
-			if err := a.prepare(cmd); err != nil {
-				return err
-			}
-			a.args = args
-			a.askAhead(cmd)
+		Use:     "millrace",
+		Short:   "An append-only, distributed event log that speaks the Kafka protocol",
+		Example: rootExample,
+		Version: Version(),
+		Args:    cobra.ArbitraryArgs,
+		RunE:    runGroup,
+	}
+	topics := newTopicCmd(a)
+	topics.AddCommand(newProduceCmd(a), newConsumeCmd(a), newTopicRedriveCmd(a))
+	root.AddCommand(
+		newDevCmd(a), newServerCmd(a),
+		topics, newProduceCmd(a), newConsumeCmd(a), newGroupCmd(a), newTxnCmd(a),
+		newTopCmd(a), newClusterCmd(a), newDoctorCmd(a), newBenchCmd(a), newDebugCmd(a), newGenerateCmd(a),
+		newSecurityCmd(a), newUserCmd(a), newACLCmd(a),
+		newProfileCmd(a), newCompletionCmd(a), newVersionCmd(a),
+	)
+	a.attach(root)
+	return root
+}
+
+// attach gives the root command, once it has all its commands, the global flags, the settings, the
+// help and the completions.
+func (a *app) attach(root *cobra.Command) {
+	a.version = root.Version
+	root.SilenceUsage, root.SilenceErrors = true, true
+	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
+		if cmd.Name() == cobra.ShellCompRequestCmd {
+			a.completing = true
+			prepareCompletion(cmd.Root())
 			return nil
-		},
+		}
+		if err := a.prepare(cmd); err != nil {
+			return err
+		}
+		a.args = args
+		a.askAhead(cmd)
+		return nil
 	}
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
 	root.SetFlagErrorFunc(flagError)
-	root.SetVersionTemplate(versionLine() + "\n")
+	root.SetVersionTemplate(a.versionLine() + "\n")
 	flags := root.PersistentFlags()
 	flags.StringSliceVarP(&a.brokers, "brokers", "b", []string{"127.0.0.1:9092"}, "addresses of some brokers, separated by commas")
 	flags.StringSliceVar(&a.bootstrap, "bootstrap-server", nil, "the same as --brokers")
@@ -268,15 +293,6 @@ func newRootCmd(a *app) *cobra.Command {
 	flags.StringVar(&a.config, "config", "", "YAML file with a key for each flag")
 	a.login.add(a, root)
 	root.SetHelpFunc(a.writeHelp)
-	root.AddCommand(newProfileCmd(a), newCompletionCmd(a))
-	root.AddCommand(
-		newServerCmd(a), newDevCmd(a), newTopicCmd(a), newProduceCmd(a), newConsumeCmd(a),
-		newGroupCmd(a), newClusterCmd(a), newBenchCmd(a), newDebugCmd(a), newVersionCmd(a),
-	)
-	root.AddCommand(newTopCmd(a), newTxnCmd(a))
-	root.AddCommand(newUserCmd(a), newACLCmd(a))
-	root.AddCommand(newDoctorCmd(a), newGenerateCmd(a))
-	root.AddCommand(newSecurityCmd(a))
 	for _, c := range allCommands(root) {
 		c.DisableFlagsInUseLine = true
 		c.Flags().VisitAll(readDecimal)
@@ -287,7 +303,6 @@ func newRootCmd(a *app) *cobra.Command {
 	a.completeFlag(root, "format", oneOf("text", "json", "yaml"))
 	a.completeFlag(root, "config", completeFiles)
 	a.completeFlag(root, "profile", a.completeProfiles)
-	return root
 }
 
 // prepare fills in what the command line left out and checks the global flags.

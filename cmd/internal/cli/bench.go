@@ -40,7 +40,8 @@ type benchOptions struct {
 	mode     string
 	measure  func(context.Context, bench.Config) (*bench.Result, error)
 	config   bench.Config
-	topic    topicCreateOptions
+	name     string // of the topic, if the command line has one
+	topic    newTopicFlags
 	append   bool
 	line     string // that repeats the run
 	quiet    bool   // about its topic
@@ -112,7 +113,7 @@ func newBenchModeCmd(a *app, c *cobra.Command) *cobra.Command {
 			return usagef("%s takes the name of one topic, or none", cmd.CommandPath()).withHint("usage: " + cmd.UseLine())
 		}
 		if len(args) == 1 {
-			o.topic.name = args[0]
+			o.name = args[0]
 		}
 		if err := o.check(cmd); err != nil {
 			return err
@@ -292,7 +293,7 @@ func (o *benchOptions) run(ctx context.Context) (out benchreport.Run, err error)
 	out = benchreport.Run{Mode: o.mode, Command: o.line, Started: o.app.Now().UTC().Truncate(time.Second),
 		Topic: benchreport.Topic(toTopicOutput(topic)), Clients: o.config.Clients, Consumers: o.config.Consumers, Rate: o.config.Rate}
 	if o.askSetup {
-		out.Setup, _ = benchSetup(limited, c) // the measurement does not need it
+		out.Setup, _ = benchSetup(limited, o.app, c) // the measurement does not need it
 	}
 	if o.mode != "consume" || temporary {
 		out.Written = &benchreport.Written{Corpus: o.corpus, Size: o.sizeBytes, Compression: o.codec, Acks: o.acks, BatchSize: o.batchBytes,

@@ -52,7 +52,7 @@ var benchWarmups = []benchLoad{
 type benchRunOptions struct {
 	app      *app
 	output   benchOutputFlags
-	topic    topicCreateOptions
+	topic    newTopicFlags
 	corpus   string
 	scale    float64
 	noWarmup bool
@@ -128,7 +128,7 @@ func (o *benchRunOptions) run(ctx context.Context, loads []benchLoad) error {
 	a := o.app
 	var setup benchreport.Setup
 	err := a.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
-		setup, err = benchSetup(ctx, c)
+		setup, err = benchSetup(ctx, o.app, c)
 		return err
 	})
 	if err != nil {

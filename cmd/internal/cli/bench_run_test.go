@@ -15,21 +15,27 @@ import (
 
 // The command line that a load prints makes the same load.
 func TestBenchLoadsAreCommandLines(t *testing.T) {
-	o := benchRunOptions{app: &app{}, corpus: "orders", scale: 1, topic: topicCreateOptions{replicas: 3}}
-	var lines outcome
+	o := benchRunOptions{app: &app{}, corpus: "orders", scale: 1, topic: newTopicFlags{replicas: 3}}
+	var lines string
 	for _, load := range append(benchWarmups, benchLoads...) {
 		named, err := o.options(load)
-		check(t, err)
-		lines.out += load.name + ": " + named.line + "\n"
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines += load.name + ": " + named.line + "\n"
 		c := &cobra.Command{Use: load.mode}
 		typed := newBenchOptions(o.app, c)
-		check(t, c.ParseFlags(strings.Fields(named.line)[3:]))
-		check(t, typed.check(c))
+		if err := c.ParseFlags(strings.Fields(named.line)[3:]); err != nil {
+			t.Fatal(err)
+		}
+		if err := typed.check(c); err != nil {
+			t.Fatal(err)
+		}
 		if typed.measure, named.measure, typed.quiet = nil, nil, true; !reflect.DeepEqual(typed, named) {
 			t.Errorf("%s is %+v, and its command %+v", load.name, named, typed)
 		}
 	}
-	golden(t, "bench-loads.text", lines)
+	goldenFile(t, "bench-loads.text", exitOK, lines, "")
 }
 
 func TestBenchRunAndCompare(t *testing.T) {
@@ -85,7 +91,9 @@ func TestBenchRoundRobin(t *testing.T) {
 func TestBenchWholeEventsNeedNoCorpus(t *testing.T) {
 	c := &cobra.Command{Use: "produce"}
 	o := newBenchOptions(&app{}, c)
-	check(t, c.ParseFlags([]string{"--size", "whole"}))
+	if err := c.ParseFlags([]string{"--size", "whole"}); err != nil {
+		t.Fatal(err)
+	}
 	if err := o.check(c); err != nil || o.corpus != "events" {
 		t.Errorf("corpus %s, %v", o.corpus, err)
 	}

@@ -17,8 +17,8 @@ import (
 )
 
 // benchSetup says what measures, and asks what is measured. Beside an error it has the first.
-func benchSetup(ctx context.Context, c *client.Client) (benchreport.Setup, error) {
-	setup := benchreport.Setup{Program: versionLine(), Cores: runtime.NumCPU()}
+func benchSetup(ctx context.Context, a *app, c *client.Client) (benchreport.Setup, error) {
+	setup := benchreport.Setup{Program: a.versionLine(), Cores: runtime.NumCPU()}
 	cluster, err := c.Admin().Kadm().BrokerMetadata(ctx)
 	if err != nil {
 		return setup, fmt.Errorf("list the brokers: %w", client.Typed(err))
@@ -54,8 +54,8 @@ func brokerSoftware(ctx context.Context, c *client.Client) string {
 // out the global flags, which have addresses and credentials, and a topic that the run creates.
 func (o *benchOptions) commandLine(cmd *cobra.Command) string {
 	words := []string{"millrace", "bench", o.mode}
-	if o.topic.name != "" && (o.append || o.mode == "consume") {
-		words = append(words, o.topic.name)
+	if o.name != "" && (o.append || o.mode == "consume") {
+		words = append(words, o.name)
 	}
 	cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
 		switch value := f.Value.String(); {

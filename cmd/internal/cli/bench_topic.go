@@ -14,7 +14,7 @@ import (
 // findTopic finds or makes the topic of a run. temporary says that it is to be deleted, also beside
 // an error: only ever one whose name was made up here, and that the broker may have created.
 func (o *benchOptions) findTopic(ctx context.Context, c *client.Client) (topic client.Topic, temporary bool, err error) {
-	name, reads := o.topic.name, o.mode == "consume"
+	name, reads := o.name, o.mode == "consume"
 	if temporary = name == ""; temporary {
 		name = fmt.Sprintf("millrace-bench-%016x", rand.Uint64())
 	}

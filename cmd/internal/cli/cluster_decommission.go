@@ -13,10 +13,10 @@ import (
 )
 
 type clusterDecommissionOptions struct {
-	app      *app
-	broker   int32
-	dryRun   bool
-	parallel int
+	app    *app
+	broker int32
+	dryRun bool
+	mover  *mover
 }
 
 // clusterDecommissionOutput is the JSON of cluster decommission.
@@ -47,15 +47,14 @@ millrace cluster undrain NODE.`,
 			if o.broker, err = brokerID(args[0]); err != nil {
 				return err
 			}
-			if o.parallel < 1 {
+			if o.mover.parallel < 1 {
 				return usagef("--parallel must be at least 1")
 			}
 			a.patient(cmd, o.dryRun)
 			return a.request(cmd.Context(), o.run)
 		},
 	}
-	moveFlags(c, &o.dryRun, &o.parallel)
-	a.throttleFlag(c)
+	o.mover = moveFlags(a, c, &o.dryRun)
 	return c
 }
 
@@ -64,14 +63,14 @@ func (o *clusterDecommissionOptions) run(ctx context.Context, c *client.Client) 
 	if o.dryRun {
 		result.Moves, err = service(c).PlanDecommission(ctx, o.broker)
 	} else {
-		options := o.app.moveOptions(ctx, c, fmt.Sprintf("decommission broker %d", o.broker), o.parallel)
+		options := o.mover.moveOptions(ctx, c, fmt.Sprintf("decommission broker %d", o.broker))
 		result, err = service(c).Decommission(ctx, o.broker, options)
 	}
 	if errors.Is(err, admin.ErrTooFewBrokers) {
 		return advise(err, "start or add a broker, or give topics fewer replicas: millrace topic alter NAME... -r REPLICAS")
 	}
 	if err != nil {
-		return o.app.explainMoves(ctx, c, err)
+		return o.mover.explainMoves(ctx, c, err)
 	}
 	out := clusterDecommissionOutput{o.broker, toMoveOutput(o.dryRun, result.Moves), result.Unregistered, result.MetadataQuorum}
 	return o.app.print(out, func(w io.Writer) { o.write(w, out) })

@@ -79,7 +79,7 @@ func (o *clusterDrainOptions) run(ctx context.Context, c *client.Client) error {
 		DryRun: o.dryRun, Progress: func(s admin.DrainStatus) { p.left(s.Movable + s.CatchingUp) },
 	})
 	if errors.As(err, new(*admin.IncompleteError)) {
-		return advise(late{fmt.Errorf("broker %d still leads %s that other brokers should lead; it stays drained", o.broker, count(status.Movable, "partition"))},
+		return advise(late(fmt.Errorf("broker %d still leads %s that other brokers should lead; it stays drained", o.broker, count(status.Movable, "partition"))),
 			"wait longer with --timeout; see what is behind: millrace cluster health")
 	}
 	if err != nil {

@@ -13,9 +13,10 @@ import (
 	"github.com/millrace/millrace/client"
 )
 
+// probeTimeout bounds a request whose response only adds detail.
+const probeTimeout = 2 * time.Second
+
 const (
-	// probeTimeout bounds a request whose response only adds detail.
-	probeTimeout = 2 * time.Second
 	// healthInterval is the pause between two looks of --exit-when-healthy.
 	healthInterval = 200 * time.Millisecond
 	// usualReplicas is how many replicas a partition has that outlives a broker.
@@ -153,20 +154,20 @@ func (o *clusterHealthOptions) notInTime(ctx context.Context, out healthOutput, 
 		return ctx.Err()
 	}
 	if err != nil {
-		return late{fmt.Errorf("not healthy within %s: %w", o.app.timeout, err)}
+		return late(fmt.Errorf("not healthy within %s: %w", o.app.timeout, err))
 	}
 	if len(out.DisksFull) > 0 && len(out.BrokersDown) == 0 {
-		return advise(late{fmt.Errorf("not healthy within %s: %v", o.app.timeout, out.DisksFull[0])}, hintSpace)
+		return advise(late(fmt.Errorf("not healthy within %s: %v", o.app.timeout, out.DisksFull[0])), hintSpace)
 	}
 	if len(out.Damaged) > 0 && len(out.BrokersDown) == 0 {
-		return advise(late{fmt.Errorf("not healthy within %s: %v", o.app.timeout, out.Damaged[0])}, hintDamage)
+		return advise(late(fmt.Errorf("not healthy within %s: %v", o.app.timeout, out.Damaged[0])), hintDamage)
 	}
 	next := "start the brokers that are down, or wait longer with --timeout"
 	if len(out.BrokersDown) == 0 {
 		next = "wait longer with --timeout, or see which: millrace cluster partitions --offline, or --under-replicated"
 	}
-	return advise(late{fmt.Errorf("not healthy within %s: partitions without a leader: %d, under-replicated: %d, brokers down: %s",
-		o.app.timeout, out.Leaderless, out.UnderReplicated, countBrokers(out.BrokersDown))}, next)
+	return advise(late(fmt.Errorf("not healthy within %s: partitions without a leader: %d, under-replicated: %d, brokers down: %s",
+		o.app.timeout, out.Leaderless, out.UnderReplicated, countBrokers(out.BrokersDown))), next)
 }
 
 // countBrokers is a number of brokers and their ids, worded so that neither passes for the other.
@@ -181,13 +182,15 @@ func countBrokers(ids []int32) string {
 }
 
 // late makes an error one of a time-out.
-type late struct{ error }
+func late(err error) error { return lateError{err} }
+
+type lateError struct{ error }
 
 // Is matches [context.DeadlineExceeded].
-func (late) Is(target error) bool { return target == context.DeadlineExceeded }
+func (lateError) Is(target error) bool { return target == context.DeadlineExceeded }
 
 // Unwrap gives the error.
-func (l late) Unwrap() error { return l.error }
+func (l lateError) Unwrap() error { return l.error }
 
 func (o *clusterHealthOptions) print(out healthOutput) error {
 	return o.app.print(out, func(w io.Writer) {

@@ -18,7 +18,7 @@ type clusterMoveOptions struct {
 	to         []int32
 	cancel     bool
 	dryRun     bool
-	parallel   int
+	mover      *mover
 }
 
 // clusterMoveOutput is the JSON of cluster move, balance and decommission.
@@ -59,15 +59,8 @@ are copied.`,
 	c.Flags().Int32SliceVar(&o.to, "to", nil, "the brokers, the preferred leader first")
 	c.Flags().BoolVar(&o.cancel, "cancel", false, "take back what is under way, of all topics without one")
 	a.completeFlag(c, "to", a.completeNodes)
-	moveFlags(c, &o.dryRun, &o.parallel)
-	a.throttleFlag(c)
+	o.mover = moveFlags(a, c, &o.dryRun)
 	return c
-}
-
-// moveFlags are the flags of all commands that move partitions.
-func moveFlags(c *cobra.Command, dryRun *bool, parallel *int) {
-	c.Flags().BoolVar(dryRun, "dry-run", false, "only show what would be moved")
-	c.Flags().IntVar(parallel, "parallel", moveParallel, "how many partitions are moved at a time")
 }
 
 // patient lets a command that moves data take its time, unless --timeout was given; one that
@@ -86,7 +79,7 @@ func (o *clusterMoveOptions) check() error {
 		return usagef("cluster move needs --to or --cancel").withHint("--to 1,2,3 names the brokers that the partitions are to be on")
 	case o.topic == "" && (!o.cancel || len(o.partitions) > 0):
 		return usagef("cluster move needs a topic").withHint("see: millrace topic list")
-	case o.parallel < 1:
+	case o.mover.parallel < 1:
 		return usagef("--parallel must be at least 1")
 	}
 	return nil
@@ -103,7 +96,7 @@ func (o *clusterMoveOptions) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return explainAdmin(ctx, c, err)
 	}
-	return o.app.move(ctx, c, "move "+o.topic, moves, o.dryRun, o.parallel)
+	return o.app.move(ctx, c, o.mover, "move "+o.topic, moves, o.dryRun)
 }
 
 // takeBack cancels the moves in progress.
@@ -112,8 +105,8 @@ func (o *clusterMoveOptions) takeBack(ctx context.Context, c *client.Client) err
 	if err == nil && !o.dryRun {
 		moves, err = service(c).Cancel(ctx, moves)
 	}
-	if err == nil && !o.dryRun && o.app.throttle.given {
-		err = service(c).SetThrottle(ctx, o.app.throttle.option())
+	if err == nil && !o.dryRun && o.mover.throttle.given {
+		err = service(c).SetThrottle(ctx, o.mover.throttle.option())
 	}
 	if err != nil {
 		return explainAdmin(ctx, c, err)
@@ -122,9 +115,9 @@ func (o *clusterMoveOptions) takeBack(ctx context.Context, c *client.Client) err
 }
 
 // move shows moves, or makes them and shows them then.
-func (a *app) move(ctx context.Context, c *client.Client, what string, moves []admin.Move, dryRun bool, parallel int) error {
+func (a *app) move(ctx context.Context, c *client.Client, m *mover, what string, moves []admin.Move, dryRun bool) error {
 	if !dryRun {
-		if err := a.doMoves(ctx, c, what, moves, parallel); err != nil {
+		if err := m.doMoves(ctx, c, what, moves); err != nil {
 			return err
 		}
 	}
@@ -151,10 +144,10 @@ func (a *app) printMoves(moves []admin.Move, dryRun, back bool) error {
 }
 
 type clusterBalanceOptions struct {
-	app      *app
-	topics   []string
-	dryRun   bool
-	parallel int
+	app    *app
+	topics []string
+	dryRun bool
+	mover  *mover
 }
 
 func newClusterBalanceCmd(a *app) *cobra.Command {
@@ -172,7 +165,7 @@ begun goes on without it.`,
   millrace cluster balance --topic orders --parallel 1`,
 		Args: exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if o.parallel < 1 {
+			if o.mover.parallel < 1 {
 				return usagef("--parallel must be at least 1")
 			}
 			a.patient(cmd, o.dryRun)
@@ -180,8 +173,7 @@ begun goes on without it.`,
 		},
 	}
 	c.Flags().StringSliceVar(&o.topics, "topic", nil, "only partitions of this topic, repeatable")
-	moveFlags(c, &o.dryRun, &o.parallel)
-	a.throttleFlag(c)
+	o.mover = moveFlags(a, c, &o.dryRun)
 	return c
 }
 
@@ -190,5 +182,5 @@ func (o *clusterBalanceOptions) run(ctx context.Context, c *client.Client) error
 	if err != nil {
 		return explainAdmin(ctx, c, err)
 	}
-	return o.app.move(ctx, c, "balance", moves, o.dryRun, o.parallel)
+	return o.app.move(ctx, c, o.mover, "balance", moves, o.dryRun)
 }

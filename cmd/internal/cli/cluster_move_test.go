@@ -277,9 +277,9 @@ func TestPlanOfMoves(t *testing.T) {
 	for _, format := range []string{"text", "json", "yaml"} {
 		var page strings.Builder
 		a := &app{Environment: Environment{Out: &page}, format: format}
-		if err := a.move(t.Context(), nil, "move", moves, true, 1); err != nil {
+		if err := a.move(t.Context(), nil, nil, "move", moves, true); err != nil {
 			t.Fatal(err)
 		}
-		golden(t, "cluster-move-dry."+format, outcome{out: page.String()})
+		goldenFile(t, "cluster-move-dry."+format, exitOK, page.String(), "")
 	}
 }

@@ -29,11 +29,11 @@ type finalizeOutput struct {
 	Level         metadata.Level `json:"level"`
 }
 
-const (
-	// levelFeature is the cluster level as a feature of the Kafka protocol (KIP-584).
-	levelFeature = "millrace.version"
-	seeUpgrade   = "millrace cluster upgrade status"
-)
+// levelFeature is the cluster level as a feature of the Kafka protocol (KIP-584).
+const levelFeature = "millrace.version"
+
+// seeUpgrade is the command that shows the cluster level.
+const seeUpgrade = "millrace cluster upgrade status"
 
 func newClusterUpgradeFinalizeCmd(a *app) *cobra.Command {
 	o := clusterUpgradeFinalizeOptions{app: a}

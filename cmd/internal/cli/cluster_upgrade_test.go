@@ -85,5 +85,5 @@ func TestUpgradeStatusOfMixedClusters(t *testing.T) {
 		}
 		fmt.Fprintln(&page)
 	}
-	golden(t, "cluster-upgrade-mixed.text", outcome{out: page.String()})
+	goldenFile(t, "cluster-upgrade-mixed.text", exitOK, page.String(), "")
 }

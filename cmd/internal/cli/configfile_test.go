@@ -16,7 +16,8 @@ func flagFrom(t *testing.T, file, command, flag string) string {
 	if err := os.WriteFile(name, []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	a := &app{}
+	var said strings.Builder
+	a := &app{Environment: Environment{Err: &said}}
 	root := newRootCmd(a)
 	c, _, err := root.Find([]string{command})
 	if err != nil {
@@ -25,7 +26,9 @@ func flagFrom(t *testing.T, file, command, flag string) string {
 	c.Args, c.RunE = nil, func(*cobra.Command, []string) error { return nil }
 	root.SetArgs([]string{command, "--config", name})
 	if err := root.Execute(); err != nil {
-		return strings.ReplaceAll(err.Error()+a.settings.origins(err.Error()), name, "FILE")
+		a.explain(err)
+		message, _, _ := strings.Cut(strings.TrimPrefix(said.String(), "error: "), "\n")
+		return strings.ReplaceAll(message, name, "FILE")
 	}
 	if p, ok := c.Flag(flag).Value.(*pairs); ok {
 		var all []string
@@ -60,7 +63,7 @@ func TestConfigFile(t *testing.T) {
 		{"group: &g 007\nkey: *g", "produce", "key", "007"},
 		{"header: {a: 010, b: 1e3}", "produce", "header", "[a:010,b:1e3]"},
 		{"header:\n- a: b\n- c:d", "produce", "header", "[a:b,c:d]"},
-		{byteOrderMark + "---\r\nkey: a\r\n---\r\n", "produce", "key", "a"},
+		{"\ufeff---\r\nkey: a\r\n---\r\n", "produce", "key", "a"},
 		{"\xff\xfek\x00e\x00y\x00:\x00 \x00a\x00", "produce", "key", "a"},
 		{"broker-config:\n  a: 010\n  b: [x, y]\n  c: 1_000\n  d: 'x,e=1'", "server", "broker-config", "a=010 b=x,y c=1000 d=x,e=1"},
 		{"topic-config: &t {a: 1, b: 1}\nbroker-config: {<<: *t, a: 2}", "server", "broker-config", "a=2 b=1"},

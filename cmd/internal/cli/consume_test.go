@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/millracetest"
 )
 
 // backgroundEnvironment is for commands that run when a test's context has ended.
@@ -88,9 +89,9 @@ func TestOutputThatFails(t *testing.T) {
 }
 
 // newWatch is the watch of a consumer of topic and group "watched" that has no partitions.
-func newWatch(t *testing.T, options ...client.Option) (*silenceWatch, *bytes.Buffer) {
+func newWatch(t *testing.T, cluster *millracetest.Cluster, options ...client.Option) (*silenceWatch, *bytes.Buffer) {
 	t.Helper()
-	c, err := client.Open(t.Context(), []string{brokerAddress}, options...)
+	c, err := client.Open(t.Context(), cluster.Addrs(), options...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +103,7 @@ func newWatch(t *testing.T, options ...client.Option) (*silenceWatch, *bytes.Buf
 
 func TestBrokersGoneAndBack(t *testing.T) {
 	network := &switchedNetwork{}
-	w, said := newWatch(t, client.WithKgo(kgo.Dialer(network.dial)))
+	w, said := newWatch(t, millracetest.Start(t), client.WithKgo(kgo.Dialer(network.dial)))
 	for _, down := range []bool{false, true, false} {
 		network.set(down)
 		for range outageChecks + 2 {
@@ -116,10 +117,10 @@ func TestBrokersGoneAndBack(t *testing.T) {
 }
 
 func TestWaitForAGroupIsExplained(t *testing.T) {
-	newTopic(t, "watched", "-p", "1")
-	must(t, "a\n", "produce", "watched")
-	defer must(t, "", "group", "delete", "watched", "-y")
-	w, said := newWatch(t)
+	w, said := newWatch(t, millracetest.Start(t))
+	if err := w.client.Admin().Create(t.Context(), client.TopicSpec{Name: "watched", Partitions: 1}); err != nil {
+		t.Fatal(err)
+	}
 	w.options.group = "watched"
 	other, err := w.client.Subscribe(t.Context(), client.Topics("watched"), client.Group("watched"))
 	if err != nil {
@@ -132,7 +133,9 @@ func TestWaitForAGroupIsExplained(t *testing.T) {
 	}
 	w.assigned = other.Assigned
 	w.check(t.Context())
-	outcome{err: said.String()}.expect(t, 0, "its other members have all the partitions", "has assigned partitions")
+	if s := said.String(); !strings.Contains(s, "its other members have all the partitions") || !strings.Contains(s, "has assigned partitions") {
+		t.Errorf("said:\n%s", s)
+	}
 }
 
 // switchedNetwork dials, and can break and reject all connections.
@@ -162,5 +165,30 @@ func (n *switchedNetwork) set(down bool) {
 		for _, conn := range n.conns {
 			conn.Close()
 		}
+	}
+}
+
+func TestWaitForALeaderIsExplained(t *testing.T) {
+	t.Parallel()
+	cluster := millracetest.Start(t, millracetest.Nodes(3))
+	w, said := newWatch(t, cluster)
+	if err := w.client.Admin().Create(t.Context(), client.TopicSpec{Name: "watched", Partitions: 3, Replicas: 1}); err != nil {
+		t.Fatal(err)
+	}
+	says := func(note string) func() bool {
+		return func() bool {
+			w.check(t.Context())
+			return strings.Contains(said.String(), note)
+		}
+	}
+	cluster.Stop(3)
+	pollUntil(t, says(`topic "watched" has no leader for 1 partition`))
+	cluster.StartNode(3)
+	pollUntil(t, says("have leaders again"))
+
+	ended, cancel := context.WithCancel(t.Context())
+	cancel() // like a coordinator that does not respond in time
+	if reason := w.whyUnassigned(ended); reason != "its coordinator is not available" {
+		t.Errorf("the reason is %q", reason)
 	}
 }

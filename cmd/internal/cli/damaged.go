@@ -13,8 +13,10 @@ import (
 	"github.com/millrace/millrace/server/admin"
 )
 
+// hintDamage says what to do about a damaged replica.
+const hintDamage = "it heals by itself, given free space and a running broker with a sound copy; if there is none, read on behind it (consume -o, group seek), or see: millrace topic trim --help"
+
 const (
-	hintDamage = "it heals by itself, given free space and a running broker with a sound copy; if there is none, read on behind it (consume -o, group seek), or see: millrace topic trim --help"
 	// damageLook is after how long a consumer first asks for damage; it doubles up to damageLookMost.
 	damageLook     = 2 * time.Second
 	damageLookMost = time.Minute

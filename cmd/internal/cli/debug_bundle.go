@@ -263,7 +263,7 @@ func (o *debugBundleOptions) command(name string, brokers []string, args ...stri
 	}
 	return bundle.Item{Name: name, Collect: func(ctx context.Context) ([]byte, error) {
 		var out, complaints bytes.Buffer
-		Main(args, Environment{Context: ctx, In: strings.NewReader(""), Out: &out, Err: &complaints, Now: o.app.Now, inherited: o.app.credentials})
+		o.app.runOther(ctx, args, &out, &complaints)
 		// The exit code does not tell: cluster health exits with 1 when it has most to say.
 		for line := range bytes.Lines(complaints.Bytes()) {
 			var said struct{ Error *struct{ Message string } }

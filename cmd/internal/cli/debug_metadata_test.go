@@ -114,7 +114,7 @@ func TestRecoverMetadataReports(t *testing.T) {
 				t.Fatal(err)
 			}
 			code := o.app.report(t.Context(), o.check(out))
-			golden(t, "debug-metadata-"+name+"."+format, outcome{code, page.String(), errors.String()})
+			goldenFile(t, "debug-metadata-"+name+"."+format, code, page.String(), errors.String())
 		}
 	}
 }

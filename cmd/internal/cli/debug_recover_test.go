@@ -54,7 +54,7 @@ func TestRecoverReports(t *testing.T) {
 				t.Fatal(err)
 			}
 			code := a.report(t.Context(), o.check(out))
-			golden(t, "debug-recover-"+name+"."+format, outcome{code, page.String(), errors.String()})
+			goldenFile(t, "debug-recover-"+name+"."+format, code, page.String(), errors.String())
 		}
 	}
 }

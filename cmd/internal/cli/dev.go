@@ -116,7 +116,7 @@ func (o *devOptions) check(given func(flag string) bool) error {
 	if err := o.settings.applyUnits(); err != nil {
 		return usagef("%s", err)
 	}
-	o.config.Samples, o.config.Settings, o.config.Version = !o.noSamples, o.settings.values, Version()
+	o.config.Samples, o.config.Settings, o.config.Version = !o.noSamples, o.settings.values, o.app.version
 	return nil
 }
 

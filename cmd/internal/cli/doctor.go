@@ -70,7 +70,7 @@ func (o *doctorOptions) run(ctx context.Context) error {
 const unwrapped = 1 << 20
 
 func (o *doctorOptions) examine(ctx context.Context) (report doctor.Report, err error) {
-	options := doctor.Options{DataDir: o.dataDir, Version: Version(), Timeout: o.app.timeout, Health: o.health, Transactions: o.transactions, Groups: o.groups}
+	options := doctor.Options{DataDir: o.dataDir, Version: o.app.version, Timeout: o.app.timeout, Health: o.health, Transactions: o.transactions, Groups: o.groups}
 	if !o.local {
 		if options.Bootstrap, err = profile.ParseBrokers(o.app.brokers); err != nil {
 			return report, usagef("%s", err)

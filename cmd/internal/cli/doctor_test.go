@@ -137,7 +137,7 @@ func TestBundle(t *testing.T) {
 	// A broker without a quorum serves HTTP and no clients.
 	o := run(t, "", "debug", "bundle", "-b", noBroker(t), "--timeout=1m", "--unit=none", "--http-addr", broker.Info().HTTP, "-o", "-")
 	wantOutcome(t, o, exitOK, "missing cluster/: no broker answered")
-	if files := unzip(t, o.out); files["http-"+portableName(broker.Info().HTTP)+"/goroutines.txt"] == "" {
+	if files := unzip(t, o.out); files["http-"+strings.ReplaceAll(broker.Info().HTTP, ":", "_")+"/goroutines.txt"] == "" {
 		t.Errorf("no goroutines in a bundle of:\n%s", files["manifest.json"])
 	}
 }

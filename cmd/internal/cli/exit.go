@@ -113,7 +113,7 @@ func (a *app) report(ctx context.Context, err error) int {
 	case errors.As(err, &quiet):
 		return quiet.code
 	case errors.Is(context.Cause(ctx), errInterrupted):
-		if errors.As(err, new(late)) { // something goes on without the command
+		if errors.As(err, new(lateError)) { // something goes on without the command
 			a.printError(codeInterrupted, oneLine(err), a.hintFor(err))
 		}
 		return exitInterrupted

@@ -34,11 +34,15 @@ var changing = []struct {
 	{regexp.MustCompile(`"timestamp":"[^"]+"`), `"timestamp":"..."`},
 }
 
-// golden compares an outcome with a file: exit code, standard output, standard
-// error.
 func golden(t *testing.T, name string, o outcome) {
 	t.Helper()
-	got := "-- exit " + string(rune('0'+o.code)) + " --\n-- out --\n" + o.out + "-- err --\n" + o.err
+	goldenFile(t, name, o.code, o.out, o.err)
+}
+
+// goldenFile compares an exit code, standard output and standard error with a file in testdata/golden.
+func goldenFile(t *testing.T, name string, code int, out, errOut string) {
+	t.Helper()
+	got := "-- exit " + string(rune('0'+code)) + " --\n-- out --\n" + out + "-- err --\n" + errOut
 	for _, c := range changing {
 		got = c.pattern.ReplaceAllString(got, c.with)
 	}

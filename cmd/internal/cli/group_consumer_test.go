@@ -55,8 +55,10 @@ func TestDescribeARebalance(t *testing.T) {
 	}}
 	var text strings.Builder
 	writeGroup(&text, g)
-	golden(t, "group-describe-rebalance.text", outcome{out: text.String()})
+	goldenFile(t, "group-describe-rebalance.text", exitOK, text.String(), "")
 	document, err := json.MarshalIndent(describedGroup(g), "", "  ")
-	check(t, err)
-	golden(t, "group-describe-rebalance.json", outcome{out: string(document) + "\n"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	goldenFile(t, "group-describe-rebalance.json", exitOK, string(document)+"\n", "")
 }

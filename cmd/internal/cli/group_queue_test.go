@@ -77,13 +77,11 @@ func TestQueueAcceptsOnlyWhatWasWritten(t *testing.T) {
 	b := startOwnBroker(t, t.TempDir())
 	b.want("", "topic create t", exitOK)
 	b.want("a\nb\nc\nd\n", "produce t", exitOK)
-	o := consumeOptions{app: &app{}, group: "q"}
-	o.app.Out = &oneLineOutput{}
-	o.topics.add("t")
-	err := o.consumeQueue(t.Context(), b.quietClient(), func(_ []byte, r *client.Record) ([]byte, error) { return r.Value, nil })
-	if err == nil || !strings.Contains(err.Error(), "disk full") {
-		t.Fatal(err)
-	}
+	var said strings.Builder
+	env := backgroundEnvironment()
+	env.Out, env.Err = &oneLineOutput{}, &said
+	code := Main(strings.Fields("consume t --share -g q -b "+b.address), env)
+	outcome{code: code, err: said.String()}.expect(t, exitError, "disk full")
 	if got := b.run("", "consume t --share -g q -e"); !slices.Equal(slices.Sorted(strings.FieldsSeq(got.out)), []string{"b", "c", "d"}) {
 		t.Error(got)
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"fmt"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -19,7 +18,7 @@ func TestHelpFits(t *testing.T) {
 			var out bytes.Buffer
 			c.SetOut(&out)
 			c.InitDefaultHelpFlag()
-			a.writeHelp(c, nil)
+			c.HelpFunc()(c, nil)
 			for line := range strings.SplitSeq(out.String(), "\n") {
 				if utf8.RuneCountInString(line) > width || strings.HasSuffix(line, " ") {
 					t.Errorf("%s at %d columns; shorten what cannot be broken:\n%q", c.CommandPath(), width, line)
@@ -47,9 +46,11 @@ func TestHelpWidth(t *testing.T) {
 func TestCommandOfNoGroupIsShown(t *testing.T) {
 	root := newRootCmd(&app{})
 	root.AddCommand(&cobra.Command{Use: "novel", Short: "Do something new", RunE: runGroup})
-	lists := commandLists(root, 80)
-	if got := fmt.Sprint(strings.Fields(lists[len(lists)-1])); got != "[Other commands: novel Do something new]" {
-		t.Errorf("the last list is %s", got)
+	var out strings.Builder
+	root.SetOut(&out)
+	check(t, root.Help())
+	if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), "Other commands: novel Do something new Flags:") {
+		t.Errorf("the help is:\n%s", &out)
 	}
 }
 

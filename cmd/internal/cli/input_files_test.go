@@ -34,9 +34,9 @@ func gzipped(text string) string {
 
 func TestProduceFromFiles(t *testing.T) {
 	newTopic(t, "filed", "-p", "1")
-	packed := gzipped(byteOrderMark + "d:4\n")
+	packed := gzipped("\ufeffd:4\n")
 	inDirWith(t, map[string]string{
-		"open": "a:1\nb:2", "marked": byteOrderMark + "c:3\n", "packed": packed, "empty": "",
+		"open": "a:1\nb:2", "marked": "\ufeffc:3\n", "packed": packed, "empty": "",
 		"bad": "x:1\ny\n", "cut": packed[:len(packed)-4], "wide": "\xff\xfea\x00", "zip": "PK\x03\x04:",
 	})
 	produce := func(files ...string) outcome {

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -116,8 +118,9 @@ func TestOthersWithoutALeader(t *testing.T) {
 	move := admin.Move{Topic: "t", Partition: int32(topic.Partitions[0].Partition), From: []int32{int32(from)}, To: []int32{int32(topic.Partitions[1].Leader)}}
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
+	m := moveFlags(&app{Environment: Environment{Err: &errOut}}, &cobra.Command{}, new(bool))
 	err := service(cluster.Client()).Move(ctx, []admin.Move{move}, admin.MoveOptions{
-		Blocked: (&app{Environment: Environment{Err: &errOut}}).noteBlocked, Progress: func(admin.MoveProgress) { interrupt() },
+		Blocked: m.moveOptions(ctx, nil, "move").Blocked, Progress: func(admin.MoveProgress) { interrupt() },
 	})
 	if !errors.As(err, new(*admin.IncompleteError)) ||
 		errOut.String() != "note: 1 partition without a leader cannot move before one is there, such as t/"+gone+"\n" {

@@ -119,6 +119,19 @@ func (l *loginFlags) check(tlsIsSet bool) (mechanism string, err error) {
 	return "", nil
 }
 
+// checkLogin rejects values of a profile that would contradict each other as flags.
+func checkLogin(values map[string]string) error {
+	kept := loginFlags{
+		tls: values["tls"] != "false", ca: values["tls-ca"], certificate: values["tls-cert"], key: values["tls-key"], user: values["user"],
+		passwordFile: values["password-file"], mechanism: values["sasl-mechanism"], tokenFile: values["token-file"],
+	}
+	if strings.Contains(kept.user, ":") && kept.passwordFile == "" {
+		return errUserAlone()
+	}
+	_, err := kept.check(true)
+	return err
+}
+
 // credentialSource reads its files and asks for a password once.
 type credentialSource func() (credentials.Credentials, error)
 
@@ -325,7 +338,7 @@ func (a *app) credentialsHint() string {
 	if err != nil || c.User == "" {
 		return "put a valid token into the file of --token-file; the broker's log says what is wrong with this one"
 	}
-	if slices.Contains(a.settings.typed, "password-file") && (a.command == "millrace user create" || a.command == "millrace user password") {
+	if a.typed("password-file") && (a.command == "millrace user create" || a.command == "millrace user password") {
 		return "--password-file is for your own login; the new password comes from --new-password-file"
 	}
 	source := "the password"

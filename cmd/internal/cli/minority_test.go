@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -55,7 +54,7 @@ func TestOneOfThreeLeft(t *testing.T) {
 	}
 }
 
-// TestBrokersThatAreMissed: produce and consume say which loss keeps them waiting.
+// TestBrokersThatAreMissed: produce says which loss keeps it waiting.
 func TestBrokersThatAreMissed(t *testing.T) {
 	t.Parallel()
 	cluster := millracetest.Start(t, millracetest.Nodes(3))
@@ -63,31 +62,13 @@ func TestBrokersThatAreMissed(t *testing.T) {
 		return runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + cluster.Addrs()[0]}, "x\n", args...)
 	}
 	do("topic", "create", "all", "-r", "3", "-c", "min.insync.replicas=3").expect(t, exitOK)
-	do("topic", "create", "watched", "-p", "3", "-r", "1").expect(t, exitOK)
-	w, said := newWatch(t)
-	w.client = cluster.Client()
-	says := func(note string) func() bool {
-		return func() bool {
-			w.check(t.Context())
-			return strings.Contains(said.String(), note)
-		}
-	}
 	cluster.Stop(3)
-	pollUntil(t, says(`topic "watched" has no leader for 1 partition`))
 	var o outcome
 	pollUntil(t, func() bool { // the leader takes a moment to miss the stopped replica
 		o = do("produce", "all", "--timeout", "500ms")
 		return strings.Contains(o.err, "NOT_ENOUGH_REPLICAS")
 	})
 	o.expect(t, exitUnreachable, "hint: too few replicas are up for the topic's min.insync.replicas")
-	cluster.StartNode(3)
-	pollUntil(t, says("have leaders again"))
-
-	ended, cancel := context.WithCancel(t.Context())
-	cancel() // like a coordinator that does not respond in time
-	if reason := w.whyUnassigned(ended); reason != "its coordinator is not available" {
-		t.Errorf("the reason is %q", reason)
-	}
 }
 
 // TestQuestionPause: dead brokers are passed over at once, and the twenty tries of the client

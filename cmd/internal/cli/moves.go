@@ -7,6 +7,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -42,19 +44,35 @@ func writeMoves(w io.Writer, header string, moves []partitionMove) {
 	t.write(w)
 }
 
+// mover moves partitions as --parallel and --throttle say.
+type mover struct {
+	app      *app
+	parallel int
+	throttle throttle
+}
+
+// moveFlags adds the flags of all commands that move partitions.
+func moveFlags(a *app, c *cobra.Command, dryRun *bool) *mover {
+	m := &mover{app: a}
+	c.Flags().BoolVar(dryRun, "dry-run", false, "only show what would be moved")
+	c.Flags().IntVar(&m.parallel, "parallel", moveParallel, "how many partitions are moved at a time")
+	c.Flags().Var(&m.throttle, "throttle", "how fast each broker copies replicas until this is done, such as 50MB; none takes it back")
+	return m
+}
+
 // doMoves moves partitions, with notes and progress on standard error.
-func (a *app) doMoves(ctx context.Context, c *client.Client, what string, moves []admin.Move, parallel int) error {
-	return a.explainMoves(ctx, c, service(c).Move(ctx, moves, a.moveOptions(ctx, c, what, parallel)))
+func (m *mover) doMoves(ctx context.Context, c *client.Client, what string, moves []admin.Move) error {
+	return m.explainMoves(ctx, c, service(c).Move(ctx, moves, m.moveOptions(ctx, c, what)))
 }
 
 // moveOptions returns the options that the flags ask for. what begins each line of progress.
-func (a *app) moveOptions(ctx context.Context, c *client.Client, what string, parallel int) admin.MoveOptions {
+func (m *mover) moveOptions(ctx context.Context, c *client.Client, what string) admin.MoveOptions {
 	var p *progress
 	return admin.MoveOptions{
-		Parallel: parallel, Throttle: a.throttle.option(), Blocked: a.noteBlocked,
+		Parallel: m.parallel, Throttle: m.throttle.option(), Blocked: m.noteBlocked,
 		Progress: func(state admin.MoveProgress) {
 			if p == nil { // planning does not count toward the estimate
-				p = newProgress(a, what, "left to move")
+				p = newProgress(m.app, what, "left to move")
 			}
 			if p.due() {
 				bytes, known := service(c).BytesLeft(ctx, state.Moves)
@@ -64,29 +82,29 @@ func (a *app) moveOptions(ctx context.Context, c *client.Client, what string, pa
 	}
 }
 
-func (a *app) noteBlocked(down []int32, leaderless []admin.Move) {
+func (m *mover) noteBlocked(down []int32, leaderless []admin.Move) {
 	for _, broker := range down {
-		fmt.Fprintf(a.Err, "note: broker %d is down: what is to be on it waits until it is back\n", broker)
+		fmt.Fprintf(m.app.Err, "note: broker %d is down: what is to be on it waits until it is back\n", broker)
 	}
 	if len(leaderless) > 0 {
-		fmt.Fprintf(a.Err, "note: %s without a leader cannot move before one is there, such as %s/%d\n",
+		fmt.Fprintf(m.app.Err, "note: %s without a leader cannot move before one is there, such as %s/%d\n",
 			count(len(leaderless), "partition"), leaderless[0].Topic, leaderless[0].Partition)
 	}
 }
 
 // explainMoves is explainAdmin for a command whose moves may continue without it.
-func (a *app) explainMoves(ctx context.Context, c *client.Client, err error) error {
+func (m *mover) explainMoves(ctx context.Context, c *client.Client, err error) error {
 	left, ok := errors.AsType[*admin.IncompleteError](err)
 	if !ok {
 		return explainAdmin(ctx, c, err)
 	}
 	hint := "run it again to go on, or take back what is under way: millrace cluster move --cancel"
-	if a.throttle.rate > 0 {
+	if m.throttle.rate > 0 {
 		hint += " --throttle none"
 	}
 	rest := ""
 	if left.Waiting > 0 {
 		rest = fmt.Sprintf(", %d not begun", left.Waiting)
 	}
-	return advise(late{fmt.Errorf("%s still on the way%s; what was begun goes on by itself", count(left.Running, "partition"), rest)}, hint)
+	return advise(late(fmt.Errorf("%s still on the way%s; what was begun goes on by itself", count(left.Running, "partition"), rest)), hint)
 }

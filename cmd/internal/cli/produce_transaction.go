@@ -159,7 +159,7 @@ func (o *produceOptions) awaitSignal(ctx context.Context) {
 }
 
 func (o *produceOptions) timedOut() error {
-	return advise(late{fmt.Errorf("the input was not written within the transaction's timeout of %s", o.transaction.timeout)},
+	return advise(late(fmt.Errorf("the input was not written within the transaction's timeout of %s", o.transaction.timeout)),
 		"raise --transaction-timeout, or split the input; consumers wait while a transaction is open")
 }
 
@@ -171,7 +171,7 @@ func (o *produceOptions) explainAbort(err, own error) error {
 		return advise(fmt.Errorf("the producer with transactional id %q was fenced", o.transaction.id),
 			"another producer has taken the id, or somebody ran millrace txn abort").named(kerr.ProducerFenced.Message)
 	case errors.Is(own, client.ErrOutcomeUnknown): // of a record, which the abort has settled
-		return late{errors.Join(errStalled, lastAnswer(own))}
+		return late(errors.Join(errStalled, lastAnswer(own)))
 	case own != nil:
 		return own
 	case errors.Is(err, errInterrupted), errors.Is(err, errTerminated), errors.Is(err, errHangup):

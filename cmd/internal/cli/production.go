@@ -287,7 +287,7 @@ func (p *production) outcome(ctx context.Context, err error) error {
 		if unknown := p.outstandingLocked(); unknown > 0 {
 			err = fmt.Errorf("%w for %s: %w", errStalled, count(unknown, "record"), client.ErrOutcomeUnknown)
 		} else {
-			err = late{fmt.Errorf("%w for %s", errStalled, count(p.failed, "record"))} // none of them was sent
+			err = late(fmt.Errorf("%w for %s", errStalled, count(p.failed, "record"))) // none of them was sent
 		}
 		if answer := lastAnswer(p.doubt); answer != nil {
 			err = fmt.Errorf("%w; the last answer: %w", err, answer)

@@ -63,7 +63,7 @@ They are kept in $XDG_CONFIG_HOME/millrace/profiles.yaml, or else in
   millrace profile show prod --format json`,
 		Args:              atMostOne("the name of a profile"),
 		ValidArgsFunction: byPosition(a.completeProfiles),
-		RunE:              a.showProfile,
+		RunE:              func(cmd *cobra.Command, args []string) error { return a.showProfile(cmd, args) },
 	})
 	return c
 }

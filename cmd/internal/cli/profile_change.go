@@ -138,7 +138,7 @@ func (o *profileOptions) set(cmd *cobra.Command, name string) error {
 // typed reports whether a flag is on the command line. What the environment happens to say is not
 // written into a profile.
 func (o *profileOptions) typed(flag string) bool {
-	return slices.Contains(o.app.settings.typed, flag) || flag == "brokers" && o.typed("bootstrap-server")
+	return o.app.typed(flag) || flag == "brokers" && o.typed("bootstrap-server")
 }
 
 // put stores the profile that base gives, with what the command line says of it.
@@ -200,15 +200,7 @@ func (o *profileOptions) security(cmd *cobra.Command, old map[string]string) (va
 			values[key] = value
 		}
 	}
-	kept := loginFlags{
-		tls: values["tls"] != "false", ca: values["tls-ca"], certificate: values["tls-cert"], key: values["tls-key"], user: values["user"],
-		passwordFile: values["password-file"], mechanism: values["sasl-mechanism"], tokenFile: values["token-file"],
-	}
-	if strings.Contains(kept.user, ":") && kept.passwordFile == "" {
-		return nil, errUserAlone()
-	}
-	_, err = kept.check(true)
-	return values, err
+	return values, checkLogin(values)
 }
 
 // updateProfiles changes the file, and gives it as it then is.

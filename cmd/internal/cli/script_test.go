@@ -50,7 +50,7 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
-			"exits": exits, "serve": serve, "stop": stopServer,
+			"exits": exits, "serve": serveInScript, "stop": stopServer,
 		},
 	})
 }
@@ -103,7 +103,7 @@ var running sync.Map
 
 var readyLine = regexp.MustCompile(`(?m)^ready node=\d+ cluster=\S+ kafka=(\S+) rpc=\S+ http=(\S+) took=(\S+) listeners=\S+$`)
 
-func serve(ts *testscript.TestScript, neg bool, args []string) {
+func serveInScript(ts *testscript.TestScript, neg bool, args []string) {
 	work := ts.Getenv("WORK")
 	flags := append([]string{"server", "--data-dir", filepath.Join(work, "data"),
 		"--kafka-addr", "127.0.0.1:0", "--rpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"}, args...)

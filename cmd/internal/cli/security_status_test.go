@@ -97,7 +97,9 @@ func TestSecurityStatusNamesEachStep(t *testing.T) {
 			if reports[node] == nil {
 				reports[node] = &securityReport{Level: metadata.SecurityLevel - 1, HTTP: ":9644"}
 			}
-			check(t, json.Unmarshal([]byte(strings.ReplaceAll(status, "OTHER", fmt.Sprint(3-node))), reports[node]))
+			if err := json.Unmarshal([]byte(strings.ReplaceAll(status, "OTHER", fmt.Sprint(3-node))), reports[node]); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
 	const (
@@ -136,5 +138,5 @@ func TestSecurityStatusNamesEachStep(t *testing.T) {
 			fmt.Fprintln(&page, out.NextStep)
 		}
 	}
-	golden(t, "security-status.text", outcome{out: page.String()})
+	goldenFile(t, "security-status.text", exitOK, page.String(), "")
 }

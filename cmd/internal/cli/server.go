@@ -113,7 +113,7 @@ func (o *serverOptions) run(ctx context.Context) error {
 	failed := make(chan error, 1)
 	o.config.Settings = o.settings.values
 	o.config.PlainHTTP = !o.httpTLS
-	o.config.Version = Version()
+	o.config.Version = o.app.version
 	o.config.Logger = logger
 	o.config.OnFatal = func(err error) { failed <- err }
 	hangups := make(chan os.Signal, 1)

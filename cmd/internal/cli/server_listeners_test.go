@@ -28,7 +28,7 @@ func TestPathsInAConfigFileAreRelativeToIt(t *testing.T) {
 // The image's address gives way to listeners, and any other contradicts them. No broker starts: the
 // listeners have a further mistake.
 func TestListenersReplaceTheAddressOfTheImage(t *testing.T) {
-	for address, want := range map[string]string{imageKafkaAddr: "names C", "127.0.0.1:1": "--kafka-addr is set by MILLRACE_KAFKA_ADDR"} {
+	for address, want := range map[string]string{"0.0.0.0:9092": "names C", "127.0.0.1:1": "--kafka-addr is set by MILLRACE_KAFKA_ADDR"} {
 		o := runIn(t, t.Context(), []string{"MILLRACE_KAFKA_ADDR=" + address, "KAFKA_LISTENERS=x"}, "", "server", "--data-dir", t.TempDir(),
 			"-c", "listeners=A://127.0.0.1:0,B://127.0.0.1:0", "-c", "advertised.listeners=C://h:1")
 		wantOutcome(t, o, exitUsage, want, "KAFKA_ are not read")

@@ -37,6 +37,9 @@ type settings struct {
 	typed   []string // the flags that are on the command line
 }
 
+// typed reports whether a flag is on the command line.
+func (a *app) typed(flag string) bool { return slices.Contains(a.settings.typed, flag) }
+
 type appliedSetting struct {
 	source   string   // "MILLRACE_RACK" or "millrace.yaml:3"
 	name     string   // the flag, or the key of a pair

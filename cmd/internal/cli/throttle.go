@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"github.com/millrace/millrace/cmd/internal/printable"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -69,10 +67,6 @@ func (t *throttle) Set(text string) error {
 	}
 	t.rate = rate
 	return err
-}
-
-func (a *app) throttleFlag(c *cobra.Command) {
-	c.Flags().Var(&a.throttle, "throttle", "how fast each broker copies replicas until this is done, such as 50MB; none takes it back")
 }
 
 // option returns the flag's value for admin.MoveOptions.

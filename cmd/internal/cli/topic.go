@@ -10,6 +10,5 @@ func newTopicCmd(a *app) *cobra.Command {
 		RunE:  runGroup,
 	}
 	c.AddCommand(newTopicCreateCmd(a), newTopicListCmd(a), newTopicDescribeCmd(a), newTopicAlterCmd(a), newTopicDeleteCmd(a), newTopicTrimCmd(a))
-	c.AddCommand(newProduceCmd(a), newConsumeCmd(a), newTopicRedriveCmd(a))
 	return c
 }

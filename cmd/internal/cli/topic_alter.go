@@ -25,7 +25,7 @@ type topicAlterOptions struct {
 	replicas   int
 	dryRun     bool
 	yes        bool
-	parallel   int
+	mover      *mover
 
 	topics []client.Topic // that the names stand for, as they were before
 	moves  []admin.Move
@@ -80,9 +80,8 @@ with: millrace cluster move --cancel
 	commandLineOnly(c, "set", "delete", "partitions", "replicas")
 	a.completeFlag(c, "set", alterTopicKeys.completePairs)
 	a.completeFlag(c, "delete", alterTopicKeys.completeNames)
-	moveFlags(c, &o.dryRun, &o.parallel)
+	o.mover = moveFlags(a, c, &o.dryRun)
 	c.Flags().Lookup("dry-run").Usage = "only check and show what would change"
-	a.throttleFlag(c)
 	return c
 }
 
@@ -104,7 +103,7 @@ func (o *topicAlterOptions) check(cmd *cobra.Command) error {
 		return usagef("-p %d is not a number of partitions", o.partitions)
 	case o.replicas == 0 && o.partitions == 0 && len(o.edits.changes()) == 0:
 		return usagef("topic alter needs something to change").withHint("--set key=value, --delete KEY, -p PARTITIONS or -r REPLICAS")
-	case o.parallel < 1:
+	case o.mover.parallel < 1:
 		return usagef("--parallel must be at least 1")
 	}
 	return o.edits.set.applyUnits()
@@ -234,7 +233,7 @@ func (o *topicAlterOptions) apply(ctx context.Context, c *client.Client) (err er
 	if err != nil || o.replicas == 0 {
 		return err
 	}
-	return o.app.doMoves(ctx, c, "alter "+strings.Join(o.names, " "), o.moves, o.parallel)
+	return o.mover.doMoves(ctx, c, "alter "+strings.Join(o.names, " "), o.moves)
 }
 
 // choose finds the topics that are named.

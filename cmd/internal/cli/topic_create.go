@@ -15,12 +15,16 @@ import (
 	"github.com/millrace/millrace/client"
 )
 
+// newTopicFlags are -p, -r and -c of a command that creates topics.
+type newTopicFlags struct {
+	partitions int
+	replicas   int
+	configs    pairs
+}
+
 type topicCreateOptions struct {
-	app         *app
-	name        string // of a bench
-	partitions  int
-	replicas    int
-	configs     pairs
+	app *app
+	newTopicFlags
 	ifNotExists bool
 }
 
@@ -74,7 +78,8 @@ others are still created, and the command fails. --timeout is for all of them to
 	return c
 }
 
-func (o *topicCreateOptions) check(cmd *cobra.Command) error {
+// check rejects impossible numbers, and converts the units of the configurations.
+func (o *newTopicFlags) check(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("partitions") && (o.partitions < 1 || o.partitions > 1<<20) {
 		return usagef("-p %d is not a number of partitions", o.partitions)
 	}

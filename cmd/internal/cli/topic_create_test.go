@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/client/millracetest"
 )
 
 func TestCreatingStopsWhenTimeIsOver(t *testing.T) {
 	var stdout, stderr strings.Builder
-	a := &app{Environment: Environment{Out: &stdout, Err: &stderr}, brokers: []string{brokerAddress}, format: "json"}
+	a := &app{Environment: Environment{Out: &stdout, Err: &stderr}, brokers: millracetest.Start(t).Addrs(), format: "json"}
 	c, err := a.open(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -153,7 +153,7 @@ func TestInterruptedRedriveGoesOn(t *testing.T) {
 	}
 	must(t, lines.String(), "produce", dlq, "-f", "json")
 	ctx, interrupt := context.WithCancel(t.Context())
-	c, err := client.Open(ctx, []string{brokerAddress}, client.WithKgo(kgo.RecordPartitioner(inputPartitioner{}), kgo.WithHooks(onBuffered(interrupt))))
+	c, err := client.Open(ctx, []string{brokerAddress}, client.WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.WithHooks(onBuffered(interrupt))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func TestRedriveExcludesOthersUntilItIsRemoved(t *testing.T) {
 		}
 		must(t, "", "topic", "redrive", dlq, "-y")
 	}
-	c, err := client.Open(t.Context(), []string{brokerAddress}, client.WithKgo(kgo.RecordPartitioner(inputPartitioner{}), kgo.WithHooks(onBuffered(meanwhile))))
+	c, err := client.Open(t.Context(), []string{brokerAddress}, client.WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.WithHooks(onBuffered(meanwhile))))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -213,7 +213,7 @@ func TestTimeoutBoundsTheCommit(t *testing.T) {
 	for timeout := time.Second; timeout < time.Minute; timeout *= 2 { // a slow machine may not get to the commit
 		c, g := b.committing("--timeout " + timeout.String())
 		ended := c.wait(t)
-		if g.reached.Err() == nil || strings.Contains(ended.err, errStalled.Error()) { // the gate holds an abort too
+		if g.reached.Err() == nil || strings.Contains(ended.err, "no acknowledgement came in time") { // the gate holds an abort too
 			continue
 		}
 		// Without the bound, the connection's own timeout would be the reason.

@@ -56,13 +56,15 @@ The user to manage is an argument; --user and --password-file say who you are. A
 		Short:   "List the users",
 		Example: "  millrace user list\n  millrace user list --format json",
 		Args:    exactly(0, "no argument"),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.request(cmd.Context(), a.listUsers) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.printUsers(ctx, c) })
+		},
 	}, &cobra.Command{
 		Use:               "describe NAME",
 		Short:             "Show a user and the ACLs that apply to it",
 		Example:           "  millrace user describe alice\n  millrace user describe alice --format json",
 		Args:              namesSomebody(exactly(1, "the name of a user")),
-		ValidArgsFunction: byPosition(a.completeUsers),
+		ValidArgsFunction: byPosition(a.completeUsers()),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.describeUser(ctx, c, userName(args[0])) })
 		},
@@ -85,8 +87,10 @@ func namesSomebody(check cobra.PositionalArgs) cobra.PositionalArgs {
 // userName takes a principal too.
 func userName(text string) string { return strings.TrimPrefix(text, userPrefix) }
 
-func (a *app) completeUsers(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-	return offer(a.askCluster(cmd, userNames), args, typed)
+func (a *app) completeUsers() cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		return offer(a.askCluster(cmd, userNames), args, typed)
+	}
 }
 
 // userNames are none if the cluster does not tell them.
@@ -134,7 +138,7 @@ func findUser(ctx context.Context, c *client.Client, name string) (userOutput, e
 	return toUserOutput(users[0]), nil
 }
 
-func (a *app) listUsers(ctx context.Context, c *client.Client) error {
+func (a *app) printUsers(ctx context.Context, c *client.Client) error {
 	users, err := service(c).Users(ctx)
 	if err != nil {
 		return explainAdmin(ctx, c, err)
@@ -186,7 +190,7 @@ func newUserAlterCmd(a *app) *cobra.Command {
 		Short:             "Make a user a superuser, or an ordinary one",
 		Example:           "  millrace user alter alice --superuser\n  millrace user alter alice --superuser=false",
 		Args:              namesSomebody(exactly(1, "the name of a user")),
-		ValidArgsFunction: byPosition(a.completeUsers),
+		ValidArgsFunction: byPosition(a.completeUsers()),
 	}
 	superuser := c.Flags().Bool("superuser", false, "no ACL restricts the user")
 	commandLineOnly(c, "superuser")
@@ -225,7 +229,7 @@ func newUserDeleteCmd(a *app) *cobra.Command {
 		Long:              "Delete users, and close their connections. Their ACLs and quotas stay, and would apply to a new user of the same name.",
 		Example:           "  millrace user delete alice\n  millrace user delete alice bob -y",
 		Args:              namesSomebody(atLeastOne("the name of a user")),
-		ValidArgsFunction: a.completeUsers,
+		ValidArgsFunction: a.completeUsers(),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), args) },
 	}
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")

@@ -59,7 +59,7 @@ func newUserPasswordCmd(a *app) *cobra.Command {
 		Long:  "Replace a user's password. Open connections stay, and new ones need the new password.\n\n" + passwordHelp,
 		Example: `  millrace user password alice --prompt
   millrace user password billing -o billing-2.password`,
-		ValidArgsFunction: byPosition(a.completeUsers),
+		ValidArgsFunction: byPosition(a.completeUsers()),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.replace(cmd.Context(), userName(args[0])) },
 	})
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask before a generated password replaces the old one")

@@ -36,13 +36,13 @@ func newVersionCmd(a *app) *cobra.Command {
 func (o *versionOptions) run() error {
 	out := versionOutput{Version(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
 	return o.app.print(out, func(w io.Writer) {
-		fmt.Fprintln(w, versionLine())
+		fmt.Fprintln(w, o.app.versionLine())
 	})
 }
 
 // versionLine is the version for people, as --version shows it, too.
-func versionLine() string {
-	return fmt.Sprintf("millrace %s (%s, %s/%s)", Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+func (a *app) versionLine() string {
+	return fmt.Sprintf("millrace %s (%s, %s/%s)", a.version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 // Version is what the linker was told, or what Go noted while building.

@@ -23,8 +23,9 @@ func watchRounds(t *testing.T, format string, rounds ...error) outcome {
 		Environment: Environment{Out: &out, Err: &errOut, Now: func() time.Time { return time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC) }},
 		brokers:     []string{brokerAddress}, format: format, timeout: time.Hour, command: "millrace look",
 	}
-	w := addWatch(a, &cobra.Command{})
-	w.on, w.interval = true, leastInterval
+	c := &cobra.Command{}
+	w := addWatch(a, c)
+	check(t, c.ParseFlags([]string{"--watch", "--interval=100ms"}))
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
 	n := 0
