@@ -14,12 +14,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
 
 type aclOptions struct {
-	app *app
+	app *app.App
 	aclFlags
 	yes, dryRun bool
 }
@@ -35,7 +36,7 @@ type aclChangeOutput struct {
 	ACLs   []admin.ACL `json:"acls"`
 }
 
-func newACLCmd(a *app) *cobra.Command {
+func newACLCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "acl",
 		Short: "Allow or deny users what they may do",
@@ -43,14 +44,14 @@ func newACLCmd(a *app) *cobra.Command {
 
 A principal is the name of a user, the subject of a certificate or of a token, or '*' for everybody; "User:" before it may be left out. It is an argument: --user says who you are. A deny wins over every allow, and no ACL restricts a superuser.`,
 		Args: cobra.ArbitraryArgs,
-		RunE: runGroup,
+		RunE: app.RunGroup,
 	}
-	c.SetFlagErrorFunc(withFlagHints(aclHints))
+	c.SetFlagErrorFunc(app.WithFlagHints(aclHints))
 	c.AddCommand(newACLAddCmd(a), newACLListCmd(a), newACLDeleteCmd(a), newACLCheckCmd(a), newACLSuggestCmd(a))
 	return c
 }
 
-func newACLAddCmd(a *app) *cobra.Command {
+func newACLAddCmd(a *app.App) *cobra.Command {
 	o := aclOptions{app: a}
 	c := &cobra.Command{
 		Use:   "add PRINCIPAL... {--producer | --consumer | --operation OP,...} [--topic NAME]... [--group NAME]... [--deny]",
@@ -65,14 +66,14 @@ func newACLAddCmd(a *app) *cobra.Command {
   millrace acl add reports --consumer --topic-prefix shop. --group daily
   millrace acl add monitor --operation describe --cluster --topic '*'
   millrace acl add '*' --deny --operation delete --topic orders`,
-		Args:              namesSomebody(atLeastOne("a principal, such as the name of a user")),
-		ValidArgsFunction: a.completeUsers(),
+		Args:              namesSomebody(app.AtLeastOne("a principal, such as the name of a user")),
+		ValidArgsFunction: completeUsers(a),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.create(cmd.Context(), args) },
 	}
 	o.add(a, c, true, true)
 	c.Flags().BoolVar(&o.deny, "deny", false, "deny it, whatever other ACLs allow")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show the ACLs")
-	commandLineOnly(c, "deny")
+	app.CommandLineOnly(c, "deny")
 	return c
 }
 
@@ -88,9 +89,9 @@ func (o *aclOptions) create(ctx context.Context, args []string) error {
 	if o.dryRun {
 		return o.printChange(out, "add", "added")
 	}
-	return o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
-		if err := service(c).CreateACLs(ctx, out.ACLs...); err != nil {
-			return explainAdmin(ctx, c, err)
+	return o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
+		if err := app.Service(c).CreateACLs(ctx, out.ACLs...); err != nil {
+			return app.ExplainAdmin(ctx, c, err)
 		}
 		defer o.noteMistakes(ctx, c, who, out.ACLs)
 		return o.printChange(out, "add", "added")
@@ -103,25 +104,25 @@ func (o *aclOptions) noteMistakes(ctx context.Context, c *client.Client, who []s
 	for i, acl := range acls {
 		hasGroup = hasGroup || acl.ResourceType == kmsg.ACLResourceTypeGroup
 		if stem, ok := strings.CutSuffix(acl.Resource, "*"); ok && stem != "" && (i == 0 || acls[i-1].Resource != acl.Resource) {
-			a.notef("the * in %q stands only for itself; for all that begin so write --%s-prefix %s", acl.Resource, dashed(acl.ResourceType), shellWord(stem))
+			a.Notef("the * in %q stands only for itself; for all that begin so write --%s-prefix %s", acl.Resource, dashed(acl.ResourceType), app.ShellWord(stem))
 		}
 	}
 	if o.consumer && !o.deny && !hasGroup {
-		a.notef("a consumer in a group also needs --group NAME")
+		a.Notef("a consumer in a group also needs --group NAME")
 	}
 	for _, principal := range who {
 		name := userName(principal)
 		if metadata.CheckUserName(name) != nil || strings.Contains(name, "=") { // everybody, or a certificate
 			continue
 		}
-		if _, err := service(c).Users(ctx, name); errors.Is(err, kerr.ResourceNotFound) {
-			a.notef("%s", strings.TrimSpace(fmt.Sprintf("there is no user %q yet, which is fine for a certificate or a token. %s", name, nearest(name, userNames(ctx, c)))))
+		if _, err := app.Service(c).Users(ctx, name); errors.Is(err, kerr.ResourceNotFound) {
+			a.Notef("%s", strings.TrimSpace(fmt.Sprintf("there is no user %q yet, which is fine for a certificate or a token. %s", name, app.Nearest(name, userNames(ctx, c)))))
 		}
 	}
 	o.noteDenies(ctx, c, acls)
-	question := admin.ACLQuestion{Principal: userPrefix + "ANONYMOUS", Operation: kmsg.ACLOperationDescribe, ResourceType: kmsg.ACLResourceTypeCluster}
-	if decision, err := service(c).CheckACL(ctx, question); err == nil { // unlike the switch, it knows of a stricter -c
-		a.noteNotEnforced(decision.Mode)
+	question := admin.ACLQuestion{Principal: app.UserPrefix + "ANONYMOUS", Operation: kmsg.ACLOperationDescribe, ResourceType: kmsg.ACLResourceTypeCluster}
+	if decision, err := app.Service(c).CheckACL(ctx, question); err == nil { // unlike the switch, it knows of a stricter -c
+		noteNotEnforced(a, decision.Mode)
 	}
 }
 
@@ -130,10 +131,10 @@ func (o *aclOptions) noteDenies(ctx context.Context, c *client.Client, added []a
 	if o.deny {
 		return
 	}
-	all, _ := service(c).ACLs(ctx, admin.ACLFilter{}) // without them there is no note
+	all, _ := app.Service(c).ACLs(ctx, admin.ACLFilter{}) // without them there is no note
 	for _, deny := range all {
 		if deny.Deny && slices.ContainsFunc(added, func(allow admin.ACL) bool { return overrides(deny, allow) }) {
-			o.app.notef("a deny wins over this; take it away with: millrace acl delete %s", aclArguments(deny))
+			o.app.Notef("a deny wins over this; take it away with: millrace acl delete %s", aclArguments(deny))
 		}
 	}
 }
@@ -147,22 +148,22 @@ func overrides(deny, allow admin.ACL) bool {
 		aclResource{resourceKind{kind: allow.ResourceType}, allow.Resource, allow.Prefixed}.isCoveredBy(deny)
 }
 
-func (a *app) noteNotEnforced(mode metadata.AuthorizerMode) {
+func noteNotEnforced(a *app.App, mode metadata.AuthorizerMode) {
 	if mode != metadata.AuthorizerEnforce {
-		a.notef("ACLs are not enforced, since millrace.authorizer is %s; see: millrace security status", mode)
+		a.Notef("ACLs are not enforced, since millrace.authorizer is %s; see: millrace security status", mode)
 	}
 }
 
 func (o *aclOptions) printChange(out aclChangeOutput, do, did string) error {
-	return o.app.print(out, func(w io.Writer) {
+	return o.app.Print(out, func(w io.Writer) {
 		writeACLs(w, out.ACLs)
-		writeOutcome(w, out.DryRun, do, did, count(len(out.ACLs), "ACL"))
+		app.WriteOutcome(w, out.DryRun, do, did, app.Count(len(out.ACLs), "ACL"))
 	})
 }
 
 // writeACLs has one row for ACLs that follow each other and differ only in the operation.
 func writeACLs(w io.Writer, acls []admin.ACL) {
-	t := newTable("PRINCIPAL", "PERMISSION", "TYPE", "NAME", "HOST", "OPERATIONS")
+	t := app.NewTable("PRINCIPAL", "PERMISSION", "TYPE", "NAME", "HOST", "OPERATIONS")
 	var operations []string
 	for i, acl := range acls {
 		operations = append(operations, dashed(acl.Operation))
@@ -178,13 +179,13 @@ func writeACLs(w io.Writer, acls []admin.ACL) {
 		if acl.Prefixed {
 			kind += "-prefix"
 		}
-		t.add(acl.Principal, permission, kind, acl.Resource, acl.Host, join(operations))
+		t.Add(acl.Principal, permission, kind, acl.Resource, acl.Host, app.Join(operations))
 		operations = nil
 	}
-	t.write(w)
+	t.Write(w)
 }
 
-func newACLListCmd(a *app) *cobra.Command {
+func newACLListCmd(a *app.App) *cobra.Command {
 	o := aclOptions{app: a}
 	c := &cobra.Command{
 		Use:   "list [PRINCIPAL...] [--topic NAME]... [--group NAME]...",
@@ -194,7 +195,7 @@ func newACLListCmd(a *app) *cobra.Command {
   millrace acl list billing
   millrace acl list --topic orders --format json`,
 		Args:              cobra.ArbitraryArgs,
-		ValidArgsFunction: a.completeUsers(),
+		ValidArgsFunction: completeUsers(a),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.list(cmd.Context(), args) },
 	}
 	o.add(a, c, true, false)
@@ -217,10 +218,10 @@ func (o *aclOptions) list(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if len(acls) == 0 && o.app.format == "text" {
-		defer o.app.notef("there is no such ACL; add one with: %s", grantExample("NAME"))
+	if len(acls) == 0 && o.app.Format == "text" {
+		defer o.app.Notef("there is no such ACL; add one with: %s", grantExample("NAME"))
 	}
-	return o.app.print(aclListOutput{orEmpty(acls)}, func(w io.Writer) { writeACLs(w, acls) })
+	return o.app.Print(aclListOutput{app.OrEmpty(acls)}, func(w io.Writer) { writeACLs(w, acls) })
 }
 
 // isCoveredBy reports whether an ACL applies to the resource, or to all with its prefix.
@@ -233,14 +234,14 @@ func (r aclResource) isCoveredBy(acl admin.ACL) bool {
 
 // fetch returns the cluster's ACLs that are wanted.
 func (o *aclOptions) fetch(ctx context.Context, wanted func(admin.ACL) bool) (acls []admin.ACL, err error) {
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
-		acls, err = service(c).ACLs(ctx, admin.ACLFilter{})
-		return explainAdmin(ctx, c, err)
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		acls, err = app.Service(c).ACLs(ctx, admin.ACLFilter{})
+		return app.ExplainAdmin(ctx, c, err)
 	})
 	return slices.DeleteFunc(acls, func(acl admin.ACL) bool { return !wanted(acl) }), err
 }
 
-func newACLDeleteCmd(a *app) *cobra.Command {
+func newACLDeleteCmd(a *app.App) *cobra.Command {
 	o := aclOptions{app: a}
 	c := &cobra.Command{
 		Use:   "delete [PRINCIPAL...] [--producer | --consumer | --operation OP,...] [--topic NAME]... [-y] [--dry-run]",
@@ -252,14 +253,14 @@ Names are compared as they are: --topic orders leaves the ACLs for '*' and for p
   millrace acl delete billing --dry-run
   millrace acl delete --topic old-orders -y`,
 		Args:              cobra.ArbitraryArgs,
-		ValidArgsFunction: a.completeUsers(),
+		ValidArgsFunction: completeUsers(a),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.delete(cmd.Context(), args) },
 	}
 	o.add(a, c, true, true)
 	c.Flags().BoolVar(&o.deny, "deny", false, "only ACLs that deny")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be deleted")
-	commandLineOnly(c, "deny")
+	app.CommandLineOnly(c, "deny")
 	return c
 }
 
@@ -274,7 +275,7 @@ func (o *aclOptions) doomed(args []string) (func(admin.ACL) bool, error) {
 		return nil, err
 	}
 	if len(who)+len(resources) == 0 {
-		return nil, usagef("acl delete needs a principal or a resource").withHint("--user says who logs in; see what there is with: millrace acl list")
+		return nil, app.Usagef("acl delete needs a principal or a resource").WithHint("--user says who logs in; see what there is with: millrace acl list")
 	}
 	var exact []admin.ACL
 	if o.hasOperations() {
@@ -313,25 +314,25 @@ func (o *aclOptions) delete(ctx context.Context, args []string) error {
 	case err != nil:
 		return err
 	case len(acls) == 0:
-		return advise(errors.New("there is no such ACL"), "see what there is with: millrace acl list").named(kerr.ResourceNotFound.Message)
+		return app.Advise(errors.New("there is no such ACL"), "see what there is with: millrace acl list").Named(kerr.ResourceNotFound.Message)
 	case o.dryRun:
 		return o.printChange(aclChangeOutput{true, acls}, "delete", "deleted")
 	case !o.yes:
 		writeACLs(o.app.Err, acls)
 	}
-	if err := o.app.confirm(o.yes, "Delete "+count(len(acls), "ACL")+"?"); err != nil {
+	if err := o.app.Confirm(o.yes, "Delete "+app.Count(len(acls), "ACL")+"?"); err != nil {
 		return err
 	}
 	var out aclChangeOutput
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		for chunk := range slices.Chunk(acls, filtersPerRequest) { // exactly those that were shown
 			filters := make([]admin.ACLFilter, len(chunk))
 			for i, acl := range chunk {
 				filters[i] = acl.Filter()
 			}
-			deleted, err := service(c).DeleteACLs(ctx, filters...)
+			deleted, err := app.Service(c).DeleteACLs(ctx, filters...)
 			if out.ACLs = append(out.ACLs, deleted...); err != nil {
-				return explainAdmin(ctx, c, err)
+				return app.ExplainAdmin(ctx, c, err)
 			}
 		}
 		return nil
@@ -339,6 +340,6 @@ func (o *aclOptions) delete(ctx context.Context, args []string) error {
 	if err != nil && len(out.ACLs) == 0 {
 		return err
 	}
-	out.ACLs = orEmpty(out.ACLs)
+	out.ACLs = app.OrEmpty(out.ACLs)
 	return errors.Join(err, o.printChange(out, "delete", "deleted"))
 }

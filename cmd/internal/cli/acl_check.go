@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -30,7 +31,7 @@ type aclCheck struct {
 	ACL          *admin.ACL           `json:"acl"` // the deciding one, if there is one
 }
 
-func newACLCheckCmd(a *app) *cobra.Command {
+func newACLCheckCmd(a *app.App) *cobra.Command {
 	o := aclOptions{app: a}
 	c := &cobra.Command{
 		Use:   "check PRINCIPAL {--producer | --consumer | --operation OP,...} [--topic NAME]... [--group NAME]...",
@@ -38,8 +39,8 @@ func newACLCheckCmd(a *app) *cobra.Command {
 		Long:  "Tell whether a principal may do something, and which ACL decides; exit 1 if not.\n\nA broker decides as it would with ACLs enforced. Without --host, only the ACLs for all hosts count.",
 		Example: `  millrace acl check billing --producer --topic orders
   millrace acl check reports --operation read --group daily --host 10.0.0.7`,
-		Args:              namesSomebody(exactly(1, "a principal, such as the name of a user")),
-		ValidArgsFunction: byPosition(a.completeUsers()),
+		Args:              namesSomebody(app.Exactly(1, "a principal, such as the name of a user")),
+		ValidArgsFunction: app.ByPosition(completeUsers(a)),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.check(cmd.Context(), args) },
 	}
 	o.add(a, c, false, true)
@@ -57,15 +58,15 @@ func (o *aclOptions) check(ctx context.Context, args []string) error {
 	}
 	for _, q := range asked {
 		if q.Operation == kmsg.ACLOperationAll {
-			return usagef("--operation all is for ACLs, and no request needs it").withHint("name the operations, such as --operation read,write")
+			return app.Usagef("--operation all is for ACLs, and no request needs it").WithHint("name the operations, such as --operation read,write")
 		}
 	}
 	out := aclCheckOutput{Allowed: true}
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, q := range asked {
-			d, err := service(c).CheckACL(ctx, admin.ACLQuestion{Principal: q.Principal, Host: o.host, Operation: q.Operation, ResourceType: q.ResourceType, Resource: q.Resource})
+			d, err := app.Service(c).CheckACL(ctx, admin.ACLQuestion{Principal: q.Principal, Host: o.host, Operation: q.Operation, ResourceType: q.ResourceType, Resource: q.Resource})
 			if err != nil {
-				return explainAdmin(ctx, c, err)
+				return app.ExplainAdmin(ctx, c, err)
 			}
 			out.Allowed, out.Mode = out.Allowed && d.Allowed, d.Mode
 			out.Checks = append(out.Checks, aclCheck{q.Principal, q.Operation, q.ResourceType, q.Resource, d.Allowed, d.Reason, d.ACL})
@@ -75,29 +76,29 @@ func (o *aclOptions) check(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	t := newTable("RESULT", "OPERATION", "TYPE", "NAME", "REASON")
+	t := app.NewTable("RESULT", "OPERATION", "TYPE", "NAME", "REASON")
 	for _, c := range out.Checks {
-		t.add(map[bool]string{true: "allowed", false: "denied"}[c.Allowed], dashed(c.Operation), dashed(c.ResourceType), c.Resource, c.Reason)
+		t.Add(map[bool]string{true: "allowed", false: "denied"}[c.Allowed], dashed(c.Operation), dashed(c.ResourceType), c.Resource, c.Reason)
 	}
-	if err := o.app.print(out, t.write); err != nil {
+	if err := o.app.Print(out, t.Write); err != nil {
 		return err
 	}
 	for i, c := range out.Checks {
 		switch {
-		case c.Allowed || o.app.format != "text":
+		case c.Allowed || o.app.Format != "text":
 		case c.ACL != nil:
-			o.app.notef("take the deny away with: millrace acl delete %s", aclArguments(*c.ACL))
+			o.app.Notef("take the deny away with: millrace acl delete %s", aclArguments(*c.ACL))
 		default:
-			o.app.notef("allow it with: millrace acl add %s", aclArguments(asked[i]))
+			o.app.Notef("allow it with: millrace acl add %s", aclArguments(asked[i]))
 		}
 	}
-	if o.app.noteNotEnforced(out.Mode); !out.Allowed {
-		return &silent{exitError}
+	if noteNotEnforced(o.app, out.Mode); !out.Allowed {
+		return &app.Silent{Code: app.ExitError}
 	}
 	return nil
 }
 
-func newACLSuggestCmd(a *app) *cobra.Command {
+func newACLSuggestCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "suggest",
 		Short: "Print the commands that would allow what clients were denied",
@@ -105,32 +106,32 @@ func newACLSuggestCmd(a *app) *cobra.Command {
 
 Each broker remembers that since it started. Read the commands before you run them: they allow whatever any client has tried.`,
 		Example: "  millrace acl suggest\n  millrace acl suggest > grants.sh",
-		Args:    exactly(0, "no argument"),
+		Args:    app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.suggestACLs(ctx, c) })
+			return a.Request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return suggestACLs(ctx, a, c) })
 		},
 	}
 }
 
-func (a *app) suggestACLs(ctx context.Context, c *client.Client) error {
-	out, err := service(c).SuggestACLs(ctx)
+func suggestACLs(ctx context.Context, a *app.App, c *client.Client) error {
+	out, err := app.Service(c).SuggestACLs(ctx)
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
-	if err := a.print(out, func(w io.Writer) { writeSuggestions(w, out.Suggestions) }); err != nil {
+	if err := a.Print(out, func(w io.Writer) { writeSuggestions(w, out.Suggestions) }); err != nil {
 		return err
 	}
 	switch {
 	case out.Mode == metadata.AuthorizerOff:
-		a.notef("nothing is recorded while millrace.authorizer is off; start with: millrace security authorizer log")
-	case len(out.Suggestions) == 0 && a.format == "text":
-		a.notef("no client has lacked a permission since the brokers started")
+		a.Notef("nothing is recorded while millrace.authorizer is off; start with: millrace security authorizer log")
+	case len(out.Suggestions) == 0 && a.Format == "text":
+		a.Notef("no client has lacked a permission since the brokers started")
 	}
 	if out.Dropped > 0 {
-		a.notef("%s found no room in the brokers' tables; add these ACLs, and ask again later", count(out.Dropped, "denial"))
+		a.Notef("%s found no room in the brokers' tables; add these ACLs, and ask again later", app.Count(out.Dropped, "denial"))
 	}
 	if n := len(out.Down); n > 0 {
-		a.notef("%s %s could not be asked, so some clients may be missing", plural(n, "broker", "brokers"), join(out.Down))
+		a.Notef("%s %s could not be asked, so some clients may be missing", app.Plural(n, "broker", "brokers"), app.Join(out.Down))
 	}
 	return nil
 }
@@ -142,9 +143,9 @@ func writeSuggestions(w io.Writer, suggestions []admin.ACLSuggestion) {
 		command := "millrace acl add " + aclArguments(s.ACL)
 		switch {
 		case s.DeniedBy != nil:
-			fmt.Fprintf(w, "# %s\n#   has no effect before: millrace acl delete %s\n", escape(command), escape(aclArguments(*s.DeniedBy)))
-		case s.ACL.Validate() != nil || escape(command) != command:
-			fmt.Fprintf(w, "# not a valid name: %s\n", escape(command))
+			fmt.Fprintf(w, "# %s\n#   has no effect before: millrace acl delete %s\n", app.Escape(command), app.Escape(aclArguments(*s.DeniedBy)))
+		case s.ACL.Validate() != nil || app.Escape(command) != command:
+			fmt.Fprintf(w, "# not a valid name: %s\n", app.Escape(command))
 		default:
 			fmt.Fprintln(w, command)
 		}

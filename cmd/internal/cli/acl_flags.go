@@ -9,13 +9,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/server/admin"
 )
 
-// userPrefix begins the principal of a user.
-const userPrefix = "User:"
-
-const everybody = userPrefix + "*"
+const everybody = app.UserPrefix + "*"
 
 // resourceKind is a type of resource as the command line knows it.
 type resourceKind struct {
@@ -36,7 +34,7 @@ var resourceKinds = []resourceKind{
 	{kmsg.ACLResourceTypeCluster, "cluster", []string{"create", "alter", "describe", "describe-configs", "alter-configs", "idempotent-write", "cluster-action"}, nil, nil},
 }
 
-var allOperations = sortedSet(slices.Concat([]string{"all"}, resourceKinds[0].operations, resourceKinds[3].operations))
+var allOperations = app.SortedSet(slices.Concat([]string{"all"}, resourceKinds[0].operations, resourceKinds[3].operations))
 
 // dashed spells one of Kafka's enums as flags take it: DESCRIBE_CONFIGS is describe-configs.
 func dashed(enum fmt.Stringer) string {
@@ -65,7 +63,7 @@ var aclHints = map[string]string{
 const hintPrefix = "name a prefix with --topic-prefix, --group-prefix or --transactional-id-prefix"
 
 // add defines the flags. None is a setting: MILLRACE_TOPIC must not grant anything.
-func (f *aclFlags) add(a *app, c *cobra.Command, withPrefixes, withOperations bool) {
+func (f *aclFlags) add(a *app.App, c *cobra.Command, withPrefixes, withOperations bool) {
 	flags, added := c.Flags(), []string{"cluster"}
 	for i, k := range resourceKinds[:len(f.names)] {
 		noun := strings.ReplaceAll(k.flag, "-", " ")
@@ -81,10 +79,10 @@ func (f *aclFlags) add(a *app, c *cobra.Command, withPrefixes, withOperations bo
 		flags.BoolVar(&f.producer, "producer", false, "what a producer needs on the topics and transactional ids")
 		flags.BoolVar(&f.consumer, "consumer", false, "what a consumer needs on the topics and groups")
 		flags.StringVar(&f.host, "host", "", "the client's IP address")
-		a.completeFlag(c, "operation", oneOf(allOperations...))
+		a.CompleteFlag(c, "operation", app.OneOf(allOperations...))
 		added = append(added, "operation", "producer", "consumer", "host")
 	}
-	commandLineOnly(c, added...)
+	app.CommandLineOnly(c, added...)
 }
 
 // aclResource is a resource or a prefix that the flags name.
@@ -101,13 +99,13 @@ func (f *aclFlags) resources() (all []aclResource, err error) {
 			stem, _, starred := strings.Cut(name, "*")
 			switch isTopic := k.kind == kmsg.ACLResourceTypeTopic; {
 			case name == "":
-				return nil, usagef("--%s is given an empty name", k.flag).withHint(fmt.Sprintf("for all of them write --%s '*'", k.flag))
+				return nil, app.Usagef("--%s is given an empty name", k.flag).WithHint(fmt.Sprintf("for all of them write --%s '*'", k.flag))
 			case starred && stem == "" && (r.prefixed || isTopic && name != "*"):
-				return nil, usagef("%s %q would match nothing", k.flag, name).withHint(fmt.Sprintf("for all of them write --%s '*'", k.flag))
+				return nil, app.Usagef("%s %q would match nothing", k.flag, name).WithHint(fmt.Sprintf("for all of them write --%s '*'", k.flag))
 			case starred && stem != "" && isTopic:
-				return nil, usagef("topic %q would match nothing", name).withHint("for all that begin so write --topic-prefix " + shellWord(stem))
+				return nil, app.Usagef("topic %q would match nothing", name).WithHint("for all that begin so write --topic-prefix " + app.ShellWord(stem))
 			case isTopic && strings.Contains(name, ","):
-				return nil, usagef("topic %q would match nothing", name).withHint("repeat the flag for each topic")
+				return nil, app.Usagef("topic %q would match nothing", name).WithHint("repeat the flag for each topic")
 			}
 			all = append(all, r)
 		}
@@ -138,16 +136,16 @@ func (f *aclFlags) operationsOn(r aclResource, essential bool) (operations []kms
 		operation, err := kmsg.ParseACLOperation(strings.TrimSpace(name))
 		switch {
 		case err != nil || !slices.Contains(allOperations, dashed(operation)):
-			return nil, usagef("--operation %q is not an operation", name).withHint(strings.TrimSpace(nearest(name, allOperations) + " there are: " + strings.Join(allOperations, ", ")))
+			return nil, app.Usagef("--operation %q is not an operation", name).WithHint(strings.TrimSpace(app.Nearest(name, allOperations) + " there are: " + strings.Join(allOperations, ", ")))
 		case operation != kmsg.ACLOperationAll && !slices.Contains(r.operations, dashed(operation)):
-			return nil, usagef("--operation %s does not apply to --%s", dashed(operation), r.flag).withHint("it has: " + strings.Join(r.operations, ", ") + ", all")
+			return nil, app.Usagef("--operation %s does not apply to --%s", dashed(operation), r.flag).WithHint("it has: " + strings.Join(r.operations, ", ") + ", all")
 		case !slices.Contains(operations, operation):
 			operations = append(operations, operation)
 		}
 	}
 	if len(operations) == 0 {
-		return nil, usagef("no operation is named for --%s", r.flag).
-			withHint("--producer is for topics and transactional ids, --consumer for topics and groups, and --operation for all")
+		return nil, app.Usagef("no operation is named for --%s", r.flag).
+			WithHint("--producer is for topics and transactional ids, --consumer for topics and groups, and --operation for all")
 	}
 	return operations, nil
 }
@@ -159,7 +157,7 @@ func (f *aclFlags) acls(principals []string, essential bool) (all []admin.ACL, e
 		return nil, err
 	}
 	if len(resources) == 0 {
-		return nil, usagef("no resource is named").withHint("add --topic NAME, --group NAME, --transactional-id NAME or --cluster")
+		return nil, app.Usagef("no resource is named").WithHint("add --topic NAME, --group NAME, --transactional-id NAME or --cluster")
 	}
 	for _, principal := range principals {
 		for _, r := range resources {
@@ -170,7 +168,7 @@ func (f *aclFlags) acls(principals []string, essential bool) (all []admin.ACL, e
 			for _, operation := range operations {
 				acl := admin.ACL{Principal: principal, Host: cmp.Or(f.host, "*"), Deny: f.deny, Operation: operation, ResourceType: r.kind, Resource: r.name, Prefixed: r.prefixed}
 				if err := acl.Validate(); err != nil {
-					return nil, usagef("%s", err)
+					return nil, app.Usagef("%s", err)
 				}
 				if !slices.Contains(all, acl) {
 					all = append(all, acl)
@@ -186,25 +184,25 @@ func principals(args []string) (all []string, err error) {
 	for _, arg := range args {
 		kind, name, typed := strings.Cut(arg, ":")
 		switch {
-		case typed && strings.EqualFold(kind+":", userPrefix):
+		case typed && strings.EqualFold(kind+":", app.UserPrefix):
 			arg = name
 		case typed && strings.EqualFold(kind, "Group"):
-			return nil, usagef("principal %q: there are no groups of users", arg).withHint("name each user, or '*' for everybody")
+			return nil, app.Usagef("principal %q: there are no groups of users", arg).WithHint("name each user, or '*' for everybody")
 		}
 		if arg == "" {
-			return nil, usagef("a principal is empty").withHint("name a user, or '*' for everybody")
+			return nil, app.Usagef("a principal is empty").WithHint("name a user, or '*' for everybody")
 		}
-		all = append(all, userPrefix+arg)
+		all = append(all, app.UserPrefix+arg)
 	}
-	return sortedSet(all), nil
+	return app.SortedSet(all), nil
 }
 
 // principalWord is a principal as an argument for a shell.
 func principalWord(principal string) string {
 	if name := userName(principal); !strings.HasPrefix(name, "-") && !strings.Contains(name, ":") {
-		return shellWord(name)
+		return app.ShellWord(name)
 	}
-	return shellWord(principal)
+	return app.ShellWord(principal)
 }
 
 // aclArguments are those of acl add and acl delete for exactly this ACL.
@@ -214,10 +212,10 @@ func aclArguments(acl admin.ACL) string {
 		text += "-prefix"
 	}
 	if acl.ResourceType != kmsg.ACLResourceTypeCluster {
-		text += " " + shellWord(acl.Resource)
+		text += " " + app.ShellWord(acl.Resource)
 	}
 	if acl.Host != "" && acl.Host != "*" {
-		text += " --host " + shellWord(acl.Host)
+		text += " --host " + app.ShellWord(acl.Host)
 	}
 	if acl.Deny {
 		text += " --deny"

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/server"
 )
 
@@ -28,7 +29,7 @@ func startWithStranger(t *testing.T, mode string) (asAdmin func(line string) out
 	asAdmin = func(line string) outcome {
 		t.Helper()
 		o := admin.run("", line+" --user admin --password-file "+s.path("password"))
-		wantOutcome(t, o, exitOK)
+		wantOutcome(t, o, app.ExitOK)
 		return o
 	}
 	asAdmin("topic create t")
@@ -40,16 +41,16 @@ func TestSuggestionServesTheNextTransactionalRun(t *testing.T) {
 	asAdmin, stranger := startWithStranger(t, "enforce")
 	asAdmin("acl add ANONYMOUS --producer --topic t")
 	for _, flag := range []string{"--transactional", "--transactional", "--transactional-id till"} {
-		stranger.want("one\n", "produce t "+flag, exitDenied)
+		stranger.want("one\n", "produce t "+flag, app.ExitDenied)
 	}
 	const grant = "acl add ANONYMOUS --operation write --transactional-id-prefix millrace-tmp-\n"
 	got := asAdmin("acl suggest").out
-	if !strings.Contains(got, grant) || strings.Count(got, temporaryIDPrefix) != 1 || !strings.Contains(got, "--transactional-id till\n") {
+	if !strings.Contains(got, grant) || strings.Count(got, app.TemporaryIDPrefix) != 1 || !strings.Contains(got, "--transactional-id till\n") {
 		t.Fatalf("suggested:\n%s", got)
 	}
 	asAdmin(grant)
-	stranger.want("one\n", "produce t --transactional", exitOK)
-	if got := asAdmin("acl suggest").out; strings.Contains(got, temporaryIDPrefix) {
+	stranger.want("one\n", "produce t --transactional", app.ExitOK)
+	if got := asAdmin("acl suggest").out; strings.Contains(got, app.TemporaryIDPrefix) {
 		t.Errorf("still suggested:\n%s", got)
 	}
 }
@@ -61,6 +62,6 @@ func TestEnforcingCountsMissingRights(t *testing.T) {
 	if o := asAdmin("security enforce acls --dry-run"); strings.Contains(o.err, "acl suggest") {
 		t.Errorf("nothing is missing, but it said:\n%s", o.err)
 	}
-	stranger.want("one\n", "produce t", exitOK)
-	wantOutcome(t, asAdmin("security enforce acls -y"), exitOK, "1 permission that they still lack", "millrace acl suggest")
+	stranger.want("one\n", "produce t", app.ExitOK)
+	wantOutcome(t, asAdmin("security enforce acls -y"), app.ExitOK, "1 permission that they still lack", "millrace acl suggest")
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/bench"
 	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
 )
 
 const (
@@ -36,12 +38,12 @@ const (
 )
 
 type benchOptions struct {
-	app      *app
+	app      *app.App
 	mode     string
 	measure  func(context.Context, bench.Config) (*bench.Result, error)
 	config   bench.Config
 	name     string // of the topic, if the command line has one
-	topic    newTopicFlags
+	topic    newtopic.Flags
 	append   bool
 	line     string // that repeats the run
 	quiet    bool   // about its topic
@@ -63,8 +65,8 @@ With --rate, latencies count from when a record was due, so a stall counts for a
 it held up; send_delay is the part of that before the client took the record. Without a rate they
 are mostly the wait in the client's buffer. Ctrl-C reports what was measured until then.`
 
-func newBenchCmd(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "bench", Short: "Measure throughput and latency of any Kafka-protocol broker", Args: cobra.ArbitraryArgs, RunE: runGroup}
+func newBenchCmd(a *app.App) *cobra.Command {
+	c := &cobra.Command{Use: "bench", Short: "Measure throughput and latency of any Kafka-protocol broker", Args: cobra.ArbitraryArgs, RunE: app.RunGroup}
 	c.Example = `  millrace bench run --scale 0.1 --report bench.html
   millrace bench e2e --rate 5000`
 	c.AddCommand(newBenchModeCmd(a, &cobra.Command{
@@ -104,13 +106,13 @@ and until a read_committed consumer has the whole transaction.` + benchTopics,
 }
 
 // newBenchModeCmd makes a command that runs one measurement.
-func newBenchModeCmd(a *app, c *cobra.Command) *cobra.Command {
+func newBenchModeCmd(a *app.App, c *cobra.Command) *cobra.Command {
 	o := newBenchOptions(a, c)
 	var output benchOutputFlags
 	output.add(a, c, true)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 1 || slices.Contains(args, "") {
-			return usagef("%s takes the name of one topic, or none", cmd.CommandPath()).withHint("usage: " + cmd.UseLine())
+			return app.Usagef("%s takes the name of one topic, or none", cmd.CommandPath()).WithHint("usage: " + cmd.UseLine())
 		}
 		if len(args) == 1 {
 			o.name = args[0]
@@ -121,10 +123,10 @@ func newBenchModeCmd(a *app, c *cobra.Command) *cobra.Command {
 		if err := output.check(cmd); err != nil {
 			return err
 		}
-		o.askSetup = a.format != "text" || output.report != ""
+		o.askSetup = a.Format != "text" || output.report != ""
 		out, err := o.run(cmd.Context())
 		if out.Label = output.label; out.Result != nil {
-			err = errors.Join(err, a.print(out, func(w io.Writer) { writeBenchRun(w, out) }), output.writeReport(a, []benchreport.Run{out}))
+			err = errors.Join(err, a.Print(out, func(w io.Writer) { writeBenchRun(w, out) }), output.writeReport(a, []benchreport.Run{out}))
 		}
 		return o.explain(cmd.Context(), err)
 	}
@@ -132,7 +134,7 @@ func newBenchModeCmd(a *app, c *cobra.Command) *cobra.Command {
 }
 
 // newBenchOptions gives a command the flags of the measurement that it is named for.
-func newBenchOptions(a *app, c *cobra.Command) *benchOptions {
+func newBenchOptions(a *app.App, c *cobra.Command) *benchOptions {
 	o := &benchOptions{app: a, mode: c.Name(), acks: "all", fetch: "1MiB"}
 	switch o.mode {
 	case "produce":
@@ -157,7 +159,7 @@ func newBenchOptions(a *app, c *cobra.Command) *benchOptions {
 	} else {
 		flags.DurationVar(&o.linger, "linger", o.linger, "how long a record waits for others to share its batch")
 		flags.StringVar(&o.partitioner, "partitioner", "sticky", "sticky: 64 KiB to a partition at a time; round-robin: each record to the next, as with keys")
-		a.completeFlag(c, "partitioner", oneOf("sticky", roundRobin))
+		a.CompleteFlag(c, "partitioner", app.OneOf("sticky", roundRobin))
 		flags.IntVar(&o.config.InFlight, "in-flight", 0, "records of a client that may await their acknowledgement (default: 50000 or 64 MiB)")
 	}
 	if o.mode != "produce" {
@@ -166,7 +168,7 @@ func newBenchOptions(a *app, c *cobra.Command) *benchOptions {
 	if o.mode == "produce" || o.mode == "e2e" {
 		flags.Int64Var(&o.config.Rate, "rate", o.config.Rate, "records a second, of all clients together; 0: as many as are taken")
 		flags.StringVar(&o.acks, "acks", "all", "all (idempotent), 1, or 0: a record counts when it is sent")
-		a.completeFlag(c, "acks", oneOf("all", "1", "0"))
+		a.CompleteFlag(c, "acks", app.OneOf("all", "1", "0"))
 	}
 	flags.Int64VarP(&o.config.Records, "count", "n", 0, "stop after so many records")
 	flags.DurationVar(&o.config.Duration, "duration", 0, duration)
@@ -176,30 +178,30 @@ func newBenchOptions(a *app, c *cobra.Command) *benchOptions {
 	flags.StringVar(&o.size, "size", "1KiB", "bytes of a value; whole: those of --corpus events as they are, 10 kB on average")
 	flags.StringVarP(&o.codec, "compression", "z", string(client.None), "none, gzip, snappy, lz4 or zstd")
 	flags.StringVar(&o.batch, "batch-size", "1MB", "bytes of a batch at most, before compression")
-	flags.IntVarP(&o.topic.partitions, "partitions", "p", partitions, "partitions of a new topic")
-	flags.IntVarP(&o.topic.replicas, "replicas", "r", 0, "replicas of a new topic (default: the broker's default.replication.factor)")
-	flags.VarP(&o.topic.configs, "topic-config", "c", "a configuration of a new topic, repeatable")
+	flags.IntVarP(&o.topic.Partitions, "partitions", "p", partitions, "partitions of a new topic")
+	flags.IntVarP(&o.topic.Replicas, "replicas", "r", 0, "replicas of a new topic (default: the broker's default.replication.factor)")
+	flags.VarP(&o.topic.Configs, "topic-config", "c", "a configuration of a new topic, repeatable")
 	return o
 }
 
 var corpora = []string{"orders", "events", "random"}
 
-func addCorpusFlag(a *app, c *cobra.Command, corpus *string) {
+func addCorpusFlag(a *app.App, c *cobra.Command, corpus *string) {
 	c.Flags().StringVar(corpus, "corpus", "orders",
 		"orders: JSON that zstd shrinks 4 to 5 times; events: GitHub's webhook examples, some 16 times; random: not at all")
-	a.completeFlag(c, "corpus", oneOf(corpora...))
+	a.CompleteFlag(c, "corpus", app.OneOf(corpora...))
 }
 
 func checkCorpus(corpus string) error {
 	if !slices.Contains(corpora, corpus) {
-		return usagef("--corpus %q is not one of orders, events and random", corpus).withHint(nearest(corpus, corpora))
+		return app.Usagef("--corpus %q is not one of orders, events and random", corpus).WithHint(app.Nearest(corpus, corpora))
 	}
 	return nil
 }
 
 func (o *benchOptions) check(cmd *cobra.Command) error {
 	o.line = o.commandLine(cmd) // before the checks fill in what follows from the flags
-	for _, check := range []func(*cobra.Command) error{o.topic.check, o.checkLoad, o.checkRecords} {
+	for _, check := range []func(*cobra.Command) error{o.topic.Check, o.checkLoad, o.checkRecords} {
 		if err := check(cmd); err != nil {
 			return err
 		}
@@ -215,27 +217,27 @@ func (o *benchOptions) checkLoad(cmd *cobra.Command) error {
 	}
 	switch {
 	case given("count") && c.Records < 1:
-		return usagef("-n must be 1 or more")
+		return app.Usagef("-n must be 1 or more")
 	case given("duration") && c.Duration <= 0:
-		return usagef("--duration must be more than 0")
+		return app.Usagef("--duration must be more than 0")
 	case c.Rate < 0 || c.Rate > 1e9:
-		return usagef("--rate %d is not between 0 and a billion records a second", c.Rate)
+		return app.Usagef("--rate %d is not between 0 and a billion records a second", c.Rate)
 	case c.Clients < 1 || c.Clients > 1000:
-		return usagef("--clients %d is not between 1 and 1000", c.Clients)
+		return app.Usagef("--clients %d is not between 1 and 1000", c.Clients)
 	case o.mode == "e2e" && (c.Consumers < 1 || c.Consumers > 1000):
-		return usagef("--consumers %d is not between 1 and 1000", c.Consumers)
+		return app.Usagef("--consumers %d is not between 1 and 1000", c.Consumers)
 	case given("in-flight") && (c.InFlight < 1 || c.InFlight > benchMaxInFlight):
-		return usagef("--in-flight %d is not between 1 and %d", c.InFlight, benchMaxInFlight)
+		return app.Usagef("--in-flight %d is not between 1 and %d", c.InFlight, benchMaxInFlight)
 	case o.mode != "txn" && o.partitioner != "sticky" && !c.RoundRobin:
-		return usagef("--partitioner %q is not one of sticky and round-robin", o.partitioner)
+		return app.Usagef("--partitioner %q is not one of sticky and round-robin", o.partitioner)
 	case o.mode == "txn" && (c.PerTransaction < 1 || c.PerTransaction > 100_000):
-		return usagef("--per-transaction %d is not between 1 and 100000", c.PerTransaction)
+		return app.Usagef("--per-transaction %d is not between 1 and 100000", c.PerTransaction)
 	case c.Warmup < 0:
-		return usagef("--warmup cannot be negative")
+		return app.Usagef("--warmup cannot be negative")
 	case c.Duration > 0 && c.Warmup >= c.Duration:
-		return usagef("--warmup %s leaves nothing of a run of %s", c.Warmup, c.Duration).withHint("the warm-up is a part of --duration")
+		return app.Usagef("--warmup %s leaves nothing of a run of %s", c.Warmup, c.Duration).WithHint("the warm-up is a part of --duration")
 	case !slices.Contains([]string{"all", "-1", "1", "0"}, o.acks):
-		return usagef("--acks %q is not one of all, 1 and 0", o.acks)
+		return app.Usagef("--acks %q is not one of all, 1 and 0", o.acks)
 	}
 	return nil
 }
@@ -247,20 +249,20 @@ func (o *benchOptions) checkRecords(cmd *cobra.Command) (err error) {
 	if err := checkCorpus(o.corpus); err != nil {
 		return err
 	}
-	if o.fetchBytes, err = parseBytes(o.fetch); err != nil || o.fetchBytes < 1000 || o.fetchBytes > benchMaxFetch {
-		return usagef("--fetch-size %q is no size between 1KB and 32MiB", o.fetch)
+	if o.fetchBytes, err = app.ParseBytes(o.fetch); err != nil || o.fetchBytes < 1000 || o.fetchBytes > benchMaxFetch {
+		return app.Usagef("--fetch-size %q is no size between 1KB and 32MiB", o.fetch)
 	}
-	if o.batchBytes, err = parseBytes(o.batch); err != nil || o.batchBytes < 1000 || o.batchBytes > benchMaxBatch {
-		return usagef("--batch-size %q is no size between 1KB and 16MiB", o.batch)
+	if o.batchBytes, err = app.ParseBytes(o.batch); err != nil || o.batchBytes < 1000 || o.batchBytes > benchMaxBatch {
+		return app.Usagef("--batch-size %q is no size between 1KB and 16MiB", o.batch)
 	}
 	if o.size == "whole" && o.corpus == "events" {
 		return nil
 	}
-	if o.sizeBytes, err = parseBytes(o.size); err != nil || o.sizeBytes < 1 {
-		return usagef("--size %q is no size of a value", o.size).withHint("give bytes, such as 100 or 4KiB; or whole, with --corpus events")
+	if o.sizeBytes, err = app.ParseBytes(o.size); err != nil || o.sizeBytes < 1 {
+		return app.Usagef("--size %q is no size of a value", o.size).WithHint("give bytes, such as 100 or 4KiB; or whole, with --corpus events")
 	}
 	if o.sizeBytes > o.batchBytes-benchOverhead {
-		return usagef("--size %s does not fit into a batch of %s", o.size, o.batch).withHint("raise --batch-size, and the topic's limit with -c max.message.bytes=BYTES")
+		return app.Usagef("--size %s does not fit into a batch of %s", o.size, o.batch).WithHint("raise --batch-size, and the topic's limit with -c max.message.bytes=BYTES")
 	}
 	return nil
 }
@@ -272,7 +274,7 @@ func (o *benchOptions) run(ctx context.Context) (out benchreport.Run, err error)
 		o.app.Notify(broken, syscall.SIGPIPE)
 		defer signal.Stop(broken)
 	}
-	limited, done := o.app.limit(ctx)
+	limited, done := o.app.Limit(ctx)
 	defer done()
 	c, err := o.open(limited)
 	if err != nil {
@@ -286,12 +288,12 @@ func (o *benchOptions) run(ctx context.Context) (out benchreport.Run, err error)
 	if err != nil {
 		return out, err
 	}
-	if temporary && o.app.format == "text" && !o.quiet {
+	if temporary && o.app.Format == "text" && !o.quiet {
 		fmt.Fprintf(o.app.Err, "created topic %s, which is deleted afterwards\n", topic.Name)
 	}
-	o.config.Connect, o.config.Patience = o.connect, o.app.timeout
+	o.config.Connect, o.config.Patience = o.connect, o.app.Timeout
 	out = benchreport.Run{Mode: o.mode, Command: o.line, Started: o.app.Now().UTC().Truncate(time.Second),
-		Topic: benchreport.Topic(toTopicOutput(topic)), Clients: o.config.Clients, Consumers: o.config.Consumers, Rate: o.config.Rate}
+		Topic: benchreport.Topic(newtopic.ToOutput(topic)), Clients: o.config.Clients, Consumers: o.config.Consumers, Rate: o.config.Rate}
 	if o.askSetup {
 		out.Setup, _ = benchSetup(limited, o.app, c) // the measurement does not need it
 	}
@@ -346,7 +348,7 @@ func (o *benchOptions) open(ctx context.Context, options ...kgo.Opt) (*client.Cl
 		// As many requests under way as an idempotent producer has.
 		options = append(options, kgo.RequiredAcks(acks), kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(5))
 	}
-	return o.app.open(ctx, client.WithClientID("millrace-bench"), client.WithCompression(client.Codec(o.codec)), client.WithLinger(o.linger),
+	return o.app.Open(ctx, client.WithClientID("millrace-bench"), client.WithCompression(client.Codec(o.codec)), client.WithLinger(o.linger),
 		client.WithKgo(kgo.ProducerBatchMaxBytes(int32(o.batchBytes)), kgo.FetchMaxPartitionBytes(int32(o.fetchBytes))),
 		client.WithKgo(options...))
 }
@@ -362,12 +364,12 @@ func (o *benchOptions) connect(ctx context.Context, options ...kgo.Opt) (*kgo.Cl
 
 func (o *benchOptions) explain(ctx context.Context, err error) error {
 	switch {
-	case err != nil && errors.Is(context.Cause(ctx), errTerminated):
-		return &silent{exitInterrupted}
+	case err != nil && errors.Is(context.Cause(ctx), app.ErrTerminated):
+		return &app.Silent{Code: app.ExitInterrupted}
 	case errors.Is(err, bench.ErrEmpty):
-		return advise(fmt.Errorf("topic %q has no records to read", o.config.Topic), "without a topic it fills one of its own: millrace bench consume").named(codeInput)
+		return app.Advise(fmt.Errorf("topic %q has no records to read", o.config.Topic), "without a topic it fills one of its own: millrace bench consume").Named(app.CodeInput)
 	case errors.Is(err, kerr.MessageTooLarge):
-		return advise(err, "a record must fit into --batch-size, and that into the topic's max.message.bytes")
+		return app.Advise(err, "a record must fit into --batch-size, and that into the topic's max.message.bytes")
 	}
 	return err
 }

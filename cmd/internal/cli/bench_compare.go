@@ -7,14 +7,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 type benchCompareOptions struct {
-	app    *app
+	app    *app.App
 	output benchOutputFlags
 }
 
-func newBenchCompareCmd(a *app) *cobra.Command {
+func newBenchCompareCmd(a *app.App) *cobra.Command {
 	o := benchCompareOptions{app: a}
 	c := &cobra.Command{
 		Use:   "compare FILE...",
@@ -27,12 +28,12 @@ six runs of one load.`,
 		Example: `  millrace bench run --format json > millrace.json
   millrace bench run -b kafka:9092 --format json > kafka.json
   millrace bench compare millrace.json kafka.json --report bench.html`,
-		Args: atLeastOne("a file of results"),
+		Args: app.AtLeastOne("a file of results"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.output.check(cmd); err != nil {
 				return err
 			}
-			return o.run(distinct(args))
+			return o.run(app.Distinct(args))
 		},
 	}
 	o.output.add(a, c, false)
@@ -44,7 +45,7 @@ func (o *benchCompareOptions) run(files []string) error {
 	for _, name := range files {
 		runs, err := o.read(name)
 		if err != nil {
-			return advise(err, "save results with: millrace bench run --format json > FILE").named(codeInput)
+			return app.Advise(err, "save results with: millrace bench run --format json > FILE").Named(app.CodeInput)
 		}
 		all = append(all, runs...)
 	}

@@ -11,18 +11,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // benchOutputFlags are the flags that say what becomes of results.
 type benchOutputFlags struct{ report, label string }
 
-func (f *benchOutputFlags) add(a *app, c *cobra.Command, measures bool) {
+func (f *benchOutputFlags) add(a *app.App, c *cobra.Command, measures bool) {
 	c.Flags().StringVar(&f.report, "report", "", "also write an HTML file with plots, which needs no network")
-	commandLineOnly(c, "report")
-	a.completeFlag(c, "report", completeFiles)
+	app.CommandLineOnly(c, "report")
+	a.CompleteFlag(c, "report", app.CompleteFiles)
 	if measures {
 		c.Flags().StringVar(&f.label, "label", "", "the name of these results in reports (default: the brokers' software)")
-		commandLineOnly(c, "label")
+		app.CommandLineOnly(c, "label")
 	}
 }
 
@@ -32,10 +33,10 @@ func (f *benchOutputFlags) check(cmd *cobra.Command) error {
 		return nil
 	}
 	if f.report == "" || strings.HasPrefix(f.report, "-") {
-		return usagef("--report takes the name of a file, got %q", f.report).withHint("for example: --report bench.html")
+		return app.Usagef("--report takes the name of a file, got %q", f.report).WithHint("for example: --report bench.html")
 	}
 	if err := mayWriteReport(f.report); err != nil {
-		return advise(fmt.Errorf("--report: %w", err), "name a new file in a directory that exists and that you may write").named(codeOutput)
+		return app.Advise(fmt.Errorf("--report: %w", err), "name a new file in a directory that exists and that you may write").Named(app.CodeOutput)
 	}
 	return nil
 }
@@ -67,25 +68,25 @@ func mayWriteReport(name string) error {
 }
 
 // show prints the table of several runs, and writes their report.
-func (f *benchOutputFlags) show(a *app, runs []benchreport.Run) error {
-	err := a.print(benchreport.Runs{Runs: runs}, func(w io.Writer) { writeBenchTable(w, benchreport.Compare(runs)) })
+func (f *benchOutputFlags) show(a *app.App, runs []benchreport.Run) error {
+	err := a.Print(benchreport.Runs{Runs: runs}, func(w io.Writer) { writeBenchTable(w, benchreport.Compare(runs)) })
 	return errors.Join(err, f.writeReport(a, runs))
 }
 
 // writeReport writes the report, if one is asked for.
-func (f *benchOutputFlags) writeReport(a *app, runs []benchreport.Run) error {
+func (f *benchOutputFlags) writeReport(a *app.App, runs []benchreport.Run) error {
 	if f.report == "" {
 		return nil
 	}
 	page, err := benchreport.HTML(benchreport.Compare(runs))
 	if err != nil {
-		return advise(err, "compare fewer results").named(codeInput)
+		return app.Advise(err, "compare fewer results").Named(app.CodeInput)
 	}
 	if err := os.WriteFile(f.report, page, 0o666); err != nil {
-		return advise(fmt.Errorf("write the report: %w", err), "is the disk full?").named(codeOutput)
+		return app.Advise(fmt.Errorf("write the report: %w", err), "is the disk full?").Named(app.CodeOutput)
 	}
-	if a.format == "text" {
-		fmt.Fprintf(a.Err, "wrote %s\n", escape(f.report))
+	if a.Format == "text" {
+		fmt.Fprintf(a.Err, "wrote %s\n", app.Escape(f.report))
 	}
 	return nil
 }

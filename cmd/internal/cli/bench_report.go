@@ -8,12 +8,13 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/bench"
 	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // writeBenchRun shows one run with all its latencies.
 func writeBenchRun(w io.Writer, out benchreport.Run) {
-	fmt.Fprintf(w, "TOPIC        %s: %s, %s\n", out.Topic.Name, count(out.Topic.Partitions, "partition"), count(out.Topic.Replicas, "replica"))
-	fmt.Fprintf(w, "LOAD         %s, %s", out.Mode, count(out.Clients, "client"))
+	fmt.Fprintf(w, "TOPIC        %s: %s, %s\n", out.Topic.Name, app.Count(out.Topic.Partitions, "partition"), app.Count(out.Topic.Replicas, "replica"))
+	fmt.Fprintf(w, "LOAD         %s, %s", out.Mode, app.Count(out.Clients, "client"))
 	if out.Consumers > 1 {
 		fmt.Fprintf(w, ", %d consumers", out.Consumers)
 	}
@@ -26,40 +27,40 @@ func writeBenchRun(w io.Writer, out benchreport.Run) {
 			fmt.Fprintf(w, ", %d in flight", r.InFlight)
 		}
 	}
-	fmt.Fprintf(w, "\nRECORDS      %d of %s in %.2f s\n", out.Records, count(out.Bytes/max(out.Records, 1), "byte"), out.Seconds)
+	fmt.Fprintf(w, "\nRECORDS      %d of %s in %.2f s\n", out.Records, app.Count(out.Bytes/max(out.Records, 1), "byte"), out.Seconds)
 	fmt.Fprintf(w, "RATE         %.0f records/s, %.2f MB/s\n", out.RecordsPerSecond, out.BytesPerSecond/1e6)
 	if out.Transactions > 0 {
 		fmt.Fprintf(w, "TRANSACTIONS %d, %.1f a second\n", out.Transactions, float64(out.Transactions)/out.Seconds)
 	}
 	fmt.Fprintf(w, "COMPRESSION  %.2f to 1 on the wire\n\n", out.CompressionRatio)
-	t := newTable("LATENCY-MS", ">MEAN", ">P50", ">P90", ">P99", ">P99.9", ">MAX")
+	t := app.NewTable("LATENCY-MS", ">MEAN", ">P50", ">P90", ">P99", ">P99.9", ">MAX")
 	for _, name := range bench.LatencyNames {
 		if p, measured := out.Latencies[name]; measured {
 			row := []any{name}
 			for _, ms := range []float64{p.Mean, p.P50, p.P90, p.P99, p.P999, p.Max} {
 				row = append(row, fmt.Sprintf("%.2f", ms))
 			}
-			t.add(row...)
+			t.Add(row...)
 		}
 	}
-	t.write(w)
+	t.Write(w)
 	switch {
 	case len(out.Latencies) == 0:
 		fmt.Fprintln(w, "\nThe run ended before anything was measured behind its warm-up.")
 	case out.Unsent > 0:
 		fmt.Fprintf(w, "\n--rate %d was not reached: %s never sent.\nWhat was not sent counts with the time that it had waited.\n",
-			out.Rate, count(out.Unsent, "record")+plural(out.Unsent, " was", " were"))
+			out.Rate, app.Count(out.Unsent, "record")+app.Plural(out.Unsent, " was", " were"))
 	case out.FullSpeed():
 		fmt.Fprintln(w, "\nAt full speed latency is mostly the wait in the client's buffer:\nmeasure it with --rate.")
 	}
 	if !out.Complete {
-		fmt.Fprintf(w, "\nCut short, with %s under way and not counted.\n", count(int(out.Unfinished), "record"))
+		fmt.Fprintf(w, "\nCut short, with %s under way and not counted.\n", app.Count(int(out.Unfinished), "record"))
 	}
 }
 
 // writeBenchTable shows each run in a row.
 func writeBenchTable(w io.Writer, groups []benchreport.Group) {
-	t := newTable("LOAD", ">RECORDS/S", ">MB/S", "LATENCY", ">P50-MS", ">P99-MS", "RUN")
+	t := app.NewTable("LOAD", ">RECORDS/S", ">MB/S", "LATENCY", ">P50-MS", ">P99-MS", "RUN")
 	var corpora, notes []string
 	fullSpeed := false
 	for _, g := range groups {
@@ -71,14 +72,14 @@ func writeBenchTable(w io.Writer, groups []benchreport.Group) {
 			} else if r.FullSpeed() {
 				name, fullSpeed = name+"*", true
 			}
-			t.add(g.Load, fmt.Sprintf("%.0f", r.RecordsPerSecond), fmt.Sprintf("%.2f", r.BytesPerSecond/1e6), name, p50, p99, r.Name)
+			t.Add(g.Load, fmt.Sprintf("%.0f", r.RecordsPerSecond), fmt.Sprintf("%.2f", r.BytesPerSecond/1e6), name, p50, p99, r.Name)
 			if r.Written != nil && !slices.Contains(corpora, r.Written.Corpus) {
 				corpora = append(corpora, r.Written.Corpus)
 			}
 		}
 		notes = append(notes, g.Notes()...)
 	}
-	t.write(w)
+	t.Write(w)
 	if fullSpeed {
 		notes = slices.Insert(notes, 0, "* At full speed, latency is mostly the wait in the client's buffer.")
 	}
@@ -89,13 +90,13 @@ func writeBenchTable(w io.Writer, groups []benchreport.Group) {
 		fmt.Fprintln(w)
 	}
 	for _, note := range notes {
-		fmt.Fprintln(w, escape(note))
+		fmt.Fprintln(w, app.Escape(note))
 	}
 }
 
 // progress tells people the rates of the last second.
 func (o *benchOptions) progress(what string) func(bench.Result) {
-	if o.app.format != "text" {
+	if o.app.Format != "text" {
 		return nil
 	}
 	var last bench.Result

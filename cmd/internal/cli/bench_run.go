@@ -14,6 +14,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
 )
 
 // benchLoad is a name for a command line of bench. Nothing else knows the name.
@@ -50,15 +52,15 @@ var benchWarmups = []benchLoad{
 }
 
 type benchRunOptions struct {
-	app      *app
+	app      *app.App
 	output   benchOutputFlags
-	topic    newTopicFlags
+	topic    newtopic.Flags
 	corpus   string
 	scale    float64
 	noWarmup bool
 }
 
-func newBenchRunCmd(a *app) *cobra.Command {
+func newBenchRunCmd(a *app.App) *cobra.Command {
 	o := benchRunOptions{app: a}
 	var names []string
 	var list strings.Builder
@@ -80,7 +82,7 @@ disk for each replica at a time. A warm-up that is not reported comes first.`,
   millrace bench run steady many-producers
   millrace bench run -b kafka:9092 --label Kafka --format json > kafka.json`,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-			return offer(names, args, typed)
+			return app.Offer(names, args, typed)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			loads, err := chooseLoads(args, names)
@@ -88,9 +90,9 @@ disk for each replica at a time. A warm-up that is not reported comes first.`,
 				return err
 			}
 			if !(o.scale > 0 && o.scale <= 1000) {
-				return usagef("--scale %g is not above 0 and at most 1000", o.scale)
+				return app.Usagef("--scale %g is not above 0 and at most 1000", o.scale)
 			}
-			if err := cmp.Or(o.topic.check(cmd), checkCorpus(o.corpus)); err != nil {
+			if err := cmp.Or(o.topic.Check(cmd), checkCorpus(o.corpus)); err != nil {
 				return err
 			}
 			if err := o.output.check(cmd); err != nil {
@@ -102,8 +104,8 @@ disk for each replica at a time. A warm-up that is not reported comes first.`,
 	flags := c.Flags()
 	flags.Float64Var(&o.scale, "scale", 1, "multiply the number of records of each load; 0.1 for a quick look")
 	flags.BoolVar(&o.noWarmup, "no-warmup", false, "begin without the warm-up")
-	flags.IntVarP(&o.topic.replicas, "replicas", "r", 0, "replicas of the topics (default: 3, or one on each of fewer brokers)")
-	flags.VarP(&o.topic.configs, "topic-config", "c", "a configuration of the topics, repeatable")
+	flags.IntVarP(&o.topic.Replicas, "replicas", "r", 0, "replicas of the topics (default: 3, or one on each of fewer brokers)")
+	flags.VarP(&o.topic.Configs, "topic-config", "c", "a configuration of the topics, repeatable")
 	addCorpusFlag(a, c, &o.corpus)
 	o.output.add(a, c, true)
 	return c
@@ -113,10 +115,10 @@ func chooseLoads(args, names []string) (loads []benchLoad, _ error) {
 	if len(args) == 0 || slices.Equal(args, []string{"all"}) {
 		return benchLoads, nil
 	}
-	for _, name := range distinct(args) {
+	for _, name := range app.Distinct(args) {
 		i := slices.Index(names, name)
 		if i < 0 {
-			return nil, usagef("there is no load %q", name).withHint(cmp.Or(nearest(name, names), "the loads are "+strings.Join(names, ", ")))
+			return nil, app.Usagef("there is no load %q", name).WithHint(cmp.Or(app.Nearest(name, names), "the loads are "+strings.Join(names, ", ")))
 		}
 		loads = append(loads, benchLoads[i])
 	}
@@ -127,15 +129,15 @@ func chooseLoads(args, names []string) (loads []benchLoad, _ error) {
 func (o *benchRunOptions) run(ctx context.Context, loads []benchLoad) error {
 	a := o.app
 	var setup benchreport.Setup
-	err := a.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+	err := a.Request(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		setup, err = benchSetup(ctx, o.app, c)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if o.topic.replicas == 0 { // the brokers' own defaults differ, and would spoil a comparison
-		o.topic.replicas = min(max(setup.Brokers, 1), 3)
+	if o.topic.Replicas == 0 { // the brokers' own defaults differ, and would spoil a comparison
+		o.topic.Replicas = min(max(setup.Brokers, 1), 3)
 	}
 	warmups := benchWarmups
 	if o.noWarmup {
@@ -147,10 +149,10 @@ func (o *benchRunOptions) run(ctx context.Context, loads []benchLoad) error {
 		if one, err = o.options(load); err != nil {
 			break
 		}
-		if a.format == "text" || a.ErrTerminal {
+		if a.Format == "text" || a.ErrTerminal {
 			fmt.Fprintf(a.Err, "[%d/%d] %s: %s\n", i+1, len(warmups)+len(loads), load.name, one.line)
 		}
-		a.left = a.timeout // each load is a command of its own
+		a.Left = a.Timeout // each load is a command of its own
 		var out benchreport.Run
 		if out, err = one.run(ctx); out.Result != nil && i >= len(warmups) {
 			out.Load, out.Label, out.Setup = load.name, o.output.label, setup
@@ -171,12 +173,12 @@ func (o *benchRunOptions) run(ctx context.Context, loads []benchLoad) error {
 // name would not mean the same load everywhere.
 func (o *benchRunOptions) options(load benchLoad) (*benchOptions, error) {
 	records := max(1, int64(math.Round(o.scale*float64(load.records))))
-	args := append(strings.Fields(benchCommon+" "+load.flags), "-n", fmt.Sprint(records), "-r", strconv.Itoa(o.topic.replicas), "--corpus", o.corpus)
+	args := append(strings.Fields(benchCommon+" "+load.flags), "-n", fmt.Sprint(records), "-r", strconv.Itoa(o.topic.Replicas), "--corpus", o.corpus)
 	c := &cobra.Command{Use: load.mode}
 	one := newBenchOptions(o.app, c)
 	if err := c.ParseFlags(args); err != nil {
 		return nil, err
 	}
-	one.topic.configs, one.quiet = o.topic.configs, true
+	one.topic.Configs, one.quiet = o.topic.Configs, true
 	return one, one.check(c)
 }

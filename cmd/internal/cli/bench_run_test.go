@@ -11,11 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // The command line that a load prints makes the same load.
 func TestBenchLoadsAreCommandLines(t *testing.T) {
-	o := benchRunOptions{app: &app{}, corpus: "orders", scale: 1, topic: newTopicFlags{replicas: 3}}
+	o := benchRunOptions{app: &app.App{}, corpus: "orders", scale: 1, topic: newtopic.Flags{Replicas: 3}}
 	var lines string
 	for _, load := range append(benchWarmups, benchLoads...) {
 		named, err := o.options(load)
@@ -35,7 +38,7 @@ func TestBenchLoadsAreCommandLines(t *testing.T) {
 			t.Errorf("%s is %+v, and its command %+v", load.name, named, typed)
 		}
 	}
-	goldenFile(t, "bench-loads.text", exitOK, lines, "")
+	clitest.Golden(t, "bench-loads.text", app.ExitOK, lines, "")
 }
 
 func TestBenchRunAndCompare(t *testing.T) {
@@ -64,12 +67,12 @@ func TestBenchRunAndCompare(t *testing.T) {
 	if strings.Count(table, " mine\n") != 2 || strings.Count(table, " theirs\n") != 2 || !strings.Contains(string(page), "theirs") {
 		t.Errorf("%s\n%s", table, page)
 	}
-	if o := run(t, "", "bench", "compare", report); o.code != exitError || !strings.Contains(o.err, "line 1 is no JSON") {
+	if o := run(t, "", "bench", "compare", report); o.code != app.ExitError || !strings.Contains(o.err, "line 1 is no JSON") {
 		t.Errorf("exit code %d: %s", o.code, o.err)
 	}
 	for _, path := range []string{saved, dir, filepath.Join(dir, "missing", "report.html")} {
 		for _, command := range []string{"run", "produce"} {
-			if o := run(t, "", "bench", command, "--report", path); o.code != exitError || !strings.HasPrefix(o.err, "error: --report: ") {
+			if o := run(t, "", "bench", command, "--report", path); o.code != app.ExitError || !strings.HasPrefix(o.err, "error: --report: ") {
 				t.Errorf("%s to %s: exit code %d: %s", command, path, o.code, o.err)
 			}
 		}
@@ -90,7 +93,7 @@ func TestBenchRoundRobin(t *testing.T) {
 // Only the corpus of real events has values with sizes of their own.
 func TestBenchWholeEventsNeedNoCorpus(t *testing.T) {
 	c := &cobra.Command{Use: "produce"}
-	o := newBenchOptions(&app{}, c)
+	o := newBenchOptions(&app.App{}, c)
 	if err := c.ParseFlags([]string{"--size", "whole"}); err != nil {
 		t.Fatal(err)
 	}

@@ -14,11 +14,13 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 )
 
 // benchSetup says what measures, and asks what is measured. Beside an error it has the first.
-func benchSetup(ctx context.Context, a *app, c *client.Client) (benchreport.Setup, error) {
-	setup := benchreport.Setup{Program: a.versionLine(), Cores: runtime.NumCPU()}
+func benchSetup(ctx context.Context, a *app.App, c *client.Client) (benchreport.Setup, error) {
+	setup := benchreport.Setup{Program: a.VersionLine(), Cores: runtime.NumCPU()}
 	cluster, err := c.Admin().Kadm().BrokerMetadata(ctx)
 	if err != nil {
 		return setup, fmt.Errorf("list the brokers: %w", client.Typed(err))
@@ -39,7 +41,7 @@ func brokerSoftware(ctx context.Context, c *client.Client) string {
 	if !slices.ContainsFunc(apis.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == "millrace.version" }) {
 		return "Kafka protocol " + kversion.FromApiVersionsResponse(apis).VersionGuess()
 	}
-	reports, _ := askLevels(ctx, c) // a user who may not describe the cluster can still measure it
+	reports, _ := probe.AskLevels(ctx, c) // a user who may not describe the cluster can still measure it
 	var versions []string
 	for _, report := range reports {
 		if report != nil {
@@ -68,8 +70,8 @@ func (o *benchOptions) commandLine(cmd *cobra.Command) string {
 			words = append(words, "--"+f.Name, value)
 		}
 	})
-	for _, key := range o.topic.configs.keys {
-		words = append(words, "-c", key+"="+o.topic.configs.values[key])
+	for _, key := range o.topic.Configs.Keys {
+		words = append(words, "-c", key+"="+o.topic.Configs.Values[key])
 	}
-	return shellWords(words)
+	return app.ShellWords(words)
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // benched runs a bench that must count exactly so many records of 100 bytes.
@@ -67,7 +69,7 @@ func TestBenchTransactions(t *testing.T) {
 	if out.Transactions != 6 || out.Latencies["commit_to_read"].Count != 6 {
 		t.Errorf("%+v", out.Result)
 	}
-	if o := run(t, "", "bench", "txn", "--per-transaction", "0"); o.code != exitUsage {
+	if o := run(t, "", "bench", "txn", "--per-transaction", "0"); o.code != app.ExitUsage {
 		t.Errorf("exit code %d: %s", o.code, o.err)
 	}
 	if topics := b.run("", "topic list").out; strings.Contains(topics, "millrace-bench") {
@@ -85,7 +87,7 @@ func TestBenchUsage(t *testing.T) {
 			flags = "produce " + flags
 		}
 		o := run(t, "", strings.Fields("bench "+flags)...)
-		if all.code, all.err = o.code, all.err+o.err; o.code != exitUsage {
+		if all.code, all.err = o.code, all.err+o.err; o.code != app.ExitUsage {
 			t.Errorf("%s: exit code %d", flags, o.code)
 		}
 	}
@@ -95,14 +97,14 @@ func TestBenchUsage(t *testing.T) {
 // Ctrl-C reports what there is, and leaves no topic.
 func TestBenchInterrupted(t *testing.T) {
 	ctx, interrupt := context.WithCancelCause(t.Context())
-	said := &safeBuffer{}
+	said := &clitest.SafeBuffer{}
 	go func() {
-		defer interrupt(errInterrupted)
-		pollUntil(t, func() bool { return strings.Contains(said.String(), "end_to_end p99") })
+		defer interrupt(app.ErrInterrupted)
+		clitest.PollUntil(t, func() bool { return strings.Contains(said.String(), "end_to_end p99") })
 	}()
-	code := Main(strings.Fields("bench e2e -p 1 --rate 20 -n 2000 --corpus random -b "+brokerAddress), Environment{Context: ctx, Out: said, Err: said, Now: time.Now})
+	code := Main(strings.Fields("bench e2e -p 1 --rate 20 -n 2000 --corpus random -b "+brokerAddress), app.Environment{Context: ctx, Out: said, Err: said, Now: time.Now})
 	<-ctx.Done()
-	if code != exitInterrupted || !strings.Contains(said.String(), "Cut short") {
+	if code != app.ExitInterrupted || !strings.Contains(said.String(), "Cut short") {
 		t.Errorf("exit code %d:\n%s", code, said.String())
 	}
 	noBenchTopics(t)

@@ -1,13 +1,17 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
 
-func newClusterCmd(a *app) *cobra.Command {
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+)
+
+func newClusterCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
 		Short: "Check health, configure and drain brokers, move partitions",
 		Args:  cobra.ArbitraryArgs,
-		RunE:  runGroup,
+		RunE:  app.RunGroup,
 	}
 	c.AddCommand(newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterBrokersCmd(a), newClusterPartitionsCmd(a), newClusterLeadersCmd(a),
 		newClusterDrainCmd(a), newClusterUndrainCmd(a), newClusterMoveCmd(a), newClusterBalanceCmd(a), newClusterDecommissionCmd(a),

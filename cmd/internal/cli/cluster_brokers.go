@@ -8,9 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
-type clusterBrokersOptions struct{ app *app }
+type clusterBrokersOptions struct{ app *app.App }
 
 // clusterBrokersOutput is the JSON of cluster brokers.
 type clusterBrokersOutput struct {
@@ -26,26 +27,26 @@ type brokerLoadOutput struct {
 	Replicas  int  `json:"replicas"`
 }
 
-func newClusterBrokersCmd(a *app) *cobra.Command {
+func newClusterBrokersCmd(a *app.App) *cobra.Command {
 	o := clusterBrokersOptions{app: a}
 	return &cobra.Command{
 		Use:   "brokers",
 		Short: "Show the brokers, whether they are up, and what each leads and holds",
 		Example: `  millrace cluster brokers
   millrace cluster brokers --format json`,
-		Args: exactly(0, "no argument"),
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.request(cmd.Context(), o.run) },
+		Args: app.Exactly(0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.Request(cmd.Context(), o.run) },
 	}
 }
 
 func (o *clusterBrokersOptions) run(ctx context.Context, c *client.Client) error {
-	partitions, err := service(c).Partitions(ctx)
+	partitions, err := app.Service(c).Partitions(ctx)
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
-	brokers, err := service(c).Brokers(ctx)
+	brokers, err := app.Service(c).Brokers(ctx)
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
 	out := clusterBrokersOutput{Brokers: []brokerLoadOutput{}}
 	for _, b := range brokers {
@@ -63,8 +64,8 @@ func (o *clusterBrokersOptions) run(ctx context.Context, c *client.Client) error
 		}
 		out.Brokers = append(out.Brokers, load)
 	}
-	return o.app.print(out, func(w io.Writer) {
-		t := newTable(">NODE", "KAFKA", "RACK", "STATE", ">LEADERS", ">PREFERRED", ">REPLICAS")
+	return o.app.Print(out, func(w io.Writer) {
+		t := app.NewTable(">NODE", "KAFKA", "RACK", "STATE", ">LEADERS", ">PREFERRED", ">REPLICAS")
 		for _, b := range out.Brokers {
 			state := "up"
 			if !b.Up {
@@ -73,8 +74,8 @@ func (o *clusterBrokersOptions) run(ctx context.Context, c *client.Client) error
 			if b.Drained {
 				state += ",drained"
 			}
-			t.add(b.Node, b.Kafka, b.Rack, state, b.Leaders, b.Preferred, b.Replicas)
+			t.Add(b.Node, b.Kafka, b.Rack, state, b.Leaders, b.Preferred, b.Replicas)
 		}
-		t.write(w)
+		t.Write(w)
 	})
 }

@@ -12,44 +12,38 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
 	"github.com/millrace/millrace/cmd/internal/helptext"
 )
 
 const listConfigs = "see the keys, their values and which are read-only with: millrace cluster config list"
 
 type clusterConfigOptions struct {
-	app     *app
+	app     *app.App
 	node    *int32 // nil: all brokers
 	keys    []string
 	altered bool
 	all     bool
-	edits   configEdits
+	edits   configedit.Edits
 	dryRun  bool
 	yes     bool
 }
 
 // clusterConfigOutput is the JSON of cluster config list and get.
 type clusterConfigOutput struct {
-	Node    *int32         `json:"node"`
-	Configs []configOutput `json:"configs"`
-}
-
-type configOutput struct {
-	Key      string `json:"key"`
-	Value    string `json:"value"`
-	Source   string `json:"source"`
-	ReadOnly bool   `json:"read_only"`
-	Doc      string `json:"doc"`
+	Node    *int32              `json:"node"`
+	Configs []configedit.Output `json:"configs"`
 }
 
 // clusterConfigChangeOutput is the JSON of cluster config set and delete.
 type clusterConfigChangeOutput struct {
-	DryRun  bool           `json:"dry_run"`
-	Node    *int32         `json:"node"`
-	Changes []configChange `json:"changes"`
+	DryRun  bool                `json:"dry_run"`
+	Node    *int32              `json:"node"`
+	Changes []configedit.Change `json:"changes"`
 }
 
-func newClusterConfigCmd(a *app) *cobra.Command {
+func newClusterConfigCmd(a *app.App) *cobra.Command {
 	o := &clusterConfigOptions{app: a}
 	c := &cobra.Command{
 		Use:   "config",
@@ -62,23 +56,23 @@ restarts. The defaults of topics, such as log.retention.ms, hold for all topics 
 value of their own, also for those that exist. Without --node, the static values shown are
 those of the first broker that is up.`,
 		Args: cobra.ArbitraryArgs,
-		RunE: runGroup,
+		RunE: app.RunGroup,
 	}
-	list := o.command("list [--altered] [--all]", "List the configurations with their sources", exactly(0, "no argument"), o.show, "", " --node 2 --altered")
+	list := o.command("list [--altered] [--all]", "List the configurations with their sources", app.Exactly(0, "no argument"), o.show, "", " --node 2 --altered")
 	list.Flags().BoolVar(&o.altered, "altered", false, "only what was set while brokers ran")
 	list.Flags().BoolVar(&o.all, "all", false, "also the keys that have no effect and are not set")
-	get := o.command("get KEY...", "Show configurations and what they do", atLeastOne("a key"), o.show, " log.retention.ms", " max.connections --node 2")
-	set := o.command("set KEY=VALUE... [-y] [--dry-run]", "Set configurations, all or none", atLeastOne("KEY=VALUE"), o.set,
+	get := o.command("get KEY...", "Show configurations and what they do", app.AtLeastOne("a key"), o.show, " log.retention.ms", " max.connections --node 2")
+	set := o.command("set KEY=VALUE... [-y] [--dry-run]", "Set configurations, all or none", app.AtLeastOne("KEY=VALUE"), o.set,
 		" log.retention.ms=30d --dry-run", " max.connections=5000 --node 2")
-	remove := o.command("delete KEY... [-y] [--dry-run]", "Take back what was set", atLeastOne("a key"), o.delete,
+	remove := o.command("delete KEY... [-y] [--dry-run]", "Take back what was set", app.AtLeastOne("a key"), o.delete,
 		" log.retention.ms --dry-run", " max.connections --node 2")
 	for _, sub := range []*cobra.Command{set, remove} {
 		sub.Flags().BoolVar(&o.dryRun, "dry-run", false, "only check and show what would change")
 		sub.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask before a change that removes records")
 	}
-	get.ValidArgsFunction = allBrokerKeys.completeNames
-	set.ValidArgsFunction, remove.ValidArgsFunction = alterBrokerKeys.completePairs, alterBrokerKeys.completeNames
-	set.Long = set.Short + ".\n\n" + unitsHelp
+	get.ValidArgsFunction = app.AllBrokerKeys.CompleteNames
+	set.ValidArgsFunction, remove.ValidArgsFunction = app.AlterBrokerKeys.CompletePairs, app.AlterBrokerKeys.CompleteNames
+	set.Long = set.Short + ".\n\n" + app.UnitsHelp
 	c.AddCommand(list, get, set, remove)
 	return c
 }
@@ -88,7 +82,7 @@ func (o *clusterConfigOptions) command(use, short string, args cobra.PositionalA
 	c := &cobra.Command{Use: use + " [--node NODE]", Short: short, Args: args}
 	c.Example = fmt.Sprintf("  millrace cluster config %s%s\n  millrace cluster config %s%s", c.Name(), one, c.Name(), two)
 	node := c.Flags().Int32("node", 0, "the id of one broker (default: all brokers)")
-	commandLineOnly(c, "node")
+	app.CommandLineOnly(c, "node")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.keys = args; cmd.Flags().Changed("node") {
 			o.node = node
@@ -108,9 +102,9 @@ func (o *clusterConfigOptions) target() (client.Resource, client.Source) {
 
 // witness is the broker whose description tells the values: only a broker knows how it was started.
 func (o *clusterConfigOptions) witness(ctx context.Context, c *client.Client) (client.Resource, error) {
-	brokers, err := service(c).Brokers(ctx)
+	brokers, err := app.Service(c).Brokers(ctx)
 	if err != nil {
-		return client.Resource{}, explainAdmin(ctx, c, err)
+		return client.Resource{}, app.ExplainAdmin(ctx, c, err)
 	}
 	why, code := "there is no such broker", kerr.BrokerIDNotRegistered
 	for _, b := range brokers {
@@ -123,12 +117,12 @@ func (o *clusterConfigOptions) witness(ctx context.Context, c *client.Client) (c
 		why, code = "it is down", kerr.BrokerNotAvailable
 	}
 	target, _ := o.target()
-	return client.Resource{}, advise(refused(target.String(), &why, code), "see: millrace cluster brokers")
+	return client.Resource{}, app.Advise(app.Refused(target.String(), &why, code), "see: millrace cluster brokers")
 }
 
 func (o *clusterConfigOptions) show(ctx context.Context) error {
 	var configs []client.Config
-	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		witness, err := o.witness(ctx, c)
 		if err == nil {
 			configs, err = c.Admin().DescribeConfigs(ctx, witness)
@@ -139,26 +133,26 @@ func (o *clusterConfigOptions) show(ctx context.Context) error {
 		return err
 	}
 	_, level := o.target()
-	out, known := clusterConfigOutput{Node: o.node, Configs: []configOutput{}}, []string{}
-	var rows []configRow
+	out, known := clusterConfigOutput{Node: o.node, Configs: []configedit.Output{}}, []string{}
+	var rows []configedit.Row
 	for _, config := range configs {
 		known = append(known, config.Key)
-		s := valueFrom(config, level)
+		s := configedit.ValueFrom(config, level)
 		if (len(o.keys) == 0 || slices.Contains(o.keys, config.Key)) && (!o.altered || s.Source < client.SourceStatic) {
-			out.Configs = append(out.Configs, configOutput{config.Key, s.Value, s.Source.String(), config.ReadOnly, config.Doc})
-			rows = append(rows, configRow{config, []any{config.Key, s.Value, s.Source, config.ReadOnly}})
+			out.Configs = append(out.Configs, configedit.Output{Key: config.Key, Value: s.Value, Source: s.Source.String(), ReadOnly: config.ReadOnly, Doc: config.Doc})
+			rows = append(rows, configedit.Row{Config: config, Cells: []any{config.Key, s.Value, s.Source, config.ReadOnly}})
 		}
 	}
 	for _, key := range o.keys {
 		if !slices.Contains(known, key) {
-			return advise(fmt.Errorf("unknown broker configuration %q", key), cmp.Or(nearest(key, known), listConfigs)).named(kerr.InvalidConfig.Message)
+			return app.Advise(fmt.Errorf("unknown broker configuration %q", key), cmp.Or(app.Nearest(key, known), listConfigs)).Named(kerr.InvalidConfig.Message)
 		}
 	}
-	return o.app.print(out, func(w io.Writer) {
-		writeConfigs(w, []string{"KEY", "VALUE", "SOURCE", "READ-ONLY"}, rows, o.all || len(o.keys) > 0)
+	return o.app.Print(out, func(w io.Writer) {
+		configedit.WriteConfigs(w, []string{"KEY", "VALUE", "SOURCE", "READ-ONLY"}, rows, o.all || len(o.keys) > 0)
 		for _, c := range out.Configs {
 			if len(o.keys) > 0 {
-				fmt.Fprintf(w, "\n%s\n", helptext.Row("", escape(c.Key+": "+c.Doc), o.app.helpWidth()))
+				fmt.Fprintf(w, "\n%s\n", helptext.Row("", app.Escape(c.Key+": "+c.Doc), o.app.HelpWidth()))
 			}
 		}
 	})
@@ -166,54 +160,54 @@ func (o *clusterConfigOptions) show(ctx context.Context) error {
 
 func (o *clusterConfigOptions) set(ctx context.Context) error {
 	for _, pair := range o.keys {
-		if err := o.edits.set.Set(pair); err != nil {
-			return usagef("%s", err)
+		if err := o.edits.Set.Set(pair); err != nil {
+			return app.Usagef("%s", err)
 		}
 	}
-	if err := o.edits.set.applyUnits(); err != nil {
+	if err := o.edits.Set.ApplyUnits(); err != nil {
 		return err
 	}
 	return o.alter(ctx)
 }
 
 func (o *clusterConfigOptions) delete(ctx context.Context) error {
-	o.edits.delete = o.keys
+	o.edits.Delete = o.keys
 	return o.alter(ctx)
 }
 
 func (o *clusterConfigOptions) alter(ctx context.Context) error {
 	target, level := o.target()
 	out := clusterConfigChangeOutput{DryRun: o.dryRun, Node: o.node}
-	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		witness, err := o.witness(ctx, c)
 		if err != nil {
 			return err
 		}
-		if out.Changes, err = o.edits.preview(ctx, c, witness, level); err != nil {
+		if out.Changes, err = o.edits.Preview(ctx, c, witness, level); err != nil {
 			return err
 		}
-		return c.Admin().ValidateConfigs(ctx, target, o.edits.changes()...)
+		return c.Admin().ValidateConfigs(ctx, target, o.edits.Changes()...)
 	})
 	if errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest) {
-		return advise(err, listConfigs)
+		return app.Advise(err, listConfigs)
 	}
 	if err == nil && !o.dryRun {
-		if err := o.app.confirmChanges(o.yes, out.Changes); err != nil {
+		if err := configedit.ConfirmChanges(o.app, o.yes, out.Changes); err != nil {
 			return err
 		}
-		err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
-			return c.Admin().AlterConfigs(ctx, target, o.edits.changes()...)
+		err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
+			return c.Admin().AlterConfigs(ctx, target, o.edits.Changes()...)
 		})
 	}
 	if err != nil {
 		return err
 	}
-	return o.app.print(out, func(w io.Writer) {
-		writeChanges(w, out.Changes, o.dryRun)
+	return o.app.Print(out, func(w io.Writer) {
+		configedit.WriteChanges(w, out.Changes, o.dryRun)
 		where := "all brokers"
 		if o.node != nil {
 			where = fmt.Sprint("broker ", *o.node)
 		}
-		writeOutcome(w, o.dryRun, "alter", "altered", count(len(o.edits.changes()), "configuration")+" of "+where)
+		app.WriteOutcome(w, o.dryRun, "alter", "altered", app.Count(len(o.edits.Changes()), "configuration")+" of "+where)
 	})
 }

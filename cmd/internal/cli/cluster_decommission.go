@@ -9,25 +9,27 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/reassign"
 	"github.com/millrace/millrace/server/admin"
 )
 
 type clusterDecommissionOptions struct {
-	app    *app
+	app    *app.App
 	broker int32
 	dryRun bool
-	mover  *mover
+	mover  *reassign.Mover
 }
 
 // clusterDecommissionOutput is the JSON of cluster decommission.
 type clusterDecommissionOutput struct {
 	Broker int32 `json:"broker"`
-	clusterMoveOutput
+	reassign.Output
 	Unregistered   bool `json:"unregistered"`    // the cluster has forgotten it
 	MetadataQuorum bool `json:"metadata_quorum"` // the cluster can do without its vote
 }
 
-func newClusterDecommissionCmd(a *app) *cobra.Command {
+func newClusterDecommissionCmd(a *app.App) *cobra.Command {
 	o := clusterDecommissionOptions{app: a}
 	c := &cobra.Command{
 		Use:   "decommission NODE [--dry-run]",
@@ -41,39 +43,39 @@ from the replicas of the others. To take it back: millrace cluster move --cancel
 millrace cluster undrain NODE.`,
 		Example: `  millrace cluster decommission 3 --dry-run
   millrace cluster decommission 3`,
-		Args: exactly(1, "the id of a broker"),
+		Args: app.Exactly(1, "the id of a broker"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if o.broker, err = brokerID(args[0]); err != nil {
 				return err
 			}
-			if o.mover.parallel < 1 {
-				return usagef("--parallel must be at least 1")
+			if o.mover.Parallel < 1 {
+				return app.Usagef("--parallel must be at least 1")
 			}
-			a.patient(cmd, o.dryRun)
-			return a.request(cmd.Context(), o.run)
+			reassign.Patient(a, cmd, o.dryRun)
+			return a.Request(cmd.Context(), o.run)
 		},
 	}
-	o.mover = moveFlags(a, c, &o.dryRun)
+	o.mover = reassign.AddFlags(a, c, &o.dryRun)
 	return c
 }
 
 func (o *clusterDecommissionOptions) run(ctx context.Context, c *client.Client) (err error) {
 	var result admin.DecommissionResult
 	if o.dryRun {
-		result.Moves, err = service(c).PlanDecommission(ctx, o.broker)
+		result.Moves, err = app.Service(c).PlanDecommission(ctx, o.broker)
 	} else {
-		options := o.mover.moveOptions(ctx, c, fmt.Sprintf("decommission broker %d", o.broker))
-		result, err = service(c).Decommission(ctx, o.broker, options)
+		options := o.mover.MoveOptions(ctx, c, fmt.Sprintf("decommission broker %d", o.broker))
+		result, err = app.Service(c).Decommission(ctx, o.broker, options)
 	}
 	if errors.Is(err, admin.ErrTooFewBrokers) {
-		return advise(err, "start or add a broker, or give topics fewer replicas: millrace topic alter NAME... -r REPLICAS")
+		return app.Advise(err, "start or add a broker, or give topics fewer replicas: millrace topic alter NAME... -r REPLICAS")
 	}
 	if err != nil {
-		return o.mover.explainMoves(ctx, c, err)
+		return o.mover.ExplainMoves(ctx, c, err)
 	}
-	out := clusterDecommissionOutput{o.broker, toMoveOutput(o.dryRun, result.Moves), result.Unregistered, result.MetadataQuorum}
-	return o.app.print(out, func(w io.Writer) { o.write(w, out) })
+	out := clusterDecommissionOutput{o.broker, reassign.ToOutput(o.dryRun, result.Moves), result.Unregistered, result.MetadataQuorum}
+	return o.app.Print(out, func(w io.Writer) { o.write(w, out) })
 }
 
 func (o *clusterDecommissionOptions) write(w io.Writer, out clusterDecommissionOutput) {
@@ -82,11 +84,11 @@ func (o *clusterDecommissionOptions) write(w io.Writer, out clusterDecommissionO
 		if o.dryRun {
 			header = "WOULD-GO-TO"
 		}
-		writeMoves(w, header, out.Partitions)
+		reassign.WriteMoves(w, header, out.Partitions)
 	}
 	switch {
 	case o.dryRun:
-		writeOutcome(w, true, "empty", "", fmt.Sprintf("broker %d of %s", o.broker, count(len(out.Partitions), "replica")))
+		app.WriteOutcome(w, true, "empty", "", fmt.Sprintf("broker %d of %s", o.broker, app.Count(len(out.Partitions), "replica")))
 	case out.Unregistered:
 		fmt.Fprintf(w, "broker %d was forgotten\n", o.broker)
 	case !out.MetadataQuorum:

@@ -10,11 +10,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/progress"
 	"github.com/millrace/millrace/server/admin"
 )
 
 type clusterDrainOptions struct {
-	app    *app
+	app    *app.App
 	broker int32
 	dryRun bool
 }
@@ -38,7 +40,7 @@ type noQuorumPartition struct {
 	ISR       []int32 `json:"isr"`
 }
 
-func newClusterDrainCmd(a *app) *cobra.Command {
+func newClusterDrainCmd(a *app.App) *cobra.Command {
 	o := clusterDrainOptions{app: a}
 	c := &cobra.Command{
 		Use:   "drain NODE [--dry-run]",
@@ -51,13 +53,13 @@ leads nothing any more and the other replicas have caught up, and tells whether 
 stopped: whether all partitions, and the metadata, have a quorum without it.`,
 		Example: `  millrace cluster drain 2
   millrace cluster drain 2 --dry-run`,
-		Args: exactly(1, "the id of a broker"),
+		Args: app.Exactly(1, "the id of a broker"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if o.broker, err = brokerID(args[0]); err != nil {
 				return err
 			}
-			return a.request(cmd.Context(), o.run)
+			return a.Request(cmd.Context(), o.run)
 		},
 	}
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be done")
@@ -68,22 +70,22 @@ stopped: whether all partitions, and the metadata, have a quorum without it.`,
 func brokerID(text string) (int32, error) {
 	id, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || id < 0 {
-		return 0, usagef("%q is no id of a broker", text).withHint("see: millrace cluster brokers")
+		return 0, app.Usagef("%q is no id of a broker", text).WithHint("see: millrace cluster brokers")
 	}
 	return int32(id), nil
 }
 
 func (o *clusterDrainOptions) run(ctx context.Context, c *client.Client) error {
-	p := newProgress(o.app, fmt.Sprintf("drain broker %d", o.broker), "left to hand over or to catch up")
-	status, err := service(c).Drain(ctx, o.broker, admin.DrainOptions{
-		DryRun: o.dryRun, Progress: func(s admin.DrainStatus) { p.left(s.Movable + s.CatchingUp) },
+	p := progress.New(o.app, fmt.Sprintf("drain broker %d", o.broker), "left to hand over or to catch up")
+	status, err := app.Service(c).Drain(ctx, o.broker, admin.DrainOptions{
+		DryRun: o.dryRun, Progress: func(s admin.DrainStatus) { p.Left(s.Movable + s.CatchingUp) },
 	})
 	if errors.As(err, new(*admin.IncompleteError)) {
-		return advise(late(fmt.Errorf("broker %d still leads %s that other brokers should lead; it stays drained", o.broker, count(status.Movable, "partition"))),
+		return app.Advise(app.Late(fmt.Errorf("broker %d still leads %s that other brokers should lead; it stays drained", o.broker, app.Count(status.Movable, "partition"))),
 			"wait longer with --timeout; see what is behind: millrace cluster health")
 	}
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
 	return o.finish(status)
 }
@@ -93,19 +95,19 @@ func (o *clusterDrainOptions) finish(status admin.DrainStatus) error {
 	out := clusterDrainOutput{Broker: o.broker, DryRun: o.dryRun, Leaders: status.Leaders,
 		SafeToStop: status.SafeToStop, MetadataQuorum: status.MetadataQuorum, NoQuorum: []noQuorumPartition{}}
 	for _, p := range status.NoQuorum {
-		out.NoQuorum = append(out.NoQuorum, noQuorumPartition{p.Topic, p.Partition, orEmpty(p.Replicas), orEmpty(p.ISR)})
+		out.NoQuorum = append(out.NoQuorum, noQuorumPartition{p.Topic, p.Partition, app.OrEmpty(p.Replicas), app.OrEmpty(p.ISR)})
 	}
-	err := o.app.print(out, func(w io.Writer) {
+	err := o.app.Print(out, func(w io.Writer) {
 		switch {
 		case o.dryRun:
-			writeOutcome(w, true, "drain", "", fmt.Sprint("broker ", o.broker))
-			fmt.Fprintf(w, "it leads %s, and %d can move to others\n", count(out.Leaders, "partition"), status.Movable)
+			app.WriteOutcome(w, true, "drain", "", fmt.Sprint("broker ", o.broker))
+			fmt.Fprintf(w, "it leads %s, and %d can move to others\n", app.Count(out.Leaders, "partition"), status.Movable)
 		case status.Down:
 			fmt.Fprintf(w, "broker %d is down; it stays drained when it is back\n", o.broker)
 		case out.Leaders == 0:
 			fmt.Fprintf(w, "broker %d is drained: it leads nothing\n", o.broker)
 		default:
-			fmt.Fprintf(w, "broker %d is drained, but leads %s that no other broker can lead\n", o.broker, count(out.Leaders, "partition"))
+			fmt.Fprintf(w, "broker %d is drained, but leads %s that no other broker can lead\n", o.broker, app.Count(out.Leaders, "partition"))
 		}
 		if out.SafeToStop {
 			fmt.Fprintln(w, "it can be stopped: everything has a quorum without it")
@@ -120,21 +122,21 @@ func (o *clusterDrainOptions) finish(status admin.DrainStatus) error {
 		}
 		if len(out.NoQuorum) > 0 {
 			fmt.Fprintln(w, advice+"without it there is no quorum for")
-			t := newTable("TOPIC", ">PARTITION", "REPLICAS", "ISR")
+			t := app.NewTable("TOPIC", ">PARTITION", "REPLICAS", "ISR")
 			for _, p := range out.NoQuorum {
-				t.add(p.Topic, p.Partition, join(p.Replicas), join(p.ISR))
+				t.Add(p.Topic, p.Partition, app.Join(p.Replicas), app.Join(p.ISR))
 			}
-			t.write(w)
+			t.Write(w)
 		}
 	})
 	if err == nil && !o.dryRun && !out.SafeToStop {
-		return &silent{exitError}
+		return &app.Silent{Code: app.ExitError}
 	}
 	return err
 }
 
 type clusterUndrainOptions struct {
-	app    *app
+	app    *app.App
 	broker int32
 	dryRun bool
 }
@@ -146,20 +148,20 @@ type clusterUndrainOutput struct {
 	Drained bool  `json:"was_drained"`
 }
 
-func newClusterUndrainCmd(a *app) *cobra.Command {
+func newClusterUndrainCmd(a *app.App) *cobra.Command {
 	o := clusterUndrainOptions{app: a}
 	c := &cobra.Command{
 		Use:   "undrain NODE [--dry-run]",
 		Short: "Let a drained broker lead partitions and get replicas again",
 		Example: `  millrace cluster undrain 2
   millrace cluster undrain 2 --dry-run`,
-		Args: exactly(1, "the id of a broker"),
+		Args: app.Exactly(1, "the id of a broker"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if o.broker, err = brokerID(args[0]); err != nil {
 				return err
 			}
-			return a.request(cmd.Context(), o.run)
+			return a.Request(cmd.Context(), o.run)
 		},
 	}
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be done")
@@ -167,17 +169,17 @@ func newClusterUndrainCmd(a *app) *cobra.Command {
 }
 
 func (o *clusterUndrainOptions) run(ctx context.Context, c *client.Client) error {
-	wasDrained, err := service(c).Undrain(ctx, o.broker, admin.DrainOptions{DryRun: o.dryRun})
+	wasDrained, err := app.Service(c).Undrain(ctx, o.broker, admin.DrainOptions{DryRun: o.dryRun})
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
 	out := clusterUndrainOutput{Broker: o.broker, DryRun: o.dryRun, Drained: wasDrained}
-	return o.app.print(out, func(w io.Writer) {
+	return o.app.Print(out, func(w io.Writer) {
 		switch {
 		case !out.Drained:
 			fmt.Fprintf(w, "broker %d is not drained\n", o.broker)
 		case o.dryRun:
-			writeOutcome(w, true, "let", "", fmt.Sprintf("broker %d lead partitions and get replicas again", o.broker))
+			app.WriteOutcome(w, true, "let", "", fmt.Sprintf("broker %d lead partitions and get replicas again", o.broker))
 		default:
 			fmt.Fprintf(w, "broker %d is drained no more; what it should lead comes back by itself,\nor now with: millrace cluster leaders --elect preferred\n", o.broker)
 		}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // TestDrainAndUndrain: a drained broker leads nothing and is safe to stop while the
@@ -55,17 +57,17 @@ func TestDrainAndUndrain(t *testing.T) {
 	if out, o := drain("2"); o.code != 0 || out.Leaders != 0 || !out.SafeToStop || !out.MetadataQuorum || len(out.NoQuorum) != 0 {
 		t.Errorf("exit %d\n%s%s", o.code, o.out, o.err)
 	}
-	pollUntil(t, func() bool { // the broker that is asked may hear of it later
+	clitest.PollUntil(t, func() bool { // the broker that is asked may hear of it later
 		b := brokers()[1]
 		return b.Drained && b.Leaders == 0 && b.Preferred == 2 && b.Replicas == 6
 	})
-	if o := do("topic", "create", "u", "-p", "1", "-r", "3"); o.code != exitError || !strings.Contains(o.err, "drained") {
+	if o := do("topic", "create", "u", "-p", "1", "-r", "3"); o.code != app.ExitError || !strings.Contains(o.err, "drained") {
 		t.Errorf("a topic that needs it: exit %d\n%s", o.code, o.err)
 	}
 	cluster.Stop(2)
-	pollUntil(t, func() bool { return !brokers()[1].Up })
+	clitest.PollUntil(t, func() bool { return !brokers()[1].Up })
 	out, o := drain("3")
-	if o.code != exitError || out.SafeToStop || out.MetadataQuorum || len(out.NoQuorum) != 6 || out.Leaders != 0 {
+	if o.code != app.ExitError || out.SafeToStop || out.MetadataQuorum || len(out.NoQuorum) != 6 || out.Leaders != 0 {
 		t.Errorf("the second of three: exit %d\n%s%s", o.code, o.out, o.err)
 	}
 	if o := do("cluster", "undrain", "2"); o.code != 0 || !strings.HasPrefix(o.out, "broker 2 is drained no more") { // while it is down
@@ -79,39 +81,8 @@ func TestDrainAndUndrain(t *testing.T) {
 	if o := do("cluster", "undrain", "3"); o.code != 0 {
 		t.Errorf("exit %d\n%s%s", o.code, o.out, o.err)
 	}
-	pollUntil(t, func() bool { // a busy machine may be too slow for the hand-over's clocks
+	clitest.PollUntil(t, func() bool { // a busy machine may be too slow for the hand-over's clocks
 		return do("cluster", "leaders", "--elect", "preferred").code == 0 &&
 			!slices.ContainsFunc(brokers(), func(b brokerLoadOutput) bool { return b.Drained || b.Leaders != 2 })
 	})
-}
-
-// TestProgress: a line a second, with an estimate once there is one, and none between. What
-// stands still has no estimate.
-func TestProgress(t *testing.T) {
-	var err strings.Builder
-	now := time.Unix(1000, 0)
-	a := &app{Environment: Environment{Err: &err, Now: func() time.Time { return now }}, format: "text"}
-	p := newProgress(a, "drain broker 2", "left")
-	for _, left := range []int{100, 100, 100, 80, 80, 60} {
-		p.left(left)
-		now = now.Add(500 * time.Millisecond)
-	}
-	want := "drain broker 2: 100 partitions left\ndrain broker 2: 80 partitions left, about 8s more\n"
-	if err.String() != want {
-		t.Errorf("%q, want %q", err.String(), want)
-	}
-	for range 21 {
-		p.left(60)
-		now = now.Add(500 * time.Millisecond)
-	}
-	want += "drain broker 2: 60 partitions left, about 5s more\ndrain broker 2: 60 partitions left, the same for 10s\n"
-	if err.String() != want {
-		t.Errorf("%q, want %q", err.String(), want)
-	}
-	a.format = "json"
-	now = now.Add(time.Minute)
-	p.left(1)
-	if err.String() != want {
-		t.Errorf("where errors are JSON: %q", err.String())
-	}
 }

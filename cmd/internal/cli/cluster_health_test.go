@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/server"
 )
 
@@ -21,7 +24,7 @@ func TestLookingAtBrokersCountsNoError(t *testing.T) {
 	}
 	defer http.DefaultClient.CloseIdleConnections()
 	var page []byte
-	pollUntil(t, func() bool { // a scrape leaves out what is late
+	clitest.PollUntil(t, func() bool { // a scrape leaves out what is late
 		response, err := http.Get("http://" + broker.Info().HTTP + "/metrics")
 		check(t, err)
 		defer response.Body.Close()
@@ -38,8 +41,8 @@ func TestLookingAtBrokersCountsNoError(t *testing.T) {
 
 func TestHealthTellsIdsFromCounts(t *testing.T) {
 	var page strings.Builder
-	o := clusterHealthOptions{app: &app{Environment: Environment{Out: &page}, format: "text"}}
-	if err := o.print(healthOutput{BrokersDown: []int32{3}}); err != nil || !strings.Contains(page.String(), " 1 (id 3)\n") {
+	o := clusterHealthOptions{app: &app.App{Environment: app.Environment{Out: &page}, Format: "text"}}
+	if err := o.print(probe.HealthOutput{BrokersDown: []int32{3}}); err != nil || !strings.Contains(page.String(), " 1 (id 3)\n") {
 		t.Errorf("%v in:\n%s", err, &page)
 	}
 }

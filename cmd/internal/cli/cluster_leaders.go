@@ -12,11 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/server/admin"
 )
 
 type clusterLeadersOptions struct {
-	app    *app
+	app    *app.App
 	topics []string
 	elect  string
 	dryRun bool
@@ -40,7 +41,7 @@ type leaderOutput struct {
 // preferredElection is the one kind of election that there is.
 const preferredElection = "preferred"
 
-func newClusterLeadersCmd(a *app) *cobra.Command {
+func newClusterLeadersCmd(a *app.App) *cobra.Command {
 	o := clusterLeadersOptions{app: a}
 	c := &cobra.Command{
 		Use:   "leaders [--topic NAME]... [--elect preferred] [--dry-run]",
@@ -53,44 +54,44 @@ same by themselves now and then, unless auto.leader.rebalance.enable is false.`,
 		Example: `  millrace cluster leaders
   millrace cluster leaders --elect preferred --dry-run
   millrace cluster leaders --elect preferred --topic orders --timeout 1m`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.check(); err != nil {
 				return err
 			}
-			return a.request(cmd.Context(), o.run)
+			return a.Request(cmd.Context(), o.run)
 		},
 	}
 	c.Flags().StringSliceVar(&o.topics, "topic", nil, "only partitions of this topic, repeatable")
 	c.Flags().StringVar(&o.elect, "elect", "", "preferred: move leadership to the preferred replicas")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be moved")
-	a.completeFlag(c, "elect", oneOf(preferredElection))
+	a.CompleteFlag(c, "elect", app.OneOf(preferredElection))
 	return c
 }
 
 func (o *clusterLeadersOptions) check() error {
 	switch {
 	case o.elect == "unclean":
-		return usagef("there is no unclean election: a replica that lacks acknowledged records cannot lead").
-			withHint("bring back a majority of the partition's replicas; it elects a leader by itself; if they are gone for good, see: millrace debug recover-partition --help")
+		return app.Usagef("there is no unclean election: a replica that lacks acknowledged records cannot lead").
+			WithHint("bring back a majority of the partition's replicas; it elects a leader by itself; if they are gone for good, see: millrace debug recover-partition --help")
 	case o.elect != "" && o.elect != preferredElection:
-		return usagef("--elect %q is not %s", o.elect, preferredElection).withHint("--elect " + preferredElection)
+		return app.Usagef("--elect %q is not %s", o.elect, preferredElection).WithHint("--elect " + preferredElection)
 	case o.dryRun && o.elect == "":
-		return usagef("--dry-run without --elect changes nothing anyway").withHint("add --elect " + preferredElection + ", or leave --dry-run out")
+		return app.Usagef("--dry-run without --elect changes nothing anyway").WithHint("add --elect " + preferredElection + ", or leave --dry-run out")
 	}
 	return nil
 }
 
 func (o *clusterLeadersOptions) run(ctx context.Context, c *client.Client) error {
-	all, err := service(c).Partitions(ctx, o.topics...)
+	all, err := app.Service(c).Partitions(ctx, o.topics...)
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
 	misled := slices.DeleteFunc(all, func(p admin.Partition) bool { return p.Leader == p.Preferred })
 	elections := make([]admin.Election, len(misled))
 	if o.elect != "" && !o.dryRun {
-		if elections, err = service(c).ElectPreferred(ctx, misled); err != nil {
-			return explainAdmin(ctx, c, err)
+		if elections, err = app.Service(c).ElectPreferred(ctx, misled); err != nil {
+			return app.ExplainAdmin(ctx, c, err)
 		}
 	}
 	out := clusterLeadersOutput{DryRun: o.dryRun, Partitions: []leaderOutput{}}
@@ -99,7 +100,7 @@ func (o *clusterLeadersOptions) run(ctx context.Context, c *client.Client) error
 		out.Partitions = append(out.Partitions, leaderOutput{p.Topic, p.Partition, p.Leader, p.Preferred, elections[i].Elected})
 		faults = append(faults, electionFault(elections[i].Err))
 	}
-	err = o.app.print(out, func(w io.Writer) { o.write(w, out) })
+	err = o.app.Print(out, func(w io.Writer) { o.write(w, out) })
 	return errors.Join(errors.Join(faults...), err)
 }
 
@@ -120,13 +121,13 @@ func (o *clusterLeadersOptions) write(w io.Writer, out clusterLeadersOutput) {
 	if o.dryRun {
 		header = "WOULD-ELECT"
 	}
-	t := newTable("TOPIC", ">PARTITION", ">LEADER", ">"+header)
+	t := app.NewTable("TOPIC", ">PARTITION", ">LEADER", ">"+header)
 	for _, p := range out.Partitions {
-		t.add(p.Topic, p.Partition, p.Leader, p.Preferred)
+		t.Add(p.Topic, p.Partition, p.Leader, p.Preferred)
 	}
-	t.write(w)
+	t.Write(w)
 	if o.dryRun {
-		writeOutcome(w, true, "elect", "", count(len(out.Partitions), "leader"))
+		app.WriteOutcome(w, true, "elect", "", app.Count(len(out.Partitions), "leader"))
 	}
 }
 
@@ -140,7 +141,7 @@ func electionFault(err error) error {
 	fault := fmt.Errorf("%s: %s (%w)", rejection.Op, cmp.Or(rejection.Message, typed.Error()), typed)
 	if errors.Is(err, kerr.PreferredLeaderNotAvailable) {
 		// Not for a time-out: it was answered, and the same would be answered now.
-		return advise(fault, "the replica must be up and in sync; see: millrace cluster health").named(kerr.PreferredLeaderNotAvailable.Message)
+		return app.Advise(fault, "the replica must be up and in sync; see: millrace cluster health").Named(kerr.PreferredLeaderNotAvailable.Message)
 	}
 	return fault
 }

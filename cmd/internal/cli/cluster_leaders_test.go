@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // TestLeadersComeBack: what a stop moved away is shown, comes back when it is asked
@@ -42,7 +44,7 @@ func TestLeadersComeBack(t *testing.T) {
 	healthy()
 	cluster.Stop(1)
 	var brokers clusterBrokersOutput
-	pollUntil(t, func() bool { // every partition has found another leader
+	clitest.PollUntil(t, func() bool { // every partition has found another leader
 		if err := json.Unmarshal([]byte(do("cluster", "brokers", "--format", "json").out), &brokers); err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +54,7 @@ func TestLeadersComeBack(t *testing.T) {
 		t.Errorf("after the stop: %+v", brokers)
 	}
 	out, o := leaders("--elect", "preferred")
-	if first, there := preferring(out, 1); o.code != exitError || !there || first.Elected || !strings.Contains(o.err, `"PREFERRED_LEADER_NOT_AVAILABLE"`) || !strings.Contains(o.err, `"hint":"the replica must be up`) {
+	if first, there := preferring(out, 1); o.code != app.ExitError || !there || first.Elected || !strings.Contains(o.err, `"PREFERRED_LEADER_NOT_AVAILABLE"`) || !strings.Contains(o.err, `"hint":"the replica must be up`) {
 		t.Errorf("while it is down: exit %d\n%s%s", o.code, o.out, o.err)
 	}
 	cluster.Restart(1)
@@ -65,7 +67,7 @@ func TestLeadersComeBack(t *testing.T) {
 	if out, o := leaders("--elect", "preferred", "--dry-run"); o.code != 0 || !out.DryRun || slices.ContainsFunc(out.Partitions, elected) || !astray() {
 		t.Errorf("the dry run: exit %d\n%s%s", o.code, o.out, o.err)
 	}
-	pollUntil(t, func() bool { // a busy machine may be too slow for the hand-over's clocks
+	clitest.PollUntil(t, func() bool { // a busy machine may be too slow for the hand-over's clocks
 		out, o = leaders("--elect", "preferred")
 		return o.code == 0
 	})
@@ -74,7 +76,7 @@ func TestLeadersComeBack(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 	}
-	pollUntil(t, func() bool { // each broker hears of it by itself, and on a busy machine leadership moves once more
+	clitest.PollUntil(t, func() bool { // each broker hears of it by itself, and on a busy machine leadership moves once more
 		if do("cluster", "leaders").out == "every partition is led by its preferred replica\n" {
 			return true
 		}

@@ -8,26 +8,22 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/reassign"
 	"github.com/millrace/millrace/server/admin"
 )
 
 type clusterMoveOptions struct {
-	app        *app
+	app        *app.App
 	topic      string
 	partitions []int32
 	to         []int32
 	cancel     bool
 	dryRun     bool
-	mover      *mover
+	mover      *reassign.Mover
 }
 
-// clusterMoveOutput is the JSON of cluster move, balance and decommission.
-type clusterMoveOutput struct {
-	DryRun     bool            `json:"dry_run"`
-	Partitions []partitionMove `json:"partitions"`
-}
-
-func newClusterMoveCmd(a *app) *cobra.Command {
+func newClusterMoveCmd(a *app.App) *cobra.Command {
 	o := clusterMoveOptions{app: a}
 	c := &cobra.Command{
 		Use:   "move [TOPIC] [-p PARTITION]... {--to NODE,... | --cancel} [--dry-run]",
@@ -43,7 +39,7 @@ are copied.`,
   millrace cluster move orders -p 0 --to 2,3,4 --dry-run
   millrace cluster move orders --to 2,3,4 --throttle 50MB
   millrace cluster move --cancel`,
-		Args: atMostOne("the name of one topic"),
+		Args: app.AtMostOne("the name of one topic"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				o.topic = args[0]
@@ -51,36 +47,28 @@ are copied.`,
 			if err := o.check(); err != nil {
 				return err
 			}
-			a.patient(cmd, o.dryRun || o.cancel)
-			return a.request(cmd.Context(), o.run)
+			reassign.Patient(a, cmd, o.dryRun || o.cancel)
+			return a.Request(cmd.Context(), o.run)
 		},
 	}
 	c.Flags().Int32SliceVarP(&o.partitions, "partition", "p", nil, "only this partition, repeatable")
 	c.Flags().Int32SliceVar(&o.to, "to", nil, "the brokers, the preferred leader first")
 	c.Flags().BoolVar(&o.cancel, "cancel", false, "take back what is under way, of all topics without one")
-	a.completeFlag(c, "to", a.completeNodes)
-	o.mover = moveFlags(a, c, &o.dryRun)
+	a.CompleteFlag(c, "to", a.CompleteNodes)
+	o.mover = reassign.AddFlags(a, c, &o.dryRun)
 	return c
-}
-
-// patient lets a command that moves data take its time, unless --timeout was given; one that
-// only asks has no reason to.
-func (a *app) patient(cmd *cobra.Command, asks bool) {
-	if !asks && !cmd.Flags().Changed("timeout") {
-		a.left = unlimited
-	}
 }
 
 func (o *clusterMoveOptions) check() error {
 	switch {
 	case o.cancel && len(o.to) > 0:
-		return usagef("cluster move takes --to or --cancel, not both").withHint("--cancel takes back what is under way, --to sends partitions elsewhere")
+		return app.Usagef("cluster move takes --to or --cancel, not both").WithHint("--cancel takes back what is under way, --to sends partitions elsewhere")
 	case !o.cancel && len(o.to) == 0:
-		return usagef("cluster move needs --to or --cancel").withHint("--to 1,2,3 names the brokers that the partitions are to be on")
+		return app.Usagef("cluster move needs --to or --cancel").WithHint("--to 1,2,3 names the brokers that the partitions are to be on")
 	case o.topic == "" && (!o.cancel || len(o.partitions) > 0):
-		return usagef("cluster move needs a topic").withHint("see: millrace topic list")
-	case o.mover.parallel < 1:
-		return usagef("--parallel must be at least 1")
+		return app.Usagef("cluster move needs a topic").WithHint("see: millrace topic list")
+	case o.mover.Parallel < 1:
+		return app.Usagef("--parallel must be at least 1")
 	}
 	return nil
 }
@@ -89,48 +77,48 @@ func (o *clusterMoveOptions) run(ctx context.Context, c *client.Client) error {
 	if o.cancel {
 		return o.takeBack(ctx, c)
 	}
-	moves, err := service(c).PlanMove(ctx, o.topic, o.partitions, o.to)
+	moves, err := app.Service(c).PlanMove(ctx, o.topic, o.partitions, o.to)
 	if err == nil && o.dryRun {
-		err = service(c).CheckMoves(ctx, moves)
+		err = app.Service(c).CheckMoves(ctx, moves)
 	}
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
-	return o.app.move(ctx, c, o.mover, "move "+o.topic, moves, o.dryRun)
+	return move(ctx, o.app, c, o.mover, "move "+o.topic, moves, o.dryRun)
 }
 
 // takeBack cancels the moves in progress.
 func (o *clusterMoveOptions) takeBack(ctx context.Context, c *client.Client) error {
-	moves, err := service(c).PlanCancel(ctx, o.topic, o.partitions)
+	moves, err := app.Service(c).PlanCancel(ctx, o.topic, o.partitions)
 	if err == nil && !o.dryRun {
-		moves, err = service(c).Cancel(ctx, moves)
+		moves, err = app.Service(c).Cancel(ctx, moves)
 	}
-	if err == nil && !o.dryRun && o.mover.throttle.given {
-		err = service(c).SetThrottle(ctx, o.mover.throttle.option())
+	if err == nil && !o.dryRun && o.mover.Throttle.Given {
+		err = app.Service(c).SetThrottle(ctx, o.mover.Throttle.Option())
 	}
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
-	return o.app.printMoves(moves, o.dryRun, true)
+	return printMoves(o.app, moves, o.dryRun, true)
 }
 
 // move shows moves, or makes them and shows them then.
-func (a *app) move(ctx context.Context, c *client.Client, m *mover, what string, moves []admin.Move, dryRun bool) error {
+func move(ctx context.Context, a *app.App, c *client.Client, m *reassign.Mover, what string, moves []admin.Move, dryRun bool) error {
 	if !dryRun {
-		if err := m.doMoves(ctx, c, what, moves); err != nil {
+		if err := m.DoMoves(ctx, c, what, moves); err != nil {
 			return err
 		}
 	}
-	return a.printMoves(moves, dryRun, false)
+	return printMoves(a, moves, dryRun, false)
 }
 
-func (a *app) printMoves(moves []admin.Move, dryRun, back bool) error {
+func printMoves(a *app.App, moves []admin.Move, dryRun, back bool) error {
 	header, none, do, did, what := "TO", "everything is where it should be", "move", "moved", "partition"
 	if back {
 		header, none, do, did, what = "BACK-TO", "nothing to take back is under way", "take back", "took back", "move"
 	}
-	out := toMoveOutput(dryRun, moves)
-	return a.print(out, func(w io.Writer) {
+	out := reassign.ToOutput(dryRun, moves)
+	return a.Print(out, func(w io.Writer) {
 		if len(moves) == 0 {
 			fmt.Fprintln(w, none)
 			return
@@ -138,19 +126,19 @@ func (a *app) printMoves(moves []admin.Move, dryRun, back bool) error {
 		if dryRun {
 			header = "WOULD-GO-" + header
 		}
-		writeMoves(w, header, out.Partitions)
-		writeOutcome(w, dryRun, do, did, count(len(moves), what))
+		reassign.WriteMoves(w, header, out.Partitions)
+		app.WriteOutcome(w, dryRun, do, did, app.Count(len(moves), what))
 	})
 }
 
 type clusterBalanceOptions struct {
-	app    *app
+	app    *app.App
 	topics []string
 	dryRun bool
-	mover  *mover
+	mover  *reassign.Mover
 }
 
-func newClusterBalanceCmd(a *app) *cobra.Command {
+func newClusterBalanceCmd(a *app.App) *cobra.Command {
 	o := clusterBalanceOptions{app: a}
 	c := &cobra.Command{
 		Use:   "balance [--topic NAME]... [--dry-run]",
@@ -163,24 +151,24 @@ copies nothing. This waits until it is done (for ever, unless --timeout is given
 begun goes on without it.`,
 		Example: `  millrace cluster balance --dry-run
   millrace cluster balance --topic orders --parallel 1`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if o.mover.parallel < 1 {
-				return usagef("--parallel must be at least 1")
+			if o.mover.Parallel < 1 {
+				return app.Usagef("--parallel must be at least 1")
 			}
-			a.patient(cmd, o.dryRun)
-			return a.request(cmd.Context(), o.run)
+			reassign.Patient(a, cmd, o.dryRun)
+			return a.Request(cmd.Context(), o.run)
 		},
 	}
 	c.Flags().StringSliceVar(&o.topics, "topic", nil, "only partitions of this topic, repeatable")
-	o.mover = moveFlags(a, c, &o.dryRun)
+	o.mover = reassign.AddFlags(a, c, &o.dryRun)
 	return c
 }
 
 func (o *clusterBalanceOptions) run(ctx context.Context, c *client.Client) error {
-	moves, err := service(c).PlanBalance(ctx, o.topics...)
+	moves, err := app.Service(c).PlanBalance(ctx, o.topics...)
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
-	return o.app.move(ctx, c, o.mover, "balance", moves, o.dryRun)
+	return move(ctx, o.app, c, o.mover, "balance", moves, o.dryRun)
 }

@@ -10,6 +10,9 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -58,7 +61,7 @@ func TestMoveBalanceDecommission(t *testing.T) {
 	}
 	moved("move", "t", "--to", "1,2,3", "--parallel", "2")
 	// The broker that is asked next may not have heard of it yet.
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		return !slices.ContainsFunc(replicas(), func(on []int32) bool { return !slices.Equal(on, []int32{1, 2, 3}) })
 	})
 	if out := moved("move", "--cancel"); len(out.Partitions) != 0 {
@@ -67,7 +70,7 @@ func TestMoveBalanceDecommission(t *testing.T) {
 	if out := moved("balance", "--topic", "t"); len(out.Partitions) == 0 {
 		t.Error("nothing was balanced")
 	}
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		counts := map[int32]int{}
 		for _, on := range replicas() {
 			for _, n := range on {
@@ -85,18 +88,18 @@ func TestMoveBalanceDecommission(t *testing.T) {
 	if out := moved("decommission", "4"); len(out.Partitions) != 3 || out.Unregistered {
 		t.Errorf("decommissioned: %+v", out)
 	}
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		return !slices.ContainsFunc(replicas(), func(on []int32) bool { return len(on) != 3 || slices.Contains(on, 4) })
 	})
-	if o := do("", "cluster", "decommission", "3"); o.code != exitError || !strings.Contains(o.err, "cannot be emptied") || !strings.Contains(o.err, "hint: ") {
+	if o := do("", "cluster", "decommission", "3"); o.code != app.ExitError || !strings.Contains(o.err, "cannot be emptied") || !strings.Contains(o.err, "hint: ") {
 		t.Errorf("too few brokers: exit %d\n%s%s", o.code, o.out, o.err)
 	}
 	cluster.Stop(4)
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		o := do("", "cluster", "decommission", "4")
 		return o.code == 0 && strings.HasSuffix(o.out, "broker 4 was forgotten\n")
 	})
-	pollUntil(t, func() bool { return !strings.Contains(do("", "cluster", "brokers").out, "\n   4 ") })
+	clitest.PollUntil(t, func() bool { return !strings.Contains(do("", "cluster", "brokers").out, "\n   4 ") })
 	o := do("", "consume", "t", "-e")
 	if lines := strings.Fields(o.out); len(lines) != 4 {
 		t.Errorf("exit %d, %q\n%s", o.code, lines, o.err)
@@ -117,14 +120,14 @@ func TestMoveWaitsAndIsCancelled(t *testing.T) {
 	if o := do("topic", "create", "t", "-p", "1", "-r", "1"); o.code != 0 {
 		t.Fatalf("exit %d\n%s", o.code, o.err)
 	}
-	pollUntil(t, func() bool { // the broker that is asked may not have heard of the topic yet
+	clitest.PollUntil(t, func() bool { // the broker that is asked may not have heard of the topic yet
 		return do("cluster", "move", "t", "--to", "1", "--timeout", "30s").code == 0
 	})
 	cluster.Stop(3)
 	for range 2 { // the second time it only waits for what is under way
-		pollUntil(t, func() bool { // on a busy machine its time may be over before it has begun the move
+		clitest.PollUntil(t, func() bool { // on a busy machine its time may be over before it has begun the move
 			o := do("cluster", "move", "t", "--to", "3", "--timeout", "3s")
-			return o.code == exitUnreachable && strings.Contains(o.err, "1 partition still on the way") && strings.Contains(o.err, "note: broker 3 is down")
+			return o.code == app.ExitUnreachable && strings.Contains(o.err, "1 partition still on the way") && strings.Contains(o.err, "note: broker 3 is down")
 		})
 	}
 	// Where it is and where it goes are both named, once, but it has one replica all the same.
@@ -144,21 +147,21 @@ func TestMoveWaitsAndIsCancelled(t *testing.T) {
 		t.Errorf("broker 1 has the only replica until it has moved, and may be stopped: exit %d\n%s%s", o.code, o.out, o.err)
 	}
 	ctx, interrupt := context.WithCancelCause(t.Context())
-	defer time.AfterFunc(6*time.Second, func() { interrupt(errInterrupted) }).Stop()
+	defer time.AfterFunc(6*time.Second, func() { interrupt(app.ErrInterrupted) }).Stop()
 	o := runIn(t, ctx, []string{"MILLRACE_BROKERS=" + strings.Join(cluster.Addrs(), ",")}, "", "topic", "alter", "t*", "-r", "1")
-	if o.code != exitInterrupted || !strings.Contains(o.err, "1 partition still on the way") || !strings.Contains(o.err, "millrace cluster move --cancel") {
+	if o.code != app.ExitInterrupted || !strings.Contains(o.err, "1 partition still on the way") || !strings.Contains(o.err, "millrace cluster move --cancel") {
 		t.Errorf("interrupted: exit %d\n%s%s", o.code, o.out, o.err)
 	}
 	if o := do("cluster", "move", "--cancel"); o.code != 0 || !strings.Contains(o.out, "BACK-TO") {
 		t.Errorf("exit %d\n%s%s", o.code, o.out, o.err)
 	}
-	pollUntil(t, func() bool { return strings.HasPrefix(do("cluster", "move", "--cancel").out, "nothing to take back") })
+	clitest.PollUntil(t, func() bool { return strings.HasPrefix(do("cluster", "move", "--cancel").out, "nothing to take back") })
 
 	// What can never end does not keep the same partition, or others, from going elsewhere.
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		return strings.Contains(do("cluster", "move", "t", "--to", "3", "--timeout", "3s").err, "1 partition still on the way")
 	})
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		return do("cluster", "move", "t", "--to", "2", "--parallel", "1", "--timeout", "30s").code == 0
 	})
 }
@@ -189,11 +192,11 @@ func TestShrinkIsCancelled(t *testing.T) {
 		}
 	}
 	cluster.Stop(3)
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		return strings.Contains(do("cluster", "move", "t", "--to", "3", "--timeout", "3s").err, "1 partition still on the way")
 	})
-	pollUntil(t, func() bool { // until nobody believes that broker 3 is there
-		var out healthOutput
+	clitest.PollUntil(t, func() bool { // until nobody believes that broker 3 is there
+		var out probe.HealthOutput
 		return json.Unmarshal([]byte(do("cluster", "health", "--format", "json").out), &out) == nil && out.Moving == 1 && len(partition().ISR) == 2
 	})
 	if o := do("cluster", "partitions", "--topic", "t", "--under-replicated", "--format", "json"); strings.Contains(o.out, `"topic"`) {
@@ -202,7 +205,7 @@ func TestShrinkIsCancelled(t *testing.T) {
 	if o := do("cluster", "move", "--cancel"); o.code != 0 || !strings.Contains(o.out, "BACK-TO") {
 		t.Errorf("exit %d\n%s%s", o.code, o.out, o.err)
 	}
-	pollUntil(t, func() bool { return len(partition().Replicas) == 3 })
+	clitest.PollUntil(t, func() bool { return len(partition().Replicas) == 3 })
 }
 
 // TestDecommissionTwo of three brokers: the second one is not to be stopped together with the
@@ -226,12 +229,12 @@ func TestDecommissionTwo(t *testing.T) {
 		t.Errorf("the second, while the first is there: %+v", out)
 	}
 	cluster.Stop(3)
-	pollUntil(t, func() bool { return decommission("3").Unregistered })
+	clitest.PollUntil(t, func() bool { return decommission("3").Unregistered })
 	if out := decommission("2"); out.Unregistered || !out.MetadataQuorum {
 		t.Errorf("the second, without the first: %+v", out)
 	}
 	cluster.Stop(2)
-	pollUntil(t, func() bool { return decommission("2").Unregistered })
+	clitest.PollUntil(t, func() bool { return decommission("2").Unregistered })
 }
 
 func TestMoveUsage(t *testing.T) {
@@ -248,7 +251,7 @@ func TestMoveUsage(t *testing.T) {
 		{"decommission x", "no id of a broker"},
 		{"decommission 1 --parallel 0", "--parallel"},
 	} {
-		if o := run(t, "", append([]string{"cluster"}, strings.Fields(row.args)...)...); o.code != exitUsage || !strings.Contains(o.err, row.says) {
+		if o := run(t, "", append([]string{"cluster"}, strings.Fields(row.args)...)...); o.code != app.ExitUsage || !strings.Contains(o.err, row.says) {
 			t.Errorf("%s: exit %d\n%s", row.args, o.code, o.err)
 		}
 	}
@@ -262,10 +265,10 @@ func TestDryRunOfRefusedMove(t *testing.T) {
 		return runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + strings.Join(cluster.Addrs(), ",")}, "", strings.Fields(line+" --timeout 30s")...)
 	}
 	for _, line := range []string{"topic create t -p 1 -r 1", "cluster move t --to 2", "cluster move t --to 1", "cluster drain 3", "cluster move t --to 2,1 --dry-run"} {
-		pollUntil(t, func() bool { return do(line).code == 0 })
+		clitest.PollUntil(t, func() bool { return do(line).code == 0 })
 	}
 	for to, want := range map[string]string{"9": "there is no broker 9", "2,2": "broker 2 is named twice", "1,3": "broker 3 is drained"} {
-		if o := do("cluster move t --dry-run --to " + to); o.code != exitError || !strings.Contains(o.err, want) {
+		if o := do("cluster move t --dry-run --to " + to); o.code != app.ExitError || !strings.Contains(o.err, want) {
 			t.Errorf("--to %s: exit %d\n%s%s", to, o.code, o.out, o.err)
 		}
 	}
@@ -276,10 +279,10 @@ func TestPlanOfMoves(t *testing.T) {
 	moves := []admin.Move{{Topic: "golden-text", From: []int32{1}, To: []int32{2, 1}}, {Topic: "golden-text", Partition: 1, From: []int32{1}, To: []int32{2, 1}}}
 	for _, format := range []string{"text", "json", "yaml"} {
 		var page strings.Builder
-		a := &app{Environment: Environment{Out: &page}, format: format}
-		if err := a.move(t.Context(), nil, nil, "move", moves, true); err != nil {
+		a := &app.App{Environment: app.Environment{Out: &page}, Format: format}
+		if err := move(t.Context(), a, nil, nil, "move", moves, true); err != nil {
 			t.Fatal(err)
 		}
-		goldenFile(t, "cluster-move-dry."+format, exitOK, page.String(), "")
+		clitest.Golden(t, "cluster-move-dry."+format, app.ExitOK, page.String(), "")
 	}
 }

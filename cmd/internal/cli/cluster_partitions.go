@@ -7,10 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 type clusterPartitionsOptions struct {
-	app     *app
+	app     *app.App
 	topics  []string
 	behind  bool
 	offline bool
@@ -31,15 +32,15 @@ type clusterPartitionOutput struct {
 	ISR         []int32 `json:"isr"`
 }
 
-func newClusterPartitionsCmd(a *app) *cobra.Command {
+func newClusterPartitionsCmd(a *app.App) *cobra.Command {
 	o := clusterPartitionsOptions{app: a}
 	c := &cobra.Command{
 		Use:   "partitions [--topic NAME]... [--under-replicated] [--offline]",
 		Short: "Show who leads and who holds each partition",
 		Example: `  millrace cluster partitions --topic orders
   millrace cluster partitions --under-replicated --format json`,
-		Args: exactly(0, "no argument"),
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.request(cmd.Context(), o.run) },
+		Args: app.Exactly(0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.Request(cmd.Context(), o.run) },
 	}
 	c.Flags().StringSliceVar(&o.topics, "topic", nil, "only partitions of this topic, repeatable")
 	c.Flags().BoolVar(&o.behind, "under-replicated", false, "only partitions with too few replicas in sync")
@@ -48,22 +49,22 @@ func newClusterPartitionsCmd(a *app) *cobra.Command {
 }
 
 func (o *clusterPartitionsOptions) run(ctx context.Context, c *client.Client) error {
-	all, err := service(c).Partitions(ctx, o.topics...)
+	all, err := app.Service(c).Partitions(ctx, o.topics...)
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
 	out := clusterPartitionsOutput{Partitions: []clusterPartitionOutput{}}
 	for _, p := range all {
 		if (!o.behind || p.UnderReplicated) && (!o.offline || p.Leader < 0) {
 			out.Partitions = append(out.Partitions, clusterPartitionOutput{
-				p.Topic, p.Partition, p.Leader, p.LeaderEpoch, p.Preferred, orEmpty(p.Replicas), orEmpty(p.ISR)})
+				p.Topic, p.Partition, p.Leader, p.LeaderEpoch, p.Preferred, app.OrEmpty(p.Replicas), app.OrEmpty(p.ISR)})
 		}
 	}
-	return o.app.print(out, func(w io.Writer) {
-		t := newTable("TOPIC", ">PARTITION", ">LEADER", ">PREFERRED", "REPLICAS", "ISR")
+	return o.app.Print(out, func(w io.Writer) {
+		t := app.NewTable("TOPIC", ">PARTITION", ">LEADER", ">PREFERRED", "REPLICAS", "ISR")
 		for _, p := range out.Partitions {
-			t.add(p.Topic, p.Partition, p.Leader, p.Preferred, join(p.Replicas), join(p.ISR))
+			t.Add(p.Topic, p.Partition, p.Leader, p.Preferred, app.Join(p.Replicas), app.Join(p.ISR))
 		}
-		t.write(w)
+		t.Write(w)
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/configkeys"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -27,7 +28,7 @@ var (
 )
 
 type quotaOptions struct {
-	app         *app
+	app         *app.App
 	named, each []string
 	dryRun      bool
 	entity      admin.QuotaEntity
@@ -50,7 +51,7 @@ type quotaChangeOutput struct {
 	quotaOutput
 }
 
-func newClusterQuotasCmd(a *app) *cobra.Command {
+func newClusterQuotasCmd(a *app.App) *cobra.Command {
 	o := &quotaOptions{app: a}
 	c := &cobra.Command{
 		Use:   "quotas",
@@ -63,15 +64,15 @@ func newClusterQuotasCmd(a *app) *cobra.Command {
   controller_mutation_rate  partitions a second that are created or deleted
   connection_creation_rate  new connections a second; only for an ip`,
 		Args: cobra.ArbitraryArgs,
-		RunE: runGroup,
+		RunE: app.RunGroup,
 	}
 	list := o.command(&cobra.Command{
-		Use: "list [--for TYPE=NAME] [--for-each TYPE]", Short: "List the quotas", Args: exactly(0, "no argument: name whose quotas with --for"),
+		Use: "list [--for TYPE=NAME] [--for-each TYPE]", Short: "List the quotas", Args: app.Exactly(0, "no argument: name whose quotas with --for"),
 		Example: "  millrace cluster quotas list\n  millrace cluster quotas list --for user=alice --format json",
 	}, o.list)
 	set := o.command(&cobra.Command{
 		Use: "set (--for TYPE=NAME | --for-each TYPE)... KEY=VALUE... [--dry-run]", Short: "Set quotas, all or none",
-		Args: atLeastOne("KEY=VALUE, such as producer_byte_rate=10MiB"),
+		Args: app.AtLeastOne("KEY=VALUE, such as producer_byte_rate=10MiB"),
 		Example: "  millrace cluster quotas set --for user=alice producer_byte_rate=10MiB\n" +
 			"  millrace cluster quotas set --for-each client-id consumer_byte_rate=50MB request_percentage=50",
 		ValidArgsFunction: cobra.FixedCompletions(strings.Fields(strings.Join(quotaKeys, "= ")+"="), cobra.ShellCompDirectiveNoFileComp|cobra.ShellCompDirectiveNoSpace),
@@ -94,7 +95,7 @@ func newClusterQuotasCmd(a *app) *cobra.Command {
 func (o *quotaOptions) command(c *cobra.Command, prepare func(args []string) (quotaAction, error)) *cobra.Command {
 	c.Flags().StringArrayVar(&o.named, "for", nil, "one user, client-id or ip, as `TYPE=NAME`; a user and a client-id can be combined")
 	c.Flags().StringArrayVar(&o.each, "for-each", nil, "each user, client-id or ip without a quota of its own, by its `TYPE`")
-	commandLineOnly(c, "for", "for-each")
+	app.CommandLineOnly(c, "for", "for-each")
 	_ = c.RegisterFlagCompletionFunc("for", cobra.FixedCompletions([]string{"user=", "client-id=", "ip="}, cobra.ShellCompDirectiveNoFileComp|cobra.ShellCompDirectiveNoSpace))
 	_ = c.RegisterFlagCompletionFunc("for-each", cobra.FixedCompletions(quotaTypes, cobra.ShellCompDirectiveNoFileComp))
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -102,14 +103,14 @@ func (o *quotaOptions) command(c *cobra.Command, prepare func(args []string) (qu
 			return err
 		}
 		if len(o.entity) == 0 && cmd.Name() != "list" {
-			return usagef("say whose quotas are meant").withHint("add --for user=NAME, --for client-id=ID or --for ip=ADDRESS, or --for-each user")
+			return app.Usagef("say whose quotas are meant").WithHint("add --for user=NAME, --for client-id=ID or --for ip=ADDRESS, or --for-each user")
 		}
 		action, err := prepare(args)
 		if err != nil {
 			return err
 		}
-		return o.app.request(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			return explainAdmin(ctx, c, action(ctx, service(c)))
+		return o.app.Request(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return app.ExplainAdmin(ctx, c, action(ctx, app.Service(c)))
 		})
 	}
 	return c
@@ -124,19 +125,19 @@ func (o *quotaOptions) parseEntity() error {
 		_, repeated := o.entity[entityType]
 		switch named := i < len(o.named); {
 		case named && name == "":
-			return usagef("--for %q names nobody", text).withHint("write --for user=NAME, --for client-id=ID or --for ip=ADDRESS")
+			return app.Usagef("--for %q names nobody", text).WithHint("write --for user=NAME, --for client-id=ID or --for ip=ADDRESS")
 		case !named && hasName:
-			return usagef("--for-each takes no name").withHint("write --for " + shellWord(text))
+			return app.Usagef("--for-each takes no name").WithHint("write --for " + app.ShellWord(text))
 		case !slices.Contains(quotaTypes, entityType):
-			return usagef("%q is not user, client-id or ip", entityType).withHint(nearest(entityType, quotaTypes))
+			return app.Usagef("%q is not user, client-id or ip", entityType).WithHint(app.Nearest(entityType, quotaTypes))
 		case repeated:
-			return usagef("more than one %s is named", entityType).withHint("run the command once for each")
+			return app.Usagef("more than one %s is named", entityType).WithHint("run the command once for each")
 		case name == "*" || name == "<default>":
-			return usagef("%q would be taken as a name", name).withHint("for all of them, write --for-each " + entityType)
+			return app.Usagef("%q would be taken as a name", name).WithHint("for all of them, write --for-each " + entityType)
 		case entityType == admin.QuotaUser: // as ACLs write it
 			name = strings.TrimPrefix(name, "User:")
 			if named && name == "" {
-				return usagef("--for %q names nobody", text)
+				return app.Usagef("--for %q names nobody", text)
 			}
 		}
 		o.entity[entityType] = name
@@ -148,7 +149,7 @@ func checkQuotaKey(key string) error {
 	if slices.Contains(quotaKeys, key) {
 		return nil
 	}
-	return usagef("unknown quota %q", key).withHint(cmp.Or(nearest(key, quotaKeys), "the quotas are "+strings.Join(quotaKeys, ", ")))
+	return app.Usagef("unknown quota %q", key).WithHint(cmp.Or(app.Nearest(key, quotaKeys), "the quotas are "+strings.Join(quotaKeys, ", ")))
 }
 
 func (o *quotaOptions) list([]string) (quotaAction, error) {
@@ -162,34 +163,34 @@ func (o *quotaOptions) list([]string) (quotaAction, error) {
 			out.Quotas = append(out.Quotas, outputOfQuota(q))
 		}
 		if len(quotas) == 0 {
-			o.app.notef("no quotas; set one with: millrace cluster quotas set --for user=NAME producer_byte_rate=10MiB")
+			o.app.Notef("no quotas; set one with: millrace cluster quotas set --for user=NAME producer_byte_rate=10MiB")
 		}
-		return o.app.print(out, func(w io.Writer) { writeQuotas(w, quotas...) })
+		return o.app.Print(out, func(w io.Writer) { writeQuotas(w, quotas...) })
 	}, nil
 }
 
 func (o *quotaOptions) set(args []string) (quotaAction, error) {
-	var given pairs
+	var given app.Pairs
 	for _, arg := range args {
 		if err := given.Set(arg); err != nil {
-			return nil, usagef("%s", err)
+			return nil, app.Usagef("%s", err)
 		}
 	}
 	change := admin.QuotaChange{Entity: o.entity, Set: map[string]float64{}, ValidateOnly: o.dryRun}
-	for _, key := range given.keys {
+	for _, key := range given.Keys {
 		if err := checkQuotaKey(key); err != nil {
 			return nil, err
 		}
-		text, err := configkeys.Plain(key, given.values[key])
+		text, err := configkeys.Plain(key, given.Values[key])
 		if err != nil {
-			return nil, usagef("%s", err)
+			return nil, app.Usagef("%s", err)
 		}
 		if key == "request_percentage" {
 			text = strings.TrimSuffix(text, "%")
 		}
 		value, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
 		if err != nil || !(value > 0) || math.IsInf(value, 0) {
-			return nil, usagef("%s=%.80s: want a number above 0", key, given.values[key]).withHint("to lift a quota, use: millrace cluster quotas delete")
+			return nil, app.Usagef("%s=%.80s: want a number above 0", key, given.Values[key]).WithHint("to lift a quota, use: millrace cluster quotas delete")
 		}
 		change.Set[key] = value
 	}
@@ -222,7 +223,7 @@ func (o *quotaOptions) delete(keys []string) (quotaAction, error) {
 			}
 		}
 		if len(change.Remove) == 0 {
-			return advise(fmt.Errorf("no such quota is set for %s", o.entity), listQuotas).named(kerr.ResourceNotFound.Message)
+			return app.Advise(fmt.Errorf("no such quota is set for %s", o.entity), listQuotas).Named(kerr.ResourceNotFound.Message)
 		}
 		return o.alter(ctx, s, change, values, "delete", "deleted", len(change.Remove))
 	}, nil
@@ -243,9 +244,9 @@ func (o *quotaOptions) alter(ctx context.Context, s *admin.Service, change admin
 		return err
 	}
 	q := admin.Quota{Entity: o.entity, Values: after}
-	return o.app.print(quotaChangeOutput{o.dryRun, outputOfQuota(q)}, func(w io.Writer) {
+	return o.app.Print(quotaChangeOutput{o.dryRun, outputOfQuota(q)}, func(w io.Writer) {
 		writeQuotas(w, q)
-		writeOutcome(w, o.dryRun, do, did, count(n, "quota")+" of "+escape(o.entity.String()))
+		app.WriteOutcome(w, o.dryRun, do, did, app.Count(n, "quota")+" of "+app.Escape(o.entity.String()))
 	})
 }
 
@@ -260,15 +261,15 @@ func outputOfQuota(q admin.Quota) quotaOutput {
 }
 
 func writeQuotas(w io.Writer, quotas ...admin.Quota) {
-	t, rows := newTable("FOR", "QUOTA", "ON EACH BROKER"), 0
+	t, rows := app.NewTable("FOR", "QUOTA", "ON EACH BROKER"), 0
 	for _, q := range quotas {
 		for _, key := range slices.Sorted(maps.Keys(q.Values)) {
 			plain := strconv.FormatFloat(q.Values[key], 'f', -1, 64)
-			t.add(q.Entity.String(), key, cmp.Or(configkeys.Human(key, plain), plain))
+			t.Add(q.Entity.String(), key, cmp.Or(configkeys.Human(key, plain), plain))
 			rows++
 		}
 	}
 	if rows > 0 {
-		t.write(w)
+		t.Write(w)
 	}
 }

@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // TestQuotaUsageErrors has a line for each mistake that is found before anything is sent.
@@ -28,8 +30,8 @@ func TestQuotaUsageErrors(t *testing.T) {
 		"set --for ip=10.0.0.1 connection_creation_rate=-1":     "want a number above 0",
 	} {
 		o := run(t, "", strings.Fields("cluster quotas "+line)...)
-		if o.code != exitUsage || !strings.Contains(o.err, want) {
-			t.Errorf("%s: want exit %d with %q, got exit %d:\n%s", line, exitUsage, want, o.code, o.err)
+		if o.code != app.ExitUsage || !strings.Contains(o.err, want) {
+			t.Errorf("%s: want exit %d with %q, got exit %d:\n%s", line, app.ExitUsage, want, o.code, o.err)
 		}
 	}
 }

@@ -3,12 +3,9 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -16,6 +13,9 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // TestHealthOfASickCluster: a killed broker is named, exit code 1; waiting for
@@ -41,13 +41,13 @@ func TestHealthOfASickCluster(t *testing.T) {
 		t.Errorf("info is %+v, %v", info, err)
 	}
 	cluster.Kill(2)
-	var sick healthOutput
+	var sick probe.HealthOutput
 	for deadline := time.Now().Add(time.Minute); !slices.Equal(sick.BrokersDown, []int32{2}) || sick.Leaderless > 0 || sick.UnderReplicated == 0; {
 		if time.Now().After(deadline) {
 			t.Fatalf("health is %+v", sick)
 		}
 		o := do("cluster", "health", "--format", "json")
-		if o.code != exitError {
+		if o.code != app.ExitError {
 			t.Fatalf("exit %d\n%s%s", o.code, o.out, o.err)
 		}
 		if err := json.Unmarshal([]byte(o.out), &sick); err != nil {
@@ -57,32 +57,12 @@ func TestHealthOfASickCluster(t *testing.T) {
 	if sick.Healthy {
 		t.Errorf("health is %+v", sick)
 	}
-	if o := do("cluster", "health", "--exit-when-healthy", "--timeout", "300ms"); o.code != exitUnreachable {
+	if o := do("cluster", "health", "--exit-when-healthy", "--timeout", "300ms"); o.code != app.ExitUnreachable {
 		t.Errorf("waiting in vain: exit %d\n%s", o.code, o.err)
 	}
 	cluster.Restart(2)
 	if o := do("cluster", "health", "--exit-when-healthy", "--timeout", "30s", "--format", "json"); o.code != 0 || !strings.Contains(o.out, `"brokers_down": []`) {
 		t.Errorf("after the restart: exit %d\n%s%s", o.code, o.out, o.err)
-	}
-}
-
-// TestRetryOnDialError: only a broker that cannot be dialed makes a question worth asking again.
-func TestRetryOnDialError(t *testing.T) {
-	dead, refused := fmt.Errorf("unable to dial: %w", &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}), errors.New("denied")
-	for _, test := range []struct {
-		answers []error
-		want    error
-	}{{[]error{nil}, nil}, {[]error{dead, dead, nil}, nil}, {[]error{refused, nil}, refused}, {[]error{dead, refused, nil}, refused}} {
-		asked := 0
-		err := retryOnDialError(t.Context(), func() error { asked++; return test.answers[asked-1] })
-		if !errors.Is(err, test.want) {
-			t.Errorf("%v: ends with %v after %d questions", test.answers, err, asked)
-		}
-	}
-	ended, end := context.WithCancel(t.Context())
-	end()
-	if err := retryOnDialError(ended, func() error { return dead }); !errors.Is(err, dead) {
-		t.Errorf("after the end of its time: %v", err)
 	}
 }
 
@@ -108,17 +88,17 @@ func TestHealthWithoutReplicas(t *testing.T) {
 	}
 	defer c.Close()
 	for survivor := 1; survivor <= 2; survivor++ {
-		pollUntil(t, func() bool {
+		clitest.PollUntil(t, func() bool {
 			m, err := c.Kgo().Broker(survivor).Request(t.Context(), kmsg.NewPtrMetadataRequest())
 			return err == nil && len(m.(*kmsg.MetadataResponse).Brokers) == 2
 		})
 	}
 	o := do("cluster", "health", "--format", "json")
-	var sick healthOutput
+	var sick probe.HealthOutput
 	if err := json.Unmarshal([]byte(o.out), &sick); err != nil {
 		t.Fatal(err)
 	}
-	if o.code != exitError || sick.Healthy || !slices.Equal(sick.BrokersDown, []int32{3}) {
+	if o.code != app.ExitError || sick.Healthy || !slices.Equal(sick.BrokersDown, []int32{3}) {
 		t.Errorf("exit %d, health is %+v", o.code, sick)
 	}
 	var info clusterInfoOutput
@@ -160,7 +140,7 @@ func TestGroupWithMembers(t *testing.T) {
 		}
 		for _, args := range [][]string{{"group", "seek", "busy-group", "--to", "start", "-y"}, {"group", "delete", "busy-group", "-y"}} {
 			o := run(t, "", args...)
-			if o.code != exitError || !strings.Contains(o.err, "members") && !strings.Contains(o.err, "NON_EMPTY_GROUP") {
+			if o.code != app.ExitError || !strings.Contains(o.err, "members") && !strings.Contains(o.err, "NON_EMPTY_GROUP") {
 				t.Errorf("%v: exit %d\n%s", args, o.code, o.err)
 			}
 		}
@@ -179,11 +159,11 @@ func TestProduceFailures(t *testing.T) {
 	must(t, "", "topic", "create", "small", "-c", "max.message.bytes=2000", "-p", "1")
 	defer must(t, "", "topic", "delete", "small", "-y")
 	o := run(t, "fits\n"+strings.Repeat("0123456789abcdef", 100_000)+"\n", "produce", "small", "-z", "none")
-	if o.code != exitError || !strings.Contains(o.err, "MESSAGE_TOO_LARGE") || !strings.Contains(o.err, "hint: ") {
+	if o.code != app.ExitError || !strings.Contains(o.err, "MESSAGE_TOO_LARGE") || !strings.Contains(o.err, "hint: ") {
 		t.Errorf("too large: exit %d\n%.500s", o.code, o.err)
 	}
 	o = run(t, `{"value":"good"}`+"\n"+`{"value":`, "produce", "small", "-f", "json")
-	if o.code != exitError || !strings.Contains(o.err, "line 2") || !strings.Contains(o.err, "produced 1 record") {
+	if o.code != app.ExitError || !strings.Contains(o.err, "line 2") || !strings.Contains(o.err, "produced 1 record") {
 		t.Errorf("broken input: exit %d\n%s", o.code, o.err)
 	}
 	var lines strings.Builder
@@ -208,8 +188,8 @@ func TestWhyNothingIsTaken(t *testing.T) {
 		code   int
 		says   []string
 	}{
-		{"min.insync.replicas=5", exitOK, []string{"produced 1 record"}}, // capped at the one replica
-		{"cleanup.policy=compact", exitError, []string{"INVALID_RECORD", "hint: a compacted topic takes only records with a key"}},
+		{"min.insync.replicas=5", app.ExitOK, []string{"produced 1 record"}}, // capped at the one replica
+		{"cleanup.policy=compact", app.ExitError, []string{"INVALID_RECORD", "hint: a compacted topic takes only records with a key"}},
 	}
 	for _, test := range tests {
 		t.Run(test.config, func(t *testing.T) {
@@ -233,9 +213,9 @@ func TestWhyNothingIsTaken(t *testing.T) {
 
 // TestHintWhenNotHealthy: only brokers that are down can be started.
 func TestHintWhenNotHealthy(t *testing.T) {
-	o := clusterHealthOptions{app: &app{timeout: time.Second}}
-	for want, out := range map[string]healthOutput{"start the brokers": {Leaderless: 1, BrokersDown: []int32{2}}, "cluster partitions --offline": {Leaderless: 1}} {
-		if hint := o.app.hintFor(o.notInTime(t.Context(), out, nil)); !strings.Contains(hint, want) {
+	o := clusterHealthOptions{app: &app.App{Timeout: time.Second}}
+	for want, out := range map[string]probe.HealthOutput{"start the brokers": {Leaderless: 1, BrokersDown: []int32{2}}, "cluster partitions --offline": {Leaderless: 1}} {
+		if hint := o.app.HintFor(o.notInTime(t.Context(), out, nil)); !strings.Contains(hint, want) {
 			t.Errorf("%+v: %q", out, hint)
 		}
 	}

@@ -3,24 +3,20 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
-	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-func newClusterUpgradeCmd(a *app) *cobra.Command {
+func newClusterUpgradeCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Show where a rolling upgrade stands, and finalize it",
@@ -30,13 +26,13 @@ The cluster level says which formats and features the brokers use. Replacing
 their binaries does not change it, so each broker can still go back to the
 version before. Finalizing raises the level for good.`,
 		Args: cobra.ArbitraryArgs,
-		RunE: runGroup,
+		RunE: app.RunGroup,
 	}
 	c.AddCommand(newClusterUpgradeStatusCmd(a), newClusterUpgradeFinalizeCmd(a))
 	return c
 }
 
-type clusterUpgradeStatusOptions struct{ app *app }
+type clusterUpgradeStatusOptions struct{ app *app.App }
 
 // upgradeOutput is the JSON of cluster upgrade status.
 type upgradeOutput struct {
@@ -45,9 +41,9 @@ type upgradeOutput struct {
 	TargetLevel metadata.Level `json:"target_level"` // above Level while brokers have yet to confirm it
 	NewestLevel metadata.Level `json:"newest_level"` // that a broker or this program supports
 	// CanGoBack is true while brokers may be replaced with a version that supports only Level.
-	CanGoBack bool                  `json:"can_go_back"`
-	NextStep  string                `json:"next_step"`
-	Brokers   []upgradeBrokerOutput `json:"brokers"`
+	CanGoBack bool                        `json:"can_go_back"`
+	NextStep  string                      `json:"next_step"`
+	Brokers   []probe.UpgradeBrokerOutput `json:"brokers"`
 }
 
 // The states of an upgrade.
@@ -58,122 +54,31 @@ const (
 	upgradeFinalized  = "finalized"
 )
 
-type upgradeBrokerOutput struct {
-	Node int32 `json:"node"`
-	Up   bool  `json:"up"`
-	// Version and MaxLevel are those with which a broker that is away last registered. They are
-	// empty and 0 if no broker that is up can tell.
-	Version   string         `json:"version"`
-	MaxLevel  metadata.Level `json:"max_level"`
-	Confirmed bool           `json:"confirmed"` // it has confirmed the finalized upgrade
-}
-
-func newClusterUpgradeStatusCmd(a *app) *cobra.Command {
+func newClusterUpgradeStatusCmd(a *app.App) *cobra.Command {
 	o := clusterUpgradeStatusOptions{app: a}
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster level, what each broker supports, and the next step",
 		Example: `  millrace cluster upgrade status
   millrace cluster upgrade status --format json`,
-		Args: exactly(0, "no argument"),
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.request(cmd.Context(), o.run) },
+		Args: app.Exactly(0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.Request(cmd.Context(), o.run) },
 	}
 }
 
 func (o *clusterUpgradeStatusOptions) run(ctx context.Context, c *client.Client) error {
-	reports, err := askLevels(ctx, c)
+	reports, err := probe.AskLevels(ctx, c)
 	if err != nil {
 		return err
 	}
 	out := summarizeUpgrade(reports)
-	return o.app.print(out, out.write)
-}
-
-// statusTag is the tagged field of DescribeCluster in which a broker sends its status as JSON.
-const statusTag uint32 = 10_000
-
-// firstRelease is the only version that sends no status.
-const firstRelease = "0.1.0"
-
-// levelReport is the part of a broker's status that is about levels.
-type levelReport struct {
-	Version     string                `json:"version"`
-	Level       metadata.Level        `json:"level"`
-	TargetLevel metadata.Level        `json:"target_level"`
-	MaxLevel    metadata.Level        `json:"max_level"`
-	Brokers     []upgradeBrokerOutput `json:"brokers"` // as they last registered
-}
-
-// askLevels returns the report of every registered broker, or nil for one that does not respond.
-// It needs no metadata quorum.
-func askLevels(ctx context.Context, c *client.Client) (map[int32]*levelReport, error) {
-	base := metadata.BaseLevel
-	return askEach(ctx, c, levelReport{Version: firstRelease, Level: base, TargetLevel: base, MaxLevel: base})
-}
-
-// askEach asks all brokers that are up for their status, at once, and decodes each into a copy of
-// blank. The result has nil for the others. A denial is an error, or it would look like a broker of
-// the first release.
-func askEach[T any](ctx context.Context, c *client.Client, blank T) (map[int32]*T, error) {
-	brokers, err := service(c).Brokers(ctx)
-	if err != nil {
-		return nil, explainAdmin(ctx, c, err)
-	}
-	probing, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	reports := map[int32]*T{}
-	var denial error
-	var mu sync.Mutex
-	var probes sync.WaitGroup
-	for _, b := range brokers {
-		probes.Go(func() {
-			report, err := blank, client.ErrUnreachable
-			if b.Up {
-				err = askStatus(probing, c, b.ID, &report)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if reports[b.ID] = nil; err == nil {
-				reports[b.ID] = &report
-			} else if errors.Is(err, client.ErrDenied) {
-				denial = err
-			}
-		})
-	}
-	if probes.Wait(); denial != nil {
-		return nil, fmt.Errorf("ask for the brokers' status: %w", denial)
-	}
-	for _, report := range reports {
-		if report != nil {
-			return reports, nil
-		}
-	}
-	return nil, fmt.Errorf("no broker responds at its advertised address: %w", client.ErrUnreachable)
-}
-
-// askStatus decodes a broker's status into report, which stays as it is if the broker sends none.
-func askStatus(ctx context.Context, c *client.Client, node int32, report any) error {
-	request := kmsg.NewPtrDescribeClusterRequest()
-	request.UnknownTags.Set(statusTag, nil)
-	response, err := request.RequestWith(ctx, c.Kgo().Broker(int(node)))
-	if err != nil {
-		return err
-	}
-	if denied := kerr.ClusterAuthorizationFailed; response.ErrorCode == denied.Code {
-		return &client.KafkaError{Code: denied.Code, Name: denied.Message, Message: *cmp.Or(response.ErrorMessage, &denied.Description), Partition: -1}
-	}
-	response.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == statusTag {
-			err = json.Unmarshal(value, report)
-		}
-	})
-	return err
+	return o.app.Print(out, out.write)
 }
 
 // summarizeUpgrade merges the brokers' reports. Levels never fall, so the highest ones are the
 // most recent.
-func summarizeUpgrade(reports map[int32]*levelReport) upgradeOutput {
-	latest := &levelReport{}
+func summarizeUpgrade(reports map[int32]*probe.LevelReport) upgradeOutput {
+	latest := &probe.LevelReport{}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[node]
 		if r != nil && cmp.Or(cmp.Compare(r.TargetLevel, latest.TargetLevel), cmp.Compare(r.Level, latest.Level),
@@ -183,8 +88,8 @@ func summarizeUpgrade(reports map[int32]*levelReport) upgradeOutput {
 	}
 	out := upgradeOutput{Level: latest.Level, TargetLevel: latest.TargetLevel, NewestLevel: metadata.NewestLevel}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
-		b := upgradeBrokerOutput{Node: node}
-		if i := slices.IndexFunc(latest.Brokers, func(b upgradeBrokerOutput) bool { return b.Node == node }); i >= 0 {
+		b := probe.UpgradeBrokerOutput{Node: node}
+		if i := slices.IndexFunc(latest.Brokers, func(b probe.UpgradeBrokerOutput) bool { return b.Node == node }); i >= 0 {
 			b = latest.Brokers[i]
 		}
 		if own := reports[node]; own != nil {
@@ -207,9 +112,9 @@ func (u upgradeOutput) nextStep() (state, step string) {
 	const finalize = "millrace cluster upgrade finalize"
 	start := func(nodes []int32) string {
 		return fmt.Sprintf("start %s with a version that supports level %d, or decommission %s if gone for good",
-			nameBrokers(nodes), u.NewestLevel, plural(len(nodes), "it", "them"))
+			probe.NameBrokers(nodes), u.NewestLevel, app.Plural(len(nodes), "it", "them"))
 	}
-	stuck := u.nodes(func(b upgradeBrokerOutput) bool { return !b.Confirmed && !b.Up })
+	stuck := u.nodes(func(b probe.UpgradeBrokerOutput) bool { return !b.Confirmed && !b.Up })
 	switch old, away := u.old(), u.away(); {
 	case u.Level < u.TargetLevel && len(stuck) > 0:
 		return upgradeFinalizing, start(stuck)
@@ -221,32 +126,27 @@ func (u upgradeOutput) nextStep() (state, step string) {
 		return upgradeRolling, start(away)
 	case len(old) > 0:
 		return upgradeRolling, fmt.Sprintf("restart %s%s with a version that supports level %d",
-			nameBrokers(old), plural(len(old), "", ", one at a time,"), u.NewestLevel)
+			probe.NameBrokers(old), app.Plural(len(old), "", ", one at a time,"), u.NewestLevel)
 	}
 	return upgradeReady, "once you are sure to stay with this version, run: " + finalize
 }
 
 // old returns the brokers that are known to lack the newest level.
 func (u upgradeOutput) old() []int32 {
-	return u.nodes(func(b upgradeBrokerOutput) bool { return b.MaxLevel > 0 && b.MaxLevel < u.NewestLevel })
+	return u.nodes(func(b probe.UpgradeBrokerOutput) bool { return b.MaxLevel > 0 && b.MaxLevel < u.NewestLevel })
 }
 
 func (u upgradeOutput) away() []int32 {
-	return u.nodes(func(b upgradeBrokerOutput) bool { return !b.Up })
+	return u.nodes(func(b probe.UpgradeBrokerOutput) bool { return !b.Up })
 }
 
-func (u upgradeOutput) nodes(match func(upgradeBrokerOutput) bool) (nodes []int32) {
+func (u upgradeOutput) nodes(match func(probe.UpgradeBrokerOutput) bool) (nodes []int32) {
 	for _, b := range u.Brokers {
 		if match(b) {
 			nodes = append(nodes, b.Node)
 		}
 	}
 	return nodes
-}
-
-// nameBrokers returns "broker 1" or "brokers 1, 2".
-func nameBrokers(nodes []int32) string {
-	return plural(len(nodes), "broker ", "brokers ") + strings.ReplaceAll(join(nodes), ",", ", ")
 }
 
 func (u upgradeOutput) write(w io.Writer) {
@@ -261,7 +161,7 @@ func (u upgradeOutput) write(w io.Writer) {
 		level += " (the newest)"
 	}
 	fmt.Fprintf(w, "LEVEL        %s\nCAN-GO-BACK  %s\nNEXT-STEP    %s\n\n", level, back, u.NextStep)
-	t := newTable(">NODE", "VERSION", ">MAX-LEVEL", "STATE")
+	t := app.NewTable(">NODE", "VERSION", ">MAX-LEVEL", "STATE")
 	for _, b := range u.Brokers {
 		highest, state := "?", "away"
 		if b.MaxLevel > 0 {
@@ -275,7 +175,7 @@ func (u upgradeOutput) write(w io.Writer) {
 		} else if u.Level < u.TargetLevel {
 			state += ",unconfirmed"
 		}
-		t.add(b.Node, cmp.Or(b.Version, "?"), highest, state)
+		t.Add(b.Node, cmp.Or(b.Version, "?"), highest, state)
 	}
-	t.write(w)
+	t.Write(w)
 }

@@ -14,11 +14,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
 type clusterUpgradeFinalizeOptions struct {
-	app         *app
+	app         *app.App
 	yes, dryRun bool
 }
 
@@ -32,10 +34,7 @@ type finalizeOutput struct {
 // levelFeature is the cluster level as a feature of the Kafka protocol (KIP-584).
 const levelFeature = "millrace.version"
 
-// seeUpgrade is the command that shows the cluster level.
-const seeUpgrade = "millrace cluster upgrade status"
-
-func newClusterUpgradeFinalizeCmd(a *app) *cobra.Command {
+func newClusterUpgradeFinalizeCmd(a *app.App) *cobra.Command {
 	o := clusterUpgradeFinalizeOptions{app: a}
 	c := &cobra.Command{
 		Use:   "finalize [-y] [--dry-run]",
@@ -48,7 +47,7 @@ clients are not interrupted. The command waits until the level is in force, and
 can be repeated safely.`,
 		Example: `  millrace cluster upgrade finalize --dry-run
   millrace cluster upgrade finalize -y`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
 	}
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
@@ -58,8 +57,8 @@ can be repeated safely.`,
 
 func (o *clusterUpgradeFinalizeOptions) run(ctx context.Context) error {
 	var status upgradeOutput
-	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
-		reports, err := askLevels(ctx, c)
+	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
+		reports, err := probe.AskLevels(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -80,12 +79,12 @@ func (o *clusterUpgradeFinalizeOptions) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return o.app.print(out, func(w io.Writer) {
+	return o.app.Print(out, func(w io.Writer) {
 		if out.Level == out.PreviousLevel {
 			fmt.Fprintf(w, "the cluster is finalized at level %d already\n", out.Level)
 			return
 		}
-		writeOutcome(w, o.dryRun, "raise", "raised", fmt.Sprintf("the cluster from level %d to level %d", out.PreviousLevel, out.Level))
+		app.WriteOutcome(w, o.dryRun, "raise", "raised", fmt.Sprintf("the cluster from level %d to level %d", out.PreviousLevel, out.Level))
 	})
 }
 
@@ -95,11 +94,11 @@ func (o *clusterUpgradeFinalizeOptions) finalize(ctx context.Context, status upg
 			fmt.Fprintf(o.app.Err, "There is no way back from level %d: versions that lack it can no longer open the data\n"+
 				"directories of this cluster, or join it.\n", status.goal())
 		}
-		if err := o.app.confirm(o.yes, fmt.Sprintf("Raise the cluster from level %d to level %d?", status.Level, status.goal())); err != nil {
+		if err := o.app.Confirm(o.yes, fmt.Sprintf("Raise the cluster from level %d to level %d?", status.Level, status.goal())); err != nil {
 			return err
 		}
 	}
-	return o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	return o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		if err := updateLevel(ctx, c, status, false); err != nil {
 			return err
 		}
@@ -123,13 +122,13 @@ func (u upgradeOutput) notReady() error {
 	code := kerr.FeatureUpdateFailed
 	if old := u.old(); len(old) > 0 {
 		code = kerr.InvalidUpdateVersion
-		reasons = append(reasons, fmt.Sprintf("%s %s not support level %d", nameBrokers(old), plural(len(old), "does", "do"), u.NewestLevel))
+		reasons = append(reasons, fmt.Sprintf("%s %s not support level %d", probe.NameBrokers(old), app.Plural(len(old), "does", "do"), u.NewestLevel))
 	}
 	if away := u.away(); len(away) > 0 {
-		reasons = append(reasons, fmt.Sprintf("%s %s away", nameBrokers(away), plural(len(away), "is", "are")))
+		reasons = append(reasons, fmt.Sprintf("%s %s away", probe.NameBrokers(away), app.Plural(len(away), "is", "are")))
 	}
 	err := fmt.Errorf("cannot finalize the upgrade: %s; nothing was changed", strings.Join(reasons, ", and "))
-	return advise(err, u.NextStep).named(code.Message)
+	return app.Advise(err, u.NextStep).Named(code.Message)
 }
 
 // updateLevel sends UpdateFeatures to a broker that is up, which responds when the level is in
@@ -142,16 +141,16 @@ func updateLevel(ctx context.Context, c *client.Client, status upgradeOutput, va
 	if deadline, ok := ctx.Deadline(); ok { // leave the broker time to say what it waited for
 		request.TimeoutMillis = int32(min(time.Until(deadline).Milliseconds()*9/10, math.MaxInt32))
 	}
-	up := status.nodes(func(b upgradeBrokerOutput) bool { return b.Up && b.MaxLevel >= status.goal() })
+	up := status.nodes(func(b probe.UpgradeBrokerOutput) bool { return b.Up && b.MaxLevel >= status.goal() })
 	if len(up) == 0 {
-		return advise(errors.New("finalize the upgrade: no broker that supports the level is up"), status.NextStep)
+		return app.Advise(errors.New("finalize the upgrade: no broker that supports the level is up"), status.NextStep)
 	}
 	response, err := request.RequestWith(ctx, c.Kgo().Broker(int(up[0])))
 	if err != nil {
-		return advise(fmt.Errorf("finalize the upgrade: %w", client.Typed(err)), "run this again, or see where it stands: "+seeUpgrade)
+		return app.Advise(fmt.Errorf("finalize the upgrade: %w", client.Typed(err)), "run this again, or see where it stands: "+app.SeeUpgrade)
 	}
 	if err := kerr.ErrorForCode(response.ErrorCode); err != nil {
-		return advise(refused("finalize the upgrade", response.ErrorMessage, err), "see where it stands: "+seeUpgrade)
+		return app.Advise(app.Refused("finalize the upgrade", response.ErrorMessage, err), "see where it stands: "+app.SeeUpgrade)
 	}
 	return nil
 }
@@ -163,7 +162,7 @@ func awaitLevel(ctx context.Context, c *client.Client, level metadata.Level) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for ctx.Err() == nil {
-		reports, err := askLevels(ctx, c)
+		reports, err := probe.AskLevels(ctx, c)
 		lagging := err != nil
 		for _, r := range reports {
 			lagging = lagging || r != nil && r.Level < level

@@ -5,6 +5,8 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // shells are those that cobra writes completion scripts for, with how to load one now and for good.
@@ -35,7 +37,7 @@ func either(with, without func(*cobra.Command, io.Writer) error) func(*cobra.Com
 	}
 }
 
-func newCompletionCmd(a *app) *cobra.Command {
+func newCompletionCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "completion",
 		Short: "Print a completion script for bash, zsh, fish or PowerShell",
@@ -43,7 +45,7 @@ func newCompletionCmd(a *app) *cobra.Command {
 configuration keys. Names come from the cluster that the command line would use. If that does not
 answer within a second, nothing is offered.`,
 		Args: cobra.ArbitraryArgs,
-		RunE: runGroup,
+		RunE: app.RunGroup,
 	}
 	for _, shell := range shells {
 		sub := &cobra.Command{
@@ -52,7 +54,7 @@ answer within a second, nothing is offered.`,
 			Long: "Print the completion script for " + shell.name + "." + shell.needs +
 				"\n\nThe first example loads it into this shell, the second into every new one.",
 			Example: shell.example,
-			Args:    exactly(0, "no argument"),
+			Args:    app.Exactly(0, "no argument"),
 		}
 		bare := sub.Flags().Bool("no-descriptions", false, "offer names without what they mean")
 		sub.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -60,7 +62,7 @@ answer within a second, nothing is offered.`,
 			if err := shell.write(cmd.Root(), &script, !*bare); err != nil {
 				return err
 			}
-			return a.write(script.Bytes())
+			return a.Write(script.Bytes())
 		}
 		c.AddCommand(sub)
 	}

@@ -65,12 +65,3 @@ func TestAlterGolden(t *testing.T) {
 	}
 	golden(t, "alter-story.text", story)
 }
-
-func TestShorterTimesOfCompactionAsk(t *testing.T) {
-	for _, key := range []string{"min.compaction.lag.ms", "delete.retention.ms", "log.cleaner.min.compaction.lag.ms", "log.cleaner.delete.retention.ms"} {
-		shorter, longer := configChange{Key: key, Before: "5", After: "0"}, configChange{Key: key, Before: "0", After: "5"}
-		if !shorter.removesRecords() || longer.removesRecords() {
-			t.Errorf("%s: a shorter one asks: %t, a longer one: %t", key, shorter.removesRecords(), longer.removesRecords())
-		}
-	}
-}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // flagFrom is the value that a file gives to a flag of a command, or the error with its hint.
@@ -17,7 +19,7 @@ func flagFrom(t *testing.T, file, command, flag string) string {
 		t.Fatal(err)
 	}
 	var said strings.Builder
-	a := &app{Environment: Environment{Err: &said}}
+	a := &app.App{Environment: app.Environment{Err: &said}}
 	root := newRootCmd(a)
 	c, _, err := root.Find([]string{command})
 	if err != nil {
@@ -26,14 +28,14 @@ func flagFrom(t *testing.T, file, command, flag string) string {
 	c.Args, c.RunE = nil, func(*cobra.Command, []string) error { return nil }
 	root.SetArgs([]string{command, "--config", name})
 	if err := root.Execute(); err != nil {
-		a.explain(err)
+		a.Explain(err)
 		message, _, _ := strings.Cut(strings.TrimPrefix(said.String(), "error: "), "\n")
 		return strings.ReplaceAll(message, name, "FILE")
 	}
-	if p, ok := c.Flag(flag).Value.(*pairs); ok {
+	if p, ok := c.Flag(flag).Value.(*app.Pairs); ok {
 		var all []string
-		for _, key := range p.keys {
-			all = append(all, key+"="+p.values[key])
+		for _, key := range p.Keys {
+			all = append(all, key+"="+p.Values[key])
 		}
 		return strings.Join(all, " ")
 	}
@@ -93,5 +95,5 @@ func TestConfigFile(t *testing.T) {
 }
 
 func TestVariableFromAWindowsFile(t *testing.T) {
-	runIn(t, t.Context(), []string{"MILLRACE_KEY=a\r"}, "", "produce", "t", "-f", "csv").expect(t, exitUsage, "MILLRACE_KEY", "CRLF")
+	runIn(t, t.Context(), []string{"MILLRACE_KEY=a\r"}, "", "produce", "t", "-f", "csv").expect(t, app.ExitUsage, "MILLRACE_KEY", "CRLF")
 }

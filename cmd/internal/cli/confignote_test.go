@@ -4,11 +4,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 func TestWhatIsInForceIsShown(t *testing.T) {
 	run(t, "", "topic", "create", "in-force", "-c", "min.insync.replicas=2", "-c", "preallocate=true").
-		expect(t, exitOK, "min.insync.replicas=2 is stored, but 1 is in force", "preallocate=true is stored, but has no effect")
+		expect(t, app.ExitOK, "min.insync.replicas=2 is stored, but 1 is in force", "preallocate=true is stored, but has no effect")
 	defer must(t, "", "topic", "delete", "in-force", "-y")
 	for line, patterns := range map[string][]string{
 		"topic describe in-force":               {`min.insync.replicas +2 +topic +1 is in force\n`, `preallocate +true +topic +no effect\n`, `keys at their default`},

@@ -11,6 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/position"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 )
 
 const consumeHelp = `Print the records of topics, and wait for more until Ctrl-C, unless -n or -e says
@@ -20,7 +23,7 @@ With -r each TOPIC is a regular expression for whole names, such as 'orders\..*'
 never matches the cluster's own topics. While consume waits for more, it adds the topics
 that are created, from their start.
 
--o is ` + positionHelp + `.
+-o is ` + position.Help + `.
 
 -f is a layout: %v value, %k key, %t topic, %p partition, %o offset, %d{go[2006-01-02]}
 time, %h{%k=%v;} headers, %a{compression} codec, \n and \t; or json (also jsonl,
@@ -41,7 +44,7 @@ and ends with exit code 141 or 129.
 ` + shareHelp
 
 type consumeOptions struct {
-	app         *app
+	app         *app.App
 	topics      topicList // that are read
 	regex       bool
 	pattern     *topicPattern // nil without -r
@@ -62,7 +65,7 @@ type consumeOptions struct {
 	selection   selection
 }
 
-func newConsumeCmd(a *app) *cobra.Command {
+func newConsumeCmd(a *app.App) *cobra.Command {
 	o := consumeOptions{app: a}
 	c := &cobra.Command{
 		Use:   "consume TOPIC... [-r] [-o OFFSET] [-n COUNT] [-g GROUP] [-f FORMAT] [-e]",
@@ -85,13 +88,13 @@ func newConsumeCmd(a *app) *cobra.Command {
 	flags.BoolVar(&o.jsonValues, "json-values", false, "like -f json, with values that are JSON as JSON instead of as strings")
 	flags.BoolVarP(&o.exit, "exit", "e", false, "end at the end of the log")
 	flags.BoolVar(&o.uncommitted, "read-uncommitted", false, "also print the records of open and aborted transactions")
-	flags.StringVar(&o.protocol, "group-protocol", classicProtocol, "with -g: classic, or consumer for that of KIP-848")
+	flags.StringVar(&o.protocol, "group-protocol", probe.ClassicProtocol, "with -g: classic, or consumer for that of KIP-848")
 	flags.BoolVar(&o.share, "share", false, "with -g: the group is a queue (a share group)")
 	o.selection.addFlags(c)
-	a.completeFlag(c, "group-protocol", oneOf(classicProtocol, consumerProtocol))
-	commandLineOnly(c, "regex", "json-values", "read-uncommitted", "group-protocol", "share") // they change what a script's command line means
-	a.completeFlag(c, "offset", oneOf("start", "end"))
-	a.completeFlag(c, "layout", oneOf(jsonLayout))
+	a.CompleteFlag(c, "group-protocol", app.OneOf(probe.ClassicProtocol, probe.ConsumerProtocol))
+	app.CommandLineOnly(c, "regex", "json-values", "read-uncommitted", "group-protocol", "share") // they change what a script's command line means
+	a.CompleteFlag(c, "offset", app.OneOf("start", "end"))
+	a.CompleteFlag(c, "layout", app.OneOf(jsonLayout))
 	kafka := addKafkaFlags(c, consumeHints)
 	kafka.addConsumerFlags()
 	c.Args = kafka.resolve
@@ -109,14 +112,14 @@ func newConsumeCmd(a *app) *cobra.Command {
 }
 
 func (o *consumeOptions) run(ctx context.Context, subscription []client.SubscribeOption, format recordFormatter) error {
-	ctx, stop := o.app.untilOutputCloses(ctx)
+	ctx, stop := untilOutputCloses(ctx, o.app)
 	defer stop()
-	limited, done := o.app.limit(ctx)
+	limited, done := o.app.Limit(ctx)
 	notes := client.WithHooks(client.Hooks{Gap: o.noteGap})
 	if o.share {
-		notes = client.WithLogger(slog.New(queueNotes{slog.DiscardHandler, o.app}))
+		notes = client.WithLogger(slog.New(app.NoteHandler{Handler: slog.DiscardHandler, App: o.app}))
 	}
-	c, err := o.app.open(limited, notes)
+	c, err := o.app.Open(limited, notes)
 	done()
 	if err != nil {
 		return outputClosed(ctx, err)
@@ -139,7 +142,7 @@ func (o *consumeOptions) consume(ctx context.Context, c *client.Client, subscrip
 	}
 	withheld, stopLooking := o.findWithheld(ctx, c)
 	defer stopLooking()
-	limited, done := o.app.limit(ctx)
+	limited, done := o.app.Limit(ctx)
 	defer done()
 	sub, err := c.Subscribe(limited, append(subscription, client.Topics(o.topics.all()...))...)
 	if err != nil {
@@ -149,7 +152,7 @@ func (o *consumeOptions) consume(ctx context.Context, c *client.Client, subscrip
 		return errors.Join(err, sub.Close())
 	}
 	if o.group != "" && o.selection.given() {
-		o.app.notef("records that do not match are committed too, so group %q will not get them again", o.group)
+		o.app.Notef("records that do not match are committed too, so group %q will not get them again", o.group)
 	}
 	defer o.watchDamage(ctx, c)()
 	defer o.watchSilence(ctx, c, sub)()
@@ -159,13 +162,13 @@ func (o *consumeOptions) consume(ctx context.Context, c *client.Client, subscrip
 	o.selection.noteFailures(o.app)
 	if err == nil && ctx.Err() == nil && !o.counted {
 		if logs := withheld(); len(logs) > 0 {
-			o.app.notef("%s", unstableNote(logs))
+			o.app.Notef("%s", unstableNote(logs))
 		}
 	}
 	if closeErr := sub.Close(); errors.As(err, new(*client.SecurityError)) { // closeErr has the same cause
 		c.Kgo().Close() // or the watchers would wait for their logins, which the brokers delay
 	} else if closeErr != nil {
-		if errors.As(outputClosed(ctx, err), new(*silent)) {
+		if errors.As(outputClosed(ctx, err), new(*app.Silent)) {
 			return closeErr // a failed commit is news, a closed pipe is not
 		}
 		return errors.Join(err, closeErr)
@@ -175,26 +178,26 @@ func (o *consumeOptions) consume(ctx context.Context, c *client.Client, subscrip
 
 func (o *consumeOptions) noteGap(gap client.GapEvent) {
 	if gap.Recreated {
-		o.app.notef("topic %q was deleted and created again; reading the new one", gap.Topic)
+		o.app.Notef("topic %q was deleted and created again; reading the new one", gap.Topic)
 		return
 	}
-	o.app.notef("topic %q partition %d: offsets %d to %d were deleted before they were read; resuming at %d",
+	o.app.Notef("topic %q partition %d: offsets %d to %d were deleted before they were read; resuming at %d",
 		gap.Topic, gap.Partition, gap.From, gap.To-1, gap.To)
 }
 
 // noteOutside tells when -o is an offset that is not there: reading begins elsewhere.
 func (o *consumeOptions) noteOutside(ctx context.Context, c *client.Client) error {
-	offset, ok := askedFor(o.offset)
+	offset, ok := position.AskedFor(o.offset)
 	if !ok {
 		return nil
 	}
 	for _, topic := range o.topics.all() {
-		found, err := lookUp(ctx, c, topic, o.partitions, offset)
+		found, err := position.LookUp(ctx, c, topic, o.partitions, offset)
 		if err != nil {
 			return err
 		}
-		if note := found.outside(topic); note != "" {
-			o.app.notef("%s", note)
+		if note := found.Outside(topic); note != "" {
+			o.app.Notef("%s", note)
 		}
 	}
 	return nil
@@ -204,20 +207,20 @@ func (o *consumeOptions) noteOutside(ctx context.Context, c *client.Client) erro
 func (o *consumeOptions) subscription() (opts []client.SubscribeOption, _ error) {
 	var faults []error
 	if o.count < 0 {
-		faults = append(faults, usagef("-n %d is less than 0", o.count))
+		faults = append(faults, app.Usagef("-n %d is less than 0", o.count))
 	}
 	if o.group != "" {
 		if len(o.partitions) > 0 {
-			faults = append(faults, usagef("-p cannot be used with -g: the group assigns partitions"))
+			faults = append(faults, app.Usagef("-p cannot be used with -g: the group assigns partitions"))
 		}
 		opts = append(opts, client.Group(o.group))
 	}
 	switch {
-	case o.protocol == classicProtocol:
-	case o.protocol != consumerProtocol:
-		faults = append(faults, usagef("--group-protocol %q is not classic or consumer", o.protocol))
+	case o.protocol == probe.ClassicProtocol:
+	case o.protocol != probe.ConsumerProtocol:
+		faults = append(faults, app.Usagef("--group-protocol %q is not classic or consumer", o.protocol))
 	case o.group == "":
-		faults = append(faults, usagef("--group-protocol needs -g").withHint("name the group with -g GROUP"))
+		faults = append(faults, app.Usagef("--group-protocol needs -g").WithHint("name the group with -g GROUP"))
 	default:
 		opts = append(opts, client.ConsumerProtocol())
 	}
@@ -227,22 +230,22 @@ func (o *consumeOptions) subscription() (opts []client.SubscribeOption, _ error)
 	if len(o.partitions) > 0 {
 		slices.Sort(o.partitions)
 		if o.partitions = slices.Compact(o.partitions); o.partitions[0] < 0 {
-			faults = append(faults, usagef("-p %d is no partition", o.partitions[0]))
+			faults = append(faults, app.Usagef("-p %d is no partition", o.partitions[0]))
 		}
 		opts = append(opts, client.Partitions(o.partitions...))
 	}
 	o.until, o.ends = client.End(), o.exit
 	if o.offset != "" {
-		r, err := parseRange(o.offset, o.app.Now())
+		r, err := position.ParseRange(o.offset, o.app.Now())
 		if err != nil {
-			faults = append(faults, usagef("-o: %s", err))
-		} else if o.group != "" && !o.share && (r.until != nil || r.from != client.Start() && r.from != client.End()) {
-			faults = append(faults, usagef("with -g, -o is start or end, for partitions without a committed position").
-				withHint("move the group with: millrace group seek "+shellWord(o.group)+" --to ..."))
+			faults = append(faults, app.Usagef("-o: %s", err))
+		} else if o.group != "" && !o.share && (r.Until != nil || r.From != client.Start() && r.From != client.End()) {
+			faults = append(faults, app.Usagef("with -g, -o is start or end, for partitions without a committed position").
+				WithHint("move the group with: millrace group seek "+app.ShellWord(o.group)+" --to ..."))
 		}
-		opts = append(opts, client.From(r.from))
-		if r.until != nil {
-			o.until, o.ends = *r.until, true
+		opts = append(opts, client.From(r.From))
+		if r.Until != nil {
+			o.until, o.ends = *r.Until, true
 		}
 	}
 	if o.ends {
@@ -257,7 +260,7 @@ func (o *consumeOptions) loop(ctx context.Context, sub *client.Subscription, for
 	out := bufio.NewWriterSize(o.app.Out, 64<<10)
 	flush := func() error {
 		if err := out.Flush(); err != nil {
-			return outputFailed(err)
+			return app.OutputFailed(err)
 		}
 		return nil
 	}
@@ -281,7 +284,7 @@ func (o *consumeOptions) loop(ctx context.Context, sub *client.Subscription, for
 				return errors.Join(err, flush())
 			}
 			if _, err := out.Write(line); err != nil {
-				return outputFailed(err)
+				return app.OutputFailed(err)
 			}
 			printed++
 		}
@@ -311,13 +314,13 @@ func (o *consumeOptions) deleted(ctx context.Context, err error) error {
 		o.pattern.drop(ctx, topic)
 		return nil
 	}
-	return advise(err, fmt.Sprintf("it was deleted while it was read; if it was created again, run %s again", o.app.command))
+	return app.Advise(err, fmt.Sprintf("it was deleted while it was read; if it was created again, run %s again", o.app.Command))
 }
 
 // ignoreCancel drops the error that only says that the user or the system
 // stopped the command.
 func ignoreCancel(ctx context.Context, err error) error {
-	if ctx.Err() != nil && errors.Is(context.Cause(ctx), errTerminated) {
+	if ctx.Err() != nil && errors.Is(context.Cause(ctx), app.ErrTerminated) {
 		return nil
 	}
 	return err

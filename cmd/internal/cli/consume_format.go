@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/server/recordtext"
 )
 
@@ -23,7 +24,7 @@ func (o *consumeOptions) formatter() (recordFormatter, error) {
 	}
 	switch {
 	case o.jsonValues && o.layoutGiven && layout != jsonLayout:
-		return nil, usagef("--json-values cannot be used with -f '%s'", layout).withHint("leave one of them out: --json-values is a form of -f json")
+		return nil, app.Usagef("--json-values cannot be used with -f '%s'", layout).WithHint("leave one of them out: --json-values is a form of -f json")
 	case o.jsonValues || layout == jsonLayout:
 		return o.formatJSON(), nil
 	}
@@ -53,7 +54,7 @@ func (o *consumeOptions) formatJSON() recordFormatter {
 			value := recordtext.OnOneLine(r.Value, o.app.OutTerminal)
 			if len(value) != len(r.Value) && !o.app.OutTerminal && !noted {
 				noted = true
-				o.app.notef("the value of topic %q partition %d offset %d is printed without its white space, to fit one line; "+
+				o.app.Notef("the value of topic %q partition %d offset %d is printed without its white space, to fit one line; "+
 					"-f json without --json-values keeps every byte", r.Topic, r.Partition, r.Offset)
 			}
 			err = recordtext.AppendWithJSONValue(buffer, r, value)
@@ -61,7 +62,7 @@ func (o *consumeOptions) formatJSON() recordFormatter {
 			err = recordtext.AppendJSON(buffer, r)
 		}
 		if o.app.OutTerminal {
-			return escapeLines(buffer.Bytes()), err
+			return app.EscapeLines(buffer.Bytes()), err
 		}
 		return buffer.Bytes(), err
 	}
@@ -81,7 +82,7 @@ func (o *consumeOptions) checkVerbs(layout string, parts layoutParts) error {
 	if strings.ContainsFunc(text, unicode.IsLetter) && (o.group != "" || !strings.HasSuffix(text, "\n")) {
 		return errors.New("it is not json and has no verb such as %v, so it would print nothing of a record")
 	}
-	o.app.notef("-f '%s' has no verb such as %%v, so it prints nothing of a record", layout)
+	o.app.Notef("-f '%s' has no verb such as %%v, so it prints nothing of a record", layout)
 	return nil
 }
 
@@ -110,7 +111,7 @@ func escapingFormatter(parts layoutParts) (func([]byte, *client.Record) []byte, 
 		steps[i] = part.AppendRecord
 		if p.isText() {
 			steps[i] = func(line []byte, r *client.Record) []byte {
-				return append(line, escapeExcept(string(part.AppendRecord(nil, r)), "\t")...)
+				return append(line, app.EscapeExcept(string(part.AppendRecord(nil, r)), "\t")...)
 			}
 		}
 	}

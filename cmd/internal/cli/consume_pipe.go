@@ -8,18 +8,17 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // pipeInterval is the pause between two checks that standard output still has a reader.
 const pipeInterval = 200 * time.Millisecond
 
-// errHangup is the cause of the context when SIGHUP came.
-var errHangup = errors.New("hangup")
-
 // untilOutputCloses returns a context that also ends when the terminal hangs up or the reader of
 // the pipe is gone. Either would otherwise kill the process, and its group would wait a whole
 // session timeout for it.
-func (a *app) untilOutputCloses(ctx context.Context) (_ context.Context, stop func()) {
+func untilOutputCloses(ctx context.Context, a *app.App) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	hangups, pipes := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	if a.Notify != nil {
@@ -39,7 +38,7 @@ func (a *app) untilOutputCloses(ctx context.Context) (_ context.Context, stop fu
 			case <-ctx.Done():
 				return
 			case <-hangups:
-				cancel(errHangup)
+				cancel(app.ErrHangup)
 			case <-tick.C: // on a quiet topic no write would find out
 				if file, ok := a.Out.(*os.File); ok && readerGone(file) {
 					cancel(syscall.EPIPE)
@@ -58,16 +57,16 @@ func (a *app) untilOutputCloses(ctx context.Context) (_ context.Context, stop fu
 // outputClosed turns the error that a hangup or a closed pipe caused into the exit code that a
 // shell reports for the signal. There is no message, because "consume | head" is no mistake.
 func outputClosed(ctx context.Context, err error) error {
-	var advised *hinted
+	var advised *app.Hinted
 	cause := context.Cause(ctx)
-	writeFailed := errors.As(err, &advised) && advised.code == codeOutput
+	writeFailed := errors.As(err, &advised) && advised.Code == app.CodeOutput
 	stopped := cause != nil && (errors.Is(err, cause) || errors.Is(err, context.Canceled))
 	switch {
 	case !writeFailed && !stopped:
-	case errors.Is(cause, errHangup):
-		return &silent{exitHangup}
+	case errors.Is(cause, app.ErrHangup):
+		return &app.Silent{Code: app.ExitHangup}
 	case errors.Is(cause, syscall.EPIPE), writeFailed && errors.Is(err, syscall.EPIPE):
-		return &silent{exitBrokenPipe}
+		return &app.Silent{Code: app.ExitBrokenPipe}
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/recordfilter"
 )
@@ -33,7 +34,7 @@ func (s *selection) addFlags(c *cobra.Command) {
 	c.Flags().StringVar(&s.grep, "grep", "", "only records whose key or value has a match of this regular expression")
 	c.Flags().StringVar(&s.filter, "filter", "", "only records for which this expression is true")
 	// A filter that nobody sees on the command line would hide records.
-	commandLineOnly(c, "grep", "filter")
+	app.CommandLineOnly(c, "grep", "filter")
 }
 
 func (s *selection) given() bool { return s.Grep != nil || s.Filter != nil }
@@ -48,7 +49,7 @@ func (s *selection) compile(now func() time.Time) error {
 	if s.cmd.Flags().Changed("filter") {
 		var err error
 		if s.Filter, err = recordfilter.Compile(s.filter, now); err != nil {
-			badFilter = usagef("--filter: %s", err).withHint(filterHint(err))
+			badFilter = app.Usagef("--filter: %s", err).WithHint(filterHint(err))
 		}
 	}
 	return errors.Join(badGrep, badFilter)
@@ -59,7 +60,7 @@ func (s *selection) compile(now func() time.Time) error {
 func (s *selection) takes(r *client.Record) (bool, error) {
 	matches, err := s.Match(r)
 	if errors.Is(err, recordfilter.ErrTooSlow) {
-		return false, advise(fmt.Errorf("--filter stops at topic %q partition %d offset %d: %w", r.Topic, r.Partition, r.Offset, err),
+		return false, app.Advise(fmt.Errorf("--filter stops at topic %q partition %d offset %d: %w", r.Topic, r.Partition, r.Offset, err),
 			"make the expression simpler, or begin it with a cheap test, as in: key == \"alice\" && ...")
 	}
 	return matches, nil
@@ -69,7 +70,7 @@ func filterHint(err error) string {
 	var mistake *recordfilter.SyntaxError
 	if errors.As(err, &mistake) {
 		if name, ok := strings.CutPrefix(mistake.Message, "unknown name "); ok {
-			return strings.TrimSpace(nearest(name, recordfilter.Names) + " a record has " + strings.Join(recordfilter.Names, ", ") +
+			return strings.TrimSpace(app.Nearest(name, recordfilter.Names) + " a record has " + strings.Join(recordfilter.Names, ", ") +
 				`; a field is value.NAME, and text needs quotes`)
 		}
 		if strings.HasPrefix(mistake.Rest, "-") {
@@ -85,23 +86,23 @@ func filterHint(err error) string {
 // compileRegexp compiles the regular expression of a flag.
 func compileRegexp(flag, source string) (*regexp.Regexp, error) {
 	if source == "" {
-		return nil, usagef("%s: the regular expression is empty", flag)
+		return nil, app.Usagef("%s: the regular expression is empty", flag)
 	}
 	compiled, err := rules.CompileSearch(source)
 	var mistake *syntax.Error
 	if errors.As(err, &mistake) {
-		return nil, usagef("%s '%s': %s: %s", flag, source, mistake.Code, mistake.Expr).
-			withHint(`it is a regular expression (RE2): .* is any text, and \ makes the next character plain`)
+		return nil, app.Usagef("%s '%s': %s: %s", flag, source, mistake.Code, mistake.Expr).
+			WithHint(`it is a regular expression (RE2): .* is any text, and \ makes the next character plain`)
 	} else if err != nil {
-		return nil, usagef("%s: %s", flag, err).withHint("make it simpler, such as with + in the place of {1000}")
+		return nil, app.Usagef("%s: %s", flag, err).WithHint("make it simpler, such as with + in the place of {1000}")
 	}
 	return compiled, nil
 }
 
 // noteFailures tells on how many records the filter has failed, if that is news.
-func (s *selection) noteFailures(a *app) {
+func (s *selection) noteFailures(a *app.App) {
 	if s.Failures > s.noted {
 		s.noted = s.Failures
-		a.notef("--filter failed on %s, which did not match; %s %v", count(s.Failures, "record"), plural(s.Failures, "it is", "the first is"), s.FirstFailure)
+		a.Notef("--filter failed on %s, which did not match; %s %v", app.Count(s.Failures, "record"), app.Plural(s.Failures, "it is", "the first is"), s.FirstFailure)
 	}
 }

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 const shareHelp = `With --share the group is a queue, and consume is one of its workers. A record is accepted
@@ -22,16 +21,16 @@ func (o *consumeOptions) checkShare(cmd *cobra.Command) error {
 		return nil
 	}
 	if o.group == "" {
-		return usagef("--share needs -g").withHint("name the queue with -g GROUP")
+		return app.Usagef("--share needs -g").WithHint("name the queue with -g GROUP")
 	}
 	var faults []error
 	reject := func(given bool, flag, hint string) {
 		if given {
-			faults = append(faults, usagef("%s cannot be used with --share", flag).withHint(hint))
+			faults = append(faults, app.Usagef("%s cannot be used with --share", flag).WithHint(hint))
 		}
 	}
 	const unseen = "no worker would get the records that it leaves out; search the topic without -g and --share"
-	reject(o.offset != "", "-o", "move the queue with: millrace group seek "+shellWord(o.group)+" --share --topics TOPIC --to ...")
+	reject(o.offset != "", "-o", "move the queue with: millrace group seek "+app.ShellWord(o.group)+" --share --topics TOPIC --to ...")
 	reject(o.regex, "-r", "name the topics")
 	reject(cmd.Flags().Changed("grep"), "--grep", unseen)
 	reject(cmd.Flags().Changed("filter"), "--filter", unseen)
@@ -55,7 +54,7 @@ func (o *consumeOptions) consumeQueue(ctx context.Context, c *client.Client, for
 	err := c.RunQueue(working, func(handling context.Context, record *client.Record) (failed error) {
 		if line, failed = format(line[:0], record); failed == nil {
 			if _, err := o.app.Out.Write(line); err != nil {
-				failed = outputFailed(err)
+				failed = app.OutputFailed(err)
 			}
 		}
 		if failed != nil {
@@ -69,24 +68,4 @@ func (o *consumeOptions) consumeQueue(ctx context.Context, c *client.Client, for
 		return ignoreCancel(ctx, cause)
 	}
 	return o.aboutTopics(ctx, c, cmp.Or(errors.Unwrap(err), err))
-}
-
-// queueNotes is a [slog.Handler] that prints the warnings of a worker as notes: nothing else tells
-// that a record may be printed twice.
-type queueNotes struct {
-	slog.Handler
-	app *app
-}
-
-func (queueNotes) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
-
-func (n queueNotes) Handle(_ context.Context, r slog.Record) error {
-	text := strings.TrimPrefix(r.Message, "millrace: ")
-	for attr := range r.Attrs {
-		if err, ok := attr.Value.Any().(error); ok {
-			text += ": " + oneLine(err)
-		}
-	}
-	n.app.notef("%s", text)
-	return nil
 }

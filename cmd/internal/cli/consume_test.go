@@ -15,11 +15,13 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // backgroundEnvironment is for commands that run when a test's context has ended.
-func backgroundEnvironment() Environment {
-	return Environment{Context: context.Background(), Out: io.Discard, Err: io.Discard, Now: time.Now}
+func backgroundEnvironment() app.Environment {
+	return app.Environment{Context: context.Background(), Out: io.Discard, Err: io.Discard, Now: time.Now}
 }
 
 func TestRecordsOnATerminal(t *testing.T) {
@@ -31,7 +33,7 @@ func TestRecordsOnATerminal(t *testing.T) {
 		`%h{%k=%v{}\n}%d{go[}06]}`: `h\r=\xff` + "\n}70",
 		"json":                     `"value":"a\n\tb\u009b\u202e"`,
 	} {
-		o := consumeOptions{app: &app{Environment: Environment{OutTerminal: true}}, layout: layout}
+		o := consumeOptions{app: &app.App{Environment: app.Environment{OutTerminal: true}}, layout: layout}
 		format, err := o.formatter()
 		if err != nil {
 			t.Fatal(err)
@@ -46,9 +48,9 @@ func TestLayoutWithoutVerb(t *testing.T) {
 	newTopic(t, "verbless", "-p", "1")
 	must(t, "\x1b\n", "produce", "verbless")
 	for _, flags := range [][]string{{"-f", "csv"}, {"-f", `{{.Value}}\n`, "-g", "verbless"}} {
-		run(t, "", append([]string{"consume", "verbless", "-e"}, flags...)...).expect(t, exitUsage, "no verb")
+		run(t, "", append([]string{"consume", "verbless", "-e"}, flags...)...).expect(t, app.ExitUsage, "no verb")
 	}
-	run(t, "", "consume", "verbless", "-e", "-f", `\n`).expect(t, exitOK, "no verb")
+	run(t, "", "consume", "verbless", "-e", "-f", `\n`).expect(t, app.ExitOK, "no verb")
 	if got := must(t, "", "consume", "verbless", "-e"); got != "\x1b\n" {
 		t.Errorf("a pipe gets %q", got)
 	}
@@ -76,10 +78,10 @@ func TestOutputThatFails(t *testing.T) {
 		var said bytes.Buffer
 		env.Out, env.Err = &failingWriter{err: syscall.ENOSPC}, &said
 		code := Main(append(strings.Fields(line), "-b", brokerAddress), env)
-		outcome{code: code, err: said.String()}.expect(t, exitError, "write output")
+		outcome{code: code, err: said.String()}.expect(t, app.ExitError, "write output")
 	}
 	env.Out = &failingWriter{writes: 1, err: syscall.EPIPE}
-	if code := Main([]string{"consume", "unwritten", "-g", "unwritten", "-b", brokerAddress}, env); code != exitBrokenPipe {
+	if code := Main([]string{"consume", "unwritten", "-g", "unwritten", "-b", brokerAddress}, env); code != app.ExitBrokenPipe {
 		t.Errorf("exit code %d", code)
 	}
 	defer must(t, "", "group", "delete", "unwritten", "-y")
@@ -97,7 +99,7 @@ func newWatch(t *testing.T, cluster *millracetest.Cluster, options ...client.Opt
 	}
 	t.Cleanup(func() { c.Close() })
 	said := &bytes.Buffer{}
-	o := &consumeOptions{app: &app{Environment: Environment{Err: said}, brokers: []string{"a:1"}}, topics: topicList{names: []string{"watched"}}}
+	o := &consumeOptions{app: &app.App{Environment: app.Environment{Err: said}, Brokers: []string{"a:1"}}, topics: topicList{names: []string{"watched"}}}
 	return &silenceWatch{options: o, client: c, assigned: func() map[string][]int32 { return nil }}, said
 }
 
@@ -127,7 +129,7 @@ func TestWaitForAGroupIsExplained(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	pollUntil(t, func() bool { return len(other.Assigned()) > 0 })
+	clitest.PollUntil(t, func() bool { return len(other.Assigned()) > 0 })
 	for range groupChecks + 1 {
 		w.check(t.Context())
 	}
@@ -182,9 +184,9 @@ func TestWaitForALeaderIsExplained(t *testing.T) {
 		}
 	}
 	cluster.Stop(3)
-	pollUntil(t, says(`topic "watched" has no leader for 1 partition`))
+	clitest.PollUntil(t, says(`topic "watched" has no leader for 1 partition`))
 	cluster.StartNode(3)
-	pollUntil(t, says("have leaders again"))
+	clitest.PollUntil(t, says("have leaders again"))
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel() // like a coordinator that does not respond in time

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 )
 
 // patternInterval is the pause between two looks for new topics that match.
@@ -63,9 +65,9 @@ func (o *consumeOptions) name(args []string) error {
 func (o *consumeOptions) aboutTopics(ctx context.Context, c *client.Client, err error) error {
 	topic := topicOf(err, o.topics.all()[0])
 	if errors.Is(err, client.ErrInvalidTopic) && strings.ContainsAny(topic, `*+?|[(^$\`) {
-		return advise(err, "to read the topics that match a regular expression, such as 'orders.*', add -r")
+		return app.Advise(err, "to read the topics that match a regular expression, such as 'orders.*', add -r")
 	}
-	return aboutTopic(ctx, c, topic, err, createTopic(topic))
+	return app.AboutTopic(ctx, c, topic, err, app.HintCreateTopic(topic))
 }
 
 // topicOf is the topic that a broker's error is about, if it names one.
@@ -129,7 +131,7 @@ func (p *topicPattern) OnNewClient(consumer *kgo.Client) { p.consumer = consumer
 func (p *topicPattern) begin(ctx context.Context, c *client.Client) ([]client.SubscribeOption, error) {
 	p.client = c
 	o, opts := p.options, []client.SubscribeOption{client.SubscribeKgo(kgo.WithHooks(p))}
-	limited, done := o.app.limit(ctx)
+	limited, done := o.app.Limit(ctx)
 	topics, err := p.list(limited)
 	done()
 	if err != nil {
@@ -139,9 +141,9 @@ func (p *topicPattern) begin(ctx context.Context, c *client.Client) ([]client.Su
 		none := fmt.Sprintf("no topic matches '%s'", strings.Join(p.sources, "' or '"))
 		const whole = "a pattern must match the whole name, as 'orders.*' does"
 		if o.ends {
-			return nil, advise(errors.New(none), whole+"; "+listTopics).named(kerr.UnknownTopicOrPartition.Message)
+			return nil, app.Advise(errors.New(none), whole+"; "+app.HintListTopics).Named(kerr.UnknownTopicOrPartition.Message)
 		}
-		o.app.notef("%s; waiting for one (%s)", none, whole)
+		o.app.Notef("%s; waiting for one (%s)", none, whole)
 		// All records of a topic that is yet to come are newer than what -o says.
 		o.offset, opts = "", append(opts, client.From(client.Start()))
 	}
@@ -167,14 +169,14 @@ func (p *topicPattern) listLater(ctx context.Context) []client.Topic {
 		return nil
 	case <-time.After(patternInterval):
 	}
-	limited, cancel := context.WithTimeout(ctx, p.options.app.timeout)
+	limited, cancel := context.WithTimeout(ctx, p.options.app.Timeout)
 	defer cancel()
 	topics, _ := p.list(limited)
 	return topics
 }
 
 func (p *topicPattern) noteNew(topic string) {
-	p.options.app.notef("reading the new topic %q", topic)
+	p.options.app.Notef("reading the new topic %q", topic)
 }
 
 // follow adds new topics until stop is called. It does nothing without a pattern, or if consume
@@ -236,7 +238,7 @@ func (p *topicPattern) drop(ctx context.Context, topic string) {
 		return
 	}
 	// Each partition has its own error, and a late one must not cost the new topic.
-	limited, cancel := context.WithTimeout(ctx, probeTimeout)
+	limited, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
 	if now, err := p.client.Admin().Describe(limited, topic); err == nil && now.ID == known.id {
 		return
@@ -244,5 +246,5 @@ func (p *topicPattern) drop(ctx context.Context, topic string) {
 	known.deleted = true
 	p.consumer.PurgeTopicsFromClient(topic)
 	p.options.topics.remove(topic)
-	p.options.app.notef("topic %q was deleted", topic)
+	p.options.app.Notef("topic %q was deleted", topic)
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 func TestConsumeSeveralTopics(t *testing.T) {
@@ -28,10 +30,10 @@ func TestConsumeSeveralTopics(t *testing.T) {
 			t.Errorf("%s: %q", line, got)
 		}
 	}
-	run(t, "", "consume", "-r", "several", "-e").expect(t, exitError, "no topic matches 'several'", "the whole name")
-	run(t, "", "consume", "-r", "*", "-e").expect(t, exitUsage, ".* is any text")
-	run(t, "", "consume", "several.*", "-e").expect(t, exitError, "add -r")
-	run(t, "", "consume", "several-a", "several-bb", "-e").expect(t, exitError, `topic "several-bb"`, "did you mean")
+	run(t, "", "consume", "-r", "several", "-e").expect(t, app.ExitError, "no topic matches 'several'", "the whole name")
+	run(t, "", "consume", "-r", "*", "-e").expect(t, app.ExitUsage, ".* is any text")
+	run(t, "", "consume", "several.*", "-e").expect(t, app.ExitError, "add -r")
+	run(t, "", "consume", "several-a", "several-bb", "-e").expect(t, app.ExitError, `topic "several-bb"`, "did you mean")
 }
 
 func TestKafkasSpelling(t *testing.T) {
@@ -42,9 +44,9 @@ func TestKafkasSpelling(t *testing.T) {
 		t.Errorf("got %+v", o)
 	}
 	run(t, "", "consume", "spelled", "--from-beginning", "-o", "end", "-g", "g", "-p", "1", "--grep", "(", "--json-values", "-f", "%v").
-		expect(t, exitUsage, "--from-beginning cannot be used with -o end", "-p cannot be used with -g", "--grep '('", "--json-values cannot")
-	run(t, "", "consume", "-t", "spelled", "-c", "5").expect(t, exitUsage, "-n COUNT")
-	run(t, "", "topic", "produce", "spelled", "--property", "parse.key=true").expect(t, exitUsage, "read keys with a layout")
+		expect(t, app.ExitUsage, "--from-beginning cannot be used with -o end", "-p cannot be used with -g", "--grep '('", "--json-values cannot")
+	run(t, "", "consume", "-t", "spelled", "-c", "5").expect(t, app.ExitUsage, "-n COUNT")
+	run(t, "", "topic", "produce", "spelled", "--property", "parse.key=true").expect(t, app.ExitUsage, "read keys with a layout")
 }
 
 func TestEnvironmentDoesNotChangeWhatACommandMeans(t *testing.T) {
@@ -67,7 +69,7 @@ func TestEnvironmentDoesNotChangeWhatACommandMeans(t *testing.T) {
 
 // follower is a consume that runs until it fails or is stopped.
 type follower struct {
-	out, err safeBuffer
+	out, err clitest.SafeBuffer
 	stop     func()
 }
 
@@ -76,7 +78,7 @@ func follow(t *testing.T, args ...string) *follower {
 	f := &follower{}
 	var running sync.WaitGroup
 	running.Go(func() {
-		Main(append([]string{"consume", "-b", brokerAddress}, args...), Environment{Context: ctx, Out: &f.out, Err: &f.err, Now: time.Now})
+		Main(append([]string{"consume", "-b", brokerAddress}, args...), app.Environment{Context: ctx, Out: &f.out, Err: &f.err, Now: time.Now})
 	})
 	f.stop = func() {
 		cancel()
@@ -88,7 +90,7 @@ func follow(t *testing.T, args ...string) *follower {
 
 func (f *follower) awaitRecords(t *testing.T, lines ...string) {
 	t.Helper()
-	pollUntil(t, func() bool { return strings.Count(f.out.String(), "\n") >= len(lines) })
+	clitest.PollUntil(t, func() bool { return strings.Count(f.out.String(), "\n") >= len(lines) })
 	if got := strings.Fields(f.out.String()); !slices.Equal(got, lines) {
 		t.Fatalf("printed %q, want %q\n%s", got, lines, f.err.String())
 	}
@@ -96,7 +98,7 @@ func (f *follower) awaitRecords(t *testing.T, lines ...string) {
 
 func (f *follower) awaitNote(t *testing.T, note string) {
 	t.Helper()
-	pollUntil(t, func() bool { return strings.Contains(f.err.String(), note) })
+	clitest.PollUntil(t, func() bool { return strings.Contains(f.err.String(), note) })
 }
 
 func TestPatternFollowsTopics(t *testing.T) {
@@ -128,8 +130,8 @@ func TestPatternFollowsTopics(t *testing.T) {
 }
 
 func TestHintAboutADeletedTopic(t *testing.T) {
-	o := consumeOptions{app: &app{command: "millrace consume"}}
-	hint := o.app.hintFor(o.deleted(t.Context(), client.Typed(kerr.UnknownTopicID)))
+	o := consumeOptions{app: &app.App{Command: "millrace consume"}}
+	hint := o.app.HintFor(o.deleted(t.Context(), client.Typed(kerr.UnknownTopicID)))
 	if !strings.HasSuffix(hint, "run millrace consume again") {
 		t.Errorf("the hint is %q", hint)
 	}
@@ -150,7 +152,7 @@ func TestConsumeSelects(t *testing.T) {
 		return run(t, "", append([]string{"consume", "selected", "-e", "-f", "%k"}, flags...)...)
 	}
 	o := keys("--filter", "value.n > 1")
-	if o.expect(t, exitOK, "note:", `failed on 2 records`, "offset 1: value is text"); o.out != "ce" {
+	if o.expect(t, app.ExitOK, "note:", `failed on 2 records`, "offset 1: value is text"); o.out != "ce" {
 		t.Errorf("--filter: %q", o.out)
 	}
 	if o := keys("--grep", "^a$|lai"); o.out != "ab" || o.err != "" {
@@ -158,11 +160,11 @@ func TestConsumeSelects(t *testing.T) {
 	}
 	defer must(t, "", "group", "delete", "selected", "-y")
 	o = keys("--grep", `"n"`, "-n", "2", "-g", "selected")
-	if o.expect(t, exitOK, "are committed too"); o.out != "ac" || keys("-g", "selected").out != "de" {
+	if o.expect(t, app.ExitOK, "are committed too"); o.out != "ac" || keys("-g", "selected").out != "de" {
 		t.Errorf("-n in a group: %q", o.out)
 	}
 	run(t, "", "consume", "selected", "--filter", "offset > 1 && vaule.n", "-b", "127.0.0.1:1").
-		expect(t, exitUsage, "at column 15: vaule.n", `did you mean "value"?`)
+		expect(t, app.ExitUsage, "at column 15: vaule.n", `did you mean "value"?`)
 }
 
 func TestJSONValues(t *testing.T) {
@@ -193,7 +195,7 @@ func TestJSONValues(t *testing.T) {
 	}
 	must(t, "{\n  \"a b\": 1\n}\n", "produce", "embedded", "-f", "%v")
 	o := run(t, "", "consume", "embedded", "-e", "-o", "-1", "--json-values")
-	if o.expect(t, exitOK, "without its white space"); !strings.Contains(o.out, `"value":{"a b":1},`) {
+	if o.expect(t, app.ExitOK, "without its white space"); !strings.Contains(o.out, `"value":{"a b":1},`) {
 		t.Errorf("printed %s", o.out)
 	}
 }

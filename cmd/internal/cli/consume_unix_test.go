@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // TestConsumerLeavesItsGroup: a group can be deleted only when it has no members.
@@ -23,7 +25,7 @@ func TestConsumerLeavesItsGroup(t *testing.T) {
 	handled := make(chan os.Signal, 1)
 	signal.Notify(handled, syscall.SIGHUP)
 	defer signal.Stop(handled)
-	for _, want := range []int{exitBrokenPipe, exitHangup} {
+	for _, want := range []int{app.ExitBrokenPipe, app.ExitHangup} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		command := exec.CommandContext(ctx, filepath.Join(binaryDir(t), "millrace"), "consume", "leaving", "-g", "leaving", "-b", brokerAddress)
@@ -40,7 +42,7 @@ func TestConsumerLeavesItsGroup(t *testing.T) {
 		if line, err := bufio.NewReader(out).ReadString('\n'); line != "first\n" {
 			t.Errorf("printed %q, %v", line, err)
 		}
-		if want == exitHangup {
+		if want == app.ExitHangup {
 			command.Process.Signal(syscall.SIGHUP)
 		} else {
 			out.Close()

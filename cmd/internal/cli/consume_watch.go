@@ -13,6 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 )
 
 const (
@@ -39,8 +42,8 @@ type silenceWatch struct {
 	rejected       bool // the note about the brokers is that they reject TLS or the login
 	transaction    condition
 	checks         int
-	unstable       []unstableLog // at the last look
-	withoutLeader  string        // the topics that the last note about leaders named
+	unstable       []opentxn.UnstableLog // at the last look
+	withoutLeader  string                // the topics that the last note about leaders named
 }
 
 // condition is a reason for silence that is reported once it has lasted.
@@ -55,17 +58,17 @@ func (c *condition) lasts(checks int) bool {
 	return c.checks >= checks
 }
 
-func (c *condition) report(a *app, note string) {
+func (c *condition) report(a *app.App, note string) {
 	if note != c.reported {
 		c.reported = note
-		a.notef("%s", note)
+		a.Notef("%s", note)
 	}
 }
 
 // end prints its note if the condition was reported.
-func (c *condition) end(a *app, note string) {
+func (c *condition) end(a *app.App, note string) {
 	if c.reported != "" {
-		a.notef("%s", note)
+		a.Notef("%s", note)
 	}
 	*c = condition{}
 }
@@ -100,7 +103,7 @@ func (w *silenceWatch) check(ctx context.Context) {
 	}
 	if metadata == nil {
 		if w.brokers.lasts(outageChecks) && !w.reportRejection(ctx) {
-			w.brokers.report(o.app, fmt.Sprintf("no broker is reachable (%s); waiting for one to come back", strings.Join(o.app.brokers, ", ")))
+			w.brokers.report(o.app, fmt.Sprintf("no broker is reachable (%s); waiting for one to come back", strings.Join(o.app.Brokers, ", ")))
 		}
 		return
 	}
@@ -110,10 +113,10 @@ func (w *silenceWatch) check(ctx context.Context) {
 		w.leaders.end(o.app, fmt.Sprintf("the partitions of %s have leaders again", w.withoutLeader))
 	} else if w.leaders.lasts(outageChecks) {
 		if w.withoutLeader = fmt.Sprintf("topic %q", topics[0]); len(topics) > 1 {
-			w.withoutLeader += " and " + count(len(topics)-1, "other topic")
+			w.withoutLeader += " and " + app.Count(len(topics)-1, "other topic")
 		}
 		w.leaders.report(o.app, fmt.Sprintf("%s %s no leader for %s; waiting for one, see: millrace cluster health",
-			w.withoutLeader, plural(len(topics), "has", "have"), count(partitions, "partition")))
+			w.withoutLeader, app.Plural(len(topics), "has", "have"), app.Count(partitions, "partition")))
 	}
 	if w.checks++; w.checks%transactionChecks == 0 && !o.uncommitted && !o.ends && w.leaders.checks == 0 {
 		w.checkTransactions(ctx)
@@ -124,7 +127,7 @@ func (w *silenceWatch) check(ctx context.Context) {
 		w.group.end(o.app, fmt.Sprintf("group %q has assigned partitions to this consumer", o.group))
 	case w.group.lasts(groupChecks):
 		if reason := w.whyUnassigned(ctx); ctx.Err() == nil {
-			w.group.report(o.app, fmt.Sprintf("waiting for group %q: %s; see: millrace group describe %s", o.group, reason, shellWord(o.group)))
+			w.group.report(o.app, fmt.Sprintf("waiting for group %q: %s; see: millrace group describe %s", o.group, reason, app.ShellWord(o.group)))
 		}
 	}
 }
@@ -134,8 +137,8 @@ func (w *silenceWatch) check(ctx context.Context) {
 // certificate, for which the subscription ends with an error.
 func (w *silenceWatch) reportRejection(ctx context.Context) bool {
 	a := w.options.app
-	as, _ := a.credentials()
-	if w.rejected || !a.secure() {
+	as, _ := a.Credentials()
+	if w.rejected || !a.Secure() {
 		return w.rejected
 	}
 	rejection, ok := errors.AsType[*client.SecurityError](w.client.Ping(ctx))
@@ -147,20 +150,20 @@ func (w *silenceWatch) reportRejection(ctx context.Context) bool {
 
 // checkTransactions reports, once, that partitions wait for the same transaction as at the last look.
 func (w *silenceWatch) checkTransactions(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
 	logs := w.options.unstable(ctx, w.client)
 	if ctx.Err() != nil {
 		return
 	}
-	before := map[partitionOfTopic]int64{}
+	before := map[app.PartitionOfTopic]int64{}
 	for _, l := range w.unstable {
-		before[l.partitionOfTopic] = l.stable
+		before[l.PartitionOfTopic] = l.Stable
 	}
 	w.unstable = slices.Clone(logs)
-	logs = slices.DeleteFunc(logs, func(l unstableLog) bool {
-		stable, seen := before[l.partitionOfTopic]
-		return !seen || stable != l.stable
+	logs = slices.DeleteFunc(logs, func(l opentxn.UnstableLog) bool {
+		stable, seen := before[l.PartitionOfTopic]
+		return !seen || stable != l.Stable
 	})
 	if len(logs) == 0 {
 		w.transaction.end(w.options.app, "the transaction has ended")
@@ -181,7 +184,7 @@ func (w *silenceWatch) metadata(ctx context.Context) *kmsg.MetadataResponse {
 }
 
 func (w *silenceWatch) askAny(ctx context.Context, brokers ...*kgo.Broker) (first *kmsg.MetadataResponse) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
 	var probes sync.WaitGroup
 	var once sync.Once
@@ -217,7 +220,7 @@ func (w *silenceWatch) leaderless(metadata *kmsg.MetadataResponse) (topics []str
 
 // whyUnassigned asks the group's coordinator why this member has no partitions.
 func (w *silenceWatch) whyUnassigned(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
 	groups, err := w.client.Admin().Groups(ctx, w.options.group)
 	var g client.GroupInfo

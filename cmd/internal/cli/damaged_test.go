@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // TestLastingDamageIsNamed (D11) by a consumer that waits at it, and by cluster health.
@@ -26,14 +29,14 @@ func TestLastingDamageIsNamed(t *testing.T) {
 	check(t, os.Rename(binaryDir(t), filepath.Join(dir, "bin")))
 	address, _ := startBroker(t, dir)
 
-	var notes safeBuffer
+	var notes clitest.SafeBuffer
 	consumer := exec.Command(os.Args[0], "consume", "orders", "-e", "-b", address, "--timeout", "1m")
 	consumer.Env, consumer.Stderr = append(os.Environ(), "MILLRACE_TEST_MAIN=1"), &notes
 	check(t, consumer.Start())
 	defer func() { _, _ = consumer.Process.Kill(), consumer.Wait() }()
-	pollUntil(t, func() bool { return strings.Contains(notes.String(), "from offset 0 up to 1") })
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool { return strings.Contains(notes.String(), "from offset 0 up to 1") })
+	clitest.PollUntil(t, func() bool {
 		o := run(t, "", "cluster", "health", "-b", address)
-		return o.code == exitError && strings.Contains(o.out, "partition 0 of orders is damaged on broker 1")
+		return o.code == app.ExitError && strings.Contains(o.out, "partition 0 of orders is damaged on broker 1")
 	})
 }

@@ -8,10 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"net"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -22,12 +20,13 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/bundle"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/doctor"
 	"github.com/millrace/millrace/cmd/internal/helptext"
 )
 
 type debugBundleOptions struct {
-	app       *app
+	app       *app.App
 	output    string
 	dataDir   string
 	logFiles  []string
@@ -42,7 +41,7 @@ type debugBundleOutput struct {
 	bundle.Manifest
 }
 
-func newDebugBundleCmd(a *app) *cobra.Command {
+func newDebugBundleCmd(a *app.App) *cobra.Command {
 	o := debugBundleOptions{app: a}
 	c := &cobra.Command{
 		Use:   "bundle [-o FILE] [--data-dir DIR] [--log-file FILE]...",
@@ -55,7 +54,7 @@ What cannot be collected is listed, and does not change the exit code. Each part
 		Example: `  millrace debug bundle
   millrace debug bundle --data-dir /var/lib/millrace -o broker1.zip
   docker logs millrace 2>&1 | millrace debug bundle --log-file -`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(o.logFiles) > 0 && !cmd.Flags().Changed("unit") {
 				o.unit = "none"
@@ -69,7 +68,7 @@ What cannot be collected is listed, and does not change the exit code. Each part
 	flags.StringArrayVar(&o.logFiles, "log-file", nil, "a broker's log, in place of the journal; - for standard input; repeatable")
 	flags.StringVar(&o.unit, "unit", "millrace", "the systemd unit whose journal is read; none: no journal")
 	flags.StringSliceVar(&o.httpAddrs, "http-addr", nil, "HTTP addresses of brokers that do not start, or are not found by themselves")
-	commandLineOnly(c, "output")
+	app.CommandLineOnly(c, "output")
 	return c
 }
 
@@ -86,12 +85,12 @@ func (o *debugBundleOptions) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		out.Manifest, err = bundle.Write(ctx, w, root, now, a.timeout, slices.Concat(o.ownItems(report), o.clusterItems(report), o.brokerItems(report)))
+		out.Manifest, err = bundle.Write(ctx, w, root, now, a.Timeout, slices.Concat(o.ownItems(report), o.clusterItems(report), o.brokerItems(report)))
 		if err != nil && ctx.Err() == nil {
-			return advise(fmt.Errorf("write the bundle: %w", err), "is the disk full? choose another place with -o").named(codeOutput)
+			return app.Advise(fmt.Errorf("write the bundle: %w", err), "is the disk full? choose another place with -o").Named(app.CodeOutput)
 		}
 		if err == nil && !report.OK {
-			a.notef("millrace doctor finds %s", count(report.Failures, "failure"))
+			a.Notef("millrace doctor finds %s", app.Count(report.Failures, "failure"))
 		}
 		return err
 	}
@@ -99,7 +98,7 @@ func (o *debugBundleOptions) run(ctx context.Context) error {
 	if o.output == "-" {
 		err = write(a.Out)
 	} else {
-		err = createPrivate(out.File, write)
+		err = app.CreatePrivate(out.File, write)
 	}
 	if err != nil {
 		return err
@@ -110,7 +109,7 @@ func (o *debugBundleOptions) run(ctx context.Context) error {
 		out.write(a.Err, unwrapped)
 		return nil
 	}
-	return a.print(out, func(w io.Writer) { out.write(w, a.helpWidth()) })
+	return a.Print(out, func(w io.Writer) { out.write(w, a.HelpWidth()) })
 }
 
 // check names all that is wrong with the flags, and gives --http-addr the form to dial. That flag
@@ -141,27 +140,9 @@ func (o *debugBundleOptions) check() error {
 	}
 	o.httpAddrs = slices.Compact(slices.Sorted(slices.Values(o.httpAddrs)))
 	if len(faults) > 0 {
-		return usagef("%s", strings.Join(faults, "; "))
+		return app.Usagef("%s", strings.Join(faults, "; "))
 	}
 	return nil
-}
-
-// createPrivate writes a new file that only its owner can read, and leaves none if that fails.
-func createPrivate(name string, write func(io.Writer) error) error {
-	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, fs.ErrExist) {
-		return advise(fmt.Errorf("%s exists, and is not overwritten", name), "name a new file with -o").named(codeOutput)
-	} else if err != nil {
-		return advise(err, "name a file in a directory that you may write with -o, or standard output with -o -").named(codeOutput)
-	}
-	err = write(file)
-	if closing := file.Close(); err == nil && closing != nil {
-		err = advise(closing, "is the disk full? choose another place with -o").named(codeOutput)
-	}
-	if err != nil {
-		os.Remove(name)
-	}
-	return err
 }
 
 // ownItems are those that need no broker.
@@ -202,7 +183,7 @@ func portableName(text string) string {
 
 func (o *debugBundleOptions) asker(route doctor.Route) bundle.Ask {
 	return func(ctx context.Context, f func(context.Context, *client.Client) error) error {
-		return o.app.requestVia(ctx, route, f)
+		return requestVia(ctx, o.app, route, f)
 	}
 }
 
@@ -211,7 +192,7 @@ func (o *debugBundleOptions) clusterItems(report doctor.Report) []bundle.Item {
 	if len(seeds) == 0 && report.Rejected {
 		return []bundle.Item{bundle.Unavailable("cluster/", "TLS or the login failed; for the cause run: millrace doctor")}
 	} else if len(seeds) == 0 {
-		return []bundle.Item{bundle.Unavailable("cluster/", "no broker answered at "+strings.Join(o.app.brokers, ", ")+
+		return []bundle.Item{bundle.Unavailable("cluster/", "no broker answered at "+strings.Join(o.app.Brokers, ", ")+
 			"; for one that runs, name its --http-addr")}
 	}
 	return []bundle.Item{
@@ -228,7 +209,7 @@ func (o *debugBundleOptions) clusterItems(report doctor.Report) []bundle.Item {
 
 func (o *debugBundleOptions) brokerItems(report doctor.Report) (items []bundle.Item) {
 	named := slices.Clone(o.httpAddrs)
-	as, _ := o.app.credentials() // the doctor has used them
+	as, _ := o.app.Credentials() // the doctor has used them
 	for _, b := range report.Brokers {
 		dir := fmt.Sprint("broker-", b.Node)
 		if b.Kafka == "" {
@@ -257,13 +238,13 @@ func (o *debugBundleOptions) brokerItems(report doctor.Report) (items []bundle.I
 // command is an item with the JSON of another command. That runs without the user's environment,
 // whose settings were meant for this one.
 func (o *debugBundleOptions) command(name string, brokers []string, args ...string) bundle.Item {
-	args = append(args, "--format=json", "--timeout="+o.app.timeout.String())
+	args = append(args, "--format=json", "--timeout="+o.app.Timeout.String())
 	if len(brokers) > 0 {
 		args = append(args, "--brokers="+strings.Join(brokers, ","))
 	}
 	return bundle.Item{Name: name, Collect: func(ctx context.Context) ([]byte, error) {
 		var out, complaints bytes.Buffer
-		o.app.runOther(ctx, args, &out, &complaints)
+		o.app.RunOther(ctx, args, &out, &complaints)
 		// The exit code does not tell: cluster health exits with 1 when it has most to say.
 		for line := range bytes.Lines(complaints.Bytes()) {
 			var said struct{ Error *struct{ Message string } }
@@ -286,7 +267,7 @@ func (o *debugBundleOptions) noteMissing(missing []bundle.Missing) {
 		names[m.Reason] = append(names[m.Reason], m.Name)
 	}
 	for _, reason := range reasons {
-		o.app.notef("missing %s: %s", strings.Join(names[reason], ", "), reason)
+		o.app.Notef("missing %s: %s", strings.Join(names[reason], ", "), reason)
 	}
 }
 
@@ -294,9 +275,9 @@ func (out debugBundleOutput) write(w io.Writer, width int) {
 	files, widest := map[string][]string{"./": {bundle.ManifestName}}, len("./")
 	for _, f := range out.Files {
 		dir := path.Dir(f.Name) + "/"
-		files[dir], widest = append(files[dir], escape(path.Base(f.Name))), max(widest, len(dir))
+		files[dir], widest = append(files[dir], app.Escape(path.Base(f.Name))), max(widest, len(dir))
 	}
-	fmt.Fprintf(w, "wrote %s: %s, %d missing\n", escape(out.File), count(len(out.Files)+1, "file"), len(out.Missing))
+	fmt.Fprintf(w, "wrote %s: %s, %d missing\n", app.Escape(out.File), app.Count(len(out.Files)+1, "file"), len(out.Missing))
 	for _, dir := range slices.Sorted(maps.Keys(files)) {
 		fmt.Fprintln(w, helptext.Row(fmt.Sprintf("  %-*s  ", widest, dir), strings.Join(files[dir], " "), width))
 	}

@@ -11,19 +11,20 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
 type debugDumpOptions struct {
-	app     *app
+	app     *app.App
 	file    string
 	offset  int64
 	count   int
 	records bool
 }
 
-func newDebugDumpCmd(a *app) *cobra.Command {
+func newDebugDumpCmd(a *app.App) *cobra.Command {
 	o := debugDumpOptions{app: a}
 	c := &cobra.Command{
 		Use:   "dump-log FILE",
@@ -41,7 +42,7 @@ Behind damage it searches for the next frame and goes on. INDEX is counted from 
 beside it, up to the first bytes that are no frame. To judge a log, see: millrace debug verify.`,
 		Example: `  millrace debug dump-log millrace-data/topics/orders/0-*/00000000000000000000.log
   millrace debug dump-log 00000000000000000000.log -o 4711 -n 1 --records --format json`,
-		Args: exactly(1, "a segment file"),
+		Args: app.Exactly(1, "a segment file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.file = args[0]
 			return o.run(cmd.Context())
@@ -55,21 +56,21 @@ beside it, up to the first bytes that are no frame. To judge a log, see: millrac
 
 func (o *debugDumpOptions) run(ctx context.Context) error {
 	if o.offset < 0 || o.count < 0 {
-		return usagef("--offset and --count cannot be negative").withHint("leave them out to see all frames")
+		return app.Usagef("--offset and --count cannot be negative").WithHint("leave them out to see all frames")
 	}
 	const where = "segment files are DATA/topics/TOPIC/PARTITION-ID/*.log; millrace topic describe names the folders"
 	if !slices.Contains([]string{".log", segment.TornSuffix, ".kept"}, filepath.Ext(o.file)) || filepath.Base(o.file) == "votes.log" {
-		return usagef("%s is no segment file", o.file).withHint(where)
+		return app.Usagef("%s is no segment file", o.file).WithHint(where)
 	}
 	file, err := vfs.OS().OpenReadOnly(o.file)
 	if errors.Is(err, fs.ErrPermission) {
-		return advise(err, "the user needs to read it").named(codePermission)
+		return app.Advise(err, "the user needs to read it").Named(app.CodePermission)
 	}
 	if err != nil {
-		return advise(err, where).named(codeInput)
+		return app.Advise(err, where).Named(app.CodeInput)
 	}
 	defer file.Close()
-	out := frameWriter{format: o.app.format, w: bufio.NewWriter(o.app.Out)}
+	out := frameWriter{format: o.app.Format, w: bufio.NewWriter(o.app.Out)}
 	err = o.dump(ctx, file, &out)
 	if unwritten := out.end(); err == nil {
 		err = unwritten
@@ -83,7 +84,7 @@ func (o *debugDumpOptions) dump(ctx context.Context, file vfs.File, out *frameWr
 	starts := newTransactionStarts(header)
 	for piece, err := range segment.Survey(file) {
 		if err != nil {
-			return advise(err, "see the kernel's log for errors of the disk").named(codeStorage)
+			return app.Advise(err, "see the kernel's log for errors of the disk").Named(app.CodeStorage)
 		}
 		if ctx.Err() != nil || o.count > 0 && out.frames == o.count {
 			break

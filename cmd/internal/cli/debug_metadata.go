@@ -10,13 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
 type debugMetadataOptions struct {
-	app     *app
+	app     *app.App
 	dataDir string
 	gone    []int32
 	accept  bool
@@ -55,7 +56,7 @@ func writeReview(w io.Writer, review []string) {
 	}
 }
 
-func newDebugMetadataCmd(a *app) *cobra.Command {
+func newDebugMetadataCmd(a *app.App) *cobra.Command {
 	o := debugMetadataOptions{app: a}
 	c := &cobra.Command{
 		Use:   "recover-metadata --data-dir DIR --gone NODE,... [--dry-run] --accept-data-loss",
@@ -75,7 +76,7 @@ Then start the broker, and after it the others, all as before. Partitions that h
 majority of their replicas, too, are recovered one by one: see recover-partition.`,
 		Example: `  millrace debug recover-metadata --data-dir /var/lib/millrace --dry-run
   millrace debug recover-metadata --data-dir /var/lib/millrace --gone 2,3 --accept-data-loss`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(*cobra.Command, []string) error { return o.run() },
 	}
 	c.Flags().StringVar(&o.dataDir, "data-dir", "./millrace-data", "the data folder of the broker whose metadata is to go on")
@@ -101,15 +102,15 @@ func (o *debugMetadataOptions) run() (err error) {
 		return o.explain(err)
 	}
 	out := debugMetadataOutput{Cluster: s.Cluster, Node: int32(s.Node), LastTerm: int64(s.LastTerm), LastIndex: int64(s.LastIndex),
-		DryRun: o.dryRun, Missing: missing, Gone: orEmpty(o.gone), Members: s.Members}
+		DryRun: o.dryRun, Missing: missing, Gone: app.OrEmpty(o.gone), Members: s.Members}
 	if s.UsesSecurity() {
 		out.Review = securityReview
 	}
 	if o.dryRun {
-		return o.app.print(out, func(w io.Writer) { o.write(w, out) })
+		return o.app.Print(out, func(w io.Writer) { o.write(w, out) })
 	}
 	if err := o.check(out); err != nil {
-		if o.app.format == "text" {
+		if o.app.Format == "text" {
 			o.write(o.app.Err, out)
 		}
 		return err
@@ -118,7 +119,7 @@ func (o *debugMetadataOptions) run() (err error) {
 		return o.explain(err)
 	}
 	out.Recovered = true
-	return o.app.print(out, func(w io.Writer) {
+	return o.app.Print(out, func(w io.Writer) {
 		fmt.Fprintf(w, "the metadata goes on as broker %d has it: start that one now, and the others when it answers to: millrace cluster info\n", out.Node)
 		fmt.Fprintln(w, "see what else has to be recovered with: millrace cluster partitions --offline")
 		writeReview(w, out.Review)
@@ -129,17 +130,17 @@ func (o *debugMetadataOptions) run() (err error) {
 func (o *debugMetadataOptions) check(out debugMetadataOutput) error {
 	switch {
 	case out.Missing > 0:
-		return usagef("there is nothing to recover: the brokers that are not gone are a majority of the voters, and elect a leader when they run").
-			withHint("start them; if their disks are lost for good, name them with --gone")
+		return app.Usagef("there is nothing to recover: the brokers that are not gone are a majority of the voters, and elect a leader when they run").
+			WithHint("start them; if their disks are lost for good, name them with --gone")
 	case !o.accept:
-		return usagef("acknowledged changes of the metadata may be lost").withHint("add --accept-data-loss to do it, --dry-run to only see it")
+		return app.Usagef("acknowledged changes of the metadata may be lost").WithHint("add --accept-data-loss to do it, --dry-run to only see it")
 	}
 	return nil
 }
 
 func (o *debugMetadataOptions) write(w io.Writer, out debugMetadataOutput) {
 	fmt.Fprintf(w, "cluster %s as broker %d knows it: LAST-TERM %d, LAST-INDEX %d\n", out.Cluster, out.Node, out.LastTerm, out.LastIndex)
-	t := newTable(">BROKER", "RPC-ADDRESS", "VOTES", "STATE")
+	t := app.NewTable(">BROKER", "RPC-ADDRESS", "VOTES", "STATE")
 	for _, m := range out.Members {
 		votes, state := "no", "is to come back as it is"
 		if m.Voter {
@@ -151,9 +152,9 @@ func (o *debugMetadataOptions) write(w io.Writer, out debugMetadataOutput) {
 		case slices.Contains(out.Gone, int32(m.Node)):
 			state = "given up: it joins with an empty disk"
 		}
-		t.add(m.Node, m.Address, votes, state)
+		t.Add(m.Node, m.Address, votes, state)
 	}
-	t.write(w)
+	t.Write(w)
 	fmt.Fprintln(w, "lost would be every change of the metadata that this broker has not heard of")
 	writeReview(w, out.Review)
 }
@@ -163,13 +164,13 @@ func (o *debugMetadataOptions) explain(err error) error {
 	var refused *metadata.Refusal
 	switch {
 	case errors.As(err, &refused):
-		return usagef("%s", refused.Detail).withHint("see the brokers with --dry-run")
+		return app.Usagef("%s", refused.Detail).WithHint("see the brokers with --dry-run")
 	case errors.Is(err, replication.ErrFolderInUse):
-		return advise(err, "stop the broker first").named(codeFolderInUse)
+		return app.Advise(err, "stop the broker first").Named(app.CodeFolderInUse)
 	case errors.Is(err, replication.ErrNoMember), errors.Is(err, replication.ErrFolderFormat), errors.Is(err, replication.ErrNodeFile), errors.Is(err, fs.ErrNotExist):
-		return advise(err, "name the data folder of a broker that has not lost its disk with --data-dir").named(codeFolder)
+		return app.Advise(err, "name the data folder of a broker that has not lost its disk with --data-dir").Named(app.CodeFolder)
 	case errors.Is(err, fs.ErrPermission):
-		return advise(err, "the user needs to read and write "+o.dataDir).named(codePermission)
+		return app.Advise(err, "the user needs to read and write "+o.dataDir).Named(app.CodePermission)
 	}
 	return err
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/replication"
 )
@@ -44,17 +46,17 @@ func TestRecoverMetadata(t *testing.T) {
 		}
 		return o
 	}
-	do(exitOK, "", "topic", "create", "t", "-p", "1", "-r", "3")
-	do(exitOK, "", "cluster", "health", "--exit-when-healthy")
-	do(exitOK, "one\ntwo\n", "produce", "t")
+	do(app.ExitOK, "", "topic", "create", "t", "-p", "1", "-r", "3")
+	do(app.ExitOK, "", "cluster", "health", "--exit-when-healthy")
+	do(app.ExitOK, "one\ntwo\n", "produce", "t")
 	survivor := "--data-dir=" + cluster.DataDir(1)
-	if o := do(exitError, "", "debug", "recover-metadata", survivor, "--dry-run"); !strings.Contains(o.err, "stop the broker first") {
+	if o := do(app.ExitError, "", "debug", "recover-metadata", survivor, "--dry-run"); !strings.Contains(o.err, "stop the broker first") {
 		t.Errorf("a running broker: %s", o.err)
 	}
 	// All replicas take part in a majority only; the survivor is to have everything.
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		var out debugRecoverOutput
-		o := do(exitOK, "", "debug", "recover-partition", "t", "0", "--dry-run", "--format", "json")
+		o := do(app.ExitOK, "", "debug", "recover-partition", "t", "0", "--dry-run", "--format", "json")
 		return json.Unmarshal([]byte(o.out), &out) == nil && endOf(out, 1) == 2
 	})
 	for n := 1; n <= 3; n++ {
@@ -67,34 +69,34 @@ func TestRecoverMetadata(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	do(exitUsage, "", "debug", "recover-metadata", survivor, "--accept-data-loss")
-	do(exitUsage, "", "debug", "recover-metadata", survivor, "--gone", "2", "--accept-data-loss")
-	do(exitUsage, "", "debug", "recover-metadata", survivor, "--gone", "2,3")
-	do(exitUsage, "", "debug", "recover-metadata", survivor, "--gone", "2,3,4", "--accept-data-loss")
-	do(exitError, "", "debug", "recover-metadata", "--data-dir", cluster.DataDir(2), "--gone", "1,3", "--accept-data-loss")
+	do(app.ExitUsage, "", "debug", "recover-metadata", survivor, "--accept-data-loss")
+	do(app.ExitUsage, "", "debug", "recover-metadata", survivor, "--gone", "2", "--accept-data-loss")
+	do(app.ExitUsage, "", "debug", "recover-metadata", survivor, "--gone", "2,3")
+	do(app.ExitUsage, "", "debug", "recover-metadata", survivor, "--gone", "2,3,4", "--accept-data-loss")
+	do(app.ExitError, "", "debug", "recover-metadata", "--data-dir", cluster.DataDir(2), "--gone", "1,3", "--accept-data-loss")
 	for _, gone := range []string{"1,2", "2,3,4"} { // nor does the dry run promise what would be refused
-		do(exitUsage, "", "debug", "recover-metadata", survivor, "--gone", gone, "--dry-run")
+		do(app.ExitUsage, "", "debug", "recover-metadata", survivor, "--gone", gone, "--dry-run")
 	}
 	var shown debugMetadataOutput
-	o := do(exitOK, "", "debug", "recover-metadata", survivor, "--gone", "2,3", "--dry-run", "--format", "json")
+	o := do(app.ExitOK, "", "debug", "recover-metadata", survivor, "--gone", "2,3", "--dry-run", "--format", "json")
 	if err := json.Unmarshal([]byte(o.out), &shown); err != nil || shown.Missing != 0 || shown.Node != 1 || len(shown.Members) != 3 || shown.LastIndex == 0 {
 		t.Fatalf("%v\n%s", err, o.out)
 	}
-	do(exitOK, "", "debug", "recover-metadata", survivor, "--gone", "2,3", "--accept-data-loss")
+	do(app.ExitOK, "", "debug", "recover-metadata", survivor, "--gone", "2,3", "--accept-data-loss")
 	for n := 1; n <= 3; n++ {
 		if err := cluster.StartNode(n); err != nil {
 			t.Fatal(err)
 		}
 	}
-	pollUntil(t, func() bool { // until the first can be asked
+	clitest.PollUntil(t, func() bool { // until the first can be asked
 		o := runIn(t, t.Context(), environ, "", "debug", "recover-partition", "t", "0", "--gone", "2,3", "--accept-data-loss", "--timeout", "10s")
-		return o.code == exitOK
+		return o.code == app.ExitOK
 	})
-	do(exitOK, "three\n", "produce", "t")
-	if o := do(exitOK, "", "consume", "t", "-e"); o.out != "one\ntwo\nthree\n" {
+	do(app.ExitOK, "three\n", "produce", "t")
+	if o := do(app.ExitOK, "", "consume", "t", "-e"); o.out != "one\ntwo\nthree\n" {
 		t.Errorf("consumed %q", o.out)
 	}
-	do(exitOK, "", "cluster", "health", "--exit-when-healthy")
+	do(app.ExitOK, "", "cluster", "health", "--exit-when-healthy")
 }
 
 // TestRecoverMetadataReports holds what an operator is shown, and what is missing then on the
@@ -108,13 +110,13 @@ func TestRecoverMetadataReports(t *testing.T) {
 	}{"quorum": {1, []int32{2}}, "ready": {0, []int32{2, 3}}} {
 		for _, format := range []string{"text", "json"} {
 			var page, errors bytes.Buffer
-			o := debugMetadataOptions{app: &app{Environment: Environment{Out: &page, Err: &errors}, format: format}}
+			o := debugMetadataOptions{app: &app.App{Environment: app.Environment{Out: &page, Err: &errors}, Format: format}}
 			out := debugMetadataOutput{Cluster: "c", Node: 1, LastTerm: 7, LastIndex: 120, DryRun: true, Missing: row.missing, Gone: row.gone, Members: members}
-			if err := o.app.print(out, func(w io.Writer) { o.write(w, out) }); err != nil {
+			if err := o.app.Print(out, func(w io.Writer) { o.write(w, out) }); err != nil {
 				t.Fatal(err)
 			}
-			code := o.app.report(t.Context(), o.check(out))
-			goldenFile(t, "debug-metadata-"+name+"."+format, code, page.String(), errors.String())
+			code := o.app.Report(t.Context(), o.check(out))
+			clitest.Golden(t, "debug-metadata-"+name+"."+format, code, page.String(), errors.String())
 		}
 	}
 }

@@ -15,13 +15,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server"
 )
 
 type debugRecoverOptions struct {
-	app       *app
+	app       *app.App
 	topic     string
 	partition int32
 	from      int32
@@ -49,7 +51,7 @@ type debugRecoverOutput struct {
 	hopeless error // why the brokers would refuse, whatever is accepted
 }
 
-func newDebugRecoverCmd(a *app) *cobra.Command {
+func newDebugRecoverCmd(a *app.App) *cobra.Command {
 	o := debugRecoverOptions{app: a}
 	c := &cobra.Command{
 		Use:   "recover-partition TOPIC PARTITION [--from NODE] [--gone NODE,...] [--dry-run] --accept-data-loss",
@@ -68,21 +70,21 @@ old partition, beside the new one. --gone says that. Their brokers may be starte
 any time after this.`,
 		Example: `  millrace debug recover-partition orders 3 --dry-run
   millrace debug recover-partition orders 3 --gone 2,3 --accept-data-loss`,
-		Args: exactly(2, "a topic and the number of a partition"),
+		Args: app.Exactly(2, "a topic and the number of a partition"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, err := strconv.ParseInt(args[1], 10, 32)
 			if err != nil || number < 0 {
-				return usagef("%q is no number of a partition", args[1]).withHint("see: millrace cluster partitions --offline")
+				return app.Usagef("%q is no number of a partition", args[1]).WithHint("see: millrace cluster partitions --offline")
 			}
 			o.topic, o.partition = args[0], int32(number)
 			if cmd.Flags().Changed("from") && o.from < 0 {
-				return usagef("--from %d is no id of a broker", o.from).withHint("see: millrace cluster brokers")
+				return app.Usagef("--from %d is no id of a broker", o.from).WithHint("see: millrace cluster brokers")
 			}
-			return a.request(cmd.Context(), o.run)
+			return a.Request(cmd.Context(), o.run)
 		},
 	}
 	c.Flags().Int32Var(&o.from, "from", -1, "`node` whose log is to go on; -1: the longest")
-	a.completeFlag(c, "from", a.completeNodes)
+	a.CompleteFlag(c, "from", a.CompleteNodes)
 	c.Flags().Int32SliceVar(&o.gone, "gone", nil, "`nodes` whose replica no process runs: they are stopped, or their disks destroyed")
 	c.Flags().Lookup("gone").DefValue = "" // else the help has an empty list
 	c.Flags().BoolVar(&o.accept, "accept-data-loss", false, "do it, though acknowledged records may be lost")
@@ -97,14 +99,14 @@ func (o *debugRecoverOptions) run(ctx context.Context, c *client.Client) error {
 	}
 	out := o.output(report)
 	if holds := func(r replication.ReplicaState) bool { return int32(r.Node) == o.from }; out.Leader < 0 && o.from >= 0 && !slices.ContainsFunc(out.Replicas, holds) {
-		return usagef("--from %d: that broker has no replica of %s/%d", o.from, o.topic, o.partition).
-			withHint("see which have one: millrace debug recover-partition --dry-run " + fmt.Sprintf("%s %d", o.topic, o.partition))
+		return app.Usagef("--from %d: that broker has no replica of %s/%d", o.from, o.topic, o.partition).
+			WithHint("see which have one: millrace debug recover-partition --dry-run " + fmt.Sprintf("%s %d", o.topic, o.partition))
 	}
 	if o.dryRun {
-		return o.app.print(out, func(w io.Writer) { o.write(w, out) })
+		return o.app.Print(out, func(w io.Writer) { o.write(w, out) })
 	}
 	if err := o.check(out); err != nil {
-		if o.app.format == "text" {
+		if o.app.Format == "text" {
 			o.write(o.app.Err, out)
 		}
 		return err
@@ -115,7 +117,7 @@ func (o *debugRecoverOptions) run(ctx context.Context, c *client.Client) error {
 	before := out
 	out = o.output(report)
 	out.Recovered, out.Take = true, report.Leader
-	return o.app.print(out, func(w io.Writer) {
+	return o.app.Print(out, func(w io.Writer) {
 		fmt.Fprintf(w, "%s/%d goes on with what broker %d had", o.topic, o.partition, out.Leader)
 		if end := endOf(before, out.Leader); end >= 0 {
 			fmt.Fprintf(w, ", up to offset %d", end)
@@ -127,7 +129,7 @@ func (o *debugRecoverOptions) run(ctx context.Context, c *client.Client) error {
 // output is a report in the words of this command.
 func (o *debugRecoverOptions) output(r *server.RecoverReport) debugRecoverOutput {
 	out := debugRecoverOutput{Topic: o.topic, Partition: o.partition, DryRun: o.dryRun, Leader: r.Leader, Take: r.Best, Highest: -1,
-		Waiting: orEmpty(r.Waiting), Replicas: r.Replicas, MayRun: []int32{}}
+		Waiting: app.OrEmpty(r.Waiting), Replicas: r.Replicas, MayRun: []int32{}}
 	for _, node := range r.MayRun {
 		if !slices.Contains(o.gone, node) {
 			out.MayRun = append(out.MayRun, node)
@@ -156,7 +158,7 @@ func brokerList(nodes []int32) string {
 	if len(nodes) == 1 {
 		return fmt.Sprintf("broker %d", nodes[0])
 	}
-	return "brokers " + join(nodes)
+	return "brokers " + app.Join(nodes)
 }
 
 // endOf is where a broker's log ends, -1 if that is not known.
@@ -173,21 +175,21 @@ func endOf(out debugRecoverOutput, node int32) int64 {
 func (o *debugRecoverOptions) check(out debugRecoverOutput) error {
 	switch {
 	case out.Leader >= 0:
-		return advise(fmt.Errorf("%s/%d has a leader, broker %d: there is nothing to recover", o.topic, o.partition, out.Leader),
-			"see: millrace cluster health").named(kerr.ElectionNotNeeded.Message)
+		return app.Advise(fmt.Errorf("%s/%d has a leader, broker %d: there is nothing to recover", o.topic, o.partition, out.Leader),
+			"see: millrace cluster health").Named(kerr.ElectionNotNeeded.Message)
 	case out.hopeless != nil:
-		return advise(out.hopeless, "see which brokers are up: millrace cluster brokers").named(kerr.EligibleLeadersNotAvailable.Message)
+		return app.Advise(out.hopeless, "see which brokers are up: millrace cluster brokers").Named(kerr.EligibleLeadersNotAvailable.Message)
 	case len(out.MayRun) > 0:
-		return usagef("nobody here knows whether a process still runs the replica on %s: cut off from here, it could go on as the old partition, beside the new one", brokerList(out.MayRun)).
-			withHint("make sure that none does, and say so: --gone " + join(append(slices.Clone(o.gone), out.MayRun...)))
+		return app.Usagef("nobody here knows whether a process still runs the replica on %s: cut off from here, it could go on as the old partition, beside the new one", brokerList(out.MayRun)).
+			WithHint("make sure that none does, and say so: --gone " + app.Join(append(slices.Clone(o.gone), out.MayRun...)))
 	case !o.accept:
-		return usagef("acknowledged records may be lost").withHint("add --accept-data-loss to do it, --dry-run to only see it")
+		return app.Usagef("acknowledged records may be lost").WithHint("add --accept-data-loss to do it, --dry-run to only see it")
 	}
 	return nil
 }
 
 func (o *debugRecoverOptions) write(w io.Writer, out debugRecoverOutput) {
-	t := newTable(">BROKER", ">LAST-TERM", ">LAST-INDEX", ">LOG-START", ">LOG-END", ">HIGH-WATERMARK", "STATE")
+	t := app.NewTable(">BROKER", ">LAST-TERM", ">LAST-INDEX", ">LOG-START", ">LOG-END", ">HIGH-WATERMARK", "STATE")
 	for _, r := range out.Replicas {
 		state := "runs"
 		if r.Leads {
@@ -197,12 +199,12 @@ func (o *debugRecoverOptions) write(w io.Writer, out debugRecoverOutput) {
 			state = r.Failure
 		}
 		if r.Known {
-			t.add(r.Node, r.LastTerm, r.LastIndex, r.Start, r.End, r.HighWatermark, state)
+			t.Add(r.Node, r.LastTerm, r.LastIndex, r.Start, r.End, r.HighWatermark, state)
 		} else {
-			t.add(r.Node, "", "", "", "", "", state)
+			t.Add(r.Node, "", "", "", "", "", state)
 		}
 	}
-	t.write(w)
+	t.Write(w)
 	if out.Leader >= 0 {
 		fmt.Fprintf(w, "broker %d leads it: there is nothing to recover\n", out.Leader)
 		return
@@ -222,7 +224,7 @@ func (o *debugRecoverOptions) write(w io.Writer, out debugRecoverOutput) {
 		fmt.Fprintf(w, "the partition would go on with what broker %d has, up to offset %d\n", out.Take, out.EndsAt)
 	}
 	if lost := out.Highest - out.EndsAt; out.EndsAt >= 0 && lost > 0 {
-		fmt.Fprintf(w, "another replica has %s more, which would be lost\n", count(lost, "record"))
+		fmt.Fprintf(w, "another replica has %s more, which would be lost\n", app.Count(lost, "record"))
 	}
 	fmt.Fprintln(w, "lost would be every record that was acknowledged and is not in that log; how many there are cannot be known")
 }
@@ -255,16 +257,16 @@ func (o *debugRecoverOptions) ask(ctx context.Context, c *client.Client, accept 
 // answer is the report in a response, or why there is none.
 func (o *debugRecoverOptions) answer(response *kmsg.ElectLeadersResponse) (*server.RecoverReport, error) {
 	if err := kerr.ErrorForCode(response.ErrorCode); err != nil {
-		return nil, advise(fmt.Errorf("recover partition: %w", client.Typed(err)), "the broker knows no such request: is it another version, or none of Millrace's?")
+		return nil, app.Advise(fmt.Errorf("recover partition: %w", client.Typed(err)), "the broker knows no such request: is it another version, or none of Millrace's?")
 	}
 	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
 		return nil, errors.New("recover partition: the answer is about another partition")
 	}
 	p := &response.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-		refusal := refused(fmt.Sprintf("recover %s/%d", o.topic, o.partition), p.ErrorMessage, err)
+		refusal := app.Refused(fmt.Sprintf("recover %s/%d", o.topic, o.partition), p.ErrorMessage, err)
 		if errors.Is(err, kerr.RequestTimedOut) {
-			return nil, advise(refusal, "what has begun goes on by itself; see what it waits for with --dry-run")
+			return nil, app.Advise(refusal, "what has begun goes on by itself; see what it waits for with --dry-run")
 		}
 		return nil, refusal
 	}
@@ -283,7 +285,7 @@ func (o *debugRecoverOptions) answer(response *kmsg.ElectLeadersResponse) (*serv
 // askAny sends a request to each broker that is not fenced until one responds, for two rounds. The
 // client would send it to the controller, which a cluster that needs a recovery may lack.
 func askAny(ctx context.Context, c *client.Client, request kmsg.Request) (response kmsg.Response, err error) {
-	brokers, err := describeCluster(ctx, c)
+	brokers, err := probe.DescribeCluster(ctx, c)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -46,15 +48,15 @@ func TestRecoverReports(t *testing.T) {
 	} {
 		for _, format := range []string{"text", "json"} {
 			var page, errors bytes.Buffer
-			a := &app{Environment: Environment{Out: &page, Err: &errors}, format: format}
+			a := &app.App{Environment: app.Environment{Out: &page, Err: &errors}, Format: format}
 			o := row.options
 			o.app, o.topic, o.partition = a, "orders", 3
 			out := o.output(&row.report)
-			if err := a.print(out, func(w io.Writer) { o.write(w, out) }); err != nil {
+			if err := a.Print(out, func(w io.Writer) { o.write(w, out) }); err != nil {
 				t.Fatal(err)
 			}
-			code := a.report(t.Context(), o.check(out))
-			goldenFile(t, "debug-recover-"+name+"."+format, code, page.String(), errors.String())
+			code := a.Report(t.Context(), o.check(out))
+			clitest.Golden(t, "debug-recover-"+name+"."+format, code, page.String(), errors.String())
 		}
 	}
 }
@@ -83,16 +85,16 @@ func TestRecoverPartition(t *testing.T) {
 	}
 	var lost []string
 	survivor := int32(report().Replicas[0].Node)
-	pollUntil(t, func() bool { return report().Replicas[0].End == 2 })
+	clitest.PollUntil(t, func() bool { return report().Replicas[0].End == 2 })
 	for _, r := range report().Replicas[1:] {
 		cluster.Kill(int(r.Node))
 		lost = append(lost, fmt.Sprint(r.Node))
 	}
-	pollUntil(t, func() bool { out := report(); return out.Leader < 0 && len(out.MayRun) == 2 && out.Take == survivor })
+	clitest.PollUntil(t, func() bool { out := report(); return out.Leader < 0 && len(out.MayRun) == 2 && out.Take == survivor })
 	gone := "--gone=" + strings.Join(lost, ",")
 	for _, args := range [][]string{nil, {"--accept-data-loss"}, {gone}, {gone, "--accept-data-loss", "--from", "99"}, {"--from", "99", "--dry-run"}} {
 		o := do("", append([]string{"debug", "recover-partition", "t", "0"}, args...)...)
-		if o.code != exitUsage {
+		if o.code != app.ExitUsage {
 			t.Errorf("%v: exit %d\n%s%s", args, o.code, o.out, o.err)
 		}
 	}

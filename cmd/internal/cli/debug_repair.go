@@ -10,13 +10,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/progress"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
 type debugRepairOptions struct {
-	app      *app
+	app      *app.App
 	dir      string
 	hopeless []string
 	yes      bool
@@ -59,7 +61,7 @@ type lossOutput struct {
 	Count int64 `json:"offsets"` // -1: all that followed
 }
 
-func newDebugRepairCmd(a *app) *cobra.Command {
+func newDebugRepairCmd(a *app.App) *cobra.Command {
 	o := debugRepairOptions{app: a}
 	c := &cobra.Command{
 		Use:   "repair DIR",
@@ -81,7 +83,7 @@ of their group, and "debug recover-partition" then goes on with one of them.
 The exit code is 1 if damage is left, unless with --dry-run.`,
 		Example: `  millrace debug repair /var/lib/millrace --dry-run
   millrace debug repair /var/lib/millrace -y --accept-data-loss`,
-		Args: exactly(1, "a data folder"),
+		Args: app.Exactly(1, "a data folder"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.dir = args[0]
 			return o.run(cmd.Context())
@@ -95,22 +97,22 @@ The exit code is 1 if damage is left, unless with --dry-run.`,
 }
 
 func (o *debugRepairOptions) run(ctx context.Context) error {
-	r, err := replication.PlanFolderRepair(ctx, vfs.OS(), o.dir, o.hopeless, newProgress(o.app, "repair", "left to read").left)
+	r, err := replication.PlanFolderRepair(ctx, vfs.OS(), o.dir, o.hopeless, progress.New(o.app, "repair", "left to read").Left)
 	switch {
 	case errors.Is(err, context.Canceled):
 		return err
 	case errors.Is(err, replication.ErrNotHere):
-		return usagef("%s", err).withHint("--no-good-copy takes TOPIC/PARTITION, such as orders/3")
+		return app.Usagef("%s", err).WithHint("--no-good-copy takes TOPIC/PARTITION, such as orders/3")
 	case err != nil:
 		return explainFolder(o.dir, err)
 	}
 	defer r.Close()
 	out := o.plan(r)
 	if !o.dryRun && slices.ContainsFunc(out.Repairs, func(s repairOutput) bool { return !s.Withheld }) {
-		if o.app.format == "text" && !o.yes {
+		if o.app.Format == "text" && !o.yes {
 			out.write(o.app.Err)
 		}
-		if err := o.app.confirm(o.yes, "Repair it?"); err != nil {
+		if err := o.app.Confirm(o.yes, "Repair it?"); err != nil {
 			return err
 		}
 		for i, step := range r.Steps {
@@ -121,17 +123,17 @@ func (o *debugRepairOptions) run(ctx context.Context) error {
 		}
 	}
 	out.OK = len(out.Left) == 0 && !slices.ContainsFunc(out.Repairs, func(s repairOutput) bool { return !s.Done })
-	switch unprinted := o.app.print(out, out.write); { // also after an error: some was done
+	switch unprinted := o.app.Print(out, out.write); { // also after an error: some was done
 	case err != nil:
 		return adviseAgain(err)
 	case unprinted != nil || out.OK || o.dryRun:
 		return unprinted
 	}
-	return &silent{exitError}
+	return &app.Silent{Code: app.ExitError}
 }
 
 func (o *debugRepairOptions) plan(r *replication.FolderRepair) debugRepairOutput {
-	out := debugRepairOutput{DryRun: o.dryRun, Quarantine: r.Quarantine, Repairs: []repairOutput{}, Left: orEmpty(r.Left)}
+	out := debugRepairOutput{DryRun: o.dryRun, Quarantine: r.Quarantine, Repairs: []repairOutput{}, Left: app.OrEmpty(r.Left)}
 	for _, step := range r.Steps {
 		s := repairOutput{Dir: step.Dir, Partition: step.Partition, Files: step.Files, Lost: []lossOutput{}, Leaves: step.Leaves,
 			Withheld: !o.accept && (len(step.Lost) > 0 || step.Leaves)}
@@ -172,7 +174,7 @@ func (out debugRepairOutput) write(w io.Writer) {
 	}
 	switch {
 	case done > 0:
-		fmt.Fprintf(w, "%s done, %d left; the originals are in %s\n", count(done, "repair"), len(out.Repairs)-done+len(out.Left), out.Quarantine)
+		fmt.Fprintf(w, "%s done, %d left; the originals are in %s\n", app.Count(done, "repair"), len(out.Repairs)-done+len(out.Left), out.Quarantine)
 	case out.OK:
 		fmt.Fprintln(w, "ok: nothing to repair")
 	}

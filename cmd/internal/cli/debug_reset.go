@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -17,7 +18,7 @@ import (
 )
 
 type debugResetOptions struct {
-	app    *app
+	app    *app.App
 	dir    string
 	node   int32
 	yes    bool
@@ -38,7 +39,7 @@ type debugResetOutput struct {
 	Reset      bool     `json:"reset"`
 }
 
-func newDebugResetCmd(a *app) *cobra.Command {
+func newDebugResetCmd(a *app.App) *cobra.Command {
 	o := debugResetOptions{app: a}
 	c := &cobra.Command{
 		Use:   "reset-node DIR",
@@ -54,7 +55,7 @@ The other brokers must be a majority: reset one at a time, and wait for "cluster
 single node has nobody to learn from, and would begin empty: try "debug repair" first.`,
 		Example: `  millrace debug reset-node /var/lib/millrace --dry-run
   millrace debug reset-node /var/lib/millrace -y`,
-		Args: exactly(1, "a data folder"),
+		Args: app.Exactly(1, "a data folder"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			o.dir = args[0]
 			return o.run()
@@ -71,32 +72,32 @@ single node has nobody to learn from, and would begin empty: try "debug repair" 
 func (o *debugResetOptions) run() error {
 	r, err := replication.PlanNodeReset(vfs.OS(), o.dir, metadata.NodeID(o.node))
 	if errors.Is(err, replication.ErrWhichNode) {
-		return usagef("%s", err).withHint("give the --node-id that the broker is started with")
+		return app.Usagef("%s", err).WithHint("give the --node-id that the broker is started with")
 	}
 	if err != nil {
 		return explainFolder(o.dir, err)
 	}
 	defer r.Close()
-	out := debugResetOutput{Node: int32(r.Node), Cluster: r.Cluster, Alone: r.Alone, Peers: orEmpty(r.Peers),
-		OnlyCopies: r.OnlyCopies, Files: orEmpty(r.Files), Quarantine: r.Quarantine, DryRun: o.dryRun}
+	out := debugResetOutput{Node: int32(r.Node), Cluster: r.Cluster, Alone: r.Alone, Peers: app.OrEmpty(r.Peers),
+		OnlyCopies: r.OnlyCopies, Files: app.OrEmpty(r.Files), Quarantine: r.Quarantine, DryRun: o.dryRun}
 	if o.dryRun {
-		return o.app.print(out, out.writePlan)
+		return o.app.Print(out, out.writePlan)
 	}
-	if o.app.format == "text" {
+	if o.app.Format == "text" {
 		out.writePlan(o.app.Err)
 	}
 	if r.Alone && !o.accept {
-		return usagef("this is the only copy of the cluster's data").
-			withHint("try first: millrace debug repair " + shellWord(o.dir) + "; to begin empty, add --accept-data-loss")
+		return app.Usagef("this is the only copy of the cluster's data").
+			WithHint("try first: millrace debug repair " + app.ShellWord(o.dir) + "; to begin empty, add --accept-data-loss")
 	}
-	if err := o.app.confirm(o.yes, "Reset it?"); err != nil {
+	if err := o.app.Confirm(o.yes, "Reset it?"); err != nil {
 		return err
 	}
 	if err := r.Do(); err != nil {
 		return adviseAgain(err)
 	}
 	out.Reset = true
-	return o.app.print(out, func(w io.Writer) {
+	return o.app.Print(out, func(w io.Writer) {
 		fmt.Fprintf(w, "node %d is reset, and its old files are in %s: start it\n", out.Node, out.Quarantine)
 	})
 }
@@ -126,16 +127,16 @@ func (out debugResetOutput) writePlan(w io.Writer) {
 func explainFolder(dir string, err error) error {
 	switch {
 	case errors.Is(err, replication.ErrFolderInUse):
-		return advise(fmt.Errorf("%w: another process has %s open", replication.ErrFolderInUse, dir), "stop the broker first").named(codeFolderInUse)
+		return app.Advise(fmt.Errorf("%w: another process has %s open", replication.ErrFolderInUse, dir), "stop the broker first").Named(app.CodeFolderInUse)
 	case errors.Is(err, segment.ErrNewerFormat):
-		return adviseNewer(err)
+		return app.AdviseNewer(err)
 	case errors.Is(err, fs.ErrPermission):
-		return advise(err, "the user needs to read and write "+dir).named(codePermission)
+		return app.Advise(err, "the user needs to read and write "+dir).Named(app.CodePermission)
 	}
-	return advise(err, "name the --data-dir of a broker").named(codeFolder)
+	return app.Advise(err, "name the --data-dir of a broker").Named(app.CodeFolder)
 }
 
 // adviseAgain says what to do about a tool that has failed in the middle of its work.
 func adviseAgain(err error) error {
-	return advise(err, "check the disk and its free space, then run the command again").named(codeStorage)
+	return app.Advise(err, "check the disk and its free space, then run the command again").Named(app.CodeStorage)
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/server"
 )
 
@@ -39,7 +40,7 @@ func TestDebugShowsNoVerifier(t *testing.T) {
 	run := func(args ...string) string {
 		t.Helper()
 		o := runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + b.KafkaAddr()}, "", args...)
-		if all.WriteString(o.out + o.err); o.code != exitOK {
+		if all.WriteString(o.out + o.err); o.code != app.ExitOK {
 			t.Fatalf("%v: exit %d\n%s%s", args, o.code, o.out, o.err)
 		}
 		return o.out

@@ -10,13 +10,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/progress"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
 type debugVerifyOptions struct {
-	app *app
+	app *app.App
 	dir string
 }
 
@@ -36,7 +38,7 @@ type findingOutput struct {
 	Detail string              `json:"detail"`
 }
 
-func newDebugVerifyCmd(a *app) *cobra.Command {
+func newDebugVerifyCmd(a *app.App) *cobra.Command {
 	o := debugVerifyOptions{app: a}
 	return &cobra.Command{
 		Use:   "verify DIR",
@@ -57,7 +59,7 @@ The exit code is 1 if there is a problem:
 What is only "unfinished" is no problem: any crash may leave it, and the next start puts it right.`,
 		Example: `  millrace debug verify /var/lib/millrace
   millrace debug verify /var/lib/millrace/topics/orders/0-* --format json`,
-		Args: exactly(1, "a folder"),
+		Args: app.Exactly(1, "a folder"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.dir = args[0]
 			return o.run(cmd.Context())
@@ -66,16 +68,16 @@ What is only "unfinished" is no problem: any crash may leave it, and the next st
 }
 
 func (o *debugVerifyOptions) run(ctx context.Context) error {
-	found, err := replication.AuditFolder(ctx, vfs.OS(), o.dir, newProgress(o.app, "verify", "left to read").left)
+	found, err := replication.AuditFolder(ctx, vfs.OS(), o.dir, progress.New(o.app, "verify", "left to read").Left)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.Is(err, fs.ErrPermission):
-		return advise(err, "the user needs to read "+o.dir).named(codePermission)
+		return app.Advise(err, "the user needs to read "+o.dir).Named(app.CodePermission)
 	case errors.Is(err, segment.ErrNewerFormat):
-		return adviseNewer(err)
+		return app.AdviseNewer(err)
 	case err != nil:
-		return advise(err, "name the --data-dir of a broker, or a folder DATA/topics/TOPIC/PARTITION-ID").named(codeFolder)
+		return app.Advise(err, "name the --data-dir of a broker, or a folder DATA/topics/TOPIC/PARTITION-ID").Named(app.CodeFolder)
 	}
 	out := debugVerifyOutput{Files: found.Files, Frames: found.Frames, Problems: []findingOutput{}, Notes: []findingOutput{}}
 	for _, f := range found.Findings {
@@ -86,10 +88,10 @@ func (o *debugVerifyOptions) run(ctx context.Context) error {
 		*list = append(*list, findingOutput{File: f.File, Offset: f.Position, Kind: f.Kind, Detail: f.Detail})
 	}
 	out.OK = len(out.Problems) == 0
-	if err := o.app.print(out, out.write); err != nil || out.OK {
+	if err := o.app.Print(out, out.write); err != nil || out.OK {
 		return err
 	}
-	return &silent{exitError}
+	return &app.Silent{Code: app.ExitError}
 }
 
 func (out debugVerifyOutput) write(w io.Writer) {
@@ -102,7 +104,7 @@ func (out debugVerifyOutput) write(w io.Writer) {
 	}
 	verdict := "ok"
 	if !out.OK {
-		verdict = count(len(out.Problems), "problem")
+		verdict = app.Count(len(out.Problems), "problem")
 	}
-	fmt.Fprintf(w, "%s: checked %s and %s\n", verdict, count(out.Files, "file"), count(int(out.Frames), "frame"))
+	fmt.Fprintf(w, "%s: checked %s and %s\n", verdict, app.Count(out.Files, "file"), app.Count(int(out.Frames), "frame"))
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/devcluster"
 	"github.com/millrace/millrace/segment"
 )
@@ -37,17 +38,17 @@ var devOwnKeys = map[string]string{
 }
 
 type devOptions struct {
-	app       *app
+	app       *app.App
 	config    devcluster.Config
 	nodes     int
 	keep      bool
 	noSamples bool
-	settings  pairs
+	settings  app.Pairs
 	logLevel  string
 	level     slog.LevelVar
 }
 
-func newDevCmd(a *app) *cobra.Command {
+func newDevCmd(a *app.App) *cobra.Command {
 	o := devOptions{app: a}
 	c := &cobra.Command{
 		Use:   "dev",
@@ -60,7 +61,7 @@ Ctrl-C, SIGTERM and SIGHUP stop it and remove its data. With --keep or --data-di
 		Example: `  millrace dev
   millrace dev --keep --nodes 1 --no-samples
   millrace dev --port 0 --format json > cluster.json &`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.check(cmd.Flags().Changed); err != nil {
 				return err
@@ -76,7 +77,7 @@ Ctrl-C, SIGTERM and SIGHUP stop it and remove its data. With --keep or --data-di
 	flags.BoolVar(&o.noSamples, "no-samples", false, "no sample topics, traffic or groups")
 	flags.VarP(&o.settings, "broker-config", "c", "a configuration of the brokers, repeatable")
 	flags.StringVar(&o.logLevel, "log-level", "warn", "debug, info, warn or error")
-	commandLineOnly(c, "data-dir") // MILLRACE_DATA_DIR names the directory of a real broker
+	app.CommandLineOnly(c, "data-dir") // MILLRACE_DATA_DIR names the directory of a real broker
 	return c
 }
 
@@ -88,7 +89,7 @@ func (o *devOptions) check(given func(flag string) bool) error {
 	}
 	nodes := min(max(o.nodes, 1), devcluster.MaxNodes)
 	if most := devcluster.MaxPort(nodes); o.config.Port < 0 || o.config.Port > most {
-		faults = append(faults, fmt.Sprintf("--port %d is not between 0 and %d, the highest that leaves room for %s", o.config.Port, most, count(nodes, "broker")))
+		faults = append(faults, fmt.Sprintf("--port %d is not between 0 and %d, the highest that leaves room for %s", o.config.Port, most, app.Count(nodes, "broker")))
 	}
 	if given("data-dir") && o.config.Dir == "" {
 		faults = append(faults, "--data-dir is empty")
@@ -99,13 +100,13 @@ func (o *devOptions) check(given func(flag string) bool) error {
 	if o.level.UnmarshalText([]byte(o.logLevel)) != nil {
 		faults = append(faults, fmt.Sprintf("--log-level %q is not one of debug, info, warn and error", o.logLevel))
 	}
-	for _, key := range o.settings.keys {
+	for _, key := range o.settings.Keys {
 		if flag, ok := devOwnKeys[key]; ok {
 			faults = append(faults, fmt.Sprintf("--broker-config %s differs for each broker and follows from %s", key, flag))
 		}
 	}
 	if len(faults) > 0 {
-		return usagef("%s", strings.Join(faults, "; "))
+		return app.Usagef("%s", strings.Join(faults, "; "))
 	}
 	if given("nodes") {
 		o.config.Nodes = o.nodes
@@ -113,10 +114,10 @@ func (o *devOptions) check(given func(flag string) bool) error {
 	if o.keep {
 		o.config.Dir = cmp.Or(o.config.Dir, devKeptDir)
 	}
-	if err := o.settings.applyUnits(); err != nil {
-		return usagef("%s", err)
+	if err := o.settings.ApplyUnits(); err != nil {
+		return app.Usagef("%s", err)
 	}
-	o.config.Samples, o.config.Settings, o.config.Version = !o.noSamples, o.settings.values, o.app.version
+	o.config.Samples, o.config.Settings, o.config.Version = !o.noSamples, o.settings.Values, o.app.Version
 	return nil
 }
 
@@ -140,7 +141,7 @@ func (o *devOptions) run(ctx context.Context) error {
 	defer cancel()
 	cluster, err := devcluster.Start(starting, o.config)
 	if err != nil && ctx.Err() != nil {
-		return &silent{exitOK}
+		return &app.Silent{Code: app.ExitOK}
 	}
 	if err != nil {
 		return o.explain(err)
@@ -151,27 +152,27 @@ func (o *devOptions) run(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-hangups:
 		case err = <-cluster.Failed():
-			err = advise(err, "check the disk of "+cluster.Dir()).named(codeStorage)
+			err = app.Advise(err, "check the disk of "+cluster.Dir()).Named(app.CodeStorage)
 		}
 	}
 	level.Set(math.MaxInt) // brokers that stop together complain of each other
 	if stopErr := cluster.Close(); err != nil || stopErr != nil {
 		// Not returned: after Ctrl-C an error would count as an interruption and go unsaid.
-		return &silent{a.report(context.WithoutCancel(ctx), cmp.Or(err, stopErr))}
+		return &app.Silent{Code: a.Report(context.WithoutCancel(ctx), cmp.Or(err, stopErr))}
 	}
 	if o.config.Dir == "" {
 		fmt.Fprintln(a.Err, "stopped the cluster and removed its data")
 	} else {
 		fmt.Fprintf(a.Err, "stopped the cluster; its data is in %s\nstart it again with: %s\n", o.config.Dir, o.again())
 	}
-	return &silent{exitOK}
+	return &app.Silent{Code: app.ExitOK}
 }
 
 // again is the command that starts the kept cluster.
 func (o *devOptions) again() string {
 	command := "millrace dev --keep"
 	if o.config.Dir != devKeptDir {
-		command = "millrace dev --data-dir " + shellWord(o.config.Dir)
+		command = "millrace dev --data-dir " + app.ShellWord(o.config.Dir)
 	}
 	if o.config.Port != devcluster.DefaultPort {
 		command += fmt.Sprintf(" --port %d", o.config.Port)
@@ -179,8 +180,8 @@ func (o *devOptions) again() string {
 	if o.noSamples {
 		command += " --no-samples"
 	}
-	for _, key := range o.settings.keys {
-		command += " -c " + shellWord(key+"="+o.settings.values[key])
+	for _, key := range o.settings.Keys {
+		command += " -c " + app.ShellWord(key+"="+o.settings.Values[key])
 	}
 	return command
 }
@@ -192,26 +193,26 @@ func (o *devOptions) explain(err error) error {
 	_, setting, isSetting := strings.Cut(err.Error(), ": configuration: ")
 	switch {
 	case isSetting:
-		return usagef("--broker-config: %s", strings.ReplaceAll(setting, "\n", "; "))
+		return app.Usagef("--broker-config: %s", strings.ReplaceAll(setting, "\n", "; "))
 	case errors.As(err, &nodes):
-		return usagef("--nodes %d does not fit the kept data: %s", o.nodes, err).withHint("leave --nodes out, or choose another --data-dir")
+		return app.Usagef("--nodes %d does not fit the kept data: %s", o.nodes, err).WithHint("leave --nodes out, or choose another --data-dir")
 	case errors.As(err, &port) && port.InUse():
 		free := devcluster.FreePort(o.config.Port, o.nodes)
-		return advise(err, fmt.Sprintf("stop the program that has it, or choose other ports: millrace dev --port %d", free)).named(codeAddress)
+		return app.Advise(err, fmt.Sprintf("stop the program that has it, or choose other ports: millrace dev --port %d", free)).Named(app.CodeAddress)
 	case port != nil:
-		return advise(err, "choose another --port; those below 1024 need privileges").named(codeListen)
+		return app.Advise(err, "choose another --port; those below 1024 need privileges").Named(app.CodeListen)
 	case errors.Is(err, devcluster.ErrDirInUse):
-		return advise(err, "stop that one, or choose another --data-dir").named(codeFolderInUse)
+		return app.Advise(err, "stop that one, or choose another --data-dir").Named(app.CodeFolderInUse)
 	case errors.Is(err, devcluster.ErrForeignDir):
-		return advise(err, "name a new or empty directory with --data-dir").named(codeFolder)
+		return app.Advise(err, "name a new or empty directory with --data-dir").Named(app.CodeFolder)
 	case errors.Is(err, segment.ErrNewerFormat):
-		return adviseNewer(err)
+		return app.AdviseNewer(err)
 	case errors.As(err, new(*client.KafkaError)): // only the samples ask the brokers
-		return advise(err, "change --broker-config, or start with --no-samples")
+		return app.Advise(err, "change --broker-config, or start with --no-samples")
 	case errors.As(err, new(*fs.PathError)):
-		return advise(err, "name a directory that can be written with --data-dir").named(codeFolder)
+		return app.Advise(err, "name a directory that can be written with --data-dir").Named(app.CodeFolder)
 	}
-	return advise(err, "see what the brokers do with --log-level info")
+	return app.Advise(err, "see what the brokers do with --log-level info")
 }
 
 // devReport is the document that millrace dev prints once it serves.
@@ -248,16 +249,16 @@ func (o *devOptions) announce(cluster *devcluster.Cluster) error {
 			r.SampleGroups = append(r.SampleGroups, s.Group)
 		}
 	}
-	return o.app.print(r, func(w io.Writer) { o.writeReport(w, r) })
+	return o.app.Print(r, func(w io.Writer) { o.writeReport(w, r) })
 }
 
 func (o *devOptions) writeReport(w io.Writer, r devReport) {
-	fmt.Fprintf(w, "A cluster of %s is ready.\n\n", count(len(r.Nodes), "broker"))
-	t := newTable(">BROKER", "KAFKA", "HTTP")
+	fmt.Fprintf(w, "A cluster of %s is ready.\n\n", app.Count(len(r.Nodes), "broker"))
+	t := app.NewTable(">BROKER", "KAFKA", "HTTP")
 	for _, n := range r.Nodes {
-		t.add(n.ID, n.Kafka, "http://"+n.HTTP)
+		t.Add(n.ID, n.Kafka, "http://"+n.HTTP)
 	}
-	t.write(w)
+	t.Write(w)
 	fmt.Fprintf(w, "\nConsole: http://%s/ui/\n", r.Nodes[0].HTTP)
 	commands := []string{"millrace topic create orders", "echo hello | millrace produce orders", "millrace consume orders -e"}
 	if o.config.Samples {
@@ -265,7 +266,7 @@ func (o *devOptions) writeReport(w io.Writer, r devReport) {
 		commands = []string{"millrace top", "millrace consume " + r.SampleTopics[0], "millrace group list", "millrace topic create orders"}
 	}
 	// A profile or a variable may point the other commands elsewhere, even with the default port.
-	if first := r.Nodes[0].Kafka; len(o.app.brokers) == 0 || o.app.brokers[0] != first {
+	if first := r.Nodes[0].Kafka; len(o.app.Brokers) == 0 || o.app.Brokers[0] != first {
 		for i := range commands {
 			commands[i] += " -b " + first
 		}

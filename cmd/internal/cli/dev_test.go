@@ -13,19 +13,22 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // startDev runs millrace dev on free ports until it has printed its report. stop sends it a signal
 // and returns what it did.
 func startDev(t *testing.T, args ...string) (report string, stop func(os.Signal) outcome) {
 	t.Helper()
-	var out, errOut safeBuffer
+	var out, errOut clitest.SafeBuffer
 	type listener struct {
 		channel chan<- os.Signal
 		signals []os.Signal
 	}
 	listeners, exit := make(chan listener, 10), make(chan int, 1)
-	env := Environment{Context: t.Context(), Out: &out, Err: &errOut, Now: time.Now, Environ: []string{"MILLRACE_DATA_DIR=" + t.TempDir()},
+	env := app.Environment{Context: t.Context(), Out: &out, Err: &errOut, Now: time.Now, Environ: []string{"MILLRACE_DATA_DIR=" + t.TempDir()},
 		Notify: func(c chan<- os.Signal, signals ...os.Signal) { listeners <- listener{c, signals} }}
 	go func() { exit <- Main(append([]string{"dev", "--port", "0"}, args...), env) }()
 	for tick := time.Tick(5 * time.Millisecond); out.String() == ""; {
@@ -89,7 +92,7 @@ func TestDevSaysHowToStartOnKeptData(t *testing.T) {
 	if o := stop(os.Interrupt); o.code != 0 || !strings.HasSuffix(o.err, "start it again with: millrace dev --data-dir '"+dir+"' --port 0\n") {
 		t.Errorf("%+v", o)
 	}
-	if o := run(t, "", "dev", "--port", "0", "--data-dir", dir, "--nodes", "3"); o.code != exitUsage || !strings.Contains(o.err, "was created with --nodes 1") {
+	if o := run(t, "", "dev", "--port", "0", "--data-dir", dir, "--nodes", "3"); o.code != app.ExitUsage || !strings.Contains(o.err, "was created with --nodes 1") {
 		t.Errorf("%+v", o)
 	}
 }
@@ -108,12 +111,12 @@ func TestDevMistakes(t *testing.T) {
 		code int
 		want []string
 	}{
-		{[]string{"--nodes", "0", "--port", "70000", "--data-dir", foreign, "--keep=false"}, exitUsage, []string{"--nodes 0", "--port 70000", "--keep=false"}},
-		{[]string{"--nodes", "1", "--port", port}, exitError, []string{"port " + port + ", the Kafka port of broker 1", "millrace dev --port "}},
-		{[]string{"--port", "0", "--data-dir", foreign}, exitError, []string{"was not made by millrace dev", "--data-dir"}},
-		{[]string{"--port", "0", "-c", "num.partitions=many"}, exitUsage, []string{"error: --broker-config: ", "num.partitions"}},
-		{[]string{"--port", "0", "-c", "listeners=PLAINTEXT://127.0.0.1:1", "--log-level", "loud"}, exitUsage, []string{"follows from --port", "--log-level"}},
-		{[]string{"--port", "0", "--nodes", "1", "-c", "default.replication.factor=3"}, exitError, []string{"create the samples", "--no-samples"}},
+		{[]string{"--nodes", "0", "--port", "70000", "--data-dir", foreign, "--keep=false"}, app.ExitUsage, []string{"--nodes 0", "--port 70000", "--keep=false"}},
+		{[]string{"--nodes", "1", "--port", port}, app.ExitError, []string{"port " + port + ", the Kafka port of broker 1", "millrace dev --port "}},
+		{[]string{"--port", "0", "--data-dir", foreign}, app.ExitError, []string{"was not made by millrace dev", "--data-dir"}},
+		{[]string{"--port", "0", "-c", "num.partitions=many"}, app.ExitUsage, []string{"error: --broker-config: ", "num.partitions"}},
+		{[]string{"--port", "0", "-c", "listeners=PLAINTEXT://127.0.0.1:1", "--log-level", "loud"}, app.ExitUsage, []string{"follows from --port", "--log-level"}},
+		{[]string{"--port", "0", "--nodes", "1", "-c", "default.replication.factor=3"}, app.ExitError, []string{"create the samples", "--no-samples"}},
 	} {
 		o := run(t, "", append([]string{"dev"}, row.args...)...)
 		if o.code != row.code || o.out != "" || slices.ContainsFunc(row.want, func(want string) bool { return !strings.Contains(o.err, want) }) {

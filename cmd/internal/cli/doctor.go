@@ -12,18 +12,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/doctor"
 	"github.com/millrace/millrace/cmd/internal/helptext"
 	"github.com/millrace/millrace/cmd/internal/profile"
 )
 
 type doctorOptions struct {
-	app     *app
+	app     *app.App
 	dataDir string
 	local   bool
 }
 
-func newDoctorCmd(a *app) *cobra.Command {
+func newDoctorCmd(a *app.App) *cobra.Command {
 	o := doctorOptions{app: a}
 	c := &cobra.Command{
 		Use:   "doctor [--data-dir DIR] [--local]",
@@ -35,7 +37,7 @@ It contacts the addresses in --brokers and those that their cluster advertises, 
 The exit code is 0 if no check failed, even with warnings, 1 if one failed, 3 if no broker answered, and 4 if none accepted TLS or the login.`,
 		Example: `  millrace doctor -b 10.0.0.1:9092
   millrace doctor --local --data-dir /var/lib/millrace`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
 	}
 	c.Flags().StringVar(&o.dataDir, "data-dir", "", "also check this directory as a place for a broker's data")
@@ -48,20 +50,20 @@ func (o *doctorOptions) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	width := o.app.helpWidth()
+	width := o.app.HelpWidth()
 	if !o.app.OutTerminal {
 		width = unwrapped
 	}
-	switch err := o.app.print(report, func(w io.Writer) { writeDoctorReport(w, report, width) }); {
+	switch err := o.app.Print(report, func(w io.Writer) { writeDoctorReport(w, report, width) }); {
 	case err != nil:
 		return err
 	case report.Rejected && len(report.Route.Seeds) == 0:
-		return &silent{exitDenied}
+		return &app.Silent{Code: app.ExitDenied}
 	case !o.local && len(report.Route.Seeds) == 0:
-		o.app.notef("no broker answered; name another with --brokers, or check only this machine with --local")
-		return &silent{exitUnreachable}
+		o.app.Notef("no broker answered; name another with --brokers, or check only this machine with --local")
+		return &app.Silent{Code: app.ExitUnreachable}
 	case !report.OK:
-		return &silent{exitError}
+		return &app.Silent{Code: app.ExitError}
 	}
 	return nil
 }
@@ -70,12 +72,12 @@ func (o *doctorOptions) run(ctx context.Context) error {
 const unwrapped = 1 << 20
 
 func (o *doctorOptions) examine(ctx context.Context) (report doctor.Report, err error) {
-	options := doctor.Options{DataDir: o.dataDir, Version: o.app.version, Timeout: o.app.timeout, Health: o.health, Transactions: o.transactions, Groups: o.groups}
+	options := doctor.Options{DataDir: o.dataDir, Version: o.app.Version, Timeout: o.app.Timeout, Health: o.health, Transactions: o.transactions, Groups: o.groups}
 	if !o.local {
-		if options.Bootstrap, err = profile.ParseBrokers(o.app.brokers); err != nil {
-			return report, usagef("%s", err)
+		if options.Bootstrap, err = profile.ParseBrokers(o.app.Brokers); err != nil {
+			return report, app.Usagef("%s", err)
 		}
-		if options.Credentials, err = o.app.credentials(); err != nil {
+		if options.Credentials, err = o.app.Credentials(); err != nil {
 			return report, err
 		}
 		options.Rejection = o.rejection
@@ -86,42 +88,42 @@ func (o *doctorOptions) examine(ctx context.Context) (report doctor.Report, err 
 // rejection lets the SDK say why TLS or the login fails at an address.
 func (o *doctorOptions) rejection(ctx context.Context, address string) *doctor.Finding {
 	one := *o.app
-	one.brokers = []string{address}
-	c, err := one.open(ctx)
+	one.Brokers = []string{address}
+	c, err := one.Open(ctx)
 	if err == nil {
 		c.Close()
 	}
 	if rejected, ok := errors.AsType[*client.SecurityError](err); ok {
-		return &doctor.Finding{Message: rejected.Error(), Hint: one.rejectionHint(rejected)}
+		return &doctor.Finding{Message: rejected.Error(), Hint: one.RejectionHint(rejected)}
 	}
 	return nil
 }
 
 // requestVia is request for a cluster that the doctor has seen. It may be called concurrently.
-func (a *app) requestVia(ctx context.Context, route doctor.Route, f func(context.Context, *client.Client) error) error {
+func requestVia(ctx context.Context, a *app.App, route doctor.Route, f func(context.Context, *client.Client) error) error {
 	routed := *a
-	routed.brokers = route.Seeds
-	as, err := a.credentials()
+	routed.Brokers = route.Seeds
+	as, err := a.Credentials()
 	if err != nil {
 		return err
 	}
 	as.TLS = nil // the route adds it
-	c, err := routed.openAs(ctx, as, client.WithKgo(kgo.RetryBackoffFn(questionPause), kgo.Dialer(route.Dial)))
+	c, err := routed.OpenAs(ctx, as, client.WithKgo(kgo.RetryBackoffFn(app.QuestionPause), kgo.Dialer(route.Dial)))
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	return retryOnDialError(ctx, func() error { return f(ctx, c) })
+	return probe.RetryOnDialError(ctx, func() error { return f(ctx, c) })
 }
 
 func (o *doctorOptions) health(ctx context.Context, route doctor.Route) (problems []string, err error) {
-	var h healthOutput
-	err = o.app.requestVia(ctx, route, func(ctx context.Context, c *client.Client) (err error) {
-		h, err = health(ctx, c)
+	var h probe.HealthOutput
+	err = requestVia(ctx, o.app, route, func(ctx context.Context, c *client.Client) (err error) {
+		h, err = probe.Health(ctx, c)
 		return err
 	})
 	if n := len(h.BrokersDown); n > 0 {
-		problems = append(problems, fmt.Sprintf("%s %s down or out of reach", plural(n, "broker", "brokers"), join(h.BrokersDown)))
+		problems = append(problems, fmt.Sprintf("%s %s down or out of reach", app.Plural(n, "broker", "brokers"), app.Join(h.BrokersDown)))
 	}
 	for _, found := range []struct {
 		n            int
@@ -131,14 +133,14 @@ func (o *doctorOptions) health(ctx context.Context, route doctor.Route) (problem
 		{len(h.DisksFull), "disk", "full"}, {len(h.Damaged), "replica", "damaged"},
 	} {
 		if found.n > 0 {
-			problems = append(problems, count(found.n, found.thing)+" "+found.state)
+			problems = append(problems, app.Count(found.n, found.thing)+" "+found.state)
 		}
 	}
-	if err == nil && !h.settled && len(problems) == 0 { // limits have checks of their own
+	if err == nil && !h.Settled && len(problems) == 0 { // limits have checks of their own
 		problems = []string{"the cluster is not healthy"}
 	}
 	if err == nil && len(h.Denied) > 0 {
-		err = fmt.Errorf("only the topics that may be described were checked: %w", o.app.lacks(kerr.ClusterAuthorizationFailed, h.Denied[0]))
+		err = fmt.Errorf("only the topics that may be described were checked: %w", o.app.Lacks(kerr.ClusterAuthorizationFailed, h.Denied[0]))
 	}
 	return problems, err
 }
@@ -152,9 +154,9 @@ func writeDoctorReport(w io.Writer, r doctor.Report, width int) {
 			fmt.Fprintln(w, strings.ToUpper(area))
 		}
 		head := fmt.Sprintf("  %-*s  ", statusWidth, strings.ReplaceAll(string(c.Status), "_", " "))
-		fmt.Fprintln(w, helptext.Row(head, escape(c.Message), width))
+		fmt.Fprintln(w, helptext.Row(head, app.Escape(c.Message), width))
 		if c.Hint != "" {
-			fmt.Fprintln(w, helptext.Row(strings.Repeat(" ", len(head)), "hint: "+escape(c.Hint), width))
+			fmt.Fprintln(w, helptext.Row(strings.Repeat(" ", len(head)), "hint: "+app.Escape(c.Hint), width))
 		}
 	}
 	fmt.Fprintf(w, "\n%s\n", doctorSummary(r))
@@ -162,5 +164,5 @@ func writeDoctorReport(w io.Writer, r doctor.Report, width int) {
 
 func doctorSummary(r doctor.Report) string {
 	passed := len(r.Checks) - r.Failures - r.Warnings - r.NotChecked
-	return fmt.Sprintf("%s, %s, %d not checked, %d ok", count(r.Failures, "failure"), count(r.Warnings, "warning"), r.NotChecked, passed)
+	return fmt.Sprintf("%s, %s, %d not checked, %d ok", app.Count(r.Failures, "failure"), app.Count(r.Warnings, "warning"), r.NotChecked, passed)
 }

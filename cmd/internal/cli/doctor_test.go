@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/cmd/internal/doctor"
 	"github.com/millrace/millrace/server"
 )
@@ -44,11 +46,11 @@ func TestDoctorExitCodes(t *testing.T) {
 		return run(t, "", append([]string{"doctor", "--timeout=4m"}, args...)...)
 	}
 	sound, dead := millracetest.Start(t).Addrs()[0], noBroker(t)
-	wantOutcome(t, doctorWith("-b", "kafka://"+sound), exitOK, "broker 1 answers at "+sound, "every partition has a leader", "0 failures")
-	wantOutcome(t, doctorWith("-b", dead+","+sound), exitError, "failure      "+dead, "every partition has a leader", "1 failure,")
-	wantOutcome(t, doctorWith("-b", dead, "--data-dir", t.TempDir()), exitUnreachable, "is writable", "not checked  no broker answered", "--local")
-	wantOutcome(t, doctorWith("-b", dead, "--local", "--data-dir", t.TempDir()), exitOK, "is writable")
-	wantOutcome(t, doctorWith("-b", "a b"), exitUsage, `"a b" is not host:port`)
+	wantOutcome(t, doctorWith("-b", "kafka://"+sound), app.ExitOK, "broker 1 answers at "+sound, "every partition has a leader", "0 failures")
+	wantOutcome(t, doctorWith("-b", dead+","+sound), app.ExitError, "failure      "+dead, "every partition has a leader", "1 failure,")
+	wantOutcome(t, doctorWith("-b", dead, "--data-dir", t.TempDir()), app.ExitUnreachable, "is writable", "not checked  no broker answered", "--local")
+	wantOutcome(t, doctorWith("-b", dead, "--local", "--data-dir", t.TempDir()), app.ExitOK, "is writable")
+	wantOutcome(t, doctorWith("-b", "a b"), app.ExitUsage, `"a b" is not host:port`)
 }
 
 func TestDoctorWithABrokerDown(t *testing.T) {
@@ -56,7 +58,7 @@ func TestDoctorWithABrokerDown(t *testing.T) {
 	seed := cluster.Addrs()[0]
 	cluster.Kill(3)
 	var o outcome
-	pollUntil(t, func() bool { // the cluster may have to elect a controller first
+	clitest.PollUntil(t, func() bool { // the cluster may have to elect a controller first
 		o = run(t, "", "doctor", "-b", seed, "--timeout=1m", "--format=json")
 		return !strings.Contains(o.out, "did not tell its health")
 	})
@@ -64,9 +66,9 @@ func TestDoctorWithABrokerDown(t *testing.T) {
 	if err := json.Unmarshal([]byte(o.out), &report); err != nil || report.OK {
 		t.Fatalf("%v\n%s", err, o.out)
 	}
-	wantOutcome(t, o, exitError, "broker 3 down or out of reach", "no answer from broker 3", "broker 2 answers at")
+	wantOutcome(t, o, app.ExitError, "broker 3 down or out of reach", "no answer from broker 3", "broker 2 answers at")
 	file := filepath.Join(t.TempDir(), "b.zip")
-	wantOutcome(t, run(t, "", "debug", "bundle", "-b", seed, "--timeout=1m", "--unit=none", "-o", file), exitOK,
+	wantOutcome(t, run(t, "", "debug", "bundle", "-b", seed, "--timeout=1m", "--unit=none", "-o", file), app.ExitOK,
 		"missing broker-3/: the broker did not answer", "broker-2/", "doctor finds")
 }
 
@@ -105,7 +107,7 @@ func TestBundle(t *testing.T) {
 	must(t, "", on("consume", "orders", "-g", "billing", "-n", "1")...)
 
 	command := on("debug", "bundle", "-o", file, "--data-dir", data, "--log-file", "-", "--log-file", filepath.Join(data, "absent"))
-	wantOutcome(t, run(t, "started\npassword=private\n", command...), exitOK, "wrote "+file, ", 1 missing", "note: missing logs/2-absent: ")
+	wantOutcome(t, run(t, "started\npassword=private\n", command...), app.ExitOK, "wrote "+file, ", 1 missing", "note: missing logs/2-absent: ")
 	content, _ := os.ReadFile(file)
 	files := unzip(t, string(content))
 	for name, want := range map[string]string{
@@ -129,14 +131,14 @@ func TestBundle(t *testing.T) {
 	if info, _ := os.Stat(file); info.Mode() != 0o600 {
 		t.Errorf("the bundle has mode %v", info.Mode())
 	}
-	wantOutcome(t, run(t, "", command...), exitError, "is not overwritten")
+	wantOutcome(t, run(t, "", command...), app.ExitError, "is not overwritten")
 	if after, _ := os.ReadFile(file); string(after) != string(content) {
 		t.Error("the bundle was changed")
 	}
 
 	// A broker without a quorum serves HTTP and no clients.
 	o := run(t, "", "debug", "bundle", "-b", noBroker(t), "--timeout=1m", "--unit=none", "--http-addr", broker.Info().HTTP, "-o", "-")
-	wantOutcome(t, o, exitOK, "missing cluster/: no broker answered")
+	wantOutcome(t, o, app.ExitOK, "missing cluster/: no broker answered")
 	if files := unzip(t, o.out); files["http-"+strings.ReplaceAll(broker.Info().HTTP, ":", "_")+"/goroutines.txt"] == "" {
 		t.Errorf("no goroutines in a bundle of:\n%s", files["manifest.json"])
 	}
@@ -145,9 +147,9 @@ func TestBundle(t *testing.T) {
 func TestBundleMistakesLeaveNoFile(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "b.zip")
-	wantOutcome(t, run(t, terminal(""), "debug", "bundle", "-o", file, "--log-file", "-", "--http-addr", "9644"), exitUsage, "--log-file -", `--http-addr "9644"`)
-	wantOutcome(t, run(t, "", "debug", "bundle", "-o", file, "-b", "a b"), exitUsage)
-	wantOutcome(t, run(t, "", "debug", "bundle", "-o", filepath.Join(dir, "absent", "b.zip")), exitError, "-o -")
+	wantOutcome(t, run(t, terminal(""), "debug", "bundle", "-o", file, "--log-file", "-", "--http-addr", "9644"), app.ExitUsage, "--log-file -", `--http-addr "9644"`)
+	wantOutcome(t, run(t, "", "debug", "bundle", "-o", file, "-b", "a b"), app.ExitUsage)
+	wantOutcome(t, run(t, "", "debug", "bundle", "-o", filepath.Join(dir, "absent", "b.zip")), app.ExitError, "-o -")
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
 	"github.com/millrace/millrace/cmd/internal/doctor"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
@@ -21,13 +23,13 @@ const (
 
 // transactions finds what keeps consumers with read_committed waiting.
 func (o *doctorOptions) transactions(ctx context.Context, route doctor.Route) (stuck []doctor.Finding, err error) {
-	err = o.app.requestVia(ctx, route, func(ctx context.Context, c *client.Client) error {
-		ids, hanging, err := surveyTransactions(ctx, c)
+	err = requestVia(ctx, o.app, route, func(ctx context.Context, c *client.Client) error {
+		ids, hanging, err := opentxn.Survey(ctx, c)
 		stuck = o.judgeTransactions(ids, hanging)
 		return err
 	})
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
-		err = errors.New(oneLine(err))
+		err = errors.New(app.OneLine(err))
 	}
 	return stuck, err
 }
@@ -43,19 +45,19 @@ func (o *doctorOptions) judgeTransactions(ids []client.TransactionInfo, hanging 
 	if len(hanging) > 0 {
 		stuck = append(stuck, doctor.Finding{
 			Message: fmt.Sprintf("a transaction hangs in topic %q partition %d%s", hanging[0].Topic, hanging[0].Partition, others(len(hanging))),
-			Hint:    "consumers with read_committed wait for it, and no coordinator will end it; abort it with: " + abortHangingCommand(hanging[0]),
+			Hint:    "consumers with read_committed wait for it, and no coordinator will end it; abort it with: " + opentxn.AbortHangingCommand(hanging[0]),
 		})
 	}
 	old := slices.DeleteFunc(ids, func(t client.TransactionInfo) bool {
-		return o.app.age(t.Started) < min(oldTransaction, t.Timeout+overdueTransaction)
+		return opentxn.Age(o.app, t.Started) < min(oldTransaction, t.Timeout+overdueTransaction)
 	})
 	if len(old) == 0 {
 		return stuck
 	}
-	hint := "consumers with read_committed wait for it; if its producer is gone, abort it with: " + abortCommand(old[0].ID)
+	hint := "consumers with read_committed wait for it; if its producer is gone, abort it with: " + opentxn.AbortCommand(old[0].ID)
 	if old[0].State != "Ongoing" {
-		hint = "it is decided, and ends once its partitions have leaders; see: millrace txn describe " + shellWord(old[0].ID)
+		hint = "it is decided, and ends once its partitions have leaders; see: millrace txn describe " + app.ShellWord(old[0].ID)
 	}
-	age := grouptext.Age(o.app.age(old[0].Started))
+	age := grouptext.Age(opentxn.Age(o.app, old[0].Started))
 	return append(stuck, doctor.Finding{Message: fmt.Sprintf("the transaction of %q has been open for %s%s", old[0].ID, age, others(len(old))), Hint: hint})
 }

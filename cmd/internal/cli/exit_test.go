@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,59 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
-
-func TestExitCodes(t *testing.T) {
-	tests := []struct {
-		err  error
-		code int
-		name string
-	}{
-		{usagef("wrong"), exitUsage, "USAGE"},
-		{fmt.Errorf("wrapped: %w", usagef("wrong")), exitUsage, "USAGE"},
-		{errDeclined, exitError, "DECLINED"},
-		{errors.New("anything"), exitError, "ERROR"},
-		{&client.UnreachableError{Err: errors.New("x")}, exitUnreachable, "UNREACHABLE"},
-		{context.DeadlineExceeded, exitUnreachable, "TIMEOUT"},
-		{kgo.ErrRecordTimeout, exitUnreachable, "TIMEOUT"},
-		{&net.OpError{Op: "read", Err: syscall.ECONNRESET}, exitUnreachable, "UNREACHABLE"},
-		{syscall.EADDRINUSE, exitError, "ERROR"},
-		{fmt.Errorf("wrapped: %w", advise(errors.New("x"), "y").named("NAME")), exitError, "NAME"},
-		{client.Typed(kerr.RequestTimedOut), exitUnreachable, "REQUEST_TIMED_OUT"},
-		{client.Typed(kerr.LeaderNotAvailable), exitUnreachable, "LEADER_NOT_AVAILABLE"},
-		{client.Typed(kerr.CoordinatorNotAvailable), exitUnreachable, "COORDINATOR_NOT_AVAILABLE"},
-		{client.Typed(kerr.NotController), exitUnreachable, "NOT_CONTROLLER"},
-		{fmt.Errorf("%w: %w", kgo.ErrRecordTimeout, client.Typed(kerr.NotEnoughReplicas)), exitUnreachable, "NOT_ENOUGH_REPLICAS"},
-		{fmt.Errorf("%w for 3 records", client.ErrOutcomeUnknown), exitUnreachable, "OUTCOME_UNKNOWN"},
-		{errors.Join(client.ErrOutcomeUnknown, client.Typed(kerr.TopicAuthorizationFailed)), exitDenied, "TOPIC_AUTHORIZATION_FAILED"},
-		{client.Typed(kerr.UnknownTopicOrPartition), exitError, "UNKNOWN_TOPIC_OR_PARTITION"},
-		{client.Typed(kerr.TopicAuthorizationFailed), exitDenied, "TOPIC_AUTHORIZATION_FAILED"},
-		{client.Typed(kerr.SaslAuthenticationFailed), exitDenied, "SASL_AUTHENTICATION_FAILED"},
-		{advise(client.Typed(kerr.ClusterAuthorizationFailed), "ask"), exitDenied, "CLUSTER_AUTHORIZATION_FAILED"},
-		{fmt.Errorf("several: %w", errors.Join(errors.New("x"), client.Typed(kerr.GroupAuthorizationFailed))), exitDenied, "GROUP_AUTHORIZATION_FAILED"},
-	}
-	for _, test := range tests {
-		if code, name := classify(test.err); code != test.code || name != test.name {
-			t.Errorf("%v: %d %s, want %d %s", test.err, code, name, test.code, test.name)
-		}
-	}
-}
-
-// TestHintAboutTransactions: the SDK finds out by itself that the cluster level is too low.
-func TestHintAboutTransactions(t *testing.T) {
-	err := fmt.Errorf("%w: the cluster has no transactions, which need cluster level 3", errors.ErrUnsupported)
-	const want = "see where the upgrade stands: " + seeUpgrade
-	if got := (&app{}).hintFor(err); got != want {
-		t.Errorf("hint is %q, want %q", got, want)
-	}
-	if code, _ := classify(err); code != exitError {
-		t.Errorf("exit code is %d", code)
-	}
-}
 
 // TestErrorsAreUseful: whatever goes wrong, a script gets a code that says what
 // kind of error it is, and a person gets a hint.
@@ -162,25 +108,10 @@ func TestOutputThatTakesNothing(t *testing.T) {
 	for _, args := range [][]string{{"topic", "list"}, {"consume", "unprinted", "-e"}} {
 		var errOut bytes.Buffer
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		code := Main(append(args, "-b", brokerAddress), Environment{Context: ctx, In: strings.NewReader(""), Out: fullDisk{}, Err: &errOut, Now: time.Now})
+		code := Main(append(args, "-b", brokerAddress), app.Environment{Context: ctx, In: strings.NewReader(""), Out: fullDisk{}, Err: &errOut, Now: time.Now})
 		cancel()
-		if code != exitError || !strings.Contains(errOut.String(), "write output: ") || !strings.Contains(errOut.String(), "hint: ") {
+		if code != app.ExitError || !strings.Contains(errOut.String(), "write output: ") || !strings.Contains(errOut.String(), "hint: ") {
 			t.Errorf("millrace %s: exit %d: %s", strings.Join(args, " "), code, errOut.String())
 		}
-	}
-}
-
-// TestOneTimeout: --timeout bounds a command as a whole, not each of its steps.
-func TestOneTimeout(t *testing.T) {
-	a := &app{left: time.Hour}
-	_, done := a.limit(t.Context())
-	if done(); a.left >= time.Hour {
-		t.Error("the first step has cost nothing")
-	}
-	a.left = 0
-	second, done := a.limit(t.Context())
-	defer done()
-	if second.Err() == nil {
-		t.Error("there is time for a second step")
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/recordtext"
@@ -232,8 +233,8 @@ func (o *frameWriter) write(f frameOutput) error {
 	if o.frames++; o.frames == 1 {
 		before = frameLayouts[o.format].begin
 	}
-	if _, err := fmt.Fprintf(o.w, "%s%s", before, escapeLines(text)); err != nil {
-		return outputFailed(err)
+	if _, err := fmt.Fprintf(o.w, "%s%s", before, app.EscapeLines(text)); err != nil {
+		return app.OutputFailed(err)
 	}
 	return nil
 }
@@ -249,7 +250,7 @@ func (o *frameWriter) encode(f frameOutput) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return toYAML(list)
+	return app.ToYAML(list)
 }
 
 // end completes the output.
@@ -260,7 +261,7 @@ func (o *frameWriter) end() error {
 		fmt.Fprint(o.w, frameLayouts[o.format].end)
 	}
 	if err := o.w.Flush(); err != nil {
-		return outputFailed(err)
+		return app.OutputFailed(err)
 	}
 	return nil
 }

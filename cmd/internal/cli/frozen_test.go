@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/server"
 )
 
@@ -40,7 +41,7 @@ func TestFrozenBroker(t *testing.T) {
 		"topic create u -r 1": {out: "created topic u"},
 		"cluster info":        {out: silent.Addr().String()},
 		"cluster brokers":     {out: " down "},
-		"cluster health":      {code: exitError, out: " 1 (id 2)\n"},
+		"cluster health":      {code: app.ExitError, out: " 1 (id 2)\n"},
 		"produce t":           {err: "produced 1 record"},
 		"consume t -n 1":      {out: "before"},
 	} {

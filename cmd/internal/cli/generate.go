@@ -3,10 +3,11 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/generate"
 )
 
-func newGenerateCmd(a *app) *cobra.Command {
+func newGenerateCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "generate",
 		Aliases: []string{"gen"},
@@ -15,7 +16,7 @@ func newGenerateCmd(a *app) *cobra.Command {
 
 Each command writes one file to standard output and needs no cluster. With --format json or yaml it prints the same content in that syntax.`,
 		Args: cobra.ArbitraryArgs,
-		RunE: runGroup,
+		RunE: app.RunGroup,
 	}
 	c.AddCommand(newGenerateSystemdCmd(a), newGenerateConfigCmd(a), newGenerateComposeCmd(a),
 		newGenerateKubernetesCmd(a), newGenerateAlertsCmd(a), newGenerateDashboardCmd(a))
@@ -23,35 +24,35 @@ Each command writes one file to standard output and needs no cluster. With --for
 }
 
 // generating makes c print the file that build returns. build fails only for wrong flags.
-func (a *app) generating(c *cobra.Command, build func() (generate.File, error)) *cobra.Command {
+func generating(a *app.App, c *cobra.Command, build func() (generate.File, error)) *cobra.Command {
 	c.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			return usagef("%s takes no argument: it writes to standard output", cmd.CommandPath()).
-				withHint("to save the file: " + cmd.CommandPath() + " > " + shellWord(args[0]))
+			return app.Usagef("%s takes no argument: it writes to standard output", cmd.CommandPath()).
+				WithHint("to save the file: " + cmd.CommandPath() + " > " + app.ShellWord(args[0]))
 		}
 		return nil
 	}
 	c.RunE = func(*cobra.Command, []string) error {
 		file, err := build()
 		if err != nil {
-			return usagef("%s", err)
+			return app.Usagef("%s", err)
 		}
 		native := map[generate.Syntax]string{generate.YAML: "yaml", generate.JSON: "json"}[file.Syntax]
-		if a.format == "text" || a.format == native {
-			return a.write(file.Text)
+		if a.Format == "text" || a.Format == native {
+			return a.Write(file.Text)
 		}
 		value, err := file.Value()
 		if err != nil {
 			return err
 		}
-		return a.print(value, nil)
+		return a.Print(value, nil)
 	}
 	return c
 }
 
-func newGenerateSystemdCmd(a *app) *cobra.Command {
+func newGenerateSystemdCmd(a *app.App) *cobra.Command {
 	o := generate.DefaultSystemd()
-	c := a.generating(&cobra.Command{
+	c := generating(a, &cobra.Command{
 		Use:     "systemd [--data-dir DIR] [--user NAME]",
 		Aliases: []string{"systemd-unit", "unit", "service"},
 		Short:   "Print a systemd unit for a broker",
@@ -64,13 +65,13 @@ Without flags it is the unit of the Debian package. The user and the configurati
 	c.Flags().StringVar(&o.Binary, "binary", o.Binary, "where millrace is installed")
 	c.Flags().StringVar(&o.ConfigFile, "config-file", o.ConfigFile, "the file that the broker gets as --config")
 	c.Flags().StringVar(&o.DataDir, "data-dir", o.DataDir, "the broker's data directory")
-	a.completeFlag(c, "binary", completeFiles)
+	a.CompleteFlag(c, "binary", app.CompleteFiles)
 	c.Flags().StringVar(&o.User, "user", o.User, "the user that runs the broker")
 	return c
 }
 
-func newGenerateConfigCmd(a *app) *cobra.Command {
-	return a.generating(&cobra.Command{
+func newGenerateConfigCmd(a *app.App) *cobra.Command {
+	return generating(a, &cobra.Command{
 		Use:   "config",
 		Short: "Print a broker's configuration file, with comments",
 		Example: `  millrace generate config > /etc/millrace/millrace.yaml
@@ -78,9 +79,9 @@ func newGenerateConfigCmd(a *app) *cobra.Command {
 	}, func() (generate.File, error) { return generate.Config(), nil })
 }
 
-func newGenerateComposeCmd(a *app) *cobra.Command {
+func newGenerateComposeCmd(a *app.App) *cobra.Command {
 	o := generate.DefaultCompose()
-	c := a.generating(&cobra.Command{
+	c := generating(a, &cobra.Command{
 		Use:     "compose [--nodes N] [--image IMAGE]",
 		Aliases: []string{"docker-compose", "docker"},
 		Short:   "Print a Compose file for a cluster on one machine",
@@ -94,13 +95,13 @@ It serves clients on the host, clients in containers of the same file, or with t
 	c.Flags().StringVar(&o.Image, "image", o.Image, "the container image")
 	c.Flags().IntVar(&o.Port, "port", o.Port, "the first broker's port on the host; each further one adds 1000")
 	c.Flags().StringVar(&o.Clients, "clients-in", o.Clients, "where the clients run: host, containers or both")
-	a.completeFlag(c, "clients-in", oneOf(generate.OnHost, generate.InContainers, generate.OnBoth))
+	a.CompleteFlag(c, "clients-in", app.OneOf(generate.OnHost, generate.InContainers, generate.OnBoth))
 	return c
 }
 
-func newGenerateKubernetesCmd(a *app) *cobra.Command {
+func newGenerateKubernetesCmd(a *app.App) *cobra.Command {
 	o := generate.DefaultKubernetes()
-	c := a.generating(&cobra.Command{
+	c := generating(a, &cobra.Command{
 		Use:     "kubernetes [--image IMAGE] [--namespace NAME] [--nodes N]",
 		Aliases: []string{"k8s", "kube", "statefulset"},
 		Short:   "Print a StatefulSet with its Service and disruption budget",
@@ -112,7 +113,7 @@ It needs Kubernetes 1.28 or later, and a node for each broker. No image is publi
 	}, func() (generate.File, error) {
 		file, err := o.Generate()
 		if err == nil && o.Image == generate.ExampleImage {
-			a.notef("the image is a placeholder: name yours with --image")
+			a.Notef("the image is a placeholder: name yours with --image")
 		}
 		return file, err
 	})
@@ -123,13 +124,13 @@ It needs Kubernetes 1.28 or later, and a node for each broker. No image is publi
 	c.Flags().StringVar(&o.Storage, "storage", o.Storage, "the size of each broker's volume")
 	c.Flags().StringVar(&o.StorageClass, "storage-class", "", "the volumes' class (default: that of the Kubernetes cluster)")
 	c.Flags().StringVar(&o.Memory, "memory", o.Memory, "the memory that each broker requests")
-	commandLineOnly(c, "storage") // in the environment and the file it is the switch of topic describe
+	app.CommandLineOnly(c, "storage") // in the environment and the file it is the switch of topic describe
 	return c
 }
 
-func newGenerateAlertsCmd(a *app) *cobra.Command {
+func newGenerateAlertsCmd(a *app.App) *cobra.Command {
 	var o generate.Alerts
-	c := a.generating(&cobra.Command{
+	c := generating(a, &cobra.Command{
 		Use:     "prometheus-alerts [--job NAME]",
 		Aliases: []string{"prometheus-rules", "alerts", "rules"},
 		Short:   "Print alerting rules for Prometheus",
@@ -140,9 +141,9 @@ func newGenerateAlertsCmd(a *app) *cobra.Command {
 	return c
 }
 
-func newGenerateDashboardCmd(a *app) *cobra.Command {
+func newGenerateDashboardCmd(a *app.App) *cobra.Command {
 	var o generate.Dashboard
-	c := a.generating(&cobra.Command{
+	c := generating(a, &cobra.Command{
 		Use:     "grafana-dashboard [--job NAME]",
 		Aliases: []string{"grafana", "dashboard"},
 		Short:   "Print a Grafana dashboard of the cluster, topics, lag and storage",

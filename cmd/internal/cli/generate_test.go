@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
@@ -17,16 +18,16 @@ func TestGenerateFormatsAndMistakes(t *testing.T) {
 	} {
 		for _, format := range []string{"text", "yaml", "json"} {
 			o := run(t, "", "generate", kind, "--format", format)
-			if wantOutcome(t, o, exitOK, text); format == "json" && !json.Valid([]byte(o.out)) {
+			if wantOutcome(t, o, app.ExitOK, text); format == "json" && !json.Valid([]byte(o.out)) {
 				t.Errorf("%s is no JSON", kind)
 			}
 		}
 	}
 	o := run(t, "", "generate", "kubernetes", "--nodes", "0", "--storage", "1GB")
-	if wantOutcome(t, o, exitUsage, "--nodes 0", `--storage "1GB"`); o.out != "" {
+	if wantOutcome(t, o, app.ExitUsage, "--nodes 0", `--storage "1GB"`); o.out != "" {
 		t.Errorf("a file was printed: %s", o.out)
 	}
-	wantOutcome(t, run(t, "", "generate", "compose", "compose.yaml"), exitUsage, "> compose.yaml")
+	wantOutcome(t, run(t, "", "generate", "compose", "compose.yaml"), app.ExitUsage, "> compose.yaml")
 }
 
 func generateJSON(t *testing.T, into any, args ...string) {

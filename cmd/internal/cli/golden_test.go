@@ -1,68 +1,16 @@
 package cli
 
 import (
-	"flag"
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
-
-var update = flag.Bool("update", false, "write the golden files anew")
-
-// changing are parts of an output that differ from run to run, and what golden
-// files have in their place.
-var changing = []struct {
-	pattern *regexp.Regexp
-	with    string
-}{
-	{regexp.MustCompile(`(?m)^((?:ID|CLUSTER) +|\s*"?(?:id|cluster_id)"?: "?)[A-Za-z0-9_-]{22}`), "${1}IDENTITY"},
-	{regexp.MustCompile(` +\d+( +)/\S*/topics/(\S+)/(\d+)-[0-9a-f]{32}`), "  BYTES${1}DIR/topics/$2/$3-ID"},
-	{regexp.MustCompile(`/[^"\s]*/topics/([^"\s]+)/(\d+)-[0-9a-f]{32}`), "DIR/topics/$1/$2-ID"},
-	{regexp.MustCompile(`("?bytes"?:) \d+`), "$1 BYTES"},
-	{regexp.MustCompile(`(?m)^(SIZE +)\d+ k?B`), "${1}SOME"},
-	{regexp.MustCompile(`127\.0\.0\.1:\d{5}`), "127.0.0.1:PORTS"},
-	{regexp.MustCompile(`("?leader_epoch"?:) \d+`), "$1 EPOCH"},
-	{regexp.MustCompile(`(?m)^( +\d+ +1) +\d+(  1)`), "$1      E$2"},
-	{regexp.MustCompile(`("?last_term"?:) \d+`), "$1 TERM"},
-	{regexp.MustCompile(`(?m)^( +\d+) +\d+((?: +\d+){4}  (?:runs|leads)$)`), "$1  TERM$2"},
-	{regexp.MustCompile(`"?(version|go|platform)"?: .*`), "$1: ..."},
-	{regexp.MustCompile(`millrace \S+ \(go.*\)`), "millrace ..."},
-	{regexp.MustCompile(`"timestamp":"[^"]+"`), `"timestamp":"..."`},
-}
 
 func golden(t *testing.T, name string, o outcome) {
 	t.Helper()
-	goldenFile(t, name, o.code, o.out, o.err)
-}
-
-// goldenFile compares an exit code, standard output and standard error with a file in testdata/golden.
-func goldenFile(t *testing.T, name string, code int, out, errOut string) {
-	t.Helper()
-	got := "-- exit " + string(rune('0'+code)) + " --\n-- out --\n" + out + "-- err --\n" + errOut
-	for _, c := range changing {
-		got = c.pattern.ReplaceAllString(got, c.with)
-	}
-	file := filepath.Join("testdata", "golden", name)
-	if *update {
-		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	want, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), got); diff != "" {
-		t.Errorf("%s (-want +got):\n%s", name, diff)
-	}
+	clitest.Golden(t, name, o.code, o.out, o.err)
 }
 
 // TestGolden runs a story on topics and groups of its own; what each command says
@@ -175,8 +123,8 @@ func TestGolden(t *testing.T) {
 // TestHelpGolden holds the help of every command: it is the command line's
 // documentation.
 func TestHelpGolden(t *testing.T) {
-	root := newRootCmd(&app{})
-	for _, c := range allCommands(root) {
+	root := newRootCmd(&app.App{})
+	for _, c := range app.AllCommands(root) {
 		if c.Hidden || c.Name() == "help" {
 			continue
 		}

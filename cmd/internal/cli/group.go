@@ -6,20 +6,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
-// The protocols by which members join a group, which are also the types of groups.
-const (
-	classicProtocol  = "classic"
-	consumerProtocol = "consumer" // KIP-848
-)
-
-func newGroupCmd(a *app) *cobra.Command {
+func newGroupCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "group",
 		Short: "List, describe, move, configure and delete groups and queues",
 		Args:  cobra.ArbitraryArgs,
-		RunE:  runGroup,
+		RunE:  app.RunGroup,
 	}
 	c.AddCommand(newGroupListCmd(a), newGroupDescribeCmd(a), newGroupSeekCmd(a), newGroupOffsetDeleteCmd(a), newGroupDeleteCmd(a), newGroupConfigCmd(a))
 	return c
@@ -29,7 +24,7 @@ func newGroupCmd(a *app) *cobra.Command {
 func findGroup(ctx context.Context, c *client.Client, name string) (client.GroupInfo, error) {
 	groups, err := c.Admin().Groups(ctx, name)
 	if err != nil {
-		return client.GroupInfo{}, aboutGroup(ctx, c, name, err)
+		return client.GroupInfo{}, app.AboutGroup(ctx, c, name, err)
 	}
 	return groups[0], nil
 }
@@ -38,6 +33,6 @@ func findGroup(ctx context.Context, c *client.Client, name string) (client.Group
 const codeNoOffsets = "NO_COMMITTED_POSITIONS"
 
 // describeHint points to what a group has.
-func describeHint(group string) string { return "see: millrace group describe " + shellWord(group) }
+func describeHint(group string) string { return "see: millrace group describe " + app.ShellWord(group) }
 
 func stopMembersHint(group string) string { return "stop its members first; " + describeHint(group) }

@@ -13,31 +13,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/helptext"
 )
 
 type groupConfigOptions struct {
-	app    *app
+	app    *app.App
 	group  string
 	keys   []string
-	edits  configEdits
+	edits  configedit.Edits
 	dryRun bool
 }
 
 // groupConfigOutput is the JSON of group config list and get.
 type groupConfigOutput struct {
-	Group   string         `json:"group"`
-	Configs []configOutput `json:"configs"`
+	Group   string              `json:"group"`
+	Configs []configedit.Output `json:"configs"`
 }
 
 // groupConfigChangeOutput is the JSON of group config set and delete.
 type groupConfigChangeOutput struct {
-	DryRun  bool           `json:"dry_run"`
-	Group   string         `json:"group"`
-	Changes []configChange `json:"changes"`
+	DryRun  bool                `json:"dry_run"`
+	Group   string              `json:"group"`
+	Changes []configedit.Change `json:"changes"`
 }
 
-func newGroupConfigCmd(a *app) *cobra.Command {
+func newGroupConfigCmd(a *app.App) *cobra.Command {
 	o := &groupConfigOptions{app: a}
 	c := &cobra.Command{
 		Use:   "config",
@@ -47,7 +50,7 @@ func newGroupConfigCmd(a *app) *cobra.Command {
 The keys consumer.* hold for the members that use the consumer protocol (KIP-848), and the others
 for a queue. A member of the classic protocol brings its own session timeout and heartbeat interval.`,
 		Args: cobra.ArbitraryArgs,
-		RunE: runGroup,
+		RunE: app.RunGroup,
 	}
 	list := o.command("list GROUP", "List a group's configurations with their sources", "", o.show, "", " --format json")
 	get := o.command("get GROUP KEY...", "Show configurations of a group and what they do", "a key", o.show,
@@ -67,28 +70,28 @@ for a queue. A member of the classic protocol brings its own session timeout and
 // command makes a subcommand. more is what it needs after the group, if anything, and one and
 // two end its examples.
 func (o *groupConfigOptions) command(use, short, more string, run func(context.Context, *client.Client) error, one, two string, options ...client.Option) *cobra.Command {
-	c := &cobra.Command{Use: use, Short: short, Args: exactly(1, "the name of a group")}
+	c := &cobra.Command{Use: use, Short: short, Args: app.Exactly(1, "the name of a group")}
 	c.Example = fmt.Sprintf("  millrace group config %s billing%s\n  millrace group config %[1]s billing%[3]s", c.Name(), one, two)
 	if more != "" {
 		c.Args = func(cmd *cobra.Command, args []string) error {
-			return atLeastOne("the name of a group and "+more)(cmd, args[min(len(args), 1):])
+			return app.AtLeastOne("the name of a group and "+more)(cmd, args[min(len(args), 1):])
 		}
-		c.ValidArgsFunction = thenAny(o.app.completeGroups, 1, o.completeKeys)
+		c.ValidArgsFunction = app.ThenAny(o.app.CompleteGroups, 1, o.completeKeys)
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.group, o.keys = args[0], args[1:]; o.group == "" {
-			return usagef("the name of the group is empty").withHint(listGroups)
+			return app.Usagef("the name of the group is empty").WithHint(app.HintListGroups)
 		}
-		return o.app.request(cmd.Context(), run, options...)
+		return o.app.Request(cmd.Context(), run, options...)
 	}
 	return c
 }
 
 // completeKeys offers the keys that have an effect, which are the same for every group.
 func (o *groupConfigOptions) completeKeys(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-	names, directive := offer(o.app.askCluster(cmd, func(ctx context.Context, c *client.Client) []string {
+	names, directive := app.Offer(o.app.AskCluster(cmd, func(ctx context.Context, c *client.Client) []string {
 		configs, _ := c.Admin().DescribeConfigs(ctx, client.GroupResource("any"))
-		return keysOf(slices.DeleteFunc(configs, hasNoEffect))
+		return keysOf(slices.DeleteFunc(configs, configedit.HasNoEffect))
 	}), args, typed)
 	if cmd.Name() != "set" {
 		return names, directive
@@ -107,7 +110,7 @@ func keysOf(configs []client.Config) (keys []string) {
 }
 
 func (o *groupConfigOptions) listHint() string {
-	return "see the keys with: millrace group config list " + shellWord(o.group)
+	return "see the keys with: millrace group config list " + app.ShellWord(o.group)
 }
 
 // describe returns the configurations that are named, or all if none are.
@@ -119,8 +122,8 @@ func (o *groupConfigOptions) describe(ctx context.Context, c *client.Client, key
 	known := keysOf(configs)
 	for _, key := range keys {
 		if !slices.Contains(known, key) {
-			hint := cmp.Or(nearest(key, known), nearest("consumer."+key, known), o.listHint())
-			return nil, advise(fmt.Errorf("unknown group configuration %q", key), hint).named(kerr.InvalidConfig.Message)
+			hint := cmp.Or(app.Nearest(key, known), app.Nearest("consumer."+key, known), o.listHint())
+			return nil, app.Advise(fmt.Errorf("unknown group configuration %q", key), hint).Named(kerr.InvalidConfig.Message)
 		}
 	}
 	return slices.DeleteFunc(configs, func(config client.Config) bool { return !slices.Contains(keys, config.Key) }), nil
@@ -135,18 +138,18 @@ func (o *groupConfigOptions) showKeys(ctx context.Context, c *client.Client, key
 	if err != nil {
 		return err
 	}
-	out := groupConfigOutput{Group: o.group, Configs: []configOutput{}}
-	var rows []configRow
+	out := groupConfigOutput{Group: o.group, Configs: []configedit.Output{}}
+	var rows []configedit.Row
 	for _, config := range configs {
-		out.Configs = append(out.Configs, configOutput{config.Key, config.Value, config.Source.String(), config.ReadOnly, config.Doc})
-		rows = append(rows, configRow{config, []any{config.Key, config.Value, config.Source}})
+		out.Configs = append(out.Configs, configedit.Output{Key: config.Key, Value: config.Value, Source: config.Source.String(), ReadOnly: config.ReadOnly, Doc: config.Doc})
+		rows = append(rows, configedit.Row{Config: config, Cells: []any{config.Key, config.Value, config.Source}})
 	}
 	defer o.noteUnused(ctx, c)
-	return o.app.print(out, func(w io.Writer) {
-		writeConfigs(w, []string{"KEY", "VALUE", "SOURCE"}, rows, true)
+	return o.app.Print(out, func(w io.Writer) {
+		configedit.WriteConfigs(w, []string{"KEY", "VALUE", "SOURCE"}, rows, true)
 		for _, config := range configs {
 			if len(o.keys) > 0 {
-				fmt.Fprintf(w, "\n%s\n", helptext.Row("", escape(config.Key+": "+config.Doc), o.app.helpWidth()))
+				fmt.Fprintf(w, "\n%s\n", helptext.Row("", app.Escape(config.Key+": "+config.Doc), o.app.HelpWidth()))
 			}
 		}
 	})
@@ -154,19 +157,19 @@ func (o *groupConfigOptions) showKeys(ctx context.Context, c *client.Client, key
 
 func (o *groupConfigOptions) set(ctx context.Context, c *client.Client) error {
 	for _, pair := range o.keys {
-		if err := o.edits.set.Set(pair); err != nil {
-			return usagef("%s", err)
+		if err := o.edits.Set.Set(pair); err != nil {
+			return app.Usagef("%s", err)
 		}
 	}
-	if err := o.edits.set.applyUnits(); err != nil {
-		return advise(err, "write a time like this: consumer.session.timeout.ms=50s").named(kerr.InvalidConfig.Message)
+	if err := o.edits.Set.ApplyUnits(); err != nil {
+		return app.Advise(err, "write a time like this: consumer.session.timeout.ms=50s").Named(kerr.InvalidConfig.Message)
 	}
-	return o.alter(ctx, c, o.edits.set.keys)
+	return o.alter(ctx, c, o.edits.Set.Keys)
 }
 
 func (o *groupConfigOptions) delete(ctx context.Context, c *client.Client) error {
-	o.edits.delete = slices.Compact(slices.Sorted(slices.Values(o.keys)))
-	return o.alter(ctx, c, o.edits.delete)
+	o.edits.Delete = slices.Compact(slices.Sorted(slices.Values(o.keys)))
+	return o.alter(ctx, c, o.edits.Delete)
 }
 
 func (o *groupConfigOptions) alter(ctx context.Context, c *client.Client, keys []string) error {
@@ -178,23 +181,23 @@ func (o *groupConfigOptions) alter(ctx context.Context, c *client.Client, keys [
 	if o.dryRun {
 		apply = c.Admin().ValidateConfigs
 	}
-	if err := apply(ctx, client.GroupResource(o.group), o.edits.changes()...); errors.Is(err, kerr.InvalidConfig) {
-		return advise(err, fmt.Sprintf("see what a key takes with: millrace group config get %s %s", shellWord(o.group), keys[0]))
+	if err := apply(ctx, client.GroupResource(o.group), o.edits.Changes()...); errors.Is(err, kerr.InvalidConfig) {
+		return app.Advise(err, fmt.Sprintf("see what a key takes with: millrace group config get %s %s", app.ShellWord(o.group), keys[0]))
 	} else if err != nil {
 		return err
 	}
 	out := groupConfigChangeOutput{DryRun: o.dryRun, Group: o.group}
 	for _, config := range configs {
 		after := inheritedByGroup(config)
-		if value, set := o.edits.set.values[config.Key]; set {
+		if value, set := o.edits.Set.Values[config.Key]; set {
 			after = client.Setting{Value: strings.TrimSpace(value), Source: client.SourceGroup}
 		}
-		out.Changes = append(out.Changes, configChange{Key: config.Key, Before: config.Value, After: after.Value, Source: after.Source.String()})
+		out.Changes = append(out.Changes, configedit.Change{Key: config.Key, Before: config.Value, After: after.Value, Source: after.Source.String()})
 	}
 	defer o.noteUnused(ctx, c)
-	return o.app.print(out, func(w io.Writer) {
-		writeChanges(w, out.Changes, o.dryRun)
-		writeOutcome(w, o.dryRun, "alter", "altered", count(len(keys), "configuration")+" of group "+escape(o.group))
+	return o.app.Print(out, func(w io.Writer) {
+		configedit.WriteChanges(w, out.Changes, o.dryRun)
+		app.WriteOutcome(w, o.dryRun, "alter", "altered", app.Count(len(keys), "configuration")+" of group "+app.Escape(o.group))
 	})
 }
 
@@ -204,15 +207,15 @@ func inheritedByGroup(config client.Config) client.Setting {
 	if config.Source == client.SourceGroup {
 		config.Setting = client.Setting{Source: client.SourceDefault}
 	}
-	return valueFrom(config, client.SourceBroker)
+	return configedit.ValueFrom(config, client.SourceBroker)
 }
 
 // noteUnused says when the configurations hold for nobody now: the name may have a typing error.
 func (o *groupConfigOptions) noteUnused(ctx context.Context, c *client.Client) {
 	switch groups, err := c.Admin().Groups(ctx, o.group); {
 	case errors.Is(err, client.ErrUnknownGroup):
-		o.app.notef("group %q does not exist yet; %s", o.group, o.app.hintFor(aboutGroup(ctx, c, o.group, err)))
-	case err == nil && groups[0].Type == classicProtocol && len(groups[0].Members) > 0:
-		o.app.notef("the members of group %q use the classic protocol, for which these configurations do not hold", o.group)
+		o.app.Notef("group %q does not exist yet; %s", o.group, o.app.HintFor(app.AboutGroup(ctx, c, o.group, err)))
+	case err == nil && groups[0].Type == probe.ClassicProtocol && len(groups[0].Members) > 0:
+		o.app.Notef("the members of group %q use the classic protocol, for which these configurations do not hold", o.group)
 	}
 }

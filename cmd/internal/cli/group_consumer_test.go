@@ -6,40 +6,42 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 func TestGroupOfTheConsumerProtocol(t *testing.T) {
 	t.Parallel()
 	b := startOwnBroker(t, t.TempDir())
-	b.want("", "topic create t", exitOK)
-	b.want("a\nb\n", "produce t", exitOK)
-	b.want("", "consume t --group-protocol consumer", exitUsage, "needs -g")
-	b.want("", "consume t -g g --group-protocol new", exitUsage, "not classic or consumer")
+	b.want("", "topic create t", app.ExitOK)
+	b.want("a\nb\n", "produce t", app.ExitOK)
+	b.want("", "consume t --group-protocol consumer", app.ExitUsage, "needs -g")
+	b.want("", "consume t -g g --group-protocol new", app.ExitUsage, "not classic or consumer")
 	member := b.start("consume t -g g --group-protocol consumer")
-	pollUntil(t, func() bool { return member.out.String() == "a\nb\n" })
-	b.want("", "group describe g", exitOK, "ASSIGNOR  uniform\n", "TYPE      consumer\nEPOCH     ", "PARTITIONS  EPOCH\n")
-	b.want("", "group list --format json", exitOK, `"type": "consumer"`, `"assignor": "uniform"`)
-	b.want("", "group seek g --to start -y", exitError, "NON_EMPTY_GROUP")
-	member.cancel(errTerminated)
-	wantOutcome(t, member.wait(), exitOK)
+	clitest.PollUntil(t, func() bool { return member.out.String() == "a\nb\n" })
+	b.want("", "group describe g", app.ExitOK, "ASSIGNOR  uniform\n", "TYPE      consumer\nEPOCH     ", "PARTITIONS  EPOCH\n")
+	b.want("", "group list --format json", app.ExitOK, `"type": "consumer"`, `"assignor": "uniform"`)
+	b.want("", "group seek g --to start -y", app.ExitError, "NON_EMPTY_GROUP")
+	member.cancel(app.ErrTerminated)
+	wantOutcome(t, member.wait(), app.ExitOK)
 
 	saved := b.run("", "group describe g --format json").out
-	b.want("", "group seek g --to 1 -y", exitOK)
+	b.want("", "group seek g --to 1 -y", app.ExitOK)
 	b.wantExactly("consume t -e -g g --group-protocol consumer", "b\n", "")
-	b.want(saved, "group seek g --to-file - -y", exitOK, "moved group g")
+	b.want(saved, "group seek g --to-file - -y", app.ExitOK, "moved group g")
 
 	const key = "consumer.session.timeout.ms"
-	b.want("", "group config set g "+key+"=55s --dry-run", exitOK, "45s to 55s", "nothing was changed")
-	b.want("", "group config set g "+key+"=1m", exitOK, "45s to 1m")
+	b.want("", "group config set g "+key+"=55s --dry-run", app.ExitOK, "45s to 55s", "nothing was changed")
+	b.want("", "group config set g "+key+"=1m", app.ExitOK, "45s to 1m")
 	b.golden("group-config-list.text", "group config list g")
 	b.golden("group-config-get.json", "group config get g "+key+" --format json")
-	b.want("", "group config set g "+key+"=1s", exitError, "from 6000 to 1800000", "group config get g "+key)
-	b.want("", "group config set g session.timeout.ms=1m", exitError, `did you mean "`+key)
-	b.want("", "group config set g", exitUsage, "KEY=VALUE")
-	b.want("", "__complete group config set g consumer.s", exitOK, key+"=\n")
-	b.want("", "group config delete g "+key, exitOK, "default  1m to 45s")
-	b.want("", "group delete g -y", exitOK)
-	b.want("", "group config get g "+key, exitOK, "45000  default", `group "g" does not exist yet`)
+	b.want("", "group config set g "+key+"=1s", app.ExitError, "from 6000 to 1800000", "group config get g "+key)
+	b.want("", "group config set g session.timeout.ms=1m", app.ExitError, `did you mean "`+key)
+	b.want("", "group config set g", app.ExitUsage, "KEY=VALUE")
+	b.want("", "__complete group config set g consumer.s", app.ExitOK, key+"=\n")
+	b.want("", "group config delete g "+key, app.ExitOK, "default  1m to 45s")
+	b.want("", "group delete g -y", app.ExitOK)
+	b.want("", "group config get g "+key, app.ExitOK, "45000  default", `group "g" does not exist yet`)
 }
 
 func TestDescribeARebalance(t *testing.T) {
@@ -55,10 +57,10 @@ func TestDescribeARebalance(t *testing.T) {
 	}}
 	var text strings.Builder
 	writeGroup(&text, g)
-	goldenFile(t, "group-describe-rebalance.text", exitOK, text.String(), "")
+	clitest.Golden(t, "group-describe-rebalance.text", app.ExitOK, text.String(), "")
 	document, err := json.MarshalIndent(describedGroup(g), "", "  ")
 	if err != nil {
 		t.Fatal(err)
 	}
-	goldenFile(t, "group-describe-rebalance.json", exitOK, string(document)+"\n", "")
+	clitest.Golden(t, "group-describe-rebalance.json", app.ExitOK, string(document)+"\n", "")
 }

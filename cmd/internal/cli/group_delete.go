@@ -10,10 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 type groupDeleteOptions struct {
-	app    *app
+	app    *app.App
 	groups []string
 	yes    bool
 	dryRun bool
@@ -31,14 +32,14 @@ type groupDeleteResult struct {
 	Deleted bool   `json:"deleted"`
 }
 
-func newGroupDeleteCmd(a *app) *cobra.Command {
+func newGroupDeleteCmd(a *app.App) *cobra.Command {
 	o := groupDeleteOptions{app: a}
 	c := &cobra.Command{
 		Use:   "delete GROUP... [-y] [--dry-run]",
 		Short: "Delete groups with their committed positions",
 		Example: `  millrace group delete billing --dry-run
   millrace group delete billing -y`,
-		Args: atLeastOne("the name of a group"),
+		Args: app.AtLeastOne("the name of a group"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.groups = args
 			return o.run(cmd.Context())
@@ -51,7 +52,7 @@ func newGroupDeleteCmd(a *app) *cobra.Command {
 
 func (o *groupDeleteOptions) run(ctx context.Context) error {
 	out := groupDeleteOutput{DryRun: o.dryRun, Groups: []groupDeleteResult{}}
-	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, name := range o.groups {
 			if slices.ContainsFunc(out.Groups, func(g groupDeleteResult) bool { return g.Group == name }) {
 				continue // a group that is named twice is deleted once
@@ -68,15 +69,15 @@ func (o *groupDeleteOptions) run(ctx context.Context) error {
 		return err
 	}
 	if o.dryRun {
-		return o.app.print(out, func(w io.Writer) { writeDeletedGroups(w, "WOULD-DELETE", out.Groups) })
+		return o.app.Print(out, func(w io.Writer) { writeDeletedGroups(w, "WOULD-DELETE", out.Groups) })
 	}
 	if !o.yes {
 		writeDeletedGroups(o.app.Err, "DELETE", out.Groups)
 	}
-	if err := o.app.confirm(o.yes, "Delete with all committed positions?"); err != nil {
+	if err := o.app.Confirm(o.yes, "Delete with all committed positions?"); err != nil {
 		return err
 	}
-	return o.app.request(ctx, func(ctx context.Context, c *client.Client) error { return o.delete(ctx, c, out) })
+	return o.app.Request(ctx, func(ctx context.Context, c *client.Client) error { return o.delete(ctx, c, out) })
 }
 
 func (o *groupDeleteOptions) delete(ctx context.Context, c *client.Client, out groupDeleteOutput) error {
@@ -84,17 +85,17 @@ func (o *groupDeleteOptions) delete(ctx context.Context, c *client.Client, out g
 	for i, g := range out.Groups {
 		if err := c.Admin().DeleteGroups(ctx, g.Group); err != nil {
 			if errors.Is(err, client.ErrGroupInUse) {
-				err = advise(err, stopMembersHint(g.Group))
+				err = app.Advise(err, stopMembersHint(g.Group))
 			}
 			faults = append(faults, err)
 			continue
 		}
 		out.Groups[i].Deleted = true
 	}
-	err := o.app.print(out, func(w io.Writer) {
+	err := o.app.Print(out, func(w io.Writer) {
 		for _, g := range out.Groups {
 			if g.Deleted {
-				fmt.Fprintf(w, "deleted group %s\n", escape(g.Group))
+				fmt.Fprintf(w, "deleted group %s\n", app.Escape(g.Group))
 			}
 		}
 	})
@@ -102,9 +103,9 @@ func (o *groupDeleteOptions) delete(ctx context.Context, c *client.Client, out g
 }
 
 func writeDeletedGroups(w io.Writer, header string, groups []groupDeleteResult) {
-	t := newTable(header, "STATE")
+	t := app.NewTable(header, "STATE")
 	for _, g := range groups {
-		t.add(g.Group, g.State)
+		t.Add(g.Group, g.State)
 	}
-	t.write(w)
+	t.Write(w)
 }

@@ -9,6 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
 
@@ -23,7 +27,7 @@ the type consumer, a member whose EPOCH is behind the group's has partitions to 
 under GIVES-UP. WAITS-FOR are those that a member gets once they are free.`
 
 type groupDescribeOptions struct {
-	app   *app
+	app   *app.App
 	group string
 }
 
@@ -46,23 +50,18 @@ type groupDescribeOutput struct {
 }
 
 type groupMemberOutput struct {
-	ID         string             `json:"id"`
-	InstanceID string             `json:"instance_id"`
-	ClientID   string             `json:"client_id"`
-	Host       string             `json:"host"`
-	Partitions []partitionOfTopic `json:"partitions"`
+	ID         string                 `json:"id"`
+	InstanceID string                 `json:"instance_id"`
+	ClientID   string                 `json:"client_id"`
+	Host       string                 `json:"host"`
+	Partitions []app.PartitionOfTopic `json:"partitions"`
 
 	// The others are zero or empty in a classic group.
-	Epoch    int32              `json:"epoch"`
-	WaitsFor []partitionOfTopic `json:"waits_for"`
-	GivesUp  []partitionOfTopic `json:"gives_up"`
-	Topics   []string           `json:"topics"`
-	Pattern  string             `json:"pattern"`
-}
-
-type partitionOfTopic struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
+	Epoch    int32                  `json:"epoch"`
+	WaitsFor []app.PartitionOfTopic `json:"waits_for"`
+	GivesUp  []app.PartitionOfTopic `json:"gives_up"`
+	Topics   []string               `json:"topics"`
+	Pattern  string                 `json:"pattern"`
 }
 
 type groupOffsetOutput struct {
@@ -78,7 +77,7 @@ type groupOffsetOutput struct {
 	Queue *client.QueueFigures `json:"queue,omitempty"`
 }
 
-func newGroupDescribeCmd(a *app) *cobra.Command {
+func newGroupDescribeCmd(a *app.App) *cobra.Command {
 	o := groupDescribeOptions{app: a}
 	c := &cobra.Command{
 		Use:   "describe GROUP [--watch]",
@@ -87,12 +86,12 @@ func newGroupDescribeCmd(a *app) *cobra.Command {
 		Example: `  millrace group describe billing
   millrace group describe billing --watch
   millrace group describe billing --format json`,
-		Args: exactly(1, "the name of a group"),
+		Args: app.Exactly(1, "the name of a group"),
 	}
-	watch := addWatch(a, c)
+	watch := watch.AddFlags(a, c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		o.group = args[0]
-		return watch.request(cmd.Context(), o.run)
+		return watch.Request(cmd.Context(), o.run)
 	}
 	return c
 }
@@ -100,18 +99,18 @@ func newGroupDescribeCmd(a *app) *cobra.Command {
 func (o *groupDescribeOptions) run(ctx context.Context, c *client.Client) error {
 	lags, err := c.Admin().Lag(ctx, o.group)
 	if err != nil {
-		return aboutGroup(ctx, c, o.group, err)
+		return app.AboutGroup(ctx, c, o.group, err)
 	}
 	g := lags[0]
 	if g.Err != nil && len(g.Partitions) == 0 { // a script must not take it for a group without offsets
 		return g.Err
 	}
-	err = o.app.print(describedGroup(g), func(w io.Writer) { writeGroup(w, g) })
+	err = o.app.Print(describedGroup(g), func(w io.Writer) { writeGroup(w, g) })
 	noteUnknownLag(o.app.Err, lags)
 	if g.IsQueue() {
-		o.app.noteQueueProblems(lags)
-		for _, f := range o.app.losses(ctx, c, g) {
-			o.app.notef("%s; %s", f.Message, escape(f.Hint))
+		noteQueueProblems(o.app, lags)
+		for _, f := range probe.Losses(ctx, o.app, c, g) {
+			o.app.Notef("%s; %s", f.Message, app.Escape(f.Hint))
 		}
 		return err
 	}
@@ -126,25 +125,25 @@ func (o *groupDescribeOptions) noteUnstable(ctx context.Context, c *client.Clien
 	if g.Err != nil {
 		return // a leader is missing, and would be waited for again
 	}
-	ends := map[partitionOfTopic]int64{}
+	ends := map[app.PartitionOfTopic]int64{}
 	var topics []string
 	for _, p := range g.Partitions {
 		if p.Records == 0 {
-			ends[partitionOfTopic{p.Topic, p.Partition}], topics = p.End, append(topics, p.Topic)
+			ends[app.PartitionOfTopic{Topic: p.Topic, Partition: p.Partition}], topics = p.End, append(topics, p.Topic)
 		}
 	}
-	logs := slices.DeleteFunc(findUnstable(ctx, c, slices.Compact(topics)...), func(l unstableLog) bool {
-		end, arrived := ends[l.partitionOfTopic]
-		return !arrived || end != l.stable
+	logs := slices.DeleteFunc(opentxn.FindUnstable(ctx, c, slices.Compact(topics)...), func(l opentxn.UnstableLog) bool {
+		end, arrived := ends[l.PartitionOfTopic]
+		return !arrived || end != l.Stable
 	})
 	if len(logs) > 0 {
-		o.app.notef("%s, which LAG does not count; see: %s", describeUnstable(logs), seeUnstable(logs))
+		o.app.Notef("%s, which LAG does not count; see: %s", opentxn.DescribeUnstable(logs), opentxn.SeeUnstable(logs))
 	}
 }
 
 // moving returns the partitions that a member is to get and to give up, in a group of KIP-848.
 func moving(g client.GroupInfo, m client.GroupMember) (waitsFor, givesUp []client.TopicPartitions) {
-	if g.Type != consumerProtocol {
+	if g.Type != probe.ConsumerProtocol {
 		return nil, nil
 	}
 	return partitionsWithout(m.Target, m.Assigned), partitionsWithout(m.Assigned, m.Target)
@@ -170,7 +169,7 @@ func describedGroup(g client.GroupLag) groupDescribeOutput {
 		waitsFor, givesUp := moving(g.GroupInfo, m)
 		out.Members = append(out.Members, groupMemberOutput{
 			ID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host, Partitions: eachPartition(m.Assigned),
-			Epoch: m.Epoch, WaitsFor: eachPartition(waitsFor), GivesUp: eachPartition(givesUp), Topics: orEmpty(m.Topics), Pattern: m.Pattern,
+			Epoch: m.Epoch, WaitsFor: eachPartition(waitsFor), GivesUp: eachPartition(givesUp), Topics: app.OrEmpty(m.Topics), Pattern: m.Pattern,
 		})
 	}
 	for _, p := range g.Partitions {
@@ -196,7 +195,7 @@ func noteOffsetsOutside(w io.Writer, partitions []client.PartitionLag) {
 		where = fmt.Sprintf("before the start of its log (%d)", p.Start)
 	}
 	if len(outside) > 1 {
-		more = fmt.Sprintf("; %s outside the log too", count(len(outside)-1, "more offset")+plural(len(outside)-1, " is", " are"))
+		more = fmt.Sprintf("; %s outside the log too", app.Count(len(outside)-1, "more offset")+app.Plural(len(outside)-1, " is", " are"))
 	}
 	fmt.Fprintf(w, "note: the offset of topic %q partition %d is %s%s\n", p.Topic, p.Partition, where, more)
 }
@@ -204,18 +203,18 @@ func noteOffsetsOutside(w io.Writer, partitions []client.PartitionLag) {
 // writeGroup leaves out the lines, tables and columns that would be empty.
 func writeGroup(w io.Writer, g client.GroupLag) {
 	epoch := ""
-	if g.Type == consumerProtocol {
+	if g.Type == probe.ConsumerProtocol {
 		if epoch = fmt.Sprint(g.Epoch); g.AssignmentEpoch != g.Epoch && len(g.Members) > 0 {
 			epoch += fmt.Sprintf(" (the assignment is that of %d)", g.AssignmentEpoch)
 		}
 	}
 	for _, line := range [][2]string{
 		{"GROUP", g.Name}, {"STATE", g.State}, {"PROTOCOL", g.Protocol}, {"ASSIGNOR", g.Assignor}, {"MEMBERS", fmt.Sprint(len(g.Members))},
-		{"LAG", grouptext.Number(g.Records) + plural(g.Records, " record", " records")}, {"LAG-TIME", grouptext.Age(g.Time)},
+		{"LAG", grouptext.Number(g.Records) + app.Plural(g.Records, " record", " records")}, {"LAG-TIME", grouptext.Age(g.Time)},
 		{"TYPE", g.Type}, {"EPOCH", epoch},
 	} {
 		if line[1] != "" {
-			fmt.Fprintf(w, "%-10s%s\n", line[0], escape(line[1]))
+			fmt.Fprintf(w, "%-10s%s\n", line[0], app.Escape(line[1]))
 		}
 	}
 	short := grouptext.ShortIDs(g.Members)
@@ -232,7 +231,7 @@ func writeGroup(w io.Writer, g client.GroupLag) {
 		writeQueuePartitions(w, g.Partitions)
 		return
 	}
-	t := newTable(headers...)
+	t := app.NewTable(headers...)
 	for _, p := range g.Partitions {
 		committed := fmt.Sprint(p.Committed)
 		switch {
@@ -242,10 +241,10 @@ func writeGroup(w io.Writer, g client.GroupLag) {
 			committed = ""
 		}
 		row := []any{p.Topic, p.Partition, committed, grouptext.Number(p.End), grouptext.Number(p.Records), grouptext.Age(p.Time), short[p.Member]}
-		t.add(row[:len(headers)]...)
+		t.Add(row[:len(headers)]...)
 	}
 	fmt.Fprintln(w)
-	t.write(w)
+	t.Write(w)
 }
 
 // writeMembers leaves out the columns after PARTITIONS that are empty for every member.
@@ -255,7 +254,7 @@ func writeMembers(w io.Writer, g client.GroupInfo, short map[string]string) {
 	var rows [][]any
 	for _, m := range g.Members {
 		epoch := ""
-		if g.Type == consumerProtocol {
+		if g.Type == probe.ConsumerProtocol {
 			epoch = fmt.Sprint(m.Epoch)
 		}
 		waitsFor, givesUp := moving(g, m)
@@ -272,9 +271,9 @@ func writeMembers(w io.Writer, g client.GroupInfo, short map[string]string) {
 			}
 		}
 	}
-	t := newTable(headers...)
+	t := app.NewTable(headers...)
 	for _, row := range rows {
-		t.add(row...)
+		t.Add(row...)
 	}
-	t.write(w)
+	t.Write(w)
 }

@@ -10,10 +10,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
 
-type groupListOptions struct{ app *app }
+type groupListOptions struct{ app *app.App }
 
 // groupListOutput is the JSON of group list.
 type groupListOutput struct {
@@ -35,7 +37,7 @@ type groupOutput struct {
 	Queue *client.QueueFigures `json:"queue,omitempty"`
 }
 
-func newGroupListCmd(a *app) *cobra.Command {
+func newGroupListCmd(a *app.App) *cobra.Command {
 	o := groupListOptions{app: a}
 	c := &cobra.Command{
 		Use:   "list [--watch]",
@@ -44,10 +46,10 @@ func newGroupListCmd(a *app) *cobra.Command {
 		Example: `  millrace group list
   millrace group list --watch
   millrace group list --format json`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 	}
-	watch := addWatch(a, c)
-	c.RunE = func(cmd *cobra.Command, _ []string) error { return watch.request(cmd.Context(), o.run) }
+	watch := watch.AddFlags(a, c)
+	c.RunE = func(cmd *cobra.Command, _ []string) error { return watch.Request(cmd.Context(), o.run) }
 	return c
 }
 
@@ -61,7 +63,7 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 		return err
 	}
 	out := groupListOutput{Groups: []groupOutput{}}
-	t := newTable("GROUP", "STATE", "PROTOCOL", ">COORDINATOR", ">MEMBERS", ">LAG", ">LAG-TIME", "TYPE")
+	t := app.NewTable("GROUP", "STATE", "PROTOCOL", ">COORDINATOR", ">MEMBERS", ">LAG", ">LAG-TIME", "TYPE")
 	for _, g := range groups {
 		members := len(g.Members)
 		if members == 0 && g.Err != nil && g.State != "Empty" { // it is listed, and could not be described
@@ -72,13 +74,13 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 			Members: members, Lag: g.Records, LagSeconds: grouptext.Seconds(g.Time),
 			Type: g.Type, Assignor: g.Assignor, Epoch: g.Epoch, Queue: queueOutput(g, g.Queue),
 		})
-		t.add(g.Name, g.State, g.Protocol, g.Coordinator, grouptext.Number(int64(members)), grouptext.Number(g.Records), grouptext.Age(g.Time), g.Type)
+		t.Add(g.Name, g.State, g.Protocol, g.Coordinator, grouptext.Number(int64(members)), grouptext.Number(g.Records), grouptext.Age(g.Time), g.Type)
 	}
-	printErr := o.app.print(out, func(w io.Writer) {
-		t.write(w)
+	printErr := o.app.Print(out, func(w io.Writer) {
+		t.Write(w)
 		writeQueues(w, groups)
 	})
-	o.app.noteQueueProblems(groups)
+	noteQueueProblems(o.app, groups)
 	noteUnknownLag(o.app.Err, groups)
 	return errors.Join(printErr, err)
 }
@@ -91,7 +93,7 @@ func noteUnknownLag(w io.Writer, groups []client.GroupLag) {
 	}
 	others := ""
 	if len(groups) > 1 {
-		others = " and of " + count(len(groups)-1, "other")
+		others = " and of " + app.Count(len(groups)-1, "other")
 	}
-	fmt.Fprintf(w, "note: the lag of group %q%s is not fully known: %s\n", groups[0].Name, others, oneLine(groups[0].Err))
+	fmt.Fprintf(w, "note: the lag of group %q%s is not fully known: %s\n", groups[0].Name, others, app.OneLine(groups[0].Err))
 }

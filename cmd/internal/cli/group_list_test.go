@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // TestGroupListWithABrokerDown: what the others say is printed, and so is who did not
@@ -42,7 +43,7 @@ func TestGroupListWithABrokerDown(t *testing.T) {
 		t.Errorf("what is known is not printed:\n%s", o.out)
 	}
 	complete := o.code == 0 && o.err == ""
-	told := o.code == exitUnreachable && strings.Contains(o.err, "no answer from node ") && strings.Contains(o.err, "hint: ")
+	told := o.code == app.ExitUnreachable && strings.Contains(o.err, "no answer from node ") && strings.Contains(o.err, "hint: ")
 	if !complete && !told {
 		t.Errorf("exit %d after %s:\n%s", o.code, time.Since(begin), o.err)
 	}
@@ -52,7 +53,7 @@ func TestGroupListWithABrokerDown(t *testing.T) {
 func TestPartOfTheGroups(t *testing.T) {
 	silent := fmt.Errorf("no answer from node 2: %w", &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED})
 	var out, notes bytes.Buffer
-	o := groupListOptions{app: &app{Environment: Environment{Out: &out, Err: &notes}, format: "text"}}
+	o := groupListOptions{app: &app.App{Environment: app.Environment{Out: &out, Err: &notes}, Format: "text"}}
 	err := o.show([]client.GroupLag{
 		{GroupInfo: client.GroupInfo{Name: "g", State: "Empty", Protocol: "consumer", Coordinator: 1, Type: "classic"}, Records: 7, Time: 90 * time.Second},
 		{GroupInfo: client.GroupInfo{Name: "h", State: "Empty", Coordinator: 1, Err: errors.New("no leader")}, Records: -1, Time: -1},
@@ -64,7 +65,7 @@ h      Empty  -                   1        0    ?         ?  -
 	if out.String() != want || notes.String() != "note: the lag of group \"h\" is not fully known: no leader\n" {
 		t.Errorf("printed:\n%s%s", &out, &notes)
 	}
-	if code, _ := classify(err); code != exitUnreachable || !errors.Is(err, silent) {
+	if code, _ := app.Classify(err); code != app.ExitUnreachable || !errors.Is(err, silent) {
 		t.Errorf("exit code %d: %v", code, err)
 	}
 	out.Reset()

@@ -11,11 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
 
 type groupOffsetDeleteOptions struct {
-	app    *app
+	app    *app.App
 	group  string
 	topics []string
 	yes    bool
@@ -36,7 +37,7 @@ type groupOffsetDeleteResult struct {
 	Deleted   bool   `json:"deleted"`
 }
 
-func newGroupOffsetDeleteCmd(a *app) *cobra.Command {
+func newGroupOffsetDeleteCmd(a *app.App) *cobra.Command {
 	o := groupOffsetDeleteOptions{app: a}
 	c := &cobra.Command{
 		Use:   "offset-delete GROUP TOPIC[:PARTITIONS]... [-y] [--dry-run]",
@@ -47,8 +48,8 @@ They no longer count as lag, and a member that reads there again begins as in a
 new group. The group may have members, but none that subscribes to the topic.`,
 		Example: `  millrace group offset-delete billing old-orders --dry-run
   millrace group offset-delete billing orders:0,2-5 users -y`,
-		Args:              atLeastOne("the name of a group"),
-		ValidArgsFunction: thenAny(byPosition(a.completeGroups), 1, a.completeTopics),
+		Args:              app.AtLeastOne("the name of a group"),
+		ValidArgsFunction: app.ThenAny(app.ByPosition(a.CompleteGroups), 1, a.CompleteTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.group, o.topics = args[0], append(o.topics, args[1:]...)
 			return o.run(cmd.Context())
@@ -57,20 +58,20 @@ new group. The group may have members, but none that subscribes to the topic.`,
 	c.Flags().StringArrayVarP(&o.topics, "topic", "t", nil, "a `TOPIC` or TOPIC:PARTITIONS, as rpk and Kafka take it; repeatable")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be deleted")
-	commandLineOnly(c, "topic")
+	app.CommandLineOnly(c, "topic")
 	return c
 }
 
 func (o *groupOffsetDeleteOptions) run(ctx context.Context) error {
 	topics, err := grouptext.ParseTopics(o.topics...)
 	if err != nil {
-		return usagef("%s", err).withHint(topicsHint)
+		return app.Usagef("%s", err).WithHint(topicsHint)
 	}
 	if len(topics) == 0 {
-		return usagef("group offset-delete needs a topic after the group").withHint(topicsHint + "; group delete deletes all")
+		return app.Usagef("group offset-delete needs a topic after the group").WithHint(topicsHint + "; group delete deletes all")
 	}
 	var offsets client.GroupOffsets
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		offsets, err = o.plan(ctx, c, topics)
 		return err
 	})
@@ -87,15 +88,15 @@ func (o *groupOffsetDeleteOptions) run(ctx context.Context) error {
 		}
 	}
 	if o.dryRun {
-		return o.app.print(out, func(w io.Writer) { writeDeletedOffsets(w, "WOULD-DELETE", out.Offsets) })
+		return o.app.Print(out, func(w io.Writer) { writeDeletedOffsets(w, "WOULD-DELETE", out.Offsets) })
 	}
 	if !o.yes {
 		writeDeletedOffsets(o.app.Err, "DELETE", out.Offsets)
 	}
-	if err := o.app.confirm(o.yes, fmt.Sprintf("Delete %s of the group %s?", count(len(out.Offsets), "offset"), o.group)); err != nil {
+	if err := o.app.Confirm(o.yes, fmt.Sprintf("Delete %s of the group %s?", app.Count(len(out.Offsets), "offset"), o.group)); err != nil {
 		return err
 	}
-	return o.app.request(ctx, func(ctx context.Context, c *client.Client) error { return o.delete(ctx, c, topics, out) })
+	return o.app.Request(ctx, func(ctx context.Context, c *client.Client) error { return o.delete(ctx, c, topics, out) })
 }
 
 // plan finds the offsets, and refuses beforehand what the coordinator would refuse.
@@ -106,7 +107,7 @@ func (o *groupOffsetDeleteOptions) plan(ctx context.Context, c *client.Client, t
 	}
 	offsets, err := c.Admin().Committed(ctx, o.group, topics...)
 	if errors.Is(err, client.ErrNoOffsets) {
-		return nil, advise(err, describeHint(o.group)).named(codeNoOffsets)
+		return nil, app.Advise(err, describeHint(o.group)).Named(codeNoOffsets)
 	}
 	if offsets == nil { // an offset that cannot be read can be deleted
 		return nil, err
@@ -114,9 +115,9 @@ func (o *groupOffsetDeleteOptions) plan(ctx context.Context, c *client.Client, t
 	for _, m := range g.Members {
 		for _, t := range m.Assigned {
 			if offsets[t.Topic] != nil {
-				return nil, advise(
+				return nil, app.Advise(
 					fmt.Errorf("a member of group %q reads topic %q", o.group, t.Topic), stopMembersHint(o.group),
-				).named("GROUP_SUBSCRIBED_TO_TOPIC")
+				).Named("GROUP_SUBSCRIBED_TO_TOPIC")
 			}
 		}
 	}
@@ -140,19 +141,19 @@ func (o *groupOffsetDeleteOptions) delete(ctx context.Context, c *client.Client,
 		}
 		deleted = append(deleted, these...)
 	}
-	err := o.app.print(out, func(w io.Writer) {
+	err := o.app.Print(out, func(w io.Writer) {
 		if len(deleted) > 0 {
 			writeDeletedOffsets(w, "DELETED", deleted)
-			fmt.Fprintf(w, "deleted %s of group %s\n", count(len(deleted), "offset"), escape(o.group))
+			fmt.Fprintf(w, "deleted %s of group %s\n", app.Count(len(deleted), "offset"), app.Escape(o.group))
 		}
 	})
 	return errors.Join(append(faults, err)...)
 }
 
 func writeDeletedOffsets(w io.Writer, header string, offsets []groupOffsetDeleteResult) {
-	t := newTable("TOPIC", ">PARTITION", ">"+header)
+	t := app.NewTable("TOPIC", ">PARTITION", ">"+header)
 	for _, p := range offsets {
-		t.add(p.Topic, p.Partition, p.Committed)
+		t.Add(p.Topic, p.Partition, p.Committed)
 	}
-	t.write(w)
+	t.Write(w)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 	"github.com/millrace/millrace/internal/protocol"
 )
@@ -30,7 +31,7 @@ func (o *groupConfigOptions) queueCommand() *cobra.Command {
 	var spec client.QueueSpec
 	c := o.command("queue GROUP [--backoff TIME] [--delivery-limit N] [--dead-letter TOPIC]", "Set a queue's retries and dead-letter topic", "",
 		func(ctx context.Context, c *client.Client) error { return o.configureQueue(ctx, c, spec) },
-		" --backoff 10s --dead-letter dlq.billing", " --delivery-limit 8 --max-backoff 5m", client.WithLogger(slog.New(queueNotes{slog.DiscardHandler, o.app})))
+		" --backoff 10s --dead-letter dlq.billing", " --delivery-limit 8 --max-backoff 5m", client.WithLogger(slog.New(app.NoteHandler{Handler: slog.DiscardHandler, App: o.app})))
 	c.Long = c.Short + `, and show them. The queue need not exist yet.
 
 The dead-letter topic is created, or dead letters are enabled on the one that exists. What no flag
@@ -42,12 +43,12 @@ back.`
 	flags.IntVar(&spec.DeliveryLimit, "delivery-limit", 0, "how often a record is delivered before it is dead")
 	flags.StringVar(&spec.DeadLetter, "dead-letter", "", "the `TOPIC` for dead records, such as dlq.billing")
 	flags.StringVar(&spec.IsolationLevel, "isolation-level", "", "the `LEVEL` read_committed, or read_uncommitted to get aborted records too")
-	commandLineOnly(c, "backoff", "max-backoff", "delivery-limit", "dead-letter", "isolation-level")
+	app.CommandLineOnly(c, "backoff", "max-backoff", "delivery-limit", "dead-letter", "isolation-level")
 	c.PreRunE = func(_ *cobra.Command, args []string) error {
 		for i, empty := range []bool{spec.Backoff < time.Millisecond, spec.MaxBackoff < time.Millisecond, spec.DeliveryLimit < 1, spec.DeadLetter == "", spec.IsolationLevel == ""} {
 			if f := c.Flag(queueFlags[i][0]); f.Changed && empty {
-				return usagef("--%s cannot be %q", f.Name, f.Value).
-					withHint("go back to the default with: millrace group config delete " + shellWord(args[0]) + " " + queueFlags[i][1])
+				return app.Usagef("--%s cannot be %q", f.Name, f.Value).
+					WithHint("go back to the default with: millrace group config delete " + app.ShellWord(args[0]) + " " + queueFlags[i][1])
 			}
 		}
 		return nil
@@ -58,12 +59,12 @@ back.`
 func (o *groupConfigOptions) configureQueue(ctx context.Context, c *client.Client, spec client.QueueSpec) error {
 	if spec != (client.QueueSpec{}) {
 		if err := c.Admin().ConfigureQueue(ctx, o.group, spec); errors.Is(err, kerr.InvalidConfig) {
-			return advise(err, "nothing was changed; "+o.listHint())
+			return app.Advise(err, "nothing was changed; "+o.listHint())
 		} else if err != nil {
 			return err
 		}
 	} else if _, err := c.Admin().Groups(ctx, o.group); errors.Is(err, client.ErrUnknownGroup) {
-		defer o.app.notef("from cluster level 6 on, a queue that Millrace's own clients create gets the safe defaults; see: millrace group config get %s %s", shellWord(o.group), protocol.QueueDefaultsKey)
+		defer o.app.Notef("from cluster level 6 on, a queue that Millrace's own clients create gets the safe defaults; see: millrace group config get %s %s", app.ShellWord(o.group), protocol.QueueDefaultsKey)
 	}
 	known, err := o.describe(ctx, c, nil)
 	if err != nil {
@@ -95,16 +96,16 @@ func writeQueueTable(w io.Writer, rows []queueRow, first ...string) {
 	if slices.ContainsFunc(rows, func(r queueRow) bool { return r.figures.Archiving > 0 }) {
 		columns = append(columns, ">ARCHIVING")
 	}
-	t := newTable(columns...)
+	t := app.NewTable(columns...)
 	for _, r := range rows {
 		cells, f := r.first, r.figures
 		for _, n := range []int64{f.Waiting, f.InFlight, f.Delayed, f.Dead, f.Archiving} {
 			cells = append(cells, grouptext.Number(n))
 		}
-		t.add(cells[:len(columns)]...)
+		t.Add(cells[:len(columns)]...)
 	}
 	io.WriteString(w, "\n")
-	t.write(w)
+	t.Write(w)
 }
 
 // writeQueues follows the table of all groups, if some are queues.
@@ -129,13 +130,13 @@ func writeQueuePartitions(w io.Writer, partitions []client.PartitionLag) {
 }
 
 // noteQueueProblems tells each problem of a queue once, with the first partition that has it.
-func (a *app) noteQueueProblems(groups []client.GroupLag) {
+func noteQueueProblems(a *app.App, groups []client.GroupLag) {
 	for _, g := range groups {
 		told := map[string]bool{"": true}
 		for _, p := range g.Partitions {
 			if problem := p.Queue.Problem; !told[problem] {
 				told[problem] = true
-				a.notef("queue %q, topic %q partition %d: %s", g.Name, p.Topic, p.Partition, escape(problem))
+				a.Notef("queue %q, topic %q partition %d: %s", g.Name, p.Topic, p.Partition, app.Escape(problem))
 			}
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/position"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 	"github.com/millrace/millrace/cmd/internal/offsetfile"
 )
@@ -21,7 +23,7 @@ import (
 const topicsHint = "name topics as orders, or partitions as orders:0,2-5"
 
 type groupSeekOptions struct {
-	app     *app
+	app     *app.App
 	group   string
 	to      string
 	shift   int64
@@ -50,7 +52,7 @@ type groupSeekOffset struct {
 	To        int64  `json:"to"`
 }
 
-func newGroupSeekCmd(a *app) *cobra.Command {
+func newGroupSeekCmd(a *app.App) *cobra.Command {
 	o := groupSeekOptions{app: a}
 	c := &cobra.Command{
 		Use:   "seek GROUP --to POS | --shift N | --to-group G | --to-file F",
@@ -75,7 +77,7 @@ accepted or dead.`,
   millrace group seek billing --shift -100 --topics orders:0,1
   millrace group seek billing-v2 --to-group billing
   millrace group seek billing --to-file offsets.json`,
-		Args: exactly(1, "the name of a group"),
+		Args: app.Exactly(1, "the name of a group"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.group, o.shifts = args[0], cmd.Flags().Changed("shift")
 			return o.run(cmd.Context())
@@ -87,10 +89,10 @@ accepted or dead.`,
 	c.Flags().StringVar(&o.toFile, "to-file", "", "to the offsets in a `FILE`; - is standard input")
 	c.Flags().StringSliceVar(&o.topics, "topics", nil, "only these topics, or partitions: orders:0,1")
 	c.Flags().BoolVar(&o.share, "share", false, "if the group does not exist, create it as a queue")
-	commandLineOnly(c, "share")
+	app.CommandLineOnly(c, "share")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would change")
-	a.completeFlag(c, "to", oneOf("start", "end"))
+	a.CompleteFlag(c, "to", app.OneOf("start", "end"))
 	return c
 }
 
@@ -98,7 +100,7 @@ func (o *groupSeekOptions) run(ctx context.Context) (err error) {
 	var only []client.TopicPartitions
 	if len(o.topics) > 0 {
 		if only, err = grouptext.ParseTopics(strings.Join(o.topics, ",")); err != nil {
-			return usagef("--topics: %s", err).withHint(topicsHint)
+			return app.Usagef("--topics: %s", err).WithHint(topicsHint)
 		}
 	}
 	target, err := o.target()
@@ -106,7 +108,7 @@ func (o *groupSeekOptions) run(ctx context.Context) (err error) {
 		return err
 	}
 	var plan client.SeekPlan
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		plan, err = c.Admin().PlanSeek(ctx, o.group, target, only...)
 		if err == nil && o.share && !plan.Queue {
 			if _, err := c.Admin().Groups(ctx, o.group); err == nil {
@@ -119,7 +121,7 @@ func (o *groupSeekOptions) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if note := outsideOfLogs(plan.Moves); note != "" {
+	if note := position.OutsideOfLogs(plan.Moves); note != "" {
 		fmt.Fprintf(o.app.Err, "note: %s\n", note)
 	}
 	out := groupSeekOutput{Group: o.group, DryRun: o.dryRun}
@@ -127,23 +129,23 @@ func (o *groupSeekOptions) run(ctx context.Context) (err error) {
 		out.Offsets = append(out.Offsets, groupSeekOffset{Topic: m.Topic, Partition: m.Partition, Committed: m.Committed, To: m.To})
 	}
 	if o.dryRun {
-		return o.app.print(out, func(w io.Writer) { writeSeek(w, "WOULD-MOVE-TO", out.Offsets) })
+		return o.app.Print(out, func(w io.Writer) { writeSeek(w, "WOULD-MOVE-TO", out.Offsets) })
 	}
 	if !o.yes {
 		writeSeek(o.app.Err, "TO", out.Offsets)
 	}
-	if err := o.app.confirm(o.yes, "Move the group "+o.group+"?"); err != nil {
+	if err := o.app.Confirm(o.yes, "Move the group "+o.group+"?"); err != nil {
 		return err
 	}
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		return o.explain(ctx, c, c.Admin().ApplySeek(ctx, plan))
 	})
 	if err != nil {
 		return err
 	}
-	return o.app.print(out, func(w io.Writer) {
+	return o.app.Print(out, func(w io.Writer) {
 		writeSeek(w, "TO", out.Offsets)
-		fmt.Fprintf(w, "moved group %s in %s\n", escape(o.group), count(len(out.Offsets), "partition"))
+		fmt.Fprintf(w, "moved group %s in %s\n", app.Escape(o.group), app.Count(len(out.Offsets), "partition"))
 	})
 }
 
@@ -158,21 +160,21 @@ func (o *groupSeekOptions) target() (client.SeekTarget, error) {
 	slices.Sort(given)
 	switch last := len(given) - 1; {
 	case last < 0:
-		return nil, usagef("group seek needs --to, --shift, --to-group or --to-file").withHint("--to start, end, an offset or a time such as @-1h")
+		return nil, app.Usagef("group seek needs --to, --shift, --to-group or --to-file").WithHint("--to start, end, an offset or a time such as @-1h")
 	case last > 0:
-		return nil, usagef("%s and %s cannot be used together", strings.Join(given[:last], ", "), given[last]).withHint("give one of them")
+		return nil, app.Usagef("%s and %s cannot be used together", strings.Join(given[:last], ", "), given[last]).WithHint("give one of them")
 	case o.shifts:
 		return client.Shift(o.shift), nil
 	case o.toGroup == o.group && o.toGroup != "":
-		return nil, usagef("--to-group names the group that is to be moved").withHint("name the group whose offsets it is to get")
+		return nil, app.Usagef("--to-group names the group that is to be moved").WithHint("name the group whose offsets it is to get")
 	case o.toGroup != "":
 		return client.OffsetsOf(o.toGroup), nil
 	case o.toFile != "":
 		return o.readFile()
 	}
-	position, err := parsePosition(o.to, o.app.Now())
+	position, err := position.Parse(o.to, o.app.Now())
 	if err != nil {
-		return nil, usagef("--to: %s", err)
+		return nil, app.Usagef("--to: %s", err)
 	}
 	return position, nil
 }
@@ -186,7 +188,7 @@ func (o *groupSeekOptions) fileName() string {
 
 func (o *groupSeekOptions) readFile() (_ client.GroupOffsets, err error) {
 	unreadable := func(err error) error {
-		return usagef("--to-file: %s", err).withHint("name a file with offsets, or - for standard input")
+		return app.Usagef("--to-file: %s", err).WithHint("name a file with offsets, or - for standard input")
 	}
 	in := o.app.In
 	if o.toFile != "-" {
@@ -202,8 +204,8 @@ func (o *groupSeekOptions) readFile() (_ client.GroupOffsets, err error) {
 		return nil, unreadable(err)
 	}
 	if err != nil {
-		return nil, advise(fmt.Errorf("%s: %w", o.fileName(), err),
-			`give lines such as "orders 0 1200", or the output of group describe --format json`).named(codeInput)
+		return nil, app.Advise(fmt.Errorf("%s: %w", o.fileName(), err),
+			`give lines such as "orders 0 1200", or the output of group describe --format json`).Named(app.CodeInput)
 	}
 	offsets := client.GroupOffsets{}
 	for _, e := range o.entries {
@@ -221,15 +223,15 @@ func (o *groupSeekOptions) explain(ctx context.Context, c *client.Client, err er
 	var answered *client.KafkaError
 	switch {
 	case errors.Is(err, client.ErrGroupInUse):
-		return advise(err, stopMembersHint(o.group))
+		return app.Advise(err, stopMembersHint(o.group))
 	case errors.Is(err, client.ErrNoOffsets) && o.to != "":
-		return advise(err, "name the topics with --topics").named(codeNoOffsets)
+		return app.Advise(err, "name the topics with --topics").Named(codeNoOffsets)
 	case errors.Is(err, client.ErrNoOffsets) && o.toFile != "":
-		return advise(fmt.Errorf("%s: %w", o.fileName(), err), "with --to-file, --topics chooses among the lines of the file").named(codeNoOffsets)
+		return app.Advise(fmt.Errorf("%s: %w", o.fileName(), err), "with --to-file, --topics chooses among the lines of the file").Named(codeNoOffsets)
 	case errors.Is(err, client.ErrNoOffsets):
-		return advise(err, "to set an offset where there is none, use --to; "+describeHint(source)).named(codeNoOffsets)
+		return app.Advise(err, "to set an offset where there is none, use --to; "+describeHint(source)).Named(codeNoOffsets)
 	case errors.Is(err, client.ErrUnknownTopic) && errors.As(err, &answered):
-		err = aboutTopic(ctx, c, answered.Topic, err, listTopics)
+		err = app.AboutTopic(ctx, c, answered.Topic, err, app.HintListTopics)
 		for _, e := range o.entries {
 			if e.Topic == answered.Topic && (answered.Partition < 0 || e.Partition == answered.Partition) {
 				return fmt.Errorf("%s: line %d: %w", o.fileName(), e.Line, err)
@@ -237,21 +239,21 @@ func (o *groupSeekOptions) explain(ctx context.Context, c *client.Client, err er
 		}
 		return err
 	}
-	err = aboutGroup(ctx, c, source, err)
-	if advised, ok := err.(*hinted); ok && o.to != "" {
-		advised.hint += "; for a new group, name its topics with --topics"
+	err = app.AboutGroup(ctx, c, source, err)
+	if advised, ok := err.(*app.Hinted); ok && o.to != "" {
+		advised.Hint += "; for a new group, name its topics with --topics"
 	}
 	return err
 }
 
 func writeSeek(w io.Writer, header string, offsets []groupSeekOffset) {
-	t := newTable("TOPIC", ">PARTITION", ">COMMITTED", ">"+header)
+	t := app.NewTable("TOPIC", ">PARTITION", ">COMMITTED", ">"+header)
 	for _, p := range offsets {
 		committed := ""
 		if p.Committed != -1 {
 			committed = fmt.Sprint(p.Committed)
 		}
-		t.add(p.Topic, p.Partition, committed, p.To)
+		t.Add(p.Topic, p.Partition, committed, p.To)
 	}
-	t.write(w)
+	t.Write(w)
 }

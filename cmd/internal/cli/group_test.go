@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // groupOnTopic makes a topic with ten records in each of two partitions, and a group of the same
@@ -68,9 +70,9 @@ func TestGroupSeekTargets(t *testing.T) {
 		return run(t, stdin, append([]string{"group", "seek", "seeking", "-y"}, args...)...)
 	}
 	saved := must(t, "", "group", "describe", "seeking", "--format", "json")
-	seek("", "--shift", "-5").expect(t, exitOK, `offset -1 is outside the log of topic "seeking" partition 0 (0 to 10), taking 0`)
+	seek("", "--shift", "-5").expect(t, app.ExitOK, `offset -1 is outside the log of topic "seeking" partition 0 (0 to 10), taking 0`)
 	expectOffsets(t, "seeking", "0:0 1:3")
-	seek("", "--to", "end", "--topics", "seeking:1").expect(t, exitOK)
+	seek("", "--to", "end", "--topics", "seeking:1").expect(t, app.ExitOK)
 	expectOffsets(t, "seeking", "0:0 1:10")
 
 	must(t, "", "group", "seek", "seeking-copy", "--to-group", "seeking", "-y")
@@ -81,19 +83,19 @@ func TestGroupSeekTargets(t *testing.T) {
 	if err := os.WriteFile(file, []byte("seeking,0,7\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	seek("", "--to-file", file).expect(t, exitOK)
+	seek("", "--to-file", file).expect(t, app.ExitOK)
 	expectOffsets(t, "seeking", "0:7 1:10")
-	seek(saved, "--to-file", "-").expect(t, exitOK)
+	seek(saved, "--to-file", "-").expect(t, app.ExitOK)
 
-	seek("seeking 0 1\nseeking 5 1\n", "--to-file", "-").expect(t, exitError, `standard input: line 2: topic "seeking" has no partition 5`)
-	seek("seeking 0 one\n", "--to-file", "-").expect(t, exitError, `standard input: line 1: "one" is no offset`)
-	seek("", "--to-file", file+".missing").expect(t, exitUsage, "--to-file: ")
-	seek("", "--to-group", "seekign").expect(t, exitError, `did you mean "seeking"?`)
-	seek("", "--shift", "1", "--topics", "other").expect(t, exitError, `no committed offset in topic "other"`)
-	seek("", "--shift", "0", "--to", "end", "--to-group", "g").expect(t, exitUsage, "--shift, --to and --to-group cannot be used together")
+	seek("seeking 0 1\nseeking 5 1\n", "--to-file", "-").expect(t, app.ExitError, `standard input: line 2: topic "seeking" has no partition 5`)
+	seek("seeking 0 one\n", "--to-file", "-").expect(t, app.ExitError, `standard input: line 1: "one" is no offset`)
+	seek("", "--to-file", file+".missing").expect(t, app.ExitUsage, "--to-file: ")
+	seek("", "--to-group", "seekign").expect(t, app.ExitError, `did you mean "seeking"?`)
+	seek("", "--shift", "1", "--topics", "other").expect(t, app.ExitError, `no committed offset in topic "other"`)
+	seek("", "--shift", "0", "--to", "end", "--to-group", "g").expect(t, app.ExitUsage, "--shift, --to and --to-group cannot be used together")
 	expectOffsets(t, "seeking", "0:4 1:8")
-	run(t, "", "group", "seek", "", "--to-group", "seeking", "-y").expect(t, exitError, "the group's name is empty")
-	run(t, "", "group", "seek", "newcomer", "--to", "end", "-y").expect(t, exitError, "name its topics with --topics")
+	run(t, "", "group", "seek", "", "--to-group", "seeking", "-y").expect(t, app.ExitError, "the group's name is empty")
+	run(t, "", "group", "seek", "newcomer", "--to", "end", "-y").expect(t, app.ExitError, "name its topics with --topics")
 }
 
 func TestGroupOffsetDelete(t *testing.T) {
@@ -104,11 +106,11 @@ func TestGroupOffsetDelete(t *testing.T) {
 	if o := remove("forgetting", "--dry-run"); o.out != "TOPIC       PARTITION  WOULD-DELETE\nforgetting          0             4\nforgetting          1            -2\n" {
 		t.Errorf("%+v", o)
 	}
-	remove("-y").expect(t, exitUsage, "needs a topic")
-	remove("forgetting").expect(t, exitUsage, "needs a confirmation")
-	remove("forgetting:0,5", "-y").expect(t, exitError, `no committed offset in topic "forgetting" partition 5`)
+	remove("-y").expect(t, app.ExitUsage, "needs a topic")
+	remove("forgetting").expect(t, app.ExitUsage, "needs a confirmation")
+	remove("forgetting:0,5", "-y").expect(t, app.ExitError, `no committed offset in topic "forgetting" partition 5`)
 	expectOffsets(t, "forgetting", "0:4 1:-2")
-	if o := remove("-t", "forgetting:1", "-y"); o.code != exitOK || !strings.HasSuffix(o.out, "\ndeleted 1 offset of group forgetting\n") {
+	if o := remove("-t", "forgetting:1", "-y"); o.code != app.ExitOK || !strings.HasSuffix(o.out, "\ndeleted 1 offset of group forgetting\n") {
 		t.Errorf("%+v", o)
 	}
 	expectOffsets(t, "forgetting", "0:4")
@@ -139,7 +141,7 @@ func TestGroupWithAMember(t *testing.T) {
 	if list := must(t, "", "group", "list"); !regexp.MustCompile(`(?m)^reading +Stable +consumer +1 +1 +16 +\S+s +classic$`).MatchString(list) {
 		t.Error(list)
 	}
-	run(t, "", "group", "seek", "reading", "--shift", "1", "--dry-run").expect(t, exitError, "cannot be moved: it has 1 member")
-	run(t, "", "group", "delete", "reading", "-y").expect(t, exitError, "see: millrace group describe reading")
-	run(t, "", "group", "offset-delete", "reading", "reading", "--dry-run").expect(t, exitError, `a member of group "reading" reads topic`)
+	run(t, "", "group", "seek", "reading", "--shift", "1", "--dry-run").expect(t, app.ExitError, "cannot be moved: it has 1 member")
+	run(t, "", "group", "delete", "reading", "-y").expect(t, app.ExitError, "see: millrace group describe reading")
+	run(t, "", "group", "offset-delete", "reading", "reading", "--dry-run").expect(t, app.ExitError, `a member of group "reading" reads topic`)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 const (
@@ -85,7 +86,7 @@ func (in *input) limit(factor int) int {
 
 // badInput is the error about a record that cannot be read.
 func badInput(at place, err error, hint string) error {
-	return advise(fmt.Errorf("%v: %w", at, err), hint).named(codeInput)
+	return app.Advise(fmt.Errorf("%v: %w", at, err), hint).Named(app.CodeInput)
 }
 
 func unreadable(at place, err error) error {
@@ -96,8 +97,8 @@ func unreadable(at place, err error) error {
 func (in *input) tooLong(at place, limit int) error {
 	err := fmt.Errorf("%v is longer than %d bytes, and the topic's max.message.bytes is %d (%s)",
 		at, limit, in.maxRecord, kerr.MessageTooLarge.Message)
-	return advise(err, "check that the input follows the layout; "+sizeHint(in.maxRecord)).
-		named(kerr.MessageTooLarge.Message)
+	return app.Advise(err, "check that the input follows the layout; "+sizeHint(in.maxRecord)).
+		Named(kerr.MessageTooLarge.Message)
 }
 
 // sizeHint says what to do about a record that is larger than the topic's limit.
@@ -132,8 +133,8 @@ func startsWith(r *bufio.Reader, prefix string) bool {
 // layout's separators would cut its characters apart. It skips a UTF-8 byte order mark.
 func (in *input) checkEncoding(r *bufio.Reader, lines bool) error {
 	reject := func(name, converter string) error {
-		return advise(errors.New(cmp.Or(in.name, "the input")+" is "+name+", not UTF-8 text"),
-			"convert it first: "+converter+" < "+shellWord(cmp.Or(in.name, "FILE"))+" | millrace produce ...").named(codeInput)
+		return app.Advise(errors.New(cmp.Or(in.name, "the input")+" is "+name+", not UTF-8 text"),
+			"convert it first: "+converter+" < "+app.ShellWord(cmp.Or(in.name, "FILE"))+" | millrace produce ...").Named(app.CodeInput)
 	}
 	for _, f := range foreignStarts {
 		if startsWith(r, f.start) {
@@ -141,7 +142,7 @@ func (in *input) checkEncoding(r *bufio.Reader, lines bool) error {
 		}
 	}
 	if start, _ := r.Peek(r.Buffered()); lines {
-		if name := unmarkedUTF16(start); name != "" {
+		if name := app.UnmarkedUTF16(start); name != "" {
 			return reject(name, "iconv -f "+name+" -t UTF-8")
 		}
 	}
@@ -156,27 +157,6 @@ func skipPrefix(r *bufio.Reader, prefix string) bool {
 	}
 	_, _ = r.Discard(len(prefix)) // it is in the buffer
 	return true
-}
-
-// unmarkedUTF16 names the encoding if the text begins with ASCII characters in UTF-16.
-func unmarkedUTF16(text []byte) string {
-	const least, most = 8, 16
-	if len(text) < least {
-		return ""
-	}
-	printable := func(c byte) bool { return c >= ' ' && c <= '~' || c == '\t' || c == '\n' || c == '\r' }
-	little, big := true, true
-	for i := 0; i+1 < min(len(text), most); i += 2 {
-		little = little && printable(text[i]) && text[i+1] == 0
-		big = big && text[i] == 0 && printable(text[i+1])
-	}
-	switch {
-	case little:
-		return "UTF-16LE"
-	case big:
-		return "UTF-16BE"
-	}
-	return ""
 }
 
 // stickyReader repeats the first error of its reader. A terminal reports the end of the input only

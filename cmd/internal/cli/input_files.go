@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"github.com/klauspost/compress/gzip"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // standardInput is the name of standard input among files.
@@ -40,7 +42,7 @@ func findFiles(names []string) ([]inputFile, error) {
 		files[i].name = name
 		if name == standardInput {
 			if slices.Index(names, name) < i {
-				faults = append(faults, usagef("- is given twice, and standard input can be read only once"))
+				faults = append(faults, app.Usagef("- is given twice, and standard input can be read only once"))
 			}
 			continue
 		}
@@ -55,8 +57,8 @@ func findFiles(names []string) ([]inputFile, error) {
 			}
 		}
 		if err != nil {
-			faults = append(faults, usagef("cannot read file %q: %s", name, withoutPath(err)).
-				withHint("the arguments after the topic are files; give a record itself on standard input: echo TEXT | millrace produce TOPIC"))
+			faults = append(faults, app.Usagef("cannot read file %q: %s", name, withoutPath(err)).
+				WithHint("the arguments after the topic are files; give a record itself on standard input: echo TEXT | millrace produce TOPIC"))
 		}
 	}
 	return files, errors.Join(faults...)
@@ -121,7 +123,7 @@ func (f *fileReader) open(name string) (err error) {
 	if name != standardInput {
 		file, err := os.Open(name)
 		if err != nil {
-			return advise(fmt.Errorf("cannot read file %q: %w", name, withoutPath(err)), "it was there when produce began").named(codeInput)
+			return app.Advise(fmt.Errorf("cannot read file %q: %w", name, withoutPath(err)), "it was there when produce began").Named(app.CodeInput)
 		}
 		f.file, in.from, in.name = file, file, name
 		if isTextLayout(f.layout) {
@@ -139,8 +141,8 @@ func gunzipped(name string, file io.Reader) (io.Reader, error) {
 	buffered := bufio.NewReader(&stickyReader{from: file})
 	for _, a := range archiveStarts {
 		if startsWith(buffered, a.start) {
-			return nil, advise(fmt.Errorf("%s is %s, not text", name, a.name),
-				"unpack it first: "+a.unpacker+" "+shellWord(name)+" | millrace produce ...").named(codeInput)
+			return nil, app.Advise(fmt.Errorf("%s is %s, not text", name, a.name),
+				"unpack it first: "+a.unpacker+" "+app.ShellWord(name)+" | millrace produce ...").Named(app.CodeInput)
 		}
 	}
 	if !startsWith(buffered, gzipStart) {

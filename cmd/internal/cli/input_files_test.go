@@ -11,6 +11,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // inDirWith makes a new directory with these files the working directory.
@@ -42,17 +45,17 @@ func TestProduceFromFiles(t *testing.T) {
 	produce := func(files ...string) outcome {
 		return run(t, "e:5", append([]string{"produce", "filed", "-f", `%k:%v\n`}, files...)...)
 	}
-	produce("open", "gone", ".", "-", "-").expect(t, exitUsage, `"gone"`, "it is a directory", "- is given twice")
+	produce("open", "gone", ".", "-", "-").expect(t, app.ExitUsage, `"gone"`, "it is a directory", "- is given twice")
 	for file, message := range map[string]string{
 		"bad": `bad line 2: ":" is missing`, "cut": "gzip data is damaged", "wide": "wide is UTF-16", "zip": "zip is a zip archive",
 	} {
-		produce("open", "-", file).expect(t, exitError, "produced 0 records", message)
+		produce("open", "-", file).expect(t, app.ExitError, "produced 0 records", message)
 	}
-	produce("open", "empty", "marked", "packed", "-", "open").expect(t, exitOK, "produced 7 records")
+	produce("open", "empty", "marked", "packed", "-", "open").expect(t, app.ExitOK, "produced 7 records")
 	if got := must(t, "", "consume", "filed", "-e", "-f", "%k%v "); got != "a1 b2 c3 d4 e5 a1 b2 " {
 		t.Errorf("the topic holds %q", got)
 	}
-	run(t, "", "produce", "filed", "-f", "%v", "packed").expect(t, exitOK, "produced 1 record\n")
+	run(t, "", "produce", "filed", "-f", "%v", "packed").expect(t, app.ExitOK, "produced 1 record\n")
 	if got := must(t, "", "consume", "filed", "-e", "-o", "-1", "-f", "%v"); got != packed {
 		t.Errorf("a whole file is stored as %q", got)
 	}
@@ -89,13 +92,13 @@ func TestReceiptsAreInInputOrder(t *testing.T) {
 			t.Errorf("-o %s: %q", test[0], got)
 		}
 	}
-	run(t, "", "produce", "receipts", "-o", "yaml", "--rate", "-1").expect(t, exitUsage, "-o 'yaml'", "--rate -1")
+	run(t, "", "produce", "receipts", "-o", "yaml", "--rate", "-1").expect(t, app.ExitUsage, "-o 'yaml'", "--rate -1")
 
 	var said bytes.Buffer
 	env := backgroundEnvironment()
 	env.Out, env.Err = &failingWriter{err: syscall.EPIPE}, &said
 	code := Main([]string{"produce", "receipts", "in", "-o", "text", "-b", brokerAddress}, env)
-	outcome{code: code, err: said.String()}.expect(t, exitError, "produced ", "write output")
+	outcome{code: code, err: said.String()}.expect(t, app.ExitError, "produced ", "write output")
 }
 
 func TestPace(t *testing.T) {
@@ -119,12 +122,12 @@ func TestProgressBar(t *testing.T) {
 		false: "note: a\\r\n",
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var shown safeBuffer
-			a := &app{Environment: Environment{Err: escapingWriter{&shown}, ErrTerminal: terminal}}
-			stop := a.showProgress("produced", 4, func() int64 { return 1 })
+			var shown clitest.SafeBuffer
+			a := &app.App{Environment: app.Environment{Err: app.EscapingWriter{Writer: &shown}, ErrTerminal: terminal}}
+			stop := showProgress(a, "produced", 4, func() int64 { return 1 })
 			time.Sleep(barInterval)
 			synctest.Wait()
-			a.notef("a\r")
+			a.Notef("a\r")
 			if stop(); shown.String() != want {
 				t.Errorf("terminal %v: %q", terminal, shown.String())
 			}

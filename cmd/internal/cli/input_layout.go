@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/server/recordtext"
 )
 
@@ -150,7 +151,7 @@ func (l *layoutReader) uniqueEnding() bool {
 	return l.ending != "" && !strings.Contains(l.parts[:len(l.parts)-1].literals(), l.ending[len(l.ending)-1:])
 }
 
-// oneLine reports whether the layout describes a record as exactly one line.
+// app.OneLine reports whether the layout describes a record as exactly one line.
 func (l *layoutReader) oneLine() bool {
 	return strings.HasSuffix(l.ending, "\n") && strings.Count(l.parts.literals(), "\n") == 1
 }
@@ -278,14 +279,14 @@ func (l *layoutReader) next() (*inputRecord, error) {
 	r.Topic, r.Key, r.Value, r.Headers = read.Topic, read.Key, read.Value, read.Headers
 	// A field of the layout that is empty is not null: a null value would delete its key.
 	if l.parts.has("k") {
-		r.Key = orEmpty(r.Key)
+		r.Key = app.OrEmpty(r.Key)
 	}
 	if l.parts.has("v") {
-		r.Value = orEmpty(r.Value)
+		r.Value = app.OrEmpty(r.Value)
 	}
 	for i := range r.Headers {
 		if l.header.has("v") {
-			r.Headers[i].Value = orEmpty(r.Headers[i].Value)
+			r.Headers[i].Value = app.OrEmpty(r.Headers[i].Value)
 		}
 	}
 	if read.Offset < anyPartition || read.Offset > math.MaxInt32 {

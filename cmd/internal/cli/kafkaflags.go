@@ -3,10 +3,10 @@ package cli
 import (
 	"errors"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // consumeHints and produceHints say what to type for a flag of Kafka's console tools or of kcat.
@@ -48,31 +48,8 @@ func addKafkaFlags(c *cobra.Command, hints map[string]string) *kafkaFlags {
 	k := &kafkaFlags{cmd: c}
 	c.Flags().StringArrayVarP(&k.topics, "topic", "t", nil, "the same as the argument TOPIC")
 	k.hide("topic")
-	c.SetFlagErrorFunc(withFlagHints(hints))
+	c.SetFlagErrorFunc(app.WithFlagHints(hints))
 	return k
-}
-
-// withFlagHints is flagError for a command that knows what to type for flags of other programs.
-func withFlagHints(hints map[string]string) func(*cobra.Command, error) error {
-	return func(cmd *cobra.Command, err error) error {
-		if hinted := foreignFlag(err, hints); hinted != nil {
-			return hinted
-		}
-		return flagError(cmd, err)
-	}
-}
-
-// foreignFlag returns the error for an unknown flag that has a hint, or nil.
-func foreignFlag(err error, hints map[string]string) error {
-	unknown, ok := errors.AsType[*pflag.NotExistError](err)
-	if !ok || hints[unknown.GetSpecifiedName()] == "" {
-		return nil
-	}
-	message := err.Error()
-	if joined := unknown.GetSpecifiedShortnames(); len(joined) > 1 { // the rest may be a password
-		message = strings.TrimSuffix(message, joined[1:])
-	}
-	return usagef("%s", message).withHint(hints[unknown.GetSpecifiedName()])
 }
 
 func (k *kafkaFlags) addConsumerFlags() {
@@ -82,7 +59,7 @@ func (k *kafkaFlags) addConsumerFlags() {
 }
 
 func (k *kafkaFlags) hide(names ...string) {
-	commandLineOnly(k.cmd, names...)
+	app.CommandLineOnly(k.cmd, names...)
 	for _, name := range names {
 		k.cmd.Flag(name).Hidden = true
 	}
@@ -97,13 +74,13 @@ func (k *kafkaFlags) resolve(cmd *cobra.Command, args []string) error {
 	if cmd.Flags().Changed("max-messages") {
 		k.standsFor("--max-messages", "num", strconv.FormatInt(k.maxMessages, 10))
 	}
-	return atLeastOne("the name of a topic")(cmd, append(k.topics, args...))
+	return app.AtLeastOne("the name of a topic")(cmd, append(k.topics, args...))
 }
 
 func (k *kafkaFlags) standsFor(typed, name, value string) {
 	if twin := k.cmd.Flag(name); twin.Changed && twin.Value.String() != value {
-		k.conflicts = errors.Join(k.conflicts, usagef("%s cannot be used with -%s %s", typed, twin.Shorthand, twin.Value).
-			withHint("leave one of them out"))
+		k.conflicts = errors.Join(k.conflicts, app.Usagef("%s cannot be used with -%s %s", typed, twin.Shorthand, twin.Value).
+			WithHint("leave one of them out"))
 		return
 	}
 	k.conflicts = errors.Join(k.conflicts, k.cmd.Flags().Set(name, value))

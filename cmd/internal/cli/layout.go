@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 const (
@@ -12,26 +14,26 @@ const (
 )
 
 // recordLayout is the -f that is in force: --format json equals -f json.
-func recordLayout(a *app, layout string, given bool) (string, error) {
+func recordLayout(a *app.App, layout string, given bool) (string, error) {
 	if slices.Contains([]string{"json", "jsonl", "ndjson"}, strings.ToLower(layout)) {
 		layout = jsonLayout
 	}
 	switch {
-	case a.format == "json" && given && layout != jsonLayout:
-		return "", usagef("--format json and -f %q cannot be used together", layout).
-			withHint("leave one of them out: on records --format json is -f json")
-	case a.format == "json":
+	case a.Format == "json" && given && layout != jsonLayout:
+		return "", app.Usagef("--format json and -f %q cannot be used together", layout).
+			WithHint("leave one of them out: on records --format json is -f json")
+	case a.Format == "json":
 		return jsonLayout, nil
-	case a.format == "yaml":
-		return "", usagef("records have no yaml form").withHint("use -f json or a layout such as -f '%k %v\\n'")
+	case a.Format == "yaml":
+		return "", app.Usagef("records have no yaml form").WithHint("use -f json or a layout such as -f '%k %v\\n'")
 	}
 	return layout, nil
 }
 
 // badLayout is the usage error about a layout.
 func badLayout(layout string, reason any) error {
-	return usagef("-f '%s': %v", layout, reason).
-		withHint(`-f is json, or a layout of %v value, %k key, \n, \t and more, such as '%k:%v\n'; see --help`)
+	return app.Usagef("-f '%s': %v", layout, reason).
+		WithHint(`-f is json, or a layout of %v value, %k key, \n, \t and more, such as '%k:%v\n'; see --help`)
 }
 
 // layoutPart is a verb with its modifier, or the literal text between two verbs.

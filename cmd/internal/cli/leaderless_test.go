@@ -14,6 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/cmd/internal/cli/app/reassign"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -37,7 +41,7 @@ func TestOnlyReplicaLost(t *testing.T) {
 			}
 		}
 	}
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		return json.Unmarshal([]byte(do("topic", "describe", "t", "--format", "json").out), &topic) == nil && len(topic.Partitions[0].Dirs) == 1
 	})
 	only := topic.Partitions[0].Dirs[0]
@@ -48,10 +52,10 @@ func TestOnlyReplicaLost(t *testing.T) {
 	cluster.StartNode(only.Node)
 	// Any broker may be the one that is asked: all answers have to be right.
 	right := 0
-	pollUntil(t, func() bool {
-		var health healthOutput
+	clitest.PollUntil(t, func() bool {
+		var health probe.HealthOutput
 		o := do("cluster", "health", "--format", "json")
-		if err := json.Unmarshal([]byte(o.out), &health); err != nil || health.Leaderless != 1 || o.code != exitError ||
+		if err := json.Unmarshal([]byte(o.out), &health); err != nil || health.Leaderless != 1 || o.code != app.ExitError ||
 			!strings.Contains(do("cluster", "partitions", "--offline").out, "\nt ") {
 			right = 0
 			return false
@@ -89,7 +93,7 @@ func TestOthersWithoutALeader(t *testing.T) {
 	}
 	gone, left := strconv.Itoa(topic.Partitions[0].Partition), strconv.Itoa(topic.Partitions[1].Partition)
 	cluster.Kill(topic.Partitions[0].Leader)
-	pollUntil(t, func() bool { return strings.Contains(do("cluster", "partitions", "--offline").out, "\nt ") })
+	clitest.PollUntil(t, func() bool { return strings.Contains(do("cluster", "partitions", "--offline").out, "\nt ") })
 	for _, args := range [][]string{
 		{"consume", "t", "-p", left, "-e"}, {"consume", "t", "-p", left, "-o", "0:end"}, {"consume", "t", "-p", left, "-o", "@0", "-e"},
 		{"topic", "trim", "t", "-p", left, "--offset", "1", "--dry-run"}, {"consume", "t", "-g", "g", "-n", "2"},
@@ -99,7 +103,7 @@ func TestOthersWithoutALeader(t *testing.T) {
 		}
 	}
 	for _, args := range [][]string{{"consume", "t", "-p", gone, "-e"}, {"consume", "t", "-e"}} {
-		if o := do(args...); o.code != exitUnreachable || !strings.Contains(o.err, `topic "t" partition `+gone) {
+		if o := do(args...); o.code != app.ExitUnreachable || !strings.Contains(o.err, `topic "t" partition `+gone) {
 			t.Errorf("millrace %s: exit %d\n%s", strings.Join(args, " "), o.code, o.err)
 		}
 	}
@@ -118,16 +122,16 @@ func TestOthersWithoutALeader(t *testing.T) {
 	move := admin.Move{Topic: "t", Partition: int32(topic.Partitions[0].Partition), From: []int32{int32(from)}, To: []int32{int32(topic.Partitions[1].Leader)}}
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	m := moveFlags(&app{Environment: Environment{Err: &errOut}}, &cobra.Command{}, new(bool))
-	err := service(cluster.Client()).Move(ctx, []admin.Move{move}, admin.MoveOptions{
-		Blocked: m.moveOptions(ctx, nil, "move").Blocked, Progress: func(admin.MoveProgress) { interrupt() },
+	m := reassign.AddFlags(&app.App{Environment: app.Environment{Err: &errOut}}, &cobra.Command{}, new(bool))
+	err := app.Service(cluster.Client()).Move(ctx, []admin.Move{move}, admin.MoveOptions{
+		Blocked: m.MoveOptions(ctx, nil, "move").Blocked, Progress: func(admin.MoveProgress) { interrupt() },
 	})
 	if !errors.As(err, new(*admin.IncompleteError)) ||
 		errOut.String() != "note: 1 partition without a leader cannot move before one is there, such as t/"+gone+"\n" {
 		t.Errorf("%v: %s", err, errOut.String())
 	}
 	replicas := fmt.Sprintf("%d,%d", topic.Partitions[1].Leader, from)
-	pollUntil(t, func() bool { return strings.Contains(do("cluster", "partitions", "--offline").out, " "+replicas+" ") })
+	clitest.PollUntil(t, func() bool { return strings.Contains(do("cluster", "partitions", "--offline").out, " "+replicas+" ") })
 	if after := held(); after != before {
 		t.Errorf("broker %d has %d replicas, before the move %d", from, after, before)
 	}

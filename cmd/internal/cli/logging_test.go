@@ -6,20 +6,23 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // serverLog is what a new broker says from its start to its stop, but for the ready line.
 func serverLog(t *testing.T, onTerminal bool, flags ...string) []string {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
-	said := &safeBuffer{}
+	said := &clitest.SafeBuffer{}
 	go func() {
 		defer stop()
-		pollUntil(t, func() bool { return readyLine.MatchString(said.String()) })
+		clitest.PollUntil(t, func() bool { return readyLine.MatchString(said.String()) })
 	}()
 	args := append([]string{"server", "--data-dir", t.TempDir(), "--node-id", "7", "--log-level", "debug",
 		"--kafka-addr", "127.0.0.1:0", "--rpc-addr", "127.0.0.1:0", "--http-addr", "none"}, flags...)
-	code := Main(args, Environment{Context: ctx, Out: said, Err: said, ErrTerminal: onTerminal, Now: time.Now})
+	code := Main(args, app.Environment{Context: ctx, Out: said, Err: said, ErrTerminal: onTerminal, Now: time.Now})
 	<-ctx.Done()
 	lines := strings.FieldsFunc(readyLine.ReplaceAllString(said.String(), ""), func(r rune) bool { return r == '\n' })
 	if code != 0 || len(lines) == 0 {

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/testing/testbinary"
 	"github.com/millrace/millrace/server"
 )
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) { os.Exit(runTests(m)) }
 func runTests(m *testing.M) int {
 	if os.Getenv("MILLRACE_TEST_MAIN") != "" { // this process plays the binary
 		os.Unsetenv("MILLRACE_TEST_MAIN")
-		return Main(os.Args[1:], System())
+		return Main(os.Args[1:], app.System())
 	}
 	testbinary.HideProfiles()
 	dir, err := os.MkdirTemp("", "millrace-cli-")
@@ -81,7 +82,7 @@ func run(t *testing.T, stdin any, args ...string) outcome {
 func runIn(t *testing.T, ctx context.Context, environ []string, stdin any, args ...string) outcome {
 	t.Helper()
 	var out, errOut bytes.Buffer
-	env := Environment{
+	env := app.Environment{
 		Context: ctx, Out: &out, Err: &errOut, Environ: environ,
 		Now: func() time.Time { return time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC) },
 	}

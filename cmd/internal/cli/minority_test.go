@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // TestOneOfThreeLeft: a cluster without a majority is one state, and so has one exit
@@ -29,7 +31,7 @@ func TestOneOfThreeLeft(t *testing.T) {
 		begin := time.Now()
 		o := runIn(t, t.Context(), environ, "x\n", append(args, "--timeout", timeout.String())...)
 		took := time.Since(begin)
-		if o.code != exitUnreachable || took > timeout+8*time.Second { // the client's own closing would take ten
+		if o.code != app.ExitUnreachable || took > timeout+8*time.Second { // the client's own closing would take ten
 			t.Errorf("millrace %s: exit %d after %s:\n%s", strings.Join(args, " "), o.code, took, o.err)
 		}
 	}
@@ -38,7 +40,7 @@ func TestOneOfThreeLeft(t *testing.T) {
 	for _, args := range [][]string{{"cluster", "balance", "--dry-run"}, {"cluster", "decommission", "1", "--dry-run", "--timeout", "1s"}} {
 		begin := time.Now()
 		o := runIn(t, t.Context(), environ, "", args...)
-		if took := time.Since(begin); o.code != exitUnreachable || took > 14*time.Second || strings.Contains(o.err, "cannot be emptied") {
+		if took := time.Since(begin); o.code != app.ExitUnreachable || took > 14*time.Second || strings.Contains(o.err, "cannot be emptied") {
 			t.Errorf("millrace %s: exit %d after %s:\n%s", strings.Join(args, " "), o.code, took, o.err)
 		}
 	}
@@ -47,7 +49,7 @@ func TestOneOfThreeLeft(t *testing.T) {
 		args []string
 		code int
 		want string
-	}{{[]string{"cluster", "health"}, exitError, "not healthy\n"}, {[]string{"cluster", "partitions", "--offline"}, exitOK, "\nt "}} {
+	}{{[]string{"cluster", "health"}, app.ExitError, "not healthy\n"}, {[]string{"cluster", "partitions", "--offline"}, app.ExitOK, "\nt "}} {
 		if o := runIn(t, t.Context(), environ, "", row.args...); o.code != row.code || !strings.Contains(o.out, row.want) {
 			t.Errorf("millrace %s: exit %d\n%s%s", strings.Join(row.args, " "), o.code, o.out, o.err)
 		}
@@ -61,27 +63,12 @@ func TestBrokersThatAreMissed(t *testing.T) {
 	do := func(args ...string) outcome {
 		return runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + cluster.Addrs()[0]}, "x\n", args...)
 	}
-	do("topic", "create", "all", "-r", "3", "-c", "min.insync.replicas=3").expect(t, exitOK)
+	do("topic", "create", "all", "-r", "3", "-c", "min.insync.replicas=3").expect(t, app.ExitOK)
 	cluster.Stop(3)
 	var o outcome
-	pollUntil(t, func() bool { // the leader takes a moment to miss the stopped replica
+	clitest.PollUntil(t, func() bool { // the leader takes a moment to miss the stopped replica
 		o = do("produce", "all", "--timeout", "500ms")
 		return strings.Contains(o.err, "NOT_ENOUGH_REPLICAS")
 	})
-	o.expect(t, exitUnreachable, "hint: too few replicas are up for the topic's min.insync.replicas")
-}
-
-// TestQuestionPause: dead brokers are passed over at once, and the twenty tries of the client
-// last as long as it goes on trying, which is 30 seconds.
-func TestQuestionPause(t *testing.T) {
-	var waited time.Duration
-	for failures := 1; failures <= 20; failures++ {
-		waited += questionPause(failures)
-		if failures == 5 && waited > 500*time.Millisecond {
-			t.Errorf("five dead brokers take %s", waited)
-		}
-	}
-	if waited < 30*time.Second {
-		t.Errorf("the tries are used up after %s", waited)
-	}
+	o.expect(t, app.ExitUnreachable, "hint: too few replicas are up for the topic's min.insync.replicas")
 }

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // root is the top directory of the repository.
@@ -29,7 +31,7 @@ func startServer(t *testing.T, dir, line string, environment ...string) (address
 	cmd := exec.Command("sh", "-c", "exec "+line)
 	cmd.Dir = dir
 	cmd.Env = append(append(os.Environ(), "MILLRACE_TEST_MAIN=1"), environment...)
-	log := &safeBuffer{}
+	log := &clitest.SafeBuffer{}
 	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
 		t.Error(err)

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 const produceHelp = `Produce records from files or standard input, one a line, and wait until all are durable.
@@ -56,7 +57,7 @@ commit. The exit code is 0 if it was committed, even after a signal. It is 3 wit
 unknown" if the commit gets no response within --timeout.`
 
 type produceOptions struct {
-	app            *app
+	app            *app.App
 	topic          string
 	files          []inputFile // standard input if none is named
 	key            string
@@ -73,7 +74,7 @@ type produceOptions struct {
 	transaction    produceTransaction
 }
 
-func newProduceCmd(a *app) *cobra.Command {
+func newProduceCmd(a *app.App) *cobra.Command {
 	o := produceOptions{app: a}
 	c := &cobra.Command{
 		Use:   "produce TOPIC [FILE...] [-k KEY] [-p PARTITION] [-z CODEC] [-f FORMAT]",
@@ -96,16 +97,16 @@ func newProduceCmd(a *app) *cobra.Command {
 	flags.Float64Var(&o.rate, "rate", 0, "at most this many records a second")
 	flags.StringVarP(&o.output, "output-format", "o", "", "print the partition and offset of each record: text, json, or a layout")
 	o.transaction.addFlags(c)
-	commandLineOnly(c, "rate") // a setting of that name is meant for bench
+	app.CommandLineOnly(c, "rate") // a setting of that name is meant for bench
 	// These change what a script's command line stores or prints.
-	commandLineOnly(c, "tombstone", "output-format")
-	a.completeFlag(c, "layout", oneOf(jsonLayout))
-	a.completeFlag(c, "output-format", oneOf("text", jsonLayout))
+	app.CommandLineOnly(c, "tombstone", "output-format")
+	a.CompleteFlag(c, "layout", app.OneOf(jsonLayout))
+	a.CompleteFlag(c, "output-format", app.OneOf("text", jsonLayout))
 	kafka := addKafkaFlags(c, produceHints)
 	c.Args = kafka.resolve
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(kafka.topics) > 1 {
-			return usagef("-t is given %d times, and produce writes to one topic", len(kafka.topics))
+			return app.Usagef("-t is given %d times, and produce writes to one topic", len(kafka.topics))
 		}
 		to := &destination{options: &o}
 		if err := o.check(cmd, append(kafka.topics, args...), to); err != nil {
@@ -123,12 +124,12 @@ func (o *produceOptions) check(cmd *cobra.Command, args []string, to *destinatio
 	if !cmd.Flags().Changed("partition") {
 		o.partition = anyPartition
 	} else if o.partition < 0 {
-		faults = append(faults, usagef("-p %d is no partition", o.partition))
+		faults = append(faults, app.Usagef("-p %d is no partition", o.partition))
 	} else if o.keepPartitions {
-		faults = append(faults, usagef("-p cannot be used with --keep-partitions"))
+		faults = append(faults, app.Usagef("-p cannot be used with --keep-partitions"))
 	}
 	if !(o.rate >= 0) || math.IsInf(o.rate, 0) {
-		faults = append(faults, usagef("--rate %v is no number of records a second", o.rate))
+		faults = append(faults, app.Usagef("--rate %v is no number of records a second", o.rate))
 	}
 	var badFormat, badHeaders, badOutput, badFiles error
 	if o.layout, badFormat = recordLayout(o.app, o.layout, cmd.Flags().Changed("layout")); badFormat == nil {
@@ -150,7 +151,7 @@ func (o *produceOptions) run(ctx context.Context, to *destination) error {
 		return err
 	}
 	defer c.Close()
-	p := production{client: c, limit: o.app.timeout, out: o.app.Out}
+	p := production{client: c, limit: o.app.Timeout, out: o.app.Out}
 	total, err := o.checkFiles(ctx, to)
 	produce := func(ctx context.Context) error {
 		defer o.prepare(&p, total)()
@@ -163,9 +164,9 @@ func (o *produceOptions) run(ctx context.Context, to *destination) error {
 		err = produce(ctx)
 	}
 	acknowledged, unknown := p.counts()
-	fmt.Fprintf(o.app.Err, "produced %s\n", count(acknowledged, "record"))
+	fmt.Fprintf(o.app.Err, "produced %s\n", app.Count(acknowledged, "record"))
 	if unknown > 0 {
-		fmt.Fprintf(o.app.Err, "%s: outcome unknown\n", count(unknown, "record"))
+		fmt.Fprintf(o.app.Err, "%s: outcome unknown\n", app.Count(unknown, "record"))
 	}
 	return err
 }
@@ -185,7 +186,7 @@ func (o *produceOptions) prepare(p *production, total int64) (stop func()) {
 	// A bar would get in the way of typed input, and of the lines of -o.
 	typed := slices.Contains(o.files, inputFile{name: standardInput})
 	if !typed && (o.receipt == nil || !o.app.OutTerminal) {
-		stopBar = o.app.showProgress("produced", total, func() int64 {
+		stopBar = showProgress(o.app, "produced", total, func() int64 {
 			acknowledged, _ := p.counts()
 			return acknowledged
 		})
@@ -211,7 +212,7 @@ func (o *produceOptions) checkFiles(ctx context.Context, to *destination) (total
 	reader := o.records(regular, to)
 	defer reader.close()
 	var checked atomic.Int64
-	defer o.app.showProgress("checked", 0, checked.Load)()
+	defer showProgress(o.app, "checked", 0, checked.Load)()
 	for ctx.Err() == nil {
 		switch _, err := reader.next(); {
 		case err == nil:
@@ -224,13 +225,13 @@ func (o *produceOptions) checkFiles(ctx context.Context, to *destination) (total
 			return checked.Load(), nil
 		}
 	}
-	return 0, &silent{exitInterrupted}
+	return 0, &app.Silent{Code: app.ExitInterrupted}
 }
 
 // onceNotes prints each kind of note about the input once, for the first record that causes it.
 type onceNotes struct {
 	mu   sync.Mutex
-	app  *app
+	app  *app.App
 	said map[string]bool // by format; nil after close
 }
 
@@ -239,7 +240,7 @@ func (n *onceNotes) notef(format string, args ...any) {
 	defer n.mu.Unlock()
 	if n.said != nil && !n.said[format] {
 		n.said[format] = true
-		n.app.notef(format, args...)
+		n.app.Notef(format, args...)
 	}
 }
 
@@ -254,9 +255,9 @@ func (n *onceNotes) close() {
 // answer to a wrong name takes seconds of retries. The client has no limit of its own
 // for a record: it would count from the record's timestamp, which may be years old.
 func (o *produceOptions) open(ctx context.Context, to *destination) (*client.Client, error) {
-	limited, done := o.app.limit(ctx)
+	limited, done := o.app.Limit(ctx)
 	defer done()
-	c, err := o.app.open(limited,
+	c, err := o.app.Open(limited,
 		client.WithCompression(client.Codec(o.codec)),
 		client.WithKgo(
 			kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }),
@@ -275,18 +276,18 @@ func (o *produceOptions) open(ctx context.Context, to *destination) (*client.Cli
 func (o *produceOptions) describe(ctx context.Context, c *client.Client, to *destination) error {
 	topic, err := c.Admin().Describe(ctx, o.topic)
 	if err != nil {
-		return aboutTopic(ctx, c, o.topic, err, createTopic(o.topic))
+		return app.AboutTopic(ctx, c, o.topic, err, app.HintCreateTopic(o.topic))
 	}
 	if topic.Internal {
-		return ownTopic(o.topic)
+		return app.OwnTopic(o.topic)
 	}
 	if int(o.partition) >= len(topic.Partitions) {
-		return noPartition(o.topic, o.partition, len(topic.Partitions))
+		return app.NoPartition(o.topic, o.partition, len(topic.Partitions))
 	}
 	to.partitions, to.maxRecord = len(topic.Partitions), maxRecordBytes
 	// A user may be allowed to write without being allowed to read configurations. The broker
 	// enforces them either way, and would warn of the attempt.
-	if o.app.secure() && !mayDescribeConfigs(ctx, c, o.topic) {
+	if o.app.Secure() && !mayDescribeConfigs(ctx, c, o.topic) {
 		return nil
 	}
 	configs, _ := c.Admin().Configs(ctx, o.topic)
@@ -310,7 +311,7 @@ func parseHeaders(texts []string) ([]client.Header, error) {
 	for _, text := range texts {
 		key, value, ok := strings.Cut(text, ":")
 		if !ok {
-			return nil, usagef("-H %q is not key:value", text)
+			return nil, app.Usagef("-H %q is not key:value", text)
 		}
 		headers = append(headers, client.Header{Key: key, Value: []byte(value)})
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // anyPartition in a record leaves the choice to the partitioner.
@@ -41,8 +42,8 @@ func (d *destination) address(r *inputRecord) error {
 	}
 	if r.Key == nil && d.compacted { // so that a file is rejected before anything is sent
 		err := fmt.Errorf("%v has no key, and topic %q is compacted (%s)", r.place, o.topic, kerr.InvalidRecord.Message)
-		return advise(err, `a compacted topic takes only records with a key: give one with -k, %k in the layout, or "key" in JSON`).
-			named(kerr.InvalidRecord.Message)
+		return app.Advise(err, `a compacted topic takes only records with a key: give one with -k, %k in the layout, or "key" in JSON`).
+			Named(kerr.InvalidRecord.Message)
 	}
 	if o.tombstones && len(r.Value) == 0 {
 		r.Value = nil
@@ -52,7 +53,7 @@ func (d *destination) address(r *inputRecord) error {
 	if size := r.size(); size > d.maxRecord && (size > compressibleBytes || o.codec == string(client.None)) {
 		err := fmt.Errorf("%v is a record of %d bytes, and the topic's max.message.bytes is %d (%s)",
 			r.place, size, d.maxRecord, kerr.MessageTooLarge.Message)
-		return advise(err, sizeHint(d.maxRecord)).named(kerr.MessageTooLarge.Message)
+		return app.Advise(err, sizeHint(d.maxRecord)).Named(kerr.MessageTooLarge.Message)
 	}
 	return d.choosePartition(r)
 }
@@ -86,7 +87,7 @@ func (d *destination) choosePartition(r *inputRecord) error {
 		r.Partition = o.partition
 	case !r.consumed || o.keepPartitions:
 		if !exists {
-			return fmt.Errorf("%v: %w", r.place, noPartition(o.topic, r.Partition, d.partitions))
+			return fmt.Errorf("%v: %w", r.place, app.NoPartition(o.topic, r.Partition, d.partitions))
 		}
 	case r.Key != nil:
 		if byKey := keyPartitioner.Partition(&r.Record, d.partitions); byKey != int(r.Partition) {

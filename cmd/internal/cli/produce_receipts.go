@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/semaphore"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 const (
@@ -43,7 +45,7 @@ func (o *produceOptions) receiptFormat() (receiptFormatter, error) {
 		return nil, nil
 	case "text":
 		return func(line []byte, r *inputRecord) []byte {
-			return fmt.Appendf(line, "%s: partition %d, offset %d\n", escape(r.place.String()), r.Partition, r.Offset)
+			return fmt.Appendf(line, "%s: partition %d, offset %d\n", app.Escape(r.place.String()), r.Partition, r.Offset)
 		}, nil
 	case jsonLayout, "jsonl", "ndjson":
 		return appendReceipt, nil
@@ -59,7 +61,7 @@ func (o *produceOptions) receiptFormat() (receiptFormatter, error) {
 		}
 	}
 	if err != nil {
-		return nil, usagef("-o '%s': %s", o.output, err).withHint(`-o is text, json, or a layout such as '%p %o\n'`)
+		return nil, app.Usagef("-o '%s': %s", o.output, err).WithHint(`-o is text, json, or a layout such as '%p %o\n'`)
 	}
 	return func(line []byte, r *inputRecord) []byte { return format(line, &r.Record) }, nil
 }
@@ -75,7 +77,7 @@ func appendReceipt(line []byte, r *inputRecord) []byte {
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
 	_ = encoder.Encode(out) // the input takes only years that JSON has
-	return append(line, escapeLines(text.Bytes())...)
+	return append(line, app.EscapeLines(text.Bytes())...)
 }
 
 // receipt is a record that was sent.
@@ -146,7 +148,7 @@ func (p *receipts) close() error {
 	close(p.queue)
 	close(p.over)
 	if err := <-p.result; err != nil {
-		return outputFailed(err)
+		return app.OutputFailed(err)
 	}
 	return nil
 }

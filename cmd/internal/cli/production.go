@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 const (
@@ -171,7 +172,7 @@ func awaitTurn(ctx context.Context, pace *rate.Limiter) bool {
 func failedAt(at place, err error) error {
 	err = fmt.Errorf("%v: %w", at, err)
 	if errors.Is(err, kerr.InvalidTimestamp) {
-		return advise(err, "a timestamp is further from the broker's clock than the topic's "+
+		return app.Advise(err, "a timestamp is further from the broker's clock than the topic's "+
 			"message.timestamp.after.max.ms or message.timestamp.before.max.ms allows; see: millrace topic describe")
 	}
 	return err
@@ -281,13 +282,13 @@ func (p *production) outcome(ctx context.Context, err error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ctx.Err() != nil && p.first == nil && (err == nil || errors.Is(err, context.Cause(ctx))) {
-		return &silent{exitInterrupted} // the counts say the rest
+		return &app.Silent{Code: app.ExitInterrupted} // the counts say the rest
 	}
 	if errors.Is(err, errStalled) {
 		if unknown := p.outstandingLocked(); unknown > 0 {
-			err = fmt.Errorf("%w for %s: %w", errStalled, count(unknown, "record"), client.ErrOutcomeUnknown)
+			err = fmt.Errorf("%w for %s: %w", errStalled, app.Count(unknown, "record"), client.ErrOutcomeUnknown)
 		} else {
-			err = late(fmt.Errorf("%w for %s", errStalled, count(p.failed, "record"))) // none of them was sent
+			err = app.Late(fmt.Errorf("%w for %s", errStalled, app.Count(p.failed, "record"))) // none of them was sent
 		}
 		if answer := lastAnswer(p.doubt); answer != nil {
 			err = fmt.Errorf("%w; the last answer: %w", err, answer)
@@ -305,7 +306,7 @@ func (p *production) outcome(ctx context.Context, err error) error {
 }
 
 func notAcknowledged(records int64) string {
-	return count(records, "record") + plural(records, " was", " were") + " not acknowledged"
+	return app.Count(records, "record") + app.Plural(records, " was", " were") + " not acknowledged"
 }
 
 // lastAnswer is what the broker or its connection said last about a record whose

@@ -13,12 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // produced runs produce in the background: lines go in, signals too.
 type produced struct {
 	in      *io.PipeWriter
-	out     *safeBuffer
+	out     *clitest.SafeBuffer
 	signals chan<- os.Signal
 	code    chan int
 }
@@ -26,10 +28,10 @@ type produced struct {
 func startProduce(t *testing.T, address string, args ...string) *produced {
 	t.Helper()
 	reader, writer := io.Pipe()
-	p := &produced{in: writer, out: &safeBuffer{}, code: make(chan int, 1)}
+	p := &produced{in: writer, out: &clitest.SafeBuffer{}, code: make(chan int, 1)}
 	t.Cleanup(func() { writer.Close() })
 	notified := make(chan struct{})
-	env := Environment{Context: t.Context(), In: reader, Out: &safeBuffer{}, Err: p.out, Environ: []string{"MILLRACE_BROKERS=" + address}, Now: time.Now,
+	env := app.Environment{Context: t.Context(), In: reader, Out: &clitest.SafeBuffer{}, Err: p.out, Environ: []string{"MILLRACE_BROKERS=" + address}, Now: time.Now,
 		Notify: func(c chan<- os.Signal, _ ...os.Signal) { p.signals = c; close(notified) }}
 	go func() {
 		code := Main(append([]string{"produce"}, args...), env)
@@ -46,7 +48,7 @@ func (p *produced) line(t *testing.T, address, topic, text string) {
 	if _, err := io.WriteString(p.in, text+"\n"); err != nil {
 		t.Fatal(err)
 	}
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		o := runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + address}, "", "consume", topic, "-e")
 		return strings.HasSuffix(o.out, text+"\n")
 	})
@@ -73,11 +75,11 @@ func TestStalledBeforeSending(t *testing.T) {
 	p.give()
 	p.done(fmt.Errorf("no producer id: %w; the last answer: %w", context.Canceled, client.Typed(kerr.LeaderNotAvailable)), func() { t.Error("it counts as a failure") })
 	err := p.outcome(t.Context(), errStalled)
-	if code, name := classify(err); code != exitUnreachable || name != "LEADER_NOT_AVAILABLE" || !strings.Contains(err.Error(), "for 1 record") {
+	if code, name := app.Classify(err); code != app.ExitUnreachable || name != "LEADER_NOT_AVAILABLE" || !strings.Contains(err.Error(), "for 1 record") {
 		t.Errorf("exit code %d, %s: %v", code, name, err)
 	}
 	p.doubt = context.Canceled
-	if code, name := classify(p.outcome(t.Context(), errStalled)); code != exitUnreachable || name != "TIMEOUT" {
+	if code, name := app.Classify(p.outcome(t.Context(), errStalled)); code != app.ExitUnreachable || name != "TIMEOUT" {
 		t.Errorf("without an answer: exit code %d, %s", code, name)
 	}
 }
@@ -105,7 +107,7 @@ func TestSignalWhileReading(t *testing.T) {
 			p := startProduce(t, brokerAddress, "reading")
 			p.line(t, brokerAddress, "reading", "first")
 			p.signals <- signal
-			if said := p.ends(t, exitInterrupted, 10*time.Second); said != "produced 1 record\n" {
+			if said := p.ends(t, app.ExitInterrupted, 10*time.Second); said != "produced 1 record\n" {
 				t.Errorf("said:\n%s", said)
 			}
 		})

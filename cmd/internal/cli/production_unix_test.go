@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // stoppedBroker is a broker in a process of its own that has a topic "t" and a
@@ -49,7 +51,7 @@ func TestProduceAtAStoppedBroker(t *testing.T) {
 	t.Parallel()
 	p := stoppedBroker(t, "5s") // also for the first record, which is to be acknowledged
 	p.in.Close()
-	said := p.ends(t, exitUnreachable, time.Minute)
+	said := p.ends(t, app.ExitUnreachable, time.Minute)
 	for _, part := range []string{"produced 1 record\n2 records: outcome unknown\n", "error: no acknowledgement came in time for 2 records: outcome unknown", "hint: the records may have been written"} {
 		if !strings.Contains(said, part) {
 			t.Errorf("%q is not said:\n%s", part, said)
@@ -62,7 +64,7 @@ func TestSignalWithRecordsInFlight(t *testing.T) {
 	t.Parallel()
 	p := stoppedBroker(t, "1m")
 	p.signals <- os.Interrupt
-	said := p.ends(t, exitInterrupted, 10*time.Second)
+	said := p.ends(t, app.ExitInterrupted, 10*time.Second)
 	if !regexp.MustCompile(`^produced 1 record\n(1 record|2 records): outcome unknown\n$`).MatchString(said) {
 		t.Errorf("said:\n%s", said)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/profile"
 )
 
@@ -31,7 +32,7 @@ type profileListOutput struct {
 	Profiles []profileOutput `json:"profiles"`
 }
 
-func newProfileCmd(a *app) *cobra.Command {
+func newProfileCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "profile",
 		Short: "Keep the addresses of clusters by name, and switch between them",
@@ -47,30 +48,30 @@ a password. With -b they count only if -P names the profile too.
 They are kept in $XDG_CONFIG_HOME/millrace/profiles.yaml, or else in
 ~/.config/millrace/profiles.yaml. You may edit that file; these commands keep your comments.`,
 		Args: cobra.ArbitraryArgs,
-		RunE: runGroup,
+		RunE: app.RunGroup,
 	}
 	c.AddCommand(newProfileCreateCmd(a), newProfileImportCmd(a), newProfileSetCmd(a), newProfileUseCmd(a), newProfileDeleteCmd(a), &cobra.Command{
 		Use:   "list",
 		Short: "List the profiles; * marks the current one",
 		Example: `  millrace profile list
   millrace profile list --format json`,
-		Args: exactly(0, "no argument"),
-		RunE: func(*cobra.Command, []string) error { return a.listProfiles() },
+		Args: app.Exactly(0, "no argument"),
+		RunE: func(*cobra.Command, []string) error { return listProfiles(a) },
 	}, &cobra.Command{
 		Use:   "show [NAME]",
 		Short: "Show a profile, or the one that commands use now",
 		Example: `  millrace profile show
   millrace profile show prod --format json`,
-		Args:              atMostOne("the name of a profile"),
-		ValidArgsFunction: byPosition(a.completeProfiles),
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.showProfile(cmd, args) },
+		Args:              app.AtMostOne("the name of a profile"),
+		ValidArgsFunction: app.ByPosition(a.CompleteProfiles),
+		RunE:              func(cmd *cobra.Command, args []string) error { return showProfile(a, cmd, args) },
 	})
 	return c
 }
 
-func (a *app) toProfileOutput(file *profile.File, p profile.Profile) profileOutput {
-	out := profileOutput{Name: p.Name, Current: p.Name == file.Current, Brokers: orEmpty(p.Brokers), Description: p.Description}
-	out.Security = file.Resolved(p, a.home())
+func toProfileOutput(a *app.App, file *profile.File, p profile.Profile) profileOutput {
+	out := profileOutput{Name: p.Name, Current: p.Name == file.Current, Brokers: app.OrEmpty(p.Brokers), Description: p.Description}
+	out.Security = file.Resolved(p, a.Home())
 	if p.Timeout > 0 {
 		out.Timeout = p.Timeout.String()
 	}
@@ -80,65 +81,65 @@ func (a *app) toProfileOutput(file *profile.File, p profile.Profile) profileOutp
 	return out
 }
 
-func (a *app) listProfiles() error {
-	file, err := a.loadProfiles()
+func listProfiles(a *app.App) error {
+	file, err := a.LoadProfiles()
 	if err != nil {
 		return err
 	}
 	out := profileListOutput{File: file.Path, Current: file.Current, Profiles: []profileOutput{}}
-	t := newTable("CURRENT", "NAME", "BROKERS", "DESCRIPTION")
+	t := app.NewTable("CURRENT", "NAME", "BROKERS", "DESCRIPTION")
 	for _, p := range file.Profiles {
-		shown, mark := a.toProfileOutput(file, p), ""
+		shown, mark := toProfileOutput(a, file, p), ""
 		if shown.Current {
 			mark = "*"
 		}
 		out.Profiles = append(out.Profiles, shown)
-		t.add(mark, p.Name, join(p.Brokers), p.Description)
+		t.Add(mark, p.Name, app.Join(p.Brokers), p.Description)
 	}
-	if err := a.print(out, t.write); err != nil {
+	if err := a.Print(out, t.Write); err != nil {
 		return err
 	}
 	if file.Fault != nil {
-		a.notef("%s", file.Fault)
+		a.Notef("%s", file.Fault)
 	}
 	for _, p := range out.Profiles {
 		if p.Error != "" {
-			a.notef("%s", p.Error)
+			a.Notef("%s", p.Error)
 		}
 	}
-	if len(out.Profiles) == 0 && a.format == "text" {
-		a.notef("there is no profile yet; add one with: millrace profile create NAME -b HOST:PORT")
+	if len(out.Profiles) == 0 && a.Format == "text" {
+		a.Notef("there is no profile yet; add one with: millrace profile create NAME -b HOST:PORT")
 	}
-	a.noteOverride(file.Current)
+	a.NoteOverride(file.Current)
 	return nil
 }
 
-func (a *app) showProfile(_ *cobra.Command, args []string) error {
-	file, err := a.loadProfiles()
+func showProfile(a *app.App, _ *cobra.Command, args []string) error {
+	file, err := a.LoadProfiles()
 	if err != nil {
 		return err
 	}
-	name := cmp.Or(strings.Join(args, ""), a.profileName, file.Current)
+	name := cmp.Or(strings.Join(args, ""), a.ProfileName, file.Current)
 	if name == "" && file.Fault == nil {
-		return advise(errors.New("no profile is in use"), "choose one with: millrace profile use NAME; "+listProfiles)
+		return app.Advise(errors.New("no profile is in use"), "choose one with: millrace profile use NAME; "+app.HintListProfiles)
 	}
 	p, ok := file.Find(name)
 	switch {
 	case !ok && name == file.Current && file.Fault != nil:
-		return profileError(file.Fault)
+		return app.ProfileError(file.Fault)
 	case !ok:
-		return unknownProfile(file, name)
+		return app.UnknownProfile(file, name)
 	}
 	if err := file.Check(p); err != nil {
-		return profileError(err)
+		return app.ProfileError(err)
 	}
-	out := a.toProfileOutput(file, p)
+	out := toProfileOutput(a, file, p)
 	if len(args) == 0 {
-		defer a.noteOverride(name)
+		defer a.NoteOverride(name)
 	}
-	return a.print(out, func(w io.Writer) {
+	return a.Print(out, func(w io.Writer) {
 		rows := [][2]string{
-			{"NAME", out.Name}, {"CURRENT", fmt.Sprint(out.Current)}, {"BROKERS", join(out.Brokers)},
+			{"NAME", out.Name}, {"CURRENT", fmt.Sprint(out.Current)}, {"BROKERS", app.Join(out.Brokers)},
 			{"TIMEOUT", out.Timeout}, {"DESCRIPTION", out.Description},
 		}
 		width := len("DESCRIPTION")
@@ -148,21 +149,7 @@ func (a *app) showProfile(_ *cobra.Command, args []string) error {
 			}
 		}
 		for _, row := range append(rows, [2]string{"FILE", file.Path}) {
-			fmt.Fprintf(w, "%-*s  %s\n", width, row[0], cmp.Or(escape(row[1]), "-"))
+			fmt.Fprintf(w, "%-*s  %s\n", width, row[0], cmp.Or(app.Escape(row[1]), "-"))
 		}
 	})
-}
-
-// noteOverride says when the environment or the file of --config keeps commands from a profile
-// that the user takes to be in use.
-func (a *app) noteOverride(name string) {
-	if name == "" {
-		return
-	}
-	for _, s := range a.settings.applied {
-		if s.name == "--brokers" || s.name == "--bootstrap-server" || s.name == "--profile" && a.profileName != name {
-			a.notef("%s is set, and comes before profile %s", s.source, name)
-			return
-		}
-	}
 }

@@ -13,12 +13,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/profile"
 )
 
 // profileOptions are those of profile create and profile set.
 type profileOptions struct {
-	app         *app
+	app         *app.App
 	description string
 	use         bool
 	unset       []string
@@ -39,7 +40,7 @@ type profileDeleteOutput struct {
 // optionalKeys are those that a profile can do without.
 var optionalKeys = append([]string{"timeout", "description"}, profile.SecurityKeys...)
 
-func newProfileCreateCmd(a *app) *cobra.Command {
+func newProfileCreateCmd(a *app.App) *cobra.Command {
 	o := profileOptions{app: a}
 	c := &cobra.Command{
 		Use:   "create NAME -b HOST:PORT,... [--timeout TIME] [--description TEXT] [--use]",
@@ -49,16 +50,16 @@ login, such as --tls-ca, --user and --password-file. The cluster need not be run
 		Example: `  millrace profile create local -b 127.0.0.1:9092 --use
   millrace profile create prod -b 10.0.0.1:9092,10.0.0.2:9092 --timeout 30s
   millrace profile create shop -b shop:9092 --tls-ca ca.crt --user alice`,
-		Args: exactly(1, "the name of a profile"),
+		Args: app.Exactly(1, "the name of a profile"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.create(cmd, args[0]) },
 	}
 	c.Flags().StringVar(&o.description, "description", "", "what the cluster is for")
 	c.Flags().BoolVar(&o.use, "use", false, "make it the current profile")
-	commandLineOnly(c, "description", "use")
+	app.CommandLineOnly(c, "description", "use")
 	return c
 }
 
-func newProfileSetCmd(a *app) *cobra.Command {
+func newProfileSetCmd(a *app.App) *cobra.Command {
 	o := profileOptions{app: a}
 	c := &cobra.Command{
 		Use:   "set NAME [-b HOST:PORT,...] [--timeout TIME] [--description TEXT] [--unset KEY]...",
@@ -66,56 +67,56 @@ func newProfileSetCmd(a *app) *cobra.Command {
 		Long:  "Change a profile. It also takes the flags for TLS and the login, such as --tls-ca and --user.",
 		Example: `  millrace profile set prod -b 10.0.0.1:9092,10.0.0.4:9092
   millrace profile set prod --description 'the shop' --unset timeout`,
-		Args:              exactly(1, "the name of a profile"),
-		ValidArgsFunction: byPosition(a.completeProfiles),
+		Args:              app.Exactly(1, "the name of a profile"),
+		ValidArgsFunction: app.ByPosition(a.CompleteProfiles),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.set(cmd, args[0]) },
 	}
 	c.Flags().StringVar(&o.description, "description", "", "what the cluster is for")
 	c.Flags().StringSliceVar(&o.unset, "unset", nil, "a key to take out of the profile, such as timeout or user")
-	commandLineOnly(c, "description", "unset")
-	a.completeFlag(c, "unset", oneOf(optionalKeys...))
+	app.CommandLineOnly(c, "description", "unset")
+	a.CompleteFlag(c, "unset", app.OneOf(optionalKeys...))
 	return c
 }
 
 func (o *profileOptions) create(cmd *cobra.Command, name string) error {
 	if err := profile.CheckName(name); err != nil {
-		return usagef("%s", err)
+		return app.Usagef("%s", err)
 	}
 	if !o.typed("brokers") {
-		return usagef("profile create needs the addresses of the cluster").withHint("add -b HOST:PORT,...")
+		return app.Usagef("profile create needs the addresses of the cluster").WithHint("add -b HOST:PORT,...")
 	}
 	out, err := o.put(cmd, func(file *profile.File) (profile.Profile, error) {
 		if _, exists := file.Find(name); exists {
-			return profile.Profile{}, advise(fmt.Errorf("profile %q already exists", name), "change it with: millrace profile set "+name+" -b HOST:PORT")
+			return profile.Profile{}, app.Advise(fmt.Errorf("profile %q already exists", name), "change it with: millrace profile set "+name+" -b HOST:PORT")
 		}
 		return profile.Profile{Name: name}, nil
 	})
 	if err != nil {
 		return err
 	}
-	return o.app.printCreated(out)
+	return printCreated(o.app, out)
 }
 
 func (o *profileOptions) set(cmd *cobra.Command, name string) error {
 	var both []string
 	for _, key := range o.unset {
 		if !slices.Contains(optionalKeys, key) {
-			return usagef("--unset takes %s, not %q", strings.Join(optionalKeys, ", "), key)
+			return app.Usagef("--unset takes %s, not %q", strings.Join(optionalKeys, ", "), key)
 		}
 		if o.typed(key) {
 			both = append(both, fmt.Sprintf("--%s contradicts --unset %[1]s", key))
 		}
 	}
 	if len(both) > 0 {
-		return usagef("%s", strings.Join(both, "; ")).withHint("leave one of them out")
+		return app.Usagef("%s", strings.Join(both, "; ")).WithHint("leave one of them out")
 	}
 	if len(o.unset) == 0 && !o.typed("brokers") && !slices.ContainsFunc(optionalKeys, o.typed) {
-		return usagef("profile set needs something to change").withHint("-b HOST:PORT,..., --timeout TIME, --description TEXT, --user NAME, --tls-ca FILE or --unset KEY")
+		return app.Usagef("profile set needs something to change").WithHint("-b HOST:PORT,..., --timeout TIME, --description TEXT, --user NAME, --tls-ca FILE or --unset KEY")
 	}
 	out, err := o.put(cmd, func(file *profile.File) (profile.Profile, error) {
 		p, exists := file.Find(name)
 		if !exists {
-			return p, unknownProfile(file, name)
+			return p, app.UnknownProfile(file, name)
 		}
 		if slices.Contains(o.unset, "timeout") {
 			p.Timeout = 0
@@ -129,29 +130,29 @@ func (o *profileOptions) set(cmd *cobra.Command, name string) error {
 		return err
 	}
 	if out.Error != "" {
-		o.app.notef("%s", out.Error)
+		o.app.Notef("%s", out.Error)
 	}
-	o.app.noteMissingFiles(out)
-	return o.app.print(out, func(w io.Writer) { fmt.Fprintf(w, "changed profile %s: %s\n", name, join(out.Brokers)) })
+	noteMissingFiles(o.app, out)
+	return o.app.Print(out, func(w io.Writer) { fmt.Fprintf(w, "changed profile %s: %s\n", name, app.Join(out.Brokers)) })
 }
 
 // typed reports whether a flag is on the command line. What the environment happens to say is not
 // written into a profile.
 func (o *profileOptions) typed(flag string) bool {
-	return o.app.typed(flag) || flag == "brokers" && o.typed("bootstrap-server")
+	return o.app.Typed(flag) || flag == "brokers" && o.typed("bootstrap-server")
 }
 
 // put stores the profile that base gives, with what the command line says of it.
 func (o *profileOptions) put(cmd *cobra.Command, base func(*profile.File) (profile.Profile, error)) (profileOutput, error) {
 	a, name := o.app, ""
-	brokers := strings.FieldsFunc(join(a.brokers), func(r rune) bool { return r == ',' })
+	brokers := strings.FieldsFunc(app.Join(a.Brokers), func(r rune) bool { return r == ',' })
 	for i := range brokers {
 		brokers[i] = strings.TrimSpace(brokers[i])
 	}
 	if _, err := profile.ParseBrokers(brokers); err != nil && o.typed("brokers") {
-		return profileOutput{}, usagef("%s", err).withHint("write -b HOST:PORT, and separate several with commas")
+		return profileOutput{}, app.Usagef("%s", err).WithHint("write -b HOST:PORT, and separate several with commas")
 	}
-	file, err := a.updateProfiles(cmd.Context(), func(file *profile.File) error {
+	file, err := updateProfiles(cmd.Context(), a, func(file *profile.File) error {
 		p, err := base(file)
 		if err != nil {
 			return err
@@ -160,7 +161,7 @@ func (o *profileOptions) put(cmd *cobra.Command, base func(*profile.File) (profi
 			p.Brokers = brokers
 		}
 		if o.typed("timeout") {
-			p.Timeout = a.timeout
+			p.Timeout = a.Timeout
 		}
 		if o.typed("description") {
 			p.Description = o.description
@@ -178,7 +179,7 @@ func (o *profileOptions) put(cmd *cobra.Command, base func(*profile.File) (profi
 		return profileOutput{}, err
 	}
 	p, _ := file.Find(name)
-	return a.toProfileOutput(file, p), nil
+	return toProfileOutput(a, file, p), nil
 }
 
 // security returns a profile's keys for TLS and the login, with what the command line says of them.
@@ -188,7 +189,7 @@ func (o *profileOptions) security(cmd *cobra.Command, old map[string]string) (va
 		value := old[key]
 		if o.typed(key) {
 			if value = cmd.Flag(key).Value.String(); strings.Contains(value, "-----BEGIN") {
-				return nil, usagef("--%s takes the path of a file, and not its content", key)
+				return nil, app.Usagef("--%s takes the path of a file, and not its content", key)
 			}
 			if value != "" && slices.Contains(profile.PathKeys, key) {
 				if value, err = filepath.Abs(value); err != nil {
@@ -200,52 +201,52 @@ func (o *profileOptions) security(cmd *cobra.Command, old map[string]string) (va
 			values[key] = value
 		}
 	}
-	return values, checkLogin(values)
+	return values, app.CheckLogin(values)
 }
 
 // updateProfiles changes the file, and gives it as it then is.
-func (a *app) updateProfiles(ctx context.Context, change func(*profile.File) error) (*profile.File, error) {
+func updateProfiles(ctx context.Context, a *app.App, change func(*profile.File) error) (*profile.File, error) {
 	const lockWait = time.Minute // not --timeout, which here is a value for the profile
-	path := profile.Path(a.getenv)
+	path := profile.Path(a.Getenv)
 	if path == "" {
-		return nil, advise(errors.New("there is no place for profiles: neither XDG_CONFIG_HOME nor HOME is set"), "set one of them to a directory")
+		return nil, app.Advise(errors.New("there is no place for profiles: neither XDG_CONFIG_HOME nor HOME is set"), "set one of them to a directory")
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockWait)
 	defer cancel()
 	file, err := profile.Update(ctx, path, change)
-	return file, profileError(err)
+	return file, app.ProfileError(err)
 }
 
-func newProfileUseCmd(a *app) *cobra.Command {
+func newProfileUseCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "use {NAME | - | --none}",
 		Short: "Choose the profile for commands that name no cluster; - is the one before",
 		Example: `  millrace profile use prod
   millrace profile use -
   millrace profile use --none`,
-		Args:              atMostOne("the name of a profile"),
-		ValidArgsFunction: byPosition(a.completeProfiles),
+		Args:              app.AtMostOne("the name of a profile"),
+		ValidArgsFunction: app.ByPosition(a.CompleteProfiles),
 	}
 	none := c.Flags().Bool("none", false, "use no profile: connect to 127.0.0.1:9092")
-	commandLineOnly(c, "none")
+	app.CommandLineOnly(c, "none")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		name := strings.Join(args, "")
 		switch {
 		case *none && len(args) > 0:
-			return usagef("--none contradicts the name %q", name).withHint("leave one of them out")
+			return app.Usagef("--none contradicts the name %q", name).WithHint("leave one of them out")
 		case !*none && name == "":
-			return usagef("profile use needs the name of a profile, - or --none").withHint(listProfiles)
+			return app.Usagef("profile use needs the name of a profile, - or --none").WithHint(app.HintListProfiles)
 		}
-		return a.useProfile(cmd.Context(), name)
+		return useProfile(cmd.Context(), a, name)
 	}
 	return c
 }
 
-func (a *app) useProfile(ctx context.Context, name string) error {
-	file, err := a.updateProfiles(ctx, func(file *profile.File) error {
+func useProfile(ctx context.Context, a *app.App, name string) error {
+	file, err := updateProfiles(ctx, a, func(file *profile.File) error {
 		if name == "-" {
 			if name = file.Previous; name == "" {
-				return advise(errors.New("there is no previous profile"), "name one, or choose none with --none; "+listProfiles)
+				return app.Advise(errors.New("there is no previous profile"), "name one, or choose none with --none; "+app.HintListProfiles)
 			}
 		}
 		if p, exists := file.Find(name); exists {
@@ -253,7 +254,7 @@ func (a *app) useProfile(ctx context.Context, name string) error {
 				return err
 			}
 		} else if name != "" {
-			return unknownProfile(file, name)
+			return app.UnknownProfile(file, name)
 		}
 		file.Use(name)
 		return nil
@@ -261,40 +262,42 @@ func (a *app) useProfile(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	defer a.noteOverride(name)
-	return a.print(profileUseOutput{file.Current, file.Previous}, func(w io.Writer) {
+	defer a.NoteOverride(name)
+	return a.Print(profileUseOutput{file.Current, file.Previous}, func(w io.Writer) {
 		if p, ok := file.Find(name); ok {
-			fmt.Fprintf(w, "now using profile %s: %s\n", escape(name), join(p.Brokers))
+			fmt.Fprintf(w, "now using profile %s: %s\n", app.Escape(name), app.Join(p.Brokers))
 		} else {
 			fmt.Fprintln(w, "now using no profile")
 		}
 	})
 }
 
-func newProfileDeleteCmd(a *app) *cobra.Command {
+func newProfileDeleteCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete NAME...",
 		Short: "Delete profiles; their clusters are not touched",
 		Example: `  millrace profile delete staging
   millrace profile delete old-1 old-2`,
-		Args:              atLeastOne("the name of a profile"),
-		ValidArgsFunction: a.completeProfiles,
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.deleteProfiles(cmd.Context(), sortedSet(args)) },
+		Args:              app.AtLeastOne("the name of a profile"),
+		ValidArgsFunction: a.CompleteProfiles,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return deleteProfiles(cmd.Context(), a, app.SortedSet(args))
+		},
 	}
 }
 
 // deleteProfiles deletes all or none. It prints their addresses, so that a mistake can be undone.
-func (a *app) deleteProfiles(ctx context.Context, names []string) error {
+func deleteProfiles(ctx context.Context, a *app.App, names []string) error {
 	var report strings.Builder
-	file, err := a.updateProfiles(ctx, func(file *profile.File) error {
+	file, err := updateProfiles(ctx, a, func(file *profile.File) error {
 		current := file.Current
 		for _, name := range names {
 			p, exists := file.Find(name)
 			if !exists {
-				return unknownProfile(file, name)
+				return app.UnknownProfile(file, name)
 			}
 			file.Delete(name)
-			fmt.Fprintf(&report, "deleted profile %s (%s)\n", escape(name), cmp.Or(join(p.Brokers), "no brokers"))
+			fmt.Fprintf(&report, "deleted profile %s (%s)\n", app.Escape(name), cmp.Or(app.Join(p.Brokers), "no brokers"))
 		}
 		if current != file.Current {
 			report.WriteString("now using no profile\n")
@@ -304,5 +307,5 @@ func (a *app) deleteProfiles(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
-	return a.print(profileDeleteOutput{names, file.Current}, func(w io.Writer) { io.WriteString(w, report.String()) })
+	return a.Print(profileDeleteOutput{names, file.Current}, func(w io.Writer) { io.WriteString(w, report.String()) })
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // user is somebody with a directory for profiles.
@@ -38,7 +40,7 @@ func (u user) write(name, text string) {
 // split takes a line apart into environment variables and arguments. DIR is the user's directory.
 func (u user) split(line string) (environ, args []string) {
 	environ, args = []string{"XDG_CONFIG_HOME=" + u.dir}, strings.Fields(strings.ReplaceAll(line, "DIR", u.dir))
-	for strings.HasPrefix(args[0], envPrefix) {
+	for strings.HasPrefix(args[0], app.EnvPrefix) {
 		environ, args = append(environ, args[0]), args[1:]
 	}
 	return environ, args
@@ -54,9 +56,9 @@ func (u user) run(stdin any, line string) outcome {
 // settled is what a line comes to, without running its command.
 func (u user) settled(line string) string {
 	environ, args := u.split(line)
-	a := &app{Environment: Environment{Environ: environ}}
+	a := &app.App{Environment: app.Environment{Environ: environ}}
 	root, timeoutGiven := newRootCmd(a), false
-	for _, c := range allCommands(root) {
+	for _, c := range app.AllCommands(root) {
 		c.Args, c.RunE = nil, func(cmd *cobra.Command, _ []string) error {
 			timeoutGiven = cmd.Flags().Changed("timeout")
 			return nil
@@ -66,7 +68,7 @@ func (u user) settled(line string) string {
 	if err := root.Execute(); err != nil {
 		return strings.ReplaceAll(err.Error(), u.dir, "DIR")
 	}
-	return fmt.Sprintf("%s %s %t %s", join(a.brokers), a.timeout, timeoutGiven, a.profile)
+	return fmt.Sprintf("%s %s %t %s", app.Join(a.Brokers), a.Timeout, timeoutGiven, a.Profile)
 }
 
 func TestWhichClusterIsMeant(t *testing.T) {
@@ -157,7 +159,7 @@ func TestBrokenProfiles(t *testing.T) {
 
 	u := newUser(t, "profiles:\n  a:\n    brokers: a:1\n   timeout: 1s\n")
 	for _, line := range []string{"topic list", "profile list", "profile create b -b b:1"} {
-		if o := u.run("", line); o.code != exitUsage || !strings.HasPrefix(o.err, "error: DIR/millrace/profiles.yaml:") {
+		if o := u.run("", line); o.code != app.ExitUsage || !strings.HasPrefix(o.err, "error: DIR/millrace/profiles.yaml:") {
 			t.Errorf("%s: %+v", line, o)
 		}
 	}
@@ -170,7 +172,7 @@ func TestBrokenProfiles(t *testing.T) {
 
 func TestUnreachableProfileIsNamed(t *testing.T) {
 	o := newUser(t, "current: far\nprofiles:\n  far:\n    brokers: "+silentAddress(t)+"\n    timeout: 50ms\n").run("", "topic list")
-	if o.code != exitUnreachable || !strings.Contains(o.err, "(profile far)\n") {
+	if o.code != app.ExitUnreachable || !strings.Contains(o.err, "(profile far)\n") {
 		t.Errorf("%+v", o)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 const (
@@ -26,13 +28,13 @@ type progressBar struct {
 
 // showProgress draws a bar until stop is called, if standard error is a terminal. total is 0 if it
 // is not known. Nothing else may use a.Err while showProgress or stop runs.
-func (a *app) showProgress(what string, total int64, done func() int64) (stop func()) {
-	escaping, ok := a.Err.(escapingWriter)
+func showProgress(a *app.App, what string, total int64, done func() int64) (stop func()) {
+	escaping, ok := a.Err.(app.EscapingWriter)
 	if !ok || !a.ErrTerminal {
 		return func() {}
 	}
 	bar := &progressBar{terminal: escaping.Writer, err: a.Err}
-	bar.size = func() (int, int, bool) { return screenSize(bar.terminal) }
+	bar.size = func() (int, int, bool) { return app.ScreenSize(bar.terminal) }
 	a.Err = bar
 	begin, stopped := time.Now(), make(chan struct{})
 	var drawer sync.WaitGroup
@@ -59,11 +61,11 @@ func (a *app) showProgress(what string, total int64, done func() int64) (stop fu
 // progressLine is what the bar shows. It stays within 80 columns up to a billion records.
 func progressLine(what string, done, total int64, elapsed time.Duration) string {
 	if total == 0 || done > total { // a file may have grown
-		return fmt.Sprintf("%s: %s", what, count(done, "record"))
+		return fmt.Sprintf("%s: %s", what, app.Count(done, "record"))
 	}
 	filled := int(done * barWidth / total)
 	line := fmt.Sprintf("[%s%s] %3d%%  %d of %s", strings.Repeat("#", filled), strings.Repeat("-", barWidth-filled),
-		done*100/total, done, count(total, "record"))
+		done*100/total, done, app.Count(total, "record"))
 	if done > 0 && done < total {
 		rest := time.Duration(float64(elapsed) / float64(done) * float64(total-done))
 		line += fmt.Sprintf(", %s more", max(rest.Round(time.Second), time.Second))

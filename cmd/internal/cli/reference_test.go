@@ -9,6 +9,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 const cliReferencePage = "../../../docs/reference/cli.md"
@@ -28,8 +31,8 @@ see also [Profiles](../cli/README.md#profiles).
 `
 
 func TestReferenceCLI(t *testing.T) {
-	page := cliReference(newRootCmd(&app{}))
-	if *update {
+	page := cliReference(newRootCmd(&app.App{}))
+	if *clitest.Update {
 		if err := os.WriteFile(cliReferencePage, []byte(page), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +50,7 @@ func cliReference(root *cobra.Command) string {
 	var page, sections strings.Builder
 	page.WriteString(strings.ReplaceAll(cliReferenceIntroduction, "~", "`"))
 	page.WriteString("| Command | Purpose |\n|---|---|\n")
-	for _, c := range allCommands(root)[1:] {
+	for _, c := range app.AllCommands(root)[1:] {
 		if !c.IsAvailableCommand() {
 			continue
 		}
@@ -98,9 +101,9 @@ func writeFlagTable(page *strings.Builder, flags *pflag.FlagSet) {
 		if f.Shorthand != "" {
 			name = "`-" + f.Shorthand + "`, " + name
 		}
-		kind, usage := flagValue(f)
+		kind, usage := app.FlagValue(f)
 		meaning := markdownText(usage)
-		if f.Annotations[notASetting] != nil {
+		if f.Annotations[app.NotASetting] != nil {
 			meaning += " (*command line only*)"
 		}
 		fmt.Fprintf(page, "| %s | %s | %s | %s |\n", name, markdownText(kind), flagDefault(f), meaning)

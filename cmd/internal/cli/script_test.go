@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -16,6 +15,9 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // binaryDir makes a folder with an executable millrace in it: this test binary,
@@ -76,26 +78,8 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 // served is the broker process of a script.
 type served struct {
 	command *exec.Cmd
-	log     *safeBuffer
+	log     *clitest.SafeBuffer
 	ended   chan error
-}
-
-// safeBuffer may be written and read concurrently.
-type safeBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (b *safeBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *safeBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
 }
 
 // running are the brokers of scripts, by their work folder.
@@ -107,7 +91,7 @@ func serveInScript(ts *testscript.TestScript, neg bool, args []string) {
 	work := ts.Getenv("WORK")
 	flags := append([]string{"server", "--data-dir", filepath.Join(work, "data"),
 		"--kafka-addr", "127.0.0.1:0", "--rpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"}, args...)
-	s := &served{command: exec.Command("millrace", flags...), log: &safeBuffer{}, ended: make(chan error, 1)}
+	s := &served{command: exec.Command("millrace", flags...), log: &clitest.SafeBuffer{}, ended: make(chan error, 1)}
 	s.command.Path = filepath.Join(strings.SplitN(ts.Getenv("PATH"), string(os.PathListSeparator), 2)[0], "millrace")
 	s.command.Err = nil
 	s.command.Env = append(os.Environ(), "MILLRACE_TEST_MAIN=1")
@@ -189,7 +173,7 @@ func TestInterrupt(t *testing.T) {
 		t.Run(test.signal.String(), func(t *testing.T) {
 			command := exec.Command(filepath.Join(binaryDir(t), "millrace"), "consume", "interrupted", "-b", brokerAddress)
 			command.Env = append(os.Environ(), "MILLRACE_TEST_MAIN=1")
-			out := &safeBuffer{}
+			out := &clitest.SafeBuffer{}
 			command.Stdout = out
 			if err := command.Start(); err != nil {
 				t.Fatal(err)
@@ -214,13 +198,13 @@ func TestInterrupt(t *testing.T) {
 func TestSecondSignal(t *testing.T) {
 	hang := make(chan struct{})
 	t.Cleanup(func() { close(hang) })
-	env := Environment{Context: t.Context(), In: hangingReader{hang}, Terminal: true, Out: &safeBuffer{}, Err: &safeBuffer{},
+	env := app.Environment{Context: t.Context(), In: hangingReader{hang}, Terminal: true, Out: &clitest.SafeBuffer{}, Err: &clitest.SafeBuffer{},
 		Environ: []string{"MILLRACE_BROKERS=" + brokerAddress}, Now: time.Now}
 	must(t, "", "topic", "create", "hanging")
 	defer must(t, "", "topic", "delete", "hanging", "-y")
 	env.Notify = func(c chan<- os.Signal, _ ...os.Signal) {
 		go func() {
-			pollUntil(t, func() bool { return strings.Contains(env.Err.(*safeBuffer).String(), "[y/N]") })
+			clitest.PollUntil(t, func() bool { return strings.Contains(env.Err.(*clitest.SafeBuffer).String(), "[y/N]") })
 			for {
 				select {
 				case c <- os.Interrupt: // the first few count as one
@@ -230,20 +214,8 @@ func TestSecondSignal(t *testing.T) {
 			}
 		}()
 	}
-	if code := Main([]string{"topic", "delete", "hanging"}, env); code != exitInterrupted {
+	if code := Main([]string{"topic", "delete", "hanging"}, env); code != app.ExitInterrupted {
 		t.Errorf("exit code %d", code)
-	}
-}
-
-// pollUntil waits for a condition, for at most twenty seconds.
-func pollUntil(t *testing.T, condition func() bool) {
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(time.Minute); !condition(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Error("waited in vain")
-			return
-		}
 	}
 }
 

@@ -27,6 +27,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/cmd/internal/credentials"
 	"github.com/millrace/millrace/server"
 )
@@ -131,7 +134,7 @@ func (s *secureBroker) tell(t *testing.T, story string) string {
 	for line := range strings.Lines(strings.TrimSpace(story) + "\n") {
 		var out bytes.Buffer
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		env := Environment{Context: ctx, In: strings.NewReader(""), Out: &out, Err: &lockedWriter{w: &out}, Now: time.Now,
+		env := app.Environment{Context: ctx, In: strings.NewReader(""), Out: &out, Err: &lockedWriter{w: &out}, Now: time.Now,
 			Environ: []string{"XDG_CONFIG_HOME=" + s.dir, "MILLRACE_TIMEOUT=50s"}}
 		env.Out = env.Err
 		args := strings.Fields(strings.NewReplacer(there...).Replace(line))
@@ -335,7 +338,7 @@ const aclsStory = `
 
 // testCompletion logs in as the profile says. A busy machine may miss the second that this may take.
 func (s *secureBroker) testCompletion(t *testing.T) {
-	pollUntil(t, func() bool { return strings.Contains(s.tell(t, "__complete topic describe o"), "\norders\n:4\n") })
+	clitest.PollUntil(t, func() bool { return strings.Contains(s.tell(t, "__complete topic describe o"), "\norders\n:4\n") })
 }
 
 // testPartialViews runs the commands that ask several APIs as bob, who may use one topic.
@@ -407,9 +410,9 @@ func (s *secureBroker) testDeletedUser(t *testing.T) {
 		consumer(func(gotRecord func()) {
 			var errs bytes.Buffer
 			code := Main(append([]string{"consume", "orders", "--config", s.path("admin.yaml"), "--user", "leaver", "--password-file", s.path("leaver.password")}, flags...),
-				Environment{Context: ctx, In: strings.NewReader(""), Out: calling(gotRecord), Err: &lockedWriter{w: &errs}, Now: time.Now,
+				app.Environment{Context: ctx, In: strings.NewReader(""), Out: calling(gotRecord), Err: &lockedWriter{w: &errs}, Now: time.Now,
 					Environ: []string{"XDG_CONFIG_HOME=" + s.dir, "MILLRACE_TIMEOUT=50s"}})
-			if page := errs.String(); code != exitDenied || strings.Count(page, "rejects the login") != 1 ||
+			if page := errs.String(); code != app.ExitDenied || strings.Count(page, "rejects the login") != 1 ||
 				!strings.Contains(page, "error: the broker at "+s.ListenerAddr("MAIN")+` rejects the login of "leaver"`) {
 				t.Errorf("consume %s: exit %d\n%s", flags, code, page)
 			}
@@ -451,7 +454,7 @@ func (s *secureBroker) testMayDescribe(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		if mayDescribeCluster(t.Context(), c) != want {
+		if probe.MayDescribeCluster(t.Context(), c) != want {
 			t.Errorf("at %s: want %t", address, want)
 		}
 	}

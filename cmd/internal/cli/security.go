@@ -1,13 +1,17 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
 
-func newSecurityCmd(a *app) *cobra.Command {
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+)
+
+func newSecurityCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "security",
 		Short: "Set up TLS, logins and ACLs, and see what is protected",
 		Args:  cobra.ArbitraryArgs,
-		RunE:  runGroup,
+		RunE:  app.RunGroup,
 	}
 	c.AddCommand(newSecurityInitCmd(a), newSecurityCertCmd(a), newSecurityRevokeCmd(a))
 	c.AddCommand(newSecurityStatusCmd(a), newSecurityEnforceCmd(a), newSecurityAuthorizerCmd(a))

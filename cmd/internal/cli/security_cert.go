@@ -13,10 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/server/security"
 )
 
-func newSecurityCertCmd(a *app) *cobra.Command {
+func newSecurityCertCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cert",
 		Short: "Issue and renew certificates with the CA of security init",
@@ -24,7 +25,7 @@ func newSecurityCertCmd(a *app) *cobra.Command {
 
 These commands work offline, on the directory that "millrace security init" wrote.`,
 		Args: cobra.ArbitraryArgs,
-		RunE: runGroup,
+		RunE: app.RunGroup,
 	}
 	c.AddCommand(newCertNodeCmd(a), newCertClientCmd(a), newCertRenewCmd(a))
 	return c
@@ -32,18 +33,18 @@ These commands work offline, on the directory that "millrace security init" wrot
 
 // explainCert says what to do about an error of the directory. exists is the hint for something
 // that would be overwritten.
-func (a *app) explainCert(err error, exists string) error {
-	hint := "see: " + a.command + " --help"
+func explainCert(a *app.App, err error, exists string) error {
+	hint := "see: " + a.Command + " --help"
 	switch {
 	case errors.Is(err, fs.ErrExist):
 		hint = exists
 	case errors.Is(err, fs.ErrPermission):
 		hint = "run it as the user who owns the directory"
 	}
-	return advise(err, hint).named(codeSecurityDir)
+	return app.Advise(err, hint).Named(codeSecurityDir)
 }
 
-func newCertNodeCmd(a *app) *cobra.Command {
+func newCertNodeCmd(a *app.App) *cobra.Command {
 	var layout security.Layout
 	var id int32
 	var rack string
@@ -55,7 +56,7 @@ func newCertNodeCmd(a *app) *cobra.Command {
 It gets a certificate for HOST, the settings and listeners of the first broker in DIR, and joins the others. They need no change and no restart.`,
 		Example: `  millrace security cert node secure m4.example.com
   millrace security cert node secure 10.0.0.7 --node-id 7 --rack eu-1c`,
-		Args:              exactly(2, "the directory of security init, and a host"),
+		Args:              app.Exactly(2, "the directory of security init, and a host"),
 		ValidArgsFunction: completeFirstDir,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkPort(cmd, layout.Port); err != nil {
@@ -64,15 +65,15 @@ It gets a certificate for HOST, the settings and listeners of the first broker i
 			if !cmd.Flags().Changed("node-id") {
 				id = -1
 			} else if id < 0 {
-				return usagef("--node-id %d: want 0 or more", id)
+				return app.Usagef("--node-id %d: want 0 or more", id)
 			}
 			dir := security.Dir(args[0])
 			b, err := dir.PlanNode(id, args[1], layout)
 			if err != nil {
-				return a.explainCert(err, "")
+				return explainCert(a, err, "")
 			}
 			b.Rack = rack
-			return a.addNode(dir, b)
+			return addNode(a, dir, b)
 		},
 	}
 	flags := c.Flags()
@@ -81,21 +82,21 @@ It gets a certificate for HOST, the settings and listeners of the first broker i
 	flags.IntVar(&layout.Port, "port", 0, "where clients connect; the other ports move with it (default: as the first broker, or 1000 higher on a shared host)")
 	flags.StringVar(&layout.DataDir, "data-dir", "", "its data directory (default: like the first broker's)")
 	flags.StringSliceVar(&layout.ExtraHosts, "extra-host", nil, "a further name or address for the certificate")
-	commandLineOnly(c, "node-id", "rack", "port", "data-dir")
+	app.CommandLineOnly(c, "node-id", "rack", "port", "data-dir")
 	return c
 }
 
-func (a *app) addNode(dir security.Dir, b security.Broker) error {
+func addNode(a *app.App, dir security.Dir, b security.Broker) error {
 	certificate, err := dir.AddNode(b)
 	if err != nil {
-		return a.explainCert(err, "choose another --node-id, or renew that broker's certificate with: millrace security cert renew "+
-			shellWords([]string{string(dir), filepath.Base(dir.Node(b.ID))}))
+		return explainCert(a, err, "choose another --node-id, or renew that broker's certificate with: millrace security cert renew "+
+			app.ShellWords([]string{string(dir), filepath.Base(dir.Node(b.ID))}))
 	}
 	view := struct {
 		initBrokerView
 		Certificate security.Certificate `json:"certificate"`
 	}{newInitBrokerView(dir, b), certificate}
-	return a.print(view, func(w io.Writer) {
+	return a.Print(view, func(w io.Writer) {
 		fmt.Fprintf(w, "wrote %s\n\n", dir.Node(b.ID))
 		writeInitBrokers(w, view.initBrokerView)
 		fmt.Fprintln(w)
@@ -106,7 +107,7 @@ func (a *app) addNode(dir security.Dir, b security.Broker) error {
 	})
 }
 
-func newCertClientCmd(a *app) *cobra.Command {
+func newCertClientCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "client DIR NAME",
 		Short: "Write a client's certificate, with ready files for its programs",
@@ -114,15 +115,15 @@ func newCertClientCmd(a *app) *cobra.Command {
 
 The client shows it in place of a password, at the listener of "millrace security init --client-certs", and is User:NAME there. It may do nothing until an ACL allows it. For a password, use "millrace user create".`,
 		Example:           "  millrace security cert client secure reports\n  millrace security cert client secure reports --format json",
-		Args:              exactly(2, "the directory of security init, and a name"),
+		Args:              app.Exactly(2, "the directory of security init, and a name"),
 		ValidArgsFunction: completeFirstDir,
 		RunE: func(_ *cobra.Command, args []string) error {
 			dir, name := security.Dir(args[0]), args[1]
 			c, err := dir.AddClient(name)
 			if err != nil {
-				return a.explainCert(err, "choose another name, or renew that certificate with: millrace security cert renew "+shellWords(args))
+				return explainCert(a, err, "choose another name, or renew that certificate with: millrace security cert renew "+app.ShellWords(args))
 			}
-			return a.print(c, func(w io.Writer) { writeNewClient(w, name, c) })
+			return a.Print(c, func(w io.Writer) { writeNewClient(w, name, c) })
 		},
 	}
 }
@@ -140,11 +141,11 @@ func writeNewClient(w io.Writer, name string, c security.Client) {
 	}
 	fmt.Fprintf(w, "Give it its rights:\n\n   millrace acl add %s --consumer --topic orders --group %[1]s\n\n", name)
 	fmt.Fprintf(w, "Copy the directory to the client, which connects like one of these:\n\n   millrace --config %s topic list\n   kcat -F %s -L\n",
-		shellWord(c.Files.CLI), shellWord(c.Files.Librdkafka))
-	fmt.Fprintf(w, "   kafka-topics.sh --bootstrap-server %s --command-config %s --list\n", shellWord(c.Brokers[0]), shellWord(c.Files.Java))
+		app.ShellWord(c.Files.CLI), app.ShellWord(c.Files.Librdkafka))
+	fmt.Fprintf(w, "   kafka-topics.sh --bootstrap-server %s --command-config %s --list\n", app.ShellWord(c.Brokers[0]), app.ShellWord(c.Files.Java))
 }
 
-func newCertRenewCmd(a *app) *cobra.Command {
+func newCertRenewCmd(a *app.App) *cobra.Command {
 	var extraHosts []string
 	c := &cobra.Command{
 		Use:   "renew DIR [node-ID|CLIENT...]",
@@ -155,7 +156,7 @@ The new files take the place of the old ones in DIR. A running broker loads them
 		Example: `  millrace security cert renew secure
   millrace security cert renew secure node-2 --extra-host kafka.example.com
   millrace security cert renew secure reports`,
-		Args:              atLeastOne("the directory of security init"),
+		Args:              app.AtLeastOne("the directory of security init"),
 		ValidArgsFunction: completeFirstDir,
 		RunE: func(_ *cobra.Command, args []string) error {
 			var names []string
@@ -164,12 +165,12 @@ The new files take the place of the old ones in DIR. A running broker loads them
 			}
 			renewed, err := security.Dir(args[0]).Renew(extraHosts, names...)
 			if err != nil {
-				return a.explainCert(err, "remove what is in the way, and run the command again")
+				return explainCert(a, err, "remove what is in the way, and run the command again")
 			}
 			view := struct {
 				Renewed []security.Certificate `json:"renewed"`
 			}{renewed}
-			return a.print(view, func(w io.Writer) { writeRenewed(w, renewed) })
+			return a.Print(view, func(w io.Writer) { writeRenewed(w, renewed) })
 		},
 	}
 	c.Flags().StringSliceVar(&extraHosts, "extra-host", nil, "a name or address to add to the brokers' certificates")
@@ -177,13 +178,13 @@ The new files take the place of the old ones in DIR. A running broker loads them
 }
 
 func writeRenewed(w io.Writer, renewed []security.Certificate) {
-	t, kinds := newTable("FILE", "EXPIRES", "OLD-SERIAL", "HOSTS"), map[security.Kind]bool{}
+	t, kinds := app.NewTable("FILE", "EXPIRES", "OLD-SERIAL", "HOSTS"), map[security.Kind]bool{}
 	for _, c := range renewed {
-		t.add(c.File, c.Expires.Format(time.DateOnly), c.Replaces, join(c.Hosts))
+		t.Add(c.File, c.Expires.Format(time.DateOnly), c.Replaces, app.Join(c.Hosts))
 		kinds[c.Kind] = true
 	}
-	t.write(w)
-	fmt.Fprintf(w, "renewed %s\n\n", count(len(renewed), "certificate"))
+	t.Write(w)
+	fmt.Fprintf(w, "renewed %s\n\n", app.Count(len(renewed), "certificate"))
 	if kinds[security.KindBroker] {
 		fmt.Fprintln(w, "Copy node.crt and node.key to each broker that runs elsewhere. It loads them within ten seconds.")
 	}

@@ -8,12 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
 // switchOptions are those of the commands that set one of the cluster's security switches.
 type switchOptions struct {
-	app         *app
+	app         *app.App
 	yes, dryRun bool
 }
 
@@ -32,12 +33,12 @@ func (o *switchOptions) command(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-func newSecurityEnforceCmd(a *app) *cobra.Command {
+func newSecurityEnforceCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "enforce",
 		Short: "Require TLS between brokers, or enforce the ACLs",
 		Args:  cobra.ArbitraryArgs,
-		RunE:  runGroup,
+		RunE:  app.RunGroup,
 	}
 	o := &switchOptions{app: a}
 	c.AddCommand(o.command(&cobra.Command{
@@ -52,7 +53,7 @@ none starts without certificates. Nothing restarts, and clients are not
 interrupted.`,
 		Example: `  millrace security enforce rpc --dry-run
   millrace security enforce rpc -y`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.enforceRPC(cmd.Context()) },
 	}), o.command(&cobra.Command{
 		Use:   "acls [-y] [--dry-run]",
@@ -64,7 +65,7 @@ have clients without a login, and counts the permissions that acl suggest still
 lists. To go back: millrace security authorizer log`,
 		Example: `  millrace security enforce acls --dry-run
   millrace security enforce acls -y`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return o.setAuthorizer(cmd.Context(), metadata.AuthorizerEnforce)
 		},
@@ -72,7 +73,7 @@ lists. To go back: millrace security authorizer log`,
 	return c
 }
 
-func newSecurityAuthorizerCmd(a *app) *cobra.Command {
+func newSecurityAuthorizerCmd(a *app.App) *cobra.Command {
 	o := &switchOptions{app: a}
 	return o.command(&cobra.Command{
 		Use:   "authorizer off|log|enforce [-y] [--dry-run]",
@@ -84,12 +85,12 @@ and with enforce they deny it. The command asks before it begins or stops to
 enforce. A broker whose own settings are stricter goes by those.`,
 		Example: `  millrace security authorizer log
   millrace security authorizer off -y`,
-		Args:              exactly(1, "one of off, log and enforce"),
-		ValidArgsFunction: oneOf("off", "log", "enforce"),
+		Args:              app.Exactly(1, "one of off, log and enforce"),
+		ValidArgsFunction: app.OneOf("off", "log", "enforce"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var mode metadata.AuthorizerMode
 			if err := mode.UnmarshalText([]byte(args[0])); err != nil {
-				return usagef("%v", err).withHint("usage: " + cmd.UseLine())
+				return app.Usagef("%v", err).WithHint("usage: " + cmd.UseLine())
 			}
 			return o.setAuthorizer(cmd.Context(), mode)
 		},
@@ -98,9 +99,9 @@ enforce. A broker whose own settings are stricter goes by those.`,
 
 // survey returns the cluster's switches and what its brokers report.
 func (o *switchOptions) survey(ctx context.Context) (switches metadata.Switches, status securityOutput, err error) {
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
-		if switches, err = service(c).Switches(ctx); err != nil {
-			return explainAdmin(ctx, c, err)
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		if switches, err = app.Service(c).Switches(ctx); err != nil {
+			return app.ExplainAdmin(ctx, c, err)
 		}
 		status, err = askSecurity(ctx, c)
 		return err
@@ -116,12 +117,12 @@ func (o *switchOptions) enforceRPC(ctx context.Context) error {
 	out := switchOutput{DryRun: o.dryRun, Key: "millrace.rpc.tls", Value: "required"}
 	if switches.RPCTLSRequired {
 		out.Previous = out.Value
-		return o.app.print(out, func(w io.Writer) { fmt.Fprintln(w, "the cluster requires TLS between brokers already") })
+		return o.app.Print(out, func(w io.Writer) { fmt.Fprintln(w, "the cluster requires TLS between brokers already") })
 	}
 	require := func(validateOnly bool) error {
-		return o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
-			if err := service(c).RequireRPCTLS(ctx, validateOnly); err != nil {
-				return advise(explainAdmin(ctx, c, err), "see where it stands: "+seeSecurity)
+		return o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
+			if err := app.Service(c).RequireRPCTLS(ctx, validateOnly); err != nil {
+				return app.Advise(app.ExplainAdmin(ctx, c, err), "see where it stands: "+seeSecurity)
 			}
 			return nil
 		})
@@ -129,20 +130,20 @@ func (o *switchOptions) enforceRPC(ctx context.Context) error {
 	if err := require(true); err != nil {
 		return err
 	}
-	if o.app.format == "text" {
+	if o.app.Format == "text" {
 		status.writeBrokers(o.app.Err)
 		fmt.Fprint(o.app.Err, "Check that all these brokers are yours: until now, anybody could join. There is no way back\nto plaintext, and no broker will start without certificates.\n")
 	}
 	if !o.dryRun {
-		if err := o.app.confirm(o.yes, "Require TLS between brokers?"); err != nil {
+		if err := o.app.Confirm(o.yes, "Require TLS between brokers?"); err != nil {
 			return err
 		}
 		if err := require(false); err != nil {
 			return err
 		}
 	}
-	return o.app.print(out, func(w io.Writer) {
-		writeOutcome(w, o.dryRun, "require", "the cluster now requires", "TLS between brokers")
+	return o.app.Print(out, func(w io.Writer) {
+		app.WriteOutcome(w, o.dryRun, "require", "the cluster now requires", "TLS between brokers")
 	})
 }
 
@@ -161,32 +162,32 @@ func (o *switchOptions) setAuthorizer(ctx context.Context, mode metadata.Authori
 	case before == metadata.AuthorizerEnforce:
 		question = "Let every client read, write and delete everything?"
 	}
-	if o.app.format == "text" {
+	if o.app.Format == "text" {
 		status.writeAuthorizerNotes(o.app.Err, before, mode)
 		if mode == metadata.AuthorizerEnforce && mode != before && status.HasSuperuser {
 			o.noteMissingRights(ctx)
 		}
 	}
 	if mode != before {
-		if err := o.app.confirm(o.yes || o.dryRun || question == "", question); err != nil {
+		if err := o.app.Confirm(o.yes || o.dryRun || question == "", question); err != nil {
 			return err
 		}
-		err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+		err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 			if o.dryRun {
-				return explainAdmin(ctx, c, service(c).CheckAuthorizer(ctx, mode))
+				return app.ExplainAdmin(ctx, c, app.Service(c).CheckAuthorizer(ctx, mode))
 			}
-			return explainAdmin(ctx, c, service(c).SetAuthorizer(ctx, mode))
+			return app.ExplainAdmin(ctx, c, app.Service(c).SetAuthorizer(ctx, mode))
 		})
 		if err != nil {
 			return err
 		}
 	}
-	return o.app.print(out, func(w io.Writer) {
+	return o.app.Print(out, func(w io.Writer) {
 		if mode == before {
 			fmt.Fprintf(w, "the authorizer is set to %s already\n", mode)
 			return
 		}
-		writeOutcome(w, o.dryRun, "set", "set", fmt.Sprintf("the authorizer from %s to %s", before, mode))
+		app.WriteOutcome(w, o.dryRun, "set", "set", fmt.Sprintf("the authorizer from %s to %s", before, mode))
 	})
 }
 
@@ -194,8 +195,8 @@ func (o *switchOptions) setAuthorizer(ctx context.Context, mode metadata.Authori
 // does not keep anybody from enforcing.
 func (o *switchOptions) noteMissingRights(ctx context.Context) {
 	missing := 0
-	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
-		out, err := service(c).SuggestACLs(ctx)
+	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
+		out, err := app.Service(c).SuggestACLs(ctx)
 		missing = len(out.Suggestions)
 		return err
 	})
@@ -203,7 +204,7 @@ func (o *switchOptions) noteMissingRights(ctx context.Context) {
 	case err != nil:
 		fmt.Fprintln(o.app.Err, "note: the brokers did not tell which permissions clients lack; try: millrace acl suggest")
 	case missing > 0:
-		fmt.Fprintf(o.app.Err, "note: clients have asked for %s that they still lack; see: millrace acl suggest\n", count(missing, "permission"))
+		fmt.Fprintf(o.app.Err, "note: clients have asked for %s that they still lack; see: millrace acl suggest\n", app.Count(missing, "permission"))
 	}
 }
 
@@ -222,7 +223,7 @@ func (s securityOutput) writeAuthorizerNotes(w io.Writer, before, after metadata
 		for _, l := range b.Listeners {
 			if !l.Login && l.Connections > 0 {
 				fmt.Fprintf(w, "note: listener %s of broker %d has %s; without a login, a client may do only what User:ANONYMOUS may\n",
-					escape(l.Name), b.Node, count(l.Connections, "connection"))
+					app.Escape(l.Name), b.Node, app.Count(l.Connections, "connection"))
 			}
 		}
 	}

@@ -16,44 +16,46 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/security"
 )
 
 // initExisting is security init --existing.
-func (a *app) initExisting(ctx context.Context, args []string, layout security.Layout) error {
+func initExisting(ctx context.Context, a *app.App, args []string, layout security.Layout) error {
 	const example = "such as: millrace security init secure --existing -b m1.example.com:9092"
 	switch {
 	case len(args) != 1 || args[0] == "":
-		return usagef("--existing takes a directory and no host, since it asks the cluster for those").withHint(example)
+		return app.Usagef("--existing takes a directory and no host, since it asks the cluster for those").WithHint(example)
 	case layout.DataDir != "":
-		return usagef("--existing keeps each broker's data directory").withHint("leave --data-dir out")
+		return app.Usagef("--existing keeps each broker's data directory").WithHint("leave --data-dir out")
 	case layout.ClientCertificates:
-		return usagef("--existing adds only a listener for passwords").withHint("leave --client-certs out; millrace security cert client shows how to add the other later")
+		return app.Usagef("--existing adds only a listener for passwords").WithHint("leave --client-certs out; millrace security cert client shows how to add the other later")
 	}
 	var running []security.Broker
-	err := a.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+	err := a.Request(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		running, err = askRunningBrokers(ctx, c)
 		return err
 	})
 	if errors.Is(err, client.ErrUnreachable) {
-		return advise(err, "--existing asks a running cluster: name one of its brokers with -b HOST:PORT")
+		return app.Advise(err, "--existing asks a running cluster: name one of its brokers with -b HOST:PORT")
 	} else if err != nil {
 		return err
 	}
 	brokers, err := security.PlanMigration(running, layout)
 	if err != nil {
-		return usagef("%s", err)
+		return app.Usagef("%s", err)
 	}
 	dir := security.Dir(args[0])
 	if err := dir.Init(brokers...); err != nil {
 		return explainInit(dir, err)
 	}
 	view := newInitView(dir, brokers)
-	return a.print(view, func(w io.Writer) {
+	return a.Print(view, func(w io.Writer) {
 		view.writeSummary(w)
-		a.writeMigration(w, dir, brokers)
+		writeMigration(a, w, dir, brokers)
 	})
 }
 
@@ -65,7 +67,7 @@ type runningReport struct {
 
 // askRunningBrokers returns how each broker of a cluster without TLS was started.
 func askRunningBrokers(ctx context.Context, c *client.Client) (running []security.Broker, err error) {
-	reports, err := askEach(ctx, c, runningReport{})
+	reports, err := probe.AskEach(ctx, c, runningReport{})
 	if err != nil {
 		return nil, err
 	}
@@ -75,15 +77,15 @@ func askRunningBrokers(ctx context.Context, c *client.Client) (running []securit
 		}
 	}
 	// The bootstrap file would replace this user's password.
-	if users, err := service(c).Users(ctx); err != nil {
-		return nil, explainAdmin(ctx, c, err)
+	if users, err := app.Service(c).Users(ctx); err != nil {
+		return nil, app.ExplainAdmin(ctx, c, err)
 	} else if slices.ContainsFunc(users, func(u admin.User) bool { return u.Name == security.Admin }) {
-		return nil, advise(fmt.Errorf("the cluster has a user %s, who would get another password", security.Admin),
+		return nil, app.Advise(fmt.Errorf("the cluster has a user %s, who would get another password", security.Admin),
 			"make a superuser of another name, and delete this one with: millrace user delete "+security.Admin)
 	}
-	known, err := service(c).Brokers(ctx)
+	known, err := app.Service(c).Brokers(ctx)
 	if err != nil {
-		return nil, explainAdmin(ctx, c, err)
+		return nil, app.ExplainAdmin(ctx, c, err)
 	}
 	var join []string
 	for _, k := range known {
@@ -113,15 +115,15 @@ func askRunningBrokers(ctx context.Context, c *client.Client) (running []securit
 func (r *runningReport) checkMigration(node int32) error {
 	switch {
 	case r == nil:
-		return advise(fmt.Errorf("broker %d does not respond, and only it knows its settings", node),
+		return app.Advise(fmt.Errorf("broker %d does not respond, and only it knows its settings", node),
 			"start it, or decommission it if it is gone; see: millrace cluster health")
 	case r.Security == nil || r.RPCListen == "":
-		return advise(fmt.Errorf("broker %d runs a version without TLS", node), "upgrade all brokers first; see: "+seeUpgrade)
+		return app.Advise(fmt.Errorf("broker %d runs a version without TLS", node), "upgrade all brokers first; see: "+app.SeeUpgrade)
 	case r.Level < metadata.SecurityLevel:
-		return advise(fmt.Errorf("the cluster is at level %d, and users need level %d", r.Level, metadata.SecurityLevel),
+		return app.Advise(fmt.Errorf("the cluster is at level %d, and users need level %d", r.Level, metadata.SecurityLevel),
 			"run: millrace cluster upgrade finalize")
 	case !r.CertificatesExpire.IsZero():
-		return advise(fmt.Errorf("broker %d has certificates already, and would not trust a second CA", node), "see the next step: "+seeSecurity)
+		return app.Advise(fmt.Errorf("broker %d has certificates already, and would not trust a second CA", node), "see the next step: "+seeSecurity)
 	}
 	return nil
 }
@@ -138,7 +140,7 @@ func askStartup(ctx context.Context, c *client.Client, b *security.Broker) error
 	b.Settings = map[string]string{}
 	for _, resource := range response.Resources {
 		if err := kerr.ErrorForCode(resource.ErrorCode); err != nil {
-			return refused("", resource.ErrorMessage, err)
+			return app.Refused("", resource.ErrorMessage, err)
 		}
 		for _, config := range resource.Configs {
 			for _, s := range config.ConfigSynonyms {
@@ -158,8 +160,8 @@ func askStartup(ctx context.Context, c *client.Client, b *security.Broker) error
 	return nil
 }
 
-func (a *app) writeMigration(w io.Writer, dir security.Dir, brokers []security.Broker) {
-	old := "-b " + shellWord(a.brokers[0])
+func writeMigration(a *app.App, w io.Writer, dir security.Dir, brokers []security.Broker) {
+	old := "-b " + app.ShellWord(a.Brokers[0])
 	fmt.Fprint(w, "KAFKA is a new listener; the old ones stay. Each millrace.yaml has the broker's id, data\n",
 		"directory, addresses and -c settings. Of its old flags and variables, keep only those of the log.\n\n")
 	fmt.Fprint(w, "1. Restart the brokers with their files, one at a time:\n\n")

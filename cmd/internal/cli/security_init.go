@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/profile"
 	"github.com/millrace/millrace/server/security"
 )
@@ -21,7 +22,7 @@ import (
 // codeSecurityDir names a failure to read or write the directory of security init.
 const codeSecurityDir = "SECURITY_DIRECTORY"
 
-func newSecurityInitCmd(a *app) *cobra.Command {
+func newSecurityInitCmd(a *app.App) *cobra.Command {
 	var layout security.Layout
 	var existing bool
 	c := &cobra.Command{
@@ -42,9 +43,9 @@ With --existing it asks a running cluster without TLS for its brokers, and write
 				return err
 			}
 			if existing {
-				return a.initExisting(cmd.Context(), args, layout)
+				return initExisting(cmd.Context(), a, args, layout)
 			}
-			return a.initSecurity(args, layout)
+			return initSecurity(a, args, layout)
 		},
 		ValidArgsFunction: completeFirstDir,
 	}
@@ -54,14 +55,14 @@ With --existing it asks a running cluster without TLS for its brokers, and write
 	flags.StringSliceVar(&layout.ExtraHosts, "extra-host", nil, "a further name or address for all certificates, such as a load balancer's")
 	flags.BoolVar(&layout.ClientCertificates, "client-certs", false, "add a listener at the next port, for clients with a certificate")
 	flags.BoolVar(&existing, "existing", false, "write settings for the running cluster of --brokers")
-	commandLineOnly(c, "port", "data-dir", "existing")
+	app.CommandLineOnly(c, "port", "data-dir", "existing")
 	return c
 }
 
 // checkPort rejects a --port that security.Layout would take for the default.
 func checkPort(cmd *cobra.Command, port int) error {
 	if cmd.Flags().Changed("port") && port < 1 {
-		return usagef("--port %d: want 1 or more, since the files must name it", port)
+		return app.Usagef("--port %d: want 1 or more, since the files must name it", port)
 	}
 	return nil
 }
@@ -70,28 +71,28 @@ func completeFirstDir(cmd *cobra.Command, args []string, typed string) ([]string
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return completeDirs(cmd, args, typed)
+	return app.CompleteDirs(cmd, args, typed)
 }
 
-func (a *app) initSecurity(args []string, layout security.Layout) error {
+func initSecurity(a *app.App, args []string, layout security.Layout) error {
 	const example = "such as: millrace security init secure localhost"
 	switch {
 	case len(args) < 2 || args[0] == "":
-		return usagef("%s needs a directory, then a host for each broker", a.command).withHint(example)
+		return app.Usagef("%s needs a directory, then a host for each broker", a.Command).WithHint(example)
 	case looksLikeHost(args[0], args[1:]):
-		return usagef("the directory comes first, and %s looks like a host", args[0]).
-			withHint("such as: millrace security init secure " + shellWords(args) + "; for a directory of that name, write " + shellWord("./"+args[0]))
+		return app.Usagef("the directory comes first, and %s looks like a host", args[0]).
+			WithHint("such as: millrace security init secure " + app.ShellWords(args) + "; for a directory of that name, write " + app.ShellWord("./"+args[0]))
 	}
 	brokers, err := security.Plan(args[1:], layout)
 	if err != nil {
-		return usagef("%s", err)
+		return app.Usagef("%s", err)
 	}
 	dir := security.Dir(args[0])
 	if err := dir.Init(brokers...); err != nil {
 		return explainInit(dir, err)
 	}
 	view := newInitView(dir, brokers)
-	return a.print(view, func(w io.Writer) {
+	return a.Print(view, func(w io.Writer) {
 		view.writeSummary(w)
 		writeStarts(w, "1. ", dir, brokers)
 		fmt.Fprintf(w, "\n2. Log in as %s. The profile serves all later commands:\n\n", security.Admin)
@@ -114,23 +115,15 @@ func looksLikeHost(dir string, hosts []string) bool {
 	})
 }
 
-func shellWords(words []string) string {
-	quoted := make([]string, len(words))
-	for i, word := range words {
-		quoted[i] = shellWord(word)
-	}
-	return strings.Join(quoted, " ")
-}
-
 // explainInit says what to do about a directory that was not written.
 func explainInit(dir security.Dir, err error) error {
 	hint := "nothing was written; name a directory that you can write"
 	if _, statErr := os.Stat(dir.CAFile()); statErr == nil && errors.Is(err, fs.ErrExist) {
-		hint = fmt.Sprintf("it has a CA already: add a broker with: millrace security cert node %s HOST; for another cluster, name a new directory", shellWord(string(dir)))
+		hint = fmt.Sprintf("it has a CA already: add a broker with: millrace security cert node %s HOST; for another cluster, name a new directory", app.ShellWord(string(dir)))
 	} else if errors.Is(err, fs.ErrExist) {
 		hint = "name a directory that does not exist yet, such as: secure"
 	}
-	return advise(err, hint).named(codeSecurityDir)
+	return app.Advise(err, hint).Named(codeSecurityDir)
 }
 
 // initView is what security init has written.
@@ -163,18 +156,18 @@ func newInitBrokerView(dir security.Dir, b security.Broker) initBrokerView {
 }
 
 func (v initView) writeSummary(w io.Writer) {
-	fmt.Fprintf(w, "wrote %s: a CA, %s and the superuser %s\n\n", v.Directory, count(len(v.Brokers), "broker"), v.User)
+	fmt.Fprintf(w, "wrote %s: a CA, %s and the superuser %s\n\n", v.Directory, app.Count(len(v.Brokers), "broker"), v.User)
 	writeInitBrokers(w, v.Brokers...)
 	fmt.Fprintf(w, "\nKeep %s (the CA's key) and %s (the password) to yourself; no broker needs them.\n\n",
 		filepath.Join(v.Directory, "ca"), filepath.Dir(v.Admin.CLI))
 }
 
 func writeInitBrokers(w io.Writer, brokers ...initBrokerView) {
-	t := newTable(">NODE", "KAFKA", "RPC", "DATA-DIR")
+	t := app.NewTable(">NODE", "KAFKA", "RPC", "DATA-DIR")
 	for _, b := range brokers {
-		t.add(b.Node, b.Kafka, b.RPC, b.DataDir)
+		t.Add(b.Node, b.Kafka, b.RPC, b.DataDir)
 	}
-	t.write(w)
+	t.Write(w)
 }
 
 // onThisMachine reports whether a broker is dialed at a loopback address.
@@ -184,11 +177,11 @@ func onThisMachine(b security.Broker) bool {
 
 // writeStarts says how to start brokers.
 func writeStarts(w io.Writer, step string, dir security.Dir, brokers []security.Broker) {
-	waits := plural(len(brokers), "", ". None is ready until all run")
+	waits := app.Plural(len(brokers), "", ". None is ready until all run")
 	if onThisMachine(brokers[0]) {
-		fmt.Fprintf(w, "%sStart %s%s:\n\n", step, plural(len(brokers), "the broker", "each broker in a terminal of its own"), waits)
+		fmt.Fprintf(w, "%sStart %s%s:\n\n", step, app.Plural(len(brokers), "the broker", "each broker in a terminal of its own"), waits)
 	} else {
-		fmt.Fprintf(w, "%sCopy %s directory to its host, and start it there%s:\n\n", step, plural(len(brokers), "the broker's", "each broker's"), waits)
+		fmt.Fprintf(w, "%sCopy %s directory to its host, and start it there%s:\n\n", step, app.Plural(len(brokers), "the broker's", "each broker's"), waits)
 		writeCopies(w, dir, brokers)
 	}
 	writeServerCommands(w, dir, brokers)
@@ -197,7 +190,7 @@ func writeStarts(w io.Writer, step string, dir security.Dir, brokers []security.
 func writeServerCommands(w io.Writer, dir security.Dir, brokers []security.Broker) {
 	for _, b := range brokers {
 		if onThisMachine(b) {
-			fmt.Fprintf(w, "   millrace server --config %s\n", shellWord(dir.ConfigFile(b.ID)))
+			fmt.Fprintf(w, "   millrace server --config %s\n", app.ShellWord(dir.ConfigFile(b.ID)))
 		} else {
 			fmt.Fprintf(w, "   millrace server --config %s   # on %s\n", copiedConfig(dir, b), b.Hosts[0])
 		}
@@ -206,7 +199,7 @@ func writeServerCommands(w io.Writer, dir security.Dir, brokers []security.Broke
 
 func writeCopies(w io.Writer, dir security.Dir, brokers []security.Broker) {
 	for _, b := range brokers {
-		fmt.Fprintf(w, "   scp -rp %s %s\n", shellWord(dir.Node(b.ID)), shellWord(net.JoinHostPort(b.Hosts[0], "")))
+		fmt.Fprintf(w, "   scp -rp %s %s\n", app.ShellWord(dir.Node(b.ID)), app.ShellWord(net.JoinHostPort(b.Hosts[0], "")))
 	}
 }
 
@@ -221,5 +214,5 @@ func importCommand(dir security.Dir, files security.ClientFiles) string {
 	if profile.CheckName(name) != nil {
 		name = "secure"
 	}
-	return fmt.Sprintf("millrace profile import %s %s --use", name, shellWord(files.CLI))
+	return fmt.Sprintf("millrace profile import %s %s --use", name, app.ShellWord(files.CLI))
 }

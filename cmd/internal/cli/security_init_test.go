@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/server"
 	"github.com/millrace/millrace/server/security"
@@ -68,17 +69,17 @@ func TestSecurityInitMistakes(t *testing.T) {
 		"revoke --list 1f":              "no argument",
 		"cert node DIR m1 --node-id=-1": "want 0 or more",
 	} {
-		says(t, "security "+strings.ReplaceAll(line, "DIR", dir), exitUsage, want)
+		says(t, "security "+strings.ReplaceAll(line, "DIR", dir), app.ExitUsage, want)
 	}
-	says(t, "security cert renew "+dir, exitError, "ca.key does not exist")
+	says(t, "security cert renew "+dir, app.ExitError, "ca.key does not exist")
 	if _, err := os.Stat(dir); err == nil {
 		t.Fatal("a mistake has left the directory")
 	}
 	says(t, "security init "+dir+" m1 m2", 0, "scp -rp "+dir+"/node-2 m2:", "--config node-2/millrace.yaml   # on m2", "profile import secure "+dir+"/admin/client.yaml --use")
-	says(t, "security init "+dir+" m3", exitError, "nothing is overwritten", "security cert node")
-	says(t, "security cert node "+dir+" m3 --node-id 2", exitError, "cert renew "+dir+" node-2")
+	says(t, "security init "+dir+" m3", app.ExitError, "nothing is overwritten", "security cert node")
+	says(t, "security cert node "+dir+" m3 --node-id 2", app.ExitError, "cert renew "+dir+" node-2")
 	says(t, "security cert client "+dir+" reports", 0, "No broker has a listener", "listeners: SASL_SSL://0.0.0.0:9092,SSL://0.0.0.0:9093")
-	says(t, "security revoke "+dir+"/ca.crt", exitUsage, "certificate of a CA")
+	says(t, "security revoke "+dir+"/ca.crt", app.ExitUsage, "certificate of a CA")
 }
 
 // TestSecurityInitCertificates: a broker's directory works when it is moved alone, and a client's
@@ -94,23 +95,23 @@ func TestSecurityInitCertificates(t *testing.T) {
 	admin, reports := " --config "+dir+"/admin/client.yaml", " --config "+dir+"/clients/reports/client.yaml"
 	awaitLogin(t, admin)
 	says(t, "security cert client "+dir+" reports", 0)
-	says(t, "topic create orders"+reports, exitDenied, "User:reports")
+	says(t, "topic create orders"+reports, app.ExitDenied, "User:reports")
 
 	old, err := security.ReadCertificate(dir + "/clients/reports")
 	check(t, err)
 	says(t, "security revoke --dry-run "+old.File+admin, 0, "would revoke")
-	says(t, "security revoke "+old.File+reports, exitDenied)
+	says(t, "security revoke "+old.File+reports, app.ExitDenied)
 	says(t, "topic list"+reports, 0)
 	says(t, "security revoke "+old.File+admin, 0, "revoked the certificate "+old.Serial+" of CN=reports")
-	says(t, "topic list"+reports, exitDenied)
+	says(t, "topic list"+reports, app.ExitDenied)
 	says(t, "security revoke 00"+strings.ToUpper(old.Serial)+admin, 0, "revoked already")
 	says(t, "security cert renew "+dir+" "+dir+"/clients/reports/", 0, old.Serial)
 	says(t, "topic list"+reports, 0)
 	says(t, "security revoke --list"+admin, 0, old.Serial)
 	says(t, "security revoke --undo --format json "+old.Serial+admin, 0, `"revoked": []`)
-	says(t, "security revoke --undo "+old.Serial+admin, exitError, "is not revoked")
-	says(t, "security revoke "+moved+admin, exitUsage, "a broker's certificate", "needs a confirmation")
-	says(t, "security init "+dir+"2 --existing"+admin, exitError, "has certificates already")
+	says(t, "security revoke --undo "+old.Serial+admin, app.ExitError, "is not revoked")
+	says(t, "security revoke "+moved+admin, app.ExitUsage, "a broker's certificate", "needs a confirmation")
+	says(t, "security init "+dir+"2 --existing"+admin, app.ExitError, "has certificates already")
 	runtime.KeepAlive(ports) // their reservation
 }
 
@@ -157,9 +158,9 @@ func TestInitTakesNoHostForItsDirectory(t *testing.T) {
 		return runIn(t, t.Context(), nil, "", "security", "init", dir, "m2.example.com", "m3.example.com")
 	}
 	for _, dir := range []string{"m1.example.com", "m1.Example.COM"} {
-		wantOutcome(t, initIn(dir), exitUsage, "looks like a host", "write ./"+dir)
+		wantOutcome(t, initIn(dir), app.ExitUsage, "looks like a host", "write ./"+dir)
 	}
 	for _, dir := range []string{"./m1.example.com", "example.com", "secure.d"} {
-		wantOutcome(t, initIn(dir), exitOK)
+		wantOutcome(t, initIn(dir), app.ExitOK)
 	}
 }

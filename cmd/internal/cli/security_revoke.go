@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/security"
 )
@@ -18,7 +19,7 @@ import (
 const listRevoked = "see: millrace security revoke --list"
 
 type revokeOptions struct {
-	app                     *app
+	app                     *app.App
 	list, undo, yes, dryRun bool
 }
 
@@ -29,7 +30,7 @@ type revokeOutput struct {
 	Revoked []string `json:"revoked"` // the whole list afterwards
 }
 
-func newSecurityRevokeCmd(a *app) *cobra.Command {
+func newSecurityRevokeCmd(a *app.App) *cobra.Command {
 	o := &revokeOptions{app: a}
 	c := &cobra.Command{
 		Use:   "revoke SERIAL|FILE... [--undo] | --list",
@@ -44,13 +45,13 @@ Name it by its serial number in hexadecimal, by its PEM file, or by the director
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case o.list && o.undo:
-				return usagef("--list and --undo contradict each other").withHint("leave one of them out")
+				return app.Usagef("--list and --undo contradict each other").WithHint("leave one of them out")
 			case o.list:
-				return exactly(0, "no argument with --list")(cmd, args)
+				return app.Exactly(0, "no argument with --list")(cmd, args)
 			}
-			return atLeastOne("a serial number or the file of a certificate")(cmd, args)
+			return app.AtLeastOne("a serial number or the file of a certificate")(cmd, args)
 		},
-		ValidArgsFunction: completeFiles,
+		ValidArgsFunction: app.CompleteFiles,
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), args) },
 	}
 	flags := c.Flags()
@@ -58,7 +59,7 @@ Name it by its serial number in hexadecimal, by its PEM file, or by the director
 	flags.BoolVar(&o.undo, "undo", false, "accept the certificates again")
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask about the file of a broker's certificate")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would change")
-	commandLineOnly(c, "list", "undo")
+	app.CommandLineOnly(c, "list", "undo")
 	return c
 }
 
@@ -68,17 +69,17 @@ func certificateNamed(arg string) (security.Certificate, error) {
 	serial, notSerial := metadata.ParseSerial(arg)
 	if _, err := os.Stat(arg); err != nil && !strings.ContainsAny(arg, `./\`) {
 		if notSerial != nil {
-			return security.Certificate{}, usagef("%.80q is neither a file nor a serial number in hexadecimal", arg).withHint(hint)
+			return security.Certificate{}, app.Usagef("%.80q is neither a file nor a serial number in hexadecimal", arg).WithHint(hint)
 		}
 		return security.Certificate{Serial: serial}, nil
 	}
 	c, err := security.ReadCertificate(arg)
 	switch {
 	case err != nil:
-		return c, usagef("%s", err).withHint(hint)
+		return c, app.Usagef("%s", err).WithHint(hint)
 	case c.Kind == security.KindCA:
-		return c, usagef("%s is the certificate of a CA, and revoking it would not reject those that it has issued", c.File).
-			withHint("name the certificate of a client or a broker, or remove the CA from each broker's ca.crt")
+		return c, app.Usagef("%s is the certificate of a CA, and revoking it would not reject those that it has issued", c.File).
+			WithHint("name the certificate of a client or a broker, or remove the CA from each broker's ca.crt")
 	}
 	c.Serial, err = metadata.ParseSerial(c.Serial)
 	return c, err
@@ -94,16 +95,16 @@ func (o *revokeOptions) run(ctx context.Context, args []string) error {
 		named = append(named, c)
 	}
 	out := revokeOutput{DryRun: o.dryRun, Changed: []string{}}
-	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
-		before, err := service(c).RevokedSerials(ctx)
-		out.Revoked = orEmpty(before)
-		return explainAdmin(ctx, c, err)
+	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
+		before, err := app.Service(c).RevokedSerials(ctx)
+		out.Revoked = app.OrEmpty(before)
+		return app.ExplainAdmin(ctx, c, err)
 	})
 	if err != nil {
 		return err
 	}
 	if o.list {
-		return o.app.print(out, out.writeList)
+		return o.app.Print(out, out.writeList)
 	}
 	question := ""
 	for _, c := range named {
@@ -111,7 +112,7 @@ func (o *revokeOptions) run(ctx context.Context, args []string) error {
 		case slices.Contains(out.Changed, c.Serial), revoked && !o.undo:
 			continue
 		case o.undo && !revoked:
-			return advise(fmt.Errorf("the certificate %s is not revoked", c.Serial), listRevoked)
+			return app.Advise(fmt.Errorf("the certificate %s is not revoked", c.Serial), listRevoked)
 		case o.undo:
 			out.Revoked = slices.DeleteFunc(out.Revoked, func(s string) bool { return s == c.Serial })
 		default:
@@ -119,28 +120,28 @@ func (o *revokeOptions) run(ctx context.Context, args []string) error {
 		}
 		if out.Changed = append(out.Changed, c.Serial); c.Kind == security.KindBroker && !o.undo {
 			question = "Revoke it?"
-			fmt.Fprintf(o.app.Err, "note: %s is a broker's certificate; a broker that still uses it is cut off from the others\n", escape(c.File))
+			fmt.Fprintf(o.app.Err, "note: %s is a broker's certificate; a broker that still uses it is cut off from the others\n", app.Escape(c.File))
 		}
 	}
 	slices.Sort(out.Revoked)
-	if err := o.app.confirm(o.yes || o.dryRun || question == "", question); err != nil {
+	if err := o.app.Confirm(o.yes || o.dryRun || question == "", question); err != nil {
 		return err
 	}
 	if err := o.change(ctx, out.Changed); err != nil {
 		return err
 	}
-	return o.app.print(out, func(w io.Writer) { o.writeChanges(w, named, out.Changed) })
+	return o.app.Print(out, func(w io.Writer) { o.writeChanges(w, named, out.Changed) })
 }
 
 func (o *revokeOptions) change(ctx context.Context, serials []string) error {
 	if o.dryRun || len(serials) == 0 {
 		return nil
 	}
-	return o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	return o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		if o.undo {
-			return explainAdmin(ctx, c, service(c).Unrevoke(ctx, serials...))
+			return app.ExplainAdmin(ctx, c, app.Service(c).Unrevoke(ctx, serials...))
 		}
-		return explainAdmin(ctx, c, service(c).Revoke(ctx, serials...))
+		return app.ExplainAdmin(ctx, c, app.Service(c).Revoke(ctx, serials...))
 	})
 }
 
@@ -148,23 +149,23 @@ func (o *revokeOptions) writeChanges(w io.Writer, named []security.Certificate, 
 	for _, c := range named {
 		what := "the certificate " + c.Serial
 		if c.Subject != "" {
-			what += " of " + escape(c.Subject)
+			what += " of " + app.Escape(c.Subject)
 		}
 		switch {
 		case !slices.Contains(changed, c.Serial):
 			fmt.Fprintf(w, "%s is revoked already\n", what)
 		case o.undo:
-			writeOutcome(w, o.dryRun, "accept", "brokers accept", what+" again")
+			app.WriteOutcome(w, o.dryRun, "accept", "brokers accept", what+" again")
 		default:
-			writeOutcome(w, o.dryRun, "revoke", "revoked", what)
+			app.WriteOutcome(w, o.dryRun, "revoke", "revoked", what)
 		}
 	}
 }
 
 func (out revokeOutput) writeList(w io.Writer) {
-	t := newTable("SERIAL")
+	t := app.NewTable("SERIAL")
 	for _, serial := range out.Revoked {
-		t.add(serial)
+		t.Add(serial)
 	}
-	t.write(w)
+	t.Write(w)
 }

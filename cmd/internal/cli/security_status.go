@@ -13,26 +13,28 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
 const seeSecurity = "millrace security status"
 
-func newSecurityStatusCmd(a *app) *cobra.Command {
+func newSecurityStatusCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show what is and is not protected, and the next step",
 		Example: `  millrace security status
   millrace security status --format json`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.request(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.Request(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				out, err := askSecurity(ctx, c)
 				if err != nil {
 					return err
 				}
-				return a.print(out, out.write)
+				return a.Print(out, out.write)
 			})
 		},
 	}
@@ -100,7 +102,7 @@ type securityBrokerOutput struct {
 
 // askSecurity asks every broker. It needs no metadata quorum.
 func askSecurity(ctx context.Context, c *client.Client) (securityOutput, error) {
-	reports, err := askEach(ctx, c, securityReport{})
+	reports, err := probe.AskEach(ctx, c, securityReport{})
 	if err != nil {
 		return securityOutput{}, err
 	}
@@ -200,15 +202,15 @@ func (s securityOutput) nextForBrokers() string {
 	off := s.nodes(func(b securityBrokerOutput) bool { return b.RPC != nil && b.RPC.Mode == "off" })
 	switch problems := s.problems(); {
 	case len(away) > 0:
-		return fmt.Sprintf("start %s, or decommission %s if gone for good", nameBrokers(away), plural(len(away), "it", "them"))
+		return fmt.Sprintf("start %s, or decommission %s if gone for good", probe.NameBrokers(away), app.Plural(len(away), "it", "them"))
 	case len(silent) > 0:
-		return fmt.Sprintf("%s did not report: upgrade %s", nameBrokers(silent), plural(len(silent), "it", "them"))
+		return fmt.Sprintf("%s did not report: upgrade %s", probe.NameBrokers(silent), app.Plural(len(silent), "it", "them"))
 	case s.level < metadata.SecurityLevel:
-		return "finish the upgrade: " + seeUpgrade
+		return "finish the upgrade: " + app.SeeUpgrade
 	case len(off) == len(s.Brokers):
 		return "write certificates and settings: millrace security init --existing --help"
 	case len(off) > 0:
-		return fmt.Sprintf("restart %s%s with --certs-dir and --rpc-tls=optional", nameBrokers(off), plural(len(off), "", ", one at a time,"))
+		return fmt.Sprintf("restart %s%s with --certs-dir and --rpc-tls=optional", probe.NameBrokers(off), app.Plural(len(off), "", ", one at a time,"))
 	case len(problems) > 0:
 		return problems[0]
 	case s.RPCTLS != "required", !s.RPCTLSRecorded && len(s.Brokers) > 1:
@@ -233,7 +235,7 @@ func (s securityOutput) nextForClients() string {
 	case len(open) > 0:
 		return fmt.Sprintf("take %s out of the key listeners, and restart the brokers one at a time", strings.Join(open, ", "))
 	case len(plainHTTP) > 0:
-		return fmt.Sprintf("unless a proxy adds TLS, restart %s without --http-tls=false", nameBrokers(plainHTTP))
+		return fmt.Sprintf("unless a proxy adds TLS, restart %s without --http-tls=false", probe.NameBrokers(plainHTTP))
 	}
 	return ""
 }
@@ -245,15 +247,15 @@ func (s securityOutput) write(w io.Writer) {
 	}
 	fmt.Fprintf(w, "NEXT-STEP  %s\n\n", s.NextStep)
 	s.writeBrokers(w)
-	t := newTable(">NODE", "LISTENER", "PROTOCOL", "ADDRESS", "LOGIN", ">CONNECTIONS")
+	t := app.NewTable(">NODE", "LISTENER", "PROTOCOL", "ADDRESS", "LOGIN", ">CONNECTIONS")
 	for _, b := range s.Brokers {
 		for _, l := range b.Listeners {
-			t.add(b.Node, l.Name, l.Protocol, l.Address, map[bool]string{true: "yes", false: "no"}[l.Login], l.Connections)
+			t.Add(b.Node, l.Name, l.Protocol, l.Address, map[bool]string{true: "yes", false: "no"}[l.Login], l.Connections)
 		}
 	}
 	if s.RPCTLS != "" {
 		fmt.Fprintln(w)
-		t.write(w)
+		t.Write(w)
 	}
 	if problems := s.problems(); len(problems) > 0 {
 		fmt.Fprintf(w, "\n%s\n", strings.Join(problems, "\n"))
@@ -261,10 +263,10 @@ func (s securityOutput) write(w io.Writer) {
 }
 
 func (s securityOutput) writeBrokers(w io.Writer) {
-	t := newTable(">NODE", "RPC-ADDRESS", "RPC-TLS", "LINKS", "HTTP", "CERTIFICATES-EXPIRE")
+	t := app.NewTable(">NODE", "RPC-ADDRESS", "RPC-TLS", "LINKS", "HTTP", "CERTIFICATES-EXPIRE")
 	for _, b := range s.Brokers {
 		if b.RPC == nil {
-			t.add(b.Node, cmp.Or(b.RPCAddress, "?"), "?", "?", "?", "?")
+			t.Add(b.Node, cmp.Or(b.RPCAddress, "?"), "?", "?", "?", "?")
 			continue
 		}
 		var links []string
@@ -275,9 +277,9 @@ func (s securityOutput) writeBrokers(w io.Writer) {
 		if !b.CertificatesExpire.IsZero() {
 			expire = b.CertificatesExpire.UTC().Format(time.RFC3339)
 		}
-		t.add(b.Node, b.RPCAddress, b.RPC.Mode, cmp.Or(strings.Join(links, ","), "-"), b.HTTP, expire)
+		t.Add(b.Node, b.RPCAddress, b.RPC.Mode, cmp.Or(strings.Join(links, ","), "-"), b.HTTP, expire)
 	}
-	t.write(w)
+	t.Write(w)
 }
 
 func (s securityOutput) describeRPC() string {
@@ -324,7 +326,7 @@ func (s securityOutput) describeAudit() string {
 	case len(off) == 0:
 		return "on: logins, denials and changes are recorded in the topic " + metadata.AuditTopic
 	case len(s.nodes(func(b securityBrokerOutput) bool { return b.Audit })) > 0:
-		return fmt.Sprintf("partly on: restart %s with -c millrace.audit.enable=true", nameBrokers(off))
+		return fmt.Sprintf("partly on: restart %s with -c millrace.audit.enable=true", probe.NameBrokers(off))
 	}
 	return "off: brokers record logins, denials and changes with -c millrace.audit.enable=true"
 }

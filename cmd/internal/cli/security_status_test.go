@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server"
 )
@@ -138,5 +140,5 @@ func TestSecurityStatusNamesEachStep(t *testing.T) {
 			fmt.Fprintln(&page, out.NextStep)
 		}
 	}
-	goldenFile(t, "security-status.text", exitOK, page.String(), "")
+	clitest.Golden(t, "security-status.text", app.ExitOK, page.String(), "")
 }

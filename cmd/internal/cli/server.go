@@ -14,22 +14,23 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server"
 )
 
 type serverOptions struct {
-	app       *app
+	app       *app.App
 	config    server.Config
-	settings  pairs
+	settings  app.Pairs
 	httpTLS   bool
 	memory    string
 	logLevel  string
 	logFormat string
 }
 
-func newServerCmd(a *app) *cobra.Command {
+func newServerCmd(a *app.App) *cobra.Command {
 	o := serverOptions{app: a}
 	c := &cobra.Command{
 		Use:   "server",
@@ -56,14 +57,14 @@ files again.`,
     -c advertised.listeners=IN://m1:9092,OUT://localhost:19092
   millrace server --node-id 2 --join 10.0.0.1:33145,10.0.0.2:33145,10.0.0.3:33145 \
     --rpc-addr 10.0.0.2:33145 --kafka-addr 10.0.0.2:9092`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.dropImageAddress(cmd.Flags())
-			if err := checkFlagsAgainstKeys(cmd.Flags(), o.settings.values); err != nil {
+			if err := checkFlagsAgainstKeys(cmd.Flags(), o.settings.Values); err != nil {
 				return err
 			}
-			if err := o.settings.applyUnits(); err != nil {
-				return usagef("%s", err)
+			if err := o.settings.ApplyUnits(); err != nil {
+				return app.Usagef("%s", err)
 			}
 			return o.run(cmd.Context())
 		},
@@ -84,7 +85,7 @@ files again.`,
 	flags.StringVar(&o.config.RPCTLS, "rpc-tls", "", "mutual TLS between brokers: off, optional or required (default: required with a certificate)")
 	flags.BoolVar(&o.httpTLS, "http-tls", true, "serve HTTPS if the broker has a certificate; false: plain HTTP, as behind a proxy")
 	flags.StringVar(&o.config.BootstrapUserFile, "bootstrap-user-file", "", "a file with the name and the verifier or password of the first superuser")
-	relativeToConfigFile(flags, "certs-dir", "bootstrap-user-file")
+	app.RelativeToConfigFile(flags, "certs-dir", "bootstrap-user-file")
 	flags.VarP(&o.settings, "broker-config", "c", "a configuration of the broker, such as log.retention.ms=7d, repeatable")
 	flags.StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error")
 	flags.StringVar(&o.logFormat, "log-format", "auto", "text or json; auto: text if standard error is a terminal")
@@ -98,7 +99,7 @@ func (o *serverOptions) run(ctx context.Context) error {
 		return err
 	}
 	if o.config.DataDir == "" {
-		return usagef("--data-dir is empty").withHint("name the folder of all data, such as --data-dir ./millrace-data")
+		return app.Usagef("--data-dir is empty").WithHint("name the folder of all data, such as --data-dir ./millrace-data")
 	}
 	o.warnOfKafkaVariables(logger)
 	if err := o.limitMemory(logger.With("node", o.config.NodeID, "component", "server")); err != nil {
@@ -111,9 +112,9 @@ func (o *serverOptions) run(ctx context.Context) error {
 	tuning.Go(func() { tuneCollector(ended) })
 	relaxTimers()
 	failed := make(chan error, 1)
-	o.config.Settings = o.settings.values
+	o.config.Settings = o.settings.Values
 	o.config.PlainHTTP = !o.httpTLS
-	o.config.Version = o.app.version
+	o.config.Version = o.app.Version
 	o.config.Logger = logger
 	o.config.OnFatal = func(err error) { failed <- err }
 	hangups := make(chan os.Signal, 1)
@@ -124,7 +125,7 @@ func (o *serverOptions) run(ctx context.Context) error {
 	}
 	broker, err := server.Open(ctx, o.config)
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) { // a signal has ended the wait for a name
-		return &silent{exitOK}
+		return &app.Silent{Code: app.ExitOK}
 	}
 	if err != nil {
 		return o.explain(err)
@@ -144,12 +145,12 @@ func (o *serverOptions) run(ctx context.Context) error {
 				return o.explain(err)
 			}
 			// The disk cannot be trusted: waiting for it could take for ever.
-			return advise(fmt.Errorf("storage failed: %w", err), "check the disk of "+o.config.DataDir+" before the next start").named(codeStorage)
+			return app.Advise(fmt.Errorf("storage failed: %w", err), "check the disk of "+o.config.DataDir+" before the next start").Named(app.CodeStorage)
 		case <-ctx.Done():
 			if err := broker.Close(); err != nil {
 				return fmt.Errorf("stop: %w", err)
 			}
-			return &silent{exitOK}
+			return &app.Silent{Code: app.ExitOK}
 		}
 	}
 }
@@ -158,34 +159,29 @@ func (o *serverOptions) run(ctx context.Context) error {
 func (o *serverOptions) explain(err error) error {
 	switch {
 	case strings.HasPrefix(err.Error(), "configuration: "):
-		return usagef("%s", err).withHint("see: millrace server --help")
+		return app.Usagef("%s", err).WithHint("see: millrace server --help")
 	case errors.Is(err, replication.ErrFolderInUse):
-		return advise(err, "stop the other process, or choose another --data-dir").named(codeFolderInUse)
+		return app.Advise(err, "stop the other process, or choose another --data-dir").Named(app.CodeFolderInUse)
 	case errors.Is(err, segment.ErrNewerFormat):
-		return adviseNewer(err)
+		return app.AdviseNewer(err)
 	case errors.Is(err, replication.ErrOwnFile):
-		return advise(err, "a single node has no cluster to learn from; for that, try: millrace debug repair "+o.config.DataDir).named(codeFolder)
+		return app.Advise(err, "a single node has no cluster to learn from; for that, try: millrace debug repair "+o.config.DataDir).Named(app.CodeFolder)
 	case errors.Is(err, replication.ErrFolderFormat):
-		return advise(err, "if it is the folder of another program, choose another --data-dir").named(codeFolder)
+		return app.Advise(err, "if it is the folder of another program, choose another --data-dir").Named(app.CodeFolder)
 	case errors.Is(err, replication.ErrFolderOfOther):
-		return advise(err, "choose another --data-dir, or start the node that "+o.config.DataDir+" belongs to").named(codeFolder)
+		return app.Advise(err, "choose another --data-dir, or start the node that "+o.config.DataDir+" belongs to").Named(app.CodeFolder)
 	case errors.Is(err, syscall.EADDRINUSE):
-		return advise(err, "see which program has the port of "+portFlag(err)+" with: lsof -nP -iTCP -sTCP:LISTEN").named(codeAddress)
+		return app.Advise(err, "see which program has the port of "+portFlag(err)+" with: lsof -nP -iTCP -sTCP:LISTEN").Named(app.CodeAddress)
 	case strings.HasPrefix(err.Error(), "listen on "): // before the errors of files: a port may be denied, too
-		return advise(err, portFlag(err)+" needs an address of this machine, or 0.0.0.0 for all, and a port that the user may open").named(codeListen)
+		return app.Advise(err, portFlag(err)+" needs an address of this machine, or 0.0.0.0 for all, and a port that the user may open").Named(app.CodeListen)
 	case errors.Is(err, syscall.ENOSPC):
-		return advise(err, "remove nothing from the data folder by hand; see what is free with: df -h "+o.config.DataDir).named(codeStorage)
+		return app.Advise(err, "remove nothing from the data folder by hand; see what is free with: df -h "+o.config.DataDir).Named(app.CodeStorage)
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
-		return advise(err, "the user needs to read and write "+o.config.DataDir).named(codePermission)
+		return app.Advise(err, "the user needs to read and write "+o.config.DataDir).Named(app.CodePermission)
 	case errors.As(err, new(*fs.PathError)):
-		return advise(err, "--data-dir needs a folder that is there or can be made, on a disk that takes it").named(codeFolder)
+		return app.Advise(err, "--data-dir needs a folder that is there or can be made, on a disk that takes it").Named(app.CodeFolder)
 	}
 	return err
-}
-
-// adviseNewer says what to do about files of a later version.
-func adviseNewer(err error) error {
-	return advise(err, "use the version of millrace that wrote it, or a newer one").named(codeFolder)
 }
 
 // portFlag is the flag that the message names, for the hint.

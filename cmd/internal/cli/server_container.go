@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // imageKafkaAddr is the value that cmd/millrace/Dockerfile gives MILLRACE_KAFKA_ADDR.
@@ -14,8 +16,8 @@ const imageKafkaAddr = "0.0.0.0:9092"
 // dropImageAddress lets the key listeners replace the address that the container image sets. The
 // user has not asked for that one, and a Compose file cannot unset it.
 func (o *serverOptions) dropImageAddress(flags *pflag.FlagSet) {
-	fromImage := o.config.KafkaAddr == imageKafkaAddr && o.app.getenv(envPrefix+"KAFKA_ADDR") == imageKafkaAddr
-	if fromImage && strings.TrimSpace(o.settings.values["listeners"]) != "" {
+	fromImage := o.config.KafkaAddr == imageKafkaAddr && o.app.Getenv(app.EnvPrefix+"KAFKA_ADDR") == imageKafkaAddr
+	if fromImage && strings.TrimSpace(o.settings.Values["listeners"]) != "" {
 		flag := flags.Lookup("kafka-addr")
 		o.config.KafkaAddr, flag.Changed = flag.DefValue, false
 	}

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // checkFlagsAgainstKeys rejects a flag that is given with its default value while Kafka's key for
@@ -16,7 +18,7 @@ func checkFlagsAgainstKeys(flags *pflag.FlagSet, settings map[string]string) err
 		flag, value := flags.Lookup(pair[0]), strings.TrimSpace(settings[pair[1]])
 		agrees := value == "" || value == "-1" || value == flag.DefValue || strings.Contains(value, "://"+flag.DefValue)
 		if flag.Changed && flag.Value.String() == flag.DefValue && !agrees {
-			return usagef("%s is %q, but --%s is %s", pair[1], value, flag.Name, flag.DefValue).withHint("leave one of them out")
+			return app.Usagef("%s is %q, but --%s is %s", pair[1], value, flag.Name, flag.DefValue).WithHint("leave one of them out")
 		}
 	}
 	return nil

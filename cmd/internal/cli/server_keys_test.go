@@ -1,6 +1,10 @@
 package cli
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+)
 
 func TestFlagsAgainstKeys(t *testing.T) {
 	for _, row := range []struct {
@@ -13,7 +17,7 @@ func TestFlagsAgainstKeys(t *testing.T) {
 		{"--kafka-addr=127.0.0.1:9092", "listeners", "PLAINTEXT://:9092", true},
 		{"--kafka-addr=127.0.0.1:9092", "listeners", "PLAINTEXT://127.0.0.1:9092", false},
 	} {
-		flags := newServerCmd(&app{}).Flags()
+		flags := newServerCmd(&app.App{}).Flags()
 		if err := flags.Parse([]string{row.flag}); err != nil {
 			t.Fatal(err)
 		}

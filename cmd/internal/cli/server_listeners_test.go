@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 func TestPathsInAConfigFileAreRelativeToIt(t *testing.T) {
@@ -31,7 +33,7 @@ func TestListenersReplaceTheAddressOfTheImage(t *testing.T) {
 	for address, want := range map[string]string{"0.0.0.0:9092": "names C", "127.0.0.1:1": "--kafka-addr is set by MILLRACE_KAFKA_ADDR"} {
 		o := runIn(t, t.Context(), []string{"MILLRACE_KAFKA_ADDR=" + address, "KAFKA_LISTENERS=x"}, "", "server", "--data-dir", t.TempDir(),
 			"-c", "listeners=A://127.0.0.1:0,B://127.0.0.1:0", "-c", "advertised.listeners=C://h:1")
-		wantOutcome(t, o, exitUsage, want, "KAFKA_ are not read")
+		wantOutcome(t, o, app.ExitUsage, want, "KAFKA_ are not read")
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/server"
 )
 
@@ -28,15 +29,15 @@ func chooseMemory(flag string, fromCgroup func() (uint64, error), logger *slog.L
 		if strings.HasSuffix(flag, "i") { // as Kubernetes writes it
 			flag += "B"
 		}
-		if bytes, err = parseBytes(flag); err != nil {
-			return 0, "", usagef("--memory %.40q: want a size such as 512MB or 2GiB, auto or none", flag)
+		if bytes, err = app.ParseBytes(flag); err != nil {
+			return 0, "", app.Usagef("--memory %.40q: want a size such as 512MB or 2GiB, auto or none", flag)
 		}
 		if bytes < server.MinMemory {
-			return 0, "", usagef("--memory is %s, but a broker needs at least %s", showBytes(bytes), showBytes(server.MinMemory)).
-				withHint("give a size with its unit, such as --memory 256MB, or none for no limit")
+			return 0, "", app.Usagef("--memory is %s, but a broker needs at least %s", app.ShowBytes(bytes), app.ShowBytes(server.MinMemory)).
+				WithHint("give a size with its unit, such as --memory 256MB, or none for no limit")
 		}
 		if cgroup > 0 && bytes > cgroup {
-			logger.Warn("--memory is above the cgroup's limit, at which the system kills the broker", "cgroup", showBytes(cgroup))
+			logger.Warn("--memory is above the cgroup's limit, at which the system kills the broker", "cgroup", app.ShowBytes(cgroup))
 		}
 		return bytes, "--memory", nil
 	}
@@ -46,7 +47,7 @@ func chooseMemory(flag string, fromCgroup func() (uint64, error), logger *slog.L
 		logger.Info("the cgroup's memory limit cannot be read: if it has one, give it with --memory", "err", err)
 	case cgroup < server.MinMemory: // an upgrade must not keep a broker that ran there from starting
 		logger.Warn("the cgroup's memory limit is below the minimum, so the system may kill the broker under load: raise it",
-			"cgroup", showBytes(cgroup), "minimum", showBytes(server.MinMemory))
+			"cgroup", app.ShowBytes(cgroup), "minimum", app.ShowBytes(server.MinMemory))
 	}
 	return cgroup, "cgroup", nil
 }
@@ -66,6 +67,6 @@ func (o *serverOptions) limitMemory(logger *slog.Logger) error {
 		// The margin is for what is allocated during a collection, and for the buffers of sockets.
 		debug.SetMemoryLimit(max(bytes/100*88-programBytes, bytes/2))
 	}
-	logger.Info("memory limit", "memory", showBytes(bytes), "from", source, "collector", showBytes(debug.SetMemoryLimit(-1)))
+	logger.Info("memory limit", "memory", app.ShowBytes(bytes), "from", source, "collector", app.ShowBytes(debug.SetMemoryLimit(-1)))
 	return nil
 }

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // writeSelfSigned writes a key and a certificate that is valid for so many days into one file.
@@ -47,5 +49,5 @@ func TestExpiryIsReportedUntilAHangupReloads(t *testing.T) {
 	if err := process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	pollUntil(t, func() bool { return strings.Contains(doctor(), "the certificates of broker 1 are valid until") })
+	clitest.PollUntil(t, func() bool { return strings.Contains(doctor(), "the certificates of broker 1 are valid until") })
 }

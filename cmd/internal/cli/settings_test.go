@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
-	"github.com/millrace/millrace/cmd/internal/configkeys"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // settle resolves the settings of `millrace server` and gives its flags by name.
@@ -22,7 +22,7 @@ func settle(t *testing.T, environ []string, file string, args ...string) (map[st
 		}
 		args = append(args, "--config", name)
 	}
-	a := &app{Environment: Environment{Environ: environ}}
+	a := &app.App{Environment: app.Environment{Environ: environ}}
 	root := newRootCmd(a)
 	got := map[string]string{}
 	for _, c := range root.Commands() {
@@ -33,9 +33,9 @@ func settle(t *testing.T, environ []string, file string, args ...string) (map[st
 			for _, name := range []string{"data-dir", "node-id", "join", "brokers"} {
 				got[name] = cmd.Flag(name).Value.String()
 			}
-			p := cmd.Flag("broker-config").Value.(*pairs)
-			for _, key := range p.keys {
-				got["-c "+key] = p.values[key]
+			p := cmd.Flag("broker-config").Value.(*app.Pairs)
+			for _, key := range p.Keys {
+				got["-c "+key] = p.Values[key]
 			}
 			return nil
 		}
@@ -92,7 +92,7 @@ func TestFaultySettings(t *testing.T) {
 		{"wrong value in the file", nil, "\nnode-id: many\n", []string{"millrace.yaml:2: node-id", "many"}, "see: millrace server --help"},
 		{"wrong value in the environment", []string{"MILLRACE_NODE_ID=many"}, "", []string{"MILLRACE_NODE_ID", "many"}, "see: millrace server --help"},
 		{"no mapping", nil, "- a\n- b\n", []string{"millrace.yaml:1:"}, "see: millrace server --help"},
-		{"no YAML", nil, "a: [b\n", []string{"millrace.yaml:1:"}, syntaxHint},
+		{"no YAML", nil, "a: [b\n", []string{"millrace.yaml:1:"}, app.SyntaxHint},
 		{"a pair twice", []string{"MILLRACE_BROKER_CONFIG=a=1,a=2"}, "", []string{"MILLRACE_BROKER_CONFIG", `"a" is given twice`}, "see: millrace server --help"},
 		{"a key twice", nil, "node-id: 1\nnode-id: 2\n", []string{"millrace.yaml:2: node-id", "line 1"}, "see: millrace server --help"},
 	}
@@ -102,7 +102,7 @@ func TestFaultySettings(t *testing.T) {
 			if err == nil {
 				t.Fatal("no error")
 			}
-			if code, _ := classify(err); code != exitUsage {
+			if code, _ := app.Classify(err); code != app.ExitUsage {
 				t.Errorf("exit code is %d", code)
 			}
 			for _, part := range test.message {
@@ -110,7 +110,7 @@ func TestFaultySettings(t *testing.T) {
 					t.Errorf("%q does not say %q", err, part)
 				}
 			}
-			if got := (&app{command: "millrace server"}).hintFor(err); got != test.hint {
+			if got := (&app.App{Command: "millrace server"}).HintFor(err); got != test.hint {
 				t.Errorf("hint is %q, want %q", got, test.hint)
 			}
 		})
@@ -136,60 +136,9 @@ func TestQuestionsAreNoSettings(t *testing.T) {
 		}
 		for _, args := range [][]string{{"--config", name}, {"version", "--config", name}} {
 			o := runIn(t, t.Context(), nil, "", args...)
-			if o.code != exitUsage || !strings.Contains(o.err, `millrace.yaml:1: unknown key "`+key+`"`) {
+			if o.code != app.ExitUsage || !strings.Contains(o.err, `millrace.yaml:1: unknown key "`+key+`"`) {
 				t.Errorf("millrace %s: exit %d\n%s", strings.Join(args, " "), o.code, o.err)
 			}
-		}
-	}
-}
-
-func TestEveryKeyBeginsAPair(t *testing.T) {
-	t.Parallel()
-	for _, key := range configkeys.All() {
-		if got := splitPairs("super.users=User:a," + key.Name + "=1"); len(got) != 2 {
-			t.Errorf("got %q, want two pairs", got)
-		}
-	}
-}
-
-func TestPairs(t *testing.T) {
-	tests := []struct {
-		texts []string
-		want  map[string]string // nil: an error
-	}{
-		{[]string{"a=1"}, map[string]string{"a": "1"}},
-		{[]string{"a=1", "b=2"}, map[string]string{"a": "1", "b": "2"}},
-		{[]string{"a=1,b=2"}, map[string]string{"a": "1", "b": "2"}},
-		{[]string{"cleanup.policy=compact,delete"}, map[string]string{"cleanup.policy": "compact,delete"}},
-		{[]string{"a=x,y,b=z"}, map[string]string{"a": "x,y", "b": "z"}},
-		{[]string{"super.users=User:CN=a,O=b;User:cn=c, dc=d,1.2.840=#16,listeners=A://:1,B://:2, num.partitons=3"},
-			map[string]string{"super.users": "User:CN=a,O=b;User:cn=c, dc=d,1.2.840=#16", "listeners": "A://:1,B://:2", "num.partitons": "3"}},
-		{[]string{"mapping.rules=RULE:^CN=([^,=]*),.*O=b$/$1/,RULE:OU=a/b/"}, map[string]string{"mapping.rules": "RULE:^CN=([^,=]*),.*O=b$/$1/,RULE:OU=a/b/"}},
-		{[]string{"producer_byte_rate=1,consumer_byte_rate=2"}, map[string]string{"producer_byte_rate": "1", "consumer_byte_rate": "2"}},
-		{[]string{"a="}, map[string]string{"a": ""}},
-		{[]string{"a=b=c"}, map[string]string{"a": "b=c"}},
-		{[]string{"a=1", "a=2"}, nil},
-		{[]string{"a=1,a=2"}, nil},
-		{[]string{"a"}, nil},
-		{[]string{"=1"}, nil},
-		{[]string{""}, nil},
-	}
-	for _, test := range tests {
-		var p pairs
-		var err error
-		for _, text := range test.texts {
-			if err == nil {
-				err = p.Set(text)
-			}
-		}
-		if test.want == nil {
-			if err == nil {
-				t.Errorf("%q: no error", test.texts)
-			}
-			continue
-		}
-		if diff := cmp.Diff(test.want, p.values); err != nil || diff != "" {
-			t.Errorf("%q: %v\n%s", test.texts, err, diff)
 		}
 	}
 }

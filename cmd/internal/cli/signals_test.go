@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // The two signals of timeout(1) are one: a broker may need many seconds to hand over.
@@ -20,8 +22,8 @@ func TestTheEchoOfASignalIsNoSecondOne(t *testing.T) {
 			}
 		}
 		begin := time.Now()
-		code := Main([]string{"version"}, Environment{Context: t.Context(), Out: out, Err: io.Discard, Now: time.Now, Notify: notify})
-		if took := time.Since(begin); code != exitInterrupted || took != time.Minute {
+		code := Main([]string{"version"}, app.Environment{Context: t.Context(), Out: out, Err: io.Discard, Now: time.Now, Notify: notify})
+		if took := time.Since(begin); code != app.ExitInterrupted || took != time.Minute {
 			t.Errorf("exit code %d after %s", code, took)
 		}
 	})

@@ -9,20 +9,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/server/admin"
 )
-
-func TestParseBytes(t *testing.T) {
-	for text, want := range map[string]int64{
-		"1000000": 1e6, "50MB": 50e6, "50mb": 50e6, "1.5GiB": 3 << 29, "64K": 64e3, "64 KiB": 64 << 10, "7B": 7, "2G": 2e9, "0": 0,
-		"": -1, "MB": -1, "-5MB": -1, "fast": -1, "1e30": -1, "NaN": -1, "InfGB": -1, "5TB": -1, "5MB/s": -1,
-	} {
-		got, err := parseBytes(text)
-		if want < 0 && err == nil || want >= 0 && (err != nil || got != want) {
-			t.Errorf("%q: %d, %v, want %d", text, got, err, want)
-		}
-	}
-}
 
 // TestMoveThrottle: all brokers copy at the rate that was asked for while partitions move, and
 // at their own again afterwards.
@@ -70,11 +60,11 @@ func TestMoveThrottle(t *testing.T) {
 	go func() {
 		moved <- do("", "cluster", "move", "t", "--to", strconv.Itoa(int(move.To[0])), "--throttle", "3MB")
 	}()
-	pollUntil(t, func() bool {
-		running, err := service(cluster.Client()).PlanCancel(t.Context(), "", nil)
+	clitest.PollUntil(t, func() bool {
+		running, err := app.Service(cluster.Client()).PlanCancel(t.Context(), "", nil)
 		return err == nil && len(running) == 1
 	})
-	if left, known := service(cluster.Client()).BytesLeft(t.Context(), []admin.Move{move}); !known || left == 0 {
+	if left, known := app.Service(cluster.Client()).BytesLeft(t.Context(), []admin.Move{move}); !known || left == 0 {
 		t.Errorf("%d bytes left to copy, known: %t", left, known)
 	}
 	if o := <-moved; o.code != 0 {
@@ -84,19 +74,19 @@ func TestMoveThrottle(t *testing.T) {
 		t.Errorf("exit %d\n%s", o.code, o.err)
 	}
 	// The broker that is asked may not have heard of it yet, here and below.
-	pollUntil(t, func() bool { return rate() == "" })
+	clitest.PollUntil(t, func() bool { return rate() == "" })
 	// What does not end in time goes on, and so does its throttle, until both are taken back.
 	cluster.Kill(3)
 	aroundADeadBroker(t, cluster)
-	pollUntil(t, func() bool { // on a busy machine its time may be over before it has begun the move
+	clitest.PollUntil(t, func() bool { // on a busy machine its time may be over before it has begun the move
 		o := do("", "cluster", "move", "t", "--to", "1,3", "--throttle", "50MB", "--timeout", "2s")
-		return o.code == exitUnreachable && strings.Contains(o.err, "--cancel --throttle none")
+		return o.code == app.ExitUnreachable && strings.Contains(o.err, "--cancel --throttle none")
 	})
-	pollUntil(t, func() bool { return rate() == "50000000" })
+	clitest.PollUntil(t, func() bool { return rate() == "50000000" })
 	if o := do("", "cluster", "move", "--cancel", "--throttle", "none"); o.code != 0 {
 		t.Errorf("exit %d\n%s", o.code, o.err)
 	}
-	pollUntil(t, func() bool { return rate() == "" })
+	clitest.PollUntil(t, func() bool { return rate() == "" })
 	for _, bad := range []string{"fast", "0", "1000"} {
 		if o := do("", "cluster", "move", "t", "--to", "1", "--throttle", bad); o.code == 0 {
 			t.Errorf("--throttle %s is taken", bad)
@@ -109,17 +99,17 @@ func TestMoveThrottle(t *testing.T) {
 func aroundADeadBroker(t *testing.T, cluster *millracetest.Cluster) {
 	t.Helper()
 	c, replaced := cluster.Client(), admin.Move{Topic: "t", From: []int32{3, 1}, To: []int32{1, 2}}
-	pollUntil(t, func() bool { // until the brokers know that it is down
-		left, known := service(c).BytesLeft(t.Context(), []admin.Move{replaced})
+	clitest.PollUntil(t, func() bool { // until the brokers know that it is down
+		left, known := app.Service(c).BytesLeft(t.Context(), []admin.Move{replaced})
 		return known && left == 0
 	})
 	ctx, interrupt := context.WithCancel(t.Context())
-	errOut := &safeBuffer{}
-	env := Environment{Context: ctx, In: strings.NewReader(""), Out: &safeBuffer{}, Err: errOut,
+	errOut := &clitest.SafeBuffer{}
+	env := app.Environment{Context: ctx, In: strings.NewReader(""), Out: &clitest.SafeBuffer{}, Err: errOut,
 		Environ: []string{"MILLRACE_BROKERS=" + strings.Join(cluster.Addrs(), ",")}, Now: time.Now}
 	ended := make(chan int, 1)
 	go func() { ended <- Main([]string{"cluster", "move", "t", "--to", "1,3"}, env) }()
-	pollUntil(t, func() bool { return strings.Contains(errOut.String(), "1 partition left to move, 10 MB to copy") })
+	clitest.PollUntil(t, func() bool { return strings.Contains(errOut.String(), "1 partition left to move, 10 MB to copy") })
 	interrupt()
 	<-ended
 	if t.Failed() {

@@ -13,16 +13,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 	"github.com/millrace/millrace/cmd/internal/top"
 )
 
 type topOptions struct {
-	app      *app
+	app      *app.App
 	interval time.Duration
 	once     bool
 }
 
-func newTopCmd(a *app) *cobra.Command {
+func newTopCmd(a *app.App) *cobra.Command {
 	o := topOptions{app: a}
 	c := &cobra.Command{
 		Use:   "top [--interval DURATION] [--once]",
@@ -33,7 +35,7 @@ Without a terminal, with --once, or with --format json or yaml, this measures fo
 prints a snapshot and ends.`,
 		Example: `  millrace top
   millrace top --interval 5s --format json`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
 	}
 	c.Flags().DurationVar(&o.interval, "interval", time.Second, "the time between two readings")
@@ -43,31 +45,31 @@ prints a snapshot and ends.`,
 
 func (o *topOptions) run(ctx context.Context) error {
 	a := o.app
-	if err := checkInterval(o.interval); err != nil {
+	if err := watch.CheckInterval(o.interval); err != nil {
 		return err
 	}
-	limited, done := a.limit(ctx)
-	c, err := a.open(limited, client.WithKgo(kgo.RetryBackoffFn(questionPause)))
+	limited, done := a.Limit(ctx)
+	c, err := a.Open(limited, client.WithKgo(kgo.RetryBackoffFn(app.QuestionPause)))
 	done()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	options := top.Options{Address: strings.Join(a.brokers, ","), Interval: o.interval, Timeout: a.timeout, In: a.In, Out: a.Out, Environ: a.Environ}
-	if a.Terminal && a.OutTerminal && a.format == "text" && !o.once && !slices.Contains(a.Environ, "TERM=dumb") {
+	options := top.Options{Address: strings.Join(a.Brokers, ","), Interval: o.interval, Timeout: a.Timeout, In: a.In, Out: a.Out, Environ: a.Environ}
+	if a.Terminal && a.OutTerminal && a.Format == "text" && !o.once && !slices.Contains(a.Environ, "TERM=dumb") {
 		if err := top.Run(ctx, c, options); !errors.Is(err, top.ErrInterrupted) {
-			return errors.Join(err, endOfWatch(ctx))
+			return errors.Join(err, watch.End(ctx))
 		}
-		return &silent{exitInterrupted}
+		return &app.Silent{Code: app.ExitInterrupted}
 	}
 	s, err := top.Measure(ctx, c, options)
 	if s == nil || ctx.Err() != nil {
 		return err
 	}
 	for _, permission := range s.Denied {
-		defer a.noteDenied("no sizes and disks", permission)
+		defer a.NoteDenied("no sizes and disks", permission)
 	}
-	return errors.Join(a.print(s, func(w io.Writer) { writeSnapshot(w, s) }), err)
+	return errors.Join(a.Print(s, func(w io.Writer) { writeSnapshot(w, s) }), err)
 }
 
 // writeSnapshot has numbers without units, so that sort and awk can use its columns.
@@ -77,25 +79,25 @@ func writeSnapshot(w io.Writer, s *top.Snapshot) {
 	} else {
 		fmt.Fprintf(w, "not healthy: %s\n\n", strings.Join(s.Health.Problems(), ", "))
 	}
-	t := newTable(">NODE", "KAFKA", "STATE", ">LEADERS", ">REPLICAS", ">BYTES", ">RECORDS/S")
+	t := app.NewTable(">NODE", "KAFKA", "STATE", ">LEADERS", ">REPLICAS", ">BYTES", ">RECORDS/S")
 	for _, b := range s.Brokers {
 		state := b.State()
 		if b.Controller && b.Up {
 			state += ",controller"
 		}
-		t.add(b.Node, b.Address, state, b.Leaders, b.Replicas, b.Bytes, b.Rate.Tenths())
+		t.Add(b.Node, b.Address, state, b.Leaders, b.Replicas, b.Bytes, b.Rate.Tenths())
 	}
-	t.write(w)
+	t.Write(w)
 	fmt.Fprintln(w)
-	t = newTable("TOPIC", ">PARTITIONS", ">BYTES", ">RECORDS/S")
+	t = app.NewTable("TOPIC", ">PARTITIONS", ">BYTES", ">RECORDS/S")
 	for _, topic := range s.Topics {
-		t.add(topic.Name, topic.Partitions, topic.Bytes, topic.Rate.Tenths())
+		t.Add(topic.Name, topic.Partitions, topic.Bytes, topic.Rate.Tenths())
 	}
-	t.write(w)
+	t.Write(w)
 	fmt.Fprintln(w)
-	t = newTable("GROUP", "STATE", ">MEMBERS", ">LAG", ">LAG-SECONDS")
+	t = app.NewTable("GROUP", "STATE", ">MEMBERS", ">LAG", ">LAG-SECONDS")
 	for _, g := range s.Groups {
-		t.add(g.Name, g.State, g.Members, g.Lag, g.LagSeconds.Tenths())
+		t.Add(g.Name, g.State, g.Members, g.Lag, g.LagSeconds.Tenths())
 	}
-	t.write(w)
+	t.Write(w)
 }

@@ -3,6 +3,8 @@ package cli
 import (
 	"regexp"
 	"testing"
+
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 func TestTopPrintsASnapshotWithoutATerminal(t *testing.T) {
@@ -15,7 +17,7 @@ func TestTopPrintsASnapshotWithoutATerminal(t *testing.T) {
 		"yaml": `(?s)\nhealth:\n.*- name: top-orders\n`,
 	} {
 		var out string
-		pollUntil(t, func() bool { // a partition may not have its leader yet
+		clitest.PollUntil(t, func() bool { // a partition may not have its leader yet
 			out = must(t, "", "top", "--interval", "100ms", "--format", format)
 			return regexp.MustCompile(want).MatchString(out)
 		})

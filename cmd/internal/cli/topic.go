@@ -1,13 +1,17 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
 
-func newTopicCmd(a *app) *cobra.Command {
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+)
+
+func newTopicCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "topic",
 		Short: "Create, list, describe, alter, trim and delete topics",
 		Args:  cobra.ArbitraryArgs,
-		RunE:  runGroup,
+		RunE:  app.RunGroup,
 	}
 	c.AddCommand(newTopicCreateCmd(a), newTopicListCmd(a), newTopicDescribeCmd(a), newTopicAlterCmd(a), newTopicDeleteCmd(a), newTopicTrimCmd(a))
 	return c

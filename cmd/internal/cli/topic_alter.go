@@ -13,19 +13,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
+	"github.com/millrace/millrace/cmd/internal/cli/app/reassign"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
 
 type topicAlterOptions struct {
-	app        *app
+	app        *app.App
 	names      []string
-	edits      configEdits
+	edits      configedit.Edits
 	partitions int
 	replicas   int
 	dryRun     bool
 	yes        bool
-	mover      *mover
+	mover      *reassign.Mover
 
 	topics []client.Topic // that the names stand for, as they were before
 	moves  []admin.Move
@@ -34,11 +37,11 @@ type topicAlterOptions struct {
 
 // topicAlterOutput is the JSON of topic alter: the partitions that move, and all else that changes.
 type topicAlterOutput struct {
-	clusterMoveOutput
-	Changes []configChange `json:"changes"`
+	reassign.Output
+	Changes []configedit.Change `json:"changes"`
 }
 
-func newTopicAlterCmd(a *app) *cobra.Command {
+func newTopicAlterCmd(a *app.App) *cobra.Command {
 	o := topicAlterOptions{app: a}
 	c := &cobra.Command{
 		Use:   "alter NAME... [--set key=value]... [--delete KEY]... [-p PARTITIONS] [-r REPLICAS] [-y] [--dry-run]",
@@ -57,30 +60,30 @@ New replicas go where they spread best over brokers and racks. -r waits until th
 (for ever, unless --timeout is given); what was begun goes on without it, and is taken back
 with: millrace cluster move --cancel
 
-` + unitsHelp,
+` + app.UnitsHelp,
 		Example: `  millrace topic alter orders --set retention.ms=30d --delete segment.ms
   millrace topic alter orders -p 12
   millrace topic alter '*' -r 3 --dry-run`,
-		Args:              atLeastOne("the name of a topic"),
-		ValidArgsFunction: a.completeTopics,
+		Args:              app.AtLeastOne("the name of a topic"),
+		ValidArgsFunction: a.CompleteTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.names = args
 			if err := o.check(cmd); err != nil {
 				return err
 			}
-			a.patient(cmd, o.dryRun || o.replicas == 0)
+			reassign.Patient(a, cmd, o.dryRun || o.replicas == 0)
 			return o.run(cmd.Context())
 		},
 	}
-	c.Flags().VarP(&o.edits.set, "set", "c", "a configuration to set, repeatable")
-	c.Flags().StringSliceVar(&o.edits.delete, "delete", nil, "a configuration that returns to its default, repeatable")
+	c.Flags().VarP(&o.edits.Set, "set", "c", "a configuration to set, repeatable")
+	c.Flags().StringSliceVar(&o.edits.Delete, "delete", nil, "a configuration that returns to its default, repeatable")
 	c.Flags().IntVarP(&o.partitions, "partitions", "p", 0, "how many partitions there are to be in all")
 	c.Flags().IntVarP(&o.replicas, "replicas", "r", 0, "copies of each partition")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask before a change that removes records")
-	commandLineOnly(c, "set", "delete", "partitions", "replicas")
-	a.completeFlag(c, "set", alterTopicKeys.completePairs)
-	a.completeFlag(c, "delete", alterTopicKeys.completeNames)
-	o.mover = moveFlags(a, c, &o.dryRun)
+	app.CommandLineOnly(c, "set", "delete", "partitions", "replicas")
+	a.CompleteFlag(c, "set", app.AlterTopicKeys.CompletePairs)
+	a.CompleteFlag(c, "delete", app.AlterTopicKeys.CompleteNames)
+	o.mover = reassign.AddFlags(a, c, &o.dryRun)
 	c.Flags().Lookup("dry-run").Usage = "only check and show what would change"
 	return c
 }
@@ -88,57 +91,57 @@ with: millrace cluster move --cancel
 func (o *topicAlterOptions) check(cmd *cobra.Command) error {
 	for _, name := range o.names {
 		if _, err := path.Match(name, ""); err != nil {
-			return usagef("%q is no pattern of names", name).withHint("* stands for anything, ? for one character, [a-c] for one of some")
+			return app.Usagef("%q is no pattern of names", name).WithHint("* stands for anything, ? for one character, [a-c] for one of some")
 		}
 	}
-	for i, key := range o.edits.delete {
-		if slices.Contains(o.edits.set.keys, key) || slices.Contains(o.edits.delete[:i], key) {
-			return usagef("%q is given twice", key)
+	for i, key := range o.edits.Delete {
+		if slices.Contains(o.edits.Set.Keys, key) || slices.Contains(o.edits.Delete[:i], key) {
+			return app.Usagef("%q is given twice", key)
 		}
 	}
 	switch {
 	case cmd.Flags().Changed("replicas") && (o.replicas < 1 || o.replicas > metadata.MaxReplicas):
-		return usagef("topic alter needs a number of replicas, 1 to %d", metadata.MaxReplicas).withHint("-r 3 keeps each partition on three brokers")
+		return app.Usagef("topic alter needs a number of replicas, 1 to %d", metadata.MaxReplicas).WithHint("-r 3 keeps each partition on three brokers")
 	case cmd.Flags().Changed("partitions") && o.partitions < 1:
-		return usagef("-p %d is not a number of partitions", o.partitions)
-	case o.replicas == 0 && o.partitions == 0 && len(o.edits.changes()) == 0:
-		return usagef("topic alter needs something to change").withHint("--set key=value, --delete KEY, -p PARTITIONS or -r REPLICAS")
-	case o.mover.parallel < 1:
-		return usagef("--parallel must be at least 1")
+		return app.Usagef("-p %d is not a number of partitions", o.partitions)
+	case o.replicas == 0 && o.partitions == 0 && len(o.edits.Changes()) == 0:
+		return app.Usagef("topic alter needs something to change").WithHint("--set key=value, --delete KEY, -p PARTITIONS or -r REPLICAS")
+	case o.mover.Parallel < 1:
+		return app.Usagef("--parallel must be at least 1")
 	}
-	return o.edits.set.applyUnits()
+	return o.edits.Set.ApplyUnits()
 }
 
 func (o *topicAlterOptions) run(ctx context.Context) error {
-	o.out = topicAlterOutput{clusterMoveOutput{o.dryRun, []partitionMove{}}, []configChange{}}
-	if err := o.app.request(ctx, o.plan); err != nil {
+	o.out = topicAlterOutput{reassign.Output{DryRun: o.dryRun, Partitions: []reassign.PartitionMove{}}, []configedit.Change{}}
+	if err := o.app.Request(ctx, o.plan); err != nil {
 		return err
 	}
 	if o.replicas == 2 && len(o.out.Partitions) > 0 {
 		fmt.Fprintln(o.app.Err, "note: with 2 replicas both have to be up to write; with 3 one may be down")
 	}
 	if !o.dryRun {
-		if err := o.app.confirmChanges(o.yes, o.out.Changes); err != nil {
+		if err := configedit.ConfirmChanges(o.app, o.yes, o.out.Changes); err != nil {
 			return err
 		}
-		if err := o.app.request(ctx, o.apply); err != nil {
+		if err := o.app.Request(ctx, o.apply); err != nil {
 			return err
 		}
 	}
-	return o.app.print(o.out, func(w io.Writer) {
+	return o.app.Print(o.out, func(w io.Writer) {
 		if len(o.out.Changes) > 0 {
-			writeChanges(w, o.out.Changes, o.dryRun)
+			configedit.WriteChanges(w, o.out.Changes, o.dryRun)
 		}
 		switch {
 		case len(o.out.Partitions) > 0 && o.dryRun:
-			writeMoves(w, "WOULD-GO-TO", o.out.Partitions)
+			reassign.WriteMoves(w, "WOULD-GO-TO", o.out.Partitions)
 		case len(o.out.Partitions) > 0:
-			writeMoves(w, "TO", o.out.Partitions)
+			reassign.WriteMoves(w, "TO", o.out.Partitions)
 		case len(o.out.Changes) == 0:
 			fmt.Fprintln(w, "everything is where it should be")
 			return
 		}
-		writeOutcome(w, o.dryRun, "alter", "altered", o.altered())
+		app.WriteOutcome(w, o.dryRun, "alter", "altered", o.altered())
 	})
 }
 
@@ -151,10 +154,10 @@ func (o *topicAlterOptions) altered() string {
 	for _, move := range o.out.Partitions {
 		names = append(names, move.Topic)
 	}
-	if names = sortedSet(names); len(names) == 1 {
+	if names = app.SortedSet(names); len(names) == 1 {
 		return "topic " + names[0]
 	}
-	return count(len(names), "topic")
+	return app.Count(len(names), "topic")
 }
 
 // plan has the cluster check everything, and notes what would change.
@@ -163,26 +166,26 @@ func (o *topicAlterOptions) plan(ctx context.Context, c *client.Client) (err err
 		return err
 	}
 	for _, t := range o.topics {
-		var changes []configChange
-		if edits, topic := o.edits.changes(), client.TopicResource(t.Name); len(edits) > 0 {
+		var changes []configedit.Change
+		if edits, topic := o.edits.Changes(), client.TopicResource(t.Name); len(edits) > 0 {
 			if err := c.Admin().ValidateConfigs(ctx, topic, edits...); err != nil {
 				return err
 			}
-			if changes, err = o.edits.preview(ctx, c, topic, client.SourceTopic); err != nil {
+			if changes, err = o.edits.Preview(ctx, c, topic, client.SourceTopic); err != nil {
 				return err
 			}
 		}
 		if o.resizes(t) {
 			if err := c.Admin().ValidateGrow(ctx, t.Name, o.partitions); errors.Is(err, kerr.InvalidTopicException) {
-				return advise(err, "the system's own topics keep their partitions")
+				return app.Advise(err, "the system's own topics keep their partitions")
 			} else if errors.Is(err, kerr.InvalidPartitions) {
-				return advise(err, "-p is how many there are to be in all, and they can only become more")
+				return app.Advise(err, "-p is how many there are to be in all, and they can only become more")
 			} else if err != nil {
 				return err
 			}
 		}
 		if o.partitions > 0 {
-			changes = append(changes, configChange{Key: "partitions", Before: fmt.Sprint(len(t.Partitions)), After: fmt.Sprint(o.partitions), Source: "topic"})
+			changes = append(changes, configedit.Change{Key: "partitions", Before: fmt.Sprint(len(t.Partitions)), After: fmt.Sprint(o.partitions), Source: "topic"})
 		}
 		for _, change := range changes {
 			change.Topic = t.Name
@@ -205,27 +208,27 @@ func (o *topicAlterOptions) planReplicas(ctx context.Context, c *client.Client) 
 	for _, t := range o.topics {
 		names = append(names, t.Name)
 	}
-	moves, err := service(c).PlanReplicas(ctx, o.replicas, names...)
+	moves, err := app.Service(c).PlanReplicas(ctx, o.replicas, names...)
 	if errors.Is(err, admin.ErrTooFewBrokers) {
-		return advise(err, "add or undrain brokers, and see which are up with: millrace cluster brokers")
+		return app.Advise(err, "add or undrain brokers, and see which are up with: millrace cluster brokers")
 	}
-	o.moves, o.out.clusterMoveOutput = moves, toMoveOutput(o.dryRun, moves)
-	return explainAdmin(ctx, c, err)
+	o.moves, o.out.Output = moves, reassign.ToOutput(o.dryRun, moves)
+	return app.ExplainAdmin(ctx, c, err)
 }
 
 // apply makes the changes. Each can be made again, so a command that failed halfway can be repeated.
 func (o *topicAlterOptions) apply(ctx context.Context, c *client.Client) (err error) {
 	for _, t := range o.topics {
-		if edits := o.edits.changes(); len(edits) > 0 {
+		if edits := o.edits.Changes(); len(edits) > 0 {
 			err = c.Admin().AlterConfigs(ctx, client.TopicResource(t.Name), edits...)
 		}
 		if err == nil && o.resizes(t) {
 			err = c.Admin().Grow(ctx, t.Name, o.partitions)
 		}
 		if err != nil {
-			return advise(err, "some of the changes may have been made; run it again for the rest")
+			return app.Advise(err, "some of the changes may have been made; run it again for the rest")
 		}
-		o.app.noteIgnored(ctx, c.Admin(), t.Name, o.edits.set.values)
+		configedit.NoteIgnored(ctx, o.app, c.Admin(), t.Name, o.edits.Set.Values)
 	}
 	if slices.ContainsFunc(o.topics, o.resizes) { // the new partitions have as many replicas as the old
 		err = o.planReplicas(ctx, c)
@@ -233,7 +236,7 @@ func (o *topicAlterOptions) apply(ctx context.Context, c *client.Client) (err er
 	if err != nil || o.replicas == 0 {
 		return err
 	}
-	return o.mover.doMoves(ctx, c, "alter "+strings.Join(o.names, " "), o.moves)
+	return o.mover.DoMoves(ctx, c, "alter "+strings.Join(o.names, " "), o.moves)
 }
 
 // choose finds the topics that are named.
@@ -252,10 +255,10 @@ func (o *topicAlterOptions) choose(ctx context.Context, c *client.Client) ([]cli
 		}
 		if !found {
 			if strings.ContainsAny(name, "*?[") {
-				return nil, advise(fmt.Errorf("no topic is named like %q", name), listTopics).named(kerr.UnknownTopicOrPartition.Message)
+				return nil, app.Advise(fmt.Errorf("no topic is named like %q", name), app.HintListTopics).Named(kerr.UnknownTopicOrPartition.Message)
 			}
 			err := fmt.Errorf("describe topic %q: %w", name, client.ErrUnknownTopic)
-			return nil, aboutTopic(ctx, c, name, err, listTopics)
+			return nil, app.AboutTopic(ctx, c, name, err, app.HintListTopics)
 		}
 	}
 	return slices.DeleteFunc(topics, func(t client.Topic) bool { return !chosen[t.Name] }), nil

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 func TestCreatingStopsWhenTimeIsOver(t *testing.T) {
 	var stdout, stderr strings.Builder
-	a := &app{Environment: Environment{Out: &stdout, Err: &stderr}, brokers: millracetest.Start(t).Addrs(), format: "json"}
-	c, err := a.open(t.Context())
+	a := &app.App{Environment: app.Environment{Out: &stdout, Err: &stderr}, Brokers: millracetest.Start(t).Addrs(), Format: "json"}
+	c, err := a.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,8 +23,8 @@ func TestCreatingStopsWhenTimeIsOver(t *testing.T) {
 	defer cancel()
 	o := topicCreateOptions{app: a}
 	// No broker takes these names, so nothing is left behind if a request gets out all the same.
-	code := a.report(t.Context(), o.run(over, c.Admin(), []string{"late/1", "late/2", "late/3"}))
-	if said := stderr.String(); code != exitUnreachable || !strings.Contains(said, "2 more topics were not tried") || strings.Contains(said, "late/2") {
+	code := a.Report(t.Context(), o.run(over, c.Admin(), []string{"late/1", "late/2", "late/3"}))
+	if said := stderr.String(); code != app.ExitUnreachable || !strings.Contains(said, "2 more topics were not tried") || strings.Contains(said, "late/2") {
 		t.Errorf("exit %d: %s", code, said)
 	}
 	var out struct{ Topics []topicCreateResult }
@@ -35,5 +36,5 @@ func TestCreatingStopsWhenTimeIsOver(t *testing.T) {
 func TestKeyThatAnExistingTopicLacks(t *testing.T) {
 	must(t, "", "topic", "create", "mistyped")
 	defer must(t, "", "topic", "delete", "mistyped", "-y")
-	run(t, "", "topic", "create", "mistyped", "--if-not-exists", "-c", "retention.mss=1").expect(t, exitOK, "has no retention.mss;")
+	run(t, "", "topic", "create", "mistyped", "--if-not-exists", "-c", "retention.mss=1").expect(t, app.ExitOK, "has no retention.mss;")
 }

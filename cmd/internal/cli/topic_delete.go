@@ -8,10 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 type topicDeleteOptions struct {
-	app    *app
+	app    *app.App
 	names  []string
 	yes    bool
 	dryRun bool
@@ -29,17 +30,17 @@ type topicDeleteResult struct {
 	Deleted    bool   `json:"deleted"`
 }
 
-func newTopicDeleteCmd(a *app) *cobra.Command {
+func newTopicDeleteCmd(a *app.App) *cobra.Command {
 	o := topicDeleteOptions{app: a}
 	c := &cobra.Command{
 		Use:   "delete NAME... [-y] [--dry-run]",
 		Short: "Delete topics with all their records",
 		Example: `  millrace topic delete orders --dry-run
   millrace topic delete orders -y`,
-		Args:              atLeastOne("the name of a topic"),
-		ValidArgsFunction: a.completeTopics,
+		Args:              app.AtLeastOne("the name of a topic"),
+		ValidArgsFunction: a.CompleteTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.names = distinct(args)
+			o.names = app.Distinct(args)
 			return o.run(cmd.Context())
 		},
 	}
@@ -50,14 +51,14 @@ func newTopicDeleteCmd(a *app) *cobra.Command {
 
 func (o *topicDeleteOptions) run(ctx context.Context) error {
 	out := topicDeleteOutput{DryRun: o.dryRun, Topics: []topicDeleteResult{}}
-	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, name := range o.names {
 			topic, err := c.Admin().Describe(ctx, name)
 			if err != nil {
-				return aboutTopic(ctx, c, name, err, listTopics)
+				return app.AboutTopic(ctx, c, name, err, app.HintListTopics)
 			}
 			if topic.Internal {
-				return ownTopic(name)
+				return app.OwnTopic(name)
 			}
 			out.Topics = append(out.Topics, topicDeleteResult{Name: name, Partitions: len(topic.Partitions)})
 		}
@@ -67,18 +68,18 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 		return err
 	}
 	if o.dryRun {
-		return o.app.print(out, func(w io.Writer) {
+		return o.app.Print(out, func(w io.Writer) {
 			writeDeleted(w, "WOULD-DELETE", out.Topics)
-			writeOutcome(w, true, "delete", "", count(len(out.Topics), "topic"))
+			app.WriteOutcome(w, true, "delete", "", app.Count(len(out.Topics), "topic"))
 		})
 	}
 	if !o.yes {
 		writeDeleted(o.app.Err, "DELETE", out.Topics)
 	}
-	if err := o.app.confirm(o.yes, "Delete with all records?"); err != nil {
+	if err := o.app.Confirm(o.yes, "Delete with all records?"); err != nil {
 		return err
 	}
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		return c.Admin().Delete(ctx, o.names...)
 	})
 	if err != nil {
@@ -87,7 +88,7 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 	for i := range out.Topics {
 		out.Topics[i].Deleted = true
 	}
-	return o.app.print(out, func(w io.Writer) {
+	return o.app.Print(out, func(w io.Writer) {
 		for _, t := range out.Topics {
 			fmt.Fprintf(w, "deleted topic %s\n", t.Name)
 		}
@@ -95,9 +96,9 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 }
 
 func writeDeleted(w io.Writer, header string, topics []topicDeleteResult) {
-	t := newTable(header, ">PARTITIONS")
+	t := app.NewTable(header, ">PARTITIONS")
 	for _, topic := range topics {
-		t.add(topic.Name, topic.Partitions)
+		t.Add(topic.Name, topic.Partitions)
 	}
-	t.write(w)
+	t.Write(w)
 }

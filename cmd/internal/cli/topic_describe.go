@@ -17,10 +17,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
+	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 )
 
 type topicDescribeOptions struct {
-	app     *app
+	app     *app.App
 	name    string
 	storage bool
 	all     bool
@@ -61,7 +65,7 @@ type dirOutput struct {
 	Storage *storageOutput `json:"storage,omitempty"`
 }
 
-func newTopicDescribeCmd(a *app) *cobra.Command {
+func newTopicDescribeCmd(a *app.App) *cobra.Command {
 	o := topicDescribeOptions{app: a}
 	c := &cobra.Command{
 		Use:   "describe NAME",
@@ -75,11 +79,11 @@ takes on disk. While a transaction is open, LAST-STABLE is where consumers with 
   millrace topic describe orders --all
   millrace topic describe orders --storage
   millrace topic describe orders --format json`,
-		Args:              exactly(1, "the name of a topic"),
-		ValidArgsFunction: byPosition(a.completeTopics),
+		Args:              app.Exactly(1, "the name of a topic"),
+		ValidArgsFunction: app.ByPosition(a.CompleteTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.name = args[0]
-			return a.request(cmd.Context(), o.run)
+			return a.Request(cmd.Context(), o.run)
 		},
 	}
 	c.Flags().BoolVar(&o.storage, "storage", false, "show each replica's size, segments and compression ratio, which is sampled")
@@ -91,20 +95,20 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	admin := c.Admin()
 	topic, err := admin.Describe(ctx, o.name)
 	if err != nil {
-		return aboutTopic(ctx, c, o.name, err, createTopic(o.name))
+		return app.AboutTopic(ctx, c, o.name, err, app.HintCreateTopic(o.name))
 	}
 	configs, err := admin.DescribeConfigs(ctx, client.TopicResource(o.name))
 	out := topicDescribeOutput{Name: topic.Name, ID: topic.ID, Partitions: []partitionOutput{}}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		out.Denied = append(out.Denied, fmt.Sprintf("DescribeConfigs on topic %q", o.name))
-		defer o.app.noteDenied("no configurations", out.Denied[0])
+		defer o.app.NoteDenied("no configurations", out.Denied[0])
 	} else if err != nil {
 		return err
 	}
 	out.Configs, out.InForce, out.Set = map[string]string{}, map[string]string{}, map[string]string{}
 	for _, config := range configs {
 		out.Configs[config.Key] = config.Value
-		if value, differs := inForce(config); differs {
+		if value, differs := configedit.InForce(config); differs {
 			out.InForce[config.Key] = value
 		}
 		if config.Source == client.SourceTopic {
@@ -114,8 +118,8 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	starts, ends := offsetsOf(ctx, admin.Kadm(), o.name)
 	dirs, denied := dirsOf(ctx, admin.Kadm(), topic)
 	if denied {
-		out.Denied = append(out.Denied, describeOnCluster)
-		defer o.app.noteDenied("no sizes", describeOnCluster)
+		out.Denied = append(out.Denied, app.DescribeOnCluster)
+		defer o.app.NoteDenied("no sizes", app.DescribeOnCluster)
 	}
 	// It is asked for after the high watermark, so that it is lower only if a transaction is open.
 	stables, _ := admin.Kadm().ListCommittedOffsets(ctx, o.name)
@@ -127,13 +131,13 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	for _, p := range topic.Partitions {
 		out.Partitions = append(out.Partitions, partitionOutput{
 			Partition: p.ID, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
-			Replicas: orEmpty(p.Replicas), ISR: orEmpty(p.ISR),
-			LogStartOffset: offsetOr(starts, o.name, p.ID), HighWatermark: offsetOr(ends, o.name, p.ID),
-			Dirs: orEmpty(dirs[p.ID]), LastStableOffset: min(offsetOr(stables, o.name, p.ID), offsetOr(ends, o.name, p.ID)),
+			Replicas: app.OrEmpty(p.Replicas), ISR: app.OrEmpty(p.ISR),
+			LogStartOffset: probe.OffsetOr(starts, o.name, p.ID), HighWatermark: probe.OffsetOr(ends, o.name, p.ID),
+			Dirs: app.OrEmpty(dirs[p.ID]), LastStableOffset: min(probe.OffsetOr(stables, o.name, p.ID), probe.OffsetOr(ends, o.name, p.ID)),
 		})
 	}
 	out.addUp()
-	return o.app.print(out, func(w io.Writer) { write(w, out) })
+	return o.app.Print(out, func(w io.Writer) { write(w, out) })
 }
 
 // addUp sets the totals. One that lacks a partition would mislead, so it is unknown.
@@ -162,13 +166,6 @@ func offsetsOf(ctx context.Context, adm *kadm.Client, topic string) (starts, end
 	starts, _ = adm.ListStartOffsets(ctx, topic)
 	ends, _ = adm.ListEndOffsets(ctx, topic)
 	return starts, ends
-}
-
-func offsetOr(all kadm.ListedOffsets, topic string, partition int32) int64 {
-	if l, ok := all.Lookup(topic, partition); ok && l.Err == nil {
-		return l.Offset
-	}
-	return -1
 }
 
 // dirsOf tells where the replicas are. A broker that does not answer, or cannot
@@ -206,18 +203,18 @@ var keptBy = []string{"cleanup.policy", "retention.ms", "retention.bytes"}
 
 func (o *topicDescribeOptions) write(w io.Writer, out topicDescribeOutput, configs []client.Config) {
 	writeTotals(w, out)
-	var leading, rest []configRow
+	var leading, rest []configedit.Row
 	for _, config := range configs {
-		row := configRow{config, []any{config.Key, config.Value, config.Source}}
-		if _, differs := inForce(config); differs || config.Source != client.SourceDefault || slices.Contains(keptBy, config.Key) {
+		row := configedit.Row{Config: config, Cells: []any{config.Key, config.Value, config.Source}}
+		if _, differs := configedit.InForce(config); differs || config.Source != client.SourceDefault || slices.Contains(keptBy, config.Key) {
 			leading = append(leading, row)
 		} else {
 			rest = append(rest, row)
 		}
 	}
-	slices.SortStableFunc(leading, func(a, b configRow) int { return cmp.Compare(a.config.Source, b.config.Source) })
+	slices.SortStableFunc(leading, func(a, b configedit.Row) int { return cmp.Compare(a.Config.Source, b.Config.Source) })
 	if len(configs) > 0 {
-		writeConfigs(w, []string{"CONFIG", "VALUE", "SOURCE"}, leading, true)
+		configedit.WriteConfigs(w, []string{"CONFIG", "VALUE", "SOURCE"}, leading, true)
 		fmt.Fprintln(w)
 	}
 	headers := []string{">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR", ">LOG-START", ">HIGH-WATERMARK"}
@@ -225,37 +222,37 @@ func (o *topicDescribeOptions) write(w io.Writer, out topicDescribeOutput, confi
 	if unstable {
 		headers = append(headers, ">LAST-STABLE")
 	}
-	t := newTable(headers...)
-	dirs := newTable(">PARTITION", ">NODE", ">BYTES", "PATH")
+	t := app.NewTable(headers...)
+	dirs := app.NewTable(">PARTITION", ">NODE", ">BYTES", "PATH")
 	for _, p := range out.Partitions {
-		t.add([]any{
-			p.Partition, p.Leader, p.LeaderEpoch, join(p.Replicas), join(p.ISR),
+		t.Add([]any{
+			p.Partition, p.Leader, p.LeaderEpoch, app.Join(p.Replicas), app.Join(p.ISR),
 			showOffset(p.LogStartOffset), showOffset(p.HighWatermark), showOffset(p.LastStableOffset),
 		}[:len(headers)]...)
 		for _, d := range p.Dirs {
-			dirs.add(p.Partition, d.Node, d.Bytes, d.Path)
+			dirs.Add(p.Partition, d.Node, d.Bytes, d.Path)
 		}
 	}
-	t.write(w)
+	t.Write(w)
 	fmt.Fprintln(w)
 	if unstable {
-		fmt.Fprintf(w, "consumers with read_committed wait at LAST-STABLE for an open transaction; see: %s\n", listInTopic(out.Name))
+		fmt.Fprintf(w, "consumers with read_committed wait at LAST-STABLE for an open transaction; see: %s\n", opentxn.ListInTopic(out.Name))
 	}
-	if len(configs) == 0 && len(dirs.rows) == 1 { // both were denied
+	if len(configs) == 0 && len(dirs.Rows) == 1 { // both were denied
 		return
 	}
 	if !o.all {
-		fmt.Fprintf(w, "--all adds the folders, and %s at %s default\n", count(len(rest), "key"), plural(len(rest), "its", "their"))
+		fmt.Fprintf(w, "--all adds the folders, and %s at %s default\n", app.Count(len(rest), "key"), app.Plural(len(rest), "its", "their"))
 		return
 	}
-	if len(dirs.rows) > 1 {
-		dirs.write(w)
+	if len(dirs.Rows) > 1 {
+		dirs.Write(w)
 		fmt.Fprintln(w)
 	}
 	for i := range rest {
-		rest[i].cells = rest[i].cells[:2]
+		rest[i].Cells = rest[i].Cells[:2]
 	}
-	writeConfigs(w, []string{"DEFAULT", "VALUE"}, rest, true)
+	configedit.WriteConfigs(w, []string{"DEFAULT", "VALUE"}, rest, true)
 }
 
 // showOffset is the cell for an offset, which is -1 if no leader has reported it.
@@ -271,7 +268,7 @@ func writeTotals(w io.Writer, out topicDescribeOutput) {
 	for _, p := range out.Partitions {
 		replicas = max(replicas, len(p.Replicas))
 	}
-	records, size := fmt.Sprint(out.Records), showBytes(out.Bytes)
+	records, size := fmt.Sprint(out.Records), app.ShowBytes(out.Bytes)
 	switch {
 	case out.Records < 0:
 		records = "not known: a partition does not answer"
@@ -279,12 +276,12 @@ func writeTotals(w io.Writer, out topicDescribeOutput) {
 		records += " at most"
 	}
 	switch {
-	case slices.Contains(out.Denied, describeOnCluster):
+	case slices.Contains(out.Denied, app.DescribeOnCluster):
 		size = "not known: denied"
 	case out.Bytes < 0:
 		size = "not known: a partition does not answer"
 	case out.ReplicatedBytes > out.Bytes:
-		size += ", " + showBytes(out.ReplicatedBytes) + " with its replicas"
+		size += ", " + app.ShowBytes(out.ReplicatedBytes) + " with its replicas"
 	}
 	fmt.Fprintf(w, "NAME        %s\nID          %s\nPARTITIONS  %d\nREPLICAS    %d\nRECORDS     %s\nSIZE        %s\n\n",
 		out.Name, out.ID, len(out.Partitions), replicas, records, size)

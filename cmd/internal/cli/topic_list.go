@@ -9,27 +9,30 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 )
 
 type topicListOptions struct {
-	app      *app
+	app      *app.App
 	internal bool
 }
 
 // topicListOutput is the JSON of topic list.
 type topicListOutput struct {
-	Topics []topicOutput `json:"topics"`
+	Topics []newtopic.Output `json:"topics"`
 }
 
-func newTopicListCmd(a *app) *cobra.Command {
+func newTopicListCmd(a *app.App) *cobra.Command {
 	o := topicListOptions{app: a}
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "List topics",
 		Example: `  millrace topic list
   millrace topic list --internal --format json`,
-		Args: exactly(0, "no argument"),
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.request(cmd.Context(), o.run) },
+		Args: app.Exactly(0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.Request(cmd.Context(), o.run) },
 	}
 	c.Flags().BoolVarP(&o.internal, "internal", "i", false, "also the cluster's own topics")
 	return c
@@ -40,28 +43,28 @@ func (o *topicListOptions) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	replicas := map[string]int{}                       // without those that leave
-	if !o.app.secure() || mayDescribeCluster(ctx, c) { // or the broker would warn of the question about moves
-		partitions, err := service(c).Partitions(ctx)
+	replicas := map[string]int{}                             // without those that leave
+	if !o.app.Secure() || probe.MayDescribeCluster(ctx, c) { // or the broker would warn of the question about moves
+		partitions, err := app.Service(c).Partitions(ctx)
 		if err != nil {
-			return explainAdmin(ctx, c, err)
+			return app.ExplainAdmin(ctx, c, err)
 		}
 		for _, p := range partitions {
 			staying := slices.DeleteFunc(p.Replicas, func(r int32) bool { return slices.Contains(p.Removing, r) })
 			replicas[p.Topic] = max(replicas[p.Topic], len(staying))
 		}
 	}
-	out := topicListOutput{Topics: []topicOutput{}}
+	out := topicListOutput{Topics: []newtopic.Output{}}
 	for _, t := range topics {
-		topic := toTopicOutput(t)
+		topic := newtopic.ToOutput(t)
 		topic.Replicas = cmp.Or(replicas[t.Name], topic.Replicas)
 		out.Topics = append(out.Topics, topic)
 	}
-	return o.app.print(out, func(w io.Writer) {
-		t := newTable("NAME", ">PARTITIONS", ">REPLICAS")
+	return o.app.Print(out, func(w io.Writer) {
+		t := app.NewTable("NAME", ">PARTITIONS", ">REPLICAS")
 		for _, topic := range out.Topics {
-			t.add(topic.Name, topic.Partitions, topic.Replicas)
+			t.Add(topic.Name, topic.Partitions, topic.Replicas)
 		}
-		t.write(w)
+		t.Write(w)
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/redrive"
 	"github.com/millrace/millrace/server/deadletter"
 )
@@ -37,7 +38,7 @@ headers["` + client.HeaderErrorMessage + `"].`
 const redriveRows = 20
 
 type topicRedriveOptions struct {
-	app *app
+	app *app.App
 	redrive.Options
 	selection   selection
 	yes, dryRun bool
@@ -54,7 +55,7 @@ type topicRedriveOutput struct {
 	Summary       []redrive.Row `json:"summary"`
 }
 
-func newTopicRedriveCmd(a *app) *cobra.Command {
+func newTopicRedriveCmd(a *app.App) *cobra.Command {
 	o := topicRedriveOptions{app: a}
 	c := &cobra.Command{
 		Use:   "redrive TOPIC [--to TOPIC | --to-retry-topic] [-y] [--dry-run]",
@@ -63,9 +64,9 @@ func newTopicRedriveCmd(a *app) *cobra.Command {
 		Example: `  millrace topic redrive orders.dlq --dry-run
   millrace topic redrive orders.dlq --failed-group billing --to-retry-topic
   millrace topic redrive orders.dlq --filter 'key == "alice"' -n 10 -y`,
-		Args: exactly(1, "the name of a dead-letter topic"),
+		Args: app.Exactly(1, "the name of a dead-letter topic"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.Topic, o.Timeout = args[0], a.timeout
+			o.Topic, o.Timeout = args[0], a.Timeout
 			if err := o.check(cmd); err != nil {
 				return err
 			}
@@ -81,8 +82,8 @@ func newTopicRedriveCmd(a *app) *cobra.Command {
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would be redriven")
 	o.selection.addFlags(c)
-	commandLineOnly(c, "to", "to-retry-topic", "failed-group", "num", "start-over")
-	a.completeFlag(c, "to", a.completeTopics)
+	app.CommandLineOnly(c, "to", "to-retry-topic", "failed-group", "num", "start-over")
+	a.CompleteFlag(c, "to", a.CompleteTopics)
 	return c
 }
 
@@ -90,17 +91,17 @@ func (o *topicRedriveOptions) check(cmd *cobra.Command) error {
 	faults := []error{o.selection.compile(o.app.Now)}
 	for _, name := range []string{"to", "failed-group"} {
 		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
-			faults = append(faults, usagef("--%s is empty", name))
+			faults = append(faults, app.Usagef("--%s is empty", name))
 		}
 	}
 	if o.To != "" && o.ToRetryTopic {
-		faults = append(faults, usagef("--to cannot be used with --to-retry-topic"))
+		faults = append(faults, app.Usagef("--to cannot be used with --to-retry-topic"))
 	}
 	if o.To == o.Topic {
-		faults = append(faults, usagef("--to %s is the dead-letter topic itself", o.To))
+		faults = append(faults, app.Usagef("--to %s is the dead-letter topic itself", o.To))
 	}
 	if cmd.Flags().Changed("num") && o.Limit < 1 {
-		faults = append(faults, usagef("-n %d is less than 1", o.Limit))
+		faults = append(faults, app.Usagef("-n %d is less than 1", o.Limit))
 	}
 	o.Selection.Grep, o.Selection.Filter = o.selection.grep, o.selection.filter
 	if o.selection.Filter != nil && o.selection.Filter.UsesClock() {
@@ -110,9 +111,9 @@ func (o *topicRedriveOptions) check(cmd *cobra.Command) error {
 }
 
 func (o *topicRedriveOptions) run(ctx context.Context) error {
-	limited, done := o.app.limit(ctx)
+	limited, done := o.app.Limit(ctx)
 	defer done()
-	c, err := o.app.open(limited, client.WithKgo(
+	c, err := o.app.Open(limited, client.WithKgo(
 		kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }), kgo.RecordPartitioner(inputPartitioner{})))
 	if err != nil {
 		return err
@@ -120,7 +121,7 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 	defer c.Close()
 	for _, topic := range []string{o.Topic, cmp.Or(o.To, o.Topic)} {
 		if _, err := c.Admin().Describe(limited, topic); err != nil {
-			return aboutTopic(limited, c, topic, err, listTopics)
+			return app.AboutTopic(limited, c, topic, err, app.HintListTopics)
 		}
 	}
 	job, err := redrive.Open(ctx, c, o.Options)
@@ -135,14 +136,14 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 	o.selection.noteFailures(o.app)
 	out := topicRedriveOutput{
 		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: deadletter.Group(o.Topic),
-		Selected: plan.Records, NotSelected: plan.NotSelected, Summary: orEmpty(plan.Rows),
+		Selected: plan.Records, NotSelected: plan.NotSelected, Summary: app.OrEmpty(plan.Rows),
 	}
 	switch {
 	case plan.Records == 0:
-		return o.app.print(out, func(w io.Writer) { o.writeNothing(w, plan) })
+		return o.app.Print(out, func(w io.Writer) { o.writeNothing(w, plan) })
 	case o.dryRun:
 		o.noteAudience(plan)
-		return errors.Join(o.app.print(out, func(w io.Writer) {
+		return errors.Join(o.app.Print(out, func(w io.Writer) {
 			writeRedriveRows(w, plan.Rows)
 			fmt.Fprintf(w, "would redrive %s\n", describeRedrive(plan.Records, plan))
 		}), o.unroutable(plan))
@@ -157,25 +158,25 @@ func (o *topicRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *
 		writeRedriveRows(o.app.Err, plan.Rows)
 	}
 	o.noteAudience(plan)
-	if err := o.app.confirm(o.yes, "Redrive "+count(plan.Records, "record")+"?"); err != nil {
+	if err := o.app.Confirm(o.yes, "Redrive "+app.Count(plan.Records, "record")+"?"); err != nil {
 		return err
 	}
 	var tally redrive.Tally
-	stop := o.app.showProgress("redrove", plan.Records, tally.Sent.Load)
+	stop := showProgress(o.app, "redrove", plan.Records, tally.Sent.Load)
 	err := job.Send(ctx, &tally)
 	stop()
 	if out.Redriven = tally.Sent.Load(); tally.Repeats > 0 {
-		o.app.notef("the next run sends %s again that may have been written", count(tally.Repeats, "record"))
+		o.app.Notef("the next run sends %s again that may have been written", app.Count(tally.Repeats, "record"))
 	}
-	printErr := o.app.print(out, func(w io.Writer) {
+	printErr := o.app.Print(out, func(w io.Writer) {
 		if err != nil {
-			fmt.Fprintf(w, "redrove %d of %s; run the command again for the rest\n", out.Redriven, count(plan.Records, "record"))
+			fmt.Fprintf(w, "redrove %d of %s; run the command again for the rest\n", out.Redriven, app.Count(plan.Records, "record"))
 		} else {
 			fmt.Fprintf(w, "redrove %s\n", describeRedrive(out.Redriven, plan))
 		}
 	})
 	if err != nil && ctx.Err() != nil && tally.Repeats == 0 {
-		return &silent{exitInterrupted} // the count says the rest
+		return &app.Silent{Code: app.ExitInterrupted} // the count says the rest
 	}
 	return errors.Join(o.explain(err), printErr)
 }
@@ -188,14 +189,14 @@ func describeRedrive(records int64, plan *redrive.Plan) string {
 			topics = append(topics, row.To)
 		}
 	}
-	text := count(records, "record")
+	text := app.Count(records, "record")
 	if len(topics) == 1 {
-		text += " to topic " + escape(topics[0])
+		text += " to topic " + app.Escape(topics[0])
 	} else if len(topics) > 1 {
-		text += " to " + count(len(topics), "topic")
+		text += " to " + app.Count(len(topics), "topic")
 	}
 	if plan.NotSelected > 0 {
-		text += fmt.Sprintf("; %d %s not selected", plan.NotSelected, plural(plan.NotSelected, "is", "are"))
+		text += fmt.Sprintf("; %d %s not selected", plan.NotSelected, app.Plural(plan.NotSelected, "is", "are"))
 	}
 	return text
 }
@@ -203,7 +204,7 @@ func describeRedrive(records int64, plan *redrive.Plan) string {
 func (o *topicRedriveOptions) writeNothing(w io.Writer, plan *redrive.Plan) {
 	switch {
 	case plan.NotSelected > 0:
-		fmt.Fprintf(w, "nothing to redrive: %s %s not selected\n", count(plan.NotSelected, "record"), plural(plan.NotSelected, "is", "are"))
+		fmt.Fprintf(w, "nothing to redrive: %s %s not selected\n", app.Count(plan.NotSelected, "record"), app.Plural(plan.NotSelected, "is", "are"))
 	case o.StartOver:
 		fmt.Fprintf(w, "nothing to redrive: topic %s is empty\n", o.Topic)
 	default:
@@ -213,8 +214,8 @@ func (o *topicRedriveOptions) writeNothing(w io.Writer, plan *redrive.Plan) {
 
 func (o *topicRedriveOptions) noteAudience(plan *redrive.Plan) {
 	if o.To == "" && !o.ToRetryTopic && plan.Unroutable == 0 {
-		o.app.notef("every group that reads the original topic gets %s again; with --to-retry-topic only a failed consumer group does",
-			plural(plan.Records, "the record", "these records"))
+		o.app.Notef("every group that reads the original topic gets %s again; with --to-retry-topic only a failed consumer group does",
+			app.Plural(plan.Records, "the record", "these records"))
 	}
 }
 
@@ -225,14 +226,14 @@ func writeRedriveRows(w io.Writer, rows []redrive.Row) {
 		topics, groups = max(topics, len(row.Topic)), max(groups, len(row.Group))
 	}
 	room := max(80-len("RECORDS")-topics-groups-3*2, 30)
-	t := newTable("TOPIC", "GROUP", ">RECORDS", "ERROR")
+	t := app.NewTable("TOPIC", "GROUP", ">RECORDS", "ERROR")
 	for _, row := range shown {
 		message, _, _ := strings.Cut(row.Error, "\n")
-		t.add(row.Topic, row.Group, row.Records, ansi.Truncate(escape(message), room, "..."))
+		t.Add(row.Topic, row.Group, row.Records, ansi.Truncate(app.Escape(message), room, "..."))
 	}
-	t.write(w)
+	t.Write(w)
 	if more := len(rows) - len(shown); more > 0 {
-		fmt.Fprintf(w, "and %s; --dry-run --format json shows all\n", count(more, "more row"))
+		fmt.Fprintf(w, "and %s; --dry-run --format json shows all\n", app.Count(more, "more row"))
 	}
 }
 
@@ -242,7 +243,7 @@ func (o *topicRedriveOptions) unroutable(plan *redrive.Plan) error {
 		return nil
 	}
 	return o.explain(fmt.Errorf("nothing was redriven, because %s %s nowhere to go: %w",
-		count(plan.Unroutable, "record"), plural(plan.Unroutable, "has", "have"), plan.FirstUnroutable))
+		app.Count(plan.Unroutable, "record"), app.Plural(plan.Unroutable, "has", "have"), plan.FirstUnroutable))
 }
 
 // explain adds what to do to an error of package redrive.
@@ -250,25 +251,25 @@ func (o *topicRedriveOptions) explain(err error) error {
 	var lost *redrive.UnroutableError
 	switch {
 	case errors.Is(err, redrive.ErrConcurrent), errors.Is(err, deadletter.ErrLockLost):
-		return advise(err, "run this command again for what is left")
+		return app.Advise(err, "run this command again for what is left")
 	case errors.Is(err, deadletter.ErrLocked):
-		return advise(err, "wait for it to end, and run this command again")
+		return app.Advise(err, "wait for it to end, and run this command again")
 	case errors.Is(err, redrive.ErrTooManySelections):
-		return advise(err, "redrive the rest without --failed-group, --grep and --filter, or use a shorter filter")
+		return app.Advise(err, "redrive the rest without --failed-group, --grep and --filter, or use a shorter filter")
 	case errors.Is(err, redrive.ErrBadProgress):
-		return advise(err, "--start-over forgets it, and sends every record again")
+		return app.Advise(err, "--start-over forgets it, and sends every record again")
 	case !errors.As(err, &lost):
 		return err
 	case lost.Header != "":
-		return advise(err, fmt.Sprintf(`name a topic with --to, or leave such records out: --filter '(headers[%q] ?? "") != ""'`, lost.Header)).named(codeInput)
+		return app.Advise(err, fmt.Sprintf(`name a topic with --to, or leave such records out: --filter '(headers[%q] ?? "") != ""'`, lost.Header)).Named(app.CodeInput)
 	case lost.Reason == redrive.ErrNotCopied:
-		return advise(err, fmt.Sprintf(`its headers say where the record was; leave such letters out: --filter '(headers[%q] ?? "") != "false"'`, client.HeaderErrorCopied)).named(codeInput)
+		return app.Advise(err, fmt.Sprintf(`its headers say where the record was; leave such letters out: --filter '(headers[%q] ?? "") != "false"'`, client.HeaderErrorCopied)).Named(app.CodeInput)
 	case lost.Reason != redrive.ErrNoTopic:
-		return advise(err, "name another topic with --to, or leave such records out with --filter").named(codeInput)
+		return app.Advise(err, "name another topic with --to, or leave such records out with --filter").Named(app.CodeInput)
 	case o.ToRetryTopic:
-		return advise(err, "the group has no retry topic: give its client.Run the option RetryTopics, or leave --to-retry-topic out").
-			named(kerr.UnknownTopicOrPartition.Message)
+		return app.Advise(err, "the group has no retry topic: give its client.Run the option RetryTopics, or leave --to-retry-topic out").
+			Named(kerr.UnknownTopicOrPartition.Message)
 	}
-	return advise(err, "create it with: millrace topic create "+shellWord(lost.Topic)+"; or name another topic with --to").
-		named(kerr.UnknownTopicOrPartition.Message)
+	return app.Advise(err, "create it with: millrace topic create "+app.ShellWord(lost.Topic)+"; or name another topic with --to").
+		Named(kerr.UnknownTopicOrPartition.Message)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/redrive"
 	"github.com/millrace/millrace/server/deadletter"
 )
@@ -51,8 +52,8 @@ func TestRedriveRestoresRecords(t *testing.T) {
 		"produce", dlq, "-f", "json")
 	golden(t, "topic-redrive-dry.text", run(t, "", "topic", "redrive", dlq, "--dry-run"))
 	golden(t, "topic-redrive-dry.json", run(t, "", "topic", "redrive", dlq, "--dry-run", "--format", "json"))
-	run(t, "", "topic", "redrive", dlq).expect(t, exitUsage, "add -y")
-	run(t, terminal("n\n"), "topic", "redrive", dlq).expect(t, exitError, "not confirmed")
+	run(t, "", "topic", "redrive", dlq).expect(t, app.ExitUsage, "add -y")
+	run(t, terminal("n\n"), "topic", "redrive", dlq).expect(t, app.ExitError, "not confirmed")
 	expectValues(t, "restored", "")
 	golden(t, "topic-redrive.text", run(t, terminal("y\n"), "topic", "redrive", dlq))
 	golden(t, "topic-redrive-again.text", run(t, "", "topic", "redrive", dlq))
@@ -100,22 +101,22 @@ func TestRedriveLosesNothing(t *testing.T) {
 	redriven := func(flags ...string) outcome {
 		return run(t, "", append([]string{"topic", "redrive", dlq, "-y"}, flags...)...)
 	}
-	redriven().expect(t, exitError, "2 records have nowhere to go", "offset 1 has no header __dlq.errors.topic")
-	redriven("--failed-group", "g", "--dry-run").expect(t, exitError, "millrace topic create kept-gone")
-	redriven("--to-retry-topic").expect(t, exitError, "kept.g.retry.1", "RetryTopics")
-	redriven("--to", dlq, "--to-retry-topic", "-n", "0").expect(t, exitUsage, "--to cannot", "topic itself", "-n 0")
-	redriven("--filter", "offset == 4 "+strings.Repeat(" ", 4060)).expect(t, exitError, "offset.metadata.max.bytes")
+	redriven().expect(t, app.ExitError, "2 records have nowhere to go", "offset 1 has no header __dlq.errors.topic")
+	redriven("--failed-group", "g", "--dry-run").expect(t, app.ExitError, "millrace topic create kept-gone")
+	redriven("--to-retry-topic").expect(t, app.ExitError, "kept.g.retry.1", "RetryTopics")
+	redriven("--to", dlq, "--to-retry-topic", "-n", "0").expect(t, app.ExitUsage, "--to cannot", "topic itself", "-n 0")
+	redriven("--filter", "offset == 4 "+strings.Repeat(" ", 4060)).expect(t, app.ExitError, "offset.metadata.max.bytes")
 	expectValues(t, "kept", "")
 
 	newTopic(t, "kept-gone", "-p", "1")
 	for range 2 {
-		redriven("--failed-group", "g").expect(t, exitError, "offset 3", "MESSAGE_TOO_LARGE")
+		redriven("--failed-group", "g").expect(t, app.ExitError, "offset 3", "MESSAGE_TOO_LARGE")
 		expectValues(t, "kept", "a")
 	}
 	must(t, "", "topic", "alter", "kept", "-c", "max.message.bytes=200000")
-	redriven("--failed-group", "g").expect(t, exitOK)
+	redriven("--failed-group", "g").expect(t, app.ExitOK)
 	expectValues(t, "kept", "a"+large.String()+"d")
-	redriven("--to", "kept-gone").expect(t, exitOK)
+	redriven("--to", "kept-gone").expect(t, app.ExitOK)
 	expectValues(t, "kept-gone", "cb")
 }
 
@@ -138,9 +139,9 @@ func TestRedriveAndWhatHappensMeanwhile(t *testing.T) {
 		return outcome{code: Main([]string{"topic", "redrive", dlq, "-b", brokerAddress}, env), err: said.String()}
 	}
 	add("a")
-	ask(func() { add("b") }).expect(t, exitOK)
+	ask(func() { add("b") }).expect(t, app.ExitOK)
 	expectValues(t, "meanwhile", "a")
-	ask(func() { must(t, "", "topic", "redrive", dlq, "-y") }).expect(t, exitError, "another redrive")
+	ask(func() { must(t, "", "topic", "redrive", dlq, "-y") }).expect(t, app.ExitError, "another redrive")
 	expectValues(t, "meanwhile", "ab")
 }
 
@@ -178,7 +179,7 @@ func TestRedriveExcludesOthersUntilItIsRemoved(t *testing.T) {
 	must(t, deadLetter("alone", 0, "g", "a")+deadLetter("alone", 0, "g", "b"), "produce", dlq, "-f", "json")
 	var c *client.Client
 	meanwhile := func() { // the first has read the progress, and written nothing yet
-		run(t, "", "topic", "redrive", dlq, "-y").expect(t, exitError, "under way", "wait for it")
+		run(t, "", "topic", "redrive", dlq, "-y").expect(t, app.ExitError, "under way", "wait for it")
 		groups, err := c.Admin().Kadm().DescribeGroups(t.Context(), deadletter.Group(dlq))
 		if err != nil {
 			t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/server"
 )
@@ -68,23 +69,23 @@ func storageIn(tags kmsg.Tags) (s *storageOutput) {
 
 func writeStorage(w io.Writer, out topicDescribeOutput) {
 	fmt.Fprintf(w, "NAME  %s\nID    %s\n\n", out.Name, out.ID)
-	t := newTable(">PARTITION", ">NODE", ">SIZE", ">SEGMENTS", ">COMPACTED", ">ACTIVE", ">RATIO")
+	t := app.NewTable(">PARTITION", ">NODE", ">SIZE", ">SEGMENTS", ">COMPACTED", ">ACTIVE", ">RATIO")
 	var total, sampled int64
 	answered, replicas := 0, 0
 	for _, p := range out.Partitions {
 		answered, replicas = answered+len(p.Dirs), replicas+len(p.Replicas)
 		for _, d := range p.Dirs {
-			row := []any{p.Partition, d.Node, showBytes(d.Bytes), "-", "-", "-", "-"}
+			row := []any{p.Partition, d.Node, app.ShowBytes(d.Bytes), "-", "-", "-", "-"}
 			if s := d.Storage; s != nil {
-				row[3], row[4], row[5] = s.Segments, s.Compacted, showBytes(s.ActiveBytes)
+				row[3], row[4], row[5] = s.Segments, s.Compacted, app.ShowBytes(s.ActiveBytes)
 				if sampled += s.SampledBytes; s.Ratio > 0 {
 					row[6] = fmt.Sprintf("%.2f", s.Ratio)
 				}
 			}
-			t.add(row...)
+			t.Add(row...)
 			total += d.Bytes
 		}
 	}
-	t.write(w)
-	fmt.Fprintf(w, "\n%s in %d of %s\nRATIO is uncompressed to stored, in a sample of %s\n", showBytes(total), answered, count(replicas, "replica"), showBytes(sampled))
+	t.Write(w)
+	fmt.Fprintf(w, "\n%s in %d of %s\nRATIO is uncompressed to stored, in a sample of %s\n", app.ShowBytes(total), answered, app.Count(replicas, "replica"), app.ShowBytes(sampled))
 }

@@ -15,11 +15,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/position"
 	"github.com/millrace/millrace/server/recordtext"
 )
 
 type topicTrimOptions struct {
-	app        *app
+	app        *app.App
 	topic      string
 	partitions []int32
 	offset     string
@@ -42,7 +44,7 @@ type topicTrimResult struct {
 	Records        int64 `json:"records"` // offsets between the two
 }
 
-func newTopicTrimCmd(a *app) *cobra.Command {
+func newTopicTrimCmd(a *app.App) *cobra.Command {
 	o := topicTrimOptions{app: a}
 	c := &cobra.Command{
 		Use:   "trim TOPIC --offset N|--before TIME [-p PARTITION]... [-y] [--dry-run]",
@@ -55,7 +57,7 @@ freed as soon as every replica has caught up.
 2026-11-01, 2026-11-01T10:00:00Z, a Unix time, or -1h for an hour ago.`,
 		Example: `  millrace topic trim orders --before -7d --dry-run
   millrace topic trim orders -p 2 --offset 4711 -y`,
-		Args: exactly(1, "the name of a topic"),
+		Args: app.Exactly(1, "the name of a topic"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.topic = args[0]
 			return o.run(cmd.Context())
@@ -66,7 +68,7 @@ freed as soon as every replica has caught up.
 	c.Flags().Int32SliceVarP(&o.partitions, "partition", "p", nil, "only this partition, repeatable")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be deleted")
-	a.completeFlag(c, "offset", oneOf("end"))
+	a.CompleteFlag(c, "offset", app.OneOf("end"))
 	return c
 }
 
@@ -76,7 +78,7 @@ func (o *topicTrimOptions) run(ctx context.Context) error {
 		return err
 	}
 	out := topicTrimOutput{Topic: o.topic, DryRun: o.dryRun}
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		out.Partitions, err = o.plan(ctx, c, to)
 		return err
 	})
@@ -84,19 +86,19 @@ func (o *topicTrimOptions) run(ctx context.Context) error {
 		return err
 	}
 	if o.dryRun {
-		return o.app.print(out, func(w io.Writer) { out.write(w, "WOULD-MOVE-TO") })
+		return o.app.Print(out, func(w io.Writer) { out.write(w, "WOULD-MOVE-TO") })
 	}
 	if !o.yes {
 		writeTrim(o.app.Err, "TO", out.Partitions)
 	}
-	if err := o.app.confirm(o.yes, "Delete the records before these offsets?"); err != nil {
+	if err := o.app.Confirm(o.yes, "Delete the records before these offsets?"); err != nil {
 		return err
 	}
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error { return o.trim(ctx, c, out.Partitions) })
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) error { return o.trim(ctx, c, out.Partitions) })
 	if err != nil {
 		return err
 	}
-	return o.app.print(out, func(w io.Writer) { out.write(w, "TO") })
+	return o.app.Print(out, func(w io.Writer) { out.write(w, "TO") })
 }
 
 func (out topicTrimOutput) write(w io.Writer, header string) {
@@ -105,17 +107,17 @@ func (out topicTrimOutput) write(w io.Writer, header string) {
 	for _, p := range out.Partitions {
 		records += p.Records
 	}
-	writeOutcome(w, out.DryRun, "delete", "deleted", count(records, "record")+" of topic "+out.Topic)
+	app.WriteOutcome(w, out.DryRun, "delete", "deleted", app.Count(records, "record")+" of topic "+out.Topic)
 }
 
 // position is where the log is to start.
 func (o *topicTrimOptions) position() (client.Position, error) {
 	if (o.offset == "") == (o.before == "") {
-		return client.Position{}, usagef("topic trim needs --offset or --before").withHint("--offset N, --offset end, or --before TIME, such as -7d")
+		return client.Position{}, app.Usagef("topic trim needs --offset or --before").WithHint("--offset N, --offset end, or --before TIME, such as -7d")
 	}
 	for _, p := range o.partitions {
 		if p < 0 {
-			return client.Position{}, usagef("-p %d is no partition", p)
+			return client.Position{}, app.Usagef("-p %d is no partition", p)
 		}
 	}
 	if o.offset == "end" {
@@ -124,13 +126,13 @@ func (o *topicTrimOptions) position() (client.Position, error) {
 	if o.offset != "" {
 		n, err := strconv.ParseUint(o.offset, 10, 63)
 		if err != nil {
-			return client.Position{}, usagef("--offset: %q is no offset", o.offset).withHint("a number, or end")
+			return client.Position{}, app.Usagef("--offset: %q is no offset", o.offset).WithHint("a number, or end")
 		}
 		return client.At(int64(n)), nil
 	}
 	at, ok := recordtext.ParseTime(strings.TrimPrefix(o.before, "@"), o.app.Now(), true)
 	if !ok {
-		return client.Position{}, usagef("--before: %q is no time", o.before).withHint("2026-11-01, 2026-11-01T10:00:00Z, a Unix time, or -1h for an hour ago")
+		return client.Position{}, app.Usagef("--before: %q is no time", o.before).WithHint("2026-11-01, 2026-11-01T10:00:00Z, a Unix time, or -1h for an hour ago")
 	}
 	return client.Time(at), nil
 }
@@ -140,10 +142,10 @@ func (o *topicTrimOptions) position() (client.Position, error) {
 func (o *topicTrimOptions) plan(ctx context.Context, c *client.Client, to client.Position) ([]topicTrimResult, error) {
 	topic, err := c.Admin().Describe(ctx, o.topic)
 	if err != nil {
-		return nil, aboutTopic(ctx, c, o.topic, err, listTopics)
+		return nil, app.AboutTopic(ctx, c, o.topic, err, app.HintListTopics)
 	}
 	if topic.Internal {
-		return nil, ownTopic(o.topic)
+		return nil, app.OwnTopic(o.topic)
 	}
 	starts, err := c.Offsets(ctx, o.topic, client.Start(), o.partitions...)
 	if err != nil {
@@ -162,23 +164,23 @@ func (o *topicTrimOptions) plan(ctx context.Context, c *client.Client, to client
 	for _, p := range slices.Compact(partitions) {
 		goal, ok := goals[p]
 		if !ok {
-			return nil, noPartition(o.topic, p, len(topic.Partitions))
+			return nil, app.NoPartition(o.topic, p, len(topic.Partitions))
 		}
 		goal = max(goal, starts[p])
 		plan = append(plan, topicTrimResult{Partition: p, LogStartOffset: starts[p], To: goal, Records: goal - starts[p]})
 	}
-	if offset, ok := askedFor(o.offset); ok {
-		found, err := lookUp(ctx, c, o.topic, o.partitions, offset)
+	if offset, ok := position.AskedFor(o.offset); ok {
+		found, err := position.LookUp(ctx, c, o.topic, o.partitions, offset)
 		if err != nil {
 			return nil, err
 		}
 		for _, p := range plan {
-			if end := found.ends[p.Partition]; offset > end {
+			if end := found.Ends[p.Partition]; offset > end {
 				err := fmt.Errorf("offset %d is beyond the end of topic %q partition %d, which is %d", offset, o.topic, p.Partition, end)
-				return nil, advise(err, "nothing was deleted; choose partitions with -p, or all records with --offset end")
+				return nil, app.Advise(err, "nothing was deleted; choose partitions with -p, or all records with --offset end")
 			}
 		}
-		if note := found.outside(o.topic); note != "" {
+		if note := found.Outside(o.topic); note != "" {
 			fmt.Fprintf(o.app.Err, "note: %s\n", note)
 		}
 	}
@@ -205,15 +207,15 @@ func (o *topicTrimOptions) trim(ctx context.Context, c *client.Client, plan []to
 	refused := errors.Is(err, kerr.PolicyViolation)
 	err = fmt.Errorf("trim topic %q: %w", o.topic, client.Typed(err))
 	if refused {
-		return advise(err, "its cleanup.policy does not delete; see: millrace topic describe "+o.topic)
+		return app.Advise(err, "its cleanup.policy does not delete; see: millrace topic describe "+o.topic)
 	}
 	return err
 }
 
 func writeTrim(w io.Writer, header string, partitions []topicTrimResult) {
-	t := newTable(">PARTITION", ">LOG-START", ">"+header, ">RECORDS")
+	t := app.NewTable(">PARTITION", ">LOG-START", ">"+header, ">RECORDS")
 	for _, p := range partitions {
-		t.add(p.Partition, p.LogStartOffset, p.To, p.Records)
+		t.Add(p.Partition, p.LogStartOffset, p.To, p.Records)
 	}
-	t.write(w)
+	t.Write(w)
 }

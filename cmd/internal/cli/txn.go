@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
 
@@ -32,7 +33,7 @@ type txnOutput struct {
 }
 
 type txnPartitionOutput struct {
-	partitionOfTopic
+	app.PartitionOfTopic
 	// StartOffset is set by txn describe alone, and only where the transaction has records.
 	StartOffset *int64 `json:"start_offset,omitempty"`
 }
@@ -47,95 +48,55 @@ type hangingOutput struct {
 	AgeSeconds    float64 `json:"age_seconds"` // of its last record; -1: not known
 }
 
-func newTxnCmd(a *app) *cobra.Command {
+func newTxnCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "txn",
 		Short: "List, describe and abort transactions",
 		Args:  cobra.ArbitraryArgs,
-		RunE:  runGroup,
+		RunE:  app.RunGroup,
 	}
 	c.AddCommand(newTxnListCmd(a), newTxnDescribeCmd(a), newTxnAbortCmd(a))
 	return c
 }
 
-func isOpen(t client.TransactionInfo) bool { return !t.Started.IsZero() }
-
-// age is the time since then, and negative if that is not known. A broker's clock may be ahead.
-func (a *app) age(since time.Time) time.Duration {
-	if since.IsZero() {
-		return -1
-	}
-	return max(a.Now().Sub(since), 0)
-}
-
-func (a *app) toTxnOutput(t client.TransactionInfo) txnOutput {
+func toTxnOutput(a *app.App, t client.TransactionInfo) txnOutput {
 	out := txnOutput{
-		ID: t.ID, State: t.State, Open: isOpen(t), TimeoutSeconds: grouptext.Seconds(t.Timeout),
+		ID: t.ID, State: t.State, Open: opentxn.IsOpen(t), TimeoutSeconds: grouptext.Seconds(t.Timeout),
 		ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, Coordinator: t.Coordinator, Partitions: []txnPartitionOutput{},
 	}
 	if out.Open {
-		out.Started, out.AgeSeconds = new(t.Started.UTC()), grouptext.Seconds(a.age(t.Started))
+		out.Started, out.AgeSeconds = new(t.Started.UTC()), grouptext.Seconds(opentxn.Age(a, t.Started))
 	}
 	for _, p := range eachPartition(t.Partitions) {
-		out.Partitions = append(out.Partitions, txnPartitionOutput{partitionOfTopic: p})
+		out.Partitions = append(out.Partitions, txnPartitionOutput{PartitionOfTopic: p})
 	}
 	return out
 }
 
-func (a *app) toHangingOutput(p client.ProducerInfo) hangingOutput {
-	return hangingOutput{p.Topic, p.Partition, p.TransactionStart, p.ID, p.Epoch, grouptext.Seconds(a.age(p.LastWrite))}
+func toHangingOutput(a *app.App, p client.ProducerInfo) hangingOutput {
+	return hangingOutput{p.Topic, p.Partition, p.TransactionStart, p.ID, p.Epoch, grouptext.Seconds(opentxn.Age(a, p.LastWrite))}
 }
 
 // txnTable has a row for each hanging transaction and each transactional id.
-func (a *app) txnTable(hanging []client.ProducerInfo, ids ...client.TransactionInfo) *table {
-	t := newTable("TRANSACTIONAL-ID", "STATE", ">AGE", ">TIMEOUT", ">PRODUCER", "PARTITIONS")
+func txnTable(a *app.App, hanging []client.ProducerInfo, ids ...client.TransactionInfo) *app.Table {
+	t := app.NewTable("TRANSACTIONAL-ID", "STATE", ">AGE", ">TIMEOUT", ">PRODUCER", "PARTITIONS")
 	for _, p := range hanging {
-		t.add("", "Hanging", grouptext.Age(a.age(p.LastWrite)), "", p.ID, fmt.Sprintf("%s:%d", p.Topic, p.Partition))
+		t.Add("", "Hanging", grouptext.Age(opentxn.Age(a, p.LastWrite)), "", p.ID, fmt.Sprintf("%s:%d", p.Topic, p.Partition))
 	}
 	for _, id := range ids {
 		age := ""
-		if isOpen(id) {
-			age = grouptext.Age(a.age(id.Started))
+		if opentxn.IsOpen(id) {
+			age = grouptext.Age(opentxn.Age(a, id.Started))
 		}
-		t.add(id.ID, id.State, age, grouptext.Age(id.Timeout), id.ProducerID, grouptext.Partitions(id.Partitions))
+		t.Add(id.ID, id.State, age, grouptext.Age(id.Timeout), id.ProducerID, grouptext.Partitions(id.Partitions))
 	}
 	return t
-}
-
-// oldestFirst sorts the open transactions by their start, and the other ids after them by name.
-func oldestFirst(a, b client.TransactionInfo) int {
-	switch {
-	case isOpen(a) == isOpen(b):
-		return cmp.Or(a.Started.Compare(b.Started), strings.Compare(a.ID, b.ID))
-	case isOpen(a):
-		return -1
-	}
-	return 1
-}
-
-// abortCommand ends the transaction of an id.
-func abortCommand(id string) string { return txnCommand("abort", id) }
-
-// txnCommand is the command line of a subcommand of txn for an id.
-func txnCommand(name, id string) string {
-	if strings.HasPrefix(id, "-") {
-		name += " --"
-	}
-	return "millrace txn " + name + " " + shellWord(id)
-}
-
-// abortHangingCommand ends a hanging transaction.
-func abortHangingCommand(p client.ProducerInfo) string {
-	if strings.HasPrefix(p.Topic, "-") {
-		return fmt.Sprintf("millrace txn abort --start-offset %d -- %s %d", p.TransactionStart, p.Topic, p.Partition)
-	}
-	return fmt.Sprintf("millrace txn abort %s %d --start-offset %d", p.Topic, p.Partition, p.TransactionStart)
 }
 
 // findTransaction describes an id. If there is none, the error names the one that may be meant.
 func findTransaction(ctx context.Context, c *client.Client, id string) (client.TransactionInfo, error) {
 	if id == "" {
-		return client.TransactionInfo{}, usagef("the transactional id is empty").withHint(listTransactions)
+		return client.TransactionInfo{}, app.Usagef("the transactional id is empty").WithHint(listTransactions)
 	}
 	found, err := c.Admin().Transactions(ctx, id)
 	if len(found) > 0 {
@@ -143,8 +104,8 @@ func findTransaction(ctx context.Context, c *client.Client, id string) (client.T
 	}
 	if errors.Is(err, client.ErrUnknownTransaction) {
 		listed, _ := c.Admin().Kadm().ListTransactions(ctx, nil, nil) // without it there is no suggestion
-		err = advise(fmt.Errorf("transactional id %q does not exist", id),
-			strings.TrimSpace(nearest(id, listed.TransactionalIDs())+" "+listTransactions)).named(codeNoTransaction)
+		err = app.Advise(fmt.Errorf("transactional id %q does not exist", id),
+			strings.TrimSpace(app.Nearest(id, listed.TransactionalIDs())+" "+listTransactions)).Named(codeNoTransaction)
 	}
 	return client.TransactionInfo{}, err
 }
@@ -154,9 +115,9 @@ func findTransaction(ctx context.Context, c *client.Client, id string) (client.T
 const codeNoTransaction = "TRANSACTIONAL_ID_NOT_FOUND"
 
 // completeTransactions offers the transactional ids that are in one of these states, or all.
-func (a *app) completeTransactions(states ...string) cobra.CompletionFunc {
+func completeTransactions(a *app.App, states ...string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-		return offer(a.askCluster(cmd, func(ctx context.Context, c *client.Client) []string {
+		return app.Offer(a.AskCluster(cmd, func(ctx context.Context, c *client.Client) []string {
 			listed, _ := c.Admin().Kadm().ListTransactions(ctx, nil, states) // those of the brokers that respond
 			return listed.TransactionalIDs()
 		}), args, typed)
@@ -164,11 +125,11 @@ func (a *app) completeTransactions(states ...string) cobra.CompletionFunc {
 }
 
 // eachPartition flattens the partitions of topics. The result is not nil.
-func eachPartition(topics []client.TopicPartitions) []partitionOfTopic {
-	all := []partitionOfTopic{}
+func eachPartition(topics []client.TopicPartitions) []app.PartitionOfTopic {
+	all := []app.PartitionOfTopic{}
 	for _, t := range topics {
 		for _, p := range t.Partitions {
-			all = append(all, partitionOfTopic{t.Topic, p})
+			all = append(all, app.PartitionOfTopic{Topic: t.Topic, Partition: p})
 		}
 	}
 	return all

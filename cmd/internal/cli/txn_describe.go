@@ -9,15 +9,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
 
 type txnDescribeOptions struct {
-	app *app
+	app *app.App
 	id  string
 }
 
-func newTxnDescribeCmd(a *app) *cobra.Command {
+func newTxnDescribeCmd(a *app.App) *cobra.Command {
 	o := txnDescribeOptions{app: a}
 	c := &cobra.Command{
 		Use:   "describe ID",
@@ -28,11 +30,11 @@ START-OFFSET is the transaction's first record in a partition, at which consumer
 read_committed wait. It is - if the transaction has written nothing there.`,
 		Example: `  millrace txn describe teller-1
   millrace txn describe teller-1 --format json`,
-		Args:              exactly(1, "a transactional id"),
-		ValidArgsFunction: byPosition(a.completeTransactions()),
+		Args:              app.Exactly(1, "a transactional id"),
+		ValidArgsFunction: app.ByPosition(completeTransactions(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.id = args[0]
-			return a.request(cmd.Context(), o.run)
+			return a.Request(cmd.Context(), o.run)
 		},
 	}
 	return c
@@ -43,34 +45,34 @@ func (o *txnDescribeOptions) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	out, starts := o.app.toTxnOutput(t), map[partitionOfTopic]*int64{}
+	out, starts := toTxnOutput(o.app, t), map[app.PartitionOfTopic]*int64{}
 	var incomplete error
 	if len(t.Partitions) > 0 {
 		var producers []client.ProducerInfo
 		producers, incomplete = c.Admin().Producers(ctx, t.Partitions...)
 		for _, p := range producers {
 			if p.ID == t.ProducerID && p.TransactionStart >= 0 {
-				starts[partitionOfTopic{p.Topic, p.Partition}] = &p.TransactionStart
+				starts[app.PartitionOfTopic{Topic: p.Topic, Partition: p.Partition}] = &p.TransactionStart
 			}
 		}
 	}
 	for i, p := range out.Partitions {
-		out.Partitions[i].StartOffset = starts[p.partitionOfTopic]
+		out.Partitions[i].StartOffset = starts[p.PartitionOfTopic]
 	}
-	err = o.app.print(out, func(w io.Writer) { o.write(w, t, out.Partitions, incomplete != nil) })
+	err = o.app.Print(out, func(w io.Writer) { o.write(w, t, out.Partitions, incomplete != nil) })
 	if incomplete != nil {
-		o.app.notef("not all start offsets are known: %s", oneLine(incomplete))
+		o.app.Notef("not all start offsets are known: %s", app.OneLine(incomplete))
 	}
 	return err
 }
 
 func (o *txnDescribeOptions) write(w io.Writer, t client.TransactionInfo, partitions []txnPartitionOutput, incomplete bool) {
-	line := func(name string, value any) { fmt.Fprintf(w, "%-18s%s\n", name, escape(fmt.Sprint(value))) }
+	line := func(name string, value any) { fmt.Fprintf(w, "%-18s%s\n", name, app.Escape(fmt.Sprint(value))) }
 	line("TRANSACTIONAL-ID", t.ID)
 	line("STATE", t.State)
-	if isOpen(t) {
+	if opentxn.IsOpen(t) {
 		line("STARTED", t.Started.UTC().Format(time.RFC3339))
-		line("AGE", grouptext.Age(o.app.age(t.Started)))
+		line("AGE", grouptext.Age(opentxn.Age(o.app, t.Started)))
 	}
 	line("TIMEOUT", grouptext.Age(t.Timeout))
 	line("PRODUCER", t.ProducerID)
@@ -79,7 +81,7 @@ func (o *txnDescribeOptions) write(w io.Writer, t client.TransactionInfo, partit
 	if len(partitions) == 0 {
 		return
 	}
-	rows := newTable("TOPIC", ">PARTITION", ">START-OFFSET")
+	rows := app.NewTable("TOPIC", ">PARTITION", ">START-OFFSET")
 	for _, p := range partitions {
 		var start any = ""
 		if p.StartOffset != nil {
@@ -87,8 +89,8 @@ func (o *txnDescribeOptions) write(w io.Writer, t client.TransactionInfo, partit
 		} else if incomplete {
 			start = grouptext.Unknown
 		}
-		rows.add(p.Topic, p.Partition, start)
+		rows.Add(p.Topic, p.Partition, start)
 	}
 	fmt.Fprintln(w)
-	rows.write(w)
+	rows.Write(w)
 }

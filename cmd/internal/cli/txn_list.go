@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,10 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
+	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 )
 
 type txnListOptions struct {
-	app   *app
+	app   *app.App
 	all   bool
 	topic string
 }
@@ -23,7 +25,7 @@ type txnListOutput struct {
 	Hanging      []hangingOutput `json:"hanging"`
 }
 
-func newTxnListCmd(a *app) *cobra.Command {
+func newTxnListCmd(a *app.App) *cobra.Command {
 	o := txnListOptions{app: a}
 	c := &cobra.Command{
 		Use:   "list [--topic TOPIC | --all] [--watch]",
@@ -38,17 +40,17 @@ that of its last record, and a note gives the command that aborts it.`,
 		Example: `  millrace txn list
   millrace txn list --topic orders
   millrace txn list --all --format json`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 	}
 	c.Flags().BoolVar(&o.all, "all", false, "also list the transactional ids that have no open transaction")
 	c.Flags().StringVar(&o.topic, "topic", "", "only the transactions that are open in this topic")
-	commandLineOnly(c, "all", "topic")
-	watch := addWatch(a, c)
+	app.CommandLineOnly(c, "all", "topic")
+	watch := watch.AddFlags(a, c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.all && o.topic != "" {
-			return usagef("--all cannot be used with --topic").withHint("only an open transaction has topics: leave --all out")
+			return app.Usagef("--all cannot be used with --topic").WithHint("only an open transaction has topics: leave --all out")
 		}
-		return watch.request(cmd.Context(), o.run)
+		return watch.Request(cmd.Context(), o.run)
 	}
 	return c
 }
@@ -57,55 +59,39 @@ func (o *txnListOptions) run(ctx context.Context, c *client.Client) error {
 	var only []client.TopicPartitions
 	if o.topic != "" {
 		if _, err := c.Admin().Describe(ctx, o.topic); err != nil {
-			return aboutTopic(ctx, c, o.topic, err, listTopics)
+			return app.AboutTopic(ctx, c, o.topic, err, app.HintListTopics)
 		}
 		only = []client.TopicPartitions{{Topic: o.topic}}
 	}
-	ids, hanging, err := surveyTransactions(ctx, c, only...)
+	ids, hanging, err := opentxn.Survey(ctx, c, only...)
 	if err != nil && len(ids)+len(hanging) == 0 || errors.Is(err, context.Canceled) {
 		return err
 	}
 	return errors.Join(o.show(ids, hanging), err)
 }
 
-// surveyTransactions returns all transactional ids, the oldest transaction first, and the hanging
-// transactions of these partitions or of all. With an error it returns what the other brokers said.
-func surveyTransactions(ctx context.Context, c *client.Client, only ...client.TopicPartitions) ([]client.TransactionInfo, []client.ProducerInfo, error) {
-	var hanging []client.ProducerInfo
-	searched := make(chan error)
-	go func() { // so that a broker that does not respond is waited for once
-		var err error
-		hanging, err = c.Admin().HangingTransactions(ctx, only...)
-		searched <- err
-	}()
-	ids, err := c.Admin().Transactions(ctx)
-	slices.SortFunc(ids, oldestFirst)
-	err = cmp.Or(err, <-searched)
-	return ids, hanging, err
-}
-
 func (o *txnListOptions) show(ids []client.TransactionInfo, hanging []client.ProducerInfo) error {
 	known := len(ids)
 	ids = slices.DeleteFunc(ids, func(t client.TransactionInfo) bool {
 		inTopic := slices.ContainsFunc(t.Partitions, func(p client.TopicPartitions) bool { return p.Topic == o.topic })
-		return !o.all && !isOpen(t) || o.topic != "" && !inTopic
+		return !o.all && !opentxn.IsOpen(t) || o.topic != "" && !inTopic
 	})
 	out := txnListOutput{Transactions: []txnOutput{}, Hanging: []hangingOutput{}}
 	for _, t := range ids {
-		out.Transactions = append(out.Transactions, o.app.toTxnOutput(t))
+		out.Transactions = append(out.Transactions, toTxnOutput(o.app, t))
 	}
 	for _, p := range hanging {
-		out.Hanging = append(out.Hanging, o.app.toHangingOutput(p))
+		out.Hanging = append(out.Hanging, toHangingOutput(o.app, p))
 	}
-	err := o.app.print(out, o.app.txnTable(hanging, ids...).write)
-	if o.app.format != "text" {
+	err := o.app.Print(out, txnTable(o.app, hanging, ids...).Write)
+	if o.app.Format != "text" {
 		return err
 	}
 	for _, p := range hanging {
-		o.app.notef("no coordinator will end the transaction in %s:%d; abort it with: %s", p.Topic, p.Partition, abortHangingCommand(p))
+		o.app.Notef("no coordinator will end the transaction in %s:%d; abort it with: %s", p.Topic, p.Partition, opentxn.AbortHangingCommand(p))
 	}
 	if len(ids)+len(hanging) == 0 && known > 0 && o.topic == "" {
-		o.app.notef("no transaction is open; --all lists %s", count(known, "transactional id"))
+		o.app.Notef("no transaction is open; --all lists %s", app.Count(known, "transactional id"))
 	}
 	return err
 }

@@ -17,6 +17,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/server"
 )
 
@@ -57,9 +59,9 @@ func startGatedBroker(t *testing.T) gatedBroker {
 	}()
 	// After a second signal Main returns and its command goes on. Without the broker that would take
 	// seconds more, and could outlast the last test.
-	t.Cleanup(func() { pollUntil(t, func() bool { return connections.Load() == 0 }) })
+	t.Cleanup(func() { clitest.PollUntil(t, func() bool { return connections.Load() == 0 }) })
 	awaitReady(t, broker)
-	b.want("", "topic create t", exitOK)
+	b.want("", "topic create t", app.ExitOK)
 	return b
 }
 
@@ -100,7 +102,7 @@ type signaled struct {
 	mu       sync.Mutex
 	channels map[os.Signal]chan<- os.Signal
 	in       *io.PipeWriter
-	err      safeBuffer
+	err      clitest.SafeBuffer
 	ended    chan struct{}
 	code     int
 }
@@ -120,7 +122,7 @@ func (b gatedBroker) produceOne(out io.Writer, flags string) *signaled {
 		defer close(c.ended)
 		defer reader.Close()
 		c.code = Main(strings.Fields("produce t --transactional-id job --transaction-timeout 10m "+flags),
-			Environment{Context: b.t.Context(), In: reader, Out: out, Err: &c.err, Environ: b.environ(), Now: time.Now, Notify: notify})
+			app.Environment{Context: b.t.Context(), In: reader, Out: out, Err: &c.err, Environ: b.environ(), Now: time.Now, Notify: notify})
 	}()
 	fmt.Fprintln(writer, "one")
 	b.t.Cleanup(func() { writer.Close() })
@@ -139,7 +141,7 @@ func (c *signaled) send(s os.Signal) {
 // wait returns the outcome, and sends these signals until there is one.
 func (c *signaled) wait(t *testing.T, signals ...os.Signal) outcome {
 	t.Helper()
-	pollUntil(t, func() bool {
+	clitest.PollUntil(t, func() bool {
 		for _, s := range signals {
 			c.send(s)
 		}
@@ -166,7 +168,7 @@ func (b gatedBroker) committing(flags string) (*signaled, *gate) {
 
 func (b gatedBroker) awaitState(state string) {
 	b.t.Helper()
-	pollUntil(b.t, func() bool { return strings.Contains(b.run("", "txn describe job").out, state) })
+	clitest.PollUntil(b.t, func() bool { return strings.Contains(b.run("", "txn describe job").out, state) })
 }
 
 var outcomeUnknown = []string{"1 record: outcome unknown\n", "millrace txn describe job"}
@@ -177,7 +179,7 @@ func TestSignalDuringACommitThatSucceeds(t *testing.T) {
 	c, g := b.committing("")
 	c.send(os.Interrupt)
 	g.open()
-	wantOutcome(t, c.wait(t), exitOK, "produced 1 record in one transaction")
+	wantOutcome(t, c.wait(t), app.ExitOK, "produced 1 record in one transaction")
 	b.wantExactly("consume t -e", "one\n", "")
 }
 
@@ -186,14 +188,14 @@ func TestSignalDuringACommitWithoutResponse(t *testing.T) {
 	b := startGatedBroker(t)
 	c, _ := b.committing("")
 	c.send(os.Interrupt)
-	wantOutcome(t, c.wait(t), exitUnreachable, outcomeUnknown...)
+	wantOutcome(t, c.wait(t), app.ExitUnreachable, outcomeUnknown...)
 }
 
 func TestSecondSignalDuringACommit(t *testing.T) {
 	t.Parallel()
 	b := startGatedBroker(t)
 	c, g := b.committing("")
-	wantOutcome(t, c.wait(t, os.Interrupt), exitUnreachable, outcomeUnknown...)
+	wantOutcome(t, c.wait(t, os.Interrupt), app.ExitUnreachable, outcomeUnknown...)
 	g.open()
 	b.awaitState("Complete")
 }
@@ -204,7 +206,7 @@ func TestSecondSignalDuringAnAbort(t *testing.T) {
 	b.hold(kmsg.EndTxn)
 	c := b.produceOne(io.Discard, "")
 	b.awaitState("Ongoing")
-	wantOutcome(t, c.wait(t, os.Interrupt), exitInterrupted, "produced 0 records", "millrace txn abort job")
+	wantOutcome(t, c.wait(t, os.Interrupt), app.ExitInterrupted, "produced 0 records", "millrace txn abort job")
 }
 
 func TestTimeoutBoundsTheCommit(t *testing.T) {
@@ -217,7 +219,7 @@ func TestTimeoutBoundsTheCommit(t *testing.T) {
 			continue
 		}
 		// Without the bound, the connection's own timeout would be the reason.
-		wantOutcome(t, ended, exitUnreachable, append([]string{"no response in time"}, outcomeUnknown...)...)
+		wantOutcome(t, ended, app.ExitUnreachable, append([]string{"no response in time"}, outcomeUnknown...)...)
 		if o := b.run("", "txn describe job"); !strings.Contains(o.out, "Abort") && !strings.Contains(o.out, "Ongoing") {
 			t.Errorf("the state does not tell the outcome:\n%s%s", o.out, o.err)
 		}
@@ -233,7 +235,7 @@ func TestOutputFailsAfterTheCommit(t *testing.T) {
 	gone.Close()
 	c := b.produceOne(out, "-o text")
 	c.in.Close()
-	wantOutcome(t, c.wait(t), exitOK, "produced 1 record in one transaction", "the output of -o is incomplete")
+	wantOutcome(t, c.wait(t), app.ExitOK, "produced 1 record in one transaction", "the output of -o is incomplete")
 	b.wantExactly("consume t -e", "one\n", "")
 }
 
@@ -245,8 +247,8 @@ func TestHangupAborts(t *testing.T) {
 	b := startGatedBroker(t)
 	c := b.produceOne(io.Discard, "")
 	b.awaitState("Ongoing")
-	wantOutcome(t, c.wait(t, syscall.SIGHUP), exitHangup, "the transaction was aborted")
-	b.want("", "txn describe job", exitOK, "CompleteAbort")
+	wantOutcome(t, c.wait(t, syscall.SIGHUP), app.ExitHangup, "the transaction was aborted")
+	b.want("", "txn describe job", app.ExitOK, "CompleteAbort")
 }
 
 func TestAbortLosesToACommit(t *testing.T) {
@@ -257,10 +259,10 @@ func TestAbortLosesToACommit(t *testing.T) {
 	abort := b.start("txn abort till -y")
 	<-g.reached.Done()
 	producer.in.Close()
-	wantOutcome(t, producer.wait(), exitOK)
+	wantOutcome(t, producer.wait(), app.ExitOK)
 	g.open()
 	o := abort.wait()
-	if wantOutcome(t, o, exitError, `"till" was committed`); o.out != "" {
+	if wantOutcome(t, o, app.ExitError, `"till" was committed`); o.out != "" {
 		t.Errorf("printed %s", o.out)
 	}
 	b.wantExactly("consume t -e", "open\n", "")
@@ -269,12 +271,12 @@ func TestAbortLosesToACommit(t *testing.T) {
 func TestLastRecordsAmongTransactions(t *testing.T) {
 	t.Parallel()
 	b := startOwnBroker(t, t.TempDir())
-	b.want("", "topic create t", exitOK)
-	b.want("a\n", "produce t", exitOK)
-	b.want("b\nc\n", "produce t --transactional", exitOK)
-	b.want("d\n", "produce t --transactional", exitOK)
+	b.want("", "topic create t", app.ExitOK)
+	b.want("a\n", "produce t", app.ExitOK)
+	b.want("b\nc\n", "produce t --transactional", app.ExitOK)
+	b.want("d\n", "produce t --transactional", app.ExitOK)
 	b.wantExactly("consume t -e -o -1", "d\n", "")
-	b.want(strings.Repeat(`{"value":"x"}`+"\n", 40)+"{\n", "produce t --transactional -f json", exitError)
+	b.want(strings.Repeat(`{"value":"x"}`+"\n", 40)+"{\n", "produce t --transactional -f json", app.ExitError)
 	all := []string{"a\n", "b\n", "c\n", "d\n"}
 	for _, n := range []int{0, 1, 2, 3, 4, 5, 100} {
 		first := max(len(all)-n, 0)

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/server"
 )
 
@@ -57,7 +59,7 @@ func (b ownBroker) want(stdin any, line string, code int, texts ...string) {
 // wantExactly runs a command that succeeds, and demands all of its output.
 func (b ownBroker) wantExactly(line, out, err string) {
 	b.t.Helper()
-	if o := b.run("", line); o != (outcome{exitOK, out, err}) {
+	if o := b.run("", line); o != (outcome{app.ExitOK, out, err}) {
 		b.t.Errorf("millrace %s: exit %d\n%s%s\nwant:\n%s%s", line, o.code, o.out, o.err, out, err)
 	}
 }
@@ -65,7 +67,7 @@ func (b ownBroker) wantExactly(line, out, err string) {
 // background is a command that reads from a pipe.
 type background struct {
 	in       *io.PipeWriter
-	out, err *safeBuffer
+	out, err *clitest.SafeBuffer
 	cancel   context.CancelCauseFunc
 	wait     func() outcome
 }
@@ -73,9 +75,9 @@ type background struct {
 func (b ownBroker) start(line string) background {
 	ctx, cancel := context.WithCancelCause(b.t.Context())
 	reader, writer := io.Pipe()
-	c, code := background{in: writer, out: &safeBuffer{}, err: &safeBuffer{}, cancel: cancel}, make(chan int, 1)
+	c, code := background{in: writer, out: &clitest.SafeBuffer{}, err: &clitest.SafeBuffer{}, cancel: cancel}, make(chan int, 1)
 	go func() {
-		code <- Main(strings.Fields(line), Environment{Context: ctx, In: reader, Out: c.out, Err: c.err, Environ: b.environ(), Now: time.Now})
+		code <- Main(strings.Fields(line), app.Environment{Context: ctx, In: reader, Out: c.out, Err: c.err, Environ: b.environ(), Now: time.Now})
 		reader.Close()
 	}()
 	c.wait = sync.OnceValue(func() outcome { return outcome{<-code, c.out.String(), c.err.String()} })
@@ -91,7 +93,7 @@ func (b ownBroker) leaveOpen(topic string, offset int, flags string) background 
 	b.t.Helper()
 	c := b.start("produce " + topic + " -p 0 --transactional --transaction-timeout 10m " + flags)
 	fmt.Fprintln(c.in, "open")
-	pollUntil(b.t, func() bool {
+	clitest.PollUntil(b.t, func() bool {
 		return strings.Contains(b.run("", "consume "+topic+` -e --read-uncommitted -f %o=%v\n`).out, fmt.Sprintf("%d=open\n", offset))
 	})
 	return c
@@ -101,41 +103,41 @@ func TestProduceTransactional(t *testing.T) {
 	t.Parallel()
 	const aborted = "produced 0 records: the transaction was aborted\n"
 	b := startOwnBroker(t, t.TempDir())
-	b.want("", "topic create t other", exitOK)
+	b.want("", "topic create t other", app.ExitOK)
 
 	// Two runs at once do not fence each other, and -o waits for the commit.
 	first := b.leaveOpen("t", 0, "-o text")
-	b.want("second\n", "produce t --transactional", exitOK, "produced 1 record in one transaction")
-	b.want("", "txn list", exitOK, "\nmillrace-tmp-") // by which brokers know that they may forget it
+	b.want("second\n", "produce t --transactional", app.ExitOK, "produced 1 record in one transaction")
+	b.want("", "txn list", app.ExitOK, "\nmillrace-tmp-") // by which brokers know that they may forget it
 	if printed := first.out.String(); printed != "" {
 		t.Errorf("printed before the commit: %s", printed)
 	}
 	first.in.Close()
-	wantOutcome(t, first.wait(), exitOK, "line 1: partition 0, offset 0\n")
+	wantOutcome(t, first.wait(), app.ExitOK, "line 1: partition 0, offset 0\n")
 
 	interrupted := b.leaveOpen("t", 4, "")
-	interrupted.cancel(errInterrupted)
-	wantOutcome(t, interrupted.wait(), exitInterrupted, aborted)
+	interrupted.cancel(app.ErrInterrupted)
+	wantOutcome(t, interrupted.wait(), app.ExitInterrupted, aborted)
 
 	fenced := b.leaveOpen("other", 0, "--transactional-id job")
-	b.want("again\n", "produce other --transactional-id job", exitOK)
+	b.want("again\n", "produce other --transactional-id job", app.ExitOK)
 	fenced.in.Close()
-	wantOutcome(t, fenced.wait(), exitError, aborted, `"job" was fenced`)
+	wantOutcome(t, fenced.wait(), app.ExitError, aborted, `"job" was fenced`)
 	b.wantExactly("consume other -e", "again\n", "")
 
 	bad := b.run(`{"value":"bad"}`+"\n{\n", "produce t --transactional -f json -o text")
-	if wantOutcome(t, bad, exitError, aborted, "error: line 2"); bad.out != "" {
+	if wantOutcome(t, bad, app.ExitError, aborted, "error: line 2"); bad.out != "" {
 		t.Errorf("printed for an aborted transaction: %s", bad.out)
 	}
-	b.want("small\n"+strings.Repeat("x", 1_040_000), "produce t --transactional", exitError, aborted, "line 2", "MESSAGE_TOO_LARGE")
-	wantOutcome(t, b.start("produce t --transactional --transaction-timeout 100ms").wait(), exitUnreachable, aborted, "timeout of 100ms")
+	b.want("small\n"+strings.Repeat("x", 1_040_000), "produce t --transactional", app.ExitError, aborted, "line 2", "MESSAGE_TOO_LARGE")
+	wantOutcome(t, b.start("produce t --transactional --transaction-timeout 100ms").wait(), app.ExitUnreachable, aborted, "timeout of 100ms")
 	b.wantExactly("consume t -e", "open\nsecond\n", "")
-	b.want("", "consume t -e --read-uncommitted", exitOK, "open\nsecond\nopen\nbad\n")
+	b.want("", "consume t -e --read-uncommitted", app.ExitOK, "open\nsecond\nopen\nbad\n")
 
-	b.want("", "produce t --transactional --transaction-timeout 1h", exitError, "get transaction.max.timeout.ms")
-	b.want("", "produce t --transaction-timeout 1s", exitUsage, "needs --transactional")
-	b.want("", "produce t --transactional --transaction-timeout 0", exitUsage, "not between")
-	b.want("", "produce t --transactional-id=", exitUsage, "has 0 bytes")
+	b.want("", "produce t --transactional --transaction-timeout 1h", app.ExitError, "get transaction.max.timeout.ms")
+	b.want("", "produce t --transaction-timeout 1s", app.ExitUsage, "needs --transactional")
+	b.want("", "produce t --transactional --transaction-timeout 0", app.ExitUsage, "not between")
+	b.want("", "produce t --transactional-id=", app.ExitUsage, "has 0 bytes")
 }
 
 // varying are the parts of the output of txn that differ from run to run.
@@ -144,29 +146,29 @@ var varying = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`)
 func (b ownBroker) golden(name, line string) {
 	b.t.Helper()
 	var out, errOut strings.Builder // a clock that is behind makes every age 0
-	code := Main(strings.Fields(line), Environment{Context: b.t.Context(), Out: &out, Err: &errOut, Environ: b.environ(), Now: func() time.Time { return time.Unix(0, 0) }})
+	code := Main(strings.Fields(line), app.Environment{Context: b.t.Context(), Out: &out, Err: &errOut, Environ: b.environ(), Now: func() time.Time { return time.Unix(0, 0) }})
 	golden(b.t, name, outcome{code, varying.ReplaceAllString(out.String(), "TIME"), errOut.String()})
 }
 
 func TestOpenTransaction(t *testing.T) {
 	t.Parallel()
 	b := startOwnBroker(t, t.TempDir())
-	b.want("", "topic create t quiet -p 2", exitOK)
-	b.want("before\n", "produce t -p 0 --transactional-id done", exitOK)
+	b.want("", "topic create t quiet -p 2", app.ExitOK)
+	b.want("before\n", "produce t -p 0 --transactional-id done", app.ExitOK)
 	producer := b.leaveOpen("t", 2, "--transactional-id till")
-	b.want("behind\n", "produce t -p 0", exitOK)
+	b.want("behind\n", "produce t -p 0", app.ExitOK)
 	follower := b.start("consume t")
 
 	const note = `note: an open transaction holds back 2 offsets of topic "t" partition 0, from offset 2`
-	b.want("", "consume t -e -g g --group-protocol consumer", exitOK, "before\n"+note, "txn list --topic t")
-	b.want("", "consume t -o 0:100", exitOK, "before\n"+note)
+	b.want("", "consume t -e -g g --group-protocol consumer", app.ExitOK, "before\n"+note, "txn list --topic t")
+	b.want("", "consume t -o 0:100", app.ExitOK, "before\n"+note)
 	for _, flags := range []string{"-o 0:1", "-e -n 1"} {
 		b.wantExactly("consume t "+flags, "before\n", "")
 	}
 	b.wantExactly("consume t -e -p 1", "", "")
 	b.wantExactly("consume t -e --read-uncommitted", "before\nopen\nbehind\n", "")
-	b.want("", "group describe g", exitOK, note+", which LAG does not count")
-	b.want("", "topic describe t", exitOK, "HIGH-WATERMARK  LAST-STABLE\n", " 4            2\n")
+	b.want("", "group describe g", app.ExitOK, note+", which LAG does not count")
+	b.want("", "topic describe t", app.ExitOK, "HIGH-WATERMARK  LAST-STABLE\n", " 4            2\n")
 	b.golden("txn-list.text", "txn list")
 	b.golden("txn-list-all.text", "txn list --all")
 	b.golden("txn-list-all.json", "txn list --all --format json")
@@ -174,21 +176,21 @@ func TestOpenTransaction(t *testing.T) {
 	b.golden("txn-describe.text", "txn describe till")
 	b.golden("txn-describe.json", "txn describe till --format json")
 	b.golden("txn-abort-dry.text", "txn abort till --dry-run")
-	pollUntil(t, func() bool { return strings.Contains(b.run("", "__complete txn abort t").out, "till\n") }) // it gives up after a second
-	b.want("", "txn list --topic qiuet", exitError, `did you mean "quiet"?`)
-	b.want("", "txn abort tlil", exitError, `did you mean "till"?`)
-	b.want("", "txn abort till", exitUsage, "needs a confirmation")
-	b.want(terminal("n\n"), "txn abort till", exitError, "nothing was changed")
-	b.want("", "txn abort t 0", exitUsage, "--start-offset")
-	b.want("", "txn abort t x --start-offset 2", exitUsage, `"x" is no partition`)
-	b.want("", "txn abort t 0 --start-offset 2 -y", exitError, "is not hanging", "millrace txn abort till\n")
-	b.want("", "txn abort done -y", exitOK, "done has no open transaction (CompleteCommit)")
-	pollUntil(t, func() bool { return strings.Contains(follower.err.String(), note) })
+	clitest.PollUntil(t, func() bool { return strings.Contains(b.run("", "__complete txn abort t").out, "till\n") }) // it gives up after a second
+	b.want("", "txn list --topic qiuet", app.ExitError, `did you mean "quiet"?`)
+	b.want("", "txn abort tlil", app.ExitError, `did you mean "till"?`)
+	b.want("", "txn abort till", app.ExitUsage, "needs a confirmation")
+	b.want(terminal("n\n"), "txn abort till", app.ExitError, "nothing was changed")
+	b.want("", "txn abort t 0", app.ExitUsage, "--start-offset")
+	b.want("", "txn abort t x --start-offset 2", app.ExitUsage, `"x" is no partition`)
+	b.want("", "txn abort t 0 --start-offset 2 -y", app.ExitError, "is not hanging", "millrace txn abort till\n")
+	b.want("", "txn abort done -y", app.ExitOK, "done has no open transaction (CompleteCommit)")
+	clitest.PollUntil(t, func() bool { return strings.Contains(follower.err.String(), note) })
 
-	b.want(terminal("y\n"), "txn abort till", exitOK, "aborted the transaction of till\n")
+	b.want(terminal("y\n"), "txn abort till", app.ExitOK, "aborted the transaction of till\n")
 	b.wantExactly("consume t -e", "before\nbehind\n", "")
 	producer.in.Close()
-	wantOutcome(t, producer.wait(), exitError, "was fenced")
+	wantOutcome(t, producer.wait(), app.ExitError, "was fenced")
 }
 
 // answer is somebody who does something else before typing y.
@@ -202,7 +204,7 @@ func (a answer) Read(p []byte) (int, error) {
 func TestAbortSparesALaterTransaction(t *testing.T) {
 	t.Parallel()
 	b := startOwnBroker(t, t.TempDir())
-	b.want("", "topic create t", exitOK)
+	b.want("", "topic create t", app.ExitOK)
 	producer := b.leaveOpen("t", 0, "--transactional-id till")
 	meanwhile := answer(sync.OnceFunc(func() {
 		producer.in.Close()
@@ -210,11 +212,11 @@ func TestAbortSparesALaterTransaction(t *testing.T) {
 		producer = b.leaveOpen("t", 2, "--transactional-id till")
 	}))
 	var said strings.Builder
-	env := Environment{Context: t.Context(), In: io.MultiReader(meanwhile), Terminal: true, Out: &said, Err: &said, Environ: b.environ(), Now: time.Now}
+	env := app.Environment{Context: t.Context(), In: io.MultiReader(meanwhile), Terminal: true, Out: &said, Err: &said, Environ: b.environ(), Now: time.Now}
 	code := Main([]string{"txn", "abort", "till"}, env)
-	wantOutcome(t, outcome{code: code, err: said.String()}, exitError, "has ended meanwhile (the id is now in state Ongoing)")
+	wantOutcome(t, outcome{code: code, err: said.String()}, app.ExitError, "has ended meanwhile (the id is now in state Ongoing)")
 	producer.in.Close()
-	wantOutcome(t, producer.wait(), exitOK, "produced 1 record")
+	wantOutcome(t, producer.wait(), app.ExitOK, "produced 1 record")
 }
 
 // TestHangingTransaction loses the marker of a commit, and runs the command that the repair prints.
@@ -222,9 +224,9 @@ func TestHangingTransaction(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	b := startOwnBroker(t, dir)
-	b.want("", "topic create t", exitOK)
-	b.want("lost\n", "produce t --transactional", exitOK)
-	b.want("behind\n", "produce t", exitOK)
+	b.want("", "topic create t", app.ExitOK)
+	b.want("lost\n", "produce t --transactional", app.ExitOK)
+	b.want("behind\n", "produce t", app.ExitOK)
 	b.stop()
 	files, err := filepath.Glob(filepath.Join(dir, "topics/t/*/*.log"))
 	check(t, err)
@@ -242,21 +244,21 @@ func TestHangingTransaction(t *testing.T) {
 	}
 	check(t, os.Remove(filepath.Join(filepath.Dir(files[0]), "checkpoint")))
 	const abort = "txn abort t 0 --start-offset 0"
-	wantOutcome(t, run(t, "", "debug", "repair", dir, "-y", "--accept-data-loss"), exitOK, "millrace "+abort+"\n")
+	wantOutcome(t, run(t, "", "debug", "repair", dir, "-y", "--accept-data-loss"), app.ExitOK, "millrace "+abort+"\n")
 
 	b = startOwnBroker(t, dir)
-	b.want("", "consume t -e", exitOK, "holds back 3 offsets")
+	b.want("", "consume t -e", app.ExitOK, "holds back 3 offsets")
 	b.golden("txn-list-hanging.text", "txn list")
 	b.golden("txn-list-hanging.json", "txn list --format json")
-	b.want("", "doctor", exitOK, `warning      a transaction hangs in topic "t" partition 0`, abort)
-	b.want("", "txn abort t 0 --start-offset 1 -y", exitError, "no open transaction begins", abort)
+	b.want("", "doctor", app.ExitOK, `warning      a transaction hangs in topic "t" partition 0`, abort)
+	b.want("", "txn abort t 0 --start-offset 1 -y", app.ExitError, "no open transaction begins", abort)
 	b.golden("txn-abort-hanging.json", abort+" -y --format json")
 	b.wantExactly("consume t -e", "behind\n", "")
 }
 
 func TestDoctorWarnsOfOldTransactions(t *testing.T) {
 	now := time.Now()
-	o := doctorOptions{app: &app{Environment: Environment{Now: func() time.Time { return now }}}}
+	o := doctorOptions{app: &app.App{Environment: app.Environment{Now: func() time.Time { return now }}}}
 	open := func(id, state string, age, timeout time.Duration) client.TransactionInfo {
 		return client.TransactionInfo{ID: id, State: state, Started: now.Add(-age), Timeout: timeout}
 	}
@@ -277,7 +279,7 @@ func TestDoctorWarnsOfOldTransactions(t *testing.T) {
 // TestAbortSettlesRecordsInDoubt: the error must not say that records may have been written.
 func TestAbortSettlesRecordsInDoubt(t *testing.T) {
 	err := new(produceOptions).explainAbort(client.ErrAborted, errors.Join(errStalled, client.ErrOutcomeUnknown))
-	if code, name := classify(err); code != exitUnreachable || name != codeTimeout {
+	if code, name := app.Classify(err); code != app.ExitUnreachable || name != app.CodeTimeout {
 		t.Errorf("exit code %d, %s: %v", code, name, err)
 	}
 }

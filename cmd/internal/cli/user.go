@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -41,7 +42,7 @@ type userDeleteOutput struct {
 
 const listUsers = "list users with: millrace user list"
 
-func newUserCmd(a *app) *cobra.Command {
+func newUserCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "user",
 		Short: "Manage the users who log in with a password",
@@ -49,24 +50,24 @@ func newUserCmd(a *app) *cobra.Command {
 
 The user to manage is an argument; --user and --password-file say who you are. A new user may do nothing until "millrace acl add" allows it.`,
 		Args: cobra.ArbitraryArgs,
-		RunE: runGroup,
+		RunE: app.RunGroup,
 	}
 	c.AddCommand(newUserCreateCmd(a), newUserPasswordCmd(a), newUserAlterCmd(a), newUserDeleteCmd(a), &cobra.Command{
 		Use:     "list",
 		Short:   "List the users",
 		Example: "  millrace user list\n  millrace user list --format json",
-		Args:    exactly(0, "no argument"),
+		Args:    app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.printUsers(ctx, c) })
+			return a.Request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return printUsers(ctx, a, c) })
 		},
 	}, &cobra.Command{
 		Use:               "describe NAME",
 		Short:             "Show a user and the ACLs that apply to it",
 		Example:           "  millrace user describe alice\n  millrace user describe alice --format json",
-		Args:              namesSomebody(exactly(1, "the name of a user")),
-		ValidArgsFunction: byPosition(a.completeUsers()),
+		Args:              namesSomebody(app.Exactly(1, "the name of a user")),
+		ValidArgsFunction: app.ByPosition(completeUsers(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.describeUser(ctx, c, userName(args[0])) })
+			return a.Request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return describeUser(ctx, a, c, userName(args[0])) })
 		},
 	})
 	return c
@@ -77,44 +78,44 @@ The user to manage is an argument; --user and --password-file say who you are. A
 func namesSomebody(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		err := check(cmd, args)
-		if usage, ok := errors.AsType[*usageError](err); ok && len(args) == 0 && cmd.Flags().Changed("user") {
-			return usage.withHint("--user says who logs in; name whom the command is about as an argument: " + cmd.CommandPath() + " NAME")
+		if usage, ok := errors.AsType[*app.UsageError](err); ok && len(args) == 0 && cmd.Flags().Changed("user") {
+			return usage.WithHint("--user says who logs in; name whom the command is about as an argument: " + cmd.CommandPath() + " NAME")
 		}
 		return err
 	}
 }
 
 // userName takes a principal too.
-func userName(text string) string { return strings.TrimPrefix(text, userPrefix) }
+func userName(text string) string { return strings.TrimPrefix(text, app.UserPrefix) }
 
-func (a *app) completeUsers() cobra.CompletionFunc {
+func completeUsers(a *app.App) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-		return offer(a.askCluster(cmd, userNames), args, typed)
+		return app.Offer(a.AskCluster(cmd, userNames), args, typed)
 	}
 }
 
 // userNames are none if the cluster does not tell them.
 func userNames(ctx context.Context, c *client.Client) (names []string) {
-	users, _ := service(c).Users(ctx)
+	users, _ := app.Service(c).Users(ctx)
 	for _, u := range users {
 		names = append(names, u.Name)
 	}
 	return names
 }
 
-// aboutUser is explainAdmin for a request about a user. nil stays nil.
+// aboutUser is app.ExplainAdmin for a request about a user. nil stays nil.
 func aboutUser(ctx context.Context, c *client.Client, name string, err error) error {
-	switch err = explainAdmin(ctx, c, err); {
+	switch err = app.ExplainAdmin(ctx, c, err); {
 	case errors.Is(err, kerr.ResourceNotFound):
-		return advise(fmt.Errorf("there is no user %q", name), strings.TrimSpace(nearest(name, userNames(ctx, c))+" "+listUsers)).named(kerr.ResourceNotFound.Message)
+		return app.Advise(fmt.Errorf("there is no user %q", name), strings.TrimSpace(app.Nearest(name, userNames(ctx, c))+" "+listUsers)).Named(kerr.ResourceNotFound.Message)
 	case errors.Is(err, kerr.DuplicateResource):
-		return advise(err, "give it a new password with: millrace user password "+shellWord(name))
+		return app.Advise(err, "give it a new password with: millrace user password "+app.ShellWord(name))
 	case errors.Is(err, kerr.UnacceptableCredential):
-		return advise(err, "choose another name")
+		return app.Advise(err, "choose another name")
 	case errors.Is(err, kerr.InvalidRequest) && strings.Contains(err.Error(), "only Millrace"):
-		return advise(err, "leave --superuser out, and change super.users in the brokers' configuration")
+		return app.Advise(err, "leave --superuser out, and change super.users in the brokers' configuration")
 	case err != nil && strings.Contains(err.Error(), "without a superuser"):
-		return advise(err, "make one with: millrace user create NAME --superuser")
+		return app.Advise(err, "make one with: millrace user create NAME --superuser")
 	}
 	return err
 }
@@ -128,7 +129,7 @@ func toUserOutput(u admin.User) userOutput {
 }
 
 func findUser(ctx context.Context, c *client.Client, name string) (userOutput, error) {
-	users, err := service(c).Users(ctx, name)
+	users, err := app.Service(c).Users(ctx, name)
 	if err == nil && len(users) != 1 {
 		err = fmt.Errorf("describe user %q: the broker's response does not name it", name)
 	}
@@ -138,37 +139,37 @@ func findUser(ctx context.Context, c *client.Client, name string) (userOutput, e
 	return toUserOutput(users[0]), nil
 }
 
-func (a *app) printUsers(ctx context.Context, c *client.Client) error {
-	users, err := service(c).Users(ctx)
+func printUsers(ctx context.Context, a *app.App, c *client.Client) error {
+	users, err := app.Service(c).Users(ctx)
 	if err != nil {
-		return explainAdmin(ctx, c, err)
+		return app.ExplainAdmin(ctx, c, err)
 	}
-	out, t := userListOutput{Users: []userOutput{}}, newTable("NAME", "SUPERUSER", "MECHANISMS")
+	out, t := userListOutput{Users: []userOutput{}}, app.NewTable("NAME", "SUPERUSER", "MECHANISMS")
 	for _, u := range users {
 		shown := toUserOutput(u)
 		out.Users = append(out.Users, shown)
-		t.add(u.Name, u.Superuser, join(shown.Mechanisms))
+		t.Add(u.Name, u.Superuser, app.Join(shown.Mechanisms))
 	}
-	if len(users) == 0 && a.format == "text" {
-		defer a.notef("there is no user yet; add one with: millrace user create NAME")
+	if len(users) == 0 && a.Format == "text" {
+		defer a.Notef("there is no user yet; add one with: millrace user create NAME")
 	}
-	return a.print(out, t.write)
+	return a.Print(out, t.Write)
 }
 
-func (a *app) describeUser(ctx context.Context, c *client.Client, name string) (err error) {
+func describeUser(ctx context.Context, a *app.App, c *client.Client, name string) (err error) {
 	out := userDescribeOutput{ACLs: []admin.ACL{}}
 	if out.userOutput, err = findUser(ctx, c, name); err != nil {
 		return err
 	}
-	for _, principal := range []string{userPrefix + name, everybody} {
-		acls, err := service(c).ACLs(ctx, admin.ACLFilter{Principal: principal})
+	for _, principal := range []string{app.UserPrefix + name, everybody} {
+		acls, err := app.Service(c).ACLs(ctx, admin.ACLFilter{Principal: principal})
 		if err != nil && !errors.Is(err, kerr.SecurityDisabled) { // Kafka without an authorizer has none
-			return explainAdmin(ctx, c, err)
+			return app.ExplainAdmin(ctx, c, err)
 		}
 		out.ACLs = append(out.ACLs, acls...)
 	}
-	return a.print(out, func(w io.Writer) {
-		fmt.Fprintf(w, "NAME        %s\nSUPERUSER   %t\nMECHANISMS  %s\n\n", escape(name), out.Superuser, join(out.Mechanisms))
+	return a.Print(out, func(w io.Writer) {
+		fmt.Fprintf(w, "NAME        %s\nSUPERUSER   %t\nMECHANISMS  %s\n\n", app.Escape(name), out.Superuser, app.Join(out.Mechanisms))
 		switch {
 		case out.Superuser:
 			fmt.Fprintln(w, "no ACL restricts a superuser")
@@ -181,35 +182,35 @@ func (a *app) describeUser(ctx context.Context, c *client.Client, name string) (
 }
 
 func grantExample(name string) string {
-	return "millrace acl add " + principalWord(userPrefix+name) + " --producer --consumer --topic TOPIC --group GROUP"
+	return "millrace acl add " + principalWord(app.UserPrefix+name) + " --producer --consumer --topic TOPIC --group GROUP"
 }
 
-func newUserAlterCmd(a *app) *cobra.Command {
+func newUserAlterCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:               "alter NAME --superuser[=false]",
 		Short:             "Make a user a superuser, or an ordinary one",
 		Example:           "  millrace user alter alice --superuser\n  millrace user alter alice --superuser=false",
-		Args:              namesSomebody(exactly(1, "the name of a user")),
-		ValidArgsFunction: byPosition(a.completeUsers()),
+		Args:              namesSomebody(app.Exactly(1, "the name of a user")),
+		ValidArgsFunction: app.ByPosition(completeUsers(a)),
 	}
 	superuser := c.Flags().Bool("superuser", false, "no ACL restricts the user")
-	commandLineOnly(c, "superuser")
+	app.CommandLineOnly(c, "superuser")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		name := userName(args[0])
 		if !cmd.Flags().Changed("superuser") {
-			return usagef("user alter needs --superuser or --superuser=false").withHint("for a new password: millrace user password " + shellWord(name))
+			return app.Usagef("user alter needs --superuser or --superuser=false").WithHint("for a new password: millrace user password " + app.ShellWord(name))
 		}
-		return a.request(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+		return a.Request(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			out, err := findUser(ctx, c, name) // before the change, which may take the right to ask
 			if err != nil {
 				return err
 			}
-			if err := service(c).SetSuperuser(ctx, name, *superuser); err != nil {
+			if err := app.Service(c).SetSuperuser(ctx, name, *superuser); err != nil {
 				return aboutUser(ctx, c, name, err)
 			}
 			out.Superuser = *superuser
-			return a.print(out, func(w io.Writer) {
-				fmt.Fprintf(w, "%s is %s\n", escape(name), map[bool]string{true: "a superuser", false: "an ordinary user"}[*superuser])
+			return a.Print(out, func(w io.Writer) {
+				fmt.Fprintf(w, "%s is %s\n", app.Escape(name), map[bool]string{true: "a superuser", false: "an ordinary user"}[*superuser])
 			})
 		})
 	}
@@ -217,19 +218,19 @@ func newUserAlterCmd(a *app) *cobra.Command {
 }
 
 type userDeleteOptions struct {
-	app         *app
+	app         *app.App
 	yes, dryRun bool
 }
 
-func newUserDeleteCmd(a *app) *cobra.Command {
+func newUserDeleteCmd(a *app.App) *cobra.Command {
 	o := userDeleteOptions{app: a}
 	c := &cobra.Command{
 		Use:               "delete NAME... [-y] [--dry-run]",
 		Short:             "Delete users, and close their connections",
 		Long:              "Delete users, and close their connections. Their ACLs and quotas stay, and would apply to a new user of the same name.",
 		Example:           "  millrace user delete alice\n  millrace user delete alice bob -y",
-		Args:              namesSomebody(atLeastOne("the name of a user")),
-		ValidArgsFunction: a.completeUsers(),
+		Args:              namesSomebody(app.AtLeastOne("the name of a user")),
+		ValidArgsFunction: completeUsers(a),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), args) },
 	}
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
@@ -242,17 +243,17 @@ func (o *userDeleteOptions) run(ctx context.Context, args []string) error {
 	for i, arg := range args {
 		names[i] = userName(arg)
 	}
-	names = sortedSet(names)
-	if own := slices.Index(names, a.login.user); own >= 0 { // last, since it ends the command's own login
-		names = append(slices.Delete(names, own, own+1), a.login.user)
+	names = app.SortedSet(names)
+	if own := slices.Index(names, a.Login.User); own >= 0 { // last, since it ends the command's own login
+		names = append(slices.Delete(names, own, own+1), a.Login.User)
 	}
 	aclCount := map[string]int{}
-	err := a.request(ctx, func(ctx context.Context, c *client.Client) error {
+	err := a.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, name := range names {
 			if _, err := findUser(ctx, c, name); err != nil {
 				return err
 			}
-			acls, _ := service(c).ACLs(ctx, admin.ACLFilter{Principal: userPrefix + name}) // only for a note
+			acls, _ := app.Service(c).ACLs(ctx, admin.ACLFilter{Principal: app.UserPrefix + name}) // only for a note
 			aclCount[name] = len(acls)
 		}
 		return nil
@@ -262,30 +263,30 @@ func (o *userDeleteOptions) run(ctx context.Context, args []string) error {
 	}
 	out := userDeleteOutput{DryRun: o.dryRun, Deleted: names}
 	if !o.dryRun {
-		if err := a.confirm(o.yes, fmt.Sprintf("Delete %s %s?", plural(len(names), "user", "users"), strings.Join(names, ", "))); err != nil {
+		if err := a.Confirm(o.yes, fmt.Sprintf("Delete %s %s?", app.Plural(len(names), "user", "users"), strings.Join(names, ", "))); err != nil {
 			return err
 		}
 		if out.Deleted, err = o.delete(ctx, names); len(out.Deleted) == 0 {
 			return err
 		}
 	}
-	err = errors.Join(err, a.print(out, func(w io.Writer) {
+	err = errors.Join(err, a.Print(out, func(w io.Writer) {
 		for _, name := range out.Deleted {
-			writeOutcome(w, o.dryRun, "delete", "deleted", "user "+escape(name))
+			app.WriteOutcome(w, o.dryRun, "delete", "deleted", "user "+app.Escape(name))
 		}
 	}))
 	for _, name := range out.Deleted {
 		if n := aclCount[name]; n > 0 {
-			a.notef("%s of %s %s; see: millrace acl delete %s", count(n, "ACL"), name, plural(n, "stays", "stay"), principalWord(userPrefix+name))
+			a.Notef("%s of %s %s; see: millrace acl delete %s", app.Count(n, "ACL"), name, app.Plural(n, "stays", "stay"), principalWord(app.UserPrefix+name))
 		}
 	}
 	return err
 }
 
 func (o *userDeleteOptions) delete(ctx context.Context, names []string) (deleted []string, err error) {
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, name := range names {
-			if err := service(c).DeleteUser(ctx, name); err != nil {
+			if err := app.Service(c).DeleteUser(ctx, name); err != nil {
 				return aboutUser(ctx, c, name, err)
 			}
 			deleted = append(deleted, name)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/credentials"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
@@ -20,7 +21,7 @@ import (
 
 // passwordOptions are those of user create and user password.
 type passwordOptions struct {
-	app            *app
+	app            *app.App
 	file, output   string
 	prompt         bool
 	superuser, yes bool
@@ -35,7 +36,7 @@ type passwordOutput struct {
 
 const passwordHelp = `The password is generated and shown once, or written to the new file of -o. To choose it, use --prompt or --new-password-file. It serves SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN.`
 
-func newUserCreateCmd(a *app) *cobra.Command {
+func newUserCreateCmd(a *app.App) *cobra.Command {
 	o := passwordOptions{app: a}
 	c := o.command(&cobra.Command{
 		Use:   "create NAME [--superuser] [-o FILE | --prompt | --new-password-file FILE]",
@@ -47,11 +48,11 @@ func newUserCreateCmd(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return o.create(cmd.Context(), userName(args[0])) },
 	})
 	c.Flags().BoolVar(&o.superuser, "superuser", false, "no ACL restricts the user")
-	commandLineOnly(c, "superuser")
+	app.CommandLineOnly(c, "superuser")
 	return c
 }
 
-func newUserPasswordCmd(a *app) *cobra.Command {
+func newUserPasswordCmd(a *app.App) *cobra.Command {
 	o := passwordOptions{app: a}
 	c := o.command(&cobra.Command{
 		Use:   "password NAME [-o FILE | --prompt | --new-password-file FILE] [-y]",
@@ -59,7 +60,7 @@ func newUserPasswordCmd(a *app) *cobra.Command {
 		Long:  "Replace a user's password. Open connections stay, and new ones need the new password.\n\n" + passwordHelp,
 		Example: `  millrace user password alice --prompt
   millrace user password billing -o billing-2.password`,
-		ValidArgsFunction: byPosition(a.completeUsers()),
+		ValidArgsFunction: app.ByPosition(completeUsers(a)),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.replace(cmd.Context(), userName(args[0])) },
 	})
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask before a generated password replaces the old one")
@@ -69,15 +70,15 @@ func newUserPasswordCmd(a *app) *cobra.Command {
 func (o *passwordOptions) command(c *cobra.Command) *cobra.Command {
 	c.Args = namesSomebody(func(cmd *cobra.Command, args []string) error {
 		if len(args) > 1 {
-			return usagef("%s takes the name of one user, and no password", cmd.CommandPath()).withHint(hintNewPassword)
+			return app.Usagef("%s takes the name of one user, and no password", cmd.CommandPath()).WithHint(hintNewPassword)
 		}
-		return exactly(1, "the name of a user")(cmd, args)
+		return app.Exactly(1, "the name of a user")(cmd, args)
 	})
 	c.Flags().StringVarP(&o.output, "output", "o", "", "write the generated password to this new file, and do not show it")
 	c.Flags().BoolVar(&o.prompt, "prompt", false, "ask for the password")
 	c.Flags().StringVar(&o.file, "new-password-file", "", "take the password from this file; - for standard input")
-	commandLineOnly(c, "output", "prompt", "new-password-file")
-	c.SetFlagErrorFunc(withFlagHints(map[string]string{"password": hintNewPassword, "new-password": hintNewPassword, "p": hintNewPassword}))
+	app.CommandLineOnly(c, "output", "prompt", "new-password-file")
+	c.SetFlagErrorFunc(app.WithFlagHints(map[string]string{"password": hintNewPassword, "new-password": hintNewPassword, "p": hintNewPassword}))
 	return c
 }
 
@@ -87,19 +88,19 @@ func (o *passwordOptions) generates() bool { return !o.prompt && o.file == "" }
 
 func (o *passwordOptions) check(cmdName, name string) error {
 	if err := metadata.CheckUserName(name); err != nil {
-		return usagef("%s", err)
+		return app.Usagef("%s", err)
 	}
 	switch {
 	case cmdName == "create" && (strings.Contains(name, ":") || strings.TrimSpace(name) != name):
-		return usagef("the name has a colon, or a space at one end, which logins over HTTP and in files cannot have").withHint(hintNewPassword)
+		return app.Usagef("the name has a colon, or a space at one end, which logins over HTTP and in files cannot have").WithHint(hintNewPassword)
 	case o.prompt && o.file != "", o.output != "" && !o.generates():
-		return usagef("-o, --prompt and --new-password-file exclude each other").withHint("give one of them")
+		return app.Usagef("-o, --prompt and --new-password-file exclude each other").WithHint("give one of them")
 	case o.output == "-":
-		return usagef("-o takes the name of a new file").withHint("leave it out to see the password; a script reads it with --format json")
+		return app.Usagef("-o takes the name of a new file").WithHint("leave it out to see the password; a script reads it with --format json")
 	case o.prompt && o.app.ReadPassword == nil:
-		return usagef("--prompt needs a terminal").withHint("pipe the password in with --new-password-file -")
+		return app.Usagef("--prompt needs a terminal").WithHint("pipe the password in with --new-password-file -")
 	case o.file == "-" && o.app.Terminal:
-		return usagef("--new-password-file - would show the password as it is typed").withHint("use --prompt")
+		return app.Usagef("--new-password-file - would show the password as it is typed").WithHint("use --prompt")
 	}
 	return nil
 }
@@ -111,23 +112,23 @@ func (o *passwordOptions) choose(ctx context.Context, name string) (password str
 	case o.generates():
 		return rand.Text(), nil
 	case o.prompt:
-		if password, err = a.askPassword(ctx, fmt.Sprintf("New password of %s: ", name)); err != nil {
+		if password, err = a.AskPassword(ctx, fmt.Sprintf("New password of %s: ", name)); err != nil {
 			return "", err
 		}
-		if again, err := a.askPassword(ctx, "The same again: "); err != nil || again != password {
-			return "", usagef("the two passwords differ, nothing was changed").withHint("run the command again")
+		if again, err := a.AskPassword(ctx, "The same again: "); err != nil || again != password {
+			return "", app.Usagef("the two passwords differ, nothing was changed").WithHint("run the command again")
 		}
 	case o.file == "-":
 		if password, err = credentials.Read(a.In); err != nil {
-			return "", usagef("standard input: %s", err).withHint("pipe in one line with the password")
+			return "", app.Usagef("standard input: %s", err).WithHint("pipe in one line with the password")
 		}
 	default:
-		if password, err = a.readSecret("--new-password-file", o.file); err != nil {
+		if password, err = a.ReadSecret("--new-password-file", o.file); err != nil {
 			return "", err
 		}
 	}
 	if oddity := credentials.Oddity(password); oddity != "" {
-		a.notef("the new password %s", oddity)
+		a.Notef("the new password %s", oddity)
 	}
 	return password, nil
 }
@@ -143,13 +144,13 @@ func (o *passwordOptions) set(ctx context.Context, name string, change func(cont
 	if o.generates() && o.output == "" {
 		out.Password = password
 	}
-	return out, o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+	return out, o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		if o.output != "" {
-			if err := createPrivate(o.output, func(w io.Writer) error { _, err := fmt.Fprintln(w, password); return err }); err != nil {
-				return advise(err, "name a new file in a directory that you may write with -o").named(codeOutput)
+			if err := app.CreatePrivate(o.output, func(w io.Writer) error { _, err := fmt.Fprintln(w, password); return err }); err != nil {
+				return app.Advise(err, "name a new file in a directory that you may write with -o").Named(app.CodeOutput)
 			}
 		}
-		err := change(ctx, service(c), password)
+		err := change(ctx, app.Service(c), password)
 		if rejection, ok := errors.AsType[*admin.Error](err); ok && !rejection.Code.Retriable && o.output != "" {
 			os.Remove(o.output) // after any other error the password may be in force
 		}
@@ -170,8 +171,8 @@ func (o *passwordOptions) create(ctx context.Context, name string) error {
 	if o.superuser {
 		return o.print(out, "created superuser")
 	}
-	if o.app.format == "text" {
-		defer o.app.notef("allow it something with: %s", grantExample(name))
+	if o.app.Format == "text" {
+		defer o.app.Notef("allow it something with: %s", grantExample(name))
 	}
 	return o.print(out, "created user")
 }
@@ -182,9 +183,9 @@ func (o *passwordOptions) replace(ctx context.Context, name string) error {
 		return err
 	}
 	if o.generates() && o.output == "" { // the user may expect to be asked for one
-		err := a.confirm(o.yes, fmt.Sprintf("Replace the password of %s with a generated one?", name))
-		if usage, ok := errors.AsType[*usageError](err); ok {
-			return usage.withHint("add -y for a generated password, or one of -o and --new-password-file")
+		err := a.Confirm(o.yes, fmt.Sprintf("Replace the password of %s with a generated one?", name))
+		if usage, ok := errors.AsType[*app.UsageError](err); ok {
+			return usage.WithHint("add -y for a generated password, or one of -o and --new-password-file")
 		} else if err != nil {
 			return err
 		}
@@ -192,24 +193,24 @@ func (o *passwordOptions) replace(ctx context.Context, name string) error {
 	out, err := o.set(ctx, name, func(ctx context.Context, s *admin.Service, password string) error {
 		return s.SetPassword(ctx, name, password)
 	})
-	if errors.Is(err, kerr.ClusterAuthorizationFailed) && a.login.user == name { // the usual hint would grant far more
-		return advise(err, "users cannot change their own password; ask an administrator to run: millrace user password "+shellWord(name))
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) && a.Login.User == name { // the usual hint would grant far more
+		return app.Advise(err, "users cannot change their own password; ask an administrator to run: millrace user password "+app.ShellWord(name))
 	} else if err != nil {
 		return err
 	}
-	if own := a.login; own.user == name && own.passwordFile != "" && own.passwordFile != o.file {
-		defer a.notef("you log in as this user, and %s still has the old password", own.passwordFile)
+	if own := a.Login; own.User == name && own.PasswordFile != "" && own.PasswordFile != o.file {
+		defer a.Notef("you log in as this user, and %s still has the old password", own.PasswordFile)
 	}
 	return o.print(out, "changed the password of")
 }
 
 func (o *passwordOptions) print(out passwordOutput, did string) error {
-	return o.app.print(out, func(w io.Writer) {
-		fmt.Fprintf(w, "%s %s\n", did, escape(out.Name))
+	return o.app.Print(out, func(w io.Writer) {
+		fmt.Fprintf(w, "%s %s\n", did, app.Escape(out.Name))
 		if out.Password != "" {
 			fmt.Fprintf(w, "password (shown only now): %s\n", out.Password)
 		} else if out.PasswordFile != "" {
-			fmt.Fprintf(w, "wrote the password to %s\n", escape(out.PasswordFile))
+			fmt.Fprintf(w, "wrote the password to %s\n", app.Escape(out.PasswordFile))
 		}
 	})
 }

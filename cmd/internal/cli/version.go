@@ -7,12 +7,14 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // version is set by the linker (see the Makefile); go install leaves it empty.
 var version string
 
-type versionOptions struct{ app *app }
+type versionOptions struct{ app *app.App }
 
 // versionOutput is the JSON of millrace version.
 type versionOutput struct {
@@ -21,28 +23,23 @@ type versionOutput struct {
 	Platform string `json:"platform"`
 }
 
-func newVersionCmd(a *app) *cobra.Command {
+func newVersionCmd(a *app.App) *cobra.Command {
 	o := versionOptions{app: a}
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Show the version of this program",
 		Example: `  millrace version
   millrace version --format json`,
-		Args: exactly(0, "no argument"),
+		Args: app.Exactly(0, "no argument"),
 		RunE: func(*cobra.Command, []string) error { return o.run() },
 	}
 }
 
 func (o *versionOptions) run() error {
 	out := versionOutput{Version(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
-	return o.app.print(out, func(w io.Writer) {
-		fmt.Fprintln(w, o.app.versionLine())
+	return o.app.Print(out, func(w io.Writer) {
+		fmt.Fprintln(w, o.app.VersionLine())
 	})
-}
-
-// versionLine is the version for people, as --version shows it, too.
-func (a *app) versionLine() string {
-	return fmt.Sprintf("millrace %s (%s, %s/%s)", a.version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 // Version is what the linker was told, or what Go noted while building.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/cli"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 var (
@@ -68,7 +69,7 @@ func newVocabulary(t *testing.T) *vocabulary {
 func (v *vocabulary) helpOf(command string) string {
 	if _, ok := v.help[command]; !ok {
 		var out bytes.Buffer
-		env := cli.Environment{Context: context.Background(), Out: &out, Err: &out, Now: time.Now}
+		env := app.Environment{Context: context.Background(), Out: &out, Err: &out, Now: time.Now}
 		cli.Main(append(strings.Fields(command)[1:], "--help"), env)
 		v.help[command] = out.String()
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cmd/internal/cli"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/testing/testbinary"
 )
 
@@ -16,7 +17,7 @@ const root = "../../.."
 // linking a second binary.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "millrace" {
-		os.Exit(cli.Main(os.Args[1:], cli.System()))
+		os.Exit(cli.Main(os.Args[1:], app.System()))
 	}
 	testbinary.HideProfiles()
 	os.Exit(m.Run())

@@ -1,0 +1,141 @@
+// Package configedit previews, confirms and shows changes to the settings of topics, groups and
+// brokers.
+package configedit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/configkeys"
+)
+
+// Edits are keys to set and keys to delete, of topic alter and cluster config.
+type Edits struct {
+	Set    app.Pairs
+	Delete []string
+}
+
+// Change is one thing that is altered, with the values in force before and after.
+type Change struct {
+	Topic  string `json:"topic,omitempty"`
+	Key    string `json:"key"`
+	Before string `json:"before"`
+	After  string `json:"after"`
+	Source string `json:"source"` // of After
+}
+
+func (e *Edits) Changes() (all []client.ConfigChange) {
+	for _, key := range e.Set.Keys {
+		all = append(all, client.SetConfig(key, e.Set.Values[key]))
+	}
+	for _, key := range e.Delete {
+		all = append(all, client.DeleteConfig(key))
+	}
+	return all
+}
+
+// Preview tells what the edits do when they are made at a level, by the description of a resource.
+func (e *Edits) Preview(ctx context.Context, c *client.Client, described client.Resource, level client.Source) ([]Change, error) {
+	configs, err := c.Admin().DescribeConfigs(ctx, described)
+	var all []Change
+	for _, config := range configs {
+		after := ValueFrom(config, level+1)
+		if value, set := e.Set.Values[config.Key]; set {
+			after = client.Setting{Value: strings.TrimSpace(value), Source: level}
+		} else if !slices.Contains(e.Delete, config.Key) {
+			continue
+		}
+		all = append(all, Change{Key: config.Key, Before: ValueFrom(config, level).Value, After: after.Value, Source: after.Source.String()})
+	}
+	return all, err
+}
+
+// ValueFrom is what holds for a key without the sources that are stronger than one.
+func ValueFrom(config client.Config, strongest client.Source) client.Setting {
+	for _, s := range config.Synonyms {
+		if s.Source < strongest || strings.HasPrefix(s.Key, effectivePrefix) {
+			continue
+		}
+		if n, err := strconv.ParseInt(s.Value, 10, 64); err == nil && n > 0 {
+			s.Value = strconv.FormatInt(n*(unitOf(s.Key)/unitOf(config.Key)), 10)
+		}
+		return s
+	}
+	if config.Source >= strongest {
+		return config.Setting
+	}
+	return client.Setting{Source: client.SourceDefault}
+}
+
+// unitOf is the unit of a time in milliseconds, and 1 for other keys. Weaker synonyms have larger ones.
+func unitOf(key string) int64 {
+	switch {
+	case strings.HasSuffix(key, ".hours"):
+		return 3_600_000
+	case strings.HasSuffix(key, ".minutes"):
+		return 60_000
+	}
+	return 1
+}
+
+// removesRecords reports a change after which records go that would have stayed.
+func (c Change) removesRecords() bool {
+	switch strings.TrimPrefix(strings.TrimPrefix(c.Key, "log."), "cleaner.") {
+	case "retention.ms", "retention.bytes", "min.compaction.lag.ms", "delete.retention.ms":
+		before, _ := strconv.ParseInt(c.Before, 10, 64)
+		after, _ := strconv.ParseInt(c.After, 10, 64)
+		return after >= 0 && (before < 0 || after < before)
+	case "cleanup.policy":
+		added := func(policy string) bool {
+			return strings.Contains(c.After, policy) && !strings.Contains(c.Before, policy)
+		}
+		return added("delete") || added("compact")
+	}
+	return false
+}
+
+// ConfirmChanges asks before changes that remove records.
+func ConfirmChanges(a *app.App, yes bool, changes []Change) error {
+	removing := slices.IndexFunc(changes, Change.removesRecords)
+	if yes || removing < 0 {
+		return nil
+	}
+	WriteChanges(a.Err, changes, true)
+	fmt.Fprintf(a.Err, "note: with this %s, records may be removed that are kept now\n", changes[removing].Key)
+	return a.Confirm(false, "Change it?")
+}
+
+func WriteChanges(w io.Writer, changes []Change, dryRun bool) {
+	after, first := "AFTER", 1
+	if dryRun {
+		after = "WOULD-BE"
+	}
+	if len(changes) > 0 && changes[0].Topic != "" {
+		first = 0
+	}
+	last := 5
+	if slices.ContainsFunc(changes, func(c Change) bool { return c.note() != "" }) {
+		last++
+	}
+	t := app.NewTable([]string{"TOPIC", "KEY", "BEFORE", after, "SOURCE", "NOTE"}[first:last]...)
+	for _, c := range changes {
+		t.Add([]any{c.Topic, c.Key, c.Before, c.After, c.Source, c.note()}[first:last]...)
+	}
+	t.Write(w)
+}
+
+// note is a change of a time or size as people would say it.
+func (c Change) note() string {
+	before, after := configkeys.Human(c.Key, c.Before), configkeys.Human(c.Key, c.After)
+	if before == after {
+		return after
+	}
+	return cmp.Or(before, c.Before, "none") + " to " + cmp.Or(after, c.After, "none")
+}

@@ -1,0 +1,91 @@
+package app
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+)
+
+// need is the operation that a command needs on each type of resource. Its first argument names the
+// group if it needs one, and else the topic or the transactional id.
+type need struct{ topic, group, txnID, cluster string }
+
+// needs are for the denials that come as a bare code. A command often fails at a lookup before its
+// real request, and to ask for Describe would only lead to the next denial.
+var needs = map[string]need{
+	"produce": {topic: "Write"}, "topic produce": {topic: "Write"},
+	"consume": {topic: "Read"}, "topic consume": {topic: "Read"},
+	"topic describe": {topic: "Describe"}, "topic trim": {topic: "Delete"}, "topic delete": {topic: "Delete"},
+	"group describe": {topic: "Describe", group: "Describe"}, "group seek": {topic: "Read", group: "Read"},
+	"group delete": {group: "Delete"}, "group offset-delete": {topic: "Read", group: "Delete"},
+	"txn describe": {txnID: "Describe"},
+	"cluster move": {cluster: "Alter"}, "cluster balance": {cluster: "Alter"}, "cluster leaders": {cluster: "Alter"},
+	"cluster drain": {cluster: "Alter"}, "cluster undrain": {cluster: "Alter"}, "cluster decommission": {cluster: "Alter"},
+}
+
+// brokersAdvice removes the end of a broker's denial. The hint says the same, with the whole command.
+var brokersAdvice = strings.NewReplacer("; an administrator can allow it with millrace acl", "", "; millrace acl check names it", "")
+
+// randomName matches, at the end of a hint, a name that a command makes up anew for each run.
+var randomName = regexp.MustCompile(`(--topic|--transactional-id) (millrace-bench-|` + TemporaryIDPrefix + `)[a-z0-9]{16}\S*$`)
+
+// nameDenied returns a denial with the permission that is missing, or any other error as it is.
+func (a *App) nameDenied(err error) error {
+	answered, ok := errors.AsType[*client.KafkaError](err)
+	if !ok || answered.Code == 0 || answered.Message != kerr.TypedErrorForCode(answered.Code).Description {
+		return err
+	}
+	n, only := needs[strings.TrimPrefix(a.Command, "millrace ")], ""
+	if len(a.args) == 1 {
+		only = a.args[0]
+	}
+	topic := answered.Topic
+	if n.group == "" {
+		topic = cmp.Or(topic, only)
+	}
+	var denied *client.KafkaError
+	switch code := kerr.TypedErrorForCode(answered.Code); {
+	case code == kerr.TopicAuthorizationFailed && n.topic != "" && topic != "":
+		denied = a.Lacks(code, fmt.Sprintf("%s on topic %q", n.topic, topic))
+	case code == kerr.GroupAuthorizationFailed && n.group != "" && only != "":
+		denied = a.Lacks(code, fmt.Sprintf("%s on group %q", n.group, only))
+	case code == kerr.TransactionalIDAuthorizationFailed && n.txnID != "" && only != "":
+		denied = a.Lacks(code, fmt.Sprintf("%s on transactional id %q", n.txnID, only))
+	case code == kerr.ClusterAuthorizationFailed && n.cluster != "":
+		denied = a.Lacks(code, n.cluster+" on the cluster")
+	default:
+		return err
+	}
+	return adminError{errors.New(strings.Replace(err.Error(), answered.Error(), denied.Error(), 1)), denied}
+}
+
+// Lacks is a denial in a broker's words, from which client.Hint makes the command that cures it.
+func (a *App) Lacks(code *kerr.Error, permission string) *client.KafkaError {
+	who := "this client"
+	if a.Login.User != "" {
+		who = UserPrefix + a.Login.User
+	}
+	return &client.KafkaError{Code: code.Code, Name: code.Message, Message: who + " lacks " + permission, Partition: -1}
+}
+
+// DescribeOnCluster is the permission without which a broker tells nothing of its disks and moves.
+const DescribeOnCluster = "Describe on the cluster"
+
+// NoteDenied says what a command has left out, and how to get it.
+func (a *App) NoteDenied(leftOut, permission string) {
+	denied := a.Lacks(kerr.ClusterAuthorizationFailed, permission)
+	a.Notef("%s: %s; %s", leftOut, denied.Message, client.Hint(denied))
+}
+
+// UserPrefix begins the principal of a user.
+const UserPrefix = "User:"
+
+// TemporaryIDPrefix begins the transactional id of a run that names none. Brokers forget such ids
+// soon, so each run can have its own and fences no other.
+const TemporaryIDPrefix = "millrace-tmp-"

@@ -1,0 +1,42 @@
+package probe
+
+import (
+	"fmt"
+
+	"github.com/millrace/millrace/server/admin"
+)
+
+const HintSpace = "writes go on by themselves when there is space: enlarge the volume, shorten retention, or see: millrace topic trim --help"
+
+// LowDisk is a broker that refuses records for lack of space.
+type LowDisk struct {
+	Node   int32  `json:"node"`
+	Detail string `json:"detail"`
+}
+
+// String is a line for people.
+func (d LowDisk) String() string {
+	return fmt.Sprintf("the disk of broker %d is full: %s", d.Node, d.Detail)
+}
+
+func ToLowDisk(d admin.FullDisk) LowDisk { return LowDisk{d.Broker, d.Detail} }
+
+// HintDamage says what to do about a damaged replica.
+const HintDamage = "it heals by itself, given free space and a running broker with a sound copy; if there is none, read on behind it (consume -o, group seek), or see: millrace topic trim --help"
+
+// DamagedReplica is the JSON of an admin.CorruptReplica.
+type DamagedReplica struct {
+	Node      int32  `json:"node"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Detail    string `json:"detail"`
+}
+
+// String is a line for people.
+func (d DamagedReplica) String() string {
+	return fmt.Sprintf("partition %d of %s is damaged on broker %d: %s", d.Partition, d.Topic, d.Node, d.Detail)
+}
+
+func ToDamagedReplica(r admin.CorruptReplica) DamagedReplica {
+	return DamagedReplica{r.Broker, r.Topic, r.Partition, r.Detail}
+}

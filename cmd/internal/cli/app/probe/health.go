@@ -1,0 +1,74 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+)
+
+// HealthOutput is the JSON of cluster health.
+type HealthOutput struct {
+	Healthy         bool             `json:"healthy"`
+	Leaderless      int              `json:"leaderless"`       // partitions without a leader
+	UnderReplicated int              `json:"under_replicated"` // partitions with too few replicas in sync
+	Moving          int              `json:"moving"`           // partitions that get other replicas
+	BrokersDown     []int32          `json:"brokers_down"`
+	DisksFull       []LowDisk        `json:"disks_full,omitempty"`
+	Damaged         []DamagedReplica `json:"damaged,omitempty"`
+	Warnings        []HealthWarning  `json:"warnings,omitempty"`
+	FewReplicas     int              `json:"few_replicas"`     // topics with fewer than usualReplicas, though there are brokers for more
+	Denied          []string         `json:"denied,omitempty"` // the permissions for lack of which something is left out
+	Settled         bool             `json:"-"`                // healthy, or only a limit is reached
+	SystemFew       bool             `json:"-"`                // the system's own topics have fewer, too
+	SystemGrows     bool             `json:"-"`                // and are getting more
+	Throttle        int64            `json:"-"`                // bytes a second at which replicas are copied though nothing moves; 0: no throttle was left behind
+}
+
+// HealthWarning is something that a broker asks its operator to correct.
+type HealthWarning struct {
+	Broker  int32  `json:"broker"`
+	Name    string `json:"name"`
+	Message string `json:"message"`
+	Hint    string `json:"hint"`
+}
+
+// RetryOnDialError repeats a read that failed because a broker could not be dialed. franz-go
+// chooses among all brokers that the cluster named, also those that died a moment ago, and gives up
+// when it chooses the same one twice.
+func RetryOnDialError(ctx context.Context, ask func() error) error {
+	const most = 10
+	err := ask()
+	for i := 1; i < most && errors.As(err, new(*net.OpError)) && ctx.Err() == nil; i++ {
+		err = ask()
+	}
+	return err
+}
+
+// Health returns the cluster's health in the form in which it is printed.
+func Health(ctx context.Context, c *client.Client) (HealthOutput, error) {
+	h, err := app.Service(c).Health(ctx)
+	if err != nil {
+		return HealthOutput{}, app.ExplainAdmin(ctx, c, err)
+	}
+	out := HealthOutput{
+		Healthy: h.Healthy, Leaderless: h.Leaderless, UnderReplicated: h.UnderReplicated, Moving: h.Moving,
+		BrokersDown: app.OrEmpty(h.BrokersDown), FewReplicas: h.FewReplicas,
+		Settled: h.Settled, SystemFew: h.InternalFewReplicas, SystemGrows: h.InternalGrowing, Throttle: h.IdleThrottle,
+	}
+	if h.Partial {
+		out.Denied = []string{app.DescribeOnCluster}
+	}
+	for _, d := range h.Full {
+		out.DisksFull = append(out.DisksFull, ToLowDisk(d))
+	}
+	for _, warning := range h.Warnings {
+		out.Warnings = append(out.Warnings, HealthWarning(warning))
+	}
+	for _, r := range h.Corrupt {
+		out.Damaged = append(out.Damaged, ToDamagedReplica(r))
+	}
+	return out, nil
+}

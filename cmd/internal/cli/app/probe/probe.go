@@ -1,0 +1,53 @@
+// Package probe asks a cluster how it is: its health, its disks, the status of each broker, and the
+// records that its groups have lost. It changes nothing.
+package probe
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+)
+
+// Timeout bounds a request whose response only adds detail.
+const Timeout = 2 * time.Second
+
+// DescribeCluster asks for all registered brokers, also for those that are fenced
+// because they are down (KIP-1073).
+func DescribeCluster(ctx context.Context, c *client.Client) (*kmsg.DescribeClusterResponse, error) {
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.IncludeFencedBrokers = true
+	d, err := request.RequestWith(ctx, c.Kgo())
+	if err == nil {
+		err = kerr.ErrorForCode(d.ErrorCode)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("describe cluster: %w", client.Typed(err))
+	}
+	return d, nil
+}
+
+// MayDescribeCluster reports false if a broker says that the client may not. Unlike an attempt, the
+// question leaves no denial in the brokers' logs, the audit and acl suggest.
+func MayDescribeCluster(ctx context.Context, c *client.Client) bool {
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.IncludeClusterAuthorizedOperations = true
+	response, err := request.RequestWith(ctx, c.Kgo())
+	if err != nil || response.ErrorCode != 0 {
+		return true
+	}
+	operations := response.ClusterAuthorizedOperations // negative if they are not told
+	return operations < 0 || operations&(1<<kmsg.ACLOperationDescribe) != 0
+}
+
+func OffsetOr(all kadm.ListedOffsets, topic string, partition int32) int64 {
+	if l, ok := all.Lookup(topic, partition); ok && l.Err == nil {
+		return l.Offset
+	}
+	return -1
+}

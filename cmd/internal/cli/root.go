@@ -1,0 +1,37 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+)
+
+// Main runs one command line, without the program's name, and gives its exit code.
+func Main(args []string, env app.Environment) int { return app.Run(args, env, newRootCmd) }
+
+const rootExample = `  millrace server   # a complete single node
+  millrace topic create orders -p 6
+  echo hello | millrace produce orders
+  millrace consume orders -e`
+
+func newRootCmd(a *app.App) *cobra.Command {
+	root := &cobra.Command{
+		Use:     "millrace",
+		Short:   "An append-only, distributed event log that speaks the Kafka protocol",
+		Example: rootExample,
+		Version: Version(),
+		Args:    cobra.ArbitraryArgs,
+		RunE:    app.RunGroup,
+	}
+	topics := newTopicCmd(a)
+	topics.AddCommand(newProduceCmd(a), newConsumeCmd(a), newTopicRedriveCmd(a))
+	root.AddCommand(
+		newDevCmd(a), newServerCmd(a),
+		topics, newProduceCmd(a), newConsumeCmd(a), newGroupCmd(a), newTxnCmd(a),
+		newTopCmd(a), newClusterCmd(a), newDoctorCmd(a), newBenchCmd(a), newDebugCmd(a), newGenerateCmd(a),
+		newSecurityCmd(a), newUserCmd(a), newACLCmd(a),
+		newProfileCmd(a), newCompletionCmd(a), newVersionCmd(a),
+	)
+	a.Attach(root)
+	return root
+}
