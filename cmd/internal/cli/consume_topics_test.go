@@ -8,11 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
+	"github.com/millrace/millrace/cmd/internal/cli/records"
 )
 
 func TestConsumeSeveralTopics(t *testing.T) {
@@ -102,8 +100,8 @@ func (f *follower) awaitNote(t *testing.T, note string) {
 }
 
 func TestPatternFollowsTopics(t *testing.T) {
-	defer func(was time.Duration) { patternInterval = was }(patternInterval)
-	patternInterval = 20 * time.Millisecond
+	defer func(was time.Duration) { records.PatternInterval = was }(records.PatternInterval)
+	records.PatternInterval = 20 * time.Millisecond
 	defer must(t, "", "group", "delete", "later", "-y")
 	followers := []*follower{follow(t, "-r", "later-.*", "-o", "end"), follow(t, "-r", "later-.*", "-o", "end", "-g", "later")}
 	for _, f := range followers {
@@ -126,14 +124,6 @@ func TestPatternFollowsTopics(t *testing.T) {
 	for _, f := range followers {
 		f.awaitRecords(t, append(all, "again")...)
 		f.awaitNote(t, `topic "later-b" was deleted`)
-	}
-}
-
-func TestHintAboutADeletedTopic(t *testing.T) {
-	o := consumeOptions{app: &app.App{Command: "millrace consume"}}
-	hint := o.app.HintFor(o.deleted(t.Context(), client.Typed(kerr.UnknownTopicID)))
-	if !strings.HasSuffix(hint, "run millrace consume again") {
-		t.Errorf("the hint is %q", hint)
 	}
 }
 

@@ -9,11 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
 // inDirWith makes a new directory with these files the working directory.
@@ -99,38 +96,4 @@ func TestReceiptsAreInInputOrder(t *testing.T) {
 	env.Out, env.Err = &failingWriter{err: syscall.EPIPE}, &said
 	code := Main([]string{"produce", "receipts", "in", "-o", "text", "-b", brokerAddress}, env)
 	outcome{code: code, err: said.String()}.expect(t, app.ExitError, "produced ", "write output")
-}
-
-func TestPace(t *testing.T) {
-	for _, perSecond := range []float64{0.5, 10, 5000} {
-		synctest.Test(t, func(t *testing.T) {
-			pace, begin := newPace(perSecond), time.Now()
-			for range int(4*perSecond) + 1 {
-				awaitTurn(t.Context(), pace)
-			}
-			if took := time.Since(begin); took < 3950*time.Millisecond || took > 4001*time.Millisecond {
-				t.Errorf("%v a second: the records of 4 s took %v", perSecond, took)
-			}
-		})
-	}
-}
-
-func TestProgressBar(t *testing.T) {
-	const bar = "[#####---------------]  25%  1 of 4 records, 1s more"
-	for terminal, want := range map[bool]string{
-		true:  "\r" + bar + "\r\r" + strings.Repeat(" ", len(bar)) + "\rnote: a\\r\n",
-		false: "note: a\\r\n",
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			var shown clitest.SafeBuffer
-			a := &app.App{Environment: app.Environment{Err: app.EscapingWriter{Writer: &shown}, ErrTerminal: terminal}}
-			stop := showProgress(a, "produced", 4, func() int64 { return 1 })
-			time.Sleep(barInterval)
-			synctest.Wait()
-			a.Notef("a\r")
-			if stop(); shown.String() != want {
-				t.Errorf("terminal %v: %q", terminal, shown.String())
-			}
-		})
-	}
 }

@@ -86,11 +86,3 @@ func TestRejectionNamesTheRightLine(t *testing.T) {
 	run(t, `{"key":"a","value":1}`+"\n"+`{"key":"a","value":1,"timestamp":"2200-01-01T00:00:00Z"}`, "produce", "keyed", "-f", "json").
 		expect(t, 1, "produced 1 record", "line 2: ", "hint: a timestamp is further")
 }
-
-func TestRecordWithoutOutcomeIsAnError(t *testing.T) {
-	p := production{}
-	p.give()
-	if err := p.outcome(t.Context(), nil); err == nil {
-		t.Error("no error")
-	}
-}

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"context"
-	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -10,9 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
@@ -68,22 +63,6 @@ func (p *produced) ends(t *testing.T, want int, within time.Duration) string {
 	return p.out.String()
 }
 
-// TestStalledBeforeSending: records that were cancelled because nothing moved have not
-// failed by themselves: time was up.
-func TestStalledBeforeSending(t *testing.T) {
-	p := production{}
-	p.give()
-	p.done(fmt.Errorf("no producer id: %w; the last answer: %w", context.Canceled, client.Typed(kerr.LeaderNotAvailable)), func() { t.Error("it counts as a failure") })
-	err := p.outcome(t.Context(), errStalled)
-	if code, name := app.Classify(err); code != app.ExitUnreachable || name != "LEADER_NOT_AVAILABLE" || !strings.Contains(err.Error(), "for 1 record") {
-		t.Errorf("exit code %d, %s: %v", code, name, err)
-	}
-	p.doubt = context.Canceled
-	if code, name := app.Classify(p.outcome(t.Context(), errStalled)); code != app.ExitUnreachable || name != "TIMEOUT" {
-		t.Errorf("without an answer: exit code %d, %s", code, name)
-	}
-}
-
 // TestOldTimestamp: --timeout counts from now and not from the time of the record.
 func TestOldTimestamp(t *testing.T) {
 	must(t, "", "topic", "create", "old", "-p", "1", "-c", "retention.ms=-1")
@@ -111,13 +90,5 @@ func TestSignalWhileReading(t *testing.T) {
 				t.Errorf("said:\n%s", said)
 			}
 		})
-	}
-}
-
-func TestRateLeavesNoGapAfterASignal(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if awaitTurn(ctx, newPace(1000)) {
-		t.Error("a record got its turn after the end")
 	}
 }

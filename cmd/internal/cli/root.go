@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/records"
 )
 
 // Main runs one command line, without the program's name, and gives its exit code.
@@ -24,10 +25,10 @@ func newRootCmd(a *app.App) *cobra.Command {
 		RunE:    app.RunGroup,
 	}
 	topics := newTopicCmd(a)
-	topics.AddCommand(newProduceCmd(a), newConsumeCmd(a), newTopicRedriveCmd(a))
+	topics.AddCommand(records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewRedriveCmd(a))
 	root.AddCommand(
 		newDevCmd(a), newServerCmd(a),
-		topics, newProduceCmd(a), newConsumeCmd(a), newGroupCmd(a), newTxnCmd(a),
+		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), newGroupCmd(a), newTxnCmd(a),
 		newTopCmd(a), newClusterCmd(a), newDoctorCmd(a), newBenchCmd(a), newDebugCmd(a), newGenerateCmd(a),
 		newSecurityCmd(a), newUserCmd(a), newACLCmd(a),
 		newProfileCmd(a), newCompletionCmd(a), newVersionCmd(a),

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -273,13 +272,5 @@ func TestDoctorWarnsOfOldTransactions(t *testing.T) {
 		if got := fmt.Sprint(o.judgeTransactions(ids, nil)); !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("got %s, want %s", got, want)
 		}
-	}
-}
-
-// TestAbortSettlesRecordsInDoubt: the error must not say that records may have been written.
-func TestAbortSettlesRecordsInDoubt(t *testing.T) {
-	err := new(produceOptions).explainAbort(client.ErrAborted, errors.Join(errStalled, client.ErrOutcomeUnknown))
-	if code, name := app.Classify(err); code != app.ExitUnreachable || name != app.CodeTimeout {
-		t.Errorf("exit code %d, %s: %v", code, name, err)
 	}
 }

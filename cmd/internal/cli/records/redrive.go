@@ -1,4 +1,4 @@
-package cli
+package records
 
 import (
 	"cmp"
@@ -44,8 +44,8 @@ type topicRedriveOptions struct {
 	yes, dryRun bool
 }
 
-// topicRedriveOutput is the JSON of topic redrive.
-type topicRedriveOutput struct {
+// RedriveOutput is the JSON of topic redrive.
+type RedriveOutput struct {
 	DryRun        bool          `json:"dry_run"`
 	Topic         string        `json:"topic"`
 	ProgressGroup string        `json:"progress_group"`
@@ -55,7 +55,7 @@ type topicRedriveOutput struct {
 	Summary       []redrive.Row `json:"summary"`
 }
 
-func newTopicRedriveCmd(a *app.App) *cobra.Command {
+func NewRedriveCmd(a *app.App) *cobra.Command {
 	o := topicRedriveOptions{app: a}
 	c := &cobra.Command{
 		Use:   "redrive TOPIC [--to TOPIC | --to-retry-topic] [-y] [--dry-run]",
@@ -134,7 +134,7 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 	}
 	o.selection.Failures, o.selection.FirstFailure = plan.Failures, plan.FirstFailure
 	o.selection.noteFailures(o.app)
-	out := topicRedriveOutput{
+	out := RedriveOutput{
 		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: deadletter.Group(o.Topic),
 		Selected: plan.Records, NotSelected: plan.NotSelected, Summary: app.OrEmpty(plan.Rows),
 	}
@@ -153,7 +153,7 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 	return o.send(ctx, job, plan, out)
 }
 
-func (o *topicRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *redrive.Plan, out topicRedriveOutput) error {
+func (o *topicRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *redrive.Plan, out RedriveOutput) error {
 	if !o.yes {
 		writeRedriveRows(o.app.Err, plan.Rows)
 	}

@@ -1,4 +1,4 @@
-package cli
+package records
 
 import (
 	"bufio"
@@ -65,7 +65,7 @@ type consumeOptions struct {
 	selection   selection
 }
 
-func newConsumeCmd(a *app.App) *cobra.Command {
+func NewConsumeCmd(a *app.App) *cobra.Command {
 	o := consumeOptions{app: a}
 	c := &cobra.Command{
 		Use:   "consume TOPIC... [-r] [-o OFFSET] [-n COUNT] [-g GROUP] [-f FORMAT] [-e]",

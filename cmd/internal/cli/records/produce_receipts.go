@@ -1,4 +1,4 @@
-package cli
+package records
 
 import (
 	"bufio"
@@ -27,8 +27,8 @@ const (
 // receiptFormatter appends to line what produce -o prints for an acknowledged record.
 type receiptFormatter func(line []byte, r *inputRecord) []byte
 
-// receiptJSON is a line of produce -o json.
-type receiptJSON struct {
+// ReceiptJSON is a line of produce -o json.
+type ReceiptJSON struct {
 	Topic     string    `json:"topic"`
 	Partition int32     `json:"partition"`
 	Offset    int64     `json:"offset"`
@@ -67,7 +67,7 @@ func (o *produceOptions) receiptFormat() (receiptFormatter, error) {
 }
 
 func appendReceipt(line []byte, r *inputRecord) []byte {
-	out := receiptJSON{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UTC().Truncate(time.Millisecond), File: r.place.file}
+	out := ReceiptJSON{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UTC().Truncate(time.Millisecond), File: r.place.file}
 	if r.place.unit == "line" {
 		out.Line = r.place.number
 	} else {

@@ -1,4 +1,4 @@
-package cli
+package records
 
 import (
 	"context"
@@ -74,7 +74,7 @@ type produceOptions struct {
 	transaction    produceTransaction
 }
 
-func newProduceCmd(a *app.App) *cobra.Command {
+func NewProduceCmd(a *app.App) *cobra.Command {
 	o := produceOptions{app: a}
 	c := &cobra.Command{
 		Use:   "produce TOPIC [FILE...] [-k KEY] [-p PARTITION] [-z CODEC] [-f FORMAT]",

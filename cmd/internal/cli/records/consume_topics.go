@@ -1,4 +1,4 @@
-package cli
+package records
 
 import (
 	"context"
@@ -18,8 +18,8 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 )
 
-// patternInterval is the pause between two looks for new topics that match.
-var patternInterval = time.Second
+// PatternInterval is the pause between two looks for new topics that match.
+var PatternInterval = time.Second
 
 // topicList is the topics that consume reads. A pattern changes it while the watches look at it.
 type topicList struct {
@@ -167,7 +167,7 @@ func (p *topicPattern) listLater(ctx context.Context) []client.Topic {
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-time.After(patternInterval):
+	case <-time.After(PatternInterval):
 	}
 	limited, cancel := context.WithTimeout(ctx, p.options.app.Timeout)
 	defer cancel()

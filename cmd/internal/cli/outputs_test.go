@@ -1,0 +1,9 @@
+package cli
+
+import "github.com/millrace/millrace/cmd/internal/cli/records"
+
+// The JSON that the tests decode. Their variables, such as cluster and topic, hide these packages.
+type (
+	receiptJSON        = records.ReceiptJSON
+	topicRedriveOutput = records.RedriveOutput
+)
