@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
+	"github.com/millrace/millrace/cmd/internal/cli/topic"
 )
 
 // Main runs one command line, without the program's name, and gives its exit code.
@@ -24,7 +25,7 @@ func newRootCmd(a *app.App) *cobra.Command {
 		Args:    cobra.ArbitraryArgs,
 		RunE:    app.RunGroup,
 	}
-	topics := newTopicCmd(a)
+	topics := topic.NewCmd(a)
 	topics.AddCommand(records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewRedriveCmd(a))
 	root.AddCommand(
 		newDevCmd(a), newServerCmd(a),

@@ -1,4 +1,5 @@
-package cli
+// Package topic has the commands that create, show, alter, trim and delete topics.
+package topic
 
 import (
 	"github.com/spf13/cobra"
@@ -6,7 +7,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
-func newTopicCmd(a *app.App) *cobra.Command {
+func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "topic",
 		Short: "Create, list, describe, alter, trim and delete topics",

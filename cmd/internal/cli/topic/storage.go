@@ -1,4 +1,4 @@
-package cli
+package topic
 
 import (
 	"context"
@@ -67,7 +67,7 @@ func storageIn(tags kmsg.Tags) (s *storageOutput) {
 	return s
 }
 
-func writeStorage(w io.Writer, out topicDescribeOutput) {
+func writeStorage(w io.Writer, out DescribeOutput) {
 	fmt.Fprintf(w, "NAME  %s\nID    %s\n\n", out.Name, out.ID)
 	t := app.NewTable(">PARTITION", ">NODE", ">SIZE", ">SEGMENTS", ">COMPACTED", ">ACTIVE", ">RATIO")
 	var total, sampled int64

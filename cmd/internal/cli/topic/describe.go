@@ -1,4 +1,4 @@
-package cli
+package topic
 
 import (
 	"cmp"
@@ -30,8 +30,8 @@ type topicDescribeOptions struct {
 	all     bool
 }
 
-// topicDescribeOutput is the JSON of topic describe.
-type topicDescribeOutput struct {
+// DescribeOutput is the JSON of topic describe.
+type DescribeOutput struct {
 	Name            string            `json:"name"`
 	ID              string            `json:"id"`
 	Configs         map[string]string `json:"configs"`
@@ -98,7 +98,7 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 		return app.AboutTopic(ctx, c, o.name, err, app.HintCreateTopic(o.name))
 	}
 	configs, err := admin.DescribeConfigs(ctx, client.TopicResource(o.name))
-	out := topicDescribeOutput{Name: topic.Name, ID: topic.ID, Partitions: []partitionOutput{}}
+	out := DescribeOutput{Name: topic.Name, ID: topic.ID, Partitions: []partitionOutput{}}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		out.Denied = append(out.Denied, fmt.Sprintf("DescribeConfigs on topic %q", o.name))
 		defer o.app.NoteDenied("no configurations", out.Denied[0])
@@ -123,7 +123,7 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	}
 	// It is asked for after the high watermark, so that it is lower only if a transaction is open.
 	stables, _ := admin.Kadm().ListCommittedOffsets(ctx, o.name)
-	write := func(w io.Writer, out topicDescribeOutput) { o.write(w, out, configs) }
+	write := func(w io.Writer, out DescribeOutput) { o.write(w, out, configs) }
 	if o.storage {
 		addStorage(ctx, c, o.name, dirs)
 		write = writeStorage
@@ -141,7 +141,7 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 }
 
 // addUp sets the totals. One that lacks a partition would mislead, so it is unknown.
-func (out *topicDescribeOutput) addUp() {
+func (out *DescribeOutput) addUp() {
 	for _, p := range out.Partitions {
 		largest := int64(-1)
 		for _, d := range p.Dirs {
@@ -201,7 +201,7 @@ func folderID(id string) string {
 // keptBy are the keys that decide how long records stay. People ask for them, set or not.
 var keptBy = []string{"cleanup.policy", "retention.ms", "retention.bytes"}
 
-func (o *topicDescribeOptions) write(w io.Writer, out topicDescribeOutput, configs []client.Config) {
+func (o *topicDescribeOptions) write(w io.Writer, out DescribeOutput, configs []client.Config) {
 	writeTotals(w, out)
 	var leading, rest []configedit.Row
 	for _, config := range configs {
@@ -263,7 +263,7 @@ func showOffset(offset int64) any {
 	return offset
 }
 
-func writeTotals(w io.Writer, out topicDescribeOutput) {
+func writeTotals(w io.Writer, out DescribeOutput) {
 	replicas := 0
 	for _, p := range out.Partitions {
 		replicas = max(replicas, len(p.Replicas))
