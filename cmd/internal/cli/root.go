@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/group"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
 	"github.com/millrace/millrace/cmd/internal/cli/topic"
 )
@@ -29,7 +30,7 @@ func newRootCmd(a *app.App) *cobra.Command {
 	topics.AddCommand(records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewRedriveCmd(a))
 	root.AddCommand(
 		newDevCmd(a), newServerCmd(a),
-		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), newGroupCmd(a), newTxnCmd(a),
+		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), group.NewCmd(a), group.NewTxnCmd(a),
 		newTopCmd(a), newClusterCmd(a), newDoctorCmd(a), newBenchCmd(a), newDebugCmd(a), newGenerateCmd(a),
 		newSecurityCmd(a), newUserCmd(a), newACLCmd(a),
 		newProfileCmd(a), newCompletionCmd(a), newVersionCmd(a),

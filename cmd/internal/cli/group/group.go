@@ -1,4 +1,5 @@
-package cli
+// Package group has the commands for what coordinators keep: group, for groups and queues, and txn.
+package group
 
 import (
 	"context"
@@ -9,7 +10,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
-func newGroupCmd(a *app.App) *cobra.Command {
+func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "group",
 		Short: "List, describe, move, configure and delete groups and queues",

@@ -1,4 +1,4 @@
-package cli
+package group
 
 import (
 	"context"
@@ -48,7 +48,7 @@ type hangingOutput struct {
 	AgeSeconds    float64 `json:"age_seconds"` // of its last record; -1: not known
 }
 
-func newTxnCmd(a *app.App) *cobra.Command {
+func NewTxnCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "txn",
 		Short: "List, describe and abort transactions",

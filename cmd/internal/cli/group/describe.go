@@ -1,4 +1,4 @@
-package cli
+package group
 
 import (
 	"context"
@@ -31,8 +31,8 @@ type groupDescribeOptions struct {
 	group string
 }
 
-// groupDescribeOutput is the JSON of group describe.
-type groupDescribeOutput struct {
+// DescribeOutput is the JSON of group describe.
+type DescribeOutput struct {
 	Group           string              `json:"group"`
 	State           string              `json:"state"`
 	Protocol        string              `json:"protocol"`
@@ -159,8 +159,8 @@ func partitionsWithout(all, others []client.TopicPartitions) (rest []client.Topi
 	return rest
 }
 
-func describedGroup(g client.GroupLag) groupDescribeOutput {
-	out := groupDescribeOutput{
+func describedGroup(g client.GroupLag) DescribeOutput {
+	out := DescribeOutput{
 		Group: g.Name, State: g.State, Protocol: g.Protocol, Assignor: g.Assignor, Coordinator: g.Coordinator,
 		Lag: g.Records, LagSeconds: grouptext.Seconds(g.Time), Members: []groupMemberOutput{}, Offsets: []groupOffsetOutput{},
 		Type: g.Type, Epoch: g.Epoch, AssignmentEpoch: g.AssignmentEpoch, Queue: queueOutput(g, g.Queue),
