@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/server"
 )
@@ -36,13 +34,5 @@ func TestLookingAtBrokersCountsNoError(t *testing.T) {
 		if strings.HasPrefix(line, "millrace_kafka_requests_total{") && strings.Contains(line, `error="INVALID_REQUEST"`) {
 			t.Error(line)
 		}
-	}
-}
-
-func TestHealthTellsIdsFromCounts(t *testing.T) {
-	var page strings.Builder
-	o := clusterHealthOptions{app: &app.App{Environment: app.Environment{Out: &page}, Format: "text"}}
-	if err := o.print(probe.HealthOutput{BrokersDown: []int32{3}}); err != nil || !strings.Contains(page.String(), " 1 (id 3)\n") {
-		t.Errorf("%v in:\n%s", err, &page)
 	}
 }

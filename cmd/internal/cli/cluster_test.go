@@ -210,13 +210,3 @@ func TestWhyNothingIsTaken(t *testing.T) {
 		})
 	}
 }
-
-// TestHintWhenNotHealthy: only brokers that are down can be started.
-func TestHintWhenNotHealthy(t *testing.T) {
-	o := clusterHealthOptions{app: &app.App{Timeout: time.Second}}
-	for want, out := range map[string]probe.HealthOutput{"start the brokers": {Leaderless: 1, BrokersDown: []int32{2}}, "cluster partitions --offline": {Leaderless: 1}} {
-		if hint := o.app.HintFor(o.notInTime(t.Context(), out, nil)); !strings.Contains(hint, want) {
-			t.Errorf("%+v: %q", out, hint)
-		}
-	}
-}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"github.com/millrace/millrace/cmd/internal/cli/cluster"
 	"github.com/millrace/millrace/cmd/internal/cli/group"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
 	"github.com/millrace/millrace/cmd/internal/cli/topic"
@@ -8,8 +9,17 @@ import (
 
 // The JSON that the tests decode. Their variables, such as cluster and topic, hide these packages.
 type (
-	groupDescribeOutput = group.DescribeOutput
-	receiptJSON         = records.ReceiptJSON
-	topicRedriveOutput  = records.RedriveOutput
-	topicDescribeOutput = topic.DescribeOutput
+	brokerLoadOutput          = cluster.BrokerLoadOutput
+	clusterBrokersOutput      = cluster.BrokersOutput
+	clusterDecommissionOutput = cluster.DecommissionOutput
+	clusterDrainOutput        = cluster.DrainOutput
+	clusterInfoOutput         = cluster.InfoOutput
+	leaderOutput              = cluster.LeaderOutput
+	clusterLeadersOutput      = cluster.LeadersOutput
+	clusterPartitionOutput    = cluster.PartitionOutput
+	clusterPartitionsOutput   = cluster.PartitionsOutput
+	groupDescribeOutput       = group.DescribeOutput
+	receiptJSON               = records.ReceiptJSON
+	topicRedriveOutput        = records.RedriveOutput
+	topicDescribeOutput       = topic.DescribeOutput
 )

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/cluster"
 	"github.com/millrace/millrace/cmd/internal/cli/group"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
 	"github.com/millrace/millrace/cmd/internal/cli/topic"
@@ -31,7 +32,7 @@ func newRootCmd(a *app.App) *cobra.Command {
 	root.AddCommand(
 		newDevCmd(a), newServerCmd(a),
 		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), group.NewCmd(a), group.NewTxnCmd(a),
-		newTopCmd(a), newClusterCmd(a), newDoctorCmd(a), newBenchCmd(a), newDebugCmd(a), newGenerateCmd(a),
+		cluster.NewTopCmd(a), cluster.NewCmd(a), newDoctorCmd(a), newBenchCmd(a), newDebugCmd(a), newGenerateCmd(a),
 		newSecurityCmd(a), newUserCmd(a), newACLCmd(a),
 		newProfileCmd(a), newCompletionCmd(a), newVersionCmd(a),
 	)

@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"context"
@@ -24,7 +24,7 @@ type topOptions struct {
 	once     bool
 }
 
-func newTopCmd(a *app.App) *cobra.Command {
+func NewTopCmd(a *app.App) *cobra.Command {
 	o := topOptions{app: a}
 	c := &cobra.Command{
 		Use:   "top [--interval DURATION] [--once]",

@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"context"
@@ -17,12 +17,12 @@ type clusterPartitionsOptions struct {
 	offline bool
 }
 
-// clusterPartitionsOutput is the JSON of cluster partitions.
-type clusterPartitionsOutput struct {
-	Partitions []clusterPartitionOutput `json:"partitions"`
+// PartitionsOutput is the JSON of cluster partitions.
+type PartitionsOutput struct {
+	Partitions []PartitionOutput `json:"partitions"`
 }
 
-type clusterPartitionOutput struct {
+type PartitionOutput struct {
 	Topic       string  `json:"topic"`
 	Partition   int32   `json:"partition"`
 	Leader      int32   `json:"leader"` // -1: none
@@ -53,10 +53,10 @@ func (o *clusterPartitionsOptions) run(ctx context.Context, c *client.Client) er
 	if err != nil {
 		return app.ExplainAdmin(ctx, c, err)
 	}
-	out := clusterPartitionsOutput{Partitions: []clusterPartitionOutput{}}
+	out := PartitionsOutput{Partitions: []PartitionOutput{}}
 	for _, p := range all {
 		if (!o.behind || p.UnderReplicated) && (!o.offline || p.Leader < 0) {
-			out.Partitions = append(out.Partitions, clusterPartitionOutput{
+			out.Partitions = append(out.Partitions, PartitionOutput{
 				p.Topic, p.Partition, p.Leader, p.LeaderEpoch, p.Preferred, app.OrEmpty(p.Replicas), app.OrEmpty(p.ISR)})
 		}
 	}

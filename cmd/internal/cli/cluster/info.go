@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"context"
@@ -18,8 +18,8 @@ import (
 
 type clusterInfoOptions struct{ app *app.App }
 
-// clusterInfoOutput is the JSON of cluster info.
-type clusterInfoOutput struct {
+// InfoOutput is the JSON of cluster info.
+type InfoOutput struct {
 	ClusterID  string         `json:"cluster_id"`
 	Controller int32          `json:"controller"`
 	Brokers    []brokerOutput `json:"brokers"`
@@ -48,7 +48,7 @@ func (o *clusterInfoOptions) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	out := clusterInfoOutput{ClusterID: d.ClusterID, Controller: d.ControllerID, Brokers: []brokerOutput{}}
+	out := InfoOutput{ClusterID: d.ClusterID, Controller: d.ControllerID, Brokers: []brokerOutput{}}
 	for _, b := range d.Brokers {
 		out.Brokers = append(out.Brokers, toBroker(b))
 	}

@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"context"
@@ -21,8 +21,8 @@ type clusterDecommissionOptions struct {
 	mover  *reassign.Mover
 }
 
-// clusterDecommissionOutput is the JSON of cluster decommission.
-type clusterDecommissionOutput struct {
+// DecommissionOutput is the JSON of cluster decommission.
+type DecommissionOutput struct {
 	Broker int32 `json:"broker"`
 	reassign.Output
 	Unregistered   bool `json:"unregistered"`    // the cluster has forgotten it
@@ -74,11 +74,11 @@ func (o *clusterDecommissionOptions) run(ctx context.Context, c *client.Client) 
 	if err != nil {
 		return o.mover.ExplainMoves(ctx, c, err)
 	}
-	out := clusterDecommissionOutput{o.broker, reassign.ToOutput(o.dryRun, result.Moves), result.Unregistered, result.MetadataQuorum}
+	out := DecommissionOutput{o.broker, reassign.ToOutput(o.dryRun, result.Moves), result.Unregistered, result.MetadataQuorum}
 	return o.app.Print(out, func(w io.Writer) { o.write(w, out) })
 }
 
-func (o *clusterDecommissionOptions) write(w io.Writer, out clusterDecommissionOutput) {
+func (o *clusterDecommissionOptions) write(w io.Writer, out DecommissionOutput) {
 	if len(out.Partitions) > 0 {
 		header := "TO"
 		if o.dryRun {

@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"context"
@@ -13,12 +13,12 @@ import (
 
 type clusterBrokersOptions struct{ app *app.App }
 
-// clusterBrokersOutput is the JSON of cluster brokers.
-type clusterBrokersOutput struct {
-	Brokers []brokerLoadOutput `json:"brokers"`
+// BrokersOutput is the JSON of cluster brokers.
+type BrokersOutput struct {
+	Brokers []BrokerLoadOutput `json:"brokers"`
 }
 
-type brokerLoadOutput struct {
+type BrokerLoadOutput struct {
 	brokerOutput
 	Up        bool `json:"up"`
 	Drained   bool `json:"drained"`
@@ -48,9 +48,9 @@ func (o *clusterBrokersOptions) run(ctx context.Context, c *client.Client) error
 	if err != nil {
 		return app.ExplainAdmin(ctx, c, err)
 	}
-	out := clusterBrokersOutput{Brokers: []brokerLoadOutput{}}
+	out := BrokersOutput{Brokers: []BrokerLoadOutput{}}
 	for _, b := range brokers {
-		load := brokerLoadOutput{brokerOutput: brokerOutput{b.ID, b.Address, b.Rack}, Up: b.Up, Drained: b.Drained}
+		load := BrokerLoadOutput{brokerOutput: brokerOutput{b.ID, b.Address, b.Rack}, Up: b.Up, Drained: b.Drained}
 		for _, p := range partitions {
 			if p.Leader == b.ID {
 				load.Leaders++

@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"context"
@@ -21,8 +21,8 @@ type clusterDrainOptions struct {
 	dryRun bool
 }
 
-// clusterDrainOutput is the JSON of cluster drain.
-type clusterDrainOutput struct {
+// DrainOutput is the JSON of cluster drain.
+type DrainOutput struct {
 	Broker  int32 `json:"broker"`
 	DryRun  bool  `json:"dry_run"`
 	Leaders int   `json:"leaders"` // partitions that it leads, or in a dry run would give away
@@ -92,7 +92,7 @@ func (o *clusterDrainOptions) run(ctx context.Context, c *client.Client) error {
 
 // finish prints what is the case now.
 func (o *clusterDrainOptions) finish(status admin.DrainStatus) error {
-	out := clusterDrainOutput{Broker: o.broker, DryRun: o.dryRun, Leaders: status.Leaders,
+	out := DrainOutput{Broker: o.broker, DryRun: o.dryRun, Leaders: status.Leaders,
 		SafeToStop: status.SafeToStop, MetadataQuorum: status.MetadataQuorum, NoQuorum: []noQuorumPartition{}}
 	for _, p := range status.NoQuorum {
 		out.NoQuorum = append(out.NoQuorum, noQuorumPartition{p.Topic, p.Partition, app.OrEmpty(p.Replicas), app.OrEmpty(p.ISR)})

@@ -1,4 +1,5 @@
-package cli
+// Package cluster has the commands that show and operate a running cluster: cluster and top.
+package cluster
 
 import (
 	"github.com/spf13/cobra"
@@ -6,7 +7,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
-func newClusterCmd(a *app.App) *cobra.Command {
+func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
 		Short: "Check health, configure and drain brokers, move partitions",

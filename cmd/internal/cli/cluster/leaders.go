@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"cmp"
@@ -23,14 +23,14 @@ type clusterLeadersOptions struct {
 	dryRun bool
 }
 
-// clusterLeadersOutput is the JSON of cluster leaders: the partitions that are led by
+// LeadersOutput is the JSON of cluster leaders: the partitions that are led by
 // another than their preferred replica, and what came of the election.
-type clusterLeadersOutput struct {
+type LeadersOutput struct {
 	DryRun     bool           `json:"dry_run"`
-	Partitions []leaderOutput `json:"partitions"`
+	Partitions []LeaderOutput `json:"partitions"`
 }
 
-type leaderOutput struct {
+type LeaderOutput struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Leader    int32  `json:"leader"` // before the election; -1: none
@@ -94,17 +94,17 @@ func (o *clusterLeadersOptions) run(ctx context.Context, c *client.Client) error
 			return app.ExplainAdmin(ctx, c, err)
 		}
 	}
-	out := clusterLeadersOutput{DryRun: o.dryRun, Partitions: []leaderOutput{}}
+	out := LeadersOutput{DryRun: o.dryRun, Partitions: []LeaderOutput{}}
 	var faults []error
 	for i, p := range misled {
-		out.Partitions = append(out.Partitions, leaderOutput{p.Topic, p.Partition, p.Leader, p.Preferred, elections[i].Elected})
+		out.Partitions = append(out.Partitions, LeaderOutput{p.Topic, p.Partition, p.Leader, p.Preferred, elections[i].Elected})
 		faults = append(faults, electionFault(elections[i].Err))
 	}
 	err = o.app.Print(out, func(w io.Writer) { o.write(w, out) })
 	return errors.Join(errors.Join(faults...), err)
 }
 
-func (o *clusterLeadersOptions) write(w io.Writer, out clusterLeadersOutput) {
+func (o *clusterLeadersOptions) write(w io.Writer, out LeadersOutput) {
 	if len(out.Partitions) == 0 {
 		fmt.Fprintln(w, "every partition is led by its preferred replica")
 		return

@@ -1,0 +1,28 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+)
+
+func TestHealthTellsIdsFromCounts(t *testing.T) {
+	var page strings.Builder
+	o := clusterHealthOptions{app: &app.App{Environment: app.Environment{Out: &page}, Format: "text"}}
+	if err := o.print(probe.HealthOutput{BrokersDown: []int32{3}}); err != nil || !strings.Contains(page.String(), " 1 (id 3)\n") {
+		t.Errorf("%v in:\n%s", err, &page)
+	}
+}
+
+// TestHintWhenNotHealthy: only brokers that are down can be started.
+func TestHintWhenNotHealthy(t *testing.T) {
+	o := clusterHealthOptions{app: &app.App{Timeout: time.Second}}
+	for want, out := range map[string]probe.HealthOutput{"start the brokers": {Leaderless: 1, BrokersDown: []int32{2}}, "cluster partitions --offline": {Leaderless: 1}} {
+		if hint := o.app.HintFor(o.notInTime(t.Context(), out, nil)); !strings.Contains(hint, want) {
+			t.Errorf("%+v: %q", out, hint)
+		}
+	}
+}
