@@ -7,6 +7,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/cluster"
 	"github.com/millrace/millrace/cmd/internal/cli/group"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
+	"github.com/millrace/millrace/cmd/internal/cli/security"
 	"github.com/millrace/millrace/cmd/internal/cli/topic"
 )
 
@@ -33,7 +34,7 @@ func newRootCmd(a *app.App) *cobra.Command {
 		newDevCmd(a), newServerCmd(a),
 		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), group.NewCmd(a), group.NewTxnCmd(a),
 		cluster.NewTopCmd(a), cluster.NewCmd(a), newDoctorCmd(a), newBenchCmd(a), newDebugCmd(a), newGenerateCmd(a),
-		newSecurityCmd(a), newUserCmd(a), newACLCmd(a),
+		security.NewCmd(a), security.NewUserCmd(a), security.NewACLCmd(a),
 		newProfileCmd(a), newCompletionCmd(a), newVersionCmd(a),
 	)
 	a.Attach(root)

@@ -1,4 +1,4 @@
-package cli
+package security
 
 import (
 	"context"
@@ -42,7 +42,7 @@ type userDeleteOutput struct {
 
 const listUsers = "list users with: millrace user list"
 
-func newUserCmd(a *app.App) *cobra.Command {
+func NewUserCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "user",
 		Short: "Manage the users who log in with a password",

@@ -1,4 +1,4 @@
-package cli
+package security
 
 import (
 	"context"
@@ -36,7 +36,7 @@ type aclChangeOutput struct {
 	ACLs   []admin.ACL `json:"acls"`
 }
 
-func newACLCmd(a *app.App) *cobra.Command {
+func NewACLCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "acl",
 		Short: "Allow or deny users what they may do",

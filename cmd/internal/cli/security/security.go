@@ -1,4 +1,5 @@
-package cli
+// Package security has the commands that secure a cluster: security, user and acl.
+package security
 
 import (
 	"github.com/spf13/cobra"
@@ -6,7 +7,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
-func newSecurityCmd(a *app.App) *cobra.Command {
+func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "security",
 		Short: "Set up TLS, logins and ACLs, and see what is protected",
