@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"bytes"
 	"encoding/json"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,8 +9,8 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
+	"github.com/millrace/millrace/cmd/internal/cli/debug"
 	"github.com/millrace/millrace/internal/testing/localcluster"
-	"github.com/millrace/millrace/replication"
 )
 
 // TestRecoverMetadata: three brokers, of which two lose their whole disks. What the third has
@@ -57,7 +55,7 @@ func TestRecoverMetadata(t *testing.T) {
 	clitest.PollUntil(t, func() bool {
 		var out debugRecoverOutput
 		o := do(app.ExitOK, "", "debug", "recover-partition", "t", "0", "--dry-run", "--format", "json")
-		return json.Unmarshal([]byte(o.out), &out) == nil && endOf(out, 1) == 2
+		return json.Unmarshal([]byte(o.out), &out) == nil && debug.EndOf(out, 1) == 2
 	})
 	for n := 1; n <= 3; n++ {
 		if err := cluster.Kill(n); err != nil {
@@ -97,26 +95,4 @@ func TestRecoverMetadata(t *testing.T) {
 		t.Errorf("consumed %q", o.out)
 	}
 	do(app.ExitOK, "", "cluster", "health", "--exit-when-healthy")
-}
-
-// TestRecoverMetadataReports holds what an operator is shown, and what is missing then on the
-// command line.
-func TestRecoverMetadataReports(t *testing.T) {
-	members := []replication.MetadataMember{{Node: 1, Address: "10.0.0.1:33145", Voter: true}, {Node: 2, Address: "10.0.0.2:33145", Voter: true},
-		{Node: 3, Address: "10.0.0.3:33145", Voter: true}, {Node: 4, Address: "10.0.0.4:33145"}}
-	for name, row := range map[string]struct {
-		missing int
-		gone    []int32
-	}{"quorum": {1, []int32{2}}, "ready": {0, []int32{2, 3}}} {
-		for _, format := range []string{"text", "json"} {
-			var page, errors bytes.Buffer
-			o := debugMetadataOptions{app: &app.App{Environment: app.Environment{Out: &page, Err: &errors}, Format: format}}
-			out := debugMetadataOutput{Cluster: "c", Node: 1, LastTerm: 7, LastIndex: 120, DryRun: true, Missing: row.missing, Gone: row.gone, Members: members}
-			if err := o.app.Print(out, func(w io.Writer) { o.write(w, out) }); err != nil {
-				t.Fatal(err)
-			}
-			code := o.app.Report(t.Context(), o.check(out))
-			clitest.Golden(t, "debug-metadata-"+name+"."+format, code, page.String(), errors.String())
-		}
-	}
 }

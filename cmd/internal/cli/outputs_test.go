@@ -2,6 +2,7 @@ package cli
 
 import (
 	"github.com/millrace/millrace/cmd/internal/cli/cluster"
+	"github.com/millrace/millrace/cmd/internal/cli/debug"
 	"github.com/millrace/millrace/cmd/internal/cli/group"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
 	"github.com/millrace/millrace/cmd/internal/cli/topic"
@@ -18,6 +19,9 @@ type (
 	clusterLeadersOutput      = cluster.LeadersOutput
 	clusterPartitionOutput    = cluster.PartitionOutput
 	clusterPartitionsOutput   = cluster.PartitionsOutput
+	debugMetadataOutput       = debug.MetadataOutput
+	debugRecoverOutput        = debug.RecoverOutput
+	debugVerifyOutput         = debug.VerifyOutput
 	groupDescribeOutput       = group.DescribeOutput
 	receiptJSON               = records.ReceiptJSON
 	topicRedriveOutput        = records.RedriveOutput

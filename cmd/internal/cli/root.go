@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/cluster"
+	"github.com/millrace/millrace/cmd/internal/cli/debug"
 	"github.com/millrace/millrace/cmd/internal/cli/group"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
 	"github.com/millrace/millrace/cmd/internal/cli/security"
@@ -33,7 +34,7 @@ func newRootCmd(a *app.App) *cobra.Command {
 	root.AddCommand(
 		newDevCmd(a), newServerCmd(a),
 		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), group.NewCmd(a), group.NewTxnCmd(a),
-		cluster.NewTopCmd(a), cluster.NewCmd(a), newDoctorCmd(a), newBenchCmd(a), newDebugCmd(a), newGenerateCmd(a),
+		cluster.NewTopCmd(a), cluster.NewCmd(a), debug.NewDoctorCmd(a), newBenchCmd(a), debug.NewCmd(a), newGenerateCmd(a),
 		security.NewCmd(a), security.NewUserCmd(a), security.NewACLCmd(a),
 		newProfileCmd(a), newCompletionCmd(a), newVersionCmd(a),
 	)

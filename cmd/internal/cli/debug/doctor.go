@@ -1,4 +1,4 @@
-package cli
+package debug
 
 import (
 	"context"
@@ -25,7 +25,7 @@ type doctorOptions struct {
 	local   bool
 }
 
-func newDoctorCmd(a *app.App) *cobra.Command {
+func NewDoctorCmd(a *app.App) *cobra.Command {
 	o := doctorOptions{app: a}
 	c := &cobra.Command{
 		Use:   "doctor [--data-dir DIR] [--local]",

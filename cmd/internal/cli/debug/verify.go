@@ -1,4 +1,4 @@
-package cli
+package debug
 
 import (
 	"context"
@@ -22,8 +22,8 @@ type debugVerifyOptions struct {
 	dir string
 }
 
-// debugVerifyOutput is the JSON of debug verify.
-type debugVerifyOutput struct {
+// VerifyOutput is the JSON of debug verify.
+type VerifyOutput struct {
 	OK       bool            `json:"ok"`
 	Files    int             `json:"files"`
 	Frames   int64           `json:"frames"`
@@ -79,7 +79,7 @@ func (o *debugVerifyOptions) run(ctx context.Context) error {
 	case err != nil:
 		return app.Advise(err, "name the --data-dir of a broker, or a folder DATA/topics/TOPIC/PARTITION-ID").Named(app.CodeFolder)
 	}
-	out := debugVerifyOutput{Files: found.Files, Frames: found.Frames, Problems: []findingOutput{}, Notes: []findingOutput{}}
+	out := VerifyOutput{Files: found.Files, Frames: found.Frames, Problems: []findingOutput{}, Notes: []findingOutput{}}
 	for _, f := range found.Findings {
 		list := &out.Problems
 		if f.Kind == segment.FindingUnfinished {
@@ -94,7 +94,7 @@ func (o *debugVerifyOptions) run(ctx context.Context) error {
 	return &app.Silent{Code: app.ExitError}
 }
 
-func (out debugVerifyOutput) write(w io.Writer) {
+func (out VerifyOutput) write(w io.Writer) {
 	for _, f := range slices.Concat(out.Notes, out.Problems) {
 		fmt.Fprintf(w, "%s: %s", f.Kind, f.File)
 		if f.Offset >= 0 {

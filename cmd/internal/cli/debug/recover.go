@@ -1,4 +1,4 @@
-package cli
+package debug
 
 import (
 	"context"
@@ -32,8 +32,8 @@ type debugRecoverOptions struct {
 	dryRun    bool
 }
 
-// debugRecoverOutput is the JSON of debug recover-partition.
-type debugRecoverOutput struct {
+// RecoverOutput is the JSON of debug recover-partition.
+type RecoverOutput struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	DryRun    bool   `json:"dry_run"`
@@ -119,7 +119,7 @@ func (o *debugRecoverOptions) run(ctx context.Context, c *client.Client) error {
 	out.Recovered, out.Take = true, report.Leader
 	return o.app.Print(out, func(w io.Writer) {
 		fmt.Fprintf(w, "%s/%d goes on with what broker %d had", o.topic, o.partition, out.Leader)
-		if end := endOf(before, out.Leader); end >= 0 {
+		if end := EndOf(before, out.Leader); end >= 0 {
 			fmt.Fprintf(w, ", up to offset %d", end)
 		}
 		fmt.Fprintf(w, "; it leads in epoch %d\n", report.LeaderEpoch)
@@ -127,8 +127,8 @@ func (o *debugRecoverOptions) run(ctx context.Context, c *client.Client) error {
 }
 
 // output is a report in the words of this command.
-func (o *debugRecoverOptions) output(r *server.RecoverReport) debugRecoverOutput {
-	out := debugRecoverOutput{Topic: o.topic, Partition: o.partition, DryRun: o.dryRun, Leader: r.Leader, Take: r.Best, Highest: -1,
+func (o *debugRecoverOptions) output(r *server.RecoverReport) RecoverOutput {
+	out := RecoverOutput{Topic: o.topic, Partition: o.partition, DryRun: o.dryRun, Leader: r.Leader, Take: r.Best, Highest: -1,
 		Waiting: app.OrEmpty(r.Waiting), Replicas: r.Replicas, MayRun: []int32{}}
 	for _, node := range r.MayRun {
 		if !slices.Contains(o.gone, node) {
@@ -146,7 +146,7 @@ func (o *debugRecoverOptions) output(r *server.RecoverReport) debugRecoverOutput
 			out.Highest = max(out.Highest, int64(replica.End))
 		}
 	}
-	out.EndsAt = endOf(out, out.Take)
+	out.EndsAt = EndOf(out, out.Take)
 	if !r.Recovering {
 		out.hopeless = replication.CanGoOn(r.Replicas, metadata.NodeID(o.from))
 	}
@@ -161,8 +161,8 @@ func brokerList(nodes []int32) string {
 	return "brokers " + app.Join(nodes)
 }
 
-// endOf is where a broker's log ends, -1 if that is not known.
-func endOf(out debugRecoverOutput, node int32) int64 {
+// EndOf is where a broker's log ends, -1 if that is not known.
+func EndOf(out RecoverOutput, node int32) int64 {
 	for _, replica := range out.Replicas {
 		if int32(replica.Node) == node && replica.Known {
 			return int64(replica.End)
@@ -172,7 +172,7 @@ func endOf(out debugRecoverOutput, node int32) int64 {
 }
 
 // check says what is missing before the broker is asked to do it.
-func (o *debugRecoverOptions) check(out debugRecoverOutput) error {
+func (o *debugRecoverOptions) check(out RecoverOutput) error {
 	switch {
 	case out.Leader >= 0:
 		return app.Advise(fmt.Errorf("%s/%d has a leader, broker %d: there is nothing to recover", o.topic, o.partition, out.Leader),
@@ -188,7 +188,7 @@ func (o *debugRecoverOptions) check(out debugRecoverOutput) error {
 	return nil
 }
 
-func (o *debugRecoverOptions) write(w io.Writer, out debugRecoverOutput) {
+func (o *debugRecoverOptions) write(w io.Writer, out RecoverOutput) {
 	t := app.NewTable(">BROKER", ">LAST-TERM", ">LAST-INDEX", ">LOG-START", ">LOG-END", ">HIGH-WATERMARK", "STATE")
 	for _, r := range out.Replicas {
 		state := "runs"

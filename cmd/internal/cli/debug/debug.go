@@ -1,4 +1,5 @@
-package cli
+// Package debug has the commands that find and repair faults: doctor and debug.
+package debug
 
 import (
 	"github.com/spf13/cobra"
@@ -6,7 +7,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
-func newDebugCmd(a *app.App) *cobra.Command {
+func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "debug",
 		Short: "Collect a bundle, look into data folders, and recover what is lost",

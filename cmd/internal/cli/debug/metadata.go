@@ -1,4 +1,4 @@
-package cli
+package debug
 
 import (
 	"errors"
@@ -24,8 +24,8 @@ type debugMetadataOptions struct {
 	dryRun  bool
 }
 
-// debugMetadataOutput is the JSON of debug recover-metadata.
-type debugMetadataOutput struct {
+// MetadataOutput is the JSON of debug recover-metadata.
+type MetadataOutput struct {
 	Cluster string `json:"cluster"`
 	Node    int32  `json:"node"` // the broker whose metadata goes on
 	// LastTerm and LastIndex are the last entry that it has: of several brokers the one
@@ -101,7 +101,7 @@ func (o *debugMetadataOptions) run() (err error) {
 	if err != nil {
 		return o.explain(err)
 	}
-	out := debugMetadataOutput{Cluster: s.Cluster, Node: int32(s.Node), LastTerm: int64(s.LastTerm), LastIndex: int64(s.LastIndex),
+	out := MetadataOutput{Cluster: s.Cluster, Node: int32(s.Node), LastTerm: int64(s.LastTerm), LastIndex: int64(s.LastIndex),
 		DryRun: o.dryRun, Missing: missing, Gone: app.OrEmpty(o.gone), Members: s.Members}
 	if s.UsesSecurity() {
 		out.Review = securityReview
@@ -127,7 +127,7 @@ func (o *debugMetadataOptions) run() (err error) {
 }
 
 // check says what is missing before anything is done.
-func (o *debugMetadataOptions) check(out debugMetadataOutput) error {
+func (o *debugMetadataOptions) check(out MetadataOutput) error {
 	switch {
 	case out.Missing > 0:
 		return app.Usagef("there is nothing to recover: the brokers that are not gone are a majority of the voters, and elect a leader when they run").
@@ -138,7 +138,7 @@ func (o *debugMetadataOptions) check(out debugMetadataOutput) error {
 	return nil
 }
 
-func (o *debugMetadataOptions) write(w io.Writer, out debugMetadataOutput) {
+func (o *debugMetadataOptions) write(w io.Writer, out MetadataOutput) {
 	fmt.Fprintf(w, "cluster %s as broker %d knows it: LAST-TERM %d, LAST-INDEX %d\n", out.Cluster, out.Node, out.LastTerm, out.LastIndex)
 	t := app.NewTable(">BROKER", "RPC-ADDRESS", "VOTES", "STATE")
 	for _, m := range out.Members {
