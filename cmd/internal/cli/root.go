@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/bench"
 	"github.com/millrace/millrace/cmd/internal/cli/cluster"
 	"github.com/millrace/millrace/cmd/internal/cli/debug"
 	"github.com/millrace/millrace/cmd/internal/cli/group"
@@ -34,7 +35,7 @@ func newRootCmd(a *app.App) *cobra.Command {
 	root.AddCommand(
 		newDevCmd(a), newServerCmd(a),
 		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), group.NewCmd(a), group.NewTxnCmd(a),
-		cluster.NewTopCmd(a), cluster.NewCmd(a), debug.NewDoctorCmd(a), newBenchCmd(a), debug.NewCmd(a), newGenerateCmd(a),
+		cluster.NewTopCmd(a), cluster.NewCmd(a), debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), newGenerateCmd(a),
 		security.NewCmd(a), security.NewUserCmd(a), security.NewACLCmd(a),
 		newProfileCmd(a), newCompletionCmd(a), newVersionCmd(a),
 	)

@@ -1,4 +1,5 @@
-package cli
+// Package bench has the commands that measure a cluster. cmd/internal/bench makes their load.
+package bench
 
 import (
 	"context"
@@ -65,7 +66,7 @@ With --rate, latencies count from when a record was due, so a stall counts for a
 it held up; send_delay is the part of that before the client took the record. Without a rate they
 are mostly the wait in the client's buffer. Ctrl-C reports what was measured until then.`
 
-func newBenchCmd(a *app.App) *cobra.Command {
+func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{Use: "bench", Short: "Measure throughput and latency of any Kafka-protocol broker", Args: cobra.ArbitraryArgs, RunE: app.RunGroup}
 	c.Example = `  millrace bench run --scale 0.1 --report bench.html
   millrace bench e2e --rate 5000`
