@@ -5,6 +5,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/debug"
 	"github.com/millrace/millrace/cmd/internal/cli/group"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
+	"github.com/millrace/millrace/cmd/internal/cli/serve"
 	"github.com/millrace/millrace/cmd/internal/cli/topic"
 )
 
@@ -25,5 +26,6 @@ type (
 	groupDescribeOutput       = group.DescribeOutput
 	receiptJSON               = records.ReceiptJSON
 	topicRedriveOutput        = records.RedriveOutput
+	devReport                 = serve.DevReport
 	topicDescribeOutput       = topic.DescribeOutput
 )

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/group"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
 	"github.com/millrace/millrace/cmd/internal/cli/security"
+	"github.com/millrace/millrace/cmd/internal/cli/serve"
 	"github.com/millrace/millrace/cmd/internal/cli/topic"
 )
 
@@ -33,9 +34,9 @@ func newRootCmd(a *app.App) *cobra.Command {
 	topics := topic.NewCmd(a)
 	topics.AddCommand(records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewRedriveCmd(a))
 	root.AddCommand(
-		newDevCmd(a), newServerCmd(a),
+		serve.NewDevCmd(a), serve.NewServerCmd(a),
 		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), group.NewCmd(a), group.NewTxnCmd(a),
-		cluster.NewTopCmd(a), cluster.NewCmd(a), debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), newGenerateCmd(a),
+		cluster.NewTopCmd(a), cluster.NewCmd(a), debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), serve.NewGenerateCmd(a),
 		security.NewCmd(a), security.NewUserCmd(a), security.NewACLCmd(a),
 		newProfileCmd(a), newCompletionCmd(a), newVersionCmd(a),
 	)

@@ -1,4 +1,4 @@
-package cli
+package serve
 
 import (
 	"github.com/spf13/cobra"
@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/generate"
 )
 
-func newGenerateCmd(a *app.App) *cobra.Command {
+func NewGenerateCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "generate",
 		Aliases: []string{"gen"},

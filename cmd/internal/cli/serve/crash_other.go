@@ -1,6 +1,6 @@
 //go:build !linux
 
-package cli
+package serve
 
 // abortOnCrash does nothing where there is no systemd.
 func abortOnCrash() {}

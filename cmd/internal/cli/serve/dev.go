@@ -1,4 +1,4 @@
-package cli
+package serve
 
 import (
 	"cmp"
@@ -48,7 +48,7 @@ type devOptions struct {
 	level     slog.LevelVar
 }
 
-func newDevCmd(a *app.App) *cobra.Command {
+func NewDevCmd(a *app.App) *cobra.Command {
 	o := devOptions{app: a}
 	c := &cobra.Command{
 		Use:   "dev",
@@ -215,8 +215,8 @@ func (o *devOptions) explain(err error) error {
 	return app.Advise(err, "see what the brokers do with --log-level info")
 }
 
-// devReport is the document that millrace dev prints once it serves.
-type devReport struct {
+// DevReport is the document that millrace dev prints once it serves.
+type DevReport struct {
 	Brokers      string    `json:"brokers"` // as --brokers and bootstrap.servers take them
 	Nodes        []devNode `json:"nodes"`
 	DataDir      string    `json:"data_dir"`
@@ -233,7 +233,7 @@ type devNode struct {
 }
 
 func (o *devOptions) announce(cluster *devcluster.Cluster) error {
-	r := devReport{DataDir: cluster.Dir(), Keep: o.config.Dir != "", SampleTopics: []string{}, SampleGroups: []string{}}
+	r := DevReport{DataDir: cluster.Dir(), Keep: o.config.Dir != "", SampleTopics: []string{}, SampleGroups: []string{}}
 	if absolute, err := filepath.Abs(r.DataDir); err == nil {
 		r.DataDir = absolute
 	}
@@ -252,7 +252,7 @@ func (o *devOptions) announce(cluster *devcluster.Cluster) error {
 	return o.app.Print(r, func(w io.Writer) { o.writeReport(w, r) })
 }
 
-func (o *devOptions) writeReport(w io.Writer, r devReport) {
+func (o *devOptions) writeReport(w io.Writer, r DevReport) {
 	fmt.Fprintf(w, "A cluster of %s is ready.\n\n", app.Count(len(r.Nodes), "broker"))
 	t := app.NewTable(">BROKER", "KAFKA", "HTTP")
 	for _, n := range r.Nodes {

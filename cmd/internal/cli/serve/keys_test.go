@@ -1,4 +1,4 @@
-package cli
+package serve
 
 import (
 	"testing"
@@ -17,7 +17,7 @@ func TestFlagsAgainstKeys(t *testing.T) {
 		{"--kafka-addr=127.0.0.1:9092", "listeners", "PLAINTEXT://:9092", true},
 		{"--kafka-addr=127.0.0.1:9092", "listeners", "PLAINTEXT://127.0.0.1:9092", false},
 	} {
-		flags := newServerCmd(&app.App{}).Flags()
+		flags := NewServerCmd(&app.App{}).Flags()
 		if err := flags.Parse([]string{row.flag}); err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package cli
+package serve
 
 import (
 	"context"
@@ -30,7 +30,7 @@ type serverOptions struct {
 	logFormat string
 }
 
-func newServerCmd(a *app.App) *cobra.Command {
+func NewServerCmd(a *app.App) *cobra.Command {
 	o := serverOptions{app: a}
 	c := &cobra.Command{
 		Use:   "server",

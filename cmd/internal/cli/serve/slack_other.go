@@ -1,6 +1,6 @@
 //go:build !linux
 
-package cli
+package serve
 
 // relaxTimers does nothing: only Linux has a timer slack to set.
 func relaxTimers() {}
