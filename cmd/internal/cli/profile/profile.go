@@ -1,4 +1,6 @@
-package cli
+// Package profile has the commands that show and change profiles. Package app applies a profile,
+// and cmd/internal/profile stores it.
+package profile
 
 import (
 	"cmp"
@@ -32,7 +34,7 @@ type profileListOutput struct {
 	Profiles []profileOutput `json:"profiles"`
 }
 
-func newProfileCmd(a *app.App) *cobra.Command {
+func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "profile",
 		Short: "Keep the addresses of clusters by name, and switch between them",
