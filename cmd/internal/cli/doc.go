@@ -4,7 +4,7 @@
 // One file is one command, and all have one shape: an options struct, a
 // constructor newXCmd that declares flags and parses arguments into it, and a
 // method run that does the work. Everything a command gets from outside comes
-// through [Environment], so that tests run commands in process.
+// through [app.Environment], so that tests run commands in process.
 //
 // # Contract
 //
@@ -15,14 +15,14 @@
 //     usage, 3 nobody reachable or no answer in time, 4 denied, 130 interrupted;
 //     consume also 129 after SIGHUP and 141 when its pipe is closed, and
 //     produce --transactional 129 after SIGHUP.
-//     exit.go is the only place that knows them.
+//     app/exit.go is the only place that knows them.
 //   - Errors are two lines, "error: what" and "hint: what next".
 //   - Control characters in names are escaped, and those in records too when standard
-//     output is a terminal; see escape.go.
+//     output is a terminal; see app/escape.go.
 //   - Nothing prompts when standard input is not a terminal; what destroys data
 //     then needs -y.
 //   - Each flag is also an environment variable MILLRACE_FLAG_NAME and a key of
 //     the file named by --config: flag, then environment, then file, then default.
-//     A profile ranks below the source that names it; see profile_choice.go.
-//     What one command is to change or select must be on the command line; see commandLineOnly.
+//     A profile ranks below the source that names it; see app/profile_choice.go.
+//     What one command is to change or select must be on the command line; see app.CommandLineOnly.
 package cli

@@ -164,6 +164,7 @@ func (a *App) prepare(cmd *cobra.Command) error {
 	return a.prepareLogin(cmd)
 }
 
+// AllCommands returns c and all commands below it.
 func AllCommands(c *cobra.Command) []*cobra.Command {
 	all := []*cobra.Command{c}
 	for _, sub := range c.Commands() {

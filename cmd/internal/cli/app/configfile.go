@@ -91,6 +91,7 @@ func (c *configFile) at(n *yaml.Node) string { return fmt.Sprintf("%s:%d", c.nam
 // yamlPrefix is how the parser begins its errors. It leaves the line out if that is the first.
 var yamlPrefix = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
 
+// SyntaxHint is the hint for a file that is not YAML.
 const SyntaxHint = `each line is "key: value", indented with spaces; ` +
 	`put a value in quotes if it begins with one of % @ * & ! [ { or holds ": "`
 

@@ -35,6 +35,7 @@ func (a *App) Open(ctx context.Context, options ...client.Option) (*client.Clien
 	return a.OpenAs(ctx, own, options...)
 }
 
+// OpenAs connects with other credentials than the command's own.
 func (a *App) OpenAs(ctx context.Context, as credentials.Credentials, options ...client.Option) (*client.Client, error) {
 	quiet := client.WithLogger(slog.New(slog.DiscardHandler)) // the commands word their own notes
 	options = slices.Concat([]client.Option{client.WithClientID("millrace-cli"), client.WithOpenTimeout(a.openWait), quiet}, as.Options(), options)

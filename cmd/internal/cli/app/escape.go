@@ -95,6 +95,7 @@ func (n NoteHandler) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
+// ShellWords is ShellWord for a whole command line.
 func ShellWords(words []string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {

@@ -31,6 +31,7 @@ type UsageError struct{ message, hint string }
 
 func (e *UsageError) Error() string { return e.message }
 
+// Usagef returns the error of a wrong command line.
 func Usagef(format string, args ...any) *UsageError {
 	for i, arg := range args {
 		if err, ok := arg.(error); ok {
@@ -40,6 +41,7 @@ func Usagef(format string, args ...any) *UsageError {
 	return &UsageError{message: fmt.Sprintf(format, args...)}
 }
 
+// WithHint replaces the usual hint, which points to --help.
 func (e *UsageError) WithHint(hint string) *UsageError {
 	e.hint = hint
 	return e
@@ -227,6 +229,7 @@ func changesMetadata(command string) bool {
 	return slices.Contains([]string{"topic create", "topic delete", "topic alter", "group delete"}, strings.TrimPrefix(command, "millrace "))
 }
 
+// PrintError writes an error to standard error, as JSON if --format asks for that.
 func (a *App) PrintError(code, message, hint string) {
 	if a.Format == "json" {
 		text, _ := json.Marshal(map[string]any{"error": struct {

@@ -227,6 +227,7 @@ func errUserAlone() error {
 	return Usagef(`--user takes a name alone, without "User:" or a password`).WithHint(hintPassword)
 }
 
+// AskPassword asks at the terminal, and does not show what is typed.
 func (a *App) AskPassword(ctx context.Context, prompt string) (string, error) {
 	fmt.Fprint(a.Err, Escape(prompt))
 	password, err := a.ReadPassword(ctx)
@@ -249,6 +250,7 @@ func (a *App) ReadSecret(flag, path string) (string, error) {
 	return secret, nil
 }
 
+// IsRegular reports whether path is a regular file.
 func IsRegular(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular()

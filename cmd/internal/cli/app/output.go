@@ -45,6 +45,7 @@ func OutputFailed(err error) error {
 	return Advise(fmt.Errorf("write output: %w", err), "is the disk of standard output full, or its reader gone?").Named(CodeOutput)
 }
 
+// Write puts a page on standard output.
 func (a *App) Write(page []byte) error {
 	if _, err := a.Out.Write(page); err != nil {
 		return OutputFailed(err)
@@ -147,6 +148,7 @@ func NewTable(headers ...string) *Table {
 	return t
 }
 
+// Add appends a row.
 func (t *Table) Add(cells ...any) {
 	row := make([]string, len(cells))
 	for i, c := range cells {
@@ -157,6 +159,7 @@ func (t *Table) Add(cells ...any) {
 	t.Rows = append(t.Rows, row)
 }
 
+// Write writes the rows with their columns aligned.
 func (t *Table) Write(w io.Writer) {
 	widths := make([]int, len(t.numeric))
 	for _, row := range t.Rows {
@@ -229,6 +232,7 @@ func CreatePrivate(name string, write func(io.Writer) error) error {
 	return err
 }
 
+// PartitionOfTopic names a partition in JSON.
 type PartitionOfTopic struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`

@@ -73,6 +73,7 @@ func (p *Pairs) add(key, value string) bool {
 	return true
 }
 
+// UnitsHelp is for the help of commands that call [Pairs.ApplyUnits].
 const UnitsHelp = `A key of time takes a unit, as in 36h or 7d, and so does one of size: 1GB is 1000 MB, and 1GiB
 is 1024 MiB. A plain number is in the unit that the key names.`
 

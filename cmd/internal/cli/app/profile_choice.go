@@ -127,12 +127,16 @@ func (c *connection) use(file *profile.File, name string, withCredentials bool) 
 	return nil
 }
 
+// Home is the user's home directory, or empty.
 func (a *App) Home() string { return cmp.Or(a.Getenv("HOME"), a.Getenv("USERPROFILE")) }
 
+// SortedSet returns the names in order, each once.
 func SortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
+// HintListProfiles is the hint for a wrong choice of profile.
 const HintListProfiles = "list profiles with: millrace profile list"
 
+// LoadProfiles reads the user's file of profiles.
 func (a *App) LoadProfiles() (*profile.File, error) {
 	file, err := profile.Load(profile.Path(a.Getenv))
 	return file, ProfileError(err)
@@ -149,6 +153,7 @@ func ProfileError(err error) error {
 	return err
 }
 
+// UnknownProfile is the error for a name that the file lacks.
 func UnknownProfile(file *profile.File, name string) error {
 	err := Usagef("there is no profile %q", name)
 	if len(file.Profiles) == 0 {

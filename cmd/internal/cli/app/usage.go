@@ -69,12 +69,14 @@ func Exactly(n int, what string) cobra.PositionalArgs {
 	}
 }
 
+// AtMostOne is the check for one optional argument.
 func AtMostOne(what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		return Exactly(min(len(args), 1), what)(cmd, args)
 	}
 }
 
+// AtLeastOne is the check for one argument or more.
 func AtLeastOne(what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {

@@ -66,6 +66,7 @@ With --rate, latencies count from when a record was due, so a stall counts for a
 it held up; send_delay is the part of that before the client took the record. Without a rate they
 are mostly the wait in the client's buffer. Ctrl-C reports what was measured until then.`
 
+// NewCmd returns millrace bench.
 func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{Use: "bench", Short: "Measure throughput and latency of any Kafka-protocol broker", Args: cobra.ArbitraryArgs, RunE: app.RunGroup}
 	c.Example = `  millrace bench run --scale 0.1 --report bench.html

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
+// Update is the flag with which tests write their golden files.
 var Update = flag.Bool("update", false, "write the golden files anew")
 
 // changing are parts of an output that differ from run to run, and what golden

@@ -18,6 +18,7 @@ type BrokersOutput struct {
 	Brokers []BrokerLoadOutput `json:"brokers"`
 }
 
+// BrokerLoadOutput is a broker in the JSON of cluster brokers.
 type BrokerLoadOutput struct {
 	brokerOutput
 	Up        bool `json:"up"`

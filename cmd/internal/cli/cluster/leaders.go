@@ -30,6 +30,7 @@ type LeadersOutput struct {
 	Partitions []LeaderOutput `json:"partitions"`
 }
 
+// LeaderOutput is a partition in the JSON of cluster leaders.
 type LeaderOutput struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`

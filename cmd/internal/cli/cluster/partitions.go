@@ -22,6 +22,7 @@ type PartitionsOutput struct {
 	Partitions []PartitionOutput `json:"partitions"`
 }
 
+// PartitionOutput is a partition in the JSON of cluster partitions.
 type PartitionOutput struct {
 	Topic       string  `json:"topic"`
 	Partition   int32   `json:"partition"`

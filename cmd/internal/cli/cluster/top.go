@@ -24,6 +24,7 @@ type topOptions struct {
 	once     bool
 }
 
+// NewTopCmd returns millrace top.
 func NewTopCmd(a *app.App) *cobra.Command {
 	o := topOptions{app: a}
 	c := &cobra.Command{

@@ -7,6 +7,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
+// NewCmd returns millrace debug.
 func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "debug",

@@ -25,6 +25,7 @@ type doctorOptions struct {
 	local   bool
 }
 
+// NewDoctorCmd returns millrace doctor.
 func NewDoctorCmd(a *app.App) *cobra.Command {
 	o := doctorOptions{app: a}
 	c := &cobra.Command{

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
+// NewCmd returns millrace group.
 func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "group",

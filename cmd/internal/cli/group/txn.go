@@ -48,6 +48,7 @@ type hangingOutput struct {
 	AgeSeconds    float64 `json:"age_seconds"` // of its last record; -1: not known
 }
 
+// NewTxnCmd returns millrace txn.
 func NewTxnCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "txn",

@@ -34,6 +34,7 @@ type profileListOutput struct {
 	Profiles []profileOutput `json:"profiles"`
 }
 
+// NewCmd returns millrace profile.
 func NewCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "profile",

@@ -65,6 +65,7 @@ type consumeOptions struct {
 	selection   selection
 }
 
+// NewConsumeCmd returns millrace consume.
 func NewConsumeCmd(a *app.App) *cobra.Command {
 	o := consumeOptions{app: a}
 	c := &cobra.Command{

@@ -74,6 +74,7 @@ type produceOptions struct {
 	transaction    produceTransaction
 }
 
+// NewProduceCmd returns millrace produce.
 func NewProduceCmd(a *app.App) *cobra.Command {
 	o := produceOptions{app: a}
 	c := &cobra.Command{

@@ -55,6 +55,7 @@ type RedriveOutput struct {
 	Summary       []redrive.Row `json:"summary"`
 }
 
+// NewRedriveCmd returns millrace topic redrive.
 func NewRedriveCmd(a *app.App) *cobra.Command {
 	o := topicRedriveOptions{app: a}
 	c := &cobra.Command{

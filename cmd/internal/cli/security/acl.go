@@ -36,6 +36,7 @@ type aclChangeOutput struct {
 	ACLs   []admin.ACL `json:"acls"`
 }
 
+// NewACLCmd returns millrace acl.
 func NewACLCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "acl",

@@ -42,6 +42,7 @@ type userDeleteOutput struct {
 
 const listUsers = "list users with: millrace user list"
 
+// NewUserCmd returns millrace user.
 func NewUserCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "user",

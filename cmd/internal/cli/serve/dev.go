@@ -48,6 +48,7 @@ type devOptions struct {
 	level     slog.LevelVar
 }
 
+// NewDevCmd returns millrace dev.
 func NewDevCmd(a *app.App) *cobra.Command {
 	o := devOptions{app: a}
 	c := &cobra.Command{

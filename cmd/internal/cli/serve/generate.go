@@ -7,6 +7,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/generate"
 )
 
+// NewGenerateCmd returns millrace generate.
 func NewGenerateCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "generate",

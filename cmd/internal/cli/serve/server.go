@@ -30,6 +30,7 @@ type serverOptions struct {
 	logFormat string
 }
 
+// NewServerCmd returns millrace server.
 func NewServerCmd(a *app.App) *cobra.Command {
 	o := serverOptions{app: a}
 	c := &cobra.Command{

@@ -31,6 +31,7 @@ type Change struct {
 	Source string `json:"source"` // of After
 }
 
+// Changes returns the edits in the form that the SDK takes.
 func (e *Edits) Changes() (all []client.ConfigChange) {
 	for _, key := range e.Set.Keys {
 		all = append(all, client.SetConfig(key, e.Set.Values[key]))
@@ -112,6 +113,7 @@ func ConfirmChanges(a *app.App, yes bool, changes []Change) error {
 	return a.Confirm(false, "Change it?")
 }
 
+// WriteChanges shows each key with its value before and after.
 func WriteChanges(w io.Writer, changes []Change, dryRun bool) {
 	after, first := "AFTER", 1
 	if dryRun {

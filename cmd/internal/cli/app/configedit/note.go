@@ -35,6 +35,7 @@ func InForce(config client.Config) (value string, differs bool) {
 	return "", false
 }
 
+// HasNoEffect reports whether brokers accept a key only to ignore it.
 func HasNoEffect(config client.Config) bool { return strings.HasPrefix(config.Doc, noEffectDoc) }
 
 // Row is a configuration with the cells that show it: its key, its value, and any others.
@@ -120,6 +121,7 @@ func whyNotInForce(config client.Config, effective string) string {
 	return "has no effect, " + effective + " is in force: an acknowledgement means a majority of the replicas, never fewer"
 }
 
+// Output is the JSON of one setting of a broker or a group.
 type Output struct {
 	Key      string `json:"key"`
 	Value    string `json:"value"`

@@ -71,6 +71,7 @@ func Describe(ctx context.Context, admin *client.Admin, name string) (client.Top
 	}
 }
 
+// ToOutput returns the form that commands print.
 func ToOutput(t client.Topic) Output {
 	return Output{Name: t.Name, ID: t.ID, Partitions: len(t.Partitions), Replicas: t.Replicas(), Internal: t.Internal}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
+// IsOpen reports whether a transactional id has a transaction that has not ended.
 func IsOpen(t client.TransactionInfo) bool { return !t.Started.IsZero() }
 
 // Age is the time since then, and negative if that is not known. A broker's clock may be ahead.

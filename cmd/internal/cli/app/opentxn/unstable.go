@@ -53,4 +53,5 @@ func SeeUnstable(logs []UnstableLog) string {
 	return ListInTopic(logs[0].Topic)
 }
 
+// ListInTopic is the command that lists the transactions of a topic.
 func ListInTopic(topic string) string { return "millrace txn list --topic " + app.ShellWord(topic) }

@@ -6,6 +6,7 @@ import (
 	"github.com/millrace/millrace/server/admin"
 )
 
+// HintSpace says what to do about a full disk.
 const HintSpace = "writes go on by themselves when there is space: enlarge the volume, shorten retention, or see: millrace topic trim --help"
 
 // LowDisk is a broker that refuses records for lack of space.
@@ -19,6 +20,7 @@ func (d LowDisk) String() string {
 	return fmt.Sprintf("the disk of broker %d is full: %s", d.Node, d.Detail)
 }
 
+// ToLowDisk returns the form that commands print.
 func ToLowDisk(d admin.FullDisk) LowDisk { return LowDisk{d.Broker, d.Detail} }
 
 // HintDamage says what to do about a damaged replica.
@@ -37,6 +39,7 @@ func (d DamagedReplica) String() string {
 	return fmt.Sprintf("partition %d of %s is damaged on broker %d: %s", d.Partition, d.Topic, d.Node, d.Detail)
 }
 
+// ToDamagedReplica returns the form that commands print.
 func ToDamagedReplica(r admin.CorruptReplica) DamagedReplica {
 	return DamagedReplica{r.Broker, r.Topic, r.Partition, r.Detail}
 }

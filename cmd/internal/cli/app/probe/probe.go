@@ -45,6 +45,7 @@ func MayDescribeCluster(ctx context.Context, c *client.Client) bool {
 	return operations < 0 || operations&(1<<kmsg.ACLOperationDescribe) != 0
 }
 
+// OffsetOr returns the listed offset of a partition, or -1.
 func OffsetOr(all kadm.ListedOffsets, topic string, partition int32) int64 {
 	if l, ok := all.Lookup(topic, partition); ok && l.Err == nil {
 		return l.Offset

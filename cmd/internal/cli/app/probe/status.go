@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
+// UpgradeBrokerOutput is a broker in the JSON of cluster upgrade status.
 type UpgradeBrokerOutput struct {
 	Node int32 `json:"node"`
 	Up   bool  `json:"up"`

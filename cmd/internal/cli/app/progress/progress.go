@@ -29,6 +29,7 @@ type Progress struct {
 	changed, wrote time.Time // when first, and when last
 }
 
+// New starts the clock of an operation. what begins each line.
 func New(a *app.App, what, unit string) *Progress {
 	now := a.Now()
 	return &Progress{app: a, what: what, unit: unit, begin: now, told: now, first: -1}

@@ -32,6 +32,7 @@ type PartitionMove struct {
 	To        []int32 `json:"to"`
 }
 
+// ToOutput returns the form that commands print.
 func ToOutput(dryRun bool, moves []admin.Move) Output {
 	out := Output{dryRun, []PartitionMove{}}
 	for _, m := range moves {
@@ -40,6 +41,7 @@ func ToOutput(dryRun bool, moves []admin.Move) Output {
 	return out
 }
 
+// WriteMoves writes a table of moves. header is that of the column of their targets.
 func WriteMoves(w io.Writer, header string, moves []PartitionMove) {
 	t := app.NewTable("TOPIC", ">PARTITION", "FROM", header)
 	for _, m := range moves {

@@ -53,6 +53,7 @@ func AddFlags(a *app.App, c *cobra.Command) *Watcher {
 	return w
 }
 
+// CheckInterval rejects an --interval that would be a load on the cluster.
 func CheckInterval(interval time.Duration) error {
 	if interval < leastInterval {
 		return app.Usagef("--interval must be at least %s, got %s", leastInterval, interval)
