@@ -41,7 +41,7 @@ func brokerSoftware(ctx context.Context, c *client.Client) string {
 	if !slices.ContainsFunc(apis.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == "millrace.version" }) {
 		return "Kafka protocol " + kversion.FromApiVersionsResponse(apis).VersionGuess()
 	}
-	reports, _ := probe.AskLevels(ctx, c) // a user who may not describe the cluster can still measure it
+	reports, _ := probe.AskEach(ctx, c) // a user who may not describe the cluster can still measure it
 	var versions []string
 	for _, report := range reports {
 		if report != nil {

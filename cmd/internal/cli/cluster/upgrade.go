@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -41,9 +42,20 @@ type upgradeOutput struct {
 	TargetLevel metadata.Level `json:"target_level"` // above Level while brokers have yet to confirm it
 	NewestLevel metadata.Level `json:"newest_level"` // that a broker or this program supports
 	// CanGoBack is true while brokers may be replaced with a version that supports only Level.
-	CanGoBack bool                        `json:"can_go_back"`
-	NextStep  string                      `json:"next_step"`
-	Brokers   []probe.UpgradeBrokerOutput `json:"brokers"`
+	CanGoBack bool                  `json:"can_go_back"`
+	NextStep  string                `json:"next_step"`
+	Brokers   []upgradeBrokerOutput `json:"brokers"`
+}
+
+// upgradeBrokerOutput is a broker in the JSON of cluster upgrade status.
+type upgradeBrokerOutput struct {
+	Node int32 `json:"node"`
+	Up   bool  `json:"up"`
+	// Version and MaxLevel are those with which a broker that is away last registered. They are
+	// empty and 0 if no broker that is up can tell.
+	Version   string         `json:"version"`
+	MaxLevel  metadata.Level `json:"max_level"`
+	Confirmed bool           `json:"confirmed"` // it has confirmed the finalized upgrade
 }
 
 // The states of an upgrade.
@@ -67,7 +79,7 @@ func newClusterUpgradeStatusCmd(a *app.App) *cobra.Command {
 }
 
 func (o *clusterUpgradeStatusOptions) run(ctx context.Context, c *client.Client) error {
-	reports, err := probe.AskLevels(ctx, c)
+	reports, err := probe.AskEach(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -77,8 +89,8 @@ func (o *clusterUpgradeStatusOptions) run(ctx context.Context, c *client.Client)
 
 // summarizeUpgrade merges the brokers' reports. Levels never fall, so the highest ones are the
 // most recent.
-func summarizeUpgrade(reports map[int32]*probe.LevelReport) upgradeOutput {
-	latest := &probe.LevelReport{}
+func summarizeUpgrade(reports map[int32]*tags.BrokerStatus) upgradeOutput {
+	latest := &tags.BrokerStatus{}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[node]
 		if r != nil && cmp.Or(cmp.Compare(r.TargetLevel, latest.TargetLevel), cmp.Compare(r.Level, latest.Level),
@@ -86,14 +98,15 @@ func summarizeUpgrade(reports map[int32]*probe.LevelReport) upgradeOutput {
 			latest = r
 		}
 	}
-	out := upgradeOutput{Level: latest.Level, TargetLevel: latest.TargetLevel, NewestLevel: metadata.NewestLevel}
+	out := upgradeOutput{Level: metadata.Level(latest.Level), TargetLevel: metadata.Level(latest.TargetLevel), NewestLevel: metadata.NewestLevel}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
-		b := probe.UpgradeBrokerOutput{Node: node}
-		if i := slices.IndexFunc(latest.Brokers, func(b probe.UpgradeBrokerOutput) bool { return b.Node == node }); i >= 0 {
-			b = latest.Brokers[i]
+		b := upgradeBrokerOutput{Node: node}
+		if i := slices.IndexFunc(latest.Brokers, func(p tags.Peer) bool { return p.Node == node }); i >= 0 {
+			p := latest.Brokers[i]
+			b.Version, b.MaxLevel, b.Confirmed = p.Version, metadata.Level(p.MaxLevel), p.Confirmed
 		}
 		if own := reports[node]; own != nil {
-			b.Up, b.Version, b.MaxLevel = true, own.Version, own.MaxLevel
+			b.Up, b.Version, b.MaxLevel = true, own.Version, metadata.Level(own.MaxLevel)
 		}
 		out.NewestLevel = max(out.NewestLevel, b.MaxLevel)
 		out.Brokers = append(out.Brokers, b)
@@ -114,7 +127,7 @@ func (u upgradeOutput) nextStep() (state, step string) {
 		return fmt.Sprintf("start %s with a version that supports level %d, or decommission %s if gone for good",
 			probe.NameBrokers(nodes), u.NewestLevel, app.Plural(len(nodes), "it", "them"))
 	}
-	stuck := u.nodes(func(b probe.UpgradeBrokerOutput) bool { return !b.Confirmed && !b.Up })
+	stuck := u.nodes(func(b upgradeBrokerOutput) bool { return !b.Confirmed && !b.Up })
 	switch old, away := u.old(), u.away(); {
 	case u.Level < u.TargetLevel && len(stuck) > 0:
 		return upgradeFinalizing, start(stuck)
@@ -133,14 +146,14 @@ func (u upgradeOutput) nextStep() (state, step string) {
 
 // old returns the brokers that are known to lack the newest level.
 func (u upgradeOutput) old() []int32 {
-	return u.nodes(func(b probe.UpgradeBrokerOutput) bool { return b.MaxLevel > 0 && b.MaxLevel < u.NewestLevel })
+	return u.nodes(func(b upgradeBrokerOutput) bool { return b.MaxLevel > 0 && b.MaxLevel < u.NewestLevel })
 }
 
 func (u upgradeOutput) away() []int32 {
-	return u.nodes(func(b probe.UpgradeBrokerOutput) bool { return !b.Up })
+	return u.nodes(func(b upgradeBrokerOutput) bool { return !b.Up })
 }
 
-func (u upgradeOutput) nodes(match func(probe.UpgradeBrokerOutput) bool) (nodes []int32) {
+func (u upgradeOutput) nodes(match func(upgradeBrokerOutput) bool) (nodes []int32) {
 	for _, b := range u.Brokers {
 		if match(b) {
 			nodes = append(nodes, b.Node)

@@ -58,7 +58,7 @@ can be repeated safely.`,
 func (o *clusterUpgradeFinalizeOptions) run(ctx context.Context) error {
 	var status upgradeOutput
 	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
-		reports, err := probe.AskLevels(ctx, c)
+		reports, err := probe.AskEach(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func updateLevel(ctx context.Context, c *client.Client, status upgradeOutput, va
 	if deadline, ok := ctx.Deadline(); ok { // leave the broker time to say what it waited for
 		request.TimeoutMillis = int32(min(time.Until(deadline).Milliseconds()*9/10, math.MaxInt32))
 	}
-	up := status.nodes(func(b probe.UpgradeBrokerOutput) bool { return b.Up && b.MaxLevel >= status.goal() })
+	up := status.nodes(func(b upgradeBrokerOutput) bool { return b.Up && b.MaxLevel >= status.goal() })
 	if len(up) == 0 {
 		return app.Advise(errors.New("finalize the upgrade: no broker that supports the level is up"), status.NextStep)
 	}
@@ -162,10 +162,10 @@ func awaitLevel(ctx context.Context, c *client.Client, level metadata.Level) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for ctx.Err() == nil {
-		reports, err := probe.AskLevels(ctx, c)
+		reports, err := probe.AskEach(ctx, c)
 		lagging := err != nil
 		for _, r := range reports {
-			lagging = lagging || r != nil && r.Level < level
+			lagging = lagging || r != nil && r.Level < int(level)
 		}
 		if !lagging {
 			return

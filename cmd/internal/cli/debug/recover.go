@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server"
@@ -234,16 +235,16 @@ const electAnswer = 500 * time.Millisecond
 
 // ask sends the request to a broker that answers: any of them can do it.
 func (o *debugRecoverOptions) ask(ctx context.Context, c *client.Client, accept bool) (*server.RecoverReport, error) {
-	content, err := json.Marshal(server.RecoverRequest{AcceptDataLoss: accept, From: o.from, Gone: o.gone})
+	content, err := json.Marshal(tags.RecoverRequest{AcceptDataLoss: accept, From: o.from, Gone: o.gone})
 	if err != nil {
 		return nil, err
 	}
 	request := kmsg.NewPtrElectLeadersRequest()
-	request.ElectionType = server.RecoverElection
+	request.ElectionType = tags.RecoverElection
 	if deadline, ok := ctx.Deadline(); ok {
 		request.TimeoutMillis = int32(max(time.Until(deadline)-electAnswer, electAnswer).Milliseconds())
 	}
-	request.UnknownTags.Set(server.RecoverTag, content)
+	request.UnknownTags.Set(tags.Recover, content)
 	topic := kmsg.NewElectLeadersRequestTopic()
 	topic.Topic, topic.Partitions = o.topic, []int32{o.partition}
 	request.Topics = append(request.Topics, topic)
@@ -272,7 +273,7 @@ func (o *debugRecoverOptions) answer(response *kmsg.ElectLeadersResponse) (*serv
 	}
 	var report *server.RecoverReport
 	p.UnknownTags.Each(func(tag uint32, content []byte) {
-		if tag == server.RecoverTag {
+		if tag == tags.Recover {
 			_ = json.Unmarshal(content, &report) // none is an error below
 		}
 	})

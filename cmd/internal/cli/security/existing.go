@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/security"
@@ -59,20 +60,14 @@ func initExisting(ctx context.Context, a *app.App, args []string, layout securit
 	})
 }
 
-// runningReport is the status of a broker, with the address at which it listens for brokers.
-type runningReport struct {
-	securityReport
-	RPCListen string `json:"rpc_listen"`
-}
-
 // askRunningBrokers returns how each broker of a cluster without TLS was started.
 func askRunningBrokers(ctx context.Context, c *client.Client) (running []security.Broker, err error) {
-	reports, err := probe.AskEach(ctx, c, runningReport{})
+	reports, err := probe.AskEach(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
-		if err := reports[node].checkMigration(node); err != nil {
+		if err := checkMigration(node, reports[node]); err != nil {
 			return nil, err
 		}
 	}
@@ -91,7 +86,7 @@ func askRunningBrokers(ctx context.Context, c *client.Client) (running []securit
 	for _, k := range known {
 		r := reports[k.ID]
 		if r == nil { // it has joined meanwhile
-			return nil, r.checkMigration(k.ID)
+			return nil, checkMigration(k.ID, r)
 		}
 		host, _, _ := net.SplitHostPort(k.Address)
 		b := security.Broker{ID: k.ID, Hosts: []string{host}, RPCAddr: r.RPCListen, HTTPAddr: cmp.Or(r.HTTP, "none")}
@@ -112,14 +107,14 @@ func askRunningBrokers(ctx context.Context, c *client.Client) (running []securit
 }
 
 // checkMigration says why a broker's settings cannot be written. r is nil for one that is away.
-func (r *runningReport) checkMigration(node int32) error {
+func checkMigration(node int32, r *tags.BrokerStatus) error {
 	switch {
 	case r == nil:
 		return app.Advise(fmt.Errorf("broker %d does not respond, and only it knows its settings", node),
 			"start it, or decommission it if it is gone; see: millrace cluster health")
 	case r.Security == nil || r.RPCListen == "":
 		return app.Advise(fmt.Errorf("broker %d runs a version without TLS", node), "upgrade all brokers first; see: "+app.SeeUpgrade)
-	case r.Level < metadata.SecurityLevel:
+	case r.Level < int(metadata.SecurityLevel):
 		return app.Advise(fmt.Errorf("the cluster is at level %d, and users need level %d", r.Level, metadata.SecurityLevel),
 			"run: millrace cluster upgrade finalize")
 	case !r.CertificatesExpire.IsZero():

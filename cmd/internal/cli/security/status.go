@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
-	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -40,38 +40,7 @@ func newSecurityStatusCmd(a *app.App) *cobra.Command {
 	}
 }
 
-// securityReport is the part of a broker's status that is about security.
-type securityReport struct {
-	Level              metadata.Level  `json:"level"`
-	HTTP               string          `json:"http"`
-	HTTPS              bool            `json:"https"`
-	CertificatesExpire time.Time       `json:"certificates_expire"`
-	Security           *brokerSecurity `json:"security"` // nil from an earlier version
-	Brokers            []struct {
-		Node int32  `json:"node"`
-		RPC  string `json:"rpc"`
-	} `json:"brokers"`
-}
-
-type brokerSecurity struct {
-	Listeners      []listenerSecurity      `json:"listeners"`
-	RPC            replication.LinkReport  `json:"rpc"`
-	RPCTLSRecorded bool                    `json:"rpc_tls_recorded"`
-	Authorizer     metadata.AuthorizerMode `json:"authorizer"`
-	HasSuperuser   bool                    `json:"has_superuser"`
-	Audit          bool                    `json:"audit"`
-	AuditProblem   string                  `json:"audit_problem"`
-}
-
-type listenerSecurity struct {
-	Name        string `json:"name"`
-	Protocol    string `json:"protocol"`
-	Address     string `json:"address"`
-	Login       bool   `json:"login"` // every client has logged in, or shown a certificate
-	Connections int    `json:"connections"`
-}
-
-func (l listenerSecurity) encrypted() bool { return strings.HasSuffix(l.Protocol, "SSL") }
+func encrypted(l tags.SecurityListener) bool { return strings.HasSuffix(l.Protocol, "SSL") }
 
 // securityOutput is the JSON of security status.
 type securityOutput struct {
@@ -92,8 +61,8 @@ type securityBrokerOutput struct {
 	// RPCAddress is the one with which the broker has registered.
 	RPCAddress string `json:"rpc_address"`
 	// RPC is nil, and the fields after it are empty, for a broker that has not reported.
-	RPC                *replication.LinkReport `json:"rpc"`
-	Listeners          []listenerSecurity      `json:"listeners"`
+	RPC                *tags.RPCSecurity       `json:"rpc"`
+	Listeners          []tags.SecurityListener `json:"listeners"`
 	HTTP               string                  `json:"http"` // none, http or https
 	CertificatesExpire time.Time               `json:"certificates_expire,omitzero"`
 	Audit              bool                    `json:"audit"`
@@ -102,7 +71,7 @@ type securityBrokerOutput struct {
 
 // askSecurity asks every broker. It needs no metadata quorum.
 func askSecurity(ctx context.Context, c *client.Client) (securityOutput, error) {
-	reports, err := probe.AskEach(ctx, c, securityReport{})
+	reports, err := probe.AskEach(ctx, c)
 	if err != nil {
 		return securityOutput{}, err
 	}
@@ -113,24 +82,26 @@ func askSecurity(ctx context.Context, c *client.Client) (securityOutput, error) 
 var rpcModes = []string{"off", "optional", "required"}
 
 // summarizeSecurity merges the brokers' reports; that of a broker that is away is nil.
-func summarizeSecurity(reports map[int32]*securityReport) (out securityOutput) {
+func summarizeSecurity(reports map[int32]*tags.BrokerStatus) (out securityOutput) {
 	addresses := map[int32]string{}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[node]
-		b := securityBrokerOutput{Node: node, Up: r != nil, Listeners: []listenerSecurity{}}
+		b := securityBrokerOutput{Node: node, Up: r != nil, Listeners: []tags.SecurityListener{}}
 		if r != nil && r.Security != nil {
 			s := r.Security
-			b.RPC, b.Listeners, b.CertificatesExpire, b.HTTP = &s.RPC, s.Listeners, r.CertificatesExpire, r.httpScheme()
+			b.RPC, b.Listeners, b.CertificatesExpire, b.HTTP = &s.RPC, s.Listeners, r.CertificatesExpire, httpScheme(r)
 			b.Audit, b.AuditProblem = s.Audit, s.AuditProblem
 			first := out.RPCTLS == ""
 			if first || slices.Index(rpcModes, s.RPC.Mode) < slices.Index(rpcModes, out.RPCTLS) {
 				out.RPCTLS = s.RPC.Mode
 			}
-			if first || s.Authorizer < out.Authorizer {
-				out.Authorizer = s.Authorizer
+			var mode metadata.AuthorizerMode
+			_ = mode.UnmarshalText([]byte(s.Authorizer)) // a mode that this version lacks counts as off
+			if first || mode < out.Authorizer {
+				out.Authorizer = mode
 			}
 			out.RPCTLSRecorded, out.HasSuperuser = out.RPCTLSRecorded || s.RPCTLSRecorded, out.HasSuperuser || s.HasSuperuser
-			out.level = max(out.level, r.Level)
+			out.level = max(out.level, metadata.Level(r.Level))
 			for _, peer := range r.Brokers {
 				addresses[peer.Node] = peer.RPC
 			}
@@ -144,7 +115,7 @@ func summarizeSecurity(reports map[int32]*securityReport) (out securityOutput) {
 	return out
 }
 
-func (r *securityReport) httpScheme() string {
+func httpScheme(r *tags.BrokerStatus) string {
 	switch {
 	case r.HTTP == "":
 		return "none"
@@ -164,7 +135,7 @@ func (s securityOutput) nodes(match func(securityBrokerOutput) bool) (nodes []in
 }
 
 // listeners returns the names of the listeners that match on any broker.
-func (s securityOutput) listeners(match func(listenerSecurity) bool) (names []string) {
+func (s securityOutput) listeners(match func(tags.SecurityListener) bool) (names []string) {
 	for _, b := range s.Brokers {
 		for _, l := range b.Listeners {
 			if match(l) && !slices.Contains(names, l.Name) {
@@ -221,10 +192,10 @@ func (s securityOutput) nextForBrokers() string {
 
 // nextForClients returns the next step toward clients that log in and are authorized, or "".
 func (s securityOutput) nextForClients() string {
-	open := s.listeners(func(l listenerSecurity) bool { return !l.encrypted() })
+	open := s.listeners(func(l tags.SecurityListener) bool { return !encrypted(l) })
 	plainHTTP := s.nodes(func(b securityBrokerOutput) bool { return b.HTTP == "http" })
 	switch {
-	case len(s.listeners(func(l listenerSecurity) bool { return l.Login })) == 0:
+	case len(s.listeners(func(l tags.SecurityListener) bool { return l.Login })) == 0:
 		return "give clients a listener with a login: add SASL_SSL://:9093 to the key listeners of each broker"
 	case !s.HasSuperuser:
 		return "make the first superuser: restart a broker with --bootstrap-user-file"
@@ -294,10 +265,10 @@ func (s securityOutput) describeRPC() string {
 
 func (s securityOutput) describeClients() string {
 	var gaps []string
-	if names := s.listeners(func(l listenerSecurity) bool { return !l.Login }); len(names) > 0 {
+	if names := s.listeners(func(l tags.SecurityListener) bool { return !l.Login }); len(names) > 0 {
 		gaps = append(gaps, "no login on "+strings.Join(names, ", "))
 	}
-	if names := s.listeners(func(l listenerSecurity) bool { return !l.encrypted() }); len(names) > 0 {
+	if names := s.listeners(func(l tags.SecurityListener) bool { return !encrypted(l) }); len(names) > 0 {
 		gaps = append(gaps, "no encryption on "+strings.Join(names, ", "))
 	}
 	if len(gaps) == 0 {

@@ -9,17 +9,18 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
 // TestSecurityStatusNamesEachStep follows the reports of two brokers through a migration.
 func TestSecurityStatusNamesEachStep(t *testing.T) {
-	reports := map[int32]*securityReport{1: nil, 2: nil}
+	reports := map[int32]*tags.BrokerStatus{1: nil, 2: nil}
 	// report changes the fields that a status has, on the brokers given.
 	report := func(status string, nodes ...int32) {
 		for _, node := range nodes {
 			if reports[node] == nil {
-				reports[node] = &securityReport{Level: metadata.SecurityLevel - 1, HTTP: ":9644"}
+				reports[node] = &tags.BrokerStatus{Level: int(metadata.SecurityLevel) - 1, HTTP: ":9644"}
 			}
 			if err := json.Unmarshal([]byte(strings.ReplaceAll(status, "OTHER", fmt.Sprint(3-node))), reports[node]); err != nil {
 				t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/server"
 )
 
 // storageOutput is what topic describe --storage adds to a replica's folder.
@@ -49,7 +49,7 @@ func addStorage(ctx context.Context, c *client.Client, topic string, dirs map[in
 func askStorage(ctx context.Context, c *client.Client, node int32, topic string, partitions []int32) []kmsg.DescribeLogDirsResponseDirTopicPartition {
 	request := kmsg.NewPtrDescribeLogDirsRequest()
 	request.Topics = []kmsg.DescribeLogDirsRequestTopic{{Topic: topic, Partitions: partitions}}
-	request.UnknownTags.Set(server.UsageTag, nil)
+	request.UnknownTags.Set(tags.Usage, nil)
 	response, err := request.RequestWith(ctx, c.Kgo().Broker(int(node)))
 	if err != nil || len(response.Dirs) != 1 || len(response.Dirs[0].Topics) != 1 {
 		return nil
@@ -57,14 +57,12 @@ func askStorage(ctx context.Context, c *client.Client, node int32, topic string,
 	return response.Dirs[0].Topics[0].Partitions
 }
 
-func storageIn(tags kmsg.Tags) (s *storageOutput) {
-	tags.Each(func(tag uint32, content []byte) {
-		var u log.Usage
-		if tag == server.UsageTag && json.Unmarshal(content, &u) == nil {
-			s = &storageOutput{Usage: u, Ratio: math.Round(100*float64(u.SampledPlainBytes)/float64(max(u.SampledBytes, 1))) / 100}
-		}
-	})
-	return s
+func storageIn(fields kmsg.Tags) *storageOutput {
+	var u log.Usage
+	if json.Unmarshal(tags.Get(&fields, tags.Usage), &u) != nil {
+		return nil
+	}
+	return &storageOutput{Usage: u, Ratio: math.Round(100*float64(u.SampledPlainBytes)/float64(max(u.SampledBytes, 1))) / 100}
 }
 
 func writeStorage(w io.Writer, out DescribeOutput) {
