@@ -38,7 +38,7 @@ func either(with, without func(*cobra.Command, io.Writer) error) func(*cobra.Com
 }
 
 func newCompletionCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.SetUpProgram, Local: true}, &cobra.Command{
 		Use:   "completion",
 		Short: "Print a completion script for bash, zsh, fish or PowerShell",
 		Long: `Print a script that makes Tab complete commands, flags, topics, groups, brokers, profiles and
@@ -46,7 +46,7 @@ configuration keys. Names come from the cluster that the command line would use.
 answer within a second, nothing is offered.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: app.RunGroup,
-	}
+	})
 	for _, shell := range shells {
 		sub := &cobra.Command{
 			Use:   shell.name,

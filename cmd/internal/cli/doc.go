@@ -1,10 +1,23 @@
 // Package cli is the command line of Millrace. Main runs one command line and
 // gives its exit code; cmd/millrace is that and os.Exit.
 //
-// One file is one command, and all have one shape: an options struct, a
-// constructor newXCmd that declares flags and parses arguments into it, and a
-// method run that does the work. Everything a command gets from outside comes
-// through [app.Environment], so that tests run commands in process.
+// Each noun is a package below this one: records, topic, group, cluster, security, debug, bench,
+// serve and profile. Nouns do not import each other. Package app has what all of them need, and the
+// small packages below it what a few share. Everything a command gets from outside comes through
+// [app.Environment], so that tests run commands in process.
+//
+// # Adding a command
+//
+//  1. Give it a file in its noun's package; topic/delete.go is a short example. All have one shape:
+//     an options struct, a constructor that parses flags and arguments into it, and a method run.
+//     The command only parses, calls and shows: rules go in internal/rules, requests in internal/ops.
+//  2. Connect with [app.App.Request], and print with [app.App.Print], which knows --format. Write a
+//     Short text and at least two examples.
+//  3. Say with [app.App.Declare] which permissions it needs, or that it asks no cluster. A top-level
+//     command names its heading in the help there, too.
+//  4. Add it to its parent's AddCommand, which for a top-level command is in root.go.
+//  5. Test it here, through [Main] against a broker. A test of its parts goes beside them.
+//  6. Run "go test ./cmd/internal/cli -run TestHelpGolden -update" and "make docs".
 //
 // # Contract
 //

@@ -25,14 +25,14 @@ type versionOutput struct {
 
 func newVersionCmd(a *app.App) *cobra.Command {
 	o := versionOptions{app: a}
-	return &cobra.Command{
+	return a.Declare(app.Traits{Heading: app.SetUpProgram, Local: true}, &cobra.Command{
 		Use:   "version",
 		Short: "Show the version of this program",
 		Example: `  millrace version
   millrace version --format json`,
 		Args: app.Exactly(0, "no argument"),
 		RunE: func(*cobra.Command, []string) error { return o.run() },
-	}
+	})
 }
 
 func (o *versionOptions) run() error {

@@ -72,23 +72,25 @@ type App struct {
 	Timeout time.Duration
 	config  string
 
-	bootstrap   []string // --bootstrap-server, which prepare copies to brokers
+	bootstrap   []string // --bootstrap-server, which prepare copies to Brokers
 	ProfileName string   // --profile
-	Profile     string   // the profile that brokers came from, if any
+	Profile     string   // the profile that Brokers came from, if any
 
 	Login       LoginFlags
 	loggedIn    credentialSource // set before a command runs
 	mayComplete bool             // an argument may ask for completions
 	completing  bool             // the shell waits, so nothing may ask or block
 
-	Version string // of this program
-	newRoot func(*App) *cobra.Command
+	Version  string // of this program
+	newRoot  func(*App) *cobra.Command
+	declared []declaration
 
 	settings *settings     // what the environment and the file say; set before a command runs
 	Command  string        // the path of the command that runs, for hints
 	args     []string      // its arguments
-	Left     time.Duration // of timeout, less what the command has waited for the cluster
-	openWait time.Duration // timeout if somebody has set it; 0 leaves it to the SDK
+	traits   Traits        // what it has declared
+	Left     time.Duration // of Timeout, less what the command has waited for the cluster
+	openWait time.Duration // Timeout if somebody has set it; 0 leaves it to the SDK
 
 	signals, pipes chan os.Signal           // Run reads the first, and nobody the second
 	Parting        *atomic.Pointer[Parting] // holds nil if a second signal ends the command without a word
@@ -143,7 +145,7 @@ func (a *App) Attach(root *cobra.Command) {
 
 // prepare fills in what the command line left out and checks the global flags.
 func (a *App) prepare(cmd *cobra.Command) error {
-	a.Command = cmd.CommandPath()
+	a.Command, a.traits = cmd.CommandPath(), a.traitsOf(cmd)
 	s, err := a.loadSettings(cmd)
 	if err != nil {
 		return err

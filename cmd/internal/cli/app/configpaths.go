@@ -10,8 +10,8 @@ import (
 // namesFile is the annotation of RelativeToConfigFile.
 const namesFile = "relative-to-config-file"
 
-// RelativeToConfigFile marks flags whose values are paths. In the file of --config they are relative
-// to that file, so that its directory can be copied and used from anywhere.
+// RelativeToConfigFile marks flags whose values are paths. In the file of --config they are
+// relative to that file, so that its directory can be copied and used from anywhere.
 func RelativeToConfigFile(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		_ = flags.SetAnnotation(name, namesFile, nil) // the caller has just defined the flag

@@ -12,23 +12,6 @@ import (
 	"github.com/millrace/millrace/client"
 )
 
-// need is the operation that a command needs on each type of resource. Its first argument names the
-// group if it needs one, and else the topic or the transactional id.
-type need struct{ topic, group, txnID, cluster string }
-
-// needs are for the denials that come as a bare code. A command often fails at a lookup before its
-// real request, and to ask for Describe would only lead to the next denial.
-var needs = map[string]need{
-	"produce": {topic: "Write"}, "topic produce": {topic: "Write"},
-	"consume": {topic: "Read"}, "topic consume": {topic: "Read"},
-	"topic describe": {topic: "Describe"}, "topic trim": {topic: "Delete"}, "topic delete": {topic: "Delete"},
-	"group describe": {topic: "Describe", group: "Describe"}, "group seek": {topic: "Read", group: "Read"},
-	"group delete": {group: "Delete"}, "group offset-delete": {topic: "Read", group: "Delete"},
-	"txn describe": {txnID: "Describe"},
-	"cluster move": {cluster: "Alter"}, "cluster balance": {cluster: "Alter"}, "cluster leaders": {cluster: "Alter"},
-	"cluster drain": {cluster: "Alter"}, "cluster undrain": {cluster: "Alter"}, "cluster decommission": {cluster: "Alter"},
-}
-
 // brokersAdvice removes the end of a broker's denial. The hint says the same, with the whole command.
 var brokersAdvice = strings.NewReplacer("; an administrator can allow it with millrace acl", "", "; millrace acl check names it", "")
 
@@ -41,24 +24,24 @@ func (a *App) nameDenied(err error) error {
 	if !ok || answered.Code == 0 || answered.Message != kerr.TypedErrorForCode(answered.Code).Description {
 		return err
 	}
-	n, only := needs[strings.TrimPrefix(a.Command, "millrace ")], ""
+	n, only := a.traits.Needs, ""
 	if len(a.args) == 1 {
 		only = a.args[0]
 	}
 	topic := answered.Topic
-	if n.group == "" {
+	if n.Group == "" {
 		topic = cmp.Or(topic, only)
 	}
 	var denied *client.KafkaError
 	switch code := kerr.TypedErrorForCode(answered.Code); {
-	case code == kerr.TopicAuthorizationFailed && n.topic != "" && topic != "":
-		denied = a.Lacks(code, fmt.Sprintf("%s on topic %q", n.topic, topic))
-	case code == kerr.GroupAuthorizationFailed && n.group != "" && only != "":
-		denied = a.Lacks(code, fmt.Sprintf("%s on group %q", n.group, only))
-	case code == kerr.TransactionalIDAuthorizationFailed && n.txnID != "" && only != "":
-		denied = a.Lacks(code, fmt.Sprintf("%s on transactional id %q", n.txnID, only))
-	case code == kerr.ClusterAuthorizationFailed && n.cluster != "":
-		denied = a.Lacks(code, n.cluster+" on the cluster")
+	case code == kerr.TopicAuthorizationFailed && n.Topic != "" && topic != "":
+		denied = a.Lacks(code, fmt.Sprintf("%s on topic %q", n.Topic, topic))
+	case code == kerr.GroupAuthorizationFailed && n.Group != "" && only != "":
+		denied = a.Lacks(code, fmt.Sprintf("%s on group %q", n.Group, only))
+	case code == kerr.TransactionalIDAuthorizationFailed && n.TxnID != "" && only != "":
+		denied = a.Lacks(code, fmt.Sprintf("%s on transactional id %q", n.TxnID, only))
+	case code == kerr.ClusterAuthorizationFailed && n.Cluster != "":
+		denied = a.Lacks(code, n.Cluster+" on the cluster")
 	default:
 		return err
 	}

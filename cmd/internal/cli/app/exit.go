@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -209,7 +208,7 @@ func (a *App) HintFor(err error) string {
 	}
 	hint := randomName.ReplaceAllString(client.Hint(err), "$1-prefix $2")
 	switch {
-	case errors.Is(err, client.ErrOutcomeUnknown) && !changesMetadata(a.Command):
+	case errors.Is(err, client.ErrOutcomeUnknown) && !a.traits.ChangesMetadata:
 		return strings.TrimPrefix(hint+"; ", "; ") + "the records may have been written, producing them again may write them twice"
 	case hint != "":
 		return hint
@@ -221,12 +220,6 @@ func (a *App) HintFor(err error) string {
 		return "see whether the cluster is well: millrace cluster health"
 	}
 	return "see the log of the broker for the reason"
-}
-
-// changesMetadata reports whether a command's unknown outcome is about a topic or a group, and not
-// about records.
-func changesMetadata(command string) bool {
-	return slices.Contains([]string{"topic create", "topic delete", "topic alter", "group delete"}, strings.TrimPrefix(command, "millrace "))
 }
 
 // PrintError writes an error to standard error, as JSON if --format asks for that.

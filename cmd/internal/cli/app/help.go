@@ -15,18 +15,8 @@ import (
 	"github.com/millrace/millrace/cmd/internal/profile"
 )
 
-// rootGroups are the headings of the top-level help, with the commands under each. A command that
-// is named nowhere is shown last, under "Other commands".
-var rootGroups = []struct {
-	title    string
-	commands []string
-}{
-	{"Run brokers", []string{"dev", "server"}},
-	{"Work with data", []string{"topic", "produce", "consume", "group", "txn"}},
-	{"Operate a cluster", []string{"top", "cluster", "doctor", "bench", "debug", "generate"}},
-	{"Secure a cluster", []string{"security", "user", "acl"}},
-	{"Set up this program", []string{"profile", "completion", "version", "help"}},
-}
+// helpCommand is added by cobra, and so declares no traits.
+const helpCommand = "help"
 
 // The widths of help. Longer lines than the widest are hard to read, whatever fits.
 const (
@@ -55,14 +45,14 @@ func (a *App) writeHelp(c *cobra.Command, _ []string) {
 	if c.HasExample() {
 		parts = append(parts, "Examples:\n"+helptext.Examples(c.Example, width, runtime.GOOS != "windows"))
 	}
-	parts = append(parts, commandLists(c, width)...)
+	parts = append(parts, a.commandLists(c, width)...)
 	if c.HasAvailableLocalFlags() {
 		parts = append(parts, "Flags:"+flagList(c.LocalFlags(), width))
 	}
 	if c.HasAvailableInheritedFlags() {
 		parts = append(parts, "Global Flags:"+flagList(withoutLogin(c.InheritedFlags()), width))
 	}
-	if takesProfile(c) {
+	if a.takesProfile(c) {
 		parts = append(parts, helptext.Row("", `For TLS and the login (--tls-ca, --user and others), see "millrace --help".`, width))
 	}
 	if c.HasAvailableSubCommands() {
@@ -84,9 +74,9 @@ func withoutLogin(all *pflag.FlagSet) *pflag.FlagSet {
 }
 
 // commandLists are the commands within c, each list with its heading.
-func commandLists(c *cobra.Command, width int) (lists []string) {
+func (a *App) commandLists(c *cobra.Command, width int) (lists []string) {
 	left := slices.DeleteFunc(slices.Clone(c.Commands()), func(sub *cobra.Command) bool {
-		return !sub.IsAvailableCommand() && sub.Name() != "help"
+		return !sub.IsAvailableCommand() && sub.Name() != helpCommand
 	})
 	longest := 0
 	for _, sub := range left {
@@ -106,8 +96,15 @@ func commandLists(c *cobra.Command, width int) (lists []string) {
 	}
 	rest := "Commands"
 	if !c.HasParent() {
-		for _, group := range rootGroups {
-			list(group.title, group.commands)
+		under := map[Heading][]string{}
+		for _, d := range a.declared {
+			if d.cmd.Parent() == c {
+				under[d.Heading] = append(under[d.Heading], d.cmd.Name())
+			}
+		}
+		under[SetUpProgram] = append(under[SetUpProgram], helpCommand)
+		for _, heading := range headings {
+			list(string(heading), under[heading])
 		}
 		rest = "Other commands"
 	}

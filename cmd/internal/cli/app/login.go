@@ -172,7 +172,7 @@ func (a *App) prepareLogin(cmd *cobra.Command) error {
 
 // askAhead asks for the password before the command starts the clock of --timeout, or draws.
 func (a *App) askAhead(cmd *cobra.Command) {
-	if local, _ := cmd.Flags().GetBool("local"); takesProfile(cmd) && !local {
+	if local, _ := cmd.Flags().GetBool("local"); a.takesProfile(cmd) && !local {
 		_, _ = a.Credentials() // the command gets the error when it connects, after its own checks
 	}
 }

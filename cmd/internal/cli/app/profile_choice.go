@@ -14,19 +14,16 @@ import (
 	"github.com/millrace/millrace/cmd/internal/profile"
 )
 
-// withoutProfile are the commands that ask no cluster, with those within them. They never read the
-// file of profiles to connect, so a fault in it cannot stop a broker.
-var withoutProfile = []string{"security init", "security cert",
-	"server", "dev", "profile", "version", "help", "completion", "generate",
-	"debug dump-log", "debug verify", "debug repair", "debug reset-node", "debug recover-metadata",
-}
-
-func takesProfile(cmd *cobra.Command) bool {
+func (a *App) takesProfile(cmd *cobra.Command) bool {
 	if existing, _ := cmd.Flags().GetBool("existing"); existing { // of security init, which then asks a cluster
 		return true
 	}
-	path := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ") + " "
-	return !cmd.HasSubCommands() && !slices.ContainsFunc(withoutProfile, func(p string) bool { return strings.HasPrefix(path, p+" ") })
+	for c := cmd; c != nil; c = c.Parent() {
+		if a.traitsOf(c).Local {
+			return false
+		}
+	}
+	return !cmd.HasSubCommands() && cmd.Name() != helpCommand
 }
 
 // connection follows the flags that say which cluster is meant through the sources of settings,
@@ -54,7 +51,7 @@ func (c *connection) settle() error {
 	}
 	elsewhere := c.haveBrokers // a stronger source has named a cluster, which may be another
 	c.haveBrokers = brokers.Changed
-	if named := flags.Lookup("profile"); c.haveProfile || !named.Changed || !takesProfile(c.cmd) {
+	if named := flags.Lookup("profile"); c.haveProfile || !named.Changed || !a.takesProfile(c.cmd) {
 		return nil
 	}
 	if a.ProfileName == "" {
@@ -71,7 +68,7 @@ func (c *connection) settle() error {
 
 // finish falls back on the current profile, if nothing else has named a cluster.
 func (c *connection) finish() error {
-	if !c.haveBrokers && takesProfile(c.cmd) {
+	if !c.haveBrokers && c.app.takesProfile(c.cmd) {
 		file, err := c.app.LoadProfiles()
 		switch {
 		case err != nil:

@@ -68,7 +68,12 @@ are mostly the wait in the client's buffer. Ctrl-C reports what was measured unt
 
 // NewCmd returns millrace bench.
 func NewCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{Use: "bench", Short: "Measure throughput and latency of any Kafka-protocol broker", Args: cobra.ArbitraryArgs, RunE: app.RunGroup}
+	c := a.Declare(app.Traits{Heading: app.OperateCluster}, &cobra.Command{
+		Use:   "bench",
+		Short: "Measure throughput and latency of any Kafka-protocol broker",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  app.RunGroup,
+	})
 	c.Example = `  millrace bench run --scale 0.1 --report bench.html
   millrace bench e2e --rate 5000`
 	c.AddCommand(newBenchModeCmd(a, &cobra.Command{

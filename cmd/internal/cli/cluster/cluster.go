@@ -9,12 +9,12 @@ import (
 
 // NewCmd returns millrace cluster.
 func NewCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.OperateCluster}, &cobra.Command{
 		Use:   "cluster",
 		Short: "Check health, configure and drain brokers, move partitions",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  app.RunGroup,
-	}
+	})
 	c.AddCommand(newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterBrokersCmd(a), newClusterPartitionsCmd(a), newClusterLeadersCmd(a),
 		newClusterDrainCmd(a), newClusterUndrainCmd(a), newClusterMoveCmd(a), newClusterBalanceCmd(a), newClusterDecommissionCmd(a),
 		newClusterConfigCmd(a), newClusterQuotasCmd(a), newClusterUpgradeCmd(a))

@@ -31,7 +31,7 @@ type DecommissionOutput struct {
 
 func newClusterDecommissionCmd(a *app.App) *cobra.Command {
 	o := clusterDecommissionOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Cluster: "Alter"}}, &cobra.Command{
 		Use:   "decommission NODE [--dry-run]",
 		Short: "Empty a broker for good: drain it, move its replicas away, and forget it once it is down",
 		Long: `Empty a broker for good: drain it, move its replicas away, and forget it once it is down.
@@ -55,7 +55,7 @@ millrace cluster undrain NODE.`,
 			reassign.Patient(a, cmd, o.dryRun)
 			return a.Request(cmd.Context(), o.run)
 		},
-	}
+	})
 	o.mover = reassign.AddFlags(a, c, &o.dryRun)
 	return c
 }

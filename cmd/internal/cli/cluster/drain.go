@@ -42,7 +42,7 @@ type noQuorumPartition struct {
 
 func newClusterDrainCmd(a *app.App) *cobra.Command {
 	o := clusterDrainOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Cluster: "Alter"}}, &cobra.Command{
 		Use:   "drain NODE [--dry-run]",
 		Short: "Move leadership away from a broker and keep it away; exit 1 if it cannot be stopped",
 		Long: `Move leadership away from a broker and keep it away; exit 1 if it cannot be stopped.
@@ -61,7 +61,7 @@ stopped: whether all partitions, and the metadata, have a quorum without it.`,
 			}
 			return a.Request(cmd.Context(), o.run)
 		},
-	}
+	})
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be done")
 	return c
 }
@@ -150,7 +150,7 @@ type clusterUndrainOutput struct {
 
 func newClusterUndrainCmd(a *app.App) *cobra.Command {
 	o := clusterUndrainOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Cluster: "Alter"}}, &cobra.Command{
 		Use:   "undrain NODE [--dry-run]",
 		Short: "Let a drained broker lead partitions and get replicas again",
 		Example: `  millrace cluster undrain 2
@@ -163,7 +163,7 @@ func newClusterUndrainCmd(a *app.App) *cobra.Command {
 			}
 			return a.Request(cmd.Context(), o.run)
 		},
-	}
+	})
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be done")
 	return c
 }

@@ -44,7 +44,7 @@ const preferredElection = "preferred"
 
 func newClusterLeadersCmd(a *app.App) *cobra.Command {
 	o := clusterLeadersOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Cluster: "Alter"}}, &cobra.Command{
 		Use:   "leaders [--topic NAME]... [--elect preferred] [--dry-run]",
 		Short: "Show which partitions are not led by their preferred replica, or make them be",
 		Long: `Show which partitions are not led by their preferred replica, the first of its replicas.
@@ -62,7 +62,7 @@ same by themselves now and then, unless auto.leader.rebalance.enable is false.`,
 			}
 			return a.Request(cmd.Context(), o.run)
 		},
-	}
+	})
 	c.Flags().StringSliceVar(&o.topics, "topic", nil, "only partitions of this topic, repeatable")
 	c.Flags().StringVar(&o.elect, "elect", "", "preferred: move leadership to the preferred replicas")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be moved")

@@ -25,7 +25,7 @@ type clusterMoveOptions struct {
 
 func newClusterMoveCmd(a *app.App) *cobra.Command {
 	o := clusterMoveOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Cluster: "Alter"}}, &cobra.Command{
 		Use:   "move [TOPIC] [-p PARTITION]... {--to NODE,... | --cancel} [--dry-run]",
 		Short: "Move partitions to other brokers, or take moves back that are under way",
 		Long: `Move partitions to other brokers, or take moves back that are under way.
@@ -50,7 +50,7 @@ are copied.`,
 			reassign.Patient(a, cmd, o.dryRun || o.cancel)
 			return a.Request(cmd.Context(), o.run)
 		},
-	}
+	})
 	c.Flags().Int32SliceVarP(&o.partitions, "partition", "p", nil, "only this partition, repeatable")
 	c.Flags().Int32SliceVar(&o.to, "to", nil, "the brokers, the preferred leader first")
 	c.Flags().BoolVar(&o.cancel, "cancel", false, "take back what is under way, of all topics without one")
@@ -140,7 +140,7 @@ type clusterBalanceOptions struct {
 
 func newClusterBalanceCmd(a *app.App) *cobra.Command {
 	o := clusterBalanceOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Cluster: "Alter"}}, &cobra.Command{
 		Use:   "balance [--topic NAME]... [--dry-run]",
 		Short: "Spread replicas and preferred leaders evenly over the brokers and racks",
 		Long: `Spread replicas and preferred leaders evenly over the brokers and racks.
@@ -159,7 +159,7 @@ begun goes on without it.`,
 			reassign.Patient(a, cmd, o.dryRun)
 			return a.Request(cmd.Context(), o.run)
 		},
-	}
+	})
 	c.Flags().StringSliceVar(&o.topics, "topic", nil, "only partitions of this topic, repeatable")
 	o.mover = reassign.AddFlags(a, c, &o.dryRun)
 	return c

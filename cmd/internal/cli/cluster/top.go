@@ -27,7 +27,7 @@ type topOptions struct {
 // NewTopCmd returns millrace top.
 func NewTopCmd(a *app.App) *cobra.Command {
 	o := topOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.OperateCluster}, &cobra.Command{
 		Use:   "top [--interval DURATION] [--once]",
 		Short: "Show brokers, topics by rate and groups by lag, live",
 		Long: `Show brokers, topics by rate and groups by lag, live. Press ? for the keys and q to quit.
@@ -38,7 +38,7 @@ prints a snapshot and ends.`,
   millrace top --interval 5s --format json`,
 		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
-	}
+	})
 	c.Flags().DurationVar(&o.interval, "interval", time.Second, "the time between two readings")
 	c.Flags().BoolVar(&o.once, "once", false, "print one snapshot and end, also on a terminal")
 	return c

@@ -9,12 +9,12 @@ import (
 
 // NewCmd returns millrace debug.
 func NewCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.OperateCluster}, &cobra.Command{
 		Use:   "debug",
 		Short: "Collect a bundle, look into data folders, and recover what is lost",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  app.RunGroup,
-	}
+	})
 	c.AddCommand(newDebugBundleCmd(a), newDebugDumpCmd(a), newDebugVerifyCmd(a), newDebugRepairCmd(a), newDebugResetCmd(a), newDebugRecoverCmd(a), newDebugMetadataCmd(a))
 	return c
 }

@@ -28,7 +28,7 @@ type doctorOptions struct {
 // NewDoctorCmd returns millrace doctor.
 func NewDoctorCmd(a *app.App) *cobra.Command {
 	o := doctorOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.OperateCluster}, &cobra.Command{
 		Use:   "doctor [--data-dir DIR] [--local]",
 		Short: "Check addresses, limits, disks, clocks and versions",
 		Long: `Check addresses, limits, disks, clocks and versions, look for transactions that keep consumers waiting and for groups with dead or missed records, and say what to do about each problem.
@@ -40,7 +40,7 @@ The exit code is 0 if no check failed, even with warnings, 1 if one failed, 3 if
   millrace doctor --local --data-dir /var/lib/millrace`,
 		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
-	}
+	})
 	c.Flags().StringVar(&o.dataDir, "data-dir", "", "also check this directory as a place for a broker's data")
 	c.Flags().BoolVar(&o.local, "local", false, "check only this machine, and contact no broker")
 	return c

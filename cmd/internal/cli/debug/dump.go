@@ -26,7 +26,7 @@ type debugDumpOptions struct {
 
 func newDebugDumpCmd(a *app.App) *cobra.Command {
 	o := debugDumpOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Local: true}, &cobra.Command{
 		Use:   "dump-log FILE",
 		Short: "Show the frames of a segment file: terms, offsets, producers, checksums",
 		Long: `Show the frames of a segment file: terms, offsets, producers, checksums.
@@ -47,7 +47,7 @@ beside it, up to the first bytes that are no frame. To judge a log, see: millrac
 			o.file = args[0]
 			return o.run(cmd.Context())
 		},
-	}
+	})
 	c.Flags().Int64VarP(&o.offset, "offset", "o", 0, "leave out the frames before this offset")
 	c.Flags().IntVarP(&o.count, "count", "n", 0, "show at most so many frames (default all)")
 	c.Flags().BoolVar(&o.records, "records", false, "show the records of each batch too")

@@ -58,7 +58,7 @@ func writeReview(w io.Writer, review []string) {
 
 func newDebugMetadataCmd(a *app.App) *cobra.Command {
 	o := debugMetadataOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Local: true}, &cobra.Command{
 		Use:   "recover-metadata --data-dir DIR --gone NODE,... [--dry-run] --accept-data-loss",
 		Short: "Let a cluster whose metadata has lost a majority of its voters go on with one of them",
 		Long: `Let a cluster whose metadata has lost a majority of its voters go on with one of them.
@@ -78,7 +78,7 @@ majority of their replicas, too, are recovered one by one: see recover-partition
   millrace debug recover-metadata --data-dir /var/lib/millrace --gone 2,3 --accept-data-loss`,
 		Args: app.Exactly(0, "no argument"),
 		RunE: func(*cobra.Command, []string) error { return o.run() },
-	}
+	})
 	c.Flags().StringVar(&o.dataDir, "data-dir", "./millrace-data", "the data folder of the broker whose metadata is to go on")
 	c.Flags().Int32SliceVar(&o.gone, "gone", nil, "`nodes` whose disks are given up")
 	c.Flags().Lookup("gone").DefValue = "" // else the help has an empty list

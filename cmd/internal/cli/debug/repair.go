@@ -63,7 +63,7 @@ type lossOutput struct {
 
 func newDebugRepairCmd(a *app.App) *cobra.Command {
 	o := debugRepairOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Local: true}, &cobra.Command{
 		Use:   "repair DIR",
 		Short: "Repair the data folder of a stopped broker from what is left in it",
 		Long: `Repair the data folder of a stopped broker from what is left in it.
@@ -88,7 +88,7 @@ The exit code is 1 if damage is left, unless with --dry-run.`,
 			o.dir = args[0]
 			return o.run(cmd.Context())
 		},
-	}
+	})
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do it without asking")
 	c.Flags().BoolVar(&o.accept, "accept-data-loss", false, "also give up records that cannot be read")
 	c.Flags().StringSliceVar(&o.hopeless, "no-good-copy", nil, "a `TOPIC/PARTITION` whose other replicas are damaged too, repeatable")

@@ -41,7 +41,7 @@ type debugResetOutput struct {
 
 func newDebugResetCmd(a *app.App) *cobra.Command {
 	o := debugResetOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Local: true}, &cobra.Command{
 		Use:   "reset-node DIR",
 		Short: "Let a broker whose own files are damaged join its cluster as a new incarnation",
 		Long: `Let a broker whose own files are damaged join its cluster as a new incarnation.
@@ -60,7 +60,7 @@ single node has nobody to learn from, and would begin empty: try "debug repair" 
 			o.dir = args[0]
 			return o.run()
 		},
-	}
+	})
 	c.Flags().Int32Var(&o.node, "node-id", -1, "the broker's number, where its files do not tell")
 	c.Flags().Lookup("node-id").DefValue = "0" // else the help has -1
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do it without asking")

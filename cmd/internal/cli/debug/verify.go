@@ -40,7 +40,7 @@ type findingOutput struct {
 
 func newDebugVerifyCmd(a *app.App) *cobra.Command {
 	o := debugVerifyOptions{app: a}
-	return &cobra.Command{
+	return a.Declare(app.Traits{Local: true}, &cobra.Command{
 		Use:   "verify DIR",
 		Short: "Check the files of a data folder, or of one replica, for damage",
 		Long: `Check the files of a data folder, or of one replica, for damage.
@@ -64,7 +64,7 @@ What is only "unfinished" is no problem: any crash may leave it, and the next st
 			o.dir = args[0]
 			return o.run(cmd.Context())
 		},
-	}
+	})
 }
 
 func (o *debugVerifyOptions) run(ctx context.Context) error {

@@ -34,7 +34,7 @@ type groupDeleteResult struct {
 
 func newGroupDeleteCmd(a *app.App) *cobra.Command {
 	o := groupDeleteOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Group: "Delete"}, ChangesMetadata: true}, &cobra.Command{
 		Use:   "delete GROUP... [-y] [--dry-run]",
 		Short: "Delete groups with their committed positions",
 		Example: `  millrace group delete billing --dry-run
@@ -44,7 +44,7 @@ func newGroupDeleteCmd(a *app.App) *cobra.Command {
 			o.groups = args
 			return o.run(cmd.Context())
 		},
-	}
+	})
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be deleted")
 	return c

@@ -79,7 +79,7 @@ type groupOffsetOutput struct {
 
 func newGroupDescribeCmd(a *app.App) *cobra.Command {
 	o := groupDescribeOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Topic: "Describe", Group: "Describe"}}, &cobra.Command{
 		Use:   "describe GROUP [--watch]",
 		Short: "Show a group's members, committed positions and lag",
 		Long:  "Show a group's members, committed positions and lag.\n\n" + lagHelp + "\n\n" + typeHelp + "\n\n" + queueHelp + "\n\n" + memberHelp,
@@ -87,7 +87,7 @@ func newGroupDescribeCmd(a *app.App) *cobra.Command {
   millrace group describe billing --watch
   millrace group describe billing --format json`,
 		Args: app.Exactly(1, "the name of a group"),
-	}
+	})
 	watch := watch.AddFlags(a, c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		o.group = args[0]

@@ -12,12 +12,12 @@ import (
 
 // NewCmd returns millrace group.
 func NewCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.WorkWithData}, &cobra.Command{
 		Use:   "group",
 		Short: "List, describe, move, configure and delete groups and queues",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  app.RunGroup,
-	}
+	})
 	c.AddCommand(newGroupListCmd(a), newGroupDescribeCmd(a), newGroupSeekCmd(a), newGroupOffsetDeleteCmd(a), newGroupDeleteCmd(a), newGroupConfigCmd(a))
 	return c
 }

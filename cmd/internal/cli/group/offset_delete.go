@@ -39,7 +39,7 @@ type groupOffsetDeleteResult struct {
 
 func newGroupOffsetDeleteCmd(a *app.App) *cobra.Command {
 	o := groupOffsetDeleteOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Topic: "Read", Group: "Delete"}}, &cobra.Command{
 		Use:   "offset-delete GROUP TOPIC[:PARTITIONS]... [-y] [--dry-run]",
 		Short: "Delete a group's committed positions in some topics",
 		Long: `Delete a group's committed positions in some topics or partitions.
@@ -54,7 +54,7 @@ new group. The group may have members, but none that subscribes to the topic.`,
 			o.group, o.topics = args[0], append(o.topics, args[1:]...)
 			return o.run(cmd.Context())
 		},
-	}
+	})
 	c.Flags().StringArrayVarP(&o.topics, "topic", "t", nil, "a `TOPIC` or TOPIC:PARTITIONS, as rpk and Kafka take it; repeatable")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be deleted")

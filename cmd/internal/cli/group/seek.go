@@ -54,7 +54,7 @@ type groupSeekOffset struct {
 
 func newGroupSeekCmd(a *app.App) *cobra.Command {
 	o := groupSeekOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Topic: "Read", Group: "Read"}}, &cobra.Command{
 		Use:   "seek GROUP --to POS | --shift N | --to-group G | --to-file F",
 		Short: "Move the committed positions of a group that has no members",
 		Long: `Move the committed positions of a group that has no members.
@@ -82,7 +82,7 @@ accepted or dead.`,
 			o.group, o.shifts = args[0], cmd.Flags().Changed("shift")
 			return o.run(cmd.Context())
 		},
-	}
+	})
 	c.Flags().StringVar(&o.to, "to", "", "to POS: start, end, OFFSET, +N, -N, @TIME")
 	c.Flags().Int64Var(&o.shift, "shift", 0, "by `N` offsets from the committed ones; back if negative")
 	c.Flags().StringVar(&o.toGroup, "to-group", "", "to the offsets of another `GROUP`")

@@ -50,12 +50,12 @@ type hangingOutput struct {
 
 // NewTxnCmd returns millrace txn.
 func NewTxnCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.WorkWithData}, &cobra.Command{
 		Use:   "txn",
 		Short: "List, describe and abort transactions",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  app.RunGroup,
-	}
+	})
 	c.AddCommand(newTxnListCmd(a), newTxnDescribeCmd(a), newTxnAbortCmd(a))
 	return c
 }

@@ -21,7 +21,7 @@ type txnDescribeOptions struct {
 
 func newTxnDescribeCmd(a *app.App) *cobra.Command {
 	o := txnDescribeOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{TxnID: "Describe"}}, &cobra.Command{
 		Use:   "describe ID",
 		Short: "Show a transactional id, and where its open transaction begins",
 		Long: `Show a transactional id, and where its open transaction begins.
@@ -36,7 +36,7 @@ read_committed wait. It is - if the transaction has written nothing there.`,
 			o.id = args[0]
 			return a.Request(cmd.Context(), o.run)
 		},
-	}
+	})
 	return c
 }
 

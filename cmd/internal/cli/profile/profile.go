@@ -36,7 +36,7 @@ type profileListOutput struct {
 
 // NewCmd returns millrace profile.
 func NewCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.SetUpProgram, Local: true}, &cobra.Command{
 		Use:   "profile",
 		Short: "Keep the addresses of clusters by name, and switch between them",
 		Long: `Keep the addresses of clusters by name, and switch between them.
@@ -52,7 +52,7 @@ They are kept in $XDG_CONFIG_HOME/millrace/profiles.yaml, or else in
 ~/.config/millrace/profiles.yaml. You may edit that file; these commands keep your comments.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: app.RunGroup,
-	}
+	})
 	c.AddCommand(newProfileCreateCmd(a), newProfileImportCmd(a), newProfileSetCmd(a), newProfileUseCmd(a), newProfileDeleteCmd(a), &cobra.Command{
 		Use:   "list",
 		Short: "List the profiles; * marks the current one",

@@ -68,7 +68,7 @@ type consumeOptions struct {
 // NewConsumeCmd returns millrace consume.
 func NewConsumeCmd(a *app.App) *cobra.Command {
 	o := consumeOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.WorkWithData, Needs: app.Needs{Topic: "Read"}}, &cobra.Command{
 		Use:   "consume TOPIC... [-r] [-o OFFSET] [-n COUNT] [-g GROUP] [-f FORMAT] [-e]",
 		Short: "Print the records of topics, and wait for more",
 		Long:  consumeHelp,
@@ -78,7 +78,7 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
   millrace consume orders --filter 'value.total > 100' --json-values
   millrace consume orders -g billing
   millrace consume mails -g mailer --share`,
-	}
+	})
 	flags := c.Flags()
 	flags.BoolVarP(&o.regex, "regex", "r", false, "take each TOPIC as a regular expression for whole names")
 	flags.StringVarP(&o.offset, "offset", "o", "", "where to begin (default: start; with -g: the committed position, else start)")

@@ -77,7 +77,7 @@ type produceOptions struct {
 // NewProduceCmd returns millrace produce.
 func NewProduceCmd(a *app.App) *cobra.Command {
 	o := produceOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.WorkWithData, Needs: app.Needs{Topic: "Write"}}, &cobra.Command{
 		Use:   "produce TOPIC [FILE...] [-k KEY] [-p PARTITION] [-z CODEC] [-f FORMAT]",
 		Short: "Produce records from files or standard input, one a line",
 		Long:  produceHelp,
@@ -86,7 +86,7 @@ func NewProduceCmd(a *app.App) *cobra.Command {
   echo customer-7: | millrace produce customers -f '%k:%v\n' -Z
   millrace produce orders monday.txt --transactional
   millrace consume orders -e -f json | millrace produce copy -f json`,
-	}
+	})
 	flags := c.Flags()
 	flags.StringVarP(&o.key, "key", "k", "", "the key of every record")
 	flags.Int32VarP(&o.partition, "partition", "p", 0, "the partition of every record (default: as the input says, by key, or any)")

@@ -38,7 +38,7 @@ type aclChangeOutput struct {
 
 // NewACLCmd returns millrace acl.
 func NewACLCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.SecureCluster}, &cobra.Command{
 		Use:   "acl",
 		Short: "Allow or deny users what they may do",
 		Long: `Allow or deny users what they may do.
@@ -46,7 +46,7 @@ func NewACLCmd(a *app.App) *cobra.Command {
 A principal is the name of a user, the subject of a certificate or of a token, or '*' for everybody; "User:" before it may be left out. It is an argument: --user says who you are. A deny wins over every allow, and no ACL restricts a superuser.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: app.RunGroup,
-	}
+	})
 	c.SetFlagErrorFunc(app.WithFlagHints(aclHints))
 	c.AddCommand(newACLAddCmd(a), newACLListCmd(a), newACLDeleteCmd(a), newACLCheckCmd(a), newACLSuggestCmd(a))
 	return c

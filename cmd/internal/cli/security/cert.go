@@ -18,7 +18,7 @@ import (
 )
 
 func newSecurityCertCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Local: true}, &cobra.Command{
 		Use:   "cert",
 		Short: "Issue and renew certificates with the CA of security init",
 		Long: `Issue and renew certificates with the CA of security init.
@@ -26,7 +26,7 @@ func newSecurityCertCmd(a *app.App) *cobra.Command {
 These commands work offline, on the directory that "millrace security init" wrote.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: app.RunGroup,
-	}
+	})
 	c.AddCommand(newCertNodeCmd(a), newCertClientCmd(a), newCertRenewCmd(a))
 	return c
 }

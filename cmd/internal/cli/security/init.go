@@ -25,7 +25,7 @@ const codeSecurityDir = "SECURITY_DIRECTORY"
 func newSecurityInitCmd(a *app.App) *cobra.Command {
 	var layout security.Layout
 	var existing bool
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Local: true}, &cobra.Command{
 		Use:   "init DIR HOST... | DIR --existing",
 		Short: "Write everything for a secure cluster and its clients",
 		Long: `Write everything for a secure cluster into the new directory DIR: a CA, a directory for the broker on each HOST, and the files with which clients log in as the superuser admin. The brokers use TLS on all ports, ask clients for a password, and enforce ACLs.
@@ -48,7 +48,7 @@ With --existing it asks a running cluster without TLS for its brokers, and write
 			return initSecurity(a, args, layout)
 		},
 		ValidArgsFunction: completeFirstDir,
-	}
+	})
 	flags := c.Flags()
 	flags.IntVar(&layout.Port, "port", 0, "where clients connect; the other ports move with it (default 9092; with --existing, the next free one)")
 	flags.StringVar(&layout.DataDir, "data-dir", "", "the data directory of each broker (default ./millrace-data-ID)")

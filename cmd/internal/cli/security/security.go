@@ -9,12 +9,12 @@ import (
 
 // NewCmd returns millrace security.
 func NewCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.SecureCluster}, &cobra.Command{
 		Use:   "security",
 		Short: "Set up TLS, logins and ACLs, and see what is protected",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  app.RunGroup,
-	}
+	})
 	c.AddCommand(newSecurityInitCmd(a), newSecurityCertCmd(a), newSecurityRevokeCmd(a))
 	c.AddCommand(newSecurityStatusCmd(a), newSecurityEnforceCmd(a), newSecurityAuthorizerCmd(a))
 	return c

@@ -44,7 +44,7 @@ const listUsers = "list users with: millrace user list"
 
 // NewUserCmd returns millrace user.
 func NewUserCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.SecureCluster}, &cobra.Command{
 		Use:   "user",
 		Short: "Manage the users who log in with a password",
 		Long: `Manage the users who log in with a password.
@@ -52,7 +52,7 @@ func NewUserCmd(a *app.App) *cobra.Command {
 The user to manage is an argument; --user and --password-file say who you are. A new user may do nothing until "millrace acl add" allows it.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: app.RunGroup,
-	}
+	})
 	c.AddCommand(newUserCreateCmd(a), newUserPasswordCmd(a), newUserAlterCmd(a), newUserDeleteCmd(a), &cobra.Command{
 		Use:     "list",
 		Short:   "List the users",

@@ -51,7 +51,7 @@ type devOptions struct {
 // NewDevCmd returns millrace dev.
 func NewDevCmd(a *app.App) *cobra.Command {
 	o := devOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.RunBrokers, Local: true}, &cobra.Command{
 		Use:   "dev",
 		Short: "Run a local cluster with sample data, for development",
 		Long: `Run a cluster in one process, reachable from this machine only. It has three sample topics with live traffic and two consumer groups, all named sample.*.
@@ -69,7 +69,7 @@ Ctrl-C, SIGTERM and SIGHUP stop it and remove its data. With --keep or --data-di
 			}
 			return o.run(cmd.Context())
 		},
-	}
+	})
 	flags := c.Flags()
 	flags.IntVar(&o.nodes, "nodes", devcluster.DefaultNodes, fmt.Sprintf("how many brokers, 1 to %d; kept data keeps its number", devcluster.MaxNodes))
 	flags.IntVar(&o.config.Port, "port", devcluster.DefaultPort, "the Kafka port of the first broker; 0: any free ports")

@@ -9,7 +9,7 @@ import (
 
 // NewGenerateCmd returns millrace generate.
 func NewGenerateCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.OperateCluster, Local: true}, &cobra.Command{
 		Use:     "generate",
 		Aliases: []string{"gen"},
 		Short:   "Print files for systemd, Compose, Kubernetes, Prometheus and Grafana",
@@ -18,7 +18,7 @@ func NewGenerateCmd(a *app.App) *cobra.Command {
 Each command writes one file to standard output and needs no cluster. With --format json or yaml it prints the same content in that syntax.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: app.RunGroup,
-	}
+	})
 	c.AddCommand(newGenerateSystemdCmd(a), newGenerateConfigCmd(a), newGenerateComposeCmd(a),
 		newGenerateKubernetesCmd(a), newGenerateAlertsCmd(a), newGenerateDashboardCmd(a))
 	return c

@@ -33,7 +33,7 @@ type serverOptions struct {
 // NewServerCmd returns millrace server.
 func NewServerCmd(a *app.App) *cobra.Command {
 	o := serverOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.RunBrokers, Local: true}, &cobra.Command{
 		Use:   "server",
 		Short: "Run a broker",
 		Long: `Run a broker. Without flags it is a complete single node.
@@ -69,7 +69,7 @@ files again.`,
 			}
 			return o.run(cmd.Context())
 		},
-	}
+	})
 	flags := c.Flags()
 	flags.StringVar(&o.config.DataDir, "data-dir", "./millrace-data", "the folder of all data")
 	flags.Int32Var(&o.config.NodeID, "node-id", 1, "this node's number, unique in the cluster")

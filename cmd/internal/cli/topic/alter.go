@@ -43,7 +43,7 @@ type topicAlterOutput struct {
 
 func newTopicAlterCmd(a *app.App) *cobra.Command {
 	o := topicAlterOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{ChangesMetadata: true}, &cobra.Command{
 		Use:   "alter NAME... [--set key=value]... [--delete KEY]... [-p PARTITIONS] [-r REPLICAS] [-y] [--dry-run]",
 		Short: "Change the configurations, partitions or replicas of topics",
 		Long: `Change the configurations, partitions or replicas of topics, while they are used.
@@ -74,7 +74,7 @@ with: millrace cluster move --cancel
 			reassign.Patient(a, cmd, o.dryRun || o.replicas == 0)
 			return o.run(cmd.Context())
 		},
-	}
+	})
 	c.Flags().VarP(&o.edits.Set, "set", "c", "a configuration to set, repeatable")
 	c.Flags().StringSliceVar(&o.edits.Delete, "delete", nil, "a configuration that returns to its default, repeatable")
 	c.Flags().IntVarP(&o.partitions, "partitions", "p", 0, "how many partitions there are to be in all")

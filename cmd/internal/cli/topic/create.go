@@ -35,7 +35,7 @@ type topicCreateResult struct {
 
 func newTopicCreateCmd(a *app.App) *cobra.Command {
 	o := topicCreateOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{ChangesMetadata: true}, &cobra.Command{
 		Use:   "create NAME... [-p PARTITIONS] [-r REPLICAS] [-c key=value]... [--if-not-exists]",
 		Short: "Create topics",
 		Long: `Create topics, all with the same flags. If the cluster refuses one of several, the
@@ -54,7 +54,7 @@ others are still created, and the command fails. --timeout is for all of them to
 				return o.run(ctx, c.Admin(), app.Distinct(args))
 			})
 		},
-	}
+	})
 	c.Flags().IntVarP(&o.Partitions, "partitions", "p", 0, "number of partitions (default: the broker's num.partitions)")
 	c.Flags().IntVarP(&o.Replicas, "replicas", "r", 0, "copies of each partition (default: the broker's default.replication.factor)")
 	c.Flags().VarP(&o.Configs, "topic-config", "c", "a configuration of the topic, repeatable")

@@ -32,7 +32,7 @@ type topicDeleteResult struct {
 
 func newTopicDeleteCmd(a *app.App) *cobra.Command {
 	o := topicDeleteOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Topic: "Delete"}, ChangesMetadata: true}, &cobra.Command{
 		Use:   "delete NAME... [-y] [--dry-run]",
 		Short: "Delete topics with all their records",
 		Example: `  millrace topic delete orders --dry-run
@@ -43,7 +43,7 @@ func newTopicDeleteCmd(a *app.App) *cobra.Command {
 			o.names = app.Distinct(args)
 			return o.run(cmd.Context())
 		},
-	}
+	})
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be deleted")
 	return c

@@ -67,7 +67,7 @@ type dirOutput struct {
 
 func newTopicDescribeCmd(a *app.App) *cobra.Command {
 	o := topicDescribeOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Topic: "Describe"}}, &cobra.Command{
 		Use:   "describe NAME",
 		Short: "Show a topic's totals, configurations, partitions and leaders",
 		Long: `Show a topic's totals, the configurations that were set or decide how long records stay, and its
@@ -85,7 +85,7 @@ takes on disk. While a transaction is open, LAST-STABLE is where consumers with 
 			o.name = args[0]
 			return a.Request(cmd.Context(), o.run)
 		},
-	}
+	})
 	c.Flags().BoolVar(&o.storage, "storage", false, "show each replica's size, segments and compression ratio, which is sampled")
 	c.Flags().BoolVar(&o.all, "all", false, "also show the folders of the replicas and every configuration")
 	return c

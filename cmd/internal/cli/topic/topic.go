@@ -9,12 +9,12 @@ import (
 
 // NewCmd returns millrace topic.
 func NewCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Heading: app.WorkWithData}, &cobra.Command{
 		Use:   "topic",
 		Short: "Create, list, describe, alter, trim and delete topics",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  app.RunGroup,
-	}
+	})
 	c.AddCommand(newTopicCreateCmd(a), newTopicListCmd(a), newTopicDescribeCmd(a), newTopicAlterCmd(a), newTopicDeleteCmd(a), newTopicTrimCmd(a))
 	return c
 }

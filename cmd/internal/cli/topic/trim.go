@@ -46,7 +46,7 @@ type topicTrimResult struct {
 
 func newTopicTrimCmd(a *app.App) *cobra.Command {
 	o := topicTrimOptions{app: a}
-	c := &cobra.Command{
+	c := a.Declare(app.Traits{Needs: app.Needs{Topic: "Delete"}}, &cobra.Command{
 		Use:   "trim TOPIC --offset N|--before TIME [-p PARTITION]... [-y] [--dry-run]",
 		Short: "Delete the oldest records of a topic",
 		Long: `Delete the records of a topic before an offset, or before the first one that is not
@@ -62,7 +62,7 @@ freed as soon as every replica has caught up.
 			o.topic = args[0]
 			return o.run(cmd.Context())
 		},
-	}
+	})
 	c.Flags().StringVar(&o.offset, "offset", "", "the first offset to keep, or end")
 	c.Flags().StringVar(&o.before, "before", "", "the time of the first record to keep")
 	c.Flags().Int32SliceVarP(&o.partitions, "partition", "p", nil, "only this partition, repeatable")
