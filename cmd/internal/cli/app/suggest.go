@@ -65,10 +65,8 @@ func flagNames(cmd *cobra.Command) []string {
 	return names
 }
 
-const (
-	HintListTopics = "list topics with: millrace topic list"
-	HintListGroups = "list groups with: millrace group list"
-)
+// HintListTopics is the hint for a topic that does not exist.
+const HintListTopics = "list topics with: millrace topic list"
 
 // HintCreateTopic is the hint for a topic that somebody wants to use.
 func HintCreateTopic(name string) string {
@@ -116,19 +114,4 @@ func NoPartition(topic string, partition int32, have int) error {
 		fmt.Errorf("topic %q has no partition %d", topic, partition),
 		fmt.Sprintf("it has %s, counted from 0", Count(have, "partition")),
 	).Named("UNKNOWN_TOPIC_OR_PARTITION")
-}
-
-// AboutGroup does the same for groups.
-func AboutGroup(ctx context.Context, c *client.Client, group string, err error) error {
-	if !errors.Is(err, client.ErrUnknownGroup) {
-		return err
-	}
-	groups, listErr := c.Admin().Kadm().ListGroups(ctx)
-	if listErr != nil {
-		return err
-	}
-	if near := Nearest(group, groups.Groups()); near != "" {
-		return Advise(err, near+" "+HintListGroups)
-	}
-	return Advise(err, HintListGroups)
 }

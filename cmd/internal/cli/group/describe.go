@@ -99,7 +99,7 @@ func newGroupDescribeCmd(a *app.App) *cobra.Command {
 func (o *groupDescribeOptions) run(ctx context.Context, c *client.Client) error {
 	lags, err := c.Admin().Lag(ctx, o.group)
 	if err != nil {
-		return app.AboutGroup(ctx, c, o.group, err)
+		return aboutGroup(ctx, c, o.group, err)
 	}
 	g := lags[0]
 	if g.Err != nil && len(g.Partitions) == 0 { // a script must not take it for a group without offsets

@@ -3,6 +3,7 @@ package group
 
 import (
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +27,7 @@ func NewCmd(a *app.App) *cobra.Command {
 func findGroup(ctx context.Context, c *client.Client, name string) (client.GroupInfo, error) {
 	groups, err := c.Admin().Groups(ctx, name)
 	if err != nil {
-		return client.GroupInfo{}, app.AboutGroup(ctx, c, name, err)
+		return client.GroupInfo{}, aboutGroup(ctx, c, name, err)
 	}
 	return groups[0], nil
 }
@@ -38,3 +39,20 @@ const codeNoOffsets = "NO_COMMITTED_POSITIONS"
 func describeHint(group string) string { return "see: millrace group describe " + app.ShellWord(group) }
 
 func stopMembersHint(group string) string { return "stop its members first; " + describeHint(group) }
+
+const listGroups = "list groups with: millrace group list"
+
+// aboutGroup adds the name that was meant to an error about an unknown group.
+func aboutGroup(ctx context.Context, c *client.Client, group string, err error) error {
+	if !errors.Is(err, client.ErrUnknownGroup) {
+		return err
+	}
+	groups, listErr := c.Admin().Kadm().ListGroups(ctx)
+	if listErr != nil {
+		return err
+	}
+	if near := app.Nearest(group, groups.Groups()); near != "" {
+		return app.Advise(err, near+" "+listGroups)
+	}
+	return app.Advise(err, listGroups)
+}

@@ -239,7 +239,7 @@ func (o *groupSeekOptions) explain(ctx context.Context, c *client.Client, err er
 		}
 		return err
 	}
-	err = app.AboutGroup(ctx, c, source, err)
+	err = aboutGroup(ctx, c, source, err)
 	if advised, ok := err.(*app.Hinted); ok && o.to != "" {
 		advised.Hint += "; for a new group, name its topics with --topics"
 	}
