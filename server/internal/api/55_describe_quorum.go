@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/topics"
 )
 
 // DescribeQuorum (key 55, KIP-595). Version 1 adds timestamps (KIP-836), 2 error messages,
@@ -43,7 +43,7 @@ func (h *clusterHandlers) describeQuorum(ctx context.Context, r *request) (kmsg.
 		return resp, nil
 	}
 	// As in Kafka, a request for anything but exactly that partition fails as a whole.
-	valid := len(body.Topics) == 1 && body.Topics[0].Topic == topics.MetadataTopic &&
+	valid := len(body.Topics) == 1 && body.Topics[0].Topic == protocol.MetadataTopic &&
 		len(body.Topics[0].Partitions) == 1 && body.Topics[0].Partitions[0].Partition == 0
 	for i := range body.Topics {
 		t := kmsg.NewDescribeQuorumResponseTopic()
@@ -51,7 +51,7 @@ func (h *clusterHandlers) describeQuorum(ctx context.Context, r *request) (kmsg.
 		for _, p := range body.Topics[i].Partitions {
 			if !valid {
 				unknown := kmsg.NewDescribeQuorumResponseTopicPartition()
-				text := "This server does not host this topic: only " + topics.MetadataTopic + ", partition 0, has a quorum to describe; ask for it alone"
+				text := "This server does not host this topic: only " + protocol.MetadataTopic + ", partition 0, has a quorum to describe; ask for it alone"
 				unknown.Partition, unknown.ErrorCode, unknown.ErrorMessage = p.Partition, kerr.UnknownTopicOrPartition.Code, &text
 				t.Partitions = append(t.Partitions, unknown)
 				continue

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/topics"
 )
 
 func TestDescribeCluster(t *testing.T) {
@@ -82,7 +82,7 @@ func TestDescribeQuorum(t *testing.T) {
 		{Node: 3, Incarnation: 3},
 	}}
 	n.Cluster.Mu.Unlock()
-	got := n.Call(t, apitest.QuorumRequest(2, topics.MetadataTopic)).(*kmsg.DescribeQuorumResponse)
+	got := n.Call(t, apitest.QuorumRequest(2, protocol.MetadataTopic)).(*kmsg.DescribeQuorumResponse)
 	replica := func(node int32, directory byte, end, fetched, caughtUp int64) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {
 		s := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
 		s.ReplicaID, s.LogEndOffset, s.LastFetchTimestamp, s.LastCaughtUpTimestamp = node, end, fetched, caughtUp
@@ -108,7 +108,7 @@ func TestDescribeQuorum(t *testing.T) {
 	n.Cluster.Mu.Lock()
 	n.Cluster.QuorumErr = errors.New("no leader")
 	n.Cluster.Mu.Unlock()
-	if got := n.Call(t, apitest.QuorumRequest(2, topics.MetadataTopic)).(*kmsg.DescribeQuorumResponse); got.ErrorCode != kerr.RequestTimedOut.Code || !strings.Contains(*got.ErrorMessage, "no leader") {
+	if got := n.Call(t, apitest.QuorumRequest(2, protocol.MetadataTopic)).(*kmsg.DescribeQuorumResponse); got.ErrorCode != kerr.RequestTimedOut.Code || !strings.Contains(*got.ErrorMessage, "no leader") {
 		t.Errorf("%+v", got)
 	}
 }

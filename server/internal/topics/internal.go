@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/txnrpc"
@@ -87,7 +88,7 @@ var (
 	})
 	// Brokers below its level would compact this topic.
 	Audit = row(Internal{
-		name: metadata.AuditTopic, level: metadata.SecurityLevel, created: atStart, ifTaken: leave, configs: configs.AuditTopicConfigs,
+		name: protocol.AuditTopic, level: metadata.SecurityLevel, created: atStart, ifTaken: leave, configs: configs.AuditTopicConfigs,
 		enabled: func(b *configs.Broker) bool { on, _ := b.Audit(); return on },
 		size:    func(b *configs.Broker) (int32, int16) { return 1, b.OffsetReplicas },
 

@@ -7,16 +7,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 )
 
-// MetadataTopic is the name of the metadata group as a topic. It has one partition.
-const MetadataTopic = "__cluster_metadata"
-
 // reservedNames are those of Kafka's internal topics that the broker does not create. It keeps them
 // free for features to come.
-var reservedNames = []string{"__share_group_state", MetadataTopic}
+var reservedNames = []string{protocol.ShareStateTopic, protocol.MetadataTopic}
 
 // internalNamed returns the internal topic of that name, or nil if clients may use the name.
 func (c *Creator) internalNamed(name string) *Internal {
