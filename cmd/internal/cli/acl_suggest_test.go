@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
 
@@ -14,17 +15,11 @@ func startWithStranger(t *testing.T, mode string) (asAdmin func(line string) out
 	s := &secureBroker{dir: t.TempDir()}
 	s.write(t, "bootstrap", "user=admin\npassword=admin-"+marked+"\n")
 	s.write(t, "password", "admin-"+marked+"\n")
-	b, err := server.Open(t.Context(), server.Config{
-		DataDir: s.path("data"), NodeID: 1, RPCAddr: "127.0.0.1:0", HTTPAddr: "none", BootstrapUserFile: s.path("bootstrap"),
-		Settings: map[string]string{
-			"listeners":                            "SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0",
-			"millrace.authorizer":                  mode,
-			"transaction.state.log.num.partitions": "1",
-		},
-	})
-	check(t, err)
-	t.Cleanup(func() { b.Kill() })
-	awaitReady(t, b)
+	b := testbroker.Start(t, map[string]string{
+		"listeners":                            "SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0",
+		"millrace.authorizer":                  mode,
+		"transaction.state.log.num.partitions": "1",
+	}, func(c *server.Config) { c.BootstrapUserFile = s.path("bootstrap") })
 	admin := ownBroker{t: t, address: b.ListenerAddr("SASL_PLAINTEXT")}
 	asAdmin = func(line string) outcome {
 		t.Helper()

@@ -7,16 +7,12 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
-	"github.com/millrace/millrace/server"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 )
 
 // Errors of requests are worth an alert, so asking whether all is well must not cause one.
 func TestLookingAtBrokersCountsNoError(t *testing.T) {
-	const free = "127.0.0.1:0"
-	broker, err := server.Open(t.Context(), server.Config{DataDir: t.TempDir(), NodeID: 1, KafkaAddr: free, RPCAddr: free, HTTPAddr: free})
-	check(t, err)
-	defer func() { check(t, broker.Close()) }()
-	awaitReady(t, broker)
+	broker := testbroker.Start(t, nil, testbroker.WithHTTP)
 	for _, command := range []string{"health", "brokers"} {
 		run(t, "", "cluster", command, "-b", broker.KafkaAddr(), "--timeout", "1m")
 	}

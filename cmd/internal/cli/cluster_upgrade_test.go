@@ -5,31 +5,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server"
 )
 
 // TestUpgradeGolden finalizes a broker whose data directory is from a release of level 1.
 func TestUpgradeGolden(t *testing.T) {
-	const free = "127.0.0.1:0"
-	config := server.Config{DataDir: t.TempDir(), NodeID: 1, KafkaAddr: free, RPCAddr: free, HTTPAddr: "none"}
-	var broker *server.Broker
-	for _, config.Version = range []string{metadata.JoinVersion("v0.1.0", 1), "v0.2.0"} {
-		var err error
-		if broker != nil {
-			err = broker.Close()
-		}
-		if err == nil {
-			broker, err = server.Open(t.Context(), config)
-		}
-		if err == nil {
-			err = broker.WaitReady(t.Context())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	defer broker.Close()
+	data := testbroker.In(t.TempDir())
+	old := testbroker.Start(t, nil, data, func(c *server.Config) { c.Version = metadata.JoinVersion("v0.1.0", 1) })
+	check(t, old.Close())
+	broker := testbroker.Start(t, nil, data, func(c *server.Config) { c.Version = "v0.2.0" })
 	var story outcome
 	do := func(stdin any, line string) outcome {
 		o := runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + broker.KafkaAddr()}, stdin, strings.Fields(line)...)

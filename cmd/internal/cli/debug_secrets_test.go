@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
 
@@ -31,11 +32,9 @@ func TestDebugShowsNoVerifier(t *testing.T) {
 	log, err := os.Create(logFile)
 	ok(err)
 	defer log.Close()
-	b, err := server.Open(t.Context(), server.Config{NodeID: 1, DataDir: data, KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0",
-		HTTPAddr: "127.0.0.1:0", BootstrapUserFile: file, Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
-	ok(err)
-	defer b.Kill()
-	ok(b.WaitReady(t.Context()))
+	b := testbroker.Start(t, nil, testbroker.In(data), testbroker.WithHTTP, func(c *server.Config) {
+		c.BootstrapUserFile, c.Logger = file, slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	})
 	var all bytes.Buffer
 	run := func(args ...string) string {
 		t.Helper()

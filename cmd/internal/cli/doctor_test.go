@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/cmd/internal/doctor"
-	"github.com/millrace/millrace/server"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 )
 
 // noBroker is an address that hangs up on every client.
@@ -92,15 +92,9 @@ func unzip(t *testing.T, content string) map[string]string {
 }
 
 func TestBundle(t *testing.T) {
-	const free = "127.0.0.1:0"
 	data, file := t.TempDir(), filepath.Join(t.TempDir(), "b.zip")
-	broker, err := server.Open(t.Context(), server.Config{DataDir: data, NodeID: 1, KafkaAddr: free, RPCAddr: free, HTTPAddr: free,
-		Settings: map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "1"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
-	<-broker.Ready()
+	broker := testbroker.Start(t, map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "1"},
+		testbroker.In(data), testbroker.WithHTTP)
 	on := func(args ...string) []string { return append(args, "-b", broker.KafkaAddr(), "--timeout=1m") }
 	must(t, "", on("topic", "create", "orders", "-c", "retention.ms=123456789")...)
 	must(t, "private value\nprivate value\n", on("produce", "orders", "-k", "private key")...)

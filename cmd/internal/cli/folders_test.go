@@ -15,10 +15,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/metadb"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/server"
 )
 
 // An archive in testdata/folders has a data folder as a build of its day has left it, twice:
@@ -50,26 +50,12 @@ func unpacked(t *testing.T, archive string) string {
 // commands runs a command line that must succeed, and is its output.
 type commands func(stdin string, args ...string) string
 
-func awaitReady(t *testing.T, broker *server.Broker) {
-	t.Helper()
-	select {
-	case <-broker.Ready():
-	case <-time.After(time.Minute):
-		t.Fatal("the broker is not ready")
-	}
-}
-
 // withBroker runs a broker on a data folder while use runs.
 func withBroker(t *testing.T, dir string, use func(commands)) {
 	t.Helper()
-	broker, err := server.Open(t.Context(), server.Config{
-		DataDir: dir, NodeID: 1, KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none",
-		Settings: map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "1",
-			"log.cleaner.backoff.ms": "100", "millrace.cleaner.horizon.interval.ms": "100"},
-	})
-	check(t, err)
+	broker := testbroker.Start(t, map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "1",
+		"log.cleaner.backoff.ms": "100", "millrace.cleaner.horizon.interval.ms": "100"}, testbroker.In(dir))
 	defer func() { check(t, broker.Close()) }()
-	awaitReady(t, broker)
 	use(func(stdin string, args ...string) string {
 		t.Helper()
 		return must(t, stdin, append(args, "-b", broker.KafkaAddr(), "--timeout", "1m")...)

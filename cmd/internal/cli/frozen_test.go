@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
 
@@ -15,23 +16,16 @@ import (
 // is first in the bootstrap list.
 func TestFrozenBroker(t *testing.T) {
 	t.Parallel()
-	const free = "127.0.0.1:0"
-	silent, err := net.Listen("tcp", free)
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	defer silent.Close()
-	start := func(config server.Config) *server.Broker {
-		config.DataDir, config.KafkaAddr, config.RPCAddr, config.HTTPAddr = t.TempDir(), free, free, "none"
-		config.Settings = map[string]string{"millrace.rebalance.enable": "false"}
-		broker, err := server.Open(t.Context(), config)
-		check(t, err)
-		t.Cleanup(func() { check(t, broker.Close()) })
-		awaitReady(t, broker)
-		return broker
-	}
-	first := start(server.Config{NodeID: 1})
+	settings := map[string]string{"millrace.rebalance.enable": "false"}
+	first := testbroker.Start(t, settings)
 	must(t, "", "topic", "create", "t", "-p", "1", "-b", first.KafkaAddr())
 	must(t, "before\n", "produce", "t", "-b", first.KafkaAddr())
-	start(server.Config{NodeID: 2, Join: []string{first.Info().RPC}, Advertise: silent.Addr().String()})
+	testbroker.Start(t, settings, func(c *server.Config) {
+		c.NodeID, c.Join, c.Advertise = 2, []string{first.Info().RPC}, silent.Addr().String()
+	})
 
 	environ := []string{"MILLRACE_BROKERS=" + silent.Addr().String() + "," + first.KafkaAddr()}
 	var commands sync.WaitGroup

@@ -3,17 +3,14 @@ package cli
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/testing/testbinary"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
 
@@ -28,37 +25,8 @@ func runTests(m *testing.M) int {
 		return Main(os.Args[1:], app.System())
 	}
 	testbinary.HideProfiles()
-	dir, err := os.MkdirTemp("", "millrace-cli-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	broker, err := server.Open(context.Background(), server.Config{
-		DataDir: filepath.Join(dir, "data"), NodeID: 1, Rack: "eu-1a", KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none",
-		Settings: map[string]string{"group.initial.rebalance.delay.ms": "0"},
-	})
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	select {
-	case <-broker.Ready():
-	case <-time.After(time.Minute):
-		fmt.Fprintln(os.Stderr, "the broker is not ready")
-		return 1
-	}
-	brokerAddress = broker.KafkaAddr()
-	code := m.Run()
-	if err := broker.Close(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	if err := goleak.Find(); err != nil && code == 0 {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return code
+	return testbroker.Main(m, func(b *server.Broker) { brokerAddress = b.KafkaAddr() },
+		map[string]string{"group.initial.rebalance.delay.ms": "0"}, func(c *server.Config) { c.Rack = "eu-1a" })
 }
 
 // outcome is what a command did.

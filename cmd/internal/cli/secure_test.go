@@ -31,6 +31,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/cmd/internal/credentials"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
 
@@ -54,30 +55,19 @@ func startSecureBroker(t *testing.T) *secureBroker {
 	s.issue(t, "foreign", s.issue(t, "other-ca", nil, year), year)
 	s.write(t, "bootstrap", "user=admin\npassword=admin-"+marked+"\n")
 	s.write(t, "admin.password", "admin-"+marked+"\n")
-	var err error
-	s.Broker, err = server.Open(context.Background(), server.Config{
-		DataDir: s.path("data"), NodeID: 1, RPCAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0", CertsDir: s.dir, BootstrapUserFile: s.path("bootstrap"),
-		Logger: slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelWarn})),
-		Settings: map[string]string{
-			"listeners":                                   "MAIN://127.0.0.1:0,CERT://127.0.0.1:0,CLEAR://127.0.0.1:0,OPEN://127.0.0.1:0",
-			"listener.security.protocol.map":              "MAIN:SASL_SSL,CERT:SSL,CLEAR:SASL_PLAINTEXT,OPEN:PLAINTEXT",
-			"listener.name.cert.ssl.client.auth":          "required",
-			"listener.name.clear.sasl.enabled.mechanisms": "SCRAM-SHA-512",
-			"connection.failed.authentication.delay.ms":   "0",
-			"group.initial.rebalance.delay.ms":            "0",
-			"offsets.topic.num.partitions":                "1",
-			"transaction.state.log.num.partitions":        "1",
-		},
+	s.Broker = testbroker.Start(t, map[string]string{
+		"listeners":                                   "MAIN://127.0.0.1:0,CERT://127.0.0.1:0,CLEAR://127.0.0.1:0,OPEN://127.0.0.1:0",
+		"listener.security.protocol.map":              "MAIN:SASL_SSL,CERT:SSL,CLEAR:SASL_PLAINTEXT,OPEN:PLAINTEXT",
+		"listener.name.cert.ssl.client.auth":          "required",
+		"listener.name.clear.sasl.enabled.mechanisms": "SCRAM-SHA-512",
+		"connection.failed.authentication.delay.ms":   "0",
+		"group.initial.rebalance.delay.ms":            "0",
+		"offsets.topic.num.partitions":                "1",
+		"transaction.state.log.num.partitions":        "1",
+	}, testbroker.WithHTTP, func(c *server.Config) {
+		c.DataDir, c.CertsDir, c.BootstrapUserFile = s.path("data"), s.dir, s.path("bootstrap")
+		c.Logger = slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { s.Close() })
-	select {
-	case <-s.Ready():
-	case <-time.After(time.Minute):
-		t.Fatal("the broker is not ready")
-	}
 	s.write(t, "admin.yaml", "brokers: ["+s.ListenerAddr("MAIN")+"]\ntls-ca: ca.crt\nuser: admin\npassword-file: admin.password\n")
 	return s
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 	"github.com/millrace/millrace/server/security"
 )
@@ -121,11 +122,10 @@ func TestSecurityInitExisting(t *testing.T) {
 	ports, err := localcluster.FreePorts(2)
 	check(t, err)
 	at := func(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
-	broker, err := server.Open(t.Context(), server.Config{DataDir: t.TempDir(), NodeID: 7, Rack: "eu-1a", KafkaAddr: at(ports[0].Kafka),
-		RPCAddr: at(ports[0].RPC), HTTPAddr: at(ports[0].HTTP), Settings: map[string]string{"num.partitions": "2", "log.retention.ms": "86400000"}})
-	check(t, err)
-	defer broker.Kill()
-	check(t, broker.WaitReady(t.Context()))
+	broker := testbroker.Start(t, map[string]string{"num.partitions": "2", "log.retention.ms": "86400000"}, func(c *server.Config) {
+		c.NodeID, c.Rack = 7, "eu-1a"
+		c.KafkaAddr, c.RPCAddr, c.HTTPAddr = at(ports[0].Kafka), at(ports[0].RPC), at(ports[0].HTTP)
+	})
 	dir, old := security.Dir(filepath.Join(t.TempDir(), "secure")), " -b "+at(ports[0].Kafka)
 	says(t, "topic create orders"+old, 0)
 	says(t, "cluster config set log.retention.ms=2d"+old, 0)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
 
@@ -36,19 +37,8 @@ func selfSignedCertsDir(t *testing.T) string {
 
 // TestSecuritySwitches takes one broker from plaintext to required TLS and enforced ACLs.
 func TestSecuritySwitches(t *testing.T) {
-	const free = "127.0.0.1:0"
-	config := server.Config{DataDir: t.TempDir(), NodeID: 1, RPCAddr: free, HTTPAddr: "none", Settings: map[string]string{"listeners": "PLAINTEXT://" + free}}
-	var broker *server.Broker
-	start := func() {
-		if broker != nil {
-			check(t, broker.Close())
-		}
-		b, err := server.Open(t.Context(), config)
-		check(t, err)
-		t.Cleanup(func() { b.Kill() })
-		check(t, b.WaitReady(t.Context()))
-		broker = b
-	}
+	data, settings := testbroker.In(t.TempDir()), map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0"}
+	broker := testbroker.Start(t, settings, data)
 	do := func(stdin any, line string, code int, texts ...string) {
 		t.Helper()
 		o := runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + broker.KafkaAddr(), "MILLRACE_TIMEOUT=1m"}, stdin, strings.Fields("security "+line)...)
@@ -58,15 +48,15 @@ func TestSecuritySwitches(t *testing.T) {
 			}
 		}
 	}
-	start()
 	do("", "status", 0, "BROKERS    open", "no login on PLAINTEXT", "security init --existing")
 	do("", "enforce rpc -y", 1, "broker 1 does not use TLS: restart it with --certs-dir")
 	do("", "enforce acls --dry-run", 1, "there is no superuser")
 	do("", "authorizer on", 2, "want off, log or enforce")
 
-	config.CertsDir, config.RPCTLS = selfSignedCertsDir(t), "optional"
-	config.Settings["super.users"] = "User:ANONYMOUS"
-	start()
+	check(t, broker.Close())
+	settings["super.users"] = "User:ANONYMOUS"
+	certs := selfSignedCertsDir(t)
+	broker = testbroker.Start(t, settings, data, func(c *server.Config) { c.CertsDir, c.RPCTLS = certs, "optional" })
 	do("", "enforce rpc --dry-run", 0, "RPC-ADDRESS", "nothing was changed")
 	do("", "enforce rpc", 2, "needs a confirmation")
 	do(terminal("n\n"), "enforce rpc", 1, "not confirmed")

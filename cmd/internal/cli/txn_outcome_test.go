@@ -19,6 +19,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
 
@@ -40,12 +41,8 @@ func startGatedBroker(t *testing.T) gatedBroker {
 	proxy, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	t.Cleanup(func() { proxy.Close() })
-	broker, err := server.Open(t.Context(), server.Config{
-		DataDir: t.TempDir(), NodeID: 1, KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none", Advertise: proxy.Addr().String(),
-		Settings: map[string]string{"transaction.state.log.num.partitions": "1"},
-	})
-	check(t, err)
-	t.Cleanup(func() { check(t, broker.Close()) })
+	broker := testbroker.Start(t, map[string]string{"transaction.state.log.num.partitions": "1"},
+		func(c *server.Config) { c.Advertise = proxy.Addr().String() })
 	b := gatedBroker{ownBroker{t: t, address: proxy.Addr().String()}, new(atomic.Pointer[gate])}
 	var connections atomic.Int32
 	go func() {
@@ -60,7 +57,6 @@ func startGatedBroker(t *testing.T) gatedBroker {
 	// After a second signal Main returns and its command goes on. Without the broker that would take
 	// seconds more, and could outlast the last test.
 	t.Cleanup(func() { clitest.PollUntil(t, func() bool { return connections.Load() == 0 }) })
-	awaitReady(t, broker)
 	b.want("", "topic create t", app.ExitOK)
 	return b
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
-	"github.com/millrace/millrace/server"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 )
 
 // ownBroker runs commands against a broker that no other test sees: the internal topics of
@@ -28,15 +28,8 @@ type ownBroker struct {
 
 func startOwnBroker(t *testing.T, dir string) ownBroker {
 	t.Helper()
-	broker, err := server.Open(t.Context(), server.Config{
-		DataDir: dir, NodeID: 1, KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none",
-		Settings: map[string]string{"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"},
-	})
-	check(t, err)
-	stop := sync.OnceFunc(func() { check(t, broker.Close()) })
-	t.Cleanup(stop)
-	awaitReady(t, broker)
-	return ownBroker{t, broker.KafkaAddr(), stop}
+	broker := testbroker.Start(t, map[string]string{"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}, testbroker.In(dir))
+	return ownBroker{t, broker.KafkaAddr(), func() { check(t, broker.Close()) }}
 }
 
 func (b ownBroker) environ() []string {

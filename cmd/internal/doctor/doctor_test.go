@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/credentials"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
 
@@ -30,17 +30,6 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func startBroker(t *testing.T, c server.Config) *server.Broker {
-	t.Helper()
-	const free = "127.0.0.1:0"
-	c.DataDir, c.KafkaAddr, c.RPCAddr, c.HTTPAddr, c.Version = t.TempDir(), free, free, cmp.Or(c.HTTPAddr, "none"), "v1"
-	b, err := server.Open(t.Context(), c)
-	must(t, err)
-	t.Cleanup(func() { b.Kill() })
-	must(t, b.WaitReady(t.Context()))
-	return b
 }
 
 func examine(t *testing.T, bootstrap ...string) Report {
@@ -72,7 +61,7 @@ func expect(t *testing.T, checks []Check, texts ...string) {
 
 func TestSoundBroker(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t, server.Config{NodeID: 7, HTTPAddr: "127.0.0.1:0"})
+	b := testbroker.Start(t, nil, testbroker.WithHTTP, func(c *server.Config) { c.NodeID, c.Version = 7, "v1" })
 	r := examine(t, b.KafkaAddr(), b.KafkaAddr())
 	expect(t, r.Checks, "advertised ok: broker 7 answers at "+b.KafkaAddr(), "!bootstrap", "!failure", "topics ok: topics: 0 of 50000",
 		"broker 7 may open", "broker 7 has ", "clocks this_machine", "ok: v1 on broker 7", "command_line ok")
@@ -95,7 +84,7 @@ func TestSoundBroker(t *testing.T) {
 
 func TestBrokerSendsEveryFieldThatIsRead(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t, server.Config{})
+	b := testbroker.Start(t, nil)
 	p := runProbe(t.Context(), b.KafkaAddr(), credentials.Credentials{}, patient)
 	if p.status == nil || p.clock == nil || len(p.status.Limits) == 0 || len(p.status.Brokers) == 0 {
 		t.Fatalf("the broker sent the clock %v and the status %s", p.clock, p.statusText)
@@ -134,8 +123,8 @@ func expectWithin(t *testing.T, path string, part, whole any) {
 
 func TestLimitsAndFullDisk(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t, server.Config{Settings: map[string]string{"offsets.topic.num.partitions": "1",
-		"millrace.max.topics": "2", "millrace.max.partitions": "6", "millrace.max.committed.offsets": "10", "max.connections": "900"}})
+	b := testbroker.Start(t, map[string]string{"offsets.topic.num.partitions": "1",
+		"millrace.max.topics": "2", "millrace.max.partitions": "6", "millrace.max.committed.offsets": "10", "max.connections": "900"})
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.KafkaAddr()))
 	must(t, err)
 	defer client.Close()
@@ -149,14 +138,15 @@ func TestLimitsAndFullDisk(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 
-	full := startBroker(t, server.Config{Settings: map[string]string{"millrace.disk.reserve": fmt.Sprint(int64(1) << 60)}})
+	full := testbroker.Start(t, map[string]string{"millrace.disk.reserve": fmt.Sprint(int64(1) << 60)},
+		func(c *server.Config) { c.NodeID = 0 })
 	expect(t, examine(t, full.KafkaAddr()).Checks, "free_space failure: broker 0 rejects records")
 }
 
 func TestAddressesOfAnotherCluster(t *testing.T) {
 	t.Parallel()
-	other := startBroker(t, server.Config{NodeID: 1})
-	wrong := startBroker(t, server.Config{NodeID: 1, Advertise: other.KafkaAddr()})
+	other := testbroker.Start(t, nil)
+	wrong := testbroker.Start(t, nil, func(c *server.Config) { c.Advertise = other.KafkaAddr() })
 	r := examine(t, wrong.KafkaAddr())
 	expect(t, r.Checks, "bootstrap ok: "+wrong.KafkaAddr()+" answers as broker 1", "where a broker of another cluster", "broker 1 may open")
 	if _, err := r.Route.Dial(t.Context(), "tcp", other.KafkaAddr()); err == nil {
