@@ -4,6 +4,12 @@
 //
 // The console has no rights of its own. It reads records and changes things by Kafka requests in the
 // caller's name, and filters what it reads from memory by the same authorizer.
+//
+// # Adding a page
+//
+// Write a function like groupsPage, which adds blocks to its page, give it a row in routes, and link
+// to it from its section. A form that changes something is an action in the same table. The tests
+// are in server/console*_test.go, and those that need a browser in internal/testing/browsertest.
 package console
 
 import (
