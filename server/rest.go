@@ -24,6 +24,7 @@ import (
 	"github.com/millrace/millrace/server/internal/http/rest"
 	"github.com/millrace/millrace/server/internal/http/restproxy"
 	"github.com/millrace/millrace/server/internal/http/web"
+	"github.com/millrace/millrace/server/internal/lag"
 	"github.com/millrace/millrace/server/internal/queue/sharestate"
 	"github.com/millrace/millrace/server/recordtext"
 )
@@ -63,11 +64,11 @@ func (b *Broker) addRoutes(config *monitoring.Config, live *configs.Live) {
 }
 
 // queueLags is history.Config.Queues.
-func (b *Broker) queueLags(ctx context.Context, ids []string) (map[string][]history.Lag, bool) {
+func (b *Broker) queueLags(ctx context.Context, ids []string) (map[string][]lag.Lag, bool) {
 	standings, failures := b.api.Share().Standings(ctx, ids)
-	lags := map[string][]history.Lag{}
+	lags := map[string][]lag.Lag{}
 	for _, s := range standings {
-		l := history.Lag{Topic: s.Topic.Name, Partition: s.Partition, Records: -1, Seconds: -1, Queue: s.QueueFigures}
+		l := lag.Lag{Topic: s.Topic.Name, Partition: s.Partition, Records: -1, Seconds: -1, Queue: s.QueueFigures}
 		if s.Current {
 			l.Records = s.Lag()
 		} else if s.Corrupt {

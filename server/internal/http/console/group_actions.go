@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
-	"github.com/millrace/millrace/server/internal/http/history"
 	"github.com/millrace/millrace/server/internal/http/web"
+	"github.com/millrace/millrace/server/internal/lag"
 )
 
 func deleteGroup(p *page) (*change, error) {
@@ -60,7 +60,7 @@ func resetGroup(p *page) (*change, error) {
 		return nil, err
 	}
 	topics := options("", "All of the group's")
-	for _, l := range history.ByTopic(g.Lags) {
+	for _, l := range lag.ByTopic(g.Lags) {
 		topics = append(topics, option{l.Topic, l.Topic})
 	}
 	return &change{verb: "Preview", back: g.href(), plan: func() (*plan, error) { return p.planReset(g) }, fields: []field{

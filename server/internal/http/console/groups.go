@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/history"
 	"github.com/millrace/millrace/server/internal/http/web"
+	"github.com/millrace/millrace/server/internal/lag"
 )
 
 // stuckAfter is how long a group with members and lag may commit nothing new for a partition.
@@ -26,7 +27,7 @@ const stuckAfter = time.Minute
 // group is a group with only the topics that the caller may describe.
 type group struct {
 	history.Group
-	lag history.Lag // of all of them
+	lag lag.Lag // of all of them
 }
 
 // groups returns the named groups, or all that the caller may describe, by id.
@@ -37,7 +38,7 @@ func (p *page) groups(ids ...string) (visible []*group, complete bool) {
 			continue
 		}
 		g := &group{Group: described}
-		g.Lags = slices.DeleteFunc(g.Lags, func(l history.Lag) bool { return !p.may(onTopic(acl.Describe, l.Topic)) })
+		g.Lags = slices.DeleteFunc(g.Lags, func(l lag.Lag) bool { return !p.may(onTopic(acl.Describe, l.Topic)) })
 		if g.IsQueue() && len(described.Lags) == 0 && !complete { // its coordinator may have failed to tell
 			g.lag.Records = -1
 		}
@@ -194,19 +195,19 @@ func (p *page) addLags(g *group, members []member) {
 	}
 	t := newTable("Partitions", "Topic", ">Partition", "Consumer?", ">Committed?", ">Lag", ">Behind?", ">")
 	t.Empty = empty{Title: "No committed offsets", Text: "Lag is measured from a group's first commit on."}
-	sortRows(p, t, g.Lags, map[string]func(history.Lag) float64{"Lag": func(l history.Lag) float64 { return float64(l.Records) }})
+	sortRows(p, t, g.Lags, map[string]func(lag.Lag) float64{"Lag": func(l lag.Lag) float64 { return float64(l.Records) }})
 	for _, l := range paged(p, t, g.Lags) {
-		committed, lag, next := cell{Text: fmt.Sprint(l.Committed)}, cell{Text: count(l.Records)}, cell{}
+		committed, records, next := cell{Text: fmt.Sprint(l.Committed)}, cell{Text: count(l.Records)}, cell{}
 		if l.Next > l.Committed {
 			committed.Note = count(l.Next-l.Committed) + " deleted unread"
 		}
 		if l.Stalled >= stuckAfter {
-			lag = badge("Stuck: "+lag.Text, bad)
+			records = badge("Stuck: "+records.Text, bad)
 		}
 		if l.Records > 0 {
 			next = cell{Text: "Next record", Href: to("records", "topic", l.Topic, "partition", l.Partition, "from", l.Next)}
 		}
-		t.add(named(l.Topic, p.topicHref(l.Topic)), l.Partition, cmp.Or(owners[gateway.TopicPartition{Topic: l.Topic, Partition: l.Partition}], none), committed, lag, span(l.Seconds), next)
+		t.add(named(l.Topic, p.topicHref(l.Topic)), l.Partition, cmp.Or(owners[gateway.TopicPartition{Topic: l.Topic, Partition: l.Partition}], none), committed, records, span(l.Seconds), next)
 	}
 	p.add(t)
 }
@@ -215,7 +216,7 @@ func (p *page) addLags(g *group, members []member) {
 // until it first lags, and from then on a missing sample makes the sum incomplete.
 func (p *page) lagHistory(g *group, kind history.Kind, now float64) *history.Series {
 	var keys []history.Key
-	for _, l := range history.ByTopic(g.Lags) {
+	for _, l := range lag.ByTopic(g.Lags) {
 		if t, exists := p.view.TopicNamed(l.Topic); exists {
 			keys = append(keys, history.GroupKey(kind, g.ID, t.ID))
 		}

@@ -12,12 +12,13 @@ import (
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/history"
+	"github.com/millrace/millrace/server/internal/lag"
 )
 
 // A queue is a share group.
 
 // figures returns what is waiting, in flight, delayed and dead.
-func figures(l history.Lag) (waiting, inFlight, delayed, dead cell) {
+func figures(l lag.Lag) (waiting, inFlight, delayed, dead cell) {
 	show := func(n int64) cell {
 		if l.Records < 0 {
 			return cell{Text: unknown}
@@ -83,7 +84,7 @@ func (p *page) showQueue(g *group) error {
 func (p *page) addQueuePartitions(g *group) {
 	t := newTable("Partitions", "Topic", ">Partition", ">Waiting", ">In flight?", ">Delayed?", ">Dead", ">?")
 	t.Empty = empty{Title: "No partitions yet", Text: "They appear when a worker first asks for records."}
-	sortRows(p, t, g.Lags, map[string]func(history.Lag) float64{"Waiting": func(l history.Lag) float64 { return float64(l.Queue.Waiting) }})
+	sortRows(p, t, g.Lags, map[string]func(lag.Lag) float64{"Waiting": func(l lag.Lag) float64 { return float64(l.Queue.Waiting) }})
 	for _, l := range paged(p, t, g.Lags) {
 		number, oldest := cell{Text: fmt.Sprint(l.Partition)}, cell{}
 		if l.Queue.Problem != "" {

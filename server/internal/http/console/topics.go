@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/history"
+	"github.com/millrace/millrace/server/internal/lag"
 )
 
 // topicRow is a topic with the sums over the brokers and its groups.
@@ -149,7 +150,7 @@ func topicPage(p *page) error {
 		{"Size", size(row.bytes), "of all replicas"}, p.compression(row.ID, partitions), {"Groups", count(row.groups), "with committed offsets"}}, traffic)
 	if row.groups > 0 {
 		p.addGroups(newGroupTable("Groups"), slices.DeleteFunc(all, func(g *group) bool {
-			return !slices.ContainsFunc(g.Lags, func(l history.Lag) bool { return l.Topic == name })
+			return !slices.ContainsFunc(g.Lags, func(l lag.Lag) bool { return l.Topic == name })
 		}))
 	}
 	t := newTable("Partitions", "Partition", "State", ">Leader?", ">In sync?", ">Start offset?", ">End offset")

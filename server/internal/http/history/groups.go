@@ -9,11 +9,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/lag"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )
 
@@ -27,51 +27,11 @@ type Group struct {
 	Members         int
 	// Lags has an entry for each partition with a committed offset, or in a list of all groups their sum
 	// for each topic.
-	Lags []Lag
+	Lags []lag.Lag
 }
 
 // IsQueue reports whether it is a share group.
 func (g Group) IsQueue() bool { return g.Type == sharegroup.Type }
-
-// Lag is what a group has yet to read. Records and Seconds are -1 if they are not known.
-type Lag struct {
-	Topic           string
-	Partition       int32
-	Committed, Next int64 // Next is above Committed if retention has passed that
-	Records         int64
-	Seconds         float64
-	// Missed counts the offsets between Committed and Next, also in a sum.
-	Missed int64
-	// Stalled is for how long the group has had members and lag, and has committed no other offset.
-	Stalled time.Duration
-	// Queue is set for a share group, whose Records are those that it has not finished.
-	Queue tags.QueueFigures
-}
-
-// Add makes l the lag of both. The sum is unknown if a part is: it would look like a group that catches up.
-func (l *Lag) Add(other Lag) {
-	records, seconds := l.Records+other.Records, max(l.Seconds, other.Seconds)
-	if l.Records < 0 || other.Records < 0 {
-		records = -1
-	}
-	if l.Seconds < 0 || other.Seconds < 0 {
-		seconds = -1
-	}
-	l.Records, l.Seconds, l.Stalled = records, seconds, max(l.Stalled, other.Stalled)
-	l.Missed += other.Missed
-	l.Queue.Add(other.Queue)
-}
-
-// ByTopic adds up the neighbors that have the same topic.
-func ByTopic(lags []Lag) (sums []Lag) {
-	for _, l := range lags {
-		if n := len(sums); n == 0 || sums[n-1].Topic != l.Topic {
-			sums = append(sums, Lag{Topic: l.Topic})
-		}
-		sums[len(sums)-1].Add(l)
-	}
-	return sums
-}
 
 type groupsRequest struct{ IDs []string }
 
@@ -86,7 +46,7 @@ type groupPosition struct {
 }
 
 type lagTracker struct {
-	timestamps Timestamps
+	timestamps lag.Timestamps
 
 	mu      sync.Mutex
 	watched map[string]time.Time        // by group: when somebody last looked
@@ -115,7 +75,7 @@ func (r *Recorder) describeGroups(ctx context.Context, q groupsRequest) groupsRe
 	defer r.lag.mu.Unlock()
 	for i, g := range response.Groups {
 		if len(q.IDs) == 0 {
-			response.Groups[i].Lags = ByTopic(g.Lags)
+			response.Groups[i].Lags = lag.ByTopic(g.Lags)
 		} else if _, watched := r.lag.watched[g.ID]; len(q.IDs) == 1 && !g.IsQueue() && (watched || len(r.lag.watched) < maxWatched) {
 			r.lag.watched[g.ID] = time.Now()
 		}
@@ -146,7 +106,7 @@ func (r *Recorder) measure(ctx context.Context, ids []string) (response groupsRe
 		}
 		for _, o := range coordinator.UnconfirmedOffsets(g.ID) {
 			if t, exists := view.TopicNamed(o.Topic); exists && o.Offset >= 0 {
-				g.Lags = append(g.Lags, Lag{Topic: o.Topic, Partition: o.Partition, Committed: int64(o.Offset), Records: -1, Seconds: -1})
+				g.Lags = append(g.Lags, lag.Lag{Topic: o.Topic, Partition: o.Partition, Committed: int64(o.Offset), Records: -1, Seconds: -1})
 				positions = append(positions, replication.Position{Topic: t.ID, Partition: o.Partition, Offset: o.Offset})
 			}
 		}
@@ -186,7 +146,7 @@ func (r *Recorder) fillLags(ctx context.Context, all []Group, positions []replic
 		return r.config.Storage.Backlogs(ctx, positions, dated)
 	}
 	counts := ask(positions, false)
-	var dates map[replication.Position]UnreadRecord
+	var dates map[replication.Position]lag.UnreadRecord
 	if dated {
 		dates = r.lag.timestamps.Lookup(slices.Collect(maps.Values(counts)),
 			func(missing []replication.Position) map[replication.Position]replication.Backlog {
@@ -218,7 +178,7 @@ func (r *Recorder) fillLags(ctx context.Context, all []Group, positions []replic
 
 func (r *Recorder) sampleLag(ctx context.Context) map[Key]float32 {
 	view, values, stalled := r.config.View(), map[Key]float32{}, map[groupPosition]time.Time{}
-	idOf := func(l Lag) (id segment.TopicID) {
+	idOf := func(l lag.Lag) (id segment.TopicID) {
 		if t, exists := view.TopicNamed(l.Topic); exists {
 			id = t.ID
 		}
@@ -231,7 +191,7 @@ func (r *Recorder) sampleLag(ctx context.Context) map[Key]float32 {
 				stalled[groupPosition{g.ID, at}] = time.Now().Add(-l.Stalled)
 			}
 		}
-		for _, l := range ByTopic(g.Lags) {
+		for _, l := range lag.ByTopic(g.Lags) {
 			if l.Records >= 0 {
 				values[GroupKey(LagRecords, g.ID, idOf(l))] = float32(l.Records)
 			}
@@ -246,7 +206,7 @@ func (r *Recorder) sampleLag(ctx context.Context) map[Key]float32 {
 		return values
 	}
 	for _, g := range r.measure(ctx, watched).Groups {
-		for _, l := range ByTopic(g.Lags) {
+		for _, l := range lag.ByTopic(g.Lags) {
 			if l.Seconds >= 0 {
 				values[GroupKey(LagSeconds, g.ID, idOf(l))] = float32(l.Seconds)
 			}

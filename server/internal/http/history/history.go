@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/lag"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/relay"
 )
@@ -43,7 +44,7 @@ type Config struct {
 	Meters  *metrics.Meters
 	Groups  *groups.Coordinator
 	// Queues returns the partitions of share groups that this broker coordinates, by topic and number.
-	Queues func(ctx context.Context, ids []string) (lags map[string][]Lag, complete bool)
+	Queues func(ctx context.Context, ids []string) (lags map[string][]lag.Lag, complete bool)
 	// Process returns the number of clients' connections, and the broker's warnings.
 	Process func() (connections int, warnings []tags.Warning)
 	// OnDemand delays the samples until a console first asks. A broker whose own console is off may

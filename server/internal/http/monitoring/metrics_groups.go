@@ -16,7 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/groups"
-	"github.com/millrace/millrace/server/internal/http/history"
+	"github.com/millrace/millrace/server/internal/lag"
 )
 
 // A group's series come from its coordinator alone. Its lag in a topic is that of the partitions in
@@ -72,7 +72,7 @@ func (b brokerMetrics) groupMetrics(s *sample) {
 type groupLag struct {
 	ctx        context.Context // see New
 	broker     brokerMetrics
-	timestamps history.Timestamps
+	timestamps lag.Timestamps
 }
 
 // groupTopic holds the labels of a lag series.
