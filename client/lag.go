@@ -28,6 +28,8 @@ type GroupLag struct {
 	Partitions []PartitionLag
 	// Queue is the sum over the partitions of a queue, with the first Problem.
 	Queue QueueFigures
+	// Withheld is the sum over the partitions.
+	Withheld int64
 }
 
 // PartitionLag is how far a group is behind in one partition.
@@ -58,6 +60,10 @@ type PartitionLag struct {
 	// Queue is set for a queue. There Committed is the first offset that is not done, and Records
 	// leaves out the later ones that are.
 	Queue QueueFigures
+	// Withheld is the number of unread offsets from End on, which wait behind an open transaction.
+	// Records does not count them, and the brokers' metrics do. It is 0 if it is not known, and for
+	// a queue.
+	Withheld int64
 }
 
 // Lag tells how far the groups named, or all if none are, are behind, in records and in time.
@@ -170,7 +176,7 @@ func comparePartitions(x, y PartitionLag) int {
 	return cmp.Or(strings.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
 }
 
-// measure counts as the broker's metrics do, and like them leaves out topics that were deleted.
+// measure leaves out topics that were deleted, as the broker's metrics do.
 func (g *GroupLag) measure(logs map[topicPartition]*partitionLog) {
 	g.Partitions = slices.DeleteFunc(g.Partitions, func(p PartitionLag) bool { return logs[topicPartition{p.Topic, p.Partition}] == nil })
 	for i := range g.Partitions {
@@ -185,6 +191,8 @@ func (g *GroupLag) measure(logs map[topicPartition]*partitionLog) {
 		}
 		if p.Records = max(0, p.End-p.firstUnread()); g.IsQueue() {
 			p.Records = notDone
+		} else {
+			p.Withheld = log.rule().Withheld(p.firstUnread())
 		}
 		if p.Records == 0 {
 			p.Time = 0
@@ -230,6 +238,7 @@ func (g *GroupLag) total() {
 	for _, p := range g.Partitions {
 		g.Err, g.Queue = cmp.Or(g.Err, p.Err), g.Queue.plus(p.Queue)
 		g.Records, g.Time = g.Records+p.Records, max(g.Time, p.Time)
+		g.Withheld += p.Withheld
 	}
 	if slices.ContainsFunc(g.Partitions, func(p PartitionLag) bool { return p.Records < 0 }) {
 		g.Records = unknown

@@ -147,7 +147,7 @@ func TestLagIsCheap(t *testing.T) {
 		if err != nil || lags[0].Time < 9*time.Hour {
 			t.Fatal(lags, err)
 		}
-		expect("with times", map[kmsg.Key]int64{kmsg.DescribeGroups: 1, kmsg.OffsetFetch: 1, kmsg.ListOffsets: 2, kmsg.Fetch: fetches})
+		expect("with times", map[kmsg.Key]int64{kmsg.DescribeGroups: 1, kmsg.OffsetFetch: 1, kmsg.ListOffsets: 3, kmsg.Fetch: fetches})
 	}
 }
 

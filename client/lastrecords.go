@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Not every offset has a record to hand out: markers and aborted records take offsets too, and
@@ -26,7 +27,7 @@ const (
 // resolveRecords is resolve for a subscription, whose BeforeEnd counts records.
 func (c *Client) resolveRecords(ctx context.Context, p Position, within map[topicPartition]bounds, of selection, committed bool) (map[topicPartition]int64, error) {
 	offsets, err := resolve(ctx, kadm.NewClient(c.kgo), p, within, of)
-	if err != nil || p.origin != atEnd || p.delta >= 0 {
+	if err != nil || p.origin != rules.AtEnd || p.delta >= 0 {
 		return offsets, err
 	}
 	limited, cancel := patient(ctx, retryLimit)

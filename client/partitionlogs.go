@@ -102,7 +102,7 @@ func (a *Admin) locate(ctx context.Context, wanted map[topicPartition]bool) ([]*
 	return logs, nil
 }
 
-// askLeaders fills in the bounds, with two requests to each leader.
+// askLeaders fills in the bounds, with three requests to each leader.
 func (a *Admin) askLeaders(ctx context.Context, logs []*partitionLog) {
 	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
 	defer cancel()
@@ -115,21 +115,26 @@ func (a *Admin) askLeaders(ctx context.Context, logs []*partitionLog) {
 	var asking sync.WaitGroup
 	for leader, led := range byLeader {
 		asking.Go(func() {
-			a.listOffsets(ctx, leader, led, earliestOffset, func(log *partitionLog, offset int64) { log.start = offset })
-			led = slices.DeleteFunc(led, func(log *partitionLog) bool { return log.err != nil })
-			a.listOffsets(ctx, leader, led, latestOffset, func(log *partitionLog, offset int64) { log.end = offset })
+			list := func(which int64, isolation int8, set func(*partitionLog, int64)) {
+				a.listOffsets(ctx, leader, led, which, isolation, set)
+				led = slices.DeleteFunc(led, func(log *partitionLog) bool { return log.err != nil })
+			}
+			list(earliestOffset, readCommitted, func(log *partitionLog, offset int64) { log.start = offset })
+			// In the other order, records that arrive in between would look like an open transaction.
+			list(latestOffset, 0, func(log *partitionLog, high int64) { log.end = high })
+			list(latestOffset, readCommitted, func(log *partitionLog, stable int64) { log.end, log.unstable = stable, max(log.end-stable, 0) })
 		})
 	}
 	asking.Wait()
 }
 
 // listOffsets calls set for each log, or gives it an error. The logs of a topic are neighbors.
-func (a *Admin) listOffsets(ctx context.Context, leader int32, logs []*partitionLog, which int64, set func(*partitionLog, int64)) {
+func (a *Admin) listOffsets(ctx context.Context, leader int32, logs []*partitionLog, which int64, isolation int8, set func(*partitionLog, int64)) {
 	if len(logs) == 0 {
 		return
 	}
 	request := kmsg.NewPtrListOffsetsRequest()
-	request.IsolationLevel = readCommitted
+	request.IsolationLevel = isolation
 	open := make(map[topicPartition]*partitionLog, len(logs))
 	for i, log := range logs {
 		if i == 0 || log.topic != logs[i-1].topic {

@@ -10,37 +10,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Position is a place in every partition of a topic. The zero value is the start.
 type Position struct {
-	origin origin
-	delta  int64 // for atOffset the offset itself, for atTime milliseconds
+	origin rules.Origin
+	delta  int64 // for rules.AtOffset the offset itself, for rules.AtTime milliseconds
 }
-
-type origin uint8
-
-const (
-	atStart origin = iota
-	atEnd
-	atOffset
-	atTime
-)
 
 // Start is the oldest record that is still there.
 func Start() Position { return Position{} }
 
 // End is behind the newest record that can be read now. While a transaction is open that is its
 // first record, the last stable offset, unless a subscription has [ReadUncommitted].
-func End() Position { return Position{origin: atEnd} }
+func End() Position { return Position{origin: rules.AtEnd} }
 
 // At is the record with this offset, or the nearest end of the log where there
 // is none.
-func At(offset int64) Position { return Position{origin: atOffset, delta: offset} }
+func At(offset int64) Position { return Position{origin: rules.AtOffset, delta: offset} }
 
 // Time is the first record with this time stamp or a later one, the end of the
 // log if there is none.
-func Time(t time.Time) Position { return Position{origin: atTime, delta: t.UnixMilli()} }
+func Time(t time.Time) Position { return Position{origin: rules.AtTime, delta: t.UnixMilli()} }
 
 // AfterStart is n records after the start.
 func AfterStart(n int64) Position { return Position{delta: n} }
@@ -49,7 +42,7 @@ func AfterStart(n int64) Position { return Position{delta: n} }
 // records that it would hand out, and so no markers of transactions and no aborted records. It
 // counts offsets beyond 10,000 records, and where it cannot read them in time. [Client.Offsets] and
 // a group's seek always count offsets.
-func BeforeEnd(n int64) Position { return Position{origin: atEnd, delta: -n} }
+func BeforeEnd(n int64) Position { return Position{origin: rules.AtEnd, delta: -n} }
 
 // clockSkew is how far a time may lie in the future and still be taken for the present.
 const clockSkew = time.Second
@@ -57,13 +50,13 @@ const clockSkew = time.Second
 // mistake describes why the position is probably not what the program meant, or is empty.
 func (p Position) mistake() string {
 	switch {
-	case p.origin == atOffset && p.delta < 0:
+	case p.origin == rules.AtOffset && p.delta < 0:
 		return "At with a negative offset is the start; use Start, End or BeforeEnd"
-	case p.origin == atStart && p.delta < 0:
+	case p.origin == rules.AtStart && p.delta < 0:
 		return "AfterStart with a negative number is the start"
-	case p.origin == atEnd && p.delta > 0:
+	case p.origin == rules.AtEnd && p.delta > 0:
 		return "BeforeEnd with a negative number is the end; the last n records are BeforeEnd(n)"
-	case p.origin == atTime && p.delta > time.Now().Add(clockSkew).UnixMilli():
+	case p.origin == rules.AtTime && p.delta > time.Now().Add(clockSkew).UnixMilli():
 		return "a Time in the future is not waited for: it is the present end, unless a record has such a timestamp"
 	}
 	return ""
@@ -81,8 +74,9 @@ type bounds struct {
 	unstable   int64 // how many offsets lie behind end, which is then the start of an open transaction
 }
 
-// high is the offset that the next record gets.
-func (b bounds) high() int64 { return b.end + b.unstable }
+func (b bounds) rule() rules.Bounds {
+	return rules.Bounds{Start: b.start, End: b.end, High: b.end + b.unstable, Found: -1}
+}
 
 // readCommitted is the protocol's number for that isolation level.
 const readCommitted = 1
@@ -139,7 +133,7 @@ func listBounds(ctx context.Context, adm *kadm.Client, of selection, committed b
 // resolve turns a position into an offset of each partition in within.
 func resolve(ctx context.Context, adm *kadm.Client, p Position, within map[topicPartition]bounds, of selection) (map[topicPartition]int64, error) {
 	var times map[topicPartition]int64
-	if p.origin == atTime {
+	if p.origin == rules.AtTime {
 		var err error
 		times, err = retry(ctx, func(ctx context.Context) (map[topicPartition]int64, error) {
 			// In the protocol a negative time names the start, the end or the newest record.
@@ -151,21 +145,11 @@ func resolve(ctx context.Context, adm *kadm.Client, p Position, within map[topic
 	}
 	offsets := make(map[topicPartition]int64, len(within))
 	for tp, b := range within {
-		var offset int64
-		switch p.origin {
-		case atStart:
-			offset = b.start + min(p.delta, b.high()-b.start) // never over the largest number
-		case atEnd:
-			offset = b.end + min(p.delta, 0)
-		case atOffset:
-			offset = p.delta
-		case atTime:
-			offset = b.end
-			if found, ok := times[tp]; ok && found >= 0 {
-				offset = found
-			}
+		log := b.rule()
+		if found, ok := times[tp]; ok {
+			log.Found = found
 		}
-		offsets[tp] = min(max(offset, b.start), b.high())
+		offsets[tp] = log.Offset(rules.Position{Origin: p.origin, N: p.delta})
 	}
 	return offsets, nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -27,7 +28,7 @@ const (
 //
 // The topic a.b with the group c has the same retry topics as a with b.c, so use only one pair.
 func RetryTopic(topic, group string, n int) string {
-	return fmt.Sprintf("%s.%s.retry.%d", topic, group, n)
+	return rules.RetryTopic(topic, group, n)
 }
 
 // stage is a retry topic.

@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // SeekTarget is where [Admin.Seek] moves a group: a [Position], [Shift], [OffsetsOf] or
@@ -111,10 +112,8 @@ func (a *Admin) PlanSeek(ctx context.Context, group string, to SeekTarget, only 
 			if !had {
 				before = -1
 			}
-			plan.Moves = append(plan.Moves, SeekMove{
-				Topic: topic, Partition: partition, Committed: before,
-				To: min(max(offset, log.start), log.high()), Asked: offset, Start: log.start, End: log.high(),
-			})
+			move := log.rule().Move(topic, partition, before, rules.Position{Origin: rules.AtOffset, N: offset})
+			plan.Moves = append(plan.Moves, SeekMove(move))
 		}
 	}
 	return plan, nil
@@ -252,7 +251,7 @@ func (p Position) seekOffsets(ctx context.Context, s *seeking) (GroupOffsets, er
 			return nil, fmt.Errorf("move group %q: %w", s.group, err)
 		}
 		for tp, offset := range offsets {
-			if p.origin == atOffset {
+			if p.origin == rules.AtOffset {
 				offset = p.delta
 			}
 			asked.set(tp.topic, tp.partition, offset)
@@ -281,7 +280,7 @@ func (n seekShift) seekOffsets(ctx context.Context, s *seeking) (GroupOffsets, e
 	offsets, err := seekGroup(s.group).seekOffsets(ctx, s)
 	for _, partitions := range offsets {
 		for partition, offset := range partitions {
-			partitions[partition] = offset + min(int64(n), math.MaxInt64-offset)
+			partitions[partition] = rules.Shifted(offset, int64(n))
 		}
 	}
 	return offsets, err

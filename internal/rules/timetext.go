@@ -84,7 +84,7 @@ func ParseTime(text string, now time.Time, numbers bool) (time.Time, bool) {
 		}
 	}
 	if span, ok := strings.CutPrefix(text, "-"); ok {
-		if d, err := parseSpan(span); err == nil {
+		if d, err := ParseDuration(span); err == nil {
 			return now.Add(-d), true
 		}
 	}
@@ -95,13 +95,4 @@ func ParseTime(text string, now time.Time, numbers bool) (time.Time, bool) {
 		return time.Unix(n, 0), true
 	}
 	return time.Time{}, false
-}
-
-// parseSpan is time.ParseDuration that also knows days.
-func parseSpan(text string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		return time.Duration(n) * 24 * time.Hour, err
-	}
-	return time.ParseDuration(text)
 }

@@ -1,165 +1,154 @@
 package rules
 
 import (
+	"errors"
 	"fmt"
-	"math"
 	"math/big"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+	"unicode"
 )
 
-// unit is so many milliseconds, or bytes.
+// unit is so many nanoseconds, or bytes.
 type unit struct {
 	name string
 	size int64
 }
 
-// The units, the largest first. GB is decimal and GiB binary, as in --throttle.
+// The units that are read and shown, the largest first. GB is decimal and GiB binary.
 var (
-	times = []unit{{"w", 7 * 86_400_000}, {"d", 86_400_000}, {"h", 3_600_000}, {"m", 60_000}, {"min", 60_000}, {"s", 1000}, {"ms", 1}}
+	times = []unit{{"d", 86_400e9}, {"h", 3600e9}, {"m", 60e9}, {"s", 1e9}, {"ms", 1e6}}
 	sizes = []unit{
 		{"TiB", 1 << 40}, {"TB", 1e12}, {"GiB", 1 << 30}, {"GB", 1e9}, {"MiB", 1 << 20}, {"MB", 1e6}, {"KiB", 1 << 10}, {"kB", 1e3}, {"B", 1},
 	}
 )
 
-// measure is what a key counts.
-type measure struct {
-	name   string // in the plural
-	millis int64  // in one of them; 0 for bytes
-	rate   bool   // bytes a second
-}
-
-// measureOf goes by Kafka's conventions for names, so it also knows the keys of other versions.
-func measureOf(key string) (measure, bool) {
-	words := strings.Split(key, ".")
-	switch words[len(words)-1] {
-	case "ms":
-		return measure{name: "milliseconds", millis: 1}, true
-	case "seconds", "secs":
-		return measure{name: "seconds", millis: 1000}, true
-	case "minutes":
-		return measure{name: "minutes", millis: 60_000}, true
-	case "hours":
-		return measure{name: "hours", millis: 3_600_000}, true
-	}
-	endsIn := func(ends ...string) bool {
-		return slices.ContainsFunc(ends, func(end string) bool { return strings.HasSuffix(key, end) })
-	}
-	if endsIn(".bytes.per.second", ".throttled.rate", ".scrub.rate", ".seeding.rate", "_byte_rate") {
-		return measure{name: "bytes a second", rate: true}, true
-	}
-	return measure{name: "bytes"}, slices.Contains(words, "bytes") || endsIn(".buffer.size", ".disk.reserve")
-}
-
+// The units that are only read. As in Go, micro is the sign or the Greek letter.
 var (
-	// withUnit is what may be meant as a number with a unit.
-	withUnit = regexp.MustCompile(`^[-+]?[\d.,]+ *\pL[\pL\d., /]*$`)
-	term     = regexp.MustCompile(`^(\d+(?:\.\d+)?) *(\pL+) *`)
-	// javaDouble has letters and is a plain number all the same, for a key of that type.
-	javaDouble = regexp.MustCompile(`^[-+]?[\d.]+(?:[eE][-+]?\d+)?[dDfF]?$`)
+	otherTimes = []unit{{"w", 7 * 86_400e9}, {"min", 60e9}, {"us", 1e3}, {"\u00b5s", 1e3}, {"\u03bcs", 1e3}, {"ns", 1}}
+	otherSizes = []unit{{"PiB", 1 << 50}, {"PB", 1e15}}
 )
 
-// HasUnit reports whether a value may be meant as a number with a unit.
-func HasUnit(value string) bool { return withUnit.MatchString(strings.TrimSpace(value)) }
+// maxAmountText bounds the work of exact arithmetic.
+const maxAmountText = 80
 
-// PlainSetting turns a value with a unit, such as 7d or 512MiB, into the number that the key takes.
-// A fraction of a byte is dropped. Any other value stays as it is, for the broker to judge.
-func PlainSetting(key, value string) (string, error) {
-	text := strings.TrimSpace(value)
-	if !HasUnit(text) || strings.HasSuffix(key, ".per.second") && javaDouble.MatchString(text) {
-		return value, nil
-	}
-	m, ok := measureOf(key)
-	if !ok {
-		return value, nil
-	}
-	n, why := m.read(text)
-	if why != "" {
-		return "", fmt.Errorf("%s=%.80s: %s", key, text, why)
-	}
-	return n.String(), nil
-}
-
-// read gives the number that text stands for, or why there is none.
-func (m measure) read(text string) (n *big.Int, why string) {
-	const longest = 80
-	want := "want a size in B, kB, MB, GB, TB (powers of 1000) or KiB, MiB, GiB, TiB (powers of 1024), or a number of " + m.name
-	if m.millis > 0 {
-		want = "want a time in ms, s, m, h, d or w, such as 36h, or a number of " + m.name
-	}
-	if m.rate {
-		text = strings.TrimSuffix(text, "/s")
-	}
-	sum := new(big.Rat)
-	for rest := text; rest != ""; {
-		match := term.FindStringSubmatch(rest)
-		if match == nil || len(text) > longest {
-			return nil, want
-		}
-		rest = rest[len(match[0]):]
-		// Case matters in times, where M could be a month. It does not in sizes: nobody counts bits here.
-		time := slices.IndexFunc(times, func(u unit) bool { return u.name == match[2] })
-		size := slices.IndexFunc(sizes, func(u unit) bool { return strings.EqualFold(u.name, match[2]) })
-		number, _ := new(big.Rat).SetString(match[1])
-		switch {
-		case m.millis > 0 && time >= 0:
-			sum.Add(sum, number.Mul(number, big.NewRat(times[time].size, m.millis)))
-		case m.millis == 0 && size >= 0 && rest == "":
-			sum.Mul(number, big.NewRat(sizes[size].size, 1))
-		case m.millis > 0 && size >= 0:
-			return nil, "that is a size; " + want
-		case m.millis == 0 && time >= 0:
-			return nil, "that is a time; " + want
-		default:
-			return nil, want
+// readSize returns bytes, or nil. Case does not matter, since nobody counts bits here, and the B
+// may be left out, as Kubernetes and Docker do.
+func readSize(text string) *big.Rat {
+	digits := strings.TrimRightFunc(text, unicode.IsLetter)
+	name, digits := text[len(digits):], strings.TrimSpace(digits)
+	n := new(big.Rat)
+	if f, err := strconv.ParseFloat(digits, 64); err != nil || f < 0 || len(text) > maxAmountText {
+		return nil
+	} else if f != 0 { // otherwise its exponent may be enormous
+		if _, ok := n.SetString(digits); !ok {
+			return nil
 		}
 	}
-	n = new(big.Int).Quo(sum.Num(), sum.Denom())
-	switch {
-	case !sum.IsInt() && (m.millis > 0 || n.Sign() == 0):
-		return nil, "that is not a whole number of " + m.name
-	case !n.IsInt64():
-		return nil, "that is too large"
+	for _, u := range slices.Concat(sizes, otherSizes) {
+		if strings.EqualFold(u.name, name) || strings.EqualFold(u.name, name+"B") {
+			return n.Mul(n, big.NewRat(u.size, 1))
+		}
 	}
-	return n, ""
+	return nil
 }
 
-// HumanSetting is a plain value as people would say it, such as 7d or 1GiB, with ~ before it if it
-// is rounded. It is empty where there is nothing to add.
-func HumanSetting(key, value string) string {
-	m, ok := measureOf(key)
-	n, err := strconv.ParseInt(value, 10, 64)
-	if f, notFloat := strconv.ParseFloat(value, 64); err != nil && notFloat == nil && f >= 1 && f < math.MaxInt64 {
-		n, err = int64(f), nil // brokers print a key of type double as Java does: 1.34217728E8
+var timeTerm = regexp.MustCompile(`^(\d+\.?\d*|\.\d+) *(\pL+) *`)
+
+// readTime returns nanoseconds, or nil. Case matters, since M could be a month.
+func readTime(text string) *big.Rat {
+	sum, units := new(big.Rat), slices.Concat(times, otherTimes)
+	for rest := strings.TrimPrefix(text, "+"); len(text) <= maxAmountText; {
+		match := timeTerm.FindStringSubmatch(rest)
+		i := slices.IndexFunc(units, func(u unit) bool { return match != nil && u.name == match[2] })
+		if i < 0 {
+			break
+		}
+		n, _ := new(big.Rat).SetString(match[1])
+		sum.Add(sum, n.Mul(n, big.NewRat(units[i].size, 1)))
+		if rest = rest[len(match[0]):]; rest == "" {
+			return sum
+		}
 	}
-	switch {
-	case !ok || err != nil:
-		return ""
-	case n == math.MaxInt64, n == -1 && strings.Contains(key, "retention."):
-		return "no limit"
-	case n <= 0 || m.millis > 0 && n > math.MaxInt64/m.millis:
-		return ""
-	case m.millis > 0:
-		return humanTime(n * m.millis)
-	case m.rate:
-		return humanSize(n) + "/s"
+	return nil
+}
+
+// whole drops the fraction. It fails for nil, and for a number that is too large.
+func whole(amount *big.Rat) (int64, bool) {
+	if amount == nil {
+		return 0, false
 	}
-	return humanSize(n)
+	n := new(big.Int).Quo(amount.Num(), amount.Denom())
+	return n.Int64(), n.IsInt64()
+}
+
+// ParseSize reads a number of bytes such as 50MB, 1.5GiB, 2Gi or 1000000.
+func ParseSize(text string) (int64, error) {
+	if n, ok := whole(readSize(text)); ok {
+		return n, nil
+	}
+	return 0, fmt.Errorf("%.80q is no number of bytes: want one such as 50MB, 1.5GiB or 1000000", text)
+}
+
+// ParseDuration reads what [time.ParseDuration] does, and also such as 2w, 5min or 1d 12h.
+func ParseDuration(text string) (time.Duration, error) {
+	if d, err := time.ParseDuration(text); err == nil {
+		return d, nil
+	}
+	if n, ok := whole(readTime(text)); ok {
+		return time.Duration(n), nil
+	}
+	return 0, errors.New("want a time in ms, s, m, h, d or w, such as 30s")
+}
+
+const (
+	// NoThrottle, as a rate, removes the throttle.
+	NoThrottle = -1
+	// MinThrottle is the lowest rate at which brokers copy replicas, in bytes a second.
+	MinThrottle = 64 << 10
+)
+
+// ParseThrottle reads the rate at which brokers are to copy replicas, such as 50MB/s, or none.
+func ParseThrottle(text string) (int64, error) {
+	if text == "none" {
+		return NoThrottle, nil
+	}
+	switch rate, err := ParseSize(strings.TrimSuffix(text, "/s")); {
+	case err != nil:
+		return 0, err
+	case rate == 0:
+		return 0, errors.New("nothing would be copied; to take a throttle back: none")
+	case rate < MinThrottle: // a broker would store it, and copy faster than it says
+		return 0, fmt.Errorf("the least is %s a second", HumanSize(MinThrottle))
+	default:
+		return rate, nil
+	}
+}
+
+// Scale returns a measured figure in the first unit with which it rounds to less than a thousand.
+// The units are a thousand apart.
+func Scale(n float64, units ...string) (float64, string) {
+	for n >= 999.5 && len(units) > 1 {
+		n, units = n/1000, units[1:]
+	}
+	return n, units[0]
 }
 
 func humanTime(millis int64) (text string) {
-	for _, u := range times[1:] { // people say 7d, not 1w
-		if millis >= u.size {
-			text += fmt.Sprint(millis/u.size, u.name)
-			millis %= u.size
+	for _, u := range times {
+		if one := u.size / int64(time.Millisecond); millis >= one {
+			text += fmt.Sprint(millis/one, u.name)
+			millis %= one
 		}
 	}
 	return text
 }
 
-func humanSize(n int64) string {
+// HumanSize is a size above 0 as people would say it, with ~ before it if it is rounded.
+func HumanSize(n int64) string {
 	for _, u := range sizes {
 		if n%u.size == 0 && n/u.size < 10_000 {
 			return fmt.Sprint(n/u.size, u.name)

@@ -1,6 +1,10 @@
 package metadata
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/millrace/millrace/internal/rules"
+)
 
 // Clients name brokers, and the metadata holds replicas. This file translates between the two,
 // using one view.
@@ -87,7 +91,7 @@ func (p Partition) Moves() (adding, removing []NodeID) {
 // still copying do not count as missing.
 func (p Partition) Needed() int {
 	adding, removing := p.Moves()
-	return len(p.Replicas) + len(removing) - max(len(adding), len(removing))
+	return rules.NeededInSync(len(p.Replicas)+len(removing), len(adding), len(removing))
 }
 
 // had reports whether a broker had a replica when the group last matched the target.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Partition is the state of a partition.
@@ -67,17 +69,16 @@ func (r reassignments) move(id partitionID) Move {
 	return Move{id.topic, id.partition, without(m.Replicas, m.AddingReplicas...), without(m.Replicas, m.RemovingReplicas...)}
 }
 
-// annotate sets the fields of partitions that depend on their moves. The replicas that are needed
-// in sync are counted as in metadata.Partition.Needed.
+// annotate sets the fields of partitions that depend on their moves.
 func (r reassignments) annotate(partitions []Partition) {
 	for i := range partitions {
 		p := &partitions[i]
 		needed := len(p.Replicas)
 		if m := r[p.id()]; len(m.Replicas) > 0 {
 			p.Adding, p.Removing = m.AddingReplicas, m.RemovingReplicas
-			needed = len(m.Replicas) - max(len(p.Adding), len(p.Removing))
+			needed = rules.NeededInSync(len(m.Replicas), len(p.Adding), len(p.Removing))
 		}
-		p.UnderReplicated = len(p.ISR) < needed
+		p.UnderReplicated = rules.UnderReplicated(p.ISR, needed)
 	}
 }
 

@@ -9,13 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
 	// NoThrottle, as a rate, removes the throttle.
-	NoThrottle int64 = -1
-	// MinThrottle is the lowest rate that brokers enforce, in bytes per second.
-	MinThrottle int64 = 64 << 10
+	NoThrottle int64 = rules.NoThrottle
+	// MinThrottle is the lowest rate that brokers enforce, in bytes per second: 64 KiB.
+	MinThrottle int64 = rules.MinThrottle
 )
 
 func checkThrottle(rate int64) error {

@@ -81,7 +81,6 @@ func TestPlain(t *testing.T) {
 		"retention.ms=-1d":                 "!want a time",
 		"retention.ms=1h30":                "!want a time",
 		"retention.ms=1,5h":                "!want a time",
-		"retention.bytes=1G":               "!want a size",
 		"retention.bytes=1GB/s":            "!want a size",
 		"retention.bytes=1GB5MB":           "!want a size",
 		"retention.bytes=9000000000TB":     "!too large",

@@ -2,7 +2,10 @@ package generate
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -86,10 +89,8 @@ func DefaultKubernetes() Kubernetes {
 
 // Generate makes the manifest.
 func (k Kubernetes) Generate() (File, error) {
-	const (
-		label    = `[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?`
-		quantity = `([1-9][0-9]{0,8}(\.[0-9]{1,3})?|0\.[1-9][0-9]{0,2})[MGTP]i?`
-	)
+	const label = `[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?`
+	k.Storage, k.Memory = asQuantity(k.Storage), asQuantity(k.Memory)
 	var f faults
 	f.between("nodes", k.Nodes, 1, maxNodes)
 	f.image(k.Image)
@@ -107,6 +108,22 @@ func (k Kubernetes) Generate() (File, error) {
 		Kubernetes
 		Join string
 	}{k, strings.Join(join, ",")})
+}
+
+// quantity is a size as Kubernetes writes it, of megabytes or more.
+const quantity = `([1-9][0-9]{0,8}(\.[0-9]{1,3})?|0\.[1-9][0-9]{0,2})[MGTP]i?`
+
+// asQuantity writes a size such as 2GiB as a quantity, and leaves any other text as it is.
+func asQuantity(text string) string {
+	valid := regexp.MustCompile("^" + quantity + "$").MatchString
+	if n, err := rules.ParseSize(text); err == nil {
+		for _, spelling := range []string{text, rules.HumanSize(n)} {
+			if q := strings.TrimSuffix(spelling, "B"); valid(q) {
+				return q
+			}
+		}
+	}
+	return text
 }
 
 // image demands a reference to a container image: [REGISTRY/]PATH[:TAG][@DIGEST].

@@ -114,7 +114,7 @@ func TestAllMistakesAreNamed(t *testing.T) {
 		{Systemd{Binary: "millrace", ConfigFile: "/etc/../home/a.yaml", DataDir: "/"}, []string{"--binary", "hides /home", "--data-dir", "--user"}},
 		{Compose{Nodes: 0, Image: "Millrace", Port: 0, Clients: "all"}, []string{"--nodes", "--image", "--port", "--clients-in"}},
 		{Compose{Nodes: 3, Image: "m", Port: 65000, Clients: InContainers}, []string{"port 67000", "contradict"}},
-		{Kubernetes{Nodes: 1 << 30, Name: "1a", Namespace: "A", Storage: "100GB", Memory: "2"}, []string{"--nodes", "--image", "--name ", "--namespace", "--storage", "--memory"}},
+		{Kubernetes{Nodes: 1 << 30, Name: "1a", Namespace: "A", Storage: "100kB", Memory: "2"}, []string{"--nodes", "--image", "--name ", "--namespace", "--storage", "--memory"}},
 	} {
 		_, err := c.Generate()
 		for _, want := range c.want {
@@ -163,5 +163,13 @@ func TestPanelsFillTheGrid(t *testing.T) {
 	}
 	if len(cells) != height*gridWidth {
 		t.Errorf("%d of %d cells are empty", height*gridWidth-len(cells), height*gridWidth)
+	}
+}
+
+func TestAsQuantity(t *testing.T) {
+	for text, want := range map[string]string{"1024Mi": "1024Mi", "1.5GiB": "1.5Gi", "100 gb": "100G", "512m": "512M", "0": "0", "1000001": "1000001"} {
+		if got := asQuantity(text); got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
 	}
 }

@@ -31,6 +31,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/credentials"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Profile is how to reach one cluster.
@@ -119,7 +120,7 @@ func (f *File) readProfile(name, body *yaml.Node) Profile {
 				fault(key, "description takes text; put it in quotes")
 			}
 		case "timeout":
-			if p.Timeout, err = time.ParseDuration(text); (err != nil || p.Timeout <= 0) && (text != "" || !isText) {
+			if p.Timeout, err = rules.ParseDuration(text); (err != nil || p.Timeout <= 0) && (text != "" || !isText) {
 				p.Timeout = 0
 				fault(key, "timeout %q is not a time such as 30s", text)
 			}

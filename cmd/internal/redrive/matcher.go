@@ -32,12 +32,12 @@ func compile(s deadletter.Selection) (m *matcher, err error) {
 // takes reports whether the record is selected. Its only error is a filter that ran out of time:
 // that might go otherwise in a later run, which would then take the record for sent.
 func (m *matcher) takes(r *client.Record) (bool, error) {
-	if m.group != "" && header(r, client.HeaderErrorGroup) != m.group {
+	if m.group != "" && rules.LetterHeader(r, client.HeaderErrorGroup) != m.group {
 		return false, nil
 	}
 	matches, err := m.Match(r)
 	if err == recordfilter.ErrTooSlow {
-		return false, fmt.Errorf("the filter fails on %s: %w", place(r), err)
+		return false, fmt.Errorf("the filter fails on %s: %w", rules.Place(r), err)
 	}
 	return matches, nil
 }

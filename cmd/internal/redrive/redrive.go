@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
 )
 
@@ -104,7 +105,7 @@ type Plan struct {
 	Rows        []Row // those to send, the most frequent first
 	// Unroutable counts those of Records that cannot be sent.
 	Unroutable      int64
-	FirstUnroutable *UnroutableError
+	FirstUnroutable *rules.UnroutableError
 	// Failures counts those of NotSelected on which the filter failed.
 	Failures     int
 	FirstFailure error
@@ -133,12 +134,12 @@ func (j *Job) Plan(ctx context.Context) (*Plan, error) {
 				return nil
 			}
 			plan.Records++
-			row := Row{Topic: header(r, client.HeaderErrorTopic), Group: header(r, client.HeaderErrorGroup), Error: header(r, client.HeaderErrorMessage)}
-			if row.To, _ = j.destination(r); rows[row] == 0 && len(rows) >= maxErrors {
+			row := Row{Topic: rules.LetterHeader(r, client.HeaderErrorTopic), Group: rules.LetterHeader(r, client.HeaderErrorGroup), Error: rules.LetterHeader(r, client.HeaderErrorMessage)}
+			if row.To, _ = j.rule().Destination(r); rows[row] == 0 && len(rows) >= maxErrors {
 				row.Error = OtherErrors
 			}
 			rows[row]++
-			var unroutable *UnroutableError
+			var unroutable *rules.UnroutableError
 			if _, _, err := j.route(ctx, r); !errors.As(err, &unroutable) {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/deadletter"
 )
@@ -148,7 +149,7 @@ func (s *sender) flush(ctx context.Context, until int64) error {
 				s.tally.Repeats++
 			}
 		}
-		err = fmt.Errorf("%s: %w", place(&client.Record{Partition: s.partition.number, Offset: until}), first.Err)
+		err = fmt.Errorf("%s: %w", rules.Place(&client.Record{Partition: s.partition.number, Offset: until}), first.Err)
 	} else if err != nil {
 		return err
 	}

@@ -110,6 +110,9 @@ func groupDetail(s Snapshot, group string) table {
 		},
 		empty: []string{"This group has no committed offsets and no partitions assigned."},
 	}
+	if g.Withheld > 0 {
+		d.subject.facts = append(d.subject.facts, showCount(Number(g.Withheld))+" more behind an open transaction")
+	}
 	if !g.Lag.known() {
 		d.empty = []string{"The group's coordinator does not answer."}
 	}

@@ -6,6 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/grouptext"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 func count(n int, thing string) string {
@@ -20,14 +23,11 @@ func scaled(n Number, units ...string) string {
 	if !n.known() {
 		return "-"
 	}
-	i := 0
-	for ; n >= 999.5 && i < len(units)-1; i++ {
-		n /= 1000
+	figure, unit := rules.Scale(float64(n), units...)
+	if unit != units[0] && figure < 99.95 {
+		return fmt.Sprintf("%.1f%s", figure, unit)
 	}
-	if i > 0 && n < 99.95 {
-		return fmt.Sprintf("%.1f%s", float64(n), units[i])
-	}
-	return fmt.Sprintf("%.0f%s", float64(n), units[i])
+	return fmt.Sprintf("%.0f%s", figure, unit)
 }
 
 func showCount(n Number) string { return scaled(n, "", "k", "M", "G", "T") }
@@ -44,20 +44,15 @@ func showRate(n Number) string {
 
 // showSeconds has the two largest units.
 func showSeconds(n Number) string {
-	const minute, hour, day = 60, 3600, 86400
 	switch s := int64(n); {
 	case !n.known():
 		return "-"
 	case n > 0 && s == 0:
 		return "<1s"
-	case s < minute:
+	case s < 10: // tenths would flicker
 		return fmt.Sprintf("%ds", s)
-	case s < hour:
-		return fmt.Sprintf("%dm%02ds", s/minute, s%minute)
-	case s < day:
-		return fmt.Sprintf("%dh%02dm", s/hour, s%hour/minute)
 	default:
-		return fmt.Sprintf("%dd%02dh", s/day, s%day/hour)
+		return grouptext.Age(time.Duration(s) * time.Second)
 	}
 }
 

@@ -19,7 +19,7 @@ func readGroups(ctx context.Context, c *client.Client) ([]Group, error) {
 func toGroup(l client.GroupLag) Group {
 	g := Group{
 		Name: l.Name, State: l.State, Members: Number(len(l.Members)),
-		Lag: unlessNegative(l.Records), LagSeconds: unlessNegative(l.Time.Seconds()),
+		Lag: unlessNegative(l.Records), LagSeconds: unlessNegative(l.Time.Seconds()), Withheld: l.Withheld,
 	}
 	if l.Err != nil && len(l.Members)+len(l.Partitions) == 0 {
 		g.Members = unknown

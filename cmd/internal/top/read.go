@@ -17,6 +17,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -148,7 +149,7 @@ func askLayout(ctx context.Context, broker *kgo.Broker) (l layout, err error) {
 		return l, err
 	}
 	for _, t := range l.metadata.Topics {
-		if slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return len(p.ISR) < len(p.Replicas) }) {
+		if slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return rules.UnderReplicated(p.ISR, len(p.Replicas)) }) {
 			// Without an answer, a partition that is being moved counts as under-replicated.
 			l.moves, _ = kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, broker)
 			break
@@ -207,7 +208,7 @@ func (l layout) allowForMoves(partitions map[partitionKey]*partition) {
 	for _, t := range l.moves.Topics {
 		for _, move := range t.Partitions {
 			if p := partitions[partitionKey{t.Topic, move.Partition}]; p != nil {
-				p.needed = len(move.Replicas) - max(len(move.AddingReplicas), len(move.RemovingReplicas))
+				p.needed = rules.NeededInSync(len(move.Replicas), len(move.AddingReplicas), len(move.RemovingReplicas))
 			}
 		}
 	}

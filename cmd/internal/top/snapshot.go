@@ -78,6 +78,8 @@ type Group struct {
 	Members    Number `json:"members"`
 	Lag        Number `json:"lag"`
 	LagSeconds Number `json:"lag_seconds"`
+	// Withheld offsets wait behind an open transaction, and Lag does not count them.
+	Withheld int64 `json:"-"`
 
 	partitions []groupPartition
 	trend      trend

@@ -112,7 +112,7 @@ func groupsTable(s Snapshot, filter string) table {
 			continue
 		}
 		t.rows = append(t.rows, row{g.Name, []cell{
-			word(g.Name, plain), g.stateCell(), figure(g.Members, Number.String), figure(g.Lag, showCount),
+			word(g.Name, plain), g.stateCell(), figure(g.Members, Number.String), g.lagCell(),
 			figure(g.LagSeconds, showSeconds), g.trend.cell(), plot(g.history, g.trend.graphStyle()),
 		}})
 	}
@@ -120,6 +120,14 @@ func groupsTable(s Snapshot, filter string) table {
 		t.empty = []string{"No group matches the filter.", "Esc clears it."}
 	}
 	return t
+}
+
+func (g Group) lagCell() cell {
+	c := figure(g.Lag, showCount)
+	if g.Withheld > 0 {
+		c.text += " +" + showCount(Number(g.Withheld)) + " txn"
+	}
+	return c
 }
 
 func (g Group) stateCell() cell {

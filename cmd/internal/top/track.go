@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -181,7 +183,7 @@ func (t Topic) troubles() (leaderless, underReplicated int) {
 		if p.leader < 0 {
 			leaderless++
 		}
-		if len(p.isr) < p.needed {
+		if rules.UnderReplicated(p.isr, p.needed) {
 			underReplicated++
 		}
 	}

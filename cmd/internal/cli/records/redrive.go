@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
 )
 
@@ -249,7 +250,7 @@ func (o *topicRedriveOptions) unroutable(plan *redrive.Plan) error {
 
 // explain adds what to do to an error of package redrive.
 func (o *topicRedriveOptions) explain(err error) error {
-	var lost *redrive.UnroutableError
+	var lost *rules.UnroutableError
 	switch {
 	case errors.Is(err, redrive.ErrConcurrent), errors.Is(err, deadletter.ErrLockLost):
 		return app.Advise(err, "run this command again for what is left")
@@ -263,9 +264,9 @@ func (o *topicRedriveOptions) explain(err error) error {
 		return err
 	case lost.Header != "":
 		return app.Advise(err, fmt.Sprintf(`name a topic with --to, or leave such records out: --filter '(headers[%q] ?? "") != ""'`, lost.Header)).Named(app.CodeInput)
-	case lost.Reason == redrive.ErrNotCopied:
+	case lost.Reason == rules.ErrNotCopied:
 		return app.Advise(err, fmt.Sprintf(`its headers say where the record was; leave such letters out: --filter '(headers[%q] ?? "") != "false"'`, client.HeaderErrorCopied)).Named(app.CodeInput)
-	case lost.Reason != redrive.ErrNoTopic:
+	case lost.Reason != rules.ErrNoTopic:
 		return app.Advise(err, "name another topic with --to, or leave such records out with --filter").Named(app.CodeInput)
 	case o.ToRetryTopic:
 		return app.Advise(err, "the group has no retry topic: give its client.Run the option RetryTopics, or leave --to-retry-topic out").

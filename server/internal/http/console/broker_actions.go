@@ -8,13 +8,29 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/http/web"
 )
 
 var throttleField = field{Name: "throttle", Label: "Copy at most, in MB/s for each broker", Placeholder: "No limit"}
+
+// throttle reads throttleField. text is its value as the command line takes it.
+func (p *page) throttle() (text string, rate int64, err error) {
+	text = cmp.Or(p.word("throttle"), "0")
+	if n, err := strconv.ParseFloat(text, 64); err == nil && n == 0 {
+		return "", 0, nil
+	} else if err == nil {
+		text += "MB"
+	}
+	if rate, err = rules.ParseThrottle(text); err != nil {
+		return "", 0, web.Invalid("the rate is not valid: %v", err)
+	}
+	return text, rate, nil
+}
 
 // clusterChange sets a page up for a change of the brokers.
 func (p *page) clusterChange(title string, planned func() (*plan, error), fields ...field) (*change, error) {
@@ -36,9 +52,9 @@ func movesTable(moves []admin.Move) *table {
 
 // planMoves returns a plan that starts a job: run, or if that is nil the moves themselves.
 func (p *page) planMoves(moves []admin.Move, command string, run job) (*plan, error) {
-	megabytes, err := number[int32]("rate", p.word("throttle"))
-	if megabytes > 0 {
-		command += fmt.Sprintf(" --throttle %dMB", megabytes)
+	text, rate, err := p.throttle()
+	if rate != 0 {
+		command += " --throttle " + quoted(text)
 	}
 	planned, service := &plan{preview: []any{movesTable(moves)}, command: command}, p.admin()
 	if run == nil && len(moves) == 0 {
@@ -53,7 +69,7 @@ func (p *page) planMoves(moves []admin.Move, command string, run job) (*plan, er
 		if p.word("pinned") != planned.pinned {
 			return web.Errorf(http.StatusConflict, "nothing was moved, since the cluster has changed after the preview").WithHint("preview it again")
 		}
-		err := p.mover.start(p.Server.Stopping, p.Subject.Principal, admin.MoveOptions{Throttle: int64(max(megabytes, 0)) * 1e6}, run)
+		err := p.mover.start(p.Server.Stopping, p.Subject.Principal, admin.MoveOptions{Throttle: rate}, run)
 		if err == nil {
 			p.redirect("brokers")
 		}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/http/web"
 )
 
@@ -117,8 +117,8 @@ func numbers(what, list string) (all []int32, err error) {
 	return all, nil
 }
 
-func parsePosition(text string) (gateway.Position, error) {
-	position, ok := gateway.ParsePosition(text, time.Now())
+func parsePosition(text string) (rules.Position, error) {
+	position, ok := rules.ParsePosition(text, time.Now())
 	if !ok {
 		return position, web.Invalid("%.40q is neither an offset nor a time", text).WithHint("give an offset, a time ago such as -15m, or a time in UTC such as 2026-11-01 10:00:00")
 	}

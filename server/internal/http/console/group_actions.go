@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
@@ -73,22 +74,22 @@ func resetGroup(p *page) (*change, error) {
 
 // reset is where a group's offsets are to go: to a position, or to offsets of its own or of another group.
 type reset struct {
-	flags    []any
-	position *gateway.Position
-	from     map[gateway.TopicPartition]gateway.Committed
-	shift    int64
+	flags           []any
+	position        *rules.Position
+	committed, from map[gateway.TopicPartition]gateway.Committed
+	shift           int64
 }
 
 func (p *page) readReset(committed map[gateway.TopicPartition]gateway.Committed) (r reset, err error) {
 	mode, value := p.word("to"), p.word("value")
-	switch r.from = committed; mode {
+	switch r.committed, r.from = committed, committed; mode {
 	case "group":
 		r.flags = []any{"--to-group", value}
 		r.from, err = p.client().Committed(p.ctx, value)
 		return r, err
 	case "shift":
 		r.flags = []any{"--shift", value}
-		if r.shift, err = strconv.ParseInt(value, 10, 56); err != nil {
+		if r.shift, err = strconv.ParseInt(value, 10, 64); err != nil {
 			return r, web.Invalid("%.40q is no number of offsets, such as -100 or 1", value)
 		}
 		return r, nil
@@ -103,32 +104,37 @@ func (p *page) readReset(committed map[gateway.TopicPartition]gateway.Committed)
 	return r, err
 }
 
-// targets returns the new offsets in a topic, each within its log, and the ends of the logs.
-func (r reset) targets(p *page, name string, partitions []int32) (offsets, ends map[int32]int64, err error) {
+// moves returns the moves in a topic, sorted.
+func (r reset) moves(p *page, name string, partitions []int32) (moves []rules.Move, _ error) {
 	topic, err := p.Open(acl.Read, name)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	offsets = map[int32]int64{}
-	if r.position != nil {
-		if offsets, err = topic.Offsets(p.ctx, partitions, *r.position); err != nil {
-			return nil, nil, err
-		}
-	}
-	whole, err := topic.Seek(p.ctx, partitions, gateway.Start, &gateway.End)
+	target := *cmp.Or(r.position, &rules.Position{Origin: rules.AtOffset})
+	logs, err := topic.Bounds(p.ctx, partitions, target)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	ends = whole.Following().Offsets()
-	for partition, start := range whole.Offsets() {
-		if o, exists := r.from[gateway.TopicPartition{Topic: name, Partition: partition}]; exists && r.position == nil {
-			offsets[partition] = o.Offset + r.shift
+	for _, partition := range slices.Sorted(maps.Keys(logs)) {
+		at := gateway.TopicPartition{Topic: name, Partition: partition}
+		if r.position == nil {
+			from := offsetIn(r.from, at)
+			if from < 0 {
+				continue
+			}
+			target.N = rules.Shifted(from, r.shift)
 		}
-		if offset, exists := offsets[partition]; exists {
-			offsets[partition] = max(min(offset, ends[partition]), start)
-		}
+		moves = append(moves, logs[partition].Move(name, partition, offsetIn(r.committed, at), target))
 	}
-	return offsets, ends, nil
+	return moves, nil
+}
+
+// offsetIn returns -1 if nothing is committed.
+func offsetIn(committed map[gateway.TopicPartition]gateway.Committed, at gateway.TopicPartition) int64 {
+	if o, exists := committed[at]; exists {
+		return o.Offset
+	}
+	return -1
 }
 
 func (p *page) planReset(g *group) (*plan, error) {
@@ -148,19 +154,20 @@ func (p *page) planReset(g *group) (*plan, error) {
 		}
 	}
 	t := newTable("Preview", "Topic", ">Partition", ">Before", ">After", "Effect", ">Lag after?")
-	var moved []gateway.Committed
+	var moves []rules.Move
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		offsets, ends, err := r.targets(p, name, partitions)
+		some, err := r.moves(p, name, partitions)
 		if err != nil {
 			return nil, err
 		}
 		r.flags = append(r.flags, "--topics", strings.TrimSuffix(name+":"+joined(partitions), ":"))
-		for _, partition := range slices.Sorted(maps.Keys(offsets)) {
-			o := gateway.Committed{TopicPartition: gateway.TopicPartition{Topic: name, Partition: partition}, Offset: offsets[partition]}
-			before, effect := describeReset(committed, o)
-			t.add(name, partition, before, o.Offset, effect, count(ends[partition]-o.Offset))
-			moved = append(moved, o)
-		}
+		moves = append(moves, some...)
+	}
+	var moved []gateway.Committed
+	for _, m := range moves {
+		before, effect := describeReset(m)
+		t.add(m.Topic, m.Partition, before, m.To, effect, count(m.End-m.To))
+		moved = append(moved, gateway.Committed{TopicPartition: gateway.TopicPartition{Topic: m.Topic, Partition: m.Partition}, Offset: m.To})
 	}
 	if len(moved) == 0 {
 		return nil, web.Invalid("there are no committed offsets to begin from")
@@ -169,6 +176,9 @@ func (p *page) planReset(g *group) (*plan, error) {
 	var preview []any
 	if g.IsQueue() {
 		preview = warning("Every record from the new offsets on will be delivered", "That includes those that are finished or dead. Locks, delays and counts begin anew.")
+	}
+	if note := rules.OutsideLogs(moves); note != "" {
+		preview = append(preview, notice{Tone: warn, Title: sentence(note)})
 	}
 	return g.unlessInUse(&plan{preview: append(preview, t), command: commandOn("group seek", g.ID, r.flags...), confirm: typable(g.ID), pinned: string(pinned),
 		done: "The offsets are reset", apply: func() error { return p.commitPinned(g) }}), nil
@@ -186,15 +196,15 @@ func (p *page) commitPinned(g *group) error {
 	return p.client().Commit(p.ctx, g.ID, gateway.NoMember, seen)
 }
 
-func describeReset(committed map[gateway.TopicPartition]gateway.Committed, after gateway.Committed) (before any, effect cell) {
-	switch old, exists := committed[after.TopicPartition]; {
-	case !exists:
+func describeReset(m rules.Move) (before any, effect cell) {
+	switch {
+	case m.Committed < 0:
 		return none, cell{Text: "First commit"}
-	case after.Offset > old.Offset:
-		return old.Offset, badge("Skips "+count(after.Offset-old.Offset), warn)
-	case after.Offset < old.Offset:
-		return old.Offset, badge("Reads "+count(old.Offset-after.Offset)+" again", neutral)
+	case m.To > m.Committed:
+		return m.Committed, badge("Skips "+count(m.To-m.Committed), warn)
+	case m.To < m.Committed:
+		return m.Committed, badge("Reads "+count(m.Committed-m.To)+" again", neutral)
 	default:
-		return old.Offset, cell{Text: "None"}
+		return m.Committed, cell{Text: "None"}
 	}
 }

@@ -28,6 +28,8 @@ const stuckAfter = time.Minute
 type group struct {
 	history.Group
 	lag lag.Lag // of all of them
+	// partitions are the Lags of a group that was asked for by name, or dated. A list has only sums.
+	partitions []lag.Lag
 }
 
 // groups returns the named groups, or all that the caller may describe, by id.
@@ -44,6 +46,9 @@ func (p *page) groups(ids ...string) (visible []*group, complete bool) {
 		}
 		for _, l := range g.Lags {
 			g.lag.Add(l)
+		}
+		if len(ids) > 0 {
+			g.partitions = g.Lags
 		}
 		visible = append(visible, g)
 	}
@@ -62,7 +67,7 @@ func (p *page) dated(some []*group) []*group {
 	if len(lagging) > 0 {
 		again, _ := p.groups(slices.Collect(maps.Keys(lagging))...)
 		for _, g := range again {
-			lagging[g.ID].lag = g.lag
+			lagging[g.ID].lag, lagging[g.ID].partitions = g.lag, g.partitions
 		}
 	}
 	return some
@@ -122,12 +127,15 @@ func (p *page) addGroups(t *table, all []*group) {
 		"Members": func(g *group) float64 { return float64(g.Members) },
 		"Lag":     func(g *group) float64 { return float64(g.lag.Records) },
 	})
-	for _, g := range p.dated(paged(p, t, all)) {
+	shown := p.dated(paged(p, t, all))
+	stable := p.stableOffsets(shown...)
+	for _, g := range shown {
 		topics, records, seconds := p.topicsOf(g), count(g.lag.Records), span(g.lag.Seconds)
 		if len(g.Lags) == 0 {
 			topics.Text, records, seconds = "No commits yet", none, none
 		}
-		t.add(named(cmp.Or(shorten(g.ID, 100), `""`), g.href()), g.state(), topics, count(g.Members), records, seconds)
+		t.add(named(cmp.Or(shorten(g.ID, 100), `""`), g.href()), g.state(), topics, count(g.Members),
+			cell{Text: records, Note: stable.note(g.partitions...)}, seconds)
 	}
 	p.add(t)
 }
@@ -165,14 +173,15 @@ func groupPage(p *page) error {
 		p.add(g.stuckNotice())
 	}
 	inRecords, inSeconds := p.lagHistory(g, history.LagRecords, float64(g.lag.Records)), p.lagHistory(g, history.LagSeconds, g.lag.Seconds)
-	steps := visibleSteps(inRecords)
+	steps, stable := visibleSteps(inRecords), p.stableOffsets(g)
 	if len(g.Lags) > 0 {
-		p.add(stats{{"State", g.state().Text, plural(g.Members, "member") + ", " + g.Type + " protocol"}, {"Lag", count(g.lag.Records), "records"},
+		p.add(stats{{"State", g.state().Text, plural(g.Members, "member") + ", " + g.Type + " protocol"},
+			{"Lag", count(g.lag.Records), cmp.Or(stable.note(g.partitions...), "records")},
 			{"Behind", span(g.lag.Seconds), "age of the next record"}, catchUp(g, inRecords)},
 			charts{newChart("Lag in records", inRecords, steps, amount), newChart("Lag in time", inSeconds, steps, span)})
 	}
 	members, err := p.members(g)
-	p.addLags(g, members)
+	p.addLags(g, members, stable)
 	if len(members) > 0 {
 		p.addMembers(newTable("Members", "Client", "Host", ">Partitions"), members)
 	}
@@ -186,7 +195,7 @@ func (p *page) addMembers(t *table, members []member) {
 	p.add(t)
 }
 
-func (p *page) addLags(g *group, members []member) {
+func (p *page) addLags(g *group, members []member, stable stableOffsets) {
 	owners := map[gateway.TopicPartition]string{}
 	for _, m := range members {
 		for _, at := range m.assigned {
@@ -205,6 +214,7 @@ func (p *page) addLags(g *group, members []member) {
 			records = badge("Stuck: "+records.Text, bad)
 		}
 		if l.Records > 0 {
+			records.Note = stable.note(l)
 			next = cell{Text: "Next record", Href: to("records", "topic", l.Topic, "partition", l.Partition, "from", l.Next)}
 		}
 		t.add(named(l.Topic, p.topicHref(l.Topic)), l.Partition, cmp.Or(owners[gateway.TopicPartition{Topic: l.Topic, Partition: l.Partition}], none), committed, records, span(l.Seconds), next)

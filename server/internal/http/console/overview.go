@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -35,7 +36,7 @@ func (p *page) partitionsOf(topics ...*metadata.Topic) (all []partition) {
 func (q partition) target() metadata.Partition { return q.topic.Partitions[q.number] }
 func (q partition) leaderless() bool           { return q.leader == replication.NoLeader }
 func (q partition) underReplicated() bool {
-	return !q.leaderless() && len(q.inSync) < q.target().Needed()
+	return !q.leaderless() && rules.UnderReplicated(q.inSync, q.target().Needed())
 }
 func (q partition) moving() bool { return !q.target().IsSettled() }
 

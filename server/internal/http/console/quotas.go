@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/web"
@@ -70,14 +71,14 @@ func (p *page) planQuota() (*plan, error) {
 		}
 	}
 	apply := func() error { return p.admin().AlterQuotas(p.ctx, q) }
-	switch limit, err := strconv.ParseFloat(text, 64); {
+	switch limit, err := rules.ParseQuota(key, text); {
 	case len(q.Entity) == 0:
 		return nil, web.Invalid("name a user, a client id or an address")
 	case text == "":
 		q.Remove = []string{key}
 		return &plan{command: commandOn("cluster quotas delete", key, flags...), done: "The quota is removed", apply: apply}, nil
 	case err != nil:
-		return nil, web.Invalid("the limit %.40q is no plain number, such as 5000000", text)
+		return nil, web.Invalid("%v", err)
 	default:
 		q.Set = map[string]float64{key: limit}
 		return &plan{command: commandOn("cluster quotas set", key+"="+text, flags...), done: "The quota is set", apply: apply}, nil

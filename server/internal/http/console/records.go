@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
@@ -116,6 +117,15 @@ func (p *page) seek(topic *gateway.Topic) (*gateway.Cursor, error) {
 		if chosen = chosen[:min(len(chosen), gateway.MaxPartitions)]; len(chosen) > 0 && len(chosen) < int(topic.Partitions()) {
 			p.add(notice{Tone: warn, Title: fmt.Sprintf("This covers %d of %d partitions", len(chosen), topic.Partitions()),
 				Text: "It leaves out those without a leader, and any beyond the first " + count(gateway.MaxPartitions) + ". You can name them above."})
+		}
+	}
+	if from.Origin == rules.AtOffset {
+		whole, err := topic.Seek(p.ctx, chosen, gateway.Start, &gateway.End)
+		if err != nil {
+			return nil, err
+		}
+		if note := rules.OffsetOutside(topic.Name(), from.N, whole.Offsets(), whole.Following().Offsets()); note != "" {
+			p.add(notice{Tone: warn, Title: sentence(note)})
 		}
 	}
 	return topic.Seek(p.ctx, chosen, from, &gateway.End)

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
@@ -198,17 +200,17 @@ func (r *redrive) Record(letter *kgo.Record) error {
 	if letter.Offset >= at.until {
 		return nil
 	}
-	record, about := openLetter(letter)
-	if about["group"] != r.selection.Group {
+	if rules.LetterHeader(letter, protocol.HeaderErrorGroup) != r.selection.Group {
 		at.left = min(at.left, letter.Offset)
 		return nil
 	}
-	target, err := r.route(record, about)
+	record, err := r.route(letter)
 	if err != nil {
 		at.until = letter.Offset
-		r.obstacle = cmp.Or(r.obstacle, fmt.Errorf("the letter at offset %d of partition %d cannot be sent: %w", letter.Offset, letter.Partition, err))
+		r.obstacle = cmp.Or(r.obstacle, err)
 		return nil
 	}
+	target := r.targets[record.Topic]
 	if target.count++; r.previewed != nil {
 		target.records, at.offsets[record] = append(target.records, record), letter.Offset
 	}
@@ -218,42 +220,35 @@ func (r *redrive) Record(letter *kgo.Record) error {
 	return nil
 }
 
-// openLetter returns a letter's record, as a copy that does not keep the whole response in memory,
-// and what its last headers say about it. An earlier header of such a name is the record's own.
-func openLetter(letter *kgo.Record) (*kgo.Record, map[string]string) {
-	record, about := &kgo.Record{Partition: gateway.AnyPartition, Key: bytes.Clone(letter.Key), Value: bytes.Clone(letter.Value)}, map[string]string{}
-	for _, h := range slices.Backward(letter.Headers) {
-		name, added := strings.CutPrefix(h.Key, deadletter.HeaderPrefix)
-		if _, seen := about[name]; added && !seen {
-			about[name] = string(h.Value)
-		} else {
-			record.Headers = append(record.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
-		}
+// route returns a letter's record, as a copy that does not keep the whole response in memory.
+func (r *redrive) route(letter *kgo.Record) (*kgo.Record, error) {
+	record, err := rules.Redrive{From: r.topic.Name()}.Route(letter, r.describe)
+	if err != nil {
+		return nil, err
 	}
-	slices.Reverse(record.Headers)
-	return record, about
+	if err := r.targets[record.Topic].check(record); err != nil {
+		return nil, &rules.UnroutableError{Place: rules.Place(letter), Topic: record.Topic, Reason: err}
+	}
+	record.Key, record.Value = bytes.Clone(record.Key), bytes.Clone(record.Value)
+	headers := make([]kgo.RecordHeader, len(record.Headers))
+	for i, h := range record.Headers {
+		headers[i] = kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)}
+	}
+	record.Headers = headers
+	return record, nil
 }
 
-// route returns a record's topic, and sets its partition.
-func (r *redrive) route(record *kgo.Record, about map[string]string) (*redriveTarget, error) {
-	name := about["topic"]
-	if about["copied"] == "false" { // it would arrive as a tombstone
-		return nil, errors.New("it has no copy of its record's key and value")
-	}
+// describe opens a target, once. Its check knows whether it is compacted.
+func (r *redrive) describe(name string) (rules.LetterTarget, error) {
 	if r.targets[name] == nil {
 		topic, err := r.page.Open(acl.Write, name)
 		if err != nil {
-			return nil, err
-		} else if name == r.topic.Name() || topic.Metadata().Internal {
-			return nil, fmt.Errorf("topic %q is the dead-letter topic itself, or the cluster's own", name)
+			return rules.LetterTarget{Unavailable: err}, nil
 		}
 		r.targets[name] = &redriveTarget{topic: topic, check: topic.Checker()}
 	}
-	target := r.targets[name]
-	if partition, err := number[int32]("partition", about["partition"]); err == nil && partition < target.topic.Partitions() {
-		record.Partition = partition
-	}
-	return target, target.check(record)
+	topic := r.targets[name].topic
+	return rules.LetterTarget{Partitions: int(topic.Partitions()), Internal: topic.Metadata().Internal}, nil
 }
 
 // apply sends what the preview has counted, as far as nobody has sent it since.

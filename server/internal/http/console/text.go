@@ -61,13 +61,11 @@ func scaled(n float64, units ...string) string {
 	if math.IsNaN(n) {
 		return none
 	}
-	for n >= 999.5 && len(units) > 1 {
-		n, units = n/1000, units[1:]
-	}
+	n, unit := rules.Scale(n, units...)
 	if n >= 100 {
-		return fmt.Sprintf("%.0f%s", n, units[0])
+		return fmt.Sprintf("%.0f%s", n, unit)
 	}
-	return fmt.Sprintf("%.3g%s", n, units[0])
+	return fmt.Sprintf("%.3g%s", n, unit)
 }
 
 func amount(n float64) string   { return scaled(n, "", "k", "M", "G") }

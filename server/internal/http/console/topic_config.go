@@ -19,56 +19,39 @@ import (
 
 type topicConfig = kmsg.DescribeConfigsResponseResourceConfig
 
-type unit struct {
-	name   string
-	factor int64
-}
-
-// unitsOf returns the units of a key's numbers, the smallest first.
-func unitsOf(key string) []unit {
-	switch {
-	case strings.HasSuffix(key, ".ms"):
-		return []unit{{"ms", 1}, {"s", 1000}, {"min", 60_000}, {"h", 3_600_000}, {"d", 86_400_000}}
-	case strings.HasSuffix(key, ".bytes"):
-		return []unit{{"B", 1}, {"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}}
-	}
-	return nil
-}
-
-// inUnit returns a value in the largest unit that keeps it whole.
-func inUnit(key, value string) (number, unit string) {
-	n, err := strconv.ParseInt(value, 10, 64)
-	for _, u := range slices.Backward(unitsOf(key)) {
-		if err == nil && n > 0 && n%u.factor == 0 {
-			return fmt.Sprint(n / u.factor), u.name
-		}
-	}
-	return value, ""
-}
-
 func configText(key, value string) string {
-	if unitsOf(key) != nil && (value == "-1" || value == fmt.Sprint(int64(math.MaxInt64))) {
+	if rules.UnitsOf(key) != nil && (value == "-1" || value == fmt.Sprint(int64(math.MaxInt64))) {
 		return "no limit"
 	}
-	number, unit := inUnit(key, value)
+	number, unit := rules.InUnit(key, value)
 	return cmp.Or(strings.TrimSpace(number+" "+unit), none)
 }
 
 func textOf(s *string) string { return *cmp.Or(s, new(string)) }
 
-func defaultOf(c topicConfig) string {
+// inherited returns the key and the value that hold if the topic sets none. Both are empty if the
+// broker does not tell.
+func inherited(c topicConfig) (key, value string) {
 	if c.Source != kmsg.ConfigSourceDynamicTopicConfig {
-		return configText(c.Name, textOf(c.Value))
+		return c.Name, textOf(c.Value)
 	}
 	for _, s := range c.ConfigSynonyms {
-		if unit := s.Name[strings.LastIndex(s.Name, ".")+1:]; s.Source == c.Source || s.Value == nil {
-			continue
-		} else if unit == "hours" || unit == "minutes" {
-			return *s.Value + " " + unit
+		if s.Source != c.Source && s.Value != nil {
+			return s.Name, *s.Value
 		}
-		return configText(c.Name, *s.Value)
 	}
-	return "the default"
+	return "", ""
+}
+
+func defaultOf(c topicConfig) string {
+	key, value := inherited(c)
+	switch unit := key[strings.LastIndex(key, ".")+1:]; unit {
+	case "":
+		return "the default"
+	case "hours", "minutes":
+		return value + " " + unit
+	}
+	return configText(c.Name, value)
 }
 
 func topicConfigPage(p *page) error {
@@ -114,12 +97,12 @@ func setConfig(p *page) (*change, error) {
 	}
 	config := all[i]
 	p.Title, p.Subtitle = "Change "+config.Name, textOf(config.Documentation)
-	value, unit := inUnit(config.Name, textOf(config.Value))
+	value, unit := rules.InUnit(config.Name, textOf(config.Value))
 	fields := []field{{Name: "value", Label: "Value", Value: value, Help: "Leave it empty for " + defaultOf(config) + "."}}
-	if units := unitsOf(config.Name); units != nil {
+	if units := rules.UnitsOf(config.Name); units != nil {
 		choice := field{Name: "unit", Label: "Unit", Value: unit}
 		for _, u := range units {
-			choice.Options = append(choice.Options, option{u.name, u.name})
+			choice.Options = append(choice.Options, option{u, u})
 		}
 		fields = append(fields, choice)
 	}
@@ -129,13 +112,8 @@ func setConfig(p *page) (*change, error) {
 
 func (p *page) planConfig(topic string, config topicConfig) (*plan, error) {
 	key, value := config.Name, p.word("value")
-	for _, u := range unitsOf(key) {
-		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n > 0 && u.name == p.word("unit") {
-			if n > math.MaxInt64/u.factor {
-				return nil, web.Invalid("%d %s is too large", n, u.name)
-			}
-			value = fmt.Sprint(n * u.factor)
-		}
+	if n, err := strconv.ParseFloat(value, 64); err == nil && n > 0 && slices.Contains(rules.UnitsOf(key), p.word("unit")) {
+		value += p.word("unit")
 	}
 	value, err := rules.PlainSetting(key, value) // a unit that is typed counts, not the chosen one
 	if err != nil {
@@ -145,6 +123,8 @@ func (p *page) planConfig(topic string, config topicConfig) (*plan, error) {
 	after, flags := configText(key, value), []any{"--set", key + "=" + value}
 	if value == "" {
 		entry.Op, entry.Value, after, flags = kmsg.IncrementalAlterConfigOpDelete, nil, defaultOf(config), []any{"--delete", key}
+		synonym, otherwise := inherited(config)
+		value = rules.FromSynonym(key, synonym, otherwise)
 	}
 	alter := func(validateOnly bool) error {
 		return send(p, &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: validateOnly, Resources: []kmsg.IncrementalAlterConfigsRequestResource{
@@ -155,7 +135,7 @@ func (p *page) planConfig(topic string, config topicConfig) (*plan, error) {
 	}
 	planned := &plan{preview: []any{stats{{Label: "Before", Value: configText(key, textOf(config.Value))}, {Label: "After", Value: after}}},
 		command: commandOn("topic alter", topic, flags...), done: key + " is now " + after, apply: func() error { return alter(false) }}
-	if strings.HasPrefix(key, "retention.") || key == "cleanup.policy" {
+	if rules.RemovesRecords(key, textOf(config.Value), value) {
 		planned.confirm = typable(topic)
 		planned.preview = append(planned.preview, warning("Records that the new value does not keep will be deleted", "That cannot be undone.")...)
 	}

@@ -180,7 +180,7 @@ func trim(partitions []kmsg.FetchResponseTopicPartition) (memory int64) {
 
 func (t *Topic) decodePart(ctx context.Context, part *fetchPart, p *kmsg.FetchResponseTopicPartition) *Error {
 	if p.ErrorCode == kerr.OffsetOutOfRange.Code {
-		start, err := t.listOffset(ctx, p.Partition, earliest)
+		start, err := t.listOffset(ctx, p.Partition, earliest, readCommitted)
 		if err != nil {
 			return unreachable(p.Partition, err)
 		}

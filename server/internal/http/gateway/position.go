@@ -3,60 +3,28 @@ package gateway
 import (
 	"context"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/recordtext"
 )
 
-// The special timestamps of ListOffsets, and the isolation level of all reads.
+// The special timestamps of ListOffsets, and the isolation levels. All reads are readCommitted.
 const (
-	latest, earliest = -1, -2
-	readCommitted    = 1
+	latest, earliest               = -1, -2
+	readUncommitted, readCommitted = 0, 1
 )
-
-// Position names an offset in each partition.
-type Position struct {
-	absolute bool
-	from     int64 // a timestamp of ListOffsets, unless absolute
-	offset   int64 // from there
-}
 
 // Start and End are the ends of a log.
-var Start, End = Position{from: earliest}, Position{from: latest}
-
-// ParsePosition reads start, end, an offset, +N, -N or @TIME, as the command line does.
-func ParsePosition(text string, now time.Time) (Position, bool) {
-	n, err := strconv.ParseInt(text, 10, 63)
-	switch {
-	case text == "start":
-		return Start, true
-	case text == "end":
-		return End, true
-	case err == nil && text[0] == '+':
-		return Position{from: earliest, offset: n}, true
-	case err == nil && text[0] == '-':
-		return Position{from: latest, offset: n}, true
-	case err == nil:
-		return Position{absolute: true, offset: n}, true
-	}
-	text, marked := strings.CutPrefix(text, "@")
-	at, ok := recordtext.ParseTime(text, now, marked)
-	return AtTime(at.UnixMilli()), ok
-}
-
-// AtTime is the first record at or after a time, or else the end.
-func AtTime(millis int64) Position { return Position{from: max(millis, 0)} }
+var Start, End = rules.Position{Origin: rules.AtStart}, rules.Position{Origin: rules.AtEnd}
 
 // Seek returns a cursor over some partitions, or all if none is given. until is nil for no end.
 // Neither position goes beyond what a partition has now.
-func (t *Topic) Seek(ctx context.Context, partitions []int32, from Position, until *Position) (*Cursor, error) {
+func (t *Topic) Seek(ctx context.Context, partitions []int32, from rules.Position, until *rules.Position) (*Cursor, error) {
 	c := &Cursor{topic: t.meta.ID, grows: len(partitions) == 0 && until == nil}
 	if partitions = slices.Compact(slices.Sorted(slices.Values(partitions))); len(partitions) == 0 {
 		for p := range t.Partitions() {
@@ -89,31 +57,85 @@ func (t *Topic) Seek(ctx context.Context, partitions []int32, from Position, unt
 var errTooManyPartitions = errorf(kerr.InvalidRequest, "one read covers %d partitions at most: name some with partition", MaxPartitions)
 
 // resolve leaves an absolute offset below the log's start as it is, so that the reader reports the gap.
-func (t *Topic) resolve(ctx context.Context, partition int32, p Position) (int64, error) {
+func (t *Topic) resolve(ctx context.Context, partition int32, p rules.Position) (int64, error) {
 	if p == Start {
-		return t.listOffset(ctx, partition, earliest)
+		return t.listOffset(ctx, partition, earliest, readCommitted)
 	}
 	// The end is asked for first: a record that arrives after a search by time must not be passed.
-	end, err := t.listOffset(ctx, partition, latest)
+	end, err := t.listOffset(ctx, partition, latest, readCommitted)
+	log := rules.Bounds{End: end}
 	switch {
 	case err != nil || p == End:
 		return end, err
-	case p.absolute:
-		return min(p.offset, end), nil
-	case p.from == latest:
-		start, err := t.listOffset(ctx, partition, earliest)
-		return max(start, end+p.offset), err
+	case p.Origin == rules.AtTime:
+		log.Found, err = t.listOffset(ctx, partition, max(p.N, 0), readCommitted)
+	case p.Origin != rules.AtOffset:
+		log.Start, err = t.listOffset(ctx, partition, earliest, readCommitted)
 	}
-	found, err := t.listOffset(ctx, partition, p.from)
-	if found < 0 {
-		return end, err
-	}
-	return min(found+p.offset, max(end, found)), err
+	log.High = max(end, log.Start, log.Found) // the log may have grown meanwhile
+	return log.Offset(p), err
 }
 
-func (t *Topic) listOffset(ctx context.Context, partition int32, timestamp int64) (offset int64, err error) {
-	request := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: -1, IsolationLevel: readCommitted, Topics: []kmsg.ListOffsetsRequestTopic{
-		{Topic: t.Name(), Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: partition, CurrentLeaderEpoch: -1, Timestamp: timestamp}}}}}
+// Bounds returns what a group's seek to a position needs to know of some partitions, or of all if
+// none is given. Unlike a read, a group may go into an open transaction.
+func (t *Topic) Bounds(ctx context.Context, partitions []int32, to rules.Position) (map[int32]*rules.Bounds, error) {
+	c, err := t.Seek(ctx, partitions, Start, &End)
+	if err != nil {
+		return nil, err
+	}
+	logs := map[int32]*rules.Bounds{}
+	lookups, ctx := errgroup.WithContext(ctx)
+	lookups.SetLimit(concurrency)
+	for _, r := range c.ranges {
+		log := &rules.Bounds{Start: r.next, End: r.until}
+		logs[r.partition] = log
+		lookups.Go(func() (err error) {
+			if log.High, err = t.listOffset(ctx, r.partition, latest, readUncommitted); err == nil && to.Origin == rules.AtTime {
+				if log.Found, err = t.listOffset(ctx, r.partition, max(to.N, 0), readUncommitted); log.Found < 0 {
+					log.Found = log.High // the records of an open transaction are older too
+				}
+			}
+			return err
+		})
+	}
+	return logs, lookups.Wait()
+}
+
+// StableOffsets returns the last stable offsets of partitions, with one request to each leader. It
+// waits for no election, and leaves out those that it cannot find out.
+func (t *Topic) StableOffsets(ctx context.Context, partitions []int32) map[int32]int64 {
+	byLeader, offsets := map[metadata.NodeID][]int32{}, map[int32]int64{}
+	for _, p := range partitions {
+		if node, known := t.leader(p); known {
+			byLeader[node] = append(byLeader[node], p)
+		}
+	}
+	for node, led := range byLeader {
+		response, err := t.request(ctx, node, t.listRequest(latest, readCommitted, led...), maxResponse)
+		if err != nil {
+			continue
+		}
+		for _, topic := range response.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range topic.Partitions {
+				if p.ErrorCode == 0 {
+					offsets[p.Partition] = p.Offset
+				}
+			}
+		}
+	}
+	return offsets
+}
+
+func (t *Topic) listRequest(timestamp int64, isolation int8, partitions ...int32) *kmsg.ListOffsetsRequest {
+	topic := kmsg.ListOffsetsRequestTopic{Topic: t.Name()}
+	for _, p := range partitions {
+		topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, CurrentLeaderEpoch: -1, Timestamp: timestamp})
+	}
+	return &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: -1, IsolationLevel: isolation, Topics: []kmsg.ListOffsetsRequestTopic{topic}}
+}
+
+func (t *Topic) listOffset(ctx context.Context, partition int32, timestamp int64, isolation int8) (offset int64, err error) {
+	request := t.listRequest(timestamp, isolation, partition)
 	failure := t.atLeader(ctx, partition, time.Now().Add(leaderTimeout), func(node metadata.NodeID) *Error {
 		response, err := t.request(ctx, node, request, maxResponse)
 		if err != nil {
@@ -133,7 +155,7 @@ func (t *Topic) listOffset(ctx context.Context, partition int32, timestamp int64
 }
 
 // Offsets returns what a position means in some partitions, or in all if none is given.
-func (t *Topic) Offsets(ctx context.Context, partitions []int32, p Position) (map[int32]int64, error) {
+func (t *Topic) Offsets(ctx context.Context, partitions []int32, p rules.Position) (map[int32]int64, error) {
 	c, err := t.Seek(ctx, partitions, p, nil)
 	if err != nil {
 		return nil, err

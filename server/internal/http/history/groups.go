@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
@@ -46,7 +45,7 @@ type groupPosition struct {
 }
 
 type lagTracker struct {
-	timestamps lag.Timestamps
+	meter lag.Meter
 
 	mu      sync.Mutex
 	watched map[string]time.Time        // by group: when somebody last looked
@@ -93,7 +92,6 @@ func (r *Recorder) measure(ctx context.Context, ids []string) (response groupsRe
 	}
 	listed := coordinator.Handle(ctx, &kmsg.ListGroupsRequest{Version: 5}, groups.ClientInfo{}).(*kmsg.ListGroupsResponse)
 	response.Loading = listed.ErrorCode != 0
-	var positions []replication.Position // of all Lags, in their order
 	var queues []Group
 	for _, l := range listed.Groups {
 		if len(ids) > 0 && !slices.Contains(ids, l.Group) {
@@ -104,19 +102,14 @@ func (r *Recorder) measure(ctx context.Context, ids []string) (response groupsRe
 			queues = append(queues, g)
 			continue
 		}
-		for _, o := range coordinator.UnconfirmedOffsets(g.ID) {
-			if t, exists := view.TopicNamed(o.Topic); exists && o.Offset >= 0 {
-				g.Lags = append(g.Lags, lag.Lag{Topic: o.Topic, Partition: o.Partition, Committed: int64(o.Offset), Records: -1, Seconds: -1})
-				positions = append(positions, replication.Position{Topic: t.ID, Partition: o.Partition, Offset: o.Offset})
-			}
-		}
+		g.Lags = lag.Committed(view, g.ID, coordinator.UnconfirmedOffsets(g.ID))
 		response.Groups = append(response.Groups, g)
 	}
 	var asking sync.WaitGroup
 	if len(queues) > 0 {
 		asking.Go(func() { response.Loading = !r.fillQueues(ctx, queues) || response.Loading })
 	}
-	r.fillLags(ctx, response.Groups, positions, len(ids) > 0)
+	r.fillLags(ctx, response.Groups, len(ids) > 0)
 	asking.Wait()
 	response.Groups = append(response.Groups, queues...)
 	return response
@@ -136,43 +129,26 @@ func (r *Recorder) fillQueues(ctx context.Context, queues []Group) (complete boo
 	return complete
 }
 
-func (r *Recorder) fillLags(ctx context.Context, all []Group, positions []replication.Position, dated bool) {
+func (r *Recorder) fillLags(ctx context.Context, all []Group, dated bool) {
 	if len(r.config.Storage.HungDisks()) > 0 {
 		return
 	}
-	ask := func(positions []replication.Position, dated bool) map[replication.Position]replication.Backlog {
-		ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
-		defer cancel()
-		return r.config.Storage.Backlogs(ctx, positions, dated)
+	var lags [][]lag.Lag
+	for _, g := range all {
+		lags = append(lags, g.Lags)
 	}
-	counts := ask(positions, false)
-	var dates map[replication.Position]lag.UnreadRecord
-	if dated {
-		dates = r.lag.timestamps.Lookup(slices.Collect(maps.Values(counts)),
-			func(missing []replication.Position) map[replication.Position]replication.Backlog {
-				return ask(missing, true)
-			})
+	if r.lag.meter.Count(ctx, lags...); dated {
+		r.lag.meter.Date(ctx, lags...)
 	}
 	r.lag.mu.Lock()
 	stalled := r.lag.stalled
 	r.lag.mu.Unlock()
 	for _, g := range all {
-		for i, at := range positions[:len(g.Lags)] {
-			l := &g.Lags[i]
-			if b, known := counts[at]; known {
-				l.Next, l.Records = int64(b.From), b.Records
-				l.Missed = rules.Missed(g.ID, l.Committed, l.Next)
-			}
-			if b, known := dates[at]; l.Records == 0 || known && b.NoneIn > 0 { // only markers are left
-				l.Seconds = 0
-			} else if known && b.Timestamp >= 0 {
-				l.Seconds = max(time.Since(time.UnixMilli(b.Timestamp)).Seconds(), 0.001)
-			}
-			if since, known := stalled[groupPosition{g.ID, at}]; known && l.Seconds != 0 && g.Members > 0 {
-				l.Stalled = time.Since(since)
+		for i, l := range g.Lags {
+			if since, known := stalled[groupPosition{g.ID, l.Position()}]; known && l.Seconds != 0 && g.Members > 0 {
+				g.Lags[i].Stalled = time.Since(since)
 			}
 		}
-		positions = positions[len(g.Lags):]
 	}
 }
 
@@ -187,8 +163,7 @@ func (r *Recorder) sampleLag(ctx context.Context) map[Key]float32 {
 	for _, g := range r.measure(ctx, nil).Groups {
 		for _, l := range g.Lags {
 			if l.Records > 0 && g.Members > 0 && !g.IsQueue() {
-				at := replication.Position{Topic: idOf(l), Partition: l.Partition, Offset: segment.Offset(l.Committed)}
-				stalled[groupPosition{g.ID, at}] = time.Now().Add(-l.Stalled)
+				stalled[groupPosition{g.ID, l.Position()}] = time.Now().Add(-l.Stalled)
 			}
 		}
 		for _, l := range lag.ByTopic(g.Lags) {

@@ -33,7 +33,7 @@ type Storage interface {
 	Holdings() replication.Holdings
 	DiskSpace() replication.DiskSpace
 	Unhealed() []replication.Unhealed
-	Backlogs(ctx context.Context, positions []replication.Position, dated bool) map[replication.Position]replication.Backlog
+	lag.Leaders
 }
 
 // Config is what a Recorder reads.
@@ -69,7 +69,8 @@ type Recorder struct {
 // New returns a Recorder, before the relay has started.
 func New(config Config) *Recorder {
 	r := &Recorder{config: config, rings: rings{all: map[Key]*ring{}}, lag: lagTracker{watched: map[string]time.Time{}}, asked: make(chan struct{})}
-	r.lag.timestamps.Keep = 2 * lagSteps * Step // pages ask for other groups between two samples
+	r.lag.meter = lag.Meter{Leaders: config.Storage, Timeout: leaderTimeout, MinAge: time.Millisecond} // 0 would say that nothing is left
+	r.lag.meter.Timestamps.Keep = 2 * lagSteps * Step                                                  // pages ask for other groups between two samples
 	r.seriesOf = register(r, "series", func(_ context.Context, q seriesRequest) [][]float32 { return r.rings.read(q) })
 	r.brokerOf = register(r, "broker", r.describeBroker)
 	r.groupsOf = register(r, "groups", r.describeGroups)

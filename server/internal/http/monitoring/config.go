@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/server/internal/auth/audit"
 	"github.com/millrace/millrace/server/internal/auth/certs"
 	"github.com/millrace/millrace/server/internal/auth/login"
+	"github.com/millrace/millrace/server/internal/lag"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/transactions"
@@ -103,7 +104,7 @@ type Storage interface {
 	Healing() replication.Healing
 	TornTails() int64
 	DiskSpace() replication.DiskSpace
-	Backlogs(ctx context.Context, positions []replication.Position, dated bool) map[replication.Position]replication.Backlog
+	lag.Leaders
 }
 
 // Groups is the part of [groups.Coordinator] that describes the groups coordinated here.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 )
 
@@ -98,7 +99,7 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
 			if !ok || l.Node == replication.NoLeader {
 				h.Leaderless++
 			}
-			if len(l.InSync) < t.Partitions[i].Needed() {
+			if rules.UnderReplicated(l.InSync, t.Partitions[i].Needed()) {
 				h.UnderReplicated++
 			}
 		}

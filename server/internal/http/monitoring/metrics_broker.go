@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -20,7 +21,7 @@ type brokerMetrics struct{ *Config }
 // metricSources lists the sources of a scrape. Their names are values of a label.
 func metricSources(ctx context.Context, config *Config) []*metricSource {
 	b := brokerMetrics{config}
-	lag := &groupLag{ctx: ctx, broker: b}
+	lag := newGroupLag(ctx, b)
 	return []*metricSource{
 		{name: "requests", read: b.requestMetrics},
 		{name: "connections", read: b.connectionMetrics},
@@ -93,7 +94,7 @@ func (b brokerMetrics) clusterMetrics(s *sample) {
 				offline++
 			case leader.Node == own:
 				led++
-				underReplicated += oneIf(len(leader.InSync) < p.Needed())
+				underReplicated += oneIf(rules.UnderReplicated(leader.InSync, p.Needed()))
 				underMin += oneIf(len(leader.InSync) < b.MinInSync(t, p.Needed()))
 			}
 		}

@@ -13,8 +13,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/lag"
 )
@@ -70,106 +68,67 @@ func (b brokerMetrics) groupMetrics(s *sample) {
 // groupLag measures consumer lag. Records and seconds are separate sources, because only the second
 // needs disks.
 type groupLag struct {
-	ctx        context.Context // see New
-	broker     brokerMetrics
-	timestamps lag.Timestamps
+	ctx    context.Context // see New
+	broker brokerMetrics
+	meter  lag.Meter
+}
+
+func newGroupLag(ctx context.Context, b brokerMetrics) *groupLag {
+	return &groupLag{ctx: ctx, broker: b, meter: lag.Meter{Leaders: b.Storage, Timeout: backlogTimeout}}
 }
 
 // groupTopic holds the labels of a lag series.
 type groupTopic struct{ group, topic string }
 
-// committedOffsets returns the committed offsets of each series for which there is room.
-func (l *groupLag) committedOffsets(s *sample) map[groupTopic][]replication.Position {
+// committedOffsets returns the partitions of each series for which there is room.
+func (l *groupLag) committedOffsets(s *sample) map[groupTopic][]lag.Lag {
 	b := l.broker
 	view, room := b.Cluster.View(), lagsPerName*b.MaxNames
-	all := map[groupTopic][]replication.Position{}
+	all := map[groupTopic][]lag.Lag{}
 	exported, _ := l.broker.exportedGroups()
 	for _, g := range exported {
 		label := groupLabel(g.ID)
-		for _, p := range b.Groups.UnconfirmedOffsets(g.ID) { // by topic
-			t, exists := view.TopicNamed(p.Topic)
-			if !exists || p.Offset < 0 {
-				continue
-			}
-			series := groupTopic{label, t.Name}
+		for _, p := range lag.Committed(view, g.ID, b.Groups.UnconfirmedOffsets(g.ID)) { // by topic
+			series := groupTopic{label, p.Topic}
 			if all[series] == nil && len(all) >= room {
 				s.dropped++
 				break
 			}
-			all[series] = append(all[series], replication.Position{Topic: t.ID, Partition: p.Partition, Offset: p.Offset})
+			all[series] = append(all[series], p)
 		}
 	}
 	return all
 }
 
-func (l *groupLag) askLeaders(positions []replication.Position, dated bool) map[replication.Position]replication.Backlog {
-	ctx, cancel := context.WithTimeout(l.ctx, backlogTimeout)
-	defer cancel()
-	return l.broker.Storage.Backlogs(ctx, positions, dated)
-}
-
-// backlogs returns the backlogs of each series whose leaders have all responded.
-func (l *groupLag) backlogs(s *sample) map[groupTopic][]replication.Backlog {
-	positions, distinct := l.committedOffsets(s), map[replication.Position]bool{}
-	for _, some := range positions {
-		for _, at := range some {
-			distinct[at] = true
+// measure returns the sum of each series whose leaders have all responded.
+func (l *groupLag) measure(s *sample, dated bool) map[groupTopic]lag.Lag {
+	all, sums := l.committedOffsets(s), map[groupTopic]lag.Lag{}
+	lags := slices.Collect(maps.Values(all))
+	if l.meter.Count(l.ctx, lags...); dated {
+		l.meter.Date(l.ctx, lags...)
+	}
+	for series, partitions := range all {
+		if sum := lag.ByTopic(partitions)[0]; sum.Records < 0 || dated && sum.Seconds < 0 {
+			s.dropped++
+		} else {
+			sums[series] = sum
 		}
 	}
-	responses, all := l.askLeaders(slices.Collect(maps.Keys(distinct)), false), map[groupTopic][]replication.Backlog{}
-	for series, some := range positions {
-		all[series] = nil
-		for _, at := range some {
-			b, responded := responses[at]
-			if !responded {
-				delete(all, series)
-				s.dropped++
-				break
-			}
-			all[series] = append(all[series], b)
-		}
-	}
-	return all
+	return sums
 }
 
 func (l *groupLag) records(s *sample) {
-	for series, backlogs := range l.backlogs(s) {
-		var sum, missed int64
-		for _, b := range backlogs {
-			sum += b.Records
-			missed += rules.Missed(series.group, int64(b.Offset), int64(b.From))
-		}
+	for series, sum := range l.measure(s, false) {
 		s.gauge("consumer_group_missed_records", "Offsets after a group's committed positions that retention or a trim has deleted.",
-			missed, "group", series.group, "topic", series.topic)
+			sum.Missed, "group", series.group, "topic", series.topic)
 		s.gauge("consumer_group_lag_records", "Offsets between a group's committed positions and the ends of their partitions.",
-			sum, "group", series.group, "topic", series.topic)
+			sum.Records, "group", series.group, "topic", series.topic)
 	}
 }
 
 func (l *groupLag) seconds(s *sample) {
-	all := l.backlogs(s)
-	for series, backlogs := range all {
-		all[series] = slices.DeleteFunc(backlogs, func(b replication.Backlog) bool { return b.Records == 0 })
-	}
-	dates := l.timestamps.Lookup(slices.Concat(slices.Collect(maps.Values(all))...),
-		func(missing []replication.Position) map[replication.Position]replication.Backlog {
-			return l.askLeaders(missing, true)
-		})
-	now := time.Now().UnixMilli()
-	for series, backlogs := range all {
-		oldest := now
-		for _, b := range backlogs {
-			if unread, known := dates[b.Position]; !known {
-				oldest = -1
-			} else if unread.NoneIn == 0 {
-				oldest = min(oldest, unread.Timestamp)
-			}
-		}
-		if oldest < 0 {
-			s.dropped++
-			continue
-		}
+	for series, sum := range l.measure(s, true) {
 		s.add(prometheus.GaugeValue, "consumer_group_lag_seconds", "Age, by its timestamp, of the oldest record at a group's committed positions; 0 if it has read all up to the last stable offset.",
-			float64(now-oldest)/1000, "group", series.group, "topic", series.topic)
+			sum.Seconds, "group", series.group, "topic", series.topic)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
@@ -109,13 +110,13 @@ func (c *call) seek(ctx context.Context, topic *gateway.Topic) (*gateway.Cursor,
 }
 
 // position returns nil if the parameter and its default are empty.
-func (c *call) position(name, otherwise string) (*gateway.Position, error) {
+func (c *call) position(name, otherwise string) (*rules.Position, error) {
 	text := cmp.Or(c.query.Get(name), otherwise)
 	if text == "" {
 		return nil, nil
 	}
 	for _, text := range []string{text, strings.ReplaceAll(text, " ", "+")} { // a + in a URL arrives as a space
-		if p, ok := gateway.ParsePosition(text, time.Now()); ok {
+		if p, ok := rules.ParsePosition(text, time.Now()); ok {
 			return &p, nil
 		}
 	}
@@ -124,7 +125,7 @@ func (c *call) position(name, otherwise string) (*gateway.Position, error) {
 
 func (c *call) wait() (time.Duration, error) {
 	text := cmp.Or(c.query.Get("wait"), "0")
-	wait, err := time.ParseDuration(text)
+	wait, err := rules.ParseDuration(text)
 	if err != nil || wait < 0 || wait > maxWait {
 		return 0, web.Invalid("wait is %.40q, want a time with its unit, such as 500ms or 30s, up to 60s", text)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -22,7 +23,7 @@ type consumer struct {
 	proxy      *Proxy
 	id         consumerID
 	format     format
-	reset      *gateway.Position // nil for none
+	reset      *rules.Position // nil for none
 	autoCommit bool
 	user       uint64 // see storedUser
 
@@ -241,7 +242,7 @@ func (c *consumer) seek(ctx context.Context, op operation) (any, error) {
 		byTime[t.Millis] = append(byTime[t.Millis], t.TopicPartition)
 	}
 	for millis, partitions := range byTime {
-		found, err := c.offsetsOf(ctx, partitions, gateway.AtTime(millis))
+		found, err := c.offsetsOf(ctx, partitions, rules.Position{Origin: rules.AtTime, N: millis})
 		if op.Body.Offsets = append(op.Body.Offsets, found...); err != nil {
 			return nil, err
 		}
@@ -274,7 +275,7 @@ func (c *consumer) seekToEdge(ctx context.Context, op operation) (_ any, err err
 }
 
 // offsetsOf looks up the partitions of each topic together.
-func (c *consumer) offsetsOf(ctx context.Context, partitions []gateway.TopicPartition, edge gateway.Position) (all []gateway.Committed, _ error) {
+func (c *consumer) offsetsOf(ctx context.Context, partitions []gateway.TopicPartition, edge rules.Position) (all []gateway.Committed, _ error) {
 	byTopic := map[string][]int32{}
 	for _, at := range partitions {
 		byTopic[at.Topic] = append(byTopic[at.Topic], at.Partition)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
@@ -165,8 +166,8 @@ func (p *Proxy) useConsumer(c *web.Call) (any, error) {
 	}
 	route := strings.TrimSuffix(c.R.Pattern, "/{$}")
 	body, nothing, err := readArguments(c, route)
-	millis, badTimeout := number(c, "timeout", shortPoll.Milliseconds(), maxPoll.Milliseconds())
-	maxBytes, badBytes := number(c, "max_bytes", responseBytes, responseBytes)
+	millis, badTimeout := number(c, "timeout", "timeout.ms", shortPoll.Milliseconds(), maxPoll.Milliseconds())
+	maxBytes, badBytes := number(c, "max_bytes", "max.bytes", responseBytes, responseBytes)
 	if err := cmp.Or(err, badTimeout, badBytes); err != nil {
 		return nil, err
 	}
@@ -216,10 +217,12 @@ func (p *Proxy) useConsumer(c *web.Call) (any, error) {
 	}
 }
 
-// number returns a parameter. As in the original, one that is not positive stands for the default.
-func number(c *web.Call, name string, otherwise, most int64) (int64, error) {
+// number returns a parameter, which takes the units of a setting with that key. As in the original,
+// one that is not positive stands for the default.
+func number(c *web.Call, name, key string, otherwise, most int64) (int64, error) {
 	text := cmp.Or(c.R.URL.Query().Get(name), "0")
-	n, err := strconv.ParseInt(text, 10, 64)
+	plain, _ := rules.PlainSetting(key, text) // empty after an error
+	n, err := strconv.ParseInt(plain, 10, 64)
 	if err != nil {
 		return 0, web.Invalid("%s is %.40q, want a number", name, text)
 	}

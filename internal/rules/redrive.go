@@ -1,0 +1,139 @@
+package rules
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+// UnroutableError is a dead letter that has nowhere to go.
+type UnroutableError struct {
+	Place  string // of the dead letter
+	Header string // that it lacks, or
+	Topic  string // that cannot take it,
+	Reason error  // and why
+}
+
+// Error names the record and what it lacks.
+func (e *UnroutableError) Error() string {
+	if e.Header != "" {
+		return fmt.Sprintf("%s has no header %s", e.Place, e.Header)
+	}
+	return fmt.Sprintf("%s cannot go to topic %q: %v", e.Place, e.Topic, e.Reason)
+}
+
+// The reasons of an UnroutableError.
+var (
+	ErrNoTopic   = errors.New("there is no such topic")
+	ErrNotCopied = errors.New("the dead letter has no copy of its record's key and value")
+	errSameTopic = errors.New("that is the dead-letter topic itself")
+	errInternal  = errors.New("it is the cluster's own")
+	errNoKey     = errors.New("it is compacted, and the record has no key")
+)
+
+// Place names a record in a message.
+func Place(r *kgo.Record) string {
+	return fmt.Sprintf("the record at partition %d offset %d", r.Partition, r.Offset)
+}
+
+// LetterHeader returns the value of a dead letter's last header of that name, or "".
+func LetterHeader(letter *kgo.Record, name string) string {
+	if i := lastHeader(letter.Headers, name); i >= 0 {
+		return string(letter.Headers[i].Value)
+	}
+	return ""
+}
+
+// lastHeader finds the header that describes a letter. An earlier one of that name is the record's
+// own, from a time when it was a dead letter of another consumer.
+func lastHeader(headers []kgo.RecordHeader, name string) int {
+	for i, h := range slices.Backward(headers) {
+		if h.Key == name {
+			return i
+		}
+	}
+	return -1
+}
+
+// RetryTopic is the name of a group's nth retry topic for a topic.
+func RetryTopic(topic, group string, n int) string {
+	return fmt.Sprintf("%s.%s.retry.%d", topic, group, n)
+}
+
+// Redrive says where dead letters go: back to their partitions, unless To or ToRetryTopic is set.
+type Redrive struct {
+	From         string // the dead-letter topic
+	To           string
+	ToRetryTopic bool
+}
+
+// LetterTarget describes a topic that dead letters go to.
+type LetterTarget struct {
+	Unavailable         error // why the caller cannot write to it, such as ErrNoTopic
+	Partitions          int
+	Internal, Compacted bool
+}
+
+// Route returns the record to write for a dead letter, or an *UnroutableError, or the error of
+// describe. The record shares the letter's bytes, and has the partition -1 if any will do. It has no
+// timestamp, since retention might delete a record with the old one at once.
+func (r Redrive) Route(letter *kgo.Record, describe func(topic string) (LetterTarget, error)) (*kgo.Record, error) {
+	topic, err := r.Destination(letter)
+	if err != nil {
+		return nil, err
+	}
+	target, err := describe(topic)
+	if err != nil {
+		return nil, err
+	}
+	reason := target.Unavailable
+	switch {
+	case LetterHeader(letter, protocol.HeaderErrorCopied) == "false": // it would arrive as a tombstone
+		reason = ErrNotCopied
+	case target.Internal:
+		reason = errInternal
+	case topic == r.From:
+		reason = errSameTopic
+	case target.Compacted && letter.Key == nil:
+		reason = errNoKey
+	}
+	if reason != nil {
+		return nil, &UnroutableError{Place: Place(letter), Topic: topic, Reason: reason}
+	}
+	out := &kgo.Record{Topic: topic, Partition: -1, Key: letter.Key, Value: letter.Value, Headers: slices.Clone(letter.Headers)}
+	added := []string{protocol.HeaderErrorGroup, protocol.HeaderErrorDeliveryCount, protocol.HeaderErrorMessage}
+	if !r.ToRetryTopic { // from there client.Run gives its handler the record's first place
+		added = append(added, protocol.HeaderErrorTopic, protocol.HeaderErrorPartition, protocol.HeaderErrorOffset)
+	}
+	for _, name := range added {
+		if i := lastHeader(out.Headers, name); i >= 0 {
+			out.Headers = slices.Delete(out.Headers, i, i+1)
+		}
+	}
+	partition, err := strconv.ParseUint(LetterHeader(letter, protocol.HeaderErrorPartition), 10, 31)
+	if err == nil && r.To == "" && !r.ToRetryTopic && int(partition) < target.Partitions {
+		out.Partition = int32(partition)
+	}
+	return out, nil
+}
+
+// Destination is the name of the topic that a dead letter goes to.
+func (r Redrive) Destination(letter *kgo.Record) (string, error) {
+	topic, group := LetterHeader(letter, protocol.HeaderErrorTopic), LetterHeader(letter, protocol.HeaderErrorGroup)
+	switch {
+	case r.To != "":
+		return r.To, nil
+	case topic == "":
+		return "", &UnroutableError{Place: Place(letter), Header: protocol.HeaderErrorTopic}
+	case !r.ToRetryTopic:
+		return topic, nil
+	case group == "":
+		return "", &UnroutableError{Place: Place(letter), Header: protocol.HeaderErrorGroup}
+	}
+	return RetryTopic(topic, group, 1), nil
+}

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/server/internal/api/apitest"
+)
+
+func TestConsoleAndAPISpellAsTheCommandLine(t *testing.T) {
+	t.Parallel()
+	c, _ := openAPIBroker(t, 1)
+	c.want("POST", recordsOfT, "a", 200)
+	c.wantValues("from=earliest&until=latest&wait=1min", "a")
+	c.want("GET", "/ui/records?topic=t&from=9", "", 200, "Offset 9 is outside the log")
+	c.want("POST", "/ui/set-config?topic=t&key=segment.bytes", "value=50M&unit=GiB", 200, "segment.bytes=50000000")
+	c.want("POST", "/ui/set-config?topic=t&key=segment.ms", "value=1.5&unit=h", 200, "segment.ms=5400000")
+	c.want("POST", "/ui/set-quota", "user=u&key=producer_byte_rate&limit=5MB/s", 200, "The quota is set")
+	c.want("POST", "/ui/move?topic=t", "to=1&throttle=50", 200, "--throttle 50MB")
+	c.want("POST", "/ui/move?topic=t", "to=1&throttle=1kB", 400, "the least is 64KiB")
+}
+
+func TestConsoleAsksBeforeRecordsAreRemoved(t *testing.T) {
+	t.Parallel()
+	c, _ := openAPIBroker(t, 1)
+	for _, step := range []struct {
+		key, value string
+		asks       bool
+	}{
+		{"retention.ms", "1d", true}, {"retention.ms", "", false}, {"retention.ms", "30d", false}, {"retention.ms", "", true},
+		{"delete.retention.ms", "1s", true}, {"min.compaction.lag.ms", "1h", false}, {"min.compaction.lag.ms", "", true},
+		{"cleanup.policy", "compact", true}, {"cleanup.policy", "", true},
+	} {
+		path := "/ui/set-config?topic=t&key=" + step.key
+		if text, _ := c.want("POST", path, "value="+step.value, 200); strings.Contains(text, "cannot be undone") != step.asks {
+			t.Errorf("want %+v", step)
+		}
+		form := "step=apply&value=" + step.value
+		if step.asks {
+			form += "&confirm=t"
+		}
+		c.want("POST", path, form, 200, "is now")
+	}
+}
+
+func TestConsoleAtAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	c, kafka := openAPIBroker(t, 1)
+	c.want("POST", recordsOfT, "a", 200)
+	apitest.Must(t, kadm.NewClient(kafka).CommitAllOffsets(t.Context(), "g", kadm.Offsets{"t": {0: {Topic: "t", LeaderEpoch: -1}}}))
+	if text, _ := c.want("GET", "/ui/group?id=g", "", 200); strings.Contains(text, "open transaction") {
+		t.Errorf("none is open:\n%s", text)
+	}
+	producer := apitest.NewClient(t, []string{c.broker.KafkaAddr()}, kgo.TransactionalID("open"))
+	apitest.Must(t, producer.BeginTransaction())
+	apitest.Must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}, &kgo.Record{Topic: "t"}).FirstErr())
+	for _, path := range []string{"/ui/group?id=g", "/ui/groups", "/ui/topic?topic=t"} {
+		apitest.Eventually(t, path+" tells of the transaction", func() bool {
+			text, _ := c.want("GET", path, "", 200)
+			return strings.Contains(text, ">2 behind an open transaction")
+		})
+	}
+	for form, want := range map[string]string{
+		"to=end": "Skips 1", "to=shift&value=2": "Skips 2", "to=position&value=2200-01-01": "Skips 3", "to=position&value=9": "(0 to 3), taking 3",
+	} {
+		c.want("POST", "/ui/reset-group?id=g", form, 200, want)
+	}
+}
