@@ -43,6 +43,7 @@ func TestQueueCommands(t *testing.T) {
 	worker.cancel(app.ErrTerminated)
 	wantOutcome(t, worker.wait(), app.ExitOK)
 
+	b.want("", "group seek q --shift -2 --dry-run", app.ExitOK, "also those that are finished or dead")
 	b.want("", "group seek q --shift -2 -y", app.ExitOK, "moved group q")
 	b.wantExactly("consume t --share -g q -e", "d\ne\n", "")
 	b.want("", "group seek g --share --to start --dry-run", app.ExitError, "not a queue")

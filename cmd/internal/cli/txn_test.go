@@ -159,6 +159,12 @@ func TestOpenTransaction(t *testing.T) {
 	b.wantExactly("consume t -e -p 1", "", "")
 	b.wantExactly("consume t -e --read-uncommitted", "before\nopen\nbehind\n", "")
 	b.want("", "group describe g", app.ExitOK, note+", which LAG does not count")
+	b.want("", "group seek g --to earliest -y --timeout 1d", app.ExitOK)
+	b.want("", "group describe g", app.ExitOK, "2 records", note)
+	for _, line := range []string{"group list", "top --once"} {
+		b.want("", line, app.ExitOK, `holds back 2 offsets from group "g"`)
+	}
+	b.want("", "group seek g --to latest -y", app.ExitOK)
 	b.want("", "topic describe t", app.ExitOK, "HIGH-WATERMARK  LAST-STABLE\n", " 4            2\n")
 	b.golden("txn-list.text", "txn list")
 	b.golden("txn-list-all.text", "txn list --all")

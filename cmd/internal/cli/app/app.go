@@ -127,7 +127,7 @@ func (a *App) Attach(root *cobra.Command) {
 	flags.StringSliceVar(&a.bootstrap, "bootstrap-server", nil, "the same as --brokers")
 	flags.StringVarP(&a.ProfileName, "profile", "P", "", "connect as this profile says")
 	flags.StringVar(&a.Format, "format", "text", "output: text, json or yaml")
-	flags.DurationVar(&a.Timeout, "timeout", defaultTimeout, "how long to wait for the cluster")
+	DurationVar(flags, &a.Timeout, "timeout", defaultTimeout, "how long to wait for the cluster")
 	flags.StringVar(&a.config, "config", "", "YAML file with a key for each flag")
 	a.Login.add(a, root)
 	root.SetHelpFunc(a.writeHelp)

@@ -1,35 +1,30 @@
 package app
 
 import (
-	"fmt"
-	"math"
-	"strconv"
-	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
 
 	"github.com/millrace/millrace/cmd/internal/printable"
+	"github.com/millrace/millrace/internal/rules"
 )
 
-// byteUnits are the units in which people give bytes, those with a longer name first.
-var byteUnits = []struct {
-	name  string
-	times float64
-}{
-	{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"K", 1e3}, {"M", 1e6}, {"G", 1e9}, {"B", 1}, {"", 1},
+// DurationVar defines a flag that takes a time in the units of a setting, such as 30s or 1d.
+func DurationVar(flags *pflag.FlagSet, to *time.Duration, name string, value time.Duration, usage string) {
+	*to = value
+	flags.Var((*duration)(to), name, usage)
 }
 
-// ParseBytes reads a number of bytes such as 50MB, 1.5GiB or 1000000.
-func ParseBytes(text string) (int64, error) {
-	for _, unit := range byteUnits {
-		if len(text) < len(unit.name) || !strings.EqualFold(text[len(text)-len(unit.name):], unit.name) {
-			continue
-		}
-		n, err := strconv.ParseFloat(strings.TrimSpace(text[:len(text)-len(unit.name)]), 64)
-		if err != nil || !(n >= 0) || n*unit.times >= math.MaxInt64 {
-			break
-		}
-		return int64(n * unit.times), nil
-	}
-	return 0, fmt.Errorf("%q is no number of bytes: want one such as 50MB, 1.5GiB or 1000000", text)
+// duration is a pflag.Value.
+type duration time.Duration
+
+func (*duration) Type() string     { return "duration" }
+func (d *duration) String() string { return time.Duration(*d).String() }
+
+func (d *duration) Set(text string) error {
+	parsed, err := rules.ParseDuration(text)
+	*d = duration(parsed)
+	return err
 }
 
 func ShowBytes(n int64) string { return printable.Size(n) }

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/benchreport"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -164,7 +165,7 @@ func newBenchOptions(a *app.App, c *cobra.Command) *benchOptions {
 		partitions = 3
 		flags.IntVar(&o.config.PerTransaction, "per-transaction", 10, "records in a transaction")
 	} else {
-		flags.DurationVar(&o.linger, "linger", o.linger, "how long a record waits for others to share its batch")
+		app.DurationVar(flags, &o.linger, "linger", o.linger, "how long a record waits for others to share its batch")
 		flags.StringVar(&o.partitioner, "partitioner", "sticky", "sticky: 64 KiB to a partition at a time; round-robin: each record to the next, as with keys")
 		a.CompleteFlag(c, "partitioner", app.OneOf("sticky", roundRobin))
 		flags.IntVar(&o.config.InFlight, "in-flight", 0, "records of a client that may await their acknowledgement (default: 50000 or 64 MiB)")
@@ -178,8 +179,8 @@ func newBenchOptions(a *app.App, c *cobra.Command) *benchOptions {
 		a.CompleteFlag(c, "acks", app.OneOf("all", "1", "0"))
 	}
 	flags.Int64VarP(&o.config.Records, "count", "n", 0, "stop after so many records")
-	flags.DurationVar(&o.config.Duration, "duration", 0, duration)
-	flags.DurationVar(&o.config.Warmup, "warmup", 0, "leave this much of the beginning out of the percentiles")
+	app.DurationVar(flags, &o.config.Duration, "duration", 0, duration)
+	app.DurationVar(flags, &o.config.Warmup, "warmup", 0, "leave this much of the beginning out of the percentiles")
 	flags.IntVar(&o.config.Clients, "clients", 1, "clients that share the work, each with its own connections")
 	addCorpusFlag(a, c, &o.corpus)
 	flags.StringVar(&o.size, "size", "1KiB", "bytes of a value; whole: those of --corpus events as they are, 10 kB on average")
@@ -256,16 +257,16 @@ func (o *benchOptions) checkRecords(cmd *cobra.Command) (err error) {
 	if err := checkCorpus(o.corpus); err != nil {
 		return err
 	}
-	if o.fetchBytes, err = app.ParseBytes(o.fetch); err != nil || o.fetchBytes < 1000 || o.fetchBytes > benchMaxFetch {
+	if o.fetchBytes, err = rules.ParseSize(o.fetch); err != nil || o.fetchBytes < 1000 || o.fetchBytes > benchMaxFetch {
 		return app.Usagef("--fetch-size %q is no size between 1KB and 32MiB", o.fetch)
 	}
-	if o.batchBytes, err = app.ParseBytes(o.batch); err != nil || o.batchBytes < 1000 || o.batchBytes > benchMaxBatch {
+	if o.batchBytes, err = rules.ParseSize(o.batch); err != nil || o.batchBytes < 1000 || o.batchBytes > benchMaxBatch {
 		return app.Usagef("--batch-size %q is no size between 1KB and 16MiB", o.batch)
 	}
 	if o.size == "whole" && o.corpus == "events" {
 		return nil
 	}
-	if o.sizeBytes, err = app.ParseBytes(o.size); err != nil || o.sizeBytes < 1 {
+	if o.sizeBytes, err = rules.ParseSize(o.size); err != nil || o.sizeBytes < 1 {
 		return app.Usagef("--size %q is no size of a value", o.size).WithHint("give bytes, such as 100 or 4KiB; or whole, with --corpus events")
 	}
 	if o.sizeBytes > o.batchBytes-benchOverhead {

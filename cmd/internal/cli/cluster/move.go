@@ -93,7 +93,7 @@ func (o *clusterMoveOptions) takeBack(ctx context.Context, c *client.Client) err
 	if err == nil && !o.dryRun {
 		moves, err = app.Service(c).Cancel(ctx, moves)
 	}
-	if err == nil && !o.dryRun && o.mover.Throttle.Given {
+	if err == nil && !o.dryRun && o.mover.Throttle.Option() != 0 {
 		err = app.Service(c).SetThrottle(ctx, o.mover.Throttle.Option())
 	}
 	if err != nil {

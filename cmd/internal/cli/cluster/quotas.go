@@ -3,10 +3,10 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/configkeys"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -181,16 +182,11 @@ func (o *quotaOptions) set(args []string) (quotaAction, error) {
 		if err := checkQuotaKey(key); err != nil {
 			return nil, err
 		}
-		text, err := configkeys.Plain(key, given.Values[key])
-		if err != nil {
+		value, err := rules.ParseQuota(key, given.Values[key])
+		if errors.Is(err, rules.ErrNotPositive) {
+			return nil, app.Usagef("%s", err).WithHint("to lift a quota, use: millrace cluster quotas delete")
+		} else if err != nil {
 			return nil, app.Usagef("%s", err)
-		}
-		if key == "request_percentage" {
-			text = strings.TrimSuffix(text, "%")
-		}
-		value, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
-		if err != nil || !(value > 0) || math.IsInf(value, 0) {
-			return nil, app.Usagef("%s=%.80s: want a number above 0", key, given.Values[key]).WithHint("to lift a quota, use: millrace cluster quotas delete")
 		}
 		change.Set[key] = value
 	}

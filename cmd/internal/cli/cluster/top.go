@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
 	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 	"github.com/millrace/millrace/cmd/internal/top"
 )
@@ -39,7 +40,7 @@ prints a snapshot and ends.`,
 		Args: app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
 	})
-	c.Flags().DurationVar(&o.interval, "interval", time.Second, "the time between two readings")
+	app.DurationVar(c.Flags(), &o.interval, "interval", time.Second, "the time between two readings")
 	c.Flags().BoolVar(&o.once, "once", false, "print one snapshot and end, also on a terminal")
 	return c
 }
@@ -70,7 +71,11 @@ func (o *topOptions) run(ctx context.Context) error {
 	for _, permission := range s.Denied {
 		defer a.NoteDenied("no sizes and disks", permission)
 	}
-	return errors.Join(a.Print(s, func(w io.Writer) { writeSnapshot(w, s) }), err)
+	err = errors.Join(a.Print(s, func(w io.Writer) { writeSnapshot(w, s) }), err)
+	for _, g := range s.Groups {
+		opentxn.NoteWithheld(a, g.Name, g.Withheld)
+	}
+	return err
 }
 
 // writeSnapshot has numbers without units, so that sort and awk can use its columns.

@@ -115,30 +115,8 @@ func (o *groupDescribeOptions) run(ctx context.Context, c *client.Client) error 
 		return err
 	}
 	noteOffsetsOutside(o.app.Err, g.Partitions)
-	o.noteUnstable(ctx, c, g)
+	opentxn.NoteLag(o.app, g)
 	return err
-}
-
-// noteUnstable tells of the open transactions at which the group has arrived. Lag ends at them, so
-// a group that is stuck would seem to have read everything.
-func (o *groupDescribeOptions) noteUnstable(ctx context.Context, c *client.Client, g client.GroupLag) {
-	if g.Err != nil {
-		return // a leader is missing, and would be waited for again
-	}
-	ends := map[app.PartitionOfTopic]int64{}
-	var topics []string
-	for _, p := range g.Partitions {
-		if p.Records == 0 {
-			ends[app.PartitionOfTopic{Topic: p.Topic, Partition: p.Partition}], topics = p.End, append(topics, p.Topic)
-		}
-	}
-	logs := slices.DeleteFunc(opentxn.FindUnstable(ctx, c, slices.Compact(topics)...), func(l opentxn.UnstableLog) bool {
-		end, arrived := ends[l.PartitionOfTopic]
-		return !arrived || end != l.Stable
-	})
-	if len(logs) > 0 {
-		o.app.Notef("%s, which LAG does not count; see: %s", opentxn.DescribeUnstable(logs), opentxn.SeeUnstable(logs))
-	}
 }
 
 // moving returns the partitions that a member is to get and to give up, in a group of KIP-848.
@@ -184,7 +162,7 @@ func describedGroup(g client.GroupLag) DescribeOutput {
 // noteOffsetsOutside explains a LAG that is not LOG-END less COMMITTED.
 func noteOffsetsOutside(w io.Writer, partitions []client.PartitionLag) {
 	outside := slices.DeleteFunc(slices.Clone(partitions), func(p client.PartitionLag) bool {
-		return p.Records < 0 || p.Committed < 0 || p.Committed >= p.Start && p.Committed <= p.End
+		return p.Records < 0 || p.Committed < 0 || p.Committed >= p.Start && (p.Committed <= p.End || p.Withheld > 0)
 	})
 	if len(outside) == 0 {
 		return

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
 	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
@@ -82,6 +83,9 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 	})
 	noteQueueProblems(o.app, groups)
 	noteUnknownLag(o.app.Err, groups)
+	for _, g := range groups {
+		opentxn.NoteWithheld(o.app, g.Name, g.Withheld)
+	}
 	return errors.Join(printErr, err)
 }
 

@@ -38,8 +38,8 @@ The dead-letter topic is created, or dead letters are enabled on the one that ex
 names stays as it is, or for a new queue gets the safe default; group config delete takes a value
 back.`
 	flags := c.Flags()
-	flags.DurationVar(&spec.Backoff, "backoff", 0, "the delay after a record's first failure; it doubles with each further one")
-	flags.DurationVar(&spec.MaxBackoff, "max-backoff", 0, "the longest delay")
+	app.DurationVar(flags, &spec.Backoff, "backoff", 0, "the delay after a record's first failure; it doubles with each further one")
+	app.DurationVar(flags, &spec.MaxBackoff, "max-backoff", 0, "the longest delay")
 	flags.IntVar(&spec.DeliveryLimit, "delivery-limit", 0, "how often a record is delivered before it is dead")
 	flags.StringVar(&spec.DeadLetter, "dead-letter", "", "the `TOPIC` for dead records, such as dlq.billing")
 	flags.StringVar(&spec.IsolationLevel, "isolation-level", "", "the `LEVEL` read_committed, or read_uncommitted to get aborted records too")

@@ -124,6 +124,9 @@ func (o *groupSeekOptions) run(ctx context.Context) (err error) {
 	if note := position.OutsideOfLogs(plan.Moves); note != "" {
 		fmt.Fprintf(o.app.Err, "note: %s\n", note)
 	}
+	if plan.Queue && !o.yes {
+		o.app.Notef("every record from the new offsets on will be delivered, also those that are finished or dead")
+	}
 	out := groupSeekOutput{Group: o.group, DryRun: o.dryRun}
 	for _, m := range plan.Moves {
 		out.Offsets = append(out.Offsets, groupSeekOffset{Topic: m.Topic, Partition: m.Partition, Committed: m.Committed, To: m.To})

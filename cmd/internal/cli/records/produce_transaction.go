@@ -30,7 +30,7 @@ type produceTransaction struct {
 func (t *produceTransaction) addFlags(c *cobra.Command) {
 	c.Flags().BoolVar(&t.on, "transactional", false, "write all of the input in one transaction, or none of it")
 	c.Flags().StringVar(&t.id, "transactional-id", "", "--transactional under this `ID`, which fences an earlier run that has it (default: a new one)")
-	c.Flags().DurationVar(&t.timeout, "transaction-timeout", time.Minute, "with --transactional: abort unless all is written within this time")
+	app.DurationVar(c.Flags(), &t.timeout, "transaction-timeout", time.Minute, "with --transactional: abort unless all is written within this time")
 	// Runs that took an id from the environment would fence each other.
 	app.CommandLineOnly(c, "transactional", "transactional-id", "transaction-timeout")
 }

@@ -6,11 +6,11 @@ import (
 	"math"
 	"os"
 	"runtime/debug"
-	"strings"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server"
 )
 
@@ -26,10 +26,7 @@ func chooseMemory(flag string, fromCgroup func() (uint64, error), logger *slog.L
 	limit, err := fromCgroup()
 	cgroup := int64(min(limit, math.MaxInt64))
 	if flag != "auto" {
-		if strings.HasSuffix(flag, "i") { // as Kubernetes writes it
-			flag += "B"
-		}
-		if bytes, err = app.ParseBytes(flag); err != nil {
+		if bytes, err = rules.ParseSize(flag); err != nil {
 			return 0, "", app.Usagef("--memory %.40q: want a size such as 512MB or 2GiB, auto or none", flag)
 		}
 		if bytes < server.MinMemory {

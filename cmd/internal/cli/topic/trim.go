@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,7 +16,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/position"
-	"github.com/millrace/millrace/server/recordtext"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 type topicTrimOptions struct {
@@ -120,17 +119,15 @@ func (o *topicTrimOptions) position() (client.Position, error) {
 			return client.Position{}, app.Usagef("-p %d is no partition", p)
 		}
 	}
-	if o.offset == "end" {
-		return client.End(), nil
-	}
 	if o.offset != "" {
-		n, err := strconv.ParseUint(o.offset, 10, 63)
-		if err != nil {
+		// A sign is rejected: -1 means all records to Kafka's tools, and +N could pass the end unnoticed.
+		to, err := position.Parse(o.offset, o.app.Now())
+		if err != nil || strings.ContainsAny(o.offset, "+-@") {
 			return client.Position{}, app.Usagef("--offset: %q is no offset", o.offset).WithHint("a number, or end")
 		}
-		return client.At(int64(n)), nil
+		return to, nil
 	}
-	at, ok := recordtext.ParseTime(strings.TrimPrefix(o.before, "@"), o.app.Now(), true)
+	at, ok := rules.ParseTime(strings.TrimPrefix(o.before, "@"), o.app.Now(), true)
 	if !ok {
 		return client.Position{}, app.Usagef("--before: %q is no time", o.before).WithHint("2026-11-01, 2026-11-01T10:00:00Z, a Unix time, or -1h for an hour ago")
 	}

@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/configkeys"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Edits are keys to set and keys to delete, of topic alter and cluster config.
@@ -64,9 +64,7 @@ func ValueFrom(config client.Config, strongest client.Source) client.Setting {
 		if s.Source < strongest || strings.HasPrefix(s.Key, effectivePrefix) {
 			continue
 		}
-		if n, err := strconv.ParseInt(s.Value, 10, 64); err == nil && n > 0 {
-			s.Value = strconv.FormatInt(n*(unitOf(s.Key)/unitOf(config.Key)), 10)
-		}
+		s.Value = rules.FromSynonym(config.Key, s.Key, s.Value)
 		return s
 	}
 	if config.Source >= strongest {
@@ -75,36 +73,9 @@ func ValueFrom(config client.Config, strongest client.Source) client.Setting {
 	return client.Setting{Source: client.SourceDefault}
 }
 
-// unitOf is the unit of a time in milliseconds, and 1 for other keys. Weaker synonyms have larger ones.
-func unitOf(key string) int64 {
-	switch {
-	case strings.HasSuffix(key, ".hours"):
-		return 3_600_000
-	case strings.HasSuffix(key, ".minutes"):
-		return 60_000
-	}
-	return 1
-}
-
-// removesRecords reports a change after which records go that would have stayed.
-func (c Change) removesRecords() bool {
-	switch strings.TrimPrefix(strings.TrimPrefix(c.Key, "log."), "cleaner.") {
-	case "retention.ms", "retention.bytes", "min.compaction.lag.ms", "delete.retention.ms":
-		before, _ := strconv.ParseInt(c.Before, 10, 64)
-		after, _ := strconv.ParseInt(c.After, 10, 64)
-		return after >= 0 && (before < 0 || after < before)
-	case "cleanup.policy":
-		added := func(policy string) bool {
-			return strings.Contains(c.After, policy) && !strings.Contains(c.Before, policy)
-		}
-		return added("delete") || added("compact")
-	}
-	return false
-}
-
 // ConfirmChanges asks before changes that remove records.
 func ConfirmChanges(a *app.App, yes bool, changes []Change) error {
-	removing := slices.IndexFunc(changes, Change.removesRecords)
+	removing := slices.IndexFunc(changes, func(c Change) bool { return rules.RemovesRecords(c.Key, c.Before, c.After) })
 	if yes || removing < 0 {
 		return nil
 	}

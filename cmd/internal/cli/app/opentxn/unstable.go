@@ -40,7 +40,11 @@ func DescribeUnstable(logs []UnstableLog) string {
 	text := fmt.Sprintf("an open transaction holds back %s of topic %q partition %d, from offset %d",
 		app.Count(l.high-l.Stable, "offset"), l.Topic, l.Partition, l.Stable)
 	if len(logs) > 1 {
-		text += ", and more in " + app.Count(len(logs)-1, "other partition")
+		var more int64
+		for _, l := range logs[1:] {
+			more += l.high - l.Stable
+		}
+		text += fmt.Sprintf(", and %d more in %s", more, app.Count(len(logs)-1, "other partition"))
 	}
 	return text
 }
@@ -55,3 +59,24 @@ func SeeUnstable(logs []UnstableLog) string {
 
 // ListInTopic is the command that lists the transactions of a topic.
 func ListInTopic(topic string) string { return "millrace txn list --topic " + app.ShellWord(topic) }
+
+// NoteLag tells where open transactions hold records back from a group. Lag ends at them, so a
+// group that is stuck would seem to have read everything.
+func NoteLag(a *app.App, g client.GroupLag) {
+	var logs []UnstableLog
+	for _, p := range g.Partitions {
+		if from := max(p.End, p.Committed); p.Withheld > 0 {
+			logs = append(logs, UnstableLog{app.PartitionOfTopic{Topic: p.Topic, Partition: p.Partition}, from, from + p.Withheld})
+		}
+	}
+	if len(logs) > 0 {
+		a.Notef("%s, which LAG does not count; see: %s", DescribeUnstable(logs), SeeUnstable(logs))
+	}
+}
+
+// NoteWithheld is NoteLag for a group in a list.
+func NoteWithheld(a *app.App, group string, offsets int64) {
+	if offsets > 0 {
+		a.Notef("an open transaction holds back %s from group %q, which LAG does not count; see: millrace txn list", app.Count(offsets, "offset"), group)
+	}
+}

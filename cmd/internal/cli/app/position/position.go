@@ -5,15 +5,12 @@ package position
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/server/recordtext"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Help is the grammar of positions, for help and messages.
@@ -28,55 +25,41 @@ type Range struct {
 	Until *client.Position
 }
 
-// ParseRange reads a position or a range of two. Times contain colons, too, so a
-// text that is a whole position is never split, and otherwise the first colon
-// counts that leaves two positions.
+// ParseRange reads a position or a range of two.
 func ParseRange(text string, now time.Time) (Range, error) {
-	whole, err := Parse(text, now)
-	if err == nil {
-		return Range{From: whole}, nil
+	from, until, ok := rules.ParseRange(text, now)
+	if !ok {
+		return Range{}, invalid(text)
 	}
-	for i, r := range text {
-		if r != ':' {
-			continue
-		}
-		from, until := client.Start(), client.End()
-		var fromErr, untilErr error
-		if i > 0 {
-			from, fromErr = Parse(text[:i], now)
-		}
-		if i+1 < len(text) {
-			until, untilErr = Parse(text[i+1:], now)
-		}
-		if fromErr == nil && untilErr == nil {
-			return Range{From: from, Until: &until}, nil
-		}
+	r := Range{From: forClient(from)}
+	if until != nil {
+		r.Until = new(forClient(*until))
 	}
-	return Range{}, err
+	return r, nil
 }
 
-// Parse reads one position. A time may be given without '@' where it
-// cannot be mistaken for an offset.
+// Parse reads one position.
 func Parse(text string, now time.Time) (client.Position, error) {
-	switch text {
-	case "start", "earliest", "beginning":
-		return client.Start(), nil
-	case "end", "latest":
-		return client.End(), nil
+	if p, ok := rules.ParsePosition(text, now); ok {
+		return forClient(p), nil
 	}
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
-		switch {
-		case text[0] == '+':
-			return client.AfterStart(n), nil
-		case text[0] == '-':
-			return client.BeforeEnd(-n), nil
-		}
-		return client.At(n), nil
+	return client.Position{}, invalid(text)
+}
+
+func invalid(text string) error {
+	return fmt.Errorf("%q is no position: use %s", text, strings.ReplaceAll(Help, "\n", " "))
+}
+
+func forClient(p rules.Position) client.Position {
+	switch p.Origin {
+	case rules.AtStart:
+		return client.AfterStart(p.N)
+	case rules.AtEnd:
+		return client.BeforeEnd(-p.N)
+	case rules.AtOffset:
+		return client.At(p.N)
 	}
-	if t, ok := recordtext.ParseTime(strings.TrimPrefix(text, "@"), now, text[:min(1, len(text))] == "@"); ok {
-		return client.Time(t), nil
-	}
-	return client.Position{}, fmt.Errorf("%q is no position: use %s", text, strings.ReplaceAll(Help, "\n", " "))
+	return client.Time(time.UnixMilli(p.N))
 }
 
 // Asked is an absolute offset that was asked for, with the ends of the logs it is to
@@ -107,25 +90,14 @@ func LookUp(ctx context.Context, c *client.Client, topic string, partitions []in
 // Outside says in one line where there is no such offset, and what is taken instead;
 // it is empty if the offset is in every log.
 func (a Asked) Outside(topic string) string {
-	var moves []client.SeekMove
-	for _, p := range slices.Sorted(maps.Keys(a.Ends)) {
-		start, end := a.starts[p], a.Ends[p]
-		moves = append(moves, client.SeekMove{Topic: topic, Partition: p, Asked: a.offset, To: min(max(a.offset, start), end), Start: start, End: end})
-	}
-	return OutsideOfLogs(moves)
+	return rules.OffsetOutside(topic, a.offset, a.starts, a.Ends)
 }
 
 // OutsideOfLogs is the same line for the moves that do not end where they were asked to.
 func OutsideOfLogs(moves []client.SeekMove) string {
-	moves = slices.DeleteFunc(slices.Clone(moves), func(m client.SeekMove) bool { return m.Asked == m.To })
-	if len(moves) == 0 {
-		return ""
+	var all []rules.Move
+	for _, m := range moves {
+		all = append(all, rules.Move(m))
 	}
-	m := moves[0]
-	note := fmt.Sprintf("offset %d is outside the log of topic %q partition %d (%d to %d), taking %d",
-		m.Asked, m.Topic, m.Partition, m.Start, m.End, m.To)
-	if len(moves) > 1 {
-		note += "; so for " + app.Count(len(moves)-1, "more partition")
-	}
-	return note
+	return rules.OutsideLogs(all)
 }

@@ -48,7 +48,7 @@ type round struct {
 func AddFlags(a *app.App, c *cobra.Command) *Watcher {
 	w := &Watcher{app: a, cmd: c}
 	c.Flags().BoolVarP(&w.On, "watch", "w", false, "look again and again, until Ctrl-C")
-	c.Flags().DurationVar(&w.interval, "interval", 2*time.Second, "with --watch: the time between two looks")
+	app.DurationVar(c.Flags(), &w.interval, "interval", 2*time.Second, "with --watch: the time between two looks")
 	app.CommandLineOnly(c, "watch", "interval") // or a health check in a script might never end
 	return w
 }
