@@ -97,8 +97,9 @@ var metricDeclaration = regexp.MustCompile(
 // metricsInSource returns the names of the metrics that a broker can export. The exporter
 // describes none in advance, so only the source can show that the page is complete.
 func metricsInSource(t *testing.T) (names []string) {
-	files, _ := filepath.Glob("internal/*/*.go") // the pattern is valid
-	for _, file := range files {
+	files, _ := filepath.Glob("internal/*/*.go") // the patterns are valid
+	inAreas, _ := filepath.Glob("internal/*/*/*.go")
+	for _, file := range append(files, inAreas...) {
 		if strings.HasSuffix(file, "_test.go") {
 			continue
 		}
