@@ -38,11 +38,7 @@ func TestConsoleAsksBeforeRecordsAreRemoved(t *testing.T) {
 		if text, _ := c.want("POST", path, "value="+step.value, 200); strings.Contains(text, "cannot be undone") != step.asks {
 			t.Errorf("want %+v", step)
 		}
-		form := "step=apply&value=" + step.value
-		if step.asks {
-			form += "&confirm=t"
-		}
-		c.want("POST", path, form, 200, "is now")
+		c.want("POST", path, "step=apply&confirm=t&value="+step.value, 200, "is now")
 	}
 }
 

@@ -54,7 +54,7 @@ func (a action) serve(p *page) error {
 	}
 	planned, err := c.plan()
 	if err == nil && planned.preview != nil {
-		confirmed, mistyped := p.word("step") == "apply", p.word("confirm") != planned.confirm
+		confirmed, mistyped := p.word("step") == "apply", planned.confirm != "" && p.word("confirm") != planned.confirm
 		if !confirmed || mistyped || planned.apply == nil {
 			if p.review(planned, f); confirmed && mistyped {
 				return web.Invalid("nothing was changed: type %s to confirm", planned.confirm)
