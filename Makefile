@@ -91,7 +91,6 @@ lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
 
 docs: ## generate docs/reference from the code
 	$(GO) test -count=1 -run '^TestReference' ./internal/testing/differential ./server ./server/internal/api ./internal/configs ./server/internal/http/rest ./cmd/internal/cli -update
-	$(GO) test -count=1 -run '^TestReference' ./cmd/internal/configkeys -update
 
 race: export CGO_ENABLED = 1
 race: ## run the tests of PACKAGES under the race detector (needs a C compiler)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace/millrace/cmd/internal/configkeys"
+	"github.com/millrace/millrace/internal/configs"
 )
 
 // KeyChoice says which configuration keys a command takes.
@@ -19,8 +19,8 @@ var (
 	AlterBrokerKeys = KeyChoice{alterable: true}
 )
 
-func (c KeyChoice) keys() []configkeys.Key {
-	return slices.DeleteFunc(configkeys.All(), func(k configkeys.Key) bool { return k.OfTopic != c.ofTopic || c.alterable && !k.Alterable })
+func (c KeyChoice) keys() []configs.Key {
+	return slices.DeleteFunc(configs.Keys(), func(k configs.Key) bool { return k.OfTopic != c.ofTopic || c.alterable && !k.Alterable })
 }
 
 // CompleteNames offers the keys that are not on the command line yet.

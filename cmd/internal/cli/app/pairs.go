@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace/millrace/cmd/internal/configkeys"
+	"github.com/millrace/millrace/internal/configs"
 )
 
 // Pairs is the value of a repeatable flag key=value. One text may hold several; see splitPairs.
@@ -82,7 +82,7 @@ is 1024 MiB. A plain number is in the unit that the key names.`
 func (p *Pairs) ApplyUnits() error {
 	var faults []error
 	for _, key := range p.Keys {
-		plain, err := configkeys.Plain(key, p.Values[key])
+		plain, err := configs.Plain(key, p.Values[key])
 		p.Values[key], faults = plain, append(faults, err)
 	}
 	if err := errors.Join(faults...); err != nil {

@@ -5,12 +5,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/millrace/millrace/cmd/internal/configkeys"
+	"github.com/millrace/millrace/internal/configs"
 )
 
 func TestEveryKeyBeginsAPair(t *testing.T) {
 	t.Parallel()
-	for _, key := range configkeys.All() {
+	for _, key := range configs.Keys() {
 		if got := splitPairs("super.users=User:a," + key.Name + "=1"); len(got) != 2 {
 			t.Errorf("got %q, want two pairs", got)
 		}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/cmd/internal/configkeys"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -261,7 +260,7 @@ func writeQuotas(w io.Writer, quotas ...admin.Quota) {
 	for _, q := range quotas {
 		for _, key := range slices.Sorted(maps.Keys(q.Values)) {
 			plain := strconv.FormatFloat(q.Values[key], 'f', -1, 64)
-			t.Add(q.Entity.String(), key, cmp.Or(configkeys.Human(key, plain), plain))
+			t.Add(q.Entity.String(), key, cmp.Or(rules.HumanSetting(key, plain), plain))
 			rows++
 		}
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/cmd/internal/configkeys"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -106,7 +105,7 @@ func WriteChanges(w io.Writer, changes []Change, dryRun bool) {
 
 // note is a change of a time or size as people would say it.
 func (c Change) note() string {
-	before, after := configkeys.Human(c.Key, c.Before), configkeys.Human(c.Key, c.After)
+	before, after := rules.HumanSetting(c.Key, c.Before), rules.HumanSetting(c.Key, c.After)
 	if before == after {
 		return after
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/cmd/internal/configkeys"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // A broker describes each key with the value that was set, so that tools which copy or compare
@@ -73,7 +73,7 @@ func WriteConfigs(w io.Writer, headers []string, rows []Row, all bool) {
 
 // note says what the broker does with the value, or else what the value is in common units.
 func (r Row) note() string {
-	return cmp.Or(configNote(r.Config), configkeys.Human(r.Config.Key, fmt.Sprint(r.Cells[1])))
+	return cmp.Or(configNote(r.Config), rules.HumanSetting(r.Config.Key, fmt.Sprint(r.Cells[1])))
 }
 
 func configNote(config client.Config) string {
