@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/security"
 )
@@ -68,7 +69,7 @@ func (c *Cluster) CreateUser(name string, rights ...Right) User {
 	c.needLogin("CreateUser")
 	user, acls := User{Name: name, Password: rand.Text()}, slices.Concat(rights...)
 	for i := range acls {
-		acls[i].Principal = "User:" + name
+		acls[i].Principal = principals.Of(name)
 	}
 	ctx, cl, done := c.connect()
 	defer done()

@@ -125,7 +125,7 @@ func (s *Broker) EditGroup(before map[string]string, edits []Edit, replace bool)
 
 // checkGroupValue compares the value of a group key with the broker's bounds for it, if there are any.
 func (s *Broker) checkGroupValue(name, text string) error {
-	if name == LetterTopicKey {
+	if name == protocol.LetterTopicKey {
 		return s.checkLetterTopic(text)
 	}
 	kind, rest, _ := strings.Cut(name, ".")

@@ -18,17 +18,17 @@ func TestEditGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	for edit, want := range map[string]string{
-		"consumer.session.timeout.ms= 6000":    "map[consumer.session.timeout.ms:6000] <nil>",
-		"consumer.session.timeout.ms=5000":     "must be greater than consumer.heartbeat.interval.ms=5000",
-		"consumer.session.timeout.ms=1800001":  "want a number from 1000 to 1800000",
-		"consumer.session.timeout.ms=soon":     "want a whole number",
-		"consumer.heartbeat.interval.ms=499":   "another group.consumer.min.heartbeat.interval.ms",
-		"consumer.sesion.timeout.ms=50000":     "consumer.session.timeout.ms",
-		"share.delivery.count.limit=0":         "from 1 to 10000,",
-		"share.delivery.count.limit=20":        "<nil>",
-		"share.session.timeout.ms=10000":       "<nil>",
-		LetterTopicKey + "=mails.dead":         "<nil>",
-		"share.record.lock.duration.ms=100000": "<nil>",
+		"consumer.session.timeout.ms= 6000":     "map[consumer.session.timeout.ms:6000] <nil>",
+		"consumer.session.timeout.ms=5000":      "must be greater than consumer.heartbeat.interval.ms=5000",
+		"consumer.session.timeout.ms=1800001":   "want a number from 1000 to 1800000",
+		"consumer.session.timeout.ms=soon":      "want a whole number",
+		"consumer.heartbeat.interval.ms=499":    "another group.consumer.min.heartbeat.interval.ms",
+		"consumer.sesion.timeout.ms=50000":      "consumer.session.timeout.ms",
+		"share.delivery.count.limit=0":          "from 1 to 10000,",
+		"share.delivery.count.limit=20":         "<nil>",
+		"share.session.timeout.ms=10000":        "<nil>",
+		protocol.LetterTopicKey + "=mails.dead": "<nil>",
+		"share.record.lock.duration.ms=100000":  "<nil>",
 	} {
 		name, value, _ := strings.Cut(edit, "=")
 		if got := fmt.Sprint(broker.EditGroup(nil, []Edit{{Name: name, Value: &value}}, false)); !strings.Contains(got, want) {
@@ -64,7 +64,7 @@ func TestSafeDefaultsOutlastAnOutageAndYieldToSettings(t *testing.T) {
 		want          string
 	}{
 		{nil, values{}, `17m3.75s "dlq.q" true`},
-		{nil, values{protocol.BackoffKey: "0", LetterTopicKey: "", protocol.IsolationKey: "read_uncommitted"}, `0s "" false`},
+		{nil, values{protocol.BackoffKey: "0", protocol.LetterTopicKey: "", protocol.IsolationKey: "read_uncommitted"}, `0s "" false`},
 		{nil, values{protocol.BackoffKey: "60000", protocol.DeliveryLimitKey: "3"}, `3m0s "dlq.q" true`},
 		{values{"group.share.delivery.count.limit": "3", letterPrefixKey: "dead-"}, values{}, `750ms "dead-q" true`},
 	} {

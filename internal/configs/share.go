@@ -42,7 +42,7 @@ func (l *Live) ShareGroup(id string) ShareGroup {
 	}
 	all := broker.withSafeDefaults(view, id)
 	s := broker.parseShareGroup(all)
-	s.DefaultBackoff, s.DefaultLetterTopic = all[protocol.BackoffKey] != own[protocol.BackoffKey], all[LetterTopicKey] != own[LetterTopicKey]
+	s.DefaultBackoff, s.DefaultLetterTopic = all[protocol.BackoffKey] != own[protocol.BackoffKey], all[protocol.LetterTopicKey] != own[protocol.LetterTopicKey]
 	return s
 }
 
@@ -68,7 +68,7 @@ func (s *Broker) parseShareGroup(configs map[string]string) ShareGroup {
 		ReadCommitted:   s.groupText(configs, protocol.IsolationKey) == "read_committed",
 		Renew:           s.groupText(configs, renewKey) == "true",
 		Reset:           reset,
-		DeadLetterTopic: s.groupText(configs, LetterTopicKey),
+		DeadLetterTopic: s.groupText(configs, protocol.LetterTopicKey),
 		CopyRecords:     s.groupText(configs, protocol.CopyRecordsKey) == "true",
 	}
 }
@@ -99,11 +99,11 @@ func (s *Broker) checkLetterTopic(name string) error {
 	switch prefix, err := s.text(letterPrefixKey), metadata.CheckTopicName(name); {
 	case name == "":
 	case err != nil:
-		return fmt.Errorf("%s=%.80q: %w", LetterTopicKey, name, err)
+		return fmt.Errorf("%s=%.80q: %w", protocol.LetterTopicKey, name, err)
 	case strings.HasPrefix(name, "__"):
-		return fmt.Errorf("%s=%q: names that begin with two underscores are for internal topics; choose another", LetterTopicKey, name)
+		return fmt.Errorf("%s=%q: names that begin with two underscores are for internal topics; choose another", protocol.LetterTopicKey, name)
 	case !strings.HasPrefix(name, prefix):
-		return fmt.Errorf("%s=%q: want a name that begins with %q, or start the brokers with another %s", LetterTopicKey, name, prefix, letterPrefixKey)
+		return fmt.Errorf("%s=%q: want a name that begins with %q, or start the brokers with another %s", protocol.LetterTopicKey, name, prefix, letterPrefixKey)
 	}
 	return nil
 }

@@ -5,12 +5,6 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// LetterTopicKey is the group key that names its dead-letter topic.
-const LetterTopicKey = protocol.LetterTopicKey
-
-// TakesLettersKey is the topic key that lets share groups write dead letters to it.
-const TakesLettersKey = protocol.TakesLettersKey
-
 const (
 	maxLocksKey     = "share.partition.max.record.locks"
 	offsetResetKey  = "share.auto.offset.reset"
@@ -32,7 +26,7 @@ var shareGroupKeys = atLevel(metadata.ShareGroupsLevel, append([]configKey{
 	{name: renewKey, kind: typeBoolean, value: "true", doc: "Whether workers may renew their locks."},
 	{name: protocol.BackoffKey, kind: typeInt, value: "0", doc: "How long a record waits after its first failed delivery, in milliseconds. The delay doubles with each further one."},
 	{name: protocol.MaxBackoffKey, kind: typeInt, value: "3600000", doc: "The delay at which millrace.share.redelivery.backoff.ms stops doubling, in milliseconds."},
-	{name: LetterTopicKey, kind: typeString, doc: "The topic for the records that a share group's workers reject, or that run out of deliveries. It needs errors.deadletterqueue.group.enable=true. If empty, they are only counted."},
+	{name: protocol.LetterTopicKey, kind: typeString, doc: "The topic for the records that a share group's workers reject, or that run out of deliveries. It needs errors.deadletterqueue.group.enable=true. If empty, they are only counted."},
 	{name: protocol.CopyRecordsKey, kind: typeBoolean, value: "true", doc: "Whether a dead letter has the key, value and headers of its record, beside the headers that say where that is."},
 }, ignored("each member is assigned all partitions at once", []configKey{
 	{name: "share.assignment.interval.ms", kind: typeInt, value: "1000", broker: []synonym{{key: "group.share.assignment.interval.ms"}}},

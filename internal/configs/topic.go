@@ -45,7 +45,7 @@ func (s *Broker) Topic(configs map[string]string, internal bool) *Topic {
 		Codec:         codecNames[compression],
 		Level:         int(number("compression." + compression + ".level")),
 		AtRest:        codecNames[get("millrace.compression")],
-		TakesLetters:  get(TakesLettersKey) == "true",
+		TakesLetters:  get(protocol.TakesLettersKey) == "true",
 		Inflate:       get("millrace.fetch.inflate"),
 		MinInSync:     int(number(protocol.MinInSyncKey)),
 		InflatedBytes: number("millrace.batch.inflated.max.bytes"),

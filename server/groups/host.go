@@ -1,13 +1,13 @@
 package groups
 
 import (
+	names "github.com/millrace/millrace/internal/protocol" // this package has a type protocol
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/internal/coordinator"
-	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 // offsetsTopic is the internal topic that holds the state of all groups.
-const offsetsTopic = txnrpc.OffsetsTopic
+const offsetsTopic = names.OffsetsTopic
 
 // HostConfig returns a Config whose Store, Partitions and Confirm use the host's replicas of
 // __consumer_offsets, as a broker's do. The caller calls Lead and Resign as their roles change.

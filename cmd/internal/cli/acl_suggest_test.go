@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
@@ -40,12 +41,12 @@ func TestSuggestionServesTheNextTransactionalRun(t *testing.T) {
 	}
 	const grant = "acl add ANONYMOUS --operation write --transactional-id-prefix millrace-tmp-\n"
 	got := asAdmin("acl suggest").out
-	if !strings.Contains(got, grant) || strings.Count(got, app.TemporaryIDPrefix) != 1 || !strings.Contains(got, "--transactional-id till\n") {
+	if !strings.Contains(got, grant) || strings.Count(got, protocol.TemporaryIDPrefix) != 1 || !strings.Contains(got, "--transactional-id till\n") {
 		t.Fatalf("suggested:\n%s", got)
 	}
 	asAdmin(grant)
 	stranger.want("one\n", "produce t --transactional", app.ExitOK)
-	if got := asAdmin("acl suggest").out; strings.Contains(got, app.TemporaryIDPrefix) {
+	if got := asAdmin("acl suggest").out; strings.Contains(got, protocol.TemporaryIDPrefix) {
 		t.Errorf("still suggested:\n%s", got)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 const (
@@ -45,9 +46,9 @@ var Samples = []Sample{
 
 // spec bounds the topic on disk.
 func (s Sample) spec() client.TopicSpec {
-	configs := map[string]string{"segment.bytes": segmentBytes, "retention.bytes": "2097152"}
+	configs := map[string]string{"segment.bytes": segmentBytes, protocol.RetentionBytesKey: "2097152"}
 	if s.compacted {
-		configs = map[string]string{"segment.bytes": segmentBytes, "segment.ms": "600000", "cleanup.policy": "compact"}
+		configs = map[string]string{"segment.bytes": segmentBytes, "segment.ms": "600000", protocol.CleanupPolicyKey: "compact"}
 	}
 	return client.TopicSpec{Name: s.Topic, Partitions: s.partitions, Configs: configs}
 }
@@ -104,7 +105,7 @@ func startSamples(ctx context.Context, brokers []string, logger *slog.Logger) (*
 func (s *samples) boundOffsets(ctx context.Context) {
 	admin := s.client.Admin()
 	admin.Kadm().FindGroupCoordinators(ctx, Samples[0].Group)
-	err := admin.AlterConfigs(ctx, client.TopicResource("__consumer_offsets"), client.SetConfig("segment.bytes", segmentBytes))
+	err := admin.AlterConfigs(ctx, client.TopicResource(protocol.OffsetsTopic), client.SetConfig("segment.bytes", segmentBytes))
 	if err != nil && ctx.Err() == nil {
 		s.logger.Info("the topic of committed offsets keeps its large segments", "err", err)
 	}

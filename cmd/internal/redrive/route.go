@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -36,8 +37,8 @@ func (j *Job) target(ctx context.Context, name string) (target, error) {
 		t.Internal = true
 	default:
 		configs, _ := j.client.Admin().Configs(ctx, name) // the broker enforces them either way
-		t.Partitions, t.Compacted = len(topic.Partitions), strings.Contains(configs["cleanup.policy"], "compact")
-		t.maxBytes, _ = strconv.Atoi(configs["max.message.bytes"])
+		t.Partitions, t.Compacted = len(topic.Partitions), strings.Contains(configs[protocol.CleanupPolicyKey], "compact")
+		t.maxBytes, _ = strconv.Atoi(configs[protocol.MaxMessageBytesKey])
 	}
 	j.targets[name] = t
 	return t, nil

@@ -6,16 +6,16 @@ package principals
 import "strings"
 
 const (
-	prefix = "User:"
-
+	// Prefix begins the principal of a user.
+	Prefix = "User:"
 	// Anonymous is the principal of a client that has not authenticated.
-	Anonymous = prefix + "ANONYMOUS"
+	Anonymous = Prefix + "ANONYMOUS"
 	// Everyone matches every principal in an ACL.
-	Everyone = prefix + "*"
+	Everyone = Prefix + "*"
 )
 
 // Of returns the principal of a user.
-func Of(name string) string { return prefix + name }
+func Of(name string) string { return Prefix + name }
 
 // Name returns the user of a principal. If the text is no principal, it returns that and false.
-func Name(principal string) (name string, ok bool) { return strings.CutPrefix(principal, prefix) }
+func Name(principal string) (name string, ok bool) { return strings.CutPrefix(principal, Prefix) }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
@@ -19,13 +20,13 @@ func (h *groupHandlers) txnOffsetCommit(ctx context.Context, r *request) (kmsg.R
 // offsetsVerifier returns groups.Config.VerifyTransaction.
 func offsetsVerifier(meta *metadataClient, rpc *txnrpc.Client) func(context.Context, *kmsg.TxnOffsetCommitRequest, int32) (segment.TxnStamp, int16) {
 	return func(ctx context.Context, r *kmsg.TxnOffsetCommitRequest, partition int32) (segment.TxnStamp, int16) {
-		topic, exists := meta.View().TopicNamed(txnrpc.OffsetsTopic)
+		topic, exists := meta.View().TopicNamed(protocol.OffsetsTopic)
 		if !exists {
 			return segment.TxnStamp{}, kerr.CoordinatorNotAvailable.Code
 		}
 		response := rpc.Verify(ctx, txnrpc.VerifyRequest{
 			TransactionalID: r.TransactionalID, ProducerID: r.ProducerID, Epoch: r.ProducerEpoch, Add: r.Version >= 5,
-			Partitions: []txnrpc.Partition{{Topic: txnrpc.OffsetsTopic, TopicID: topic.ID, Number: partition}},
+			Partitions: []txnrpc.Partition{{Topic: protocol.OffsetsTopic, TopicID: topic.ID, Number: partition}},
 		})
 		return response.Stamp, response.Codes[0]
 	}

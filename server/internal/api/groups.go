@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -120,7 +121,7 @@ func (h *groupHandlers) run(ctx context.Context) {
 
 // offsetsStore returns the store over this broker's replicas of __consumer_offsets.
 func offsetsStore(c routing.Cluster) *coordinator.TopicStore {
-	return coordinator.NewTopicStore(coordinatorCluster{c}, txnrpc.OffsetsTopic)
+	return coordinator.NewTopicStore(coordinatorCluster{c}, protocol.OffsetsTopic)
 }
 
 // coordinatorCluster adapts a routing.Cluster to coordinator.Cluster.

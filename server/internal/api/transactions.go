@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/coordinator"
@@ -30,7 +31,7 @@ type transactionHandlers struct {
 // nextConnection returns the number that the next client connection will get.
 func newTransactionHandlers(d Deps, meta *metadataClient, creator *topics.Creator, rpc *txnrpc.Client, nextConnection func() uint64) *transactionHandlers {
 	s := d.Configs.Static()
-	store := coordinator.NewTopicStore(coordinatorCluster{d.Cluster}, txnrpc.StateTopic)
+	store := coordinator.NewTopicStore(coordinatorCluster{d.Cluster}, protocol.TransactionsTopic)
 	h := &transactionHandlers{store: store, producerIDs: newProducerIDs(meta, d.Logger), creator: creator, meta: meta, router: d.Router}
 	h.coordinator = transactions.New(transactions.Config{
 		Store: store,

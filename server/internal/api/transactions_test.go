@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/topics"
-	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 // coordinateTransactions raises the level, and makes this broker the coordinator of every id.
@@ -24,7 +24,7 @@ func (n *testNode) coordinateTransactions(t testing.TB) {
 			n.Cluster.MustChange(&metadata.ConfirmLevel{Node: b.Node, Incarnation: b.Incarnation, Level: metadata.TransactionsLevel})
 		}
 	}
-	_, failure := n.h.topics.creator.Create(t.Context(), &topics.Spec{Name: txnrpc.StateTopic, Internal: topics.Transactions, Assignment: [][]metadata.NodeID{{1}}})
+	_, failure := n.h.topics.creator.Create(t.Context(), &topics.Spec{Name: protocol.TransactionsTopic, Internal: topics.Transactions, Assignment: [][]metadata.NodeID{{1}}})
 	if failure != nil {
 		t.Fatal(failure)
 	}
@@ -86,7 +86,7 @@ func TestTransactionsWaitForTheirLevel(t *testing.T) {
 func TestTransactionStateOfAClientIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := runningNode(t, 1, map[string]string{"transaction.state.log.num.partitions": "3"})
-		n.Cluster.MustChange(&metadata.CreateTopic{Name: txnrpc.StateTopic, ID: segment.NewTopicID(), Internal: true,
+		n.Cluster.MustChange(&metadata.CreateTopic{Name: protocol.TransactionsTopic, ID: segment.NewTopicID(), Internal: true,
 			Partitions: []metadata.Partition{{Replicas: []metadata.Replica{{Node: 1, Incarnation: 1, NodeIncarnation: 1}}}}})
 		n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.TransactionsLevel})
 		synctest.Wait()
@@ -99,12 +99,12 @@ func TestTransactionStateOfAClientIsReplaced(t *testing.T) {
 			t.Fatalf("%+v, then %+v", first, again)
 		}
 
-		described := n.Call(t, apitest.AutomaticCreationOf(txnrpc.StateTopic)).(*kmsg.MetadataResponse).Topics[0]
+		described := n.Call(t, apitest.AutomaticCreationOf(protocol.TransactionsTopic)).(*kmsg.MetadataResponse).Topics[0]
 		if !described.IsInternal || len(described.Partitions) != 3 {
 			t.Errorf("%+v", described)
 		}
-		n.expectTopic(t, deletionOf(txnrpc.StateTopic), kerr.InvalidTopicException, "the state of all transactions")
-		written := n.Call(t, apitest.ProduceRequest(txnrpc.StateTopic, 0, scriptBatch("k=v", time.Now().UnixMilli()))).(*kmsg.ProduceResponse)
+		n.expectTopic(t, deletionOf(protocol.TransactionsTopic), kerr.InvalidTopicException, "the state of all transactions")
+		written := n.Call(t, apitest.ProduceRequest(protocol.TransactionsTopic, 0, scriptBatch("k=v", time.Now().UnixMilli()))).(*kmsg.ProduceResponse)
 		wantCode(t, written.Topics[0].Partitions[0].ErrorCode, kerr.InvalidTopicException)
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 // Internal describes a topic that the broker creates for its own use. Clients cannot create it,
@@ -68,7 +67,7 @@ func row(i Internal) *Internal {
 // The internal topics.
 var (
 	Offsets = row(Internal{
-		name: txnrpc.OffsetsTopic, created: whenNamed, ifTaken: adopt, configs: coordinatorTopicConfigs,
+		name: protocol.OffsetsTopic, created: whenNamed, ifTaken: adopt, configs: coordinatorTopicConfigs,
 		size: func(b *configs.Broker) (int32, int16) { return b.OffsetPartitions, b.OffsetReplicas },
 
 		user: "a group", serves: "consumer group", holds: "the positions of all groups",
@@ -77,7 +76,7 @@ var (
 	// Under version 0.1.0 any client could create this topic, with any number of partitions and any
 	// configuration, but nobody could write to it.
 	Transactions = row(Internal{
-		name: txnrpc.StateTopic, level: metadata.TransactionsLevel, created: whenNeeded, ifTaken: replace, configs: coordinatorTopicConfigs,
+		name: protocol.TransactionsTopic, level: metadata.TransactionsLevel, created: whenNeeded, ifTaken: replace, configs: coordinatorTopicConfigs,
 		size: func(b *configs.Broker) (int32, int16) {
 			factor := max(int16(b.Number("transaction.state.log.replication.factor")), 0)
 			return int32(b.Number("transaction.state.log.num.partitions")), cmp.Or(factor, b.OffsetReplicas)
@@ -98,7 +97,7 @@ var (
 
 // coordinatorTopicConfigs returns the configuration that Kafka gives its internal topics.
 func coordinatorTopicConfigs() map[string]string {
-	return map[string]string{"cleanup.policy": "compact", "compression.type": "producer", "segment.bytes": "104857600"}
+	return map[string]string{protocol.CleanupPolicyKey: "compact", "compression.type": "producer", "segment.bytes": "104857600"}
 }
 
 // A client's topic that is to be replaced has the flag Internal too. The broker knows its own by

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
@@ -26,7 +27,7 @@ func (c *Coordinator) AddPartitionsToTxn(ctx context.Context, r *kmsg.AddPartiti
 	}
 	codes := c.lookUp(ctx, named, func(txnrpc.Partition, Topic) bool { return true })
 	for i, p := range partitions {
-		if t, _ := c.cfg.Topic(p.topic); t.Internal || p.topic == txnrpc.OffsetsTopic || p.topic == txnrpc.StateTopic {
+		if t, _ := c.cfg.Topic(p.topic); t.Internal || p.topic == protocol.OffsetsTopic || p.topic == protocol.TransactionsTopic {
 			codes[i] = codeTopicDenied
 		}
 	}

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/logging"
-	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 const (
@@ -47,7 +47,7 @@ func New(cfg Config) *Coordinator {
 	c := &Coordinator{cfg: cfg, warnings: logging.Limiter{Period: warningPeriod, Lines: warningIDs, OncePerSubject: true}}
 	c.runtime = coordinator.New(coordinator.Config{
 		Store: cfg.Store, Partitions: cfg.Partitions, Barrier: barrierRecord,
-		Now: time.Now, Logger: cfg.Logger, Topic: txnrpc.StateTopic, LogName: "transaction log",
+		Now: time.Now, Logger: cfg.Logger, Topic: protocol.TransactionsTopic, LogName: "transaction log",
 		MaxAppendBytes: maxAppendBytes, MaxQueuedBytes: maxQueuedBytes, AppendTimeout: appendTimeout, RetryDelay: retryDelay,
 	}, c.newShard)
 	c.runtime.Every(cfg.ExpirationInterval, (*shard).expireIDs)

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/txnrpc"
@@ -66,7 +67,7 @@ func run(t *testing.T, test func(*fixture)) { runWith(t, func(*Config) {}, test)
 func runWith(t *testing.T, configure func(*Config), test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, over: make(chan struct{}), nextID: 100, connection: 1,
-			topics: map[string]Topic{"t": {ID: segment.TopicID{1}, Partitions: 3}, txnrpc.OffsetsTopic: {ID: segment.TopicID{2}, Partitions: 2}}}
+			topics: map[string]Topic{"t": {ID: segment.TopicID{1}, Partitions: 3}, protocol.OffsetsTopic: {ID: segment.TopicID{2}, Partitions: 2}}}
 		f.view = maps.Clone(f.topics)
 		limits := configs.Limits{TransactionTimeout: time.Hour, IDExpiration: 24 * time.Hour, TransactionalIDs: 100, OpenTransactions: 100, TransactionPartitions: 100}
 		cfg := Config{

@@ -29,14 +29,6 @@ import (
 )
 
 const (
-	// StateTopic is the internal topic of the transaction coordinator.
-	StateTopic = protocol.TransactionsTopic
-	// OffsetsTopic is that of the group coordinator, and the only internal topic that a transaction
-	// can include.
-	OffsetsTopic = protocol.OffsetsTopic
-)
-
-const (
 	// callTimeout bounds a call, and its handler.
 	callTimeout = 5 * time.Second
 	// maxControlBody is the largest request that shares a connection with votes and heartbeats.
@@ -79,7 +71,7 @@ func (c *Client) Verify(ctx context.Context, r VerifyRequest) VerifyResponse {
 	unavailable := func() VerifyResponse {
 		return VerifyResponse{Codes: repeat(kerr.CoordinatorNotAvailable, r.Partitions)}
 	}
-	topic, exists := c.cluster.View().TopicNamed(StateTopic)
+	topic, exists := c.cluster.View().TopicNamed(protocol.TransactionsTopic)
 	if !exists {
 		return unavailable()
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -54,7 +55,7 @@ func connect(t *testing.T, leaders []metadata.NodeID, handlers func(metadata.Nod
 	for i, cmd := range []metadata.Command{
 		&metadata.BootstrapCluster{ClusterID: "c"},
 		&metadata.RegisterBroker{Node: 1, Incarnation: 1, Session: 1, Start: 1, RPCAddress: "a:1", KafkaAddress: "a:2"},
-		&metadata.CreateTopic{Name: StateTopic, ID: segment.TopicID{1}, Internal: true,
+		&metadata.CreateTopic{Name: protocol.TransactionsTopic, ID: segment.TopicID{1}, Internal: true,
 			Partitions: []metadata.Partition{{Replicas: []metadata.Replica{{Node: 1, Incarnation: 9, NodeIncarnation: 1}}}}},
 	} {
 		command, err := metadata.EncodeCommand(metadata.Origin{}, cmd)

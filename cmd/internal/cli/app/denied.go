@@ -10,13 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/principals"
 )
 
 // brokersAdvice removes the end of a broker's denial. The hint says the same, with the whole command.
 var brokersAdvice = strings.NewReplacer("; an administrator can allow it with millrace acl", "", "; millrace acl check names it", "")
 
 // randomName matches, at the end of a hint, a name that a command makes up anew for each run.
-var randomName = regexp.MustCompile(`(--topic|--transactional-id) (millrace-bench-|` + TemporaryIDPrefix + `)[a-z0-9]{16}\S*$`)
+var randomName = regexp.MustCompile(`(--topic|--transactional-id) (millrace-bench-|` + protocol.TemporaryIDPrefix + `)[a-z0-9]{16}\S*$`)
 
 // nameDenied returns a denial with the permission that is missing, or any other error as it is.
 func (a *App) nameDenied(err error) error {
@@ -52,7 +54,7 @@ func (a *App) nameDenied(err error) error {
 func (a *App) Lacks(code *kerr.Error, permission string) *client.KafkaError {
 	who := "this client"
 	if a.Login.User != "" {
-		who = UserPrefix + a.Login.User
+		who = principals.Of(a.Login.User)
 	}
 	return &client.KafkaError{Code: code.Code, Name: code.Message, Message: who + " lacks " + permission, Partition: -1}
 }
@@ -65,10 +67,3 @@ func (a *App) NoteDenied(leftOut, permission string) {
 	denied := a.Lacks(kerr.ClusterAuthorizationFailed, permission)
 	a.Notef("%s: %s; %s", leftOut, denied.Message, client.Hint(denied))
 }
-
-// UserPrefix begins the principal of a user.
-const UserPrefix = "User:"
-
-// TemporaryIDPrefix begins the transactional id of a run that names none. Brokers forget such ids
-// soon, so each run can have its own and fences no other.
-const TemporaryIDPrefix = "millrace-tmp-"

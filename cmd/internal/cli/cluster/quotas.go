@@ -16,6 +16,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -23,7 +25,7 @@ import (
 const listQuotas = "see: millrace cluster quotas list"
 
 var (
-	quotaKeys  = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate"}
+	quotaKeys  = []string{protocol.ProducerRateKey, protocol.ConsumerRateKey, protocol.RequestPercentageKey, protocol.MutationRateKey, protocol.ConnectionRateKey}
 	quotaTypes = []string{admin.QuotaUser, admin.QuotaClientID, admin.QuotaIP}
 )
 
@@ -135,7 +137,7 @@ func (o *quotaOptions) parseEntity() error {
 		case name == "*" || name == "<default>":
 			return app.Usagef("%q would be taken as a name", name).WithHint("for all of them, write --for-each " + entityType)
 		case entityType == admin.QuotaUser: // as ACLs write it
-			name = strings.TrimPrefix(name, "User:")
+			name = strings.TrimPrefix(name, principals.Prefix)
 			if named && name == "" {
 				return app.Usagef("--for %q names nobody", text)
 			}

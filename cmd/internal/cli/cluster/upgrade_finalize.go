@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -30,9 +31,6 @@ type finalizeOutput struct {
 	PreviousLevel metadata.Level `json:"previous_level"`
 	Level         metadata.Level `json:"level"`
 }
-
-// levelFeature is the cluster level as a feature of the Kafka protocol (KIP-584).
-const levelFeature = "millrace.version"
 
 func newClusterUpgradeFinalizeCmd(a *app.App) *cobra.Command {
 	o := clusterUpgradeFinalizeOptions{app: a}
@@ -135,7 +133,7 @@ func (u upgradeOutput) notReady() error {
 // force. It does not go to the controller as in Kafka, since any broker forwards it.
 func updateLevel(ctx context.Context, c *client.Client, status upgradeOutput, validateOnly bool) error {
 	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-	update.Feature, update.MaxVersionLevel, update.UpgradeType = levelFeature, int16(status.goal()), 1
+	update.Feature, update.MaxVersionLevel, update.UpgradeType = protocol.LevelFeature, int16(status.goal()), 1
 	request := kmsg.NewPtrUpdateFeaturesRequest()
 	request.FeatureUpdates, request.ValidateOnly = []kmsg.UpdateFeaturesRequestFeatureUpdate{update}, validateOnly
 	if deadline, ok := ctx.Deadline(); ok { // leave the broker time to say what it waited for

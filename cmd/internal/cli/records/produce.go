@@ -22,6 +22,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 const produceHelp = `Produce records from files or standard input, one a line, and wait until all are durable.
@@ -292,11 +293,11 @@ func (o *produceOptions) describe(ctx context.Context, c *client.Client, to *des
 		return nil
 	}
 	configs, _ := c.Admin().Configs(ctx, o.topic)
-	if limit, err := strconv.Atoi(configs["max.message.bytes"]); err == nil {
+	if limit, err := strconv.Atoi(configs[protocol.MaxMessageBytesKey]); err == nil {
 		to.maxRecord = min(limit, maxRecordBytes)
 	}
-	to.compacted = strings.Contains(configs["cleanup.policy"], "compact")
-	to.appendTime = configs["message.timestamp.type"] == "LogAppendTime"
+	to.compacted = strings.Contains(configs[protocol.CleanupPolicyKey], "compact")
+	to.appendTime = configs[protocol.TimestampTypeKey] == "LogAppendTime"
 	return nil
 }
 

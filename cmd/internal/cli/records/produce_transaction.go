@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // produceTransaction is produce --transactional.
@@ -46,7 +47,7 @@ func (t *produceTransaction) check(cmd *cobra.Command) error {
 	case named && (t.id == "" || len(t.id) > math.MaxInt16):
 		return app.Usagef("--transactional-id has %s, and takes 1 to %d", app.Count(len(t.id), "byte"), math.MaxInt16)
 	case t.on && !named:
-		t.id = app.TemporaryIDPrefix + strings.ToLower(rand.Text()[:16])
+		t.id = protocol.TemporaryIDPrefix + strings.ToLower(rand.Text()[:16])
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -79,7 +80,7 @@ func newACLAddCmd(a *app.App) *cobra.Command {
 }
 
 func (o *aclOptions) create(ctx context.Context, args []string) error {
-	who, err := principals(args)
+	who, err := parsePrincipals(args)
 	if err != nil {
 		return err
 	}
@@ -121,7 +122,7 @@ func (o *aclOptions) noteMistakes(ctx context.Context, c *client.Client, who []s
 		}
 	}
 	o.noteDenies(ctx, c, acls)
-	question := admin.ACLQuestion{Principal: app.UserPrefix + "ANONYMOUS", Operation: kmsg.ACLOperationDescribe, ResourceType: kmsg.ACLResourceTypeCluster}
+	question := admin.ACLQuestion{Principal: principals.Anonymous, Operation: kmsg.ACLOperationDescribe, ResourceType: kmsg.ACLResourceTypeCluster}
 	if decision, err := app.Service(c).CheckACL(ctx, question); err == nil { // unlike the switch, it knows of a stricter -c
 		noteNotEnforced(a, decision.Mode)
 	}
@@ -143,7 +144,7 @@ func (o *aclOptions) noteDenies(ctx context.Context, c *client.Client, added []a
 // overrides reports whether a deny covers the principal, the operation and the resource of an allow,
 // from one of its hosts.
 func overrides(deny, allow admin.ACL) bool {
-	return (deny.Principal == everybody || deny.Principal == allow.Principal) &&
+	return (deny.Principal == principals.Everyone || deny.Principal == allow.Principal) &&
 		(deny.Operation == kmsg.ACLOperationAll || deny.Operation == allow.Operation) &&
 		(deny.Host == "*" || allow.Host == "*" || deny.Host == allow.Host) &&
 		aclResource{resourceKind{kind: allow.ResourceType}, allow.Resource, allow.Prefixed}.isCoveredBy(deny)
@@ -204,7 +205,7 @@ func newACLListCmd(a *app.App) *cobra.Command {
 }
 
 func (o *aclOptions) list(ctx context.Context, args []string) error {
-	who, err := principals(args)
+	who, err := parsePrincipals(args)
 	if err != nil {
 		return err
 	}
@@ -213,7 +214,7 @@ func (o *aclOptions) list(ctx context.Context, args []string) error {
 		return err
 	}
 	acls, err := o.fetch(ctx, func(acl admin.ACL) bool {
-		return (len(who) == 0 || acl.Principal == everybody || slices.Contains(who, acl.Principal)) &&
+		return (len(who) == 0 || acl.Principal == principals.Everyone || slices.Contains(who, acl.Principal)) &&
 			(len(resources) == 0 || slices.ContainsFunc(resources, func(r aclResource) bool { return r.isCoveredBy(acl) }))
 	})
 	if err != nil {
@@ -267,7 +268,7 @@ Names are compared as they are: --topic orders leaves the ACLs for '*' and for p
 
 // doomed returns the test for the ACLs that acl delete is about.
 func (o *aclOptions) doomed(args []string) (func(admin.ACL) bool, error) {
-	who, err := principals(args)
+	who, err := parsePrincipals(args)
 	if err != nil {
 		return nil, err
 	}
@@ -280,7 +281,7 @@ func (o *aclOptions) doomed(args []string) (func(admin.ACL) bool, error) {
 	}
 	var exact []admin.ACL
 	if o.hasOperations() {
-		if exact, err = o.acls([]string{everybody}, false); err != nil {
+		if exact, err = o.acls([]string{principals.Everyone}, false); err != nil {
 			return nil, err
 		}
 	}
@@ -289,7 +290,7 @@ func (o *aclOptions) doomed(args []string) (func(admin.ACL) bool, error) {
 		case len(who) > 0 && !slices.Contains(who, acl.Principal), o.host != "" && !sameHost(acl.Host, o.host), o.deny && !acl.Deny:
 			return false
 		case exact != nil:
-			acl.Principal, acl.Host = everybody, exact[0].Host
+			acl.Principal, acl.Host = principals.Everyone, exact[0].Host
 			return slices.Contains(exact, acl)
 		}
 		return len(resources) == 0 || slices.ContainsFunc(resources, func(r aclResource) bool {

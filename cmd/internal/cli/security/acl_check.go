@@ -48,7 +48,7 @@ func newACLCheckCmd(a *app.App) *cobra.Command {
 }
 
 func (o *aclOptions) check(ctx context.Context, args []string) error {
-	who, err := principals(args)
+	who, err := parsePrincipals(args)
 	if err != nil {
 		return err
 	}

@@ -10,10 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/admin"
 )
-
-const everybody = app.UserPrefix + "*"
 
 // resourceKind is a type of resource as the command line knows it.
 type resourceKind struct {
@@ -179,12 +178,12 @@ func (f *aclFlags) acls(principals []string, essential bool) (all []admin.ACL, e
 	return all, nil
 }
 
-// principals gives bare names their type.
-func principals(args []string) (all []string, err error) {
+// parsePrincipals gives bare names their type.
+func parsePrincipals(args []string) (all []string, err error) {
 	for _, arg := range args {
 		kind, name, typed := strings.Cut(arg, ":")
 		switch {
-		case typed && strings.EqualFold(kind+":", app.UserPrefix):
+		case typed && strings.EqualFold(kind+":", principals.Prefix):
 			arg = name
 		case typed && strings.EqualFold(kind, "Group"):
 			return nil, app.Usagef("principal %q: there are no groups of users", arg).WithHint("name each user, or '*' for everybody")
@@ -192,7 +191,7 @@ func principals(args []string) (all []string, err error) {
 		if arg == "" {
 			return nil, app.Usagef("a principal is empty").WithHint("name a user, or '*' for everybody")
 		}
-		all = append(all, app.UserPrefix+arg)
+		all = append(all, principals.Of(arg))
 	}
 	return app.SortedSet(all), nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -114,7 +115,7 @@ func (o *switchOptions) enforceRPC(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	out := switchOutput{DryRun: o.dryRun, Key: "millrace.rpc.tls", Value: "required"}
+	out := switchOutput{DryRun: o.dryRun, Key: protocol.RPCTLSKey, Value: protocol.RPCTLSRequired}
 	if switches.RPCTLSRequired {
 		out.Previous = out.Value
 		return o.app.Print(out, func(w io.Writer) { fmt.Fprintln(w, "the cluster requires TLS between brokers already") })
@@ -153,7 +154,7 @@ func (o *switchOptions) setAuthorizer(ctx context.Context, mode metadata.Authori
 		return err
 	}
 	before := switches.Authorizer
-	out := switchOutput{DryRun: o.dryRun, Key: "millrace.authorizer", Previous: before.String(), Value: mode.String()}
+	out := switchOutput{DryRun: o.dryRun, Key: protocol.AuthorizerKey, Previous: before.String(), Value: mode.String()}
 	question := ""
 	switch {
 	case mode == before:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -87,7 +88,7 @@ func namesSomebody(check cobra.PositionalArgs) cobra.PositionalArgs {
 }
 
 // userName takes a principal too.
-func userName(text string) string { return strings.TrimPrefix(text, app.UserPrefix) }
+func userName(text string) string { return strings.TrimPrefix(text, principals.Prefix) }
 
 func completeUsers(a *app.App) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
@@ -162,7 +163,7 @@ func describeUser(ctx context.Context, a *app.App, c *client.Client, name string
 	if out.userOutput, err = findUser(ctx, c, name); err != nil {
 		return err
 	}
-	for _, principal := range []string{app.UserPrefix + name, everybody} {
+	for _, principal := range []string{principals.Of(name), principals.Everyone} {
 		acls, err := app.Service(c).ACLs(ctx, admin.ACLFilter{Principal: principal})
 		if err != nil && !errors.Is(err, kerr.SecurityDisabled) { // Kafka without an authorizer has none
 			return app.ExplainAdmin(ctx, c, err)
@@ -183,7 +184,7 @@ func describeUser(ctx context.Context, a *app.App, c *client.Client, name string
 }
 
 func grantExample(name string) string {
-	return "millrace acl add " + principalWord(app.UserPrefix+name) + " --producer --consumer --topic TOPIC --group GROUP"
+	return "millrace acl add " + principalWord(principals.Of(name)) + " --producer --consumer --topic TOPIC --group GROUP"
 }
 
 func newUserAlterCmd(a *app.App) *cobra.Command {
@@ -254,7 +255,7 @@ func (o *userDeleteOptions) run(ctx context.Context, args []string) error {
 			if _, err := findUser(ctx, c, name); err != nil {
 				return err
 			}
-			acls, _ := app.Service(c).ACLs(ctx, admin.ACLFilter{Principal: app.UserPrefix + name}) // only for a note
+			acls, _ := app.Service(c).ACLs(ctx, admin.ACLFilter{Principal: principals.Of(name)}) // only for a note
 			aclCount[name] = len(acls)
 		}
 		return nil
@@ -278,7 +279,7 @@ func (o *userDeleteOptions) run(ctx context.Context, args []string) error {
 	}))
 	for _, name := range out.Deleted {
 		if n := aclCount[name]; n > 0 {
-			a.Notef("%s of %s %s; see: millrace acl delete %s", app.Count(n, "ACL"), name, app.Plural(n, "stays", "stay"), principalWord(app.UserPrefix+name))
+			a.Notef("%s of %s %s; see: millrace acl delete %s", app.Count(n, "ACL"), name, app.Plural(n, "stays", "stay"), principalWord(principals.Of(name)))
 		}
 	}
 	return err

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
 	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 type topicDescribeOptions struct {
@@ -199,7 +200,7 @@ func folderID(id string) string {
 }
 
 // keptBy are the keys that decide how long records stay. People ask for them, set or not.
-var keptBy = []string{"cleanup.policy", "retention.ms", "retention.bytes"}
+var keptBy = []string{protocol.CleanupPolicyKey, protocol.RetentionMsKey, protocol.RetentionBytesKey}
 
 func (o *topicDescribeOptions) write(w io.Writer, out DescribeOutput, configs []client.Config) {
 	writeTotals(w, out)
@@ -272,7 +273,7 @@ func writeTotals(w io.Writer, out DescribeOutput) {
 	switch {
 	case out.Records < 0:
 		records = "not known: a partition does not answer"
-	case out.Records > 0 && strings.Contains(out.Configs["cleanup.policy"], "compact"):
+	case out.Records > 0 && strings.Contains(out.Configs[protocol.CleanupPolicyKey], "compact"):
 		records += " at most"
 	}
 	switch {

@@ -45,7 +45,7 @@ func (c *Caller) alter(a alteration) *apierror.Error {
 	if a.kind != kmsg.ConfigResourceTypeBroker {
 		failure := c.configs(acl.AlterConfigs, a.kind, a.name)
 		// The brokers write dead letters in nobody's name, so who names their topic vouches for them.
-		if i := slices.Index(a.keys, configs.LetterTopicKey); failure == nil && i >= 0 {
+		if i := slices.Index(a.keys, protocol.LetterTopicKey); failure == nil && i >= 0 {
 			if topic := strings.TrimSpace(wire.Text(a.values[i])); topic != "" && !c.may(acl.AlterConfigs, acl.Topic, topic) {
 				return c.need(acl.Write, acl.Topic, topic)
 			}

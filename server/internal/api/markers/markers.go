@@ -19,6 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -127,7 +128,7 @@ func (w *Writer) Abort(ctx context.Context, topic *metadata.Topic, number int32,
 
 // append waits until a marker is applied or ctx ends. Its errors are those of a proposal.
 func (w *Writer) append(ctx context.Context, topic *metadata.Topic, number int32, p routing.Partition, m segment.Marker, g log.TxnGuard) error {
-	if topic.Name == txnrpc.OffsetsTopic {
+	if topic.Name == protocol.OffsetsTopic {
 		return w.deps.WriteOffsets(ctx, number, m, g)
 	}
 	proposal := p.Propose(ctx, segment.EncodeMarker(m, time.Now().UnixMilli()), replication.Guard{Transaction: g})

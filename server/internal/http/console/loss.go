@@ -3,7 +3,7 @@ package console
 import (
 	"strings"
 
-	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -45,7 +45,7 @@ func (p *page) lettersLeft(g *group) (name string, letters int64, known bool) {
 		return "", 0, false
 	}
 	settings, err := p.queueSettings(g)
-	if name = settings[configs.LetterTopicKey]; name == "" {
+	if name = settings[protocol.LetterTopicKey]; name == "" {
 		return "", 0, err == nil
 	}
 	if !p.may(onTopic(acl.Describe, name)) || !p.may(onGroup(acl.Describe, deadletter.Group(name))) {

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
@@ -132,10 +132,10 @@ func (p *page) addQueueSettings(g *group) error {
 		return err
 	}
 	t.Note = "Change them with: millrace group config set"
-	for _, o := range options("share.record.lock.duration.ms", "A lock lasts", "share.delivery.count.limit", "Deliveries at most",
-		"millrace.share.redelivery.backoff.ms", "First retry after", "millrace.share.redelivery.backoff.max.ms", "The delay doubles up to",
-		configs.LetterTopicKey, "Dead-letter topic", "errors.deadletterqueue.copy.record.enable", "Letters copy their records",
-		"share.isolation.level", "Records of transactions") {
+	for _, o := range options(protocol.LockDurationKey, "A lock lasts", protocol.DeliveryLimitKey, "Deliveries at most",
+		protocol.BackoffKey, "First retry after", protocol.MaxBackoffKey, "The delay doubles up to",
+		protocol.LetterTopicKey, "Dead-letter topic", protocol.CopyRecordsKey, "Letters copy their records",
+		protocol.IsolationKey, "Records of transactions") {
 		value := cell{Text: cmp.Or(values[o.Value], "None: dead records are only counted")}
 		if millis, err := strconv.ParseFloat(value.Text, 64); err == nil && strings.HasSuffix(o.Value, ".ms") {
 			value.Text = span(millis / 1000)
@@ -143,9 +143,9 @@ func (p *page) addQueueSettings(g *group) error {
 		t.add(o.Text, value, o.Value)
 	}
 	p.add(t)
-	name := values[configs.LetterTopicKey]
+	name := values[protocol.LetterTopicKey]
 	if _, exists := p.view.TopicNamed(name); exists && p.may(onTopic(acl.Describe, name)) {
-		own := to("records", "topic", name, "in", "filter", "q", fmt.Sprintf("headers[%q] == %q", deadletter.HeaderPrefix+"group", g.ID))
+		own := to("records", "topic", name, "in", "filter", "q", fmt.Sprintf("headers[%q] == %q", protocol.HeaderErrorGroup, g.ID))
 		p.Buttons = slices.Insert(p.Buttons, 0, p.button("Dead letters", own, "", onTopic(acl.Read, name)),
 			p.button("Redrive", to("redrive", "id", g.ID), "", onGroup(acl.Read, deadletter.Group(name))))
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -16,8 +17,8 @@ import (
 var (
 	alterQuotas = acl.OnCluster(acl.AlterConfigs)
 	quotaParts  = options(admin.QuotaUser, "User", admin.QuotaClientID, "Client id", admin.QuotaIP, "Address")
-	quotaKeys   = options("producer_byte_rate", "Bytes produced a second", "consumer_byte_rate", "Bytes consumed a second", "request_percentage", "Percent of a processor",
-		"controller_mutation_rate", "Partitions created or deleted a second", "connection_creation_rate", "New connections a second")
+	quotaKeys   = options(protocol.ProducerRateKey, "Bytes produced a second", protocol.ConsumerRateKey, "Bytes consumed a second", protocol.RequestPercentageKey, "Percent of a processor",
+		protocol.MutationRateKey, "Partitions created or deleted a second", protocol.ConnectionRateKey, "New connections a second")
 )
 
 // eachOne stands for admin.QuotaDefault in a form, as in Kafka's tools.

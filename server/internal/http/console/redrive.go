@@ -15,7 +15,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
@@ -72,9 +71,9 @@ func redriveQueue(p *page) (*change, error) {
 	if err != nil {
 		return nil, err
 	}
-	name := settings[configs.LetterTopicKey]
+	name := settings[protocol.LetterTopicKey]
 	if name == "" {
-		return nil, web.Invalid("the group has no dead-letter topic").WithHint("set " + configs.LetterTopicKey + " on it")
+		return nil, web.Invalid("the group has no dead-letter topic").WithHint("set " + protocol.LetterTopicKey + " on it")
 	}
 	topic, err := p.Open(acl.Read, name)
 	if err := cmp.Or(err, p.require(onGroup(acl.Read, deadletter.Group(name)))); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
@@ -97,7 +98,7 @@ func deleteUser(p *page) (*change, error) {
 }
 
 func auditPage(p *page) error {
-	const name = "__audit"
+	const name = protocol.AuditTopic
 	p.openAccess()
 	if err := p.require(onTopic(acl.Read, name)); err != nil {
 		return err

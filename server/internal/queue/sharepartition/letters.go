@@ -135,11 +135,11 @@ func (p *Partition) letterTopic(name string) (*metadata.Topic, error) {
 	target, exists := p.manager.Router.View().TopicNamed(name)
 	switch {
 	case !exists:
-		return nil, fmt.Errorf("topic %q does not exist; run: %s -c %s=true", name, rules.CreateLetterTopic(name), configs.TakesLettersKey)
+		return nil, fmt.Errorf("topic %q does not exist; run: %s -c %s=true", name, rules.CreateLetterTopic(name), protocol.TakesLettersKey)
 	case target.ID == p.topic.ID:
 		return nil, fmt.Errorf("the group reads %q, its own dead-letter topic; set another errors.deadletterqueue.topic.name", name)
 	case target.Internal || !p.manager.Configs.Topic(target).TakesLetters:
-		return nil, fmt.Errorf("topic %q does not allow them; set %s=true on it", name, configs.TakesLettersKey)
+		return nil, fmt.Errorf("topic %q does not allow them; set %s=true on it", name, protocol.TakesLettersKey)
 	case p.manager.Configs.Topic(target).Limits.RequireKeys:
 		return nil, fmt.Errorf("topic %q is compacted, and would drop some; set cleanup.policy=delete on it", name)
 	}

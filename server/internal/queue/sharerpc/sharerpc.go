@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -178,7 +179,7 @@ func (c *Client) Figures(ctx context.Context, states []State) []*Figures {
 }
 
 func (c *Client) coordinator(group []byte) metadata.NodeID {
-	topic, exists := c.cluster.View().TopicNamed(txnrpc.OffsetsTopic)
+	topic, exists := c.cluster.View().TopicNamed(protocol.OffsetsTopic)
 	if !exists {
 		return replication.NoLeader
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -60,7 +61,7 @@ func (e *Edits) Preview(ctx context.Context, c *client.Client, described client.
 // ValueFrom is what holds for a key without the sources that are stronger than one.
 func ValueFrom(config client.Config, strongest client.Source) client.Setting {
 	for _, s := range config.Synonyms {
-		if s.Source < strongest || strings.HasPrefix(s.Key, effectivePrefix) {
+		if s.Source < strongest || strings.HasPrefix(s.Key, protocol.EffectivePrefix) {
 			continue
 		}
 		s.Value = rules.FromSynonym(config.Key, s.Key, s.Value)

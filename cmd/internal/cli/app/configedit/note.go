@@ -11,16 +11,13 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 )
 
 // A broker describes each key with the value that was set, so that tools which copy or compare
 // configurations settle. These marks tell what it does with that value.
 const (
-	// effectivePrefix begins the name of the synonym that holds another value in force.
-	effectivePrefix = "millrace.effective."
-	// noEffectDoc begins the documentation of a key that is taken only because Kafka has it.
-	noEffectDoc = "Has no effect"
 	// unsupportedDoc begins that of a key of a feature which Millrace does not have.
 	unsupportedDoc = "Accepts only its default"
 )
@@ -28,7 +25,7 @@ const (
 // InForce is the value that the broker applies, if that is not the one that was set.
 func InForce(config client.Config) (value string, differs bool) {
 	for _, s := range config.Synonyms {
-		if s.Key == effectivePrefix+config.Key {
+		if s.Key == protocol.EffectivePrefix+config.Key {
 			return s.Value, true
 		}
 	}
@@ -36,7 +33,7 @@ func InForce(config client.Config) (value string, differs bool) {
 }
 
 // HasNoEffect reports whether brokers accept a key only to ignore it.
-func HasNoEffect(config client.Config) bool { return strings.HasPrefix(config.Doc, noEffectDoc) }
+func HasNoEffect(config client.Config) bool { return strings.HasPrefix(config.Doc, protocol.NoEffect) }
 
 // Row is a configuration with the cells that show it: its key, its value, and any others.
 type Row struct {
@@ -113,7 +110,7 @@ func whyNotInForce(config client.Config, effective string) string {
 	set, _ := strconv.Atoi(config.Value)
 	applied, _ := strconv.Atoi(effective)
 	switch {
-	case config.Key != "min.insync.replicas":
+	case config.Key != protocol.MinInSyncKey:
 		return "is stored, but " + effective + " is in force"
 	case applied < set:
 		return "is stored, but " + effective + " is in force: the topic has no more replicas"

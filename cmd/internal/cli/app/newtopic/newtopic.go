@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // Flags are -p, -r and -c of a command that creates topics.
@@ -43,7 +44,7 @@ func (o *Flags) Check(cmd *cobra.Command) error {
 // Advise says what to do about a topic that the broker has refused.
 func Advise(name string, err error) error {
 	switch {
-	case app.IsInternal(name) && errors.Is(err, kerr.InvalidRequest), name == "__consumer_offsets" && errors.Is(err, client.ErrTopicExists):
+	case app.IsInternal(name) && errors.Is(err, kerr.InvalidRequest), name == protocol.OffsetsTopic && errors.Is(err, client.ErrTopicExists):
 		return app.Advise(err, "that name is reserved for the cluster's own use: choose another")
 	case errors.Is(err, client.ErrTopicExists):
 		return app.Advise(err, "add --if-not-exists if that is fine; see it with: millrace topic describe "+app.ShellWord(name))
