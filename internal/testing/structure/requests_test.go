@@ -1,0 +1,98 @@
+package structure
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"regexp"
+	"slices"
+	"testing"
+)
+
+// requestBuilders are the files of front ends that still build Kafka requests. The list may only
+// shrink: a new request goes into internal/ops, where every front end can call it.
+var requestBuilders = []string{
+	"cmd/internal/cli/app/probe/probe.go",
+	"cmd/internal/cli/bench/setup.go",
+	"cmd/internal/cli/cluster/upgrade_finalize.go",
+	"cmd/internal/cli/debug/recover.go",
+	"cmd/internal/cli/records/consume_watch.go",
+	"cmd/internal/cli/security/existing.go",
+	"cmd/internal/cli/topic/storage.go",
+	"cmd/internal/doctor/probe.go",
+	"cmd/internal/top/read.go",
+	"server/internal/http/console/group_actions.go",
+	"server/internal/http/console/group_members.go",
+	"server/internal/http/console/topic_actions.go",
+	"server/internal/http/console/topic_config.go",
+	"server/internal/http/console/topics.go",
+	"server/internal/http/history/groups.go",
+	"server/internal/http/restproxy/membership.go",
+}
+
+// isFrontEnd reports whether a package serves commands, routes or pages. The gateway is the Kafka
+// client of the HTTP packages, as the SDK and package admin are those of the commands.
+func isFrontEnd(pkg string) bool {
+	return within(pkg, "cmd/internal") || within(pkg, "server/internal/http") && pkg != "server/internal/http/gateway"
+}
+
+// newRequest matches the type of a request and its constructors.
+var newRequest = regexp.MustCompile(`^(new\()?kmsg\.(\w+Request\)?$|New\w+Request\(|RequestForKey\()`)
+
+func buildsRequest(file *ast.File) bool {
+	for node := range ast.Preorder(file) {
+		var made ast.Expr
+		switch n := node.(type) {
+		case *ast.CompositeLit:
+			made = n.Type
+		case *ast.ValueSpec:
+			made = n.Type
+		case *ast.CallExpr:
+			made = n
+		}
+		if made != nil && newRequest.MatchString(types.ExprString(made)) {
+			return true
+		}
+	}
+	return false
+}
+
+func TestFrontEndsBuildNoNewRequests(t *testing.T) {
+	var found []string
+	for _, p := range sourceTree(t) {
+		for _, f := range p.files {
+			if isFrontEnd(p.dir) && buildsRequest(f.syntax) {
+				found = append(found, f.name)
+			}
+		}
+	}
+	for _, name := range found {
+		if !slices.Contains(requestBuilders, name) {
+			t.Errorf("%s builds a Kafka request: put that into internal/ops, and call it", name)
+		}
+	}
+	for _, name := range requestBuilders {
+		if !slices.Contains(found, name) {
+			t.Errorf("%s builds no Kafka request, or has moved: correct requestBuilders", name)
+		}
+	}
+}
+
+func TestRequestsAreRecognized(t *testing.T) {
+	for source, want := range map[string]bool{
+		"var r = kmsg.NewPtrMetadataRequest()": true,
+		"var r = &kmsg.MetadataRequest{}":      true,
+		"var r = new(kmsg.MetadataRequest)":    true,
+		"var r = kmsg.RequestForKey(3)":        true,
+		"var r kmsg.MetadataRequest":           true,
+		"var r kmsg.Request":                   false,
+		"var r = kmsg.MetadataRequestTopic{}":  false,
+		"func f(*kmsg.MetadataRequest)":        false,
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; "+source, 0)
+		if err != nil || buildsRequest(file) != want {
+			t.Errorf("%s: want %t; %v", source, want, err)
+		}
+	}
+}
