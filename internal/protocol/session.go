@@ -10,7 +10,7 @@ const (
 	SDKSession = 10 * time.Second
 )
 
-// RPCProtocol is the name of the RPC port in ALPN. A broker's other ports have the same certificate.
+// RPCProtocol is the RPC port's name in ALPN. A broker's other ports have the same certificate.
 const RPCProtocol = "millrace-rpc"
 
 // TemporaryIDPrefix begins the transactional ids that their producers use for one run, as millrace
