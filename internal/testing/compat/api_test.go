@@ -203,6 +203,10 @@ func (n typeNames) fieldFacts(s *types.Struct, add func(string, ...any)) {
 	}
 }
 
+// belowInternal matches the directories above an internal package. No program can import that, so
+// it may move between them.
+var belowInternal = regexp.MustCompile(`/internal/.*/`)
+
 // text prints a type without aliases and without the names of parameters.
 func (n typeNames) text(t types.Type) string {
 	var parts []string
@@ -212,6 +216,7 @@ func (n typeNames) text(t types.Type) string {
 		if !moved {
 			name, _, _ = strings.Cut(t.String(), "[")
 		}
+		name = belowInternal.ReplaceAllString(name, "/internal/")
 		for argument := range t.TypeArgs().Types() {
 			name += "[" + n.text(argument) + "]"
 		}
