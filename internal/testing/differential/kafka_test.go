@@ -11,24 +11,11 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/kafkajars"
 	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
-const kafkaVersion = "4.3.0"
-
-const pom = `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
-<groupId>millrace</groupId><artifactId>differential</artifactId><version>1</version><packaging>pom</packaging>
-<dependencies>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>` + kafkaVersion + `</version></dependency>
-<dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-slf4j-impl</artifactId><version>2.25.4</version></dependency>
-</dependencies></project>
-`
-
-const log4j = `<Configuration>
-<Appenders><Console name="out"><PatternLayout pattern="[%d] %p %m (%c)%n"/></Console></Appenders>
-<Loggers><Root level="WARN"><AppenderRef ref="out"/></Root><Logger name="kafka.server.KafkaRaftServer" level="INFO"/></Loggers>
-</Configuration>
-`
+const kafkaVersion = kafkajars.Version
 
 // kafkaProperties takes the client port, the controller port and the data folder. The time-outs
 // are long so that a busy machine does not make the controller fence its only broker. Like Millrace,
@@ -57,42 +44,10 @@ listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.com
 listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
 `
 
-// kafkaLibs returns the folder with Kafka's jars, which Maven fills the first time.
-func kafkaLibs(ctx context.Context) (string, error) {
-	dir := os.Getenv("KAFKA_LIBS")
-	if dir == "" {
-		cache, err := os.UserCacheDir()
-		if err != nil {
-			return "", fmt.Errorf("%w; set KAFKA_LIBS to a folder for Kafka's jars", err)
-		}
-		dir = filepath.Join(cache, "millrace", "kafka-"+kafkaVersion)
-	}
-	dir, err := filepath.Abs(dir)
-	if err != nil {
-		return "", err
-	}
-	complete, project := filepath.Join(dir, ".complete"), filepath.Join(dir, "pom.xml")
-	if _, err := os.Stat(complete); err == nil {
-		return dir, nil
-	}
-	fmt.Printf("fetching Kafka %s into %s\n", kafkaVersion, dir)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", err
-	}
-	if err := os.WriteFile(project, []byte(pom), 0o644); err != nil {
-		return "", err
-	}
-	mvn := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", project, "dependency:copy-dependencies", "-DoutputDirectory="+dir)
-	if out, err := mvn.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("fetch Kafka with Maven: %w\n%s", err, out)
-	}
-	return dir, os.WriteFile(complete, nil, 0o644)
-}
-
 // startKafka runs one broker with its files in dir, until stop is called. A secure one asks for a
 // login and enforces ACLs.
 func startKafka(ctx context.Context, dir string, secure bool) (address string, stop func(), err error) {
-	libs, err := kafkaLibs(ctx)
+	libs, err := kafkajars.Install(ctx)
 	if err != nil {
 		return "", nil, err
 	}
@@ -116,7 +71,7 @@ func startKafka(ctx context.Context, dir string, secure bool) (address string, s
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", nil, err
 	}
-	for name, content := range map[string]string{"kafka.properties": properties, "log4j2.xml": log4j} {
+	for name, content := range map[string]string{"kafka.properties": properties, "log4j2.xml": kafkajars.Log4j} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
 			return "", nil, err
 		}

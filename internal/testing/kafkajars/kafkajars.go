@@ -1,0 +1,60 @@
+// Package kafkajars installs the Apache Kafka that Millrace is compared with.
+package kafkajars
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+// Version is Kafka's.
+const Version = "4.3.0"
+
+const pom = `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
+<groupId>millrace</groupId><artifactId>differential</artifactId><version>1</version><packaging>pom</packaging>
+<dependencies>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>` + Version + `</version></dependency>
+<dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-slf4j-impl</artifactId><version>2.25.4</version></dependency>
+</dependencies></project>
+`
+
+// Log4j makes a broker print only warnings, errors and "Kafka Server started".
+const Log4j = `<Configuration>
+<Appenders><Console name="out"><PatternLayout pattern="[%d] %p %m (%c)%n"/></Console></Appenders>
+<Loggers><Root level="WARN"><AppenderRef ref="out"/></Root><Logger name="kafka.server.KafkaRaftServer" level="INFO"/></Loggers>
+</Configuration>
+`
+
+// Install returns the folder with Kafka's jars, which Maven fills the first time.
+func Install(ctx context.Context) (string, error) {
+	dir := os.Getenv("KAFKA_LIBS")
+	if dir == "" {
+		cache, err := os.UserCacheDir()
+		if err != nil {
+			return "", fmt.Errorf("%w; set KAFKA_LIBS to a folder for Kafka's jars", err)
+		}
+		dir = filepath.Join(cache, "millrace", "kafka-"+Version)
+	}
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return "", err
+	}
+	complete, project := filepath.Join(dir, ".complete"), filepath.Join(dir, "pom.xml")
+	if _, err := os.Stat(complete); err == nil {
+		return dir, nil
+	}
+	fmt.Printf("fetching Kafka %s into %s\n", Version, dir)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", err
+	}
+	if err := os.WriteFile(project, []byte(pom), 0o644); err != nil {
+		return "", err
+	}
+	mvn := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", project, "dependency:copy-dependencies", "-DoutputDirectory="+dir)
+	if out, err := mvn.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("fetch Kafka with Maven: %w\n%s", err, out)
+	}
+	return dir, os.WriteFile(complete, nil, 0o644)
+}
