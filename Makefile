@@ -60,6 +60,7 @@ test: ## run the tests, with a sample of each campaign (about 5 minutes on two c
 	  ./cmd/internal/cli ./internal/testing/localcluster ./server ./internal/testing/interop ./cmd/demo ./log ./client \
 	  ./internal/testing/durability ./internal/testing/simulation ./cmd/lab/... ./replication/... ./server/... ./...
 	$(GO) -C client/millraceotel test -count=1 -vet=off $(GOTESTFLAGS) .
+	$(GO) -C internal/testing/peerbench test -count=1 -vet=off $(GOTESTFLAGS) .
 
 help: ## show this list
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
@@ -83,11 +84,13 @@ lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
 	$(GO) -C client/millraceotel vet .
 	$(GO) -C internal/testing/crossvet vet .
 	$(GO) -C internal/testing/browsertest vet .
+	$(GO) -C internal/testing/peerbench vet .
 	$(GO) -C internal/testing/crossvet build -o '$(CURDIR)/bin/crossvet' .
 	set -e; for system in $(SYSTEMS); do GOOS=$$system bin/crossvet $(WITHOUT_SQLITE); done
 	$(GO) run $(STATICCHECK) -tags $(TEST_TAGS) ./... ./testdata/oauthtest
 	$(GO) -C client/millraceotel run $(STATICCHECK) .
 	$(GO) -C internal/testing/browsertest run $(STATICCHECK) .
+	$(GO) -C internal/testing/peerbench run $(STATICCHECK) .
 
 docs: ## generate docs/reference from the code
 	$(GO) test -count=1 -run '^TestReference' ./internal/testing/differential ./server ./server/internal/api ./internal/configs ./server/internal/http/rest ./cmd/internal/cli -update
@@ -191,7 +194,7 @@ shaken: ## fuzz the scheduler: run PACKAGES while goroutines are delayed at rand
 
 ##@ Measure
 
-.PHONY: idle starts catchup ratios sdk-ratios
+.PHONY: idle starts catchup ratios sdk-ratios bench-peers
 
 idle: build lab ## what PARTITIONS (1000) idle partitions cost three brokers (Linux)
 	@bin/lab idle -millrace bin/millrace -partitions $(PARTITIONS)
@@ -209,3 +212,7 @@ ratios: ## the speed of the storage beside the bare disk, sendfile, CRC and code
 sdk-ratios: ## the speed of typed sends and of Run beside bare franz-go, and of 64 workers beside one
 	$(GO) test -run '^$$' -bench 'TypedSend|RunRatio' -benchtime 10x ./client
 	$(GO) test -run '^$$' -bench ByKeyRatio -benchtime 2x ./client
+
+bench-peers: build ## the same loads on Kafka, JetStream and Millrace, for hours; ARGS=-h (Linux, Java, Maven)
+	@$(GO) -C internal/testing/peerbench build -buildvcs=false -o '$(CURDIR)/bin/peerbench' .
+	@exec bin/peerbench $(ARGS)

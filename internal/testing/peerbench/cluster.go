@@ -1,0 +1,180 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/internal/testing/kafkajars"
+	"github.com/millrace/millrace/internal/testing/localcluster"
+)
+
+// brokers is also the number of replicas.
+const brokers = 3
+
+// These take a node's number, address for clients, address for brokers and data directory, the
+// addresses for brokers of all three, and the setting that makes it sync.
+const (
+	kafkaConfig = `process.roles=broker,controller
+node.id=%d
+listeners=PLAINTEXT://%s,CONTROLLER://%s
+log.dirs=%s
+controller.quorum.voters=1@%s,2@%s,3@%s
+controller.listener.names=CONTROLLER
+default.replication.factor=3
+min.insync.replicas=2
+group.initial.rebalance.delay.ms=0
+%s
+`
+	natsConfig = `server_name: n%[1]d
+listen: %[2]s
+max_payload: 8MB
+jetstream { store_dir: %[4]q, max_mem: 1GB, max_file: 40GB %[8]s }
+cluster { name: bench, listen: %[3]s, routes: [nats://%[5]s,nats://%[6]s,nats://%[7]s] }
+`
+)
+
+// A cluster is the brokers of one turn.
+type cluster struct {
+	*localcluster.Cluster
+	system
+	dir string
+}
+
+func newCluster(sys system, dir string, ports []localcluster.Ports) (c *cluster, err error) {
+	c = &cluster{system: sys, dir: dir}
+	c.Cluster, err = localcluster.New(localcluster.Config{Binary: sys.path, Dir: dir, Ports: ports, Wrap: c.command})
+	return c, err
+}
+
+func (c *cluster) configFile(n int) string { return c.DataDir(n) + ".conf" }
+
+// command returns a node's command line, given that of a Millrace node.
+func (c *cluster) command(n int, server []string) []string {
+	switch {
+	case c.kind == kafka: // with the heap and the collector of Kafka's start script
+		return append([]string{"java", "-Xmx1G", "-Xms1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
+			"-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-Djava.awt.headless=true"},
+			c.javaArgs("kafka.Kafka", c.configFile(n))...)
+	case c.kind == jetStream:
+		return []string{c.path, "-c", c.configFile(n)}
+	case c.slowSync:
+		const syncs = "fsync,fdatasync,syncfs,msync"
+		return append([]string{"strace", "-D", "-f", "-qq", "--seccomp-bpf", "-o", os.DevNull, "-e", "signal=none",
+			"-e", "trace=" + syncs, "-e", "inject=" + syncs + ":delay_exit=2000"}, server...)
+	}
+	return server
+}
+
+func (c *cluster) javaArgs(args ...string) []string {
+	return append([]string{"-Dlog4j2.configurationFile=" + filepath.Join(c.dir, "log4j2.xml"), "-cp", filepath.Join(c.path, "*")}, args...)
+}
+
+// start returns when the brokers serve. The caller calls kill also after an error.
+func (c *cluster) start(ctx context.Context) error {
+	switch c.kind {
+	case kafka:
+		if err := c.configure(kafkaConfig, "log.flush.interval.messages=1"); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(c.dir, "log4j2.xml"), []byte(kafkajars.Log4j), 0o644); err != nil {
+			return err
+		}
+		for n := 1; n <= brokers; n++ {
+			format := c.javaArgs("kafka.tools.StorageTool", "format", "-t", "bWlsbHJhY2UtcGVlci1iZQ", "-c", c.configFile(n))
+			if _, err := output(exec.CommandContext(ctx, "java", format...)); err != nil {
+				return err
+			}
+		}
+		return c.startUntil(ctx, "Kafka Server started")
+	case jetStream:
+		if err := c.configure(natsConfig, ", sync_interval: always"); err != nil {
+			return err
+		}
+		if err := c.startUntil(ctx, "Server is ready"); err != nil {
+			return err
+		}
+		return sleep(ctx, 8*time.Second) // the servers find each other and elect a leader
+	}
+	return c.Start(ctx)
+}
+
+func (c *cluster) configure(format, sync string) error {
+	if !c.syncs {
+		sync = ""
+	}
+	for n := 1; n <= brokers; n++ {
+		config := fmt.Appendf(nil, format, n, c.Addrs()[n-1], c.RPCAddr(n), c.DataDir(n), c.RPCAddr(1), c.RPCAddr(2), c.RPCAddr(3), sync)
+		if err := os.WriteFile(c.configFile(n), config, 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// startUntil starts the nodes and waits until each has logged the text.
+func (c *cluster) startUntil(ctx context.Context, text string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	for n := 1; n <= brokers; n++ {
+		if err := c.StartNode(n); err != nil {
+			return err
+		}
+	}
+	for n := 1; n <= brokers; n++ {
+		for !strings.Contains(contents(c.LogFile(n)), text) {
+			if err := sleep(ctx, 200*time.Millisecond); err != nil {
+				return fmt.Errorf("broker %d is not ready: %w", n, err)
+			}
+		}
+	}
+	return nil
+}
+
+// watch returns a context that ends when a broker exits, since figures of two brokers are wrong.
+func (c *cluster) watch(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() {
+		select {
+		case exit := <-c.Exits():
+			cancel(exit.Err)
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
+// kill ends the brokers and removes their data. Their logs stay.
+func (c *cluster) kill() {
+	for n := 1; n <= brokers; n++ {
+		_ = c.Kill(n) // a parent may always kill its child
+	}
+	for n := 1; n <= brokers; n++ {
+		os.RemoveAll(c.DataDir(n))
+	}
+}
+
+// bind returns the step for a topic of these brokers.
+func (c *cluster) bind(s step, topic string) step {
+	s.Topic, s.Addrs, s.NATS = topic, c.Addrs(), c.kind == jetStream
+	if c.kind == millrace && !c.syncs {
+		s.Durability = "replicated"
+	}
+	for n := 1; n <= brokers; n++ {
+		s.Pids, s.Dirs = append(s.Pids, c.Pid(n)), append(s.Dirs, c.DataDir(n))
+	}
+	return s
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
