@@ -4,13 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -21,8 +23,6 @@ const (
 	coordinatorWait = 5 * time.Second
 	// latestOffset is the protocol's name for the end of a partition.
 	latestOffset = -1
-	// firstPartitions is the metadata of an offset that a member with From(End()) commits.
-	firstPartitions = "millrace.first.partitions=%d"
 )
 
 // groupStart is where a member with From(End()) starts in partitions without a committed offset.
@@ -33,8 +33,8 @@ type groupStart struct {
 	// no leader.
 	ends map[topicPartition]int64
 	time time.Time
-	// metadata has the text of firstPartitions by topic. It does not change after Subscribe.
-	metadata map[string]*string
+	// metadata has what is committed beside each topic's offsets. It is nil until resume succeeds.
+	metadata atomic.Pointer[map[string]*string]
 	// recreated, if set, reports whether the ends of a topic are those of a deleted one.
 	recreated func(topic string) bool
 }
@@ -75,7 +75,7 @@ func (g *groupStart) resume(ctx context.Context, adm *kadm.Client, group string,
 	var missing kadm.Offsets
 	for tp, end := range g.ends {
 		if o, ok := committed.Lookup(tp.topic, tp.partition); end >= 0 && (!ok || o.At < 0) {
-			missing.Add(kadm.Offset{Topic: tp.topic, Partition: tp.partition, At: end, LeaderEpoch: -1, Metadata: *g.metadata[tp.topic]})
+			missing.Add(kadm.Offset{Topic: tp.topic, Partition: tp.partition, At: end, LeaderEpoch: -1, Metadata: *g.metadataOf(tp.topic)})
 		}
 	}
 	if automatic && len(missing) > 0 {
@@ -92,27 +92,27 @@ func (g *groupStart) rewindAdded(committed kadm.OffsetResponses) {
 		first[tp.topic]++
 	}
 	committed.Each(func(o kadm.OffsetResponse) {
-		var count int32
-		if _, err := fmt.Sscanf(o.Metadata, firstPartitions, &count); err == nil && count > 0 {
+		if count, found := rules.FirstPartitions(o.Metadata); found {
 			first[o.Topic] = min(first[o.Topic], count)
 		}
 	})
-	g.metadata = map[string]*string{}
+	metadata := map[string]*string{}
 	for tp := range g.ends {
 		if tp.partition >= first[tp.topic] {
 			g.ends[tp] = 0
 		} else if tp.partition == 0 {
-			g.metadata[tp.topic] = new(fmt.Sprintf(firstPartitions, first[tp.topic]))
+			metadata[tp.topic] = new(rules.FirstPartitionsMetadata(first[tp.topic]))
 		}
 	}
+	g.metadata.Store(&metadata)
 }
 
 // metadataOf returns what a member commits beside a topic's offsets, or nil. g may be nil.
 func (g *groupStart) metadataOf(topic string) *string {
-	if g == nil {
+	if g == nil || g.metadata.Load() == nil {
 		return nil
 	}
-	return g.metadata[topic]
+	return (*g.metadata.Load())[topic]
 }
 
 // committing returns a context under which franz-go's commits have the metadata of the group's start.

@@ -202,6 +202,10 @@ func TestEachKindOfCommitKeepsTheFirstPartitions(t *testing.T) {
 			if err := errors.Join(stop(), c.Admin().Grow(limited(t), topic, 2), open(t, manual).Produce(limited(t), backdated)); err != nil {
 				t.Fatal(err)
 			}
+			seek := client.SeekPlan{Group: topic, Moves: []client.SeekMove{{Topic: topic, To: 1}}}
+			if err := c.Admin().ApplySeek(limited(t), seek); err != nil {
+				t.Fatal(err)
+			}
 			if got := readAll(t, c, topic, group, from); !slices.Equal(got, []string{"added"}) {
 				t.Errorf("read %q", got)
 			}

@@ -126,15 +126,17 @@ func (a *Admin) ApplySeek(ctx context.Context, plan SeekPlan) error {
 	if err != nil {
 		return err
 	}
-	var offsets kadm.Offsets
-	for _, m := range plan.Moves {
-		offsets.AddOffset(m.Topic, m.Partition, m.To, -1)
-	}
-	if len(offsets) == 0 {
+	if len(plan.Moves) == 0 {
 		return nil
 	}
 	if queue || plan.Queue {
 		return a.seekQueue(ctx, plan)
+	}
+	before, _ := a.kadm.FetchOffsets(ctx, plan.Group) // a seek also repairs offsets that cannot be read
+	var offsets kadm.Offsets
+	for _, m := range plan.Moves {
+		offsets.Add(kadm.Offset{Topic: m.Topic, Partition: m.Partition, At: m.To, LeaderEpoch: -1,
+			Metadata: rules.MetadataAfterSeek(before[m.Topic][m.Partition].Metadata)})
 	}
 	answers, err := a.kadm.CommitOffsets(ctx, plan.Group, offsets)
 	if err != nil {

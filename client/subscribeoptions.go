@@ -107,9 +107,9 @@ func Group(name string) SubscribeOption {
 // In a group it counts only for partitions without a committed offset, and must be Start or End.
 // With End the ends are committed (unless [CommitManually]), so that later members start there too.
 // The metadata of each commit holds the topic's first number of partitions, by which later members
-// know the added ones; a seek, or a commit by another client, erases it. A topic without any
-// committed offset is new to the group: End skips what it holds, also if it was deleted and created
-// again while the group was down.
+// know the added ones, also after their offsets were deleted. Another client's commit erases it, as
+// do kgo.WithContext and kgo.PreCommitFnContext. End then skips what was added while the group was
+// down. It also skips what a topic without any committed offset holds, such as a recreated one.
 //
 // If retention has passed a committed offset, the group resumes at the oldest record, whatever From
 // says, and reports that to the log and to [Hooks.Gap].

@@ -167,7 +167,8 @@ func (p *page) planReset(g *group) (*plan, error) {
 	for _, m := range moves {
 		before, effect := describeReset(m)
 		t.add(m.Topic, m.Partition, before, m.To, effect, count(m.End-m.To))
-		moved = append(moved, gateway.Committed{TopicPartition: gateway.TopicPartition{Topic: m.Topic, Partition: m.Partition}, Offset: m.To})
+		at := gateway.TopicPartition{Topic: m.Topic, Partition: m.Partition}
+		moved = append(moved, gateway.Committed{TopicPartition: at, Offset: m.To, Metadata: rules.MetadataAfterSeek(committed[at].Metadata)})
 	}
 	if len(moved) == 0 {
 		return nil, web.Invalid("there are no committed offsets to begin from")
