@@ -114,7 +114,7 @@ func (o *groupDescribeOptions) run(ctx context.Context, c *client.Client) error 
 		}
 		return err
 	}
-	noteOffsetsOutside(o.app.Err, g.Partitions)
+	noteOffsetsOutside(o.app.Err, opentxn.NotInside(ctx, c, g.Partitions))
 	opentxn.NoteLag(o.app, g)
 	return err
 }
@@ -162,7 +162,7 @@ func describedGroup(g client.GroupLag) DescribeOutput {
 // noteOffsetsOutside explains a LAG that is not LOG-END less COMMITTED.
 func noteOffsetsOutside(w io.Writer, partitions []client.PartitionLag) {
 	outside := slices.DeleteFunc(slices.Clone(partitions), func(p client.PartitionLag) bool {
-		return p.Records < 0 || p.Committed < 0 || p.Committed >= p.Start && (p.Committed <= p.End || p.Withheld > 0)
+		return p.Records < 0 || p.Committed < 0 || p.Committed >= p.Start && p.Committed <= p.End
 	})
 	if len(outside) == 0 {
 		return

@@ -3,6 +3,7 @@ package opentxn
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
@@ -72,6 +73,23 @@ func NoteLag(a *app.App, g client.GroupLag) {
 	if len(logs) > 0 {
 		a.Notef("%s, which LAG does not count; see: %s", DescribeUnstable(logs), SeeUnstable(logs))
 	}
+}
+
+// NotInside leaves out the partitions in which a group has read into an open transaction. Its
+// offset is beyond the last stable one there, and yet within the log.
+func NotInside(ctx context.Context, c *client.Client, partitions []client.PartitionLag) []client.PartitionLag {
+	var topics []string
+	for _, p := range partitions {
+		if p.Records >= 0 && p.Committed > p.End {
+			topics = append(topics, p.Topic)
+		}
+	}
+	logs := FindUnstable(ctx, c, slices.Compact(topics)...)
+	return slices.DeleteFunc(slices.Clone(partitions), func(p client.PartitionLag) bool {
+		return p.Committed > p.End && slices.ContainsFunc(logs, func(l UnstableLog) bool {
+			return l.Topic == p.Topic && l.Partition == p.Partition && p.Committed <= l.high
+		})
+	})
 }
 
 // NoteWithheld is NoteLag for a group in a list.

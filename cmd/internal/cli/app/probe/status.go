@@ -67,6 +67,9 @@ func askStatus(ctx context.Context, c *client.Client, node int32) (*tags.BrokerS
 	if denied := kerr.ClusterAuthorizationFailed; errors.Is(err, denied) {
 		return nil, &client.KafkaError{Code: denied.Code, Name: denied.Message, Message: *cmp.Or(response.ErrorMessage, &denied.Description), Partition: -1}
 	}
+	if status == nil && tags.Get(&response.UnknownTags, tags.Status) != nil {
+		return nil, fmt.Errorf("the status of broker %d cannot be read", node)
+	}
 	const base = int(metadata.BaseLevel)
 	return cmp.Or(status, &tags.BrokerStatus{Version: FirstRelease, Level: base, TargetLevel: base, MaxLevel: base}), nil
 }
