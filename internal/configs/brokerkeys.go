@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -25,14 +26,14 @@ var effectiveBrokerKeys = []configKey{
 	{name: "default.replication.factor", kind: typeInt, value: "-1", low: anyNumber, least: capAt(-1), most: capAt(math.MaxInt16), doc: "Replicas of a topic that is created without a number; -1: three, or as many as there are brokers."},
 	{name: "delete.topic.enable", kind: typeBoolean, value: "true", doc: "Whether topics can be deleted."},
 	{name: "fetch.max.bytes", kind: typeInt, value: "57671680", low: 1024, doc: "The most bytes in the response to one fetch, whatever it asks for."},
-	{name: protocol.FollowerRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker receives as segment files for replicas that are new or far behind. Altered with IncrementalAlterConfigs, for one broker or all; without, millrace.seeding.rate."},
+	{name: protocol.FollowerRateKey, kind: typeLong, shared: true, least: capAt(rules.MinThrottle), doc: "How many bytes a second a broker receives as segment files for replicas that are new or far behind. Altered with IncrementalAlterConfigs, for one broker or all; without, millrace.seeding.rate."},
 	{name: "group.initial.rebalance.delay.ms", kind: typeInt, value: "3000", low: anyNumber, least: capAt(0), doc: "How long a new group waits for more members before its first assignment, in milliseconds."},
 	{name: "group.max.session.timeout.ms", kind: typeInt, value: "1800000", low: anyNumber, least: capAt(1), doc: "The longest session time-out a group member may ask for, in milliseconds."},
 	{name: "group.max.size", kind: typeInt, value: maxInt, low: 1, doc: "The most members of a group."},
 	{name: "group.min.session.timeout.ms", kind: typeInt, value: "6000", low: anyNumber, least: capAt(1), doc: "The shortest session time-out a group member may ask for, in milliseconds."},
 	{name: "leader.imbalance.check.interval.seconds", kind: typeLong, value: "300", low: 1, most: capAt(math.MaxInt32), doc: "How often this broker looks for leaderships to hand back to preferred replicas."},
 	{name: "leader.imbalance.per.broker.percentage", kind: typeInt, value: "10", low: 0, high: 100, doc: "How much of what a broker should lead may be led by others before anything is handed back to it."},
-	{name: protocol.LeaderRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker sends to replicas that are new or far behind, beside what is written meanwhile; one that writers wait for is not slowed down. Altered with IncrementalAlterConfigs, for one broker or all, and with cluster move --throttle; without, millrace.seeding.rate."},
+	{name: protocol.LeaderRateKey, kind: typeLong, shared: true, least: capAt(rules.MinThrottle), doc: "How many bytes a second a broker sends to replicas that are new or far behind, beside what is written meanwhile; one that writers wait for is not slowed down. Altered with IncrementalAlterConfigs, for one broker or all, and with cluster move --throttle; without, millrace.seeding.rate."},
 	{name: OwnListener + creationRateKey, kind: typeInt, value: maxInt, least: capAt(1), dynamic: true, level: 2, hidden: true, doc: "As max.connection.creation.rate, for the listener PLAINTEXT alone. Both limits hold."},
 	{name: OwnListener + "max.connections", kind: typeInt, value: maxInt, dynamic: true, level: 2, hidden: true, doc: "As max.connections, for the listener PLAINTEXT alone. Both limits hold."},
 	{name: "log.cleaner.backoff.ms", kind: typeLong, value: "15000", dynamic: true, doc: "The pause between two checks for logs to compact, in milliseconds."},
@@ -92,7 +93,7 @@ var effectiveBrokerKeys = []configKey{
 	{name: "millrace.metrics.max.names", kind: typeInt, value: "2000", low: 0, doc: "How many topics, and how many groups, have series of their own in /metrics; lag is told for five times as many pairs of them."},
 	{name: "millrace.scrub.interval.ms", kind: typeLong, value: "604800000", low: 0, doc: "How often the broker reads all files of its replicas to find and repair corruption, in milliseconds; 0: never."},
 	{name: "millrace.scrub.rate", kind: typeLong, value: "8388608", low: 1024, doc: "How fast a scrub reads at most, in bytes a second. The default is enough for 4 TB a week."},
-	{name: "millrace.seeding.rate", kind: typeLong, value: "67108864", low: minCopyRate, doc: "How fast replicas that are new or far behind are brought up to date, in bytes a second: one limit for all that this broker sends, and one for all that it receives. While brokers run: leader.replication.throttled.rate and follower.replication.throttled.rate."},
+	{name: "millrace.seeding.rate", kind: typeLong, value: "67108864", low: rules.MinThrottle, doc: "How fast replicas that are new or far behind are brought up to date, in bytes a second: one limit for all that this broker sends, and one for all that it receives. While brokers run: leader.replication.throttled.rate and follower.replication.throttled.rate."},
 	{name: protocol.MinInSyncKey, kind: typeInt, value: "1", low: 1, doc: "Default of the topic key of this name."},
 	{name: "num.partitions", kind: typeInt, value: "1", low: 1, most: capAt(metadata.MaxPartitions), doc: "Partitions of a topic that is created without a number."},
 	{name: "offset.metadata.max.bytes", kind: typeInt, value: "4096", low: anyNumber, least: capAt(0), most: capAt(math.MaxInt16), doc: "The longest text that may be stored with a committed offset."},

@@ -4,17 +4,13 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
 // The replication throttles are dynamic and have Kafka's names. Kafka applies them to the replicas
 // listed in a topic's configuration, which its reassignment tool maintains. Here they apply to
 // exactly the replicas that are new or far behind.
-const (
-	// minCopyRate is the lowest rate in bytes per second. Below it, copying the data of one request
-	// would outlast every timeout.
-	minCopyRate = 64 << 10
-)
 
 // CopyRates returns how many bytes per second a broker sends to replicas that are being copied, and
 // receives for its own: the dynamic value if there is one, else the static one.
@@ -25,7 +21,7 @@ func (s *Broker) CopyRates(node metadata.NodeID, view *metadata.View) (send, rec
 			value = s.static[key]
 		}
 		if n, err := strconv.ParseInt(value, 10, 64); err == nil {
-			return max(n, minCopyRate)
+			return max(n, rules.MinThrottle)
 		}
 		return s.seedRate
 	}

@@ -107,7 +107,8 @@ func ParseDuration(text string) (time.Duration, error) {
 const (
 	// NoThrottle, as a rate, removes the throttle.
 	NoThrottle = -1
-	// MinThrottle is the lowest rate at which brokers copy replicas, in bytes a second.
+	// MinThrottle is the lowest rate at which brokers copy replicas, in bytes a second. Below it,
+	// copying the data of one request would outlast every timeout.
 	MinThrottle = 64 << 10
 )
 

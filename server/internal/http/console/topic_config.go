@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
@@ -115,7 +116,7 @@ func (p *page) planConfig(topic string, config topicConfig) (*plan, error) {
 	if n, err := strconv.ParseFloat(value, 64); err == nil && n > 0 && slices.Contains(rules.UnitsOf(key), p.word("unit")) {
 		value += p.word("unit")
 	}
-	value, err := rules.PlainSetting(key, value) // a unit that is typed counts, not the chosen one
+	value, err := configs.Plain(key, value) // a unit that is typed counts, not the chosen one
 	if err != nil {
 		return nil, web.Invalid("%v", err)
 	}

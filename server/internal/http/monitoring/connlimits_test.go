@@ -35,7 +35,7 @@ func TestConnectionLimitCutsNoRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := New(t.Context(), Config{Logger: slog.New(slog.DiscardHandler), MaxConnections: 8, Routes: map[string]http.Handler{
-			"/work/{time}": http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			"/busy/{time}": http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				d, _ := time.ParseDuration(r.PathValue("time"))
 				<-time.After(d)
 			})}})
@@ -56,18 +56,18 @@ func TestConnectionLimitCutsNoRequest(t *testing.T) {
 		}
 		var clients sync.WaitGroup
 		for range 30 {
-			clients.Go(func() { want("POST", "/work/300ms", 5, 200) })
+			clients.Go(func() { want("POST", "/busy/300ms", 5, 200) })
 		}
 		clients.Wait()
 
 		// Neither slow requests nor silent connections keep a probe out.
 		<-time.After(10 * time.Second)
 		for range 7 {
-			clients.Go(func() { want("POST", "/work/1m", 1, 200) })
+			clients.Go(func() { want("POST", "/busy/1m", 1, 200) })
 		}
 		synctest.Wait()
 		began := time.Now()
-		want("POST", "/work/0s", 3, 503)
+		want("POST", "/busy/0s", 3, 503)
 		_, _ = socket.dial(t.Context(), "", "")
 		if want("GET", "/livez", 1, 200); time.Since(began) > 4*time.Second {
 			t.Errorf("the probe got its response after %v", time.Since(began))
