@@ -25,6 +25,7 @@ const (
 // With [ConsumerProtocol] it sets consumer.session.timeout.ms for the whole group, which takes
 // AlterConfigs on the group. The default is then the coordinator's: Millrace gives 10 s to a member
 // that is not static, unless the group or the brokers set a timeout or rarer heartbeats.
+// A value that is set outlasts the group; "millrace group config delete" removes it.
 func SessionTimeout(d time.Duration) SubscribeOption {
 	return subscribeFunc(func(c *subscribeConfig) {
 		c.set("SessionTimeout", d)

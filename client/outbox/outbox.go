@@ -53,7 +53,8 @@ func newConfig(table string, options []Option) config {
 	return cfg
 }
 
-// Schema returns the SQL statements that create the outbox's tables, for a migration tool.
+// Schema returns the SQL statements that create the outbox's tables, for a migration tool. They are
+// called NAME, NAME_failures and NAME_lease.
 func (o *Outbox) Schema() string { return outboxSchema.text(o.db) }
 
 // CreateTables creates the outbox's tables unless they exist. Every process may call it at every

@@ -10,7 +10,8 @@
 //
 //  1. Give it a file in its noun's package; topic/delete.go is a short example. All have one shape:
 //     an options struct, a constructor that parses flags and arguments into it, and a method run.
-//     The command only parses, calls and shows: rules go in internal/rules, requests in internal/ops.
+//     The command only parses, calls the SDK or server/admin, and shows. Rules go in internal/rules,
+//     and a request that neither of those sends in internal/ops.
 //  2. Connect with [app.App.Request], and print with [app.App.Print], which knows --format. Write a
 //     Short text and at least two examples.
 //  3. Say with [app.App.Declare] which permissions it needs, or that it asks no cluster. A top-level
