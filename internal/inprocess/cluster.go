@@ -37,8 +37,8 @@ type Config struct {
 	Ports []Ports
 	// HTTP makes the brokers serve HTTP.
 	HTTP bool
-	// Sync makes the brokers sync their files, for data that must outlive a crash of the machine.
-	Sync bool
+	// Durable makes the brokers sync their files, for data that must outlive a crash of the machine.
+	Durable bool
 	// OnConfig, unless nil, may alter a broker's configuration before each of its starts. Brokers
 	// that start together call it concurrently.
 	OnConfig func(*server.Config)
@@ -151,7 +151,7 @@ func (n *Node) Start(ctx context.Context) error {
 		DataDir: DataDir(c.config.Dir, n.ID), NodeID: int32(n.ID),
 		KafkaAddr: n.Kafka, RPCAddr: n.RPC, HTTPAddr: cmp.Or(n.HTTP, "none"), Join: c.join, Dial: n.dial,
 	}
-	if !c.config.Sync {
+	if !c.config.Durable {
 		config.FS = unsyncedFS{vfs.OS()}
 	}
 	// With a Listen function clients wait for a starting broker, so that a test need not. One that a

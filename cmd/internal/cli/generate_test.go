@@ -23,8 +23,8 @@ func TestGenerateFormatsAndMistakes(t *testing.T) {
 			}
 		}
 	}
-	o := run(t, "", "generate", "kubernetes", "--nodes", "0", "--storage", "1GB")
-	if wantOutcome(t, o, app.ExitUsage, "--nodes 0", `--storage "1GB"`); o.out != "" {
+	o := run(t, "", "generate", "kubernetes", "--nodes", "0", "--storage", "1kB")
+	if wantOutcome(t, o, app.ExitUsage, "--nodes 0", `--storage "1kB"`); o.out != "" {
 		t.Errorf("a file was printed: %s", o.out)
 	}
 	wantOutcome(t, run(t, "", "generate", "compose", "compose.yaml"), app.ExitUsage, "> compose.yaml")

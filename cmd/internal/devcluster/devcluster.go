@@ -77,7 +77,7 @@ func (c *Cluster) start(ctx context.Context, config Config) (err error) {
 		}
 	}
 	c.brokers, err = inprocess.Listen(inprocess.Config{Dir: c.dir.path, Nodes: c.dir.nodes,
-		Ports: portsFrom(config.Port, c.dir.nodes), HTTP: true, Sync: true, OnConfig: configure})
+		Ports: portsFrom(config.Port, c.dir.nodes), HTTP: true, Durable: true, OnConfig: configure})
 	if err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func start(dir string, settings map[string]string, alter []func(*server.Config))
 			f(c)
 		}
 	}
-	cluster, err := inprocess.Listen(inprocess.Config{Dir: dir, Nodes: 1, Ports: []inprocess.Ports{{}}, Sync: true, OnConfig: configure})
+	cluster, err := inprocess.Listen(inprocess.Config{Dir: dir, Nodes: 1, Ports: []inprocess.Ports{{}}, Durable: true, OnConfig: configure})
 	if err != nil {
 		return nil, err
 	}
