@@ -80,16 +80,26 @@ func (a *Admin) Committed(ctx context.Context, group string, only ...TopicPartit
 	return chosen, nil
 }
 
-// fetchOffsets gives -1 for an offset that the coordinator cannot read: to commit it again or to
-// delete it is the remedy, and must remain possible.
-func (a *Admin) fetchOffsets(ctx context.Context, group string) (all GroupOffsets, unreadable []kadm.OffsetResponse, err error) {
+// offsetResponses returns a group's offsets with their metadata. An offset that the coordinator
+// cannot read has an error of its own, and an unknown group has no offsets.
+func (a *Admin) offsetResponses(ctx context.Context, group string) (kadm.OffsetResponses, error) {
 	if a.client.isClosed() {
-		return nil, nil, fmt.Errorf("fetch offsets: %w", ErrClosed)
+		return nil, fmt.Errorf("fetch offsets: %w", ErrClosed)
 	}
 	a.client.settle(ctx)
 	fetched, err := pastFrozen(ctx, a, func() (kadm.OffsetResponses, error) { return a.kadm.FetchOffsets(ctx, group) })
 	if err = Typed(err); err != nil && !errors.Is(err, ErrUnknownGroup) {
-		return nil, nil, fmt.Errorf("fetch the offsets of group %q: %w", group, err)
+		return nil, fmt.Errorf("fetch the offsets of group %q: %w", group, err)
+	}
+	return fetched, nil
+}
+
+// fetchOffsets gives -1 for an offset that the coordinator cannot read: to commit it again or to
+// delete it is the remedy, and must remain possible.
+func (a *Admin) fetchOffsets(ctx context.Context, group string) (all GroupOffsets, unreadable []kadm.OffsetResponse, err error) {
+	fetched, err := a.offsetResponses(ctx, group)
+	if err != nil {
+		return nil, nil, err
 	}
 	all = GroupOffsets{}
 	for _, o := range fetched.Sorted() {

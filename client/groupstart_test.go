@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -232,5 +234,33 @@ func TestProgramKeepsItsCommitHook(t *testing.T) {
 	commitFirst(kgo.PreCommitFnContext(limited(t), func(*kmsg.OffsetCommitRequest) error { called = true; return nil }), t, sub)
 	if !called {
 		t.Error("the hook was not called")
+	}
+}
+
+func TestFirstPartitionsSurviveLostOffsetFetches(t *testing.T) {
+	t.Parallel()
+	c := open(t)
+	topic := newTopic(t, c, 1)
+	member := []client.SubscribeOption{client.Topics(topic), client.Group(topic), client.From(client.End())}
+	if err := errors.Join(subscribe(t, c, member...).Close(), c.Admin().Grow(limited(t), topic, 2)); err != nil {
+		t.Fatal(err)
+	}
+	produceValue(t, open(t, client.WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()))), topic, 1, "added")
+
+	var joined atomic.Bool
+	lossy := open(t, client.WithKgo(kgo.RequestRetries(1)), wire{lose: func(key kmsg.Key) (request, response bool) {
+		joined.CompareAndSwap(false, key == kmsg.JoinGroup || key == kmsg.ConsumerGroupHeartbeat)
+		return key == kmsg.OffsetFetch && !joined.Load(), false
+	}}.option())
+	plan := client.SeekPlan{Group: topic, Moves: []client.SeekMove{{Topic: topic}}}
+	waitUntil(t, "a seek that fails for lack of the offsets", func() bool {
+		err := lossy.Admin().ApplySeek(limited(t), plan)
+		if err == nil {
+			t.Fatal("the seek has overwritten metadata that it could not read")
+		}
+		return strings.Contains(err.Error(), "fetch the offsets")
+	})
+	if got := firstValues(t, subscribe(t, lossy, member...), 1); got[0] != "added" {
+		t.Errorf("read %q", got)
 	}
 }

@@ -132,7 +132,10 @@ func (a *Admin) ApplySeek(ctx context.Context, plan SeekPlan) error {
 	if queue || plan.Queue {
 		return a.seekQueue(ctx, plan)
 	}
-	before, _ := a.kadm.FetchOffsets(ctx, plan.Group) // a seek also repairs offsets that cannot be read
+	before, err := a.offsetResponses(ctx, plan.Group)
+	if err != nil {
+		return plan.failed(0, err)
+	}
 	var offsets kadm.Offsets
 	for _, m := range plan.Moves {
 		offsets.Add(kadm.Offset{Topic: m.Topic, Partition: m.Partition, At: m.To, LeaderEpoch: -1,

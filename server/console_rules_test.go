@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
@@ -63,5 +64,19 @@ func TestConsoleAtAnOpenTransaction(t *testing.T) {
 		"to=end": "Skips 1", "to=shift&value=2": "Skips 2", "to=position&value=2200-01-01": "Skips 3", "to=position&value=9": "(0 to 3), taking 3",
 	} {
 		c.want("POST", "/ui/reset-group?id=g", form, 200, want)
+	}
+}
+
+func TestConsoleResetKeepsTheFirstPartitions(t *testing.T) {
+	t.Parallel()
+	c, kafka := openAPIBroker(t, 1)
+	c.want("POST", recordsOfT, "a", 200)
+	admin, metadata := kadm.NewClient(kafka), rules.FirstPartitionsMetadata(1)
+	apitest.Must(t, admin.CommitAllOffsets(t.Context(), "g", kadm.Offsets{"t": {0: {Topic: "t", LeaderEpoch: -1, Metadata: metadata}}}))
+	preview, _ := c.want("POST", "/ui/reset-group?id=g", "to=end", 200)
+	c.want("POST", "/ui/reset-group?id=g", "to=end&step=apply&confirm=g&pinned="+c.attribute(preview, `name="pinned" value`), 200, "are reset")
+	offsets, err := admin.FetchOffsets(t.Context(), "g")
+	if got := offsets["t"][0]; err != nil || got.At != 1 || got.Metadata != metadata {
+		t.Errorf("committed %+v: %v", got, err)
 	}
 }
