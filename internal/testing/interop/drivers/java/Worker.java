@@ -12,6 +12,7 @@ import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 /** The verb "work" of the driver. */
 public class Worker {
     static final boolean implicit = System.getenv("IMPLICIT") != null;
+    static final boolean renewing = System.getenv("RENEW") != null;
     /** A record whose lock was renewed comes again with the next poll. */
     static final HashSet<String> renewed = new HashSet<>();
 
@@ -25,7 +26,12 @@ public class Worker {
             var ended = CompletableFuture.supplyAsync(() -> Driver.input.lines().count());
             while (!ended.isDone()) {
                 var outcomes = new LinkedHashMap<ConsumerRecord<byte[], byte[]>, AcknowledgeType>();
-                consumer.poll(Duration.ofMillis(100)).forEach(r -> outcomes.put(r, outcome(r)));
+                var polled = consumer.poll(Duration.ofMillis(100));
+                // The worker renews all records of a poll or none: Java 4.3 never returns records
+                // again if the last response to a commit is from a broker that had nothing to renew.
+                var renew = false;
+                for (var r : polled) renew |= renewing && renewed.add(r.partition() + " " + r.offset());
+                for (var r : polled) outcomes.put(r, renew ? AcknowledgeType.RENEW : outcome(r));
                 if (!implicit) outcomes.forEach(consumer::acknowledge);
                 var confirmed = new HashSet<Integer>();
                 consumer.commitSync().forEach((p, error) -> error.ifPresentOrElse(System.err::println, () -> confirmed.add(p.partition())));
@@ -39,7 +45,6 @@ public class Worker {
 
     static AcknowledgeType outcome(ConsumerRecord<?, ?> r) {
         if (implicit) return AcknowledgeType.ACCEPT;
-        if (System.getenv("RENEW") != null && renewed.add(r.partition() + " " + r.offset())) return AcknowledgeType.RENEW;
         if (r.offset() % 10 == 7) return AcknowledgeType.REJECT;
         return r.offset() % 10 == 3 && r.deliveryCount().get() == 1 ? AcknowledgeType.RELEASE : AcknowledgeType.ACCEPT;
     }
