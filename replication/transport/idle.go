@@ -72,3 +72,16 @@ func (g *GroupTransport) noteContact(p *replica, term uint64, resp *raft.AppendE
 		}
 	})
 }
+
+// AllInSync reports whether every replica that this transport has called is in sync. Unlike Matches
+// it allocates nothing.
+func (g *GroupTransport) AllInSync(now time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, p := range g.replicas {
+		if !p.progress.match.InSync(now) {
+			return false
+		}
+	}
+	return true
+}

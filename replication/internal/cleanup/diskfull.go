@@ -115,7 +115,7 @@ func (m *SpaceMonitor) free(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		c.Space.KeepSpare(len(c.Replicas.All()))
+		c.Space.KeepSpare(c.Replicas.Len())
 		syncutil.Signal(c.Retention.wake) // it retries the deletions that had no space
 		if c.Space.Level() == diskspace.Full {
 			m.followLeaders(ctx)

@@ -31,6 +31,7 @@ import (
 
 // Replicas are the replicas that run on this node.
 type Replicas interface {
+	Len() int
 	Get(transport.GroupID) (*replica.Replica, bool)
 	All() []*replica.Replica
 }

@@ -107,7 +107,8 @@ func (w *testCluster) start(id metadata.NodeID, count, groups int) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
-	d := New(Config{Peers: n, Candidates: n.candidates, VoteLatency: func() time.Duration { return 0 }, Logger: testutil.Discard()})
+	d := New(Config{Peers: n, Candidates: n.candidates, Leaderless: func() []Candidate { return n.candidates(nil) },
+		VoteLatency: func() time.Duration { return 0 }, Logger: testutil.Discard()})
 	n.detector = d
 	w.t.Cleanup(func() { // after the node was stopped
 		if waiting := len(d.campaigns); waiting > 0 {

@@ -51,6 +51,8 @@ type Candidates func(group *transport.GroupID) []Candidate
 type Config struct {
 	Peers      Peers
 	Candidates Candidates
+	// Leaderless returns at least those candidates that know no leader.
+	Leaderless func() []Candidate
 	// VoteLatency returns how long this node's disk has recently taken to make a vote durable.
 	VoteLatency func() time.Duration
 	Logger      *slog.Logger
@@ -61,6 +63,7 @@ type Config struct {
 type Detector struct {
 	peers       Peers
 	candidates  Candidates
+	leaderless  func() []Candidate
 	voteLatency func() time.Duration
 	logger      *slog.Logger
 
@@ -80,6 +83,7 @@ type Detector struct {
 func New(config Config) *Detector {
 	return &Detector{
 		peers: config.Peers, candidates: config.Candidates, voteLatency: config.VoteLatency, logger: config.Logger,
+		leaderless:       config.Leaderless,
 		campaigns:        make(chan struct{}, maxCampaigns),
 		probes:           map[metadata.NodeID]*suspicionProbe{},
 		suspectedLeaders: map[transport.GroupID]raft.ServerID{},

@@ -4,7 +4,8 @@
 // The main object is the [Detector]. A node has one, for all its groups:
 //
 //	d := failover.New(failover.Config{
-//		Peers: mux, Candidates: candidates, VoteLatency: votes.Pace, Logger: logger,
+//		Peers: mux, Candidates: candidates, Leaderless: leaderless,
+//		VoteLatency: votes.Pace, Logger: logger,
 //	})
 //	go d.Run(ctx)
 //

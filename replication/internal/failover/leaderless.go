@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// scanInterval is how often all replicas are checked for a leader. That costs a few locks each.
+	// scanInterval is how often the detector looks for replicas without a leader.
 	scanInterval = 250 * time.Millisecond
 	// electionTimeout is how long an election may take. Each concurrent election adds electionCost.
 	// Each failed one doubles it, because the disks may be slow, and a group in which every
@@ -153,7 +153,7 @@ func (d *Detector) followingNonLeaders() []Candidate {
 // findLeaderless adds the groups that have lost their leader, and removes those that have one.
 func (d *Detector) findLeaderless(groups map[transport.GroupID]*leaderlessGroup) {
 	now, found := time.Now(), map[transport.GroupID]Candidate{}
-	for _, c := range d.candidates(nil) {
+	for _, c := range d.leaderless() {
 		if group, leaderless := c.Leaderless(); leaderless {
 			found[group] = c
 		}

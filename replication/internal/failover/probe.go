@@ -17,6 +17,9 @@ const (
 	// progressInterval is how often a probe checks between two rounds which elections have ended.
 	// That reads local state only.
 	progressInterval = 50 * time.Millisecond
+	// progressCost is the least interval for each election in flight, so that checking thousands
+	// does not take the processor from them. It is small beside electionCost.
+	progressCost = electionCost / 10
 )
 
 // A suspicionProbe replaces the leaders on one suspected node. In each round it polls the other
@@ -93,7 +96,7 @@ func (q *suspicionProbe) run(ctx context.Context) {
 	d := q.detector
 	for wait := minPollInterval; ; wait = min(2*wait, maxPollInterval) {
 		q.round(ctx)
-		if woken := q.pause(ctx, wait); woken {
+		if woken := q.pause(ctx, max(wait, time.Duration(q.inFlight())*progressCost)); woken {
 			wait = minPollInterval / 2 // doubled right away
 		}
 		if (ctx.Err() != nil || d.peers.Liveness(q.node) == transport.Present) && d.endProbe(ctx, q) {
@@ -164,7 +167,7 @@ func (q *suspicionProbe) pause(ctx context.Context, backoff time.Duration) (woke
 			return false
 		}
 		if len(q.turns) > 1 {
-			wait = min(wait, progressInterval)
+			wait = min(wait, max(progressInterval, time.Duration(len(q.turns))*progressCost))
 		}
 		select {
 		case <-ctx.Done():
@@ -174,6 +177,15 @@ func (q *suspicionProbe) pause(ctx context.Context, backoff time.Duration) (woke
 		case <-time.After(wait):
 		}
 	}
+}
+
+// inFlight returns the number of the round's groups if a majority has agreed on all of them, so
+// that another poll has nothing to add for now. Otherwise it returns 0.
+func (q *suspicionProbe) inFlight() int {
+	if len(q.turns) < len(q.polls) {
+		return 0
+	}
+	return len(q.turns)
 }
 
 // slack returns how much longer than usual an election may take, given the number of groups that

@@ -82,6 +82,7 @@ func (h *Host) replicaConfig() replica.Config {
 		Observer:      h.config.Observer,
 		Logger:        h.logger,
 		OnRoleChange:  h.Leaders.Publish,
+		OnLeaderless:  h.Replicas.MarkLeaderless,
 		Network:       h.Mux,
 		Heartbeats:    h.heartbeats,
 		Rounds:        h.rounds,

@@ -55,7 +55,10 @@ func (h *Host) openNetwork(ctx context.Context) (err error) {
 	timings := raftutil.PartitionTimings(c.Timings)
 	h.heartbeats = transport.NewHeartbeats(h.Mux, timings.Heartbeat, timings.Beat)
 	h.rounds = rounds.NewLimiter()
-	h.Detector = failover.New(failover.Config{Peers: h.Mux, Candidates: h.candidates, VoteLatency: h.Votes.Pace, Logger: h.logger})
+	h.Detector = failover.New(failover.Config{
+		Peers: h.Mux, Candidates: h.candidates, VoteLatency: h.Votes.Pace, Logger: h.logger,
+		Leaderless: func() []failover.Candidate { return h.withMeta(h.Replicas.Leaderless()) },
+	})
 	h.Leaders = leaders.New(leaders.Config{
 		Node: h.Node.ID(), Peers: h.Mux, Router: h.Router, Replicas: h.Replicas, Logger: h.logger,
 		Deleted: h.isDeleted, NotLeader: h.Detector.NotLeader,
@@ -107,12 +110,7 @@ func (h *Host) followCopyRates(ctx context.Context) {
 func (h *Host) candidates(group *transport.GroupID) []failover.Candidate {
 	switch {
 	case group == nil:
-		replicas := h.Replicas.All()
-		all := make([]failover.Candidate, 0, len(replicas)+1)
-		for _, p := range replicas {
-			all = append(all, p)
-		}
-		return append(all, h.Meta)
+		return h.withMeta(h.Replicas.All())
 	case *group == transport.GroupID{}:
 		return []failover.Candidate{h.Meta}
 	}
@@ -120,4 +118,13 @@ func (h *Host) candidates(group *transport.GroupID) []failover.Candidate {
 		return []failover.Candidate{p}
 	}
 	return nil
+}
+
+// withMeta returns replicas and this node's member of the metadata group.
+func (h *Host) withMeta(replicas []*replica.Replica) []failover.Candidate {
+	all := make([]failover.Candidate, 0, len(replicas)+1)
+	for _, p := range replicas {
+		all = append(all, p)
+	}
+	return append(all, h.Meta)
 }

@@ -67,7 +67,8 @@ func (t *Tracker) publishLock(group transport.GroupID) *sync.Mutex {
 	return &t.publishing[(int(group.Partition)+int(group.Topic[0]))%len(t.publishing)]
 }
 
-// watchInSync republishes the in-sync sets of the partitions that this node leads.
+// watchInSync republishes the in-sync sets of the partitions that this node leads, except
+// those that are complete and stay so.
 func (t *Tracker) watchInSync(ctx context.Context) {
 	tick := time.NewTicker(inSyncInterval)
 	defer tick.Stop()
@@ -77,8 +78,12 @@ func (t *Tracker) watchInSync(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
+		now := time.Now()
 		for _, p := range t.config.Replicas.All() {
-			if p.Leadership().Ready {
+			if !p.Leadership().Ready {
+				continue
+			}
+			if info, _ := t.table.get(p.ID()); len(info.InSync) != len(p.Assignment()) || !p.NoneLags(now) {
 				t.Publish(p)
 			}
 		}

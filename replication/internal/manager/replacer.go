@@ -149,10 +149,12 @@ func (r *Replacer) SyncFailed(err error) {
 // replicas that were written since the last scan, because clients may rely on those writes, and a
 // share of the others in turn.
 func (r *Replacer) due(turn int) func(*replica.Replica) bool {
-	maps.DeleteFunc(r.lastIndexes, func(p *replica.Replica, _ segment.Index) bool {
-		running, _ := r.config.Replicas.Get(p.ID())
-		return running != p
-	})
+	if len(r.lastIndexes) > r.config.Replicas.Len() {
+		maps.DeleteFunc(r.lastIndexes, func(p *replica.Replica, _ segment.Index) bool {
+			running, _ := r.config.Replicas.Get(p.ID())
+			return running != p
+		})
+	}
 	turns := r.config.Replicas.Len()/idlePerScan + 1
 	return func(p *replica.Replica) bool {
 		last := p.Log().LastIndex()

@@ -89,8 +89,9 @@ func (e *endCheckpoints) find(group transport.GroupID, incarnation uint64) logEn
 
 // encode returns the file's current content. A replica that could not be opened keeps its entry.
 func (e *endCheckpoints) encode(stopped bool) []byte {
-	var ends []logEndCheckpoint
-	for _, p := range e.config.Replicas.All() {
+	replicas := e.config.Replicas.All()
+	ends := make([]logEndCheckpoint, 0, len(replicas))
+	for _, p := range replicas {
 		l := p.Log()
 		end := e.find(p.ID(), l.Identity().Incarnation)
 		// After a start the log has applied only as much as its own checkpoint says.

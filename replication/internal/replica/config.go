@@ -49,6 +49,9 @@ type Config struct {
 
 	// OnRoleChange is called when leadership or the in-sync set may have changed.
 	OnRoleChange func(*Replica)
+	// OnLeaderless is called when Replica.Leaderless may have become true. It is optional and must
+	// not block.
+	OnLeaderless func(transport.GroupID)
 	// OnRestart is called when the peers should get the replica's Status: after a new raft instance
 	// has started, and during and after probation.
 	OnRestart func(*Replica)

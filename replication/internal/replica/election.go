@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"github.com/hashicorp/raft"
+
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/transport"
 )
@@ -36,6 +38,20 @@ func (p *Replica) Leaderless() (group transport.GroupID, alone bool) {
 	}
 	_, leader := in.raft.LeaderWithID()
 	return p.config.Group, leader == ""
+}
+
+// reportLeaderless calls Config.OnLeaderless for a new instance, and whenever that loses its leader.
+func (p *Replica) reportLeaderless(in *instance) {
+	if p.config.OnLeaderless == nil {
+		return
+	}
+	in.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if leader, ok := o.Data.(raft.LeaderObservation); ok && leader.LeaderID == "" {
+			p.config.OnLeaderless(p.config.Group)
+		}
+		return false
+	}))
+	p.config.OnLeaderless(p.config.Group)
 }
 
 // StartElection asks raft to campaign, without blocking. It calls begun once the election has begun

@@ -36,6 +36,13 @@ func (p *Replica) InSyncNodes(up func(metadata.NodeID) bool) []metadata.NodeID {
 	return nodes
 }
 
+// NoneLags reports whether all followers of this leader are available and caught up. It is cheap,
+// and may be false because of a former member.
+func (p *Replica) NoneLags(now time.Time) bool {
+	in := p.current()
+	return in != nil && in.transport.AllInSync(now)
+}
+
 // InSync returns the number of in-sync replicas, or 0 unless this node leads.
 func (p *Replica) InSync(up func(metadata.NodeID) bool) int {
 	if !p.Leadership().Leader {

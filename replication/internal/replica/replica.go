@@ -118,6 +118,7 @@ func (p *Replica) run(in *instance) {
 	in.follow()
 	p.probation.applyTo(in.transport) // again: probation may have ended meanwhile
 	p.mu.Unlock()
+	p.reportLeaderless(in)
 	if err := in.failure.Load(); err != nil {
 		p.poisoned(*err)
 	}

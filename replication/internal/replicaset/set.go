@@ -59,6 +59,8 @@ type Set struct {
 	failed    map[transport.GroupID]Failure
 	uncreated map[transport.GroupID]error // why the last attempt to create the replica failed
 	lost      []*replica.Replica          // marked by MarkLost, and not yet taken by TakeLost
+
+	unled sync.Map // its keys are the groups that Leaderless has to look at
 }
 
 // New returns an empty set.
@@ -156,6 +158,34 @@ func (s *Set) Add(p *replica.Replica) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.running[p.ID()] = p
+	s.MarkLeaderless(p.ID())
+}
+
+// MarkLeaderless records that the replica of a group may know no leader. It does not block.
+func (s *Set) MarkLeaderless(group transport.GroupID) { s.unled.Store(group, nil) }
+
+// Leaderless returns the running replicas that know no leader, of those that are new or were
+// marked. Only one goroutine may call it.
+func (s *Set) Leaderless() (found []*replica.Replica) {
+	leaderless := func(group any) *replica.Replica {
+		if p, ok := s.Get(group.(transport.GroupID)); ok {
+			if _, none := p.Leaderless(); none {
+				return p
+			}
+		}
+		return nil
+	}
+	for group := range s.unled.Range {
+		if p := leaderless(group); p != nil {
+			found = append(found, p)
+			continue
+		}
+		s.unled.Delete(group)
+		if leaderless(group) != nil { // it was marked again just before the deletion
+			s.unled.Store(group, nil)
+		}
+	}
+	return found
 }
 
 // Remove unpublishes a running replica. The caller closes it.
