@@ -3,6 +3,7 @@ package host
 import (
 	"cmp"
 	"context"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -43,7 +44,7 @@ func (h *Host) wireManagement() {
 			Flusher: h.flusher, Checkpointer: h.checkpointer, Cache: h.cache, Files: h.files,
 			Damaged: reportCorrupt, Logger: h.logger,
 		},
-		Policy:   func(topic *metadata.Topic) replica.Policy { return h.policy(h.Meta.View(), topic) },
+		Policy:   h.cachedPolicy(),
 		CheckEnd: func(a datadir.Assignment, l *log.Log) error { return h.Repair.CheckEnd(a, l) },
 		Logger:   h.logger, Fatal: h.fatal,
 	})
@@ -73,6 +74,25 @@ func (h *Host) wireManagement() {
 	h.Additions = additions.New(additions.Config{Node: id, Metadata: h.Meta, Leaders: h.Leaders, Logger: h.logger})
 }
 
+// cachedPolicy returns a function for a topic's current policy. It keeps its last result, because
+// the store asks several times for each partition.
+func (h *Host) cachedPolicy() func(*metadata.Topic) replica.Policy {
+	type result struct {
+		view   *metadata.View
+		topic  *metadata.Topic
+		policy replica.Policy
+	}
+	var last atomic.Pointer[result]
+	return func(topic *metadata.Topic) replica.Policy {
+		r, view := last.Load(), h.Meta.View()
+		if r == nil || r.view != view || r.topic != topic {
+			r = &result{view, topic, h.policy(view, topic)}
+			last.Store(r)
+		}
+		return r.policy
+	}
+}
+
 // replicaConfig returns the settings that all replicas of this node share.
 func (h *Host) replicaConfig() replica.Config {
 	return replica.Config{
@@ -83,6 +103,7 @@ func (h *Host) replicaConfig() replica.Config {
 		Logger:        h.logger,
 		OnRoleChange:  h.Leaders.Publish,
 		OnLeaderless:  h.Replicas.MarkLeaderless,
+		Elections:     replica.NewElectionSlots(),
 		Network:       h.Mux,
 		Heartbeats:    h.heartbeats,
 		Rounds:        h.rounds,

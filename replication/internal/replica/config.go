@@ -37,6 +37,7 @@ type Config struct {
 	Network    transport.Network
 	Heartbeats *transport.Heartbeats // optional
 	Rounds     *rounds.Limiter       // optional
+	Elections  ElectionSlots         // optional
 	Observer   Observer              // optional
 	Logger     *slog.Logger
 
