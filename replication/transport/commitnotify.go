@@ -106,8 +106,13 @@ func (p *replica) needsCommitNotice(commit uint64) bool {
 // replicate at once.
 func (g *GroupTransport) notifyCommit(ctx context.Context, p *replica, args *raft.AppendEntriesRequest) {
 	var resp raft.AppendEntriesResponse
+	known := g.announcements(p)
 	err := g.sendAppend(ctx, p, args, &resp)
 	if err != nil {
+		if gone, _ := holdReasonOf(err, known); gone.unknown {
+			// A broker that is opening thousands of replicas must not be asked about each all the time.
+			_, _ = g.hold(ctx, p, gone) // notifyRound checks the term and the membership again
+		}
 		pause(ctx, p.countLostNotice())
 	} else {
 		p.noticesLost.Store(0)
