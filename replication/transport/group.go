@@ -137,6 +137,9 @@ type GroupConfig struct {
 	// Heartbeats batches this group's heartbeats with those of others. If nil, each is sent at once
 	// by itself.
 	Heartbeats *Heartbeats
+	// Lease is raft's LeaderLeaseTimeout. If it is set, the transport keeps from raft the batched
+	// heartbeats and responses that would change nothing, and reloads raft's timeouts to that end.
+	Lease time.Duration
 	// VoteTimeout bounds votes and campaign requests, which raft gives no time
 	// limit. Default 5 s.
 	VoteTimeout time.Duration
@@ -216,6 +219,7 @@ type GroupTransport struct {
 	work   sync.WaitGroup // goroutines of this transport
 
 	confirming confirming
+	rest       followerRest
 
 	mu               sync.Mutex // guards what follows; raft is never waited for under it
 	isClosed         bool
@@ -250,7 +254,8 @@ type replica struct {
 	notifying bool   // a commit notice is in flight to it
 	// noticesLost counts the consecutive commit notices that were lost.
 	noticesLost atomic.Int32
-	progress    progress // in the current leader term
+	progress    progress  // in the current leader term
+	contact     time.Time // raft has counted a response as contact at this time or later
 }
 
 // NewGroupTransport returns the transport for one raft instance. It receives requests once it is
@@ -303,6 +308,9 @@ func (g *GroupTransport) observe(o *raft.Observation) bool {
 	case raft.PeerObservation:
 		g.LeadershipChanged()
 	case raft.RaftState:
+		if data != raft.Follower {
+			g.endRest()
+		}
 		g.LeadershipChanged()
 		if g.config.OnRole != nil {
 			g.config.OnRole()

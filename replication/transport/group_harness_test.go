@@ -34,6 +34,7 @@ type member struct {
 	router *Router
 	log    *memLog
 	stable *raft.InmemStore
+	beats  *Heartbeats // may be nil
 	// Of the running instance.
 	facade  *GroupTransport
 	machine *machine
@@ -93,7 +94,8 @@ func newMember(t *testing.T, node metadata.NodeID, server Server) *member {
 func (m *member) start() {
 	m.t.Helper()
 	var err error
-	m.facade, err = NewGroupTransport(GroupConfig{Group: testGroup, LocalID: testID(m.node), Network: m.server, Source: m.log, Logger: quiet, MaxEntriesBytes: 64 << 10})
+	m.facade, err = NewGroupTransport(GroupConfig{Group: testGroup, LocalID: testID(m.node), Network: m.server, Source: m.log, Logger: quiet, MaxEntriesBytes: 64 << 10,
+		Heartbeats: m.beats, Lease: time.Second})
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -141,11 +143,14 @@ func (m *member) bootstrap(voters int) {
 
 // newGroup starts three replicas over a fake network; stop it before the test
 // ends.
-func newGroup(t *testing.T) *group {
+func newGroup(t *testing.T, prepare ...func(*member)) *group {
 	g := &group{t: t, network: newFakeNetwork(t)}
 	for node := metadata.NodeID(1); node <= 3; node++ {
 		m := newMember(t, node, g.network.node(node))
 		m.bootstrap(3)
+		for _, f := range prepare {
+			f(m)
+		}
 		g.members = append(g.members, m)
 	}
 	for _, m := range g.members {

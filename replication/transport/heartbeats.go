@@ -41,6 +41,7 @@ const (
 // Heartbeats batches the heartbeats that the groups of a node send. It is safe for concurrent use.
 type Heartbeats struct {
 	network  Network
+	period   time.Duration
 	tick     time.Duration
 	interval time.Duration // the longest normal gap between a group's heartbeats
 	begun    time.Time
@@ -50,9 +51,9 @@ type Heartbeats struct {
 	notices  *notices.Budget
 
 	mu      sync.Mutex
-	waiting []map[metadata.NodeID][]heartbeat // indexed by tick within the period
-	timer   *time.Timer                       // runs while heartbeats wait
-	next    int64                             // the tick at which the timer fires
+	waiting []map[metadata.NodeID][]*heartbeat // indexed by tick within the period
+	timer   *time.Timer                        // runs while heartbeats wait
+	next    int64                              // the tick at which the timer fires
 }
 
 // heartbeat is one heartbeat that waits for its message, and then for its response.
@@ -60,6 +61,10 @@ type heartbeat struct {
 	ctx      context.Context // ends when it may not be sent any more
 	body     []byte          // of an AppendEntries
 	response chan []byte     // capacity 1; nil means no response
+
+	from *GroupTransport
+	to   *replica
+	term uint64
 }
 
 // NewHeartbeats returns a batcher that sends each group's heartbeat once per period, for raft
@@ -69,8 +74,8 @@ type heartbeat struct {
 func NewHeartbeats(network Network, timeout, period time.Duration) *Heartbeats {
 	ctx, cancel := context.WithCancel(context.Background())
 	ticks := max(1, int(period/heartbeatTick))
-	return &Heartbeats{network: network, tick: period / time.Duration(ticks), interval: timeout/5 + period, begun: time.Now(),
-		ctx: ctx, cancel: cancel, waiting: make([]map[metadata.NodeID][]heartbeat, ticks), notices: notices.NewBudget()}
+	return &Heartbeats{network: network, period: period, tick: period / time.Duration(ticks), interval: timeout/5 + period, begun: time.Now(),
+		ctx: ctx, cancel: cancel, waiting: make([]map[metadata.NodeID][]*heartbeat, ticks), notices: notices.NewBudget()}
 }
 
 // noticeBudget returns what the node's groups share for commit notices, or nil if h is nil.
@@ -102,26 +107,33 @@ func (h *Heartbeats) place(group GroupID) int {
 	return int((uint64(uint32(group.Partition)) + binary.BigEndian.Uint64(group.Topic[:])) % uint64(len(h.waiting)))
 }
 
-// send returns the response to a heartbeat, or nil if it must be sent by itself.
-func (h *Heartbeats) send(ctx context.Context, node metadata.NodeID, group GroupID, body []byte) []byte {
-	b, place := heartbeat{ctx: ctx, body: body, response: make(chan []byte, 1)}, h.place(group)
-	h.mu.Lock()
-	if h.ctx.Err() != nil {
-		h.mu.Unlock()
-		return nil
-	}
-	if h.waiting[place] == nil {
-		h.waiting[place] = map[metadata.NodeID][]heartbeat{}
-	}
-	h.waiting[place][node] = append(h.waiting[place][node], b)
-	h.armLocked(int64(time.Since(h.begun)/h.tick) + 1)
-	h.mu.Unlock()
+// send returns the response to a heartbeat, or nil if it must be sent by itself. It repeats the
+// heartbeat until there is a response that raft needs.
+func (h *Heartbeats) send(ctx context.Context, from *GroupTransport, to *replica, term uint64, body []byte) []byte {
+	b := &heartbeat{ctx: ctx, body: body, response: make(chan []byte, 1), from: from, to: to, term: term}
+	h.enqueue(b)
 	select {
 	case reply := <-b.response:
 		return reply
 	case <-ctx.Done():
 		return nil
 	}
+}
+
+// enqueue makes a heartbeat wait for its group's next tick.
+func (h *Heartbeats) enqueue(b *heartbeat) {
+	node, place := b.to.node, h.place(b.from.config.Group)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.ctx.Err() != nil {
+		b.response <- nil
+		return
+	}
+	if h.waiting[place] == nil {
+		h.waiting[place] = map[metadata.NodeID][]*heartbeat{}
+	}
+	h.waiting[place][node] = append(h.waiting[place][node], b)
+	h.armLocked(int64(time.Since(h.begun)/h.tick) + 1)
 }
 
 // armLocked sets the timer to the first tick, from next on, that has waiting heartbeats.
@@ -164,7 +176,7 @@ func (h *Heartbeats) sendLocked(place int) {
 	for node, all := range h.waiting[place] {
 		delete(h.waiting[place], node)
 		// Their callers gave up.
-		all = slices.DeleteFunc(all, func(b heartbeat) bool { return b.ctx.Err() != nil })
+		all = slices.DeleteFunc(all, func(b *heartbeat) bool { return b.ctx.Err() != nil })
 		for part := range slices.Chunk(all, maxHeartbeats) {
 			h.work.Go(func() { h.exchange(node, part) })
 		}
@@ -172,7 +184,7 @@ func (h *Heartbeats) sendLocked(place int) {
 }
 
 // exchange sends one message and distributes the responses.
-func (h *Heartbeats) exchange(node metadata.NodeID, sent []heartbeat) {
+func (h *Heartbeats) exchange(node metadata.NodeID, sent []*heartbeat) {
 	bodies := make([][]byte, len(sent))
 	for i, b := range sent {
 		bodies[i] = b.body
@@ -182,10 +194,13 @@ func (h *Heartbeats) exchange(node metadata.NodeID, sent []heartbeat) {
 		answers, _ = decodeHeartbeats(reply) // an undecodable response counts as none
 	}
 	for i, b := range sent {
-		if i < len(answers) && len(answers[i]) > 0 {
-			b.response <- answers[i]
-		} else {
+		switch {
+		case i >= len(answers) || len(answers[i]) == 0:
 			b.response <- nil
+		case b.from.keepFromRaft(b.to, b.term, answers[i]):
+			h.enqueue(b)
+		default:
+			b.response <- answers[i]
 		}
 	}
 }
@@ -227,12 +242,12 @@ func (r *Router) handleHeartbeats(req *Request) {
 		return
 	}
 	transports, answers := make([]*GroupTransport, len(bodies)), make([]chan raft.RPCResponse, len(bodies))
+	replies, late := make([][]byte, len(bodies)), false
 	for i, body := range bodies {
-		transports[i], answers[i] = r.offer(req.Peer, body)
+		transports[i], answers[i], replies[i] = r.offer(req.Peer, body)
 	}
 	grace := time.NewTimer(heartbeatGrace)
 	defer grace.Stop()
-	replies, late := make([][]byte, len(bodies)), false
 	for i, answer := range answers {
 		if answer == nil {
 			continue
@@ -255,27 +270,30 @@ func (r *Router) handleHeartbeats(req *Request) {
 	req.Reply(encodeHeartbeats(replies))
 }
 
-// offer hands a heartbeat to its group's raft, if that is idle.
-func (r *Router) offer(from Peer, body []byte) (*GroupTransport, chan raft.RPCResponse) {
+// offer hands a heartbeat to its group's raft, if that is idle, or returns the response itself.
+func (r *Router) offer(from Peer, body []byte) (*GroupTransport, chan raft.RPCResponse, []byte) {
 	message := &wireReader{rest: body}
 	e := readEnvelope(message)
 	if message.err != nil || sentBy(from, e.sender) != nil {
-		return nil, nil
+		return nil, nil, nil
 	}
 	g := r.lookup(e.group)
 	if g == nil || e.target != g.config.LocalID || g.ctx.Err() != nil {
-		return nil, nil
+		return nil, nil, nil
 	}
 	args, form, err := decodeAppend(message, e.sender)
 	if err != nil || form != g.form() || !isHeartbeat(args) {
-		return nil, nil
+		return nil, nil, nil
+	}
+	if reply := g.acceptForRaft(e.sender, args.Term); reply != nil {
+		return nil, nil, reply
 	}
 	answer := make(chan raft.RPCResponse, 1) // raft must not wait for us
 	select {
 	case g.consumer <- raft.RPC{Command: args, RespChan: answer}:
-		return g, answer
+		return g, answer, nil
 	default:
-		return nil, nil
+		return nil, nil, nil
 	}
 }
 

@@ -38,6 +38,7 @@ func (g *GroupTransport) respondForIdle(p *replica, args *raft.AppendEntriesRequ
 		time.Since(pr.accepted) > g.config.Heartbeats.interval {
 		return false
 	}
+	p.contact = time.Now()
 	*resp = raft.AppendEntriesResponse{RPCHeader: rpcHeader(p.id), Term: args.Term, LastLog: args.PrevLogEntry, Success: true}
 	return true
 }

@@ -13,8 +13,7 @@ type Timings struct {
 	// waits for votes. The default is 16 s, or 1 s in the metadata group.
 	Heartbeat, Election time.Duration
 	// Lease is how long a leader continues without a response from a majority, at most Heartbeat.
-	// The default is Heartbeat if that is set, else 10 s, or 1 s in the metadata group. A leader
-	// whose followers are known to be down steps down sooner.
+	// The default is Heartbeat. A leader whose followers are known to be down steps down sooner.
 	Lease time.Duration
 	// Beat is the interval between heartbeats to a follower, if longer than raft's own, which is a
 	// tenth to a fifth of Heartbeat. Two must fit into Heartbeat and one into Lease, with time for
@@ -29,18 +28,18 @@ type Timings struct {
 
 // PartitionTimings replaces zero fields with the defaults of a partition.
 func PartitionTimings(t Timings) Timings {
-	return t.or(Timings{Heartbeat: 16 * time.Second, Lease: 10 * time.Second, Beat: 4 * time.Second, Commit: 10 * time.Second})
+	return t.or(Timings{Heartbeat: 16 * time.Second, Beat: 4 * time.Second, Commit: 10 * time.Second})
 }
 
 // MetadataTimings replaces zero fields with the defaults of the metadata group.
 func MetadataTimings(t Timings) Timings {
-	return t.or(Timings{Heartbeat: time.Second, Lease: time.Second, Commit: 250 * time.Millisecond})
+	return t.or(Timings{Heartbeat: time.Second, Commit: 250 * time.Millisecond})
 }
 
 // or replaces zero fields with defaults derived from d.
 func (t Timings) or(d Timings) Timings {
 	if t.Heartbeat == 0 {
-		t.Heartbeat, t.Lease, t.Beat = d.Heartbeat, cmp.Or(t.Lease, d.Lease), cmp.Or(t.Beat, d.Beat)
+		t.Heartbeat, t.Beat = d.Heartbeat, cmp.Or(t.Beat, d.Beat)
 	}
 	t.Election = cmp.Or(t.Election, t.Heartbeat)
 	t.Lease = cmp.Or(t.Lease, t.Heartbeat)

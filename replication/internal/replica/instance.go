@@ -337,6 +337,7 @@ func (p *Replica) newTransport(l *log.Log, roleChanged func()) (*transport.Group
 	return transport.NewGroupTransport(transport.GroupConfig{
 		Group: p.config.Group, LocalID: p.config.Local, Logger: p.config.Logger,
 		Network: p.config.Network, Heartbeats: p.config.Heartbeats, Catchup: p.config.Throttle.catchup,
+		Lease: p.config.Timings.Lease,
 
 		Source: frames{l}, LastKnownCommitted: l.Applied, Base: l.ReplayBase, TermOf: l.TermOf,
 		Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.receiveSnapshot,
