@@ -27,6 +27,8 @@ const (
 	// idleBytes is the most that it has allocated in that time. Under a light load collections are
 	// rare too, and what was given back would be taken again at once, page by page.
 	idleBytes = 8 << 20
+	// idleShare raises that to a part of the heap with pointers, since idle partitions allocate too.
+	idleShare = 16
 	// idleInterval is the least time between two such collections while the broker stays idle.
 	idleInterval = time.Minute
 )
@@ -98,7 +100,7 @@ type idleHeap struct {
 
 // shouldShrink is called every idleAfter.
 func (i *idleHeap) shouldShrink(h heapStats, now time.Time) bool {
-	busy := h.allocated-i.allocated > idleBytes
+	busy := h.allocated-i.allocated > max(idleBytes, min(h.scanned, h.live)/idleShare)
 	if i.allocated = h.allocated; busy {
 		i.shrunk = time.Time{}
 		return false
