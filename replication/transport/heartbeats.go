@@ -244,7 +244,9 @@ func (r *Router) handleHeartbeats(req *Request) {
 	transports, answers := make([]*GroupTransport, len(bodies)), make([]chan raft.RPCResponse, len(bodies))
 	replies, late := make([][]byte, len(bodies)), false
 	for i, body := range bodies {
-		transports[i], answers[i], replies[i] = r.offer(req.Peer, body)
+		if replies[i] = r.acceptRepeat(req.Peer.Node, body); replies[i] == nil {
+			transports[i], answers[i] = r.offer(req.Peer, body)
+		}
 	}
 	grace := time.NewTimer(heartbeatGrace)
 	defer grace.Stop()
@@ -270,30 +272,28 @@ func (r *Router) handleHeartbeats(req *Request) {
 	req.Reply(encodeHeartbeats(replies))
 }
 
-// offer hands a heartbeat to its group's raft, if that is idle, or returns the response itself.
-func (r *Router) offer(from Peer, body []byte) (*GroupTransport, chan raft.RPCResponse, []byte) {
+// offer hands a heartbeat to its group's raft, if that is idle.
+func (r *Router) offer(from Peer, body []byte) (*GroupTransport, chan raft.RPCResponse) {
 	message := &wireReader{rest: body}
 	e := readEnvelope(message)
 	if message.err != nil || sentBy(from, e.sender) != nil {
-		return nil, nil, nil
+		return nil, nil
 	}
 	g := r.lookup(e.group)
 	if g == nil || e.target != g.config.LocalID || g.ctx.Err() != nil {
-		return nil, nil, nil
+		return nil, nil
 	}
 	args, form, err := decodeAppend(message, e.sender)
 	if err != nil || form != g.form() || !isHeartbeat(args) {
-		return nil, nil, nil
+		return nil, nil
 	}
-	if reply := g.acceptForRaft(e.sender, args.Term); reply != nil {
-		return nil, nil, reply
-	}
+	g.rest.last.Store(&knownHeartbeat{from.Node, slices.Clone(body), e.sender, args.Term})
 	answer := make(chan raft.RPCResponse, 1) // raft must not wait for us
 	select {
 	case g.consumer <- raft.RPC{Command: args, RespChan: answer}:
-		return g, answer, nil
+		return g, answer
 	default:
-		return nil, nil, nil
+		return nil, nil
 	}
 }
 

@@ -1,12 +1,16 @@
 package transport
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/metadata"
 )
 
 // Most of a heartbeat's cost is waking raft's goroutines, which learn nothing from it. So the
@@ -21,6 +25,31 @@ type followerRest struct {
 	mu     sync.Mutex
 	timer  *time.Timer           // ends the rest when the heartbeats stop; nil unless raft rests
 	normal raft.ReloadableConfig // raft's own timeouts
+
+	last atomic.Pointer[knownHeartbeat]
+}
+
+// knownHeartbeat is a heartbeat that was decoded and checked. Its repeats need neither.
+type knownHeartbeat struct {
+	from   metadata.NodeID
+	body   []byte
+	sender raft.ServerID
+	term   uint64
+}
+
+// acceptRepeat returns the response to a heartbeat that equals its group's last one, or nil if raft
+// must get it.
+func (r *Router) acceptRepeat(from metadata.NodeID, body []byte) []byte {
+	message := wireReader{rest: body}
+	message.version()
+	g := r.lookup(message.group())
+	if g == nil || g.ctx.Err() != nil {
+		return nil
+	}
+	if last := g.rest.last.Load(); last != nil && last.from == from && bytes.Equal(last.body, body) {
+		return g.acceptForRaft(last.sender, last.term)
+	}
+	return nil
 }
 
 // acceptForRaft returns the response to a batched heartbeat if raft is idle and already follows its

@@ -159,6 +159,11 @@ func (r *fakeReplica) Leaderless() (transport.GroupID, bool) {
 	return st.Group, ok && st.Leader == ""
 }
 
+func (r *fakeReplica) Follows() (transport.GroupID, raft.ServerID) {
+	st, _ := r.VoterState()
+	return st.Group, st.Leader
+}
+
 func (r *fakeReplica) StartElection(begun func()) {
 	w := r.node.cluster
 	w.mu.Lock()

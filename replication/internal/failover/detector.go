@@ -38,6 +38,8 @@ type Candidate interface {
 	// Leaderless returns the group, and whether the replica is running and knows no leader. It must
 	// be cheap.
 	Leaderless() (group transport.GroupID, leaderless bool)
+	// Follows returns the group, and the leader that VoterState would report. It must be cheap.
+	Follows() (transport.GroupID, raft.ServerID)
 	// StartElection makes the replica campaign, without waiting for raft. It calls begun once raft
 	// has begun, or will not.
 	StartElection(begun func())
@@ -146,16 +148,22 @@ func (d *Detector) rememberLeader(group transport.GroupID, leader raft.ServerID)
 	d.suspectedLeaders[group] = leader
 }
 
+func (d *Detector) forgetLeader(group transport.GroupID) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.suspectedLeaders, group)
+}
+
 // lastLeader returns the leader that a replica follows, or else the one that it has lost. Raft's
 // own timeout may expire before a silent node is suspected. The replica then campaigns in vain for
 // as long as the others follow that leader.
 func (d *Detector) lastLeader(st raftutil.VoterState) raft.ServerID {
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	if st.Leader != "" {
-		delete(d.suspectedLeaders, st.Group)
+		d.forgetLeader(st.Group)
 		return st.Leader
 	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	return cmp.Or(d.suspectedLeaders[st.Group], st.LastLeader)
 }
 

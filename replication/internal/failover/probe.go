@@ -198,7 +198,7 @@ func (q *suspicionProbe) slack() time.Duration {
 func (q *suspicionProbe) dropElected() {
 	for group := range q.turns {
 		s := q.polls[group]
-		if st, ok := s.candidate.VoterState(); ok && !st.FollowsOnly(s.leader) {
+		if _, leader := s.candidate.Follows(); leader != "" && leader != s.leader {
 			delete(q.turns, group)
 			delete(q.polls, group)
 			q.lastElected = time.Now()
@@ -220,6 +220,10 @@ func (q *suspicionProbe) campaign(ctx context.Context, s *groupPoll) bool {
 func (q *suspicionProbe) findGroups() {
 	q.polls = map[transport.GroupID]*groupPoll{}
 	for _, c := range q.detector.candidates(nil) {
+		if group, leader := c.Follows(); leader != "" && !raftutil.RunsOn(leader, q.node) {
+			q.detector.forgetLeader(group)
+			continue
+		}
 		st, ok := c.VoterState()
 		if !ok {
 			continue

@@ -36,6 +36,12 @@ func (m *Group) Leaderless() (group transport.GroupID, alone bool) {
 	return group, leader == ""
 }
 
+// Follows returns the zero group, and the leader that this member knows.
+func (m *Group) Follows() (transport.GroupID, raft.ServerID) {
+	st, _ := m.VoterState()
+	return st.Group, st.Leader
+}
+
 // StartElection makes this member campaign, unless it is doing so already or is stopping. It does
 // not block, and calls begun once the election has started or will not.
 func (m *Group) StartElection(begun func()) {

@@ -44,6 +44,12 @@ func (p *Replica) Leaderless() (group transport.GroupID, alone bool) {
 	return p.config.Group, leader == ""
 }
 
+// Follows returns the replica's group, and the leader that it knows.
+func (p *Replica) Follows() (transport.GroupID, raft.ServerID) {
+	up, _ := p.Status()
+	return p.config.Group, up.Leader
+}
+
 // reportLeaderless calls Config.OnLeaderless for a new instance, and whenever that loses its leader.
 func (p *Replica) reportLeaderless(in *instance) {
 	if p.config.OnLeaderless == nil {
