@@ -83,13 +83,14 @@ func newEncoder(c Codec, effort int) encoder {
 	case CodecSnappy:
 		return snappyEncoder{}
 	case CodecLZ4:
+		if effort == 0 {
+			return new(lz4Encoder)
+		}
 		writer := lz4.NewWriter(io.Discard)
 		// What Java writes: blocks of 64 KiB, independent, no content checksum
 		// (the batch has its CRC).
 		writer.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false), lz4.ConcurrencyOption(1))
-		if effort > 0 {
-			writer.Apply(lz4.CompressionLevelOption(lz4.Level1 << (effort - 1)))
-		}
+		writer.Apply(lz4.CompressionLevelOption(lz4.Level1 << (effort - 1)))
 		return &streamEncoder{writer: writer}
 	default:
 		level := cmp.Or(zstd.EncoderLevel(effort), zstd.SpeedFastest)
