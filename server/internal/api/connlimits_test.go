@@ -42,7 +42,7 @@ func TestConnectionsArePaced(t *testing.T) {
 		n := newPipedNode(t, 0, map[string]string{configs.OverridesKey: "::2:0"})
 		for _, pause := range []time.Duration{time.Millisecond, 100 * time.Millisecond} {
 			began := time.Now()
-			for range 1 + apitest.AcceptBurst + 5 {
+			for range 1 + max(int(time.Second/4/pause), apitest.AcceptBurst) + 5 {
 				n.DialFrom("::2") // rejected, which does not count against the rate
 				n.Dial().Request(t, kmsg.NewPtrApiVersionsRequest())
 			}

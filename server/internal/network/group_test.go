@@ -62,3 +62,15 @@ func TestAGroupSharesTheCreationRate(t *testing.T) {
 		}
 	})
 }
+
+func TestClientsThatStartTogetherDoNotWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, began := newPipedListener(t, Config{}), time.Now()
+		for range 200 {
+			l.connect(t).ping()
+		}
+		if took := time.Since(began); took > 0 {
+			t.Errorf("they waited for %s", took)
+		}
+	})
+}

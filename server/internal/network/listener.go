@@ -21,8 +21,9 @@ const (
 	// of descriptors or memory. Connections wait in the system's queue meanwhile.
 	acceptBackoffMin = 5 * time.Millisecond
 	acceptBackoffMax = time.Second
-	// acceptBurst is how many connections are accepted at once after a quiet time.
-	acceptBurst = 32
+	// After a quiet time, the connections of a quarter of a second are accepted at once, within these
+	// bounds. A hundred clients that start together then do not wait.
+	minAcceptBurst, acceptBurst = 32, 250
 	// maxSendfileCalls bounds the sendfile calls that a group of listeners has in flight.
 	maxSendfileCalls = 64
 	// At most warningLines lines of one message are logged in each warningPeriod.
@@ -278,11 +279,14 @@ func (l *Listener) checkShare() error {
 // once, each with its first request, would compete for the CPUs with the clients that are at work.
 // The price is that a good new client waits behind them in the system's queue.
 func (l *Listener) pace() {
-	l.group.arrivals.SetLimit(rate.Limit(l.config.CreationRate()))
-	wait := l.group.arrivals.Reserve().Delay()
+	delay := func(arrivals *rate.Limiter, perSecond int) time.Duration {
+		arrivals.SetLimit(rate.Limit(perSecond))
+		arrivals.SetBurst(min(max(perSecond/4, minAcceptBurst), acceptBurst))
+		return arrivals.Reserve().Delay()
+	}
+	wait := delay(l.group.arrivals, l.config.CreationRate())
 	if l.config.OwnLimits != nil {
-		l.arrivals.SetLimit(rate.Limit(l.config.OwnLimits().CreationRate))
-		wait = max(wait, l.arrivals.Reserve().Delay())
+		wait = max(wait, delay(l.arrivals, l.config.OwnLimits().CreationRate))
 	}
 	if wait > 0 {
 		select {
