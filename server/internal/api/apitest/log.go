@@ -41,6 +41,8 @@ type Log struct {
 	aborted     []segment.AbortedTransaction
 	// OnSearch, unless nil, is called by each search by time before it looks.
 	OnSearch func()
+	// OnSubscribe, unless nil, is called by Subscribe before it takes effect.
+	OnSubscribe func()
 }
 
 func newFakeLog() *Log {
@@ -137,6 +139,9 @@ func (l *Log) NextOffset() segment.Offset {
 }
 
 func (l *Log) Subscribe(ch chan<- struct{}) func() {
+	if l.OnSubscribe != nil {
+		l.OnSubscribe()
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.watchers[ch] = struct{}{}

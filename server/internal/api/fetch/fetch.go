@@ -76,6 +76,7 @@ type fetchPartition struct {
 type fetchResult struct {
 	want      *fetchPartition
 	topic     *metadata.Topic // set if the log was read
+	log       routing.Log     // set if this broker leads the partition
 	code      int16
 	watermark segment.Offset
 	stable    segment.Offset // the last stable offset
@@ -120,14 +121,12 @@ func (f *request) leaderless() map[routing.PartitionID]segment.Term {
 // poll collects until the response is worth sending.
 func (f *request) poll(ctx context.Context) error {
 	wait := min(time.Duration(max(f.body.MaxWaitMillis, 0))*time.Millisecond, maxFetchWait)
+	changed := make(chan struct{}, 1)
+	defer f.handler.router.Watch(changed)()
 	if f.collect(ctx); f.enough() || wait == 0 {
 		return nil
 	}
-	changed := make(chan struct{}, 1)
-	defer f.handler.router.Watch(changed)()
-	for _, p := range f.logs() {
-		defer p.Subscribe(changed)()
-	}
+	defer f.subscribe(changed)()
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	var check <-chan time.Time
@@ -135,33 +134,51 @@ func (f *request) poll(ctx context.Context) error {
 		check = time.Tick(admission.StallCheck)
 	}
 	for {
-		// Collect again after subscribing, since records may have arrived in between.
-		f.release()
-		if f.collect(ctx); f.enough() {
-			return nil
-		}
-		dropped := f.memory.Held() > 0
+		expired, dropped := false, f.memory.Held() > 0
 		if dropped { // less than min_bytes, but too much memory to hold during a long poll
 			f.release()
 		}
 		select {
 		case <-changed:
 			runtime.Gosched() // partitions that shared a sync commit together, and can share the response
-			continue
 		case <-check:
 			// Later requests of the connection hold their memory until this one completes.
-			if !f.client.Backlogged() || !f.handler.memory.ShouldEvict(&f.client.Account) {
-				continue
-			}
+			expired = f.client.Backlogged() && f.handler.memory.ShouldEvict(&f.client.Account)
 		case <-timer.C:
+			expired = true
 		case <-f.handler.draining.Done():
+			expired = true
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if dropped {
+		if dropped || !expired {
+			f.release()
 			f.collect(ctx)
 		}
-		return nil
+		if expired || f.enough() {
+			return nil
+		}
+	}
+}
+
+// subscribe has changed signalled when a log has moved since collect, which must have read them
+// all. A marker moves the last stable offset and the high watermark together.
+func (f *request) subscribe(changed chan<- struct{}) (cancel func()) {
+	cancels := make([]func(), len(f.results))
+	for i := range f.results {
+		r := &f.results[i]
+		cancels[i] = r.log.Subscribe(changed)
+		if r.log.HighWatermark() != r.watermark || r.log.StartOffset() != r.start {
+			select {
+			case changed <- struct{}{}:
+			default:
+			}
+		}
+	}
+	return func() {
+		for _, cancel := range cancels {
+			cancel()
+		}
 	}
 }
 
@@ -171,20 +188,18 @@ func (f *request) enough() bool {
 	return f.failed || f.throttled || f.memory.Needed() > 0 || len(f.wanted) == 0 || f.claimed >= int64(f.body.MinBytes)
 }
 
-// logs returns the logs whose high watermarks the fetch waits for. A marker moves the last stable
-// offset and the high watermark together.
-func (f *request) logs() []routing.Log {
-	var logs []routing.Log
+// leadsAny reports whether this broker leads one of the fetch's partitions.
+func (f *request) leadsAny() bool {
 	for _, want := range f.wanted {
 		topic, failure := routing.FindTopic(f.view, want.ref)
 		if failure != nil {
 			continue
 		}
-		if p, _, failure := f.handler.router.Leading(topic, want.number, want.epoch); failure == nil {
-			logs = append(logs, p.Log())
+		if _, _, failure := f.handler.router.Leading(topic, want.number, want.epoch); failure == nil {
+			return true
 		}
 	}
-	return logs
+	return false
 }
 
 // collect reads the available records of every requested partition, within the limits.
@@ -266,6 +281,7 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		return failure
 	}
 	records := p.Log()
+	result.log = records
 	result.start = records.StartOffset() // first, so that it is not above the watermarks
 	result.watermark, result.stable = records.Watermarks()
 	if want.offset < result.start || want.offset > records.NextOffset() {
@@ -415,7 +431,7 @@ func (f *request) awaitTransfer(ctx context.Context, atMost time.Duration) {
 	waiting, cancel := context.WithTimeout(ctx, min(atMost, transferWait))
 	defer cancel()
 	f.release()
-	for waiting.Err() == nil && len(f.logs()) > 0 {
+	for waiting.Err() == nil && f.leadsAny() {
 		select {
 		case <-time.After(transferPoll):
 		case <-waiting.Done():

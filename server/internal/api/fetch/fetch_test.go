@@ -234,6 +234,21 @@ func TestFetchWaits(t *testing.T) {
 }
 
 // A client that goes away ends its long poll.
+func TestFetchSeesRecordsThatArriveBeforeItSubscribes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipedNode(t, 1024, nil)
+		n.Topic(t, "t", 2, nil)
+		records := n.Cluster.Replica("t", 1).Records
+		records.OnSubscribe = func() { records.Append(apitest.Batch(1), 1) }
+		request, began := apitest.FetchAll("t", 2), time.Now()
+		request.MinBytes, request.MaxWaitMillis = 1, 1000
+		got := n.Dial().Request(t, request).(*kmsg.FetchResponse).Topics[0].Partitions[1].RecordBatches
+		if len(got) == 0 || time.Since(began) > 0 {
+			t.Errorf("%d bytes after %v", len(got), time.Since(began))
+		}
+	})
+}
+
 func TestFetchEndsWithItsConnection(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	topic := n.Topic(t, "t", 1, nil)
