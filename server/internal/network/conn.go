@@ -156,6 +156,7 @@ func (c *conn) readLoop() (err error) {
 			}
 			ordered = nil
 		}
+		next.request.Alone = c.inFlight.Load() == 1
 		next.pending = c.handler.Begin(c.ctx, &next.request)
 		if !c.hasWriter {
 			c.hasWriter = true

@@ -122,6 +122,9 @@ type Request struct {
 	Size int
 	// Received is when the request had been read and decoded.
 	Received time.Time
+	// Alone says that all earlier requests of the connection have had their responses, so that
+	// Respond follows Begin at once.
+	Alone bool
 	// Pooled is the frame of a Pipelined request if that came from the pool, and otherwise nil. The
 	// handler should release it when nothing points into it any more.
 	Pooled *PooledFrame

@@ -70,6 +70,9 @@ func (r *Router) Addresses(view *metadata.View, s *network.Session) []Address {
 
 // Endpoints returns the addresses of the hinted leaders that have the session's listener.
 func (r *Router) Endpoints(view *metadata.View, s *network.Session, hints map[int32]struct{}) []Address {
+	if len(hints) == 0 {
+		return nil
+	}
 	var all []Address
 	for b := range view.Brokers() {
 		if _, ok := hints[int32(b.Node)]; ok {

@@ -11,9 +11,9 @@
 //
 // A connection's batches enter each partition's queue in the order in which they were sent, while
 // those of later requests are already being checked and compressed. For that, each group of
-// requests has a goroutine that prepares its batches and then waits until the previous group has
-// queued its own. acks=1 is treated as acks=all. The first batch of a transaction in a partition
-// also waits there for the transaction coordinator; see verify.go.
+// requests has a goroutine (the writer, if that is idle) that prepares its batches and then waits
+// until the previous group has queued its own. acks=1 is treated as acks=all. The first batch of a
+// transaction in a partition also waits there for the transaction coordinator; see verify.go.
 //
 // The caller must call [Request.Finish] for every request, and [Pipeline.Flush] whenever the
 // connection reads a request of another API.

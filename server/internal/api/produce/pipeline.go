@@ -45,7 +45,8 @@ type Pipeline struct {
 }
 
 // produceBatch holds requests of one connection that enter their partitions' queues together;
-// usually it holds one. It runs on a goroutine of its own, which its requests wait for.
+// usually it holds one. It runs on a goroutine of its own, which its requests wait for, or in Finish
+// if the connection's writer is idle. That saves starting a goroutine and growing its stack.
 type produceBatch struct {
 	before <-chan struct{} // queued of the previous produceBatch; nil for the first
 	queued chan struct{}   // closed when run has returned
@@ -63,8 +64,8 @@ type produceBatch struct {
 }
 
 // send adds a request to the open produceBatch or starts a new one, which lingers for at most
-// limit.
-func (pl *Pipeline) send(ctx context.Context, p *Request, limit time.Duration) {
+// limit. alone is that of network.Request.
+func (pl *Pipeline) send(ctx context.Context, p *Request, limit time.Duration, alone bool) {
 	depth := int(pl.inFlight.Add(1))
 	pl.peak = max(pl.peak, depth)
 	pl.batchBytes += (p.size/max(len(p.items), 1) - pl.batchBytes) / 8
@@ -79,7 +80,9 @@ func (pl *Pipeline) send(ctx context.Context, p *Request, limit time.Duration) {
 	}
 	pl.last, pl.peak, p.batch = b, depth, b
 	if !mayWait || b.expected < lingerDepth || limit == 0 {
-		go b.run(ctx)
+		if p.runsBatch = alone; !alone {
+			go b.run(ctx)
+		}
 		return
 	}
 	b.timer = time.AfterFunc(min(time.Duration(b.expected-1)*lingerGap, limit), func() { b.run(ctx) })

@@ -48,6 +48,8 @@ type Request struct {
 	pooled *network.PooledFrame // the request's buffer if it is pooled, else nil
 	batch  *produceBatch
 	next   *Request // the next request of batch, or nil
+	// runsBatch says that batch has no goroutine, and that this request's Finish runs it.
+	runsBatch bool
 }
 
 // produceItem is the record batch for one partition of a request.
@@ -95,7 +97,7 @@ func (h *Handler) Begin(ctx context.Context, pipeline *Pipeline, in *network.Req
 				frame: t.Partitions[j].Records, appended: -1, start: -1, record: -1, failure: messages.Limit(denial), denied: denial != nil})
 		}
 	}
-	pipeline.send(ctx, p, h.configs.Broker().Linger)
+	pipeline.send(ctx, p, h.configs.Broker().Linger, in.Alone)
 	return p
 }
 

@@ -19,6 +19,9 @@ import (
 // An error closes the connection. The caller must call Finish exactly once, in the order of the
 // connection's requests, even if the connection has ended.
 func (p *Request) Finish(ctx context.Context, s *network.Session) (kmsg.Response, error) {
+	if p.runsBatch {
+		p.batch.run(ctx)
+	}
 	<-p.batch.queued
 	defer p.pipeline.inFlight.Add(-1)
 	defer p.releaseGrowth()
