@@ -92,6 +92,8 @@ func (s scraper) traffic() {
 		`kafka_requests_total{api="CreateTopics",error="TOPIC_ALREADY_EXISTS"}`:  1,
 	}, b)
 	s.lacks(was, `topic_records_produced_total{topic="absent"}`)
+	b.meters.FellBack() // an overload depends on timing; package produce tests that it is counted
+	was = s.rose(was, series{"compression_fallback_batches_total": 1}, b)
 
 	_, err := s.admin(b).DeleteTopic(s.Context(), "t")
 	s.ok(err)

@@ -26,6 +26,9 @@ type Topic struct {
 	MinInSync     int            // min.insync.replicas as set; see EffectiveMinInSync
 	TakesLetters  bool           // errors.deadletterqueue.group.enable
 	InflatedBytes int64          // millrace.batch.inflated.max.bytes
+	// Adaptive says that the broker may use LZ4 in place of AtRest. It may not if the user has named
+	// a codec, or has turned inflating off for consumers that may have only the default one.
+	Adaptive bool
 }
 
 // Topic parses a topic's configs, with the defaults of s.
@@ -50,6 +53,9 @@ func (s *Broker) Topic(configs map[string]string, internal bool) *Topic {
 		MinInSync:     int(number(protocol.MinInSyncKey)),
 		InflatedBytes: number("millrace.batch.inflated.max.bytes"),
 	}
+	atRest, _ := findKey(topicKeys, "millrace.compression")
+	named := effective(atRest, configs, kmsg.ConfigSourceDynamicTopicConfig, s).source != kmsg.ConfigSourceDefaultConfig
+	t.Adaptive = t.KeepCodec && !named && !internal && t.Inflate != "never"
 	if internal { // the coordinators' records are stored as written
 		t.KeepCodec, t.AtRest = true, segment.CodecNone
 	}

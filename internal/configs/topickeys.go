@@ -39,7 +39,7 @@ var topicKeys = sortedTable([]configKey{
 	{name: protocol.TimestampTypeKey, kind: typeString, value: "CreateTime", oneOf: []string{"CreateTime", "LogAppendTime"}, broker: []synonym{{key: "log.message.timestamp.type"}}, doc: "Whether a record carries the producer's time or the leader's."},
 	{name: "millrace.batch.inflated.max.bytes", kind: typeLong, value: "104857600", low: 1 << 10, high: 1 << 31, broker: []synonym{{key: "millrace.batch.inflated.max.bytes"}}, doc: "The largest size of a batch once decompressed, in bytes; larger ones are rejected."},
 	{name: "millrace.compression", kind: typeString, value: "zstd", oneOf: []string{"none", "zstd", "lz4", "snappy", "gzip"}, broker: []synonym{{key: "millrace.compression"}},
-		doc: "The codec for batches that arrive uncompressed; applied where it makes them smaller."},
+		doc: "The codec for batches that arrive uncompressed; applied where it makes them smaller. While it is not set, batches below 4 KiB get lz4, and so do all while zstd does not keep up."},
 	{name: "millrace.durability", kind: typeString, value: "fsync", oneOf: []string{"fsync", "replicated"}, doc: "What an acknowledged record survives. fsync: power loss of every node at once. replicated: crash of all processes, and power loss of a minority; synced every flush.ms. Chosen when the topic is created; internal topics are always fsync."},
 	{name: "millrace.fetch.inflate", kind: typeString, value: "auto", oneOf: []string{"auto", "always", "never"}, broker: []synonym{{key: "millrace.fetch.inflate"}},
 		doc: "Whether batches are sent uncompressed: auto does so for clients that are not known to read every codec."},

@@ -33,7 +33,7 @@ type Meters struct {
 	apis   map[int16]*apiMeter // by key; the map is constant
 	topics sync.Map            // from segment.TopicID to *topicMeter, for the topics that were used
 
-	elections               atomic.Int64
+	elections, fallbacks    atomic.Int64
 	commits, appends, syncs prometheus.Histogram
 }
 
@@ -103,6 +103,12 @@ func (m *Meters) Produced(t *metadata.Topic, h *segment.Header) {
 	meter.records.Add(int64(h.NumRecords))
 	meter.produced.Add(int64(h.FrameSize()))
 }
+
+// FellBack counts a batch that got LZ4 because zstd did not keep up.
+func (m *Meters) FellBack() { m.fallbacks.Add(1) }
+
+// Fallbacks returns the count of FellBack.
+func (m *Meters) Fallbacks() int64 { return m.fallbacks.Load() }
 
 // Fetched counts bytes of batches for a consumer. t may be nil if there are none.
 func (m *Meters) Fetched(t *metadata.Topic, bytes int64) {

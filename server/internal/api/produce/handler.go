@@ -38,6 +38,8 @@ import (
 type Meter interface {
 	// Produced counts a batch by the header with which it arrived.
 	Produced(*metadata.Topic, *segment.Header)
+	// FellBack counts a batch that got LZ4 because zstd did not keep up.
+	FellBack()
 }
 
 // Coordinators reaches the transaction coordinators of the cluster.
@@ -74,6 +76,7 @@ type Handler struct {
 	draining      context.Context
 
 	processors chan struct{} // semaphore for checking and compressing batches
+	overload   overload
 	rejections *rejections
 	unawaited  *semaphore.Weighted // see Request.countUnawaited
 }

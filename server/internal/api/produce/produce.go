@@ -230,7 +230,7 @@ func (p *Request) prepareItem(ctx context.Context, item *produceItem) {
 	}
 	defer func() { <-p.handler.processors }()
 	began := time.Now()
-	batch, f := prepareBatch(item.frame, p.handler.configs.Topic(item.topic), began)
+	batch, f := p.handler.prepareAdapting(item.frame, p.handler.configs.Topic(item.topic), began)
 	p.worked.Add(int64(time.Since(began)))
 	item.header, item.record, item.changeable = batch.header, batch.record, batch.changeable
 	if item.failure = f; f != nil || !item.reserveGrowth(int64(len(batch.frame)-len(item.frame))) {
