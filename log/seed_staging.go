@@ -90,6 +90,9 @@ var errSwitching = errors.New("a switch to a seed was not finished")
 
 // RemoveStaging discards what was received for a replica, if anything.
 func RemoveStaging(fsys vfs.FS, dir string) error {
+	if there, err := exists(fsys, filepath.Join(dir, stagingName)); err == nil && !there {
+		return nil // as for nearly every replica that starts
+	}
 	m, err := readManifest(fsys, dir)
 	if err == nil && m.switching {
 		return fmt.Errorf("remove staging: %s: %w", dir, errSwitching)

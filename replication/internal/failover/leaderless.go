@@ -53,6 +53,7 @@ func (d *Detector) watchLeaderless(ctx context.Context) {
 	tick := time.NewTicker(scanInterval)
 	defer tick.Stop()
 	groups := map[transport.GroupID]*leaderlessGroup{}
+	var scanned time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -64,7 +65,10 @@ func (d *Detector) watchLeaderless(ctx context.Context) {
 				}
 			}
 		case <-tick.C:
-			d.findLeaderless(groups)
+			if time.Since(scanned) >= time.Duration(len(groups))*progressCost {
+				d.findLeaderless(groups)
+				scanned = time.Now()
+			}
 			d.endBackoffs(groups)
 			d.electLeaderless(ctx, groups)
 		}

@@ -159,7 +159,7 @@ func (r *Replacer) due(turn int) func(*replica.Replica) bool {
 	return func(p *replica.Replica) bool {
 		last := p.Log().LastIndex()
 		written := last != r.lastIndexes[p]
-		if r.lastIndexes[p] = last; written {
+		if r.lastIndexes[p] = last; written && p.Log().NextOffset() > 0 {
 			p.Log().Glance()
 		}
 		return written || hasTurn(p.ID(), turn, turns)
