@@ -103,7 +103,6 @@ func (h *Host) replicaConfig() replica.Config {
 		Logger:        h.logger,
 		OnRoleChange:  h.Leaders.Publish,
 		OnLeaderless:  h.Replicas.MarkLeaderless,
-		Elections:     replica.NewElectionSlots(),
 		Network:       h.Mux,
 		Heartbeats:    h.heartbeats,
 		Rounds:        h.rounds,

@@ -37,7 +37,6 @@ type Config struct {
 	Network    transport.Network
 	Heartbeats *transport.Heartbeats // optional
 	Rounds     *rounds.Limiter       // optional
-	Elections  ElectionSlots         // optional
 	Observer   Observer              // optional
 	Logger     *slog.Logger
 

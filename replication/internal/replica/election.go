@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"time"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/raftutil"
@@ -11,10 +9,8 @@ import (
 
 // electionState is a replica's own part in elections. Replica.mu guards it.
 type electionState struct {
-	campaigning bool        // a goroutine is asking raft for an election
-	retired     bool        // the node is shutting down, so the replica does not campaign
-	queued      bool        // a goroutine waits for one of Config.Elections
-	slot        *time.Timer // releases the one that the replica holds; nil for none
+	campaigning bool // a goroutine is asking raft for an election
+	retired     bool // the node is shutting down, so the replica does not campaign
 }
 
 // VoterState returns what the failure detector needs to choose a candidate, or false if the replica

@@ -99,14 +99,16 @@ func (p *Replica) isReplaced(id raft.ServerID) bool {
 // campaignIfFirst starts an election at once if this replica is the one to win it, as a single
 // voter always is. It does not wait for raft, whose main goroutine may be in a slow sync for as
 // long as CampaignTimeout: callers iterate over many groups, and one group must not delay the
-// others. It reports whether it asked raft for an election.
-func (p *Replica) campaignIfFirst(expected func(raft.ServerID) bool) bool {
+// others.
+func (p *Replica) campaignIfFirst(expected func(raft.ServerID) bool) {
 	own, running := p.Status()
 	in := p.current()
 	if !running || in == nil || own.Leader != "" || !p.peers.ShouldCampaign(own, p.members(), expected) {
-		return false
+		return
 	}
-	return p.takeSlot(own.Term) && p.peers.MayCampaign(own.Term, in.raft.State() == raft.Candidate) && p.startCampaign(in, func() {})
+	if p.peers.MayCampaign(own.Term, in.raft.State() == raft.Candidate) {
+		p.startCampaign(in, func() {})
+	}
 }
 
 // startCampaign asks raft for an election without blocking, unless an earlier request is still

@@ -37,7 +37,6 @@ type testGroup struct {
 	// segmentBytes is the size of a segment.
 	segmentBytes int64
 	timings      raftutil.Timings
-	elections    ElectionSlots
 	// retentionWait is how long trims wait for a member; 0 means an hour.
 	retentionWait time.Duration
 	// flushInterval is how long after an append it is synced; 0: before it is acknowledged.
@@ -183,7 +182,7 @@ func (n *testNode) start() {
 		Group: n.group.id, Topic: "events", Local: transport.ServerID(n.id, n.replica.Incarnation),
 		Replicas: n.group.topic.Partitions[0].Replicas, Log: l, Options: n.logOptions(disk), Stable: stored.Group(n.group.id),
 		Timings: raftutil.PartitionTimings(n.group.timings), Logger: logger, Network: mux, RetentionWait: cmp.Or(n.group.retentionWait, time.Hour), Throttle: copying,
-		Register: router.Register, Elections: n.group.elections, Space: diskspace.NewTracker(disk, "", n.id, 0),
+		Register: router.Register, Space: diskspace.NewTracker(disk, "", n.id, 0),
 		OnFatal: func(err error) {
 			n.mu.Lock()
 			defer n.mu.Unlock()

@@ -295,7 +295,6 @@ func (p *Replica) setLeadership(l Leadership) {
 // it did without a lock.
 func (p *Replica) markReady(seen *Leadership) {
 	if p.leadership.CompareAndSwap(seen, &Leadership{Leader: true, Ready: true, Term: seen.Term}) {
-		p.releaseSlot()
 		p.config.Logger.Debug("the leader is ready", "topic", p.config.Topic, "partition", p.config.Group.Partition, "term", int64(seen.Term))
 		if p.config.Observer != nil {
 			p.config.Observer.Elected()
@@ -420,7 +419,6 @@ func (p *Replica) Close() error {
 	}
 	p.draining.Wait() // the queue is closed, so it starts no further drain
 	p.background.Wait()
-	p.releaseSlot()
 	p.snapshot.dirGate <- struct{}{} // RemoveStaging must finish before the directory gets another owner
 	defer func() { <-p.snapshot.dirGate }()
 	p.setLeadership(Leadership{})
