@@ -78,7 +78,10 @@ func measure(ctx context.Context, s step, t target) (figures, error) {
 	f["broker_cpu_s"], f["broker_cores"] = cpu, cpu/seconds
 	f["broker_cpu_s_per_gb"] = cpu / (float64(bytes) / 1e9)
 	f["broker_written_mb"] = (after.writeBytes - before.writeBytes) / 1e6
-	f["broker_rss_peak_mb"], f["disk_mb"] = after.rssPeakMiB, diskMB(s.Dirs)
+	f["broker_rss_peak_mb"], f["disk_mb"] = after.rssPeakMiB, diskMB(s.Dirs, "")
+	if s.HalfTop {
+		f["topic_disk_mb"] = diskMB(s.Dirs, "topics/"+s.Topic)
+	}
 	return f, nil
 }
 

@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"regexp"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/kafkajars"
@@ -43,6 +45,7 @@ type cluster struct {
 	*localcluster.Cluster
 	system
 	dir string
+	top float64 // the most uncompressed records a second that they have accepted
 }
 
 func newCluster(sys system, dir string, ports []localcluster.Ports) (c *cluster, err error) {
@@ -84,21 +87,22 @@ func (c *cluster) start(ctx context.Context) error {
 		if err := os.WriteFile(filepath.Join(c.dir, "log4j2.xml"), []byte(kafkajars.Log4j), 0o644); err != nil {
 			return err
 		}
-		for n := 1; n <= brokers; n++ {
-			format := c.javaArgs("kafka.tools.StorageTool", "format", "-t", "bWlsbHJhY2UtcGVlci1iZQ", "-c", c.configFile(n))
-			if _, err := output(exec.CommandContext(ctx, "java", format...)); err != nil {
-				return err
-			}
+		var formats sync.WaitGroup
+		errs := make([]error, brokers)
+		for i := range errs {
+			format := c.javaArgs("kafka.tools.StorageTool", "format", "-t", "bWlsbHJhY2UtcGVlci1iZQ", "-c", c.configFile(i+1))
+			formats.Go(func() { _, errs[i] = output(exec.CommandContext(ctx, "java", format...)) })
+		}
+		formats.Wait()
+		if err := errors.Join(errs...); err != nil {
+			return err
 		}
 		return c.startUntil(ctx, "Kafka Server started")
 	case jetStream:
 		if err := c.configure(natsConfig, ", sync_interval: always"); err != nil {
 			return err
 		}
-		if err := c.startUntil(ctx, "Server is ready"); err != nil {
-			return err
-		}
-		return sleep(ctx, 8*time.Second) // the servers find each other and elect a leader
+		return c.startUntil(ctx, "new (JetStream cluster |remote )?metadata leader")
 	}
 	return c.Start(ctx)
 }
@@ -116,8 +120,8 @@ func (c *cluster) configure(format, sync string) error {
 	return nil
 }
 
-// startUntil starts the nodes and waits until each has logged the text.
-func (c *cluster) startUntil(ctx context.Context, text string) error {
+// startUntil starts the nodes and waits until each has logged a match of the pattern.
+func (c *cluster) startUntil(ctx context.Context, pattern string) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	for n := 1; n <= brokers; n++ {
@@ -126,7 +130,7 @@ func (c *cluster) startUntil(ctx context.Context, text string) error {
 		}
 	}
 	for n := 1; n <= brokers; n++ {
-		for !strings.Contains(contents(c.LogFile(n)), text) {
+		for ready := regexp.MustCompile(pattern); !ready.MatchString(contents(c.LogFile(n))); {
 			if err := sleep(ctx, 200*time.Millisecond); err != nil {
 				return fmt.Errorf("broker %d is not ready: %w", n, err)
 			}
@@ -156,11 +160,15 @@ func (c *cluster) kill() {
 	for n := 1; n <= brokers; n++ {
 		os.RemoveAll(c.DataDir(n))
 	}
+	_ = exec.Command("sync", "-f", c.dir).Run() // or the next turn's syncs would pay for the removal
 }
 
 // bind returns the step for a topic of these brokers.
 func (c *cluster) bind(s step, topic string) step {
 	s.Topic, s.Addrs, s.NATS = topic, c.Addrs(), c.kind == jetStream
+	if s.HalfTop {
+		s.Rate = int(c.top / 2)
+	}
 	if c.kind == millrace && !c.syncs {
 		s.Durability = "replicated"
 	}

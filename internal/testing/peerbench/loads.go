@@ -23,9 +23,10 @@ type step struct {
 	Mode, Compress     string
 	Records            int64
 	Size, Partitions   int
-	Producers, Readers int // producers share the records and the rate; each reader gets all
-	Inflight           int // records, for each producer
-	Rate               int // records a second; 0 is as fast as they are accepted
+	Producers, Readers int  // producers share the records and the rate; each reader gets all
+	Inflight           int  // records, for each producer
+	Rate               int  // records a second; 0 is as fast as they are accepted
+	HalfTop            bool // Rate is half of the most that these brokers have accepted uncompressed
 	Linger, Timeout    time.Duration
 
 	// A turn sets these for its brokers.
@@ -53,9 +54,12 @@ type load struct {
 func newLoad(name string, steps ...step) load { return load{name, steps} }
 
 // suits leaves out for JetStream what has no equal there: a producer's compression and linger, and
-// idle partitions.
+// idle partitions. Only Millrace takes disk that depends on the rate.
 func (l load) suits(sys system) bool {
 	s := l.steps[0]
+	if s.HalfTop {
+		return sys.kind == millrace
+	}
 	return sys.kind != jetStream || s.Compress == "" && s.Linger == 0 && s.Mode != idle
 }
 
@@ -69,6 +73,7 @@ const loadsHelp = `Loads, by suite. Unless stated: one producer, no linger, 1 Ki
   compare  plain   a million records as fast as they go, then read from the start
            zstd    the same from a producer that sends zstd (not JetStream)
            5k      5,000 records/s after those
+           half    as plain, at half its rate with 10 ms linger, for the disk (only Millrace)
   shapes   one     the producer waits for each acknowledgement, 1 partition
            light   20 producers, 400 records/s in all, 12 partitions
            stream  5,000 records/s
@@ -88,6 +93,7 @@ func allSuites(rates, partitions []int) []suite {
 		newLoad("plain", step{Mode: produce, Records: million}, read),
 		newLoad("zstd", step{Mode: produce, Records: million, Compress: "zstd"}, read),
 		newLoad("5k", step{Mode: e2e, Records: 50_000, Rate: 5000}),
+		newLoad("half", step{Mode: produce, Records: million, HalfTop: true, Linger: 10 * time.Millisecond}),
 	}}
 	warmUp := []load{
 		newLoad("warm", step{Mode: produce, Records: 300_000}),

@@ -56,6 +56,8 @@ func (rs results) tables() []table {
 		{"How much disk and memory does it take?", "All three brokers, after 1.5 million records of 1 KiB from a producer that does not compress.\n" +
 			"Millrace compresses them; Kafka and JetStream store them uncompressed.",
 			[]row{{"Disk, MB", "plain", produce, "disk_mb"}, {"Peak memory, MiB", "plain", produce, "broker_rss_peak_mb"}}},
+		{"How much disk at half the top rate?", "Three replicas of a million records of 1 KiB, in large batches.",
+			[]row{{"Rate, MB/s", "half", produce, "mb_per_s"}, {"Disk, MB", "half", produce, "topic_disk_mb"}}},
 		{"How soon is a record acknowledged?", "Milliseconds, p50 / p99.", each(small, "ack_p50_ms ack_p99_ms")},
 		{"How soon does a consumer have it?", "Milliseconds from the send, p50 / p99.", each(paced, "e2e_p50_ms e2e_p99_ms")},
 		{"How much of the tail is the start?", "Milliseconds to the consumer: p99 of all records / of the second half.", each(paced, "e2e_p99_ms e2e_settled_p99_ms")},

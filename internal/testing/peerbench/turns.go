@@ -128,6 +128,9 @@ func (r *runner) step(ctx context.Context, c *cluster, name string, s step) (fig
 	if err = cmp.Or(context.Cause(ctx), err); err != nil {
 		return nil, fmt.Errorf("%s %s: %w", name, s.Mode, err)
 	}
+	if s.Mode == produce && s.Compress == "" {
+		c.top = max(c.top, f["records_per_s"])
+	}
 	log.Printf("  %s %s took %.1f s", name, s.Mode, time.Since(start).Seconds())
 	return f, nil
 }

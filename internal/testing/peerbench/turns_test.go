@@ -34,7 +34,7 @@ func takeTurns(ctx context.Context, t *testing.T, systems, loads string, rounds 
 			pids[pid] = true
 		}
 		steps += " " + strings.TrimSuffix(s.Topic+":"+s.Durability, ":")
-		return figures{}, client(ctx, s)
+		return figures{"records_per_s": map[string]float64{"warm": 10, "plain": 40, "zstd": 90}[s.Topic]}, client(ctx, s)
 	}
 	err = r.run(ctx)
 	for pid := range pids {
@@ -53,6 +53,13 @@ func TestTurnsAlternate(t *testing.T) {
 	check(t, err)
 	equal(t, steps, strings.Repeat("| warm 5k| warm:replicated 5k:replicated| t0 t500| t0:replicated t500:replicated", 2))
 	equal(t, strings.Count(lines, "\n"), 8)
+}
+
+func TestHalfFollowsPlain(t *testing.T) {
+	var last step
+	_, _, err := takeTurns(t.Context(), t, "millrace", "compare", 1, func(_ context.Context, s step) error { last = s; return nil })
+	check(t, err)
+	equal(t, last.Rate, 20)
 }
 
 func TestFailuresAreKept(t *testing.T) {

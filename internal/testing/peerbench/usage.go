@@ -29,11 +29,12 @@ func usageOf(pids ...int) (u usage) {
 	return u
 }
 
-func diskMB(dirs []string) float64 {
+// diskMB adds up the files under a path in each directory.
+func diskMB(dirs []string, path string) float64 {
 	var total int64
 	for _, dir := range dirs {
 		// Brokers remove files during the walk, so it ignores errors.
-		_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
+		_ = filepath.WalkDir(filepath.Join(dir, path), func(_ string, entry fs.DirEntry, err error) error {
 			if err == nil && !entry.IsDir() {
 				if file, err := entry.Info(); err == nil {
 					total += allocated(file)
