@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
@@ -60,14 +61,13 @@ func compressAt(h Header, payload []byte, c Codec, effort, limit int) ([]byte, e
 		scratchPools[c][effort].Put(s)
 	}()
 	var err error
-	if s.buffer, err = s.encoder.encode(s.buffer[:0], payload); err != nil {
+	if s.buffer, err = s.encoder.encode(append(s.buffer[:0], make([]byte, HeaderSize)...), payload); err != nil {
 		return nil, err
 	}
-	if HeaderSize+len(s.buffer) > limit {
+	if len(s.buffer) > limit {
 		return nil, errNotSmaller
 	}
-	frame := make([]byte, HeaderSize+len(s.buffer))
-	copy(frame[HeaderSize:], s.buffer)
+	frame := slices.Clip(bytes.Clone(s.buffer)) // make would clear it first
 	h.Attributes = h.Attributes&^attrCodecMask | Attributes(c)
 	h.put(frame)
 	return frame, nil
@@ -83,16 +83,18 @@ func newEncoder(c Codec, effort int) encoder {
 	case CodecSnappy:
 		return snappyEncoder{}
 	case CodecLZ4:
-		if effort == 0 {
-			return new(lz4Encoder)
-		}
 		writer := lz4.NewWriter(io.Discard)
 		// What Java writes: blocks of 64 KiB, independent, no content checksum
 		// (the batch has its CRC).
 		writer.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false), lz4.ConcurrencyOption(1))
-		writer.Apply(lz4.CompressionLevelOption(lz4.Level1 << (effort - 1)))
+		if effort > 0 {
+			writer.Apply(lz4.CompressionLevelOption(lz4.Level1 << (effort - 1)))
+		}
 		return &streamEncoder{writer: writer}
 	default:
+		if effort == quickEffort {
+			return new(quickEncoder)
+		}
 		level := cmp.Or(zstd.EncoderLevel(effort), zstd.SpeedFastest)
 		// Set the window before the level, which would otherwise halve the blocks: slower, and no
 		// smaller.

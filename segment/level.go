@@ -30,6 +30,8 @@ func Recode(frame []byte, c Codec, level int, limit int64) ([]byte, error) {
 const (
 	// maxEffort is the highest effort of any encoder.
 	maxEffort = 9
+	// quickEffort stands for zstd's negative levels, which the library lacks. It is none of its own.
+	quickEffort = maxEffort
 	// lz4FastLevel is Kafka's default level, at which it uses the fast compressor. At every other
 	// level, even a lower one, it uses the high-compression one.
 	lz4FastLevel = 9
@@ -43,6 +45,8 @@ func effortOf(c Codec, level int) int {
 		return min(max(level, 0), maxEffort)
 	case c == CodecLZ4 && level != lz4FastLevel:
 		return min(max((level+1)/2, 1), maxEffort)
+	case c == CodecZstd && level < 0:
+		return quickEffort
 	case c == CodecZstd:
 		return int(zstd.EncoderLevelFromZstd(level))
 	}

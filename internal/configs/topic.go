@@ -26,9 +26,7 @@ type Topic struct {
 	MinInSync     int            // min.insync.replicas as set; see EffectiveMinInSync
 	TakesLetters  bool           // errors.deadletterqueue.group.enable
 	InflatedBytes int64          // millrace.batch.inflated.max.bytes
-	// Adaptive says that the broker may use LZ4 in place of AtRest. It may not if the user has named
-	// a codec, or has turned inflating off for consumers that may have only the default one.
-	Adaptive bool
+	Adaptive      bool           // no codec is named, so the broker chooses the level of zstd
 }
 
 // Topic parses a topic's configs, with the defaults of s.
@@ -55,7 +53,7 @@ func (s *Broker) Topic(configs map[string]string, internal bool) *Topic {
 	}
 	atRest, _ := findKey(topicKeys, "millrace.compression")
 	named := effective(atRest, configs, kmsg.ConfigSourceDynamicTopicConfig, s).source != kmsg.ConfigSourceDefaultConfig
-	t.Adaptive = t.KeepCodec && !named && !internal && t.Inflate != "never"
+	t.Adaptive = t.KeepCodec && !named && !internal
 	if internal { // the coordinators' records are stored as written
 		t.KeepCodec, t.AtRest = true, segment.CodecNone
 	}

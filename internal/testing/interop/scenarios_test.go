@@ -71,21 +71,21 @@ func tombstones(t *testing.T, s *stage, c client) string {
 	return "ok"
 }
 
-// atRest fills a topic with plain records, which the broker compresses.
+// atRest fills a topic with plain records, which the broker stores as zstd.
 func (s *stage) atRest(t *testing.T, topic string) (all []record) {
 	t.Helper()
 	for i := range 3 {
 		all = append(all, s.write(t, topic, plain, corpus(i*wave, wave))...)
 	}
 	for _, r := range s.stored(t, topic) {
-		if r.Attrs.CompressionType() == plain.kind {
-			t.Fatalf("offset %d of %s/%d is not stored compressed", r.Offset, topic, r.Partition)
+		if r.Attrs.CompressionType() != zstd.kind {
+			t.Fatalf("offset %d of %s/%d is not stored as zstd", r.Offset, topic, r.Partition)
 		}
 	}
 	return all
 }
 
-// byOffset: the client begins in the middle of a batch that is stored compressed.
+// byOffset: the client begins in the middle of a batch that is stored as zstd.
 func byOffset(t *testing.T, s *stage, c client) string {
 	const from = 17
 	topic := s.create(t, c.name+".offset")

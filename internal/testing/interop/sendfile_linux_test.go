@@ -29,7 +29,7 @@ func TestFranzGoGetsStoredBytesBySendfile(t *testing.T) {
 	s, wire := tapped(t, localcluster.Config{Binary: testbinary.Build(t), Wrap: func(_ int, command []string) []string {
 		return append([]string{"strace", "-D", "-f", "-qq", "-A", "-o", trace, "-e", "trace=sendfile", "-e", "signal=none"}, command...)
 	}})
-	topic, events := s.create(t, "events", "millrace.compression=zstd"), corpus(0, 9000)
+	topic, events := s.create(t, "events"), corpus(0, 9000)
 	for _, r := range events {
 		r.Value = append(r.Value, rand.Text()...)
 	}

@@ -104,7 +104,7 @@ func (m *Meters) Produced(t *metadata.Topic, h *segment.Header) {
 	meter.produced.Add(int64(h.FrameSize()))
 }
 
-// FellBack counts a batch that got LZ4 because zstd did not keep up.
+// FellBack counts a batch that got zstd's quick level because compression did not keep up.
 func (m *Meters) FellBack() { m.fallbacks.Add(1) }
 
 // Fallbacks returns the count of FellBack.

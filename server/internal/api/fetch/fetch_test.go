@@ -233,7 +233,6 @@ func TestFetchWaits(t *testing.T) {
 	}
 }
 
-// A client that goes away ends its long poll.
 func TestFetchSeesRecordsThatArriveBeforeItSubscribes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipedNode(t, 1024, nil)
@@ -249,6 +248,7 @@ func TestFetchSeesRecordsThatArriveBeforeItSubscribes(t *testing.T) {
 	})
 }
 
+// A client that goes away ends its long poll.
 func TestFetchEndsWithItsConnection(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	topic := n.Topic(t, "t", 1, nil)

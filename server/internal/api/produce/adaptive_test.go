@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
@@ -9,21 +10,19 @@ import (
 	"github.com/millrace/millrace/server/internal/metrics"
 )
 
-func TestWhichBatchesGetLZ4(t *testing.T) {
-	const zstd, lz4, gzip = segment.CodecZstd, segment.CodecLZ4, segment.CodecGzip
+func TestWhichBatchesGetTheQuickLevel(t *testing.T) {
 	named := map[string]string{"millrace.compression": "zstd"}
 	for name, row := range map[string]struct {
 		broker, topic map[string]string
 		sent          segment.Codec
-		want          [3]segment.Codec // of a tiny batch, a larger one, and that under overload
+		quick         [3]bool // a tiny batch, a larger one, and that under overload
 		fallbacks     int64
 	}{
-		"by default":           {want: [3]segment.Codec{lz4, zstd, lz4}, fallbacks: 1},
-		"named for the topic":  {topic: named, want: [3]segment.Codec{zstd, zstd, zstd}},
-		"named for the broker": {broker: named, want: [3]segment.Codec{zstd, zstd, zstd}},
-		"compression.type":     {topic: map[string]string{"compression.type": "zstd"}, want: [3]segment.Codec{zstd, zstd, zstd}},
-		"never inflated":       {topic: map[string]string{"millrace.fetch.inflate": "never"}, want: [3]segment.Codec{zstd, zstd, zstd}},
-		"sent compressed":      {sent: gzip, want: [3]segment.Codec{gzip, gzip, gzip}},
+		"by default":           {quick: [3]bool{true, false, true}, fallbacks: 1},
+		"named for the topic":  {topic: named},
+		"named for the broker": {broker: named},
+		"compression.type":     {topic: map[string]string{"compression.type": "zstd"}},
+		"sent compressed":      {sent: segment.CodecGzip},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t, 1, row.broker)
@@ -31,14 +30,15 @@ func TestWhichBatchesGetLZ4(t *testing.T) {
 			w := apitest.Dial(t, n.Addr)
 			for i, plain := range [][]byte{apitest.ZeroBatch(1000), apitest.ProseBatch(), apitest.ProseBatch()} {
 				if i == 2 {
-					for range 2 {
-						n.handler.overload.compressed(1, time.Now().Add(time.Hour), time.Now().Add(2*time.Hour), 1)
-					}
+					n.handler.backlog.mu.Lock()
+					n.handler.backlog.drained = time.Now().Add(time.Hour)
+					n.handler.backlog.mu.Unlock()
 				}
 				sent, _, _ := segment.Compress(plain, row.sent)
 				w.Request(t, apitest.ProduceRequest("t", 0, sent))
-				if h, _ := segment.DecodeHeader(n.Cluster.Replica("t", 0).Records.Stored()[i]); h.Attributes.Codec() != row.want[i] {
-					t.Errorf("batch %d is stored as %v, want %v", i, h.Attributes.Codec(), row.want[i])
+				quick, _ := segment.Recode(plain, segment.CodecZstd, quickLevel, 1<<20)
+				if got := bytes.HasSuffix(n.Cluster.Replica("t", 0).Records.Stored()[i], quick[segment.HeaderSize:]); got != row.quick[i] {
+					t.Errorf("batch %d has the quick level: %v", i, got)
 				}
 			}
 			if got := n.handler.meter.(*metrics.Meters).Fallbacks(); got != row.fallbacks {
@@ -49,8 +49,8 @@ func TestWhichBatchesGetLZ4(t *testing.T) {
 }
 
 func TestFallbackFollowsTheLoad(t *testing.T) {
-	const ms, size = time.Millisecond, 1 << 20
-	var o overload
+	const ms = time.Millisecond
+	var b backlog
 	now := time.Unix(1, 0)
 	for _, step := range []struct {
 		name        string
@@ -61,20 +61,20 @@ func TestFallbackFollowsTheLoad(t *testing.T) {
 		{"a moderate load", 1000, 12 * ms, 3 * ms, 0, 0},
 		{"the process stalls", 1, 12 * ms, 500 * ms, 0, 0},
 		{"the same load", 1000, 12 * ms, 3 * ms, 0, 0},
-		{"too much for zstd", 20_000, ms, 3 * ms, 19_000, 19_950},
-		{"the load falls", 100, 12 * ms, 3 * ms, 0, 60},
+		{"a burst", 20, ms, 3 * ms, 0, 0},
+		{"too much for zstd", 20_000, 4 * ms, 3 * ms, 19_950, 19_990},
+		{"the load falls", 100, 12 * ms, 3 * ms, 1, 30},
 		{"and stays low", 1000, 12 * ms, 3 * ms, 0, 0},
 	} {
 		fell := 0
 		for range step.batches {
-			took := step.gap
-			if o.fallsBack(size, now) {
+			took, quick := step.zstd, b.tooLong(now)
+			if quick {
+				took /= quickGain
 				fell++
-			} else {
-				o.compressed(size, now, now.Add(step.zstd), 1)
-				took = max(took, step.zstd)
 			}
-			now = now.Add(took)
+			b.add(now, now.Add(took), quick, 1)
+			now = now.Add(max(took, step.gap))
 		}
 		if fell < step.least || fell > step.most {
 			t.Errorf("%s: %d batches fell back, want %d to %d", step.name, fell, step.least, step.most)

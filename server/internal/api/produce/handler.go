@@ -38,7 +38,7 @@ import (
 type Meter interface {
 	// Produced counts a batch by the header with which it arrived.
 	Produced(*metadata.Topic, *segment.Header)
-	// FellBack counts a batch that got LZ4 because zstd did not keep up.
+	// FellBack counts a batch that got zstd's quick level because compression did not keep up.
 	FellBack()
 }
 
@@ -76,7 +76,7 @@ type Handler struct {
 	draining      context.Context
 
 	processors chan struct{} // semaphore for checking and compressing batches
-	overload   overload
+	backlog    backlog
 	rejections *rejections
 	unawaited  *semaphore.Weighted // see Request.countUnawaited
 }

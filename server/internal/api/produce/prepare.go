@@ -26,8 +26,8 @@ type prepared struct {
 
 // prepareBatch validates a client's batch (docs/internals/request-handling.md) and converts it to
 // its stored form: with the append time, if the topic uses it, and in the topic's codec. It changes
-// nothing else in the frame, and does not retain it.
-func prepareBatch(frame []byte, s *configs.Topic, atRest segment.Codec, now time.Time) (prepared, *apierror.Error) {
+// nothing else in the frame, and does not retain it. For quick, see adaptive.go.
+func prepareBatch(frame []byte, s *configs.Topic, quick bool, now time.Time) (prepared, *apierror.Error) {
 	limits := s.Limits
 	limits.Now = now
 	p := prepared{frame: frame, appended: -1, record: -1}
@@ -43,7 +43,7 @@ func prepareBatch(frame []byte, s *configs.Topic, atRest segment.Codec, now time
 		}
 		return p, checkFailure(frame, err)
 	}
-	if f := recode(&p, s, atRest); f != nil {
+	if f := recode(&p, s, quick); f != nil {
 		p.changeable = true
 		return p, f
 	}
@@ -103,14 +103,17 @@ func checkFailure(frame []byte, err error) *apierror.Error {
 
 // recode compresses a batch, or changes its codec, where the topic says so:
 // compression.type has Kafka's meaning; with producer, a batch that came
-// uncompressed is compressed by atRest if that makes it smaller.
-func recode(p *prepared, s *configs.Topic, atRest segment.Codec) *apierror.Error {
+// uncompressed is compressed by millrace.compression if that makes it smaller.
+func recode(p *prepared, s *configs.Topic, quick bool) *apierror.Error {
 	have := p.header.Attributes.Codec()
 	if s.KeepCodec {
-		if have != segment.CodecNone || atRest == segment.CodecNone {
+		if have != segment.CodecNone || s.AtRest == segment.CodecNone {
 			return nil
 		}
-		return compress(p, atRest)
+		if quick {
+			return compressQuickly(p)
+		}
+		return compress(p, s.AtRest)
 	}
 	want := s.Codec
 	if want == have {

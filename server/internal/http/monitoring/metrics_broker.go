@@ -47,7 +47,7 @@ func (b brokerMetrics) requestMetrics(s *sample) {
 	const help = "Requests, by the first error code in their answer; CONNECTION_CLOSED if there was none to send."
 	s.metrics = append(s.metrics, b.Meters.ReplicaDurations()...)
 	s.counter("raft_leadership_changes_total", "Times that this broker has become the leader of a partition.", b.Meters.Elections())
-	s.counter("compression_fallback_batches_total", "Batches that got LZ4, which takes more disk, because zstd did not keep up with the producers.", b.Meters.Fallbacks())
+	s.counter("compression_fallback_batches_total", "Batches that got zstd's quick level, which takes more disk, because compression did not keep up with the producers.", b.Meters.Fallbacks())
 	for _, api := range b.Meters.APIs() {
 		for name, n := range api.ByError {
 			s.counter("kafka_requests_total", help, n, "api", api.Name, "error", name)
