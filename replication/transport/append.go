@@ -140,7 +140,7 @@ func (g *GroupTransport) sendAppend(ctx context.Context, p *replica, args *raft.
 	}
 	body[0] = encodeAppend(g.envelope(p.id), args, g.form(), table)
 	if isHeartbeat(args) && g.config.Heartbeats != nil {
-		if reply := g.config.Heartbeats.send(ctx, g, p, args.Term, body[0]); reply != nil {
+		if reply := g.config.Heartbeats.send(ctx, p.node, g.config.Group, body[0]); reply != nil {
 			err := decodeAppendReply(reply, p.id, resp)
 			if err == nil {
 				g.noteContact(p, args.Term, resp)

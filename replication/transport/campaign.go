@@ -38,6 +38,11 @@ func (g *GroupTransport) Campaign(ctx context.Context) error {
 	if b := g.voteFilter.Load(); b != nil && !b.open {
 		return ErrVotesWithheld
 	}
+	return g.campaign(ctx, instance)
+}
+
+// campaign is Campaign, also on probation.
+func (g *GroupTransport) campaign(ctx context.Context, instance Instance) error {
 	leader := g.leader.Load() // before anything that takes time
 	if role, member := g.suffrage(g.config.LocalID); !member || role != raft.Voter {
 		return ErrNotVoter

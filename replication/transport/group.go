@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/timeouts"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -137,9 +138,9 @@ type GroupConfig struct {
 	// Heartbeats batches this group's heartbeats with those of others. If nil, each is sent at once
 	// by itself.
 	Heartbeats *Heartbeats
-	// Lease is raft's LeaderLeaseTimeout. If it is set, the transport keeps from raft the batched
-	// heartbeats and responses that would change nothing, and reloads raft's timeouts to that end.
-	Lease time.Duration
+	// Timeouts is for the broker's own use. It makes the transport keep time in place of raft, and
+	// requires Heartbeats. May be nil.
+	Timeouts *timeouts.Group
 	// VoteTimeout bounds votes and campaign requests, which raft gives no time
 	// limit. Default 5 s.
 	VoteTimeout time.Duration
@@ -219,7 +220,7 @@ type GroupTransport struct {
 	work   sync.WaitGroup // goroutines of this transport
 
 	confirming confirming
-	rest       followerRest
+	clock      groupClock
 
 	mu               sync.Mutex // guards what follows; raft is never waited for under it
 	isClosed         bool
@@ -254,8 +255,10 @@ type replica struct {
 	notifying bool   // a commit notice is in flight to it
 	// noticesLost counts the consecutive commit notices that were lost.
 	noticesLost atomic.Int32
-	progress    progress  // in the current leader term
-	contact     time.Time // raft has counted a response as contact at this time or later
+	progress    progress // in the current leader term
+
+	beat    *heartbeat   // of the last leader term; only visit uses the field
+	resting atomic.Int32 // raft's calls that wait in respondForIdle
 }
 
 // NewGroupTransport returns the transport for one raft instance. It receives requests once it is
@@ -294,6 +297,10 @@ func (g *GroupTransport) Bind(instance Instance) {
 	}
 	instance.RegisterObserver(raft.NewObserver(nil, false, g.observe))
 	g.LeadershipChanged()
+	if g.timed() != nil {
+		g.restartTimeout()
+		g.config.Heartbeats.add(g)
+	}
 }
 
 // observe returns the filter of our observer. It runs in raft's own goroutine, right after the
@@ -306,11 +313,10 @@ func (g *GroupTransport) observe(o *raft.Observation) bool {
 			g.led.Store(&data.LeaderID)
 		}
 	case raft.PeerObservation:
+		g.restartTimeout() // a new member has had no time to respond
 		g.LeadershipChanged()
 	case raft.RaftState:
-		if data != raft.Follower {
-			g.endRest()
-		}
+		g.restartTimeout()
 		g.LeadershipChanged()
 		if g.config.OnRole != nil {
 			g.config.OnRole()

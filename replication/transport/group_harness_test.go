@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/timeouts"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -34,7 +35,7 @@ type member struct {
 	router *Router
 	log    *memLog
 	stable *raft.InmemStore
-	beats  *Heartbeats // may be nil
+	beats  *Heartbeats // if set, the transport keeps raft's time
 	// Of the running instance.
 	facade  *GroupTransport
 	machine *machine
@@ -94,8 +95,18 @@ func newMember(t *testing.T, node metadata.NodeID, server Server) *member {
 func (m *member) start() {
 	m.t.Helper()
 	var err error
+	var clock *timeouts.Group
+	settings, logs := raftSettings(testID(m.node)), raft.LogStore(m.log)
+	if m.beats != nil {
+		clock = &timeouts.Group{Election: time.Second, Lease: testLease, Commit: time.Second, LastTerm: func() segment.Term {
+			var last raft.Log
+			m.log.GetLog(uint64(m.log.last()), &last)
+			return segment.Term(last.Term)
+		}}
+		settings.CommitTimeout, logs = clock.Commit, clock.TakeOver(settings, logs)
+	}
 	m.facade, err = NewGroupTransport(GroupConfig{Group: testGroup, LocalID: testID(m.node), Network: m.server, Source: m.log, Logger: quiet, MaxEntriesBytes: 64 << 10,
-		Heartbeats: m.beats, Lease: time.Second})
+		Heartbeats: m.beats, Timeouts: clock})
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -103,7 +114,7 @@ func (m *member) start() {
 		m.t.Fatal(err)
 	}
 	m.machine = &machine{log: m.log, moved: m.facade.CommitMoved}
-	m.raft, err = raft.NewRaft(raftSettings(testID(m.node)), m.machine, m.log, m.stable, raft.NewDiscardSnapshotStore(), m.facade)
+	m.raft, err = raft.NewRaft(settings, m.machine, logs, m.stable, raft.NewDiscardSnapshotStore(), m.facade)
 	if err != nil {
 		m.t.Fatal(err)
 	}

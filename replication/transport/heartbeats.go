@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,12 +19,11 @@ import (
 // alone, each would cost both sides a goroutine, an entry in the call table, and most of a system
 // call.
 //
-//	raft's heartbeat goroutines ─> Heartbeats ─ one message a tick ─> Router ─> each group's raft
+//	each leader's transport ─> Heartbeats ─ one message a tick ─> Router ─> each follower's
 //
-// Raft sends a heartbeat at most a fifth of the followers' timeout after the last one, and cannot
-// be configured to wait longer. But its call can block until the group's tick, which comes once per
-// period. The groups are spread over the ticks, because each heartbeat runs raft's goroutines on
-// both sides, and thousands at once would delay everything else.
+// A group's tick comes once per period. A transport that keeps raft's time is visited then
+// (timeouts.go); in any other, raft's call blocks until then. The groups are spread over the ticks,
+// because thousands at once would delay everything else.
 //
 // The peer's response waits only briefly for each group. A group that is absent, or whose raft is
 // busy, is left out, and its heartbeat is resent by itself. That call waits as long as needed and
@@ -41,6 +41,7 @@ const (
 // Heartbeats batches the heartbeats that the groups of a node send. It is safe for concurrent use.
 type Heartbeats struct {
 	network  Network
+	timeout  time.Duration
 	period   time.Duration
 	tick     time.Duration
 	interval time.Duration // the longest normal gap between a group's heartbeats
@@ -51,10 +52,13 @@ type Heartbeats struct {
 	notices  *notices.Budget
 
 	mu      sync.Mutex
-	waiting []map[metadata.NodeID][]*heartbeat // indexed by tick within the period
-	timer   *time.Timer                        // runs while heartbeats wait
-	next    int64                              // the tick at which the timer fires
+	started bool // run has been started
+	// Both are indexed by tick within the period.
+	waiting []heartbeatsByNode
+	visited [][]*GroupTransport
 }
+
+type heartbeatsByNode map[metadata.NodeID][]*heartbeat
 
 // heartbeat is one heartbeat that waits for its message, and then for its response.
 type heartbeat struct {
@@ -62,9 +66,11 @@ type heartbeat struct {
 	body     []byte          // of an AppendEntries
 	response chan []byte     // capacity 1; nil means no response
 
-	from *GroupTransport
-	to   *replica
-	term uint64
+	// A transport's own heartbeat has these in place of response, and serves for a whole term.
+	from     *GroupTransport
+	to       *replica
+	term     uint64
+	inFlight atomic.Bool
 }
 
 // NewHeartbeats returns a batcher that sends each group's heartbeat once per period, for raft
@@ -75,7 +81,8 @@ func NewHeartbeats(network Network, timeout, period time.Duration) *Heartbeats {
 	ctx, cancel := context.WithCancel(context.Background())
 	ticks := max(1, int(period/heartbeatTick))
 	return &Heartbeats{network: network, period: period, tick: period / time.Duration(ticks), interval: timeout/5 + period, begun: time.Now(),
-		ctx: ctx, cancel: cancel, waiting: make([]map[metadata.NodeID][]*heartbeat, ticks), notices: notices.NewBudget()}
+		ctx: ctx, cancel: cancel, timeout: timeout, waiting: make([]heartbeatsByNode, ticks), visited: make([][]*GroupTransport, ticks),
+		notices: notices.NewBudget()}
 }
 
 // noticeBudget returns what the node's groups share for commit notices, or nil if h is nil.
@@ -90,13 +97,6 @@ func (h *Heartbeats) noticeBudget() *notices.Budget {
 func (h *Heartbeats) Close() {
 	h.mu.Lock()
 	h.cancel()
-	if h.timer != nil && h.timer.Stop() {
-		h.timer = nil
-		h.work.Done()
-	}
-	for i := range h.waiting {
-		h.sendLocked(i)
-	}
 	h.mu.Unlock()
 	h.work.Wait()
 }
@@ -107,75 +107,80 @@ func (h *Heartbeats) place(group GroupID) int {
 	return int((uint64(uint32(group.Partition)) + binary.BigEndian.Uint64(group.Topic[:])) % uint64(len(h.waiting)))
 }
 
-// send returns the response to a heartbeat, or nil if it must be sent by itself. It repeats the
-// heartbeat until there is a response that raft needs.
-func (h *Heartbeats) send(ctx context.Context, from *GroupTransport, to *replica, term uint64, body []byte) []byte {
-	b := &heartbeat{ctx: ctx, body: body, response: make(chan []byte, 1), from: from, to: to, term: term}
-	h.enqueue(b)
+// send returns the response to raft's heartbeat, or nil if it must be sent by itself.
+func (h *Heartbeats) send(ctx context.Context, node metadata.NodeID, group GroupID, body []byte) []byte {
+	b, place := &heartbeat{ctx: ctx, body: body, response: make(chan []byte, 1)}, h.place(group)
+	h.mu.Lock()
+	if h.startLocked() {
+		if h.waiting[place] == nil {
+			h.waiting[place] = heartbeatsByNode{}
+		}
+		h.waiting[place][node] = append(h.waiting[place][node], b)
+	}
+	h.mu.Unlock()
 	select {
 	case reply := <-b.response:
 		return reply
 	case <-ctx.Done():
-		return nil
+	case <-h.ctx.Done():
+	}
+	return nil
+}
+
+// add has a transport visited once per period, until it is closed.
+func (h *Heartbeats) add(g *GroupTransport) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if place := h.place(g.config.Group); h.startLocked() {
+		h.visited[place] = append(h.visited[place], g)
 	}
 }
 
-// enqueue makes a heartbeat wait for its group's next tick.
-func (h *Heartbeats) enqueue(b *heartbeat) {
-	node, place := b.to.node, h.place(b.from.config.Group)
-	h.mu.Lock()
-	defer h.mu.Unlock()
+// startLocked starts run at the first use. It reports false after Close.
+func (h *Heartbeats) startLocked() bool {
 	if h.ctx.Err() != nil {
-		b.response <- nil
-		return
+		return false
 	}
-	if h.waiting[place] == nil {
-		h.waiting[place] = map[metadata.NodeID][]*heartbeat{}
+	if !h.started {
+		h.started = true
+		first := h.currentTick() + 1
+		h.work.Go(func() { h.run(first) })
 	}
-	h.waiting[place][node] = append(h.waiting[place][node], b)
-	h.armLocked(int64(time.Since(h.begun)/h.tick) + 1)
+	return true
 }
 
-// armLocked sets the timer to the first tick, from next on, that has waiting heartbeats.
-func (h *Heartbeats) armLocked(next int64) {
-	ticks := int64(len(h.waiting))
-	end := next + ticks
-	for ; next < end && len(h.waiting[next%ticks]) == 0; next++ {
-	}
-	if next == end || h.timer != nil && h.next <= next {
-		return
-	}
-	if h.timer == nil || h.timer.Stop() {
-		if h.timer == nil {
-			h.work.Add(1)
+func (h *Heartbeats) currentTick() int64 { return int64(time.Since(h.begun) / h.tick) }
+
+// run serves the ticks from next on. On a busy processor it catches up with those that it has
+// missed, for at most one period.
+func (h *Heartbeats) run(next int64) {
+	for ticks := int64(len(h.waiting)); ; next++ {
+		select {
+		case <-h.ctx.Done():
+			return
+		case <-time.After(time.Duration(next)*h.tick - time.Since(h.begun)):
 		}
-		h.next = next
-		h.timer = time.AfterFunc(time.Duration(next)*h.tick-time.Since(h.begun), h.flush)
+		next = max(next, h.currentTick()-ticks+1)
+		h.flush(int(next % ticks))
 	}
 }
 
-// flush sends the heartbeats of this tick and of any missed ticks, since the timer may be late on a
-// busy processor.
-func (h *Heartbeats) flush() {
-	defer h.work.Done()
+// flush visits the groups of a tick, and sends their heartbeats.
+func (h *Heartbeats) flush(place int) {
 	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.timer = nil
-	now, ticks := int64(time.Since(h.begun)/h.tick), int64(len(h.waiting))
-	for next := max(h.next, now-ticks+1); next <= now; next++ { // at most one period
-		h.sendLocked(int(next % ticks))
+	h.visited[place] = slices.DeleteFunc(h.visited[place], func(g *GroupTransport) bool { return g.ctx.Err() != nil })
+	groups, out := h.visited[place], h.waiting[place]
+	h.waiting[place] = nil
+	h.mu.Unlock()
+	if out == nil {
+		out = heartbeatsByNode{}
 	}
-	h.next = max(h.next, now+1)
-	if h.ctx.Err() == nil {
-		h.armLocked(h.next) // it may have begun by now; skipping it would delay a whole period
+	now := time.Now()
+	for _, g := range groups {
+		g.visit(now, out)
 	}
-}
-
-// sendLocked sends all that wait for a tick.
-func (h *Heartbeats) sendLocked(place int) {
-	for node, all := range h.waiting[place] {
-		delete(h.waiting[place], node)
-		// Their callers gave up.
+	for node, all := range out {
+		// Their terms have ended.
 		all = slices.DeleteFunc(all, func(b *heartbeat) bool { return b.ctx.Err() != nil })
 		for part := range slices.Chunk(all, maxHeartbeats) {
 			h.work.Go(func() { h.exchange(node, part) })
@@ -194,13 +199,14 @@ func (h *Heartbeats) exchange(node metadata.NodeID, sent []*heartbeat) {
 		answers, _ = decodeHeartbeats(reply) // an undecodable response counts as none
 	}
 	for i, b := range sent {
-		switch {
-		case i >= len(answers) || len(answers[i]) == 0:
-			b.response <- nil
-		case b.from.keepFromRaft(b.to, b.term, answers[i]):
-			h.enqueue(b)
-		default:
-			b.response <- answers[i]
+		var reply []byte
+		if i < len(answers) && len(answers[i]) > 0 {
+			reply = answers[i]
+		}
+		if b.from != nil {
+			b.from.heartbeatEnded(b, reply)
+		} else {
+			b.response <- reply
 		}
 	}
 }
@@ -287,7 +293,7 @@ func (r *Router) offer(from Peer, body []byte) (*GroupTransport, chan raft.RPCRe
 	if err != nil || form != g.form() || !isHeartbeat(args) {
 		return nil, nil
 	}
-	g.rest.last.Store(&knownHeartbeat{from.Node, slices.Clone(body), e.sender, args.Term})
+	g.clock.last.Store(&knownHeartbeat{from.Node, slices.Clone(body), e.sender, args.Term})
 	answer := make(chan raft.RPCResponse, 1) // raft must not wait for us
 	select {
 	case g.consumer <- raft.RPC{Command: args, RespChan: answer}:

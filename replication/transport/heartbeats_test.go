@@ -171,11 +171,10 @@ func TestLateTick(t *testing.T) {
 			f.answer(t, accepts)
 		}
 		synctest.Wait()
-		time.AfterFunc(time.Millisecond, func() {
-			b.beats.mu.Lock()
-			defer b.beats.mu.Unlock()
-			b.beats.timer.Stop()
-			time.AfterFunc(1500*time.Millisecond, b.beats.flush)
+		b.beats.started = true
+		b.beats.work.Go(func() {
+			<-time.After(1500 * time.Millisecond)
+			b.beats.run(1)
 		})
 		took := b.beat(t)
 		late := 0

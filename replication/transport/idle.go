@@ -17,30 +17,44 @@ import (
 // heartbeat, a replica that is gone or has restarted, a lost connection) causes the next request to
 // be sent.
 //
-// Raft counts the response as contact with the follower, and renews the leader's lease from it. A
-// partitioned leader would keep leading for as much longer as the real last contact is old, so that
-// time must be short: maxSilence.
+// Raft counts the response as contact with the follower. Where raft keeps its own time, it renews
+// the leader's lease from it. A partitioned leader would keep leading for as much longer as the real
+// last contact is old, so that time must be short: maxSilence.
 
 // maxSilence is how long a node may have been silent for a local response to be given on its
 // behalf: five pings.
 const maxSilence = 5 * pingInterval
 
 // respondForIdle responds locally to an AppendEntries from which the follower would learn nothing,
-// and reports whether it did.
+// and reports whether it did. If the transport keeps raft's time, the response waits until that
+// changes, so that raft does not ask again and again.
 func (g *GroupTransport) respondForIdle(p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
-	if g.config.Heartbeats == nil || len(args.Entries) > 0 || g.config.Network.Silence(p.node) > maxSilence {
+	if g.config.Heartbeats == nil || len(args.Entries) > 0 || g.config.Network.Silence(p.node) > maxSilence ||
+		!g.isIdle(p, args.Term, args.PrevLogEntry, args.LeaderCommitIndex, time.Now()) {
 		return false
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	pr := &p.progress
-	if g.leading.term != args.Term || g.leading.ctx.Err() != nil || !pr.knows(args.PrevLogEntry, args.LeaderCommitIndex) ||
-		time.Since(pr.accepted) > g.config.Heartbeats.interval {
-		return false
+	// Visits take the place of raft's checks only if they are as frequent.
+	if t := g.config.Timeouts; t != nil && t.Commit >= g.config.Heartbeats.period && g.isMember(p.id) {
+		wake := t.After(args.PrevLogEntry)
+		if ctx, err := g.lead(args.Term); err == nil && wake != nil {
+			p.resting.Add(1)
+			select {
+			case <-wake:
+			case <-ctx.Done():
+			}
+			p.resting.Add(-1)
+		}
 	}
-	p.contact = time.Now()
 	*resp = raft.AppendEntriesResponse{RPCHeader: rpcHeader(p.id), Term: args.Term, LastLog: args.PrevLogEntry, Success: true}
 	return true
+}
+
+// isIdle reports whether a follower accepts the heartbeats of term, and knows last and commit.
+func (g *GroupTransport) isIdle(p *replica, term, last, commit uint64, now time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.leading.term == term && g.leading.ctx.Err() == nil && p.progress.knows(last, commit) &&
+		now.Sub(p.progress.accepted) <= g.config.Heartbeats.interval
 }
 
 // knows reports whether the follower was reachable at the last request, has acknowledged last as

@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -11,6 +13,8 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
+
+const testLease = 625 * time.Millisecond
 
 // rested runs a test on a group that has been idle for ten timeouts. No failure detector helps it.
 func rested(t *testing.T, test func(t *testing.T, g *group, leader *member)) {
@@ -33,7 +37,7 @@ func rested(t *testing.T, test func(t *testing.T, g *group, leader *member)) {
 
 func TestIdleGroupKeepsItsLeader(t *testing.T) {
 	rested(t, func(t *testing.T, g *group, leader *member) {
-		<-time.After(3 * restFactor * time.Second)
+		<-time.After(100 * time.Second)
 		if !leader.facade.AllInSync(time.Now()) {
 			t.Error("a follower is out of sync")
 		}
@@ -76,10 +80,83 @@ func TestIdleFollowerRejectsAnOldTerm(t *testing.T) {
 	})
 }
 
-func TestCandidateHasItsOwnTimeouts(t *testing.T) {
-	rested(t, func(t *testing.T, g *group, _ *member) {
-		if c := g.elect(1).raft.ReloadableConfig(); c.HeartbeatTimeout != time.Second || c.ElectionTimeout != time.Second {
-			t.Errorf("elected with %+v", c)
+func TestIdleGroupReplacesALeaderThatIsCutOff(t *testing.T) {
+	rested(t, func(t *testing.T, g *group, leader *member) {
+		g.network.isolate(leader.node, false)
+		<-time.After(testLease - 2*time.Millisecond)
+		if leader.raft.State() != raft.Leader {
+			t.Error("the leader stepped down within its lease")
+		}
+		<-time.After(2 * time.Millisecond)
+		if leader.raft.State() == raft.Leader {
+			t.Error("the leader outlasts its lease")
+		}
+		eventually(t, 5*time.Second, "another replica leads", func() bool {
+			return g.members[1].raft.State() == raft.Leader || g.members[2].raft.State() == raft.Leader
+		})
+		<-time.After(10 * time.Second)
+		if term := leader.raft.CurrentTerm(); term != 2 {
+			t.Errorf("the replica that is cut off has campaigned in term %d", term)
+		}
+	})
+}
+
+func TestTimeoutOfOneFollowerDeposesNoLeader(t *testing.T) {
+	rested(t, func(t *testing.T, g *group, leader *member) {
+		g.network.setLink(leader.node, 2, false)
+		<-time.After(10 * time.Second)
+		if cut := g.members[1].raft; cut.Leader() != "" || cut.CurrentTerm() != 2 || leader.raft.State() != raft.Leader {
+			t.Errorf("the follower follows %q in term %d", cut.Leader(), cut.CurrentTerm())
+		}
+	})
+}
+
+// Only the longer log can win, and it first has to learn the other replica's term.
+func TestTimeoutElectsTheLongerLogOfAnEarlierTerm(t *testing.T) {
+	rested(t, func(t *testing.T, g *group, leader *member) {
+		g.network.isolate(3, false)
+		leader.propose(0, 1)
+		g.network.isolate(1, false)
+		for range 3 {
+			g.members[2].facade.Campaign(t.Context())
+			synctest.Wait()
+		}
+		g.network.setLink(2, 3, true)
+		eventually(t, 10*time.Second, "node 2 leads", func() bool { return g.members[1].raft.State() == raft.Leader })
+	})
+}
+
+// With no announcement and no new entry, only raft's periodic request restores the follower's log.
+func TestIdleLeaderRepairsAFollowerThatLostEntries(t *testing.T) {
+	rested(t, func(t *testing.T, g *group, leader *member) {
+		follower := g.members[1]
+		g.network.isolate(follower.node, false)
+		follower.stop()
+		follower.log.DeleteRange(2, 0)
+		follower.start()
+		synctest.Wait()
+		g.network.isolate(follower.node, true)
+		eventually(t, 5*time.Second, "it has all entries", func() bool { return follower.log.last() == leader.log.last() })
+	})
+}
+
+func TestIdleGroupRunsNoPeriodicGoroutine(t *testing.T) {
+	rested(t, func(t *testing.T, _ *group, _ *member) {
+		<-time.After(time.Second)
+		buf := make([]byte, 1<<22)
+		stacks := strings.Split(string(buf[:runtime.Stack(buf, true)]), "\n\n")
+		own, _, _ := strings.Cut(stacks[0], "\n")
+		bubble := own[strings.Index(own, "synctest bubble"):]
+		for function, want := range map[string]int{"runSnapshots": 0, "emitLogStoreMetrics": 0, "respondForIdle": 2} {
+			got := 0
+			for _, stack := range stacks {
+				if strings.Contains(stack, bubble) && strings.Contains(stack, function) {
+					got++
+				}
+			}
+			if got != want {
+				t.Errorf("%d goroutines are in %s, want %d", got, function, want)
+			}
 		}
 	})
 }
@@ -90,19 +167,6 @@ func TestRemovedFollowerGetsNoHeartbeats(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventually(t, 5*time.Second, "it follows no leader", func() bool { return g.members[2].raft.Leader() == "" })
-	})
-}
-
-func TestLeaderKeepsResponsesFromRaftWithinItsLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const period, lease = 2 * time.Second, 8 * time.Second
-		b := newBeatingEach(t, period, 1)
-		b.leaders[0].config.Lease = lease
-		b.followers[0].answer(t, accepts)
-		b.beat(t)
-		if took := b.beat(t)[0]; took != lease-period || b.sent[MethodHeartbeats] != 4 {
-			t.Errorf("raft had a response after %v and %v", took, b.sent)
-		}
 	})
 }
 

@@ -15,6 +15,7 @@ const (
 	NoLeaderSyncWait   = false
 	NoJournalSync      = false
 	NoJournalRelease   = false
+	NoIdleWake         = false
 	NoAckWait          = false
 	NoStoredLocks      = false
 )

@@ -9,7 +9,7 @@ var chosen = os.Getenv(Variable)
 // Chosen reports whether a bug is enabled.
 func Chosen() bool {
 	return NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
-		NoJournalSync || NoJournalRelease || InTransactions() || InShareGroups()
+		NoJournalSync || NoJournalRelease || NoIdleWake || InTransactions() || InShareGroups()
 }
 
 // InTransactions reports whether a bug is enabled that only transactions can show.
@@ -31,6 +31,7 @@ var (
 	NoLeaderSyncWait   = chosen == NameNoLeaderSyncWait
 	NoJournalSync      = chosen == NameNoJournalSync
 	NoJournalRelease   = chosen == NameNoJournalRelease
+	NoIdleWake         = chosen == NameNoIdleWake
 	NoAckWait          = chosen == NameNoAckWait
 	NoStoredLocks      = chosen == NameNoStoredLocks
 )

@@ -51,6 +51,9 @@ const (
 	// NameNoJournalRelease leaves out the release record, so that a replay brings back a truncated
 	// suffix (docs/internals/journal.md#rules).
 	NameNoJournalRelease = "journal-not-released"
+	// NameNoIdleWake leaves a leader's call to an idle follower waiting when there is something to
+	// send (docs/internals/transport.md#idle-groups).
+	NameNoIdleWake = "idle-call-not-woken"
 	// NameNoAckWait confirms a worker's acknowledgments before the coordinator has stored them, so
 	// that a new leader delivers accepted records again.
 	NameNoAckWait = "acks-not-awaited"

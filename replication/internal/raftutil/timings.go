@@ -13,12 +13,12 @@ type Timings struct {
 	// waits for votes. The default is 16 s, or 1 s in the metadata group.
 	Heartbeat, Election time.Duration
 	// Lease is how long a leader continues without a response from a majority, at most Heartbeat.
-	// The default is Heartbeat. A leader whose followers are known to be down steps down sooner.
+	// The default is Heartbeat if that is set, else 10 s, or 1 s in the metadata group. A leader
+	// whose followers are known to be down steps down sooner.
 	Lease time.Duration
-	// Beat is the interval between heartbeats to a follower, if longer than raft's own, which is a
-	// tenth to a fifth of Heartbeat. Two must fit into Heartbeat and one into Lease, with time for
-	// the response. If Heartbeat is set, the default is a hundredth of it, so that heartbeats wait
-	// only to be batched; otherwise it is 4 s. The metadata group does not use it.
+	// Beat is the interval between heartbeats to a follower, at least a tenth of Heartbeat. Two must
+	// fit into Heartbeat and one into Lease, with time for the response. The default is 4 s, unless
+	// Heartbeat is set. The metadata group does not use it.
 	Beat time.Duration
 	// Commit is how often a leader checks that its followers still match its log, and retries what
 	// has failed. In an idle group that costs no message. The default is 10 s, or 250 ms in the
@@ -28,22 +28,22 @@ type Timings struct {
 
 // PartitionTimings replaces zero fields with the defaults of a partition.
 func PartitionTimings(t Timings) Timings {
-	return t.or(Timings{Heartbeat: 16 * time.Second, Beat: 4 * time.Second, Commit: 10 * time.Second})
+	return t.or(Timings{Heartbeat: 16 * time.Second, Lease: 10 * time.Second, Beat: 4 * time.Second, Commit: 10 * time.Second})
 }
 
 // MetadataTimings replaces zero fields with the defaults of the metadata group.
 func MetadataTimings(t Timings) Timings {
-	return t.or(Timings{Heartbeat: time.Second, Commit: 250 * time.Millisecond})
+	return t.or(Timings{Heartbeat: time.Second, Lease: time.Second, Commit: 250 * time.Millisecond})
 }
 
 // or replaces zero fields with defaults derived from d.
 func (t Timings) or(d Timings) Timings {
 	if t.Heartbeat == 0 {
-		t.Heartbeat, t.Beat = d.Heartbeat, cmp.Or(t.Beat, d.Beat)
+		t.Heartbeat, t.Lease, t.Beat = d.Heartbeat, cmp.Or(t.Lease, d.Lease), cmp.Or(t.Beat, d.Beat)
 	}
 	t.Election = cmp.Or(t.Election, t.Heartbeat)
 	t.Lease = cmp.Or(t.Lease, t.Heartbeat)
-	t.Beat = cmp.Or(t.Beat, t.Heartbeat/100)
+	t.Beat = max(t.Beat, t.Heartbeat/10)
 	t.Commit = cmp.Or(t.Commit, d.Commit)
 	return t
 }

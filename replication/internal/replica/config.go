@@ -35,7 +35,7 @@ type Config struct {
 	Space      *diskspace.Tracker
 	Throttle   *Throttle
 	Network    transport.Network
-	Heartbeats *transport.Heartbeats // optional
+	Heartbeats *transport.Heartbeats // optional; without it raft keeps its own time
 	Rounds     *rounds.Limiter       // optional
 	Observer   Observer              // optional
 	Logger     *slog.Logger

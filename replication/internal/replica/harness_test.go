@@ -29,6 +29,8 @@ import (
 // testGroup is one partition's group of three replicas in this process, with the real adapters, a
 // network that can be partitioned, and a crashable file system under each replica.
 type testGroup struct {
+	raftKeepsTime bool // as raft's own transfer of leadership needs
+
 	t       *testing.T
 	network *transporttest.Network
 	id      transport.GroupID
@@ -97,10 +99,13 @@ func newTimedTestGroup(t *testing.T, timings raftutil.Timings) *testGroup {
 	return newTestGroupWith(t, 1<<20, timings)
 }
 
-func newTestGroupWith(t *testing.T, segmentBytes int64, timings raftutil.Timings) *testGroup {
+func newTestGroupWith(t *testing.T, segmentBytes int64, timings raftutil.Timings, prepare ...func(*testGroup)) *testGroup {
 	t.Helper()
 	g := &testGroup{t: t, segmentBytes: segmentBytes, timings: timings, network: transporttest.New(), topic: &metadata.Topic{Name: "events", ID: segment.NewTopicID(), StartTerm: 1}}
 	g.id = transport.GroupID{Topic: g.topic.ID}
+	for _, f := range prepare {
+		f(g)
+	}
 	var replicas []metadata.Replica
 	for id := metadata.NodeID(1); id <= 3; id++ {
 		replicas = append(replicas, metadata.Replica{Node: id, Incarnation: uint64(id) * 0x1111, NodeIncarnation: metadata.Incarnation(id)})
@@ -178,10 +183,16 @@ func (n *testNode) start() {
 	if n.logs != nil {
 		logger = slog.New(slog.NewTextHandler(n.logs, nil))
 	}
+	timings := raftutil.PartitionTimings(n.group.timings)
+	beats := transport.NewHeartbeats(mux, timings.Heartbeat, timings.Beat)
+	t.Cleanup(beats.Close)
+	if n.group.raftKeepsTime {
+		beats = nil
+	}
 	p, err := Start(Config{
 		Group: n.group.id, Topic: "events", Local: transport.ServerID(n.id, n.replica.Incarnation),
 		Replicas: n.group.topic.Partitions[0].Replicas, Log: l, Options: n.logOptions(disk), Stable: stored.Group(n.group.id),
-		Timings: raftutil.PartitionTimings(n.group.timings), Logger: logger, Network: mux, RetentionWait: cmp.Or(n.group.retentionWait, time.Hour), Throttle: copying,
+		Timings: timings, Heartbeats: beats, Logger: logger, Network: mux, RetentionWait: cmp.Or(n.group.retentionWait, time.Hour), Throttle: copying,
 		Register: router.Register, Space: diskspace.NewTracker(disk, "", n.id, 0),
 		OnFatal: func(err error) {
 			n.mu.Lock()

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/diskerr"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/timeouts"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/planted"
@@ -84,7 +85,11 @@ func (p *Replica) newInstance() (in *instance, err error) {
 	in.inflight.complete = in.complete
 	l := p.Log() // fixed for the life of the instance
 	p.configure(l)
-	if in.transport, err = p.newTransport(l, in.roleChanged); err != nil {
+	var clock *timeouts.Group
+	if t := p.config.Timings; p.config.Heartbeats != nil {
+		clock = &timeouts.Group{Election: t.Election, Lease: t.Lease, Commit: t.Commit, LastTerm: l.LastTerm}
+	}
+	if in.transport, err = p.newTransport(l, clock, in.roleChanged); err != nil {
 		return nil, err
 	}
 	p.probation.applyTo(in.transport)
@@ -99,7 +104,8 @@ func (p *Replica) newInstance() (in *instance, err error) {
 	}
 	stable := stableStore{p.config.Stable, &in.disk, &in.store.poisoned, &snapshots.started, in.termFailed}
 	config := raftConfig(p.config.Local, p.config.Timings, raftutil.Logger(p.config.Logger, p.config.Topic, p.config.Group.Partition))
-	in.raft, err = raftutil.NewRaft(config, machine, in.store, stable, snapshots, in.transport)
+	logs := clock.TakeOver(config, in.store)
+	in.raft, err = raftutil.NewRaft(config, machine, logs, stable, snapshots, in.transport)
 	if err != nil {
 		in.transport.Close()
 		return nil, fmt.Errorf("start raft of %s/%d: %w", p.config.Topic, p.config.Group.Partition, err)
@@ -333,11 +339,11 @@ func (in *instance) completeAll() {
 }
 
 // newTransport creates the transport of one raft instance on l.
-func (p *Replica) newTransport(l *log.Log, roleChanged func()) (*transport.GroupTransport, error) {
+func (p *Replica) newTransport(l *log.Log, clock *timeouts.Group, roleChanged func()) (*transport.GroupTransport, error) {
 	return transport.NewGroupTransport(transport.GroupConfig{
 		Group: p.config.Group, LocalID: p.config.Local, Logger: p.config.Logger,
 		Network: p.config.Network, Heartbeats: p.config.Heartbeats, Catchup: p.config.Throttle.catchup,
-		Lease: p.config.Timings.Lease,
+		Timeouts: clock,
 
 		Source: frames{l}, LastKnownCommitted: l.Applied, Base: l.ReplayBase, TermOf: l.TermOf,
 		Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.receiveSnapshot,

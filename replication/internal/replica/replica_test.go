@@ -46,7 +46,7 @@ func TestNewGroupElectsItsPreferredReplica(t *testing.T) {
 // sequence is lost, duplicated or reordered, even for producers that start during a transfer.
 func TestTransfersUnderLoad(t *testing.T) {
 	const newcomers = 30
-	g := newTestGroup(t)
+	g := newTestGroupWith(t, 1<<20, testutil.QuickTimings, func(g *testGroup) { g.raftKeepsTime = true })
 	g.leader()
 	w := startWorkload(g, 3, 2)
 	random := rand.New(rand.NewPCG(1, 2))
