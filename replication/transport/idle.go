@@ -37,6 +37,7 @@ func (g *GroupTransport) respondForIdle(p *replica, args *raft.AppendEntriesRequ
 	if t := g.config.Timeouts; t != nil && t.Commit >= g.config.Heartbeats.period && g.isMember(p.id) {
 		wake := t.After(args.PrevLogEntry)
 		if ctx, err := g.lead(args.Term); err == nil && wake != nil {
+			args.Entries = nil // raft has allocated room for a whole request
 			p.resting.Add(1)
 			select {
 			case <-wake:
