@@ -34,6 +34,8 @@ type cacheSlot struct {
 	key   cacheKey
 	frame []byte
 	cost  int64
+	// before is Log.newestSlot as it was before this slot, so that forget visits one log's slots only.
+	before uint64
 }
 
 const (
@@ -65,7 +67,8 @@ func (c *TailCache) put(key cacheKey, frame []byte, backing int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.slots[key] = c.first + uint64(len(c.ring))
-	c.ring = append(c.ring, cacheSlot{key: key, frame: frame, cost: cost})
+	c.ring = append(c.ring, cacheSlot{key: key, frame: frame, cost: cost, before: key.log.newestSlot})
+	key.log.newestSlot = c.first + uint64(len(c.ring))
 	c.used += cost
 	drop := 0
 	for c.used > c.capacity {
@@ -87,7 +90,7 @@ func (c *TailCache) clearLocked(i int) {
 	}
 	delete(c.slots, slot.key)
 	c.used -= slot.cost
-	*slot = cacheSlot{}
+	*slot = cacheSlot{before: slot.before}
 }
 
 // get returns a frame, which the caller must not modify, or nil.
@@ -125,9 +128,9 @@ func (c *TailCache) forget(l *Log) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := range c.ring {
-		if c.ring[i].key.log == l {
-			c.clearLocked(i)
-		}
+	for l.newestSlot > c.first {
+		i := int(l.newestSlot - 1 - c.first)
+		c.clearLocked(i)
+		l.newestSlot = c.ring[i].before
 	}
 }

@@ -42,6 +42,7 @@ type Log struct {
 	syncing      atomic.Pointer[pendingSync] // see CommitEarly; nil if there is none
 	async        asyncFlush                  // see Options.FlushInterval
 	corrupt      corruptSet                  // the files that Heal must check
+	newestSlot   uint64                      // its number plus 1; TailCache.mu guards it
 	// lastLookup is where the last lookup on disk ended, so that the next can continue there.
 	lastLookup struct {
 		sync.Mutex
