@@ -7,7 +7,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/diskerr"
 	"github.com/millrace/millrace/replication/internal/replica"
-	"github.com/millrace/millrace/replication/internal/replicastore"
 	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -40,9 +39,8 @@ func (r *Reconciler) missing(topics []*metadata.Topic) (toCreate, toOpen []datad
 
 // open starts replicas. One that cannot start is failed and logged, while the others continue. One
 // that only lacks disk space or file descriptors is returned as an error, and so retried.
-func (r *Reconciler) open(assignments []datadir.Assignment) error {
-	defer r.logFailures(assignments)
-	return replicastore.JoinErrors(syncutil.ParallelUpTo(openConcurrency, assignments, func(a datadir.Assignment) error {
+func (r *Reconciler) open(assignments []datadir.Assignment) []error {
+	return syncutil.ParallelUpTo(openConcurrency, assignments, func(a datadir.Assignment) error {
 		p, err := r.start(a)
 		if errors.Is(err, segment.ErrNewerFormat) { // copied from elsewhere, or FORMAT would show it
 			err = fmt.Errorf("open replica %s: %w", r.config.Store.Dir(a), err)
@@ -58,7 +56,7 @@ func (r *Reconciler) open(assignments []datadir.Assignment) error {
 		}
 		r.publish(p)
 		return nil
-	}))
+	})
 }
 
 // start starts a replica on the log that Store.Create left open, or else on the one on disk.

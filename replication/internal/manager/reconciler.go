@@ -224,7 +224,7 @@ func (r *Reconciler) reconcileTopics(ctx context.Context, view *metadata.View, t
 	// A replica that cannot be created or removed is retried. It must not hold up existing replicas
 	// or other changes: on a full disk, deletions free space.
 	created, createErr := c.Store.Create(toCreate, c.Recoveries.MayCreate, c.Replicas.SetCreateError)
-	openErr := r.open(append(toOpen, created...))
+	openErr := r.openPaced(ctx, toOpen, created)
 	err := errors.Join(recoveryErr, removeErr, createErr, openErr)
 	if !c.Startup.Passed() {
 		return err

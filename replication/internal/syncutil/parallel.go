@@ -2,8 +2,8 @@ package syncutil
 
 import (
 	"runtime"
-
-	"golang.org/x/sync/errgroup"
+	"sync"
+	"sync/atomic"
 )
 
 // Parallel calls ParallelUpTo with four calls for each processor, which suits work that mostly
@@ -16,14 +16,15 @@ func Parallel[T any](items []T, do func(T) error) []error {
 // order of items. An error does not stop the other calls.
 func ParallelUpTo[T any](limit int, items []T, do func(T) error) []error {
 	errs := make([]error, len(items))
-	var group errgroup.Group
-	group.SetLimit(limit)
-	for i, item := range items {
-		group.Go(func() error {
-			errs[i] = do(item)
-			return nil
+	var workers sync.WaitGroup
+	var taken atomic.Int64
+	for range min(limit, len(items)) { // a goroutine for each item would grow its stack each time
+		workers.Go(func() {
+			for i := taken.Add(1) - 1; i < int64(len(items)); i = taken.Add(1) - 1 {
+				errs[i] = do(items[i])
+			}
 		})
 	}
-	_ = group.Wait() // the errors are in errs
+	workers.Wait()
 	return errs
 }
