@@ -31,6 +31,10 @@ const (
 	idleShare = 16
 	// idleInterval is the least time between two such collections while the broker stays idle.
 	idleInterval = time.Minute
+	// A collection halves the stacks that are too large, and thousands of partitions have many. So
+	// above manyStacks bytes of them, stackCollections follow once it has been idle for stackTicks.
+	manyStacks                   = 4 << 20
+	stackTicks, stackCollections = 4, 2
 )
 
 // tuneCollector paces the garbage collector, and gives an idle broker's garbage back to the system,
@@ -95,6 +99,7 @@ func (h heapStats) growth() int {
 // idleHeap decides when garbage is given back.
 type idleHeap struct {
 	allocated uint64
+	ticks     int       // since the broker was busy
 	shrunk    time.Time // zero if the broker was busy since
 }
 
@@ -102,8 +107,11 @@ type idleHeap struct {
 func (i *idleHeap) shouldShrink(h heapStats, now time.Time) bool {
 	busy := h.allocated-i.allocated > max(idleBytes, min(h.scanned, h.live)/idleShare)
 	if i.allocated = h.allocated; busy {
-		i.shrunk = time.Time{}
+		i.shrunk, i.ticks = time.Time{}, 0
 		return false
+	}
+	if i.ticks++; h.roots > manyStacks && i.ticks >= stackTicks && i.ticks < stackTicks+stackCollections {
+		return true
 	}
 	if h.objects <= h.live+h.live/100*idleHeapGrowth || now.Sub(i.shrunk) < idleInterval {
 		return false

@@ -73,3 +73,16 @@ func TestIdleBrokerGivesGarbageBack(t *testing.T) {
 		}
 	}
 }
+
+func TestIdleBrokerShrinksManyStacks(t *testing.T) {
+	var idle idleHeap
+	collections := 0
+	for range 100 {
+		if idle.shouldShrink(heapStats{live: 100, objects: 100, roots: manyStacks + 1}, time.Now()) {
+			collections++
+		}
+	}
+	if collections != stackCollections {
+		t.Errorf("%d collections", collections)
+	}
+}
