@@ -83,7 +83,7 @@ func TestIdleFollowerRejectsAnOldTerm(t *testing.T) {
 func TestIdleGroupReplacesALeaderThatIsCutOff(t *testing.T) {
 	rested(t, func(t *testing.T, g *group, leader *member) {
 		g.network.isolate(leader.node, false)
-		<-time.After(testLease - 2*time.Millisecond)
+		<-time.After(testLease - time.Since(leader.beats.begun)%leader.beats.period - time.Millisecond)
 		if leader.raft.State() != raft.Leader {
 			t.Error("the leader stepped down within its lease")
 		}
