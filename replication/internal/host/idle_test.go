@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/hosttest"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
@@ -37,4 +38,33 @@ func TestIdlePartitionSurvivesPowerLoss(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPowerLossBeforeAllNewReplicasHaveStarted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 260
+		c := hosttest.NewWithTimings(t, 3, raftutil.Timings{})
+		for _, n := range c.Nodes {
+			n.RejectMethod(transport.MethodRaftVote) // so that the last replicas have to wait
+		}
+		topic := c.Create("orders", partitions)
+		<-time.After(100 * time.Millisecond)
+		for _, n := range c.Nodes {
+			if started := len(n.Host.Replicas.All()); started == 0 || started == partitions {
+				t.Fatalf("node %d has started %d replicas", n.ID, started)
+			}
+			n.FS.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+		}
+		for _, n := range c.Nodes {
+			n.Stop()
+		}
+		for _, n := range c.Nodes {
+			n.Start()
+		}
+		c.AwaitReady()
+		for _, p := range []int32{0, partitions - 1} {
+			c.Produce(topic, p, 0)
+			c.AwaitEqualLogs(topic, p, 1, 1, 2, 3)
+		}
+	})
 }

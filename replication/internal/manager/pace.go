@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/replicastore"
 	"github.com/millrace/millrace/replication/internal/syncutil"
+	"github.com/millrace/millrace/replication/metadata"
 )
 
 // Thousands of elections at once delay each other until they are taken for failed and begun again,
@@ -24,10 +25,18 @@ const (
 )
 
 // openPaced starts the existing replicas, and then the created ones as fast as they get leaders.
-func (r *Reconciler) openPaced(ctx context.Context, existing, created []datadir.Assignment) error {
+// While it waits for those, it passes each new view of the metadata to follow.
+func (r *Reconciler) openPaced(ctx context.Context, existing, created []datadir.Assignment, follow func(*metadata.View)) error {
 	defer r.logFailures(slices.Concat(existing, created))
 	errs := r.open(existing)
-	pace(ctx, created, func(step []datadir.Assignment) { errs = append(errs, r.open(step)...) }, r.isElecting)
+	var seen *metadata.View
+	pace(ctx, created, func(step []datadir.Assignment) { errs = append(errs, r.open(step)...) }, func(a datadir.Assignment) bool {
+		if view := r.config.Metadata.View(); view != seen {
+			seen = view
+			follow(view)
+		}
+		return r.isElecting(a)
+	})
 	return replicastore.JoinErrors(errs)
 }
 

@@ -211,7 +211,9 @@ func (r *Reconciler) reconcile(ctx context.Context, view *metadata.View) error {
 func (r *Reconciler) reconcileTopics(ctx context.Context, view *metadata.View, topics []*metadata.Topic) error {
 	c := &r.config
 	defer c.Store.LogQuarantined()
-	defer r.applyPolicies(view, topics) // last, to include the replicas that this pass opens
+	policyView, policyTopics := view, topics
+	// Last, to include the replicas that this pass opens.
+	defer func() { r.applyPolicies(policyView, policyTopics) }()
 	// Recoveries come before any replica is opened or removed.
 	recoveryErr := c.Recoveries.Follow(ctx, topics)
 	r.stopLost(view, topics)
@@ -224,7 +226,10 @@ func (r *Reconciler) reconcileTopics(ctx context.Context, view *metadata.View, t
 	// A replica that cannot be created or removed is retried. It must not hold up existing replicas
 	// or other changes: on a full disk, deletions free space.
 	created, createErr := c.Store.Create(toCreate, c.Recoveries.MayCreate, c.Replicas.SetCreateError)
-	openErr := r.openPaced(ctx, toOpen, created)
+	openErr := r.openPaced(ctx, toOpen, created, func(latest *metadata.View) {
+		policyView, policyTopics = latest, latest.TopicsSince(nil)
+		r.applyPolicies(policyView, policyTopics) // a change of durability must not wait for elections
+	})
 	err := errors.Join(recoveryErr, removeErr, createErr, openErr)
 	if !c.Startup.Passed() {
 		return err
