@@ -167,3 +167,17 @@ func TestAuditByRelativePaths(t *testing.T) {
 		t.Errorf("read %q, %v", got, err)
 	}
 }
+
+func TestGrowthTakesNoSyncOfItsOwn(t *testing.T) {
+	r := busyRig(t, 1, defaultCapacity)
+	appendRounds := func(n int) {
+		for i := range n {
+			must(t, r.append(i%busyFiles, 8<<10))
+		}
+	}
+	appendRounds(recentSyncs)
+	if syncs := r.syncsOf(func() { appendRounds(100) }); syncs[0]+syncs[1] != 100 {
+		t.Errorf("100 appends took %v syncs", syncs)
+	}
+	requireReplayed(t, "after the growth", r.crashed(), r.snapshot(), r.snapshot())
+}

@@ -104,12 +104,17 @@ func (r *ring) write(records []byte) (end uint64, err error) {
 	if diskerr.NoSpace(err) { // on a file system that copies on write
 		err = errNoRoom // for good: a crash could mix these sectors with those of another attempt
 	}
+	allocated := r.allocated
+	if err == nil {
+		allocated, err = r.growAhead(end, end-first)
+	}
 	if err == nil && !planted.NoJournalSync {
 		err = r.file.Sync()
 	}
 	if err != nil {
 		return 0, r.refuse(err)
 	}
+	r.allocated = allocated
 	r.next.Store(end)
 	return end, nil
 }
@@ -125,7 +130,7 @@ func (r *ring) grow(sectors uint64) error {
 	if sectors <= r.allocated {
 		return nil
 	}
-	if space, err := r.fsys.Space(r.node.Dir()); err == nil && uint64(space.Free) < freeFactor*r.capacity*sectorBytes {
+	if r.lacksSpace() {
 		return vfs.ErrNoSpace
 	}
 	if r.file == nil {
@@ -134,7 +139,7 @@ func (r *ring) grow(sectors uint64) error {
 		}
 	}
 	goal := min(sectors+min(r.allocated, maxGrowth), r.capacity)
-	if _, err := r.file.WriteAt(blankSectors(goal-r.allocated), int64(headerBytes+r.allocated*sectorBytes)); err != nil {
+	if err := r.writeBlanks(goal); err != nil {
 		return err
 	}
 	if err := r.file.Sync(); err != nil {
@@ -142,6 +147,31 @@ func (r *ring) grow(sectors uint64) error {
 	}
 	r.allocated = goal
 	return nil
+}
+
+// growAhead writes blank sectors for the commits that follow one of that size, so that they need no
+// sync to grow the file. It returns the sectors that the file holds after the caller's sync.
+func (r *ring) growAhead(end, size uint64) (allocated uint64, _ error) {
+	step := max(min(r.allocated, maxGrowth), 2*size)
+	if r.allocated >= min(end+step/2+size, r.capacity) || r.lacksSpace() {
+		return r.allocated, nil
+	}
+	goal := min(r.allocated+step, r.capacity)
+	err := r.writeBlanks(goal)
+	if diskerr.Transient(err) && !diskerr.Fatal(err) { // the commit itself has room
+		return r.allocated, nil
+	}
+	return goal, err
+}
+
+func (r *ring) writeBlanks(goal uint64) error {
+	_, err := r.file.WriteAt(blankSectors(goal-r.allocated), int64(headerBytes+r.allocated*sectorBytes))
+	return err
+}
+
+func (r *ring) lacksSpace() bool {
+	space, err := r.fsys.Space(r.node.Dir())
+	return err == nil && uint64(space.Free) < freeFactor*r.capacity*sectorBytes
 }
 
 // create makes an empty journal, and only then lets node.json say that there is one.
