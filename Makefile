@@ -16,7 +16,7 @@ SEEDS      ?= 1000
 SEED       ?= 0
 SYSTEMS    ?= darwin windows
 BUGS       ?= commit-clamp-off sync-left-out check-before-apply incarnation-check-off counted-before-seeded \
-              stamp-guard-off aborts-not-checkpointed markers-not-sent-again leader-sync-not-awaited \
+              stamp-guard-off aborts-not-checkpointed markers-not-sent-again leader-sync-not-awaited deferral-never-ends \
               journal-not-synced journal-not-released idle-call-not-woken acks-not-awaited locks-not-stored
 
 # SECURE=1 gives a cluster TLS on all ports, a login and ACLs.

@@ -33,6 +33,18 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, a
 		g.begin(p)
 		defer g.end(p)
 	}
+	if len(args.Entries) == 0 || g.config.Source == nil { // clients read the metadata from followers
+		return g.appendWithRetries(ctx, p, args, resp)
+	}
+	g.beginRound(p, args)
+	err = g.appendWithRetries(ctx, p, args, resp)
+	g.endRound(ctx, p, args, err == nil && resp.Success)
+	return err
+}
+
+// appendWithRetries sends a request until the follower responds, or raft has to see an error.
+func (g *GroupTransport) appendWithRetries(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	id := p.id
 	if asked, err := g.seedFirst(id, args, resp); asked || err != nil {
 		return err
 	}
@@ -107,6 +119,7 @@ func (g *GroupTransport) leads(term uint64) bool {
 // endTermLocked cancels all calls of the leader term and forgets its acknowledgements.
 func (g *GroupTransport) endTermLocked() {
 	g.leading.cancel(ErrNotLeading)
+	g.deferrals.last, g.deferrals.streak = 0, 0
 	for _, p := range g.replicas {
 		p.progress = progress{}
 	}
@@ -137,6 +150,7 @@ func (g *GroupTransport) sendAppend(ctx context.Context, p *replica, args *raft.
 			return fmt.Errorf("read entries: %w", err)
 		}
 		body, table, class = append(body, data...), entries, connection
+		p.sentBytes.Store(totalLength(data))
 	}
 	body[0] = encodeAppend(g.envelope(p.id), args, g.form(), table)
 	if isHeartbeat(args) && g.config.Heartbeats != nil {

@@ -185,6 +185,7 @@ var (
 // When sending, it
 //   - reads a partition's frames itself, and shortens a request to 1 MiB in place
 //   - throttles followers that lag far behind
+//   - sends fewer and larger rounds to followers that commits do not need
 //   - holds entries for a peer that is unavailable
 //   - batches heartbeats with those of other groups
 //   - notifies idle followers of a commit
@@ -231,6 +232,7 @@ type GroupTransport struct {
 	waiters          int           // calls in hold
 	changed          chan struct{} // closed and replaced to wake them
 	notifier         commitNotifier
+	deferrals        deferrals
 	awaitingMajority bool // awaitMajority is running
 	token            handOverToken
 }
@@ -259,6 +261,11 @@ type replica struct {
 
 	beat    *heartbeat   // of the last leader term; only visit uses the field
 	resting atomic.Int32 // raft's calls that wait in respondForIdle
+
+	sentAt    time.Time    // when the request with entries that is in flight began, or zero
+	sentBytes atomic.Int64 // of the last such request
+	slow      *time.Timer  // see watchLocked
+	deferred  bool
 }
 
 // NewGroupTransport returns the transport for one raft instance. It receives requests once it is

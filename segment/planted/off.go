@@ -16,6 +16,7 @@ const (
 	NoJournalSync      = false
 	NoJournalRelease   = false
 	NoIdleWake         = false
+	EndlessDeferral    = false
 	NoAckWait          = false
 	NoStoredLocks      = false
 )

@@ -8,7 +8,7 @@ var chosen = os.Getenv(Variable)
 
 // Chosen reports whether a bug is enabled.
 func Chosen() bool {
-	return NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
+	return EndlessDeferral || NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
 		NoJournalSync || NoJournalRelease || NoIdleWake || InTransactions() || InShareGroups()
 }
 
@@ -32,6 +32,7 @@ var (
 	NoJournalSync      = chosen == NameNoJournalSync
 	NoJournalRelease   = chosen == NameNoJournalRelease
 	NoIdleWake         = chosen == NameNoIdleWake
+	EndlessDeferral    = chosen == NameEndlessDeferral
 	NoAckWait          = chosen == NameNoAckWait
 	NoStoredLocks      = chosen == NameNoStoredLocks
 )

@@ -54,6 +54,9 @@ const (
 	// NameNoIdleWake leaves a leader's call to an idle follower waiting when there is something to
 	// send (docs/internals/transport.md#idle-groups).
 	NameNoIdleWake = "idle-call-not-woken"
+	// NameEndlessDeferral never resumes a follower that a commit did not need
+	// (docs/internals/transport.md#deferred-followers).
+	NameEndlessDeferral = "deferral-never-ends"
 	// NameNoAckWait confirms a worker's acknowledgments before the coordinator has stored them, so
 	// that a new leader delivers accepted records again.
 	NameNoAckWait = "acks-not-awaited"

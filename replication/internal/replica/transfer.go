@@ -117,6 +117,7 @@ func (p *Replica) awaitSuccessor(ctx context.Context, in *instance, to metadata.
 	defer cancel()
 	var target raft.ServerID
 	err := syncutil.Poll(ctx, raftutil.TransferPoll, func() bool {
+		in.transport.ResumeFollowers()
 		if in.pending.Load() > 0 {
 			return false
 		}
