@@ -24,7 +24,9 @@ SECURE_FLAG = $(if $(filter-out 0 no false,$(SECURE)),-secure)
 
 export CGO_ENABLED = 0
 # With the same flags everywhere, the binary, the tests and what they build share compiled packages.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -pgo=off
+# A profile makes the compiler build every package again, so only what goes to bin/ or to users has it.
+PGO ?= $(CURDIR)/cmd/millrace/default.pgo
 
 .DEFAULT_GOAL := help
 
@@ -33,14 +35,14 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 .PHONY: build install demo cluster cluster-down cluster-clean test help
 
 build: ## build bin/millrace
-	@$(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
+	@$(GO) build -pgo='$(PGO)' -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
 
 install: ## install millrace into GOBIN (by default ~/go/bin)
-	@$(GO) install -ldflags '$(LDFLAGS)' ./cmd/millrace
+	@$(GO) install -pgo='$(PGO)' -ldflags '$(LDFLAGS)' ./cmd/millrace
 	@echo "installed $$($(GO) list -f '{{.Target}}' ./cmd/millrace)"
 
 demo: build ## 3 brokers, 50,000 real events, a killed leader, nothing lost
-	@$(GO) build -o bin/demo ./cmd/demo
+	@$(GO) build -pgo='$(PGO)' -o bin/demo ./cmd/demo
 	@bin/demo -millrace bin/millrace
 
 cluster: build lab ## start three brokers, with their data under .cluster/; SECURE=1: with TLS and a login
@@ -68,10 +70,10 @@ help: ## show this list
 
 ##@ Develop and release
 
-.PHONY: lab lint docs race test-external browser-test compat test-install dist
+.PHONY: lab lint docs race test-external browser-test compat test-install pgo dist
 
 lab: ## build bin/lab, the program behind make cluster and most long tests
-	@$(GO) build -buildvcs=false -o bin/lab ./cmd/lab
+	@$(GO) build -pgo='$(PGO)' -buildvcs=false -o bin/lab ./cmd/lab
 
 # The analyzers spend much of their time collecting garbage.
 lint: export GOGC = 400
@@ -115,8 +117,12 @@ test-install: ## install from an archive and from a clone, and follow the README
 	$(GO) test -count=1 -tags install $(GOTESTFLAGS) ./cmd/internal/release
 	$(GO) test -count=1 -tags install -run '^TestClone' $(GOTESTFLAGS) ./cmd/internal/manual
 
+pgo: PGO = off
+pgo: build lab ## renew the profile by which the compiler optimizes the broker (needs curl)
+	testdata/scripts/pgo
+
 dist: ## write archives, Debian packages and checksums to dist/
-	@$(GO) run ./cmd/internal/release -version '$(VERSION)' -out dist
+	@GOFLAGS='$(GOFLAGS) -pgo=auto' $(GO) run ./cmd/internal/release -version '$(VERSION)' -out dist
 
 ##@ Compare with Kafka and its clients
 
