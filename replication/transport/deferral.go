@@ -125,6 +125,9 @@ func (g *GroupTransport) deferral(p *replica, args *raft.AppendEntriesRequest, a
 	if !accepted || d.bytes >= fullRoundBytes || d.entries >= fullRoundEntries {
 		g.resumeLocked()
 	}
+	if took > maxDeferral { // the follower lags enough as it is
+		d.streak = 0
+	}
 	last, _ := lastEntry(args)
 	switch {
 	case !accepted:

@@ -82,7 +82,7 @@ func (w *corruptCluster) write(count int) {
 			return err == nil
 		})
 	}
-	time.Sleep(50 * time.Millisecond) // of the test's own time: followers hear that it is committed
+	time.Sleep(600 * time.Millisecond) // of the test's own time: a deferred follower hears of the commit
 }
 
 // log is nil while the node's replica does not run.
