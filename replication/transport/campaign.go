@@ -48,6 +48,12 @@ func (g *GroupTransport) campaign(ctx context.Context, instance Instance) error 
 		return ErrNotVoter
 	}
 	if instance.State() == raft.Candidate {
+		if leader != nil && *leader != "" && ctx.Err() == nil {
+			// The new term deposes that leader, so the election must follow even if the caller gives up.
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(g.ctx, g.config.VoteTimeout)
+			defer cancel()
+		}
 		term := instance.CurrentTerm() + 1
 		if err := g.cancelCandidacy(ctx, term); err != nil {
 			return err

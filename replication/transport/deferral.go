@@ -38,7 +38,7 @@ type deferrals struct {
 	roundTrip time.Duration // a moving average, of the responses that commits have waited for
 }
 
-// ResumeFollowers has every follower sent at once what it lacks, as a transfer of leadership needs.
+// ResumeFollowers has every follower sent at once what it lacks, for a caller that waits for all.
 func (g *GroupTransport) ResumeFollowers() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -144,7 +144,7 @@ func (g *GroupTransport) deferral(p *replica, args *raft.AppendEntriesRequest, a
 		d.resume, d.bytes, d.entries = make(chan struct{}), 0, 0
 	}
 	for _, other := range g.replicas {
-		if !other.sentAt.IsZero() {
+		if !other.sentAt.IsZero() && !other.progress.match.Away {
 			g.watchLocked(other)
 		}
 	}

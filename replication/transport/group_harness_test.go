@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,17 +30,30 @@ func testID(node metadata.NodeID) raft.ServerID { return ServerID(node, 0xa0+uin
 
 // member is one replica with a real raft instance.
 type member struct {
-	t      *testing.T
-	node   metadata.NodeID
-	server Server
-	router *Router
-	log    *memLog
-	stable *raft.InmemStore
-	beats  *Heartbeats // if set, the transport keeps raft's time
+	t        *testing.T
+	node     metadata.NodeID
+	server   Server
+	router   *Router
+	log      *memLog
+	stable   *raft.InmemStore
+	beats    *Heartbeats  // if set, the transport keeps raft's time
+	syncTime atomic.Int64 // of each term that it stores
 	// Of the running instance.
 	facade  *GroupTransport
 	machine *machine
 	raft    *raft.Raft
+}
+
+type slowStable struct {
+	raft.StableStore
+	syncTime *atomic.Int64
+}
+
+func (s slowStable) SetUint64(key []byte, value uint64) error {
+	if d := s.syncTime.Load(); d > 0 {
+		<-time.After(time.Duration(d))
+	}
+	return s.StableStore.SetUint64(key, value)
 }
 
 // group is three replicas of one partition.
@@ -114,7 +128,7 @@ func (m *member) start() {
 		m.t.Fatal(err)
 	}
 	m.machine = &machine{log: m.log, moved: m.facade.CommitMoved}
-	m.raft, err = raft.NewRaft(settings, m.machine, logs, m.stable, raft.NewDiscardSnapshotStore(), m.facade)
+	m.raft, err = raft.NewRaft(settings, m.machine, logs, slowStable{m.stable, &m.syncTime}, raft.NewDiscardSnapshotStore(), m.facade)
 	if err != nil {
 		m.t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -195,5 +196,26 @@ func TestCommitNoticeWaitsForAReplicaThatStarts(t *testing.T) {
 		eventually(t, 100*time.Millisecond, "it knows the commit index", func() bool {
 			return follower.raft.State() == raft.Follower && follower.raft.CommitIndex() == leader.raft.CommitIndex()
 		})
+	})
+}
+
+func TestLoserOfAnElectionFinishesItsNextCampaign(t *testing.T) {
+	rested(t, func(t *testing.T, g *group, _ *member) {
+		loser := g.members[2]
+		g.network.isolate(loser.node, false)
+		if err := loser.facade.Campaign(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		g.elect(1)
+		g.network.isolate(loser.node, true)
+		<-time.After(10 * time.Second)
+		loser.syncTime.Store(int64(2 * time.Millisecond))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if err := loser.facade.Campaign(ctx); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, 100*time.Millisecond, "it leads", func() bool { return loser.raft.State() == raft.Leader })
 	})
 }

@@ -47,13 +47,25 @@ func pace[T any](ctx context.Context, items []T, start func([]T), pending func(T
 		if i >= 2 && late < maxLateSteps {
 			waiting, cancel := context.WithTimeout(ctx, stepTimeout)
 			late++
-			if syncutil.Poll(waiting, stepPoll, func() bool { return !slices.ContainsFunc(steps[i-2], pending) }) == nil {
+			if syncutil.Poll(waiting, stepPoll, func() bool { return halfDone(steps[i-2], pending) }) == nil {
 				late = 0
 			}
 			cancel()
 		}
 		start(step)
 	}
+}
+
+// halfDone reports whether at most half of a step is pending. The others may be waiting for a
+// preferred leader that cannot start its replicas, and those are no load.
+func halfDone[T any](step []T, pending func(T) bool) bool {
+	count := 0
+	for _, item := range step {
+		if pending(item) {
+			count++
+		}
+	}
+	return count <= len(step)/2
 }
 
 // isElecting reports whether a replica runs and its group can be expected to get its leader soon.

@@ -2,6 +2,7 @@ package manager
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,4 +33,14 @@ func TestNewReplicasStartAsFastAsTheyGetLeaders(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestGroupsOfOneFailedBrokerDelayNoStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, stuck := time.Now(), slices.Repeat([]bool{false, false, true}, 4*startStep)
+		pace(t.Context(), stuck, func([]bool) {}, func(stuck bool) bool { return stuck })
+		if took := time.Since(began); took > 0 {
+			t.Errorf("the starts took %v", took)
+		}
+	})
 }

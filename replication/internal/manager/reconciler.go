@@ -228,7 +228,7 @@ func (r *Reconciler) reconcileTopics(ctx context.Context, view *metadata.View, t
 	created, createErr := c.Store.Create(toCreate, c.Recoveries.MayCreate, c.Replicas.SetCreateError)
 	openErr := r.openPaced(ctx, toOpen, created, func(latest *metadata.View) {
 		policyView, policyTopics = latest, latest.TopicsSince(nil)
-		r.applyPolicies(policyView, policyTopics) // a change of durability must not wait for elections
+		r.applyPolicies(policyView, policyTopics) // a changed setting must not wait for elections
 	})
 	err := errors.Join(recoveryErr, removeErr, createErr, openErr)
 	if !c.Startup.Passed() {

@@ -36,6 +36,9 @@ func (p *Replica) Trim(ctx context.Context, start segment.Offset) (segment.Offse
 	moment, cancel := context.WithTimeout(ctx, trimAckWait)
 	defer cancel()
 	_ = syncutil.Poll(moment, trimPoll, func() bool { // a timeout only frees less
+		if in := p.current(); in != nil {
+			in.transport.ResumeFollowers()
+		}
 		through, _ = p.acknowledged(role.Term)
 		return through >= applied
 	})
