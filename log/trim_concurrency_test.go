@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"time"
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
@@ -44,7 +45,7 @@ func TestReadersDuringTrims(t *testing.T) {
 	term := segment.Term(1)
 	for i := range 250 {
 		// On one processor all of this may be over before a reader has had a turn.
-		for turns := 0; i == 125 && l.FirstIndex() == 1 && turns < 1000; turns++ {
+		for deadline := time.Now().Add(time.Minute); i == 125 && l.FirstIndex() == 1 && time.Now().Before(deadline); {
 			runtime.Gosched()
 		}
 		switch {
