@@ -31,6 +31,9 @@ func runClient() error {
 	return json.NewEncoder(os.Stdout).Encode(f)
 }
 
+// corpusBytes is how much a producer sends before its events repeat.
+const corpusBytes = 2000 << 10
+
 func measure(ctx context.Context, s step, t target) (figures, error) {
 	err := t.setup(ctx)
 	if err != nil {
@@ -41,7 +44,7 @@ func measure(ctx context.Context, s step, t target) (figures, error) {
 	var n, bytes int64
 	switch s.Mode {
 	case produce:
-		evs := events(2000, s.Size, 1)
+		evs := events(corpusBytes/s.Size, s.Size, 1)
 		self, start = usageOf(os.Getpid()), time.Now()
 		acks := &latencies{d: make([]time.Duration, 0, s.Records)}
 		n, err = produceAll(ctx, s, t, evs, acks)
@@ -50,7 +53,7 @@ func measure(ctx context.Context, s step, t target) (figures, error) {
 	case consume:
 		n, bytes, err = t.consume(ctx, s.Records, nil)
 	case e2e:
-		evs := events(2000, s.Size, 1)
+		evs := events(corpusBytes/s.Size, s.Size, 1)
 		acks, arrivals := &latencies{}, &latencies{}
 		done := startReaders(ctx, s, t, arrivals)
 		before, start = usageOf(s.Pids...), time.Now()
@@ -70,6 +73,10 @@ func measure(ctx context.Context, s step, t target) (figures, error) {
 		return nil, err
 	}
 	seconds := time.Since(start).Seconds()
+	// A producer whose buffer is full sends late, and the latencies would leave that wait out.
+	if buffered := int64(s.Inflight * s.Producers); s.Mode == e2e && n > buffered && seconds*float64(s.Rate) > float64(n+buffered) {
+		return nil, fmt.Errorf("only %.0f of %d records a second arrived", float64(n)/seconds, s.Rate)
+	}
 	after := usageOf(s.Pids...)
 	cpu := after.cpuSeconds - before.cpuSeconds
 	f["records"], f["seconds"] = float64(n), seconds

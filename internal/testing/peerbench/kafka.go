@@ -24,7 +24,7 @@ func (t kafkaTarget) opts(extra ...kgo.Opt) []kgo.Opt {
 }
 
 func (t kafkaTarget) setup(ctx context.Context) error {
-	cl, err := kgo.NewClient(t.opts()...)
+	cl, err := kgo.NewClient(t.opts(kgo.MetadataMinAge(50 * time.Millisecond))...)
 	if err != nil {
 		return err
 	}
@@ -36,6 +36,12 @@ func (t kafkaTarget) setup(ctx context.Context) error {
 	_, err = kadm.NewClient(cl).CreateTopic(ctx, int32(t.Partitions), brokers, config, t.Topic)
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
+	}
+	for ; err == nil; err = ctx.Err() { // JetStream's creation waits for the leaders too
+		if ends, err := kadm.NewClient(cl).ListEndOffsets(ctx, t.Topic); err == nil && ends.Error() == nil {
+			return nil
+		}
+		time.Sleep(50 * time.Millisecond)
 	}
 	return err
 }

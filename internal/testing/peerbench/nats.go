@@ -61,19 +61,28 @@ func (t natsTarget) produce(ctx context.Context, producer int, evs [][]byte, nex
 		start time.Time
 	}
 	var sent, failed atomic.Int64
-	queue := make(chan pending, t.Inflight)
+	// Each stream has a queue, so that a slow one does not delay the times of the others.
+	queues := make([]chan pending, t.Partitions)
 	var wg sync.WaitGroup
-	wg.Go(func() {
-		for p := range queue {
-			select {
-			case <-p.f.Ok():
-				sent.Add(1)
-				lat.add(time.Since(p.start))
-			case <-p.f.Err():
-				failed.Add(1)
+	for i := range queues {
+		queues[i] = make(chan pending, min(t.Inflight, int(t.Records)/t.Producers/t.Partitions+1))
+		wg.Go(func() {
+			for p := range queues[i] {
+				select {
+				case <-p.f.Ok():
+					sent.Add(1)
+					lat.add(time.Since(p.start))
+				case <-p.f.Err():
+					failed.Add(1)
+				}
 			}
+		})
+	}
+	closeQueues := func() {
+		for _, q := range queues {
+			close(q)
 		}
-	})
+	}
 	subjects := make([]string, t.Partitions)
 	for p := range subjects {
 		subjects[p] = t.stream(p)
@@ -98,12 +107,12 @@ func (t natsTarget) produce(ctx context.Context, producer int, evs [][]byte, nex
 			}
 		}
 		if err != nil {
-			close(queue)
+			closeQueues()
 			return sent.Load(), err
 		}
-		queue <- pending{f, start}
+		queues[(producer+i)%len(queues)] <- pending{f, start}
 	}
-	close(queue)
+	closeQueues()
 	wg.Wait()
 	if n := failed.Load(); n > 0 {
 		return sent.Load(), fmt.Errorf("%d messages failed", n)
