@@ -37,7 +37,7 @@ func (h *Handler) prepareAdapting(frame []byte, s *configs.Topic, now time.Time)
 	quick := h.backlog.tooLong(now)
 	batch, failure := prepareBatch(frame, s, quick, now)
 	h.backlog.add(now, time.Now(), quick, cap(h.processors))
-	if quick && batch.fresh {
+	if quick && failure == nil {
 		h.meter.FellBack()
 	}
 	return batch, failure
