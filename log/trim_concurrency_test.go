@@ -8,7 +8,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-	"time"
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
