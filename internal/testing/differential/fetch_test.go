@@ -74,10 +74,13 @@ func TestFetchWaits(t *testing.T) {
 	s := newScene(t)
 	topic := s.createTopic("t", 1)
 	req := s.fetchRequest(topic, 0, 0)
-	req.MinBytes, req.MaxWaitMillis = 1, 50
-	s.do(req)
-	req.MaxWaitMillis = math.MaxInt32
+	req.MinBytes, req.MaxWaitMillis = 1, math.MaxInt32
 	waiting := s.connect().send(req)
+	// A second fetch expires first, so that the write finds the other one waiting. If they race, Kafka
+	// can send the record with the high watermark from before it.
+	short := s.fetchRequest(topic, 0, 0)
+	short.MinBytes, short.MaxWaitMillis = 1, 200
+	s.do(short)
 	s.do(s.produceRequest(topic, 0, newBatch(1).encode()))
 	waiting.await()
 }
