@@ -81,6 +81,10 @@ func (r *runner) turn(ctx context.Context, sys system, s suite) (left []load, er
 	// Without a warm-up all loads count as failed, and so do a sweep's rates after one that failed.
 	failRest := failure != nil || s.name == "sweep"
 	for i, l := range s.loads {
+		if first := l.steps[0]; first.Compress != "" && failure == nil {
+			first.Records /= 4 // Java has not compiled this codec's path yet
+			_, failure = r.step(alive, c, "warm-"+l.name, first)
+		}
 		for _, step := range l.steps {
 			line := result{origin: r.origin(sys), Load: l.name, Mode: step.Mode}
 			if failure == nil {

@@ -75,6 +75,9 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		return err
 	}
 	defer func() {
+		for node := 1; node <= cluster.Nodes(); node++ {
+			_ = cluster.Kill(node) // a clean stop takes a minute here; one broker is dead already
+		}
 		stopping, cancel := context.WithTimeout(context.Background(), restartLimit)
 		defer cancel()
 		err = errors.Join(err, cluster.Close(stopping))
