@@ -1,0 +1,71 @@
+package copier
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// The reasons for which a partition stops. Progress.Stopped wraps one of them.
+var (
+	ErrPromoted  = errors.New("the target's topic is no longer a copy of this source")
+	ErrTruncated = errors.New("the source was truncated")
+	ErrTopicGone = errors.New("the source's topic was deleted or created again")
+)
+
+// Progress.Waiting wraps one of these if the cause is in the source's log.
+var (
+	ErrOpenTransaction = errors.New("the source has an open transaction")
+	ErrCorrupt         = errors.New("the source has a batch that cannot be copied")
+)
+
+// Partition names a partition, which has the same name on both sides.
+type Partition struct {
+	Topic string
+	Index int32
+}
+
+// String returns TOPIC-INDEX.
+func (p Partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Index) }
+
+// Topic is a topic to copy.
+type Topic struct {
+	Name string
+	// ID is the topic's ID on the source, or zero if the source has none.
+	ID [16]byte
+	// Source is the value of millrace.import.source on the target.
+	Source     string
+	Partitions int32
+	// FollowStart deletes on the target what the source deletes after the copy has begun.
+	FollowStart bool
+}
+
+// Config configures a Copier.
+type Config struct {
+	// Source and Target belong to the caller. Target must have franz-go's default, acks=all.
+	Source, Target *kgo.Client
+	// BytesPerSecond limits what is read from the source; 0 is no limit.
+	BytesPerSecond int64
+	// Warn is told what the user should know although the copy goes on. It may be nil, and must be
+	// safe for concurrent use.
+	Warn func(Partition, string)
+}
+
+// Progress is the state of one partition. An offset is -1 while it is unknown.
+type Progress struct {
+	// End is the committed end of the target's log.
+	End int64
+	// SourceStart, SourceStable and SourceEnd are the source's log start, last stable offset and
+	// high watermark.
+	SourceStart, SourceStable, SourceEnd int64
+	// Records and Bytes count what this Copier has imported.
+	Records, Bytes int64
+	// CaughtUp is a time at which the source had nothing that the target lacks now, or zero.
+	CaughtUp time.Time
+	// Waiting is what holds the partition up. The Copier tries again.
+	Waiting error
+	// Stopped is why the Copier has given the partition up.
+	Stopped error
+}
