@@ -25,6 +25,8 @@ type Limits struct {
 	RequireKeys bool
 	// AllowControl admits control batches: for markers, never for clients.
 	AllowControl bool
+	// Imported admits what another log has stored: gaps between offsets, and an append time.
+	Imported bool
 }
 
 // Check validates a whole frame as a client sent it, so that no later stage has to. It checks the
@@ -52,7 +54,7 @@ func Check(frame []byte, limits Limits) (Header, error) {
 	if err != nil {
 		return h, err
 	}
-	if newest != h.MaxTimestamp {
+	if newest != h.MaxTimestamp && !h.Attributes.LogAppendTime() {
 		setMaxTimestamp(frame, newest)
 		return DecodeHeader(frame)
 	}
@@ -70,11 +72,11 @@ func checkHeader(h Header, size int, limits Limits) error {
 		return batchErrorf(InvalidRecord, "reserved attribute bits %#04x", uint16(h.Attributes&^attrClient))
 	case h.Attributes.Control() && !limits.AllowControl:
 		return batchErrorf(InvalidRecord, "clients may not write control batches")
-	case h.Attributes.LogAppendTime():
+	case h.Attributes.LogAppendTime() && !limits.Imported:
 		return batchErrorf(InvalidTimestamp, "producers may not set the append time")
 	case !h.Attributes.Codec().Known():
 		return batchErrorf(UnsupportedCodec, "%s", h.Attributes.Codec())
-	case h.NumRecords == 0 || h.LastOffsetDelta != h.NumRecords-1:
+	case h.NumRecords == 0 || h.LastOffsetDelta != h.NumRecords-1 && !limits.Imported:
 		return batchErrorf(InvalidRecord, "%d records, last offset delta %d", h.NumRecords, h.LastOffsetDelta)
 	case h.ProducerID < -1:
 		return batchErrorf(InvalidRecord, "producer id %d", h.ProducerID)
@@ -113,6 +115,7 @@ func checkRecords(frame []byte, h Header, limits Limits) (newest int64, err erro
 func walkRecords(w *walker, h Header, limits Limits) (newest int64, err error) {
 	oldest, youngest := timestampRange(limits)
 	newest = -1
+	previous, gaps := -1, int(h.LastOffsetDelta-(h.NumRecords-1))
 	var raw rawRecord // not from next: copying it costs as much as parsing it
 	for i := range int(h.NumRecords) {
 		if err := w.record(&raw); err != nil {
@@ -120,7 +123,7 @@ func walkRecords(w *walker, h Header, limits Limits) (newest int64, err error) {
 		}
 		timestamp := h.BaseTimestamp + raw.timestampDelta
 		switch {
-		case int(raw.offsetDelta) != i:
+		case int(raw.offsetDelta) <= previous || int(raw.offsetDelta) > i+gaps:
 			return 0, recordErrorf(InvalidRecord, i, "offset delta %d", raw.offsetDelta)
 		case (timestamp < h.BaseTimestamp) != (raw.timestampDelta < 0):
 			return 0, recordErrorf(InvalidTimestamp, i, "timestamp overflows")
@@ -129,7 +132,7 @@ func walkRecords(w *walker, h Header, limits Limits) (newest int64, err error) {
 		case raw.nullKey && limits.RequireKeys:
 			return 0, recordErrorf(NullKey, i, "the topic is compacted")
 		}
-		newest = max(newest, timestamp)
+		newest, previous = max(newest, timestamp), int(raw.offsetDelta)
 	}
 	return newest, w.end()
 }

@@ -122,6 +122,8 @@ const (
 	FormatLevel5 Format = 29
 	// FormatLevel6 is cluster level 6: more configuration keys in the metadata.
 	FormatLevel6 Format = 30
+	// FormatLevel7 is cluster level 7: imported batches and their markers.
+	FormatLevel7 Format = 31
 
 	// NewestFormat is the last of the list. New ones go above it. A data directory's FORMAT reaches
 	// it only at the newest cluster level.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -42,13 +43,16 @@ func StoredTopicValue(name, value string) string {
 func (s *Broker) EditTopic(t *metadata.Topic, edits []Edit, replace bool) (map[string]string, error) {
 	configs := map[string]string{}
 	for name, value := range t.Configs {
-		if !replace || whyReadOnly(t, name) != "" {
+		if !replace || whyReadOnly(t, name) != "" || name == protocol.ImportSourceKey {
 			configs[name] = value
 		}
 	}
 	current := func(name string) string { return topicValue(name, t.Configs, s) }
 	if err := applyEdits(configs, edits, topicKeys, "topic", current); err != nil {
 		return nil, err
+	}
+	if source, has := configs[protocol.ImportSourceKey]; has && source != t.Configs[protocol.ImportSourceKey] {
+		return nil, errors.New(protocol.ImportSourceKey + " can be set only when a topic is created; millrace mirror promote deletes it")
 	}
 	if t.HoldsAudit() { // its defaults are its own
 		own := AuditTopicConfigs()

@@ -1,8 +1,10 @@
 package configs
 
 import (
+	"errors"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
@@ -43,6 +45,8 @@ var topicKeys = sortedTable([]configKey{
 	{name: "millrace.durability", kind: typeString, value: "fsync", oneOf: []string{"fsync", "replicated"}, doc: "What an acknowledged record survives. fsync: power loss of every node at once. replicated: crash of all processes, and power loss of a minority; synced every flush.ms. Chosen when the topic is created; internal topics are always fsync."},
 	{name: "millrace.fetch.inflate", kind: typeString, value: "auto", oneOf: []string{"auto", "always", "never"}, broker: []synonym{{key: "millrace.fetch.inflate"}},
 		doc: "Whether batches are sent uncompressed: auto does so for clients that are not known to read every codec."},
+	{name: protocol.ImportSourceKey, kind: typeString, hidden: true, level: metadata.ImportLevel, validate: checkImportSource,
+		doc: "Marks the topic as a read-only copy of CLUSTER-ID/TOPIC-ID. millrace mirror run sets it at creation, and millrace mirror promote deletes it. It cannot be set later."},
 	{name: "min.cleanable.dirty.ratio", kind: typeDouble, value: "0.5", low: 0, high: 1, broker: []synonym{{key: "log.cleaner.min.cleanable.ratio"}}, doc: "The share of uncompacted data at which compaction starts."},
 	{name: protocol.MinCompactionLagKey, kind: typeLong, value: "0", broker: []synonym{{key: "log.cleaner.min.compaction.lag.ms"}}, doc: "The shortest time a record stays uncompacted, in milliseconds."},
 	{name: protocol.MinInSyncKey, kind: typeInt, value: "1", low: 1, broker: []synonym{{key: protocol.MinInSyncKey}},
@@ -71,6 +75,13 @@ func checkTopicConfig(name, value string) error {
 		return unknownKey(topicKeys, "topic", name)
 	}
 	return key.check(value)
+}
+
+func checkImportSource(value string) error {
+	if value != "" && (len(value) > 512 || !strings.Contains(value, "/") || strings.ContainsFunc(value, unicode.IsControl)) {
+		return errors.New(protocol.ImportSourceKey + " must be CLUSTER-ID/TOPIC-ID, in at most 512 bytes")
+	}
+	return nil
 }
 
 // internalKeys are the keys that internal topics follow. The others can be altered too, as in

@@ -33,8 +33,10 @@ const (
 	LimitsLevel Level = 6
 	// QueueDefaultsLevel brings the safe defaults of share groups, and their count of missed records.
 	QueueDefaultsLevel Level = 6
+	// ImportLevel brings topics that are copies, with the offsets of their source.
+	ImportLevel Level = 7
 	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
-	NewestLevel Level = 6
+	NewestLevel Level = 7
 )
 
 // levelSpec is what one level brings.
@@ -109,6 +111,12 @@ var levels = [NewestLevel + 1]levelSpec{
 	},
 	6: {
 		format:    segment.FormatLevel6,
+		snapshot:  12,
+		frameKind: 6,
+		voidCode:  10,
+	},
+	7: {
+		format:    segment.FormatLevel7,
 		snapshot:  12,
 		frameKind: 6,
 		voidCode:  10,

@@ -1,6 +1,11 @@
 package metadata
 
-import "math"
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/millrace/millrace/internal/protocol"
+)
 
 // ProducerIDBlock is how many producer ids a broker asks for at once, as in
 // Kafka.
@@ -34,4 +39,13 @@ func (a *AllocateProducerIDs) apply(d *draft) Result {
 	first := d.nextProducerID
 	d.nextProducerID += int64(a.Count)
 	return Result{FirstID: first, Count: a.Count}
+}
+
+// raiseProducerIDs moves the ids far from those of other clusters when the first copy is created. A
+// producer that survives the move keeps its id, and the records of a second producer with that id
+// would pass for duplicates. The ids stay below 2^53, which JSON holds exactly.
+func (d *draft) raiseProducerIDs(t *Topic) {
+	if t.Configs[protocol.ImportSourceKey] != "" && d.TargetLevel() >= ImportLevel && d.nextProducerID < protocol.RaisedProducerIDs {
+		d.nextProducerID = protocol.RaisedProducerIDs | int64(binary.BigEndian.Uint64(t.ID[8:])%(1<<52))
+	}
 }

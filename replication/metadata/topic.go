@@ -217,6 +217,7 @@ func (t *CreateTopic) apply(d *draft) Result {
 	topic := &Topic{Name: t.Name, ID: t.ID, Index: d.index, Configs: t.Configs, Partitions: t.Partitions, StartTerm: last + 1, Internal: t.Internal}
 	d.terms = d.terms.remove([]byte(t.Name))
 	d.putTopic(topic)
+	d.raiseProducerIDs(topic)
 	return Result{StartTerm: topic.StartTerm}
 }
 

@@ -17,6 +17,7 @@ const (
 	NoJournalRelease   = false
 	NoIdleWake         = false
 	EndlessDeferral    = false
+	NoImportGuard      = false
 	NoAckWait          = false
 	NoStoredLocks      = false
 )

@@ -9,7 +9,7 @@ var chosen = os.Getenv(Variable)
 // Chosen reports whether a bug is enabled.
 func Chosen() bool {
 	return EndlessDeferral || NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
-		NoJournalSync || NoJournalRelease || NoIdleWake || InTransactions() || InShareGroups()
+		NoJournalSync || NoJournalRelease || NoIdleWake || NoImportGuard || InTransactions() || InShareGroups()
 }
 
 // InTransactions reports whether a bug is enabled that only transactions can show.
@@ -33,6 +33,7 @@ var (
 	NoJournalRelease   = chosen == NameNoJournalRelease
 	NoIdleWake         = chosen == NameNoIdleWake
 	EndlessDeferral    = chosen == NameEndlessDeferral
+	NoImportGuard      = chosen == NameNoImportGuard
 	NoAckWait          = chosen == NameNoAckWait
 	NoStoredLocks      = chosen == NameNoStoredLocks
 )

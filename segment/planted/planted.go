@@ -57,6 +57,8 @@ const (
 	// NameEndlessDeferral never resumes a follower that a commit did not need
 	// (docs/internals/transport.md#deferred-followers).
 	NameEndlessDeferral = "deferral-never-ends"
+	// NameNoImportGuard appends an imported batch wherever the log ends (docs/internals/import.md).
+	NameNoImportGuard = "import-guard-off"
 	// NameNoAckWait confirms a worker's acknowledgments before the coordinator has stored them, so
 	// that a new leader delivers accepted records again.
 	NameNoAckWait = "acks-not-awaited"

@@ -35,7 +35,7 @@
 // replica is removed from its group and replaced by a new one, which needs a snapshot for what was
 // trimmed. Every third run has a fourth node; replicas move to it and from it, and are reassigned
 // before they have arrived. A topic is deleted and created again while nodes that hold the old one
-// are down.
+// are down. In some runs two importers race to fill a copy, whose records must keep their offsets.
 //
 // In every fifth run the topic has millrace.durability=replicated. It is spared the faults that it
 // does not promise to survive: a power loss on a second machine before the others have synced what

@@ -134,6 +134,7 @@ type simulation struct {
 	cluster *cluster
 	load    *load
 	table   *table          // nil in a run without compaction
+	imports *imports        // nil in a run without them
 	queue   *queueload.Load // nil unless the nodes are whole brokers
 	steps   map[string]int  // counts the injected faults by name
 	holders [][]*node       // by partition: the nodes that have a replica at the end
@@ -200,6 +201,11 @@ func (s *simulation) injectAndHeal(m *nemesis, times int, name string) error {
 func (s *simulation) createOthers() error {
 	if s.cluster.whole {
 		return errors.Join(s.startTransactions(), s.startQueue())
+	}
+	if s.seed%7 == 2 {
+		if err := s.startImports(); err != nil {
+			return err
+		}
 	}
 	positions := map[string]string{}
 	if s.seed%7 >= 5 {
@@ -278,7 +284,7 @@ func (s *simulation) verify(m *nemesis) error {
 		s.faults.Add(durability.LV, "after the last power cut: %v", err)
 		return err
 	}
-	if err := errors.Join(s.lastReads(ends), s.lastRecreated(m.recreated), s.table.last()); err != nil {
+	if err := errors.Join(s.lastReads(ends), s.lastRecreated(m.recreated), s.table.last(), s.imports.last()); err != nil {
 		return err
 	}
 	if err := errors.Join(s.withTransactions((*txnload.Load).Verify), s.withTransactions(s.checkReplicas)); err != nil {

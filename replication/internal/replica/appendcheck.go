@@ -33,6 +33,13 @@ func voidOf(batch *log.Append, table *proposalTable, p *Proposal, term segment.T
 	if p.guard.Term != 0 && p.guard.Term != term {
 		return segment.Void{Code: segment.VoidStaleTerm}
 	}
+	if at := p.guard.ImportAt; at != nil {
+		if p.header.BaseOffset != *at || *at != batch.NextOffset() && !planted.NoImportGuard {
+			return segment.Void{Code: segment.VoidOutOfOrderSequence}
+		}
+		*at = p.header.NextOffset()
+		return segment.Void{}
+	}
 	if p.guard.OnlyDuplicate {
 		return cmp.Or(sequenceVoid(batch, table, p), segment.Void{Code: segment.VoidOutOfOrderSequence})
 	}

@@ -54,6 +54,11 @@ type Guard struct {
 	// frame needs no records. Where it would have been, it gets VoidOutOfOrderSequence: a code of
 	// its own could not be written before an upgrade is finalized.
 	OnlyDuplicate bool
+	// ImportAt makes the batch keep its base offset. The batches of one import share it and a Term.
+	// The caller sets it to the log's end as it has checked it, and the replica advances it with each
+	// batch that passes. A batch that does not begin both there and at the log's end gets
+	// VoidOutOfOrderSequence.
+	ImportAt *segment.Offset
 }
 
 // Result is the position of an accepted batch.

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -77,7 +78,7 @@ func (h *producerIDs) next(ctx context.Context) (int64, error) {
 		return 0, context.Cause(ctx)
 	}
 	defer func() { <-h.turn }()
-	if h.left == 0 {
+	if h.left == 0 || h.first < protocol.RaisedProducerIDs && h.meta.View().NextProducerID() >= protocol.RaisedProducerIDs {
 		result, err := h.meta.Change(ctx, &metadata.AllocateProducerIDs{Node: h.meta.Node(), Count: metadata.ProducerIDBlock})
 		if err != nil {
 			return 0, err

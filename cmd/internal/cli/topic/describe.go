@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 type topicDescribeOptions struct {
@@ -273,7 +274,7 @@ func writeTotals(w io.Writer, out DescribeOutput) {
 	switch {
 	case out.Records < 0:
 		records = "not known: a partition does not answer"
-	case out.Records > 0 && strings.Contains(out.Configs[protocol.CleanupPolicyKey], "compact"):
+	case out.Records > 0 && strings.Contains(out.Configs[protocol.CleanupPolicyKey], "compact"), out.Records > 0 && rules.CopyOf(out.Configs) != "":
 		records += " at most"
 	}
 	switch {
@@ -284,6 +285,10 @@ func writeTotals(w io.Writer, out DescribeOutput) {
 	case out.ReplicatedBytes > out.Bytes:
 		size += ", " + app.ShowBytes(out.ReplicatedBytes) + " with its replicas"
 	}
-	fmt.Fprintf(w, "NAME        %s\nID          %s\nPARTITIONS  %d\nREPLICAS    %d\nRECORDS     %s\nSIZE        %s\n\n",
+	fmt.Fprintf(w, "NAME        %s\nID          %s\nPARTITIONS  %d\nREPLICAS    %d\nRECORDS     %s\nSIZE        %s\n",
 		out.Name, out.ID, len(out.Partitions), replicas, records, size)
+	if source := rules.CopyOf(out.Configs); source != "" {
+		fmt.Fprintf(w, "COPY-OF     %s\n            read-only until: millrace mirror promote\n", source)
+	}
+	fmt.Fprintln(w)
 }

@@ -11,7 +11,7 @@ import (
 
 // The rules of the two APIs that carry records.
 var (
-	Produce = inHandler("With a transactional id, also Write on that.", Permission{acl.Write, acl.Topic})
+	Produce = inHandler("With a transactional id, also Write on that. An import also needs Alter and Delete on the topic.", Permission{acl.Write, acl.Topic})
 	Fetch   = inHandler("", Permission{acl.Read, acl.Topic})
 )
 
@@ -52,6 +52,18 @@ func (g *grants) add(name string, limit int) {
 // call it. Once a topic has passed, it neither locks nor allocates.
 func (c *Caller) WriteTopic(view *metadata.View, name string, id segment.TopicID) *apierror.Error {
 	return c.cached(&c.writes, acl.Write, view, name, id)
+}
+
+// ImportTopic checks what an import needs beyond WriteTopic: it chooses offsets, and deletes records.
+func (c *Caller) ImportTopic(view *metadata.View, name string, id segment.TopicID) *apierror.Error {
+	name, known := topicName(view, name, id)
+	if !known {
+		return nil
+	}
+	if failure := c.resolved(acl.Alter, name, id); failure != nil {
+		return failure
+	}
+	return c.resolved(acl.Delete, name, id)
 }
 
 // ReadTopic is WriteTopic for Read. Only the connection's writer may call it.

@@ -1,11 +1,14 @@
 package apitest
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -162,4 +165,11 @@ func FetchAll(topic string, partitions int32) *kmsg.FetchRequest {
 		all = append(all, p)
 	}
 	return FetchRequest(12, FetchTopic(topic, segment.TopicID{}, all...))
+}
+
+// ImportRequest imports batches into partition 0.
+func ImportRequest(topic, source string, start int64, batches ...[]byte) *kmsg.ProduceRequest {
+	req := ProduceRequest(topic, 0, slices.Concat(batches...))
+	req.Topics[0].Partitions[0].UnknownTags.Set(tags.Import, fmt.Appendf(nil, `{"source":%q,"start":%d}`, source, start))
+	return req
 }

@@ -84,6 +84,12 @@ func (w *Writer) write(ctx context.Context, request *txnrpc.MarkersRequest, topi
 	if failure != nil {
 		return failure.Code
 	}
+	source, failure := w.deps.Router.CurrentImportSource(topic, func() error { return w.deps.CaughtUp(ctx) })
+	if failure != nil {
+		return failure.Code
+	} else if source != "" { // the transaction has no record here, and the offset belongs to the source
+		return 0
+	}
 	err := w.append(ctx, topic, number, p, request.Marker, log.TxnGuard{EpochRaised: request.EpochRaised})
 	if void, ok := errors.AsType[*replication.VoidError](err); err == nil || ok && void.Void.Code == segment.VoidMarkerDone {
 		return 0

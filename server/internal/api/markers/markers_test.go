@@ -167,3 +167,17 @@ func TestAbortCostsTheSameAmongManyProducers(t *testing.T) {
 		t.Errorf("%v allocations among many producers, and %v with one", among, alone)
 	}
 }
+
+func TestMarkerTakesNoOffsetInACopy(t *testing.T) {
+	w, n := newWriter(t)
+	topic := n.Topic(t, "t", 1, map[string]string{"millrace.import.source": "a/b"})
+	for want := range 2 {
+		if codes := w.Write(t.Context(), commitIn(topic)); codes[0] != 0 || len(n.Cluster.Replica("t", 0).Frames) != want {
+			t.Fatalf("codes %v, or not %d markers", codes, want)
+		}
+		w.deps.CaughtUp = func(ctx context.Context) error { // the broker learns of a promotion
+			_, err := n.Cluster.Change(ctx, &metadata.ReplaceConfigs{Topic: topic.ID, Seen: topic.Configs})
+			return err
+		}
+	}
+}

@@ -34,7 +34,9 @@ func prepareBatch(frame []byte, s *configs.Topic, quick bool, now time.Time) (pr
 	if len(frame) == 0 {
 		return p, apierror.New(kerr.InvalidRecord, "no record batch")
 	}
-	clearIgnored(frame)
+	if !limits.Imported {
+		clearIgnored(frame)
+	}
 	var err error
 	if p.header, err = segment.Check(frame, limits); err != nil {
 		var bad *segment.BatchError
@@ -42,6 +44,9 @@ func prepareBatch(frame []byte, s *configs.Topic, quick bool, now time.Time) (pr
 			p.record, p.changeable = bad.Record, changeable(bad)
 		}
 		return p, checkFailure(frame, err)
+	}
+	if p.header.Attributes.Control() { // an import's marker, which clients expect uncompressed
+		return p, nil
 	}
 	if f := recode(&p, s, quick); f != nil {
 		p.changeable = true

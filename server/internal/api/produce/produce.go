@@ -50,6 +50,8 @@ type Request struct {
 	next   *Request // the next request of batch, or nil
 	// runsBatch says that batch has no goroutine, and that this request's Finish runs it.
 	runsBatch bool
+
+	importedBatches int // proposed so far
 }
 
 // produceItem is the record batch for one partition of a request.
@@ -64,6 +66,7 @@ type produceItem struct {
 	start    segment.Offset
 	// postponed is how many bytes recompression adds, if there was no memory for them; else 0.
 	postponed int64
+	imported  *partitionImport // nil for a producer's batch
 
 	partition routing.Partition
 	term      segment.Term      // the term in which this broker leads the partition
@@ -72,7 +75,7 @@ type produceItem struct {
 	proposal  routing.Proposal
 	result    replication.Result
 	failure   *apierror.Error
-	denied    bool // by the ACLs
+	denied    bool // by the ACLs, or as a malformed import
 	record    int  // the index of the invalid record, or -1
 	// changeable says that failure comes from a rule that an earlier copy may have passed.
 	changeable bool
@@ -93,8 +96,13 @@ func (h *Handler) Begin(ctx context.Context, pipeline *Pipeline, in *network.Req
 			denial = caller.WriteTopic(p.view, t.Topic, t.TopicID)
 		}
 		for j := range t.Partitions {
-			p.items = append(p.items, &produceItem{of: p, ref: routing.TopicRef{Name: t.Topic, ID: t.TopicID}, number: t.Partitions[j].Partition,
-				frame: t.Partitions[j].Records, appended: -1, start: -1, record: -1, failure: messages.Limit(denial), denied: denial != nil})
+			item := &produceItem{of: p, ref: routing.TopicRef{Name: t.Topic, ID: t.TopicID}, number: t.Partitions[j].Partition,
+				frame: t.Partitions[j].Records, appended: -1, start: -1, record: -1, failure: denial}
+			if fields := &t.Partitions[j].UnknownTags; denial == nil && fields.Len() > 0 {
+				item.failure = item.beginImport(fields, caller)
+			}
+			item.failure, item.denied = messages.Limit(item.failure), item.failure != nil
+			p.items = append(p.items, item)
 		}
 	}
 	pipeline.send(ctx, p, h.configs.Broker().Linger, in.Alone)
@@ -111,6 +119,7 @@ func (p *Request) prepare(ctx context.Context) {
 	if p.body.Acks == 0 {
 		ctx = context.WithoutCancel(ctx) // a producer that expects no response may disconnect at once
 	}
+	p.checkCopies(ctx)
 	p.prepareItems(ctx)
 	p.verify(ctx)
 }
@@ -119,6 +128,12 @@ func (p *Request) prepare(ctx context.Context) {
 func (p *Request) propose(ctx context.Context, item *produceItem) {
 	if p.body.Acks == 0 {
 		ctx = p.handler.draining // wait for a full queue even if the client has disconnected
+	}
+	if item.imported != nil {
+		if item.failure == nil {
+			p.proposeImport(ctx, item)
+		}
+		return
 	}
 	if item.postponed > 0 && item.failure == nil {
 		p.proposeGrown(ctx, item)
@@ -230,6 +245,11 @@ func (p *Request) prepareItem(ctx context.Context, item *produceItem) {
 	}
 	defer func() { <-p.handler.processors }()
 	began := time.Now()
+	if item.imported != nil {
+		item.failure = p.prepareImport(item)
+		p.worked.Add(int64(time.Since(began)))
+		return
+	}
 	batch, f := p.handler.prepareAdapting(item.frame, p.handler.configs.Topic(item.topic), began)
 	p.worked.Add(int64(time.Since(began)))
 	item.header, item.record, item.changeable = batch.header, batch.record, batch.changeable

@@ -50,6 +50,7 @@ func (p *Request) Finish(ctx context.Context, s *network.Session) (kmsg.Response
 			return nil, err
 		}
 	}
+	p.finishImports(ctx)
 	p.handler.router.AwaitLeaders(ctx, p.leaderless(), time.Duration(p.body.TimeoutMillis)*time.Millisecond-time.Since(p.at), nil)
 	return p.response(s), nil
 }
@@ -104,7 +105,7 @@ func (item *produceItem) known() (committed, failed bool) {
 // acknowledged reports whether Finish would return a response without blocking.
 func (p *Request) acknowledged() bool {
 	for _, item := range p.items {
-		if committed, _ := item.known(); !committed {
+		if committed, _ := item.known(); !committed || item.imported != nil {
 			return false
 		}
 	}
@@ -166,6 +167,9 @@ func (p *Request) await(ctx context.Context, item *produceItem, timer *time.Time
 // caused is not reported as data loss.
 func (p *Request) outcome(item *produceItem, err error) *apierror.Error {
 	f := apierror.FromProposal(err)
+	if f.Code == kerr.OutOfOrderSequenceNumber.Code && item.imported != nil {
+		return notAtEnd()
+	}
 	if f.Code == kerr.OutOfOrderSequenceNumber.Code && p.handler.rejections.recent(p.key(item)) {
 		return apierror.New(kerr.NotLeaderForPartition, "")
 	}
@@ -202,11 +206,14 @@ func (p *Request) response(s *network.Session) *kmsg.ProduceResponse {
 func (p *Request) partitionResponse(item *produceItem, hints map[int32]struct{}) kmsg.ProduceResponseTopicPartition {
 	sp := kmsg.NewProduceResponseTopicPartition()
 	sp.Partition, sp.BaseOffset, sp.LogAppendTime, sp.LogStartOffset = item.number, -1, -1, -1
+	if item.imported != nil {
+		item.addImportEnd(&sp.UnknownTags)
+	}
 	if item.failure == nil {
 		sp.BaseOffset, sp.LogAppendTime, sp.LogStartOffset = int64(item.result.Base), item.appended, int64(item.start)
 		return sp
 	}
-	if item.proposal != nil {
+	if item.proposal != nil && item.imported == nil {
 		p.remember(item)
 	}
 	sp.ErrorCode, sp.ErrorMessage = apierror.CompatibleCode(item.failure.Code, p.body.Version >= 4), item.failure.Text()

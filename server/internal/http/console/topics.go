@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -132,7 +133,21 @@ func (p *page) openTopicTab(operation kmsg.ACLOperation) (*gateway.Topic, error)
 	p.addTab("Records", to("records", "topic", name))
 	p.addTab("Details", to("topic", "topic", name))
 	p.addTab("Configuration", to("topic-config", "topic", name))
+	if err == nil {
+		p.noteCopy(topic.Metadata())
+	}
 	return topic, err
+}
+
+func (p *page) noteCopy(t *metadata.Topic) {
+	source := rules.CopyOf(t.Configs)
+	if source == "" {
+		return
+	}
+	if !p.may(onTopic(acl.DescribeConfigs, t.Name)) {
+		source = "a topic in another cluster"
+	}
+	p.add(notice{neutral, "This topic is a read-only copy", "Its source is " + source + ". To write to it, first run: millrace mirror promote", link{}})
 }
 
 func topicPage(p *page) error {

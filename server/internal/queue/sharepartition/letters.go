@@ -180,9 +180,12 @@ func (p *Partition) letter(r sharestate.Returned, original []byte) (letter segme
 // Append implements a part of [sharerpc.Handlers]. The topic's max.message.bytes does not apply, since the
 // headers could push a record beyond it.
 func (m *Manager) Append(ctx context.Context, r sharerpc.Append) *apierror.Error {
-	_, replica, _, failure := m.leading(r.Partition)
+	topic, replica, _, failure := m.leading(r.Partition)
 	if failure != nil {
 		return failure
+	}
+	if routing.ImportSource(topic) != "" {
+		return routing.NotPromoted(topic)
 	}
 	if _, err := segment.Check(r.Batch, segment.Limits{}); err != nil {
 		return apierror.FromBatch(err)
