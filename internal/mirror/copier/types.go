@@ -44,7 +44,7 @@ type Topic struct {
 
 // Config configures a Copier.
 type Config struct {
-	// Source and Target belong to the caller. Target must have franz-go's default, acks=all.
+	// Source and Target belong to the caller. The Copier makes more clients with their options.
 	Source, Target *kgo.Client
 	// BytesPerSecond limits what is read from the source; 0 is no limit.
 	BytesPerSecond int64

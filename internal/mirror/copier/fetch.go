@@ -1,0 +1,127 @@
+package copier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+var (
+	errOmitted   = errors.New("the response omits the partition, as it does over a quota")
+	errBeyondEnd = errors.New("the offset is beyond the log's end")
+)
+
+// replica names a partition's log in one leader epoch. Within an epoch a leader never truncates, and
+// it rejects requests that name another.
+type replica struct {
+	Partition
+	id    [16]byte // may be zero
+	epoch int32
+}
+
+// read is one partition's part of a fetch, with its result.
+type read struct {
+	replica
+	offset int64
+
+	page Page
+	err  error
+}
+
+// fetch reads size bytes in all, or one larger batch. The leader serves the reads in their order.
+func fetch(ctx context.Context, leader kmsg.Requestor, size int32, wait time.Duration, reads ...*read) {
+	body := kmsg.NewPtrFetchRequest()
+	body.IsolationLevel, body.MinBytes, body.MaxBytes, body.MaxWaitMillis = 1, 1, size, int32(wait.Milliseconds())
+	var request kmsg.Request = body
+	asked, names := make(map[Partition]*read, len(reads)), map[[16]byte]string{}
+	for i, r := range reads {
+		if i == 0 || r.Topic != reads[i-1].Topic {
+			body.Topics = append(body.Topics, kmsg.FetchRequestTopic{Topic: r.Topic, TopicID: r.id})
+			if names[r.id] = r.Topic; r.id == [16]byte{} {
+				request = byName{Request: body}
+			}
+		}
+		t, p := &body.Topics[len(body.Topics)-1], kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = r.Index, r.epoch, r.offset, size
+		t.Partitions, asked[r.Partition] = append(t.Partitions, p), r
+	}
+	raw, err := leader.Request(ctx, request)
+	response, _ := raw.(*kmsg.FetchResponse)
+	if err == nil {
+		err = kerr.ErrorForCode(response.ErrorCode)
+	}
+	for _, r := range reads {
+		r.page, r.err = Page{}, cmp.Or(err, errOmitted)
+	}
+	if err != nil {
+		return
+	}
+	for _, t := range response.Topics {
+		for _, p := range t.Partitions {
+			if r := asked[Partition{cmp.Or(t.Topic, names[t.TopicID]), p.Partition}]; r != nil {
+				r.page = Page{p.RecordBatches, p.AbortedTransactions, p.LogStartOffset, p.LastStableOffset, p.HighWatermark}
+				r.err = kerr.ErrorForCode(p.ErrorCode)
+			}
+		}
+	}
+	if response.Version <= lastByName {
+		confirmIDs(ctx, leader, reads)
+	}
+}
+
+// confirmIDs fails the reads that may come from a new topic of the same name, which Kafka before
+// 3.1 serves without complaint.
+func confirmIDs(ctx context.Context, leader kmsg.Requestor, reads []*read) {
+	ids := map[string][16]byte{}
+	for _, r := range reads {
+		if len(r.page.Batches) > 0 && r.id != [16]byte{} {
+			ids[r.Topic] = r.id
+		}
+	}
+	leaders, err := findLeaders(ctx, leader, ids)
+	for _, r := range reads {
+		if _, doubtful := ids[r.Topic]; doubtful {
+			r.err = cmp.Or(r.err, err, leaders.topics[r.Topic])
+		}
+	}
+}
+
+// logReader reads one partition, without waiting for records.
+type logReader struct {
+	replica
+	leader kmsg.Requestor
+}
+
+// ListOffsets takes these in place of a time.
+const latest, earliest = -1, -2
+
+func (l logReader) offset(ctx context.Context, which int64) (int64, error) {
+	request := kmsg.NewPtrListOffsetsRequest()
+	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: l.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
+		{Partition: l.Index, CurrentLeaderEpoch: l.epoch, Timestamp: which},
+	}}}
+	response, err := request.RequestWith(ctx, l.leader)
+	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
+		return -1, cmp.Or(err, errOmitted)
+	}
+	p := response.Topics[0].Partitions[0]
+	return p.Offset, kerr.ErrorForCode(p.ErrorCode)
+}
+
+// page returns the page at an offset, or at the log's start if that is higher.
+func (l logReader) page(ctx context.Context, offset int64, size int32) (Page, error) {
+	for r := (read{replica: l.replica, offset: offset}); ; {
+		if fetch(ctx, l.leader, size, 0, &r); r.err != kerr.OffsetOutOfRange {
+			return r.page, r.err
+		}
+		start, err := l.offset(ctx, earliest)
+		if err != nil || start <= r.offset {
+			return Page{}, cmp.Or(err, errBeyondEnd)
+		}
+		r.offset = start
+	}
+}

@@ -1,0 +1,160 @@
+package copier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/ops"
+)
+
+// side is one of the two clusters.
+type side int
+
+const (
+	source side = iota
+	target
+)
+
+// explain adds the side to an error, and the remedy for a missing right.
+func (s side) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	name := [...]string{"source", "target"}[s]
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		rights := [...]string{"Read", "Read, Write, Alter and Delete"}[s]
+		return fmt.Errorf("the mirror's user on the %s needs %s on the topic: %w", name, rights, err)
+	}
+	return fmt.Errorf("on the %s: %w", name, err)
+}
+
+// leader is a partition's leader, or the reason why none is known. It is zero before any lookup.
+type leader struct {
+	node, epoch int32
+	address     string
+	err         error
+}
+
+// leaders is what one Metadata response says.
+type leaders struct {
+	partitions map[Partition]leader
+	topics     map[string]error
+}
+
+func (l leaders) of(p Partition) leader {
+	found, ok := l.partitions[p]
+	if err := l.topics[p.Topic]; err != nil || !ok {
+		return leader{err: cmp.Or(err, error(kerr.LeaderNotAvailable))}
+	}
+	return found
+}
+
+// findLeaders looks topics up by name. One whose ID differs from a nonzero one counts as unknown.
+func findLeaders(ctx context.Context, cluster kmsg.Requestor, ids map[string][16]byte) (leaders, error) {
+	if len(ids) == 0 {
+		return leaders{}, nil
+	}
+	request := kmsg.NewPtrMetadataRequest()
+	for name := range ids {
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	response, err := request.RequestWith(ctx, cluster)
+	if err != nil {
+		return leaders{}, err
+	}
+	found, addresses := leaders{map[Partition]leader{}, map[string]error{}}, map[int32]string{}
+	for _, b := range response.Brokers {
+		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	for _, t := range response.Topics {
+		name := *cmp.Or(t.Topic, new(""))
+		found.topics[name] = kerr.ErrorForCode(t.ErrorCode)
+		if t.ErrorCode == 0 && cmp.Or(ids[name], t.TopicID) != t.TopicID {
+			found.topics[name] = kerr.UnknownTopicOrPartition
+		}
+		for _, p := range t.Partitions {
+			if address := addresses[p.Leader]; address != "" {
+				found.partitions[Partition{name, p.Partition}] = leader{node: p.Leader, epoch: p.LeaderEpoch, address: address}
+			}
+		}
+	}
+	return found, nil
+}
+
+// anyBroker is a client whose requests end with their context, even if a broker hangs.
+type anyBroker struct{ client *kgo.Client }
+
+// Request implements [kmsg.Requestor].
+func (a anyBroker) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	response, _, err := ops.KgoTransport(a.client).Request(ctx, request)
+	return response, err
+}
+
+// watch keeps the leaders of one side up to date.
+func (c *Copier) watch(ctx context.Context, s side) {
+	for ctx.Err() == nil {
+		_ = c.refresh(ctx, s) // the partitions that have no leader report the error
+		pause(ctx, 2*c.times.retry, nil)
+		pause(ctx, c.times.refresh, c.stale[s])
+	}
+}
+
+var errNewLeader = errors.New("the partition has a new leader")
+
+// refresh looks up the leaders of one side, and ends the attempts that use others.
+func (c *Copier) refresh(ctx context.Context, s side) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	c.mu.Lock()
+	partitions := c.partitions
+	c.mu.Unlock()
+	ids := map[string][16]byte{}
+	for _, p := range partitions {
+		ids[p.Topic] = p.ids[s]
+	}
+	found, err := findLeaders(ctx, anyBroker{c.clients[s]}, ids)
+	for _, p := range partitions {
+		p.mu.Lock()
+		was, now := p.leaders[s], found.of(p.Partition)
+		if err != nil {
+			if now = was; was.address == "" {
+				now.err = err
+			}
+		}
+		p.leaders[s] = now
+		if was == (leader{}) || was.address != now.address || was.node != now.node || was.epoch != now.epoch {
+			p.interrupt(errNewLeader)
+			signal(p.moved)
+		}
+		if s == source {
+			p.noteMissing(now.err == kerr.UnknownTopicOrPartition, c.times.missing)
+		}
+		p.mu.Unlock()
+	}
+	return s.explain(err)
+}
+
+// pause waits for a time, or until it is woken.
+func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+	select {
+	case <-ctx.Done():
+	case <-wake:
+	case <-time.After(d):
+	}
+}
+
+func signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
