@@ -34,6 +34,8 @@ type BrokerStatus struct {
 	// the client whether addresses are translated on the way.
 	Local  string `json:"local"`
 	Remote string `json:"remote"`
+	// Principal is who the broker takes the asking client to be.
+	Principal string `json:"principal,omitempty"`
 
 	Memory       Memory   `json:"memory"`
 	FileLimit    int64    `json:"file_limit"`    // 0 if it is not known

@@ -70,7 +70,7 @@ func (r *statusReporter) status(c *client) tags.BrokerStatus {
 		Level: int(view.Level()), TargetLevel: int(view.TargetLevel()), MaxLevel: int(metadata.NewestLevel),
 		RPCListen: process.RPC, HTTPS: process.HTTPS, CertificatesExpire: process.CertificatesExpire, Warnings: process.Warnings,
 	}
-	s.Security = r.completeSecurity(process.Security, view)
+	s.Principal, s.Security = c.Principal, r.completeSecurity(process.Security, view)
 	for other := range view.Brokers() {
 		release, highest := metadata.SplitVersion(other.Version)
 		s.Brokers = append(s.Brokers, tags.Peer{Node: int32(other.Node), Version: release, RPC: other.RPCAddress,
