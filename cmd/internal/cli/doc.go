@@ -2,9 +2,9 @@
 // gives its exit code; cmd/millrace is that and os.Exit.
 //
 // Each noun is a package below this one: records, topic, group, cluster, security, debug, bench,
-// serve and profile. Nouns do not import each other. Package app has what all of them need, and the
-// small packages below it what a few share. Everything a command gets from outside comes through
-// [app.Environment], so that tests run commands in process.
+// mirror, serve and profile. Nouns do not import each other. Package app has what all of them need,
+// and the small packages below it what a few share. Everything a command gets from outside comes
+// through [app.Environment], so that tests run commands in process.
 //
 // # Adding a command
 //

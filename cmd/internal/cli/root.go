@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/cluster"
 	"github.com/millrace/millrace/cmd/internal/cli/debug"
 	"github.com/millrace/millrace/cmd/internal/cli/group"
+	"github.com/millrace/millrace/cmd/internal/cli/mirror"
 	"github.com/millrace/millrace/cmd/internal/cli/profile"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
 	"github.com/millrace/millrace/cmd/internal/cli/security"
@@ -37,7 +38,7 @@ func newRootCmd(a *app.App) *cobra.Command {
 	root.AddCommand(
 		serve.NewDevCmd(a), serve.NewServerCmd(a),
 		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), group.NewCmd(a), group.NewTxnCmd(a),
-		cluster.NewTopCmd(a), cluster.NewCmd(a), debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), serve.NewGenerateCmd(a),
+		cluster.NewTopCmd(a), cluster.NewCmd(a), mirror.NewCmd(a), debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), serve.NewGenerateCmd(a),
 		security.NewCmd(a), security.NewUserCmd(a), security.NewACLCmd(a),
 		profile.NewCmd(a), newCompletionCmd(a), newVersionCmd(a),
 	)

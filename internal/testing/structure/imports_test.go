@@ -120,6 +120,10 @@ func objection(from, to string) string {
 		return ""
 	case withinAny(to, "cmd", "internal/testing"):
 		return "only programs and the test rig import that package"
+	case within(from, "internal/mirror"): // a client of two clusters, which knows the broker's formats
+		return ""
+	case within(to, "internal/mirror"):
+		return "only programs import the mirror"
 	case within(from, "client"):
 		// millracetest runs brokers, so importing it links the broker too.
 		forTests := within(from, "client/millracetest") || from == "client/examples/internal/exampletest"
@@ -191,6 +195,7 @@ func TestImportRulesObject(t *testing.T) {
 		{"server/internal/network", "replication/metadata"},
 		{"server/internal/coordinator", "server/groups"},
 		{"server", "client"},
+		{"client", "internal/mirror"},
 		{"cmd/lab", "testdata/oauthtest"},
 		{"server/admin", "replication"},
 		{"client", "segment"},

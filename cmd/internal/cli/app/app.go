@@ -78,6 +78,7 @@ type App struct {
 
 	Login       LoginFlags
 	loggedIn    credentialSource // set before a command runs
+	passwordFor string           // tells a prompt for a second cluster from that for the first
 	mayComplete bool             // an argument may ask for completions
 	completing  bool             // the shell waits, so nothing may ask or block
 

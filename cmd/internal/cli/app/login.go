@@ -121,15 +121,20 @@ func (l *LoginFlags) check(tlsIsSet bool) (mechanism string, err error) {
 
 // CheckLogin rejects values of a profile that would contradict each other as flags.
 func CheckLogin(values map[string]string) error {
-	kept := LoginFlags{
-		tls: values["tls"] != "false", ca: values["tls-ca"], certificate: values["tls-cert"], key: values["tls-key"], User: values["user"],
-		PasswordFile: values["password-file"], mechanism: values["sasl-mechanism"], tokenFile: values["token-file"],
-	}
+	kept := loginOf(values)
 	if strings.Contains(kept.User, ":") && kept.PasswordFile == "" {
 		return errUserAlone()
 	}
 	_, err := kept.check(true)
 	return err
+}
+
+// loginOf returns the values of a profile as flags.
+func loginOf(values map[string]string) LoginFlags {
+	return LoginFlags{
+		tls: values["tls"] != "false", ca: values["tls-ca"], certificate: values["tls-cert"], key: values["tls-key"], User: values["user"],
+		PasswordFile: values["password-file"], mechanism: values["sasl-mechanism"], tokenFile: values["token-file"],
+	}
 }
 
 // credentialSource reads its files and asks for a password once.
@@ -218,7 +223,7 @@ func (a *App) password(ctx context.Context) (string, error) {
 	case a.ReadPassword == nil || a.completing:
 		return "", Usagef("--user needs a password, and there is no terminal to ask for it").WithHint(hintPassword)
 	}
-	return a.AskPassword(ctx, fmt.Sprintf("Password of %s: ", l.User))
+	return a.AskPassword(ctx, fmt.Sprintf("Password of %s%s: ", l.User, a.passwordFor))
 }
 
 const hintPassword = "name a file that holds the password with --password-file, or set " + passwordVariable

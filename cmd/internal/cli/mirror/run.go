@@ -1,0 +1,213 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
+	"github.com/millrace/millrace/cmd/internal/cli/app/reassign"
+	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
+	"github.com/millrace/millrace/internal/mirror"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
+)
+
+type runOptions struct {
+	sides
+	topic       newtopic.Flags
+	throttle    reassign.Throttle
+	metricsAddr string
+	yes, dryRun bool
+}
+
+// runOutput is the JSON of mirror run.
+type runOutput struct {
+	DryRun bool `json:"dry_run"`
+	*mirror.Plan
+}
+
+func newRunCmd(a *app.App) *cobra.Command {
+	o := &runOptions{sides: sides{app: a}}
+	c := o.command(&cobra.Command{
+		Use:   "run SOURCE [--topics PATTERN,...] [--acls] [-c key=value]... [-y] [--dry-run]",
+		Short: "Copy topics and the groups' offsets, and keep them up to date",
+		Long: `Print the plan, create the topics, and copy their committed records, their settings and the
+groups' offsets, until the command is stopped or all topics are promoted. Started again, it
+goes on where the copies end. Until its promotion a copy serves consumers, and rejects
+producers. A topic that the target already has is left alone.
+
+Records that the source deletes are deleted in the copy too, unless -c sets a retention.
+The command asks before it copies ACLs, or starts with a shorter retention than a copy has.`,
+		Example: `  millrace mirror run --from kafka-1:9092 --dry-run
+  millrace mirror run --from kafka-1:9092 --topics 'shop.*' --throttle 50MB/s
+  millrace mirror run --from-profile kafka -P prod --acls`,
+	}, func(cmd *cobra.Command) error {
+		if err := o.topic.Check(cmd); err != nil {
+			return err
+		}
+		o.config.Replicas, o.config.Settings, o.config.BytesPerSecond = o.topic.Replicas, o.topic.Configs.Values, max(o.throttle.Option(), 0)
+		return o.connect(cmd.Context(), true, o.run)
+	})
+	c.Flags().BoolVar(&o.config.ACLs, "acls", false, "make all ACLs and quotas equal to the source's, also by deleting")
+	c.Flags().IntVarP(&o.topic.Replicas, "replicas", "r", 0, "replicas of each new partition (default: the target's default.replication.factor)")
+	c.Flags().VarP(&o.topic.Configs, "topic-config", "c", "a configuration for all copies in place of the source's, repeatable")
+	c.Flags().Var(&o.throttle, "throttle", "how fast to read from the source, such as 50MB/s")
+	c.Flags().StringVar(&o.metricsAddr, "metrics-addr", "", "serve /metrics at this HOST:PORT, without TLS or a login")
+	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show the plan")
+	app.CommandLineOnly(c, "acls", "topic-config")
+	return c
+}
+
+func (o *runOptions) run(ctx context.Context, m *mirror.Mirror) error {
+	runner := m.NewRunner()
+	if o.metricsAddr != "" && !o.dryRun {
+		server, err := o.serveMetrics(runner)
+		if err != nil {
+			return err
+		}
+		defer server.Close()
+	}
+	plan, err := m.Plan(ctx)
+	if err != nil {
+		return err
+	}
+	stopped := slices.ContainsFunc(plan.Topics, func(t *mirror.Topic) bool { return t.State == mirror.Stopped })
+	if err := o.print(runOutput{o.dryRun, plan}, o.dryRun && stopped, func(w io.Writer) { o.writePlan(w, plan) }); err != nil || o.dryRun {
+		return err
+	}
+	if err := o.app.Confirm(o.yes || !plan.RemovesRecords(), "These settings delete records on the target. Change them?"); err != nil {
+		return err
+	}
+	if err := o.app.Confirm(o.yes || plan.Access == nil, "Keep the target's ACLs and quotas equal to the source's, and delete all others?"); err != nil {
+		return err
+	}
+	var meter copyMeter
+	stop := o.showProgress(func(now time.Time) string {
+		if stats, begun := runner.Stats(); begun {
+			return meter.line(now, stats)
+		}
+		return ""
+	})
+	err = runner.Run(ctx)
+	stop()
+	if ctx.Err() != nil {
+		return watch.End(ctx)
+	} else if err == nil {
+		o.tell("note: all topics are promoted, so the mirror ends")
+	}
+	return err
+}
+
+func (o *runOptions) serveMetrics(runner *mirror.Runner) (io.Closer, error) {
+	listener, err := net.Listen("tcp", o.metricsAddr)
+	if err != nil {
+		return nil, app.Advise(fmt.Errorf("--metrics-addr: %w", err), "name a free port of this machine, such as 127.0.0.1:9645").Named(app.CodeListen)
+	}
+	registry, routes := prometheus.NewRegistry(), http.NewServeMux()
+	registry.MustRegister(runner)
+	routes.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	server := &http.Server{Handler: routes, ReadTimeout: time.Minute, WriteTimeout: time.Minute}
+	go server.Serve(listener) // until the caller closes it
+	o.tell(fmt.Sprintf("note: metrics are at http://%s/metrics", listener.Addr()))
+	return server, nil
+}
+
+var actions = map[mirror.State]string{mirror.Missing: "create", mirror.Copy: "continue", mirror.Writable: "skip", mirror.Stopped: "skip"}
+
+func (o *runOptions) writePlan(w io.Writer, plan *mirror.Plan) {
+	linef(w, "source: %s (cluster %s)", app.Join(o.source.Brokers), plan.SourceCluster)
+	linef(w, "target: %s (cluster %s)", app.Join(o.app.Brokers), plan.TargetCluster)
+	table := app.NewTable("TOPIC", "ACTION", ">PARTITIONS", ">TO-COPY", "CLEANUP", "RETENTION")
+	remarks, copied := map[string][]string{}, 0 // the topics of each remark
+	var problems []*mirror.Error
+	for _, t := range plan.Topics {
+		table.Add(t.Name, actions[t.State], t.Partitions, lagCell(t), t.Settings[protocol.CleanupPolicyKey], retention(t.Settings))
+		remark := func(text string) { remarks[text] = append(remarks[text], t.Name) }
+		switch t.State {
+		case mirror.Stopped:
+			problems = append(problems, t.Problem)
+		case mirror.Writable:
+			remark("the target has the topic, and it is no copy; to copy it, delete it there")
+		default:
+			copied++
+		}
+		for key, why := range t.Skipped {
+			remark(key + " is not copied: " + why)
+		}
+		for _, change := range t.Changes {
+			remark(change.String())
+		}
+	}
+	fmt.Fprintln(w)
+	table.Write(w)
+	fmt.Fprintln(w)
+	for _, text := range slices.Sorted(maps.Keys(remarks)) {
+		linef(w, "%s: %s", strings.Join(remarks[text], ", "), text)
+	}
+	linef(w, "groups: %s", cmp.Or(app.ShellWords(plan.Groups), "none"))
+	if plan.Access != nil {
+		writeAccess(w, plan.Access)
+	}
+	writeProblems(w, "problem", problems)
+	if o.dryRun {
+		app.WriteOutcome(w, true, "copy", "", app.Count(copied, "topic"))
+	}
+}
+
+func retention(settings map[string]string) string {
+	if !strings.Contains(settings[protocol.CleanupPolicyKey], "delete") {
+		return ""
+	}
+	var limits []string
+	for _, key := range []string{protocol.RetentionMsKey, protocol.RetentionBytesKey} {
+		if value := settings[key]; value != "" && value[0] != '-' {
+			limits = append(limits, cmp.Or(rules.HumanSetting(key, value), value))
+		}
+	}
+	return cmp.Or(app.Join(limits), "forever")
+}
+
+func writeAccess(w io.Writer, a *mirror.Access) {
+	fmt.Fprintln(w)
+	for _, acl := range a.Create {
+		linef(w, "create ACL: %s", acl)
+	}
+	for _, acl := range a.Delete {
+		linef(w, "delete ACL: %s", acl)
+	}
+	for _, q := range a.Quotas {
+		for _, key := range slices.Sorted(maps.Keys(q.Set)) {
+			linef(w, "set quota: %s=%s for %s", key, strconv.FormatFloat(q.Set[key], 'f', -1, 64), q.Entity)
+		}
+		for _, key := range q.Remove {
+			linef(w, "delete quota: %s for %s", key, q.Entity)
+		}
+	}
+	if a.Principal != "" {
+		linef(w, "the ACLs and quotas of the mirror's own %s stay as they are", a.Principal)
+	}
+	for _, note := range a.Notes {
+		linef(w, "%s", note)
+	}
+	if len(a.Users) > 0 {
+		linef(w, "users are not copied; create those that log in with a password:")
+	}
+	for _, name := range a.Users {
+		linef(w, "  millrace user create %s --new-password-file FILE", app.ShellWord(name))
+	}
+}

@@ -1,0 +1,103 @@
+package mirror
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+)
+
+// Side is one of the two clusters.
+type Side string
+
+// The sides.
+const (
+	Source Side = "source"
+	Target Side = "target"
+)
+
+// Error says what is wrong, where, and what to do.
+type Error struct {
+	// Side is the cluster that has failed a request. It is empty if Err names the sides itself.
+	Side   Side
+	Err    error
+	Remedy string
+}
+
+func (e *Error) Error() string {
+	if e.Side == "" {
+		return e.Err.Error()
+	}
+	return fmt.Sprintf("%s: %v", e.Side, e.Err)
+}
+
+func (e *Error) Unwrap() error { return e.Err }
+
+// MarshalJSON uses the names that the command line has for errors.
+func (e *Error) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]string{"message": e.Error(), "hint": e.Remedy})
+}
+
+// Line returns the error and its remedy as one sentence.
+func (e *Error) Line() string { return strings.TrimSuffix(e.Error()+"; "+e.Remedy, "; ") }
+
+func problem(format string, args ...any) *Error { return &Error{Err: fmt.Errorf(format, args...)} }
+
+func (e *Error) advise(remedy string) *Error {
+	e.Remedy = remedy
+	return e
+}
+
+// asError returns err as an *Error; nil stays nil.
+func asError(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok || err == nil {
+		return e
+	}
+	return &Error{Err: err}
+}
+
+// rights is the remedy for a denial. It names all rights, since one alone leads to the next denial.
+var rights = map[Side]string{
+	Source: "on the source, allow the mirror's user Read and DescribeConfigs on the topics, Describe on the groups, and for --acls Describe and DescribeConfigs on the cluster",
+	Target: "log in to the target as a superuser, or allow the mirror's user All on the topics and the groups, and for --acls on the cluster, with: millrace acl add",
+}
+
+// failed is the error of a request to this side.
+func (s Side) failed(what string, err error) *Error {
+	e := &Error{Side: s, Err: fmt.Errorf("%s: %w", what, err)}
+	switch typed := client.Typed(err); {
+	case errors.As(typed, new(*client.SecurityError)):
+		e.Remedy = fmt.Sprintf("check TLS and the login for the %s", s)
+	case errors.Is(typed, client.ErrDenied):
+		e.Remedy = rights[s]
+	case errors.Is(err, kerr.InvalidReplicationFactor):
+		e.Remedy = "choose fewer replicas with -r"
+	case client.Retryable(typed):
+		e.Remedy = fmt.Sprintf("check that the %s's brokers are up, and that this machine reaches the addresses that they advertise", s)
+	default:
+		e.Remedy = fmt.Sprintf("see the log of the %s's brokers", s)
+	}
+	return e
+}
+
+// rejection gives an error code the broker's message, if there is one; nil stays nil.
+func rejection(err error, message string) error {
+	if code, ok := err.(*kerr.Error); ok {
+		return &client.KafkaError{Code: code.Code, Name: code.Message, Message: cmp.Or(message, code.Description), Partition: -1}
+	}
+	return err
+}
+
+// some lists the first few items of what may be thousands.
+func some(items []string) string {
+	const few = 5
+	if len(items) > few {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:few], ", "), len(items)-few)
+	}
+	return strings.Join(items, ", ")
+}

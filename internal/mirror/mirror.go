@@ -1,0 +1,81 @@
+// Package mirror copies topics from Kafka or Millrace into Millrace with their offsets, and with
+// their settings, their groups' offsets and, if asked, ACLs and quotas. It is a client of both
+// clusters, stores nothing, and never writes to the source:
+//
+//	m, err := mirror.New(mirror.Config{Source: kafka, Target: millrace, Timeout: timeout})
+//	plan, err := m.Plan(ctx)
+//	err = m.NewRunner().Run(ctx)
+//
+// Package copier moves the records. docs/internals/mirror.md has the reasons for the rules.
+package mirror
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/mirror/copier"
+)
+
+// Config configures a Mirror.
+type Config struct {
+	// Source and Target belong to the caller. Source is nil for a promotion that accepts loss.
+	Source, Target *client.Client
+	// Topics, Exclude and Groups are patterns with * and ?. Empty Topics and Groups select all.
+	Topics, Exclude, Groups []string
+	// ACLs makes the target's ACLs and quotas equal to the source's.
+	ACLs bool
+	// Replicas is for new topics; 0 leaves it to the target.
+	Replicas int
+	// Settings override those of the source's topics.
+	Settings map[string]string
+	// BytesPerSecond limits what is copied; 0 is no limit.
+	BytesPerSecond int64
+	// Timeout bounds each request, with its retries.
+	Timeout time.Duration
+	// Note gets what the user should know while the work goes on. It is called concurrently.
+	Note func(string)
+}
+
+// Check rejects patterns and settings that no cluster could satisfy.
+func (c Config) Check() error {
+	if err := checkPatterns(slices.Concat(c.Topics, c.Exclude)); err != nil {
+		return err
+	}
+	return checkOverrides(c.Settings)
+}
+
+// Mirror is a source, a target, and a selection of topics and groups.
+type Mirror struct {
+	config                  Config
+	source, target          *cluster
+	topics, exclude, groups patterns
+
+	// Tests lower these.
+	tick    time.Duration // between two looks at what the mirror waits for
+	round   time.Duration // between two copies of the offsets, and how long a source must rest
+	maxKeys int           // that the comparison of one compacted partition holds
+}
+
+// parallel is how many topics or partitions the mirror creates or compares at a time.
+const parallel = 4
+
+// New returns a Mirror. It sends no request.
+func New(c Config) (*Mirror, error) {
+	return &Mirror{
+		config: c, source: &cluster{Source, c.Source, c.Timeout}, target: &cluster{Target, c.Target, c.Timeout},
+		topics: compile(c.Topics), exclude: compile(c.Exclude), groups: compile(c.Groups),
+		tick: 200 * time.Millisecond, round: 5 * time.Second, maxKeys: 400_000,
+	}, c.Check()
+}
+
+func (m *Mirror) notef(format string, args ...any) { m.config.Note(fmt.Sprintf(format, args...)) }
+
+func (m *Mirror) copierConfig() copier.Config {
+	return copier.Config{Source: m.source.Kgo(), Target: m.target.Kgo(), BytesPerSecond: m.config.BytesPerSecond,
+		Warn: func(p partition, text string) { m.notef("%s: %s", p, text) }}
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

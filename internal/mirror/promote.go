@@ -1,0 +1,261 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace/millrace/internal/mirror/copier"
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+// Promotion is the copies that become writable.
+type Promotion struct {
+	Topics []*Topic `json:"topics"`
+	Groups []Group  `json:"groups"`
+
+	survey *survey // nil without a source
+	rest   rest
+}
+
+// rest is a source that nobody writes to or reads.
+type rest struct {
+	ends   map[partition]int64
+	groups map[string]*group
+}
+
+// PlanPromotion fails unless the source is at rest and all of it can be copied. Without a source it
+// only lists the target's copies. It writes nothing.
+func (m *Mirror) PlanPromotion(ctx context.Context) (*Promotion, error) {
+	if m.config.Source == nil {
+		return m.planWithoutSource(ctx)
+	}
+	s, err := m.firstSurvey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := m.checkPromotable(ctx, s); err != nil {
+		return nil, err
+	}
+	p := &Promotion{Topics: s.in(Copy), Groups: []Group{}, survey: s}
+	if len(p.Topics) == 0 {
+		return p, nil
+	}
+	if p.rest, err = m.readRest(ctx, p.Topics); err != nil {
+		return nil, err
+	}
+	m.notef("watching the source for %s, to see that no client uses these topics", m.round)
+	if err := cmp.Or(pause(ctx, m.round), m.checkRest(ctx, p), m.measure(ctx, p.Topics)); err != nil {
+		return nil, err
+	}
+	p.Groups, err = m.compareGroups(ctx, p.rest.groups, p.rest.ends)
+	return p, err
+}
+
+func (m *Mirror) checkPromotable(ctx context.Context, s *survey) error {
+	s.checkRights()
+	if unfit := s.in(Stopped, Missing); len(unfit) > 0 {
+		return cmp.Or(unfit[0].Problem, unfit[0].notCopied())
+	}
+	if late, err := m.leftBehind(ctx, s); err != nil {
+		return err
+	} else if len(late) > 0 {
+		return late[0]
+	}
+	progress, err := m.check(ctx, s)
+	for _, p := range sortedPartitions(progress) {
+		if fault := blocked(p, progress[p]); fault != nil {
+			return fault.advise(keepOrCopyAgain(p.Topic))
+		}
+	}
+	return err
+}
+
+func (m *Mirror) planWithoutSource(ctx context.Context) (*Promotion, error) {
+	if err := m.checkTarget(ctx); err != nil {
+		return nil, err
+	}
+	target, err := m.target.describe(ctx, m.selects, protocol.ImportSourceKey)
+	if err != nil {
+		return nil, err
+	}
+	names, p := sortedKeys(target.topics), &Promotion{Topics: []*Topic{}, Groups: []Group{}}
+	if unused := m.topics.unused(names); len(unused) > 0 {
+		return nil, problem("the target has no topic that matches %q", unused[0]).advise("list topics with: millrace topic list")
+	}
+	for _, name := range names {
+		if t := target.topics[name]; t.fault != nil {
+			return nil, t.fault
+		} else if key := t.values[protocol.ImportSourceKey]; key != "" {
+			p.Topics = append(p.Topics, &Topic{Name: name, State: Copy, Partitions: t.partitions, Lag: -1, CopyOf: key})
+		}
+	}
+	return p, nil
+}
+
+// readRest fails if a group has members, or a transaction is open.
+func (m *Mirror) readRest(ctx context.Context, topics []*Topic) (r rest, err error) {
+	partitions := partitionsOf(topics, (*Topic).all)
+	if r.ends, err = m.source.offsets(ctx, highWatermark, partitions...); err != nil {
+		return r, err
+	}
+	stable, err := m.source.offsets(ctx, stableEnd, partitions...)
+	if err != nil {
+		return r, err
+	}
+	for _, p := range partitions {
+		if stable[p] < r.ends[p] {
+			return r, problem("the source has an open transaction in %s, from offset %d on", p, stable[p]).
+				advise("stop its producer, and wait for the transaction's timeout or abort it on the source; nothing was promoted")
+		}
+	}
+	if r.groups, err = m.sourceGroups(kadm.RequireStable(ctx), topics); err != nil {
+		return r, err
+	}
+	return r, r.checkGroups(func(_ string, g *group) bool { return g.active })
+}
+
+func (r rest) checkGroups(reads func(string, *group) bool) error {
+	var names []string
+	for _, name := range sortedKeys(r.groups) {
+		if reads(name, r.groups[name]) {
+			names = append(names, strconv.Quote(name))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return problem("groups still read these topics on the source: %s", some(names)).
+		advise("stop their consumers, or name only the groups that move with --groups; nothing was promoted")
+}
+
+// written lists the offsets that the source has got since it was at rest.
+func (r rest) written(ends map[partition]int64) (all []string) {
+	for _, p := range sortedPartitions(ends) {
+		if ends[p] != r.ends[p] {
+			all = append(all, fmt.Sprintf("%s at offsets %d to %d", p, r.ends[p], ends[p]-1))
+		}
+	}
+	return all
+}
+
+// checkRest fails if the source has changed since the plan.
+func (m *Mirror) checkRest(ctx context.Context, p *Promotion) error {
+	if now, err := m.source.list(ctx, m.selects); err != nil {
+		return err
+	} else if !now.sameTopics(p.survey.source) {
+		return problem("topics or partitions were created or deleted on the source meanwhile").advise("repeat the command; nothing was promoted")
+	}
+	now, err := m.readRest(ctx, p.Topics)
+	if err != nil {
+		return err
+	}
+	if written := p.rest.written(now.ends); len(written) > 0 {
+		return problem("producers still write to the source: %s", some(written)).advise("stop them, and repeat the command; nothing was promoted")
+	}
+	// A consumer that assigns partitions to itself is no member, and shows only by its commits.
+	return now.checkGroups(func(name string, g *group) bool {
+		return p.rest.groups[name] == nil || !maps.Equal(g.commits, p.rest.groups[name].commits)
+	})
+}
+
+// Promote copies the rest and the groups' offsets, and makes the topics writable. With verify it
+// refuses a compacted topic that differs. It updates p, and can be repeated with a new plan.
+func (m *Mirror) Promote(ctx context.Context, p *Promotion, verify bool, work *Work) error {
+	if p.survey != nil && len(p.Topics) > 0 {
+		if err := m.complete(ctx, p, verify, work); err != nil {
+			return err
+		}
+	}
+	return m.makeWritable(ctx, p)
+}
+
+// complete leaves the settings and the log starts alone: it does not know the -c of the run.
+func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *Work) error {
+	for _, t := range p.Topics {
+		if err := m.grow(ctx, t); err != nil {
+			return err
+		}
+	}
+	if err := m.copyRest(ctx, p, work); err != nil {
+		return err
+	}
+	compacted := slices.DeleteFunc(slices.Clone(p.Topics), func(t *Topic) bool { return !verify || !t.compacted() })
+	compared, err := m.compareAll(ctx, compacted, work, (*comparison).allRecords)
+	if err != nil {
+		return err
+	}
+	for _, c := range compared {
+		if c.difference != "" {
+			e := c.problem()
+			return e.advise(e.Remedy + ", or accept the difference with --no-verify; nothing was promoted")
+		}
+	}
+	if err := m.checkRest(ctx, p); err != nil {
+		return err
+	}
+	if err := m.copyOffsets(ctx, p.rest.groups, p.rest.ends, map[string]*group{}); err != nil {
+		return err
+	}
+	p.Groups, err = m.compareGroups(ctx, p.rest.groups, p.rest.ends)
+	return err
+}
+
+// copyRest gives up when nothing has been copied for three times the timeout.
+func (m *Mirror) copyRest(ctx context.Context, p *Promotion, work *Work) error {
+	c := copier.New(m.copierConfig())
+	c.Set(p.survey.copies(false))
+	defer start(ctx, c)()
+	for advanced := time.Now(); pause(ctx, m.tick) == nil; {
+		var left int64
+		var slowest partition
+		progress := c.Progress()
+		for at, end := range p.rest.ends {
+			now := progress[at]
+			if fault := blocked(at, now); fault != nil {
+				return fault.advise("see: millrace mirror status")
+			}
+			if now.End < end || now.CaughtUp.IsZero() {
+				if left += max(end-max(now.End, now.SourceStart), 1); progress[slowest].Waiting == nil {
+					slowest = at
+				}
+			}
+		}
+		switch before := work.Copy.Swap(left); {
+		case left == 0:
+			return nil
+		case left != before:
+			advanced = time.Now()
+		case time.Since(advanced) > 3*m.config.Timeout:
+			return problem("the rest of %s was not copied: %w", slowest, cmp.Or(progress[slowest].Waiting, context.DeadlineExceeded)).
+				advise("repeat the command when both clusters are well; nothing was promoted")
+		}
+	}
+	return ctx.Err()
+}
+
+// makeWritable deletes the keys. Nothing fences the source's producers, so it then looks for one.
+func (m *Mirror) makeWritable(ctx context.Context, p *Promotion) error {
+	for i, t := range p.Topics {
+		if err := m.target.alter(ctx, t.Name, map[string]*string{protocol.ImportSourceKey: nil}); err != nil {
+			e := asError(err)
+			return e.advise(fmt.Sprintf("%s; then repeat the command: %d of %d topics are promoted", e.Remedy, i, len(p.Topics)))
+		}
+		t.State, t.Lag = Writable, min(t.Lag, 0)
+	}
+	ends, err := m.source.offsets(ctx, highWatermark, sortedPartitions(p.rest.ends)...)
+	if err != nil {
+		return asError(err).advise("the topics are promoted; see whether the source has got records since with: millrace mirror status")
+	}
+	if written := p.rest.written(ends); len(written) > 0 {
+		return problem("the topics are promoted, but a producer has just written to the source: %s", some(written)).
+			advise("millrace mirror status names the records that the target lacks; " + stopLateProducer)
+	}
+	return nil
+}

@@ -1,0 +1,296 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/mirror/copier"
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+// roundsPerSurvey is how many copies of the offsets there are for one of the settings and ACLs.
+const roundsPerSurvey = 6
+
+// Runner keeps the target up to date.
+type Runner struct {
+	m      *Mirror
+	copier *copier.Copier
+
+	surveyed time.Time
+	acls     bool                    // they are still copied
+	held     *heldOffsets            // nil while none wait
+	seen     map[string]*group       // the source's offsets that were handled last
+	waiting  map[partition]time.Time // since when
+	told     map[string]bool         // the problems of topics and partitions that the user knows
+
+	mu       sync.Mutex // guards the following for Stats; only Run writes them
+	survey   *survey
+	since    map[string]time.Time // when the run first saw each topic
+	offsets  time.Time            // when the offsets that were written last were read
+	failures map[string]string    // by task, what the user was told last
+}
+
+// NewRunner returns a Runner for one call of Run.
+func (m *Mirror) NewRunner() *Runner {
+	return &Runner{m: m, copier: copier.New(m.copierConfig()), acls: m.config.ACLs, seen: map[string]*group{},
+		survey: &survey{}, offsets: time.Now(), failures: map[string]string{}}
+}
+
+// start runs a copier until stop is called.
+func start(ctx context.Context, c *copier.Copier) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { _ = c.Run(ctx) }) // its error is ctx's
+	return func() { cancel(); running.Wait() }
+}
+
+var errAllPromoted = errors.New("all topics are promoted")
+
+// Run follows the source until ctx ends, or returns nil when all copies are promoted. It fails only
+// if it cannot begin; after that it notes what goes wrong, and tries again.
+func (r *Runner) Run(ctx context.Context) error {
+	defer start(ctx, r.copier)()
+	if err := r.syncTopics(ctx); err != nil {
+		return err
+	}
+	if err := r.survey.whyNothingToCopy(); err != nil {
+		return err
+	}
+	if err := r.syncAccess(ctx); err != nil {
+		return err
+	}
+	for next := time.Now(); pause(ctx, r.m.tick) == nil; {
+		if !time.Now().Before(next) {
+			next = time.Now().Add(r.m.round)
+			err := r.round(ctx)
+			if errors.Is(err, errAllPromoted) {
+				return nil
+			}
+			r.report(ctx, "topics", err)
+		}
+		progress := r.copier.Progress()
+		r.reportPartitions(progress)
+		if r.held != nil && r.held.ready(progress) {
+			r.report(ctx, "offsets", r.writeHeld(ctx))
+		}
+	}
+	return ctx.Err()
+}
+
+// round reads the groups' offsets, then looks for new topics, and then reads the high watermarks, so
+// that those cover all that was written before the offsets.
+func (r *Runner) round(ctx context.Context) error {
+	// This needs no source, which is gone after a promotion that accepts loss.
+	target, err := r.m.target.describe(ctx, r.m.selects, protocol.ImportSourceKey)
+	if err != nil {
+		return err
+	}
+	promoted, left := r.survey.promoted(target)
+	if promoted > 0 && left == 0 {
+		return errAllPromoted
+	}
+	h := &heldOffsets{read: time.Now()}
+	if r.held == nil {
+		h.groups, h.fault = r.m.sourceGroups(ctx, r.survey.in(Copy))
+	}
+	source, err := r.m.source.list(ctx, r.m.selects)
+	if err != nil {
+		return err
+	}
+	if promoted > 0 || !source.sameTopics(r.survey.source) || !target.sameTopics(r.survey.target) || time.Since(r.surveyed) >= roundsPerSurvey*r.m.round {
+		last := r.survey
+		if err := r.syncTopics(ctx); err != nil {
+			return err
+		}
+		if promoted, left := last.promoted(r.survey.target); promoted > 0 && left == 0 && len(r.survey.in(Copy, Missing)) == 0 {
+			return errAllPromoted
+		}
+		r.report(ctx, "acls", r.syncAccess(ctx))
+	}
+	if h.groups == nil || len(r.survey.in(Missing)) > 0 {
+		return nil
+	}
+	running := r.copier.Progress()
+	maps.DeleteFunc(running, func(_ partition, p copier.Progress) bool { return p.Stopped != nil })
+	if h.ends, err = r.m.source.offsets(ctx, highWatermark, sortedPartitions(running)...); err == nil {
+		r.held = h
+	}
+	return err
+}
+
+// promoted counts the survey's copies that a later listing of the target shows promoted, and the rest.
+func (s *survey) promoted(target listing) (promoted, left int) {
+	for _, t := range s.in(Missing, Copy, Stopped) {
+		if now := target.topics[t.Name]; t.CopyOf != "" && now != nil && now.fault == nil && now.values[protocol.ImportSourceKey] == "" {
+			promoted++
+		} else {
+			left++
+		}
+	}
+	return promoted, left
+}
+
+func (l listing) sameTopics(other listing) bool {
+	return l.id == other.id && maps.EqualFunc(l.topics, other.topics, func(a, b *listed) bool { return a.id == b.id && a.partitions == b.partitions })
+}
+
+func (r *Runner) writeHeld(ctx context.Context) error {
+	h := r.held
+	r.held = nil
+	if err := r.m.copyOffsets(ctx, h.groups, h.ends, r.seen); err != nil {
+		return err
+	}
+	if h.fault == nil {
+		maps.DeleteFunc(r.seen, func(name string, _ *group) bool { return h.groups[name] == nil })
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.offsets = h.read
+	}
+	return h.fault
+}
+
+// syncTopics creates and updates the copies, and hands them to the copier.
+func (r *Runner) syncTopics(ctx context.Context) error {
+	s, err := r.m.survey(ctx)
+	if err != nil {
+		return err
+	}
+	if was := r.survey; was.source.id != "" && (was.source.id != s.source.id || was.target.id != s.target.id) {
+		r.copier.Set(nil)
+		return problem("an address now leads to another cluster: the source was %s and is %s, the target was %s and is %s",
+			was.source.id, s.source.id, was.target.id, s.target.id).advise("start the mirror again if that is meant")
+	}
+	settings := r.m.config.Settings
+	followStart := settings[protocol.RetentionMsKey]+settings[protocol.RetentionBytesKey] == ""
+	// The copier and the held offsets must forget a topic that was deleted on the target.
+	r.copier.Set(slices.DeleteFunc(r.survey.copies(followStart), func(t copier.Topic) bool {
+		now := s.target.topics[t.Name]
+		gone := now == nil || now.id != r.survey.target.topics[t.Name].id
+		if gone {
+			r.held = nil
+		}
+		return gone
+	}))
+	if s, err = r.createMissing(ctx, s); err != nil {
+		return err
+	}
+	s.checkRights()
+	forEach(s.in(Copy), func(t *Topic) { t.stop(asError(r.m.update(ctx, t))) })
+	for _, t := range s.in(Stopped) {
+		if client.Retryable(t.Problem) && !r.surveyed.IsZero() { // the offsets must go on waiting for it
+			return t.Problem
+		}
+	}
+	r.copier.Set(s.copies(followStart))
+	r.adopt(s)
+	return ctx.Err()
+}
+
+// createMissing returns a survey that has read the keys of the new copies back.
+func (r *Runner) createMissing(ctx context.Context, s *survey) (*survey, error) {
+	missing := s.in(Missing)
+	if len(missing) == 0 {
+		return s, nil
+	}
+	forEach(missing, func(t *Topic) { t.stop(asError(r.m.create(ctx, s, t, false))) })
+	faults := map[string]*Error{}
+	for _, t := range missing {
+		if faults[t.Name] = t.Problem; t.Problem == nil && !r.surveyed.IsZero() {
+			r.m.notef("created topic %s", t.Name)
+		}
+	}
+	s, err := r.m.survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range s.in(Missing) {
+		t.stop(faults[t.Name])
+	}
+	return s, nil
+}
+
+func (r *Runner) adopt(s *survey) {
+	since := map[string]time.Time{}
+	for _, t := range s.topics {
+		first, known := r.since[t.Name]
+		if !known {
+			first = time.Now()
+		}
+		if since[t.Name] = first; !known && t.State == Writable && !r.surveyed.IsZero() {
+			r.m.notef("the source's new topic %s is not copied, since the target has one of that name", t.Name)
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.survey, r.since, r.surveyed = s, since, time.Now()
+}
+
+func (r *Runner) syncAccess(ctx context.Context) error {
+	if !r.acls {
+		return nil
+	}
+	a, err := r.m.planAccess(ctx, r.survey)
+	if err != nil {
+		return err
+	}
+	if len(r.survey.in(Writable)) > 0 {
+		r.acls = false
+		r.m.notef("%s", a.Notes[0])
+	}
+	return r.m.applyAccess(ctx, a)
+}
+
+// report tells the user when a task begins to fail, fails in another way, or works again.
+func (r *Runner) report(ctx context.Context, task string, err error) {
+	text := ""
+	if err != nil {
+		text = asError(err).Line()
+	}
+	switch {
+	case ctx.Err() != nil, text == r.failures[task]:
+		return
+	case err == nil:
+		r.m.notef("%s follow the source again", task)
+	default:
+		r.m.notef("%s do not follow the source: %s", task, text)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failures[task] = text
+}
+
+// reportPartitions tells the user once of each thing that has stopped, or has waited for longer than
+// a change of leader takes.
+func (r *Runner) reportPartitions(progress map[partition]copier.Progress) {
+	causes, waiting := map[string][]string{}, map[partition]time.Time{}
+	for _, t := range r.survey.in(Stopped) {
+		causes["stopped: "+t.Problem.Line()] = []string{t.Name}
+	}
+	for p, now := range progress {
+		cause := ""
+		if now.Stopped != nil && !errors.Is(now.Stopped, copier.ErrPromoted) {
+			cause = "stopped: " + now.Stopped.Error()
+		} else if since, waits := r.waiting[p]; now.Waiting != nil && !waits {
+			waiting[p] = time.Now()
+		} else if now.Waiting != nil {
+			if waiting[p] = since; time.Since(since) > r.m.round {
+				cause = "waiting: " + now.Waiting.Error()
+			}
+		}
+		if cause != "" {
+			causes[cause] = append(causes[cause], p.String())
+		}
+	}
+	told := map[string]bool{}
+	for _, cause := range sortedKeys(causes) {
+		if told[cause] = true; !r.told[cause] {
+			r.m.notef("%s: %s", some(slices.Sorted(slices.Values(causes[cause]))), cause)
+		}
+	}
+	r.told, r.waiting = told, waiting
+}

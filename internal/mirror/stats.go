@@ -1,0 +1,82 @@
+package mirror
+
+import (
+	"errors"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/millrace/millrace/internal/mirror/copier"
+)
+
+// Stats are the figures of a run, for one topic or for all.
+type Stats struct {
+	// Records and Bytes count what this run has copied, and Lag the offsets that are left.
+	Records, Bytes, Lag int64
+	// Age is for how long the target may have lacked a record of the source.
+	Age time.Duration
+	// Waiting and Stopped count partitions. One whose position is not known yet is waiting.
+	Waiting, Stopped int
+}
+
+func (s Stats) plus(o Stats) Stats {
+	return Stats{s.Records + o.Records, s.Bytes + o.Bytes, s.Lag + o.Lag, max(s.Age, o.Age), s.Waiting + o.Waiting, s.Stopped + o.Stopped}
+}
+
+func lagOf(p copier.Progress) int64 { return max(p.SourceEnd-max(p.End, p.SourceStart, 0), 0) }
+
+func (r *Runner) topicStats() map[string]Stats {
+	progress, all := r.copier.Progress(), map[string]Stats{}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, t := range r.survey.in(Stopped) {
+		all[t.Name] = Stats{Stopped: int(t.Partitions)}
+	}
+	for _, p := range partitionsOf(r.survey.in(Missing, Copy), (*Topic).all) {
+		now, known := progress[p]
+		s := Stats{Records: now.Records, Bytes: now.Bytes, Lag: lagOf(now), Age: min(time.Since(now.CaughtUp), time.Since(r.since[p.Topic]))}
+		switch {
+		case errors.Is(now.Stopped, copier.ErrPromoted):
+			s.Lag, s.Age = 0, 0
+		case now.Stopped != nil:
+			s.Lag, s.Stopped = 0, 1
+		case now.Waiting != nil || !known || now.SourceEnd < 0:
+			s.Waiting = 1
+		}
+		all[p.Topic] = all[p.Topic].plus(s)
+	}
+	return all
+}
+
+// Stats returns the sum of all topics, or false before the copy has begun. It may be called during Run.
+func (r *Runner) Stats() (sum Stats, begun bool) {
+	for _, s := range r.topicStats() {
+		sum, begun = sum.plus(s), true
+	}
+	return sum, begun
+}
+
+// Describe implements [prometheus.Collector]. It names nothing, which leaves the metrics unchecked.
+func (*Runner) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements [prometheus.Collector].
+func (r *Runner) Collect(to chan<- prometheus.Metric) {
+	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
+	send := func(kind prometheus.ValueType, name string, labels prometheus.Labels, value float64, help string) {
+		to <- prometheus.MustNewConstMetric(prometheus.NewDesc("millrace_mirror_"+name, help, nil, labels), kind, value)
+	}
+	for name, s := range r.topicStats() {
+		topic := prometheus.Labels{"topic": name}
+		send(gauge, "lag_seconds", topic, s.Age.Seconds(), "Time since the target last had all that the source had, or since the mirror began.")
+		send(gauge, "lag_records", topic, float64(s.Lag), "Offsets that are left to copy.")
+		send(gauge, "stopped_partitions", topic, float64(s.Stopped), "Partitions that are not copied until somebody acts.")
+		send(counter, "records_total", topic, float64(s.Records), "Records copied.")
+		send(counter, "bytes_total", topic, float64(s.Bytes), "Bytes of batches copied.")
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	send(gauge, "offsets_age_seconds", nil, time.Since(r.offsets).Seconds(), "Age of the groups' offsets that were copied last.")
+	for _, task := range []string{"topics", "offsets", "acls"} {
+		send(gauge, "failing", prometheus.Labels{"task": task}, float64(min(len(r.failures[task]), 1)), "1 if the last attempt at a task has failed.")
+	}
+}

@@ -1,0 +1,99 @@
+package mirror
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// Verification is the result of Verify.
+type Verification struct {
+	Topics      []*VerifiedTopic `json:"topics"`
+	Groups      []Group          `json:"groups"`
+	Differences []*Error         `json:"differences"`
+}
+
+// VerifiedTopic says how much of a topic was compared.
+type VerifiedTopic struct {
+	Name string `json:"name"`
+	// Equal counts the records that are the same on both sides.
+	Equal int64 `json:"equal_records"`
+	// Lag and Expired count the source's offsets after the target's end and before its start.
+	Lag     int64 `json:"lag"`
+	Expired int64 `json:"expired"`
+	Differs bool  `json:"differs"`
+}
+
+// Verify compares records, settings and the groups' offsets. It writes nothing, and the mirror and
+// the clients may go on meanwhile.
+func (m *Mirror) Verify(ctx context.Context, work *Work) (*Verification, error) {
+	s, err := m.firstSurvey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := m.sourceGroups(ctx, s.in(Copy))
+	if err != nil {
+		return nil, err
+	}
+	compared, err := m.compareAll(ctx, s.in(Copy, Writable), work, (*comparison).allRecords)
+	if err != nil {
+		return nil, err
+	}
+	v, byName, ends := &Verification{Differences: []*Error{}}, map[string]*VerifiedTopic{}, map[partition]int64{}
+	for _, t := range s.topics {
+		found := t.differences()
+		byName[t.Name] = &VerifiedTopic{Name: t.Name, Differs: len(found) > 0}
+		v.Topics, v.Differences = append(v.Topics, byName[t.Name]), append(v.Differences, found...)
+	}
+	for _, c := range compared {
+		t := byName[c.topic.Name]
+		t.Equal += c.equal
+		t.Lag += max(c.source.end-max(c.target.end, c.source.start), 0)
+		t.Expired += max(min(c.common.start, c.source.end)-c.source.start, 0)
+		if ends[c.partition] = c.target.end; c.difference != "" {
+			t.Differs, v.Differences = true, append(v.Differences, c.problem())
+		}
+	}
+	return v, m.verifyGroups(ctx, v, groups, ends)
+}
+
+func (t *Topic) notCopied() *Error {
+	return problem("the target does not have topic %s", t.Name).advise("copy it with millrace mirror run, or leave it out with --exclude")
+}
+
+// differences returns those that are not in the records.
+func (t *Topic) differences() (all []*Error) {
+	switch {
+	case t.State == Stopped:
+		all = append(all, t.Problem)
+	case t.State == Missing:
+		all = append(all, t.notCopied())
+	case t.State == Copy && t.shared() < t.Partitions:
+		all = append(all, problem("topic %s has %d partitions on the source, and %d on the target", t.Name, t.Partitions, t.shared()).
+			advise("millrace mirror run adds them"))
+	}
+	for _, c := range t.Changes {
+		all = append(all, problem("topic %s: %s", t.Name, c).advise("if millrace mirror run has -c, give verify the same"))
+	}
+	return all
+}
+
+// verifyGroups gives a mirror that runs three rounds to bring the offsets that the source had.
+func (m *Mirror) verifyGroups(ctx context.Context, v *Verification, source map[string]*group, ends map[partition]int64) (err error) {
+	behind := func(g Group) bool { return g.State == Behind }
+	for deadline := time.Now().Add(3 * m.round); ; {
+		if v.Groups, err = m.compareGroups(ctx, source, ends); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(v.Groups, behind) || time.Now().After(deadline) || pause(ctx, m.round/5) != nil {
+			break
+		}
+	}
+	for _, g := range v.Groups {
+		if behind(g) {
+			v.Differences = append(v.Differences, problem("the offsets of group %q are missing or lower on the target", g.Name).
+				advise("they follow once millrace mirror run has caught up; see: millrace mirror status"))
+		}
+	}
+	return ctx.Err()
+}
