@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -47,6 +48,11 @@ const metadataMinAge = 250 * time.Millisecond
 // broker would stand still for that long.
 const fetchMaxWait = 500 * time.Millisecond
 
+// followerRecheck is how long a consumer reads from a follower before it asks the leader again.
+// Nothing else takes franz-go away from a follower that has died, and its own default is 30 minutes.
+// A much shorter time would delay records: a partition that returns waits for the fetch in flight.
+const followerRecheck = 15 * time.Second
+
 // bufferedBytes bounds the keys, values and headers that wait to be sent or
 // acknowledged. franz-go bounds their number alone: 50,000 large records would take
 // all memory.
@@ -56,6 +62,7 @@ const bufferedBytes = 64 << 20
 type config struct {
 	addresses []string
 	clientID  string
+	rack      string
 	codec     Codec
 	linger    time.Duration
 	tls       *tls.Config
@@ -77,6 +84,12 @@ func defaultConfig() config {
 // WithClientID sets the name that brokers show for this client; default
 // "millrace-go". Kafka property: client.id.
 func WithClientID(id string) Option { return optionFunc(func(c *config) { c.clientID = id }) }
+
+// WithRack names the rack or zone in which the program runs; default none. If the brokers have
+// replica.selector.class, subscriptions then read from a replica on a broker with that --rack, and
+// otherwise from the leader. If such a follower crashes, its partitions pause for about 15 seconds.
+// Producers and queues always use the leader. Kafka property: client.rack.
+func WithRack(rack string) Option { return optionFunc(func(c *config) { c.rack = rack }) }
 
 // WithCompression sets how batches are compressed; default Zstd. Kafka property:
 // compression.type.
@@ -146,6 +159,9 @@ func (c *config) validate() error {
 	if c.linger < 0 || c.linger > time.Minute {
 		faults = append(faults, fmt.Errorf("linger %s is not between 0 and 1m", c.linger))
 	}
+	if c.rack != strings.TrimSpace(c.rack) {
+		faults = append(faults, fmt.Errorf("rack %q begins or ends with white space: give it as the brokers' --rack", c.rack))
+	}
 	if c.openWait < 0 {
 		faults = append(faults, fmt.Errorf("open timeout %s is less than 0", c.openWait))
 	}
@@ -205,6 +221,9 @@ func (c *config) base() []kgo.Opt {
 		kgo.MetadataMinAge(metadataMinAge),
 		kgo.FetchMaxWait(fetchMaxWait),
 		kgo.WithHooks(c.connections),
+	}
+	if c.rack != "" {
+		opts = append(opts, kgo.Rack(c.rack), kgo.RecheckPreferredReplicaInterval(followerRecheck))
 	}
 	if c.tls != nil {
 		opts = append(opts, tlsOption{kgo.DialTLSConfig(c.tls)})

@@ -22,6 +22,7 @@ func TestOptionsAreChecked(t *testing.T) {
 		{"host alone", []string{"localhost"}, nil, nil},
 		{"no address", nil, nil, []string{"no broker address"}},
 		{"not an address", []string{"http://localhost/"}, nil, []string{"http://localhost/"}},
+		{"rack from a file", []string{"localhost"}, []Option{WithRack("eu-1a\n")}, []string{"white space"}},
 		{"all at once", []string{""}, []Option{WithCompression("brotli"), WithLinger(-time.Second)},
 			[]string{"broker address", "brotli", "linger -1s"}},
 	}

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"time"
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/replica"
@@ -27,6 +28,12 @@ func (p *Partition) Confirm(ctx context.Context, term segment.Term) error {
 // Copied returns the bytes that the snapshot transfer in progress has received.
 func (p *Partition) Copied() int64 { return p.inner().SnapshotBytes() }
 
+// Expedite is for the broker's own use. For the time d, this leader sends entries and commits to
+// the follower on a node without delay. It returns about where that follower's log ends, or -1.
+func (p *Partition) Expedite(node metadata.NodeID, d time.Duration) segment.Offset {
+	return p.inner().Expedite(node, d)
+}
+
 // Failed returns why the replica is out of its group, nil while it takes part.
 func (p *Partition) Failed() error { return p.inner().Failed() }
 
@@ -40,7 +47,7 @@ func (p *Partition) InSync(up func(metadata.NodeID) bool) int { return p.inner()
 func (p *Partition) Leadership() Leadership { return p.inner().Leadership() }
 
 // Log returns the partition's log. A snapshot transfer replaces it; reads of the old one then fail
-// with log.ErrClosed. Only a ready leader may serve reads from it.
+// with log.ErrClosed. Only a ready leader's high watermark covers all that was acknowledged.
 func (p *Partition) Log() *log.Log { return p.inner().Log() }
 
 // Propose queues a batch for the log, in the order of the calls, and waits for room in the queue
@@ -48,6 +55,9 @@ func (p *Partition) Log() *log.Log { return p.inner().Log() }
 func (p *Partition) Propose(ctx context.Context, frame []byte, guard Guard) *Proposal {
 	return p.inner().Propose(ctx, frame, guard)
 }
+
+// Readable reports whether the replica takes part in its group and is not on probation.
+func (p *Partition) Readable() bool { return p.inner().Readable() }
 
 // Topic returns the name of the topic.
 func (p *Partition) Topic() string { return p.inner().Topic() }

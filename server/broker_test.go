@@ -255,7 +255,7 @@ var portsGiven atomic.Int64
 
 // lastingAddress is one that is still free when its broker starts again. Its port is below those
 // that the system gives to other sockets, and below those of localcluster and millracetest.
-func lastingAddress(t *testing.T) string {
+func lastingAddress(t testing.TB) string {
 	t.Helper()
 	const lowest, count = 14_000, 6000
 	for range count {

@@ -11,6 +11,12 @@ import (
 	"github.com/millrace/millrace/replication"
 )
 
+const selectorKey = "replica.selector.class"
+
+// RackAwareSelector is the one value of replica.selector.class that has an effect. Others only cause
+// a warning, because earlier releases started with any.
+const RackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+
 // Broker is an immutable snapshot of a broker's configuration. Its exported fields hold parsed
 // values; Number reads any other numeric key.
 type Broker struct {
@@ -25,6 +31,7 @@ type Broker struct {
 	ReplicationFactor  int16         // default.replication.factor
 	PartitionBytes     int64         // millrace.fetch.partition.max.bytes
 	FetchMaxBytes      int64         // fetch.max.bytes
+	RackAware          bool          // replica.selector.class
 	RequestMaxBytes    int32         // socket.request.max.bytes
 	RequestMemory      int64         // millrace.request.memory.bytes, at least RequestMaxBytes
 	InFlight           int           // millrace.requests.in.flight
@@ -88,6 +95,8 @@ func (s *Broker) LogIneffective(logger *slog.Logger) {
 		key, _ := staticKey(name)
 		if key.ignored() {
 			logger.Warn("a setting has no effect", "config", name, "reason", key.whyIgnored())
+		} else if name == selectorKey && s.static[name] != "" && !s.RackAware {
+			logger.Warn("a setting has no effect", "config", name, "reason", "the only selector is "+RackAwareSelector)
 		} else if inForce, differs := key.capped(s.static[name]); differs {
 			logger.Warn("a setting is capped", "config", name, "set", s.static[name], "in_force", inForce)
 		}
@@ -102,6 +111,7 @@ func (s *Broker) parse() {
 	s.ReplicationFactor = int16(s.Number("default.replication.factor"))
 	s.PartitionBytes = s.Number("millrace.fetch.partition.max.bytes")
 	s.FetchMaxBytes = s.Number("fetch.max.bytes")
+	s.RackAware = s.text(selectorKey) == RackAwareSelector
 	s.RequestMaxBytes = int32(s.Number("socket.request.max.bytes"))
 	s.RequestMemory = max(s.Number("millrace.request.memory.bytes"), int64(s.RequestMaxBytes))
 	s.Linger = s.duration("millrace.produce.linger.max.ms")

@@ -178,9 +178,6 @@ var ignoredBrokerKeys = slices.Concat(
 		{name: "unclean.leader.election.enable", kind: typeBoolean, value: "false", dynamic: true},
 		{name: "unclean.leader.election.interval.ms", kind: typeLong, value: "300000", low: 1, hidden: true},
 	}),
-	ignored("consumers read from the leader", []configKey{
-		{name: "replica.selector.class", kind: typeString, nullable: true},
-	}),
 	ignored("a broker has one data folder, and stops when that fails", []configKey{
 		{name: "log.dir.failure.timeout.ms", kind: typeLong, value: "30000", low: 1},
 		{name: "replica.alter.log.dirs.io.max.bytes.per.second", kind: typeLong, dynamic: true, hidden: true},

@@ -118,6 +118,7 @@ var levels = [NewestLevel + 1]levelSpec{
 	7: {
 		format:    segment.FormatLevel7,
 		snapshot:  12,
+		methods:   []uint8{59},
 		frameKind: 6,
 		voidCode:  10,
 	},

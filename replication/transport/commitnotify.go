@@ -15,6 +15,8 @@ type commitNotifier struct {
 	notices.Pacer
 	timer *time.Timer
 	armed bool // the timer runs, and holds GroupTransport.work
+	// expedites is false if no follower is expedited.
+	expedites bool
 }
 
 // stop ends the timer; a round that has begun ends by itself.
@@ -34,6 +36,7 @@ func (g *GroupTransport) CommitMoved() {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.notifyExpeditedLocked()
 	if n := &g.notifier; n.armed && n.Quiet() > 0 && n.timer.Stop() {
 		n.timer.Reset(n.Quiet())
 	}
@@ -59,9 +62,15 @@ func (g *GroupTransport) armLocked() {
 func (g *GroupTransport) notifyRound() {
 	defer g.work.Done()
 	g.mu.Lock()
+	defer g.mu.Unlock()
 	g.notifier.armed = false // before the commit index is read, so that a later move rearms
-	g.mu.Unlock()
+	for _, p := range g.replicas {
+		g.notifyLocked(p)
+	}
+}
 
+// notifyLocked sends a follower a commit notice if it needs one.
+func (g *GroupTransport) notifyLocked(p *replica) {
 	// The order matters: read the commit index, then the role, then the term. Read after the term,
 	// the commit index could be one that this instance learned as a follower of a later leader.
 	// Sent in the old term, it would make a follower that is still in that term apply a suffix that
@@ -73,25 +82,21 @@ func (g *GroupTransport) notifyRound() {
 	}
 	term := instance.CurrentTerm()
 
-	g.mu.Lock()
-	defer g.mu.Unlock()
 	if g.isClosed || g.leading.term != term || g.leading.ctx.Err() != nil {
 		return
 	}
-	for _, p := range g.replicas {
-		// peersChanged rearms when the peer is up. A removed replica would reject forever.
-		if !p.needsCommitNotice(commit) || !g.config.Network.Up(p.node) || !g.isMember(p.id) {
-			continue
-		}
-		p.notifying = true
-		match, ctx := p.progress.match, g.leading.ctx
-		args := &raft.AppendEntriesRequest{
-			RPCHeader: rpcHeader(g.config.LocalID), Term: term,
-			PrevLogEntry: uint64(match.Index), PrevLogTerm: uint64(match.Term),
-			LeaderCommitIndex: min(commit, uint64(match.Index)),
-		}
-		g.work.Go(func() { g.notifyCommit(ctx, p, args) })
+	// peersChanged rearms when the peer is up. A removed replica would reject forever.
+	if !p.needsCommitNotice(commit) || !g.config.Network.Up(p.node) || !g.isMember(p.id) {
+		return
 	}
+	p.notifying = true
+	match, ctx := p.progress.match, g.leading.ctx
+	args := &raft.AppendEntriesRequest{
+		RPCHeader: rpcHeader(g.config.LocalID), Term: term,
+		PrevLogEntry: uint64(match.Index), PrevLogTerm: uint64(match.Term),
+		LeaderCommitIndex: min(commit, uint64(match.Index)),
+	}
+	g.work.Go(func() { g.notifyCommit(ctx, p, args) })
 }
 
 // needsCommitNotice reports whether the follower holds committed entries that it does not know to
@@ -149,6 +154,10 @@ func (g *GroupTransport) end(p *replica) {
 // rearmLocked schedules a round if the follower now needs a commit notice.
 func (g *GroupTransport) rearmLocked(p *replica) {
 	if instance := g.instance(); instance != nil && p.needsCommitNotice(instance.CommitIndex()) {
+		if p.expedited() {
+			g.notifyLocked(p)
+			return
+		}
 		// A follower that is new or has returned may need the notice to be in sync.
 		if n := &g.notifier; p.progress.commit == 0 && n.Hurry() && n.armed && n.timer.Stop() {
 			n.timer.Reset(notices.Delay)

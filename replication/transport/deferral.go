@@ -135,7 +135,7 @@ func (g *GroupTransport) deferral(p *replica, args *raft.AppendEntriesRequest, a
 	case !g.spareLocked(p, last):
 		d.roundTrip += (min(took, maxDeferral) - d.roundTrip) / 4
 		return nil
-	case d.streak < busyRounds, p.sentBytes.Load() >= 2*fullRoundBytes, d.last-last >= fullRoundEntries:
+	case d.streak < busyRounds, p.expedited(), p.sentBytes.Load() >= 2*fullRoundBytes, d.last-last >= fullRoundEntries:
 		return nil
 	case took < d.roundTrip/2: // it may well respond first next time, and then the other is deferred
 		return nil

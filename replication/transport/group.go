@@ -266,6 +266,8 @@ type replica struct {
 	sentBytes atomic.Int64 // of the last such request
 	slow      *time.Timer  // see watchLocked
 	deferred  bool
+
+	expeditedUntil time.Time // see Expedite
 }
 
 // NewGroupTransport returns the transport for one raft instance. It receives requests once it is

@@ -120,6 +120,8 @@ const (
 	MethodRelay Method = 57
 	// MethodShare carries the state, the figures and the dead letters of share groups.
 	MethodShare Method = 58
+	// MethodReaders tells the leader of partitions that consumers fetch them from a follower.
+	MethodReaders Method = 59
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -135,7 +137,7 @@ var methodNames = [...]string{
 	MethodFrames: "Frames", MethodVouch: "Vouch",
 	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats", MethodLinks: "Links",
 	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers", MethodApplied: "Applied", MethodAudit: "Audit",
-	MethodRelay: "Relay", MethodShare: "Share",
+	MethodRelay: "Relay", MethodShare: "Share", MethodReaders: "Readers",
 }
 
 // String names the method in logs.

@@ -33,6 +33,7 @@
 // pattern for the broker. SETTINGS names a file with the settings of TLS and a login: Java's
 // for Java, and librdkafka's for all others. The producers of Java and confluent-kafka say on
 // standard error when they were "throttled", and Java's when it has "authenticated again".
+// RACK is the client.rack of Java, confluent-kafka and franz-go.
 //
 // transact and copy keep each record's partition. transact also takes the lines "commit"
 // and "abort", which wait like an empty line and then end the transaction. copy follows
@@ -57,6 +58,7 @@
 //	transactions_test.go    commits, aborts, fencing, compaction, and copying through the kill
 //	kip848_test.go          groups of KIP-848: rebalances, patterns, a roll from classic
 //	queue_test.go           share groups through the kill: releases, renewals, dead letters
+//	nearest_test.go         reading from a follower, through its restart (ONLY=^nearest-)
 //	inflate_test.go         who is sent stored batches, and who can decode them
 //	sendfile_linux_test.go  franz-go gets the bytes of the segment files, by sendfile
 //	kcat_test.go, compacted_test.go  kcat as it is used in a shell

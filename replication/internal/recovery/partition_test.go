@@ -480,8 +480,8 @@ func TestRecoverOnProbation(t *testing.T) {
 		cut(c.Nodes[0], c.Nodes[1])
 		for _, n := range c.Nodes[:2] {
 			n.AwaitReplica(topic, 0)
-			if !replica.Inspect(hosttest.PartitionOn(t, n, topic)).OnProbation() {
-				t.Errorf("node %d is not on probation", n.ID)
+			if p := hosttest.PartitionOn(t, n, topic); !replica.Inspect(p).OnProbation() || p.Readable() {
+				t.Errorf("node %d is not on probation, or would serve readers", n.ID)
 			}
 		}
 		c.MustRecover(c.Nodes[0], topic, raftutil.NoLeader, 3)

@@ -17,8 +17,8 @@
 //   - send Status to the peers after Start and on Config.OnRestart, pass their statuses to PeerUp,
 //     and call ForgetPeer when one disconnects;
 //   - pass on changes of the metadata with Assign and SetPolicy;
-//   - serve reads only while Leadership is Ready, and call Confirm before it sends a response that
-//     only a leader may give;
+//   - serve reads only while Leadership is Ready or, as a follower, while Readable, and call Confirm
+//     before it sends a response that only a leader may give;
 //   - treat ErrUnknownOutcome differently from definite errors: the batch may still be committed;
 //   - stop the node on Config.OnFatal.
 //

@@ -24,7 +24,7 @@ type Leadership struct {
 	// Leader is true while the local raft instance leads. Batches may be proposed then.
 	Leader bool
 	// Ready is true once the no-op of Term is applied, so that the high watermark covers everything
-	// that was ever acknowledged. Only a ready leader may serve reads.
+	// that was ever acknowledged. Only a ready leader may say where the log ends.
 	Ready bool
 	// Term is the term of the leadership, which is the Kafka leader epoch.
 	Term segment.Term

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/server/internal/auth/quota"
 	"github.com/millrace/millrace/server/internal/auth/users"
 	"github.com/millrace/millrace/server/internal/logging"
+	"github.com/millrace/millrace/server/internal/nearest"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/queue/sharepartition"
 	"github.com/millrace/millrace/server/internal/routing"
@@ -87,6 +88,7 @@ type Dispatcher struct {
 	groups       *groupHandlers
 	transactions *transactionHandlers
 	share        *share.Handler
+	nearest      *nearest.Selector
 	deletions    *deletionWatcher
 	authorizer   *acl.Authorizer
 	audit        *audit.Log // nil if it is off
@@ -139,7 +141,8 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	d.deletions = &deletionWatcher{meta: meta, groups: d.groups.coordinator, configs: live, meter: deps.Meter}
 	d.users = users.New(users.Config{Cluster: deps.Cluster, Switches: deps.Switches, RPCTLSOptional: deps.RPCTLSOptional,
 		Superusers: live.Static().SuperUsers(), Bootstrap: deps.BootstrapUser, Bootstrapped: d.audit.Bootstrapped, Logger: logger})
-	reading := fetch.Deps{Router: router, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining}
+	d.nearest = nearest.New(router, deps.Cluster, live.Static().RackAware)
+	reading := fetch.Deps{Router: router, Nearest: d.nearest, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining}
 	d.share = share.New(share.Deps{Deps: reading, Cluster: deps.Cluster, Groups: d.groups.coordinator, RecentView: meta.recentView,
 		OffsetsTopic: creator.Ensurer(topics.Offsets), ChangeEverywhere: meta.changeEverywhere,
 		Letters: sharepartition.DefaultLetters{Create: creator.Letters, Exposes: d.authorizer.CopyExposes}})
@@ -204,6 +207,7 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	defer wg.Wait()
 	wg.Go(func() { d.deletions.run(ctx) })
 	wg.Go(func() { d.runAuthorizer(ctx) })
+	wg.Go(func() { d.nearest.Run(ctx) })
 	wg.Go(func() { d.audit.Run(ctx) })
 	wg.Go(func() { d.transactions.run(ctx) })
 	d.groups.run(ctx)

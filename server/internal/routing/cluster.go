@@ -2,6 +2,7 @@ package routing
 
 import (
 	"context"
+	"time"
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
@@ -50,6 +51,11 @@ type Partition interface {
 	InSync() int
 	// Log returns the log that consumers read.
 	Log() Log
+	// Readable reports whether the replica takes part in its group and is not on probation.
+	Readable() bool
+	// Expedite has this leader send entries and commits to a follower without delay, for the time d.
+	// It returns about where that follower's log ends, or -1.
+	Expedite(follower metadata.NodeID, d time.Duration) segment.Offset
 	// Copied returns how many bytes have arrived of a snapshot that will replace the log.
 	Copied() int64
 }

@@ -32,8 +32,12 @@ func (r *Router) Watch(ch chan<- struct{}) (cancel func()) {
 func (r *Router) Run(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	defer r.cluster.WatchLeaders(changed)()
+	stopping := r.stopping.Done()
 	for {
 		select {
+		case <-stopping: // followers send their readers back
+			stopping = nil
+			r.watchers.notify()
 		case <-changed:
 			r.watchers.notify()
 		case <-ctx.Done():

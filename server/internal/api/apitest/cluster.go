@@ -47,14 +47,23 @@ type Cluster struct {
 }
 
 // NewCluster returns a cluster with brokers 1 to brokers, all alive.
-func NewCluster(t testing.TB, brokers int) *Cluster {
+func NewCluster(t testing.TB, brokers int) *Cluster { return newCluster(t, make([]string, brokers)) }
+
+// NewRackedCluster returns a cluster at a level, with a broker in each of the racks.
+func NewRackedCluster(t testing.TB, level metadata.Level, racks ...string) *Cluster {
+	c := newCluster(t, racks)
+	c.MustChange(&metadata.SetLevel{Level: level})
+	return c
+}
+
+func newCluster(t testing.TB, racks []string) *Cluster {
 	c := &Cluster{t: t, state: metadata.NewState(), Up: map[metadata.NodeID]bool{},
 		Leaders: map[string]replication.LeaderInfo{}, partitions: map[string]*Partition{}, watchers: map[chan<- struct{}]struct{}{}}
 	c.MustChange(&metadata.BootstrapCluster{ClusterID: "test-cluster"})
-	for i := 1; i <= brokers; i++ {
+	for i := 1; i <= len(racks); i++ {
 		c.MustChange(&metadata.RegisterBroker{Node: metadata.NodeID(i), Incarnation: metadata.Incarnation(i), Session: uint64(i), Start: 1,
 			RPCAddress: fmt.Sprintf("host%d:33145", i), KafkaAddress: fmt.Sprintf("host%d:9092", i),
-			Version: metadata.JoinVersion("", metadata.NewestLevel)})
+			Rack: racks[i-1], Version: metadata.JoinVersion("", metadata.NewestLevel)})
 		c.Up[metadata.NodeID(i)] = true
 	}
 	return c

@@ -4,8 +4,10 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/routing"
 )
@@ -17,6 +19,9 @@ type Partition struct {
 	Failed      error
 	Deposed     atomic.Bool  // Confirm fails
 	Confirmed   atomic.Int32 // how often it was asked
+	OnProbation atomic.Bool
+	FollowerLag atomic.Int64 // in offsets
+	Expedited   atomic.Int32 // the last such follower
 	Records     *Log
 	TrimErr     error // of every Trim
 	propose     func(frame []byte, p *Proposal) bool
@@ -29,6 +34,15 @@ func (p *Partition) Leadership() replication.Leadership { return *p.Role.Load() 
 func (p *Partition) InSync() int                        { return int(p.InSyncCount.Load()) }
 func (p *Partition) Log() routing.Log                   { return p.Records }
 func (p *Partition) Copied() int64                      { return 0 }
+
+// Readable implements routing.Partition.
+func (p *Partition) Readable() bool { return !p.OnProbation.Load() }
+
+// Expedite implements routing.Partition.
+func (p *Partition) Expedite(follower metadata.NodeID, _ time.Duration) segment.Offset {
+	p.Expedited.Store(int32(follower))
+	return p.Records.NextOffset() - segment.Offset(p.FollowerLag.Load())
+}
 
 // Confirm implements routing.Partition.
 func (p *Partition) Confirm(_ context.Context, term segment.Term) error {

@@ -101,7 +101,11 @@ func (e *fetchEncoder) partition(r *fetchResult) {
 		e.noTags()
 	}
 	if e.version >= 11 {
-		e.i32(-1) // preferred read replica
+		preferred := int32(-1)
+		if r.redirected {
+			preferred = int32(r.preferred)
+		}
+		e.i32(preferred)
 	}
 	e.records(r)
 	if !e.flexible {

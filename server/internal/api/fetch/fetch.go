@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -46,7 +47,7 @@ type request struct {
 	// claimed is how much of the byte limits the results use. As in Kafka, which fills a limit with
 	// a partial batch, a partition claims its whole limit if an inflated batch did not fit.
 	claimed int64
-	failed  bool                    // a result has an error
+	failed  bool                    // a result has an error, or is redirected
 	memory  admission.ResponseClaim // of results
 
 	// throttled says that the client is over its quota, so it gets a response at once, without
@@ -76,7 +77,7 @@ type fetchPartition struct {
 type fetchResult struct {
 	want      *fetchPartition
 	topic     *metadata.Topic // set if the log was read
-	log       routing.Log     // set if this broker leads the partition
+	log       routing.Log     // set if this broker serves the partition
 	code      int16
 	watermark segment.Offset
 	stable    segment.Offset // the last stable offset
@@ -89,6 +90,10 @@ type fetchResult struct {
 	size      int64
 	added     int64 // the part of size that inflating has added
 	claimed   int64 // see request.claimed
+
+	// redirected says that the client is to fetch from the replica on preferred instead.
+	redirected bool
+	preferred  metadata.NodeID
 }
 
 // gather polls, and waits for memory if there is none for the first batch. It holds neither memory
@@ -222,8 +227,8 @@ func (f *request) collect(ctx context.Context) {
 		}
 		if failure != nil {
 			result.code, result.watermark, result.stable, result.start = failure.Code, -1, -1, -1
-			f.failed = true
 		}
+		f.failed = f.failed || failure != nil || result.redirected
 		result.claimed = max(result.claimed, result.size)
 		left -= result.claimed
 		f.claimed += result.claimed
@@ -271,6 +276,10 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		return failure
 	}
 	p, leadership, failure := f.handler.router.Leading(topic, want.number, want.epoch)
+	hasRack := f.body.Rack != ""
+	if hasRack && !leadership.Leader && failure.Code != kerr.UnknownTopicOrPartition.Code && f.handler.nearest.Sent(f.reader(topic, want)) {
+		return f.readAsFollower(result, topic, committed, left)
+	}
 	if failure == nil && !leadership.Ready {
 		failure = apierror.New(kerr.NotLeaderForPartition, "")
 	}
@@ -280,11 +289,10 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		}
 		return failure
 	}
-	records := p.Log()
-	result.log = records
-	result.start = records.StartOffset() // first, so that it is not above the watermarks
-	result.watermark, result.stable = records.Watermarks()
-	if want.offset < result.start || want.offset > records.NextOffset() {
+	if !result.open(p.Log()) {
+		if _, isCopy := topic.Configs[protocol.ImportSourceKey]; isCopy && want.offset >= result.start {
+			return nil // a consumer that has moved here from the source may be ahead of the copy
+		}
 		// A wrong OFFSET_OUT_OF_RANGE makes a consumer skip records or read everything again. A
 		// deposed leader would return it for offsets that its successor has acknowledged.
 		if failure := routing.Confirm(ctx, p, leadership.Term); failure != nil {
@@ -293,6 +301,25 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		}
 		return apierror.New(kerr.OffsetOutOfRange, "")
 	}
+	if hasRack {
+		if result.preferred, result.redirected = f.handler.nearest.Choose(f.reader(topic, want), p); result.redirected {
+			return nil
+		}
+	}
+	return f.readRecords(result, topic, committed, left)
+}
+
+// open takes the offsets of a log, and reports whether the wanted one is in its range.
+func (r *fetchResult) open(records routing.Log) bool {
+	r.log = records
+	r.start = records.StartOffset() // first, so that it is not above the watermarks
+	r.watermark, r.stable = records.Watermarks()
+	return r.want.offset >= r.start && r.want.offset <= records.NextOffset()
+}
+
+// readRecords reads from the log of an open result.
+func (f *request) readRecords(result *fetchResult, topic *metadata.Topic, committed bool, left int64) *apierror.Error {
+	want, records := result.want, result.log
 	limit := min(int64(max(want.maxBytes, 0)), left)
 	end := result.watermark
 	if committed {

@@ -5,10 +5,13 @@
 //	response, err := handler.Handle(ctx, request, fetch.Client{Session: session, ...})
 //
 // A fetch waits until min_bytes are available, a partition has an error, or its time is up. Records
-// are served only by a ready leader, and never from above the high watermark. The first partition
-// with records gets at least one batch, however small the limits (KIP-74). Apart from that batch,
-// the limits apply to the bytes that are sent, even if batches are inflated. A fetch with
-// read_committed ends at the last stable offset, and lists the aborted transactions in its records.
+// are served by a ready leader, or by a follower in the client's rack (see package nearest), and
+// never from above the high watermark.
+//
+// The first partition with records gets at least one batch, however small the limits (KIP-74).
+// Apart from that batch, the limits apply to the bytes that are sent, even if batches are inflated.
+// A fetch with read_committed ends at the last stable offset, and lists the aborted transactions in
+// its records.
 //
 // The handler claims the memory for its responses itself, so its route must be [network.LongPoll].
 package fetch
@@ -25,6 +28,7 @@ import (
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/auth/quota"
+	"github.com/millrace/millrace/server/internal/nearest"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/routing"
 )
@@ -38,6 +42,7 @@ type Meter interface {
 // Deps is what a Handler needs.
 type Deps struct {
 	Router  *routing.Router
+	Nearest *nearest.Selector
 	Configs *configs.Live
 	Memory  *admission.Memory
 	Meter   Meter
@@ -50,6 +55,7 @@ type Deps struct {
 // Handler serves the Fetch requests of all connections of a broker.
 type Handler struct {
 	router   *routing.Router
+	nearest  *nearest.Selector
 	configs  *configs.Live
 	memory   *admission.Memory
 	meter    Meter
@@ -62,7 +68,7 @@ type Handler struct {
 // New returns a Handler.
 func New(d Deps) *Handler {
 	return &Handler{
-		router: d.Router, configs: d.Configs, memory: d.Memory, meter: d.Meter, logger: d.Logger, draining: d.Draining,
+		router: d.Router, nearest: d.Nearest, configs: d.Configs, memory: d.Memory, meter: d.Meter, logger: d.Logger, draining: d.Draining,
 		sessions: newSessionCache(d.Configs.Static().SessionSlots, d.Configs.Static().Budgets().SessionPartitions),
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/auth/quota"
 	"github.com/millrace/millrace/server/internal/metrics"
+	"github.com/millrace/millrace/server/internal/nearest"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -27,7 +28,8 @@ type testNode struct {
 
 func newNode(t testing.TB, o apitest.Options) *testNode {
 	n := &testNode{Node: apitest.NewNode(t, o)}
-	n.handler = New(Deps{Router: n.Router, Configs: n.Configs, Memory: n.Memory, Meter: metrics.New(nil), Logger: n.Logger, Draining: n.Draining})
+	selector := nearest.New(n.Router, n.Cluster, n.Configs.Static().RackAware)
+	n.handler = New(Deps{Router: n.Router, Nearest: selector, Configs: n.Configs, Memory: n.Memory, Meter: metrics.New(nil), Logger: n.Logger, Draining: n.Draining})
 	n.listener = n.SingleAPI(kmsg.Fetch, network.LongPoll, func(s *network.Session) apitest.Begin {
 		client := n.client(s)
 		return func(_ context.Context, in *network.Request) apitest.Respond {

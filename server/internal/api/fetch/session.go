@@ -266,7 +266,7 @@ func (c *sessionCache) snapshotLocked(id int32) []*fetchPartition {
 // skips reports whether an incremental response omits the result.
 func (s *fetchSession) skips(r *fetchResult) bool {
 	sent := &r.want.sent
-	return s.incremental && r.code == 0 && r.size == 0 && sent.known &&
+	return s.incremental && r.code == 0 && !r.redirected && r.size == 0 && sent.known &&
 		sent.watermark == r.watermark && sent.stable == r.stable && sent.start == r.start
 }
 

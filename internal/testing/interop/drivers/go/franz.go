@@ -89,7 +89,7 @@ func franzOptions(j job, options ...kgo.Opt) []kgo.Opt {
 }
 
 func franzConsumerOptions(j job) []kgo.Opt {
-	options := franzOptions(j, kgo.ConsumeTopics(j.topic), kgo.FetchMaxWait(pace))
+	options := franzOptions(j, kgo.ConsumeTopics(j.topic), kgo.FetchMaxWait(pace), kgo.Rack(rack))
 	if readCommitted {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}

@@ -35,6 +35,7 @@ type library struct {
 }
 
 var (
+	rack          = os.Getenv("RACK")
 	readCommitted = os.Getenv("READ_COMMITTED") != ""
 	kip848        = os.Getenv("KIP_848") != ""
 )

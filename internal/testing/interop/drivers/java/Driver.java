@@ -127,6 +127,7 @@ public class Driver {
     static KafkaConsumer<byte[], byte[]> consumer(String group, boolean commits) {
         if (group != null) config.putAll(Map.of("group.id", group, "auto.offset.reset", "earliest", "enable.auto.commit", commits));
         if (System.getenv("READ_COMMITTED") != null) config.put("isolation.level", "read_committed");
+        if (System.getenv("RACK") != null) config.put("client.rack", System.getenv("RACK"));
         if (System.getenv("KIP_848") != null) config.put("group.protocol", "consumer");
         return new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     }

@@ -10,6 +10,7 @@ IDEMPOTENT = "IDEMPOTENT" in os.environ
 READ_COMMITTED = "READ_COMMITTED" in os.environ
 IMPLICIT = "IMPLICIT" in os.environ
 KIP_848 = "KIP_848" in os.environ
+RACK = os.environ.get("RACK")
 SETTINGS_FILE = pathlib.Path(os.environ.get("SETTINGS", os.devnull))
 SETTINGS = dict(line.split("=", 1) for line in SETTINGS_FILE.read_text().splitlines() if line[:1].isalpha())
 

@@ -8,6 +8,8 @@ import lines
 
 verb, brokers, topic, argument = sys.argv[1:]
 config = {**lines.SETTINGS, "bootstrap.servers": brokers}
+if lines.RACK:
+    config["client.rack"] = lines.RACK
 
 
 def throttled(event):
