@@ -107,7 +107,7 @@ func (r *Router) Leading(topic *metadata.Topic, number, epoch int32) (Partition,
 		return nil, l, apierror.New(kerr.NotLeaderForPartition, "")
 	case epoch < -1, epoch >= 0 && segment.Term(epoch) < l.Term:
 		return nil, l, apierror.New(kerr.FencedLeaderEpoch, "")
-	case epoch >= 0 && segment.Term(epoch) > l.Term:
+	case l.Leader && epoch >= 0 && segment.Term(epoch) > l.Term: // a follower's Term is 0
 		return nil, l, apierror.New(kerr.UnknownLeaderEpoch, "")
 	case !l.Leader:
 		return nil, l, apierror.New(kerr.NotLeaderForPartition, "")
