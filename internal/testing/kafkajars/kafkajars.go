@@ -1,4 +1,4 @@
-// Package kafkajars installs the Apache Kafka that Millrace is compared with.
+// Package kafkajars installs and starts the Apache Kafka that Millrace is compared with.
 package kafkajars
 
 import (
@@ -12,12 +12,13 @@ import (
 // Version is Kafka's.
 const Version = "4.3.0"
 
+// pom takes more dependencies.
 const pom = `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
 <groupId>millrace</groupId><artifactId>differential</artifactId><version>1</version><packaging>pom</packaging>
 <dependencies>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>` + Version + `</version></dependency>
 <dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-slf4j-impl</artifactId><version>2.25.4</version></dependency>
-</dependencies></project>
+%s</dependencies></project>
 `
 
 // Log4j makes a broker print only warnings, errors and "Kafka Server started".
@@ -28,7 +29,14 @@ const Log4j = `<Configuration>
 `
 
 // Install returns the folder with Kafka's jars, which Maven fills the first time.
-func Install(ctx context.Context) (string, error) {
+func Install(ctx context.Context) (string, error) { return install(ctx, "", "") }
+
+// InstallMirrorMaker is Install for MirrorMaker 2.
+func InstallMirrorMaker(ctx context.Context) (string, error) {
+	return install(ctx, "mirrormaker", "<dependency><groupId>org.apache.kafka</groupId><artifactId>connect-mirror</artifactId><version>"+Version+"</version></dependency>")
+}
+
+func install(ctx context.Context, folder, dependencies string) (string, error) {
 	dir := os.Getenv("KAFKA_LIBS")
 	if dir == "" {
 		cache, err := os.UserCacheDir()
@@ -37,7 +45,7 @@ func Install(ctx context.Context) (string, error) {
 		}
 		dir = filepath.Join(cache, "millrace", "kafka-"+Version)
 	}
-	dir, err := filepath.Abs(dir)
+	dir, err := filepath.Abs(filepath.Join(dir, folder))
 	if err != nil {
 		return "", err
 	}
@@ -49,7 +57,7 @@ func Install(ctx context.Context) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	if err := os.WriteFile(project, []byte(pom), 0o644); err != nil {
+	if err := os.WriteFile(project, fmt.Appendf(nil, pom, dependencies), 0o644); err != nil {
 		return "", err
 	}
 	mvn := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", project, "dependency:copy-dependencies", "-DoutputDirectory="+dir)

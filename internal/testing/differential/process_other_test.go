@@ -1,7 +1,0 @@
-//go:build differential && !linux
-
-package differential
-
-import "syscall"
-
-func childAttributes() *syscall.SysProcAttr { return nil }
