@@ -134,8 +134,8 @@ func (c *Converter) Convert(page Page) (batches []byte, records int64, err error
 	}
 	c.End = out.end
 	if err != nil {
-		err = fmt.Errorf("%w, at offset %d: %w; move the source's leader to a sound replica, or delete "+
-			"its records up to the end of that batch", ErrCorrupt, c.Next, err)
+		err = fmt.Errorf("%w, at offset %d: %w; move the source's leader to a sound replica, "+
+			"or repair its log", ErrCorrupt, c.Next, err)
 	}
 	return out.batches, out.records, err
 }
