@@ -4,7 +4,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERSION)
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # The build tags of the tests that make test leaves to other targets.
-TEST_TAGS := compat,deb,differential,external,install,interop,mounts
+TEST_TAGS := compat,deb,differential,external,install,interop,mounts,movein
 # The outbox and the examples have no code for one system, and their SQLite driver takes a minute to
 # check for each.
 WITHOUT_SQLITE = $$($(GO) list ./... | grep -vE '/client/(outbox|examples)')
@@ -126,10 +126,13 @@ dist: ## write archives, Debian packages and checksums to dist/
 
 ##@ Compare with Kafka and its clients
 
-.PHONY: differential interop schemas
+.PHONY: differential move-in interop schemas
 
 differential: ## send the same requests to Apache Kafka and Millrace (needs Java, Maven)
 	$(GO) test -count=1 -tags differential -timeout 30m -v ./internal/testing/differential $(GOTESTFLAGS)
+
+move-in: ## move from Apache Kafka under load, with kills, and check each record (needs Java, Maven)
+	$(GO) test -count=1 -vet=off -tags movein -v -run TestMoveIn ./internal/testing/movein $(GOTESTFLAGS)
 
 interop: $(if $(value ONLY),,schemas)
 interop: ## install and try Kafka clients and programs (ONLY=regexp selects)
@@ -200,7 +203,7 @@ shaken: ## fuzz the scheduler: run PACKAGES while goroutines are delayed at rand
 
 ##@ Measure
 
-.PHONY: idle starts catchup ratios sdk-ratios bench-peers
+.PHONY: idle starts catchup ratios sdk-ratios bench-peers bench-mirror
 
 idle: build lab ## what PARTITIONS (1000) idle partitions cost three brokers (Linux)
 	@bin/lab idle -millrace bin/millrace -partitions $(PARTITIONS)
@@ -222,3 +225,6 @@ sdk-ratios: ## the speed of typed sends and of Run beside bare franz-go, and of 
 bench-peers: build ## the same loads on Kafka, JetStream and Millrace, for hours; ARGS=-h (Linux, Java, Maven)
 	@$(GO) -C internal/testing/peerbench build -buildvcs=false -o '$(CURDIR)/bin/peerbench' .
 	@exec bin/peerbench $(ARGS)
+
+bench-mirror: build ## the mirror beside MirrorMaker 2; ARGS='-megabytes 1000' (Linux, Java, Maven)
+	$(GO) test -count=1 -vet=off -tags movein -timeout 2h -v -run TestSpeed ./internal/testing/movein -millrace '$(CURDIR)/bin/millrace' $(ARGS)

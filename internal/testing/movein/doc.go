@@ -1,0 +1,6 @@
+// Package movein moves from Apache Kafka to Millrace with the built binary, as a user would. Its
+// tests have the build tag movein, and need Java and Maven.
+//
+//	make move-in                               # under load, with kills, through the cutover
+//	make bench-mirror ARGS='-megabytes 1000'   # beside MirrorMaker 2 (Linux)
+package movein
