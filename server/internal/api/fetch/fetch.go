@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -290,7 +289,7 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		return failure
 	}
 	if !result.open(p.Log()) {
-		if _, isCopy := topic.Configs[protocol.ImportSourceKey]; isCopy && want.offset >= result.start {
+		if routing.ImportSource(topic) != "" && want.offset >= result.start {
 			return nil // a consumer that has moved here from the source may be ahead of the copy
 		}
 		// A wrong OFFSET_OUT_OF_RANGE makes a consumer skip records or read everything again. A
