@@ -199,11 +199,13 @@ func TestDeadLettersWaitForTheirTopic(t *testing.T) {
 	w.ack(1, "<", nil)
 	s.await(tags.QueueFigures{Start: 2, End: 2, Archiving: 2, Problem: "millrace topic create dlq.jobs"})
 	s.restart()
-	createTopic1(t, s.client, "dlq.jobs", 1, 1)
+	s.call(apitest.CreateRequest("dlq.jobs", 1, 1, "millrace.import.source", "a/b"), nil)
 	s.produce(s.client, "c")
 	s.await(tags.QueueFigures{Start: 2, End: 3, Waiting: 1, Archiving: 2, Problem: "does not allow them"}) // without a worker
 	s.join("a").take("c1")
 	s.call(apitest.EditRequest("dlq.jobs", "errors.deadletterqueue.group.enable=true"), nil)
+	s.await(tags.QueueFigures{Start: 2, End: 3, InFlight: 1, Archiving: 2, Problem: "mirror promote"})
+	s.call(apitest.EditRequest("dlq.jobs", "millrace.import.source"), nil)
 	s.await(tags.QueueFigures{Start: 2, End: 3, InFlight: 1, Dead: 2})
 	for i, r := range read(t, []string{s.broker.KafkaAddr()}, "dlq.jobs", 2) {
 		got := strings.ReplaceAll(fmt.Sprintf("%s %s", r.Value, r.Headers), "__dlq.errors.", "")
