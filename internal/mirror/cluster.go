@@ -228,6 +228,13 @@ func (c *cluster) offsets(ctx context.Context, at mark, partitions ...partition)
 // span is the offsets from start on, and below end.
 type span struct{ start, end int64 }
 
+func (s span) String() string {
+	if s.end == s.start+1 {
+		return fmt.Sprint("offset ", s.start)
+	}
+	return fmt.Sprintf("offsets %d to %d", s.start, s.end-1)
+}
+
 // spans returns what a consumer of committed records can read.
 func (c *cluster) spans(ctx context.Context, partitions ...partition) (map[partition]span, error) {
 	starts, err := c.offsets(ctx, logStart, partitions...)

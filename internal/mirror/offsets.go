@@ -98,6 +98,8 @@ type Group struct {
 	ActiveOnSource bool `json:"active_on_source"`
 }
 
+func (g Group) isBehind() bool { return g.State == Behind }
+
 // compareGroups compares the offsets in the partitions of ends, as far as those go.
 func (m *Mirror) compareGroups(ctx context.Context, source map[string]*group, ends map[partition]int64) ([]Group, error) {
 	target, err := m.targetGroups(ctx, source)

@@ -44,7 +44,7 @@ func (m *Mirror) Plan(ctx context.Context) (*Plan, error) {
 	}
 	p := &Plan{SourceCluster: s.source.id, TargetCluster: s.target.id, Topics: s.topics, Groups: append([]string{}, sortedKeys(groups)...)}
 	for _, text := range m.groups.unused(p.Groups) {
-		m.notef("no group of the source that reads these topics matches %q", text)
+		m.notef(noSuchGroup, text)
 	}
 	if m.config.ACLs {
 		if p.Access, err = m.planAccess(ctx, s); err != nil {

@@ -50,6 +50,13 @@ func (m *Mirror) PlanPromotion(ctx context.Context) (*Promotion, error) {
 	if p.rest, err = m.readRest(ctx, p.Topics); err != nil {
 		return nil, err
 	}
+	// A mistyped name would leave its group without the last offsets.
+	for _, text := range m.groups.unused(sortedKeys(p.rest.groups)) {
+		if isName(text) {
+			return nil, problem(noSuchGroup, text).advise("correct --groups; millrace mirror status lists the groups")
+		}
+		m.notef(noSuchGroup, text)
+	}
 	m.notef("watching the source for %s, to see that no client uses these topics", m.round)
 	if err := cmp.Or(pause(ctx, m.round), m.checkRest(ctx, p), m.measure(ctx, p.Topics)); err != nil {
 		return nil, err
@@ -71,7 +78,7 @@ func (m *Mirror) checkPromotable(ctx context.Context, s *survey) error {
 	progress, err := m.check(ctx, s)
 	for _, p := range sortedPartitions(progress) {
 		if fault := blocked(p, progress[p]); fault != nil {
-			return fault.advise(keepOrCopyAgain(p.Topic))
+			return fault.advise("nothing was promoted; to promote the others, add --exclude " + p.Topic)
 		}
 	}
 	return err
@@ -139,7 +146,7 @@ func (r rest) checkGroups(reads func(string, *group) bool) error {
 func (r rest) written(ends map[partition]int64) (all []string) {
 	for _, p := range sortedPartitions(ends) {
 		if ends[p] != r.ends[p] {
-			all = append(all, fmt.Sprintf("%s at offsets %d to %d", p, r.ends[p], ends[p]-1))
+			all = append(all, fmt.Sprintf("%s at %s", p, span{r.ends[p], ends[p]}))
 		}
 	}
 	return all
@@ -204,6 +211,9 @@ func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *
 		return err
 	}
 	p.Groups, err = m.compareGroups(ctx, p.rest.groups, p.rest.ends)
+	if i := slices.IndexFunc(p.Groups, Group.isBehind); i >= 0 { // a mirror that runs may have written older ones
+		return problem("the offsets of group %q were lowered on the target meanwhile", p.Groups[i].Name).advise("repeat the command; nothing was promoted")
+	}
 	return err
 }
 

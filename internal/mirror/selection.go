@@ -12,6 +12,10 @@ type patterns map[string]*regexp.Regexp
 
 const aboutPatterns = "in a pattern, * is any text and ? one character; it is no regular expression"
 
+const noSuchGroup = "no group of the source that reads these topics matches %q"
+
+func isName(pattern string) bool { return !strings.ContainsAny(pattern, "*?") }
+
 var topicPattern = regexp.MustCompile(`^[\w.*?-]+$`)
 
 func checkPatterns(ofTopics []string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/internal/mirror/copier"
 )
@@ -55,7 +56,7 @@ func (m *Mirror) Status(ctx context.Context) (*Status, error) {
 	}
 	ends, slowest := status.addPartitions(s, progress)
 	status.Groups, err = m.compareGroups(ctx, groups, ends)
-	if slices.ContainsFunc(status.Groups, func(g Group) bool { return g.State == Behind }) {
+	if slices.ContainsFunc(status.Groups, Group.isBehind) {
 		status.OffsetsWaitFor = slowest
 	}
 	return status, err
@@ -63,7 +64,14 @@ func (m *Mirror) Status(ctx context.Context) (*Status, error) {
 
 // check returns what a copier would find now.
 func (m *Mirror) check(ctx context.Context, s *survey) (map[partition]copier.Progress, error) {
-	return copier.Check(ctx, m.copierConfig(), s.copies(false))
+	const perTimeout = 100 // partitions, of which it reads a batch on each side
+	ctx, cancel := context.WithTimeout(ctx, m.config.Timeout*time.Duration(1+len(partitionsOf(s.topics, (*Topic).shared))/perTimeout))
+	defer cancel()
+	progress, err := copier.Check(ctx, m.copierConfig(), s.copies(false))
+	if err != nil {
+		return nil, problem("read the partitions' ends on both sides: %w", err).advise("check that all brokers are up, or give a longer --timeout")
+	}
+	return progress, nil
 }
 
 // blocked returns what keeps a partition from being copied until somebody acts, or nil.
@@ -112,7 +120,7 @@ func (m *Mirror) leftBehind(ctx context.Context, s *survey) ([]*Error, error) {
 	problems := []*Error{}
 	for _, c := range all {
 		if c.difference != "" {
-			problems = append(problems, problem("%s is writable on the target, and lacks the source's records at offsets %d to %d", c.partition, c.at, c.source.end-1).
+			problems = append(problems, problem("%s is writable on the target, and lacks the source's records at %s", c.partition, span{c.at, c.source.end}).
 				advise(stopLateProducer+"; if the target's topic never was a copy, delete it or add --exclude "+c.topic.Name))
 		}
 	}

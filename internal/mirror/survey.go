@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -187,7 +186,7 @@ func (m *Mirror) firstSurvey(ctx context.Context) (*survey, error) {
 		}
 	}
 	for _, text := range m.topics.unused(namesOf(s.topics)) {
-		if len(s.topics) == 0 || !strings.ContainsAny(text, "*?") {
+		if len(s.topics) == 0 || isName(text) {
 			return nil, problem("the source has no topic to copy that matches %q", text).
 				advise("check the name, and that the mirror's user may describe it; " + aboutPatterns)
 		}
@@ -196,7 +195,19 @@ func (m *Mirror) firstSurvey(ctx context.Context) (*survey, error) {
 	if len(s.topics) == 0 {
 		return nil, problem("the source has no topic to copy, or the mirror's user may describe none").advise(aboutSides + "; " + rights[Source])
 	}
+	m.noteUnusedExcludes(ctx)
 	return s, nil
+}
+
+func (m *Mirror) noteUnusedExcludes(ctx context.Context) {
+	if len(m.exclude) == 0 {
+		return
+	}
+	if excluded, err := m.source.list(ctx, func(topic string) bool { return m.exclude.match(topic, "") }); err == nil {
+		for _, text := range m.exclude.unused(sortedKeys(excluded.topics)) {
+			m.notef("--exclude %q matches no topic of the source", text)
+		}
+	}
 }
 
 // checkTarget rejects a target that would take an import for an ordinary write.

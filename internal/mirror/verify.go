@@ -80,17 +80,16 @@ func (t *Topic) differences() (all []*Error) {
 
 // verifyGroups gives a mirror that runs three rounds to bring the offsets that the source had.
 func (m *Mirror) verifyGroups(ctx context.Context, v *Verification, source map[string]*group, ends map[partition]int64) (err error) {
-	behind := func(g Group) bool { return g.State == Behind }
 	for deadline := time.Now().Add(3 * m.round); ; {
 		if v.Groups, err = m.compareGroups(ctx, source, ends); err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(v.Groups, behind) || time.Now().After(deadline) || pause(ctx, m.round/5) != nil {
+		if !slices.ContainsFunc(v.Groups, Group.isBehind) || time.Now().After(deadline) || pause(ctx, m.round/5) != nil {
 			break
 		}
 	}
 	for _, g := range v.Groups {
-		if behind(g) {
+		if g.isBehind() {
 			v.Differences = append(v.Differences, problem("the offsets of group %q are missing or lower on the target", g.Name).
 				advise("they follow once millrace mirror run has caught up; see: millrace mirror status"))
 		}

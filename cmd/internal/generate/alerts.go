@@ -12,7 +12,7 @@ const DefaultJob = "millrace"
 func (a Alerts) Generate() (File, error) {
 	var f faults
 	f.job(a.Job)
-	return f.render("alerts.yaml", YAML, map[string]string{"Name": a.Job, "Job": `job="` + a.Job + `"`})
+	return f.render("alerts.yaml", YAML, map[string]string{"Name": a.Job, "Job": `job="` + a.Job + `"`, "Mirror": `job="` + a.Job + `-mirror"`})
 }
 
 func (f *faults) job(value string) {

@@ -125,6 +125,9 @@ func TestBrokersExportWhatIsQueried(t *testing.T) {
 	metrics := parseMetrics(scrape(t))
 	var queries [][2]string
 	for _, r := range readRules(t) {
+		if strings.HasPrefix(r.Alert, "MillraceMirror") { // TestMirror of package cli scrapes a mirror for those
+			continue
+		}
 		queries = append(queries, [2]string{r.Expr, r.Annotations["summary"] + r.Annotations["description"]})
 	}
 	dashboard := readDashboard(t)

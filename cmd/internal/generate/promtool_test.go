@@ -83,6 +83,7 @@ func alertCases() map[string][]series {
 	const (
 		requests  = `1 millrace_kafka_requests_total api=`
 		lag       = `1 millrace_consumer_group_lag_seconds group="g",topic="t"`
+		mirrorLag = `m millrace_mirror_lag_seconds topic="t"`
 		archiving = `1 millrace_share_group_records group="q",topic="t",state="archiving"`
 		problems  = `1 millrace_share_group_problem_partitions group="q",topic="t"`
 		dead      = `1 millrace_share_group_dead_records_total group="q",topic="t"`
@@ -131,13 +132,19 @@ func alertCases() map[string][]series {
 		"TransactionHanging":       {{openFor: "0+60x60"}, {openFor: "0+60x15 0x45"}},
 		"CertificateExpiring":      {{`1 millrace_tls_expiry_seconds file="node.crt"`: "1000000-60x60"}, {`1 millrace_tls_expiry_seconds file="node.crt"`: "2000000-60x60"}},
 		"CertificateNotReloaded":   gauge("millrace_tls_reload_failing", 5),
+		"MirrorDown":               {{"m up": "1x10 0x50", mirrorLag: "0x10 stale"}, {"m up": "1x60", mirrorLag: "0x60"}, {"1 up": "0x60"}},
+		"MirrorBehind":             {{mirrorLag: "0+60x60"}, {mirrorLag: "0x10 60+60x3 0x46"}},
+		"MirrorIncomplete":         {{"m millrace_mirror_stopped_partitions": "1x60"}, {"m millrace_mirror_failing": "0x10 1 1 0x48"}},
 		"MetricsMissing":           append(gauge(`millrace_metrics_source_late source="disk"`, 10), gauge("millrace_metrics_dropped_series", 10)[1]),
 	}
 }
 
 func (s series) input(job string) (all []object) {
 	for key, values := range s {
-		words := append(strings.Fields(key), "")
+		words, job := append(strings.Fields(key), ""), job
+		if words[0] == "m" { // a mirror, and no broker
+			job += "-mirror"
+		}
 		all = append(all, object{"values": values, "series": fmt.Sprintf(`%s{job=%q,instance="b%s",%s}`, words[1], job, words[0], words[2])})
 	}
 	return all

@@ -130,7 +130,7 @@ func (s *sides) sourceHint(err error) string {
 			app.ShellWord(app.Join(s.from)) + " --tls-ca FILE --user USER --password-file FILE"
 	case s.fromProfile == "":
 		return "is the source running, and the address of --from right? for TLS or a login use --from-profile"
-	case errors.Is(err, client.ErrUnreachable):
+	case !rejected && errors.Is(err, client.ErrUnreachable):
 		return "is the source running, and its profile right? see: millrace profile show " + s.fromProfile
 	case errors.Is(err, client.ErrCredentials):
 		return "correct the source's --user, --password-file, --sasl-mechanism or --token-file with: " + change

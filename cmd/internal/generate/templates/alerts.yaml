@@ -261,3 +261,30 @@ groups:
         annotations:
           summary: The broker {{ $labels.instance }} leaves series out, so other alerts may stay quiet.
           description: Look for a disk that hangs or a leader that is away, or raise millrace.metrics.max.names.
+
+      # The rest is for "millrace mirror run --metrics-addr", scraped by the job [[.Name]]-mirror.
+      - alert: MillraceMirrorDown
+        expr: up{[[.Mirror]]} unless on (job, instance) millrace_mirror_lag_seconds{[[.Mirror]]}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror {{ $labels.instance }} does not run, so its copies grow old.
+          description: Start "millrace mirror run" again. After a promotion, remove the job.
+
+      - alert: MillraceMirrorBehind
+        expr: millrace_mirror_lag_seconds{[[.Mirror]]} > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The copy of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind its source.
+          description: A failover would lose that much. "millrace mirror status" says what it waits for.
+
+      - alert: MillraceMirrorIncomplete
+        expr: |-
+          max by (job, instance) (millrace_mirror_stopped_partitions{[[.Mirror]]}) > 0
+            or max by (job, instance) (millrace_mirror_failing{[[.Mirror]]}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror {{ $labels.instance }} cannot copy some partitions, settings, offsets or ACLs.
+          description: Its output says why, and what to do. See also "millrace mirror status".

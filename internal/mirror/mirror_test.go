@@ -1,0 +1,204 @@
+package mirror
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/admin"
+)
+
+func TestTopicsAndGroupsFollow(t *testing.T) {
+	r, ctx := newRig(t), t.Context()
+	r.create(r.source, "t", "compression.type=gzip")
+	r.create(r.source, "__vendor")
+	r.produce(r.source, "t", "a=1 b= c")
+	r.commit(r.source, "t", 99)
+	r.must(r.source.Admin().ConfigureQueue(ctx, "q", client.QueueSpec{DeliveryLimit: 3}))
+	r.must(got(r.source.Admin().Kadm().AlterShareGroupOffsets(ctx, "q", at("t", 2))).Error())
+	m := r.mirror()
+	if p := got(m.Plan(ctx)); len(p.Topics) != 1 || p.Topics[0].Lag != 3 || len(p.Groups) != 2 || len(got(m.target.list(ctx, m.selects)).topics) > 0 {
+		t.Fatalf("the plan is %+v, or it has created a topic", p)
+	}
+	run := r.run(m)
+	if o := r.committed("t", 3); o.LeaderEpoch != -1 || o.Metadata != "kept" {
+		t.Errorf("the commit is %+v", o)
+	}
+	if o := got(r.target.Admin().Kadm().DescribeShareGroupOffsets(ctx, "q"))["q"].Offsets["t"][0]; o.StartOffset != 2 {
+		t.Errorf("the share group starts at %+v", o)
+	}
+	if !slices.ContainsFunc(got(r.target.Admin().DescribeConfigs(ctx, client.GroupResource("q"))), func(c client.Config) bool {
+		return c.Key == "share.delivery.count.limit" && c.Value == "3"
+	}) {
+		t.Error("the share group lacks its settings")
+	}
+
+	r.must(r.source.Admin().AlterConfigs(ctx, client.TopicResource("t"), client.DeleteConfig("compression.type"), client.SetConfig("max.message.bytes", "5000")))
+	r.must(r.source.Admin().Grow(ctx, "t", 3))
+	r.await("the changes", func() bool {
+		l := got(m.target.describe(ctx, m.selects)).topics["t"]
+		return l.partitions == 3 && !l.own["compression.type"] && l.values["max.message.bytes"] == "5000" && l.values["retention.ms"] == "-1"
+	})
+	if v := got(m.Verify(ctx, new(Work))); len(v.Differences) > 0 || v.Topics[0].Equal != 3 {
+		t.Errorf("verify finds %v in %+v", v.Differences, v.Topics[0])
+	}
+	got(r.promote(m, true))
+	r.must(<-run.ended)
+	r.produce(r.target, "t", "a=2 b=2 c=2 d=2")
+	if p := got(r.promote(m, true)); len(p.Topics) > 0 {
+		t.Error("a repeated promotion has work left")
+	}
+}
+
+func TestTargetMustBeMillrace(t *testing.T) {
+	r := newRig(t)
+	featureless := r.from.Client(client.WithKgo(kgo.MaxVersions(kversion.V2_3_0())))
+	_, err := r.mirror(func(c *Config) { c.Source, c.Target = r.target, featureless }).Plan(t.Context())
+	r.fails(err, "are the two swapped?")
+}
+
+func TestOwnRetentionSurvives(t *testing.T) {
+	r, ctx := newRig(t), t.Context()
+	r.create(r.source, "t", "retention.ms=86400000")
+	r.produce(r.source, "t", "a=1 b=2 c=3")
+	run := r.run(r.mirror(func(c *Config) { c.Settings = map[string]string{"retention.ms": "-1"} }))
+	got(r.source.Admin().Kadm().DeleteRecords(ctx, at("t", 2)))
+	r.produce(r.source, "t", "d=4")
+	r.settle(run).stop()
+	m := r.mirror()
+	if !got(m.Plan(ctx)).RemovesRecords() {
+		t.Error("a run without the -c would not ask")
+	}
+	r.only(r.differences(m), "retention.ms is -1 on the target")
+	r.produce(r.source, "t", "e=5")
+	got(r.promote(m, true))
+	p := partition{Topic: "t"}
+	if s := got(m.target.spans(ctx, p))[p]; s != (span{0, 5}) || got(r.target.Admin().Configs(ctx, "t"))["retention.ms"] != "-1" {
+		t.Errorf("the target has %v, or another retention", s)
+	}
+}
+
+func TestSourceCreatedAgain(t *testing.T) {
+	for name, versions := range map[string]*kversion.Versions{"created again": kversion.Stable(), "truncated": kversion.V2_7_0()} {
+		t.Run(name, func(t *testing.T) { // without topic IDs, only the records tell
+			r, ctx := newRig(t), t.Context()
+			r.create(r.source, "t")
+			r.create(r.source, "other")
+			r.produce(r.source, "t", "a=1 b=2 c=3")
+			r.commit(r.source, "t", 1)
+			m := r.mirror(func(c *Config) { c.Source = r.from.Client(client.WithKgo(kgo.MaxVersions(versions))) })
+			r.run(m).stop()
+			if d := r.differences(r.mirror()); len(d) > 0 { // also after the source has got IDs
+				t.Fatal(d)
+			}
+			got(r.source.Admin().Kadm().DeleteTopic(ctx, "t"))
+			r.only(got(m.Status(ctx)).Problems, "was deleted on the source")
+			r.source = r.from.Client()
+			r.create(r.source, "t")
+			r.produce(r.source, "t", "x=1 y=2")
+			r.commit(r.source, "t", 2)
+			run := r.run(m)
+			r.committed("t", 1)
+			r.only(got(m.Status(ctx)).Problems, name)
+			_, err := r.promote(m, true)
+			r.fails(err, name)
+			if s, _ := run.Stats(); s.Stopped != 1 {
+				t.Errorf("the figures are %+v", s)
+			}
+
+			got(r.target.Admin().Kadm().DeleteTopic(ctx, "t"))
+			r.await("a new copy", func() bool { return run.copier.Progress()[partition{Topic: "t"}].End == 2 })
+			r.settle(run)
+			r.committed("t", 2)
+		})
+	}
+}
+
+func TestVerifyFindsDifferences(t *testing.T) {
+	r := newRig(t)
+	for topic, c := range map[string]struct{ policy, source, target, want string }{
+		"key":       {"delete", "a=1 b=2", "a=1 c=2", "offset 1: the records differ in their keys"},
+		"null":      {"delete", "a=1 b=", "a=1 b", "offset 1: the records differ in their values"},
+		"short":     {"delete", "a=1 b=2", "a=1", "offset 1: " + targetLacks},
+		"old":       {"compact", "a=1 a=2", "a=1", "offset 1: the target does not have the source's last value"},
+		"tombstone": {"compact", "a=1 a", "a=1", "offset 0: the target keeps this record"},
+	} {
+		for side, records := range map[*client.Client]string{r.source: c.source, r.target: c.target} {
+			r.create(side, topic, "cleanup.policy="+c.policy)
+			r.produce(side, topic, records)
+		}
+		r.only(r.differences(r.mirror(func(c *Config) { c.Topics = []string{topic} })), c.want)
+	}
+	for want, other := range map[string]*kgo.Record{"headers": {Headers: []kgo.RecordHeader{{}}}, "timestamps": {Timestamp: time.UnixMilli(1)}} {
+		if part := differingPart(&kgo.Record{}, other); part != want {
+			t.Errorf("got %q, want %q", part, want)
+		}
+	}
+	r.create(r.source, "t")
+	m := r.mirror(func(c *Config) { c.Topics = []string{"t"} })
+	r.only(r.differences(m), "does not have topic t")
+	r.run(m).stop()
+	r.commit(r.source, "t", 0)
+	r.only(r.differences(m), `group "team/g" are missing`)
+}
+
+func TestACLsFollowUntilAPromotion(t *testing.T) {
+	r, ctx := newRig(t), t.Context()
+	r.create(r.source, "t")
+	r.create(r.source, "u")
+	m := r.mirror(func(c *Config) { c.ACLs = true })
+	acl := func(user string) admin.ACL {
+		return admin.ACL{Principal: "User:" + user, Host: "*", Operation: kmsg.ACLOperationRead, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "t"}
+	}
+	give := func(c *cluster, user string) {
+		r.must(c.service().CreateACLs(ctx, acl(user)))
+		r.must(c.service().AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{"user": user}, Set: map[string]float64{"producer_byte_rate": 1e9}}))
+	}
+	has := func(want ...admin.ACL) {
+		t.Helper()
+		if a := got(m.target.readAccess(ctx, "")); !slices.Equal(a.acls, want) || len(a.quotas) != len(want) {
+			t.Fatalf("the target has %v", a)
+		}
+	}
+	give(m.source, "billing")
+	give(m.target, "stale")
+	give(m.target, "ANONYMOUS")
+	run := r.run(m)
+	has(acl("ANONYMOUS"), acl("billing"))
+	got(r.promote(r.mirror(func(c *Config) { c.Topics = []string{"u"} }), true))
+	r.settle(run)
+	give(m.target, "new")
+	r.create(r.source, "v") // which makes the mirror look at everything
+	r.settle(run).stop()
+	r.run(m)
+	has(acl("ANONYMOUS"), acl("billing"), acl("new"))
+
+	var a Access
+	r.must(a.compareACLs(access{noAuthorizer: true}, access{acls: []admin.ACL{acl("kept")}}))
+	if len(a.Delete) > 0 {
+		t.Error("a source without an authorizer deletes the target's ACLs")
+	}
+	r.fails(a.compareACLs(access{acls: []admin.ACL{{Principal: "Group:guests", Deny: true}}}, access{}), "cannot take")
+}
+
+func TestSettingsOfAnOldKafka(t *testing.T) {
+	topic := Topic{source: &listed{
+		values: map[string]string{oldTimestampKey: "5000", "retention.ms": "-1", "segment.bytes": "100", "flush.ms": "5",
+			"min.insync.replicas": "2", "vendor.key": "x", "remote.storage.enable": "true", "cleanup.policy": "archive"},
+		own: map[string]bool{"min.insync.replicas": true, "vendor.key": true, "remote.storage.enable": true},
+	}}
+	if topic.chooseSettings(nil) == nil {
+		t.Error("an unknown cleanup policy does not stop the topic")
+	}
+	fault := topic.chooseSettings(map[string]string{"cleanup.policy": "delete"})
+	want := map[string]string{"message.timestamp.before.max.ms": "5000", "message.timestamp.after.max.ms": "5000", "retention.ms": "-1", "cleanup.policy": "delete"}
+	if fault != nil || !maps.Equal(topic.Settings, want) || len(topic.Skipped) != 4 {
+		t.Errorf("got %v, skipped %v: %v", topic.Settings, topic.Skipped, fault)
+	}
+}
