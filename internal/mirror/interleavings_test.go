@@ -69,6 +69,12 @@ func TestMovedGroupKeepsItsOffsets(t *testing.T) {
 	r.settle(run).stop()
 	r.committed("t", 2)
 
+	stale := &Verification{Groups: []Group{{Name: "team/g", State: Ahead, Ahead: 1}}}
+	r.must(m.recountAhead(t.Context(), stale, run.survey.topics, map[partition]int64{{Topic: "t"}: 10}))
+	if g := stale.Groups[0]; g.State != Same || g.Ahead != 0 {
+		t.Errorf("verify takes a copied commit for a move: %+v", g)
+	}
+
 	r.commit(r.target, "t", 9)
 	if g := got(r.promote(m, true)).Groups[0]; g.State != Ahead || g.Ahead != 7 {
 		t.Errorf("promote lists %+v", g)

@@ -255,9 +255,9 @@ func (r *Runner) report(ctx context.Context, task string, err error) {
 	case ctx.Err() != nil, text == r.failures[task]:
 		return
 	case err == nil:
-		r.m.notef("%s follow the source again", task)
+		r.m.notef("the copy of %s goes on", task)
 	default:
-		r.m.notef("%s do not follow the source: %s", task, text)
+		r.m.notef("cannot copy %s, and will try again: %s", task, text)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -37,7 +37,7 @@ func (r *Runner) topicStats() map[string]Stats {
 		s := Stats{Records: now.Records, Bytes: now.Bytes, Lag: lagOf(now), Age: min(time.Since(now.CaughtUp), time.Since(r.since[p.Topic]))}
 		switch {
 		case errors.Is(now.Stopped, copier.ErrPromoted):
-			s.Lag, s.Age = 0, 0
+			continue // it is not caught up: the promotion may have accepted a loss
 		case now.Stopped != nil:
 			s.Lag, s.Stopped = 0, 1
 		case now.Waiting != nil || !known || now.SourceEnd < 0:
@@ -48,7 +48,7 @@ func (r *Runner) topicStats() map[string]Stats {
 	return all
 }
 
-// Stats returns the sum of all topics, or false before the copy has begun. It may be called during Run.
+// Stats returns the sum of all topics, or false if there is none. It may be called during Run.
 func (r *Runner) Stats() (sum Stats, begun bool) {
 	for _, s := range r.topicStats() {
 		sum, begun = sum.plus(s), true

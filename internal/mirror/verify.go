@@ -54,7 +54,30 @@ func (m *Mirror) Verify(ctx context.Context, work *Work) (*Verification, error) 
 			t.Differs, v.Differences = true, append(v.Differences, c.problem())
 		}
 	}
-	return v, m.verifyGroups(ctx, v, groups, ends)
+	if err := m.verifyGroups(ctx, v, groups, ends); err != nil {
+		return nil, err
+	}
+	return v, m.recountAhead(ctx, v, s.in(Copy), ends)
+}
+
+// recountAhead reads the source again: a group that runs there has committed more during the
+// comparison, and the mirror has copied that.
+func (m *Mirror) recountAhead(ctx context.Context, v *Verification, topics []*Topic, ends map[partition]int64) error {
+	source, err := m.sourceGroups(ctx, topics)
+	if err != nil {
+		return err
+	}
+	now, err := m.compareGroups(ctx, source, ends)
+	ahead := map[string]int64{}
+	for _, g := range now {
+		ahead[g.Name] = g.Ahead
+	}
+	for i, g := range v.Groups {
+		if v.Groups[i].Ahead = min(g.Ahead, ahead[g.Name]); g.State == Ahead && ahead[g.Name] == 0 {
+			v.Groups[i].State = Same
+		}
+	}
+	return err
 }
 
 func (t *Topic) notCopied() *Error {
