@@ -50,8 +50,10 @@ const fetchMaxWait = 500 * time.Millisecond
 
 // followerRecheck is how long a consumer reads from a follower before it asks the leader again.
 // Nothing else takes franz-go away from a follower that has died, and its own default is 30 minutes.
-// A much shorter time would delay records: a partition that returns waits for the fetch in flight.
 const followerRecheck = 15 * time.Second
+
+// rackFetchMaxWait replaces fetchMaxWait with a rack, since each recheck moves a partition twice.
+const rackFetchMaxWait = 50 * time.Millisecond
 
 // bufferedBytes bounds the keys, values and headers that wait to be sent or
 // acknowledged. franz-go bounds their number alone: 50,000 large records would take
@@ -87,7 +89,8 @@ func WithClientID(id string) Option { return optionFunc(func(c *config) { c.clie
 
 // WithRack names the rack or zone in which the program runs; default none. If the brokers have
 // replica.selector.class, subscriptions then read from a replica on a broker with that --rack, and
-// otherwise from the leader. If such a follower crashes, its partitions pause for about 15 seconds.
+// otherwise from the leader. They ask the leader again every 15 seconds, which can delay records by
+// 100 ms. If the follower crashes, its partitions pause until then.
 // Producers and queues always use the leader. Kafka property: client.rack.
 func WithRack(rack string) Option { return optionFunc(func(c *config) { c.rack = rack }) }
 
@@ -223,7 +226,7 @@ func (c *config) base() []kgo.Opt {
 		kgo.WithHooks(c.connections),
 	}
 	if c.rack != "" {
-		opts = append(opts, kgo.Rack(c.rack), kgo.RecheckPreferredReplicaInterval(followerRecheck))
+		opts = append(opts, kgo.Rack(c.rack), kgo.RecheckPreferredReplicaInterval(followerRecheck), kgo.FetchMaxWait(rackFetchMaxWait))
 	}
 	if c.tls != nil {
 		opts = append(opts, tlsOption{kgo.DialTLSConfig(c.tls)})

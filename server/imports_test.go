@@ -83,6 +83,8 @@ func TestImportKeepsOffsetsAndTimes(t *testing.T) {
 	im.want(`OFFSET_OUT_OF_RANGE{"end":12}`, 0, sparseBatch(11, nil, 0, 1))
 	im.want(`OFFSET_OUT_OF_RANGE{"end":12}`, 0, sparseBatch(13, nil, 0))
 	im.want(`{"end":6442450956}`, 4, sparseBatch(12, nil, math.MaxInt32), sparseBatch(12+1<<31, nil, math.MaxInt32), sparseBatch(12+2<<31, nil, math.MaxInt32))
+	described := im.Request(t, &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: "copy", Partitions: []int32{0}}}})
+	wantText(t, described.(*kmsg.DescribeProducersResponse).Topics[0].Partitions[0].ActiveProducers, "[]")
 	apitest.Must(t, b.Close())
 
 	var got []string
@@ -120,6 +122,7 @@ func TestCopyIsReadOnlyUntilPromoted(t *testing.T) {
 	write := apitest.ProduceRequest("copy", 0, sparseBatch(0, nil, 0))
 	wantText(t, im.send(write), "POLICY_VIOLATION topic copy is a read-only copy; to write to it, first run: millrace mirror promote")
 	c.want("GET", "/ui/topic?topic=copy", "", 200, "read-only copy", "topic b in cluster a")
+	c.want("GET", "/ui/set-config?topic=copy&key="+protocol.ImportSourceKey, "", 400, "mirror promote")
 
 	im.MustEdit(t, "copy", protocol.ImportSourceKey)
 	im.Request(t, apitest.EditRequest("copy", protocol.ImportSourceKey+"=a/b"))

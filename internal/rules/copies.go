@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"errors"
 	"strings"
 
 	"github.com/millrace/millrace/internal/protocol"
@@ -13,4 +14,13 @@ func CopyOf(configs map[string]string) string {
 		return ""
 	}
 	return "topic " + topic + " in cluster " + cluster
+}
+
+// CheckNotPromotion rejects a change of the key that marks a copy. Deleting it cannot be undone, and
+// would skip the checks of a promotion.
+func CheckNotPromotion(key string) error {
+	if key == protocol.ImportSourceKey {
+		return errors.New(key + " marks a copy; to make the topic writable, run: millrace mirror promote")
+	}
+	return nil
 }

@@ -2,10 +2,12 @@ package api
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/topics"
@@ -67,5 +69,5 @@ func (h *logHandlers) producersOf(partition namedPartition) ([]log.ProducerInfo,
 	if !held {
 		return nil, apierror.New(kerr.NotLeaderForPartition, "this broker has no replica of the partition")
 	}
-	return p.Log().Producers(), nil
+	return slices.DeleteFunc(p.Log().Producers(), func(p log.ProducerInfo) bool { return p.ID == protocol.InertProducerID }), nil
 }

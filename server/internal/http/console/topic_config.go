@@ -97,6 +97,9 @@ func setConfig(p *page) (*change, error) {
 		return nil, cmp.Or[error](err, web.Errorf(http.StatusNotFound, "topics have no such key"))
 	}
 	config := all[i]
+	if err := rules.CheckNotPromotion(config.Name); err != nil {
+		return nil, web.Invalid("%v", err)
+	}
 	p.Title, p.Subtitle = "Change "+config.Name, textOf(config.Documentation)
 	value, unit := rules.InUnit(config.Name, textOf(config.Value))
 	fields := []field{{Name: "value", Label: "Value", Value: value, Help: "Leave it empty for " + defaultOf(config) + "."}}

@@ -53,6 +53,9 @@ func (e *Edits) Preview(ctx context.Context, c *client.Client, described client.
 		} else if !slices.Contains(e.Delete, config.Key) {
 			continue
 		}
+		if err := rules.CheckNotPromotion(config.Key); err != nil {
+			return nil, err
+		}
 		all = append(all, Change{Key: config.Key, Before: ValueFrom(config, level).Value, After: after.Value, Source: after.Source.String()})
 	}
 	return all, err
