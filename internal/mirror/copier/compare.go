@@ -3,6 +3,7 @@ package copier
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 )
 
@@ -48,7 +49,9 @@ func (l logReader) scan(ctx context.Context, from, to int64, visit func(batch) e
 		if err != nil && err != errEnough {
 			return 0, fmt.Errorf("read the batches from offset %d: %w", from, err)
 		}
-		if next == from {
+		if page.lacks(from) && page.Stable == to {
+			return page.Start, fmt.Errorf("%w at offset %d", errNoBatch, from)
+		} else if next == from {
 			return 0, fmt.Errorf("offset %d was copied, but is not readable now; the stable offset is %d", from, page.Stable)
 		}
 		from, start = next, page.Start
@@ -108,6 +111,9 @@ func (l logReader) compare(ctx context.Context, t tail) (gone bool, err error) {
 	})
 	if differs >= start { // a batch may hold records below the start
 		return false, fmt.Errorf("%w: at offset %d it no longer has what was copied; %s", ErrTruncated, differs, stopRemedy)
+	}
+	if errors.Is(err, errNoBatch) { // older Kafka's compaction can remove the last batches (KAFKA-17076)
+		return gone, nil
 	}
 	return gone && err == nil, source.explain(err)
 }

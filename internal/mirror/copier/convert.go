@@ -23,6 +23,9 @@ type Page struct {
 	Start, Stable, End int64
 }
 
+// lacks reports whether the page at an offset is empty although later offsets are stable.
+func (p Page) lacks(offset int64) bool { return len(p.Batches) == 0 && max(offset, p.Start) < p.Stable }
+
 // batch is a whole batch in format 2, with a valid CRC.
 type batch struct {
 	segment.Header

@@ -44,6 +44,7 @@ type Copier struct {
 	stale   [2]chan struct{} // signals that a side's leaders should be looked up
 	changed chan struct{}    // signals a Set
 	serving atomic.Int64     // routes that have members
+	lagging atomic.Int64     // routes that have a member that is behind
 	spawn   func(func(context.Context))
 
 	mu         sync.Mutex

@@ -29,6 +29,7 @@ type scene struct {
 	*testing.T
 	fakeSource
 	cluster  *millracetest.Cluster
+	address  string // the source's
 	config   Config
 	topics   []Topic
 	copier   *Copier
@@ -41,7 +42,8 @@ func newScene(t *testing.T, logs ...*fakeLog) *scene {
 	s.topics = []Topic{{Name: "t", ID: s.id, Source: "a/b", Partitions: int32(len(logs)), FollowStart: true}}
 	s.cluster.CreateTopic("t", len(logs), protocol.ImportSourceKey+"=a/b", "retention.ms=-1")
 	s.listen(t, 1)
-	s.config = Config{Source: s.connect(s.listen(t, 0)), Target: s.connect(s.cluster.Addrs()[0]), Warn: func(_ Partition, text string) {
+	s.address = s.listen(t, 0)
+	s.config = Config{Source: s.connect(s.address), Target: s.connect(s.cluster.Addrs()[0]), Warn: func(_ Partition, text string) {
 		s.change(func() { s.warnings += text })
 	}}
 	return s
@@ -78,7 +80,9 @@ func (s *scene) until(index int32, ok func(Progress) bool) Progress {
 
 // stored returns the target's records and log start.
 func (s *scene) stored(index int32) ([]string, int64) {
-	l := logReader{replica{Partition: Partition{"t", index}, epoch: -1}, s.config.Target.Broker(1)}
+	client := s.connect(s.cluster.Addrs()[0])
+	defer client.Close()
+	l := logReader{replica{Partition: Partition{"t", index}, epoch: -1}, client.SeedBrokers()[0]}
 	var all Page
 	start := must(l.scan(s.Context(), 0, must(l.offset(s.Context(), latest)), func(b batch) error {
 		all.Batches = append(all.Batches, b.frame...)
@@ -106,7 +110,9 @@ func (s *scene) reports(index int32, end int64, want error, text string) Progres
 		return p.End == end && errors.Is(err, want) && strings.Contains(err.Error(), text)
 	}
 	p := s.until(index, has)
-	if checked := must(Check(s.Context(), s.config, s.topics))[Partition{"t", index}]; !has(checked) {
+	// An attempt that ends closes the connections on which it waits, so Check has its own.
+	config := Config{Source: s.connect(s.address), Target: s.connect(s.cluster.Addrs()[0])}
+	if checked := must(Check(s.Context(), config, s.topics))[Partition{"t", index}]; !has(checked) {
 		s.Fatalf("Check finds %+v", checked)
 	}
 	return p
@@ -207,7 +213,7 @@ func TestBadPartitionsWaitAlone(t *testing.T) {
 		t.Error("a partition with an open transaction has caught up")
 	}
 	s.reports(3, 0, kerr.TopicAuthorizationFailed, "source needs Read")
-	s.until(4, func(p Progress) bool { return strings.Contains(fmt.Sprint(p.Waiting), "no batch at offset 0") })
+	s.reports(4, 0, errNoBatch, "offset 0")
 	s.copied(5)
 	for i := range int32(5) {
 		s.change(func() { s.logs[i] = logOf(first, plain(3, 2, "b")) })
@@ -303,14 +309,13 @@ func TestFullDiskOrOldTargetIsRetried(t *testing.T) {
 
 func TestFetchesAreBoundedAndTakeTurns(t *testing.T) {
 	c, s, text := New(Config{}), new(fakeSource), strings.Repeat("v", minFetchBytes)
-	c.serving.Store(1000)
 	var members []*attempt
 	for i := range int32(5) {
 		s.logs = append(s.logs, logOf(plain(0, 1, text), plain(1, 1, text)))
 		members = append(members, &attempt{partition: &partition{Partition: Partition{Index: i}}})
 	}
 	for range members {
-		c.read(t.Context(), requestor(s.respond), members)
+		c.read(t.Context(), requestor(s.respond), members, 1000, 0)
 	}
 	if slices.ContainsFunc(members, func(a *attempt) bool { return a.End != 1 }) || s.served != 5*len(s.logs[0].frames[0]) {
 		t.Errorf("five fetches took %d bytes, and not one batch of each partition", s.served)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -12,8 +13,13 @@ import (
 
 var (
 	errOmitted   = errors.New("the response omits the partition, as it does over a quota")
+	errNoBatch   = errors.New("the broker returns no batch")
 	errBeyondEnd = errors.New("the offset is beyond the log's end")
 )
+
+// storedWait is how long a fetch waits for batches that are known to exist. Kafka before 3.8 cancels
+// a read from remote storage at the end of the fetch's wait.
+const storedWait = 2 * time.Second
 
 // replica names a partition's log in one leader epoch. Within an epoch a leader never truncates, and
 // it rejects requests that name another.
@@ -90,7 +96,7 @@ func confirmIDs(ctx context.Context, leader kmsg.Requestor, reads []*read) {
 	}
 }
 
-// logReader reads one partition, without waiting for records.
+// logReader reads one partition, without waiting for new records.
 type logReader struct {
 	replica
 	leader kmsg.Requestor
@@ -112,16 +118,35 @@ func (l logReader) offset(ctx context.Context, which int64) (int64, error) {
 	return p.Offset, kerr.ErrorForCode(p.ErrorCode)
 }
 
+// maxOmitted is how often page repeats a fetch that a quota has left without a result.
+const maxOmitted = 5
+
 // page returns the page at an offset, or at the log's start if that is higher.
 func (l logReader) page(ctx context.Context, offset int64, size int32) (Page, error) {
-	for r := (read{replica: l.replica, offset: offset}); ; {
-		if fetch(ctx, l.leader, size, 0, &r); r.err != kerr.OffsetOutOfRange {
+	r, wait := read{replica: l.replica, offset: offset}, time.Duration(0)
+	for omitted := 0; ; {
+		switch fetch(ctx, l.leader, size, wait, &r); {
+		case r.err == errOmitted && omitted < maxOmitted: // franz-go waits as long as the quota demands
+			omitted++
+		case r.err == nil && wait == 0 && r.page.lacks(r.offset):
+			wait = storedWait
+		case r.err == kerr.OffsetOutOfRange:
+			if r.offset, r.err = l.startAfter(ctx, r.offset); r.err != nil {
+				return Page{}, r.err
+			}
+		default:
 			return r.page, r.err
 		}
-		start, err := l.offset(ctx, earliest)
-		if err != nil || start <= r.offset {
-			return Page{}, cmp.Or(err, errBeyondEnd)
-		}
-		r.offset = start
 	}
+}
+
+// startAfter returns the log's start if that is why an offset is out of range, or else the reason.
+func (l logReader) startAfter(ctx context.Context, offset int64) (int64, error) {
+	if start, err := l.offset(ctx, earliest); err != nil || start > offset {
+		return start, err
+	}
+	if end, err := l.offset(ctx, latest); err != nil || end < offset {
+		return 0, cmp.Or(err, errBeyondEnd)
+	}
+	return 0, fmt.Errorf("the offset is within the log, so check the broker's remote storage: %w", kerr.OffsetOutOfRange)
 }

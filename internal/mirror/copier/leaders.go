@@ -58,7 +58,7 @@ func (l leaders) of(p Partition) leader {
 	return found
 }
 
-// findLeaders looks topics up by name. One whose ID differs from a nonzero one counts as unknown.
+// findLeaders looks topics up by name. One with another ID counts as unknown, unless either is zero.
 func findLeaders(ctx context.Context, cluster kmsg.Requestor, ids map[string][16]byte) (leaders, error) {
 	if len(ids) == 0 {
 		return leaders{}, nil
@@ -78,7 +78,7 @@ func findLeaders(ctx context.Context, cluster kmsg.Requestor, ids map[string][16
 	for _, t := range response.Topics {
 		name := *cmp.Or(t.Topic, new(""))
 		found.topics[name] = kerr.ErrorForCode(t.ErrorCode)
-		if t.ErrorCode == 0 && cmp.Or(ids[name], t.TopicID) != t.TopicID {
+		if t.ErrorCode == 0 && t.TopicID != [16]byte{} && cmp.Or(ids[name], t.TopicID) != t.TopicID {
 			found.topics[name] = kerr.UnknownTopicOrPartition
 		}
 		for _, p := range t.Partitions {

@@ -43,6 +43,8 @@ type sighting struct {
 // saw records the source's offsets in a page that was requested at a time. The caller holds mu.
 func (p *partition) saw(page Page, at time.Time) {
 	p.progress.SourceStart, p.progress.SourceStable, p.progress.SourceEnd = page.Start, page.Stable, page.End
+	p.oldest.end = min(p.oldest.end, page.End) // an unclean election lowers the end
+
 	for range 2 { // the oldest, and then this one
 		if p.progress.End >= p.oldest.end {
 			p.progress.CaughtUp, p.oldest = p.oldest.at, sighting{page.End, at}
@@ -82,6 +84,7 @@ type attempt struct {
 	Converter
 	start      int64 // the source's log start
 	trim, sent int64 // the start that the target should have, and the last that it was told
+	behind     bool  // the last fetch did not reach the stable offset
 	lastImport time.Time
 	stuckSince time.Time
 }
@@ -125,7 +128,9 @@ func (c *Copier) follow(ctx context.Context, p *partition) {
 		}
 		p.fail(context.Cause(a.ctx))
 		p.mu.Unlock()
-		c.lookAgain()
+		if delay < c.times.refresh { // or many failing partitions would keep both clusters busy
+			c.lookAgain()
+		}
 		pause(ctx, delay, p.moved)
 	}
 }
@@ -150,6 +155,8 @@ func (c *Copier) prepare(a *attempt, inspect bool) bool {
 		trial := Converter{End: a.End, Next: a.End, Strict: true}
 		if _, _, err = trial.Convert(page); err == nil && a.End >= page.Stable && a.End < page.End {
 			err = openTransaction(page)
+		} else if err == nil && page.lacks(a.End) {
+			err = noBatch(page, trial.Next)
 		}
 	}
 	a.mu.Lock()
@@ -224,6 +231,12 @@ func (c *Copier) warn(a *attempt, text string) {
 		c.config.Warn(a.Partition, text)
 	}
 	a.warned = text
+}
+
+// noBatch is an error, and not a gap to fill, since slow remote storage also yields no batch.
+func noBatch(page Page, offset int64) error {
+	return source.explain(fmt.Errorf("%w at offset %d, below its stable offset %d; see its logs, or "+
+		"write one more record there if compaction has removed the last ones", errNoBatch, offset, page.Stable))
 }
 
 func openTransaction(page Page) error {

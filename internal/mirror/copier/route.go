@@ -94,12 +94,21 @@ func (r *route) serve(ctx context.Context) {
 	var importing sync.WaitGroup
 	defer importing.Wait()
 	for members := r.update(nil); len(members) > 0; members = r.update(members) {
-		steps, size := c.read(ctx, brokers[source], members)
+		// A route that lags shares only with others that do, or idle ones would keep its fetches small.
+		sharing, wait := c.serving.Load(), c.times.poll
+		lags := slices.ContainsFunc(members, func(a *attempt) bool { return a.behind })
+		if lags {
+			sharing, wait = c.lagging.Add(1), storedWait
+		}
+		steps, size := c.read(ctx, brokers[source], members, sharing, wait)
 		c.throttle(ctx, size)
 		importing.Wait()
 		importing.Go(func() { write(ctx, brokers[target], steps) })
 		if slices.ContainsFunc(steps, func(s step) bool { return s.err != nil }) {
 			importing.Wait() // or the next fetch would meet the same error
+		}
+		if lags {
+			c.lagging.Add(-1)
 		}
 	}
 }
@@ -116,18 +125,19 @@ type step struct {
 	err          error // ends the attempt, after the import
 }
 
-// read fetches and converts. It moves the members that were served to the back, so that each comes
-// first in turn and gets a batch of any size.
-func (c *Copier) read(ctx context.Context, from kmsg.Requestor, members []*attempt) (steps []step, size int) {
+// read fetches and converts. It moves the members that had their turn to the back, even one that
+// could not use it, so that each comes first in time and gets a batch of any size.
+func (c *Copier) read(ctx context.Context, from kmsg.Requestor, members []*attempt, sharing int64, wait time.Duration) (steps []step, size int) {
 	reads := make([]*read, len(members))
 	for i, a := range members {
 		reads[i] = &read{replica: a.on(source), offset: max(a.Next, a.start)}
 	}
-	share := min(allFetchBytes, cmp.Or(c.config.BytesPerSecond, allFetchBytes)) / c.serving.Load()
+	share := min(allFetchBytes, cmp.Or(c.config.BytesPerSecond, allFetchBytes)) / sharing
 	at := time.Now()
-	fetch(ctx, from, int32(min(max(share, minFetchBytes), maxFetchBytes)), c.times.poll, reads...)
+	fetch(ctx, from, int32(min(max(share, minFetchBytes), maxFetchBytes)), wait, reads...)
 	steps = make([]step, 0, len(members))
 	var passed, served []*attempt
+	idle := true
 	for i, a := range members {
 		r, before := reads[i], a.Next
 		switch {
@@ -139,13 +149,17 @@ func (c *Copier) read(ctx context.Context, from kmsg.Requestor, members []*attem
 		default:
 			steps = append(steps, c.convert(a, r.page, at, len(served) == 0))
 		}
-		if size += len(r.page.Batches); a.Next > before {
+		idle = idle && a.Next == before
+		if size += len(r.page.Batches); a.Next > before || a.behind && len(served) == 0 {
 			served = append(served, a)
 		} else {
 			passed = append(passed, a)
 		}
 	}
 	copy(members, append(passed, served...))
+	if idle { // a broker may respond at once with nothing of use
+		pause(ctx, c.times.retry-time.Since(at), nil)
+	}
 	return steps, size
 }
 
@@ -154,7 +168,8 @@ func (c *Copier) convert(a *attempt, page Page, at time.Time, first bool) step {
 	before := a.Next
 	batches, records, err := a.Convert(page)
 	s := step{attempt: a, end: a.End, records: records, page: page, at: at, err: err}
-	s.page.Batches, s.healthy = nil, err == nil && (a.Next > before || a.Next >= page.Stable)
+	a.behind = a.Next < page.Stable
+	s.page.Batches, s.healthy = nil, err == nil && (a.Next > before || !a.behind)
 	if a.followStart.Load() {
 		a.trim = page.Start
 	}
@@ -169,12 +184,10 @@ func (c *Copier) convert(a *attempt, page Page, at time.Time, first bool) step {
 	case a.stuckSince.IsZero():
 		a.stuckSince = at
 	case at.Sub(a.stuckSince) < c.times.stuck:
-	case a.Next >= page.Stable:
+	case !a.behind:
 		s.stuck = openTransaction(page)
 	case first:
-		// A quota or slow remote storage also yields no batch, so this is not taken for a gap.
-		s.stuck = fmt.Errorf("the source returns no batch at offset %d, below its stable offset %d; see its "+
-			"logs, or write one more record there if compaction has removed the last ones", a.Next, page.Stable)
+		s.stuck = noBatch(page, a.Next)
 	}
 	return s
 }

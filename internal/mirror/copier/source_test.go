@@ -25,6 +25,8 @@ type fakeLog struct {
 	start, end, unstable int64 // unstable counts the offsets after end
 	node, epoch          int32
 	code                 int16
+	remoteMillis         int32 // a fetch that waits less gets no batch
+	remoteLost           bool  // all offsets are out of range
 }
 
 func logOf(frames ...[]byte) *fakeLog { return new(fakeLog).add(frames...) }
@@ -70,7 +72,11 @@ type fakeSource struct {
 	logs     []*fakeLog
 	brokers  []kmsg.MetadataResponseBroker
 	away     bool
+	noIDs    bool
+	quota    bool // every second fetch gets a response without topics
+	fetches  int
 	served   int // bytes of batches
+	largest  int // the most bytes in one fetch
 	together int // the most partitions in one fetch
 }
 
@@ -113,7 +119,7 @@ func (s *fakeSource) serve(conn net.Conn, node int32) {
 			if node == 1 {
 				continue
 			}
-			<-time.After(time.Duration(f.MaxWaitMillis) * time.Millisecond) // a long poll
+			<-time.After(time.Duration(min(f.MaxWaitMillis, 2)) * time.Millisecond) // a long poll
 		}
 		response := s.respond(request)
 		if response == nil {
@@ -139,6 +145,8 @@ func (s *fakeSource) respond(request kmsg.Request) kmsg.Response {
 		t := kmsg.MetadataResponseTopic{Topic: &s.topic, TopicID: s.id}
 		if s.id == [16]byte{} {
 			t.ErrorCode = kerr.UnknownTopicOrPartition.Code
+		} else if s.noIDs {
+			t.TopicID = [16]byte{}
 		}
 		for i, l := range s.logs {
 			t.Partitions = append(t.Partitions, kmsg.MetadataResponseTopicPartition{Partition: int32(i), Leader: l.node, LeaderEpoch: l.epoch})
@@ -147,21 +155,29 @@ func (s *fakeSource) respond(request kmsg.Request) kmsg.Response {
 	case *kmsg.ListOffsetsResponse:
 		p := request.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0]
 		l := s.logs[p.Partition]
-		r.Topics = []kmsg.ListOffsetsResponseTopic{{Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: l.check(p.CurrentLeaderEpoch), Offset: l.start}}}}
+		offset := map[int64]int64{earliest: l.start, latest: l.end + l.unstable}[p.Timestamp]
+		r.Topics = []kmsg.ListOffsetsResponseTopic{{Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: l.check(p.CurrentLeaderEpoch), Offset: offset}}}}
 	case *kmsg.FetchResponse:
+		if s.fetches++; s.quota && s.fetches%2 == 0 {
+			break
+		}
 		f, t, used := request.(*kmsg.FetchRequest), kmsg.FetchResponseTopic{Topic: s.topic}, 0
 		for _, p := range f.Topics[0].Partitions {
 			l, out := s.logs[p.Partition], kmsg.NewFetchResponseTopicPartition()
 			out.Partition, out.ErrorCode = p.Partition, l.check(p.CurrentLeaderEpoch)
-			if out.ErrorCode == 0 && (p.FetchOffset < l.start || p.FetchOffset > l.end) {
+			if out.ErrorCode == 0 && (p.FetchOffset < l.start || p.FetchOffset > l.end || l.remoteLost) {
 				out.ErrorCode = kerr.OffsetOutOfRange.Code
 			} else if out.ErrorCode == 0 {
 				page := l.page(p.FetchOffset, int(f.MaxBytes)-used, used == 0)
+				if f.MaxWaitMillis < l.remoteMillis {
+					page.Batches = nil
+				}
 				out.RecordBatches, out.AbortedTransactions = page.Batches, page.Aborted
 				out.LogStartOffset, out.LastStableOffset, out.HighWatermark = page.Start, page.Stable, page.End
 			}
 			t.Partitions, used = append(t.Partitions, out), used+len(out.RecordBatches)
 		}
+		s.largest = max(s.largest, used)
 		r.Topics, s.served, s.together = append(r.Topics, t), s.served+used, max(s.together, len(t.Partitions))
 	}
 	return response
