@@ -52,6 +52,7 @@ type move struct {
 	binary          string
 	kafka, millrace []string
 	source, target  *kadm.Client
+	turn            sync.Mutex // held by the producer that is between two transactions
 
 	mu        sync.Mutex
 	committed map[place]*kgo.Record
@@ -94,6 +95,7 @@ func TestMoveIn(t *testing.T) {
 	const start = 507
 	m.trim(start)
 	m.advance(m.target)
+	m.offsetsFollow()
 	m.expect(0, "status")
 	m.expect(0, "verify")
 	m.expect(1, "promote", "-y") // the producers still run
@@ -124,11 +126,28 @@ func (m *move) expect(code int, args ...string) {
 	}
 }
 
-// produce writes to Kafka until it is stopped. A transactional producer aborts every third round.
+// produce writes to Kafka until it is stopped. A transactional producer aborts every third round. It
+// leaves its transaction open between rounds, so that the topic always has an open one.
 func (m *move) produce(topic string, codec kgo.CompressionCodec, transactional ...kgo.Opt) (stop func()) {
 	client := connect(m.T, m.kafka, append(transactional, kgo.ProducerBatchCompression(codec))...)
-	return repeat(m.T, 20*time.Millisecond, func(round int) (err error) {
-		records := make([]*kgo.Record, 30)
+	var records []*kgo.Record
+	var commit bool
+	finish := func() error {
+		if commit {
+			m.note(records...)
+		}
+		if transactional == nil {
+			return nil
+		}
+		return client.EndTransaction(m.Context(), kgo.TransactionEndTry(commit))
+	}
+	stopRounds := repeat(m.T, 20*time.Millisecond, func(round int) error {
+		if transactional != nil {
+			m.turn.Lock()
+			defer m.turn.Unlock()
+		}
+		err := finish()
+		records = make([]*kgo.Record, 30)
 		for i := range records {
 			records[i] = &kgo.Record{
 				Topic: topic, Partition: int32(i % partitions), Key: fmt.Append(nil, round*i%997),
@@ -138,18 +157,24 @@ func (m *move) produce(topic string, codec kgo.CompressionCodec, transactional .
 				records[i].Value = fmt.Appendf(nil, "%s %d %0100d", topic, round, i)
 			}
 		}
-		commit := transactional == nil || round%3 != 0
+		commit = transactional == nil || round%3 != 0
 		if transactional != nil {
-			err = client.BeginTransaction()
+			err = errors.Join(err, client.BeginTransaction())
 		}
-		err = errors.Join(err, client.ProduceSync(m.Context(), records...).FirstErr())
-		if transactional != nil {
-			err = errors.Join(err, client.EndTransaction(m.Context(), kgo.TransactionEndTry(commit)))
-		}
-		if commit {
-			m.note(records...)
-		}
-		return err
+		return errors.Join(err, client.ProduceSync(m.Context(), records...).FirstErr())
+	})
+	return func() { stopRounds(); check(m.T, finish()) }
+}
+
+// offsetsFollow waits until the group's offsets on the target are beyond Kafka's present ends.
+func (m *move) offsetsFollow() {
+	ends, err := m.source.ListEndOffsets(m.Context(), groupTopics...)
+	check(m.T, errors.Join(err, ends.Error()))
+	until(m.T, "the group's offsets to follow", func() bool {
+		offsets, err := m.target.FetchOffsets(m.Context(), group)
+		done := err == nil
+		ends.Each(func(end kadm.ListedOffset) { done = done && offsets[end.Topic][end.Partition].At > end.Offset })
+		return done
 	})
 }
 
