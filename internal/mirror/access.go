@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -93,7 +96,64 @@ func (m *Mirror) planAccess(ctx context.Context, s *survey) (*Access, error) {
 		return nil, err
 	}
 	a.compareQuotas(source.quotas, target.quotas)
-	return a, a.compareACLs(source, target)
+	if err := a.compareACLs(source, target); err != nil {
+		return nil, err
+	}
+	return a, m.checkLockOut(ctx, a)
+}
+
+// checkLockOut rejects changes that can take the mirror's rights although they do not name it. The
+// mirror could not take them back.
+func (m *Mirror) checkLockOut(ctx context.Context, a *Access) error {
+	if len(a.Create)+len(a.Delete) == 0 {
+		return nil
+	}
+	var d admin.ACLDecision
+	err := m.target.do(ctx, "check the mirror's rights", func(ctx context.Context) (err error) {
+		d, err = m.target.service().CheckACL(ctx, admin.ACLQuestion{Principal: a.Principal,
+			Operation: kmsg.ACLOperationAlter, ResourceType: kmsg.ACLResourceTypeCluster})
+		return err
+	})
+	if err != nil || d.Mode != metadata.AuthorizerEnforce || d.Reason == a.Principal+" is a superuser" {
+		return err
+	}
+	const remedy = "log in to the target as a superuser, or leave --acls out"
+	if d.ACL != nil && slices.Contains(a.Delete, *d.ACL) {
+		return problem("%s needs the target's ACL %s, which the source lacks", a.Principal, d.ACL).advise(remedy)
+	}
+	for _, acl := range a.Create {
+		if byDefault := d.Allowed && d.ACL == nil; byDefault || deniesEverybody(acl) {
+			return problem("the source's ACL %s could lock %s out of the target", acl, a.Principal).advise(remedy)
+		}
+	}
+	return nil
+}
+
+func deniesEverybody(acl admin.ACL) bool {
+	return acl.Deny && acl.Principal == principals.Everyone && acl.Host == "*"
+}
+
+// isFence reports whether an ACL keeps all producers from topics. An operator adds one to the
+// cluster that the producers are to leave, so each side keeps its own.
+func isFence(acl admin.ACL) bool {
+	return deniesEverybody(acl) && acl.Operation == kmsg.ACLOperationWrite && acl.ResourceType == kmsg.ACLResourceTypeTopic
+}
+
+// noteDeniedWrites names the target's ACLs that deny Write on the topics: the mirror cannot tell a
+// fence for one producer from a revoked right, and copies both.
+func (m *Mirror) noteDeniedWrites(ctx context.Context, topics []*Topic) {
+	ctx, cancel := context.WithTimeout(ctx, m.config.Timeout)
+	defer cancel()
+	// A user who may not read the ACLs has copied none.
+	acls, _ := m.target.service().ACLs(ctx, admin.ACLFilter{Permission: kmsg.ACLPermissionTypeDeny,
+		Operation: kmsg.ACLOperationWrite, ResourceType: kmsg.ACLResourceTypeTopic})
+	for _, acl := range acls {
+		if slices.ContainsFunc(topics, func(t *Topic) bool {
+			return acl.Resource == "*" || acl.Resource == t.Name || acl.Prefixed && strings.HasPrefix(t.Name, acl.Resource)
+		}) {
+			m.notef("the target has the ACL %s; if that was meant for the source alone, remove it after the promotion", acl)
+		}
+	}
 }
 
 func (a *Access) compareACLs(source, target access) error {
@@ -111,6 +171,9 @@ func (a *Access) compareACLs(source, target access) error {
 			return problem("the target cannot take the source's ACL %s: %v", acl, err).advise("replace it on the source, or leave --acls out")
 		case err != nil:
 			a.Notes = append(a.Notes, fmt.Sprintf("the ACL %s is not copied: %v", acl, err))
+		case !extra[acl] && isFence(acl):
+			a.Notes = append(a.Notes, fmt.Sprintf("the ACL %s is not copied, since it would stop the producers that move; "+
+				"to keep it, add it after the promotion", acl))
 		case !extra[acl]:
 			a.Create = append(a.Create, acl)
 		}
@@ -119,7 +182,7 @@ func (a *Access) compareACLs(source, target access) error {
 			a.Users = append(a.Users, name)
 		}
 	}
-	a.Delete = append(a.Delete, slices.DeleteFunc(target.acls, func(acl admin.ACL) bool { return !extra[acl] })...)
+	a.Delete = append(a.Delete, slices.DeleteFunc(target.acls, func(acl admin.ACL) bool { return !extra[acl] || isFence(acl) })...)
 	return nil
 }
 

@@ -10,8 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 // commit is a consumer group's committed offset, or a share group's start offset.
@@ -25,6 +27,38 @@ type group struct {
 	share   bool
 	active  bool // it has members; on the source, members that may read the topics
 	commits map[partition]commit
+	drained []partition // where a share group has no lag
+}
+
+// checkGroupsVisible fails if all groups are selected and the source may hide some, whose consumers
+// would then begin without offsets. It asks about the group "*", which only a right on all groups
+// covers, and asks any broker: a search for the coordinator makes Kafka create its offsets topic.
+func (m *Mirror) checkGroupsVisible(ctx context.Context) error {
+	if len(m.groups) > 0 {
+		return nil
+	}
+	err := m.source.do(ctx, "list the groups", func(ctx context.Context) error {
+		transport := ops.KgoTransport(m.source.Kgo())
+		brokers, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, m.source.Kgo())
+		if err != nil {
+			return err
+		}
+		var response kmsg.Response
+		for _, b := range brokers.Brokers {
+			if response, err = transport.RequestBroker(ctx, b.NodeID, &kmsg.DescribeGroupsRequest{Groups: []string{"*"}}); err != nil {
+				continue
+			}
+			if g := response.(*kmsg.DescribeGroupsResponse).Groups; len(g) > 0 && g[0].ErrorCode == kerr.GroupAuthorizationFailed.Code {
+				return rejection(kerr.GroupAuthorizationFailed, "the mirror's user may not describe all groups, and would miss their offsets")
+			}
+			break
+		}
+		return err
+	})
+	if errors.Is(err, kerr.GroupAuthorizationFailed) {
+		return asError(err).advise("on the source, allow it Describe on the group '*'; or name the groups with --groups, where '*' is all that it sees")
+	}
+	return err
 }
 
 // listGroups returns what it has found also with an error.
@@ -89,6 +123,7 @@ func (c *cluster) readCommits(ctx context.Context, groups map[string]*group) err
 		fetched := c.kadm().FetchManyOffsets(ctx, slices.DeleteFunc(slices.Clone(unread), func(name string) bool { return groups[name].share })...)
 		for _, name := range unread {
 			commits, err := map[partition]commit{}, fetched[name].Err
+			var drained []partition
 			add := func(topic string, index int32, at commit, fault error) {
 				if err = cmp.Or(err, fault); at.offset >= 0 {
 					commits[partition{Topic: topic, Index: index}] = at
@@ -98,10 +133,14 @@ func (c *cluster) readCommits(ctx context.Context, groups map[string]*group) err
 			if groups[name].share {
 				starts, fault := c.kadm().DescribeShareGroupOffsets(ctx, name)
 				err = cmp.Or(fault, starts[name].Err)
-				starts[name].Offsets.Each(func(o kadm.ShareOffset) { add(o.Topic, o.Partition, commit{offset: o.StartOffset}, o.Err) })
+				starts[name].Offsets.Each(func(o kadm.ShareOffset) {
+					if add(o.Topic, o.Partition, commit{offset: o.StartOffset}, o.Err); o.Lag == 0 {
+						drained = append(drained, partition{Topic: o.Topic, Index: o.Partition})
+					}
+				})
 			}
 			if err == nil || errors.Is(err, kerr.GroupIDNotFound) {
-				groups[name].commits = commits
+				groups[name].commits, groups[name].drained = commits, drained
 			} else if first == nil {
 				first = fmt.Errorf("group %q: %w", name, client.Typed(err))
 			}
@@ -129,8 +168,8 @@ func (m *Mirror) writeCommits(ctx context.Context, name string, share bool, offs
 	return err
 }
 
-// copyQueueSettings gives a share group that is new on the target the keys that are set on the
-// source's. Without its dead-letter topic it would drop the records that fail.
+// copyQueueSettings gives a share group on the target the keys that are set on the source's.
+// Without its dead-letter topic it would drop the records that fail.
 func (m *Mirror) copyQueueSettings(ctx context.Context, name string) {
 	var changes []client.ConfigChange
 	err := m.source.do(ctx, "read them", func(ctx context.Context) error {

@@ -77,7 +77,9 @@ func TestOwnRetentionSurvives(t *testing.T) {
 	}
 	r.only(r.differences(m), "retention.ms is -1 on the target")
 	r.produce(r.source, "t", "e=5")
-	got(r.promote(m, true))
+	_, err := r.promote(m, true)
+	r.fails(err, "give promote the same")
+	got(r.promote(run.m, true))
 	p := partition{Topic: "t"}
 	if s := got(m.target.spans(ctx, p))[p]; s != (span{0, 5}) || got(r.target.Admin().Configs(ctx, "t"))["retention.ms"] != "-1" {
 		t.Errorf("the target has %v, or another retention", s)

@@ -83,7 +83,7 @@ const (
 	Same   GroupState = "same"
 	Behind GroupState = "behind" // in some partition, or the target has no offset there
 	Ahead  GroupState = "ahead"
-	Moved  GroupState = "moved" // it has members on the target
+	Moved  GroupState = "moved" // it has members on the target, and is not behind
 )
 
 // Group compares a group on both sides.
@@ -94,11 +94,21 @@ type Group struct {
 	// Behind and Ahead add up by how much the target's offsets are lower and higher.
 	Behind int64 `json:"behind"`
 	Ahead  int64 `json:"ahead"`
-	// ActiveOnSource is true while it has members there.
+	// ActiveOnSource and ActiveOnTarget are true while it has members there.
 	ActiveOnSource bool `json:"active_on_source"`
+	ActiveOnTarget bool `json:"active_on_target"`
 }
 
 func (g Group) isBehind() bool { return g.State == Behind }
+
+// movedTooEarly returns an error if members on the target keep the group from getting its offsets.
+func (g Group) movedTooEarly() *Error {
+	if !g.isBehind() || !g.ActiveOnTarget {
+		return nil
+	}
+	return problem("the offsets of group %q are missing or lower on the target, and cannot be copied while it has members there", g.Name).
+		advise("stop its consumers on the target until the offsets are copied, or name only the other groups with --groups")
+}
 
 // compareGroups compares the offsets in the partitions of ends, as far as those go.
 func (m *Mirror) compareGroups(ctx context.Context, source map[string]*group, ends map[partition]int64) ([]Group, error) {
@@ -114,11 +124,11 @@ func (m *Mirror) compareGroups(ctx context.Context, source map[string]*group, en
 				missing = missing || !has
 			}
 		}
-		switch {
-		case target[name].active:
-			g.State = Moved
+		switch g.ActiveOnTarget = target[name].active; {
 		case g.Behind > 0 || missing:
 			g.State = Behind
+		case g.ActiveOnTarget:
+			g.State = Moved
 		case g.Ahead > 0:
 			g.State = Ahead
 		}

@@ -36,6 +36,9 @@ func (m *Mirror) Plan(ctx context.Context) (*Plan, error) {
 	if err := s.whyNothingToCopy(); err != nil {
 		return nil, err
 	}
+	if err := m.checkGroupsVisible(ctx); err != nil {
+		return nil, err
+	}
 	// One partition or coordinator that is away must not keep a standby's mirror from starting.
 	topics := s.in(Missing, Copy)
 	groups, err := m.sourceGroups(ctx, topics)
@@ -58,9 +61,11 @@ func (m *Mirror) Plan(ctx context.Context) (*Plan, error) {
 // RemovesRecords reports whether a copy is to keep less than it does, as when the user has
 // forgotten the -c of the last run.
 func (p *Plan) RemovesRecords() bool {
-	return slices.ContainsFunc(p.Topics, func(t *Topic) bool {
-		return slices.ContainsFunc(t.Changes, func(c Change) bool { return c.To != nil && rules.RemovesRecords(c.Key, c.From, *c.To) })
-	})
+	return slices.ContainsFunc(p.Topics, func(t *Topic) bool { return slices.ContainsFunc(t.Changes, Change.removesRecords) })
+}
+
+func (c Change) removesRecords() bool {
+	return c.To != nil && rules.RemovesRecords(c.Key, c.From, *c.To)
 }
 
 func (s *survey) whyNothingToCopy() error {

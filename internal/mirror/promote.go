@@ -47,6 +47,9 @@ func (m *Mirror) PlanPromotion(ctx context.Context) (*Promotion, error) {
 	if len(p.Topics) == 0 {
 		return p, nil
 	}
+	if err := m.checkGroupsVisible(ctx); err != nil {
+		return nil, err
+	}
 	if p.rest, err = m.readRest(ctx, p.Topics); err != nil {
 		return nil, err
 	}
@@ -62,6 +65,12 @@ func (m *Mirror) PlanPromotion(ctx context.Context) (*Promotion, error) {
 		return nil, err
 	}
 	p.Groups, err = m.compareGroups(ctx, p.rest.groups, p.rest.ends)
+	for _, g := range p.Groups {
+		if fault := g.movedTooEarly(); fault != nil {
+			return nil, fault
+		}
+	}
+	m.noteDeniedWrites(ctx, p.Topics)
 	return p, err
 }
 
@@ -69,6 +78,14 @@ func (m *Mirror) checkPromotable(ctx context.Context, s *survey) error {
 	s.checkRights()
 	if unfit := s.in(Stopped, Missing); len(unfit) > 0 {
 		return cmp.Or(unfit[0].Problem, unfit[0].notCopied())
+	}
+	for _, t := range s.in(Copy) {
+		for _, c := range t.Changes {
+			if _, chosen := m.config.Settings[c.Key]; !chosen && c.removesRecords() { // the run may have had a -c
+				return problem("topic %s: %s, which deletes records", t.Name, c).
+					advise("if millrace mirror run has -c, give promote the same; otherwise let mirror run make the change; nothing was promoted")
+			}
+		}
 	}
 	if late, err := m.leftBehind(ctx, s); err != nil {
 		return err
@@ -125,7 +142,21 @@ func (m *Mirror) readRest(ctx context.Context, topics []*Topic) (r rest, err err
 	if r.groups, err = m.sourceGroups(kadm.RequireStable(ctx), topics); err != nil {
 		return r, err
 	}
+	r.skipAcknowledged()
 	return r, r.checkGroups(func(_ string, g *group) bool { return g.active })
+}
+
+// skipAcknowledged moves the start of a share group without lag to the end, which was read before
+// the lag. Kafka stores an acknowledgement with the start from before it, and reports that start. A
+// run leaves the start alone, since it would seem to fall with the source's next record.
+func (r rest) skipAcknowledged() {
+	for _, g := range r.groups {
+		for _, p := range g.drained {
+			if _, copied := g.commits[p]; copied {
+				g.commits[p] = commit{offset: r.ends[p]}
+			}
+		}
+	}
 }
 
 func (r rest) checkGroups(reads func(string, *group) bool) error {
@@ -164,7 +195,7 @@ func (m *Mirror) checkRest(ctx context.Context, p *Promotion) error {
 		return err
 	}
 	if written := p.rest.written(now.ends); len(written) > 0 {
-		return problem("producers still write to the source: %s", some(written)).advise("stop them, and repeat the command; nothing was promoted")
+		return problem("producers still write to the source: %s", some(written)).advise("stop them, or leave their topics out with --exclude; nothing was promoted")
 	}
 	// A consumer that assigns partitions to itself is no member, and shows only by its commits.
 	return now.checkGroups(func(name string, g *group) bool {
@@ -172,7 +203,7 @@ func (m *Mirror) checkRest(ctx context.Context, p *Promotion) error {
 	})
 }
 
-// Promote copies the rest and the groups' offsets, and makes the topics writable. With verify it
+// Promote copies the rest, with settings and offsets, and makes the topics writable. With verify it
 // refuses a compacted topic that differs. It updates p, and can be repeated with a new plan.
 func (m *Mirror) Promote(ctx context.Context, p *Promotion, verify bool, work *Work) error {
 	if p.survey != nil && len(p.Topics) > 0 {
@@ -183,10 +214,10 @@ func (m *Mirror) Promote(ctx context.Context, p *Promotion, verify bool, work *W
 	return m.makeWritable(ctx, p)
 }
 
-// complete leaves the settings and the log starts alone: it does not know the -c of the run.
+// complete leaves the log starts alone: the user may have forgotten the -c of the run.
 func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *Work) error {
 	for _, t := range p.Topics {
-		if err := m.grow(ctx, t); err != nil {
+		if err := m.update(ctx, t); err != nil {
 			return err
 		}
 	}
@@ -211,8 +242,13 @@ func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *
 		return err
 	}
 	p.Groups, err = m.compareGroups(ctx, p.rest.groups, p.rest.ends)
-	if i := slices.IndexFunc(p.Groups, Group.isBehind); i >= 0 { // a mirror that runs may have written older ones
-		return problem("the offsets of group %q were lowered on the target meanwhile", p.Groups[i].Name).advise("repeat the command; nothing was promoted")
+	for _, g := range p.Groups {
+		if g.isBehind() { // a mirror that runs may have written older ones, or a member has joined
+			return problem("group %q has changed on the target meanwhile", g.Name).advise("repeat the command; nothing was promoted")
+		}
+		if g.Share && g.State == Same {
+			m.copyQueueSettings(ctx, g.Name)
+		}
 	}
 	return err
 }

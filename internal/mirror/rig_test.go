@@ -17,7 +17,7 @@ import (
 // rig is two clusters, of which only the source compacts.
 type rig struct {
 	*testing.T
-	from           *millracetest.Cluster
+	from, to       *millracetest.Cluster
 	source, target *client.Client
 }
 
@@ -25,7 +25,8 @@ func newRig(t *testing.T) *rig {
 	t.Parallel()
 	set := millracetest.Setting
 	from := millracetest.Start(t, set("log.retention.ms", "-1"), set("log.cleaner.backoff.ms", "10"), set("millrace.cleaner.horizon.interval.ms", "100"))
-	return &rig{t, from, from.Client(), millracetest.Start(t, set("log.cleaner.backoff.ms", "3600000")).Client()}
+	to := millracetest.Start(t, set("log.cleaner.backoff.ms", "3600000"))
+	return &rig{t, from, to, from.Client(), to.Client()}
 }
 
 func (r *rig) must(err error) {

@@ -23,6 +23,7 @@ type Runner struct {
 
 	surveyed time.Time
 	acls     bool                    // they are still copied
+	aclNotes []string                // of their last copy
 	held     *heldOffsets            // nil while none wait
 	seen     map[string]*group       // the source's offsets that were handled last
 	waiting  map[partition]time.Time // since when
@@ -240,8 +241,13 @@ func (r *Runner) syncAccess(ctx context.Context) error {
 	}
 	if len(r.survey.in(Writable)) > 0 {
 		r.acls = false
-		r.m.notef("%s", a.Notes[0])
 	}
+	for _, note := range a.Notes {
+		if r.aclNotes != nil && !slices.Contains(r.aclNotes, note) { // the plan has shown the first ones
+			r.m.notef("%s", note)
+		}
+	}
+	r.aclNotes = a.Notes
 	return r.m.applyAccess(ctx, a)
 }
 

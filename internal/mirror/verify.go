@@ -31,6 +31,9 @@ func (m *Mirror) Verify(ctx context.Context, work *Work) (*Verification, error) 
 	if err != nil {
 		return nil, err
 	}
+	if err := m.checkGroupsVisible(ctx); err != nil {
+		return nil, err
+	}
 	groups, err := m.sourceGroups(ctx, s.in(Copy))
 	if err != nil {
 		return nil, err
@@ -112,7 +115,9 @@ func (m *Mirror) verifyGroups(ctx context.Context, v *Verification, source map[s
 		}
 	}
 	for _, g := range v.Groups {
-		if g.isBehind() {
+		if fault := g.movedTooEarly(); fault != nil {
+			v.Differences = append(v.Differences, fault)
+		} else if g.isBehind() {
 			v.Differences = append(v.Differences, problem("the offsets of group %q are missing or lower on the target", g.Name).
 				advise("they follow once millrace mirror run has caught up; see: millrace mirror status"))
 		}

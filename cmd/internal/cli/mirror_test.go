@@ -56,6 +56,10 @@ const mirrorMistakes = `
 	mirror run --from-profile old --metrics-addr 9645
 	mirror run --from-profile old --exclude taken --acls
 	?admin-MARK mirror run --from-profile mute --dry-run
+	acl add weak --operation read,describe-configs --topic orders -P old
+	mirror run --from-profile weak
+	mirror verify --from-profile weak
+	mirror run --from-profile weak --groups * --dry-run
 	mirror promote --from-profile old -y
 	mirror promote --from-profile old --accept-data-loss`
 
@@ -66,6 +70,10 @@ const mirrorMove = `
 	mirror verify --from-profile old --exclude taken
 	mirror verify --from-profile old --format yaml
 	acl list
+	mirror promote --from-profile weak -c retention.ms=30d -y
+	mirror status --from-profile old -c retention.ms=soon
+	topic alter orders --delete millrace.import.source -y
+	<two produce orders
 	mirror promote --accept-data-loss
 	mirror promote --accept-data-loss -y
 	<two produce orders
@@ -99,6 +107,9 @@ func TestMirror(t *testing.T) {
 	stop()
 	if code := <-ended; code != 0 {
 		t.Fatalf("exit %d:\n%s", code, &notes)
+	}
+	if page := tell("topic describe orders"); !strings.Contains(page, "COPY-OF") {
+		t.Error(page)
 	}
 	golden(t, "mirror-move.text", outcome{out: tell(mirrorMove)})
 }

@@ -44,6 +44,7 @@ type sides struct {
 	source      *app.App // nil without one
 	from        []string
 	fromProfile string
+	settings    app.Pairs
 	config      mirror.Config
 	stderr      sync.Mutex // notes and progress come from several goroutines
 }
@@ -65,7 +66,8 @@ func (s *sides) command(c *cobra.Command, run func(*cobra.Command) error) *cobra
 	c.Flags().StringSliceVar(&s.config.Topics, "topics", nil, "only these topics; * and ? are wildcards (default: all but __*)")
 	c.Flags().StringSliceVar(&s.config.Exclude, "exclude", nil, "not these topics")
 	c.Flags().StringSliceVar(&s.config.Groups, "groups", nil, "only these groups; * and ? are wildcards (default: all)")
-	app.CommandLineOnly(c, "from", "topics", "exclude", "groups")
+	c.Flags().VarP(&s.settings, "topic-config", "c", "a configuration for all copies in place of the source's, repeatable")
+	app.CommandLineOnly(c, "from", "topics", "exclude", "groups", "topic-config")
 	s.app.CompleteFlag(c, "from-profile", s.app.CompleteProfiles)
 	return s.app.Declare(app.Traits{ChangesMetadata: true}, c)
 }
@@ -82,6 +84,10 @@ func (s *sides) check(withSource bool) error {
 	if withSource && (len(s.from) == 0) == (s.fromProfile == "") {
 		return app.Usagef("name the source with either --from or --from-profile").WithHint("--from HOST:PORT, or for TLS or a login --from-profile NAME")
 	}
+	if err := s.settings.ApplyUnits(); err != nil {
+		return err
+	}
+	s.config.Settings = s.settings.Values
 	if err := s.config.Check(); err != nil {
 		return app.Usagef("%s", err)
 	}

@@ -29,8 +29,8 @@ func newPromoteCmd(a *app.App) *cobra.Command {
 		Short: "End the copying, and let producers write to the topics",
 		Long: `Make the copies ordinary topics. Stop the source's producers and consumers first: the
 command fails unless the topics are unused for five seconds, with no open transaction. It
-copies the rest and the groups' offsets, and compares the compacted topics. It can be
-repeated, but not undone.
+copies the rest, the settings and the groups' offsets, and compares the compacted topics.
+Give it the -c that mirror run had. It can be repeated, but not undone.
 
 If the source is gone, --accept-data-loss promotes the copies as they are. A transaction can
 then be partial, and a compacted topic that lagged can lack keys or keep deleted ones.`,
@@ -38,7 +38,7 @@ then be partial, and a compacted topic that lagged can lack keys or keep deleted
   millrace mirror promote --from-profile kafka -P prod --topics 'shop.*'
   millrace mirror promote -P standby --accept-data-loss`,
 	}, func(cmd *cobra.Command) error {
-		for _, flag := range []string{"from", "from-profile", "groups"} {
+		for _, flag := range []string{"from", "from-profile", "groups", "topic-config"} {
 			if o.acceptLoss && a.Typed(flag) {
 				return app.Usagef("--accept-data-loss asks no source, so it does not go with --%s", flag).
 					WithHint("leave --accept-data-loss out if the source still answers")
@@ -101,7 +101,11 @@ func writePromotion(w io.Writer, p *mirror.Promotion) {
 	table.Write(w)
 	for _, t := range p.Topics {
 		for _, c := range t.Changes {
-			linef(w, "%s keeps %s=%s, which the source does not have", t.Name, c.Key, c.From)
+			if t.State == mirror.Copy {
+				linef(w, "%s: %s", t.Name, c)
+			} else {
+				linef(w, "%s: changed %s, which was %s", t.Name, c.Key, c.From)
+			}
 		}
 	}
 	writeGroups(w, p.Groups)

@@ -59,17 +59,16 @@ The command asks before it copies ACLs, or starts with a shorter retention than 
 		if err := o.topic.Check(cmd); err != nil {
 			return err
 		}
-		o.config.Replicas, o.config.Settings, o.config.BytesPerSecond = o.topic.Replicas, o.topic.Configs.Values, max(o.throttle.Option(), 0)
+		o.config.Replicas, o.config.BytesPerSecond = o.topic.Replicas, max(o.throttle.Option(), 0)
 		return o.connect(cmd.Context(), true, o.run)
 	})
 	c.Flags().BoolVar(&o.config.ACLs, "acls", false, "make all ACLs and quotas equal to the source's, also by deleting")
 	c.Flags().IntVarP(&o.topic.Replicas, "replicas", "r", 0, "replicas of each new partition (default: the target's default.replication.factor)")
-	c.Flags().VarP(&o.topic.Configs, "topic-config", "c", "a configuration for all copies in place of the source's, repeatable")
 	c.Flags().Var(&o.throttle, "throttle", "how fast to read from the source, such as 50MB/s")
 	c.Flags().StringVar(&o.metricsAddr, "metrics-addr", "", "serve /metrics at this HOST:PORT, without TLS or a login")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show the plan")
-	app.CommandLineOnly(c, "acls", "topic-config")
+	app.CommandLineOnly(c, "acls")
 	return c
 }
 

@@ -11,14 +11,11 @@ import (
 	"github.com/millrace/millrace/internal/mirror"
 )
 
-type verifyOptions struct {
-	sides
-	settings app.Pairs
-}
+type verifyOptions struct{ sides }
 
 func newVerifyCmd(a *app.App) *cobra.Command {
 	o := &verifyOptions{sides: sides{app: a}}
-	c := o.command(&cobra.Command{
+	return o.command(&cobra.Command{
 		Use:   "verify SOURCE [--topics PATTERN,...] [-c key=value]...",
 		Short: "Compare records, settings and offsets on both sides",
 		Long: `Read both sides in full, and compare offset, key, value, headers and timestamp of each
@@ -29,16 +26,7 @@ The mirror and the clients may go on meanwhile. The offsets that are not copied 
 and those that the target has already deleted (EXPIRED), are counted and not compared.`,
 		Example: `  millrace mirror verify --from kafka-1:9092
   millrace mirror verify --from-profile kafka -P prod --topics orders`,
-	}, func(cmd *cobra.Command) error {
-		if err := o.settings.ApplyUnits(); err != nil {
-			return err
-		}
-		o.config.Settings = o.settings.Values
-		return o.connect(cmd.Context(), true, o.run)
-	})
-	c.Flags().VarP(&o.settings, "topic-config", "c", "a configuration that mirror run was given, repeatable")
-	app.CommandLineOnly(c, "topic-config")
-	return c
+	}, func(cmd *cobra.Command) error { return o.connect(cmd.Context(), true, o.run) })
 }
 
 func (o *verifyOptions) run(ctx context.Context, m *mirror.Mirror) error {

@@ -1,0 +1,105 @@
+package mirror
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/server/admin"
+)
+
+func TestPromoteCopiesTheLastSettings(t *testing.T) {
+	r, ctx := newRig(t), t.Context()
+	r.create(r.source, "t", "retention.ms=86400000")
+	r.must(got(r.source.Admin().Kadm().AlterShareGroupOffsets(ctx, "q", at("t", 0))).Error())
+	m := r.mirror()
+	r.run(m).stop()
+	r.must(r.source.Admin().AlterConfigs(ctx, client.TopicResource("t"), client.DeleteConfig("retention.ms")))
+	r.must(r.source.Admin().ConfigureQueue(ctx, "q", client.QueueSpec{DeliveryLimit: 3}))
+	got(r.promote(m, true))
+	if have := got(r.target.Admin().Configs(ctx, "t"))["retention.ms"]; have != "-1" {
+		t.Errorf("retention.ms is %s", have)
+	}
+	if !slices.ContainsFunc(got(r.target.Admin().DescribeConfigs(ctx, client.GroupResource("q"))), func(c client.Config) bool {
+		return c.Key == "share.delivery.count.limit" && c.Value == "3"
+	}) {
+		t.Error("the share group lacks its settings")
+	}
+}
+
+func TestPromoteRefusesAGroupThatCannotGetItsOffsets(t *testing.T) {
+	r := newRig(t)
+	r.create(r.source, "t")
+	r.produce(r.source, "t", "a=1 b=2")
+	r.commit(r.source, "t", 1)
+	r.create(r.target, "earlier")
+	r.produce(r.target, "earlier", "a=1")
+	member := r.to.Client(client.WithKgo(kgo.ConsumerGroup("team/g"), kgo.ConsumeTopics("earlier"))).Kgo()
+	r.must(member.PollFetches(t.Context()).Err())
+	m := r.mirror()
+	r.run(m).stop()
+	r.only(r.differences(m), "while it has members there")
+	_, err := r.promote(m, true)
+	r.fails(err, "while it has members there")
+	member.LeaveGroup()
+	got(r.promote(m, true))
+	r.committed("t", 1)
+}
+
+func TestDrainedShareGroupStartsAtTheEnd(t *testing.T) {
+	done, busy, other := partition{Topic: "done"}, partition{Topic: "busy"}, partition{Topic: "not selected"}
+	g := &group{commits: map[partition]commit{done: {offset: 4}, busy: {offset: 4}}, drained: []partition{done, other}}
+	rest{map[partition]int64{done: 9, busy: 9}, map[string]*group{"q": g}}.skipAcknowledged()
+	if len(g.commits) != 2 || g.commits[done].offset != 9 || g.commits[busy].offset != 4 {
+		t.Errorf("the starts are %v", g.commits)
+	}
+}
+
+func deny(user string, operation kmsg.ACLOperation, topic string) admin.ACL {
+	return admin.ACL{Principal: "User:" + user, Host: "*", Deny: true, Operation: operation, ResourceType: kmsg.ACLResourceTypeTopic, Resource: topic}
+}
+
+func TestEachSideKeepsItsFence(t *testing.T) {
+	r, ctx := newRig(t), t.Context()
+	r.create(r.source, "t")
+	notes := make(chan string, 100)
+	told := func(text string) {
+		r.await(text, func() bool { return len(notes) > 0 && strings.Contains(<-notes, text) })
+	}
+	m := r.mirror(func(c *Config) { c.ACLs, c.Note = true, func(text string) { notes <- text } })
+	own, revoked := deny("*", kmsg.ACLOperationWrite, "archive"), deny("billing", kmsg.ACLOperationWrite, "t")
+	r.must(m.target.service().CreateACLs(ctx, own))
+	r.must(m.source.service().CreateACLs(ctx, revoked))
+	run := r.run(m)
+	r.must(m.source.service().CreateACLs(ctx, deny("*", kmsg.ACLOperationWrite, "t")))
+	told("is not copied")
+	r.settle(run)
+	got(r.promote(m, true))
+	told("the target has the ACL " + revoked.String())
+	if have := got(m.target.readAccess(ctx, "")).acls; !slices.Equal(have, []admin.ACL{own, revoked}) {
+		t.Errorf("the target has %v", have)
+	}
+}
+
+func TestACLsDoNotLockTheMirrorOut(t *testing.T) {
+	r, ctx := newRig(t), t.Context()
+	secure := millracetest.Start(t, millracetest.Secure())
+	super := r.mirror(func(c *Config) { c.Target = secure.Client() })
+	m := r.mirror(func(c *Config) { c.Target = secure.Client(secure.CreateUser("mirror").Login()) })
+	all := admin.ACL{Principal: "User:*", Operation: kmsg.ACLOperationAll, ResourceType: kmsg.ACLResourceTypeCluster}
+	r.must(super.target.service().CreateACLs(ctx, all))
+	_, err := m.planAccess(ctx, &survey{})
+	r.fails(err, "User:mirror needs the target's ACL")
+
+	r.must(m.source.service().CreateACLs(ctx, all, deny("billing", kmsg.ACLOperationDelete, "t")))
+	got(m.planAccess(ctx, &survey{}))
+	r.must(m.source.service().CreateACLs(ctx, deny("*", kmsg.ACLOperationDelete, "t")))
+	_, err = m.planAccess(ctx, &survey{})
+	r.fails(err, "could lock User:mirror out")
+	got(super.planAccess(ctx, &survey{}))
+}
