@@ -20,7 +20,7 @@ func CopyOf(configs map[string]string) string {
 // would skip the checks of a promotion.
 func CheckNotPromotion(key string) error {
 	if key == protocol.ImportSourceKey {
-		return errors.New(key + " marks a copy; to make the topic writable, run: millrace mirror promote")
+		return errors.New(key + " marks a copy, and only millrace mirror promote deletes it")
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func (e *Edits) Preview(ctx context.Context, c *client.Client, described client.
 			continue
 		}
 		if err := rules.CheckNotPromotion(config.Key); err != nil {
-			return nil, err
+			return nil, app.Advise(err, "see: millrace mirror promote --help")
 		}
 		all = append(all, Change{Key: config.Key, Before: ValueFrom(config, level).Value, After: after.Value, Source: after.Source.String()})
 	}
