@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -109,5 +111,41 @@ func TestRepeatedWriteHasUnknownOutcome(t *testing.T) {
 	lose.Store(int32(kmsg.CreateTopics))
 	if _, differences, err := admin.Ensure(ctx, spec); err != nil || len(differences) > 0 {
 		t.Errorf("Ensure with a lost response: %v, %v", differences, err)
+	}
+}
+
+// noLookupConn fails each Metadata request for a topic id.
+type noLookupConn struct {
+	net.Conn
+	id []byte
+}
+
+// Write implements net.Conn.
+func (c noLookupConn) Write(p []byte) (int, error) {
+	if kmsg.Key(binary.BigEndian.Uint16(p[4:])) == kmsg.Metadata && bytes.Contains(p, c.id) {
+		return 0, net.ErrClosed
+	}
+	return c.Conn.Write(p)
+}
+
+func TestOffsetsWithoutTheirTopicAreAnError(t *testing.T) {
+	t.Parallel()
+	ctx, c := limited(t), open(t)
+	topic := newTopic(t, c, 1)
+	listed, err := c.Admin().Kadm().ListTopics(ctx, topic)
+	if err := errors.Join(err, c.Admin().Kadm().CommitAllOffsets(ctx, topic, kadm.Offsets{topic: {0: {Topic: topic, LeaderEpoch: -1}}})); err != nil {
+		t.Fatal(err)
+	}
+	id := listed[topic].ID
+	c = open(t, client.WithKgo(kgo.RetryBackoffFn(func(int) time.Duration { return time.Millisecond }),
+		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return noLookupConn{conn, id[:]}, nil
+		})))
+	if offsets, err := c.Admin().Committed(ctx, topic); !client.Retryable(err) {
+		t.Errorf("offsets %v, with the error %v", offsets, err)
 	}
 }

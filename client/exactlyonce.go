@@ -444,7 +444,7 @@ func (e *exactCommitter) resolveDoubt(ctx context.Context, s *Subscription) erro
 	err := e.producer.connect(ctx)
 	var stable kadm.OffsetResponses
 	if err == nil {
-		stable, err = s.client.Admin().kadm.FetchOffsets(kadm.RequireStable(ctx), s.config.group)
+		stable, err = allNamed(s.client.Admin().kadm.FetchOffsets(kadm.RequireStable(ctx), s.config.group))
 	}
 	for name := range doubts {
 		o, _ := stable.Lookup(name.Topic, name.ID)

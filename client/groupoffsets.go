@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // GroupOffsets are offsets by topic and partition: each is that of the next record to read. As a
@@ -87,11 +88,20 @@ func (a *Admin) offsetResponses(ctx context.Context, group string) (kadm.OffsetR
 		return nil, fmt.Errorf("fetch offsets: %w", ErrClosed)
 	}
 	a.client.settle(ctx)
-	fetched, err := pastFrozen(ctx, a, func() (kadm.OffsetResponses, error) { return a.kadm.FetchOffsets(ctx, group) })
+	fetched, err := pastFrozen(ctx, a, func() (kadm.OffsetResponses, error) { return allNamed(a.kadm.FetchOffsets(ctx, group)) })
 	if err = Typed(err); err != nil && !errors.Is(err, ErrUnknownGroup) {
 		return nil, fmt.Errorf("fetch the offsets of group %q: %w", group, err)
 	}
 	return fetched, nil
+}
+
+// allNamed fails if some offsets have no topic. The coordinator sends topic ids, and when franz-go
+// cannot look one up, it files the offsets under "". The topic would then seem to have none.
+func allNamed(fetched kadm.OffsetResponses, err error) (kadm.OffsetResponses, error) {
+	if err == nil && len(fetched[""]) > 0 {
+		return nil, fmt.Errorf("look up the names of the topics: %w", kerr.BrokerNotAvailable)
+	}
+	return fetched, err
 }
 
 // fetchOffsets gives -1 for an offset that the coordinator cannot read: to commit it again or to

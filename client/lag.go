@@ -140,6 +140,7 @@ func (a *Admin) committed(ctx context.Context, groups []GroupInfo) []GroupLag {
 		if !answered {
 			answer.Err = cmp.Or(err, errLeftOut)
 		}
+		_, answer.Err = allNamed(answer.Fetched, answer.Err)
 		if g.Err == nil && answer.Err != nil {
 			g.Err = fmt.Errorf("fetch the offsets of group %q: %w", g.Name, Typed(answer.Err))
 		}

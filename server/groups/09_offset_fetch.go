@@ -135,10 +135,11 @@ func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest
 		return resp
 	}
 	topics, byID := asked.Topics, r.Version >= topicIDVersion
+	omitted := false
 	if topics == nil {
-		topics = g.allTopics(byID)
+		topics, omitted = g.allTopics(byID)
 	}
-	behind := false
+	behind := omitted && !caughtUp
 	resp.Topics = fetchTopics(topics, repeated, func(t *kmsg.OffsetFetchRequestGroupTopic, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
 		if byID {
 			behind = g.fetchByID(t.TopicID, r.RequireStable, caughtUp, p) || behind
@@ -150,20 +151,24 @@ func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest
 	if behind && c.cfg.CatchUp(ctx) == nil {
 		return c.fetchGroup(ctx, r, asked, repeated, true)
 	}
+	if behind && omitted { // the topic would seem to have no offsets
+		resp.Topics, resp.ErrorCode = resp.Topics[:0], codeNotCoordinator
+		return resp
+	}
 	if err := c.cfg.Confirm(ctx, s.Partition(), s.Term()); err != nil {
 		resp.Topics, resp.ErrorCode = resp.Topics[:0], codeNotCoordinator
 	}
 	return resp
 }
 
-// allTopics builds a request for all the group's offsets. With byID it leaves out topics that do
-// not exist, which have no id.
-func (g *group) allTopics(byID bool) []kmsg.OffsetFetchRequestGroupTopic {
-	var topics []kmsg.OffsetFetchRequestGroupTopic
+// allTopics builds a request for all the group's offsets. With byID it leaves out topics that this
+// broker's metadata lacks, which have no id.
+func (g *group) allTopics(byID bool) (topics []kmsg.OffsetFetchRequestGroupTopic, omitted bool) {
 	for _, target := range g.targets() {
 		if n := len(topics); n == 0 || topics[n-1].Topic != target.topic {
 			t, exists := g.s.c.cfg.Topics(target.topic)
 			if byID && !exists {
+				omitted = true
 				continue
 			}
 			topics = append(topics, kmsg.OffsetFetchRequestGroupTopic{Topic: target.topic, TopicID: t.ID})
@@ -171,7 +176,7 @@ func (g *group) allTopics(byID bool) []kmsg.OffsetFetchRequestGroupTopic {
 		last := &topics[len(topics)-1]
 		last.Partitions = append(last.Partitions, target.partition)
 	}
-	return topics
+	return topics, omitted
 }
 
 // fetchByID is fetch for a topic id. It reports whether this broker's metadata may be stale (see

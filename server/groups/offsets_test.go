@@ -66,3 +66,33 @@ func TestOffsetInARecreatedTopic(t *testing.T) {
 		})
 	}
 }
+
+func TestStaleMetadataHidesNoOffsets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var stale, cutOff atomic.Bool
+		topic := Topic{Name: "t", ID: segment.TopicID{1}, Created: 10, Partitions: 1}
+		c, _ := start(t, func(cfg *Config) {
+			cfg.Topics = func(string) (Topic, bool) { return topic, !stale.Load() }
+			cfg.TopicsByID = func(segment.TopicID) (Topic, bool) { return topic, !stale.Load() }
+			cfg.CatchUp = func(context.Context) error {
+				if cutOff.Load() {
+					return context.DeadlineExceeded
+				}
+				stale.Store(false)
+				return nil
+			}
+		})
+		defer c.Close()
+		synctest.Wait() // loaded
+		c.Handle(t.Context(), commitRequest("g", 7, 0), ClientInfo{})
+		for _, fails := range []bool{true, false} {
+			stale.Store(true)
+			cutOff.Store(fails)
+			r := &kmsg.OffsetFetchRequest{Version: 10, Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g"}}}
+			got := c.Handle(t.Context(), r, ClientInfo{}).(*kmsg.OffsetFetchResponse).Groups[0]
+			if (got.ErrorCode != codeNone) != fails || !fails && (len(got.Topics) != 1 || got.Topics[0].Partitions[0].Offset != 7) {
+				t.Errorf("cut off %v: %+v", fails, got)
+			}
+		}
+	})
+}

@@ -114,16 +114,13 @@ func (l *Load) Positions(ctx context.Context, admin *kadm.Client, group *Group) 
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		l.faults.Add(MN, "group %s: %v", group.name, err)
 	}
-	if err != nil {
+	// If franz-go cannot look a topic id up, the error is not under the topic's name.
+	if err != nil || answer.Error() != nil {
 		return nil, false
 	}
 	positions = make([]int64, l.target.Partitions)
 	for p := range positions {
-		o, found := answer.Lookup(l.target.Topic, int32(p))
-		if found && o.Err != nil {
-			return nil, false
-		}
-		if found {
+		if o, found := answer.Lookup(l.target.Topic, int32(p)); found {
 			positions[p] = max(o.At, 0)
 		}
 	}
