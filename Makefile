@@ -4,7 +4,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERSION)
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # The build tags of the tests that make test leaves to other targets.
-TEST_TAGS := compat,deb,differential,external,install,interop,mounts,movein
+TEST_TAGS := compat,deb,differential,external,install,interop,mounts,movein,s3
 # The outbox and the examples have no code for one system, and their SQLite driver takes a minute to
 # check for each.
 WITHOUT_SQLITE = $$($(GO) list ./... | grep -vE '/client/(outbox|examples)')
@@ -70,7 +70,7 @@ help: ## show this list
 
 ##@ Develop and release
 
-.PHONY: lab lint docs race test-external browser-test compat test-install pgo dist
+.PHONY: lab lint docs race test-external test-archive browser-test compat test-install pgo dist
 
 lab: ## build bin/lab, the program behind make cluster and most long tests
 	@$(GO) build -pgo='$(PGO)' -buildvcs=false -o bin/lab ./cmd/lab
@@ -104,6 +104,9 @@ race: ## run the tests of PACKAGES under the race detector (needs a C compiler)
 test-external: ## the outbox on PostgreSQL, top in tmux, alerts in promtool, TLS files in OpenSSL (needs those)
 	$(GO) test -count=1 -vet=off -tags external -run '^TestExternal' $(GOTESTFLAGS) \
 	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./server/internal/auth/certs
+
+test-archive: ## the store's contract, a backup and a restore on a real S3 server (needs micromamba)
+	$(GO) test -count=1 -vet=off -tags s3 -run '^TestS3' $(GOTESTFLAGS) ./internal/archive/store
 
 browser-test: build ## the console in Chromium, and the lint and types of its scripts (needs chromium and npm)
 	cd internal/testing/browsertest && npm install --no-package-lock --no-audit --no-fund --ignore-scripts && npx tsc

@@ -47,6 +47,8 @@ type access struct {
 	quotas       map[string]admin.Quota
 }
 
+func entityKey(entity map[string]string) string { return fmt.Sprintf("%q", entity) }
+
 // readAccess leaves out what belongs to one principal.
 func (c *cluster) readAccess(ctx context.Context, except string) (a access, err error) {
 	err = c.do(ctx, "read ACLs and quotas", func(ctx context.Context) error {
@@ -59,7 +61,7 @@ func (c *cluster) readAccess(ctx context.Context, except string) (a access, err 
 		a.quotas = map[string]admin.Quota{}
 		for _, q := range quotas {
 			if principals.Of(q.Entity[admin.QuotaUser]) != except {
-				a.quotas[fmt.Sprintf("%q", map[string]string(q.Entity))] = q
+				a.quotas[entityKey(q.Entity)] = q
 			}
 		}
 		return err
@@ -102,6 +104,8 @@ func (m *Mirror) planAccess(ctx context.Context, s *survey) (*Access, error) {
 	return a, m.checkLockOut(ctx, a)
 }
 
+const lockOutRemedy = "log in to the target as a superuser, or leave --acls out"
+
 // checkLockOut rejects changes that can take the mirror's rights although they do not name it. The
 // mirror could not take them back.
 func (m *Mirror) checkLockOut(ctx context.Context, a *Access) error {
@@ -117,13 +121,12 @@ func (m *Mirror) checkLockOut(ctx context.Context, a *Access) error {
 	if err != nil || d.Mode != metadata.AuthorizerEnforce || d.Reason == a.Principal+" is a superuser" {
 		return err
 	}
-	const remedy = "log in to the target as a superuser, or leave --acls out"
 	if d.ACL != nil && slices.Contains(a.Delete, *d.ACL) {
-		return problem("%s needs the target's ACL %s, which the source lacks", a.Principal, d.ACL).advise(remedy)
+		return problem("%s needs the target's ACL %s, which the source lacks", a.Principal, d.ACL).advise(lockOutRemedy)
 	}
 	for _, acl := range a.Create {
 		if byDefault := d.Allowed && d.ACL == nil; byDefault || deniesEverybody(acl) {
-			return problem("the source's ACL %s could lock %s out of the target", acl, a.Principal).advise(remedy)
+			return problem("the source's ACL %s could lock %s out of the target", acl, a.Principal).advise(lockOutRemedy)
 		}
 	}
 	return nil
@@ -197,16 +200,21 @@ func (a *Access) compareQuotas(source, target map[string]admin.Quota) {
 	}
 }
 
+func (c *cluster) userNames(ctx context.Context) (names []string, _ error) {
+	err := c.do(ctx, "list the users", func(ctx context.Context) error {
+		users, err := c.service().Users(ctx)
+		for _, u := range users {
+			names = append(names, u.Name)
+		}
+		return err
+	})
+	return names, err
+}
+
 // listUsers completes a.Users. It is only advice, and Kafka with KRaft had no stored users before 3.5.
 func (m *Mirror) listUsers(ctx context.Context, a *Access) {
 	stored := func(c *cluster) (names []string) {
-		err := c.do(ctx, "list the users", func(ctx context.Context) error {
-			users, err := c.service().Users(ctx)
-			for _, u := range users {
-				names = append(names, u.Name)
-			}
-			return err
-		})
+		names, err := c.userNames(ctx)
 		if err != nil {
 			a.Notes = append(a.Notes, fmt.Sprintf("the list of users to create may be wrong: %v", err))
 		}
@@ -245,9 +253,6 @@ func (m *Mirror) applyAccess(ctx context.Context, a *Access) (failure error) {
 		failure = cmp.Or(failure, m.target.do(ctx, "copy quotas", func(ctx context.Context) error {
 			return service.AlterQuotas(ctx, admin.QuotaChange{Entity: q.Entity, Set: q.Set, Remove: q.Remove})
 		}))
-	}
-	if failure == nil && len(a.Create)+len(a.Delete)+len(a.Quotas) > 0 {
-		m.notef("ACLs created: %d, deleted: %d; quotas changed: %d", len(a.Create), len(a.Delete), len(a.Quotas))
 	}
 	return failure
 }

@@ -97,7 +97,7 @@ func (l *listed) lacks(side Side, name string, operations ...kmsg.ACLOperation) 
 	if len(missing) == 0 {
 		return nil
 	}
-	return side.failed("topic "+name, rejection(kerr.TopicAuthorizationFailed, "the mirror's user lacks "+some(missing)))
+	return side.failed("topic "+name, rejection(kerr.TopicAuthorizationFailed, "the user lacks "+some(missing)))
 }
 
 // list returns the selected topics without their settings.
@@ -247,4 +247,13 @@ func (c *cluster) spans(ctx context.Context, partitions ...partition) (map[parti
 		spans[p] = span{starts[p], end}
 	}
 	return spans, err
+}
+
+func (c *cluster) versions(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
+	var response *kmsg.ApiVersionsResponse
+	err := c.do(ctx, "read the cluster level", func(ctx context.Context) (err error) {
+		response, err = (&kmsg.ApiVersionsRequest{ClientSoftwareName: protocol.SDKSoftware, ClientSoftwareVersion: "1"}).RequestWith(ctx, c.Kgo())
+		return err
+	})
+	return response, err
 }

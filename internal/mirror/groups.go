@@ -49,7 +49,7 @@ func (m *Mirror) checkGroupsVisible(ctx context.Context) error {
 				continue
 			}
 			if g := response.(*kmsg.DescribeGroupsResponse).Groups; len(g) > 0 && g[0].ErrorCode == kerr.GroupAuthorizationFailed.Code {
-				return rejection(kerr.GroupAuthorizationFailed, "the mirror's user may not describe all groups, and would miss their offsets")
+				return rejection(kerr.GroupAuthorizationFailed, "the user may not describe all groups, and would miss their offsets")
 			}
 			break
 		}

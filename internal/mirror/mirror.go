@@ -6,6 +6,7 @@
 //	plan, err := m.Plan(ctx)
 //	err = m.NewRunner().Run(ctx)
 //
+// [Mirror.Backup] and [Mirror.Restore] follow the same rules, with an archive as one of the sides.
 // Package copier moves the records. docs/internals/mirror.md has the reasons for the rules.
 package mirror
 
@@ -21,7 +22,8 @@ import (
 
 // Config configures a Mirror.
 type Config struct {
-	// Source and Target belong to the caller. Source is nil for a promotion that accepts loss.
+	// Source and Target belong to the caller. Source is nil for a restore and for a promotion that
+	// accepts loss, and Target for a backup.
 	Source, Target *client.Client
 	// Topics, Exclude and Groups are patterns with * and ?. Empty Topics and Groups select all.
 	Topics, Exclude, Groups []string

@@ -47,7 +47,7 @@ func (m *Mirror) copyOffsets(ctx context.Context, source map[string]*group, ends
 		from, to := source[name], target[name]
 		var err error
 		if offsets := offsetsToWrite(from, to, cmp.Or(before[name], from), ends); len(offsets) > 0 && !to.active {
-			if from.share && len(to.commits) == 0 {
+			if from.share && len(to.commits) == 0 && m.config.Source != nil {
 				m.copyQueueSettings(ctx, name)
 			}
 			err = m.writeCommits(ctx, name, from.share, offsets)

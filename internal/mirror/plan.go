@@ -32,7 +32,7 @@ func (m *Mirror) Plan(ctx context.Context) (*Plan, error) {
 		return nil, err
 	}
 	s.checkRights()
-	forEach(s.in(Missing), func(t *Topic) { t.stop(asError(m.create(ctx, s, t, true))) })
+	forEach(s.in(Missing), func(t *Topic) { t.stop(asError(m.create(ctx, s.sourceOf(t), t, true))) })
 	if err := s.whyNothingToCopy(); err != nil {
 		return nil, err
 	}
@@ -96,9 +96,12 @@ func forEach[T any](items []T, f func(T)) {
 	_ = g.Wait() // no function fails
 }
 
+// sourceOf returns the millrace.import.source for a topic's copy.
+func (s *survey) sourceOf(t *Topic) string { return s.source.id + "/" + idText(t.source.id) }
+
 // create creates a copy, or only asks whether the target would.
-func (m *Mirror) create(ctx context.Context, s *survey, t *Topic, validate bool) error {
-	settings := map[string]*string{protocol.ImportSourceKey: new(s.source.id + "/" + idText(t.source.id))}
+func (m *Mirror) create(ctx context.Context, source string, t *Topic, validate bool) error {
+	settings := map[string]*string{protocol.ImportSourceKey: &source}
 	for key, value := range t.Settings {
 		settings[key] = &value
 	}

@@ -198,7 +198,7 @@ func (r *Runner) createMissing(ctx context.Context, s *survey) (*survey, error) 
 	if len(missing) == 0 {
 		return s, nil
 	}
-	forEach(missing, func(t *Topic) { t.stop(asError(r.m.create(ctx, s, t, false))) })
+	forEach(missing, func(t *Topic) { t.stop(asError(r.m.create(ctx, s.sourceOf(t), t, false))) })
 	faults := map[string]*Error{}
 	for _, t := range missing {
 		if faults[t.Name] = t.Problem; t.Problem == nil && !r.surveyed.IsZero() {
@@ -248,7 +248,10 @@ func (r *Runner) syncAccess(ctx context.Context) error {
 		}
 	}
 	r.aclNotes = a.Notes
-	return r.m.applyAccess(ctx, a)
+	if err = r.m.applyAccess(ctx, a); err == nil && len(a.Create)+len(a.Delete)+len(a.Quotas) > 0 {
+		r.m.notef("ACLs created: %d, deleted: %d; quotas changed: %d", len(a.Create), len(a.Delete), len(a.Quotas))
+	}
+	return err
 }
 
 // report tells the user when a task begins to fail, fails in another way, or works again.

@@ -212,11 +212,7 @@ func (m *Mirror) noteUnusedExcludes(ctx context.Context) {
 
 // checkTarget rejects a target that would take an import for an ordinary write.
 func (m *Mirror) checkTarget(ctx context.Context) error {
-	var response *kmsg.ApiVersionsResponse
-	err := m.target.do(ctx, "read the cluster level", func(ctx context.Context) (err error) {
-		response, err = (&kmsg.ApiVersionsRequest{ClientSoftwareName: protocol.SDKSoftware, ClientSoftwareVersion: "1"}).RequestWith(ctx, m.target.Kgo())
-		return err
-	})
+	response, err := m.target.versions(ctx)
 	if err != nil {
 		return err
 	}
@@ -230,7 +226,11 @@ func (m *Mirror) checkTarget(ctx context.Context) error {
 		return problem("the target is at cluster level %d, and a copy needs level %d", f.MaxVersionLevel, metadata.ImportLevel).
 			advise("upgrade the target and finalize that; see: millrace cluster upgrade status")
 	}
-	return problem("the target is not Millrace, or a release that cannot take copies").advise("are the two swapped? " + aboutSides)
+	fault := problem("the target is not Millrace, or a release that cannot take copies")
+	if m.config.Source == nil {
+		return fault.advise("name a Millrace cluster with -b or -P")
+	}
+	return fault.advise("are the two swapped? " + aboutSides)
 }
 
 // measure sets the Lag of the topics.

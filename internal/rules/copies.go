@@ -13,7 +13,21 @@ func CopyOf(configs map[string]string) string {
 	if !isCopy {
 		return ""
 	}
+	if topic, _, restored := strings.Cut(topic, "@"); restored {
+		return "topic " + topic + " in a backup of cluster " + cluster
+	}
 	return "topic " + topic + " in cluster " + cluster
+}
+
+// RestoreSource returns the millrace.import.source of a topic that is restored from a point.
+func RestoreSource(cluster, topic, point string) string { return cluster + "/" + topic + "@" + point }
+
+// PromotedBy returns the command that makes a copy with these configurations writable.
+func PromotedBy(configs map[string]string) string {
+	if _, topic, _ := strings.Cut(configs[protocol.ImportSourceKey], "/"); strings.Contains(topic, "@") {
+		return "millrace restore, to its end"
+	}
+	return "millrace mirror promote"
 }
 
 // CheckNotPromotion rejects a change of the key that marks a copy. Deleting it cannot be undone, and

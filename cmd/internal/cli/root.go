@@ -38,7 +38,8 @@ func newRootCmd(a *app.App) *cobra.Command {
 	root.AddCommand(
 		serve.NewDevCmd(a), serve.NewServerCmd(a),
 		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), group.NewCmd(a), group.NewTxnCmd(a),
-		cluster.NewTopCmd(a), cluster.NewCmd(a), mirror.NewCmd(a), debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), serve.NewGenerateCmd(a),
+		cluster.NewTopCmd(a), cluster.NewCmd(a), mirror.NewCmd(a), mirror.NewBackupCmd(a), mirror.NewRestoreCmd(a), mirror.NewArchiveCmd(a),
+		debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), serve.NewGenerateCmd(a),
 		security.NewCmd(a), security.NewUserCmd(a), security.NewACLCmd(a),
 		profile.NewCmd(a), newCompletionCmd(a), newVersionCmd(a),
 	)

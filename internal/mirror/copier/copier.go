@@ -12,7 +12,7 @@
 // partitions in one request, and imports in another. It holds two fetches at most, so the memory
 // for records depends only on the number of brokers and on the largest batch.
 //
-// A caller with another source of batches uses a [Converter] and [Import].
+// An [Exporter] and an [Importer] are the two halves for one partition, for backup and restore.
 package copier
 
 import (

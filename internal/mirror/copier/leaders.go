@@ -32,7 +32,7 @@ func (s side) explain(err error) error {
 	name := [...]string{"source", "target"}[s]
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		rights := [...]string{"Read", "Read, Write, Alter and Delete"}[s]
-		return fmt.Errorf("the mirror's user on the %s needs %s on the topic: %w", name, rights, err)
+		return fmt.Errorf("the user on the %s needs %s on the topic: %w", name, rights, err)
 	}
 	return fmt.Errorf("on the %s: %w", name, err)
 }
@@ -157,4 +157,14 @@ func signal(wake chan<- struct{}) {
 	case wake <- struct{}{}:
 	default:
 	}
+}
+
+// locate returns a reader at the leader of one partition.
+func locate(ctx context.Context, client *kgo.Client, p Partition, id [16]byte) (logReader, error) {
+	found, err := findLeaders(ctx, anyBroker{client}, map[string][16]byte{p.Topic: id})
+	l := found.of(p)
+	if err = cmp.Or(err, l.err); err != nil {
+		return logReader{}, err
+	}
+	return logReader{replica{p, id, l.epoch}, client.Broker(int(l.node))}, nil
 }

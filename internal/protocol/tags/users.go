@@ -1,10 +1,18 @@
 package tags
 
+import "encoding/json"
+
 const (
 	// Superuser is set on a result of DescribeUserScramCredentials if the user is a superuser.
 	Superuser uint32 = 10_000
 	// AlterUser holds UserOptions as JSON in an AlterUserScramCredentials request.
 	AlterUser uint32 = 10_000
+	// Verifiers on a DescribeUserScramCredentials request asks for what a backup needs. Each result
+	// then has the field too, with a list of Verifier as JSON. It needs a superuser.
+	Verifiers uint32 = 10_001
+	// RestoreUsers holds a list of StoredUser as JSON in an AlterUserScramCredentials request. It
+	// creates those that do not exist, and needs a superuser.
+	RestoreUsers uint32 = 10_001
 )
 
 // UserOptions add to AlterUserScramCredentials what Kafka lacks, for one user. The request may alter
@@ -16,4 +24,32 @@ type UserOptions struct {
 	Superuser *bool `json:"superuser,omitempty"`
 	// Exists, unless nil, says whether the user must exist already or must not.
 	Exists *bool `json:"exists,omitempty"`
+}
+
+// StoredUser is a user as the metadata holds it. Archives store this JSON too.
+type StoredUser struct {
+	Name      string     `json:"name"`
+	Superuser bool       `json:"superuser"`
+	Verifiers []Verifier `json:"verifiers"`
+}
+
+// Verifier checks a SCRAM login. It is a secret, since passwords can be guessed against it.
+type Verifier struct {
+	Mechanism  int8   `json:"mechanism"`
+	Iterations int32  `json:"iterations"`
+	Salt       []byte `json:"salt"`
+	StoredKey  []byte `json:"stored_key"`
+	ServerKey  []byte `json:"server_key"`
+}
+
+// maxRestoreBytes holds as many users as a cluster can have.
+const maxRestoreBytes = 8 << 20
+
+// RestoredUsers returns the users of a request's RestoreUsers, or none if that is malformed. Decoding
+// takes much memory, so a broker calls it only for a superuser.
+func RestoredUsers(fields Fields) (users []StoredUser) {
+	if field := Get(fields, RestoreUsers); len(field) > maxRestoreBytes || json.Unmarshal(field, &users) != nil {
+		return nil
+	}
+	return users
 }

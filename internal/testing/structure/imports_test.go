@@ -125,10 +125,15 @@ func objection(from, to string) string {
 		return ""
 	case within(to, "internal/mirror"):
 		return "only programs import the mirror"
+	case within(from, "internal/archive"):
+		if !withinAny(to, "segment", "internal/archive") {
+			return "the archive knows only batches and stores"
+		}
+		return ""
 	case within(from, "client"):
 		// millracetest runs brokers, so importing it links the broker too.
 		forTests := within(from, "client/millracetest") || from == "client/examples/internal/exampletest"
-		if !forTests && (isBroker(to) || within(to, "client/millracetest")) {
+		if !forTests && (isBroker(to) || withinAny(to, "client/millracetest", "internal/archive")) {
 			return "the SDK does not link the broker"
 		}
 		return ""

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 )
@@ -31,5 +32,5 @@ func (r *Router) CurrentImportSource(t *metadata.Topic, caughtUp func() error) (
 
 // NotPromoted is the rejection of a write to a copy.
 func NotPromoted(t *metadata.Topic) *apierror.Error {
-	return apierror.New(kerr.PolicyViolation, fmt.Sprintf("topic %s is a read-only copy; to write to it, first run: millrace mirror promote", t.Name))
+	return apierror.New(kerr.PolicyViolation, fmt.Sprintf("topic %s is a read-only copy; to write to it, first run: %s", t.Name, rules.PromotedBy(t.Configs)))
 }

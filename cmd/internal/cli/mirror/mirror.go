@@ -1,4 +1,5 @@
-// Package mirror has the commands that copy topics from another cluster, with their offsets.
+// Package mirror has the commands that copy topics with their offsets: from another cluster, and to
+// and from an archive.
 package mirror
 
 import (
@@ -63,13 +64,18 @@ func (s *sides) command(c *cobra.Command, run func(*cobra.Command) error) *cobra
 	c.RunE = func(cmd *cobra.Command, _ []string) error { return s.explain(cmd.Context(), run(cmd)) }
 	c.Flags().StringSliceVar(&s.from, "from", nil, "addresses of some of the source's brokers")
 	c.Flags().StringVar(&s.fromProfile, "from-profile", "", "connect to the source as this profile says")
-	c.Flags().StringSliceVar(&s.config.Topics, "topics", nil, "only these topics; * and ? are wildcards (default: all but __*)")
-	c.Flags().StringSliceVar(&s.config.Exclude, "exclude", nil, "not these topics")
+	s.addTopicFlags(c)
 	c.Flags().StringSliceVar(&s.config.Groups, "groups", nil, "only these groups; * and ? are wildcards (default: all)")
 	c.Flags().VarP(&s.settings, "topic-config", "c", "a configuration for all copies in place of the source's, repeatable")
-	app.CommandLineOnly(c, "from", "topics", "exclude", "groups", "topic-config")
+	app.CommandLineOnly(c, "from", "groups", "topic-config")
 	s.app.CompleteFlag(c, "from-profile", s.app.CompleteProfiles)
 	return s.app.Declare(app.Traits{ChangesMetadata: true}, c)
+}
+
+func (s *sides) addTopicFlags(c *cobra.Command) {
+	c.Flags().StringSliceVar(&s.config.Topics, "topics", nil, "only these topics; * and ? are wildcards (default: all but __*)")
+	c.Flags().StringSliceVar(&s.config.Exclude, "exclude", nil, "not these topics")
+	app.CommandLineOnly(c, "topics", "exclude")
 }
 
 func (s *sides) check(withSource bool) error {

@@ -152,12 +152,7 @@ func (o *runOptions) writePlan(w io.Writer, plan *mirror.Plan) {
 			remark(change.String())
 		}
 	}
-	fmt.Fprintln(w)
-	table.Write(w)
-	fmt.Fprintln(w)
-	for _, text := range slices.Sorted(maps.Keys(remarks)) {
-		linef(w, "%s: %s", strings.Join(remarks[text], ", "), text)
-	}
+	writeTopics(w, table, remarks)
 	linef(w, "groups: %s", cmp.Or(app.ShellWords(plan.Groups), "none"))
 	if plan.Access != nil {
 		writeAccess(w, plan.Access)
@@ -165,6 +160,16 @@ func (o *runOptions) writePlan(w io.Writer, plan *mirror.Plan) {
 	writeProblems(w, "problem", problems)
 	if o.dryRun {
 		app.WriteOutcome(w, true, "copy", "", app.Count(copied, "topic"))
+	}
+}
+
+// writeTopics writes a table, and each remark once with its topics.
+func writeTopics(w io.Writer, table *app.Table, remarks map[string][]string) {
+	fmt.Fprintln(w)
+	table.Write(w)
+	fmt.Fprintln(w)
+	for _, text := range slices.Sorted(maps.Keys(remarks)) {
+		linef(w, "%s: %s", strings.Join(remarks[text], ", "), text)
 	}
 }
 

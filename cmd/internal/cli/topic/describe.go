@@ -288,7 +288,7 @@ func writeTotals(w io.Writer, out DescribeOutput) {
 	fmt.Fprintf(w, "NAME        %s\nID          %s\nPARTITIONS  %d\nREPLICAS    %d\nRECORDS     %s\nSIZE        %s\n",
 		out.Name, out.ID, len(out.Partitions), replicas, records, size)
 	if source := rules.CopyOf(out.Configs); source != "" {
-		fmt.Fprintf(w, "COPY-OF     %s\n            read-only until: millrace mirror promote\n", source)
+		fmt.Fprintf(w, "COPY-OF     %s\n            read-only until: %s\n", source, rules.PromotedBy(out.Configs))
 	}
 	fmt.Fprintln(w)
 }

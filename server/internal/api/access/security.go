@@ -16,11 +16,11 @@ const guardedNote = "In every mode, once there is a superuser."
 // The rules of the APIs about ACLs and users.
 var (
 	DescribeACLs                 = inEveryMode(whole(describeGuarded, guardedNote, describeCluster))
-	DescribeUserSCRAMCredentials = inEveryMode(whole(describeGuarded, guardedNote, describeCluster))
+	DescribeUserSCRAMCredentials = inEveryMode(whole(describeUsers, guardedNote+" A backup of the credentials needs a superuser.", describeCluster))
 	CreateACLs                   = inEveryMode(newRule(createACLs, guardedNote, alterCluster))
 	DeleteACLs                   = inEveryMode(newRule(deleteACLs, guardedNote, alterCluster))
 	// The metadata's state machine protects superusers, since a user may become one at any moment.
-	AlterUserSCRAMCredentials = inEveryMode(newRule(alterUsers, guardedNote+" Changing or making a superuser needs a superuser.", alterCluster))
+	AlterUserSCRAMCredentials = inEveryMode(newRule(alterUsers, guardedNote+" Changing or making a superuser, or restoring users, needs a superuser.", alterCluster))
 )
 
 func (c *Caller) guarded(op kmsg.ACLOperation) *apierror.Error {
@@ -31,6 +31,13 @@ func (c *Caller) guarded(op kmsg.ACLOperation) *apierror.Error {
 }
 
 func describeGuarded(c *Caller, _ kmsg.Request) *apierror.Error { return c.guarded(acl.Describe) }
+
+func describeUsers(c *Caller, r *kmsg.DescribeUserSCRAMCredentialsRequest) *apierror.Error {
+	if f := c.guarded(acl.Describe); f != nil || !tags.Has(&r.UnknownTags, tags.Verifiers) {
+		return f
+	}
+	return c.RequireSuperuser("back up the users' credentials")
+}
 
 func createACLs(c *call[kmsg.CreateACLsRequest, *kmsg.CreateACLsResponse]) *kmsg.CreateACLsResponse {
 	f := c.guarded(acl.Alter)
@@ -55,7 +62,10 @@ func deleteACLs(c *call[kmsg.DeleteACLsRequest, *kmsg.DeleteACLsResponse]) *kmsg
 }
 
 func alterUsers(c *call[kmsg.AlterUserSCRAMCredentialsRequest, *kmsg.AlterUserSCRAMCredentialsResponse]) *kmsg.AlterUserSCRAMCredentialsResponse {
-	f := c.guarded(acl.Alter)
+	f, restores := c.guarded(acl.Alter), tags.Has(&c.body.UnknownTags, tags.RestoreUsers)
+	if f == nil && restores {
+		f = c.RequireSuperuser("restore users")
+	}
 	if f == nil {
 		return c.serve()
 	}
@@ -67,6 +77,9 @@ func alterUsers(c *call[kmsg.AlterUserSCRAMCredentialsRequest, *kmsg.AlterUserSC
 			names = append(names, options.Name)
 		}
 	})
+	if restores { // one result stands for all, since the field is not decoded for a denied caller
+		names = append(names, "")
+	}
 	slices.Sort(names)
 	c.blank.Results = rejectAll(slices.Compact(names), f, func(name *string, f *apierror.Error) kmsg.AlterUserSCRAMCredentialsResponseResult {
 		return kmsg.AlterUserSCRAMCredentialsResponseResult{User: *name, ErrorCode: f.Code, ErrorMessage: f.Text()}

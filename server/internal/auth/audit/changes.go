@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/network"
 )
@@ -64,16 +65,21 @@ var describers = map[kmsg.Key]describer{
 	kmsg.DeleteACLs:                describe(deleteACLs),
 	kmsg.AlterClientQuotas:         describe(alterQuotas),
 	kmsg.AlterUserSCRAMCredentials: describe(alterUsers),
+
+	kmsg.DescribeUserSCRAMCredentials: describe(exportUsers),
 }
 
 // IsChange reports whether a request asks for an administrative change, and not only whether one
-// would be possible.
+// would be possible. A backup of the users' credentials counts as one.
 func IsChange(request kmsg.Request) bool {
 	if request == nil || describers[kmsg.Key(request.Key())] == nil {
 		return false
 	}
 	if election, ok := request.(*kmsg.ElectLeadersRequest); ok {
 		return !onlyReports(election)
+	}
+	if users, ok := request.(*kmsg.DescribeUserSCRAMCredentialsRequest); ok {
+		return tags.Has(&users.UnknownTags, tags.Verifiers)
 	}
 	validate := reflect.ValueOf(request).Elem().FieldByName("ValidateOnly")
 	return !validate.IsValid() || !validate.Bool()

@@ -121,8 +121,19 @@ func alterUsers(q *kmsg.AlterUserSCRAMCredentialsRequest, r *kmsg.AlterUserSCRAM
 			details[o.Name] = append(details[o.Name], "set "+pair("superuser", *o.Superuser))
 		}
 	})
+	if slices.ContainsFunc(r.Results, func(result kmsg.AlterUserSCRAMCredentialsResponseResult) bool {
+		return !(&change{code: result.ErrorCode}).rejected()
+	}) {
+		for _, u := range tags.RestoredUsers(&q.UnknownTags) {
+			details[u.Name] = append(details[u.Name], "restore credentials", "set "+pair("superuser", u.Superuser))
+		}
+	}
 	for _, result := range r.Results {
 		all = append(all, change{onUser, result.User, result.ErrorCode, details[result.User]})
 	}
 	return all
+}
+
+func exportUsers(_ *kmsg.DescribeUserSCRAMCredentialsRequest, r *kmsg.DescribeUserSCRAMCredentialsResponse) []change {
+	return []change{{kind: onCluster, code: r.ErrorCode, details: []string{"back up credentials"}}}
 }

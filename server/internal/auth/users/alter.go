@@ -53,6 +53,22 @@ func (a *alteration) name(m metadata.Mechanism) bool {
 	return a.failure == nil
 }
 
+// restore creates the user with the verifiers from a backup.
+func (a *alteration) restore(u tags.StoredUser) {
+	if a.tagged, a.MustBeNew = true, true; u.Superuser {
+		a.Superuser = metadata.SetMark
+	}
+	for _, v := range u.Verifiers {
+		if m := metadata.Mechanism(v.Mechanism); a.name(m) {
+			c := metadata.Credential{Mechanism: m, Iterations: v.Iterations, Salt: v.Salt, StoredKey: v.StoredKey, ServerKey: v.ServerKey}
+			if err := c.Check(); err != nil {
+				a.fail(kerr.UnacceptableCredential, err.Error())
+			}
+			a.Set = append(a.Set, c)
+		}
+	}
+}
+
 // alterations are those of a request, in the order in which it first names the users.
 type alterations struct {
 	all    []*alteration
@@ -92,6 +108,9 @@ func parseAlterations(req *kmsg.AlterUserSCRAMCredentialsRequest) []*alteration 
 			a.MustExist, a.MustBeNew = *options.Exists, !*options.Exists
 		}
 	})
+	for _, u := range tags.RestoredUsers(&req.UnknownTags) {
+		as.of(u.Name).restore(u)
+	}
 	for _, d := range req.Deletions {
 		if a, m := as.of(d.Name), metadata.Mechanism(d.Mechanism); a.name(m) {
 			a.Remove = append(a.Remove, m)

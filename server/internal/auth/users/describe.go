@@ -1,6 +1,8 @@
 package users
 
 import (
+	"encoding/json"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -9,12 +11,14 @@ import (
 )
 
 // Describe responds to DescribeUserScramCredentials: one result for each distinct name, or for
-// every user if the request names none. It tells nothing that helps to guess a password.
+// every user if the request names none. Only with tags.Verifiers, which the caller has authorized,
+// does it tell anything that helps to guess a password.
 func Describe(view *metadata.View, req *kmsg.DescribeUserSCRAMCredentialsRequest) *kmsg.DescribeUserSCRAMCredentialsResponse {
 	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()
+	verifiers := tags.Has(&req.UnknownTags, tags.Verifiers)
 	if len(req.Users) == 0 {
 		for user := range view.Users() {
-			resp.Results = append(resp.Results, describeUser(user))
+			resp.Results = append(resp.Results, describeUser(user, verifiers))
 		}
 	}
 	place := map[string]int{}
@@ -27,7 +31,7 @@ func Describe(view *metadata.View, req *kmsg.DescribeUserSCRAMCredentialsRequest
 			continue
 		}
 		if user, ok := view.User(want.Name); ok {
-			result = describeUser(user)
+			result = describeUser(user, verifiers)
 		} else {
 			result.ErrorCode, result.ErrorMessage = kerr.ResourceNotFound.Code, new("the user does not exist")
 		}
@@ -36,13 +40,21 @@ func Describe(view *metadata.View, req *kmsg.DescribeUserSCRAMCredentialsRequest
 	return resp
 }
 
-func describeUser(user *metadata.User) kmsg.DescribeUserSCRAMCredentialsResponseResult {
+func describeUser(user *metadata.User, verifiers bool) kmsg.DescribeUserSCRAMCredentialsResponseResult {
 	result := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
 	result.User = user.Name
 	for _, c := range user.Credentials {
 		info := kmsg.NewDescribeUserSCRAMCredentialsResponseResultCredentialInfo()
 		info.Mechanism, info.Iterations = int8(c.Mechanism), c.Iterations
 		result.CredentialInfos = append(result.CredentialInfos, info)
+	}
+	if verifiers {
+		var all []tags.Verifier
+		for _, c := range user.Credentials {
+			all = append(all, tags.Verifier{Mechanism: int8(c.Mechanism), Iterations: c.Iterations, Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey})
+		}
+		field, _ := json.Marshal(all) // numbers and bytes cannot fail
+		result.UnknownTags.Set(tags.Verifiers, field)
 	}
 	if user.Superuser {
 		result.UnknownTags.Set(tags.Superuser, []byte{1})

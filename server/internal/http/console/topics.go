@@ -147,7 +147,7 @@ func (p *page) noteCopy(t *metadata.Topic) {
 	if !p.may(onTopic(acl.DescribeConfigs, t.Name)) {
 		source = "a topic in another cluster"
 	}
-	p.add(notice{neutral, "This topic is a read-only copy", "Its source is " + source + ". To write to it, first run: millrace mirror promote", link{}})
+	p.add(notice{neutral, "This topic is a read-only copy", "Its source is " + source + ". To write to it, first run: " + rules.PromotedBy(t.Configs), link{}})
 }
 
 func topicPage(p *page) error {

@@ -1,0 +1,190 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/rules"
+)
+
+const urlHelp = `URL is a directory, or 's3://BUCKET/PREFIX?region=REGION'. For another store than Amazon's,
+add &endpoint=https://HOST:PORT, and &ca=FILE if it has a CA of its own.`
+
+// location is the argument and the flags that name an archive, and a point in it.
+type location struct {
+	sides
+	credentials, cluster, at string
+	store                    store.Store
+}
+
+// withURL completes a command whose argument is an archive.
+func (l *location) withURL(c *cobra.Command, run func(*cobra.Command) error) *cobra.Command {
+	c.Long += "\n\n" + urlHelp
+	c.Args, c.ValidArgsFunction = app.Exactly(1, "a directory or an s3:// URL"), app.ByPosition(app.CompleteDirs)
+	c.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if l.store, err = store.Open(args[0], store.Options{Credentials: l.credentials, Getenv: l.app.Getenv}); err != nil {
+			return app.Usagef("%s", err)
+		}
+		return l.explain(cmd.Context(), run(cmd))
+	}
+	c.Flags().StringVar(&l.credentials, "archive-credentials", "env", "the keys for S3: env (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), file:PATH or role")
+	return c
+}
+
+func (l *location) addPointFlags(c *cobra.Command) {
+	c.Flags().StringVar(&l.cluster, "cluster", "", "the ID of the cluster, if the URL has several")
+	c.Flags().StringVar(&l.at, "at", "", "the newest point that is not after this time (default: the newest)")
+	app.CommandLineOnly(c, "cluster", "at")
+}
+
+func (l *location) parseTime(flag, text string) (time.Time, error) {
+	t, ok := rules.ParseTime(text, l.app.Now(), false)
+	if !ok && l.app.Typed(flag) {
+		return t, app.Usagef("--%s %q is no time", flag, text).WithHint("such as 2026-03-01, 2026-03-01T14:30:00Z, or -2h for two hours ago")
+	}
+	return t, nil
+}
+
+func (l *location) openPoint(ctx context.Context) (*archive.Snapshot, error) {
+	at, err := l.parseTime("at", l.at)
+	if err != nil {
+		return nil, err
+	}
+	return archive.Open(ctx, l.store, l.cluster, at)
+}
+
+// NewArchiveCmd returns millrace archive.
+func NewArchiveCmd(a *app.App) *cobra.Command {
+	c := a.Declare(app.Traits{Heading: app.OperateCluster}, &cobra.Command{
+		Use:   "archive",
+		Short: "List and verify backups",
+		Long:  "Look into what millrace backup has written. These commands need no broker.",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  app.RunGroup,
+	})
+	c.AddCommand(a.Declare(app.Traits{Local: true}, newListCmd(a)), a.Declare(app.Traits{Local: true}, newVerifyArchiveCmd(a)))
+	return c
+}
+
+// pointOutput is the JSON of a point. It has no secret.
+type pointOutput struct {
+	archive.Point
+	Topics []topicOutput `json:"topics"`
+	Groups int           `json:"groups"`
+	Users  int           `json:"users"`
+	ACLs   int           `json:"acls"`
+	Quotas int           `json:"quotas"`
+	// OnlyTopics is set for a backup with --topics.
+	OnlyTopics bool `json:"only_topics"`
+}
+
+type topicOutput struct {
+	Name       string `json:"name"`
+	Partitions int    `json:"partitions"`
+	Records    int64  `json:"records"`
+	Bytes      int64  `json:"bytes"`
+}
+
+func describePoint(s *archive.Snapshot) pointOutput {
+	out := pointOutput{Point: s.Point, Groups: len(s.Groups), OnlyTopics: s.Security == nil}
+	if s.Security != nil {
+		out.Users, out.ACLs, out.Quotas = len(s.Security.Users), len(s.Security.ACLs), len(s.Security.Quotas)
+	}
+	for _, t := range s.Topics {
+		records, bytes := t.Size()
+		out.Topics = append(out.Topics, topicOutput{t.Name, len(t.Partitions), records, bytes})
+	}
+	return out
+}
+
+func pointName(p archive.Point) string {
+	return fmt.Sprintf("cluster %s at %s", p.Cluster, p.Time.Format(time.RFC3339))
+}
+
+func (p pointOutput) write(w io.Writer) {
+	linef(w, "backup of %s", pointName(p.Point))
+	table := app.NewTable("TOPIC", ">PARTITIONS", ">RECORDS", ">SIZE")
+	for _, t := range p.Topics {
+		table.Add(t.Name, t.Partitions, t.Records, app.ShowBytes(t.Bytes))
+	}
+	fmt.Fprintln(w)
+	table.Write(w)
+	if fmt.Fprintln(w); p.OnlyTopics {
+		linef(w, "with %s; --topics leaves out users, ACLs and quotas", app.Count(p.Groups, "group"))
+	} else {
+		writeCounts(w, p.Groups, p.Users, p.ACLs, p.Quotas)
+	}
+}
+
+func writeCounts(w io.Writer, groups, users, acls, quotas int) {
+	linef(w, "with %s, %s, %s and %s", app.Count(groups, "group"), app.Count(users, "user"), app.Count(acls, "ACL"), app.Count(quotas, "quota"))
+}
+
+func newListCmd(a *app.App) *cobra.Command {
+	l := &location{sides: sides{app: a}}
+	return l.withURL(&cobra.Command{
+		Use:     "list URL",
+		Aliases: []string{"ls"},
+		Short:   "Show what a backup holds",
+		Long:    "Show the clusters under a URL, the times of their backups, and their topics.",
+		Example: "  millrace archive list /backups/monday",
+	}, func(cmd *cobra.Command) error {
+		points, err := archive.Points(cmd.Context(), l.store, "")
+		if err != nil {
+			return err
+		}
+		var all []pointOutput
+		for _, p := range points {
+			s, err := p.Read(cmd.Context())
+			if err != nil {
+				return err
+			}
+			all = append(all, describePoint(s))
+		}
+		return a.Print(map[string]any{"points": all}, func(w io.Writer) {
+			for i, p := range all {
+				if p.write(w); i+1 < len(all) {
+					fmt.Fprintln(w)
+				}
+			}
+		})
+	})
+}
+
+func newVerifyArchiveCmd(a *app.App) *cobra.Command {
+	l, full := &location{sides: sides{app: a}}, false
+	c := l.withURL(&cobra.Command{
+		Use:   "verify URL [--at TIME] [--full]",
+		Short: "Check that a backup can be restored",
+		Long: `Check that all objects of a backup are there in their whole length, and with --full the
+checksums of all records. It lists the offsets that are lost, and then exits with 1.`,
+		Example: "  millrace archive verify /backups/monday --full",
+	}, func(cmd *cobra.Command) error {
+		s, err := l.openPoint(cmd.Context())
+		if err != nil {
+			return err
+		}
+		gaps, err := s.Verify(cmd.Context(), full)
+		if err != nil {
+			return err
+		}
+		return l.print(map[string]any{"point": s.Point, "full": full, "gaps": app.OrEmpty(gaps)}, len(gaps) > 0, func(w io.Writer) {
+			verdict := map[bool]string{false: "has all its objects; --full also checks the records", true: "is sound"}[full]
+			for _, gap := range gaps {
+				linef(w, "%s", gap)
+				verdict = "is corrupt; make a new one, or restore the rest with --accept-data-loss"
+			}
+			linef(w, "the backup of %s %s", pointName(s.Point), verdict)
+		})
+	})
+	c.Flags().BoolVar(&full, "full", false, "read every byte")
+	l.addPointFlags(c)
+	return c
+}

@@ -1,0 +1,127 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
+	"github.com/millrace/millrace/internal/mirror"
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+type restoreOptions struct {
+	location
+	mirror.RestoreOptions
+	topic       newtopic.Flags
+	since       string
+	yes, dryRun bool
+}
+
+// restoreOutput is the JSON of restore.
+type restoreOutput struct {
+	DryRun bool `json:"dry_run"`
+	*mirror.Restore
+}
+
+// NewRestoreCmd returns millrace restore.
+func NewRestoreCmd(a *app.App) *cobra.Command {
+	o := &restoreOptions{location: location{sides: sides{app: a}}}
+	c := o.withURL(&cobra.Command{
+		Use:   "restore URL [--topics PATTERN,... [--as NAME]] [--since TIME] [-y] [--dry-run]",
+		Short: "Restore a backup, or some of its topics, with the same offsets",
+		Long: `Show the plan, ask, and copy a backup into a running cluster of any size. It overwrites no
+topic, user, quota or setting. With --topics it restores only those and their groups' offsets.
+The topics reject producers until all is restored. Repeat the command after an interruption,
+and it goes on where it ended.`,
+		Example: `  millrace restore /backups/monday
+  millrace restore /backups/monday --topics orders --as orders-monday`,
+	}, func(cmd *cobra.Command) (err error) {
+		if a.Typed("as") && (o.As == "" || len(o.config.Topics) != 1) {
+			return app.Usagef("--as needs a name, and one topic in --topics").WithHint("such as: --topics orders --as orders-monday")
+		}
+		if err := o.topic.Check(cmd); err != nil {
+			return err
+		}
+		if o.Since, err = o.parseTime("since", o.since); err != nil {
+			return err
+		}
+		o.config.Replicas = o.topic.Replicas
+		return o.connectOne(cmd, &o.config.Target, o.run)
+	})
+	o.addTopicFlags(c)
+	o.addPointFlags(c)
+	c.Flags().StringVar(&o.As, "as", "", "restore the one topic under this name, without the groups' offsets")
+	c.Flags().StringVar(&o.since, "since", "", "skip most records before this time, unless the topic is compacted")
+	c.Flags().IntVarP(&o.topic.Replicas, "replicas", "r", 0, "replicas of each partition (default: the cluster's default.replication.factor)")
+	c.Flags().VarP(&o.settings, "topic-config", "c", "a configuration for all new topics in place of the backup's, repeatable")
+	c.Flags().BoolVar(&o.AcceptLoss, "accept-data-loss", false, "leave gaps where the backup is corrupt, and list them")
+	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show the plan")
+	app.CommandLineOnly(c, "as", "since", "topic-config", "accept-data-loss")
+	return a.Declare(app.Traits{Heading: app.OperateCluster, ChangesMetadata: true}, c)
+}
+
+func (o *restoreOptions) run(ctx context.Context, m *mirror.Mirror) error {
+	s, err := o.openPoint(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := m.PlanRestore(ctx, s, o.RestoreOptions)
+	if err != nil {
+		return err
+	}
+	if o.app.Format == "text" {
+		if err := o.app.Print(nil, func(w io.Writer) { o.writePlan(w, r) }); err != nil {
+			return err
+		}
+	}
+	what := app.Count(len(r.Topics), "topic")
+	if !o.dryRun {
+		if err := o.app.Confirm(o.yes, "Restore "+what+"?"); err != nil {
+			return err
+		}
+		var work mirror.Work
+		stop := o.showWork(&work)
+		err = m.Restore(ctx, r, &work)
+		if stop(); err != nil {
+			o.tell("note: the restore is unfinished, and goes on when the command is repeated")
+			return err
+		}
+		if len(r.Gaps) > 0 {
+			what += " with " + app.Count(len(r.Gaps), "gap")
+		}
+	}
+	return o.app.Print(restoreOutput{o.dryRun, r}, func(w io.Writer) {
+		if app.WriteOutcome(w, o.dryRun, "restore", "restored", what); !o.dryRun && o.As == "" {
+			linef(w, "restart the clients; a transaction near the backup's time can be partial, and its work be done again")
+		}
+	})
+}
+
+func (o *restoreOptions) writePlan(w io.Writer, r *mirror.Restore) {
+	linef(w, "backup: %s (%s)", o.store, pointName(r.Point))
+	linef(w, "target: %s (cluster %s)", app.Join(o.app.Brokers), r.TargetCluster)
+	table := app.NewTable("TOPIC", "ACTION", ">PARTITIONS", ">RECORDS", ">SIZE", "CLEANUP", "RETENTION")
+	remarks := map[string][]string{}
+	for _, t := range r.Topics {
+		table.Add(t.Name, actions[t.State], t.Partitions, t.Records, app.ShowBytes(t.Bytes), t.Settings[protocol.CleanupPolicyKey], retention(t.Settings))
+		for key, why := range t.Skipped {
+			text := key + " is not restored: " + why
+			remarks[text] = append(remarks[text], t.Name)
+		}
+	}
+	writeTopics(w, table, remarks)
+	writeCounts(w, len(r.Groups), len(r.Users), len(r.ACLs), len(r.Quotas))
+	for _, key := range slices.Sorted(maps.Keys(r.Settings)) {
+		linef(w, "set for the cluster: %s=%s", key, r.Settings[key])
+	}
+	for _, note := range r.Notes {
+		linef(w, "%s", note)
+	}
+}

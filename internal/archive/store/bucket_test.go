@@ -1,0 +1,144 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"golang.org/x/text/encoding/unicode"
+)
+
+// mock responds to every request in memory, so that none leaves the process.
+type mock http.HandlerFunc
+
+func (m mock) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.Header().Set("Last-Modified", "Mon, 02 Mar 2026 09:00:00 GMT")
+	m(w, r)
+	return w.Result(), nil
+}
+
+func staticKeys(name string) string {
+	return map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "SECRET!"}[name]
+}
+
+func (m mock) open(t *testing.T, credentials string) Store {
+	t.Helper()
+	s, err := Open("s3://bucket/p?endpoint=http://store.invalid", Options{credentials, staticKeys, m, "http://role.invalid"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func fails(t *testing.T, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET!") {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
+
+func TestBadLocations(t *testing.T) {
+	for location, want := range map[string]string{
+		"": "empty", "gs://bucket": `"gs:"`, "s3:/bucket": "no valid bucket", "store.go": "is a file",
+		"s3://id:SECRET!/x@bucket": "--archive-credentials", "s3://bucket?secret=SECRET!": `"secret"`,
+		"s3://bucket?endpoint=": "empty", "s3://bucket&endpoint=http://a": "malformed", "s3://bucket/p&endpoint=http://a": "malformed",
+		"s3://bucket?region=r?endpoint=http://a": "&", "s3://bucket?endpoint=a:9000": "https://", "s3://bucket?ca=store.go": "PEM",
+	} {
+		_, err := Open(location, Options{Getenv: staticKeys})
+		fails(t, err, want)
+	}
+	_, err := Open("s3://bucket", Options{Getenv: func(string) string { return "" }})
+	fails(t, err, "no AWS_ACCESS_KEY_ID")
+}
+
+func TestRejections(t *testing.T) {
+	for _, c := range []struct {
+		status     int
+		code, want string
+	}{{200, "", "ignores conditional writes"}, {404, "NoSuchBucket", "create the bucket"}, {403, "InvalidAccessKeyId", "check the keys"}} {
+		s := mock(func(w http.ResponseWriter, _ *http.Request) {
+			if w.WriteHeader(c.status); c.code != "" {
+				fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", c.code)
+			}
+		}).open(t, "")
+		fails(t, CheckWritable(t.Context(), s, "probe"), c.want)
+	}
+}
+
+func TestAnOutageIsNoLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := 0
+		s := mock(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", "4")
+			switch faults--; {
+			case faults < 0:
+				fmt.Fprint(w, "data")
+			case faults%3 == 0:
+				fmt.Fprint(w, "da")
+			default:
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		}).open(t, "")
+		for _, faults = range []int{0, 12} {
+			if data, err := s.GetRange(t.Context(), "x", 0, 4); err != nil || string(data) != "data" {
+				t.Fatal(string(data), err)
+			}
+		}
+		faults = 1e6
+		if _, err := s.GetRange(t.Context(), "x", 0, 4); err == nil || errors.Is(err, ErrShort) {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestKeyFiles(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "keys")
+	const clean = "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=a/b+c=\n"
+	windows, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(strings.ReplaceAll(clean, "\n", "\r\n"))
+	for _, text := range []string{clean, windows, "\ufeff" + clean, "export AWS_ACCESS_KEY_ID='id'\nexport AWS_SECRET_ACCESS_KEY=\"a/b+c=\" # new",
+		"[backup]\n" + strings.ToLower(clean), "[other]\naws_access_key_id = no\n[default]\n" + clean} {
+		os.WriteFile(path, []byte(text), 0o600)
+		if keys, err := readKeys(path); keys.AccessKeyID != "id" || keys.SecretAccessKey != "a/b+c=" {
+			t.Errorf("%q: %v, %v", text, keys, err)
+		}
+	}
+	signed := ""
+	s := mock(func(_ http.ResponseWriter, r *http.Request) { signed = r.Header.Get("Authorization") }).open(t, "file:"+path)
+	for _, text := range []string{strings.Replace(clean, "id", "rotated", 1), "SECRET!"} {
+		os.WriteFile(path, []byte(text), 0o600)
+		if err := s.Put(t.Context(), "x", []byte{1}); err != nil || !strings.Contains(signed, "=rotated/") {
+			t.Error(signed, err)
+		}
+	}
+	_, err := readKeys(path)
+	fails(t, err, "NAME=VALUE")
+}
+
+func TestRole(t *testing.T) {
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
+			t.Setenv(name, "")
+		}
+	}
+	signed := ""
+	s := mock(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Host == "store.invalid":
+			signed = r.Header.Get("Authorization")
+		case strings.HasSuffix(r.URL.Path, "/writer"):
+			fmt.Fprint(w, `{"Code":"Success","AccessKeyId":"lent","SecretAccessKey":"s","Expiration":"2999-01-01T00:00:00Z"}`)
+		default:
+			fmt.Fprint(w, "writer")
+		}
+	}).open(t, "role")
+	if err := s.Put(t.Context(), "x", []byte{1}); err != nil || !strings.Contains(signed, "=lent/") {
+		t.Error(signed, err)
+	}
+}

@@ -1,0 +1,110 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+	"gopkg.in/ini.v1"
+)
+
+// keys returns the one source of keys that the user has chosen. It never falls back on another: the
+// usual chain ends with a request to the cloud's metadata address.
+func (o Options) keys() (*credentials.Credentials, error) {
+	switch path, isFile := strings.CutPrefix(o.Credentials, "file:"); {
+	case o.Credentials == "" || o.Credentials == "env":
+		value, err := keysIn("the environment", o.Getenv)
+		if err != nil {
+			return nil, fmt.Errorf("%w; set it, or use --archive-credentials file:PATH or role", err)
+		}
+		return credentials.New(&credentials.Static{Value: value}), nil
+	case o.Credentials == "role":
+		return credentials.New(&credentials.IAM{Endpoint: o.roleEndpoint, Client: &http.Client{Transport: o.Transport, Timeout: firstTimeout / 4}}), nil
+	case isFile:
+		value, err := readKeys(path)
+		if err != nil {
+			return nil, fmt.Errorf("--archive-credentials: %w", err)
+		}
+		return credentials.New(&keyFile{path, value}), nil
+	}
+	return nil, errors.New("--archive-credentials: want env, file:PATH or role")
+}
+
+func keysIn(where string, lookup func(string) string) (credentials.Value, error) {
+	var values [3]string
+	for i, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"} {
+		if values[i] = strings.TrimSpace(lookup(name)); values[i] == "" && i < 2 {
+			return credentials.Value{}, fmt.Errorf("%s has no %s", where, name)
+		}
+	}
+	return credentials.Value{AccessKeyID: values[0], SecretAccessKey: values[1], SessionToken: values[2], SignerType: credentials.SignatureV4}, nil
+}
+
+// readKeys reads a file of environment variables, or AWS's credentials file.
+func readKeys(path string) (credentials.Value, error) {
+	text, err := readText(path)
+	if err != nil {
+		return credentials.Value{}, err
+	}
+	file, err := ini.LoadSources(ini.LoadOptions{Insensitive: true, SpaceBeforeInlineComment: true, IgnoreContinuation: true}, text)
+	if err != nil { // its text quotes the line, which may be a key
+		return credentials.Value{}, fmt.Errorf("%s has a line that is not NAME=VALUE: want AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=... on two lines", path)
+	}
+	profile := file.Section("")
+	switch all := slices.DeleteFunc(file.Sections(), func(s *ini.Section) bool { return len(s.Keys()) == 0 }); {
+	case len(all) == 1:
+		profile = all[0]
+	case len(all) > 1:
+		path = "the profile [default] of " + path
+	}
+	return keysIn(path, func(name string) string {
+		if !profile.HasKey(name) {
+			name = "export " + name
+		}
+		return profile.Key(name).Value()
+	})
+}
+
+// readText reads a small file as UTF-8, or as its byte-order mark says.
+func readText(path string) ([]byte, error) {
+	const limit = 1 << 20
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(transform.NewReader(file, unicode.BOMOverride(transform.Nop)), limit+1))
+	if len(text) > limit || slices.Contains(text, 0) {
+		return nil, fmt.Errorf("%s is no text of up to 1 MiB; save it as UTF-8", path)
+	}
+	return []byte(strings.ReplaceAll(string(text), "\r", "\n")), err
+}
+
+// keyFile is a credentials.Provider that reads its file before each request, so that keys can
+// be rotated. The library serializes the calls.
+type keyFile struct {
+	path string
+	last credentials.Value // serves while the file is being replaced, or if it is a pipe
+}
+
+func (f *keyFile) IsExpired() bool { return true }
+
+func (f *keyFile) Retrieve() (credentials.Value, error) {
+	if info, err := os.Stat(f.path); err == nil && info.Mode().IsRegular() {
+		if value, err := readKeys(f.path); err == nil {
+			f.last = value
+		}
+	}
+	return f.last, nil
+}
+
+func (f *keyFile) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return f.Retrieve()
+}

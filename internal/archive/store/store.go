@@ -1,0 +1,94 @@
+// Package store keeps immutable objects in a directory or in an S3-compatible bucket.
+//
+//	s, err := store.Open("s3://backups/prod?region=eu-west-1", store.Options{Getenv: os.Getenv})
+//
+// An object's name is a path with slashes. A reader sees an object whole or not at all.
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+)
+
+// What a store can say of an object for certain. Any other error says nothing about it.
+var (
+	ErrNotFound = errors.New("the object is missing")
+	ErrExists   = errors.New("the object exists")
+	ErrShort    = errors.New("the object is truncated")
+)
+
+// Store is safe for concurrent use. A write is durable when it returns.
+type Store interface {
+	// Put writes an object whose name no other writer uses.
+	Put(ctx context.Context, name string, data []byte) error
+	// PutNew returns ErrExists if the name is taken, which may be by its own first attempt.
+	PutNew(ctx context.Context, name string, data []byte) error
+	// GetRange returns exactly size bytes, which must be more than 0.
+	GetRange(ctx context.Context, name string, position, size int64) ([]byte, error)
+	// List returns, in any order, what lies directly in dir, which is "" or ends with a slash.
+	List(ctx context.Context, dir string) ([]Entry, error)
+	// Delete succeeds for a missing object too.
+	Delete(ctx context.Context, name string) error
+	// String returns the location, for messages.
+	String() string
+}
+
+// Entry is an object, or a directory if its name ends with a slash.
+type Entry struct {
+	Name string
+	Size int64
+}
+
+// Options are what a bucket needs beside its URL.
+type Options struct {
+	// Credentials is env, which is the default, file:PATH or role.
+	Credentials string
+	Getenv      func(string) string
+	// Transport, unless nil, carries all requests, those for a role's keys too.
+	Transport http.RoundTripper
+
+	roleEndpoint string // tests set it to their mock
+}
+
+const urlForms = "want a directory, or s3://BUCKET/PREFIX?region=REGION&endpoint=https://HOST:PORT&ca=FILE"
+
+// scheme has two letters or more, since one is a drive on Windows.
+var scheme = regexp.MustCompile(`^([a-zA-Z][a-zA-Z0-9+]+):`)
+
+// Open returns the store at a directory or an s3:// URL. It sends no request and creates nothing.
+// Its errors do not quote the URL, into which a user may have put a key.
+func Open(location string, o Options) (Store, error) {
+	switch m := scheme.FindStringSubmatch(location); {
+	case strings.TrimSpace(location) == "":
+		return nil, errors.New("the archive's URL is empty: " + urlForms)
+	case m == nil:
+		return newDirectory(location)
+	case strings.HasPrefix(location, "file:///"):
+		return newDirectory(strings.TrimPrefix(location, "file://"))
+	case strings.EqualFold(m[1], "s3"):
+		return newBucket(location, o)
+	default:
+		return nil, fmt.Errorf("the archive's URL begins with %q: %s", m[0], urlForms)
+	}
+}
+
+// CheckWritable fails unless the store takes writes and rejects a second PutNew, which is what keeps
+// two writers apart. It writes and deletes the named object.
+func CheckWritable(ctx context.Context, s Store, name string) error {
+	if err := s.Put(ctx, name, []byte{1}); err != nil {
+		return err
+	}
+	err := s.PutNew(ctx, name, []byte{2})
+	_ = s.Delete(ctx, name) // a key for backups may lack that right on purpose
+	switch {
+	case err == nil:
+		return fmt.Errorf("%s ignores conditional writes (If-None-Match), so one writer could overwrite another; upgrade the store, or use another", s)
+	case errors.Is(err, ErrExists):
+		return nil
+	}
+	return fmt.Errorf("try a conditional write (If-None-Match), which an archive needs: %w", err)
+}

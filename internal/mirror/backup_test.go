@@ -1,0 +1,251 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/server/admin"
+)
+
+func directory(path string) store.Store { return got(store.Open(path, store.Options{})) }
+
+func (r *rig) backup(alter ...func(*Config)) store.Store {
+	s := directory(r.TempDir())
+	got(r.mirror(append(alter, func(c *Config) { c.Target = nil })...).Backup(r.Context(), s, new(Work)))
+	return s
+}
+
+func (r *rig) restore(s store.Store, o RestoreOptions, topics ...string) (*Restore, error) {
+	m := r.mirror(func(c *Config) { c.Source, c.Topics = nil, topics })
+	plan, err := m.PlanRestore(r.Context(), got(archive.Open(r.Context(), s, "", time.Time{})), o)
+	if err != nil {
+		return nil, err
+	}
+	return plan, m.Restore(r.Context(), plan, new(Work))
+}
+
+// holds writes a last record to the target, and expects all as OFFSET:KEY.
+func (r *rig) holds(topic, want string) {
+	r.Helper()
+	r.produce(r.target, topic, "last=")
+	var have []string
+	for _, record := range r.to.Read(topic, len(strings.Fields(want))) {
+		have = append(have, fmt.Sprintf("%d:%s", record.Offset, record.Key))
+	}
+	if strings.Join(have, " ") != want {
+		r.Fatalf("%s has %v, want %s", topic, have, want)
+	}
+}
+
+// produceBlocks writes records that take a block each, an hour apart and up to stamp.
+func (r *rig) produceBlocks(topic string, n int) {
+	value := make([]byte, 900_000)
+	rand.NewChaCha8([32]byte{}).Read(value)
+	for i := range n {
+		r.must(r.source.Kgo().ProduceSync(r.Context(), &kgo.Record{Topic: topic, Key: []byte{'a' + byte(i)}, Value: value,
+			Timestamp: stamp.Add(time.Duration(i+1-n) * time.Hour)}).FirstErr())
+	}
+}
+
+func newSecureRig(t *testing.T) *rig {
+	t.Parallel()
+	from := millracetest.Start(t, millracetest.Secure(), millracetest.Setting("millrace.audit.enable", "true"))
+	to := millracetest.Start(t, millracetest.Secure())
+	return &rig{t, from, to, from.Client(), to.Client()}
+}
+
+func TestBackupOfEverything(t *testing.T) {
+	r := newSecureRig(t)
+	ctx, a, service := t.Context(), r.source.Admin(), r.mirror().source.service()
+	r.must(a.AlterConfigs(ctx, client.ClusterResource(), client.SetConfig("log.retention.ms", "-1")))
+	r.must(service.Revoke(ctx, "12", "34"))
+	r.must(a.AlterConfigs(ctx, client.GroupResource("jobs"), client.SetConfig(protocol.DeliveryLimitKey, "7")))
+	r.create(r.source, "orders")
+	r.create(r.source, "table", "cleanup.policy=compact")
+	r.create(r.source, "trimmed")
+	for _, topic := range []string{"orders", "table", "trimmed"} {
+		r.produce(r.source, topic, "a=1 b=2 c")
+	}
+	r.must(got(a.Kadm().DeleteRecords(ctx, kadm.OffsetsList{{Topic: "orders", At: 1}, {Topic: "trimmed", At: 3}}.Offsets())).Error())
+	r.commit(r.source, "orders", 2)
+	r.must(r.mirror(func(c *Config) { c.Target = r.source }).writeCommits(ctx, "jobs", true, at("orders", 3)))
+	r.must(service.CreateUser(ctx, "shop", "only-for-this-test", admin.UserOptions{}))
+	r.must(service.CreateACLs(ctx, admin.ACL{Principal: "User:shop", Operation: kmsg.ACLOperationWrite, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "ord", Prefixed: true}))
+	r.must(service.AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{admin.QuotaUser: admin.QuotaDefault}, Set: map[string]float64{"producer_byte_rate": 1e7}}))
+	r.restoresEverything(r.backup())
+
+	audit := got(kgo.NewClient(append(r.source.Kgo().Opts(), kgo.ConsumeTopics("__audit"))...))
+	defer audit.Close()
+	r.await("the audit", func() (found bool) {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		audit.PollFetches(ctx).EachRecord(func(e *kgo.Record) { found = found || strings.Contains(string(e.Value), "back up credentials") })
+		return found
+	})
+}
+
+// The golden archive is a backup from TestBackupOfEverything. It is never written again.
+func TestGoldenArchive(t *testing.T) {
+	golden := directory("testdata/archive-1")
+	r := newSecureRig(t)
+	r.restoresEverything(golden)
+
+	r.target = millracetest.Start(t).Client()
+	_, err := r.restore(golden, RestoreOptions{})
+	r.fails(err, "would be less guarded")
+	got(r.restore(golden, RestoreOptions{}, "*"))
+}
+
+func (r *rig) restoresEverything(s store.Store) {
+	ctx, target := r.Context(), r.mirror().target
+	r.must(target.service().Revoke(ctx, "56"))
+	got(r.restore(s, RestoreOptions{}))
+	r.produce(r.to.Client(client.WithSCRAM("shop", "only-for-this-test")), "orders", "d=4")
+	r.holds("orders", "1:b 2:c 3:d 4:last")
+	r.holds("table", "0:a 1:b 2:c 3:last")
+	r.holds("trimmed", "3:last")
+	table := got(target.describe(ctx, r.mirror().selects)).topics["table"]
+	have := fmt.Sprintln(r.committed("orders", 2).Metadata, table.values["cleanup.policy"], table.own["retention.ms"],
+		got(target.kadm().DescribeShareGroupOffsets(ctx, "jobs"))["jobs"].Offsets["orders"][0].StartOffset,
+		got(target.ownSettings(ctx, client.GroupResource("jobs")))[protocol.DeliveryLimitKey],
+		got(target.ownSettings(ctx, client.ClusterResource()))["log.retention.ms"],
+		got(target.service().RevokedSerials(ctx)), got(target.service().Quotas(ctx, nil))[0].Values)
+	if have != "kept compact true 3 7 -1 [12 34 56] map[producer_byte_rate:1e+07]\n" {
+		r.Error(have)
+	}
+	_, err := r.restore(s, RestoreOptions{})
+	r.fails(err, "already has orders, table, trimmed")
+}
+
+func TestCredentialsNeedASuperuser(t *testing.T) {
+	r := newSecureRig(t)
+	users := got(r.mirror().source.storedUsers(t.Context()))
+	r.target = r.to.Client(r.to.CreateUser("operator", millracetest.Right{{Operation: kmsg.ACLOperationAll, ResourceType: kmsg.ACLResourceTypeCluster}}).Login())
+	m := r.mirror()
+	_, err := m.target.storedUsers(t.Context())
+	r.fails(err, "needs a superuser")
+	r.fails(m.restoreUsers(t.Context(), []tags.StoredUser{{Name: "new", Verifiers: users[0].Verifiers}}), "needs a superuser")
+	for _, user := range got(new(kmsg.DescribeUserSCRAMCredentialsRequest).RequestWith(t.Context(), r.target.Kgo())).Results {
+		if user.User == "new" || tags.Has(&user.UnknownTags, tags.Verifiers) {
+			t.Error(user.User)
+		}
+	}
+}
+
+// A job has committed its input, and its output lies behind another producer's open transaction.
+func TestBackupWaitsForTransactions(t *testing.T) {
+	r := newRig(t)
+	r.create(r.source, "output")
+	end := r.begin("output")
+	r.produce(r.source, "output", "result=1")
+	got(r.restore(r.backup(func(c *Config) {
+		c.Note = func(text string) {
+			if strings.Contains(text, "open at offset 0") {
+				end(kgo.TryAbort)
+			}
+		}
+	}), RestoreOptions{}))
+	r.holds("output", "1:result 2:last")
+}
+
+// hooked calls a function before each write of a root, and each read of later blocks in a chunk.
+type hooked struct {
+	store.Store
+	hook func() error
+}
+
+func (h hooked) Put(ctx context.Context, name string, data []byte) error {
+	if strings.HasSuffix(name, ".root") {
+		return h.hook()
+	}
+	return h.Store.Put(ctx, name, data)
+}
+
+func (h hooked) GetRange(ctx context.Context, name string, position, size int64) ([]byte, error) {
+	if position > 0 && size > 900_000 {
+		if err := h.hook(); err != nil {
+			return nil, err
+		}
+	}
+	return h.Store.GetRange(ctx, name, position, size)
+}
+
+func TestRestoreThroughFaults(t *testing.T) {
+	r := newRig(t)
+	r.to = millracetest.Start(t, millracetest.Nodes(3))
+	r.target = r.to.Client()
+	r.create(r.source, "t")
+	r.produceBlocks("t", 6)
+	away, failed := func() error { return errors.New("away") }, t.TempDir()
+	_, err := r.mirror().Backup(t.Context(), hooked{directory(failed), away}, new(Work))
+	if r.fails(err, "away"); len(got(filepath.Glob(failed+"/*/*/*"))) > 0 {
+		t.Error("a failed backup has left objects")
+	}
+
+	s := r.backup()
+	_, err = r.restore(hooked{s, away}, RestoreOptions{AcceptLoss: true})
+	r.fails(err, "away")
+	r.fails(r.to.Client().Kgo().ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(), "POLICY_VIOLATION")
+	_, err = r.restore(r.backup(), RestoreOptions{})
+	r.fails(err, "already has t")
+	leader := r.to.Leader("t", 0)
+	got(r.restore(hooked{s, sync.OnceValue(func() error { r.to.Kill(leader); r.to.StartNode(leader); return nil })}, RestoreOptions{}))
+	r.holds("t", "0:a 1:b 2:c 3:d 4:e 5:f 6:last")
+}
+
+func TestRestoreOfParts(t *testing.T) {
+	r := newRig(t)
+	r.create(r.source, "t")
+	r.produceBlocks("t", 3)
+	r.commit(r.source, "t", 0)
+	s := r.backup()
+	since := RestoreOptions{Since: stamp.Add(-time.Hour)}
+	got(r.restore(s, since))
+	r.holds("t", "1:b 2:c 3:last")
+	r.committed("t", 1)
+
+	chunk := got(filepath.Glob(s.String() + "/*/data/*.chunk"))[0]
+	data := got(os.ReadFile(chunk))
+	data[len(data)/2]++
+	r.must(os.WriteFile(chunk, data, 0o600))
+	_, err := r.restore(s, RestoreOptions{As: "other"}, "t")
+	r.fails(err, "other-0, offsets 1 to 1: the archive is corrupt")
+	if done := got(r.restore(s, RestoreOptions{As: "other", AcceptLoss: true}, "t")); len(done.Gaps) != 1 || len(done.Groups) > 0 {
+		t.Error(done.Gaps, done.Groups)
+	}
+	r.holds("other", "0:a 2:c 3:last")
+
+	r.create(r.source, "table", "cleanup.policy=compact")
+	r.produceBlocks("table", 3)
+	got(r.restore(r.backup(), since, "table"))
+	r.holds("table", "0:a 1:b 2:c 3:last")
+}
+
+func TestRestoreLeavesTheDefaultsOfOtherTopics(t *testing.T) {
+	r := newRig(t)
+	r.must(r.source.Admin().AlterConfigs(t.Context(), client.ClusterResource(), client.SetConfig("log.retention.ms", "1h")))
+	r.create(r.source, "t")
+	r.create(r.target, "kept")
+	done := got(r.restore(r.backup(), RestoreOptions{}))
+	if set := got(r.mirror().target.ownSettings(t.Context(), client.ClusterResource())); set["log.retention.ms"] != "" || !strings.Contains(fmt.Sprint(done.Notes), "log.retention.ms") {
+		t.Error(set, done.Notes)
+	}
+}

@@ -1,0 +1,67 @@
+package copier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol/tags"
+)
+
+// Importer writes pages to one partition of a copy.
+type Importer struct {
+	Client    *kgo.Client
+	Partition Partition
+	// Source is the value of millrace.import.source, and Start the log start that the copy is to have.
+	Source string
+	Start  int64
+	// End is the log's committed end after a Write that has succeeded.
+	End int64
+
+	leader kmsg.Requestor // nil after an error
+}
+
+// Write imports what the log lacks below the page's stable offset, all of which the page must have.
+// It leaves the page as it is, so after an error it can be repeated.
+func (im *Importer) Write(ctx context.Context, page Page) (err error) {
+	if im.leader == nil {
+		var to logReader
+		if to, err = locate(ctx, im.Client, im.Partition, [16]byte{}); err != nil {
+			return err
+		}
+		if im.leader, err = to.leader, im.send(ctx, to.leader, nil); err != nil {
+			im.leader = nil
+		}
+	}
+	for original := page.Batches; err == nil && im.End < page.Stable; {
+		page.Batches = bytes.Clone(original)
+		batches, _, fault := (&Converter{End: im.End, Next: im.End}).Convert(page)
+		if fault != nil || len(batches) == 0 {
+			return fmt.Errorf("no batch continues the log at offset %d: %w", im.End, kerr.InvalidRecord)
+		}
+		if err = im.send(ctx, im.leader, batches); err != nil {
+			im.leader = nil
+		}
+	}
+	return err
+}
+
+// ErrEndFell means that a copy has lost records that it had committed, which its Importer has passed.
+var ErrEndFell = errors.New("the log's end has fallen, as after its topic was created again")
+
+func (im *Importer) send(ctx context.Context, leader kmsg.Requestor, batches []byte) error {
+	part := Part{Partition: im.Partition, ImportRequest: tags.ImportRequest{Source: im.Source, Start: im.Start}, Batches: batches}
+	switch Import(ctx, leader, &part); {
+	case part.Err != nil:
+		return part.Err
+	case part.End < im.End:
+		return ErrEndFell
+	}
+	im.End = part.End
+	return nil
+}

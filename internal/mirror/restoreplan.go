@@ -1,0 +1,188 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/server/admin"
+)
+
+const restoreRights = "log in as a superuser; or use --topics, which needs only All on the topics and their groups"
+
+// RestoreOptions are what a restore has beside the Config's selection, replicas and settings.
+type RestoreOptions struct {
+	// As is another name for the one selected topic, which then gets no offsets.
+	As string
+	// Since, unless zero, skips older blocks at the start of topics that are not compacted.
+	Since time.Time
+	// AcceptLoss leaves gaps where the archive is corrupt.
+	AcceptLoss bool
+}
+
+// Restore is what a restore adds to the target.
+type Restore struct {
+	Point         archive.Point     `json:"point"`
+	TargetCluster string            `json:"target_cluster"`
+	Topics        []*RestoredTopic  `json:"topics"`
+	Groups        []string          `json:"groups"`
+	Users         []string          `json:"users"`
+	ACLs          []admin.ACL       `json:"acls"`
+	Quotas        []QuotaChange     `json:"quotas"`
+	Settings      map[string]string `json:"cluster_settings"`
+	// Notes say what is not restored, and why.
+	Notes []string `json:"notes"`
+	// Gaps are the losses that this run has accepted.
+	Gaps []archive.Gap `json:"gaps"`
+
+	snapshot *archive.Snapshot
+	options  RestoreOptions
+	whole    bool // security and settings are restored too
+	groups   map[string]*group
+	users    []tags.StoredUser
+	starts   map[partition]int64
+	ends     map[partition]int64
+	mu       sync.Mutex // guards Gaps
+}
+
+// RestoredTopic is a topic of a restore. Its state is Copy if an earlier run has begun it.
+type RestoredTopic struct {
+	Topic
+	Records int64 `json:"records"`
+	Bytes   int64 `json:"bytes"`
+
+	logs []archive.Partition
+}
+
+func (r *Restore) notef(format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+}
+
+// PlanRestore writes nothing. It fails if the target has one of the topics, unless a restore of the
+// same point has begun that.
+func (m *Mirror) PlanRestore(ctx context.Context, s *archive.Snapshot, o RestoreOptions) (_ *Restore, err error) {
+	defer func() { err = ofOneCluster(err, restoreRights) }()
+	if err := m.checkTarget(ctx); err != nil {
+		return nil, err
+	}
+	target, err := m.target.describe(ctx, func(name string) bool { return !strings.HasPrefix(name, "__") || m.selects(name) || name == o.As }, protocol.ImportSourceKey)
+	if err != nil {
+		return nil, err
+	}
+	r := &Restore{Point: s.Point, TargetCluster: target.id, Groups: []string{}, Users: []string{}, ACLs: []admin.ACL{}, Quotas: []QuotaChange{},
+		Settings: map[string]string{}, Notes: []string{}, Gaps: []archive.Gap{}, snapshot: s, options: o, whole: len(m.topics) == 0 && s.Security != nil,
+		groups: map[string]*group{}, starts: map[partition]int64{}, ends: map[partition]int64{}}
+	if err := m.planTopics(ctx, r, target); err != nil {
+		return nil, err
+	}
+	if err := m.planSecurity(ctx, r); err != nil {
+		return nil, err
+	}
+	for _, t := range r.Topics {
+		delete(target.topics, t.Name)
+	}
+	if r.whole {
+		if err := m.planSettings(ctx, r, len(target.topics) > 0); err != nil {
+			return nil, err
+		}
+	}
+	if o.As == "" {
+		r.planGroups()
+	}
+	groups, err := m.compareGroups(ctx, r.groups, r.ends)
+	if i := slices.IndexFunc(groups, func(g Group) bool { return g.movedTooEarly() != nil }); i >= 0 {
+		return nil, groupInUse(groups[i])
+	}
+	return r, err
+}
+
+func groupInUse(g Group) error {
+	return problem("group %q has members on the target, so its offsets cannot be restored", g.Name).advise("stop its consumers, and repeat the command")
+}
+
+func (m *Mirror) planTopics(ctx context.Context, r *Restore, target listing) error {
+	var names, existing []string
+	for _, saved := range r.snapshot.Topics {
+		// A backup has a topic with two underscores only if the user has named it.
+		if !m.selects(saved.Name) && (len(m.topics) > 0 || m.exclude.match(saved.Name, "")) {
+			continue
+		}
+		t, err := m.planTopic(ctx, r, saved)
+		if err != nil {
+			return err
+		}
+		if t.target = target.topics[t.Name]; t.target != nil {
+			if t.State = Copy; t.target.fault != nil {
+				return t.target.fault
+			} else if t.target.values[protocol.ImportSourceKey] != t.CopyOf {
+				existing = append(existing, t.Name)
+			}
+		}
+		names, r.Topics = append(names, saved.Name), append(r.Topics, t)
+	}
+	switch fault := m.checkSelection("the backup", names); {
+	case fault != nil:
+		return fault.advise("millrace archive list shows its topics")
+	case r.options.As != "" && len(names) > 1:
+		return problem("--as names one topic, and --topics matches %s", some(names)).advise("restore them one by one")
+	case len(existing) > 0:
+		return problem("the target already has %s; nothing was changed", some(existing)).
+			advise("leave a topic out with --exclude, restore it beside the other with --topics NAME --as OTHER, or delete it first")
+	}
+	return m.createRestored(ctx, r, true)
+}
+
+func (m *Mirror) planTopic(ctx context.Context, r *Restore, saved archive.Topic) (*RestoredTopic, error) {
+	t := &RestoredTopic{logs: saved.Partitions, Topic: Topic{Name: cmp.Or(r.options.As, saved.Name), State: Missing, Partitions: int32(len(saved.Partitions)),
+		CopyOf: rules.RestoreSource(r.Point.Cluster, saved.ID, r.Point.ID()), source: &listed{values: saved.Settings, own: map[string]bool{}}}}
+	for key := range saved.Settings {
+		t.source.own[key] = true
+	}
+	if fault := t.chooseSettings(m.config.Settings); fault != nil {
+		return nil, fault
+	}
+	t.Records, t.Bytes = saved.Size()
+	for i, log := range saved.Partitions {
+		p := partition{Topic: t.Name, Index: int32(i)}
+		if r.starts[p], r.ends[p] = log.Start, log.End; !r.options.Since.IsZero() && !t.source.hasPolicy("compact") {
+			older, err := r.Point.Before(ctx, log, r.options.Since)
+			if err != nil {
+				return nil, err
+			}
+			r.starts[p], t.Records, t.Bytes = older.End, t.Records-older.Records, t.Bytes-older.Bytes
+		}
+		t.Lag += r.ends[p] - r.starts[p]
+	}
+	return t, nil
+}
+
+// planGroups raises the offsets that Since leaves below a start. A consumer would reset those, by
+// Kafka's default to the end.
+func (r *Restore) planGroups() {
+	for _, saved := range r.snapshot.Groups {
+		g, skipped := &group{share: saved.Share, commits: map[partition]commit{}}, int64(0)
+		for _, o := range saved.Offsets {
+			p := partition{Topic: o.Topic, Index: o.Partition}
+			if start, restored := r.starts[p]; restored {
+				if o.Offset < start && !r.options.Since.IsZero() {
+					skipped, o.Offset = skipped+start-o.Offset, start
+				}
+				g.commits[p] = commit{o.Offset, string(o.Metadata)}
+			}
+		}
+		if len(g.commits) > 0 {
+			r.groups[string(saved.Name)], r.Groups = g, append(r.Groups, string(saved.Name))
+		}
+		if skipped > 0 {
+			r.notef("--since leaves out %d offsets that group %q has not read", skipped, saved.Name)
+		}
+	}
+}
