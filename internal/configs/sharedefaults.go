@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
@@ -56,8 +58,8 @@ func (s *Broker) defaultLetterTopic(view *metadata.View, group string) string {
 	return plain
 }
 
-// ownerAt is where the id of a default dead-letter topic has a hash of its group. No client chooses
-// an id, so a worker cannot have the brokers write to another's topic by the name of its group.
+// ownerAt is where the id of a default dead-letter topic has a hash of its group. Only a superuser
+// can choose it, so a worker cannot have the brokers write to another's topic by its group's name.
 const ownerAt = 9
 
 // NewLetterTopicID returns an id for a group's default dead-letter topic.
@@ -71,4 +73,16 @@ func NewLetterTopicID(group string) segment.TopicID {
 func IsLetterTopicOf(t *metadata.Topic, group string) bool {
 	sum := sha256.Sum256([]byte(group))
 	return bytes.HasPrefix(sum[ownerAt:], t.ID[ownerAt:])
+}
+
+// CopiedLetterTopicID returns an id for the copy of a dead-letter topic, by which it belongs to the
+// same group as its source. For the keys of any other new topic it returns zero.
+func CopiedLetterTopicID(values map[string]string) (id segment.TopicID) {
+	_, source, _ := strings.Cut(values[protocol.ImportSourceKey], "/")
+	source, _, _ = strings.Cut(source, "@")
+	if old, _ := base64.RawURLEncoding.DecodeString(source); len(old) == len(id) && values[protocol.TakesLettersKey] == "true" {
+		id = segment.NewTopicID()
+		copy(id[ownerAt:], old[ownerAt:])
+	}
+	return id
 }

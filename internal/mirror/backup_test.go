@@ -20,8 +20,10 @@ import (
 	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -247,5 +249,21 @@ func TestRestoreLeavesTheDefaultsOfOtherTopics(t *testing.T) {
 	done := got(r.restore(r.backup(), RestoreOptions{}))
 	if set := got(r.mirror().target.ownSettings(t.Context(), client.ClusterResource())); set["log.retention.ms"] != "" || !strings.Contains(fmt.Sprint(done.Notes), "log.retention.ms") {
 		t.Error(set, done.Notes)
+	}
+}
+
+func TestACopyOfDeadLettersKeepsItsGroup(t *testing.T) {
+	r := newSecureRig(t)
+	worker := r.from.Client(r.from.CreateUser("worker", millracetest.Right{{Operation: kmsg.ACLOperationAll, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "*"}}).Login())
+	for group, c := range map[string]*client.Client{"jobs": r.source, "others": worker} {
+		r.create(c, "dlq."+group, protocol.TakesLettersKey+"=true", protocol.ImportSourceKey+"=old/"+configs.NewLetterTopicID(group).Kafka())
+	}
+	r.target = millracetest.Start(t).Client()
+	got(r.restore(r.backup(), RestoreOptions{}, "*"))
+	for group, want := range map[string]bool{"jobs": true, "others": false} {
+		id := got(r.target.Admin().Kadm().ListTopics(t.Context(), "dlq."+group))["dlq."+group].ID
+		if configs.IsLetterTopicOf(&metadata.Topic{ID: [16]byte(id)}, group) != want {
+			t.Errorf("dlq.%s belongs to its group: want %v", group, want)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/topics"
@@ -48,7 +49,7 @@ func (h *topicHandlers) createTopics(ctx context.Context, r *request) (kmsg.Resp
 		}
 		if failure == nil {
 			failure = r.mutate(6, func() (int, *apierror.Error) {
-				if failure := h.createTopic(ctx, want, body.ValidateOnly, &entry); failure != nil || body.ValidateOnly {
+				if failure := h.createTopic(ctx, r.client.caller, want, body.ValidateOnly, &entry); failure != nil || body.ValidateOnly {
 					return 0, failure
 				}
 				return int(entry.NumPartitions), nil
@@ -70,11 +71,14 @@ func (h *topicHandlers) createTopics(ctx context.Context, r *request) (kmsg.Resp
 }
 
 // createTopic creates or only validates one topic of the request, and describes it in entry.
-func (h *topicHandlers) createTopic(ctx context.Context, want *kmsg.CreateTopicsRequestTopic, validate bool, entry *kmsg.CreateTopicsResponseTopic) *apierror.Error {
+func (h *topicHandlers) createTopic(ctx context.Context, caller *access.Caller, want *kmsg.CreateTopicsRequestTopic, validate bool, entry *kmsg.CreateTopicsResponseTopic) *apierror.Error {
 	view := h.meta.View()
 	spec, failure := h.specOf(view, want)
 	if failure != nil {
 		return failure
+	}
+	if caller.Superuser() {
+		spec.ID = configs.CopiedLetterTopicID(spec.Configs)
 	}
 	var t *metadata.Topic
 	if validate {

@@ -95,7 +95,7 @@ type Spec struct {
 	Assignment [][]metadata.NodeID // instead of both, by partition
 	Configs    map[string]string
 	Internal   *Internal       // nil unless it is the broker's own
-	id         segment.TopicID // unless it is zero
+	ID         segment.TopicID // unless it is zero
 	// tried, unless nil, gets the error code of an attempt by once that has not found the topic there.
 	tried func(code int16)
 }
@@ -115,7 +115,7 @@ func (c *Creator) plan(view *metadata.View, spec *Spec) (*metadata.CreateTopic, 
 	if failure != nil {
 		return nil, failure
 	}
-	cmd := &metadata.CreateTopic{Name: spec.Name, ID: cmp.Or(spec.id, newTopicID(spec.Internal)), Configs: spec.Configs, Partitions: partitions, Internal: spec.Internal != nil}
+	cmd := &metadata.CreateTopic{Name: spec.Name, ID: cmp.Or(spec.ID, newTopicID(spec.Internal)), Configs: spec.Configs, Partitions: partitions, Internal: spec.Internal != nil}
 	return cmd, nil
 }
 
@@ -331,7 +331,7 @@ func (c *Creator) Letters(ctx context.Context, name, group string) (*metadata.To
 	if failure := c.CheckReserved(name); failure != nil {
 		return nil, failure
 	}
-	return c.once(ctx, &Spec{Name: name, id: configs.NewLetterTopicID(group), Partitions: 1, Factor: -1, Configs: rules.LetterTopicConfigs()})
+	return c.once(ctx, &Spec{Name: name, ID: configs.NewLetterTopicID(group), Partitions: 1, Factor: -1, Configs: rules.LetterTopicConfigs()})
 }
 
 // once creates a topic unless it exists. If another request is creating it, once waits for that.
