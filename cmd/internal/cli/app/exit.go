@@ -219,6 +219,9 @@ func (a *App) HintFor(err error) string {
 		}
 		return "see whether the cluster is well: millrace cluster health"
 	}
+	if a.traits.UsesStore && !errors.As(client.Typed(err), new(*client.KafkaError)) {
+		return "see: " + a.Command + " --help"
+	}
 	return "see the log of the broker for the reason"
 }
 

@@ -13,6 +13,8 @@ type Traits struct {
 	Local bool
 	// ChangesMetadata says that an unknown outcome is about a topic or a group, and not about records.
 	ChangesMetadata bool
+	// UsesStore says that an error may be of an archive, about which no broker logs anything.
+	UsesStore bool
 }
 
 // Needs is the operation that a command needs on each type of resource. Its first argument names the

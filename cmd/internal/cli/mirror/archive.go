@@ -69,7 +69,7 @@ func NewArchiveCmd(a *app.App) *cobra.Command {
 		Args:  cobra.ArbitraryArgs,
 		RunE:  app.RunGroup,
 	})
-	c.AddCommand(a.Declare(app.Traits{Local: true}, newListCmd(a)), a.Declare(app.Traits{Local: true}, newVerifyArchiveCmd(a)))
+	c.AddCommand(a.Declare(app.Traits{Local: true, UsesStore: true}, newListCmd(a)), a.Declare(app.Traits{Local: true, UsesStore: true}, newVerifyArchiveCmd(a)))
 	return c
 }
 
@@ -134,7 +134,7 @@ func newListCmd(a *app.App) *cobra.Command {
 		Aliases: []string{"ls"},
 		Short:   "Show what a backup holds",
 		Long:    "Show the clusters under a URL, the times of their backups, and their topics.",
-		Example: "  millrace archive list /backups/monday",
+		Example: "  millrace archive list /backups/monday\n  millrace archive list 's3://backups/monday?region=eu-west-1' --format json",
 	}, func(cmd *cobra.Command) error {
 		points, err := archive.Points(cmd.Context(), l.store, "")
 		if err != nil {
@@ -165,7 +165,7 @@ func newVerifyArchiveCmd(a *app.App) *cobra.Command {
 		Short: "Check that a backup can be restored",
 		Long: `Check that all objects of a backup are there in their whole length, and with --full the
 checksums of all records. It lists the offsets that are lost, and then exits with 1.`,
-		Example: "  millrace archive verify /backups/monday --full",
+		Example: "  millrace archive verify /backups/monday\n  millrace archive verify /backups/monday --full",
 	}, func(cmd *cobra.Command) error {
 		s, err := l.openPoint(cmd.Context())
 		if err != nil {

@@ -34,7 +34,7 @@ backup has only those topics and their groups' offsets, and needs no superuser.`
 		})
 	})
 	l.addTopicFlags(c)
-	return a.Declare(app.Traits{Heading: app.OperateCluster}, c)
+	return a.Declare(app.Traits{Heading: app.OperateCluster, UsesStore: true}, c)
 }
 
 // connectOne calls f with a mirror whose one side is the cluster of -b or -P.

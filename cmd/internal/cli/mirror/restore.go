@@ -63,7 +63,7 @@ and it goes on where it ended.`,
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show the plan")
 	app.CommandLineOnly(c, "as", "since", "topic-config", "accept-data-loss")
-	return a.Declare(app.Traits{Heading: app.OperateCluster, ChangesMetadata: true}, c)
+	return a.Declare(app.Traits{Heading: app.OperateCluster, ChangesMetadata: true, UsesStore: true}, c)
 }
 
 func (o *restoreOptions) run(ctx context.Context, m *mirror.Mirror) error {
@@ -116,7 +116,9 @@ func (o *restoreOptions) writePlan(w io.Writer, r *mirror.Restore) {
 		}
 	}
 	writeTopics(w, table, remarks)
-	writeCounts(w, len(r.Groups), len(r.Users), len(r.ACLs), len(r.Quotas))
+	if o.As == "" {
+		writeCounts(w, len(r.Groups), len(r.Users), len(r.ACLs), len(r.Quotas))
+	}
 	for _, key := range slices.Sorted(maps.Keys(r.Settings)) {
 		linef(w, "set for the cluster: %s=%s", key, r.Settings[key])
 	}
