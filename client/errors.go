@@ -181,7 +181,7 @@ var kinds = map[int16]kind{
 	kerr.FencedInstanceID.Code:                   {ErrFenced, "two members use one group instance id", ""},
 	kerr.InvalidProducerEpoch.Code:               {ErrFenced, "two producers use one transactional id", ""},
 	kerr.ProducerFenced.Code:                     {ErrFenced, "two producers use one transactional id", ""},
-	kerr.PolicyViolation.Code:                    {nil, "if the topic is a copy, it is read-only until: millrace mirror promote; if a limit is reached, the broker's log names its setting (millrace.max.*); raise it, or delete what is unused", ""},
+	kerr.PolicyViolation.Code:                    {nil, "if the topic is a copy, it is read-only until millrace mirror promote, or the end of its restore; if a limit is reached, the broker's log names its setting (millrace.max.*); raise it, or delete what is unused", ""},
 	kerr.NotEnoughReplicas.Code:                  {nil, hintReplicas, ""},
 	kerr.NotEnoughReplicasAfterAppend.Code:       {nil, hintReplicas, ""},
 	kerr.LeaderNotAvailable.Code:                 {nil, hintQuorum, ""},

@@ -96,7 +96,7 @@ func TestAllDamageIsFound(t *testing.T) {
 		for i, data := range versions {
 			os.WriteFile(file, data, 0o600)
 			s, err := Open(t.Context(), dir, "", time.Time{})
-			if errors.Is(err, ErrCorrupt) {
+			if errors.Is(err, ErrCorrupt) || errors.Is(got(s, err).LostGroups, ErrCorrupt) {
 				continue
 			}
 			n, gaps := lost(t, got(s, err), first), got(s.Verify(t.Context(), len(data) == len(sound)))

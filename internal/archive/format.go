@@ -88,7 +88,7 @@ type Partition struct {
 // State is what a cluster's metadata holds.
 type State struct {
 	Topics []Topic `json:"topics"`
-	// Security is nil, and the settings are empty, in a backup of chosen topics.
+	// Security is nil, and only queues have settings, in a backup of chosen topics.
 	Security        *Security                    `json:"security"`
 	ClusterSettings map[string]string            `json:"cluster_settings"`
 	GroupSettings   map[string]map[string]string `json:"group_settings"`

@@ -54,7 +54,7 @@ func Points(ctx context.Context, s store.Store, cluster string) (all []Point, er
 	case cluster != "":
 		return nil, fmt.Errorf("%s has no backup of cluster %q; millrace archive list shows the clusters", s, cluster)
 	}
-	return nil, fmt.Errorf("%s has %q, but no finished backup; name the URL that the backup was given, not one above or below it", s, dirs[len(dirs)-1].Name)
+	return nil, fmt.Errorf("%s has %q, but no finished backup: it was interrupted, or was given a URL above or below this one", s, dirs[len(dirs)-1].Name)
 }
 
 func pointsOf(ctx context.Context, s store.Store, cluster string) (all []Point, err error) {
@@ -86,6 +86,8 @@ type Snapshot struct {
 	Point
 	State
 	Groups []Group
+	// LostGroups is nil, or wraps ErrCorrupt. The records can be restored without the groups.
+	LostGroups error
 }
 
 // Open reads the newest point that is not after a time, which may be zero. cluster may be "" if the
@@ -113,7 +115,10 @@ func (p Point) Read(ctx context.Context) (*Snapshot, error) {
 		return nil, err
 	}
 	s := &Snapshot{Point: p}
-	if err := cmp.Or(p.document(ctx, root.State, &s.State), p.document(ctx, root.Offsets, &s.Groups)); err != nil {
+	if s.LostGroups = p.document(ctx, root.Offsets, &s.Groups); s.LostGroups != nil && !errors.Is(s.LostGroups, ErrCorrupt) {
+		return nil, s.LostGroups
+	}
+	if err := p.document(ctx, root.State, &s.State); err != nil {
 		return nil, err
 	}
 	if len(root.Partitions) != len(s.Topics) {

@@ -1,9 +1,9 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -11,10 +11,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 const (
@@ -23,7 +26,7 @@ const (
 	// maxReads is how often a backup begins one partition.
 	maxReads = 3
 
-	backupRights = "log in as a superuser; or use --topics, which needs only Read and DescribeConfigs on the topics, and Describe on the group '*'"
+	backupRights = "log in as a superuser; or use --topics, which needs only Read and DescribeConfigs on the topics, and Describe and DescribeConfigs on the group '*'"
 )
 
 // Backup writes a point of the source into an empty store, and returns it as read from there. If
@@ -34,16 +37,18 @@ func (m *Mirror) Backup(ctx context.Context, to store.Store, work *Work) (_ *arc
 	if err != nil {
 		return nil, err
 	}
+	m.noteUnusedExcludes(ctx)
 	var state archive.State
 	if err = m.checkGroupsVisible(ctx); err == nil && len(m.topics) == 0 {
 		state, err = m.readState(ctx)
+		err = cmp.Or(err, m.checkTopicsVisible(ctx))
 	}
 	if err != nil {
 		return nil, err
 	}
 	w, err := archive.Create(ctx, to, id)
 	if errors.Is(err, archive.ErrNotEmpty) {
-		return nil, asError(err).advise(fmt.Sprintf("give each backup a place of its own, such as %s-%s", to, time.Now().UTC().Format("20060102-1504")))
+		return nil, asError(err).advise("give each backup a place of its own, such as by the date in the URL's path")
 	} else if err != nil {
 		return nil, err
 	}
@@ -55,7 +60,11 @@ func (m *Mirror) Backup(ctx context.Context, to store.Store, work *Work) (_ *arc
 		}
 		return nil, err
 	}
-	return archive.Open(ctx, to, "", time.Time{})
+	saved, err := archive.Open(ctx, to, "", time.Time{})
+	if err != nil {
+		return nil, err
+	}
+	return saved, saved.LostGroups
 }
 
 func (m *Mirror) topicsToBackUp(ctx context.Context) (cluster string, topics []*Topic, err error) {
@@ -69,6 +78,9 @@ func (m *Mirror) topicsToBackUp(ctx context.Context) (cluster string, topics []*
 		if t.stop(t.source.lacks(Source, name, kmsg.ACLOperationRead)); t.Problem != nil {
 			return "", nil, t.Problem
 		}
+		if rules.IsBeingRestored(t.source.values) {
+			return "", nil, unfinishedRestore(name).advise("finish the restore first, or leave the topic out with --exclude")
+		}
 		topics = append(topics, t)
 	}
 	if fault := m.checkSelection("the cluster", namesOf(topics)); fault != nil {
@@ -77,12 +89,24 @@ func (m *Mirror) topicsToBackUp(ctx context.Context) (cluster string, topics []*
 	return l.id, topics, nil
 }
 
+// checkTopicsVisible asks for the topic *, which only an ACL for all topics covers. Kafka omits from
+// a listing what the user may not describe.
+func (m *Mirror) checkTopicsVisible(ctx context.Context) error {
+	return m.source.do(ctx, "list the topics", func(ctx context.Context) error {
+		response, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("*")}}}).RequestWith(ctx, m.source.Kgo())
+		if err == nil && len(response.Topics) > 0 && response.Topics[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			return rejection(kerr.TopicAuthorizationFailed, "the user may not describe all topics, and would miss some")
+		}
+		return err
+	})
+}
+
 // checkSelection rejects a pattern that matches nothing, since the user would believe that its
 // topics are safe.
 func (m *Mirror) checkSelection(where string, selected []string) *Error {
 	if unused := m.topics.unused(selected); len(unused) > 0 {
 		return problem("%s has no topic that matches %q", where, unused[0])
-	} else if len(selected) == 0 {
+	} else if len(selected) == 0 && len(m.exclude) > 0 {
 		return problem("%s has no topic to copy", where)
 	}
 	return nil
@@ -94,6 +118,16 @@ func (m *Mirror) writePoint(ctx context.Context, w *archive.Writer, state archiv
 	groups, err := m.sourceGroups(ctx, topics)
 	if err != nil {
 		return err
+	}
+	if state.Security == nil { // without its settings a queue would retry and drop other records
+		state.GroupSettings = map[string]map[string]string{}
+		for name, g := range groups {
+			if g.share && len(g.commits) > 0 {
+				if state.GroupSettings[name], err = m.source.ownSettings(ctx, client.GroupResource(name)); err != nil {
+					return err
+				}
+			}
+		}
 	}
 	if _, topics, err = m.topicsToBackUp(ctx); err != nil {
 		return err

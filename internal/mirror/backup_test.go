@@ -144,6 +144,7 @@ func TestCredentialsNeedASuperuser(t *testing.T) {
 	m := r.mirror()
 	_, err := m.target.storedUsers(t.Context())
 	r.fails(err, "needs a superuser")
+	r.fails(r.mirror(func(c *Config) { c.Source = r.target }).checkTopicsVisible(t.Context()), "may not describe all topics")
 	r.fails(m.restoreUsers(t.Context(), []tags.StoredUser{{Name: "new", Verifiers: users[0].Verifiers}}), "needs a superuser")
 	for _, user := range got(new(kmsg.DescribeUserSCRAMCredentialsRequest).RequestWith(t.Context(), r.target.Kgo())).Results {
 		if user.User == "new" || tags.Has(&user.UnknownTags, tags.Verifiers) {
@@ -207,7 +208,18 @@ func TestRestoreThroughFaults(t *testing.T) {
 	r.fails(err, "away")
 	r.fails(r.to.Client().Kgo().ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(), "POLICY_VIOLATION")
 	_, err = r.restore(r.backup(), RestoreOptions{})
-	r.fails(err, "already has t")
+	r.fails(err, "unfinished restore of another backup")
+	for want, alter := range map[string]func(*Config){
+		"with -r 3":          func(c *Config) { c.Replicas = 1 },
+		"is to be 123456789": func(c *Config) { c.Settings = map[string]string{"retention.ms": "123456789"} },
+	} {
+		_, err = r.mirror(alter).PlanRestore(t.Context(), got(archive.Open(t.Context(), s, "", time.Time{})), RestoreOptions{})
+		r.fails(err, want)
+	}
+	_, err = r.mirror(func(c *Config) { c.Source = nil }).PlanPromotion(t.Context())
+	r.fails(err, "topic t is unfinished")
+	_, err = r.mirror(func(c *Config) { c.Source = r.target }).Backup(t.Context(), directory(t.TempDir()), new(Work))
+	r.fails(err, "topic t is unfinished")
 	leader := r.to.Leader("t", 0)
 	got(r.restore(hooked{s, sync.OnceValue(func() error { r.to.Kill(leader); r.to.StartNode(leader); return nil })}, RestoreOptions{}))
 	r.holds("t", "0:a 1:b 2:c 3:d 4:e 5:f 6:last")
@@ -266,4 +278,26 @@ func TestACopyOfDeadLettersKeepsItsGroup(t *testing.T) {
 			t.Errorf("dlq.%s belongs to its group: want %v", group, want)
 		}
 	}
+}
+
+func TestRestoreOfAQueuesTopic(t *testing.T) {
+	r := newRig(t)
+	got(r.restore(r.backup(), RestoreOptions{})) // a cluster without topics
+	ctx, jobs := t.Context(), client.GroupResource("jobs")
+	r.must(r.source.Admin().AlterConfigs(ctx, jobs, client.SetConfig(protocol.DeliveryLimitKey, "7")))
+	r.create(r.source, "t")
+	r.create(r.source, "u")
+	r.produce(r.source, "u", "a=1")
+	r.must(r.mirror(func(c *Config) { c.Target = r.source }).writeCommits(ctx, "jobs", true, at("t", 0)))
+	s := r.backup(func(c *Config) { c.Topics = []string{"*"} })
+	got(r.restore(s, RestoreOptions{}, "t"))
+	if set := got(r.mirror().target.ownSettings(ctx, jobs)); set[protocol.DeliveryLimitKey] != "7" {
+		t.Error(set)
+	}
+
+	r.must(os.Remove(got(filepath.Glob(s.String() + "/*/data/*.offsets"))[0]))
+	_, err := r.restore(s, RestoreOptions{}, "u")
+	r.fails(err, "the object is missing")
+	got(r.restore(s, RestoreOptions{AcceptLoss: true}, "u"))
+	r.holds("u", "0:a 1:last")
 }

@@ -69,6 +69,7 @@ type listing struct {
 type listed struct {
 	id         [16]byte // zero if Kafka's inter.broker.protocol.version is below 2.8
 	partitions int32
+	replicas   int               // of the first partition
 	allowed    int32             // a bit for each operation
 	values     map[string]string // the effective settings
 	own        map[string]bool   // the keys that are set on the topic
@@ -115,7 +116,7 @@ func (c *cluster) list(ctx context.Context, selects func(string) bool) (l listin
 			if len(t.Partitions) == 0 { // it is being created
 				return fmt.Errorf("topic %s: %w", *t.Topic, kerr.LeaderNotAvailable)
 			}
-			l.topics[*t.Topic] = &listed{id: t.TopicID, partitions: int32(len(t.Partitions)), allowed: t.AuthorizedOperations}
+			l.topics[*t.Topic] = &listed{id: t.TopicID, partitions: int32(len(t.Partitions)), replicas: len(t.Partitions[0].Replicas), allowed: t.AuthorizedOperations}
 		}
 		return nil
 	})

@@ -163,7 +163,7 @@ func (m *Mirror) writeCommits(ctx context.Context, name string, share bool, offs
 	case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.NonEmptyGroup):
 		return nil
 	case errors.Is(err, kerr.GroupIDNotFound):
-		return asError(err).advise("the target has a group of another type with that name: delete it, or choose other groups with --groups")
+		return asError(err).advise("the target has a group of another type with that name: delete it with millrace group delete; a mirror can also choose other groups with --groups")
 	}
 	return err
 }

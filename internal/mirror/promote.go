@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Promotion is the copies that become writable.
@@ -116,6 +117,8 @@ func (m *Mirror) planWithoutSource(ctx context.Context) (*Promotion, error) {
 	for _, name := range names {
 		if t := target.topics[name]; t.fault != nil {
 			return nil, t.fault
+		} else if _, named := m.topics[name]; rules.IsBeingRestored(t.values) && !named {
+			return nil, unfinishedRestore(name).advise("repeat millrace restore; or, to keep only what has arrived, name the topic in --topics")
 		} else if key := t.values[protocol.ImportSourceKey]; key != "" {
 			p.Topics = append(p.Topics, &Topic{Name: name, State: Copy, Partitions: t.partitions, Lag: -1, CopyOf: key})
 		}

@@ -58,7 +58,7 @@ func (m *Mirror) restoreRecords(ctx context.Context, r *Restore, work *Work) err
 	starts, err := m.target.offsets(ctx, logStart, sortedPartitions(r.starts)...)
 	for _, p := range sortedPartitions(starts) {
 		if starts[p] > r.starts[p] {
-			m.notef("%s lacks %s, which its retention or an earlier run's --since has removed", p, span{r.starts[p], starts[p]})
+			m.notef("%s lacks %s, which its retention has removed", p, span{r.starts[p], starts[p]})
 		}
 	}
 	return err
@@ -92,7 +92,7 @@ func (m *Mirror) restorePartition(ctx context.Context, r *Restore, log archive.P
 
 func (m *Mirror) restoreGroups(ctx context.Context, r *Restore) error {
 	for _, name := range sortedKeys(r.snapshot.GroupSettings) {
-		if r.whole {
+		if r.whole || r.groups[name] != nil {
 			if err := m.addSettings(ctx, client.GroupResource(name), r.snapshot.GroupSettings[name]); err != nil {
 				return err
 			}

@@ -43,14 +43,15 @@ type Restore struct {
 	// Gaps are the losses that this run has accepted.
 	Gaps []archive.Gap `json:"gaps"`
 
-	snapshot *archive.Snapshot
-	options  RestoreOptions
-	whole    bool // security and settings are restored too
-	groups   map[string]*group
-	users    []tags.StoredUser
-	starts   map[partition]int64
-	ends     map[partition]int64
-	mu       sync.Mutex // guards Gaps
+	snapshot  *archive.Snapshot
+	options   RestoreOptions
+	whole     bool // security and settings are restored too
+	shortened bool // a start may be above the backup's
+	groups    map[string]*group
+	users     []tags.StoredUser
+	starts    map[partition]int64
+	ends      map[partition]int64
+	mu        sync.Mutex // guards Gaps
 }
 
 // RestoredTopic is a topic of a restore. Its state is Copy if an earlier run has begun it.
@@ -70,16 +71,19 @@ func (r *Restore) notef(format string, args ...any) {
 // same point has begun that.
 func (m *Mirror) PlanRestore(ctx context.Context, s *archive.Snapshot, o RestoreOptions) (_ *Restore, err error) {
 	defer func() { err = ofOneCluster(err, restoreRights) }()
+	if o.Since.After(s.Time) {
+		return nil, problem("--since is after the backup's time, %s", s.Time.Format(time.RFC3339)).advise("name an earlier time")
+	}
 	if err := m.checkTarget(ctx); err != nil {
 		return nil, err
 	}
-	target, err := m.target.describe(ctx, func(name string) bool { return !strings.HasPrefix(name, "__") || m.selects(name) || name == o.As }, protocol.ImportSourceKey)
+	target, err := m.target.describe(ctx, func(name string) bool { return !strings.HasPrefix(name, "__") || m.selects(name) || name == o.As })
 	if err != nil {
 		return nil, err
 	}
-	r := &Restore{Point: s.Point, TargetCluster: target.id, Groups: []string{}, Users: []string{}, ACLs: []admin.ACL{}, Quotas: []QuotaChange{},
+	r := &Restore{Point: s.Point, TargetCluster: target.id, Topics: []*RestoredTopic{}, Groups: []string{}, Users: []string{}, ACLs: []admin.ACL{}, Quotas: []QuotaChange{},
 		Settings: map[string]string{}, Notes: []string{}, Gaps: []archive.Gap{}, snapshot: s, options: o, whole: len(m.topics) == 0 && s.Security != nil,
-		groups: map[string]*group{}, starts: map[partition]int64{}, ends: map[partition]int64{}}
+		shortened: !o.Since.IsZero(), groups: map[string]*group{}, starts: map[partition]int64{}, ends: map[partition]int64{}}
 	if err := m.planTopics(ctx, r, target); err != nil {
 		return nil, err
 	}
@@ -94,8 +98,14 @@ func (m *Mirror) PlanRestore(ctx context.Context, s *archive.Snapshot, o Restore
 			return nil, err
 		}
 	}
-	if o.As == "" {
+	switch {
+	case o.As != "":
+	case s.LostGroups == nil:
 		r.planGroups()
+	case o.AcceptLoss:
+		r.notef("the groups' offsets are lost: %v", s.LostGroups)
+	default:
+		return nil, asError(s.LostGroups).advise("replace the object from another copy, or go on without the groups' offsets with --accept-data-loss")
 	}
 	groups, err := m.compareGroups(ctx, r.groups, r.ends)
 	if i := slices.IndexFunc(groups, func(g Group) bool { return g.movedTooEarly() != nil }); i >= 0 {
@@ -109,8 +119,9 @@ func groupInUse(g Group) error {
 }
 
 func (m *Mirror) planTopics(ctx context.Context, r *Restore, target listing) error {
-	var names, existing []string
+	var all, names, existing []string
 	for _, saved := range r.snapshot.Topics {
+		all = append(all, saved.Name)
 		// A backup has a topic with two underscores only if the user has named it.
 		if !m.selects(saved.Name) && (len(m.topics) > 0 || m.exclude.match(saved.Name, "")) {
 			continue
@@ -122,11 +133,19 @@ func (m *Mirror) planTopics(ctx context.Context, r *Restore, target listing) err
 		if t.target = target.topics[t.Name]; t.target != nil {
 			if t.State = Copy; t.target.fault != nil {
 				return t.target.fault
-			} else if t.target.values[protocol.ImportSourceKey] != t.CopyOf {
+			} else if !rules.IsBeingRestored(t.target.values) {
 				existing = append(existing, t.Name)
+			} else if err := m.planResumed(ctx, r, t); err != nil {
+				return err
 			}
 		}
 		names, r.Topics = append(names, saved.Name), append(r.Topics, t)
+	}
+	for _, text := range m.exclude.unused(all) {
+		r.notef("--exclude %q matches no topic of the backup", text)
+	}
+	if slices.ContainsFunc(r.Topics, func(t *RestoredTopic) bool { return t.State == Copy }) {
+		r.notef("gaps that an earlier run has accepted are not listed again; millrace archive verify --full shows them")
 	}
 	switch fault := m.checkSelection("the backup", names); {
 	case fault != nil:
@@ -138,6 +157,32 @@ func (m *Mirror) planTopics(ctx context.Context, r *Restore, target listing) err
 			advise("leave a topic out with --exclude, restore it beside the other with --topics NAME --as OTHER, or delete it first")
 	}
 	return m.createRestored(ctx, r, true)
+}
+
+func unfinishedRestore(topic string) *Error {
+	return problem("the restore of topic %s is unfinished", topic)
+}
+
+// planResumed rejects a plan that differs from what an earlier run has created. It takes the starts
+// from the target, where that run's Since or the retention may have raised them.
+func (m *Mirror) planResumed(ctx context.Context, r *Restore, t *RestoredTopic) error {
+	const remedy = "repeat the command as it was; or delete the topic, to begin anew"
+	switch changes := t.changes(); {
+	case t.target.values[protocol.ImportSourceKey] != t.CopyOf:
+		return problem("topic %s is an unfinished restore of another backup or topic", t.Name).advise(remedy)
+	case len(changes) > 0:
+		return problem("an earlier run has created topic %s: %s", t.Name, changes[0]).advise(remedy)
+	case m.config.Replicas > 0 && m.config.Replicas != t.target.replicas:
+		return problem("an earlier run has created topic %s with -r %d", t.Name, t.target.replicas).advise(remedy)
+	}
+	starts, err := m.target.offsets(ctx, logStart, partitionsOf([]*Topic{&t.Topic}, (*Topic).all)...)
+	for _, p := range sortedPartitions(starts) {
+		if starts[p] > r.starts[p] {
+			r.notef("%s lacks %s, which its retention or an earlier run's --since has removed", p, span{r.starts[p], starts[p]})
+			r.starts[p], r.shortened = starts[p], true
+		}
+	}
+	return err
 }
 
 func (m *Mirror) planTopic(ctx context.Context, r *Restore, saved archive.Topic) (*RestoredTopic, error) {
@@ -172,7 +217,7 @@ func (r *Restore) planGroups() {
 		for _, o := range saved.Offsets {
 			p := partition{Topic: o.Topic, Index: o.Partition}
 			if start, restored := r.starts[p]; restored {
-				if o.Offset < start && !r.options.Since.IsZero() {
+				if o.Offset < start && r.shortened {
 					skipped, o.Offset = skipped+start-o.Offset, start
 				}
 				g.commits[p] = commit{o.Offset, string(o.Metadata)}
@@ -182,7 +227,7 @@ func (r *Restore) planGroups() {
 			r.groups[string(saved.Name)], r.Groups = g, append(r.Groups, string(saved.Name))
 		}
 		if skipped > 0 {
-			r.notef("--since leaves out %d offsets that group %q has not read", skipped, saved.Name)
+			r.notef("the restore leaves out %d offsets that group %q has not read", skipped, saved.Name)
 		}
 	}
 }

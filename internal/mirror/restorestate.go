@@ -26,7 +26,7 @@ import (
 func (m *Mirror) planSecurity(ctx context.Context, r *Restore) error {
 	saved := r.snapshot.Security
 	if saved == nil {
-		r.notef("the backup was made with --topics, so it has no users, ACLs, quotas or settings of the cluster and its groups")
+		r.notef("the backup was made with --topics, so it has no users, ACLs, quotas or settings of the cluster")
 		return nil
 	}
 	if !r.whole {

@@ -22,9 +22,15 @@ func CopyOf(configs map[string]string) string {
 // RestoreSource returns the millrace.import.source of a topic that is restored from a point.
 func RestoreSource(cluster, topic, point string) string { return cluster + "/" + topic + "@" + point }
 
+// IsBeingRestored reports whether these are the configurations of an unfinished restore's topic.
+func IsBeingRestored(configs map[string]string) bool {
+	_, topic, _ := strings.Cut(configs[protocol.ImportSourceKey], "/")
+	return strings.Contains(topic, "@")
+}
+
 // PromotedBy returns the command that makes a copy with these configurations writable.
 func PromotedBy(configs map[string]string) string {
-	if _, topic, _ := strings.Cut(configs[protocol.ImportSourceKey], "/"); strings.Contains(topic, "@") {
+	if IsBeingRestored(configs) {
 		return "millrace restore, to its end"
 	}
 	return "millrace mirror promote"

@@ -9,6 +9,8 @@ import (
 const backupStory = `
 	backup
 	backup gs://bucket
+	backup s3//bucket
+	backup ~/b
 	backup s3://bucket
 	backup DIR/b -P weak
 	backup DIR/b -P old --topics orders,takn
@@ -22,6 +24,7 @@ const backupStory = `
 	restore DIR/b --topics * --as other
 	restore DIR/b --at yesterday
 	restore DIR/b --at 2001-01-01
+	restore DIR/b --since 2201-01-01
 	restore DIR/b --cluster other
 	restore DIR/b --exclude taken -r 3
 	restore DIR/b --exclude taken --user weak --password-file DIR/admin.password
@@ -38,6 +41,6 @@ func TestBackupAndRestore(t *testing.T) {
 	if page := s.tell(t, strings.NewReplacer("@OLD", old.ListenerAddr("MAIN"), "OLD", old.dir).Replace(mirrorSetup)); strings.Contains(page, "\nexit ") {
 		t.Fatal(page)
 	}
-	varying := regexp.MustCompile(`(cluster |"cluster": ?")[\w-]{22}|\d{4}-\d\d-\d\dT[\d:]+Z|\d{8}-\d{4}`)
+	varying := regexp.MustCompile(`(cluster |"cluster": ?")[\w-]{22}|\d{4}-\d\d-\d\dT[\d:]+Z`)
 	golden(t, "backup.text", outcome{out: varying.ReplaceAllString(s.tell(t, backupStory), "${1}X")})
 }

@@ -105,10 +105,12 @@ func TestKeyFiles(t *testing.T) {
 	for _, text := range []string{clean, windows, "\ufeff" + clean, "export AWS_ACCESS_KEY_ID='id'\nexport AWS_SECRET_ACCESS_KEY=\"a/b+c=\" # new",
 		"[backup]\n" + strings.ToLower(clean), "[other]\naws_access_key_id = no\n[default]\n" + clean} {
 		os.WriteFile(path, []byte(text), 0o600)
-		if keys, err := readKeys(path); keys.AccessKeyID != "id" || keys.SecretAccessKey != "a/b+c=" {
+		if keys, err := readKeys(path, ""); keys.AccessKeyID != "id" || keys.SecretAccessKey != "a/b+c=" {
 			t.Errorf("%q: %v, %v", text, keys, err)
 		}
 	}
+	_, other := readKeys(path, "other")
+	fails(t, other, "[other], which AWS_PROFILE names")
 	signed := ""
 	s := mock(func(_ http.ResponseWriter, r *http.Request) { signed = r.Header.Get("Authorization") }).open(t, "file:"+path)
 	for _, text := range []string{strings.Replace(clean, "id", "rotated", 1), "SECRET!"} {
@@ -117,7 +119,7 @@ func TestKeyFiles(t *testing.T) {
 			t.Error(signed, err)
 		}
 	}
-	_, err := readKeys(path)
+	_, err := readKeys(path, "")
 	fails(t, err, "NAME=VALUE")
 }
 

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -28,11 +29,11 @@ func (o Options) keys() (*credentials.Credentials, error) {
 	case o.Credentials == "role":
 		return credentials.New(&credentials.IAM{Endpoint: o.roleEndpoint, Client: &http.Client{Transport: o.Transport, Timeout: firstTimeout / 4}}), nil
 	case isFile:
-		value, err := readKeys(path)
+		value, err := readKeys(path, o.Getenv("AWS_PROFILE"))
 		if err != nil {
 			return nil, fmt.Errorf("--archive-credentials: %w", err)
 		}
-		return credentials.New(&keyFile{path, value}), nil
+		return credentials.New(&keyFile{path, o.Getenv("AWS_PROFILE"), value}), nil
 	}
 	return nil, errors.New("--archive-credentials: want env, file:PATH or role")
 }
@@ -48,7 +49,7 @@ func keysIn(where string, lookup func(string) string) (credentials.Value, error)
 }
 
 // readKeys reads a file of environment variables, or AWS's credentials file.
-func readKeys(path string) (credentials.Value, error) {
+func readKeys(path, wanted string) (credentials.Value, error) {
 	text, err := readText(path)
 	if err != nil {
 		return credentials.Value{}, err
@@ -59,6 +60,8 @@ func readKeys(path string) (credentials.Value, error) {
 	}
 	profile := file.Section("")
 	switch all := slices.DeleteFunc(file.Sections(), func(s *ini.Section) bool { return len(s.Keys()) == 0 }); {
+	case wanted != "" && bytes.Contains(text, []byte("[")):
+		profile, path = file.Section(wanted), "the profile ["+wanted+"], which AWS_PROFILE names, of "+path
 	case len(all) == 1:
 		profile = all[0]
 	case len(all) > 1:
@@ -90,15 +93,15 @@ func readText(path string) ([]byte, error) {
 // keyFile is a credentials.Provider that reads its file before each request, so that keys can
 // be rotated. The library serializes the calls.
 type keyFile struct {
-	path string
-	last credentials.Value // serves while the file is being replaced, or if it is a pipe
+	path, profile string
+	last          credentials.Value // serves while the file is being replaced, or if it is a pipe
 }
 
 func (f *keyFile) IsExpired() bool { return true }
 
 func (f *keyFile) Retrieve() (credentials.Value, error) {
 	if info, err := os.Stat(f.path); err == nil && info.Mode().IsRegular() {
-		if value, err := readKeys(f.path); err == nil {
+		if value, err := readKeys(f.path, f.profile); err == nil {
 			f.last = value
 		}
 	}

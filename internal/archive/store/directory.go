@@ -24,7 +24,8 @@ func newDirectory(path string) (Store, error) {
 	if info, err := os.Stat(path); err == nil && !info.IsDir() {
 		return nil, fmt.Errorf("%s is a file: %s", path, urlForms)
 	}
-	return &directory{root: filepath.Clean(path)}, nil
+	root, err := filepath.Abs(path)
+	return &directory{root: root}, err
 }
 
 func (d *directory) String() string { return d.root }

@@ -59,12 +59,17 @@ const urlForms = "want a directory, or s3://BUCKET/PREFIX?region=REGION&endpoint
 // scheme has two letters or more, since one is a drive on Windows.
 var scheme = regexp.MustCompile(`^([a-zA-Z][a-zA-Z0-9+]+):`)
 
+// mistyped matches what would put a backup into a local directory that the user does not mean.
+var mistyped = regexp.MustCompile(`^[\s~"']|^(?i:s3);?//|..://|\?\w+=`)
+
 // Open returns the store at a directory or an s3:// URL. It sends no request and creates nothing.
 // Its errors do not quote the URL, into which a user may have put a key.
 func Open(location string, o Options) (Store, error) {
 	switch m := scheme.FindStringSubmatch(location); {
 	case strings.TrimSpace(location) == "":
 		return nil, errors.New("the archive's URL is empty: " + urlForms)
+	case m == nil && mistyped.MatchString(location):
+		return nil, errors.New("the archive's URL looks mistyped, or has a ~ that the shell has not replaced: " + urlForms)
 	case m == nil:
 		return newDirectory(location)
 	case strings.HasPrefix(location, "file:///"):

@@ -93,7 +93,7 @@ type topicOutput struct {
 }
 
 func describePoint(s *archive.Snapshot) pointOutput {
-	out := pointOutput{Point: s.Point, Groups: len(s.Groups), OnlyTopics: s.Security == nil}
+	out := pointOutput{Point: s.Point, Topics: []topicOutput{}, Groups: len(s.Groups), OnlyTopics: s.Security == nil}
 	if s.Security != nil {
 		out.Users, out.ACLs, out.Quotas = len(s.Security.Users), len(s.Security.ACLs), len(s.Security.Quotas)
 	}
@@ -146,6 +146,9 @@ func newListCmd(a *app.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if s.LostGroups != nil {
+				l.tell("note: the groups' offsets: " + s.LostGroups.Error())
+			}
 			all = append(all, describePoint(s))
 		}
 		return a.Print(map[string]any{"points": all}, func(w io.Writer) {
@@ -175,10 +178,16 @@ checksums of all records. It lists the offsets that are lost, and then exits wit
 		if err != nil {
 			return err
 		}
-		return l.print(map[string]any{"point": s.Point, "full": full, "gaps": app.OrEmpty(gaps)}, len(gaps) > 0, func(w io.Writer) {
+		corrupt := len(gaps) > 0 || s.LostGroups != nil
+		return l.print(map[string]any{"point": s.Point, "full": full, "gaps": app.OrEmpty(gaps), "groups_lost": s.LostGroups != nil}, corrupt, func(w io.Writer) {
 			verdict := map[bool]string{false: "has all its objects; --full also checks the records", true: "is sound"}[full]
 			for _, gap := range gaps {
 				linef(w, "%s", gap)
+			}
+			if s.LostGroups != nil {
+				linef(w, "the groups' offsets: %v", s.LostGroups)
+			}
+			if corrupt {
 				verdict = "is corrupt; make a new one, or restore the rest with --accept-data-loss"
 			}
 			linef(w, "the backup of %s %s", pointName(s.Point), verdict)

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,10 @@ backup has only those topics and their groups' offsets, and needs no superuser.`
 				return err
 			}
 			out := describePoint(s)
-			return a.Print(out, out.write)
+			return a.Print(out, func(w io.Writer) {
+				out.write(w)
+				linef(w, "written to %s", l.store)
+			})
 		})
 	})
 	l.addTopicFlags(c)

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
 	"github.com/millrace/millrace/internal/mirror"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/replication/metadata"
 )
 
 type restoreOptions struct {
@@ -43,6 +44,9 @@ and it goes on where it ended.`,
 	}, func(cmd *cobra.Command) (err error) {
 		if a.Typed("as") && (o.As == "" || len(o.config.Topics) != 1) {
 			return app.Usagef("--as needs a name, and one topic in --topics").WithHint("such as: --topics orders --as orders-monday")
+		}
+		if err := metadata.CheckTopicName(o.As); err != nil && o.As != "" {
+			return app.Usagef("--as: %s", err)
 		}
 		if err := o.topic.Check(cmd); err != nil {
 			return err
