@@ -24,6 +24,7 @@ var exempt = map[string]string{
 	"cmd/internal/doctor":         "measures the disk with a scratch file",
 	"cmd/internal/profile":        "writes the CLI's settings, not a broker's data",
 	"server/security":             "writes certificates and settings, not a broker's data",
+	"internal/archive/store":      "writes backups, not a broker's data",
 }
 
 // countingOnly are the packages with syncs whose tests would take too long in full. As in packages
