@@ -34,6 +34,7 @@ const backupStory = `
 	<two produce orders
 	consume orders -g daily -e
 	consume before -e
+	topic delete orders --dry-run
 	acl list`
 
 func TestBackupAndRestore(t *testing.T) {

@@ -1,9 +1,13 @@
 package topic
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -28,6 +32,8 @@ type topicDeleteResult struct {
 	Name       string `json:"name"`
 	Partitions int    `json:"partitions"`
 	Deleted    bool   `json:"deleted"`
+
+	topic client.Topic
 }
 
 func newTopicDeleteCmd(a *app.App) *cobra.Command {
@@ -60,7 +66,7 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 			if topic.Internal {
 				return app.OwnTopic(name)
 			}
-			out.Topics = append(out.Topics, topicDeleteResult{Name: name, Partitions: len(topic.Partitions)})
+			out.Topics = append(out.Topics, topicDeleteResult{Name: name, Partitions: len(topic.Partitions), topic: topic})
 		}
 		return nil
 	})
@@ -69,12 +75,12 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 	}
 	if o.dryRun {
 		return o.app.Print(out, func(w io.Writer) {
-			writeDeleted(w, "WOULD-DELETE", out.Topics)
+			o.writePlan(ctx, w, "WOULD-DELETE", out.Topics)
 			app.WriteOutcome(w, true, "delete", "", app.Count(len(out.Topics), "topic"))
 		})
 	}
 	if !o.yes {
-		writeDeleted(o.app.Err, "DELETE", out.Topics)
+		o.writePlan(ctx, o.app.Err, "DELETE", out.Topics)
 	}
 	if err := o.app.Confirm(o.yes, "Delete with all records?"); err != nil {
 		return err
@@ -95,10 +101,52 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 	})
 }
 
-func writeDeleted(w io.Writer, header string, topics []topicDeleteResult) {
-	t := app.NewTable(header, ">PARTITIONS")
-	for _, topic := range topics {
-		t.Add(topic.Name, topic.Partitions)
+// writePlan shows what would be lost. A user must be able to delete a topic that is offline, or
+// whose size is denied, so what cannot be found out is shown as "?".
+func (o *topicDeleteOptions) writePlan(ctx context.Context, w io.Writer, header string, topics []topicDeleteResult) {
+	sizes := map[string]string{}
+	var groups []client.GroupLag
+	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		for _, t := range topics {
+			sizes[t.Name] = sizeOf(ctx, c, t.topic)
+		}
+		groups, err = c.Admin().LagInRecords(ctx)
+		return err
+	})
+	unknown := err != nil || slices.ContainsFunc(groups, func(g client.GroupLag) bool {
+		return len(g.Partitions) == 0 && g.Err != nil && !errors.Is(g.Err, client.ErrUnknownGroup)
+	})
+	table := app.NewTable(header, ">PARTITIONS", ">SIZE", "GROUPS")
+	for _, t := range topics {
+		var readers []string
+		for _, g := range groups {
+			if slices.ContainsFunc(g.Partitions, func(p client.PartitionLag) bool { return p.Topic == t.Name }) {
+				readers = append(readers, g.Name)
+			}
+		}
+		if len(readers) > shownGroups {
+			readers = append(readers[:shownGroups], fmt.Sprintf("%d more", len(readers)-shownGroups))
+		}
+		if unknown {
+			readers = append(readers, "?")
+		}
+		table.Add(t.Name, t.Partitions, cmp.Or(sizes[t.Name], "?"), cmp.Or(strings.Join(readers, ", "), "-"))
 	}
-	t.Write(w)
+	table.Write(w)
+	fmt.Fprintln(w, "only a backup can undo this; to make one: millrace backup DIRECTORY --topics "+strings.Join(o.names, ","))
+}
+
+const shownGroups = 5
+
+// sizeOf returns the size of one copy of a topic, or "" if that is not known.
+func sizeOf(ctx context.Context, c *client.Client, topic client.Topic) string {
+	var totals DescribeOutput
+	dirs, _ := dirsOf(ctx, c.Admin().Kadm(), topic)
+	for _, p := range topic.Partitions {
+		totals.Partitions = append(totals.Partitions, partitionOutput{Dirs: dirs[p.ID]})
+	}
+	if totals.addUp(); totals.Bytes < 0 {
+		return ""
+	}
+	return app.ShowBytes(totals.Bytes)
 }
