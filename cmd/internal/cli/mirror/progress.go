@@ -91,6 +91,8 @@ func (m *copyMeter) line(now time.Time, s mirror.Stats) string {
 		state, m.lag = "caught up", nil
 	case s.Lag == 0:
 		state = "not caught up"
+	case s.Waiting > 0: // the lag of a partition is unknown until it has been fetched
+		state, m.lag = "copying: at least "+app.Count(s.Lag, "offset")+" left", nil
 	}
 	if s.Waiting > 0 {
 		state += ", " + app.Count(s.Waiting, "partition") + " waiting"

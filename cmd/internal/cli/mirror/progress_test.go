@@ -18,6 +18,7 @@ func TestProgressLines(t *testing.T) {
 		{mirror.Stats{Lag: 2000, Age: time.Hour}, "copying: 2000 offsets left and growing; copied 0 records, 0 kB"},
 		{mirror.Stats{Lag: 3}, "caught up; copied 0 records, 0 kB"},
 		{mirror.Stats{}, ""},
+		{mirror.Stats{Waiting: 9, Lag: 8}, "copying: at least 8 offsets left, 9 partitions waiting; copied 0 records, 0 kB"},
 		{mirror.Stats{Waiting: 2}, "not caught up, 2 partitions waiting; copied 0 records, 0 kB"},
 	} {
 		if got := meter.line(time.Unix(int64(2*i), 0), c.Stats); got != c.want {
