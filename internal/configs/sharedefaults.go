@@ -10,7 +10,6 @@ import (
 	"maps"
 	"regexp"
 	"strconv"
-	"strings"
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
@@ -78,8 +77,7 @@ func IsLetterTopicOf(t *metadata.Topic, group string) bool {
 // CopiedLetterTopicID returns an id for the copy of a dead-letter topic, by which it belongs to the
 // same group as its source. For the keys of any other new topic it returns zero.
 func CopiedLetterTopicID(values map[string]string) (id segment.TopicID) {
-	_, source, _ := strings.Cut(values[protocol.ImportSourceKey], "/")
-	source, _, _ = strings.Cut(source, "@")
+	_, source, _ := protocol.SplitImportSource(values[protocol.ImportSourceKey])
 	if old, _ := base64.RawURLEncoding.DecodeString(source); len(old) == len(id) && values[protocol.TakesLettersKey] == "true" {
 		id = segment.NewTopicID()
 		copy(id[ownerAt:], old[ownerAt:])

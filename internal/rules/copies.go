@@ -2,18 +2,17 @@ package rules
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/millrace/millrace/internal/protocol"
 )
 
 // CopyOf says in words what a topic with these configurations is a copy of, or returns "".
 func CopyOf(configs map[string]string) string {
-	cluster, topic, isCopy := strings.Cut(configs[protocol.ImportSourceKey], "/")
-	if !isCopy {
+	cluster, topic, point := protocol.SplitImportSource(configs[protocol.ImportSourceKey])
+	if topic == "" {
 		return ""
 	}
-	if topic, _, restored := strings.Cut(topic, "@"); restored {
+	if point != "" {
 		return "topic " + topic + " in a backup of cluster " + cluster
 	}
 	return "topic " + topic + " in cluster " + cluster
@@ -24,8 +23,8 @@ func RestoreSource(cluster, topic, point string) string { return cluster + "/" +
 
 // IsBeingRestored reports whether these are the configurations of an unfinished restore's topic.
 func IsBeingRestored(configs map[string]string) bool {
-	_, topic, _ := strings.Cut(configs[protocol.ImportSourceKey], "/")
-	return strings.Contains(topic, "@")
+	_, _, point := protocol.SplitImportSource(configs[protocol.ImportSourceKey])
+	return point != ""
 }
 
 // PromotedBy returns the command that makes a copy with these configurations writable.
