@@ -72,8 +72,12 @@ func foreignBroker(ctx context.Context, s *testbed) error {
 		return err
 	}
 	s.resumed(ctx, time.Now(), "SIGKILL of a broker")
+	ports := localcluster.Ports{Kafka: 9092, RPC: 33145, HTTP: 9644}
+	if !s.cluster.Secure() {
+		ports.Kafka++ // without TLS, a client trusts any broker at a bootstrap address, and joins its groups
+	}
 	other, err := localcluster.New(localcluster.Config{
-		Binary: s.binary, Dir: s.dir + "/foreign", Ports: []localcluster.Ports{{Kafka: 9092, RPC: 33145, HTTP: 9644}},
+		Binary: s.binary, Dir: s.dir + "/foreign", Ports: []localcluster.Ports{ports},
 		Hosts: []string{s.network.address(gone)}, Secure: s.cluster.Secure(),
 		Wrap: func(_ int, line []string) []string { return s.network.wrap(gone, line) },
 	})
