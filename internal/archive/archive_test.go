@@ -131,7 +131,7 @@ func TestOneOfTwoWritersWins(t *testing.T) {
 	if errA, errB := commitA(), commitB(); errA != nil || !errors.Is(errB, ErrNotEmpty) || a.Abort(ctx) != nil || b.Abort(ctx) != nil {
 		t.Fatal(errA, errB)
 	}
-	if left := got(s.List(ctx, a.dir+"data/")); len(left) != 11 || lost(t, got(Open(ctx, s, "", time.Time{})), first) > 0 {
+	if left := got(s.List(ctx, a.base.Cluster+"/data/")); len(left) != 11 || lost(t, got(Open(ctx, s, "", time.Time{})), first) > 0 {
 		t.Error(left)
 	}
 	if _, err := Create(ctx, s, "other"); !errors.Is(err, ErrNotEmpty) {

@@ -1,17 +1,22 @@
 // Package archive writes and reads a cluster's records and state in an object store.
 //
 // A [Writer] uploads each partition through a [PartitionWriter], and commits a point, which makes
-// all of it visible. [Points] lists those, and [Open] reads one. docs/internals/archive.md describes
-// the format, which every later version must read.
+// all of it visible. Brokers instead build each point on the last, with [Point.Next]. [Points] lists
+// points, and [Open] reads one. docs/internals/archive.md describes the format, which every later
+// version must read.
 package archive
 
 import (
 	"bytes"
+	"compress/gzip"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
@@ -25,6 +30,8 @@ const (
 	magic = "MLRA"
 	// maxRead bounds a document or block, and so what a reference can make a reader allocate.
 	maxRead = 256 << 20
+	// gzipBytes is the size from which a document is compressed.
+	gzipBytes = 8 << 10
 )
 
 var (
@@ -42,6 +49,13 @@ type Ref struct {
 	CRC      uint32 `json:"crc32c"`
 }
 
+// Round returns the number of the point for which the object was written.
+func (r Ref) Round() int64 {
+	text, _, _ := strings.Cut(r.Object, "-")
+	round, _ := strconv.ParseInt(text, 10, 64)
+	return round
+}
+
 // Extent describes the offsets from Start on and below End. A partition's extents are pages, a
 // page's are chunks, and a chunk's are blocks. Ref leads to the next list, or to a block's batches.
 type Extent struct {
@@ -51,38 +65,124 @@ type Extent struct {
 	MaxTimestamp int64 `json:"max_timestamp"`
 	Records      int64 `json:"records"`
 	Bytes        int64 `json:"bytes"`
+	// Uploaded is when a broker wrote the newest chunk, in Unix milliseconds.
+	Uploaded int64 `json:"uploaded,omitzero"`
+	// Aborted are the transactions that overlap a block, by first offset.
+	Aborted []Abort `json:"aborted,omitempty"`
 }
 
-// Sum returns the extent of consecutive ones, without a Ref.
+// Abort is an aborted transaction, whose marker is at Last.
+type Abort struct {
+	Producer int64 `json:"producer"`
+	First    int64 `json:"first"`
+	Last     int64 `json:"last"`
+}
+
+// Sum returns the extent of consecutive ones, without Ref and Aborted.
 func Sum(parts ...Extent) (sum Extent) {
 	for i, p := range parts {
 		if i == 0 {
 			sum.Start, sum.MaxTimestamp = p.Start, p.MaxTimestamp
 		}
 		sum.End, sum.MaxTimestamp = p.End, max(sum.MaxTimestamp, p.MaxTimestamp)
-		sum.Records, sum.Bytes = sum.Records+p.Records, sum.Bytes+p.Bytes
+		sum.Records, sum.Bytes, sum.Uploaded = sum.Records+p.Records, sum.Bytes+p.Bytes, max(sum.Uploaded, p.Uploaded)
 	}
 	return sum
 }
 
 // pointDocument is the content of points/N.
 type pointDocument struct {
-	Time time.Time `json:"time"`
-	Root Ref       `json:"root"`
+	Time     time.Time `json:"time"`
+	Root     Ref       `json:"root"`
+	Complete time.Time `json:"complete,omitzero"`
 }
 
-type rootDocument struct {
+// Root leads to all objects of a point.
+type Root struct {
 	// Partitions has a list for each topic of the state, in the same order.
-	Partitions [][]Partition `json:"partitions"`
-	State      Ref           `json:"state"`
-	Offsets    Ref           `json:"offsets"`
+	Partitions    [][]Partition `json:"partitions"`
+	State         Ref           `json:"state"`
+	Offsets       Ref           `json:"offsets"`
+	StateDigest   string        `json:"state_digest,omitzero"`
+	OffsetsDigest string        `json:"offsets_digest,omitzero"`
+
+	// Only brokers write the rest. Topics spares them the state, and Packs are oldest first.
+	Topics  []Name    `json:"topics,omitempty"`
+	Packs   []Ref     `json:"packs,omitempty"`
+	Deleted []Deleted `json:"deleted,omitempty"`
 }
 
-// Partition is an archived log. Its pages cover its offsets without a gap.
+// Name identifies a topic.
+type Name struct {
+	Topic string `json:"name"`
+	ID    string `json:"id"`
+}
+
+// Deleted is a topic that was deleted, or is no longer archived.
+type Deleted struct {
+	Name
+	// Point is the last that has the topic, and Time is that point's.
+	Point int64     `json:"point"`
+	Time  time.Time `json:"time"`
+	// Noticed is the time of the next point.
+	Noticed time.Time `json:"noticed"`
+}
+
+// Partition is an archived log. Its pages, and then packs, cover its offsets without a gap.
 type Partition struct {
 	Start int64    `json:"start"`
 	End   int64    `json:"end"`
 	Pages []Extent `json:"pages"`
+
+	// Only brokers write the rest. Oldest describes the first chunk, so that retention reads no page.
+	Oldest Extent `json:"oldest,omitzero"`
+	Packed Packed `json:"packed,omitzero"`
+	// Lag counts the offsets from End to the high watermark. It is -1 if no leader has reported.
+	Lag int64 `json:"lag,omitzero"`
+	// Term is that of the last offset, and Recovery that of the partition's last forced recovery.
+	Term     uint64 `json:"term,omitzero"`
+	Recovery uint64 `json:"recovery,omitzero"`
+	// Retained is the start that a Tiered partition gets in the metadata.
+	Tiered   bool  `json:"tiered,omitzero"`
+	Retained int64 `json:"retained,omitzero"`
+	// Compacted is how far the log was compacted at the last full copy, and CompactedAt when a leader
+	// first saw it compacted further, in Unix milliseconds.
+	Compacted   int64 `json:"compacted,omitzero"`
+	CompactedAt int64 `json:"compacted_at,omitzero"`
+	// NeedsCopy says that only a full copy can continue the partition.
+	NeedsCopy bool  `json:"needs_copy,omitzero"`
+	Copy      *Copy `json:"copy,omitzero"`
+
+	packed []Extent // see findPacked
+}
+
+// Packed describes the offsets of a partition that are only in packs.
+type Packed struct {
+	// Round is that of the oldest such pack, and Since its time in Unix milliseconds.
+	Round   int64 `json:"round"`
+	Since   int64 `json:"since"`
+	Records int64 `json:"records"`
+	Bytes   int64 `json:"bytes"`
+}
+
+// Copy is an unfinished full copy. It goes on only in the same term, from the same segments.
+type Copy struct {
+	Partition
+	LeaderTerm uint64 `json:"leader_term"`
+	Swaps      uint64 `json:"swaps"`
+}
+
+// Lagging describes what the partition lacks, or returns "".
+func (l Partition) Lagging() string {
+	switch {
+	case l.Lag < 0:
+		return fmt.Sprintf("ends at offset %d, and its leader did not report", l.End)
+	case l.NeedsCopy:
+		return fmt.Sprintf("ends at offset %d, and waits for a full copy", l.End)
+	case l.Lag > 0:
+		return fmt.Sprintf("ends at offset %d of %d, behind an open transaction or a slow upload", l.End, l.End+l.Lag)
+	}
+	return ""
 }
 
 // State is what a cluster's metadata holds.
@@ -103,11 +203,12 @@ type Topic struct {
 	Partitions []Partition       `json:"-"` // stored in the root
 }
 
-// Size returns how many records the topic has, and their bytes as stored.
+// Size returns how many records the topic has, and their bytes as stored. Both may include a part
+// of the chunk in which a partition starts.
 func (t Topic) Size() (records, bytes int64) {
 	for _, p := range t.Partitions {
 		sum := Sum(p.Pages...)
-		records, bytes = records+sum.Records, bytes+sum.Bytes
+		records, bytes = records+min(sum.Records+p.Packed.Records, p.End-p.Start), bytes+sum.Bytes+p.Packed.Bytes
 	}
 	return records, bytes
 }
@@ -153,6 +254,8 @@ type Offset struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 	Metadata  []byte `json:"metadata,omitempty"`
+	// TopicID keeps an older point's offset from applying to a topic that was created again.
+	TopicID string `json:"topic_id,omitzero"`
 }
 
 func checksum(data []byte) uint32 { return crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)) }
@@ -160,11 +263,18 @@ func checksum(data []byte) uint32 { return crc32.Checksum(data, crc32.MakeTable(
 // encode returns a document: the magic, the format, JSON, and the checksum of those.
 func encode(v any) ([]byte, error) {
 	body, err := json.Marshal(v)
-	data := append(binary.BigEndian.AppendUint32([]byte(magic), Format), body...)
-	if data = binary.BigEndian.AppendUint32(data, checksum(data)); len(data) > maxRead {
+	if len(body) > maxRead {
 		return nil, fmt.Errorf("the topics' state or offsets take more than %d MiB; back up fewer topics at a time", maxRead>>20)
 	}
-	return data, err
+	out := bytes.NewBuffer(binary.BigEndian.AppendUint32([]byte(magic), Format))
+	if len(body) < gzipBytes {
+		out.Write(body)
+	} else { // a buffer takes every write
+		z, _ := gzip.NewWriterLevel(out, gzip.BestSpeed)
+		_, _ = z.Write(body)
+		_ = z.Close()
+	}
+	return binary.BigEndian.AppendUint32(out.Bytes(), checksum(out.Bytes())), err
 }
 
 var errChecksum = errors.New("its checksum is wrong")
@@ -178,7 +288,11 @@ func decode(data []byte, v any) error {
 	if format := binary.BigEndian.Uint32(data[4:]); format != Format {
 		return fmt.Errorf("format %d: %w", format, ErrNewer)
 	}
-	d := json.NewDecoder(bytes.NewReader(data[8:end]))
+	var body io.Reader = bytes.NewReader(data[8:end])
+	if z, err := gzip.NewReader(bytes.NewReader(data[8:end])); err == nil {
+		body = io.LimitReader(z, maxRead)
+	}
+	d := json.NewDecoder(body)
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
 		return fmt.Errorf("%v: %w", err, ErrNewer)

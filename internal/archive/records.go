@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/millrace/millrace/segment"
 )
 
 const (
@@ -15,6 +17,8 @@ const (
 	readBytes = 4 << 20
 	// listDepth counts the lists between a partition's pages and its batches: page and footer.
 	listDepth = 2
+	// parallelReads bounds the small requests in flight.
+	parallelReads = 16
 )
 
 // Piece is the batches of an extent, or the reason why they are lost.
@@ -25,10 +29,35 @@ type Piece struct {
 	Corrupt error
 }
 
+func newPiece(blocks []Extent, batches []byte) Piece {
+	p := Piece{Extent: Sum(blocks...), Batches: batches}
+	for _, b := range blocks {
+		p.Aborted = append(p.Aborted, b.Aborted...)
+	}
+	return p
+}
+
+// Whole returns the piece up to its last batch. A block may have batches beyond its extent, which a
+// full copy has replaced, and compaction may have left none at its end.
+func (p Piece) Whole() Piece {
+	at, end := 0, p.Start
+	for at < len(p.Batches) {
+		h, err := segment.DecodeHeader(p.Batches[at:])
+		if err != nil || at+h.FrameSize() > len(p.Batches) { // the import rejects it
+			return p
+		} else if int64(h.NextOffset()) > p.End {
+			break
+		}
+		at, end = at+h.FrameSize(), max(end, int64(h.NextOffset()))
+	}
+	p.Batches, p.End = p.Batches[:at], end
+	return p
+}
+
 // Records visits a partition in order, from the block that has an offset on. It ends at an error of
 // visit or of the store.
 func (p Point) Records(ctx context.Context, log Partition, from int64, visit func(Piece) error) error {
-	return scan{p, from, true, visit}.extents(ctx, log.Pages, listDepth)
+	return scan{p, from, true, visit}.partition(ctx, log)
 }
 
 type scan struct {
@@ -38,22 +67,31 @@ type scan struct {
 	visit   func(Piece) error
 }
 
-func (p Point) children(ctx context.Context, e Extent) (list []Extent, err error) {
-	if err = p.document(ctx, e.Ref, &list); err == nil && !cover(list, e.Start, e.End) {
-		err = p.about(e.Ref, errInconsistent)
+// Children returns a page's chunks, or a chunk's blocks, as far as the extent reaches.
+func (p Point) Children(ctx context.Context, e Extent) (list []Extent, err error) {
+	if err = p.document(ctx, e.Ref, &list); err != nil {
+		return nil, err
 	}
-	return list, err
+	if list = clip(list, e.End); !cover(list, e.Start, e.End) {
+		return nil, p.about(e.Ref, errInconsistent)
+	}
+	return list, nil
+}
+
+func (s scan) partition(ctx context.Context, log Partition) error {
+	s.from = max(s.from, log.Start)
+	if err := s.extents(ctx, log.Pages, listDepth); err != nil {
+		return err
+	}
+	return s.packed(ctx, log.packed)
 }
 
 func (s scan) extents(ctx context.Context, list []Extent, depth int) error {
-	for len(list) > 0 && list[0].End <= s.from {
-		list = list[1:]
-	}
-	if depth == 0 {
+	if list = From(list, s.from); depth == 0 {
 		return s.blocks(ctx, list, readBytes)
 	}
 	for _, e := range list {
-		children, err := s.children(ctx, e)
+		children, err := s.Children(ctx, e)
 		if err != nil {
 			err = s.failed(ctx, e, err)
 		} else {
@@ -72,17 +110,36 @@ func (s scan) failed(ctx context.Context, e Extent, err error) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
 	}
-	if _, err := s.store.GetRange(ctx, s.path(s.root), 0, 1); err != nil {
-		return fmt.Errorf("the archive is no longer readable at %s: %w", s.store, err)
+	if err := s.checkRoot(ctx); err != nil {
+		return err
 	}
 	return s.visit(Piece{Extent: e, Corrupt: err})
 }
 
+// checkRoot looks for the point too, since a sweep deletes that before its objects.
+func (p Point) checkRoot(ctx context.Context) error {
+	for _, name := range []string{p.path(p.root), p.name()} {
+		if _, err := p.store.GetRange(ctx, name, 0, 1); err != nil {
+			return fmt.Errorf("the archive is no longer readable at %s, or its point %d has expired: %w", p.store, p.Number, err)
+		}
+	}
+	return nil
+}
+
+// fitting returns how many of the first blocks fit a size; at least one.
+func fitting(list []Extent, limit int64) int {
+	n := 1
+	for size := list[0].Size; n < len(list) && size+list[n].Size <= limit; n++ {
+		size += list[n].Size
+	}
+	return n
+}
+
 func (s scan) blocks(ctx context.Context, list []Extent, limit int64) error {
 	for s.batches && len(list) > 0 {
-		n, size := 1, list[0].Size
-		for ; n < len(list) && size+list[n].Size <= limit; n++ {
-			size += list[n].Size
+		n, size := fitting(list, limit), int64(0)
+		for _, e := range list[:n] {
+			size += e.Size
 		}
 		data, err := s.store.GetRange(ctx, s.path(list[0].Ref), list[0].Position, size)
 		for i, rest := 0, data; err == nil && i < n; i, rest = i+1, rest[list[i].Size:] {
@@ -92,7 +149,7 @@ func (s scan) blocks(ctx context.Context, list []Extent, limit int64) error {
 		}
 		switch err = s.about(list[0].Ref, err); {
 		case err == nil:
-			err = s.visit(Piece{Extent: Sum(list[:n]...), Batches: data})
+			err = s.visit(newPiece(list[:n], data))
 		case errors.Is(err, ErrCorrupt) && n > 1: // the other blocks may be sound
 			err = s.blocks(ctx, list[:n], 0)
 		default:
@@ -110,13 +167,17 @@ func (s scan) blocks(ctx context.Context, list []Extent, limit int64) error {
 func (p Point) Before(ctx context.Context, log Partition, t time.Time) (older Extent, err error) {
 	older = Extent{Start: log.Start, End: log.Start}
 	for list, depth := log.Pages, listDepth; ; depth-- {
-		for ; len(list) > 0 && list[0].MaxTimestamp < t.UnixMilli(); list = list[1:] {
+		for ; len(list) > 0 && list[0].valid() && list[0].MaxTimestamp < t.UnixMilli(); list = list[1:] {
 			older = Sum(older, list[0])
+		}
+		if older.End = max(older.End, log.Start); len(list) == 0 && depth == listDepth {
+			list, depth = log.packed, 1
+			continue
 		}
 		if len(list) == 0 || depth == 0 {
 			return older, nil
 		}
-		if list, err = p.children(ctx, list[0]); errors.Is(err, ErrCorrupt) { // Records reports it
+		if list, err = p.Children(ctx, list[0]); errors.Is(err, ErrCorrupt) { // Records reports it
 			return older, nil
 		} else if err != nil {
 			return older, err
@@ -157,7 +218,7 @@ func (s *Snapshot) Verify(ctx context.Context, full bool) ([]Gap, error) {
 				}
 				return nil
 			}
-			group.Go(func() error { return scan{s.Point, 0, full, note}.extents(ctx, log.Pages, listDepth) })
+			group.Go(func() error { return scan{s.Point, 0, full, note}.partition(ctx, log) })
 		}
 	}
 	err := group.Wait()

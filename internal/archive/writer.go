@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -14,10 +13,9 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Writer writes the first point of a cluster. Its partitions can be written concurrently.
+// Writer writes one point of a cluster. Its partitions can be written concurrently.
 type Writer struct {
-	store store.Store
-	dir   string
+	base Point // the one before
 	// run is in the name of each object, so that Abort finds its own and no other writer's.
 	run string
 	// committing is set once the point may exist.
@@ -25,6 +23,9 @@ type Writer struct {
 
 	blockBytes, chunkBytes, pageChunks int // tests lower these
 }
+
+// MaxChunkBytes is the size at which a chunk is full.
+const MaxChunkBytes = 16 << 20
 
 // ErrNotEmpty means that a location has a point, or something that is no archive of the cluster.
 var ErrNotEmpty = errors.New("a backup needs an empty location")
@@ -34,9 +35,9 @@ func Create(ctx context.Context, s store.Store, cluster string) (*Writer, error)
 	if cluster == "" {
 		return nil, errors.New("the cluster has no ID")
 	}
-	w := &Writer{store: s, dir: strings.ReplaceAll(url.PathEscape(cluster), ".", "%2E") + "/", run: "1-" + rand.Text()[:12],
-		blockBytes: 1 << 20, chunkBytes: 16 << 20, pageChunks: 1024}
-	for _, dir := range []string{"", w.dir + "points/"} {
+	w := Point{Cluster: strings.ReplaceAll(url.PathEscape(cluster), ".", "%2E"), store: s}.Next(MaxChunkBytes)
+	w.run += rand.Text()[:12]
+	for _, dir := range []string{"", w.base.Cluster + "/points/"} {
 		entries, err := s.List(ctx, dir)
 		if err != nil {
 			return nil, err
@@ -44,12 +45,12 @@ func Create(ctx context.Context, s store.Store, cluster string) (*Writer, error)
 		for _, e := range entries {
 			if dir != "" {
 				return nil, fmt.Errorf("%w, and %s has a backup", ErrNotEmpty, s)
-			} else if e.Name != w.dir {
+			} else if e.Name != w.base.Cluster+"/" {
 				return nil, fmt.Errorf("%w, and %s has %q", ErrNotEmpty, s, e.Name)
 			}
 		}
 	}
-	return w, store.CheckWritable(ctx, s, w.dir+"data/"+w.newName("probe"))
+	return w, w.CheckWritable(ctx)
 }
 
 func (w *Writer) newName(kind string) string { return w.run + rand.Text()[:16] + "." + kind }
@@ -60,37 +61,28 @@ func (w *Writer) put(ctx context.Context, name string, before []byte, v any) (Re
 	if err != nil {
 		return Ref{}, err
 	}
-	return Ref{name, int64(len(before)), int64(len(document)), checksum(document)}, w.store.Put(ctx, w.dir+"data/"+name, append(before, document...))
+	return Ref{name, int64(len(before)), int64(len(document)), checksum(document)}, w.base.store.Put(ctx, w.base.Cluster+"/data/"+name, append(before, document...))
 }
 
 // Commit writes the point. The state's topics have what their PartitionWriters have returned.
 func (w *Writer) Commit(ctx context.Context, at time.Time, state State, groups []Group) (err error) {
-	root, point := rootDocument{}, pointDocument{Time: at.UTC().Truncate(time.Second)}
+	var root Root
 	for _, t := range state.Topics {
 		root.Partitions = append(root.Partitions, t.Partitions)
 	}
-	if root.State, err = w.put(ctx, w.newName("state"), nil, state); err != nil {
+	if err := w.SetState(ctx, &root, state); err != nil {
 		return err
 	}
-	if root.Offsets, err = w.put(ctx, w.newName("offsets"), nil, groups); err != nil {
+	if err := w.SetOffsets(ctx, &root, groups); err != nil {
 		return err
 	}
-	if point.Root, err = w.put(ctx, w.newName("root"), nil, root); err != nil {
-		return err
-	}
-	data, err := encode(point)
+	point, err := w.Point(ctx, root, at.Truncate(time.Second), time.Time{})
 	if err != nil {
 		return err
 	}
-	w.committing = true
-	if err := w.store.PutNew(ctx, w.dir+"points/1", data); !errors.Is(err, store.ErrExists) {
-		return err
-	}
-	// The store may have lost the response to a first attempt.
-	there, err := w.store.GetRange(ctx, w.dir+"points/1", 0, int64(len(data)))
-	if errors.Is(err, store.ErrShort) || err == nil && !bytes.Equal(there, data) {
-		w.committing = false
-		return fmt.Errorf("%w, and another backup has finished in %s meanwhile", ErrNotEmpty, w.store)
+	err = point.Put(ctx)
+	if w.committing = !errors.Is(err, ErrForeign); !w.committing {
+		return fmt.Errorf("%w, and another backup has finished in %s meanwhile", ErrNotEmpty, w.base.store)
 	}
 	return err
 }
@@ -100,10 +92,10 @@ func (w *Writer) Abort(ctx context.Context) error {
 	if w.committing {
 		return nil
 	}
-	entries, err := w.store.List(ctx, w.dir+"data/")
+	entries, err := w.base.store.List(ctx, w.base.Cluster+"/data/")
 	for _, e := range entries {
 		if err == nil && strings.HasPrefix(e.Name, w.run) {
-			err = w.store.Delete(ctx, w.dir+"data/"+e.Name)
+			err = w.base.store.Delete(ctx, w.base.Cluster+"/data/"+e.Name)
 		}
 	}
 	return err
@@ -111,15 +103,15 @@ func (w *Writer) Abort(ctx context.Context) error {
 
 // PartitionWriter uploads one log. It holds one chunk in memory.
 type PartitionWriter struct {
-	w              *Writer
-	partition      Partition
-	chunks, blocks []Extent // of the open page and the open chunk
-	data           []byte
+	w         *Writer
+	partition Partition
+	chunks    []Extent // of the open page
+	blocks    *Blocks
 }
 
 // Partition begins a log at an offset.
 func (w *Writer) Partition(start int64) *PartitionWriter {
-	return &PartitionWriter{w: w, partition: Partition{Start: start, End: start}}
+	return &PartitionWriter{w: w, partition: Partition{Start: start, End: start}, blocks: &Blocks{End: start, blockBytes: w.blockBytes}}
 }
 
 // Append adds whole batches that continue the log without a gap.
@@ -130,41 +122,32 @@ func (p *PartitionWriter) Append(ctx context.Context, batches []byte) error {
 			return errors.Join(fmt.Errorf("no whole batch continues the log at offset %d", p.partition.End), err)
 		}
 		size := h.FrameSize()
-		if len(p.data)+size > p.w.chunkBytes {
+		if p.blocks.Len()+size > p.w.chunkBytes {
 			if err := p.flush(ctx, p.w.pageChunks); err != nil {
 				return err
 			}
 		}
-		e := Extent{Start: p.partition.End, End: int64(h.NextOffset()), MaxTimestamp: h.MaxTimestamp, Bytes: int64(size)}
-		if !h.Attributes.Control() {
-			e.Records = int64(h.NumRecords)
+		if err := p.blocks.Append(batches[:size], nil, 0); err != nil {
+			return err
 		}
-		if last := len(p.blocks) - 1; last >= 0 && p.blocks[last].Bytes+e.Bytes <= int64(p.w.blockBytes) {
-			p.blocks[last] = Sum(p.blocks[last], e)
-		} else {
-			p.blocks = append(p.blocks, e)
-		}
-		p.data, batches, p.partition.End = append(p.data, batches[:size]...), batches[size:], e.End
+		batches, p.partition.End = batches[size:], p.blocks.End
 	}
 	return nil
 }
 
 // flush uploads the open chunk, and the open page if that then has so many chunks.
 func (p *PartitionWriter) flush(ctx context.Context, pageChunks int) (err error) {
-	if len(p.blocks) > 0 {
-		name, chunk, at := p.w.newName("chunk"), Sum(p.blocks...), int64(0)
-		for i, b := range p.blocks {
-			p.blocks[i].Ref = Ref{name, at, b.Bytes, checksum(p.data[at : at+b.Bytes])}
-			at += b.Bytes
-		}
-		if chunk.Ref, err = p.w.put(ctx, name, p.data, p.blocks); err != nil {
+	if p.blocks.Len() > 0 {
+		chunk, err := p.w.Chunk(ctx, p.blocks)
+		if err != nil {
 			return err
 		}
-		p.chunks, p.blocks, p.data = append(p.chunks, chunk), nil, p.data[:0]
+		p.chunks = append(p.chunks, chunk)
+		p.blocks.Reset(chunk.End)
 	}
 	if len(p.chunks) >= pageChunks {
-		page := Sum(p.chunks...)
-		page.Ref, err = p.w.put(ctx, p.w.newName("page"), nil, p.chunks)
+		var page Extent
+		page, err = p.w.page(ctx, p.chunks)
 		p.partition.Pages, p.chunks = append(p.partition.Pages, page), nil
 	}
 	return err

@@ -20,4 +20,6 @@ const (
 	NoImportGuard      = false
 	NoAckWait          = false
 	NoStoredLocks      = false
+	TrimUnarchived     = false
+	SweepNewer         = false
 )

@@ -9,7 +9,7 @@ var chosen = os.Getenv(Variable)
 // Chosen reports whether a bug is enabled.
 func Chosen() bool {
 	return EndlessDeferral || NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
-		NoJournalSync || NoJournalRelease || NoIdleWake || NoImportGuard || InTransactions() || InShareGroups()
+		NoJournalSync || NoJournalRelease || NoIdleWake || NoImportGuard || InTransactions() || InShareGroups() || InArchive()
 }
 
 // InTransactions reports whether a bug is enabled that only transactions can show.
@@ -17,6 +17,9 @@ func InTransactions() bool { return NoStampGuard || NoCheckpointAborts || NoMark
 
 // InShareGroups reports whether a bug is enabled that only share groups can show.
 func InShareGroups() bool { return NoAckWait || NoStoredLocks }
+
+// InArchive reports whether a bug is enabled that only an archive can show.
+func InArchive() bool { return TrimUnarchived || SweepNewer }
 
 // The bugs, of which at most one is enabled. The Name constants describe them.
 var (
@@ -36,4 +39,6 @@ var (
 	NoImportGuard      = chosen == NameNoImportGuard
 	NoAckWait          = chosen == NameNoAckWait
 	NoStoredLocks      = chosen == NameNoStoredLocks
+	TrimUnarchived     = chosen == NameTrimUnarchived
+	SweepNewer         = chosen == NameSweepNewer
 )

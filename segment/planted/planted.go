@@ -65,4 +65,9 @@ const (
 	// NameNoStoredLocks leaves the locked records out of a share group's stored state, so that a
 	// new leader takes them for done.
 	NameNoStoredLocks = "locks-not-stored"
+	// NameTrimUnarchived lets local retention pass the end of a tiered partition's chunks
+	// (docs/internals/archive.md#rules-of-the-brokers).
+	NameTrimUnarchived = "trimmed-before-archived"
+	// NameSweepNewer lets a sweep delete objects that are newer than the oldest kept point.
+	NameSweepNewer = "newer-objects-swept"
 )

@@ -33,6 +33,7 @@ const (
 type bucket struct {
 	client       *minio.Client
 	name, prefix string
+	location     string // it has no secret
 	worked       atomic.Bool
 }
 
@@ -69,7 +70,7 @@ func newBucket(location string, o Options) (Store, error) {
 			return nil, err
 		}
 	}
-	b := &bucket{name: u.Host, prefix: strings.TrimLeft(path.Clean("/"+u.Path)+"/", "/")}
+	b := &bucket{location: location, name: u.Host, prefix: strings.TrimLeft(path.Clean("/"+u.Path)+"/", "/")}
 	b.client, err = minio.New(endpoint.Host, options)
 	return b, err
 }
@@ -87,6 +88,14 @@ func newTransport(caFile string) (*http.Transport, error) {
 		return nil, fmt.Errorf("the archive's ca, %s, has no certificate in PEM form", caFile)
 	}
 	return transport, nil
+}
+
+// URL returns what Open needs for the same store.
+func URL(s Store) string {
+	if b, ok := s.(*bucket); ok {
+		return b.location
+	}
+	return s.String()
 }
 
 func (b *bucket) String() string { return "s3://" + path.Join(b.name, b.prefix) }

@@ -12,7 +12,11 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"time"
 )
+
+// partialPrefix begins the name of a file that is being written.
+const partialPrefix = ".partial-"
 
 // directory keeps each object in a file that only its owner may read.
 type directory struct {
@@ -56,7 +60,7 @@ func (d *directory) write(ctx context.Context, name string, data []byte, publish
 	if err != nil {
 		return err
 	}
-	file, err := os.CreateTemp(parent, ".partial-")
+	file, err := os.CreateTemp(parent, partialPrefix)
 	if err != nil {
 		return err
 	}
@@ -112,6 +116,11 @@ func (d *directory) List(_ context.Context, dir string) (all []Entry, err error)
 		return nil, nil
 	}
 	for _, f := range files {
+		if strings.HasPrefix(f.Name(), partialPrefix) { // a killed writer leaves it, and no caller ever sees it
+			if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > 24*time.Hour {
+				_ = os.Remove(d.path(dir + f.Name()))
+			}
+		}
 		if strings.HasPrefix(f.Name(), ".") || f.Name() == "lost+found" {
 			continue
 		}

@@ -18,10 +18,15 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/inprocess"
 	"github.com/millrace/millrace/internal/mirror"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/server"
 )
 
 const seaweedVersion = "4.18"
@@ -91,4 +96,17 @@ func TestS3(t *testing.T) {
 		t.Fatal(err)
 	}
 	to.Expect("orders", values...)
+
+	continuous := open("bucket/continuous", "right")
+	brokers := got(inprocess.Listen(inprocess.Config{Dir: t.TempDir(), Nodes: 3, OnConfig: func(c *server.Config) { c.Archive = continuous.String() }}))
+	defer brokers.KillAll()
+	got(0, brokers.StartAll(store.Substitute(ctx, continuous)))
+	c := got(client.Open(ctx, brokers.KafkaAddrs()))
+	defer c.Close()
+	m = got(mirror.New(mirror.Config{Target: c, Timeout: time.Minute, Note: note}))
+	got(0, m.Restore(ctx, got(m.PlanRestore(ctx, saved, mirror.RestoreOptions{})), new(mirror.Work)))
+	got(ops.SyncArchive(ctx, c.Kgo(), nil))
+	m = got(mirror.New(mirror.Config{Target: to.Client(), Timeout: time.Minute, Note: note}))
+	got(0, m.Restore(ctx, got(m.PlanRestore(ctx, got(archive.Open(ctx, continuous, "", time.Time{})), mirror.RestoreOptions{As: "again"})), new(mirror.Work)))
+	to.Expect("again", values...)
 }

@@ -97,3 +97,17 @@ func CheckWritable(ctx context.Context, s Store, name string) error {
 	}
 	return fmt.Errorf("try a conditional write (If-None-Match), which an archive needs: %w", err)
 }
+
+type substituteKey struct{}
+
+// Substitute makes a broker that is opened with the returned context use s in place of its URL. The
+// simulator injects faults so.
+func Substitute(ctx context.Context, s Store) context.Context {
+	return context.WithValue(ctx, substituteKey{}, s)
+}
+
+// Substituted returns the store of Substitute, or nil.
+func Substituted(ctx context.Context) Store {
+	s, _ := ctx.Value(substituteKey{}).(Store)
+	return s
+}

@@ -1,0 +1,88 @@
+package archive
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/millrace/millrace/segment"
+)
+
+// Blocks gathers consecutive batches of one log in memory, for a chunk or a pack.
+type Blocks struct {
+	// End is the offset at which the log continues.
+	End int64
+
+	blockBytes int
+	data       []byte
+	list       []Extent
+}
+
+// Blocks returns an empty buffer.
+func (w *Writer) Blocks() *Blocks { return &Blocks{blockBytes: w.blockBytes} }
+
+// Reset begins anew at an offset, and keeps the memory.
+func (b *Blocks) Reset(start int64) { b.End, b.data, b.list = start, b.data[:0], nil }
+
+// Len returns the size of the batches.
+func (b *Blocks) Len() int { return len(b.data) }
+
+// Sum describes the batches.
+func (b *Blocks) Sum() Extent { return Sum(b.list...) }
+
+// Room returns memory for the next batches, which saves Append a copy.
+func (b *Blocks) Room(size int) []byte {
+	b.data = slices.Grow(b.data, size)
+	return b.data[len(b.data):][:size]
+}
+
+// Append adds the result of a read of committed records, which has ended at next. The aborted
+// transactions are sorted by their first offsets.
+func (b *Blocks) Append(batches []byte, aborted []segment.AbortedTransaction, next int64) error {
+	from, touched := b.End, max(len(b.list)-1, 0)
+	ahead, abortedUntil := aborted, map[int64]segment.Offset{}
+	for len(batches) > 0 {
+		h, err := segment.DecodeHeader(batches)
+		if err != nil || int64(h.NextOffset()) <= b.End || h.FrameSize() > len(batches) {
+			return errors.Join(fmt.Errorf("no whole batch continues the log at offset %d", b.End), err)
+		}
+		for ; len(ahead) > 0 && ahead[0].First < h.NextOffset(); ahead = ahead[1:] {
+			abortedUntil[ahead[0].ProducerID] = ahead[0].Last
+		}
+		e := Extent{Start: b.End, End: int64(h.NextOffset()), MaxTimestamp: h.MaxTimestamp, Bytes: int64(h.FrameSize())}
+		if !h.Attributes.Control() && h.BaseOffset >= abortedUntil[h.ProducerID] {
+			e.Records = int64(h.NumRecords)
+		}
+		if last := len(b.list) - 1; last >= 0 && b.list[last].Bytes+e.Bytes <= int64(b.blockBytes) {
+			sum := Sum(b.list[last], e)
+			sum.Aborted = b.list[last].Aborted
+			b.list[last] = sum
+		} else {
+			b.list = append(b.list, e)
+		}
+		b.data, batches, b.End = append(b.data, batches[:e.Bytes]...), batches[e.Bytes:], e.End
+	}
+	for i := touched; i < len(b.list); i++ {
+		e := &b.list[i]
+		for _, a := range aborted {
+			listed := e.Start < from && int64(a.First) < from
+			if !listed && int64(a.First) < e.End && int64(a.Last) >= e.Start {
+				e.Aborted = append(e.Aborted, Abort{a.ProducerID, int64(a.First), int64(a.Last)})
+			}
+		}
+	}
+	if next > b.End && len(b.list) > 0 { // compaction has removed the offsets between
+		b.list[len(b.list)-1].End, b.End = next, next
+	}
+	return nil
+}
+
+// place returns the blocks as they lie in an object, from a position on.
+func (b *Blocks) place(object string, position int64) []Extent {
+	rest := b.data
+	for i, e := range b.list {
+		b.list[i].Ref = Ref{object, position, e.Bytes, checksum(rest[:e.Bytes])}
+		rest, position = rest[e.Bytes:], position+e.Bytes
+	}
+	return b.list
+}

@@ -1,0 +1,137 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"slices"
+)
+
+// A round changes a partition's list of chunks by writing new pages. Earlier points share the
+// slices, so nothing here writes into one.
+
+// ChunkEnd is the offset up to which the partition is in chunks. The rest is in packs.
+func (l Partition) ChunkEnd() int64 {
+	if len(l.Pages) == 0 {
+		return l.Start
+	}
+	return l.Pages[len(l.Pages)-1].End
+}
+
+// Below returns a partition with only the chunks below an offset.
+func (l Partition) Below(end int64) Partition {
+	if end <= l.Start {
+		return Partition{Start: end, End: end}
+	}
+	return Partition{Start: l.Start, End: min(end, l.ChunkEnd()), Pages: clip(l.Pages, end), Oldest: l.Oldest}
+}
+
+// clip returns a copy of the extents that ends at an offset.
+func clip(list []Extent, end int64) (below []Extent) {
+	for _, e := range list {
+		if e.End = min(e.End, end); e.Start < end {
+			below = append(below, e)
+		}
+	}
+	return below
+}
+
+// lostObject is never written, so every reader finds its offsets missing and none skips them.
+const lostObject = "0-lost.chunk"
+
+// Lost returns a chunk for offsets that neither the store nor a broker has.
+func Lost(start, end, now int64) Extent {
+	return Extent{Ref: Ref{Object: lostObject, Size: 1}, Start: start, End: end, MaxTimestamp: now, Uploaded: now}
+}
+
+// Chunk uploads blocks, of which there is at least one.
+func (w *Writer) Chunk(ctx context.Context, b *Blocks) (chunk Extent, err error) {
+	name, chunk := w.newName("chunk"), b.Sum()
+	chunk.Ref, err = w.put(ctx, name, b.data, b.place(name, 0))
+	return chunk, err
+}
+
+func (w *Writer) page(ctx context.Context, chunks []Extent) (page Extent, err error) {
+	page = Sum(chunks...)
+	page.Ref, err = w.put(ctx, w.newName("page"), nil, chunks)
+	return page, err
+}
+
+// Extend adds chunks at the partition's chunk end. A corrupt page stays as it is, for a sweep to find.
+func (w *Writer) Extend(ctx context.Context, l *Partition, chunks ...Extent) error {
+	if len(chunks) == 0 {
+		return nil
+	}
+	pages, added := l.Pages, Sum(chunks...)
+	if last := len(pages) - 1; last < 0 {
+		l.Oldest = Sum(chunks[0])
+	} else if before, err := w.base.Children(ctx, pages[last]); err != nil && !errors.Is(err, ErrCorrupt) {
+		return err
+	} else if err == nil && len(before)+len(chunks) <= w.pageChunks {
+		pages, chunks = pages[:last], append(before, chunks...)
+	}
+	page, err := w.page(ctx, chunks)
+	if err != nil {
+		return err
+	}
+	l.Pages = append(slices.Clip(pages), page)
+	l.Packed.Bytes, l.Packed.Records = max(l.Packed.Bytes-added.Bytes, 0), max(l.Packed.Records-added.Records, 0)
+	if page.End >= l.End {
+		l.End, l.Packed = page.End, Packed{}
+	}
+	return nil
+}
+
+// Trim raises the partition's start, and drops the chunks below it.
+func (w *Writer) Trim(ctx context.Context, l *Partition, start int64) error {
+	if start <= l.Start {
+		return nil
+	}
+	pages, oldest := From(l.Pages, start), l.Oldest
+	if len(pages) == 0 {
+		pages, oldest = nil, Extent{}
+	} else if oldest.End <= start {
+		chunks, err := w.base.Children(ctx, pages[0])
+		if pages, oldest = slices.Clone(pages), Sum(pages[0]); err == nil {
+			chunks = From(chunks, start)
+			oldest = Sum(chunks[0])
+			pages[0], err = w.page(ctx, chunks)
+		}
+		if err != nil && !errors.Is(err, ErrCorrupt) {
+			return err
+		}
+	}
+	if l.Start, l.Pages, l.Oldest = start, pages, oldest; start >= l.End {
+		l.End, l.Packed = start, Packed{}
+	}
+	return nil
+}
+
+// From returns the extents that end after an offset.
+func From(list []Extent, offset int64) []Extent {
+	for len(list) > 0 && list[0].End <= offset {
+		list = list[1:]
+	}
+	return list
+}
+
+// Expired returns the offset after the oldest chunks that have all expired. newer is the size of
+// what follows an extent. It reads the store only if something has expired.
+func (p Point) Expired(ctx context.Context, l Partition, expired func(e Extent, newer int64) bool) (int64, error) {
+	start, left := l.Start, Sum(l.Pages...).Bytes+l.Packed.Bytes
+	if len(l.Pages) == 0 || !expired(l.Oldest, left-l.Oldest.Bytes) {
+		return start, nil
+	}
+	pass := func(list []Extent) []Extent {
+		for ; len(list) > 0 && expired(list[0], left-list[0].Bytes); list = list[1:] {
+			start, left = max(start, list[0].End), left-list[0].Bytes
+		}
+		return list
+	}
+	if pages := pass(l.Pages); len(pages) > 0 {
+		chunks, err := p.Children(ctx, pages[0])
+		if pass(chunks); !errors.Is(err, ErrCorrupt) {
+			return start, err
+		}
+	}
+	return start, nil
+}

@@ -1,0 +1,134 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/internal/archive/store"
+)
+
+// ErrForeign means that the store's points are not those that a cluster has written.
+var ErrForeign = errors.New("the store does not match this cluster's archive")
+
+// PointOf returns a cluster's point from the content of points/N. Number 0 has no content, and
+// precedes the first.
+func PointOf(s store.Store, cluster string, number int64, content []byte) (p Point, err error) {
+	var d pointDocument
+	if number > 0 {
+		err = decode(content, &d)
+	}
+	return Point{Cluster: cluster, Number: number, Time: d.Time, Complete: d.Complete, store: s, root: d.Root, content: string(content)}, err
+}
+
+// Content returns the bytes of points/N.
+func (p Point) Content() []byte { return []byte(p.content) }
+
+func (p Point) name() string { return fmt.Sprintf("%s/points/%d", p.Cluster, p.Number) }
+
+// Root reads the point's root.
+func (p Point) Root(ctx context.Context) (root Root, err error) {
+	if p.Number == 0 {
+		return root, nil
+	}
+	if err = p.document(ctx, p.root, &root); err != nil {
+		return root, err
+	}
+	for _, partitions := range root.Partitions {
+		if slices.ContainsFunc(partitions, Partition.inconsistent) {
+			err = errInconsistent
+		}
+	}
+	if root.Topics != nil && len(root.Topics) != len(root.Partitions) {
+		err = errInconsistent
+	}
+	return root, p.about(p.root, err)
+}
+
+func (l Partition) inconsistent() bool {
+	end := l.ChunkEnd()
+	return end > l.End || end < l.End && l.Packed.Round == 0 ||
+		len(l.Pages) > 0 && !cover(l.Pages, min(l.Pages[0].Start, l.Start), end)
+}
+
+// Check fails with ErrForeign unless the store has this very point. For number 0 it must have none
+// after the first.
+func (p Point) Check(ctx context.Context) error {
+	if p.Number == 0 {
+		numbers, err := p.Numbers(ctx)
+		if n := len(numbers); n > 0 && numbers[n-1] > 1 {
+			return fmt.Errorf("%w: %s/%s already has point %d", ErrForeign, p.store, p.Cluster, numbers[n-1])
+		}
+		return err
+	}
+	switch there, err := p.store.GetRange(ctx, p.name(), 0, int64(len(p.content))); {
+	case errors.Is(err, store.ErrNotFound):
+		return fmt.Errorf("%w: %s/%s is missing", ErrForeign, p.store, p.name())
+	case errors.Is(err, store.ErrShort), err == nil && !bytes.Equal(there, p.Content()):
+		return fmt.Errorf("%w: %s/%s is of another writer, such as a copy of the cluster", ErrForeign, p.store, p.name())
+	default:
+		return err
+	}
+}
+
+// Put writes points/N. It can be repeated, since the store may have lost a response.
+func (p Point) Put(ctx context.Context) error {
+	if err := p.store.PutNew(ctx, p.name(), p.Content()); !errors.Is(err, store.ErrExists) {
+		return err
+	}
+	return p.Check(ctx)
+}
+
+// Next returns the writer of the following point, whose chunks have about chunkBytes.
+func (p Point) Next(chunkBytes int) *Writer {
+	return &Writer{base: p, run: fmt.Sprintf("%d-", p.Number+1), blockBytes: min(1<<20, chunkBytes/4), chunkBytes: chunkBytes, pageChunks: 256}
+}
+
+// CheckWritable is store.CheckWritable.
+func (w *Writer) CheckWritable(ctx context.Context) error {
+	return store.CheckWritable(ctx, w.base.store, w.base.path(Ref{Object: w.newName("probe")}))
+}
+
+// Digest tells documents apart, so that a round writes only those that have changed.
+func Digest(document any) string {
+	h := sha256.New()
+	_ = json.NewEncoder(h).Encode(document) // the upload reports that
+	return hex.EncodeToString(h.Sum(nil)[:16])
+}
+
+// SetState uploads the state, unless the root has it.
+func (w *Writer) SetState(ctx context.Context, root *Root, state State) (err error) {
+	if digest := Digest(state); digest != root.StateDigest {
+		root.StateDigest = digest
+		root.State, err = w.put(ctx, w.newName("state"), nil, state)
+	}
+	return err
+}
+
+// SetOffsets uploads the groups, unless the root has them.
+func (w *Writer) SetOffsets(ctx context.Context, root *Root, groups []Group) (err error) {
+	if digest := Digest(groups); digest != root.OffsetsDigest {
+		root.OffsetsDigest = digest
+		root.Offsets, err = w.put(ctx, w.newName("offsets"), nil, groups)
+	}
+	return err
+}
+
+// Point uploads a root, and returns its point, which Put makes visible.
+func (w *Writer) Point(ctx context.Context, root Root, at, complete time.Time) (Point, error) {
+	ref, err := w.put(ctx, w.newName("root"), nil, root)
+	if err != nil {
+		return Point{}, err
+	}
+	content, err := encode(pointDocument{at.UTC().Truncate(time.Millisecond), ref, complete.UTC().Truncate(time.Millisecond)})
+	if err != nil {
+		return Point{}, err
+	}
+	return PointOf(w.base.store, w.base.Cluster, w.base.Number+1, content)
+}
