@@ -115,6 +115,9 @@ func (l *Log) Subscribe(ch chan<- struct{}) (cancel func()) {
 	}
 }
 
+// Wake signals the subscribers although the log has not changed.
+func (l *Log) Wake() { l.notify() }
+
 // notify signals the subscribers.
 func (l *Log) notify() {
 	l.mu.RLock()

@@ -22,6 +22,8 @@ type Cleaning struct {
 	// each swap, and every 256 KiB. It may block, and no lock of the log is held meanwhile. An
 	// error ends the compaction. May be nil.
 	Pace func(bytes int) error
+	// Limit, unless nil, is the offset from which on no further segment is compacted.
+	Limit *segment.Offset
 }
 
 // Compact removes, below the clean horizon, records that a later record of the same key has
@@ -46,7 +48,7 @@ func (l *Log) Compact(c Compaction, with Cleaning) error {
 		return err
 	}
 	l.mu.RLock()
-	horizon := l.horizon // fixed now, so that the call ends even under fast writes
+	horizon := l.horizonBelowLocked(with.Limit) // fixed now, so that the call ends even under fast writes
 	l.mu.RUnlock()
 	for goal := segment.Offset(0); ; {
 		p := l.plan(c, with, horizon, goal)

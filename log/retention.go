@@ -69,6 +69,8 @@ type Retention struct {
 	// Bytes is the size, in bytes of frames, down to which the log is trimmed. Negative means no
 	// limit.
 	Bytes int64
+	// ByTimestamp lets a segment expire by its records' timestamps, however recently they were appended.
+	ByTimestamp bool
 }
 
 // Expired returns the log start that a retention policy calls for: the offset after the last
@@ -98,6 +100,9 @@ func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start 
 		appends.earlier = max(appends.earlier, b.times.last)
 		if b.next <= start {
 			continue
+		}
+		if r.ByTimestamp {
+			b.times.last = min(b.times.last, b.times.max)
 		}
 		size := l.lengthLocked(p)
 		bySize := r.Bytes >= 0 && spare >= size

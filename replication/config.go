@@ -19,6 +19,9 @@ type Timings = raftutil.Timings
 // Policy is a topic's configuration as its logs need it.
 type Policy = replica.Policy
 
+// Archive is for package server. It keeps cleanup from removing what is not archived yet.
+type Archive = host.Archive
+
 // Cleaner configures compaction.
 type Cleaner = cleanup.CleanerSettings
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/internal/api"
+	"github.com/millrace/millrace/server/internal/archiver"
 	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/auth/oauth"
 	"github.com/millrace/millrace/server/internal/auth/users"
@@ -37,6 +38,7 @@ type Broker struct {
 	api       *api.Dispatcher
 	listeners *listeners
 	relay     *relay.Relay
+	archiver  *archiver.Archiver
 	logins    *login.Service
 	verifiers map[string]*oauth.Verifier // by listener
 	signOn    *oauth.CodeFlow            // of the console, or nil
@@ -114,6 +116,11 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	if b.signOn, err = b.newSignOn(settings.OIDCClient()); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
+	archive, err := b.config.openStore(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("configuration: --archive: %w", err)
+	}
+	b.archiver = archiver.New(archive, b.config.Logger)
 	sockets, err := listen(ctx, &b.config)
 	if err != nil {
 		return nil, err

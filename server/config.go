@@ -71,6 +71,12 @@ type Config struct {
 	// cluster applies the same content only once.
 	BootstrapUserFile string
 
+	// Archive is a directory that all brokers share, or an s3:// URL. The cluster keeps a continuous
+	// backup there, and the old records of tiered topics. Default: none.
+	Archive string
+	// ArchiveCredentials is where the keys for S3 come from: "env", "file:PATH" or "role". Default "env".
+	ArchiveCredentials string
+
 	// FinalizeUpgrades makes this broker raise the cluster level as soon as all brokers are up and
 	// support a higher one, as "millrace cluster upgrade finalize" does. After that, no earlier
 	// version can open the data directories. A new cluster starts at the newest level without it.
@@ -124,6 +130,7 @@ func (c Config) withSettings() (Config, error) {
 	}
 	s, err := c.startup().Merge(c.Settings, Config{}.withDefaults().startup())
 	c.NodeID, c.DataDir, c.Rack, c.listeners, c.merged = s.NodeID, s.DataDir, s.Rack, s.Listeners, s
+	err = errors.Join(err, c.withArchive())
 	return c, err
 }
 

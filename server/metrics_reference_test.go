@@ -34,7 +34,8 @@ Each broker serves these metrics at ~/metrics~ on its HTTP address, in Prometheu
 - A series with the label ~topic~ appears on the brokers that hold a replica of the topic, and one
   with the label ~group~ on the group's coordinator.
 - The ~millrace_tls_*~ metrics appear on a broker that has certificates, and the
-  ~millrace_audit_*~ metrics on one that has the audit on.
+  ~millrace_audit_*~ metrics on one that has the audit on. The ~millrace_archive_*~ metrics need
+  an archive, and describe the whole cluster.
 - A histogram has the series ~_bucket~, ~_sum~ and ~_count~.
 - The Prometheus client library adds its usual ~go_*~ and ~process_*~ metrics.
 
@@ -51,6 +52,7 @@ func TestReferenceMetrics(t *testing.T) {
 	config.RPCTLS, config.Settings["ssl.keystore.location"], config.Settings["millrace.ssl.key.location"] = "off", files.Certificate, files.Key
 	config.KafkaAddr, config.Settings["listeners"] = "", "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0"
 	config.Settings["millrace.audit.enable"] = "true"
+	config.Archive = t.TempDir()
 	b := openBroker(t, config)
 	s.create(b, "t", []int32{1})
 	s.write(b, "t", 0, hourly(time.Now(), 1))

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api"
+	"github.com/millrace/millrace/server/internal/archiver"
 	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/http/monitoring"
 	"github.com/millrace/millrace/server/internal/network"
@@ -37,6 +38,7 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 		CacheBytes:                 settings.Budgets().Cache,
 		PeerMemory:                 settings.Budgets().Peer,
 		Observer:                   b.meters,
+		Archive:                    b.archiver,
 		Fatal: func(err error) {
 			select {
 			case b.fatal <- err:
@@ -56,7 +58,7 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 
 // assemble builds the handlers and listeners on top of the host, and starts the broker's goroutines.
 func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
-	cluster, logger := hostCluster{b.host}, b.config.Logger
+	cluster, logger := archivedCluster{hostCluster{b.host}, b.archiver}, b.config.Logger
 	settings.LogIneffective(logger)
 	settings.LogMemory(logger)
 	b.info = Info{Node: b.config.NodeID, Kafka: s.kafka[0].Addr().String(), RPC: s.rpc.Addr().String()}
@@ -76,13 +78,15 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	}
 	deps.Switches = b.switchesInForce(settings)
 	b.config.warnOfOpenPorts(s, deps.Switches())
-	deps.CheckLinks = b.host.CheckLinks
+	deps.CheckLinks, deps.Archive = b.host.CheckLinks, b.archiver.Ask
 	deps.RPCTLSOptional, deps.BootstrapUser = b.config.RPCTLS == "optional", b.bootstrapUser
 	b.api = api.New(deps)
 	b.logins = login.New(login.Deps{Metadata: cluster, Logger: logger, Draining: b.draining, Report: b.api.Audit().Login})
 	b.listeners = b.newListeners(s.kafka, deps)
 	b.info.Listeners = b.listeners.String()
 	b.relay = relay.New(b.context, cluster, b.api, settings.Budgets().Peer, logger)
+	b.archiver.Attach(b.stopping, archiver.Deps{Host: b.host, Configs: deps.Configs, Relay: b.relay, Groups: b.api.Groups(), Switches: deps.Switches})
+	b.workers.Go(b.archiver.Run)
 	if s.http != nil {
 		b.info.HTTP = s.http.Addr().String()
 	}
@@ -116,6 +120,7 @@ func (b *Broker) process() api.Process {
 	p.Warnings = append(p.Warnings, b.providerWarnings()...)
 	p.Warnings = append(p.Warnings, b.auditWarnings()...)
 	p.Warnings = append(p.Warnings, b.api.LimitWarnings()...)
+	p.Archive, p.Warnings = b.archiver.Status(), append(p.Warnings, b.archiver.Warnings()...)
 	for _, hung := range b.host.HungDisks() {
 		p.HungDisks = append(p.HungDisks, hung.Folder)
 	}
@@ -135,6 +140,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) monito
 		TLS:       b.httpTLS(), Certificates: b.certificates.all,
 		Access:        b.httpAccess(live.Static()),
 		Audit:         b.api.Audit(),
+		Archive:       b.archiver.Status,
 		Denials:       b.api.Authorizer().Counts,
 		Logins:        b.logins.Counts,
 		RequestMemory: memory.InUse, Throttled: b.api.Quotas().Throttled(),

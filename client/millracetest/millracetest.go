@@ -67,6 +67,7 @@ func defaultSettings() map[string]string {
 	return map[string]string{
 		"group.initial.rebalance.delay.ms":     "0",
 		"group.consumer.heartbeat.interval.ms": "100", "group.consumer.min.heartbeat.interval.ms": "100",
+		"millrace.archive.backup": "false", "millrace.archive.interval.ms": "1000",
 	}
 }
 
@@ -75,7 +76,8 @@ func Nodes(n int) Option { return optionFunc(func(o *options) { o.nodes = n }) }
 
 // Setting is a broker configuration, such as num.partitions. All have the defaults of the binary,
 // except that group.initial.rebalance.delay.ms is 0, so that a new group starts to read at once,
-// and that groups of KIP-848 have a heartbeat interval of 100 ms.
+// and that groups of KIP-848 have a heartbeat interval of 100 ms. The brokers have an archive with
+// a round every second, which gets only tiered topics unless millrace.archive.backup is true.
 func Setting(key, value string) Option {
 	return optionFunc(func(o *options) { o.settings[key] = value })
 }
@@ -125,7 +127,7 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 		c.login, err = newLogin(files, o.nodes)
 		c.check(err)
 	}
-	nodes, err := inprocess.Listen(inprocess.Config{Dir: dir, Nodes: o.nodes, OnConfig: func(b *server.Config) {
+	nodes, err := inprocess.Listen(inprocess.Config{Dir: dir, Nodes: o.nodes, Archive: true, OnConfig: func(b *server.Config) {
 		b.Settings, b.Logger = o.settings, o.logger
 		if o.secure {
 			b.CertsDir, b.BootstrapUserFile = files.Node(b.NodeID), files.BootstrapUserFile(b.NodeID)

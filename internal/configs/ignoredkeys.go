@@ -11,7 +11,7 @@ const noEffect = protocol.NoEffect + ": "
 
 // Features of Kafka that several keys belong to.
 const (
-	lacksTieredStorage = "Millrace has no tiered storage"
+	builtInTiering = "tiered storage is built in, and needs only --archive"
 )
 
 // ignored documents why keys have no effect.
@@ -28,20 +28,16 @@ var ignoredBrokerKeys = slices.Concat(
 	ignored("a broker opens all its listeners once it has the metadata", []configKey{
 		{name: "early.start.listeners", kind: typeList, nullable: true},
 	}),
-	ignored(lacksTieredStorage, []configKey{
+	ignored(builtInTiering, []configKey{
 		{name: "follower.fetch.last.tiered.offset.enable", kind: typeBoolean, value: "false", dynamic: true},
-		{name: "log.local.retention.bytes", kind: typeLong, value: "-2", low: -2, dynamic: true},
-		{name: "log.local.retention.ms", kind: typeLong, value: "-2", low: -2, dynamic: true},
 		{name: "remote.fetch.max.wait.ms", kind: typeInt, value: "500", low: 1, dynamic: true},
 		{name: "remote.list.offsets.request.timeout.ms", kind: typeLong, value: "30000", low: 1, dynamic: true},
 		{name: "remote.log.index.file.cache.total.size.bytes", kind: typeLong, value: "1073741824", low: 1, dynamic: true},
 		{name: "remote.log.index.file.cache.ttl.ms", kind: typeLong, value: "900000", low: -1, hidden: true},
 		{name: "remote.log.manager.copier.thread.pool.size", kind: typeInt, value: "10", low: 1, dynamic: true},
-		{name: "remote.log.manager.copy.max.bytes.per.second", kind: typeLong, value: maxLong, low: 1, dynamic: true},
 		{name: "remote.log.manager.copy.quota.window.num", kind: typeInt, value: "11", low: 1},
 		{name: "remote.log.manager.copy.quota.window.size.seconds", kind: typeInt, value: "1", low: 1},
 		{name: "remote.log.manager.expiration.thread.pool.size", kind: typeInt, value: "10", low: 1, dynamic: true},
-		{name: "remote.log.manager.fetch.max.bytes.per.second", kind: typeLong, value: maxLong, low: 1, dynamic: true},
 		{name: "remote.log.manager.fetch.quota.window.num", kind: typeInt, value: "11", low: 1},
 		{name: "remote.log.manager.fetch.quota.window.size.seconds", kind: typeInt, value: "1", low: 1},
 		{name: "remote.log.manager.follower.thread.pool.size", kind: typeInt, value: "2", low: 1, dynamic: true},

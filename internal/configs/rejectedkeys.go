@@ -30,9 +30,6 @@ var rejectedBrokerKeys = slices.Concat(
 		{name: "kafka.metrics.reporters", kind: typeList},
 		{name: "metric.reporters", kind: typeList, value: "org.apache.kafka.common.metrics.JmxReporter", dynamic: true},
 	}),
-	rejected(lacksTieredStorage, []configKey{
-		{name: "remote.log.storage.system.enable", kind: typeBoolean, value: "false"},
-	}),
 	rejected("Millrace takes no part in two-phase commits (KIP-939)", []configKey{
 		{name: "transaction.two.phase.commit.enable", kind: typeBoolean, value: "false"},
 	}),

@@ -113,6 +113,9 @@ func (s *Broker) Policy(topic *metadata.Topic) replication.Policy {
 		policy.Delete = policy.Delete || name == "delete" && !topic.HoldsState()
 	}
 	policy.Compaction = compactionOf(topic, s, policy)
+	if topic.Tiered() {
+		tier(&policy, topic, number("local.retention.ms"), number("local.retention.bytes"))
+	}
 	return policy
 }
 

@@ -20,8 +20,10 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server"
 )
@@ -39,6 +41,8 @@ type Config struct {
 	HTTP bool
 	// Durable makes the brokers sync their files, for data that must outlive a crash of the machine.
 	Durable bool
+	// Archive gives the brokers [ArchiveDir], unless their settings turn tiered storage off.
+	Archive bool
 	// OnConfig, unless nil, may alter a broker's configuration before each of its starts. Brokers
 	// that start together call it concurrently.
 	OnConfig func(*server.Config)
@@ -47,6 +51,9 @@ type Config struct {
 // DataDir is the data directory of a broker within Config.Dir. Data that millrace dev has kept is
 // found by this name.
 func DataDir(dir string, id int) string { return filepath.Join(dir, fmt.Sprintf("n%d", id)) }
+
+// ArchiveDir is the archive within Config.Dir.
+func ArchiveDir(dir string) string { return filepath.Join(dir, "archive") }
 
 // Cluster is brokers, running or not. Its methods, and those of its nodes, may be called
 // concurrently.
@@ -161,6 +168,9 @@ func (n *Node) Start(ctx context.Context) error {
 	}
 	if c.config.OnConfig != nil {
 		c.config.OnConfig(&config)
+	}
+	if c.config.Archive && !strings.EqualFold(config.Settings[configs.HasArchiveKey], "false") {
+		config.Archive, _ = filepath.Abs(ArchiveDir(c.config.Dir)) // the data directory fails alike
 	}
 	var err error
 	if n.broker, err = open(ctx, config); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
@@ -145,7 +146,7 @@ func (m *Mirror) writePoint(ctx context.Context, w *archive.Writer, state archiv
 	for _, t := range topics {
 		saved := archive.Topic{Name: t.Name, ID: idText(t.source.id), Settings: maps.Clone(t.source.values), Partitions: make([]archive.Partition, t.Partitions)}
 		maps.DeleteFunc(saved.Settings, func(key, _ string) bool {
-			return !t.source.own[key] && !slices.Contains(effectiveKeys, key) && key != oldTimestampKey
+			return !t.source.own[key] && !slices.Contains(configs.EffectiveKeys, key) && key != oldTimestampKey
 		})
 		state.Topics = append(state.Topics, saved)
 		for i := range t.Partitions {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -42,7 +41,7 @@ func (m *Mirror) readState(ctx context.Context) (s archive.State, err error) {
 		s.ClusterSettings, err = m.source.ownSettings(ctx, client.ClusterResource())
 	}
 	for _, key := range sortedKeys(s.ClusterSettings) {
-		if !isPortable(key) {
+		if !configs.IsPortable(key) {
 			delete(s.ClusterSettings, key)
 			m.notef("the cluster's setting %s is not backed up: it belongs to these brokers, or has no effect in Millrace", key)
 		}
@@ -51,12 +50,6 @@ func (m *Mirror) readState(ctx context.Context) (s archive.State, err error) {
 		m.notef("this cluster does not hand out its users' credentials, so the backup has only their names")
 	}
 	return s, err
-}
-
-// isPortable reports whether a broker key has an effect, and names no listener, file or secret.
-func isPortable(key string) bool {
-	return !strings.Contains(key, "ssl.") && !strings.Contains(key, "sasl.") &&
-		slices.ContainsFunc(configs.Keys(), func(k configs.Key) bool { return k.Name == key && !k.OfTopic })
 }
 
 // ownSettings returns the keys that are set on a group, or for the whole cluster.

@@ -75,7 +75,10 @@ func (m *Mirror) restorePartition(ctx context.Context, r *Restore, log archive.P
 	}
 	return r.Point.Records(ctx, log, to.End, func(piece archive.Piece) error {
 		if piece.Corrupt == nil {
-			return write(copier.Page{Batches: piece.Batches, Stable: piece.End})
+			if err := write(copier.PageOf(piece)); err != nil {
+				return err
+			}
+			return skipTo(piece.End)
 		}
 		piece.Start = max(piece.Start, to.End)
 		gap := piece.Gap(to.Partition.Topic, to.Partition.Index)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -26,6 +27,8 @@ type RestoreOptions struct {
 	Since time.Time
 	// AcceptLoss leaves gaps where the archive is corrupt.
 	AcceptLoss bool
+	// Exact says that the user has chosen the point, by its time.
+	Exact bool
 }
 
 // Restore is what a restore adds to the target.
@@ -47,6 +50,7 @@ type Restore struct {
 	options   RestoreOptions
 	whole     bool // security and settings are restored too
 	shortened bool // a start may be above the backup's
+	canTier   bool // the target has an archive
 	groups    map[string]*group
 	users     []tags.StoredUser
 	starts    map[partition]int64
@@ -81,9 +85,15 @@ func (m *Mirror) PlanRestore(ctx context.Context, s *archive.Snapshot, o Restore
 	if err != nil {
 		return nil, err
 	}
+	if s, err = m.choosePoint(ctx, s, o, target); err != nil {
+		return nil, err
+	}
 	r := &Restore{Point: s.Point, TargetCluster: target.id, Topics: []*RestoredTopic{}, Groups: []string{}, Users: []string{}, ACLs: []admin.ACL{}, Quotas: []QuotaChange{},
 		Settings: map[string]string{}, Notes: []string{}, Gaps: []archive.Gap{}, snapshot: s, options: o, whole: len(m.topics) == 0 && s.Security != nil,
 		shortened: !o.Since.IsZero(), groups: map[string]*group{}, starts: map[partition]int64{}, ends: map[partition]int64{}}
+	if r.canTier, err = m.canTier(ctx, s); err != nil {
+		return nil, err
+	}
 	if err := m.planTopics(ctx, r, target); err != nil {
 		return nil, err
 	}
@@ -141,6 +151,7 @@ func (m *Mirror) planTopics(ctx context.Context, r *Restore, target listing) err
 		}
 		names, r.Topics = append(names, saved.Name), append(r.Topics, t)
 	}
+	r.noteLacking(names)
 	for _, text := range m.exclude.unused(all) {
 		r.notef("--exclude %q matches no topic of the backup", text)
 	}
@@ -191,7 +202,12 @@ func (m *Mirror) planTopic(ctx context.Context, r *Restore, saved archive.Topic)
 	for key := range saved.Settings {
 		t.source.own[key] = true
 	}
-	if fault := t.chooseSettings(m.config.Settings); fault != nil {
+	settings := map[string]string{}
+	if tiered := saved.Settings[protocol.TieredKey]; tiered != "" && r.canTier {
+		settings[protocol.TieredKey] = tiered
+	}
+	maps.Copy(settings, m.config.Settings)
+	if fault := t.chooseSettings(settings); fault != nil {
 		return nil, fault
 	}
 	t.Records, t.Bytes = saved.Size()

@@ -12,14 +12,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 )
 
-// vitalKeys decide which records a topic keeps, so the mirror copies no topic without them.
-var vitalKeys = []string{protocol.CleanupPolicyKey, protocol.RetentionMsKey, protocol.RetentionBytesKey,
-	protocol.DeleteRetentionKey, protocol.MinCompactionLagKey}
-
-// effectiveKeys are copied also where the source's topic inherits them from its brokers.
-var effectiveKeys = slices.Concat(vitalKeys, []string{"max.compaction.lag.ms", "min.cleanable.dirty.ratio", "segment.bytes", "segment.ms",
-	protocol.MaxMessageBytesKey, protocol.TimestampTypeKey, protocol.TimestampBeforeKey, protocol.TimestampAfterKey})
-
 // oldTimestampKey is what Kafka had before 3.6 for both limits of a timestamp.
 const oldTimestampKey = "message.timestamp.difference.max.ms"
 
@@ -53,6 +45,8 @@ func whyNotCopied(key string) string {
 		return "a write needs a majority here"
 	case key == protocol.ImportSourceKey:
 		return "the copy has its own"
+	case key == protocol.TieredKey:
+		return "it needs a target with --archive, and -c " + key + "=true"
 	case !known:
 		return "it has no effect here"
 	}
@@ -73,14 +67,14 @@ func (t *Topic) chooseSettings(overrides map[string]string) (fault *Error) {
 	t.Settings, t.Skipped = map[string]string{}, map[string]string{}
 	maps.Copy(t.Settings, overrides)
 	for _, key := range sortedKeys(values) {
-		if _, overridden := overrides[key]; overridden || !t.source.own[key] && !slices.Contains(effectiveKeys, key) {
+		if _, overridden := overrides[key]; overridden || !t.source.own[key] && !slices.Contains(configs.EffectiveKeys, key) {
 			continue
 		}
 		if why := whyNotCopied(key); why != "" {
 			t.Skipped[key] = why
 		} else if err := defaults().CheckNewTopic(map[string]string{key: values[key]}); err == nil {
 			t.Settings[key] = values[key]
-		} else if slices.Contains(vitalKeys, key) {
+		} else if slices.Contains(configs.VitalKeys, key) {
 			fault = problem("the target cannot take a setting of topic %s: %v", t.Name, err).advise("choose a value with -c " + key + "=VALUE")
 		} else {
 			t.Skipped[key] = err.Error()

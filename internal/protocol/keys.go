@@ -57,3 +57,9 @@ const NoEffect = "Has no effect"
 
 // LevelFeature is the cluster level as a feature of the Kafka protocol (KIP-584).
 const LevelFeature = "millrace.version"
+
+// The topic keys that put a topic into the archive.
+const (
+	BackupKey = "millrace.archive.backup"
+	TieredKey = "remote.storage.enable"
+)

@@ -49,6 +49,9 @@ const (
 	numberRevokeSerials        number = 37
 	numberSetSwitches          number = 38
 	numberSetListeners         number = 39
+	numberProposePoint         number = 40
+	numberPublishPoint         number = 41
+	numberRaiseStarts          number = 42
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -103,6 +106,9 @@ var commands = map[number]spec{
 	numberRevokeSerials:        {1, func() Command { return new(RevokeSerials) }},
 	numberSetSwitches:          {1, func() Command { return new(SetSwitches) }},
 	numberSetListeners:         {1, func() Command { return new(SetListeners) }},
+	numberProposePoint:         {1, func() Command { return new(ProposePoint) }},
+	numberPublishPoint:         {1, func() Command { return new(PublishPoint) }},
+	numberRaiseStarts:          {1, func() Command { return new(RaiseStarts) }},
 }
 
 // The envelope of a command:

@@ -35,8 +35,10 @@ const (
 	QueueDefaultsLevel Level = 6
 	// ImportLevel brings topics that are copies, with the offsets of their source.
 	ImportLevel Level = 7
+	// ArchiveLevel brings the continuous archive and tiered topics.
+	ArchiveLevel Level = 8
 	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
-	NewestLevel Level = 7
+	NewestLevel Level = 8
 )
 
 // levelSpec is what one level brings.
@@ -119,6 +121,13 @@ var levels = [NewestLevel + 1]levelSpec{
 		format:    segment.FormatLevel7,
 		snapshot:  12,
 		methods:   []uint8{59},
+		frameKind: 6,
+		voidCode:  10,
+	},
+	8: {
+		format:    segment.FormatLevel8,
+		snapshot:  13,
+		commands:  map[number]uint8{numberProposePoint: 1, numberPublishPoint: 1, numberRaiseStarts: 1},
 		frameKind: 6,
 		voidCode:  10,
 	},

@@ -177,6 +177,9 @@ func (r *RecoverPartition) apply(d *draft) Result {
 	if r.From >= 0 && find(p.Members(), r.From, 0) < 0 {
 		return reject(InvalidReplicas, "topic %s, partition %d: broker %d has no replica of it", topic.Name, r.Partition, r.From)
 	}
+	if !d.ArchiveStart(r.Topic, r.Partition).Tiered { // the log may go on from below that start
+		d.starts = d.starts.remove(startKey(r.Topic, r.Partition))
+	}
 	next := *p
 	next.Changed = d.index
 	recovery := Recovery{Begun: d.index, Waiting: p.Members(), Successors: r.Successors}

@@ -12,7 +12,7 @@ import (
 // A snapshot is the whole state:
 //
 //	0   8  "MRMETA" and two zero bytes
-//	8   4  version: 9 at level 1, 10 at level 2, 11 at level 3, 12 at level 4
+//	8   4  version: 9 at level 1, 10 at level 2, 11 at level 3, 12 at level 4, 13 at level 8
 //	12  8  length of the body
 //	20     body
 //	    4  CRC32C of everything before
@@ -26,9 +26,10 @@ import (
 //	| version 10: i32 level in force, i32 target level, u64 incarnations that have confirmed it
 //	| version 11: configurations of groups (u32 length, group id, configs as in codeTopic)
 //	| version 12: see securityBody.code
+//	| version 13: the fields of Archive, starts as in RaiseStarts
 const (
 	snapshotMagic   = "MRMETA\x00\x00"
-	snapshotVersion = 12 // the newest
+	snapshotVersion = 13 // the newest
 	snapshotHeader  = 20
 )
 
@@ -126,6 +127,8 @@ type snapshotBody struct {
 	confirmed      []Incarnation
 	groups         []groupConfigs
 	security       securityBody
+	archive        Archive
+	starts         []ArchiveStart
 }
 
 func (p *snapshotBody) code(c *coder) {
@@ -157,11 +160,19 @@ func (p *snapshotBody) code(c *coder) {
 	if c.version >= 12 {
 		p.security.code(c)
 	}
+	if c.version >= 13 {
+		code64(c, &p.archive.Point)
+		c.bytes(&p.archive.Content)
+		code64(c, &p.archive.Index)
+		c.bytes(&p.archive.Proposed)
+		list(c, &p.starts, archiveStartSize, codeArchiveStart)
+	}
 }
 
 func (v *View) snapshotBody() snapshotBody {
 	p := snapshotBody{index: v.index, cluster: v.cluster, founders: v.founders, nextProducerID: v.nextProducerID,
-		level: v.Level(), target: v.TargetLevel(), confirmed: slices.Collect(v.confirmed.values()), security: v.security.body()}
+		level: v.Level(), target: v.TargetLevel(), confirmed: slices.Collect(v.confirmed.values()), security: v.security.body(),
+		archive: v.archive, starts: slices.Collect(v.starts.values())}
 	for b := range v.brokers.values() {
 		p.brokers = append(p.brokers, *b)
 	}
@@ -198,7 +209,7 @@ func (p *snapshotBody) view() (*View, error) {
 		return nil, fmt.Errorf("read metadata snapshot: %w: level %d with target %d", ErrCorrupt, p.level, p.target)
 	}
 	d := draft{View{index: p.index, cluster: p.cluster, founders: p.founders, nextProducerID: p.nextProducerID,
-		level: p.level, targetLevel: p.target}}
+		level: p.level, targetLevel: p.target, archive: p.archive}}
 	for i := range p.brokers {
 		d.brokers = d.brokers.put(nodeKey(p.brokers[i].Node), &p.brokers[i])
 	}
@@ -231,7 +242,10 @@ func (p *snapshotBody) view() (*View, error) {
 	for _, g := range p.groups {
 		d.setGroupConfigs(g.group, g.configs)
 	}
-	if !p.security.restore(&d) || d.groupConfigs.size() != len(p.groups) || d.brokers.size() != len(p.brokers) ||
+	for _, s := range p.starts {
+		d.starts = d.starts.put(startKey(s.Topic, s.Partition), s)
+	}
+	if !p.security.restore(&d) || d.starts.size() != len(p.starts) || d.groupConfigs.size() != len(p.groups) || d.brokers.size() != len(p.brokers) ||
 		d.names.size() != len(p.topics) || d.topics.size() != len(p.topics) ||
 		d.deletions.size() != len(p.deletions) || d.terms.size() != len(p.terms) || d.sessions.size() != len(p.sessions) ||
 		d.retired.size() != len(p.retired) || d.configs.size() != len(p.configs) || d.confirmed.size() != len(p.confirmed) {

@@ -280,6 +280,7 @@ func (t *DeleteTopic) apply(d *draft) Result {
 	}
 	d.names = d.names.remove(collisionKey(topic.Name))
 	d.topics = d.topics.remove(topic.ID[:])
+	d.dropStarts(topic)
 	d.deletions = d.deletions.put(topic.ID[:], gone)
 	d.terms = d.terms.put([]byte(topic.Name), max(t.LastTerm, topic.StartTerm))
 	return Result{}
@@ -367,6 +368,9 @@ func (t *AlterTopicConfigs) apply(d *draft) Result {
 }
 
 func (d *draft) putTopic(t *Topic) {
+	if old, ok := d.Topic(t.ID); ok && old.Tiered() && !t.Tiered() {
+		d.dropStarts(old)
+	}
 	d.names = d.names.put(collisionKey(t.Name), t)
 	d.topics = d.topics.put(t.ID[:], t)
 }

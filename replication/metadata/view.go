@@ -32,6 +32,8 @@ type View struct {
 	level, targetLevel Level
 	confirmed          table[Incarnation]
 	security           security
+	archive            Archive
+	starts             table[ArchiveStart] // by topic id and partition
 }
 
 // draft is the next view while a command builds it.

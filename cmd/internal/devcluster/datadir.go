@@ -184,7 +184,7 @@ func (d *dataDir) markPath() string { return filepath.Join(d.path, temporaryMark
 // leaves something that the next one recognizes. Windows cannot remove a locked file. What somebody
 // else has put into the directory stays, and with it the directory.
 func (d *dataDir) remove() error {
-	var errs []error
+	errs := []error{os.RemoveAll(inprocess.ArchiveDir(d.path))}
 	for id := 1; id <= d.nodes; id++ {
 		errs = append(errs, os.RemoveAll(inprocess.DataDir(d.path, id)))
 	}

@@ -40,6 +40,8 @@ func defaultSettings() map[string]string {
 	return map[string]string{
 		"group.initial.rebalance.delay.ms": "0",
 		"millrace.disk.reserve":            "67108864", // 5 GiB is more than many a laptop or tmpfs has free
+		"millrace.archive.interval.ms":     "10000",
+		"millrace.archive.keep.ms":         "3600000",
 	}
 }
 
@@ -77,7 +79,7 @@ func (c *Cluster) start(ctx context.Context, config Config) (err error) {
 		}
 	}
 	c.brokers, err = inprocess.Listen(inprocess.Config{Dir: c.dir.path, Nodes: c.dir.nodes,
-		Ports: portsFrom(config.Port, c.dir.nodes), HTTP: true, Durable: true, OnConfig: configure})
+		Ports: portsFrom(config.Port, c.dir.nodes), HTTP: true, Durable: true, Archive: true, OnConfig: configure})
 	if err != nil {
 		return err
 	}

@@ -100,6 +100,13 @@ func checkWarnings(node int32, s *tags.BrokerStatus) (checks []Check) {
 		}
 		checks = append(checks, newCheck(areaHealth, w.Name).of(node).is(status, "broker %d: %s", node, w.Message).hint("%s", w.Hint))
 	}
+	if a := s.Archive; a != nil && !slices.ContainsFunc(s.Warnings, func(w tags.Warning) bool { return w.Name == tags.ArchiveWarning }) {
+		if c := newCheck(areaHealth, tags.ArchiveWarning).of(node); len(a.Problems) > 0 {
+			checks = append(checks, c.is(Warning, "broker %d: the archive is %.0f s old: %s", node, a.Age, a.Cause()).hint("see: millrace archive status"))
+		} else if a.Point > 0 {
+			checks = append(checks, c.is(OK, "broker %d: the archive is %.0f s old", node, a.Age))
+		}
+	}
 	if !s.CertificatesExpire.IsZero() && !slices.ContainsFunc(s.Warnings, func(w tags.Warning) bool { return w.Name == expiry }) {
 		checks = append(checks, newCheck(areaHealth, expiry).of(node).
 			is(OK, "the certificates of broker %d are valid until %s", node, s.CertificatesExpire.Format(time.DateOnly)))

@@ -106,11 +106,16 @@ func alertCases() map[string][]series {
 			{changes: "0+10x60", "1 millrace_cluster_partitions": "10x60"},
 			{changes: "0x10 10+10x5 60x45", "1 millrace_cluster_partitions": "10x60"}, // a rolling restart
 		},
-		"DiskFull":      {disk("55x60"), disk("70x60")},
-		"DiskLow":       {disk("140x60"), disk("160x60")},
-		"DiskFillingUp": {disk("900-4x60"), disk("900-1x60"), disk("60x60")},
-		"DiskSlow":      {histogram(syncs, "", "0.25", "0.5", "1", 50), histogram(syncs, "", "0.25", "0.5", "1", 5)},
-		"DataCorrupt":   gauge("millrace_storage_unhealed_ranges", 4),
+		"ArchiveLate": {
+			{"1 millrace_archive_age_seconds": "0+60x60", "1 millrace_archive_interval_seconds": "60x60"},
+			{"1 millrace_archive_age_seconds": "170x60", "1 millrace_archive_interval_seconds": "60x60"},
+		},
+		"ArchiveProblem": gauge("millrace_archive_problems", 9),
+		"DiskFull":       {disk("55x60"), disk("70x60")},
+		"DiskLow":        {disk("140x60"), disk("160x60")},
+		"DiskFillingUp":  {disk("900-4x60"), disk("900-1x60"), disk("60x60")},
+		"DiskSlow":       {histogram(syncs, "", "0.25", "0.5", "1", 50), histogram(syncs, "", "0.25", "0.5", "1", 5)},
+		"DataCorrupt":    gauge("millrace_storage_unhealed_ranges", 4),
 		"ProduceErrors": {
 			{requests + `"Produce",error="NONE"`: "0+100x60", requests + `"Produce",error="KAFKA_STORAGE_ERROR"`: "0+5x60"},
 			{requests + `"Produce",error="NONE"`: "0+1000x60", requests + `"Produce",error="KAFKA_STORAGE_ERROR"`: "0+5x60"},

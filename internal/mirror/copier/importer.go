@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
@@ -24,6 +25,16 @@ type Importer struct {
 	End int64
 
 	leader kmsg.Requestor // nil after an error
+}
+
+// PageOf returns an archive's piece up to its last batch.
+func PageOf(piece archive.Piece) Page {
+	whole := piece.Whole()
+	page := Page{Batches: whole.Batches, Stable: whole.End}
+	for _, a := range piece.Aborted {
+		page.Aborted = append(page.Aborted, kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: a.Producer, FirstOffset: a.First})
+	}
+	return page
 }
 
 // Write imports what the log lacks below the page's stable offset, all of which the page must have.

@@ -45,8 +45,9 @@ type BrokerStatus struct {
 	HungDisks    []string `json:"hung_disks"` // directories in which a write does not return
 	Brokers      []Peer   `json:"brokers"`    // all registered ones, this one included
 
-	Security *Security `json:"security"` // nil from a version without security
-	Warnings []Warning `json:"warnings,omitempty"`
+	Security *Security      `json:"security"` // nil from a version without security
+	Warnings []Warning      `json:"warnings,omitempty"`
+	Archive  *ArchiveStatus `json:"archive,omitempty"`
 	// CertificatesExpire is when the first certificate or CA in force expires.
 	CertificatesExpire time.Time `json:"certificates_expire,omitzero"`
 }

@@ -33,7 +33,7 @@ var layers = [][]string{
 	under("server/internal", "txnrpc", "auth/oauth", "auth/users", "consumergroup", "queue/sharegroup", "auth/acl"),
 	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "auth/quota", "queue/sharerpc")),
 	under("server/internal", "routing", "auth/login", "api/access", "relay", "lag"),
-	under("server/internal", "nearest"),
+	under("server/internal", "nearest", "archiver"),
 	under("server/internal", "topics", "api/produce", "api/fetch", "api/markers", "api/acls", "auth/audit", "http/gateway", "http/history", "queue/sharepartition"),
 	under("server/internal", "http/web", "api/share"),
 	under("server/internal", "api", "http/monitoring", "http/rest", "http/restproxy", "http/console"),
@@ -138,6 +138,8 @@ func objection(from, to string) string {
 		}
 		return ""
 	case slices.Contains(testSupport, from):
+		return ""
+	case within(to, "internal/archive") && (within(from, "server") || from == "internal/inprocess"):
 		return ""
 	case !isBroker(to):
 		return "the broker does not link the SDK"

@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -66,11 +67,20 @@ type Replicas interface {
 	Get(transport.GroupID) (*replica.Replica, bool)
 }
 
+// Archive has the records of tiered partitions that have left the disks.
+type Archive interface {
+	// Start returns the log start that consumers see.
+	Start(transport.GroupID, *log.Log) segment.Offset
+	// TimestampAt returns the timestamp of a record below the local start, or -1.
+	TimestampAt(context.Context, transport.GroupID, *log.Log, segment.Offset) int64
+}
+
 // Config is what Service needs of its node.
 type Config struct {
 	Node     metadata.NodeID
 	Replicas Replicas
 	Peers    transport.Network
+	Archive  Archive // may be nil
 	// Leader returns a partition's leader, if one is known and connected.
 	Leader func(transport.GroupID) (metadata.NodeID, bool)
 	Logger *slog.Logger
@@ -157,6 +167,8 @@ func (s *Service) local(ctx context.Context, asked []Backlog, timestamps bool) (
 			return nil
 		}
 	}
+	downloads, cancel := context.WithTimeout(ctx, lookupTimeout/2) // a slow store leaves time for the rest
+	defer cancel()
 	for _, b := range asked {
 		p, runs := s.config.Replicas.Get(b.group())
 		if !runs || !p.Leadership().Ready || ctx.Err() != nil {
@@ -164,9 +176,15 @@ func (s *Service) local(ctx context.Context, asked []Backlog, timestamps bool) (
 		}
 		l := p.Log()
 		b.From, b.Timestamp = max(b.Offset, l.StartOffset()), -1
+		local := b.From
+		if b.Offset < local && s.config.Archive != nil {
+			b.From = max(b.Offset, s.config.Archive.Start(b.group(), l))
+		}
 		b.Records = max(0, int64(l.HighWatermark()-b.From))
 		var err error
-		if unread := false; timestamps {
+		if unread := false; timestamps && b.From < local {
+			b.Timestamp = s.config.Archive.TimestampAt(downloads, b.group(), l, b.From)
+		} else if timestamps {
 			if b.Timestamp, unread, err = l.FirstRecord(b.From); !unread {
 				b.Records = 0
 			}

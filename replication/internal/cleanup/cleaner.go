@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -56,7 +57,7 @@ const (
 )
 
 var (
-	// errServesSnapshot ends the compaction of a log that another replica is copying.
+	// errServesSnapshot ends the compaction of a log that another replica, or the archive, is copying.
 	errServesSnapshot = errors.New("another replica is seeded from this log")
 	// errPolicyChanged ends a compaction whose policy has changed, or may have; see Policies.
 	errPolicyChanged = errors.New("the topic's configuration is not known to be the same")
@@ -66,6 +67,8 @@ var (
 type CleanerConfig struct {
 	Replicas Replicas
 	Policies *Policies
+	// Archive may be nil.
+	Archive Archive
 	// Node has the last accepted wall-clock time.
 	Node *datadir.Node
 	// Settings returns the settings in force, and must not block. Nil stands for the defaults.
@@ -176,11 +179,14 @@ func (c *Cleaner) compact(ctx context.Context, p *replica.Replica, policy log.Co
 		return
 	}
 	worked, confirmed := 0, false
-	err := l.Compact(policy, log.Cleaning{Now: now, MapBytes: c.settings().MapBytes,
+	err := l.Compact(policy, log.Cleaning{Now: now, MapBytes: c.settings().MapBytes, Limit: new(c.limit(p)),
 		Pace: func(bytes int) error {
 			worked += bytes
 			if err := c.pace(ctx, l, bytes); err != nil {
 				return err
+			}
+			if c.limit(p) < 0 {
+				return errServesSnapshot
 			}
 			// The policy is confirmed only here, once it is known that there is work, and up to
 			// which horizon.
@@ -201,6 +207,14 @@ func (c *Cleaner) compact(ctx context.Context, p *replica.Replica, policy log.Co
 		c.config.Logger.Debug("compacted a log", "topic", p.Topic(), "partition", p.ID().Partition, "bytes", l.Size(),
 			"read_and_written", worked, "took", c.clock.elapsed()-start)
 	}
+}
+
+// limit is Archive.CompactionLimit.
+func (c *Cleaner) limit(p *replica.Replica) segment.Offset {
+	if c.config.Archive == nil {
+		return math.MaxInt64
+	}
+	return c.config.Archive.CompactionLimit(p.ID(), p.Log())
 }
 
 // inForce reports whether the current view still gives the partition this policy.

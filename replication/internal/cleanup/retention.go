@@ -33,6 +33,8 @@ const (
 type RetentionConfig struct {
 	Replicas Replicas
 	Policies *Policies
+	// Archive may be nil.
+	Archive Archive
 	// Node stores the last accepted wall-clock time.
 	Node  *datadir.Node
 	Space *diskspace.Tracker
@@ -143,7 +145,11 @@ func (r *Retention) check(ctx context.Context) {
 		}
 		policy := c.Policies.of(view, topic)
 		policy.Delete = policy.Delete && confirmed // what earlier trims left is freed in any case
-		if member, waiting := p.ApplyRetention(policy, now); waiting {
+		var archived segment.Offset
+		if policy.Local != nil && c.Archive != nil {
+			archived = c.Archive.TrimLimit(p.ID(), p.Log())
+		}
+		if member, waiting := p.ApplyRetention(policy, now, archived); waiting {
 			waitsFor[member]++
 			example = p
 		}

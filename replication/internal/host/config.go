@@ -76,6 +76,8 @@ type Config struct {
 	ProducerExpirationInterval time.Duration
 	// Cleaner says how logs are compacted. It is called often and must not block; may be nil.
 	Cleaner func(*metadata.View) cleanup.CleanerSettings
+	// Archive may be nil. Tiered topics then keep all their records on the disks.
+	Archive Archive
 	// CopyRates bounds, in bytes a second, what this node sends to replicas that are new or lag
 	// far, and what it receives as snapshots. It is called whenever the metadata changes and must
 	// not block; 64 MiB each if nil.

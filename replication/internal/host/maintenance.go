@@ -18,6 +18,12 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
+// Archive is what the replication knows of the broker's archive.
+type Archive interface {
+	cleanup.Archive
+	backlog.Archive
+}
+
 // Maintenance repairs, balances, cleans up and measures the replicas that run.
 type Maintenance struct {
 	Repair       *repair.Service
@@ -51,11 +57,11 @@ func (h *Host) wireMaintenance() {
 
 	policies := cleanup.NewPolicies(h.Meta, h.policy, h.logger)
 	h.Retention = cleanup.NewRetention(cleanup.RetentionConfig{
-		Replicas: h.Replicas, Policies: policies, Node: h.Node, Space: h.Space, Interval: c.RetentionInterval,
+		Replicas: h.Replicas, Policies: policies, Archive: c.Archive, Node: h.Node, Space: h.Space, Interval: c.RetentionInterval,
 		Logger: h.logger, Fatal: h.fatal,
 	})
 	h.Cleaner = cleanup.NewCleaner(cleanup.CleanerConfig{
-		Replicas: h.Replicas, Policies: policies, Node: h.Node, Settings: c.Cleaner, Logger: h.logger, Fatal: h.fatal,
+		Replicas: h.Replicas, Policies: policies, Archive: c.Archive, Node: h.Node, Settings: c.Cleaner, Logger: h.logger, Fatal: h.fatal,
 	})
 	h.Producers = cleanup.ProducerExpiry{
 		Replicas: h.Replicas, Policies: policies, After: c.ProducerExpiration, Interval: c.ProducerExpirationInterval,
@@ -65,7 +71,7 @@ func (h *Host) wireMaintenance() {
 		Announce: h.Leaders.TellPeers, SendLevel: h.Leaders.TellSpaceLevel, OnLow: h.Drainer.Wake,
 		OnRoom: h.Reconciler.Wake, Logger: h.logger,
 	})
-	h.Backlogs = backlog.New(backlog.Config{Node: id, Replicas: h.Replicas, Peers: h.Mux, Leader: h.leaderOf, Logger: h.logger})
+	h.Backlogs = backlog.New(backlog.Config{Node: id, Archive: c.Archive, Replicas: h.Replicas, Peers: h.Mux, Leader: h.leaderOf, Logger: h.logger})
 
 	h.Mux.Handle(transport.MethodMoveLeader, h.Mover.Handle)
 	h.Mux.Handle(transport.MethodLogSize, h.Rebalancer.HandleLogSize)

@@ -27,6 +27,9 @@ type Policy struct {
 	Retention log.Retention
 	// Compaction is nil unless the topic is compacted (cleanup.policy).
 	Compaction *log.Compaction
+	// Local is nil unless the topic is tiered. It then says which records stay on the disks
+	// (local.retention.ms and local.retention.bytes), and the archive applies Retention.
+	Local *log.Retention
 }
 
 // retentionState is what ApplyRetention remembers between calls.
@@ -37,15 +40,19 @@ type retentionState struct {
 
 // ApplyRetention proposes a trim for expired records and for segments that earlier trims had to
 // leave. It does not block; the next call retries whatever did not succeed. It returns the member
-// that retention has been waiting for since the previous call, if any.
-func (p *Replica) ApplyRetention(policy Policy, now time.Time) (waitsFor raft.ServerID, waiting bool) {
+// that retention has been waiting for since the previous call, if any. A tiered log is trimmed at
+// most up to archived.
+func (p *Replica) ApplyRetention(policy Policy, now time.Time, archived segment.Offset) (waitsFor raft.ServerID, waiting bool) {
 	role := p.Leadership()
 	if last := p.retention.lastTrim.Load(); !role.Ready || last != nil && !last.isDone() {
 		return "", false
 	}
 	through, slowest := p.acknowledged(role.Term)
 	start, waits := p.Log().StartOffset(), false
-	if policy.Delete {
+	if policy.Delete && policy.Local != nil {
+		expired, held := p.Log().Expired(*policy.Local, now, through)
+		start, waits = max(start, min(expired, archived)), held
+	} else if policy.Delete {
 		start, waits = p.Log().Expired(policy.Retention, now, through)
 	}
 	waiting = p.retention.waited.Swap(waits) && waits // twice in a row: longer than an ack takes

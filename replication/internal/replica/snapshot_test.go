@@ -64,7 +64,7 @@ func (g *testGroup) trimPast(last segment.Index, keep segment.Offset) {
 		if n == nil {
 			return false
 		}
-		n.partition.ApplyRetention(policy, time.Now().Add(time.Hour))
+		n.partition.ApplyRetention(policy, time.Now().Add(time.Hour), 0)
 		g.reclaim()
 		for _, p := range g.running() {
 			if p.Log().FirstIndex() <= last+1 {

@@ -105,7 +105,7 @@ func TestTrimByALeaderThatIsNotReady(t *testing.T) {
 				t.Errorf("trim to %d: %v", start, err)
 			}
 		}
-		p.ApplyRetention(Policy{Delete: true, Retention: log.Retention{Age: 0, Bytes: -1}}, time.Now().Add(time.Hour))
+		p.ApplyRetention(Policy{Delete: true, Retention: log.Retention{Age: 0, Bytes: -1}}, time.Now().Add(time.Hour), 0)
 		if p.retention.lastTrim.Load() != nil || p.Log().StartOffset() != 0 {
 			t.Error("a trim was proposed")
 		}

@@ -230,7 +230,7 @@ func TestTrimWaitsForMembers(t *testing.T) {
 		policy := Policy{Delete: true, Retention: log.Retention{Age: 0, Bytes: -1}}
 		produce(p)
 		for _, want := range []bool{false, true} {
-			member, waiting := p.ApplyRetention(policy, time.Now().Add(time.Hour))
+			member, waiting := p.ApplyRetention(policy, time.Now().Add(time.Hour), 0)
 			if waiting != want || member != g.replicaID(away) {
 				t.Errorf("retention waits: %v, for %s", waiting, member)
 			}
@@ -244,7 +244,7 @@ func TestTrimWaitsForMembers(t *testing.T) {
 			if n == nil {
 				return false
 			}
-			n.partition.ApplyRetention(policy, time.Now().Add(time.Hour))
+			n.partition.ApplyRetention(policy, time.Now().Add(time.Hour), 0)
 			g.reclaim()
 			for _, p := range g.running() {
 				if p.Log().StartOffset() < 300 || p.Log().FirstIndex() < 300 {

@@ -111,6 +111,7 @@ func (h *logHandlers) listOffset(ctx context.Context, body *kmsg.ListOffsetsRequ
 	if failure != nil {
 		return routing.LeaderRead{}, failure
 	}
+	l.Ready = l.Ready && (want.Timestamp == latestOffset || routing.KnowsStart(ctx, p.Log(), l.Term, true))
 	if !l.Ready && body.Version < 5 { // its clients do not know the other code (KIP-207)
 		return routing.LeaderRead{}, apierror.New(kerr.LeaderNotAvailable, "")
 	}
@@ -146,9 +147,18 @@ func (h *logHandlers) findOffset(ctx context.Context, records routing.Log, times
 	switch timestamp {
 	case latestOffset:
 		return end, -1, nil
-	case earliestOffset, earliestLocalOffset:
-		return records.StartOffset(), -1, nil // nothing is tiered: all is local
+	case earliestOffset:
+		return records.StartOffset(), -1, nil
+	case earliestLocalOffset:
+		return routing.LocalStart(records), -1, nil
 	case latestTieredOffset, earliestPendingOffset:
+		if l, ok := records.(routing.TieredLog); ok {
+			if next, tiered := l.ChunkEnd(); tiered && timestamp == earliestPendingOffset {
+				return next, -1, nil
+			} else if tiered && next > records.StartOffset() {
+				return next - 1, -1, nil
+			}
+		}
 		return -1, -1, nil
 	}
 	select {

@@ -7,7 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/server/internal/archiver"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/routing"
 )
@@ -20,10 +22,11 @@ const brokerEndpoints, controllerEndpoints = 1, 2
 
 // clusterHandlers serves the APIs about the cluster's brokers and its metadata quorum.
 type clusterHandlers struct {
-	meta   *metadataClient
-	router *routing.Router
-	quorum func(context.Context) (replication.Quorum, error)
-	status *statusReporter
+	meta    *metadataClient
+	router  *routing.Router
+	quorum  func(context.Context) (replication.Quorum, error)
+	status  *statusReporter
+	archive func(context.Context, archiver.Request) (*tags.ArchiveStatus, error)
 }
 
 func (h *clusterHandlers) describeCluster(ctx context.Context, r *request) (kmsg.Response, error) {
@@ -57,5 +60,6 @@ func (h *clusterHandlers) describeCluster(ctx context.Context, r *request) (kmsg
 		resp.ClusterAuthorizedOperations = r.client.caller.Operations(acl.Cluster, acl.ClusterName)
 	}
 	h.status.addTags(&body.UnknownTags, &resp.UnknownTags, r.client)
+	h.serveArchive(ctx, &body.UnknownTags, resp)
 	return resp, nil
 }

@@ -232,6 +232,9 @@ func (h *configHandlers) planTopicConfigs(view *metadata.View, a alteration) ([]
 		return nil, failure
 	}
 	edited, err := h.configs.At(view).EditTopic(t, a.edits, a.whole)
+	if err == nil {
+		err = h.configs.At(view).CheckTiering(view, t, edited)
+	}
 	if err != nil {
 		return nil, apierror.New(kerr.InvalidConfig, err.Error())
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/groups"
@@ -15,6 +16,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/fetch"
 	"github.com/millrace/millrace/server/internal/api/produce"
 	"github.com/millrace/millrace/server/internal/api/share"
+	"github.com/millrace/millrace/server/internal/archiver"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/auth/audit"
 	"github.com/millrace/millrace/server/internal/auth/quota"
@@ -66,6 +68,8 @@ type Deps struct {
 	Switches func() metadata.Switches
 	// CheckLinks returns why the cluster cannot require TLS between brokers yet, or nil.
 	CheckLinks func(context.Context) error
+	// Archive is archiver.Archiver.Ask; may be nil.
+	Archive func(context.Context, archiver.Request) (*tags.ArchiveStatus, error)
 	// RPCTLSOptional is set if the broker was started with --rpc-tls=optional.
 	RPCTLSOptional bool
 	// BootstrapUser is the content of --bootstrap-user-file; may be nil.
@@ -161,7 +165,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 		topics:       &topicHandlers{meta: meta, router: router, configs: live, creator: creator},
 		partitions:   &partitionHandlers{meta: meta, router: router, leadership: deps.Cluster},
 		configs:      &configHandlers{meta: meta, users: d.users, configs: live, startup: deps.Startup, logger: logger, levels: logging.LevelsOf(logger), checkLinks: deps.CheckLinks},
-		cluster:      &clusterHandlers{meta: meta, router: router, quorum: deps.Cluster.Quorum, status: d.status},
+		cluster:      &clusterHandlers{meta: meta, router: router, quorum: deps.Cluster.Quorum, status: d.status, archive: deps.Archive},
 		logDirs:      &logDirHandler{router: router, storage: deps.Cluster, dataDir: deps.Startup.DataDir},
 		transactions: d.transactions,
 		users:        &userHandlers{meta: meta, service: d.users},

@@ -32,6 +32,7 @@ type Process struct {
 	HTTPS              bool
 	CertificatesExpire time.Time // zero without certificates
 	Warnings           []tags.Warning
+	Archive            *tags.ArchiveStatus
 }
 
 // statusReporter builds the tags.BrokerStatus.
@@ -69,6 +70,7 @@ func (r *statusReporter) status(c *client) tags.BrokerStatus {
 		FileLimit: files, OpenSegments: network.MaxOpenSegments(files), HungDisks: append([]string{}, process.HungDisks...),
 		Level: int(view.Level()), TargetLevel: int(view.TargetLevel()), MaxLevel: int(metadata.NewestLevel),
 		RPCListen: process.RPC, HTTPS: process.HTTPS, CertificatesExpire: process.CertificatesExpire, Warnings: process.Warnings,
+		Archive: process.Archive,
 	}
 	s.Principal, s.Security = c.Principal, r.completeSecurity(process.Security, view)
 	for other := range view.Brokers() {

@@ -49,7 +49,7 @@ func isFileKey(key string) bool { return strings.HasSuffix(key, ".location") }
 
 // resolve returns a path of the file as one that is valid in the working directory.
 func (c *configFile) resolve(path string) string {
-	if path == "" || path == "-" || filepath.IsAbs(path) {
+	if path == "" || path == "-" || filepath.IsAbs(path) || strings.Contains(path, "://") {
 		return path
 	}
 	return filepath.Join(filepath.Dir(c.name), path)

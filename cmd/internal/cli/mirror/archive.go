@@ -64,11 +64,14 @@ func (l *location) openPoint(ctx context.Context) (*archive.Snapshot, error) {
 func NewArchiveCmd(a *app.App) *cobra.Command {
 	c := a.Declare(app.Traits{Heading: app.OperateCluster}, &cobra.Command{
 		Use:   "archive",
-		Short: "List and verify backups",
-		Long:  "Look into what millrace backup has written. These commands need no broker.",
-		Args:  cobra.ArbitraryArgs,
-		RunE:  app.RunGroup,
+		Short: "Watch the continuous archive; list and verify backups",
+		Long: `status, sync and adopt ask the brokers about the archive of millrace server --archive. list and
+verify read that, or what millrace backup has written, and need no broker.`,
+		Args: cobra.ArbitraryArgs,
+		RunE: app.RunGroup,
 	})
+	brokers := &continuous{sides{app: a}}
+	c.AddCommand(brokers.statusCmd(), brokers.syncCmd(), brokers.adoptCmd())
 	c.AddCommand(a.Declare(app.Traits{Local: true, UsesStore: true}, newListCmd(a)), a.Declare(app.Traits{Local: true, UsesStore: true}, newVerifyArchiveCmd(a)))
 	return c
 }
@@ -83,6 +86,9 @@ type pointOutput struct {
 	Quotas int           `json:"quotas"`
 	// OnlyTopics is set for a backup with --topics.
 	OnlyTopics bool `json:"only_topics"`
+	// Earlier are the other points of a continuous archive.
+	Earlier []archive.Point   `json:"earlier_points,omitempty"`
+	Deleted []archive.Deleted `json:"deleted_topics,omitempty"`
 }
 
 type topicOutput struct {
@@ -93,7 +99,7 @@ type topicOutput struct {
 }
 
 func describePoint(s *archive.Snapshot) pointOutput {
-	out := pointOutput{Point: s.Point, Topics: []topicOutput{}, Groups: len(s.Groups), OnlyTopics: s.Security == nil}
+	out := pointOutput{Point: s.Point, Topics: []topicOutput{}, Groups: len(s.Groups), OnlyTopics: s.Security == nil, Deleted: s.Deleted}
 	if s.Security != nil {
 		out.Users, out.ACLs, out.Quotas = len(s.Security.Users), len(s.Security.ACLs), len(s.Security.Quotas)
 	}
@@ -105,11 +111,14 @@ func describePoint(s *archive.Snapshot) pointOutput {
 }
 
 func pointName(p archive.Point) string {
-	return fmt.Sprintf("cluster %s at %s", p.Cluster, p.Time.Format(time.RFC3339))
+	return fmt.Sprintf("cluster %s at %s", p.Cluster, p.Time.Format(time.RFC3339Nano))
 }
 
 func (p pointOutput) write(w io.Writer) {
 	linef(w, "backup of %s", pointName(p.Point))
+	if len(p.Earlier) > 0 {
+		linef(w, "and %s, from %s on", app.Count(len(p.Earlier), "earlier point"), p.Earlier[0].Time.Format(time.RFC3339Nano))
+	}
 	table := app.NewTable("TOPIC", ">PARTITIONS", ">RECORDS", ">SIZE")
 	for _, t := range p.Topics {
 		table.Add(t.Name, t.Partitions, t.Records, app.ShowBytes(t.Bytes))
@@ -120,6 +129,14 @@ func (p pointOutput) write(w io.Writer) {
 		linef(w, "with %s; --topics leaves out users, ACLs and quotas", app.Count(p.Groups, "group"))
 	} else {
 		writeCounts(w, p.Groups, p.Users, p.ACLs, p.Quotas)
+	}
+	if len(p.Deleted) > 0 {
+		table = app.NewTable("DELETED-TOPIC", "LAST-POINT")
+		for _, d := range p.Deleted {
+			table.Add(d.Topic, d.Time.Format(time.RFC3339Nano))
+		}
+		fmt.Fprintln(w)
+		table.Write(w)
 	}
 }
 
@@ -133,7 +150,7 @@ func newListCmd(a *app.App) *cobra.Command {
 		Use:     "list URL",
 		Aliases: []string{"ls"},
 		Short:   "Show what a backup holds",
-		Long:    "Show the clusters under a URL, the times of their backups, and their topics.",
+		Long:    "Show the clusters under a URL, each with its newest point, its topics and its deleted topics.\nThe JSON has the times of all points.",
 		Example: "  millrace archive list /backups/monday\n  millrace archive list 's3://backups/monday?region=eu-west-1' --format json",
 	}, func(cmd *cobra.Command) error {
 		points, err := archive.Points(cmd.Context(), l.store, "")
@@ -141,7 +158,12 @@ func newListCmd(a *app.App) *cobra.Command {
 			return err
 		}
 		var all []pointOutput
-		for _, p := range points {
+		var earlier []archive.Point
+		for i, p := range points {
+			if i+1 < len(points) && points[i+1].Cluster == p.Cluster {
+				earlier = append(earlier, p)
+				continue
+			}
 			s, err := p.Read(cmd.Context())
 			if err != nil {
 				return err
@@ -150,6 +172,7 @@ func newListCmd(a *app.App) *cobra.Command {
 				l.tell("note: the groups' offsets: " + s.LostGroups.Error())
 			}
 			all = append(all, describePoint(s))
+			all[len(all)-1].Earlier, earlier = earlier, nil
 		}
 		return a.Print(map[string]any{"points": all}, func(w io.Writer) {
 			for i, p := range all {

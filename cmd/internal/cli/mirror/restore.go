@@ -38,7 +38,8 @@ func NewRestoreCmd(a *app.App) *cobra.Command {
 		Long: `Show the plan, ask, and copy a backup into a running cluster of any size. It overwrites no
 topic, user, quota or setting. With --topics it restores only those and their groups' offsets.
 The topics reject producers until all is restored. Repeat the command after an interruption,
-and it goes on where it ended.`,
+and it goes on where it ended. From a continuous archive it takes the newest point, that of --at,
+or the last one with a deleted topic that --topics names.`,
 		Example: `  millrace restore /backups/monday
   millrace restore /backups/monday --topics orders --as orders-monday`,
 	}, func(cmd *cobra.Command) (err error) {
@@ -54,7 +55,7 @@ and it goes on where it ended.`,
 		if o.Since, err = o.parseTime("since", o.since); err != nil {
 			return err
 		}
-		o.config.Replicas = o.topic.Replicas
+		o.config.Replicas, o.Exact = o.topic.Replicas, a.Typed("at")
 		return o.connectOne(cmd, &o.config.Target, o.run)
 	})
 	o.addTopicFlags(c)

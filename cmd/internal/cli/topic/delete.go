@@ -32,6 +32,8 @@ type topicDeleteResult struct {
 	Name       string `json:"name"`
 	Partitions int    `json:"partitions"`
 	Deleted    bool   `json:"deleted"`
+	// Archived says that the archive was up to date, so that a restore can undo the deletion.
+	Archived bool `json:"archived,omitempty"`
 
 	topic client.Topic
 }
@@ -85,6 +87,7 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 	if err := o.app.Confirm(o.yes, "Delete with all records?"); err != nil {
 		return err
 	}
+	undo := o.syncArchive(ctx) // again, since producers went on during the question
 	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		return c.Admin().Delete(ctx, o.names...)
 	})
@@ -93,7 +96,9 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 	}
 	for i := range out.Topics {
 		out.Topics[i].Deleted = true
+		out.Topics[i].Archived = slices.Contains(undo.in, out.Topics[i].Name) && undo.archive.Synced
 	}
+	defer undo.writeArchived(o.app.Err, false)
 	return o.app.Print(out, func(w io.Writer) {
 		for _, t := range out.Topics {
 			fmt.Fprintf(w, "deleted topic %s\n", t.Name)
@@ -133,7 +138,7 @@ func (o *topicDeleteOptions) writePlan(ctx context.Context, w io.Writer, header 
 		table.Add(t.Name, t.Partitions, cmp.Or(sizes[t.Name], "?"), cmp.Or(strings.Join(readers, ", "), "-"))
 	}
 	table.Write(w)
-	fmt.Fprintln(w, "only a backup can undo this; to make one: millrace backup DIRECTORY --topics "+strings.Join(o.names, ","))
+	o.syncArchive(ctx).write(w, o.dryRun)
 }
 
 const shownGroups = 5

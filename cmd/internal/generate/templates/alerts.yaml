@@ -78,6 +78,22 @@ groups:
           summary: Partitions keep changing their leaders.
           description: Look for a broker that restarts, stalls or loses its network.
 
+      - alert: MillraceArchiveLate
+        expr: min(millrace_archive_age_seconds{[[.Job]]}) > 3 * max(millrace_archive_interval_seconds{[[.Job]]})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A restore would lose the last {{ $value | humanizeDuration }}.
+          description: See "millrace archive status".
+
+      - alert: MillraceArchiveProblem
+        expr: max(millrace_archive_problems{[[.Job]]}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The archive has lost an object, or cannot write or delete one.
+          description: See "millrace archive status".
+
       - alert: MillraceDiskFull
         expr: |-
           millrace_storage_disk_free_bytes{[[.Job]]} - millrace_storage_disk_reserve_bytes{[[.Job]]}

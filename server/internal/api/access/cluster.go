@@ -15,7 +15,8 @@ var (
 
 // The rules of the APIs that operate the cluster.
 var (
-	DescribeCluster = whole(describeStatus, "The authorized operations and a broker's status need Describe on the cluster.")
+	DescribeCluster = inEveryMode(whole(describeStatus, "The authorized operations and the status of a broker or the archive need Describe on the cluster. "+
+		"A sync of the archive needs Alter, and its adoption a superuser."))
 
 	DescribeLogDirs            = onCluster(acl.Describe)
 	ListPartitionReassignments = onCluster(acl.Describe)
@@ -32,11 +33,16 @@ var (
 
 // describeStatus guards the status, which tells the RPC addresses and the limits in use.
 func describeStatus(c *Caller, body *kmsg.DescribeClusterRequest) (failure *apierror.Error) {
-	body.UnknownTags.Each(func(tag uint32, _ []byte) {
-		if tag == tags.Status {
-			failure = c.cluster(acl.Describe)
-		}
-	})
+	asked := &body.UnknownTags
+	if tags.Has(asked, tags.ArchiveAdopt) {
+		return c.RequireSuperuser("adopt the archive")
+	}
+	if tags.Has(asked, tags.ArchiveSync) {
+		failure = c.cluster(acl.Alter)
+	}
+	if failure == nil && (tags.Has(asked, tags.Status) || tags.Has(asked, tags.Archive)) {
+		failure = c.cluster(acl.Describe)
+	}
 	return failure
 }
 

@@ -23,6 +23,9 @@ import (
 const (
 	// maxFetchWait caps how long a fetch waits for records.
 	maxFetchWait = 60 * time.Second
+	// loadWait is how long a fetch without records waits for the archive, however short its own wait.
+	// Its client would otherwise ask again at once.
+	loadWait = 500 * time.Millisecond
 	// transferWait bounds how long a fetch on a stopping broker waits for its other partitions to
 	// move (see routing/shutdown.go). If leadership cannot move, records must not be delayed for long.
 	transferWait = 200 * time.Millisecond
@@ -48,6 +51,9 @@ type request struct {
 	claimed int64
 	failed  bool                    // a result has an error, or is redirected
 	memory  admission.ResponseClaim // of results
+
+	// loading says that a partition waits for the archive, and cold that one has records from there.
+	loading, cold bool
 
 	// throttled says that the client is over its quota, so it gets a response at once, without
 	// records. Otherwise quotaBytes limits the response like max_bytes.
@@ -127,7 +133,10 @@ func (f *request) poll(ctx context.Context) error {
 	wait := min(time.Duration(max(f.body.MaxWaitMillis, 0))*time.Millisecond, maxFetchWait)
 	changed := make(chan struct{}, 1)
 	defer f.handler.router.Watch(changed)()
-	if f.collect(ctx); f.enough() || wait == 0 {
+	if f.collect(ctx); f.loading && f.bytes == 0 {
+		wait = max(wait, loadWait)
+	}
+	if f.enough() || wait == 0 {
 		return nil
 	}
 	defer f.subscribe(changed)()
@@ -172,7 +181,7 @@ func (f *request) subscribe(changed chan<- struct{}) (cancel func()) {
 	for i := range f.results {
 		r := &f.results[i]
 		cancels[i] = r.log.Subscribe(changed)
-		if r.log.HighWatermark() != r.watermark || r.log.StartOffset() != r.start {
+		if f.loading || r.log.HighWatermark() != r.watermark || r.log.StartOffset() != r.start {
 			select {
 			case changed <- struct{}{}:
 			default:
@@ -187,9 +196,10 @@ func (f *request) subscribe(changed chan<- struct{}) (cancel func()) {
 }
 
 // enough reports whether to respond now. As in Kafka, a fetch with min_bytes 0 does not wait. Nor
-// does one that has run out of memory.
+// does one that has run out of memory, or that reads the archive, which gives one block at a time.
 func (f *request) enough() bool {
-	return f.failed || f.throttled || f.memory.Needed() > 0 || len(f.wanted) == 0 || f.claimed >= int64(f.body.MinBytes)
+	return f.failed || f.throttled || f.memory.Needed() > 0 || len(f.wanted) == 0 || f.cold ||
+		f.claimed >= int64(f.body.MinBytes) && (f.bytes > 0 || !f.loading)
 }
 
 // leadsAny reports whether this broker leads one of the fetch's partitions.
@@ -208,7 +218,7 @@ func (f *request) leadsAny() bool {
 
 // collect reads the available records of every requested partition, within the limits.
 func (f *request) collect(ctx context.Context) {
-	f.view = f.handler.router.View()
+	f.view, f.loading, f.cold = f.handler.router.View(), false, false
 	f.results, f.bytes, f.claimed, f.failed = slices.Grow(f.results[:0], len(f.wanted)), 0, 0, false
 	left := min(f.handler.configs.Static().FetchMaxBytes, f.quotaBytes)
 	if f.body.Version >= 3 && int64(f.body.MaxBytes) < left {
@@ -288,7 +298,17 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		}
 		return failure
 	}
-	if !result.open(p.Log()) {
+	records := p.Log()
+	local := want.offset >= routing.LocalStart(records)
+	knowsStart := routing.KnowsStart(ctx, records, leadership.Term, !local)
+	if !knowsStart && !local {
+		return apierror.New(kerr.KafkaStorageError, "")
+	}
+	inRange := result.open(records)
+	if !knowsStart { // a mirror would delete up to a start that is too high
+		result.start = 0
+	}
+	if !inRange {
 		if routing.ImportSource(topic) != "" && want.offset >= result.start {
 			return nil // a consumer that has moved here from the source may be ahead of the copy
 		}
@@ -300,12 +320,14 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		}
 		return apierror.New(kerr.OffsetOutOfRange, "")
 	}
-	if hasRack {
+	if hasRack && local {
 		if result.preferred, result.redirected = f.handler.nearest.Choose(f.reader(topic, want), p); result.redirected {
 			return nil
 		}
 	}
-	return f.readRecords(result, topic, committed, left)
+	failure = f.readRecords(result, topic, committed, left)
+	f.cold = f.cold || !local && result.size > 0
+	return failure
 }
 
 // open takes the offsets of a log, and reports whether the wanted one is in its range.
@@ -328,7 +350,11 @@ func (f *request) readRecords(result *fetchResult, topic *metadata.Topic, commit
 		return nil
 	}
 	slice, aborted, err := f.readSlice(records, committed, want.offset, end, limit)
-	if errors.Is(err, log.ErrOffsetOutOfRange) { // the log start has moved meanwhile
+	if errors.Is(err, routing.ErrLoading) {
+		f.loading = true
+		return nil
+	}
+	if errors.Is(err, routing.ErrArchive) || errors.Is(err, log.ErrOffsetOutOfRange) { // the log start may have moved meanwhile
 		return apierror.FromRead(err)
 	}
 	if err != nil {

@@ -20,7 +20,7 @@ func (f *request) reader(topic *metadata.Topic, want *fetchPartition) nearest.Re
 // verdict to the leader, so that a follower never resets a consumer.
 func (f *request) readAsFollower(result *fetchResult, topic *metadata.Topic, committed bool, left int64) *apierror.Error {
 	selector, reader := f.handler.nearest, f.reader(topic, result.want)
-	if p, serves := selector.Follow(reader); serves && result.open(p.Log()) {
+	if p, serves := selector.Follow(reader); serves && reader.Offset >= routing.LocalStart(p.Log()) && result.open(p.Log()) {
 		if f.readRecords(result, topic, committed, left) == nil {
 			return nil
 		}

@@ -67,6 +67,7 @@ var describers = map[kmsg.Key]describer{
 	kmsg.AlterUserSCRAMCredentials: describe(alterUsers),
 
 	kmsg.DescribeUserSCRAMCredentials: describe(exportUsers),
+	kmsg.DescribeCluster:              describe(adoptArchive),
 }
 
 // IsChange reports whether a request asks for an administrative change, and not only whether one
@@ -80,6 +81,9 @@ func IsChange(request kmsg.Request) bool {
 	}
 	if users, ok := request.(*kmsg.DescribeUserSCRAMCredentialsRequest); ok {
 		return tags.Has(&users.UnknownTags, tags.Verifiers)
+	}
+	if c, ok := request.(*kmsg.DescribeClusterRequest); ok {
+		return tags.Has(&c.UnknownTags, tags.ArchiveAdopt) && len(tags.Get(&c.UnknownTags, tags.ArchiveAdopt)) == 0
 	}
 	validate := reflect.ValueOf(request).Elem().FieldByName("ValidateOnly")
 	return !validate.IsValid() || !validate.Bool()

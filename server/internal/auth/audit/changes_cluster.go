@@ -179,3 +179,7 @@ func updateFeatures(q *kmsg.UpdateFeaturesRequest, r *kmsg.UpdateFeaturesRespons
 func unregisterBroker(q *kmsg.UnregisterBrokerRequest, r *kmsg.UnregisterBrokerResponse) []change {
 	return []change{{kind: onBroker, name: strconv.Itoa(int(q.BrokerID)), code: r.ErrorCode}}
 }
+
+func adoptArchive(_ *kmsg.DescribeClusterRequest, r *kmsg.DescribeClusterResponse) []change {
+	return []change{{kind: onCluster, code: r.ErrorCode, details: []string{"adopt the archive"}}}
+}

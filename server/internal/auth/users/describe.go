@@ -49,15 +49,19 @@ func describeUser(user *metadata.User, verifiers bool) kmsg.DescribeUserSCRAMCre
 		result.CredentialInfos = append(result.CredentialInfos, info)
 	}
 	if verifiers {
-		var all []tags.Verifier
-		for _, c := range user.Credentials {
-			all = append(all, tags.Verifier{Mechanism: int8(c.Mechanism), Iterations: c.Iterations, Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey})
-		}
-		field, _ := json.Marshal(all) // numbers and bytes cannot fail
+		field, _ := json.Marshal(Verifiers(user)) // numbers and bytes cannot fail
 		result.UnknownTags.Set(tags.Verifiers, field)
 	}
 	if user.Superuser {
 		result.UnknownTags.Set(tags.Superuser, []byte{1})
 	}
 	return result
+}
+
+// Verifiers returns a user's credentials as an archive stores them.
+func Verifiers(user *metadata.User) (all []tags.Verifier) {
+	for _, c := range user.Credentials {
+		all = append(all, tags.Verifier{Mechanism: int8(c.Mechanism), Iterations: c.Iterations, Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey})
+	}
+	return all
 }

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/auth/oauth"
 	"github.com/millrace/millrace/server/internal/http/gateway"
@@ -41,6 +42,8 @@ type Config struct {
 	Authorizer *acl.Authorizer
 	History    *history.Recorder
 	Version    string
+	// Archive returns nil without an archive.
+	Archive func() *tags.ArchiveStatus
 	// SignOn is nil without single sign-on. RedirectURL overrides where the provider sends browsers back.
 	SignOn      *oauth.CodeFlow
 	RedirectURL string

@@ -90,10 +90,14 @@ func overviewPage(p *page) error {
 		p.add(notice{Tone: good, Title: "No problems found", Text: "All brokers are up, and every partition that you can see has a leader and all its replicas."})
 	}
 	own := countIf(topics, func(t *metadata.Topic) bool { return !t.Internal })
-	p.add(stats{
+	figures := stats{
 		{"Brokers", count(countIf(brokers, p.isUp)), fmt.Sprintf("of %d up", len(brokers))},
 		{"Topics", count(own), plural(countIf(partitions, func(q partition) bool { return !q.topic.Internal }), "partition")},
-		{"Groups", count(len(all)), count(countIf(all, func(g *group) bool { return g.Members > 0 })) + " with members"}, stored})
+		{"Groups", count(len(all)), count(countIf(all, func(g *group) bool { return g.Members > 0 })) + " with members"}, stored}
+	if a := p.config.Archive(); a != nil && a.Point > 0 && seesCluster {
+		figures = append(figures, stat{"Archive's age", span(a.Age), size(a.Bytes) + " in " + plural(a.Topics, "topic")})
+	}
+	p.add(figures)
 	if own == 0 {
 		p.add(p.noTopics())
 		p.addConnections()

@@ -60,6 +60,8 @@ type Config struct {
 	Throttled iter.Seq2[string, time.Duration]
 	// Audit is nil if the audit is off.
 	Audit *audit.Log
+	// Archive returns nil without an archive; may be nil.
+	Archive func() *tags.ArchiveStatus
 	// Denials counts what the authorizer has denied.
 	Denials func() acl.Counts
 	Meters  *metrics.Meters

@@ -28,6 +28,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 		{name: "tls", read: b.tlsMetrics},
 		{name: "acls", read: b.aclMetrics},
 		{name: "audit", read: b.auditMetrics},
+		{name: "archive", read: b.archiveMetrics},
 		{name: "cluster", read: b.clusterMetrics},
 		{name: "replicas", read: b.replicaMetrics},
 		{name: "damage", read: b.corruptionMetrics},

@@ -96,6 +96,7 @@ func (p *Partition) Acquire(f Fetch) (d Delivery, failure *apierror.Error) {
 		w.acquired, d.Last = now, p.state.HoldsLast(f.Member)
 	case p.reader.work > maxRead || errors.Is(out.err, log.ErrOffsetOutOfRange) && p.replica.Log().StartOffset() > segment.Offset(out.offset):
 		signal(f.Wake) // it has passed only aborted records, or the log's start has just moved
+	case errors.Is(out.err, routing.ErrLoading): // the log wakes the Partition
 	case out.err != nil:
 		p.warnLimited("a share group cannot read a partition", "offset", out.offset, "err", out.err)
 		return d, apierror.FromRead(out.err)

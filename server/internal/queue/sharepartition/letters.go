@@ -3,6 +3,7 @@ package sharepartition
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -73,6 +74,9 @@ func (p *Partition) buildLetters(dead []sharestate.Returned, copyRecords bool) (
 		var readErr error
 		if copyRecords {
 			original, readErr = originals.record(r.Offset)
+			for errors.Is(readErr, routing.ErrLoading) && await(p, time.After(minRetry)) {
+				original, readErr = originals.record(r.Offset)
+			}
 		}
 		letter, err := p.letter(r, original)
 		if err = cmp.Or(readErr, err); err != nil {

@@ -2,6 +2,7 @@ package sharepartition
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,6 +12,7 @@ import (
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 	"github.com/millrace/millrace/server/internal/queue/sharerpc"
 	"github.com/millrace/millrace/server/internal/queue/sharestate"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 const (
@@ -89,6 +91,9 @@ func (p *Partition) retry(call func() *apierror.Error) bool {
 // open loads the state from the coordinator, which fences all earlier writers.
 func (p *Partition) open(by opener) bool {
 	start, err := p.firstOffset(by == bySessionless)
+	for (errors.Is(err, routing.ErrLoading) || errors.Is(err, routing.ErrArchive)) && await(p, time.After(maxRetry)) {
+		start, err = p.firstOffset(by == bySessionless)
+	}
 	if err != nil {
 		p.end(apierror.FromRead(err))
 		return false
@@ -131,6 +136,8 @@ func (p *Partition) firstOffset(sessionless bool) (int64, error) {
 	s, records := p.manager.Configs.ShareGroup(p.group), p.replica.Log()
 	end := endOf(records, s.ReadCommitted)
 	switch {
+	case !routing.KnowsStart(p.ctx, records, p.term, true): // follow would skip the records in the archive
+		return 0, routing.ErrLoading
 	case s.Reset.Earliest || sessionless && !s.Reset.Set:
 		return int64(records.StartOffset()), nil
 	case s.Reset.Age > 0:

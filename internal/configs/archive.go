@@ -1,0 +1,143 @@
+package configs
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// HasArchiveKey is true on a broker with --archive, which sets it.
+const HasArchiveKey = "remote.log.storage.system.enable"
+
+const (
+	intervalKey  = "millrace.archive.interval.ms"
+	keepKey      = "millrace.archive.keep.ms"
+	cacheKey     = "millrace.archive.cache.bytes"
+	copyRateKey  = "remote.log.manager.copy.max.bytes.per.second"
+	fetchRateKey = "remote.log.manager.fetch.max.bytes.per.second"
+)
+
+var archiveKeys = []configKey{
+	{name: HasArchiveKey, kind: typeBoolean, value: "false", doc: "Whether topics can be tiered. It is true with --archive, and only then."},
+	{name: protocol.BackupKey, kind: typeBoolean, value: "true", level: metadata.ArchiveLevel, doc: "Default of the topic key of this name."},
+	{name: intervalKey, kind: typeLong, value: "60000", low: 10, high: 86_400_000, dynamic: true, level: metadata.ArchiveLevel,
+		doc: "The time between two points of the archive, in milliseconds."},
+	{name: keepKey, kind: typeLong, value: "604800000", low: 1000, most: capAt(forever),
+		doc: "How far back a restore from the archive reaches, and so how long deleted records stay in it, in milliseconds. No client can alter it."},
+	{name: cacheKey, kind: typeLong, value: "134217728", low: 1 << 20, doc: "The memory for records that are read from the archive. Uploads take up to as much again, and at most 128 MiB."},
+	{name: copyRateKey, kind: typeLong, value: maxLong, low: 1, dynamic: true, doc: "How many bytes a second a broker uploads to the archive."},
+	{name: fetchRateKey, kind: typeLong, value: maxLong, low: 1, dynamic: true, doc: "How many bytes a second a broker downloads from the archive."},
+	{name: "log.local.retention.bytes", kind: typeLong, value: "-2", low: -2, dynamic: true, doc: "Default of the topic key local.retention.bytes."},
+	{name: "log.local.retention.ms", kind: typeLong, value: "-2", low: -2, dynamic: true, doc: "Default of the topic key local.retention.ms."},
+}
+
+// Archive is a broker's settings for the archive.
+type Archive struct {
+	Interval, Keep                  time.Duration
+	CacheBytes, CopyRate, FetchRate int64
+	// Backup says whether topics are archived by default.
+	Backup bool
+}
+
+// Archive parses the settings.
+func (s *Broker) Archive() Archive {
+	return Archive{s.duration(intervalKey), s.duration(keepKey), s.Number(cacheKey), s.Number(copyRateKey), s.Number(fetchRateKey),
+		s.text(protocol.BackupKey) == "true"}
+}
+
+// Archived reports whether a topic goes into the archive, if there is one.
+func (s *Broker) Archived(t *metadata.Topic) bool {
+	return !t.Internal && (t.Tiered() || topicValue(protocol.BackupKey, t.Configs, s) == "true")
+}
+
+// VitalKeys decide which records a topic keeps.
+var VitalKeys = []string{protocol.CleanupPolicyKey, protocol.RetentionMsKey, protocol.RetentionBytesKey,
+	protocol.DeleteRetentionKey, protocol.MinCompactionLagKey}
+
+// EffectiveKeys go with a topic to another cluster also where it inherits them from its brokers.
+var EffectiveKeys = slices.Concat(VitalKeys, []string{"max.compaction.lag.ms", "min.cleanable.dirty.ratio", "segment.bytes", "segment.ms",
+	protocol.MaxMessageBytesKey, protocol.TimestampTypeKey, protocol.TimestampBeforeKey, protocol.TimestampAfterKey})
+
+// ArchivedSettings returns the settings with which a topic is restored.
+func (s *Broker) ArchivedSettings(t *metadata.Topic) map[string]string {
+	all, keys := map[string]string{}, EffectiveKeys
+	if t.Tiered() {
+		keys = append([]string{"local.retention.ms", "local.retention.bytes"}, keys...)
+	}
+	for _, key := range keys {
+		all[key] = topicValue(key, t.Configs, s)
+	}
+	maps.Copy(all, t.Configs)
+	return all
+}
+
+// IsPortable reports whether a broker key has an effect, and names no listener, file or secret.
+func IsPortable(key string) bool {
+	return !strings.Contains(key, "ssl.") && !strings.Contains(key, "sasl.") &&
+		slices.ContainsFunc(Keys(), func(k Key) bool { return k.Name == key && !k.OfTopic })
+}
+
+// PortableSettings returns those of the whole cluster that a restore can set.
+func PortableSettings(view *metadata.View) map[string]string {
+	all := markValues(view)
+	maps.Copy(all, view.BrokerConfigs(metadata.EveryBroker))
+	maps.DeleteFunc(all, func(key, _ string) bool { return !IsPortable(key) })
+	return all
+}
+
+// CheckTiering returns an error if a topic's configs cannot change so. before is nil for a new topic.
+func (s *Broker) CheckTiering(view *metadata.View, before *metadata.Topic, after map[string]string) error {
+	get := func(name string) string { return topicValue(name, after, s) }
+	switch was, is := before != nil && before.Tiered(), get(protocol.TieredKey) == "true"; {
+	case was && !is && get("remote.log.delete.on.disable") != "true":
+		return errors.New("without " + protocol.TieredKey + "=true the topic loses the records that only the archive has; " +
+			"to accept that, also set remote.log.delete.on.disable=true")
+	case !is:
+		return nil
+	case !was && s.text(HasArchiveKey) != "true":
+		return errors.New(protocol.TieredKey + "=true needs an archive: start the brokers with --archive URL")
+	case before != nil && before.Internal, slices.Contains(SplitList(get(protocol.CleanupPolicyKey)), "compact"):
+		return errors.New(protocol.TieredKey + "=true: a compacted or internal topic cannot be tiered")
+	case get("remote.log.copy.disable") == "true":
+		return errors.New("remote.log.copy.disable=true: a tiered topic is always copied to the archive; leave it out")
+	}
+	for _, key := range []string{protocol.RetentionMsKey, protocol.RetentionBytesKey} {
+		total, _ := strconv.ParseInt(get(key), 10, 64)
+		if local, err := strconv.ParseInt(after["local."+key], 10, 64); err == nil && total >= 0 && (local == -1 || local > total) {
+			return fmt.Errorf("local.%s=%d: want at most %[1]s, which is %[3]d and includes the archive", key, local, total)
+		}
+	}
+	return view.Level().Require(metadata.ArchiveLevel, protocol.TieredKey+"=true")
+}
+
+// tier adds the local retention to the policy of a tiered topic. Only whole segments leave the
+// disk, so they roll at those limits too.
+func tier(p *replication.Policy, t *metadata.Topic, millis, bytes int64) {
+	if p.Compaction = nil; !p.Delete { // the cluster's default may have changed since CheckTiering
+		p.Delete, p.Retention.Age, p.Retention.Bytes = true, -1, -1
+	}
+	local := p.Retention
+	if age := time.Duration(min(millis, forever)) * time.Millisecond; millis >= 0 && (local.Age < 0 || age < local.Age) {
+		local.Age = age
+	}
+	if bytes >= 0 && (local.Bytes < 0 || bytes < local.Bytes) {
+		local.Bytes = bytes
+	}
+	if roll := max(local.Age, time.Second); local.Age >= 0 && (p.SegmentAge == 0 || roll < p.SegmentAge) {
+		p.SegmentAge = roll
+	}
+	if local.Bytes >= 0 {
+		p.SegmentBytes = min(p.SegmentBytes, max(local.Bytes, 1<<20))
+	}
+	// All appends of an import are recent, so years of records would have to fit on the disk.
+	local.ByTimestamp = t.Configs[protocol.ImportSourceKey] != ""
+	p.Local = &local
+}

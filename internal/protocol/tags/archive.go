@@ -1,0 +1,51 @@
+package tags
+
+import (
+	"slices"
+	"time"
+)
+
+// Each of these in a DescribeCluster request asks for an ArchiveStatus, which the response has as JSON
+// in the field Archive. That is absent if the cluster has no archive.
+const (
+	Archive uint32 = 10_002
+	// ArchiveSync has a duration as text: for how long the client has been waiting. The broker waits
+	// a few seconds for a point with all that was acknowledged before that.
+	ArchiveSync uint32 = 10_003
+	// ArchiveAdopt makes the cluster go on from what its store has. With any content it only plans that.
+	ArchiveAdopt uint32 = 10_004
+)
+
+// ArchiveWarning is the name of the warnings about the archive.
+const ArchiveWarning = "archive"
+
+// ArchiveStatus is the state of a cluster's archive.
+type ArchiveStatus struct {
+	URL     string `json:"url"`
+	Cluster string `json:"cluster"`
+	// Point is the newest one, or 0, and Time is its time.
+	Point int64     `json:"point"`
+	Time  time.Time `json:"time,omitzero"`
+	// Age says that the archive has all records and committed offsets that are older.
+	Age      float64 `json:"age_seconds"`
+	Interval float64 `json:"interval_seconds"`
+	Keep     float64 `json:"keep_seconds"`
+	Topics   int     `json:"topics"`
+	Bytes    int64   `json:"bytes"`
+	// Lag counts the offsets that the last round has left, and Lagging describes the first few partitions.
+	Lag      int64    `json:"lag"`
+	Lagging  []string `json:"lagging"`
+	Problems []string `json:"problems"`
+
+	// Synced is the result of ArchiveSync, and Adoption says what ArchiveAdopt does.
+	Synced   bool   `json:"synced,omitempty"`
+	Adoption string `json:"adoption,omitempty"`
+}
+
+// Late reports whether the archive is older than three intervals, and than a round may take.
+func (s ArchiveStatus) Late() bool { return s.Age > max(3*s.Interval, 3) }
+
+// Cause returns the first thing that keeps the archive from being up to date.
+func (s ArchiveStatus) Cause() string {
+	return slices.Concat(s.Problems, s.Lagging, []string{"the next round has not ended"})[0]
+}

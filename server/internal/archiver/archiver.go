@@ -1,0 +1,177 @@
+// Package archiver keeps a cluster's archive up to date, and serves tiered partitions from it. See
+// docs/internals/archive.md.
+//
+// The metadata leader's controller runs rounds, each of which ends in a point. Every broker has an
+// uploader for the partitions that it leads, a catalog with the last published root, and a cache.
+// The replication asks an [Archiver] what it may remove, so that exists before the host:
+//
+//	a := archiver.New(store, logger) // for replication.Config.Archive
+//	a.Attach(stopping, deps)
+//	go a.Run()
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/logging"
+	"github.com/millrace/millrace/server/internal/relay"
+)
+
+// Deps is what an Archiver needs of its broker.
+type Deps struct {
+	Host    *replication.Host
+	Configs *configs.Live
+	Relay   *relay.Relay
+	Groups  *groups.Coordinator
+	// Switches returns the security switches in force.
+	Switches func() metadata.Switches
+}
+
+// broker is what all parts of an Archiver share. It is constant after Attach.
+type broker struct {
+	Deps
+	store    store.Store // nil without --archive
+	logger   *slog.Logger
+	stopping context.Context
+	warnings logging.Limiter
+}
+
+func (b *broker) view() *metadata.View      { return b.Host.Meta().View() }
+func (b *broker) settings() configs.Archive { return b.Configs.Broker().Archive() }
+
+// expected goes by the metadata too, so that a broker without the flag resets no consumer.
+func (b *broker) expected() bool { return b.store != nil || b.view().HasArchive() }
+
+// chunkBytes keeps the buffers of all uploads within the size of the cache.
+func (b *broker) chunkBytes() int { return int(min(archive.MaxChunkBytes, b.settings().CacheBytes/8)) }
+
+// warn logs a constant message, at a limited rate.
+func (b *broker) warn(message string, args ...any) {
+	if args, ok := b.warnings.Allow(time.Now(), message, "", args); ok && b.stopping.Err() == nil {
+		b.logger.Warn(message, args...)
+	}
+}
+
+// metadataTimeout bounds a request to the metadata group.
+const metadataTimeout = 10 * time.Second
+
+func (b *broker) latestView(ctx context.Context) (*metadata.View, error) {
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	if err := b.Host.Meta().CaughtUp(ctx); err != nil {
+		return nil, fmt.Errorf("the metadata group does not respond: %w", err)
+	}
+	return b.view(), nil
+}
+
+func (b *broker) change(ctx context.Context, cmd metadata.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	result, _, err := b.Host.Meta().Change(ctx, cmd)
+	return cmp.Or(err, result.Err())
+}
+
+// Archiver is one broker's part. It is safe for concurrent use.
+type Archiver struct {
+	*broker
+	attached   atomic.Bool
+	catalog    *catalog
+	holds      *holds
+	controller *controller
+	monitor    *monitor
+	downloads  *downloads
+	terms      *terms
+
+	readFailure atomic.Pointer[readFailure]
+}
+
+// New returns an Archiver that lets nothing be removed before Attach. s is nil without --archive.
+func New(s store.Store, logger *slog.Logger) *Archiver {
+	return &Archiver{broker: &broker{store: s, logger: logger, warnings: logging.Limiter{Period: time.Minute, Lines: 4}}}
+}
+
+// Attach registers the Archiver's RPCs. All its work ends with stopping.
+func (a *Archiver) Attach(stopping context.Context, deps Deps) {
+	b := a.broker
+	b.Deps, b.stopping = deps, stopping
+	a.catalog, a.holds, a.downloads, a.terms = newCatalog(b), newHolds(), newDownloads(b), newTerms(b)
+	u := &uploader{broker: b, catalog: a.catalog, holds: a.holds, clock: b.Host.SteadyClock(), busy: make(chan struct{}, 1)}
+	a.controller = &controller{broker: b, catalog: a.catalog, clock: u.clock, turn: make(chan struct{}, 1), wake: make(chan struct{}, 1),
+		offsets: relay.Register(b.Relay, "archive-offsets", b.exportOffsets), uploads: relay.Register(b.Relay, "archive-upload", u.serve)}
+	a.monitor = &monitor{broker: b, began: time.Now(), controller: relay.Register(b.Relay, "archive-control", a.controller.serve)}
+	a.attached.Store(true)
+}
+
+// Run works until the broker stops.
+func (a *Archiver) Run() {
+	for changed, cancel := a.watch(); ; {
+		if a.expected() || !await(a.stopping, changed, math.MaxInt64) {
+			cancel()
+			break
+		}
+	}
+	var work sync.WaitGroup
+	for _, run := range []func(){a.catalog.run, a.controller.run, a.controller.runSweeps, a.monitor.run, a.terms.run} {
+		work.Go(run)
+	}
+	work.Wait()
+	a.downloads.wait()
+}
+
+func (b *broker) watch() (changed chan struct{}, cancel func()) {
+	changed = make(chan struct{}, 1)
+	return changed, b.Host.Meta().Watch(changed)
+}
+
+// await waits for a signal, or for a time. It reports whether ctx goes on.
+func await(ctx context.Context, signal <-chan struct{}, atMost time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-signal:
+	case <-time.After(atMost):
+	}
+	return ctx.Err() == nil
+}
+
+func signal(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
+
+// throttle limits a rate of bytes. It charges after the fact, so a transfer of any size can pass.
+type throttle struct {
+	mu    sync.Mutex
+	last  time.Time
+	bytes float64 // what exceeds the rate
+}
+
+// take waits until earlier bytes are within the rate, and reports whether ctx goes on.
+func (t *throttle) take(ctx context.Context, bytes, rate int64) bool {
+	for ctx.Err() == nil && rate < math.MaxInt64 {
+		t.mu.Lock()
+		over := t.bytes - time.Since(t.last).Seconds()*float64(rate)
+		if over <= 0 {
+			t.bytes, t.last = float64(bytes), time.Now()
+		}
+		if t.mu.Unlock(); over <= 0 {
+			break
+		}
+		await(ctx, nil, time.Duration(over/float64(rate)*float64(time.Second))+1)
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,222 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+)
+
+const (
+	// maxPacked is how long records stay only in packs.
+	maxPacked = 6 * time.Hour
+	// turnChunks is how many chunks a partition uploads before the next has its turn.
+	turnChunks = 4
+)
+
+// errCompacted means that compaction has changed what an upload was reading.
+var errCompacted = errors.New("the log was compacted meanwhile")
+
+// job brings one partition's entry up to the last stable offset.
+type job struct {
+	report
+	*upload
+	topic   *metadata.Topic
+	policy  *replication.Policy
+	replica *replication.Partition
+	log     *log.Log
+	stable  int64
+
+	entry  archive.Partition // consistent after each turn
+	packed bool              // the entry needs this round's packs
+}
+
+// turn reports whether the job needs another.
+func (j *job) turn(ctx context.Context, buffer *archive.Blocks) (more bool) {
+	next := j.entry
+	more, err := j.advance(ctx, &next, buffer)
+	switch {
+	case err == nil:
+		if next.End != j.entry.End || next.Term == 0 {
+			term, _ := j.log.TermAt(segment.Offset(next.End - 1))
+			next.Term = uint64(term)
+		}
+		j.entry = next
+		return more
+	case errors.Is(err, errCompacted), errors.Is(err, log.ErrOffsetOutOfRange): // the next turn sees that
+		return true
+	case !errors.Is(err, log.ErrClosed):
+		j.fail(fmt.Errorf("%s-%d: %w", j.topic.Name, j.ID.Partition, err))
+	}
+	return false
+}
+
+func (j *job) advance(ctx context.Context, e *archive.Partition, buffer *archive.Blocks) (more bool, err error) {
+	assigned, local := j.topic.Partitions[j.ID.Partition], int64(j.log.StartOffset())
+	e.NeedsCopy = e.NeedsCopy || diverges(*e, j.log, assigned)
+	e.Recovery = recoveryOf(assigned)
+	if err := j.moveStart(ctx, e, local); err != nil {
+		return false, err
+	}
+	// Compaction may have dropped the tombstone of a key that the chunks have.
+	compaction := j.log.CompactionProgress()
+	if e.NeedsCopy = e.NeedsCopy || int64(compaction.End) > e.ChunkEnd(); !e.NeedsCopy {
+		if more, err = j.append(ctx, e, buffer); more || err != nil {
+			return more, err
+		}
+	}
+	if int64(compaction.End) > max(e.Compacted, local) {
+		e.CompactedAt = cmp.Or(e.CompactedAt, j.now.UnixMilli())
+	}
+	outdated := e.CompactedAt > 0 && (j.now.Sub(time.UnixMilli(e.CompactedAt)) > j.settings().Keep ||
+		archive.Sum(e.Pages...).Bytes > 2*j.log.Size())
+	if e.NeedsCopy || e.Copy != nil || outdated {
+		return j.copy(ctx, e, buffer, local)
+	}
+	return false, nil
+}
+
+// moveStart follows the local start, or applies the retention of a tiered partition.
+func (j *job) moveStart(ctx context.Context, e *archive.Partition, local int64) error {
+	// DeleteRecords raises this before it trims, so it is read after the local start.
+	known := j.view().ArchiveStart(j.ID.Topic, j.ID.Partition)
+	start := local
+	if e.Tiered, e.Retained = j.topic.Tiered(), 0; e.Tiered && known.Tiered {
+		start = int64(known.Start)
+		if j.steady && !e.NeedsCopy {
+			expired, err := j.expired(ctx, *e)
+			if start = max(start, expired); err != nil {
+				return err
+			}
+		}
+	} else if local > max(e.End, int64(known.Start)) && e.End > 0 {
+		j.warn("retention has removed records before the archive had them", "topic", j.topic.Name, "partition", j.ID.Partition, "from", e.End, "to", local)
+	}
+	if e.Tiered {
+		e.Retained = start
+	}
+	if err := j.writer.Trim(ctx, e, min(start, local)); err != nil || e.ChunkEnd() >= local {
+		return err
+	}
+	j.warn("neither the archive nor the disks have some offsets; millrace topic trim passes them",
+		"topic", j.topic.Name, "partition", j.ID.Partition, "from", e.ChunkEnd(), "to", local)
+	return j.writer.Extend(ctx, e, archive.Lost(e.ChunkEnd(), local, j.now.UnixMilli()))
+}
+
+// expired returns the start that a tiered partition's retention calls for. As on the disks, records
+// must be old both by their timestamps and by the broker's clock.
+func (j *job) expired(ctx context.Context, e archive.Partition) (int64, error) {
+	r, now := j.policy.Retention, j.now.UnixMilli()
+	if start, _ := j.log.Expired(r, j.now, math.MaxInt64); start > j.log.StartOffset() {
+		return int64(start), nil
+	}
+	return j.base.Expired(ctx, e, func(chunks archive.Extent, newer int64) bool {
+		newest := chunks.Uploaded
+		if chunks.MaxTimestamp <= now {
+			newest = max(newest, chunks.MaxTimestamp)
+		}
+		return r.Bytes >= 0 && newer >= r.Bytes || r.Age >= 0 && now-newest > r.Age.Milliseconds()
+	})
+}
+
+// append continues the entry in chunks, or in the pack if it has little and nothing waits for it.
+func (j *job) append(ctx context.Context, e *archive.Partition, buffer *archive.Blocks) (more bool, err error) {
+	from, awaited := segment.Offset(e.ChunkEnd()), j.log.CompactionProgress().Horizon
+	if j.policy.Local != nil {
+		awaited, _ = j.log.Expired(*j.policy.Local, j.now, math.MaxInt64)
+	}
+	chunks := awaited > from || e.Packed.Round > 0 && j.now.Sub(time.UnixMilli(e.Packed.Since)).Abs() > maxPacked
+	buffer.Reset(e.End)
+	if room := min(j.chunkBytes/4, j.chunkBytes-int(e.Packed.Bytes)); !chunks {
+		err = j.read(buffer, j.stable, room)
+		chunks = buffer.Len() >= room
+	}
+	if chunks && err == nil {
+		if e.End > int64(from) {
+			buffer.Reset(int64(from))
+		}
+		more, err = j.writeChunks(ctx, e, buffer, j.stable)
+	}
+	if j.log.CompactionProgress().End > from {
+		return false, errCompacted
+	}
+	if sum := buffer.Sum(); !chunks && err == nil && sum.Bytes > 0 {
+		e.End, e.Packed = sum.End, archive.Packed{Round: cmp.Or(e.Packed.Round, j.base.Number+1), Since: cmp.Or(e.Packed.Since, j.now.UnixMilli()),
+			Records: e.Packed.Records + sum.Records, Bytes: e.Packed.Bytes + sum.Bytes}
+		j.packed = true
+		j.addToPack(ctx, j.ID, buffer)
+	}
+	return more, err
+}
+
+// copy works on a full copy, which replaces the entry once it is complete. A replica that has
+// compacted further may lack the tombstone of a key that was copied, so the copy then starts over.
+func (j *job) copy(ctx context.Context, e *archive.Partition, buffer *archive.Blocks, local int64) (more bool, err error) {
+	j.holds.pause(j.ID, 3*j.settings().Interval+uploadGrace)
+	compaction := j.log.CompactionProgress()
+	c := archive.Copy{Partition: e.Below(local), LeaderTerm: uint64(j.Term), Swaps: compaction.Swaps}
+	if e.Copy != nil && e.Copy.LeaderTerm == c.LeaderTerm && e.Copy.Swaps == c.Swaps && e.Copy.End >= local {
+		c = *e.Copy
+	}
+	buffer.Reset(c.End)
+	if more, err = j.writeChunks(ctx, &c.Partition, buffer, max(j.stable, int64(compaction.End))); err != nil {
+		return false, err
+	} else if j.log.CompactionProgress().Swaps != c.Swaps {
+		return false, errCompacted
+	}
+	if e.Copy = &c; more {
+		return true, nil
+	}
+	j.holds.pause(j.ID, 0)
+	c.Recovery, c.Tiered, c.Retained, c.Compacted = e.Recovery, e.Tiered, e.Retained, int64(compaction.End)
+	err = j.writer.Trim(ctx, &c.Partition, min(e.Start, local))
+	*e = c.Partition
+	return false, err
+}
+
+// writeChunks uploads a turn's chunks. The buffer begins at the chunk end.
+func (j *job) writeChunks(ctx context.Context, e *archive.Partition, buffer *archive.Blocks, until int64) (more bool, err error) {
+	var chunks []archive.Extent
+	for ; len(chunks) < turnChunks; buffer.Reset(buffer.End) {
+		if err := j.read(buffer, until, j.chunkBytes); err != nil {
+			return false, err
+		} else if buffer.Len() == 0 {
+			break
+		}
+		chunk, err := j.writer.Chunk(ctx, buffer)
+		if err != nil {
+			return false, err
+		}
+		chunk.Uploaded = time.Now().UnixMilli()
+		chunks = append(chunks, chunk)
+	}
+	more = buffer.End < until && (len(chunks) == turnChunks || j.reading.Err() != nil)
+	return more, j.writer.Extend(ctx, e, chunks...)
+}
+
+// read fills the buffer up to an offset, a size, or the end of the round.
+func (j *job) read(buffer *archive.Blocks, until int64, size int) error {
+	for buffer.End < until && buffer.Len() < size {
+		s, aborted, err := j.log.ReadCommitted(segment.Offset(buffer.End), segment.Offset(until), int64(min(size-buffer.Len(), 1<<20)), true)
+		batches := s.Bytes
+		if s.File != nil {
+			batches = buffer.Room(int(s.Length))
+			_, err = s.File.ReadAt(batches, s.Position)
+		}
+		if s.Release(); err != nil || !j.throttle.take(j.reading, s.Length, j.copyRate) {
+			return err
+		}
+		if err := buffer.Append(batches, aborted, int64(s.Next)); err != nil || s.Length == 0 {
+			return err
+		}
+	}
+	return nil
+}

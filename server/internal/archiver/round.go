@@ -1,0 +1,209 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+// outcome is what a round has achieved.
+type outcome struct {
+	// complete is a time of which the archive now has everything, or zero.
+	complete time.Time
+	problems []string
+	// unreported says that a partition had no leader, which an early retry may find.
+	unreported bool
+}
+
+// round writes the next point, if anything has changed. The caller has the turn.
+func (c *controller) round(ctx context.Context, confirm bool) (o outcome, err error) {
+	began := time.Now()
+	view, err := c.latestView(ctx)
+	if err != nil {
+		return o, err
+	}
+	if !view.HasArchive() && !c.settings().Backup && len(c.archivedTopics(view)) == 0 {
+		return outcome{complete: began}, nil
+	}
+	if err := view.Require(metadata.ArchiveLevel, "--archive"); err != nil {
+		return o, err
+	}
+	base, err := c.publish(ctx)
+	if err != nil {
+		return o, err
+	}
+	w := base.Next(c.chunkBytes())
+	if !c.writable {
+		if err := w.CheckWritable(ctx); err != nil {
+			return o, err
+		}
+		c.writable = true
+	}
+	shards := c.offsets.AskAll(ctx, metadataTimeout, confirm)
+	fresh := &offsets{at: began, ends: map[transport.GroupID]int64{}}
+	if fresh.groups, err = mergeOffsets(view, shards); err != nil {
+		o.problems = append(o.problems, err.Error())
+	}
+	whole := err == nil
+	if view, err = c.latestView(ctx); err != nil { // it has every topic to which a job had written
+		return o, err
+	}
+	topics, root := c.archivedTopics(view), base.root
+	lost := c.takeLosses(&root)
+	if err := w.SetState(ctx, &root, stateOf(view, c.Configs.At(view), topics, c.Switches())); err != nil {
+		return o, err
+	}
+	request := uploadRequest{Seen: base.index, State: root.State, Confirm: confirm || len(shards) < view.BrokerCount(), Within: max(c.settings().Interval, time.Second)}
+	for _, t := range topics {
+		request.Topics = append(request.Topics, t.ID)
+		for i := range t.Announced() {
+			fresh.ends[transport.GroupID{Topic: t.ID, Partition: int32(i)}] = math.MaxInt64
+		}
+	}
+	at := time.Now()
+	reports := c.collect(ctx, request, &root, &o)
+	next := c.assemble(base, root, topics, reports, at)
+	next.orderCopies(lost, reports)
+	if o.unreported = len(reports) < len(fresh.ends); !whole {
+		fresh = nil
+	}
+	taken, pending := chooseOffsets(c.pending, fresh, next, reports)
+	if o.complete = taken.at; !taken.at.IsZero() || next.root.Offsets.Object == "" {
+		if err := w.SetOffsets(ctx, &next.root, taken.groups); err != nil {
+			return o, err
+		}
+	}
+	if archive.Digest(next.root) != archive.Digest(base.root) {
+		if err := c.commit(ctx, w, next, at, cmp.Or(taken.at, base.Complete)); err != nil {
+			return o, err
+		}
+	}
+	c.pending = pending
+	c.lost.CompareAndSwap(lost, nil)
+	return o, nil
+}
+
+// chooseOffsets returns the newest offsets that a root covers, if any, and those to wait for next.
+// Older ones keep waiting, since under steady transactions the newest are never covered.
+func chooseOffsets(older, fresh *offsets, next *published, reports map[transport.GroupID]report) (taken offsets, pending *offsets) {
+	switch {
+	case fresh.coveredBy(next, reports):
+		return *fresh, nil
+	case older.coveredBy(next, reports):
+		return *older, fresh
+	}
+	return taken, cmp.Or(older, fresh)
+}
+
+// collect has the brokers upload, and returns each partition's report of the highest term.
+func (c *controller) collect(ctx context.Context, request uploadRequest, root *archive.Root, o *outcome) map[transport.GroupID]report {
+	reports, responses := map[transport.GroupID]report{}, c.uploads.AskAll(ctx, request.Within+uploadGrace+time.Second, request)
+	for _, node := range slices.Sorted(maps.Keys(responses)) {
+		response := responses[node]
+		if root.Packs = slices.Concat(root.Packs, response.Packs); response.Problem != "" {
+			o.problems = append(o.problems, fmt.Sprintf("broker %d: %s", node, response.Problem))
+		}
+		for _, r := range response.Reports {
+			if r.Term >= reports[r.ID].Term {
+				reports[r.ID] = r
+			}
+		}
+	}
+	return reports
+}
+
+// assemble fills in the next root's topics, and drops the packs that none needs.
+func (c *controller) assemble(base *published, root archive.Root, topics []*metadata.Topic, reports map[transport.GroupID]report, at time.Time) *published {
+	root.Topics, root.Partitions = nil, nil
+	oldestPack := int64(math.MaxInt64)
+	for _, t := range topics {
+		entries := make([]archive.Partition, t.Announced())
+		for i := range entries {
+			id := transport.GroupID{Topic: t.ID, Partition: int32(i)}
+			e := base.entry(id)
+			e.Tiered = e.Tiered && c.view().ArchiveStart(t.ID, id.Partition).Tiered // tiering may have ended since
+			r, reported := reports[id]
+			if r.Entry != nil {
+				e = *r.Entry
+			}
+			if e.Lag = max(r.High-e.End, 0); !reported {
+				e.Lag = -1
+			}
+			entries[i], oldestPack = e, min(oldestPack, cmp.Or(e.Packed.Round, oldestPack))
+		}
+		root.Topics, root.Partitions = append(root.Topics, archive.Name{Topic: t.Name, ID: t.ID.String()}), append(root.Partitions, entries)
+	}
+	root.Packs = slices.DeleteFunc(slices.Clone(root.Packs), func(r archive.Ref) bool { return r.Round() < oldestPack })
+	next, keep := newPublished(base.Point, root, base.index), c.settings().Keep
+	_, steady := c.clock()
+	deleted := slices.Clone(root.Deleted)
+	for _, t := range base.root.Topics {
+		deleted = append(deleted, archive.Deleted{Name: t, Point: base.Number, Time: base.Time, Noticed: at.UTC()})
+	}
+	next.root.Deleted = slices.DeleteFunc(deleted, func(d archive.Deleted) bool { return next.topics[d.ID] != nil || steady && at.Sub(d.Noticed) > keep })
+	return next
+}
+
+func (c *controller) commit(ctx context.Context, w *archive.Writer, next *published, at, complete time.Time) error {
+	point, err := w.Point(ctx, next.root, at, complete)
+	if err == nil {
+		err = c.change(ctx, &metadata.ProposePoint{Seen: next.index, Content: point.Content()})
+	}
+	if err == nil {
+		_, err = c.publish(ctx)
+	}
+	if err == nil && point.Number == 1 {
+		c.logger.Info("the archive has its first point", "url", c.store.String(), "cluster", point.Cluster)
+	}
+	return err
+}
+
+// publish finishes the proposed point, if there is one, and returns the published root. While the
+// store shows another writer the proposal stays, and that stops uploads, local trims and sweeps.
+func (c *controller) publish(ctx context.Context) (*published, error) {
+	base, err := c.catalog.load(ctx)
+	at := c.view().Archive()
+	if err != nil || len(at.Proposed) == 0 || at.Index != base.index {
+		return base, err
+	}
+	point, err := archive.PointOf(c.store, base.Cluster, at.Point+1, at.Proposed)
+	if err != nil {
+		return nil, err
+	}
+	root, err := point.Root(ctx)
+	if err == nil {
+		err = point.Put(ctx)
+	}
+	if err == nil { // a copy of the cluster may be so far ahead that its sweep has freed the name
+		err = base.Check(ctx)
+	}
+	if err == nil {
+		err = c.change(ctx, c.publication(newPublished(point, root, at.Index)))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.catalog.load(ctx)
+}
+
+// publication returns the command that publishes a point, with the starts that it changes.
+func (c *controller) publication(next *published) *metadata.PublishPoint {
+	view, cmd := c.view(), &metadata.PublishPoint{Seen: next.index, Point: next.Number, Content: next.Content()}
+	for t := range view.Topics() {
+		for i, e := range next.topics[t.ID.String()] {
+			if old := view.ArchiveStart(t.ID, int32(i)); e.Tiered && t.Tiered() && (!old.Tiered || int64(old.Start) < e.Retained) {
+				cmd.Starts = append(cmd.Starts, metadata.ArchiveStart{Topic: t.ID, Partition: int32(i), Start: segment.Offset(e.Retained), Tiered: true})
+			}
+		}
+	}
+	return cmd
+}

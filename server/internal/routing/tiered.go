@@ -1,0 +1,40 @@
+package routing
+
+import (
+	"context"
+	"errors"
+
+	"github.com/millrace/millrace/segment"
+)
+
+// The errors of a read below a TieredLog's local start.
+var (
+	// ErrLoading means that a download has begun. The log's subscribers are woken when it ends.
+	ErrLoading = errors.New("the records are being loaded from the archive")
+	// ErrArchive is a failure that the log has already reported.
+	ErrArchive = errors.New("the archive cannot be read")
+)
+
+// TieredLog is a Log in a cluster with an archive. Its StartOffset may be below what the disk has.
+type TieredLog interface {
+	LocalStart() segment.Offset
+	// ChunkEnd returns the first offset that is not tiered yet, and false unless the log is tiered.
+	ChunkEnd() (segment.Offset, bool)
+	// KnowsStart reports whether the leader of a term can trust StartOffset. It finds that out in
+	// the background, and with wait it waits a moment for the result.
+	KnowsStart(ctx context.Context, term segment.Term, wait bool) bool
+}
+
+// LocalStart returns the first offset of any log that is on the disk.
+func LocalStart(l Log) segment.Offset {
+	if tiered, ok := l.(TieredLog); ok {
+		return tiered.LocalStart()
+	}
+	return l.StartOffset()
+}
+
+// KnowsStart is TieredLog.KnowsStart for any log.
+func KnowsStart(ctx context.Context, l Log, term segment.Term, wait bool) bool {
+	tiered, ok := l.(TieredLog)
+	return !ok || tiered.KnowsStart(ctx, term, wait)
+}
