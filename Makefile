@@ -17,7 +17,7 @@ SEED       ?= 0
 SYSTEMS    ?= darwin windows
 BUGS       ?= commit-clamp-off sync-left-out check-before-apply incarnation-check-off counted-before-seeded \
               stamp-guard-off aborts-not-checkpointed markers-not-sent-again leader-sync-not-awaited deferral-never-ends \
-              journal-not-synced journal-not-released idle-call-not-woken import-guard-off acks-not-awaited locks-not-stored
+              journal-not-synced journal-not-released idle-call-not-woken import-guard-off acks-not-awaited locks-not-stored trimmed-before-archived newer-objects-swept
 
 # SECURE=1 gives a cluster TLS on all ports, a login and ACLs.
 SECURE_FLAG = $(if $(filter-out 0 no false,$(SECURE)),-secure)

@@ -37,6 +37,7 @@
 //	LV  writes resume within 5 s of a majority being ready
 //	TX  transactions are atomic, isolated and fenced, and end; package txnload has their load
 //	QU  a share group gives a record to one worker at a time, until it is done; see queueload
+//	AR  the archive has what consumers read; see archivecheck
 //
 // [Ledger.Check] reads a replica's segment files directly, so that it also sees what no consumer
 // receives. [Faults] collects the violations.

@@ -21,6 +21,7 @@ const (
 	LV Mark = "LV"
 	TX Mark = "TX"
 	QU Mark = "QU"
+	AR Mark = "AR"
 	// CE is any other violation: an error that no client should get, or a broker that exits
 	// unexpectedly.
 	CE Mark = "CE"

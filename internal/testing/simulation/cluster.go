@@ -12,8 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/archive/store/storetest"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
+	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/metamodel"
@@ -53,6 +55,7 @@ type cluster struct {
 	// whole is set if the processes are whole brokers, and transactions is then their load.
 	whole        bool
 	transactions *txnload.Load
+	store        *storetest.Memory // nil without an archive
 }
 
 // node is a machine: its disk, and the process that runs on it, if any.
@@ -138,6 +141,9 @@ func policy(_ *metadata.View, t *metadata.Topic) replication.Policy {
 	if t.Name == tableTopic || t.Configs["cleanup.policy"] == "compact" {
 		p.Compaction = &eagerly
 	}
+	if t.Tiered() {
+		p.Delete, p.Local, p.SegmentAge = true, &log.Retention{Age: time.Second, Bytes: -1}, time.Second
+	}
 	if t.Configs["millrace.durability"] == "replicated" {
 		p.FlushInterval = flushInterval
 	}
@@ -147,6 +153,9 @@ func policy(_ *metadata.View, t *metadata.Topic) replication.Policy {
 // newCluster creates the machines, with empty disks.
 func newCluster(seed uint64, tr *trace, faults *durability.Faults) *cluster {
 	c := &cluster{trace: tr, faults: faults, network: transporttest.New()}
+	if archived(seed) {
+		c.store = new(storetest.Memory)
+	}
 	size := metadata.NodeID(members)
 	if seed%3 == 2 {
 		size++

@@ -16,6 +16,8 @@
 // package txnload: transactions and a KIP-848 group, over the Kafka protocol. Half of the victims
 // of such a run are coordinators that have just responded to a commit. Beside it runs the share
 // group of package queueload, whose state is in the same partition as the committed offsets.
+// Half of those runs have an archive, on a store that is slow, fails and loses responses. Their
+// loads' topics are tiered, and package archivecheck judges them (property AR).
 //
 // # The faults
 //

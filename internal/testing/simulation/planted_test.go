@@ -26,10 +26,12 @@ func TestPlantedBugIsFound(t *testing.T) {
 		mark = durability.TX
 	} else if planted.InShareGroups() {
 		mark = durability.QU
+	} else if planted.InArchive() {
+		mark = durability.AR
 	}
 	first := max(1, *seedFlag)
 	for i := range uint64(enoughForBugs) {
-		if mark != "" && !transactional(first+i) {
+		if mark != "" && !transactional(first+i) || mark != "" && archived(first+i) != planted.InArchive() {
 			continue
 		}
 		switch r := run(t, first+i); {

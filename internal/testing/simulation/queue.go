@@ -15,7 +15,7 @@ const queueLock = time.Second
 func (s *simulation) startQueue() (err error) {
 	incarnations := rand.New(rand.NewPCG(s.seed, 2))
 	for _, t := range queueload.Topics {
-		if _, err := s.cluster.create(t.Name, int(t.Partitions), t.Configs, incarnations.Uint64); err != nil {
+		if _, err := s.cluster.create(t.Name, int(t.Partitions), s.cluster.tiered(t.Configs), incarnations.Uint64); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/checker"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/durability/archivecheck"
 	"github.com/millrace/millrace/internal/testing/durability/queueload"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
 	"github.com/millrace/millrace/replication"
@@ -133,11 +134,12 @@ type simulation struct {
 	ledger  *durability.Ledger
 	cluster *cluster
 	load    *load
-	table   *table          // nil in a run without compaction
-	imports *imports        // nil in a run without them
-	queue   *queueload.Load // nil unless the nodes are whole brokers
-	steps   map[string]int  // counts the injected faults by name
-	holders [][]*node       // by partition: the nodes that have a replica at the end
+	table   *table              // nil in a run without compaction
+	imports *imports            // nil in a run without them
+	queue   *queueload.Load     // nil unless the nodes are whole brokers
+	archive *archivecheck.Check // nil unless they have an archive
+	steps   map[string]int      // counts the injected faults by name
+	holders [][]*node           // by partition: the nodes that have a replica at the end
 	logs    string
 }
 
@@ -200,7 +202,7 @@ func (s *simulation) injectAndHeal(m *nemesis, times int, name string) error {
 // createOthers creates the topics beside the main one, and starts what writes to them.
 func (s *simulation) createOthers() error {
 	if s.cluster.whole {
-		return errors.Join(s.startTransactions(), s.startQueue())
+		return errors.Join(s.startTransactions(), s.startQueue(), s.startArchive())
 	}
 	if s.seed%7 == 2 {
 		if err := s.startImports(); err != nil {
@@ -284,7 +286,7 @@ func (s *simulation) verify(m *nemesis) error {
 		s.faults.Add(durability.LV, "after the last power cut: %v", err)
 		return err
 	}
-	if err := errors.Join(s.lastReads(ends), s.lastRecreated(m.recreated), s.table.last(), s.imports.last()); err != nil {
+	if err := errors.Join(s.lastReads(ends), s.lastRecreated(m.recreated), s.table.last(), s.imports.last(), s.verifyArchive()); err != nil {
 		return err
 	}
 	if err := errors.Join(s.withTransactions((*txnload.Load).Verify), s.withTransactions(s.checkReplicas)); err != nil {
@@ -429,6 +431,9 @@ func (s *simulation) stop() {
 	}
 	if s.queue != nil {
 		s.queue.Close()
+	}
+	if s.archive != nil {
+		s.archive.Close()
 	}
 	s.stopNodes()
 	for _, n := range s.cluster.nodes {

@@ -24,7 +24,7 @@ func transactional(seed uint64) bool { return seed%11 >= 8 }
 
 // openBroker starts a whole broker around the replication layer that config describes.
 func (n *node) openBroker(p *process, config replication.Config) (err error) {
-	p.broker, err = server.Open(context.Background(), server.Config{
+	p.broker, err = server.Open(n.cluster.withArchive(server.Config{
 		DataDir: dataDir, NodeID: int32(n.id), KafkaAddr: config.KafkaAddress, RPCAddr: config.RPCAddress, HTTPAddr: "none",
 		Join: config.Join, Logger: p.logger,
 		Settings: map[string]string{
@@ -34,10 +34,13 @@ func (n *node) openBroker(p *process, config replication.Config) (err error) {
 		Listen: func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
 		OpenHost: func(ctx context.Context, given replication.Config) (_ *replication.Host, err error) {
 			config.Listener = given.Listener
+			if n.cluster.store != nil {
+				config.Archive, config.RetentionInterval = given.Archive, 300*time.Millisecond
+			}
 			p.host, err = replication.Open(ctx, config)
 			return p.host, err
 		},
-	})
+	}))
 	return err
 }
 
@@ -55,7 +58,7 @@ func (s *simulation) startTransactions() error {
 		} else if s.rng.IntN(2) == 0 {
 			configs["segment.bytes"] = fmt.Sprint(leastSegment)
 		}
-		if _, err := s.cluster.create(t.Name, int(t.Partitions), configs, s.rng.Uint64); err != nil {
+		if _, err := s.cluster.create(t.Name, int(t.Partitions), s.cluster.tiered(configs), s.rng.Uint64); err != nil {
 			return err
 		}
 	}

@@ -31,6 +31,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/durability/archivecheck"
 	"github.com/millrace/millrace/internal/testing/durability/queueload"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
 	"github.com/millrace/millrace/internal/testing/localcluster"
@@ -144,6 +145,10 @@ func run(ctx context.Context, o options) (line string, err error) {
 		return "", err
 	}
 	defer s.queue.Close()
+	if err := s.startArchive(ctx, dir); err != nil {
+		return "", err
+	}
+	defer s.archive.Close()
 	return s.play(ctx)
 }
 
@@ -159,7 +164,7 @@ func (s *soak) startQueue(ctx context.Context) (err error) {
 // startCluster starts three brokers.
 func startCluster(ctx context.Context, o options, dir string, ports []localcluster.Ports) (*localcluster.Cluster, error) {
 	args := append([]string{"-c", fmt.Sprintf("%s=%d", queueload.MinLockKey, queueLock.Milliseconds())}, txnload.BrokerArgs...)
-	c, err := localcluster.New(localcluster.Config{Binary: o.binary, Dir: dir, Ports: ports, Secure: o.secure, Args: args})
+	c, err := localcluster.New(localcluster.Config{Binary: o.binary, Dir: dir, Ports: ports, Secure: o.secure, Args: append(args, archiveArgs(dir)...)})
 	if err != nil {
 		return nil, err
 	}
@@ -198,6 +203,7 @@ type soak struct {
 	crowd        *durability.Crowd
 	transactions *txnload.Load
 	queue        *queueload.Load
+	archive      *archivecheck.Check
 	rng          *rand.Rand
 	began        time.Time
 

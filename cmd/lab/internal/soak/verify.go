@@ -21,7 +21,7 @@ func (s *soak) drain(ctx context.Context) ([]int64, error) {
 	s.load.WaitRead(waiting, ends, s.crowd.Readers, s.crowd.Group)
 	s.load.Close()
 	t := s.transactions
-	for _, step := range []func(context.Context) error{t.AwaitCommits, t.AwaitEnded, s.queue.AwaitAccepts, s.queue.Drain, t.Drain, t.Verify} {
+	for _, step := range []func(context.Context) error{t.AwaitCommits, t.AwaitEnded, s.queue.AwaitAccepts, s.queue.Drain, t.Drain, t.Verify, s.archive.Verify} {
 		if err := step(waiting); err != nil {
 			return nil, err
 		}
