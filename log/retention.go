@@ -69,8 +69,6 @@ type Retention struct {
 	// Bytes is the size, in bytes of frames, down to which the log is trimmed. Negative means no
 	// limit.
 	Bytes int64
-	// ByTimestamp lets a segment expire by its records' timestamps, however recently they were appended.
-	ByTimestamp bool
 }
 
 // Expired returns the log start that a retention policy calls for: the offset after the last
@@ -84,6 +82,15 @@ type Retention struct {
 // Segments with entries above through, which not every member of the group has acknowledged, are
 // kept; held reports whether that kept one. Expired does not read the disk.
 func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start segment.Offset, held bool) {
+	return l.expired(r, now, through, false)
+}
+
+// ExpiredByTimestamp is Expired for old records that were appended recently.
+func (l *Log) ExpiredByTimestamp(r Retention, now time.Time, through segment.Index) (start segment.Offset, held bool) {
+	return l.expired(r, now, through, true)
+}
+
+func (l *Log) expired(r Retention, now time.Time, through segment.Index, byTimestamp bool) (start segment.Offset, held bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	start = l.start
@@ -101,7 +108,7 @@ func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start 
 		if b.next <= start {
 			continue
 		}
-		if r.ByTimestamp {
+		if byTimestamp {
 			b.times.last = min(b.times.last, b.times.max)
 		}
 		size := l.lengthLocked(p)

@@ -29,6 +29,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/inprocess"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/server"
 	"github.com/millrace/millrace/server/security"
 )
@@ -67,7 +68,7 @@ func defaultSettings() map[string]string {
 	return map[string]string{
 		"group.initial.rebalance.delay.ms":     "0",
 		"group.consumer.heartbeat.interval.ms": "100", "group.consumer.min.heartbeat.interval.ms": "100",
-		"millrace.archive.backup": "false", "millrace.archive.interval.ms": "1000",
+		protocol.BackupKey: "false", "millrace.archive.interval.ms": "1000",
 	}
 }
 

@@ -145,6 +145,8 @@ type Partition struct {
 	// Retained is the start that a Tiered partition gets in the metadata.
 	Tiered   bool  `json:"tiered,omitzero"`
 	Retained int64 `json:"retained,omitzero"`
+	// Replaces is a higher start that the metadata had before the log was rolled back.
+	Replaces int64 `json:"replaces,omitzero"`
 	// Compacted is how far the log was compacted at the last full copy, and CompactedAt when a leader
 	// first saw it compacted further, in Unix milliseconds.
 	Compacted   int64 `json:"compacted,omitzero"`

@@ -15,17 +15,20 @@ import (
 
 // Loss is an object that a point needs, and that is missing or corrupt.
 type Loss struct {
-	// TopicID is empty for a pack, the state and the offsets.
+	// TopicID is empty for a pack, the root, the state and the offsets.
 	TopicID   string
 	Partition int32
 	Extent
 	Err error
 }
 
-// walk visits the objects that a point refers to, one at a time. Err is set for a corrupt page.
+// walk visits the objects that a point refers to, one at a time. Err is set for a corrupt root or page.
 func (p Point) walk(ctx context.Context, visit func(Loss)) error {
 	root, err := p.Root(ctx)
-	if err != nil {
+	if errors.Is(err, ErrCorrupt) {
+		visit(Loss{Extent: Extent{Ref: p.root}, Err: err})
+		return nil
+	} else if err != nil {
 		return err
 	}
 	for _, ref := range append(root.Packs, p.root, root.State, root.Offsets) {

@@ -137,7 +137,5 @@ func tier(p *replication.Policy, t *metadata.Topic, millis, bytes int64) {
 	if local.Bytes >= 0 {
 		p.SegmentBytes = min(p.SegmentBytes, max(local.Bytes, 1<<20))
 	}
-	// All appends of an import are recent, so years of records would have to fit on the disk.
-	local.ByTimestamp = t.Configs[protocol.ImportSourceKey] != ""
-	p.Local = &local
+	p.Local, p.Importing = &local, t.Configs[protocol.ImportSourceKey] != ""
 }

@@ -45,7 +45,9 @@ func TestNewKeysHaveALevel(t *testing.T) {
 		if k.level > metadata.NewestLevel {
 			t.Errorf("%s has the unknown level %d", k.name, k.level)
 		}
-		if stored && !k.ignored() && k.unsupported == "" && k.level <= metadata.BaseLevel {
+		// Earlier releases accept the keys of tiering, which do nothing until CheckTiering lets a topic pass.
+		tiering := strings.HasPrefix(k.name, "remote.") || strings.Contains(k.name, "local.retention.")
+		if stored && !tiering && !k.ignored() && k.unsupported == "" && k.level <= metadata.BaseLevel {
 			names = append(names, k.name)
 		}
 	}

@@ -151,7 +151,7 @@ func (m *Mirror) planTopics(ctx context.Context, r *Restore, target listing) err
 		}
 		names, r.Topics = append(names, saved.Name), append(r.Topics, t)
 	}
-	r.noteLacking(names)
+	r.noteLacking(names, m.selects)
 	for _, text := range m.exclude.unused(all) {
 		r.notef("--exclude %q matches no topic of the backup", text)
 	}
@@ -164,6 +164,12 @@ func (m *Mirror) planTopics(ctx context.Context, r *Restore, target listing) err
 	case r.options.As != "" && len(names) > 1:
 		return problem("--as names one topic, and --topics matches %s", some(names)).advise("restore them one by one")
 	case len(existing) > 0:
+		for _, d := range slices.Backward(r.snapshot.Deleted) {
+			if len(existing) == 1 && d.Topic == existing[0] {
+				return problem("the target already has %s, which was created again after a deletion; nothing was changed", d.Topic).
+					advise(fmt.Sprintf("restore the deleted one beside it with --topics %s --at %s --as OTHER", d.Topic, d.Time.Format(time.RFC3339Nano)))
+			}
+		}
 		return problem("the target already has %s; nothing was changed", some(existing)).
 			advise("leave a topic out with --exclude, restore it beside the other with --topics NAME --as OTHER, or delete it first")
 	}

@@ -52,7 +52,9 @@ func (m *Mirror) choosePoint(ctx context.Context, s *archive.Snapshot, o Restore
 func (m *Mirror) lastPointOfDeleted(s *archive.Snapshot) (int64, error) {
 	var present []string
 	for _, t := range s.Topics {
-		present = append(present, t.Name)
+		if m.selects(t.Name) {
+			present = append(present, t.Name)
+		}
 	}
 	points := map[string]int64{}
 	for _, d := range s.Deleted { // oldest first
@@ -64,9 +66,7 @@ func (m *Mirror) lastPointOfDeleted(s *archive.Snapshot) (int64, error) {
 		return 0, nil
 	}
 	for _, name := range present {
-		if m.selects(name) {
-			points[name] = s.Number
-		}
+		points[name] = s.Number
 	}
 	numbers := slices.Compact(slices.Sorted(maps.Values(points)))
 	if len(numbers) > 1 {
@@ -92,7 +92,7 @@ func (m *Mirror) canTier(ctx context.Context, s *archive.Snapshot) (can bool, er
 }
 
 // noteLacking says where the point has less of the named topics than its time suggests.
-func (r *Restore) noteLacking(names []string) {
+func (r *Restore) noteLacking(names []string, selects func(string) bool) {
 	const shown = 10
 	s, lagging := r.snapshot, 0
 	for _, t := range s.Topics {
@@ -118,9 +118,8 @@ func (r *Restore) noteLacking(names []string) {
 	} else if r.options.As == "" && s.Complete.IsZero() && lagging > 0 {
 		r.notef("the point has no offsets of groups yet")
 	}
-	for _, d := range s.Deleted {
-		if slices.Contains(names, d.Topic) {
-			r.notef("an earlier topic %s was deleted; for that one, add --at %s", d.Topic, d.Time.Format(time.RFC3339Nano))
-		}
+	deleted := slices.DeleteFunc(slices.Clone(s.Deleted), func(d archive.Deleted) bool { return !selects(d.Topic) })
+	for _, d := range deleted[max(len(deleted)-shown, 0):] {
+		r.notef("an earlier topic %s was deleted, and is not restored; for that one: --topics %[1]s --at %s", d.Topic, d.Time.Format(time.RFC3339Nano))
 	}
 }

@@ -187,6 +187,8 @@ func RemovesRecords(key, before, after string) bool {
 		old, _ := strconv.ParseInt(before, 10, 64)
 		next, _ := strconv.ParseInt(after, 10, 64)
 		return next >= 0 && (old < 0 || next < old)
+	case protocol.TieredKey:
+		return strings.EqualFold(before, "true") && !strings.EqualFold(after, "true")
 	case protocol.CleanupPolicyKey:
 		added := func(policy string) bool { return strings.Contains(after, policy) && !strings.Contains(before, policy) }
 		return added("delete") || added("compact")

@@ -25,7 +25,8 @@ type ArchiveStart struct {
 	// Topic and Partition name the partition.
 	Topic     segment.TopicID
 	Partition int32
-	// Start only rises. Unless Tiered, it is merely what DeleteRecords has asked for.
+	// Start falls only after a log was rolled back. Unless Tiered, it is merely what DeleteRecords
+	// has asked for.
 	Start segment.Offset
 	// Tiered says that the archive serves the offsets between Start and the local log.
 	Tiered bool
@@ -93,7 +94,7 @@ func (p *ProposePoint) apply(d *draft) Result {
 // PublishPoint makes the brokers act on a point that the store has: the proposed one, or one that an
 // operator has adopted.
 //
-//	u64 seen | i64 point | u32 length, content | u8 end | starts as in RaiseStarts
+//	u64 seen | i64 point | u32 length, content | u8 end | replaced, starts: each as in RaiseStarts
 type PublishPoint struct {
 	// Seen is the Archive.Index of the point before.
 	Seen uint64
@@ -102,6 +103,8 @@ type PublishPoint struct {
 	Content []byte
 	// End leaves the cluster without an archive instead.
 	End bool
+	// Replaced are starts that are forgotten first, unless they have changed.
+	Replaced []ArchiveStart
 	// RaiseStarts has the starts that the point has changed.
 	RaiseStarts
 }
@@ -113,6 +116,7 @@ func (p *PublishPoint) fields(c *coder) {
 	code64(c, &p.Point)
 	c.bytes(&p.Content)
 	c.bool(&p.End)
+	list(c, &p.Replaced, archiveStartSize, codeArchiveStart)
 	p.RaiseStarts.fields(c)
 }
 
@@ -122,6 +126,11 @@ func (p *PublishPoint) apply(d *draft) Result {
 	}
 	if !p.End {
 		d.archive = Archive{Point: p.Point, Content: p.Content, Index: d.index}
+		for _, s := range p.Replaced {
+			if d.ArchiveStart(s.Topic, s.Partition) == s {
+				d.starts = d.starts.remove(startKey(s.Topic, s.Partition))
+			}
+		}
 		return p.RaiseStarts.apply(d)
 	}
 	for t := range d.Topics() {

@@ -19,7 +19,10 @@ var goldenOrigin = Origin{Node: 2, Session: 0x1122334455667788, Sequence: 7, Don
 
 // goldenCommands is one command of each kind with every field set.
 var goldenCommands = map[string]Command{
-	"found": &BootstrapCluster{ClusterID: "kOq2Fv9sTbW3", Founders: 3},
+	"propose_point": &ProposePoint{3, []byte("point")},
+	"publish_point": &PublishPoint{3, 4, []byte("point"), false, []ArchiveStart{{Start: 7}}, RaiseStarts{[]ArchiveStart{{Start: 6}}}},
+	"raise_starts":  &RaiseStarts{[]ArchiveStart{{[16]byte{1}, 2, 3, true}}},
+	"found":         &BootstrapCluster{ClusterID: "kOq2Fv9sTbW3", Founders: 3},
 	"register_broker": &RegisterBroker{Node: 3, Incarnation: 0xa1a2a3a4a5a6a7a8, Replaces: 0xb1b2b3b4b5b6b7b8, Start: 9, Session: 0xc1c2,
 		RPCAddress: "10.0.0.3:33145", KafkaAddress: "broker-3.example:9092", Rack: "eu-1a", Version: "0.1.0"},
 	"create_topic": &CreateTopic{Name: "orders.eu", ID: segment.TopicID{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16},

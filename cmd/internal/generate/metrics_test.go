@@ -32,7 +32,7 @@ func scrape(t *testing.T) string {
 	files := security.Dir(t.TempDir())
 	must(t, files.Init(security.Broker{ID: 1, Hosts: []string{"localhost"}}))
 	settings := map[string]string{"offsets.topic.num.partitions": "1", "listeners": "PLAINTEXT://127.0.0.1:0", "super.users": "User:ANONYMOUS"}
-	broker := testbroker.Start(t, settings, testbroker.WithHTTP, func(c *server.Config) { c.CertsDir, c.PlainHTTP = files.Node(1), true })
+	broker := testbroker.Start(t, settings, testbroker.WithHTTP, func(c *server.Config) { c.CertsDir, c.PlainHTTP, c.Archive = files.Node(1), true, t.TempDir() })
 	producer, err := kgo.NewClient(kgo.SeedBrokers(broker.KafkaAddr()), kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(10*time.Millisecond))
 	must(t, err)
 	defer producer.Close()

@@ -15,7 +15,6 @@ import (
 	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/testing/durability/archivecheck"
-	"github.com/millrace/millrace/internal/testing/durability/txnload"
 	"github.com/millrace/millrace/server"
 )
 
@@ -71,7 +70,7 @@ func (s *simulation) startArchive() (err error) {
 		return errStore
 	})
 	dial := s.cluster.network.Dialer("client")
-	s.archive, err = archivecheck.Start(s.cluster.store, s.faults, []string{txnload.InputTopic}, 300*time.Millisecond, kgo.SeedBrokers(s.cluster.kafkaAddresses()...),
+	s.archive, err = archivecheck.Start(s.cluster.store, s.faults, 300*time.Millisecond, kgo.SeedBrokers(s.cluster.kafkaAddresses()...),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }))
 	return err
 }

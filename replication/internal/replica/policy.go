@@ -30,6 +30,16 @@ type Policy struct {
 	// Local is nil unless the topic is tiered. It then says which records stay on the disks
 	// (local.retention.ms and local.retention.bytes), and the archive applies Retention.
 	Local *log.Retention
+	// Importing lets Local go by timestamps alone, or years of records would have to fit on the disks.
+	Importing bool
+}
+
+// ExpiredLocally is log.Log.Expired for Local, which must not be nil.
+func (p Policy) ExpiredLocally(l *log.Log, now time.Time, through segment.Index) (start segment.Offset, held bool) {
+	if p.Importing {
+		return l.ExpiredByTimestamp(*p.Local, now, through)
+	}
+	return l.Expired(*p.Local, now, through)
 }
 
 // retentionState is what ApplyRetention remembers between calls.
@@ -50,7 +60,7 @@ func (p *Replica) ApplyRetention(policy Policy, now time.Time, archived segment.
 	through, slowest := p.acknowledged(role.Term)
 	start, waits := p.Log().StartOffset(), false
 	if policy.Delete && policy.Local != nil {
-		expired, held := p.Log().Expired(*policy.Local, now, through)
+		expired, held := policy.ExpiredLocally(p.Log(), now, through)
 		start, waits = max(start, min(expired, archived)), held
 	} else if policy.Delete {
 		start, waits = p.Log().Expired(policy.Retention, now, through)

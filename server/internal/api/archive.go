@@ -15,8 +15,8 @@ import (
 
 // serveArchive responds to the archive's tagged fields of a DescribeCluster request.
 func (h *clusterHandlers) serveArchive(ctx context.Context, asked *kmsg.Tags, resp *kmsg.DescribeClusterResponse) {
-	r := archiver.Request{Sync: tags.Has(asked, tags.ArchiveSync), Adopt: tags.Has(asked, tags.ArchiveAdopt), DryRun: len(tags.Get(asked, tags.ArchiveAdopt)) > 0}
-	if h.archive == nil || !r.Sync && !r.Adopt && !tags.Has(asked, tags.Archive) {
+	r := archiver.Request{Syncs: tags.Has(asked, tags.ArchiveSync), Adopt: tags.Has(asked, tags.ArchiveAdopt), DryRun: len(tags.Get(asked, tags.ArchiveAdopt)) > 0}
+	if h.archive == nil || !r.Syncs && !r.Adopt && !tags.Has(asked, tags.Archive) {
 		return
 	}
 	if waited, err := time.ParseDuration(string(tags.Get(asked, tags.ArchiveSync))); err == nil {

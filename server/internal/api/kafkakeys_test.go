@@ -190,7 +190,7 @@ func TestPromisesAreRejectedAndSecretsNotEchoed(t *testing.T) {
 			t.Errorf("something was stored, or logged:\n%s", n.Log())
 		}
 	})
-	if err := new(configs.Broker).CheckNewTopic(map[string]string{"remote.storage.enable": "true"}); err == nil || !strings.Contains(err.Error(), "no tiered storage") {
+	if err := new(configs.Broker).CheckTiering(nil, nil, map[string]string{"remote.storage.enable": "true"}); err == nil || !strings.Contains(err.Error(), "needs an archive") {
 		t.Errorf("remote.storage.enable=true: %v", err)
 	}
 }

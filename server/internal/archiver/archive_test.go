@@ -262,3 +262,40 @@ func TestPointHasEverything(t *testing.T) {
 			len(got(k.DescribeUserSCRAMs(ctx))), len(got(archive.Open(ctx, s, "", point.Deleted[0].Time)).Topics)}, "[3 2 1 2]")
 	}
 }
+
+func TestRolledBackLogKeepsItsNewRecords(t *testing.T) {
+	r, old := newRig(t, 1), t.TempDir()
+	r.create(tiered)
+	r.must(r.StopAll())
+	r.must(os.CopyFS(old, os.DirFS(r.dir)))
+	r.start()
+	r.produce("a b c")
+	r.offload()
+	r.trim(2)
+	r.sync()
+	r.must(r.StopAll())
+	r = startRig(t, old, r.store, 1)
+	r.produce("x y z")
+	r.mentions(got(ops.AdoptArchive(r.ctx(), r.client.Kgo(), false)).Adoption, "millrace restore URL --at")
+	r.offload()
+	r.equal(r.restored(), "0x 1y 2z")
+	r.equal(r.read(), "0x 1y 2z")
+}
+
+func TestLostRoots(t *testing.T) {
+	r := newRig(t, 1)
+	r.create()
+	r.produce("a")
+	for _, restart := range []bool{false, true} {
+		r.sync()
+		for _, name := range r.objects("root") {
+			r.must(r.store.Delete(r.ctx(), name))
+		}
+		if restart {
+			r.must(r.KillAll())
+			r.start()
+			r.mentions(got(ops.AdoptArchive(r.ctx(), r.client.Kgo(), false)).Adoption, "begin anew")
+		}
+		r.equal(r.restored(), "0a")
+	}
+}

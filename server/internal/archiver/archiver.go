@@ -58,8 +58,8 @@ func (b *broker) expected() bool { return b.store != nil || b.view().HasArchive(
 // chunkBytes keeps the buffers of all uploads within the size of the cache.
 func (b *broker) chunkBytes() int { return int(min(archive.MaxChunkBytes, b.settings().CacheBytes/8)) }
 
-// warn logs a constant message, at a limited rate.
-func (b *broker) warn(message string, args ...any) {
+// warnLimited logs a constant message, at a limited rate.
+func (b *broker) warnLimited(message string, args ...any) {
 	if args, ok := b.warnings.Allow(time.Now(), message, "", args); ok && b.stopping.Err() == nil {
 		b.logger.Warn(message, args...)
 	}

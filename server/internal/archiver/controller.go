@@ -34,9 +34,10 @@ type controller struct {
 	wake    chan struct{}
 	lost    atomic.Pointer[[]archive.Loss] // from a sweep, for the next round
 
-	turn     chan struct{} // a semaphore of one for rounds and adoptions, which guards the next two
-	pending  *offsets
-	writable bool
+	turn         chan struct{} // a semaphore of one for rounds and adoptions, which guards the next three
+	pending      *offsets
+	writable     bool
+	failingSince time.Time
 
 	mu       sync.Mutex // guards the rest
 	complete time.Time  // see outcome
@@ -72,7 +73,7 @@ func (c *controller) run() {
 		}
 		began = time.Now()
 		o := c.runRound(syncing)
-		ended, failed = time.Now(), len(o.problems) > 0 || o.unreported
+		ended, failed = time.Now(), len(o.problems) > 0
 		if retry = min(max(2*retry, minRetry), interval); !failed && !o.complete.IsZero() {
 			retry = 0
 		}
@@ -86,8 +87,10 @@ func (c *controller) runRound(confirm bool) outcome {
 	if err != nil {
 		o = outcome{problems: []string{explain(err)}}
 	}
-	if len(o.problems) > 0 {
-		c.warn("the archive is not up to date", "err", o.problems[0])
+	if len(o.problems) == 0 {
+		c.failingSince = time.Time{}
+	} else if c.failingSince = cmp.Or(c.failingSince, time.Now()); time.Since(c.failingSince) > syncWait { // not for a start or an election
+		c.warnLimited("the archive is not up to date", "err", o.problems[0])
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,8 +115,8 @@ func explain(err error) string {
 
 // Request is what a client asks of the archive. The zero value asks for the status.
 type Request struct {
-	// Sync waits a few seconds for a point with all that was acknowledged Waited ago.
-	Sync   bool
+	// Syncs waits a few seconds for a point with all that was acknowledged Waited ago.
+	Syncs  bool
 	Waited time.Duration
 	// Adopt makes the cluster go on from what the store has. With DryRun it only says how.
 	Adopt, DryRun bool
@@ -140,7 +143,7 @@ func (c *controller) serve(ctx context.Context, r Request) (response controlResp
 			response.Err = err.Error()
 		}
 	}
-	s.Synced = r.Sync && c.sync(ctx, time.Now().Add(-r.Waited))
+	s.Synced = r.Syncs && c.sync(ctx, time.Now().Add(-r.Waited))
 	if root, _ := c.catalog.current(); root != nil {
 		root.describe(s)
 	}

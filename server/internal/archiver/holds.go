@@ -89,9 +89,9 @@ func (a *Archiver) TrimLimit(id transport.GroupID, l *log.Log) segment.Offset {
 		return math.MaxInt64
 	case err != nil, root == nil, root.index != view.Archive().Index, len(view.Archive().Proposed) > 0,
 		entry.NeedsCopy, entry.Copy != nil, diverges(entry, l, t.Partitions[id.Partition]):
-		return start.Start
+		return 0
 	}
-	return max(start.Start, segment.Offset(entry.ChunkEnd()))
+	return segment.Offset(entry.ChunkEnd())
 }
 
 // diverges reports whether a leader's log may have other records than its archive, as after a forced

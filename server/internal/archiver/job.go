@@ -35,8 +35,9 @@ type job struct {
 	log     *log.Log
 	stable  int64
 
-	entry  archive.Partition // consistent after each turn
-	packed bool              // the entry needs this round's packs
+	entry    archive.Partition // consistent after each turn
+	packed   bool              // the entry needs this round's packs
+	replaced int64             // see archive.Partition.Replaces
 }
 
 // turn reports whether the job needs another.
@@ -62,10 +63,10 @@ func (j *job) turn(ctx context.Context, buffer *archive.Blocks) (more bool) {
 func (j *job) advance(ctx context.Context, e *archive.Partition, buffer *archive.Blocks) (more bool, err error) {
 	assigned, local := j.topic.Partitions[j.ID.Partition], int64(j.log.StartOffset())
 	e.NeedsCopy = e.NeedsCopy || diverges(*e, j.log, assigned)
-	e.Recovery = recoveryOf(assigned)
 	if err := j.moveStart(ctx, e, local); err != nil {
 		return false, err
 	}
+	e.Recovery = recoveryOf(assigned)
 	// Compaction may have dropped the tombstone of a key that the chunks have.
 	compaction := j.log.CompactionProgress()
 	if e.NeedsCopy = e.NeedsCopy || int64(compaction.End) > e.ChunkEnd(); !e.NeedsCopy {
@@ -88,8 +89,16 @@ func (j *job) advance(ctx context.Context, e *archive.Partition, buffer *archive
 func (j *job) moveStart(ctx context.Context, e *archive.Partition, local int64) error {
 	// DeleteRecords raises this before it trims, so it is read after the local start.
 	known := j.view().ArchiveStart(j.ID.Topic, j.ID.Partition)
+	// A log that was rolled back gives the offsets below its old start to new records.
+	rolledBack := e.NeedsCopy || e.Recovery != recoveryOf(j.topic.Partitions[j.ID.Partition])
+	if rolledBack && known.Tiered && int64(known.Start) > local {
+		j.replaced = int64(known.Start)
+	}
+	if j.replaced == int64(known.Start) {
+		known.Start = min(known.Start, segment.Offset(local))
+	}
 	start := local
-	if e.Tiered, e.Retained = j.topic.Tiered(), 0; e.Tiered && known.Tiered {
+	if e.Tiered, e.Retained, e.Replaces = j.topic.Tiered(), 0, j.replaced; e.Tiered && known.Tiered {
 		start = int64(known.Start)
 		if j.steady && !e.NeedsCopy {
 			expired, err := j.expired(ctx, *e)
@@ -98,7 +107,7 @@ func (j *job) moveStart(ctx context.Context, e *archive.Partition, local int64) 
 			}
 		}
 	} else if local > max(e.End, int64(known.Start)) && e.End > 0 {
-		j.warn("retention has removed records before the archive had them", "topic", j.topic.Name, "partition", j.ID.Partition, "from", e.End, "to", local)
+		j.warnLimited("retention has removed records before the archive had them", "topic", j.topic.Name, "partition", j.ID.Partition, "from", e.End, "to", local)
 	}
 	if e.Tiered {
 		e.Retained = start
@@ -106,7 +115,7 @@ func (j *job) moveStart(ctx context.Context, e *archive.Partition, local int64) 
 	if err := j.writer.Trim(ctx, e, min(start, local)); err != nil || e.ChunkEnd() >= local {
 		return err
 	}
-	j.warn("neither the archive nor the disks have some offsets; millrace topic trim passes them",
+	j.warnLimited("neither the archive nor the disks have some offsets; millrace topic trim passes them",
 		"topic", j.topic.Name, "partition", j.ID.Partition, "from", e.ChunkEnd(), "to", local)
 	return j.writer.Extend(ctx, e, archive.Lost(e.ChunkEnd(), local, j.now.UnixMilli()))
 }
@@ -131,18 +140,20 @@ func (j *job) expired(ctx context.Context, e archive.Partition) (int64, error) {
 func (j *job) append(ctx context.Context, e *archive.Partition, buffer *archive.Blocks) (more bool, err error) {
 	from, awaited := segment.Offset(e.ChunkEnd()), j.log.CompactionProgress().Horizon
 	if j.policy.Local != nil {
-		awaited, _ = j.log.Expired(*j.policy.Local, j.now, math.MaxInt64)
+		awaited, _ = j.policy.ExpiredLocally(j.log, j.now, math.MaxInt64)
 	}
 	chunks := awaited > from || e.Packed.Round > 0 && j.now.Sub(time.UnixMilli(e.Packed.Since)).Abs() > maxPacked
 	buffer.Reset(e.End)
 	if room := min(j.chunkBytes/4, j.chunkBytes-int(e.Packed.Bytes)); !chunks {
-		err = j.read(buffer, j.stable, room)
+		err = j.read(buffer, j.stable, room, math.MaxInt64)
 		chunks = buffer.Len() >= room
 	}
+	if chunks && e.End > int64(from) {
+		buffer.Reset(int64(from))
+	} else if buffer.Len() > 0 && !j.throttle.take(j.reading, int64(buffer.Len()), j.copyRate) {
+		return false, err
+	}
 	if chunks && err == nil {
-		if e.End > int64(from) {
-			buffer.Reset(int64(from))
-		}
 		more, err = j.writeChunks(ctx, e, buffer, j.stable)
 	}
 	if j.log.CompactionProgress().End > from {
@@ -176,7 +187,7 @@ func (j *job) copy(ctx context.Context, e *archive.Partition, buffer *archive.Bl
 		return true, nil
 	}
 	j.holds.pause(j.ID, 0)
-	c.Recovery, c.Tiered, c.Retained, c.Compacted = e.Recovery, e.Tiered, e.Retained, int64(compaction.End)
+	c.Recovery, c.Tiered, c.Retained, c.Replaces, c.Compacted = e.Recovery, e.Tiered, e.Retained, e.Replaces, int64(compaction.End)
 	err = j.writer.Trim(ctx, &c.Partition, min(e.Start, local))
 	*e = c.Partition
 	return false, err
@@ -186,7 +197,7 @@ func (j *job) copy(ctx context.Context, e *archive.Partition, buffer *archive.Bl
 func (j *job) writeChunks(ctx context.Context, e *archive.Partition, buffer *archive.Blocks, until int64) (more bool, err error) {
 	var chunks []archive.Extent
 	for ; len(chunks) < turnChunks; buffer.Reset(buffer.End) {
-		if err := j.read(buffer, until, j.chunkBytes); err != nil {
+		if err := j.read(buffer, until, j.chunkBytes, j.copyRate); err != nil {
 			return false, err
 		} else if buffer.Len() == 0 {
 			break
@@ -203,7 +214,7 @@ func (j *job) writeChunks(ctx context.Context, e *archive.Partition, buffer *arc
 }
 
 // read fills the buffer up to an offset, a size, or the end of the round.
-func (j *job) read(buffer *archive.Blocks, until int64, size int) error {
+func (j *job) read(buffer *archive.Blocks, until int64, size int, rate int64) error {
 	for buffer.End < until && buffer.Len() < size {
 		s, aborted, err := j.log.ReadCommitted(segment.Offset(buffer.End), segment.Offset(until), int64(min(size-buffer.Len(), 1<<20)), true)
 		batches := s.Bytes
@@ -211,7 +222,7 @@ func (j *job) read(buffer *archive.Blocks, until int64, size int) error {
 			batches = buffer.Room(int(s.Length))
 			_, err = s.File.ReadAt(batches, s.Position)
 		}
-		if s.Release(); err != nil || !j.throttle.take(j.reading, s.Length, j.copyRate) {
+		if s.Release(); err != nil || !j.throttle.take(j.reading, s.Length, rate) {
 			return err
 		}
 		if err := buffer.Append(batches, aborted, int64(s.Next)); err != nil || s.Length == 0 {

@@ -29,6 +29,9 @@ func (c *controller) runSweeps() {
 		switch {
 		case len(lost) > 0:
 			problem = root.describeLosses(lost)
+			if err != nil {
+				problem += "; meanwhile old objects are not deleted"
+			}
 			c.lost.Store(&lost)
 		case err != nil:
 			problem = "old objects are not deleted: " + err.Error()
@@ -36,7 +39,7 @@ func (c *controller) runSweeps() {
 			wait = keep / 10
 		}
 		if problem != "" {
-			c.warn("a sweep of the archive has found a problem", "err", problem)
+			c.warnLimited("a sweep of the archive has found a problem", "err", problem)
 		}
 		c.mu.Lock()
 		c.swept = problem
@@ -58,7 +61,7 @@ func (p *published) describeLosses(lost []archive.Loss) string {
 	if i := slices.IndexFunc(p.root.Topics, func(t archive.Name) bool { return t.ID == lost[0].TopicID }); i >= 0 {
 		first = archive.Piece{Extent: lost[0].Extent, Corrupt: lost[0].Err}.Gap(p.root.Topics[i].Topic, lost[0].Partition).String()
 	}
-	return fmt.Sprintf("%s (lost objects: %d); the brokers upload again what they still have; see: millrace archive verify", first, len(lost))
+	return fmt.Sprintf("%s (lost objects: %d); the brokers upload again what they still have, and millrace topic trim passes the rest", first, len(lost))
 }
 
 // takeLosses makes a round write the state and offsets again if anything was lost.
@@ -127,11 +130,11 @@ func (c *controller) adopt(ctx context.Context, dryRun bool) (plan string, err e
 // stops. It has the newest readable root, with a full copy ordered for each partition.
 func (c *controller) adoptStore(ctx context.Context, view *metadata.View, dryRun bool) (string, *metadata.PublishPoint, error) {
 	seen := view.Archive().Index
+	anew := fmt.Sprintf("begin anew in %s, which has no readable point of this cluster; tiered records that have left the disks are lost", c.store)
 	last, _ := archive.PointOf(c.store, c.Host.ClusterID(), 0, nil) // there is nothing to decode
 	numbers, err := last.Numbers(ctx)
 	if err = cmp.Or(view.Require(metadata.ArchiveLevel, "--archive"), err); err != nil || len(numbers) == 0 {
-		return fmt.Sprintf("begin anew in %s, which has no point of this cluster; tiered records that have left the disks become unreadable", c.store),
-			&metadata.PublishPoint{Seen: seen}, err
+		return anew, &metadata.PublishPoint{Seen: seen}, err
 	}
 	var found archive.Point
 	var root archive.Root
@@ -143,8 +146,13 @@ func (c *controller) adoptStore(ctx context.Context, view *metadata.View, dryRun
 			break
 		}
 	}
-	plan := fmt.Sprintf("go on from point %d of %s in %s, and upload all local records again; this cluster is at point %d",
-		found.Number, found.Time.Format(time.RFC3339), c.store, view.Archive().Point)
+	plan := fmt.Sprintf("replace what %s has by what the disks have, except for tiered records that have left the disks; "+
+		"this cluster is at point %d, and the store at %d; records and topics that only the store has are deleted after %s, "+
+		"and until then come back with: millrace restore URL --at %s --topics NAME --as OTHER",
+		c.store, view.Archive().Point, found.Number, time.Now().Add(c.settings().Keep).UTC().Format(time.RFC3339), found.Time.Format(time.RFC3339Nano))
+	if errors.Is(err, archive.ErrCorrupt) {
+		plan, root, err = anew, archive.Root{}, nil
+	}
 	if err != nil || dryRun {
 		return plan, nil, err
 	}
@@ -154,7 +162,13 @@ func (c *controller) adoptStore(ctx context.Context, view *metadata.View, dryRun
 		}
 	}
 	last.Number, root.StateDigest, root.OffsetsDigest = numbers[len(numbers)-1], "", ""
-	point, err := last.Next(c.chunkBytes()).Point(ctx, root, time.Now(), found.Complete)
+	w := last.Next(c.chunkBytes())
+	if root.State.Object == "" {
+		if err := cmp.Or(w.SetState(ctx, &root, archive.State{}), w.SetOffsets(ctx, &root, nil)); err != nil {
+			return "", nil, err
+		}
+	}
+	point, err := w.Point(ctx, root, time.Now(), found.Complete)
 	if err != nil {
 		return "", nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
@@ -20,8 +21,6 @@ type outcome struct {
 	// complete is a time of which the archive now has everything, or zero.
 	complete time.Time
 	problems []string
-	// unreported says that a partition had no leader, which an early retry may find.
-	unreported bool
 }
 
 // round writes the next point, if anything has changed. The caller has the turn.
@@ -59,6 +58,11 @@ func (c *controller) round(ctx context.Context, confirm bool) (o outcome, err er
 	}
 	topics, root := c.archivedTopics(view), base.root
 	lost := c.takeLosses(&root)
+	if confirm { // a sync must not rest on a root that only the brokers' memory has
+		if _, err := base.Root(ctx); err != nil {
+			root.StateDigest = ""
+		}
+	}
 	if err := w.SetState(ctx, &root, stateOf(view, c.Configs.At(view), topics, c.Switches())); err != nil {
 		return o, err
 	}
@@ -73,7 +77,11 @@ func (c *controller) round(ctx context.Context, confirm bool) (o outcome, err er
 	reports := c.collect(ctx, request, &root, &o)
 	next := c.assemble(base, root, topics, reports, at)
 	next.orderCopies(lost, reports)
-	if o.unreported = len(reports) < len(fresh.ends); !whole {
+	if missing := len(fresh.ends) - len(reports); missing > 0 && len(o.problems) == 0 {
+		o.problems = append(o.problems, fmt.Sprintf("partitions without a leader: %d; the archive keeps older offsets of all groups until they have one, "+
+			"or their topics have %s=false", missing, protocol.BackupKey))
+	}
+	if !whole {
 		fresh = nil
 	}
 	taken, pending := chooseOffsets(c.pending, fresh, next, reports)
@@ -200,7 +208,11 @@ func (c *controller) publication(next *published) *metadata.PublishPoint {
 	view, cmd := c.view(), &metadata.PublishPoint{Seen: next.index, Point: next.Number, Content: next.Content()}
 	for t := range view.Topics() {
 		for i, e := range next.topics[t.ID.String()] {
-			if old := view.ArchiveStart(t.ID, int32(i)); e.Tiered && t.Tiered() && (!old.Tiered || int64(old.Start) < e.Retained) {
+			old := view.ArchiveStart(t.ID, int32(i))
+			if e.Tiered && e.Replaces > 0 && e.Replaces == int64(old.Start) {
+				cmd.Replaced, old = append(cmd.Replaced, old), metadata.ArchiveStart{}
+			}
+			if e.Tiered && t.Tiered() && (!old.Tiered || int64(old.Start) < e.Retained) {
 				cmd.Starts = append(cmd.Starts, metadata.ArchiveStart{Topic: t.ID, Partition: int32(i), Start: segment.Offset(e.Retained), Tiered: true})
 			}
 		}

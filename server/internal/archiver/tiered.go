@@ -221,6 +221,6 @@ func (l *tieredLog) failed(offset segment.Offset, err error) error {
 	}
 	err = fmt.Errorf("%w for %s-%d at offset %d: %v", routing.ErrArchive, t.Name, l.id.Partition, offset, err)
 	l.a.readFailure.Store(&readFailure{err.Error(), time.Now()})
-	l.a.warn("a consumer cannot read from the archive", "err", err)
+	l.a.warnLimited("a consumer cannot read from the archive", "err", err)
 	return err
 }

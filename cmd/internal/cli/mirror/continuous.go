@@ -36,7 +36,9 @@ func (c *continuous) ask(ctx context.Context, request archiveRequest) (s *tags.A
 
 func writeArchive(w io.Writer, s *tags.ArchiveStatus) {
 	linef(w, "archive:  %s (cluster %s)", cmp.Or(s.URL, "?"), s.Cluster)
-	if s.Point > 0 {
+	if s.Point > 0 && s.Topics == 0 { // or the root cannot be read
+		linef(w, "point:    %d of %s", s.Point, s.Time.Format(time.RFC3339Nano))
+	} else if s.Point > 0 {
 		linef(w, "point:    %d of %s, with %s and %s", s.Point, s.Time.Format(time.RFC3339Nano), app.Count(s.Topics, "topic"), app.ShowBytes(s.Bytes))
 	} else {
 		linef(w, "point:    none yet")
@@ -129,10 +131,11 @@ func (c *continuous) adoptCmd() *cobra.Command {
 	var yes, dryRun bool
 	cmd := c.app.Declare(app.Traits{ChangesMetadata: true}, &cobra.Command{
 		Use:   "adopt [-y] [--dry-run]",
-		Short: "Let the cluster go on from what its store has",
+		Short: "Start the archive again after the store or the disks were replaced",
 		Long: `The archive stops when the store's points are not those that the cluster remembers: after disks
 were cloned or rolled back, or the store was replaced. Stop any copy of the cluster, and adopt the
-store's newest point. Without --archive on the brokers, this ends the archive. It needs a superuser.`,
+store. This restores nothing: new points have what the disks have, and the old ones expire.
+Without --archive on the brokers, it ends the archive. It needs a superuser.`,
 		Example: "  millrace archive adopt --dry-run\n  millrace archive adopt -y",
 		Args:    app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

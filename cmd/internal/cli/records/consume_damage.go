@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 const (
@@ -35,6 +38,10 @@ func (o *consumeOptions) watchDamage(ctx context.Context, c *client.Client) (sto
 			}
 			topics := o.topics.all()
 			m, _ := c.Admin().Kadm().Metadata(ctx, topics...) // without it nobody is asked
+			if w, found := archiveFailure(ctx, c, m.Brokers.NodeIDs(), topics); found {
+				fmt.Fprintf(o.app.Err, "note: %s\nnote: reading waits there; %s\n", app.Escape(w.Message), app.Escape(w.Hint))
+				return
+			}
 			for _, d := range app.Service(c).DiskFaults(ctx, m.Brokers.NodeIDs()).Corrupt {
 				read := slices.Contains(topics, d.Topic) && (len(o.partitions) == 0 || slices.Contains(o.partitions, d.Partition))
 				if read && m.Topics[d.Topic].Partitions[d.Partition].Leader == d.Broker {
@@ -48,4 +55,22 @@ func (o *consumeOptions) watchDamage(ctx context.Context, c *client.Client) (sto
 		cancel()
 		watcher.Wait()
 	}
+}
+
+// archiveFailure returns a broker's warning that it cannot read one of the topics from the archive.
+func archiveFailure(ctx context.Context, c *client.Client, brokers []int32, topics []string) (tags.Warning, bool) {
+	ctx, cancel := context.WithTimeout(ctx, damageLook)
+	defer cancel()
+	for _, broker := range brokers {
+		status, _, _ := ops.Status(ctx, c.Kgo().Broker(int(broker)))
+		if status == nil {
+			continue
+		}
+		for _, w := range status.Warnings {
+			if w.Name == tags.ArchiveWarning && w.Failure && slices.ContainsFunc(topics, func(t string) bool { return strings.Contains(w.Message, " "+t+"-") }) {
+				return w, true
+			}
+		}
+	}
+	return tags.Warning{}, false
 }

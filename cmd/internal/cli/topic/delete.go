@@ -121,6 +121,10 @@ func (o *topicDeleteOptions) writePlan(ctx context.Context, w io.Writer, header 
 	unknown := err != nil || slices.ContainsFunc(groups, func(g client.GroupLag) bool {
 		return len(g.Partitions) == 0 && g.Err != nil && !errors.Is(g.Err, client.ErrUnknownGroup)
 	})
+	undo := o.syncArchive(ctx)
+	for _, name := range undo.tiered {
+		sizes[name] = cmp.Or(sizes[name], "?") + " + archive"
+	}
 	table := app.NewTable(header, ">PARTITIONS", ">SIZE", "GROUPS")
 	for _, t := range topics {
 		var readers []string
@@ -138,7 +142,7 @@ func (o *topicDeleteOptions) writePlan(ctx context.Context, w io.Writer, header 
 		table.Add(t.Name, t.Partitions, cmp.Or(sizes[t.Name], "?"), cmp.Or(strings.Join(readers, ", "), "-"))
 	}
 	table.Write(w)
-	o.syncArchive(ctx).write(w, o.dryRun)
+	undo.write(w, o.dryRun)
 }
 
 const shownGroups = 5

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,11 +23,15 @@ type undo struct {
 	unknown bool                // the user may not ask, or no broker responds
 	// in and out are the topics that are archived, and the others.
 	in, out []string
+	tiered  []string
 }
 
 // syncArchive brings the archive up to date if it has one of the topics. A user must be able to
 // delete a topic while the store is down, as to free a disk, so a failure only changes the result.
 func (o *topicDeleteOptions) syncArchive(ctx context.Context) (u undo) {
+	left := o.app.Left // is for the deletion
+	defer func() { o.app.Left = left }()
+	o.app.Left = o.app.Timeout
 	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		status, err := ops.ArchiveStatus(ctx, c.Kgo())
 		for _, name := range o.names {
@@ -36,16 +39,27 @@ func (o *topicDeleteOptions) syncArchive(ctx context.Context) (u undo) {
 			if err == nil {
 				settings, err = c.Admin().DescribeConfigs(ctx, client.TopicResource(name))
 			}
-			if slices.ContainsFunc(settings, func(s client.Config) bool {
-				return (s.Key == protocol.BackupKey || s.Key == protocol.TieredKey) && s.Value == "true"
-			}) {
+			on := map[string]bool{}
+			for _, s := range settings {
+				on[s.Key] = s.Value == "true"
+			}
+			if on[protocol.TieredKey] {
+				u.tiered = append(u.tiered, name)
+			}
+			if on[protocol.TieredKey] || on[protocol.BackupKey] {
 				u.in, u.archive = append(u.in, name), status
 			} else {
 				u.out = append(u.out, name)
 			}
 		}
 		if u.archive != nil && !o.dryRun {
-			status, _ = ops.SyncArchive(ctx, c.Kgo(), nil)
+			ctx, giveUp := context.WithCancel(ctx)
+			defer giveUp()
+			status, _ = ops.SyncArchive(ctx, c.Kgo(), func(s *tags.ArchiveStatus) {
+				if len(s.Problems) > 0 {
+					giveUp()
+				}
+			})
 			u.archive = cmp.Or(status, u.archive)
 		}
 		return err
@@ -65,8 +79,14 @@ func (u undo) writeArchived(w io.Writer, dryRun bool) {
 	}
 	if s.Point > 0 {
 		until := time.Now().Add(time.Duration(s.Keep) * time.Second).UTC().Format(time.RFC3339)
-		fmt.Fprintln(w, app.Escape(fmt.Sprintf("until %s this can be undone with: millrace restore '%s' --cluster=%s --topics %s",
-			until, cmp.Or(s.URL, "URL"), s.Cluster, strings.Join(u.in, ","))))
+		what, at := "this can be undone", " --at "+s.Time.Format(time.RFC3339Nano) // the name may be used again
+		if dryRun {
+			at = ""
+		} else if !s.Synced {
+			what = "what the archive has, if anything, comes back"
+		}
+		fmt.Fprintln(w, app.Escape(fmt.Sprintf("until %s %s with: millrace restore '%s' --cluster=%s%s --topics %s",
+			until, what, cmp.Or(s.URL, "URL"), s.Cluster, at, strings.Join(u.in, ","))))
 	}
 }
 

@@ -39,7 +39,7 @@ func (s *soak) startArchive(ctx context.Context, dir string) error {
 	}
 	objects, fault := store.Open(filepath.Join(dir, "archive"), store.Options{})
 	if err = cmp.Or(err, fault); err == nil {
-		s.archive, err = archivecheck.Start(objects, s.faults, tieredTopics, 50*time.Millisecond, options...)
+		s.archive, err = archivecheck.Start(objects, s.faults, 50*time.Millisecond, options...)
 	}
 	return err
 }

@@ -1,6 +1,6 @@
 // Package archivecheck judges a cluster's archive (property AR), for the simulator and the soak.
 //
-// While faults are injected, a reader goes through tiered partitions from offset 0 again and again,
+// While faults are injected, a reader goes through a tiered partition from offset 0 again and again,
 // and must never miss one. At the end the newest point must have what consumers read.
 package archivecheck
 
@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/durability/queueload"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -35,26 +36,25 @@ type Check struct {
 	reading sync.WaitGroup
 }
 
-// Start reads partition 0 of tiered topics from which nothing expires, with a pause after each fetch.
-func Start(s store.Store, faults *durability.Faults, tiered []string, pause time.Duration, options ...kgo.Opt) (*Check, error) {
+// Start reads the partition of the queue load that nobody trims, with a pause after each fetch.
+func Start(s store.Store, faults *durability.Faults, pause time.Duration, options ...kgo.Opt) (*Check, error) {
 	cl, err := kgo.NewClient(options...)
 	if err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	c := &Check{client: cl, store: s, faults: faults, stop: stop}
-	for _, topic := range tiered {
-		c.reading.Go(func() {
-			for end := int64(0); ctx.Err() == nil; {
-				e := copier.Exporter{Client: cl, Partition: copier.Partition{Topic: topic}, Until: end, Compacted: true} // reads to the end
-				if c.read(ctx, &e, pause, func([]byte) error { return nil }) == nil && e.Start > 0 {
-					faults.Add(durability.AR, "the tiered topic %s starts at offset %d", topic, e.Start)
-					return
-				}
-				end = max(end, e.End)
+	p := copier.Partition{Topic: queueload.JobTopic, Index: 1}
+	c.reading.Go(func() {
+		for end := int64(0); ctx.Err() == nil; {
+			e := copier.Exporter{Client: cl, Partition: p, Until: end, Compacted: true} // reads to the end
+			if c.read(ctx, &e, pause, func([]byte) error { return nil }) == nil && e.Start > 0 {
+				faults.Add(durability.AR, "the tiered partition %s starts at offset %d", p, e.Start)
+				return
 			}
-		})
-	}
+			end = max(end, e.End)
+		}
+	})
 	return c, nil
 }
 

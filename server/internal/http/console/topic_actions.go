@@ -67,7 +67,7 @@ func deleteTopic(p *page) (*change, error) {
 		p.measureTopics([]*topicRow{row})
 		return &plan{
 			preview: append(warning("All records of "+name+" will be deleted", "Only a backup or the archive can undo that, up to its last point. Its groups lose their committed offsets."),
-				stats{{Label: "Size", Value: size(row.bytes)}, {Label: "Records produced", Value: rate(row.rate)}, {Label: "Groups", Value: count(row.groups)}}),
+				stats{{Label: "Size", Value: size(row.bytes) + map[bool]string{true: " + archive"}[row.Tiered()]}, {Label: "Records produced", Value: rate(row.rate)}, {Label: "Groups", Value: count(row.groups)}}),
 			command: commandOn("topic delete", name), confirm: typable(name), done: "Topic " + name + " is deleted", next: "topics",
 			apply: func() error {
 				return send(p, &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}, TimeoutMillis: changeMillis},

@@ -108,6 +108,9 @@ func partitionError(partition int32, code int16, message *string) *Error {
 	if code == 0 {
 		return nil
 	}
+	if code == kerr.KafkaStorageError.Code && message == nil {
+		message = new("its disk or the archive has failed; see: millrace cluster health")
+	}
 	return errorOf(fmt.Sprintf("partition %d: ", partition), code, message)
 }
 

@@ -97,6 +97,8 @@ func (p *Partition) Acquire(f Fetch) (d Delivery, failure *apierror.Error) {
 	case p.reader.work > maxRead || errors.Is(out.err, log.ErrOffsetOutOfRange) && p.replica.Log().StartOffset() > segment.Offset(out.offset):
 		signal(f.Wake) // it has passed only aborted records, or the log's start has just moved
 	case errors.Is(out.err, routing.ErrLoading): // the log wakes the Partition
+	case errors.Is(out.err, routing.ErrArchive):
+		return d, apierror.New(kerr.KafkaStorageError, routing.ErrArchive.Error()+"; see: millrace cluster health")
 	case out.err != nil:
 		p.warnLimited("a share group cannot read a partition", "offset", out.offset, "err", out.err)
 		return d, apierror.FromRead(out.err)

@@ -23,6 +23,7 @@ configs:
   message.timestamp.after.max.ms: "3600000"
   message.timestamp.before.max.ms: "9223372036854775807"
   message.timestamp.type: CreateTime
+  millrace.archive.backup: "true"
   millrace.batch.inflated.max.bytes: "104857600"
   millrace.compression: zstd
   millrace.durability: fsync
