@@ -13,13 +13,13 @@ type Blocks struct {
 	// End is the offset at which the log continues.
 	End int64
 
-	blockBytes int
-	data       []byte
-	list       []Extent
+	blockBytes, chunkBytes int
+	data                   []byte
+	list                   []Extent
 }
 
 // Blocks returns an empty buffer.
-func (w *Writer) Blocks() *Blocks { return &Blocks{blockBytes: w.blockBytes} }
+func (w *Writer) Blocks() *Blocks { return &Blocks{blockBytes: w.blockBytes, chunkBytes: w.chunkBytes} }
 
 // Reset begins anew at an offset, and keeps the memory.
 func (b *Blocks) Reset(start int64) { b.End, b.data, b.list = start, b.data[:0], nil }
@@ -32,6 +32,9 @@ func (b *Blocks) Sum() Extent { return Sum(b.list...) }
 
 // Room returns memory for the next batches, which saves Append a copy.
 func (b *Blocks) Room(size int) []byte {
+	if needed := len(b.data) + size; needed > max(cap(b.data), b.blockBytes) { // a whole chunk is likely to follow
+		b.data = slices.Grow(b.data, max(size, b.chunkBytes+b.blockBytes-len(b.data)))
+	}
 	b.data = slices.Grow(b.data, size)
 	return b.data[len(b.data):][:size]
 }

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,9 +56,28 @@ func (p Piece) Whole() Piece {
 }
 
 // Records visits a partition in order, from the block that has an offset on. It ends at an error of
-// visit or of the store.
+// visit or of the store. It reads the next pieces during a visit.
 func (p Point) Records(ctx context.Context, log Partition, from int64, visit func(Piece) error) error {
-	return scan{p, from, true, visit}.partition(ctx, log)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	pieces := make(chan Piece, 1)
+	var readErr, visitErr error
+	go func() {
+		defer close(pieces)
+		readErr = scan{p, from, true, func(piece Piece) error {
+			pieces <- piece
+			return ctx.Err()
+		}}.partition(ctx, log)
+	}()
+	for piece := range pieces {
+		if visitErr == nil {
+			visitErr = visit(piece)
+		}
+		if visitErr != nil {
+			cancel()
+		}
+	}
+	return cmp.Or(visitErr, readErr)
 }
 
 type scan struct {
