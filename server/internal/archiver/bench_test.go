@@ -20,7 +20,7 @@ import (
 )
 
 // Each benchmark alternates two cases, and reports the median of their ratios. Run them with
-// -benchtime 5x. The brokers sync their disks, and the store is memory with 30 ms for each request.
+// -benchtime 3x. The brokers sync their disks, and the store is memory with 30 ms for each request.
 
 const benchRecords = 400_000 // of 1,000 random bytes
 
