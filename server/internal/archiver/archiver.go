@@ -68,8 +68,15 @@ func (b *broker) warnLimited(message string, args ...any) {
 // metadataTimeout bounds a request to the metadata group.
 const metadataTimeout = 10 * time.Second
 
+// bounded also ends when the broker begins to stop, which would otherwise wait for the request.
+func (b *broker) bounded(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	release := context.AfterFunc(b.stopping, cancel)
+	return ctx, func() { release(); cancel() }
+}
+
 func (b *broker) latestView(ctx context.Context) (*metadata.View, error) {
-	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	ctx, cancel := b.bounded(ctx, metadataTimeout)
 	defer cancel()
 	if err := b.Host.Meta().CaughtUp(ctx); err != nil {
 		return nil, fmt.Errorf("the metadata group does not respond: %w", err)
@@ -78,7 +85,7 @@ func (b *broker) latestView(ctx context.Context) (*metadata.View, error) {
 }
 
 func (b *broker) change(ctx context.Context, cmd metadata.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	ctx, cancel := b.bounded(ctx, metadataTimeout)
 	defer cancel()
 	result, _, err := b.Host.Meta().Change(ctx, cmd)
 	return cmp.Or(err, result.Err())

@@ -133,9 +133,8 @@ func (c *controller) serve(ctx context.Context, r Request) (response controlResp
 	if response.Leads = c.leads(); !response.Leads {
 		return response
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := c.bounded(ctx, readTimeout)
 	defer cancel()
-	defer context.AfterFunc(c.stopping, cancel)()
 	s := &response.Status
 	if r.Adopt {
 		var err error

@@ -61,6 +61,8 @@ type offsetsShard struct {
 // exportOffsets returns what this broker coordinates. A deposed coordinator's offsets are too old,
 // which only repeats work, so they are confirmed only on request.
 func (b *broker) exportOffsets(ctx context.Context, confirm bool) (shards []offsetsShard) {
+	ctx, cancel := b.bounded(ctx, metadataTimeout)
+	defer cancel()
 	view, err := b.latestView(ctx)
 	if err != nil {
 		return nil

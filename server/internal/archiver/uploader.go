@@ -86,9 +86,8 @@ type upload struct {
 }
 
 func (u *uploader) serve(ctx context.Context, r uploadRequest) uploadResponse {
-	ctx, cancel := context.WithTimeout(ctx, r.Within+uploadGrace)
+	ctx, cancel := u.bounded(ctx, r.Within+uploadGrace)
 	defer cancel()
-	defer context.AfterFunc(u.stopping, cancel)()
 	if earlier := u.cancel.Swap(&cancel); earlier != nil { // its controller has given up, or is deposed
 		(*earlier)()
 	}
