@@ -43,7 +43,7 @@ func TestFullCopyStartsOverOnAnotherLog(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		t.Run(fmt.Sprint("restart=", restart), func(t *testing.T) {
 			const rate = "remote.log.manager.copy.max.bytes.per.second"
-			r := newRig(t, 1, often, rate+"=1")
+			r := newRig(t, 1, often, rate+"=15000") // about a record a round, also if the copy has to start over
 			r.create(compacted, "millrace.archive.backup=false")
 			r.produce("k k a b c d e f g h")
 			r.await("compaction", func() bool { return strings.HasPrefix(r.read(), "1k") })
