@@ -76,6 +76,9 @@ func simulate(seed uint64) *Result {
 	}
 	s.load = newLoad(s.cluster, uint32(seed), s.ledger, partitions)
 	err := s.run(partitions)
+	if err != nil { // a load that is stuck may be missing tiered records
+		err = errors.Join(err, s.verifyArchive())
+	}
 	s.stop()
 	err = errors.Join(err, s.faults.Err())
 	s.steps[crashPointMet] = int(s.cluster.deaths.Load())
