@@ -46,10 +46,15 @@ func startKey(topic segment.TopicID, partition int32) []byte {
 }
 
 // Archive returns where the cluster stands in its archive.
-func (v *View) Archive() Archive { return v.archive }
+func (v *View) Archive() Archive {
+	if v.archive == nil {
+		return Archive{}
+	}
+	return *v.archive
+}
 
 // HasArchive reports whether the cluster has begun an archive.
-func (v *View) HasArchive() bool { return v.archive.Index > 0 }
+func (v *View) HasArchive() bool { return v.Archive().Index > 0 }
 
 // ArchiveStart returns a partition's start, or the zero value.
 func (v *View) ArchiveStart(topic segment.TopicID, partition int32) (s ArchiveStart) {
@@ -84,10 +89,11 @@ func (p *ProposePoint) apply(d *draft) Result {
 	if d.TargetLevel() < ArchiveLevel {
 		return reject(LevelTooLow, "an archive needs cluster level %d", ArchiveLevel)
 	}
-	if p.Seen != d.archive.Index || len(d.archive.Proposed) > 0 && !bytes.Equal(d.archive.Proposed, p.Content) {
+	if p.Seen != d.Archive().Index || len(d.Archive().Proposed) > 0 && !bytes.Equal(d.Archive().Proposed, p.Content) {
 		return reject(ConfigsChanged, "another point was proposed meanwhile")
 	}
-	d.archive.Proposed = p.Content
+	next := d.Archive()
+	next.Proposed, d.archive = p.Content, &next
 	return Result{}
 }
 
@@ -121,11 +127,11 @@ func (p *PublishPoint) fields(c *coder) {
 }
 
 func (p *PublishPoint) apply(d *draft) Result {
-	if p.Seen != d.archive.Index {
+	if p.Seen != d.Archive().Index {
 		return reject(ConfigsChanged, "another point was published meanwhile")
 	}
 	if !p.End {
-		d.archive = Archive{Point: p.Point, Content: p.Content, Index: d.index}
+		d.archive = &Archive{Point: p.Point, Content: p.Content, Index: d.index}
 		for _, s := range p.Replaced {
 			if d.ArchiveStart(s.Topic, s.Partition) == s {
 				d.starts = d.starts.remove(startKey(s.Topic, s.Partition))
@@ -138,7 +144,7 @@ func (p *PublishPoint) apply(d *draft) Result {
 			return reject(Malformed, "topic %s is tiered, and needs the archive", t.Name)
 		}
 	}
-	d.archive, d.starts = Archive{}, table[ArchiveStart]{}
+	d.archive, d.starts = nil, table[ArchiveStart]{}
 	return Result{}
 }
 

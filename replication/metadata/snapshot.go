@@ -172,7 +172,7 @@ func (p *snapshotBody) code(c *coder) {
 func (v *View) snapshotBody() snapshotBody {
 	p := snapshotBody{index: v.index, cluster: v.cluster, founders: v.founders, nextProducerID: v.nextProducerID,
 		level: v.Level(), target: v.TargetLevel(), confirmed: slices.Collect(v.confirmed.values()), security: v.security.body(),
-		archive: v.archive, starts: slices.Collect(v.starts.values())}
+		archive: v.Archive(), starts: slices.Collect(v.starts.values())}
 	for b := range v.brokers.values() {
 		p.brokers = append(p.brokers, *b)
 	}
@@ -209,7 +209,7 @@ func (p *snapshotBody) view() (*View, error) {
 		return nil, fmt.Errorf("read metadata snapshot: %w: level %d with target %d", ErrCorrupt, p.level, p.target)
 	}
 	d := draft{View{index: p.index, cluster: p.cluster, founders: p.founders, nextProducerID: p.nextProducerID,
-		level: p.level, targetLevel: p.target, archive: p.archive}}
+		level: p.level, targetLevel: p.target, archive: new(p.archive)}}
 	for i := range p.brokers {
 		d.brokers = d.brokers.put(nodeKey(p.brokers[i].Node), &p.brokers[i])
 	}

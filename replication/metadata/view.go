@@ -32,7 +32,7 @@ type View struct {
 	level, targetLevel Level
 	confirmed          table[Incarnation]
 	security           security
-	archive            Archive
+	archive            *Archive            // a pointer keeps View comparable; may be nil
 	starts             table[ArchiveStart] // by topic id and partition
 }
 
