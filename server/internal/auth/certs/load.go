@@ -201,8 +201,8 @@ func checkDates(c *x509.Certificate, now time.Time) error {
 	case now.After(c.NotAfter):
 		return fmt.Errorf("the certificate %s expired at %s: renew it", describe(c), stamp(c.NotAfter))
 	case now.Before(c.NotBefore):
-		return fmt.Errorf("the certificate %s is not valid before %s, and it is %s here: check the clocks",
-			describe(c), stamp(c.NotBefore), stamp(now))
+		// The text leaves out the current time, because listeners log each distinct text.
+		return fmt.Errorf("the certificate %s is not valid before %s: check the clocks", describe(c), stamp(c.NotBefore))
 	}
 	return nil
 }
