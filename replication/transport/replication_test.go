@@ -29,6 +29,7 @@ func TestGroupReplicates(t *testing.T) {
 		g.level(2000, time.Second)
 		g.same()
 
+		<-time.After(time.Second) // a leader that has just been busy delays its commit notices
 		leader.propose(2000, 1)
 		g.level(2001, 5*time.Millisecond)
 	})
