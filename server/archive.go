@@ -57,11 +57,11 @@ type archivedCluster struct {
 
 // Partition implements api.Cluster.
 func (c archivedCluster) Partition(topic segment.TopicID, number int32) (routing.Partition, bool) {
-	p, ok := c.host.Partition(topic, number)
+	p, ok := c.hostCluster.Partition(topic, number)
 	if !ok {
 		return nil, false
 	}
-	return archivedPartition{hostPartition{p, c.host}, c.archiver}, true
+	return archivedPartition{p.(hostPartition), c.archiver}, true
 }
 
 type archivedPartition struct {

@@ -85,7 +85,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.listeners = b.newListeners(s.kafka, deps)
 	b.info.Listeners = b.listeners.String()
 	b.relay = relay.New(b.context, cluster, b.api, settings.Budgets().Peer, logger)
-	b.archiver.Attach(b.stopping, archiver.Deps{Host: b.host, Configs: deps.Configs, Relay: b.relay, Groups: b.api.Groups(), Switches: deps.Switches})
+	b.archiver.Attach(b.draining, archiver.Deps{Host: b.host, Configs: deps.Configs, Relay: b.relay, Groups: b.api.Groups(), Switches: deps.Switches})
 	b.workers.Go(b.archiver.Run)
 	if s.http != nil {
 		b.info.HTTP = s.http.Addr().String()
