@@ -1,0 +1,145 @@
+package protobuf
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/parser"
+	"github.com/bufbuild/protocompile/protoutil"
+	"github.com/bufbuild/protocompile/reporter"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
+
+	"github.com/millrace/millrace/internal/schemaformat/core"
+	"github.com/millrace/millrace/internal/schemaformat/frame"
+)
+
+// rootPath is the file name of every schema.
+const rootPath = "default"
+
+// load checks the limits of one file, and prepares it for the compiler.
+func load(path, text string) (file protocompile.SearchResult, err error) {
+	if data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text)); err == nil {
+		file.Proto = &descriptorpb.FileDescriptorProto{}
+		if (proto.UnmarshalOptions{RecursionLimit: core.MaxDepth}).Unmarshal(data, file.Proto) != nil {
+			return file, errors.New("line 1, column 1: expected Protobuf source, or a base64 " +
+				"FileDescriptorProto with at most 100 levels of nesting")
+		}
+		file.Proto.Name, file.Proto.SourceCodeInfo = &path, nil
+		return file, checkDescriptor(file.Proto)
+	}
+	if err := checkSource([]byte(text)); err != nil {
+		return file, err
+	}
+	handler := reporter.NewHandler(nil)
+	if file.AST, err = parser.Parse(path, strings.NewReader(text), handler); err != nil {
+		return file, err
+	}
+	parsed, err := parser.ResultFromAST(file.AST, false, handler)
+	if err != nil {
+		return file, err
+	}
+	descriptor := parsed.FileDescriptorProto()
+	if markMapEntries(descriptor.MessageType) {
+		file = protocompile.SearchResult{Proto: descriptor}
+	}
+	return file, checkDescriptor(descriptor)
+}
+
+// markMapEntries interprets "option map_entry = true", and reports whether it found one. Tools that
+// print descriptors write maps that way, but the compiler takes the option only in a descriptor.
+func markMapEntries(messages []*descriptorpb.DescriptorProto) (found bool) {
+	for _, m := range messages {
+		if slices.ContainsFunc(m.GetOptions().GetUninterpretedOption(), isMapEntryOption) {
+			m.Options, found = &descriptorpb.MessageOptions{MapEntry: proto.Bool(true)}, true
+			for _, f := range m.Field {
+				f.Proto3Optional, f.OneofIndex = nil, nil
+			}
+			m.OneofDecl = nil
+		}
+		found = markMapEntries(m.NestedType) || found
+	}
+	return found
+}
+
+func isMapEntryOption(o *descriptorpb.UninterpretedOption) bool {
+	return len(o.Name) == 1 && o.Name[0].GetNamePart() == "map_entry" &&
+		!o.Name[0].GetIsExtension() && o.GetIdentifierValue() == "true"
+}
+
+// link compiles root, and returns it with all files that it imports.
+func link(root protocompile.SearchResult, references []core.Reference) (
+	protoreflect.FileDescriptor, *protoregistry.Files, error,
+) {
+	texts := map[string]string{}
+	for _, ref := range references {
+		// No reference replaces a well-known type, since the JSON mapping relies on its fields.
+		if !strings.HasPrefix(ref.Name, "google/protobuf/") || !frame.IsBuiltinProto(ref.Name) {
+			texts[ref.Name] = ref.Text
+		}
+	}
+	find := protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
+		if path == rootPath {
+			return root, nil
+		}
+		if text, ok := texts[path]; ok {
+			return load(path, text)
+		}
+		return builtin(path)
+	})
+	c := protocompile.Compiler{Resolver: protocompile.WithStandardImports(find), MaxParallelism: 1}
+	linked, err := c.Compile(context.Background(), rootPath)
+	if err != nil {
+		return nil, nil, err
+	}
+	files := &protoregistry.Files{}
+	file, err := register(files, linked[0])
+	return file, files, err
+}
+
+// register rebuilds a file and its imports with protodesc, which validates descriptors that the
+// compiler trusts, and finds fields in constant time.
+func register(files *protoregistry.Files, linked protoreflect.FileDescriptor) (
+	protoreflect.FileDescriptor, error,
+) {
+	if file, err := files.FindFileByPath(linked.Path()); err == nil {
+		return file, nil
+	}
+	for imported := range each(linked.Imports()) {
+		if _, err := register(files, imported.FileDescriptor); err != nil {
+			return nil, err
+		}
+	}
+	file, err := protodesc.NewFile(protoutil.ProtoFromFileDescriptor(linked), files)
+	if err != nil {
+		return nil, err
+	}
+	return file, files.RegisterFile(file)
+}
+
+// explain spells out the position in a library's error, and drops the prefix "proto:".
+func explain(err error) error {
+	located, ok := errors.AsType[reporter.ErrorWithPos](err)
+	if !ok {
+		if text, ok := strings.CutPrefix(err.Error(), "proto:"); ok {
+			return fmt.Errorf("%.500s", strings.TrimSpace(text))
+		}
+		return err
+	}
+	position, err := located.GetPosition(), located.Unwrap()
+	if position.Line > 0 {
+		err = fmt.Errorf("line %d, column %d: %w", position.Line, position.Col, err)
+	}
+	if position.Filename != rootPath {
+		err = fmt.Errorf("reference %q: %w", position.Filename, err)
+	}
+	return err
+}
