@@ -14,10 +14,6 @@ const (
 	baseURL     = "schema://registry/"
 	rootURL     = baseURL + "(root)"
 	negationURL = baseURL + "(not)"
-
-	// The library takes quadratic time in the number of subschemas, and keeps the path of each.
-	maxSubschemas = 10_000
-	maxPathBytes  = 2048
 )
 
 // compiled is one copy of a schema in the library's form.
@@ -29,7 +25,7 @@ type compiled struct {
 }
 
 func (s *Schema) compile() (out compiled, err error) {
-	l := &loader{references: s.source.References}
+	l := &loader{references: s.source.References, size: size{targets: map[string]bool{}}}
 	if out.document, err = l.parse(s.source.Text); err != nil {
 		return out, err
 	}
@@ -74,8 +70,9 @@ func withoutBase(text string) string {
 
 // loader replaces the library's loader, which reads files, with one that knows only the references.
 type loader struct {
-	references               []core.Reference
-	subschemas, bytes, loads int
+	references   []core.Reference
+	size         size
+	bytes, loads int
 }
 
 // Load returns the reference with the longest name that ends url. The library has resolved the name
@@ -109,57 +106,5 @@ func (l *loader) parse(text string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if l.measure(document, 0) > maxPathBytes {
-		return nil, errors.New("a path of keys and ids is longer than 2,048 bytes; shorten them")
-	}
-	if l.subschemas > maxSubschemas {
-		return nil, errors.New("the schema and its references hold more than 10,000 objects and " +
-			`booleans; share repeated parts with "$ref"`)
-	}
-	return document, nil
-}
-
-// measure counts the values that could be subschemas, and returns the length of the longest path.
-func (l *loader) measure(value any, pathBytes int) int {
-	longest := pathBytes
-	switch value := value.(type) {
-	case bool:
-		l.subschemas++
-	case []any:
-		for _, item := range value {
-			longest = max(longest, l.measure(item, pathBytes))
-		}
-	case map[string]any:
-		l.subschemas++
-		id, _ := value["$id"].(string)
-		draft4ID, _ := value["id"].(string)
-		for key, item := range value {
-			longest = max(longest, l.measure(item, pathBytes+len(id)+len(draft4ID)+len(key)))
-		}
-	}
-	return longest
-}
-
-// nestsTooDeeply reports whether a chain of subschemas for one value is longer than the limit. The
-// library searches that chain on every visit.
-func nestsTooDeeply(subschemas []*js.Schema) bool {
-	heights := map[*js.Schema]int{}
-	var height func(*js.Schema) int
-	height = func(s *js.Schema) int {
-		if heights[s] == 0 {
-			heights[s] = core.MaxDepth // A cycle finds this value, and so exceeds the limit.
-			highest := 0
-			for _, child := range applied(s) {
-				highest = max(highest, height(child))
-			}
-			heights[s] = highest + 1
-		}
-		return heights[s]
-	}
-	for _, s := range subschemas {
-		if !strings.HasPrefix(s.Location, negationURL) && height(s) > core.MaxDepth {
-			return true
-		}
-	}
-	return false
+	return document, l.size.add(document, 0, 0)
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
 
@@ -40,6 +41,11 @@ func normalMessage(m protoreflect.Message) map[string]any {
 		slices.SortStableFunc(d.NestedType, func(a, b *descriptorpb.DescriptorProto) int {
 			return cmp.Compare(mapEntryName(a), mapEntryName(b))
 		})
+	case *descriptorpb.MethodDescriptorProto:
+		// The compiler gives empty options to a method that ends in "{}".
+		if proto.Size(d.Options) == 0 {
+			d.Options = nil
+		}
 	case *descriptorpb.FieldDescriptorProto:
 		if d.GetJsonName() == defaultJSONName(d.GetName()) {
 			d.JsonName = nil
