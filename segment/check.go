@@ -36,7 +36,9 @@ type Limits struct {
 //
 // Like Kafka, Check corrects one thing in place, with a new CRC: a max timestamp that is not the
 // largest of the records. Retention depends on it.
-func Check(frame []byte, limits Limits) (Header, error) {
+func Check(frame []byte, limits Limits) (Header, error) { return check(frame, limits, nil) }
+
+func check(frame []byte, limits Limits, v *visitor) (Header, error) {
 	if limits.MaxBatchBytes > 0 && len(frame) > limits.MaxBatchBytes {
 		return Header{}, batchErrorf(TooLarge, "%d bytes, at most %d", len(frame), limits.MaxBatchBytes)
 	}
@@ -50,7 +52,7 @@ func Check(frame []byte, limits Limits) (Header, error) {
 	if !ChecksumOK(frame) {
 		return h, batchErrorf(Corrupt, "checksum %#08x, the bytes have %#08x", h.CRC, checksum(frame))
 	}
-	newest, err := checkRecords(frame, h, limits)
+	newest, err := checkRecords(frame, h, limits, v)
 	if err != nil {
 		return h, err
 	}
@@ -92,11 +94,11 @@ func checkHeader(h Header, size int, limits Limits) error {
 
 // checkRecords walks all records and returns their largest timestamp, -1 if none
 // has one.
-func checkRecords(frame []byte, h Header, limits Limits) (newest int64, err error) {
+func checkRecords(frame []byte, h Header, limits Limits, v *visitor) (newest int64, err error) {
 	payload := frame[HeaderSize:]
 	codec := h.Attributes.Codec()
 	if codec == CodecNone {
-		return walkRecords(&walker{buf: payload}, h, limits)
+		return walkRecords(&walker{buf: payload, keep: v != nil, visitor: v}, h, limits)
 	}
 	limit := limits.MaxInflatedBytes
 	if limit <= 0 {
@@ -107,7 +109,7 @@ func checkRecords(frame []byte, h Header, limits Limits) (newest int64, err erro
 		return 0, asBatchError(err)
 	}
 	defer stream.close()
-	newest, err = walkRecords(&walker{reader: stream, buf: stream.window[:0]}, h, limits)
+	newest, err = walkRecords(&walker{reader: stream, buf: stream.window[:0], keep: v != nil, visitor: v}, h, limits)
 	return newest, asBatchError(err)
 }
 
@@ -131,6 +133,10 @@ func walkRecords(w *walker, h Header, limits Limits) (newest int64, err error) {
 			return 0, recordErrorf(InvalidTimestamp, i, "timestamp %d, must be within %d and %d", timestamp, oldest, youngest)
 		case raw.nullKey && limits.RequireKeys:
 			return 0, recordErrorf(NullKey, i, "the topic is compacted")
+		}
+		if v := w.visitor; v != nil {
+			v.visit(raw.key, raw.value, v.values)
+			clear(v.values)
 		}
 		newest, previous = max(newest, timestamp), int(raw.offsetDelta)
 	}

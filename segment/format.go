@@ -124,7 +124,7 @@ const (
 	FormatLevel6 Format = 30
 	// FormatLevel7 is cluster level 7: imported batches and their markers.
 	FormatLevel7 Format = 31
-	// FormatLevel8 is cluster level 8: the archive's point and the starts of tiered partitions.
+	// FormatLevel8 is cluster level 8: the archive's point, the starts of tiered partitions, and schemas.
 	FormatLevel8 Format = 32
 
 	// NewestFormat is the last of the list. New ones go above it. A data directory's FORMAT reaches

@@ -12,14 +12,15 @@ import (
 // is the only code that parses records. It trusts no length: each is checked against the end of its
 // record, and the record against what a batch can hold.
 type walker struct {
-	buf    []byte
-	pos    int
-	passed int64     // bytes of the stream before buf
-	reader io.Reader // nil: buf holds everything
-	keep   bool      // keep keys, values and headers; memory only
-	bare   bool      // but no headers
-	err    error     // of the reader, io.EOF included
-	bad    bool      // met a varint that is too long or truncated
+	buf     []byte
+	pos     int
+	passed  int64     // bytes of the stream before buf
+	reader  io.Reader // nil: buf holds everything
+	keep    bool      // keep keys, values and headers; of a stream, until the next record
+	bare    bool      // but no headers
+	visitor *visitor  // gets the headers instead; may be nil
+	err     error     // of the reader, io.EOF included
+	bad     bool      // met a varint that is too long or truncated
 }
 
 // rawRecord is a record as the walker finds it.
@@ -72,6 +73,9 @@ func (w *walker) record(raw *rawRecord) (err error) {
 	if length < minRecordSize-1 || length > math.MaxInt32 || w.reader == nil && length > int64(len(w.buf)-w.pos) {
 		return fmt.Errorf("length %d", length)
 	}
+	if w.keep && w.reader != nil && !w.hold(length) {
+		return errShort
+	}
 	w.skip(1)
 	raw.timestampDelta = w.varint(maxVarlong)
 	offsetDelta := w.varint(maxVarint)
@@ -121,7 +125,9 @@ func (w *walker) headers(raw *rawRecord, end int64) error {
 		if err != nil {
 			return fmt.Errorf("header value: %w", err)
 		}
-		if w.keep && !w.bare {
+		if w.visitor != nil {
+			w.visitor.header(key, value)
+		} else if w.keep && !w.bare {
 			raw.headers = append(raw.headers, RecordHeader{Key: string(key), Value: value})
 		}
 	}
@@ -140,7 +146,7 @@ func (w *walker) bytes(end int64) (value []byte, null bool, err error) {
 	if n > end-w.offset() {
 		return nil, false, errShort
 	}
-	if w.keep { // in memory, so the record is there up to end
+	if w.keep { // the record is in buf up to end
 		value = w.buf[w.pos : w.pos+int(n) : w.pos+int(n)]
 	}
 	w.skip(n)

@@ -52,6 +52,7 @@ const (
 	numberProposePoint         number = 40
 	numberPublishPoint         number = 41
 	numberRaiseStarts          number = 42
+	numberAlterSchemas         number = 43
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -109,6 +110,7 @@ var commands = map[number]spec{
 	numberProposePoint:         {1, func() Command { return new(ProposePoint) }},
 	numberPublishPoint:         {1, func() Command { return new(PublishPoint) }},
 	numberRaiseStarts:          {1, func() Command { return new(RaiseStarts) }},
+	numberAlterSchemas:         {1, func() Command { return new(AlterSchemas) }},
 }
 
 // The envelope of a command:

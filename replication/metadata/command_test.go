@@ -21,8 +21,10 @@ var goldenOrigin = Origin{Node: 2, Session: 0x1122334455667788, Sequence: 7, Don
 var goldenCommands = map[string]Command{
 	"propose_point": &ProposePoint{3, []byte("point")},
 	"publish_point": &PublishPoint{3, 4, []byte("point"), false, []ArchiveStart{{Start: 7}}, RaiseStarts{[]ArchiveStart{{Start: 6}}}},
-	"raise_starts":  &RaiseStarts{[]ArchiveStart{{[16]byte{1}, 2, 3, true}}},
-	"found":         &BootstrapCluster{ClusterID: "kOq2Fv9sTbW3", Founders: 3},
+	"alter_schemas": &AlterSchemas{1, "s", map[string]string{"mode": "IMPORT"}, 2, true,
+		Schema{3, [16]byte{4}, [32]byte{5}, "AVRO", `"int"`, []SchemaReference{{"n", "r", 6}}, nil}, []int32{7}, true, 8, 9},
+	"raise_starts": &RaiseStarts{[]ArchiveStart{{[16]byte{1}, 2, 3, true}}},
+	"found":        &BootstrapCluster{ClusterID: "kOq2Fv9sTbW3", Founders: 3},
 	"register_broker": &RegisterBroker{Node: 3, Incarnation: 0xa1a2a3a4a5a6a7a8, Replaces: 0xb1b2b3b4b5b6b7b8, Start: 9, Session: 0xc1c2,
 		RPCAddress: "10.0.0.3:33145", KafkaAddress: "broker-3.example:9092", Rack: "eu-1a", Version: "0.1.0"},
 	"create_topic": &CreateTopic{Name: "orders.eu", ID: segment.TopicID{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16},

@@ -37,6 +37,8 @@ const (
 	ImportLevel Level = 7
 	// ArchiveLevel brings the continuous archive and tiered topics.
 	ArchiveLevel Level = 8
+	// SchemasLevel brings the schema registry.
+	SchemasLevel Level = 8
 	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
 	NewestLevel Level = 8
 )
@@ -127,7 +129,7 @@ var levels = [NewestLevel + 1]levelSpec{
 	8: {
 		format:    segment.FormatLevel8,
 		snapshot:  13,
-		commands:  map[number]uint8{numberProposePoint: 1, numberPublishPoint: 1, numberRaiseStarts: 1},
+		commands:  map[number]uint8{numberProposePoint: 1, numberPublishPoint: 1, numberRaiseStarts: 1, numberAlterSchemas: 1},
 		frameKind: 6,
 		voidCode:  10,
 	},

@@ -77,6 +77,10 @@ const (
 	UserExists Code = 29
 	// LastSuperuser is a change that would leave no superuser.
 	LastSuperuser Code = 30
+	// SchemaTaken is a schema id, GUID or version that means another schema.
+	SchemaTaken Code = 31
+	// SchemaReferenced is the deletion of a version that another refers to.
+	SchemaReferenced Code = 32
 )
 
 var codeNames = [...]string{"ok", "ignored", "fenced", "expired", "malformed", "topic exists", "unknown topic",
@@ -85,7 +89,7 @@ var codeNames = [...]string{"ok", "ignored", "fenced", "expired", "malformed", "
 	"drained broker", "unknown broker", "the broker holds replicas", "the replicas were changed", "the partition is being recovered",
 	"the configurations were changed", "cluster level too low", "cluster level not in force yet", "invalid cluster level",
 	"a broker is away", "unknown credential", "needs a superuser", "limit reached",
-	"user exists", "the last superuser"}
+	"user exists", "the last superuser", "another schema", "the schema is referenced"}
 
 // String returns the code in words.
 func (c Code) String() string {

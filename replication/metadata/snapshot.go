@@ -26,7 +26,7 @@ import (
 //	| version 10: i32 level in force, i32 target level, u64 incarnations that have confirmed it
 //	| version 11: configurations of groups (u32 length, group id, configs as in codeTopic)
 //	| version 12: see securityBody.code
-//	| version 13: the fields of Archive, starts as in RaiseStarts
+//	| version 13: the fields of Archive, starts as in RaiseStarts, registryBody
 const (
 	snapshotMagic   = "MRMETA\x00\x00"
 	snapshotVersion = 13 // the newest
@@ -129,6 +129,7 @@ type snapshotBody struct {
 	security       securityBody
 	archive        Archive
 	starts         []ArchiveStart
+	registry       registryBody
 }
 
 func (p *snapshotBody) code(c *coder) {
@@ -166,13 +167,14 @@ func (p *snapshotBody) code(c *coder) {
 		code64(c, &p.archive.Index)
 		c.bytes(&p.archive.Proposed)
 		list(c, &p.starts, archiveStartSize, codeArchiveStart)
+		p.registry.code(c)
 	}
 }
 
 func (v *View) snapshotBody() snapshotBody {
 	p := snapshotBody{index: v.index, cluster: v.cluster, founders: v.founders, nextProducerID: v.nextProducerID,
 		level: v.Level(), target: v.TargetLevel(), confirmed: slices.Collect(v.confirmed.values()), security: v.security.body(),
-		archive: v.Archive(), starts: slices.Collect(v.starts.values())}
+		archive: v.Archive(), starts: slices.Collect(v.starts.values()), registry: v.registry.body()}
 	for b := range v.brokers.values() {
 		p.brokers = append(p.brokers, *b)
 	}
@@ -245,7 +247,8 @@ func (p *snapshotBody) view() (*View, error) {
 	for _, s := range p.starts {
 		d.starts = d.starts.put(startKey(s.Topic, s.Partition), s)
 	}
-	if !p.security.restore(&d) || d.starts.size() != len(p.starts) || d.groupConfigs.size() != len(p.groups) || d.brokers.size() != len(p.brokers) ||
+	if !p.security.restore(&d) || !p.registry.restore(&d.registry) ||
+		d.starts.size() != len(p.starts) || d.groupConfigs.size() != len(p.groups) || d.brokers.size() != len(p.brokers) ||
 		d.names.size() != len(p.topics) || d.topics.size() != len(p.topics) ||
 		d.deletions.size() != len(p.deletions) || d.terms.size() != len(p.terms) || d.sessions.size() != len(p.sessions) ||
 		d.retired.size() != len(p.retired) || d.configs.size() != len(p.configs) || d.confirmed.size() != len(p.confirmed) {

@@ -34,6 +34,7 @@ type View struct {
 	security           security
 	archive            *Archive            // a pointer keeps View comparable; may be nil
 	starts             table[ArchiveStart] // by topic id and partition
+	registry           Registry
 }
 
 // draft is the next view while a command builds it.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -274,6 +275,11 @@ func (s *MetadataSurvivor) recoveryEntries(term uint64, gone []metadata.NodeID) 
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}}
 	entries := []*raft.Log{{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)}}
 	commands := []metadata.Command{&metadata.AllocateProducerIDs{Node: s.Node, Count: recoveryProducerIDs}}
+	if r := s.view.Registry(); s.view.Level() >= metadata.SchemasLevel { // records may name ids that the survivor lacks
+		skip := r.Alter("")
+		skip.LastID = schemas.AfterGap(r.LastID())
+		commands = append(commands, skip)
+	}
 	var placeholders []*metadata.RegisterBroker
 	for _, node := range gone {
 		if b, registered := s.view.Broker(node); registered { // else its disks are retired
