@@ -57,6 +57,8 @@ func TestReferenceMetrics(t *testing.T) {
 	s.create(b, "t", []int32{1})
 	s.write(b, "t", 0, hourly(time.Now(), 1))
 	s.commit(b, "g", 1)
+	_, failed := apitest.NewClient(t, []string{b.KafkaAddr()}).Request(t.Context(), apitest.EditRequest("t", "confluent.value.schema.validation=true"))
+	s.ok(failed)
 	_, err := apitest.NewClient(t, []string{b.KafkaAddr()}).Request(t.Context(), &kmsg.AlterShareGroupOffsetsRequest{GroupID: "q",
 		Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "t", Partitions: make([]kmsg.AlterShareGroupOffsetsRequestTopicPartition, 1)}}})
 	s.ok(err)

@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/server/internal/http/monitoring"
 	"github.com/millrace/millrace/server/internal/http/rest"
 	"github.com/millrace/millrace/server/internal/http/restproxy"
+	"github.com/millrace/millrace/server/internal/http/schemaroutes"
 	"github.com/millrace/millrace/server/internal/http/web"
 	"github.com/millrace/millrace/server/internal/lag"
 	"github.com/millrace/millrace/server/internal/queue/sharestate"
@@ -38,7 +39,7 @@ func (b *Broker) addRoutes(config *monitoring.Config, live *configs.Live) {
 	shared := web.New(web.Config{
 		Guard: guard, BodyMemory: memory, MaxStreams: config.MaxConnections, Detach: monitoring.Detach, Stopping: b.stopping,
 		Gateway: gateway.New(gateway.Config{
-			Cluster: cluster, Authorizer: b.api.Authorizer(), Request: b.relay.Request, ReadMemory: memory,
+			Cluster: cluster, Authorizer: b.api.Authorizer(), Request: b.relay.Request, ReadMemory: memory, Schemas: b.api.Registry().Cache(),
 			Limits: func(t *metadata.Topic) segment.Limits { return live.Topic(t).Limits },
 		}),
 	})
@@ -53,6 +54,7 @@ func (b *Broker) addRoutes(config *monitoring.Config, live *configs.Live) {
 	proxy := restproxy.New(shared, cluster, b.relay)
 	config.Access.CheckHost, config.Console = guard.CheckHost, guard.Mode != configs.HTTPOff
 	config.Routes = map[string]http.Handler{rest.Prefix: rest.New(shared), console.Prefix: pages}
+	schemaroutes.Add(config.Routes, shared)
 	for _, prefix := range restproxy.Prefixes {
 		config.Routes[prefix] = proxy
 	}

@@ -133,7 +133,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) monito
 		Version: b.config.Version, Logger: b.config.Logger,
 		MaxConnections: network.MaxHTTPConnections(network.FileLimit()),
 		MaxNames:       int(live.Static().Number(monitoring.MaxNamesKey)),
-		Ready:          b.ready, Stopping: b.stopping.Done(),
+		Ready:          b.ready, Stopping: b.stopping.Done(), Schemas: b.api.Registry().Stats,
 		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Transactions: b.api.TransactionStats, Meters: b.meters,
 		ShareGroups: b.api.Share().Groups, Standings: b.api.Share().Standings,
 		Listeners: b.listeners.byLabel(),

@@ -19,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
@@ -105,6 +106,9 @@ type Root struct {
 	Offsets       Ref           `json:"offsets"`
 	StateDigest   string        `json:"state_digest,omitzero"`
 	OffsetsDigest string        `json:"offsets_digest,omitzero"`
+	// Schemas is absent if the registry was never used.
+	Schemas       Ref    `json:"schemas,omitzero"`
+	SchemasDigest string `json:"schemas_digest,omitzero"`
 
 	// Only brokers write the rest. Topics spares them the state, and Packs are oldest first.
 	Topics  []Name    `json:"topics,omitempty"`
@@ -194,6 +198,8 @@ type State struct {
 	Security        *Security                    `json:"security"`
 	ClusterSettings map[string]string            `json:"cluster_settings"`
 	GroupSettings   map[string]map[string]string `json:"group_settings"`
+	// Schemas may be nil. They have an object of their own, which is written after the records.
+	Schemas *schemas.Dump `json:"-"`
 }
 
 // Topic is an archived topic.

@@ -141,7 +141,9 @@ type Snapshot struct {
 	Groups []Group
 	// LostGroups is nil, or wraps ErrCorrupt. The records can be restored without the groups.
 	LostGroups error
-	Deleted    []Deleted
+	// LostSchemas is the same for the schemas.
+	LostSchemas error
+	Deleted     []Deleted
 
 	packs []Ref
 }
@@ -204,6 +206,11 @@ func (p Point) Read(ctx context.Context) (*Snapshot, error) {
 	}
 	if err := p.document(ctx, root.State, &s.State); err != nil {
 		return nil, err
+	}
+	if root.Schemas.Object != "" {
+		if s.LostSchemas = p.document(ctx, root.Schemas, &s.Schemas); s.LostSchemas != nil && !errors.Is(s.LostSchemas, ErrCorrupt) {
+			return nil, s.LostSchemas
+		}
 	}
 	if len(root.Partitions) != len(s.Topics) {
 		return nil, p.about(p.root, errInconsistent)

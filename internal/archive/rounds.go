@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/protocol/schemas"
 )
 
 // ErrForeign means that the store's points are not those that a cluster has written.
@@ -116,6 +117,17 @@ func (w *Writer) SetOffsets(ctx context.Context, root *Root, groups []Group) (er
 	if digest := Digest(groups); digest != root.OffsetsDigest {
 		root.OffsetsDigest = digest
 		root.Offsets, err = w.put(ctx, w.newName("offsets"), nil, groups)
+	}
+	return err
+}
+
+// SetSchemas uploads the registry, which may be nil, unless the root has it.
+func (w *Writer) SetSchemas(ctx context.Context, root *Root, registry *schemas.Dump) (err error) {
+	if registry == nil {
+		root.Schemas, root.SchemasDigest = Ref{}, ""
+	} else if digest := Digest(registry); digest != root.SchemasDigest {
+		root.SchemasDigest = digest
+		root.Schemas, err = w.put(ctx, w.newName("schemas"), nil, registry)
 	}
 	return err
 }

@@ -31,8 +31,10 @@ func (p Point) walk(ctx context.Context, visit func(Loss)) error {
 	} else if err != nil {
 		return err
 	}
-	for _, ref := range append(root.Packs, p.root, root.State, root.Offsets) {
-		visit(Loss{Extent: Extent{Ref: ref}})
+	for _, ref := range append(root.Packs, p.root, root.State, root.Offsets, root.Schemas) {
+		if ref.Object != "" {
+			visit(Loss{Extent: Extent{Ref: ref}})
+		}
 	}
 	var mu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)

@@ -76,6 +76,9 @@ func (w *Writer) Commit(ctx context.Context, at time.Time, state State, groups [
 	if err := w.SetOffsets(ctx, &root, groups); err != nil {
 		return err
 	}
+	if err := w.SetSchemas(ctx, &root, state.Schemas); err != nil {
+		return err
+	}
 	point, err := w.Point(ctx, root, at.Truncate(time.Second), time.Time{})
 	if err != nil {
 		return err

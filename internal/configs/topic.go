@@ -27,6 +27,7 @@ type Topic struct {
 	TakesLetters  bool           // errors.deadletterqueue.group.enable
 	InflatedBytes int64          // millrace.batch.inflated.max.bytes
 	Adaptive      bool           // no codec is named, so the broker chooses the level of zstd
+	Validation    *Validation    // nil without any
 }
 
 // Topic parses a topic's configs, with the defaults of s.
@@ -50,6 +51,7 @@ func (s *Broker) Topic(configs map[string]string, internal bool) *Topic {
 		Inflate:       get("millrace.fetch.inflate"),
 		MinInSync:     int(number(protocol.MinInSyncKey)),
 		InflatedBytes: number("millrace.batch.inflated.max.bytes"),
+		Validation:    s.validation(configs),
 	}
 	atRest, _ := findKey(topicKeys, "millrace.compression")
 	named := effective(atRest, configs, kmsg.ConfigSourceDynamicTopicConfig, s).source != kmsg.ConfigSourceDefaultConfig

@@ -12,7 +12,7 @@ import (
 
 // topicKeys are the configuration keys of a topic: Kafka's names, units and
 // defaults, and those of our own, which carry the prefix millrace.
-var topicKeys = sortedTable([]configKey{
+var topicKeys = sortedTable(schemaTopicKeys(), []configKey{
 	{name: protocol.CleanupPolicyKey, kind: typeList, value: "delete", oneOf: []string{"delete", "compact"},
 		broker: []synonym{{key: "log.cleanup.policy"}},
 		doc:    "What happens to old records: delete removes whole segments by time or size, compact keeps the last record of each key; both, or empty for neither. Records of a compacted topic must have keys."},

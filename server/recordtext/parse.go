@@ -123,6 +123,8 @@ func objectFields(object json.RawMessage, what string, known []string) (jsonFiel
 	return fields, eachMember(object, func(name string, value json.RawMessage) error {
 		lower := strings.ToLower(name)
 		switch {
+		case lower == "value_schema_id", lower == "key_schema_id", lower == "decode_error":
+			return fmt.Errorf("it has %q, so it was decoded and would be stored as JSON; read records for a copy without decoding", lower)
 		case !slices.Contains(known, lower):
 			return fmt.Errorf("%.80q is no field of %s, which has %s", name, what, strings.Join(known, ", "))
 		case fields[lower] != nil:

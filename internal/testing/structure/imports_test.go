@@ -32,11 +32,11 @@ var layers = [][]string{
 	under("server/internal", "auth/certs", "auth/sasl", "queue/sharestate", "logging", "wire", "admission", "metrics", "coordinator", "assignor", "namepattern", "apierror"),
 	under("server/internal", "txnrpc", "auth/oauth", "auth/users", "consumergroup", "queue/sharegroup", "auth/acl"),
 	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "auth/quota", "queue/sharerpc")),
-	under("server/internal", "routing", "auth/login", "api/access", "relay", "lag"),
+	under("server/internal", "routing", "auth/login", "api/access", "relay", "lag", "registry"),
 	under("server/internal", "nearest", "archiver"),
 	under("server/internal", "topics", "api/produce", "api/fetch", "api/markers", "api/acls", "auth/audit", "http/gateway", "http/history", "queue/sharepartition"),
 	under("server/internal", "http/web", "api/share"),
-	under("server/internal", "api", "http/monitoring", "http/rest", "http/restproxy", "http/console"),
+	under("server/internal", "api", "http/monitoring", "http/rest", "http/restproxy", "http/schemaroutes", "http/console"),
 	{"server"},
 	{"internal/inprocess"},
 }
@@ -54,6 +54,9 @@ var areas = under("server/internal", "http", "auth", "queue")
 // shared are the packages that the SDK and the broker both import, with those below them.
 var shared = under("internal", "protocol", "rules", "ops")
 
+// schemaPackages are shared too, but link the libraries of the formats.
+var schemaPackages = under("internal", "schemaformat", "schemacodec", "schemacopy")
+
 // forbidden is what a package may not link, directly or through others, although the layers would
 // allow it. A library is named by its import path.
 var forbidden = []struct{ from, to, except, why string }{
@@ -63,6 +66,7 @@ var forbidden = []struct{ from, to, except, why string }{
 	{from: "server/internal/network", to: "internal/configs", why: "connections get their limits as values"},
 	{from: "server/admin", to: "replication", except: "replication/metadata", why: "the admin service uses only the Kafka protocol"},
 	{from: "server/admin", to: "github.com/hashicorp/raft", why: "the admin service uses only the Kafka protocol"},
+	{from: "client/schema", to: "internal/schemaformat", why: "a program links only the library of its format"},
 	{from: "cmd/millrace", to: "internal/testing", why: "the binary links nothing of the test rig"},
 	{from: "cmd/millrace", to: "client/millracetest", why: "the binary links nothing of the test rig"},
 }
@@ -125,6 +129,10 @@ func objection(from, to string) string {
 		return ""
 	case within(to, "internal/mirror"):
 		return "only programs import the mirror"
+	case withinAny(to, schemaPackages...) && !withinAny(from, "replication", "log", "segment"):
+		return ""
+	case withinAny(from, schemaPackages...):
+		return "what parses and copies schemas knows neither the broker nor the SDK"
 	case within(from, "internal/archive"):
 		if !withinAny(to, "segment", "internal/archive") {
 			return "the archive knows only batches and stores"

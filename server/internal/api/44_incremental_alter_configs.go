@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 
+	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -10,6 +11,9 @@ import (
 // flexible encoding. Keys that the request does not name keep their values.
 func (h *configHandlers) incrementalAlterConfigs(ctx context.Context, r *request) (kmsg.Response, error) {
 	body := r.Body.(*kmsg.IncrementalAlterConfigsRequest)
+	if asked, ok := schemas.RequestIn(body); ok {
+		return r.serveRegistry(ctx, asked), nil
+	}
 	all := make([]alteration, len(body.Resources))
 	for i, want := range body.Resources {
 		all[i] = alteration{configResource: configResource{want.ResourceType, want.ResourceName}, edits: want.Configs}

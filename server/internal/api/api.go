@@ -25,6 +25,7 @@ import (
 	"github.com/millrace/millrace/server/internal/nearest"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/queue/sharepartition"
+	"github.com/millrace/millrace/server/internal/registry"
 	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/topics"
 	"github.com/millrace/millrace/server/internal/transactions"
@@ -100,6 +101,7 @@ type Dispatcher struct {
 	quotas       *quota.Manager
 	users        *users.Service
 	status       *statusReporter
+	registry     *registry.Registry
 }
 
 // New returns a Dispatcher, whose coordinators lead nothing until Run.
@@ -139,6 +141,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 		CatchUp: meta.catchUp, RecentView: meta.recentView, AwaitBootstrap: meta.awaitBootstrap})
 	d.audit = newAudit(deps, creator)
 	d.authorizer, d.meta = newAuthorizer(deps, d.audit.Denial), meta
+	d.registry = registry.New(registry.Deps{Meta: meta, Authorizer: d.authorizer, Configs: live, Logger: logger})
 	nextConnection := func() uint64 { return d.accepted.Load() + 1 }
 	d.groups = newGroupHandlers(deps, meta, rpc, nextConnection)
 	d.transactions = newTransactionHandlers(deps, meta, creator, rpc, nextConnection)
@@ -156,7 +159,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	h := handlers{
 		produce: produceHandler{produce.New(produce.Deps{
 			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining,
-			Coordinators: rpc, CaughtUp: meta.caughtUpSoon})},
+			Coordinators: rpc, CaughtUp: meta.caughtUpSoon, Registry: d.registry})},
 		fetch:        fetchHandler{fetch.New(reading)},
 		share:        shareHandlers{d.share},
 		logs:         &logHandlers{router: router, configs: live, searches: make(chan struct{}, searchSlots)},

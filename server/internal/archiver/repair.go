@@ -68,7 +68,7 @@ func (p *published) describeLosses(lost []archive.Loss) string {
 func (c *controller) takeLosses(root *archive.Root) *[]archive.Loss {
 	lost := c.lost.Load()
 	if lost != nil {
-		root.StateDigest, root.OffsetsDigest = "", ""
+		root.StateDigest, root.OffsetsDigest, root.SchemasDigest = "", "", ""
 	}
 	return lost
 }
@@ -161,7 +161,7 @@ func (c *controller) adoptStore(ctx context.Context, view *metadata.View, dryRun
 			all[i].NeedsCopy, all[i].Copy = true, nil
 		}
 	}
-	last.Number, root.StateDigest, root.OffsetsDigest = numbers[len(numbers)-1], "", ""
+	last.Number, root.StateDigest, root.OffsetsDigest, root.SchemasDigest = numbers[len(numbers)-1], "", "", ""
 	w := last.Next(c.chunkBytes())
 	if root.State.Object == "" {
 		if err := cmp.Or(w.SetState(ctx, &root, archive.State{}), w.SetOffsets(ctx, &root, nil)); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/registry"
 )
 
 // outcome is what a round has achieved.
@@ -90,6 +91,9 @@ func (c *controller) round(ctx context.Context, confirm bool) (o outcome, err er
 			return o, err
 		}
 	}
+	if err := c.saveSchemas(ctx, w, &next.root); err != nil {
+		return o, err
+	}
 	if archive.Digest(next.root) != archive.Digest(base.root) {
 		if err := c.commit(ctx, w, next, at, cmp.Or(taken.at, base.Complete)); err != nil {
 			return o, err
@@ -98,6 +102,15 @@ func (c *controller) round(ctx context.Context, confirm bool) (o outcome, err er
 	c.pending = pending
 	c.lost.CompareAndSwap(lost, nil)
 	return o, nil
+}
+
+// saveSchemas comes after the uploads, so that a point has the schema of each of its records.
+func (c *controller) saveSchemas(ctx context.Context, w *archive.Writer, root *archive.Root) error {
+	view, err := c.latestView(ctx)
+	if err != nil {
+		return err
+	}
+	return w.SetSchemas(ctx, root, registry.Dump(view.Registry()))
 }
 
 // chooseOffsets returns the newest offsets that a root covers, if any, and those to wait for next.

@@ -176,3 +176,6 @@ func (c *Caller) Superuser() bool { return c.authorizer.Privileged(c.subject()) 
 func (c *Caller) RequireSuperuser(what string) *apierror.Error {
 	return failure(c.authorizer.RequireSuperuser(c.subject(), what))
 }
+
+// Subject returns who the caller is, for a handler that checks the rights itself.
+func (c *Caller) Subject() acl.Subject { return c.subject() }

@@ -30,6 +30,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/registry"
 	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
@@ -55,6 +56,7 @@ type Deps struct {
 	// Recompression is the budget for batches that grow when their codec is changed.
 	Recompression *admission.RecompressionBudget
 	Coordinators  Coordinators
+	Registry      *registry.Registry
 	// CaughtUp returns nil once the Router's view holds every change that was acknowledged before,
 	// or an error after a short wait.
 	CaughtUp func(context.Context) error
@@ -70,6 +72,7 @@ type Handler struct {
 	configs       *configs.Live
 	recompression *admission.RecompressionBudget
 	coordinators  Coordinators
+	registry      *registry.Registry
 	caughtUp      func(context.Context) error
 	meter         Meter
 	logger        *slog.Logger
@@ -85,7 +88,7 @@ type Handler struct {
 func New(d Deps) *Handler {
 	return &Handler{
 		router: d.Router, configs: d.Configs, recompression: d.Recompression, meter: d.Meter, logger: d.Logger, draining: d.Draining,
-		coordinators: d.Coordinators, caughtUp: d.CaughtUp,
+		coordinators: d.Coordinators, caughtUp: d.CaughtUp, registry: d.Registry,
 		processors: make(chan struct{}, d.Configs.Static().Budgets().Codecs), rejections: newRejections(time.Now),
 		unawaited: semaphore.NewWeighted(d.Configs.Static().RequestMemory / 4),
 	}

@@ -107,7 +107,7 @@ func (p *Request) prepareImport(item *produceItem) *apierror.Error {
 			return apierror.New(kerr.InvalidRecord, fmt.Sprintf("the batch at offset %d must begin at %d", h.BaseOffset, im.end))
 		}
 		size := min(h.FrameSize(), len(rest))
-		batch, failure := p.handler.prepareAdapting(rest[:size], &s, time.Now())
+		batch, failure := p.handler.prepareAdapting(rest[:size], &s, nil, time.Now())
 		if failure == nil && !hasNoProducer(h, rest[:size]) {
 			failure = apierror.New(kerr.InvalidRecord, "an import has no producers, and only inert markers")
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/registry"
 )
 
 // prepared is a batch that is ready to be appended.
@@ -27,7 +28,7 @@ type prepared struct {
 // prepareBatch validates a client's batch (docs/internals/request-handling.md) and converts it to
 // its stored form: with the append time, if the topic uses it, and in the topic's codec. It changes
 // nothing else in the frame, and does not retain it. For quick, see adaptive.go.
-func prepareBatch(frame []byte, s *configs.Topic, quick bool, now time.Time) (prepared, *apierror.Error) {
+func prepareBatch(frame []byte, s *configs.Topic, check *registry.Check, quick bool, now time.Time) (prepared, *apierror.Error) {
 	limits := s.Limits
 	limits.Now = now
 	p := prepared{frame: frame, appended: -1, record: -1}
@@ -38,12 +39,16 @@ func prepareBatch(frame []byte, s *configs.Topic, quick bool, now time.Time) (pr
 		clearIgnored(frame)
 	}
 	var err error
-	if p.header, err = segment.Check(frame, limits); err != nil {
+	if p.header, err = checkBatch(frame, limits, check); err != nil {
 		var bad *segment.BatchError
 		if errors.As(err, &bad) {
 			p.record, p.changeable = bad.Record, changeable(bad)
 		}
 		return p, checkFailure(frame, err)
+	}
+	if check != nil && check.Rejects() {
+		p.record, p.changeable = check.Record, true
+		return p, apierror.New(kerr.InvalidRecord, check.Fault)
 	}
 	if p.header.Attributes.Control() { // an import's marker, which clients expect uncompressed
 		return p, nil

@@ -40,7 +40,7 @@ func TestCompressionLevels(t *testing.T) {
 	for codec, levels := range map[string][]string{"gzip": {"1", "-1", "9"}, "lz4": {"9", "17"}, "zstd": {"-131072", "1", "22"}} {
 		stored := func(sent []byte, level string) int {
 			values := map[string]string{"compression.type": codec, "compression." + codec + ".level": level}
-			got, failure := prepareBatch(bytes.Clone(sent), broker.Topic(values, false), false, time.Now())
+			got, failure := prepareBatch(bytes.Clone(sent), broker.Topic(values, false), nil, false, time.Now())
 			if failure != nil {
 				t.Fatal(failure)
 			}
@@ -91,7 +91,7 @@ func TestStoredCodec(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			got, failure := prepareBatch(sent, broker.Topic(row.configs, false), false, time.Now())
+			got, failure := prepareBatch(sent, broker.Topic(row.configs, false), nil, false, time.Now())
 			if failure != nil {
 				t.Fatal(failure)
 			}
@@ -117,7 +117,7 @@ func TestLogAppendTime(t *testing.T) {
 	settings := broker.Topic(map[string]string{"message.timestamp.type": "LogAppendTime"}, false)
 	future := segment.Build([]segment.Record{{Timestamp: time.Now().Add(1000 * time.Hour).UnixMilli(), Value: bytes.Repeat([]byte("x"), 500)}}, segment.BuildOptions{})
 	now := time.UnixMilli(1_700_000_000_000)
-	got, failure := prepareBatch(future, settings, false, now)
+	got, failure := prepareBatch(future, settings, nil, false, now)
 	if failure != nil {
 		t.Fatal(failure)
 	}

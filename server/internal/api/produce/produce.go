@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/registry"
 	"github.com/millrace/millrace/server/internal/routing"
 )
 
@@ -235,8 +236,8 @@ func (p *Request) prepareItems(ctx context.Context) {
 	wg.Wait()
 }
 
-// prepareItem checks and compresses one batch while it holds a processor slot.
-func (p *Request) prepareItem(ctx context.Context, item *produceItem) {
+// prepareInSlot checks and compresses one batch while it holds a processor slot.
+func (p *Request) prepareInSlot(ctx context.Context, item *produceItem, settings *configs.Topic, check *registry.Check) {
 	select {
 	case p.handler.processors <- struct{}{}:
 	case <-ctx.Done():
@@ -250,7 +251,7 @@ func (p *Request) prepareItem(ctx context.Context, item *produceItem) {
 		p.worked.Add(int64(time.Since(began)))
 		return
 	}
-	batch, f := p.handler.prepareAdapting(item.frame, p.handler.configs.Topic(item.topic), began)
+	batch, f := p.handler.prepareAdapting(item.frame, settings, check, began)
 	p.worked.Add(int64(time.Since(began)))
 	item.header, item.record, item.changeable = batch.header, batch.record, batch.changeable
 	if item.failure = f; f != nil || !item.reserveGrowth(int64(len(batch.frame)-len(item.frame))) {

@@ -77,6 +77,8 @@ func routes() []route {
 		{"GET download", "Topics", download},
 		{"POST export", "Topics", export},
 		{"GET tail", "Topics", tail},
+		{"GET schemas", "Schemas", schemasPage},
+		{"GET schema", "Schemas", schemaPage},
 		{"GET groups", "Groups", groupsPage},
 		{"GET group", "Groups", groupPage},
 		{"GET brokers", "Brokers", brokersPage},

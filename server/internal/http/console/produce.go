@@ -53,13 +53,13 @@ func produce(p *page) (*change, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &change{verb: "Produce", back: p.topicHref(topic.Name()), plan: func() (*plan, error) { return p.planRecord(topic) }, fields: []field{
+	return &change{verb: "Produce", back: p.topicHref(topic.Name()), plan: func() (*plan, error) { return p.planRecord(topic) }, fields: append([]field{
 		{Name: "key", Label: "Key", Value: key, Placeholder: "None", Help: "Records with the same key stay in order."},
 		{Name: "value", Label: "Value", Kind: "textarea", Value: value},
 		{Name: "as", Label: "The value is", Options: options("", "Text", "json", "JSON, to be checked", "base64", "Binary, in base64", "null", "Null: a tombstone, which deletes its key")},
 		{Name: "headers", Label: "Headers", Kind: "textarea", Value: headers, Placeholder: "name: value", Help: "One on each line."},
 		{Name: "to", Label: "Partition", Value: p.query.Get("partition"), Placeholder: "By the key"},
-	}}, nil
+	}, p.schemaFields(topic.Name(), p.query.Has("offset"))...)}, nil
 }
 
 // area returns the text of a textarea, whose line breaks a browser sends as CRLF.
@@ -108,7 +108,8 @@ func (p *page) planRecord(topic *gateway.Topic) (*plan, error) {
 		}
 	}
 	batch := p.NewBatch(topic)
-	return p.planWrite(topic, batch, commandOn("produce", topic.Name(), flags...)), cmp.Or(badValue, badPartition, batch.Add(r))
+	more, badSchema := p.useSchemas(batch)
+	return p.planWrite(topic, batch, commandOn("produce", topic.Name(), append(flags, more...)...)), cmp.Or(badValue, badPartition, badSchema, batch.Add(r))
 }
 
 func (p *page) planWrite(topic *gateway.Topic, batch *web.Batch, command string) *plan {

@@ -118,7 +118,9 @@ func recordPage(p *page) error {
 	p.Title = "Record"
 	p.Buttons = []link{{Text: "Read on from here", Href: to("records", "topic", p.query.Get("topic"), "partition", p.query.Get("partition"), "from", p.query.Get("offset"))}}
 	return p.withRecord(func(r *kgo.Record) error {
-		row := recordRow{gateway.ExcerptOf(r)}
+		decoded := (&gateway.Search{Decoder: p.decoder()}).Decode(p.ctx, r)
+		row := recordRow{gateway.DecodedExcerpt(r, decoded)}
+		p.offerRaw(row)
 		p.Title, p.Subtitle = fmt.Sprintf("Offset %d of partition %d", r.Offset, r.Partition), row.Time()+" UTC"
 		if isEditable(r) {
 			p.Buttons = append(p.Buttons, p.button("Edit and send", row.Link("produce"), "", onTopic(acl.Write, r.Topic)))
@@ -126,7 +128,7 @@ func recordPage(p *page) error {
 		if p.query.Has("all") && gateway.Memory(r) > maxShown {
 			p.add(warning("This record is too large for a page", "Download its value instead.")...)
 		} else if p.query.Has("all") {
-			row.Record, row.Cut = *r, false
+			row.Record, row.Cut = *decoded.Record, false
 		}
 		p.add(record{row}, snippet{"On the command line", commandOn("consume", r.Topic, "-p", r.Partition, "-o", r.Offset, "-n", 1, "-f", "json")})
 		p.render() // while the record's memory counts

@@ -34,8 +34,17 @@ type records struct {
 // comparison finds a part of a record with an operator after it.
 var comparison = regexp.MustCompile(`(^|[ (!])(` + strings.Join(recordfilter.Names, "|") + `)\b.*([<>]|[=!]=| (in|contains|startsWith|endsWith|matches) )`)
 
-// search reads the query's search. Where it has had to choose the kind, the page says which.
+// search returns the query's search, over decoded records.
 func (p *page) search() (*gateway.Search, error) {
+	search, err := p.parseSearch()
+	if err == nil {
+		search.Decoder = p.decoder()
+	}
+	return search, err
+}
+
+// parseSearch reads the query's search. Where it has had to choose the kind, the page says which.
+func (p *page) parseSearch() (*gateway.Search, error) {
 	text, kind := p.query.Get("q"), p.query.Get("in")
 	switch {
 	case kind == "filter":
@@ -62,7 +71,7 @@ func recordsPage(p *page) error {
 	if !topic.Metadata().Internal {
 		p.Buttons = []link{p.button("Produce", to("produce", "topic", topic.Name()), "primary", onTopic(acl.Write, topic.Name()))}
 	}
-	p.add(p.queryForm("Search", field{Name: "topic", Kind: "hidden"},
+	p.add(p.queryForm("Search", field{Name: "topic", Kind: "hidden"}, field{Name: "raw", Kind: "hidden"},
 		field{Name: "q", Label: "Search", Kind: "search", Placeholder: "Text, a key, or value.total > 100"},
 		field{Name: "in", Label: "As", Options: options("", "Automatic", "text", "Exact text", "key", "Whole key", "filter", "Expression")},
 		field{Name: "from", Label: "From offset or time", Placeholder: "start, 1200 or -15m"},
@@ -79,7 +88,7 @@ func recordsPage(p *page) error {
 	r.Total = r.Done + cursor.Left()
 	request := gateway.Page{Search: search, Backward: strings.TrimSpace(p.query.Get("from")) == "", Limit: rowsOfPage, Time: browseTime}
 	if request.Backward && !p.query.Has("cursor") {
-		r.Tail = to("tail", "topic", topic.Name(), "q", p.query.Get("q"), "in", p.query.Get("in"), "cursor", topic.Growing(cursor.Following()))
+		r.Tail = to("tail", "topic", topic.Name(), "q", p.query.Get("q"), "in", p.query.Get("in"), "raw", p.query.Get("raw"), "cursor", topic.Growing(cursor.Following()))
 	}
 	if search.Selects() {
 		request.Time = searchTime
@@ -91,6 +100,7 @@ func recordsPage(p *page) error {
 	for _, e := range found {
 		r.Rows = append(r.Rows, recordRow{e})
 	}
+	p.offerRaw(r.Rows...)
 	p.describeProgress(r, request, cursor, topic.Partitions())
 	p.add(r)
 	return nil

@@ -90,7 +90,8 @@ func (f *follower) follow(ctx context.Context) (err error) {
 
 // Record implements gateway.Visitor.
 func (f *follower) Record(r *kgo.Record) error {
-	if failures := f.selected.Failures; !f.selected.Match(r) {
+	decoded := f.selected.Decode(f.R.Context(), r)
+	if failures := f.selected.Failures; !f.selected.Match(decoded.Searchable()) {
 		if failures == 0 && f.selected.Failures > 0 {
 			return f.row("gap", "Records on which the expression fails are left out. At "+f.selected.FirstFailure)
 		}
@@ -99,7 +100,7 @@ func (f *follower) Record(r *kgo.Record) error {
 	if time.Since(f.second) > time.Second {
 		f.second, f.sent = time.Now(), 0
 	}
-	if err := f.row("recordRow", recordRow{gateway.ExcerptOf(r)}); err != nil {
+	if err := f.row("recordRow", recordRow{gateway.DecodedExcerpt(r, decoded)}); err != nil {
 		return err
 	}
 	if f.sent += 1 + min(len(r.Value), gateway.ExcerptBytes)>>10; f.sent >= tailBurst { // a large one counts as several

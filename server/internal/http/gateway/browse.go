@@ -34,6 +34,9 @@ type Excerpt struct {
 	// ValueSize is that of the whole value. Cut says that something of the record is missing.
 	ValueSize int
 	Cut       bool
+	// SchemaIDs and DecodeError are those of a schemacodec.Decoded.
+	SchemaIDs   [2]int32
+	DecodeError string
 }
 
 // ExcerptOf copies a record, up to ExcerptBytes.
@@ -168,8 +171,8 @@ func (t *Topic) readWindow(ctx context.Context, s *scan, p Page, keep int) error
 		if size += int64(Memory(r)); p.Backward && size > 8*windowBytes && s.window > 1 {
 			return errEnough
 		}
-		if p.Search.Match(r) {
-			s.found = append(s.found, ExcerptOf(r))
+		if d := p.Search.Decode(ctx, r); p.Search.Match(d.Searchable()) {
+			s.found = append(s.found, DecodedExcerpt(r, d))
 		}
 		if len(s.found) > keep {
 			window.next = s.found[0].Offset + 1

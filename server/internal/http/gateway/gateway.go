@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/millrace/millrace/internal/schemacodec"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -57,6 +58,8 @@ type Config struct {
 	Limits func(*metadata.Topic) segment.Limits
 	// ReadMemory bounds the records that all Readers hold.
 	ReadMemory int64
+	// Schemas is the registry's cache.
+	Schemas *schemacodec.Cache
 }
 
 // Gateway is safe for concurrent use.

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/schemacodec"
 	"github.com/millrace/millrace/server/recordfilter"
 )
 
@@ -20,6 +21,8 @@ const maxFiltered = 2 << 20
 type Search struct {
 	// Key, unless nil, is the whole key.
 	Key []byte
+	// Decoder may be nil. Browse searches and returns the records as it decodes them.
+	Decoder *schemacodec.Decoder
 	// Failures counts the records that were left out because the filter failed on them.
 	Failures     int
 	FirstFailure string

@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/server/internal/lag"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/registry"
 	"github.com/millrace/millrace/server/internal/transactions"
 )
 
@@ -62,6 +63,8 @@ type Config struct {
 	Audit *audit.Log
 	// Archive returns nil without an archive; may be nil.
 	Archive func() *tags.ArchiveStatus
+	// Schemas may be nil.
+	Schemas func() registry.Stats
 	// Denials counts what the authorizer has denied.
 	Denials func() acl.Counts
 	Meters  *metrics.Meters

@@ -29,6 +29,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 		{name: "acls", read: b.aclMetrics},
 		{name: "audit", read: b.auditMetrics},
 		{name: "archive", read: b.archiveMetrics},
+		{name: "schemas", read: b.schemaMetrics},
 		{name: "cluster", read: b.clusterMetrics},
 		{name: "replicas", read: b.replicaMetrics},
 		{name: "damage", read: b.corruptionMetrics},

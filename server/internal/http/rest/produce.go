@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/schemacodec"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
@@ -61,6 +62,9 @@ func (c *call) beginWrite() (*write, error) {
 			return nil, web.Invalid("header is %.40q, want NAME:VALUE", header)
 		}
 		w.Given.Headers = append(w.Given.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
+	}
+	if err := w.UseSchemas(schemacodec.Choice{Key: c.query.Get("key_schema"), Value: c.query.Get("schema"), Message: c.query.Get("message")}); err != nil {
+		return nil, err
 	}
 	w.content, err = c.Body()
 	return w, err

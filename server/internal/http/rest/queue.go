@@ -29,7 +29,7 @@ const (
 var receiveParameters = []parameter{
 	{name: "max", kind: "integer", doc: "The most records: 1 by default, 1,000 at most. Fewer may come although more are waiting."},
 	{name: "wait", kind: "string", doc: "How long to wait for a record, such as 30s; 60s at most."},
-	valuesParameter,
+	valuesParameter, decodeParameter,
 }
 
 func acknowledgeRoute(verb string, outcome sharestate.Outcome, summary string) route {
@@ -50,7 +50,8 @@ func postReceive(c *call) error {
 	queue, err := c.openQueue(acl.Read)
 	limit, badLimit := c.number("max", 1, 1, maxReceipts)
 	wait, badWait := c.wait()
-	if err := cmp.Or(err, badLimit, badWait); err != nil {
+	r, badDecode := c.newRead()
+	if err := cmp.Or(err, badLimit, badWait, badDecode); err != nil {
 		return err
 	}
 	if c.R.ContentLength != 0 { // beside an unread body the server would not notice a caller that hangs up
@@ -69,18 +70,27 @@ func postReceive(c *call) error {
 	defer cancel(nil)
 	defer context.AfterFunc(c.Server.Stopping, func() { cancel(errStopping) })()
 	c.W.Header().Set("Content-Type", ndjson)
-	if err = queue.Receive(ctx, limit, wait, c.CheckLogin, func(all []gateway.Delivery) error { return c.deliver(queue, all) }); err != nil {
+	if err = queue.Receive(ctx, limit, wait, c.CheckLogin, func(all []gateway.Delivery) error { return c.deliver(r, queue, all) }); err != nil {
 		c.W.Header().Del("Content-Type")
 	}
 	return err
 }
 
+// maxDecodedBytes bounds a receive, since a few bytes can decode to megabytes.
+const maxDecodedBytes = 16 << 20
+
 // deliver fails only if it has sent nothing. After a write that fails, the caller may be working
 // on some of the records, so their locks are left to time out.
-func (c *call) deliver(queue *gateway.Queue, all []gateway.Delivery) error {
-	r := &read{call: c, jsonValues: c.query.Get("values") == "json"}
+func (c *call) deliver(r *read, queue *gateway.Queue, all []gateway.Delivery) error {
 	for _, d := range all {
-		if err := r.appendLine(d.Record); err != nil {
+		if r.out.Len() > maxDecodedBytes { // the records are locked by now, so they are sent all the same
+			r.decoder = nil
+		}
+		decoded, err := r.decoder.Decode(c.R.Context(), d.Record)
+		if r.decoder == nil && c.query.Has("decode") {
+			decoded.Fault = "the decoded records are too large for one response; ask for fewer with max"
+		}
+		if err := cmp.Or(err, r.appendLine(decoded)); err != nil {
 			return err
 		}
 		r.out.Truncate(r.out.Len() - len("}\n"))

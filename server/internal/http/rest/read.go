@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/schemacodec"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
@@ -44,9 +45,22 @@ type read struct {
 	reader     *gateway.Reader
 	limit      int64 // 0 for none
 	jsonValues bool
+	decoder    *schemacodec.Decoder // nil without decode
 	search     *gateway.Search
 	count      int64
 	out        bytes.Buffer
+}
+
+func (c *call) newRead() (*read, error) {
+	r := &read{call: c, jsonValues: c.query.Get("values") == "json"}
+	if c.query.Has("decode") {
+		parts, err := schemacodec.ParseParts(cmp.Or(c.query.Get("decode"), "value"))
+		if err != nil {
+			return nil, web.Invalid("decode: %v", err)
+		}
+		r.decoder = &schemacodec.Decoder{Codec: c.Server.Gateway.Codec(c.Subject), Parts: parts}
+	}
+	return r, nil
 }
 
 func getRecords(c *call) error {
@@ -56,10 +70,11 @@ func getRecords(c *call) error {
 	}
 	limit, badLimit := c.number("limit", 0, 1, math.MaxInt32)
 	wait, badWait := c.wait()
-	if err := cmp.Or(badLimit, badWait); err != nil {
+	r, badDecode := c.newRead()
+	if err := cmp.Or(badLimit, badWait, badDecode); err != nil {
 		return err
 	}
-	r := &read{call: c, limit: int64(limit), jsonValues: c.query.Get("values") == "json"}
+	r.limit = int64(limit)
 	if r.search, err = c.Server.Gateway.NewSearch(c.R.Context(), c.query.Get("contains"), c.query.Get("filter")); err != nil {
 		return err
 	}
@@ -133,25 +148,31 @@ func (c *call) wait() (time.Duration, error) {
 }
 
 // appendLine adds a record to the output as one line, whatever it holds.
-func (r *read) appendLine(record *kgo.Record) error {
-	if r.count++; r.jsonValues && recordtext.IsEmbeddable(record.Value) {
-		return recordtext.AppendWithJSONValue(&r.out, record, recordtext.OnOneLine(record.Value, false))
-	}
-	return recordtext.AppendJSON(&r.out, record)
+func (r *read) appendLine(d schemacodec.Decoded) error {
+	r.count++
+	return d.AppendLine(&r.out, func(out *bytes.Buffer, record *kgo.Record, decoded bool) error {
+		if decoded || r.jsonValues && recordtext.IsEmbeddable(record.Value) {
+			return recordtext.AppendWithJSONValue(out, record, recordtext.OnOneLine(record.Value, false))
+		}
+		return recordtext.AppendJSON(out, record)
+	})
 }
 
 // page is a response in NDJSON. It is built in memory, since its cursor is a header.
 type page struct {
 	*read
 	skipped int64
+	// undecoded fails the whole page, since the cursor has passed its record.
+	undecoded error
 }
 
 // Record implements gateway.Visitor.
 func (p *page) Record(record *kgo.Record) error {
-	if !p.search.Match(record) {
-		return nil
+	decoded, err := p.decoder.Decode(p.R.Context(), record)
+	if p.undecoded = err; err != nil || !p.search.Match(decoded.Searchable()) {
+		return err
 	}
-	err := p.appendLine(record)
+	err = p.appendLine(decoded)
 	if err == nil && (p.count == cmp.Or(p.limit, defaultLimit) || p.out.Len() >= pageBytes) {
 		return errFull
 	}
@@ -189,7 +210,7 @@ func (p *page) serve(wait time.Duration) (err error) {
 	if p.count > 0 { // what has failed fails again for the next page
 		err = nil
 	}
-	if err := cmp.Or(p.CheckLogin(), err); err != nil {
+	if err := cmp.Or(p.CheckLogin(), p.undecoded, err); err != nil {
 		return err
 	}
 	h := p.W.Header()

@@ -38,6 +38,14 @@ var writeParameters = []parameter{
 	{name: "response", kind: "string", oneOf: []string{"results", "empty"}, doc: "With empty, a success is a 202 without a body, as Knative needs. It still means that all is written."},
 }
 
+var schemaParameters = []parameter{
+	{name: "schema", kind: "string", doc: "Encodes each value from JSON with this schema: latest, an id, or SUBJECT:VERSION."},
+	{name: "key_schema", kind: "string", doc: "The same for keys."},
+	{name: "message", kind: "string", doc: "The value's Protobuf message. By default the first."},
+}
+
+var decodeParameter = parameter{name: "decode", kind: "string", doc: "What to decode to JSON by its schema: value, key or value,key. A search sees the JSON."}
+
 var readParameters = []parameter{
 	{name: "from", kind: "string", doc: "Where to begin in each partition: start (the default), end, an offset, +10, -10, @-1h or @2026-11-01T10:00:00Z."},
 	{name: "until", kind: "string", doc: "Before which record to stop, in the words of from. It is never beyond the present end."},
@@ -47,7 +55,7 @@ var readParameters = []parameter{
 	{name: "wait", kind: "string", doc: "How long a page waits for its first record, such as 30s; 60s at most."},
 	{name: "contains", kind: "string", doc: "Only records with this text in the key, the value or a header. Case matters."},
 	{name: "filter", kind: "string", doc: "Only records for which this expression is true, such as value.total > 100."},
-	valuesParameter,
+	valuesParameter, decodeParameter,
 }
 
 var valuesParameter = parameter{name: "values", kind: "string", oneOf: []string{"text", "json"}, doc: "With json, a value that is a JSON object, array, number or boolean is not put into a string."}
@@ -63,7 +71,7 @@ func routes() []route {
 			headers: names{cursorHeader: "Where the next page begins.", moreHeader: "false if the page has reached the end of every partition.",
 				skippedHeader:  "How many offsets were deleted before they were read, if any.",
 				failuresHeader: "How many records were left out because the filter failed on them, if any."}},
-		{method: http.MethodPost, path: "topics/{topic}/records", id: "writeRecords", handle: postRecords, parameters: writeParameters,
+		{method: http.MethodPost, path: "topics/{topic}/records", id: "writeRecords", handle: postRecords, parameters: slices.Concat(writeParameters, schemaParameters),
 			summary: "Write the body as one value, or a record for each line of NDJSON.", takes: names{anyType: "Bytes", ndjson: "Record"}, gives: names{asJSON: "Written"}},
 		{method: http.MethodPost, path: "topics/{topic}/events", id: "writeEvents", handle: postEvents, parameters: writeParameters,
 			summary: "Write CloudEvents 1.0 in binary (with headers such as ce-id), structured or batch mode.",

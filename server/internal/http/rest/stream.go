@@ -28,14 +28,18 @@ type stream struct{ *read }
 
 // Record implements gateway.Visitor.
 func (s stream) Record(record *kgo.Record) error {
-	if failures := s.search.Failures; !s.search.Match(record) {
+	decoded, err := s.decoder.Decode(s.R.Context(), record)
+	if err != nil {
+		return err
+	}
+	if failures := s.search.Failures; !s.search.Match(decoded.Searchable()) {
 		if failures == 0 && s.search.Failures > 0 {
 			s.event("warning", map[string]string{"message": "the filter leaves out records on which it fails, the first at " + s.search.FirstFailure})
 		}
 		return nil
 	}
 	fmt.Fprintf(&s.out, "id: %s\ndata: ", s.cursor)
-	if err := s.appendLine(record); err != nil {
+	if err := s.appendLine(decoded); err != nil {
 		return err
 	}
 	switch s.out.WriteByte('\n'); {
@@ -86,7 +90,7 @@ func (s stream) serve() {
 	err := s.flush()
 	for due := time.Now().Add(keepAlive); err == nil && !s.reader.Done(); {
 		err = s.reader.Poll(time.Until(due), s)
-		if time.Now().After(due) {
+		if err == nil && time.Now().After(due) {
 			fmt.Fprintf(&s.out, ":\nid: %s\n\n", s.cursor) // a search may have passed many records
 			due = time.Now().Add(keepAlive)
 		}

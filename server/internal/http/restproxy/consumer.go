@@ -63,8 +63,8 @@ func (c *consumer) open(ctx context.Context, topic string) (*gateway.Topic, erro
 
 func (c *consumer) configure(config consumerConfig) (err error) {
 	c.lost, c.deleted = map[gateway.TopicPartition]bool{}, map[string]bool{}
-	if c.format = format(strings.ToLower(cmp.Or(config.Format, "binary"))); c.format != asBinary && c.format != asJSON {
-		return coded(codeInvalidConsumer, "format is %.20q, want binary or json; %s", config.Format, noSchemas)
+	if c.format = format(strings.ToLower(cmp.Or(config.Format, "binary"))); !slices.Contains(formatsV2, c.format) {
+		return coded(codeInvalidConsumer, "format is %.20q, want one of %v", config.Format, formatsV2)
 	}
 	switch strings.ToLower(config.Reset) {
 	case "earliest", "smallest":

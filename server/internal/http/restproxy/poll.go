@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/schemacodec"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 )
 
@@ -52,6 +53,8 @@ type header struct {
 // poll collects one response. It encodes each record at once, and so keeps no fetch from being freed.
 type poll struct {
 	*consumer
+	ctx          context.Context
+	decoder      *schemacodec.Decoder // nil for a format without schemas
 	out          bytes.Buffer
 	found        map[*position]int64 // the offset of the first record
 	room, memory int64               // what is left of max_bytes, and what the records take
@@ -81,7 +84,10 @@ func (c *consumer) records(ctx context.Context, op operation) (any, error) {
 		}
 		topics[at.Topic][at.Partition] = p.next
 	}
-	p := &poll{consumer: c, found: map[*position]int64{}, room: op.MaxBytes}
+	p := &poll{consumer: c, found: map[*position]int64{}, room: op.MaxBytes, ctx: ctx}
+	if schemaTypes[c.format] != "" {
+		p.decoder = &schemacodec.Decoder{Codec: codecOf(c.proxy.server, c.who), Parts: [2]bool{true, true}}
+	}
 	defer func() {
 		for _, release := range p.releases {
 			release()
@@ -225,6 +231,10 @@ func (p *poll) Gap(gateway.Gap) error {
 
 // Record implements gateway.Visitor.
 func (p *poll) Record(r *kgo.Record) error {
+	r, err := p.decoded(r)
+	if err != nil {
+		return err
+	}
 	p.room, p.memory = p.room-int64(len(r.Key)+len(r.Value)), p.memory+int64(gateway.Memory(r))
 	if len(p.found) > 0 && (p.room < 0 || p.memory > 2*responseBytes) {
 		return errFull
@@ -236,7 +246,7 @@ func (p *poll) Record(r *kgo.Record) error {
 		}
 	}
 	out := consumed{Topic: r.Topic, Key: r.Key, Value: r.Value, Partition: r.Partition, Offset: r.Offset}
-	if p.format == asJSON {
+	if p.format != asBinary {
 		for what, data := range map[string][]byte{"key": r.Key, "value": r.Value} {
 			if data != nil && !(json.Valid(data) && utf8.Valid(data)) {
 				return coded(codeKafka, "the %s at offset %d of partition %d of topic %q is not JSON: use the format binary, or pass it with positions", what, r.Offset, r.Partition, r.Topic)

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
@@ -25,8 +27,6 @@ const asBinary, asJSON, asString format = "binary", "json", "string"
 
 func (f format) mediaType() string { return "application/vnd.kafka." + string(f) + ".v2+json" }
 
-const noSchemas = "formats with a schema need a registry, which Millrace does not have"
-
 // failureMemory is about what the error of one record takes, in the response too.
 const failureMemory = 1 << 10
 
@@ -35,7 +35,7 @@ func (f format) bytesOf(member []byte) ([]byte, error) {
 	switch {
 	case member == nil:
 		return nil, nil
-	case f == asJSON:
+	case f == asJSON, schemaTypes[f] != "":
 		return recordtext.OnOneLine(member, true), nil
 	case f == asString && member[0] == '"':
 		if err := recordtext.CheckEscapes(member); err != nil {
@@ -45,7 +45,7 @@ func (f format) bytesOf(member []byte) ([]byte, error) {
 	case f == asString:
 		return nil, isNot(member, "a string")
 	case f != asBinary:
-		return nil, unprocessable("the type is %.20q, want BINARY, JSON or STRING; %s", f, noSchemas)
+		return nil, unprocessable("the type is %.20q, want BINARY, JSON, STRING, AVRO, PROTOBUF or JSONSCHEMA", f)
 	}
 	data, err := base64Of(member)
 	if err != nil {
@@ -103,14 +103,17 @@ func (p *Proxy) produce(c *web.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := map[string]format{asJSON.mediaType(): asJSON, asBinary.mediaType(): asBinary, plainType: asBinary}[c.MediaType()]
-	if f == "" {
-		return nil, web.Errorf(http.StatusUnsupportedMediaType, "Content-Type is %.60q, want %s or %s; %s", c.MediaType(), asJSON.mediaType(), asBinary.mediaType(), noSchemas)
+	f := asBinary
+	if i := slices.IndexFunc(formatsV2, func(f format) bool { return f.mediaType() == c.MediaType() }); i >= 0 {
+		f = formatsV2[i]
+	} else if c.MediaType() != plainType {
+		return nil, web.Errorf(http.StatusUnsupportedMediaType, "Content-Type is %.60q, want %s, or that of another format of %v", c.MediaType(), asJSON.mediaType(), formatsV2)
 	}
+	shared := &schemasV2{encoders: newEncoders(c, topic)}
 	batch := c.NewBatch(topic)
 	batch.Given.Partition = partition
 	failures := map[*kgo.Record]*gateway.Error{}
-	records, err := f.readRecords(c, batch, failures)
+	records, err := f.readRecords(c, batch, shared, failures)
 	if err != nil {
 		return nil, err
 	}
@@ -128,16 +131,16 @@ func (p *Proxy) produce(c *web.Call) (any, error) {
 			results[i] = result{Code: new(codeKafka), Error: new(messageOf(web.ProblemOf(failure)))}
 		}
 	}
-	return object{"offsets": results, "key_schema_id": nil, "value_schema_id": nil}, nil
+	return object{"offsets": results, "key_schema_id": shared.ids[schemas.Key], "value_schema_id": shared.ids[schemas.Value]}, nil
 }
 
 // readRecords decodes one record at a time, so that the batch's limits bound the memory. As in the
 // original, a record that the topic does not take fails alone: it goes into failures.
-func (f format) readRecords(c *web.Call, batch *web.Batch, failures map[*kgo.Record]*gateway.Error) (all []*kgo.Record, _ error) {
+func (f format) readRecords(c *web.Call, batch *web.Batch, shared *schemasV2, failures map[*kgo.Record]*gateway.Error) (all []*kgo.Record, _ error) {
 	var array []byte
 	body, err := jsonBody(c)
-	if err == nil { // some clients send the schemas with every format
-		err = fields{"records": raw(&array), "key_schema": ignore, "key_schema_id": ignore, "value_schema": ignore, "value_schema_id": ignore}.read(body)
+	if err == nil {
+		err = shared.addFields(f, fields{"records": raw(&array)}).read(body)
 	}
 	if err != nil || array == nil || array[0] != '[' {
 		return nil, cmp.Or(err, errNoRecords)
@@ -145,6 +148,9 @@ func (f format) readRecords(c *web.Call, batch *web.Batch, failures map[*kgo.Rec
 	for record := range rawjson.Elements(array) {
 		r, err := web.Parse(c, f.decodeV2, record)
 		if all = append(all, r); err == nil {
+			err = shared.encodeRecord(r)
+		}
+		if err == nil {
 			err = batch.Add(r)
 		}
 		if rejected, ok := errors.AsType[*gateway.Error](err); ok && rejected.Code != kerr.InvalidPartitions {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/schemacodec"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/recordtext"
 )
@@ -19,14 +20,21 @@ type Batch struct {
 	Given   kgo.Record
 	Records []*kgo.Record
 
-	call  *Call
-	topic *gateway.Topic
-	check func(*kgo.Record) error
+	call    *Call
+	topic   *gateway.Topic
+	check   func(*kgo.Record) error
+	encoder *schemacodec.Encoder // nil without schemas
 }
 
 // NewBatch returns an empty Batch.
 func (c *Call) NewBatch(topic *gateway.Topic) *Batch {
 	return &Batch{Given: kgo.Record{Partition: gateway.AnyPartition}, call: c, topic: topic, check: topic.Checker()}
+}
+
+// UseSchemas has Add encode the records from JSON.
+func (b *Batch) UseSchemas(choice schemacodec.Choice) (err error) {
+	b.encoder, err = b.call.Server.Gateway.Codec(b.call.Subject).Encoder(b.call.R.Context(), b.topic.Name(), choice)
+	return err
 }
 
 // Add applies Given to a record, and checks it. A *gateway.Error is about this record alone.
@@ -45,6 +53,13 @@ func (b *Batch) Add(r *kgo.Record) error {
 		r.Partition = b.Given.Partition
 	}
 	r.Headers = append(r.Headers, b.Given.Headers...)
+	if b.encoder != nil {
+		if err := b.encoder.Encode(r); err != nil {
+			return err
+		} else if err := b.call.Reserve(len(r.Key) + len(r.Value)); err != nil {
+			return err
+		}
+	}
 	if err := b.check(r); err != nil {
 		return err
 	}

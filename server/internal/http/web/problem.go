@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 )
 
@@ -56,6 +57,9 @@ func ProblemOf(err error) *Problem {
 		wrapped := *p
 		wrapped.Message = err.Error()
 		return &wrapped
+	}
+	if rejection, ok := errors.AsType[*schemas.Error](err); ok {
+		return Errorf(rejection.Status(), "%v", err)
 	}
 	p := Errorf(http.StatusServiceUnavailable, "%v", err)
 	failure, ok := errors.AsType[*gateway.Error](err)

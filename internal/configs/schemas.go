@@ -1,0 +1,87 @@
+package configs
+
+import (
+	"strings"
+
+	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// SchemasMaxBytesKey bounds the registry, which is part of a metadata snapshot.
+const SchemasMaxBytesKey = "millrace.schemas.max.bytes"
+
+// The strategies by which a record's subject is named.
+const (
+	ByTopicName       = "io.confluent.kafka.serializers.subject.TopicNameStrategy"
+	ByRecordName      = "io.confluent.kafka.serializers.subject.RecordNameStrategy"
+	ByTopicRecordName = "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy"
+)
+
+const (
+	validationDepthKey  = "millrace.schema.validation"
+	validationActionKey = "millrace.schema.validation.action"
+)
+
+// These are by schemas.Part.
+var (
+	validationKeys = [2]string{"confluent.key.schema.validation", "confluent.value.schema.validation"}
+	strategyKeys   = [2]string{"confluent.key.subject.name.strategy", "confluent.value.subject.name.strategy"}
+)
+
+var schemaBrokerKeys = []configKey{
+	{name: SchemasMaxBytesKey, kind: typeLong, value: "16777216", low: 0, high: 32 << 20, dynamic: true, level: metadata.SchemasLevel,
+		doc: "The size of all schemas in the registry. Each id, version and setting counts 256 bytes."},
+}
+
+func schemaTopicKeys() []configKey {
+	keys := []configKey{
+		{name: validationDepthKey, kind: typeString, value: "id", oneOf: []string{"id", "payload"}, level: metadata.SchemasLevel,
+			doc: "What schema validation checks: only the id, or also that the bytes match the schema."},
+		{name: validationActionKey, kind: typeString, value: "reject", oneOf: []string{"reject", "count"}, level: metadata.SchemasLevel,
+			doc: "Whether a record that fails schema validation is rejected with its batch, or stored and only counted."},
+	}
+	for _, part := range schemas.Parts {
+		keys = append(keys,
+			configKey{name: validationKeys[part], kind: typeBoolean, value: "false", level: metadata.SchemasLevel,
+				doc: "Whether each " + part.String() + " must name a schema of its subject."},
+			configKey{name: strategyKeys[part], kind: typeString, value: ByTopicName, oneOf: []string{ByTopicName, ByRecordName, ByTopicRecordName},
+				level: metadata.SchemasLevel, doc: "How schema validation names the subject of a " + part.String() + "."})
+	}
+	return keys
+}
+
+// Validation is how a topic's records are checked against the schema registry.
+type Validation struct {
+	// Strategies are by schemas.Part, and empty for one that is not checked.
+	Strategies         [2]string
+	Payload, OnlyCount bool
+}
+
+// Validates reports whether a topic's configs turn validation on.
+func Validates(configs map[string]string) bool { return validated(configs) != [2]bool{} }
+
+// validated returns which parts are checked. A topic that asks for the payload's check and names no
+// part means the value, and would otherwise silently check nothing.
+func validated(configs map[string]string) (on [2]bool) {
+	for part, key := range validationKeys {
+		on[part] = strings.EqualFold(strings.TrimSpace(configs[key]), "true")
+	}
+	if configs[validationKeys[schemas.Key]]+configs[validationKeys[schemas.Value]] == "" {
+		on[schemas.Value] = strings.TrimSpace(configs[validationDepthKey]) == "payload"
+	}
+	return on
+}
+
+// validation returns nil for a topic without any.
+func (s *Broker) validation(configs map[string]string) *Validation {
+	if !Validates(configs) {
+		return nil
+	}
+	v := &Validation{Payload: topicValue(validationDepthKey, configs, s) == "payload", OnlyCount: topicValue(validationActionKey, configs, s) == "count"}
+	for part, on := range validated(configs) {
+		if on {
+			v.Strategies[part] = topicValue(strategyKeys[part], configs, s)
+		}
+	}
+	return v
+}

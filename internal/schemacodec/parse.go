@@ -1,0 +1,101 @@
+package schemacodec
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/schemaformat"
+)
+
+// Parse parses a version, with what schemas.Imports has found. lax admits what Confluent's registry
+// admits in mode IMPORT.
+func Parse(v schemas.Version, imports []schemas.Imported, lax bool) (*schemaformat.Schema, error) {
+	source := schemaformat.Source{Type: schemaformat.Type(v.Type()), Text: v.Schema, Lax: lax}
+	for _, i := range imports {
+		source.References = append(source.References, schemaformat.Reference(i))
+	}
+	parsed, err := schemaformat.Parse(source)
+	if err != nil && len(v.Schema) > schemaformat.MaxSchemaBytes {
+		return nil, schemas.Errorf(schemas.TooLarge, "%v", err)
+	} else if err != nil {
+		return nil, schemas.Errorf(schemas.InvalidSchema, "invalid schema: %v", err)
+	}
+	return parsed, nil
+}
+
+// Identity hashes what an id means. It covers the identities of the references, because a version's
+// number can be used again after a permanent deletion. Registries store it, so it never changes.
+func Identity(s *schemaformat.Schema, references []schemas.Reference, of func(schemas.Reference) [32]byte) [32]byte {
+	text := fmt.Appendf(nil, "%x", s.Fingerprint())
+	for _, r := range slices.SortedStableFunc(slices.Values(references), func(a, b schemas.Reference) int { return cmp.Compare(a.Name, b.Name) }) {
+		text = fmt.Appendf(text, " %x %x %d %x", r.Name, r.Subject, r.Version, of(r))
+	}
+	return sha256.Sum256(text)
+}
+
+// cacheBytes bounds the texts of a Cache's schemas, each with its references and at least 1 KiB.
+const cacheBytes = 8 << 20
+
+// Cache keeps the parsed schemas of one registry. The zero value is ready for concurrent use.
+type Cache struct {
+	parsing sync.Mutex // so that many callers do not parse the same at once
+	mu      sync.RWMutex
+	entries map[int32]cached // guarded by mu
+	bytes   int              // guarded by mu
+}
+
+type cached struct {
+	schema *schemaformat.Schema
+	bytes  int
+}
+
+func (c *Cache) get(id int32) *schemaformat.Schema {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.entries[id].schema
+}
+
+// Parsed returns a registered version, parsed. It calls find only if it has to parse.
+func (c *Cache) Parsed(v schemas.Version, find func(schemas.Reference) (schemas.Version, error)) (*schemaformat.Schema, error) {
+	if s := c.get(v.ID); s != nil {
+		return s, nil
+	}
+	imports, err := schemas.Imports(v.References, find)
+	if err != nil {
+		return nil, err
+	}
+	c.parsing.Lock()
+	defer c.parsing.Unlock()
+	entry := cached{c.get(v.ID), max(len(v.Schema), 1<<10)}
+	if entry.schema != nil {
+		return entry.schema, nil
+	} else if entry.schema, err = Parse(v, imports, true); err != nil {
+		return nil, err
+	}
+	for _, i := range imports {
+		entry.bytes += len(i.Text)
+	}
+	c.add(v.ID, entry)
+	return entry.schema, nil
+}
+
+// add evicts at random, which needs no bookkeeping by readers.
+func (c *Cache) add(id int32, entry cached) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for other, e := range c.entries {
+		if c.bytes+entry.bytes <= cacheBytes {
+			break
+		}
+		delete(c.entries, other)
+		c.bytes -= e.bytes
+	}
+	if c.entries == nil {
+		c.entries = map[int32]cached{}
+	}
+	c.entries[id], c.bytes = entry, c.bytes+entry.bytes
+}

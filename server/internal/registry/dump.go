@@ -1,0 +1,88 @@
+package registry
+
+import (
+	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+)
+
+// Dump returns all of a registry, or nil if it was never used.
+func Dump(state *metadata.Registry) *schemas.Dump {
+	if state.Revision() == 0 {
+		return nil
+	}
+	return dumpOf(state, func(string) bool { return true }, false)
+}
+
+// dumpOf returns some subjects, with the versions that they refer to. brief leaves those out, and all texts.
+func dumpOf(state *metadata.Registry, selects func(string) bool, brief bool) *schemas.Dump {
+	d := &schemas.Dump{LastID: state.LastID(), Versions: []schemas.Version{}, Settings: map[string]schemas.Settings{}}
+	needed, listed := imported(state, func(subject string) bool { return !brief && selects(subject) }), map[int32]bool{}
+	for s := range state.Subjects() {
+		selected := s.Name == "" || selects(s.Name)
+		if !selected {
+			d.Hidden++
+		} else if len(s.Settings) > 0 {
+			d.Settings[s.Name] = s.Settings
+		}
+		for _, v := range s.Versions {
+			if selected || needed[place{s.Name, v.Number}] {
+				shown := describe(state, s.Name, v)
+				if brief || listed[v.ID] {
+					shown.Schema, shown.References = "", nil
+				}
+				d.Versions, listed[v.ID] = append(d.Versions, shown), true
+			}
+		}
+	}
+	return d
+}
+
+func (c *call) dump() (any, error) {
+	d := dumpOf(c.state, c.selects, c.flag("brief"))
+	if c.flag("meanings") {
+		d.Meanings = map[int32]schemas.Meaning{}
+		listed, imports := map[int32]bool{}, c.deps.Authorizer.Allowed(c.caller.Subject, action(acl.Alter, ""))
+		for _, v := range d.Versions {
+			listed[v.ID] = true
+		}
+		for s := range c.state.Schemas() {
+			if imports || listed[s.ID] {
+				d.Meanings[s.ID] = schemas.Meaning{GUID: schemas.Name{GUID: s.GUID}.String(), Identity: s.Identity[:]}
+			}
+		}
+	}
+	return d, nil
+}
+
+// copyEntry takes one step of a copy, as in mode IMPORT. It needs no change of the mode, so a copy
+// that is interrupted leaves no subject closed to its producers.
+func (c *call) copyEntry() (any, error) {
+	var e schemas.Entry
+	if err := c.decode(&e); err != nil {
+		return nil, err
+	}
+	isVersion := e.Version.Version != 0
+	if c.subject = e.Subject; isVersion || e.Subject != "" {
+		if err := schemas.CheckSubject(e.Subject); err != nil {
+			return nil, err
+		}
+	}
+	switch err := e.Settings.Check(); {
+	case err != nil:
+		return nil, err
+	case !isVersion && e.Settings == nil:
+		return nil, c.replaceSettings(c.own(), e.LastID)
+	case !isVersion:
+		return nil, c.replaceSettings(e.Settings, e.LastID)
+	case e.Remove:
+		cmd := c.state.Alter(c.subject)
+		cmd.Delete, cmd.Permanent = []int32{e.Version.Version}, true
+		return nil, c.commitDeletion(cmd)
+	}
+	s, err := c.parse(e.Version)
+	if err == nil {
+		_, err = c.add(s)
+	}
+	return nil, err
+}
