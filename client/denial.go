@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // access is what a call does, for the text of a denial: most responses have only a code.
@@ -178,14 +179,14 @@ func denialHint(message string) string {
 		m[1] = principals.Of(m[1])
 	}
 	if m[1] != "" {
-		principal = shellWord(m[1])
+		principal = rules.ShellWord(m[1])
 	}
 	if m[3] != "" {
 		name, err := strconv.Unquote(m[5])
 		if err != nil {
 			return hintDenied
 		}
-		resource = "--" + strings.ReplaceAll(m[3]+m[4], " ", "-") + " " + shellWord(name)
+		resource = "--" + strings.ReplaceAll(m[3]+m[4], " ", "-") + " " + rules.ShellWord(name)
 	}
 	operation := strings.ToLower(wordStart.ReplaceAllString(m[2], "-$0"))
 	arguments := fmt.Sprintf("%s --operation %s %s", principal, operation, resource)
@@ -196,13 +197,4 @@ func denialHint(message string) string {
 		return "an administrator can allow it with: millrace acl add " + arguments
 	}
 	return "unless an ACL denies it, an administrator can allow it with: millrace acl add " + arguments
-}
-
-var plainWord = regexp.MustCompile(`^[\pL\pN._/:@,+-]+$`)
-
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

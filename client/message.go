@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"sync/atomic"
@@ -58,7 +59,18 @@ func (e *DecodeError) Unwrap() error { return e.Err }
 
 // Decode decodes a record, which may also come from another topic, such as a dead-letter topic. If
 // the codec fails or panics, the error is a [*DecodeError]. A tombstone is not an error.
-func (t *TypedTopic[T]) Decode(record *Record) (m *Message[T], err error) {
+// A [RecordDecoder] may wait for 30 seconds.
+func (t *TypedTopic[T]) Decode(record *Record) (*Message[T], error) {
+	ctx := context.Background()
+	if t.decoder != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, codecWait)
+		defer cancel()
+	}
+	return t.decode(ctx, record)
+}
+
+func (t *TypedTopic[T]) decode(ctx context.Context, record *Record) (m *Message[T], err error) {
 	switch {
 	case record == nil:
 		return nil, fmt.Errorf("decode: %w", errNilRecord)
@@ -72,8 +84,15 @@ func (t *TypedTopic[T]) Decode(record *Record) (m *Message[T], err error) {
 			m, err = nil, &DecodeError{record, panicIn("the codec", p)}
 		}
 	}()
-	value, err := t.codec.Decode(record.Value)
-	if err != nil {
+	var value T
+	if t.decoder != nil {
+		value, err = t.decoder.DecodeRecord(ctx, record)
+	} else {
+		value, err = t.codec.Decode(record.Value)
+	}
+	if errors.Is(err, ErrCodecUnavailable) { // programs skip the record of a DecodeError
+		return nil, fmt.Errorf("topic %q partition %d offset %d: %w", record.Topic, record.Partition, record.Offset, err)
+	} else if err != nil {
 		return nil, &DecodeError{record, err}
 	}
 	return &Message[T]{Value: value, Key: string(record.Key), Record: record}, nil
@@ -98,6 +117,7 @@ func (t *TypedTopic[T]) Subscribe(ctx context.Context, options ...SubscribeOptio
 // turn with a [*DecodeError], under the rule of every turn: going on finishes the record, so the
 // group does not read it again; leaving the loop does not. With [FinishManually] the program has to
 // finish the error's Record too, or the commits of its partition stop there.
+// [ErrCodecUnavailable] is the last turn, and leaves its record unfinished.
 func (t *TypedTopic[T]) Messages(ctx context.Context, sub *Subscription) iter.Seq2[*Message[T], error] {
 	return func(yield func(*Message[T], error) bool) {
 		if t.codec == nil { // going on would finish every record unread
@@ -107,9 +127,9 @@ func (t *TypedTopic[T]) Messages(ctx context.Context, sub *Subscription) iter.Se
 		for record, err := range sub.Records(ctx) {
 			var m *Message[T]
 			if err == nil {
-				m, err = t.Decode(record)
+				m, err = t.decode(ctx, record)
 			}
-			if !yield(m, err) {
+			if !yield(m, err) || errors.Is(err, ErrCodecUnavailable) {
 				return
 			}
 			if m != nil {
@@ -126,9 +146,9 @@ func (t *TypedTopic[T]) Handler(handle func(ctx context.Context, m *Message[T]) 
 		return nil
 	}
 	return func(ctx context.Context, record *Record) error {
-		m, err := t.Decode(record)
+		m, err := t.decode(ctx, record)
 		if err != nil {
-			return Permanent(err)
+			return decodeFailure(err)
 		}
 		defer t.warnUnasked(m)
 		return handle(ctx, m)
@@ -145,9 +165,9 @@ func (t *TypedTopic[T]) BatchHandler(handle func(ctx context.Context, messages [
 		messages := make([]*Message[T], len(records))
 		var tombstones []*Message[T] // handle may change the slice
 		for i, record := range records {
-			m, err := t.Decode(record)
+			m, err := t.decode(ctx, record)
 			if err != nil {
-				return Permanent(err)
+				return decodeFailure(err)
 			}
 			if messages[i] = m; m.asked != nil {
 				tombstones = append(tombstones, m)

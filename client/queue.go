@@ -125,6 +125,7 @@ type queue struct {
 	handling
 	begun  kadm.TopicDetails
 	missed int64 // at the last warnOfMissed
+	abort  context.CancelCauseFunc
 }
 
 func (q *queue) prepare(ctx context.Context) error {
@@ -207,6 +208,7 @@ func (q *queue) run(ctx context.Context) error {
 	defer watching.Wait()
 	aborted, abort := context.WithCancelCause(c.closing)
 	defer abort(nil)
+	q.abort = abort
 	if c.config.secure() {
 		watching.Go(func() { c.watchLockout(aborted, func(rejected *SecurityError) { abort(rejected) }) })
 	}
@@ -288,7 +290,7 @@ func (q *queue) deliver(ctx context.Context, record *Record, delivery int, polic
 		}
 		q.warnFailure(message, &read, err, "delivery", delivery, "hint", "see: millrace doctor")
 	}
-	switch err := q.attempt(ctx, source{}, []*Record{record}, delivery); {
+	switch err := q.attemptWithCodec(ctx, record, delivery); {
 	case err == nil:
 		return kgo.AckAccept
 	case IsPermanent(err) && !cutShort():

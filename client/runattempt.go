@@ -194,6 +194,13 @@ func (r *handling) failed(task *dispatch.Task, d delayed, failed failures, err e
 	if task.Context.Err() != nil || r.client.isClosed() {
 		return halt // probably not the record's fault; whoever reads it next starts over
 	}
+	if codecTimedOut(err) {
+		r.warnFailure(codecWaits, d.record, err)
+		return dispatch.Result{Again: true, Wait: codecPause, State: failed}
+	} else if errors.Is(err, ErrCodecUnavailable) {
+		r.fail(err)
+		return halt
+	}
 	if failed.count++; mayBeOutage(err) && !failed.own() {
 		failed.first = cmp.Or(failed.first, r.outage.noteFailure(d.record, false))
 	}

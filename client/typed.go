@@ -17,7 +17,8 @@ type TypedTopic[T any] struct {
 	name        string
 	codec       ValueCodec[T]
 	key         func(T) string
-	onlyAppends bool // the codec's result is the topic's to keep
+	onlyAppends bool             // the codec's result is the topic's to keep
+	decoder     RecordDecoder[T] // the codec, if it is one
 }
 
 // NewTopic names a topic, the codec of its values, and the function that gives a value's key.
@@ -28,7 +29,8 @@ type TypedTopic[T any] struct {
 // that only encodes and decodes.
 func NewTopic[T any](c *Client, name string, codec ValueCodec[T], key func(T) string) *TypedTopic[T] {
 	_, onlyAppends := codec.(interface{ onlyAppends() })
-	return &TypedTopic[T]{client: c, name: name, codec: codec, key: key, onlyAppends: onlyAppends}
+	decoder, _ := codec.(RecordDecoder[T])
+	return &TypedTopic[T]{client: c, name: name, codec: codec, key: key, onlyAppends: onlyAppends, decoder: decoder}
 }
 
 // Name is the name of the topic.
