@@ -65,7 +65,7 @@ func (m *Mirror) Backup(ctx context.Context, to store.Store, work *Work) (_ *arc
 	if err != nil {
 		return nil, err
 	}
-	return saved, saved.LostGroups
+	return saved, cmp.Or(saved.LostGroups, saved.LostSchemas)
 }
 
 func (m *Mirror) topicsToBackUp(ctx context.Context) (cluster string, topics []*Topic, err error) {
@@ -163,6 +163,9 @@ func (m *Mirror) writePoint(ctx context.Context, w *archive.Writer, state archiv
 		}
 	}
 	if err := runAll(ctx, jobs); err != nil {
+		return err
+	}
+	if state.Schemas, err = m.backUpSchemas(ctx); err != nil {
 		return err
 	}
 	return w.Commit(ctx, at, state, archivedGroups(groups))

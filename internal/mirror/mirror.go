@@ -18,6 +18,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/mirror/copier"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 // Config configures a Mirror.
@@ -29,6 +30,8 @@ type Config struct {
 	Topics, Exclude, Groups []string
 	// ACLs makes the target's ACLs and quotas equal to the source's.
 	ACLs bool
+	// NoSchemas leaves the schema registry out.
+	NoSchemas bool
 	// Replicas is for new topics; 0 leaves it to the target.
 	Replicas int
 	// Settings override those of the source's topics.
@@ -54,6 +57,7 @@ type Mirror struct {
 	config                  Config
 	source, target          *cluster
 	topics, exclude, groups patterns
+	schemas                 *ops.Shared // copies their changes
 
 	// Tests lower these.
 	tick    time.Duration // between two looks at what the mirror waits for
@@ -66,17 +70,19 @@ const parallel = 4
 
 // New returns a Mirror. It sends no request.
 func New(c Config) (*Mirror, error) {
-	return &Mirror{
+	m := &Mirror{
 		config: c, source: &cluster{Source, c.Source, c.Timeout}, target: &cluster{Target, c.Target, c.Timeout},
 		topics: compile(c.Topics), exclude: compile(c.Exclude), groups: compile(c.Groups),
 		tick: 200 * time.Millisecond, round: 5 * time.Second, maxKeys: 400_000,
-	}, c.Check()
+	}
+	m.schemas = ops.NewShared((&schemaFollower{m: m}).follow)
+	return m, c.Check()
 }
 
 func (m *Mirror) notef(format string, args ...any) { m.config.Note(fmt.Sprintf(format, args...)) }
 
 func (m *Mirror) copierConfig() copier.Config {
-	return copier.Config{Source: m.source.Kgo(), Target: m.target.Kgo(), BytesPerSecond: m.config.BytesPerSecond,
+	return copier.Config{Source: m.source.Kgo(), Target: m.target.Kgo(), BytesPerSecond: m.config.BytesPerSecond, BeforeImport: m.schemas.Do,
 		Warn: func(p partition, text string) { m.notef("%s: %s", p, text) }}
 }
 

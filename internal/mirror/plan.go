@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/schemacopy"
 )
 
 // Plan is what a run would do.
@@ -23,6 +24,8 @@ type Plan struct {
 	Groups []string `json:"groups"`
 	// Access is nil unless ACLs were asked for.
 	Access *Access `json:"access,omitempty"`
+	// Schemas is nil if there are none.
+	Schemas *schemacopy.Plan `json:"schemas,omitempty"`
 }
 
 // Plan writes nothing. It fails if no topic can be copied.
@@ -55,7 +58,7 @@ func (m *Mirror) Plan(ctx context.Context) (*Plan, error) {
 		}
 		m.listUsers(ctx, p.Access)
 	}
-	return p, ctx.Err()
+	return p, cmp.Or(m.planMirroredSchemas(ctx, p), ctx.Err())
 }
 
 // RemovesRecords reports whether a copy is to keep less than it does, as when the user has

@@ -214,6 +214,9 @@ func (m *Mirror) Promote(ctx context.Context, p *Promotion, verify bool, work *W
 			return err
 		}
 	}
+	if err := m.promoteSchemas(ctx, p.Topics); err != nil {
+		return err
+	}
 	return m.makeWritable(ctx, p)
 }
 
@@ -223,6 +226,9 @@ func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *
 		if err := m.update(ctx, t); err != nil {
 			return err
 		}
+	}
+	if err := m.schemas.Do(ctx); err != nil {
+		return err
 	}
 	if err := m.copyRest(ctx, p, work); err != nil {
 		return err

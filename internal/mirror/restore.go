@@ -18,6 +18,7 @@ func (m *Mirror) Restore(ctx context.Context, r *Restore, work *Work) error {
 	for _, step := range []func() error{
 		func() error { return m.addSettings(ctx, client.ClusterResource(), r.Settings) },
 		func() error { return m.applyAccess(ctx, &Access{Create: r.ACLs}) },
+		func() error { return m.target.aboutSchemas(r.Schemas.Apply(ctx, m.target.registry())) },
 		func() error { return m.createRestored(ctx, r, false) },
 		func() error { return m.restoreRecords(ctx, r, work) },
 		func() error { return m.restoreGroups(ctx, r) },

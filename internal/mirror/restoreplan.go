@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/schemacopy"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -41,6 +42,7 @@ type Restore struct {
 	ACLs          []admin.ACL       `json:"acls"`
 	Quotas        []QuotaChange     `json:"quotas"`
 	Settings      map[string]string `json:"cluster_settings"`
+	Schemas       *schemacopy.Plan  `json:"schemas,omitempty"`
 	// Notes say what is not restored, and why.
 	Notes []string `json:"notes"`
 	// Gaps are the losses that this run has accepted.
@@ -97,7 +99,7 @@ func (m *Mirror) PlanRestore(ctx context.Context, s *archive.Snapshot, o Restore
 	if err := m.planTopics(ctx, r, target); err != nil {
 		return nil, err
 	}
-	if err := m.planSecurity(ctx, r); err != nil {
+	if err := cmp.Or(m.planSecurity(ctx, r), m.planRestoredSchemas(ctx, r)); err != nil {
 		return nil, err
 	}
 	for _, t := range r.Topics {

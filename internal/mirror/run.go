@@ -55,6 +55,9 @@ var errAllPromoted = errors.New("all topics are promoted")
 // Run follows the source until ctx ends, or returns nil when all copies are promoted. It fails only
 // if it cannot begin; after that it notes what goes wrong, and tries again.
 func (r *Runner) Run(ctx context.Context) error {
+	if err := r.m.schemas.Do(ctx); err != nil {
+		return err
+	}
 	defer start(ctx, r.copier)()
 	if err := r.syncTopics(ctx); err != nil {
 		return err
@@ -73,6 +76,9 @@ func (r *Runner) Run(ctx context.Context) error {
 				return nil
 			}
 			r.report(ctx, "topics", err)
+			if err == nil {
+				r.report(ctx, "schemas", r.m.schemas.Do(ctx))
+			}
 		}
 		progress := r.copier.Progress()
 		r.reportPartitions(progress)

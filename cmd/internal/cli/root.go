@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/mirror"
 	"github.com/millrace/millrace/cmd/internal/cli/profile"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
+	"github.com/millrace/millrace/cmd/internal/cli/schema"
 	"github.com/millrace/millrace/cmd/internal/cli/security"
 	"github.com/millrace/millrace/cmd/internal/cli/serve"
 	"github.com/millrace/millrace/cmd/internal/cli/topic"
@@ -38,6 +39,7 @@ func newRootCmd(a *app.App) *cobra.Command {
 	root.AddCommand(
 		serve.NewDevCmd(a), serve.NewServerCmd(a),
 		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), group.NewCmd(a), group.NewTxnCmd(a),
+		schema.NewCmd(a),
 		cluster.NewTopCmd(a), cluster.NewCmd(a), mirror.NewCmd(a), mirror.NewBackupCmd(a), mirror.NewRestoreCmd(a), mirror.NewArchiveCmd(a),
 		debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), serve.NewGenerateCmd(a),
 		security.NewCmd(a), security.NewUserCmd(a), security.NewACLCmd(a),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,6 +36,8 @@ type Sample struct {
 	rate       float64 // records a second, on average
 	event      func(at time.Time) *client.Record
 	lag        time.Duration // the most by which Group is behind
+	// register returns event for a topic with a schema, or nil if it can have no traffic.
+	register func(ctx context.Context, c *client.Client, topic string) (func(time.Time) *client.Record, error)
 }
 
 // Samples are the sample topics.
@@ -42,6 +45,7 @@ var Samples = []Sample{
 	{Topic: "sample.orders", Group: "sample.billing", partitions: 3, rate: 3, event: newOrder},
 	{Topic: "sample.clicks", Group: "sample.analytics", partitions: 3, rate: 20, event: newClick, lag: 30 * time.Second},
 	{Topic: "sample.customers", partitions: 1, compacted: true, rate: 1, event: newCustomerUpdate},
+	{Topic: "sample.payments", partitions: 1, rate: 1, register: registerPayments},
 }
 
 // spec bounds the topic on disk.
@@ -55,7 +59,7 @@ func (s Sample) spec() client.TopicSpec {
 
 // records are the events of a span that ends at a time, oldest first.
 func (s Sample) records(end time.Time, span time.Duration) (records []*client.Record) {
-	for at := end.Add(-span); at.Before(end); at = at.Add(produceInterval) {
+	for at := end.Add(-span); at.Before(end) && s.event != nil; at = at.Add(produceInterval) {
 		n := eventsIn(produceInterval, at, s.rate)
 		for i := range n {
 			r := s.event(at.Add(produceInterval * time.Duration(i+1) / time.Duration(n)))
@@ -82,9 +86,9 @@ func startSamples(ctx context.Context, brokers []string, logger *slog.Logger) (*
 		return nil, err
 	}
 	s := &samples{client: c, logger: logger}
-	errs := make([]error, len(Samples))
-	for i, sample := range Samples {
-		s.work.Go(func() { errs[i] = s.create(ctx, sample) })
+	all, errs := slices.Clone(Samples), make([]error, len(Samples))
+	for i := range all {
+		s.work.Go(func() { errs[i] = s.create(ctx, &all[i]) })
 	}
 	s.work.Wait()
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -93,7 +97,7 @@ func startSamples(ctx context.Context, brokers []string, logger *slog.Logger) (*
 		s.close()
 		return nil, err
 	}
-	for _, sample := range Samples {
+	for _, sample := range all {
 		s.work.Go(func() { s.run(running, sample) })
 	}
 	s.work.Go(func() { s.boundOffsets(running) })
@@ -111,8 +115,13 @@ func (s *samples) boundOffsets(ctx context.Context) {
 	}
 }
 
-func (s *samples) create(ctx context.Context, sample Sample) error {
-	err := s.client.Admin().Create(ctx, sample.spec())
+func (s *samples) create(ctx context.Context, sample *Sample) (err error) {
+	if sample.register != nil {
+		if sample.event, err = sample.register(ctx, s.client, sample.Topic); err != nil {
+			return err
+		}
+	}
+	err = s.client.Admin().Create(ctx, sample.spec())
 	if errors.Is(err, client.ErrTopicExists) {
 		return nil
 	}

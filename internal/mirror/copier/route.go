@@ -3,6 +3,7 @@ package copier
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -102,6 +103,7 @@ func (r *route) serve(ctx context.Context) {
 		}
 		steps, size := c.read(ctx, brokers[source], members, sharing, wait)
 		c.throttle(ctx, size)
+		c.beforeImport(ctx, steps)
 		importing.Wait()
 		importing.Go(func() { write(ctx, brokers[target], steps) })
 		if slices.ContainsFunc(steps, func(s step) bool { return s.err != nil }) {
@@ -196,6 +198,19 @@ func (c *Copier) convert(a *attempt, page Page, at time.Time, first bool) step {
 func (c *Copier) throttle(ctx context.Context, size int) {
 	for ; c.limiter != nil && size > 0 && ctx.Err() == nil; size -= minFetchBytes {
 		pause(ctx, c.limiter.ReserveN(time.Now(), min(size, minFetchBytes)).Delay(), nil)
+	}
+}
+
+// beforeImport replaces the steps that have records by failures, if Config.BeforeImport fails.
+func (c *Copier) beforeImport(ctx context.Context, steps []step) {
+	if c.config.BeforeImport == nil {
+		return
+	}
+	ready := sync.OnceValue(func() error { return c.config.BeforeImport(ctx) })
+	for i, s := range steps {
+		if s.records > 0 && ready() != nil {
+			steps[i] = step{attempt: s.attempt, err: errors.New(ready().Error())} // no cause of it stops a partition for good
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package copier
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -51,6 +52,9 @@ type Config struct {
 	// Warn is told what the user should know although the copy goes on. It may be nil, and must be
 	// safe for concurrent use.
 	Warn func(Partition, string)
+	// BeforeImport may be nil. It is called concurrently between a fetch and its import, which an
+	// error puts off.
+	BeforeImport func(context.Context) error
 }
 
 // Progress is the state of one partition. An offset is -1 while it is unknown.

@@ -7,9 +7,9 @@ import (
 	"io"
 	"log/slog"
 	"strings"
-	"unicode"
 
 	"github.com/millrace/millrace/cmd/internal/printable"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Names of groups, clients and racks, and the contents of records, are chosen by other programs.
@@ -22,15 +22,7 @@ func Escape(text string) string { return EscapeExcept(text, "") }
 func EscapeExcept(text, keep string) string { return printable.EscapeExcept(text, keep) }
 
 // ShellWord is a name as it has to be typed in a command that a hint suggests.
-func ShellWord(name string) string {
-	special := func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-/:@,+", r)
-	}
-	if name != "" && !strings.ContainsFunc(name, special) {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-}
+func ShellWord(name string) string { return rules.ShellWord(name) }
 
 // EscapeLines is escape for a whole page, whose line breaks are the command's own.
 func EscapeLines(page []byte) []byte { return []byte(EscapeExcept(string(page), "\n")) }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/protocol/schemas"
 )
 
 // The exit codes, as far as they are fixed.
@@ -143,6 +144,7 @@ func Classify(err error) (code int, name string) {
 	var usage *UsageError
 	var advised *Hinted
 	var answered *client.KafkaError
+	var registry *schemas.Error
 	var network *net.OpError
 	var rejected *client.SecurityError
 	switch {
@@ -156,6 +158,8 @@ func Classify(err error) (code int, name string) {
 		return ExitDenied, rejectionName(rejected)
 	case errors.As(err, &advised) && advised.Code != "":
 		return ExitError, advised.Code
+	case errors.As(err, &registry):
+		return registryExit(registry)
 	case errors.As(err, &answered):
 		switch {
 		case errors.Is(err, client.ErrDenied):
@@ -199,6 +203,8 @@ func (a *App) HintFor(err error) string {
 		return "see where the upgrade stands: " + SeeUpgrade
 	case errors.As(err, &advised) && advised.Hint != "":
 		return advised.Hint
+	case errors.As(err, new(*schemas.Error)), errors.Is(err, schemas.ErrNoRegistry):
+		return a.registryHint(err)
 	case errors.Is(err, errDeclined):
 		return "answer y to do it, or add -y"
 	case strings.Contains(client.Hint(err), "Kafka port"):

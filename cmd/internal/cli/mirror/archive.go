@@ -78,6 +78,7 @@ verify read that, or what millrace backup has written, and need no broker.`,
 
 // pointOutput is the JSON of a point. It has no secret.
 type pointOutput struct {
+	Schemas int `json:"schema_versions,omitzero"`
 	archive.Point
 	Topics []topicOutput `json:"topics"`
 	Groups int           `json:"groups"`
@@ -100,6 +101,9 @@ type topicOutput struct {
 
 func describePoint(s *archive.Snapshot) pointOutput {
 	out := pointOutput{Point: s.Point, Topics: []topicOutput{}, Groups: len(s.Groups), OnlyTopics: s.Security == nil, Deleted: s.Deleted}
+	if s.Schemas != nil {
+		out.Schemas = len(s.Schemas.Versions)
+	}
 	if s.Security != nil {
 		out.Users, out.ACLs, out.Quotas = len(s.Security.Users), len(s.Security.ACLs), len(s.Security.Quotas)
 	}
@@ -129,6 +133,9 @@ func (p pointOutput) write(w io.Writer) {
 		linef(w, "with %s; --topics leaves out users, ACLs and quotas", app.Count(p.Groups, "group"))
 	} else {
 		writeCounts(w, p.Groups, p.Users, p.ACLs, p.Quotas)
+	}
+	if p.Schemas > 0 {
+		linef(w, "schemas: %s", app.Count(p.Schemas, "version"))
 	}
 	if len(p.Deleted) > 0 {
 		table = app.NewTable("DELETED-TOPIC", "LAST-POINT")
@@ -201,14 +208,17 @@ checksums of all records. It lists the offsets that are lost, and then exits wit
 		if err != nil {
 			return err
 		}
-		corrupt := len(gaps) > 0 || s.LostGroups != nil
-		return l.print(map[string]any{"point": s.Point, "full": full, "gaps": app.OrEmpty(gaps), "groups_lost": s.LostGroups != nil}, corrupt, func(w io.Writer) {
+		corrupt := len(gaps) > 0 || s.LostGroups != nil || s.LostSchemas != nil
+		return l.print(map[string]any{"point": s.Point, "full": full, "gaps": app.OrEmpty(gaps), "groups_lost": s.LostGroups != nil, "schemas_lost": s.LostSchemas != nil}, corrupt, func(w io.Writer) {
 			verdict := map[bool]string{false: "has all its objects; --full also checks the records", true: "is sound"}[full]
 			for _, gap := range gaps {
 				linef(w, "%s", gap)
 			}
 			if s.LostGroups != nil {
 				linef(w, "the groups' offsets: %v", s.LostGroups)
+			}
+			if s.LostSchemas != nil {
+				linef(w, "the schemas: %v", s.LostSchemas)
 			}
 			if corrupt {
 				verdict = "is corrupt; make a new one, or restore the rest with --accept-data-loss"

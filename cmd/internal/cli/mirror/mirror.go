@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/mirror"
+	"github.com/millrace/millrace/internal/schemacopy"
 )
 
 // NewCmd returns millrace mirror.
@@ -75,7 +76,8 @@ func (s *sides) command(c *cobra.Command, run func(*cobra.Command) error) *cobra
 func (s *sides) addTopicFlags(c *cobra.Command) {
 	c.Flags().StringSliceVar(&s.config.Topics, "topics", nil, "only these topics; * and ? are wildcards (default: all but __*)")
 	c.Flags().StringSliceVar(&s.config.Exclude, "exclude", nil, "not these topics")
-	app.CommandLineOnly(c, "topics", "exclude")
+	c.Flags().BoolVar(&s.config.NoSchemas, "no-schemas", false, "leave the schema registry out")
+	app.CommandLineOnly(c, "topics", "exclude", "no-schemas")
 }
 
 func (s *sides) check(withSource bool) error {
@@ -215,4 +217,17 @@ func lagCell(t *mirror.Topic) any {
 		return ""
 	}
 	return t.Lag
+}
+
+// writeSchemas writes nothing for nil.
+func writeSchemas(w io.Writer, plan *schemacopy.Plan) {
+	if plan == nil {
+		return
+	}
+	if plan.Added+plan.Present > 0 {
+		linef(w, "schemas: %s to add, %d there already", app.Count(plan.Added, "version"), plan.Present)
+	}
+	for _, note := range plan.Notes {
+		linef(w, "schemas: %s", note)
+	}
 }

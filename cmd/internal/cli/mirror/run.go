@@ -154,6 +154,7 @@ func (o *runOptions) writePlan(w io.Writer, plan *mirror.Plan) {
 	}
 	writeTopics(w, table, remarks)
 	linef(w, "groups: %s", cmp.Or(app.ShellWords(plan.Groups), "none"))
+	writeSchemas(w, plan.Schemas)
 	if plan.Access != nil {
 		writeAccess(w, plan.Access)
 	}

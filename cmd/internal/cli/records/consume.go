@@ -2,6 +2,7 @@ package records
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,8 @@ bytes as they are stored.
 
 ` + filterHelp + `
 
+` + decodeHelp + `
+
 The records of aborted transactions are left out, and the log ends at the first record of an open
 transaction; a note says so. --read-uncommitted prints them all.
 
@@ -63,6 +66,7 @@ type consumeOptions struct {
 	protocol    string
 	share       bool
 	selection   selection
+	decoding    decoding
 }
 
 // NewConsumeCmd returns millrace consume.
@@ -92,6 +96,7 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
 	flags.StringVar(&o.protocol, "group-protocol", probe.ClassicProtocol, "with -g: classic, or consumer for that of KIP-848")
 	flags.BoolVar(&o.share, "share", false, "with -g: the group is a queue (a share group)")
 	o.selection.addFlags(c)
+	o.decoding.addFlag(a, c)
 	a.CompleteFlag(c, "group-protocol", app.OneOf(probe.ClassicProtocol, probe.ConsumerProtocol))
 	app.CommandLineOnly(c, "regex", "json-values", "read-uncommitted", "group-protocol", "share") // they change what a script's command line means
 	a.CompleteFlag(c, "offset", app.OneOf("start", "end"))
@@ -103,11 +108,12 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
 		o.layoutGiven = cmd.Flags().Changed("layout")
 		format, badFormat := o.formatter()
 		subscription, badSubscription := o.subscription()
-		err := errors.Join(kafka.conflicts, o.name(append(kafka.topics, args...)), o.checkShare(cmd), badSubscription, badFormat, o.selection.compile(a.Now))
+		err := errors.Join(kafka.conflicts, o.name(append(kafka.topics, args...)), o.checkShare(cmd), badSubscription, badFormat,
+			o.selection.compile(a.Now), o.decoding.check(args))
 		if err != nil {
 			return err
 		}
-		return o.run(cmd.Context(), subscription, format)
+		return cmp.Or(o.run(cmd.Context(), subscription, format), o.decoding.outcome())
 	}
 	return c
 }
@@ -126,6 +132,9 @@ func (o *consumeOptions) run(ctx context.Context, subscription []client.Subscrib
 		return outputClosed(ctx, err)
 	}
 	defer c.Close()
+	if o.decoding.decoder != nil {
+		o.decoding.decoder.Codec = codecOf(o.app, c)
+	}
 	if o.share {
 		return outputClosed(ctx, o.consumeQueue(ctx, c, format))
 	}
@@ -276,12 +285,16 @@ func (o *consumeOptions) loop(ctx context.Context, sub *client.Subscription, for
 		if err != nil {
 			return errors.Join(ignoreCancel(ctx, err), flush())
 		}
-		matches, err := o.selection.takes(record)
+		decoded, err := o.decoding.decode(ctx, record)
+		if err != nil {
+			return errors.Join(ignoreCancel(ctx, err), flush())
+		}
+		matches, err := o.selection.takes(decoded.Searchable())
 		if err != nil {
 			return errors.Join(err, flush())
 		}
 		if matches {
-			if line, err = format(line[:0], record); err != nil {
+			if line, err = format(line[:0], decoded); err != nil {
 				return errors.Join(err, flush())
 			}
 			if _, err := out.Write(line); err != nil {

@@ -10,11 +10,12 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/schemacodec"
 	"github.com/millrace/millrace/server/recordtext"
 )
 
 // recordFormatter appends to line what consume prints for a record.
-type recordFormatter func(line []byte, r *client.Record) ([]byte, error)
+type recordFormatter func(line []byte, r schemacodec.Decoded) ([]byte, error)
 
 // formatter checks the layout and returns its formatter.
 func (o *consumeOptions) formatter() (recordFormatter, error) {
@@ -42,14 +43,13 @@ func (o *consumeOptions) formatter() (recordFormatter, error) {
 			return nil, badLayout(layout, err)
 		}
 	}
-	return func(line []byte, r *client.Record) ([]byte, error) { return format(line, r), nil }, nil
+	return func(line []byte, r schemacodec.Decoded) ([]byte, error) { return format(line, r.Record), nil }, nil
 }
 
 func (o *consumeOptions) formatJSON() recordFormatter {
 	noted := false
-	return func(line []byte, r *client.Record) (_ []byte, err error) {
-		buffer := bytes.NewBuffer(line)
-		if o.jsonValues && recordtext.IsEmbeddable(r.Value) {
+	write := func(buffer *bytes.Buffer, r *client.Record, decoded bool) error {
+		if decoded || o.jsonValues && recordtext.IsEmbeddable(r.Value) {
 			// A terminal would get a tab between two tokens as \t, which is not JSON.
 			value := recordtext.OnOneLine(r.Value, o.app.OutTerminal)
 			if len(value) != len(r.Value) && !o.app.OutTerminal && !noted {
@@ -57,10 +57,13 @@ func (o *consumeOptions) formatJSON() recordFormatter {
 				o.app.Notef("the value of topic %q partition %d offset %d is printed without its white space, to fit one line; "+
 					"-f json without --json-values keeps every byte", r.Topic, r.Partition, r.Offset)
 			}
-			err = recordtext.AppendWithJSONValue(buffer, r, value)
-		} else {
-			err = recordtext.AppendJSON(buffer, r)
+			return recordtext.AppendWithJSONValue(buffer, r, value)
 		}
+		return recordtext.AppendJSON(buffer, r)
+	}
+	return func(line []byte, r schemacodec.Decoded) ([]byte, error) {
+		buffer := bytes.NewBuffer(line)
+		err := r.AppendLine(buffer, write)
 		if o.app.OutTerminal {
 			return app.EscapeLines(buffer.Bytes()), err
 		}

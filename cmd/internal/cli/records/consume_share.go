@@ -52,7 +52,11 @@ func (o *consumeOptions) consumeQueue(ctx context.Context, c *client.Client, for
 	defer stop(nil)
 	var line []byte
 	err := c.RunQueue(working, func(handling context.Context, record *client.Record) (failed error) {
-		if line, failed = format(line[:0], record); failed == nil {
+		decoded, failed := o.decoding.decode(handling, record)
+		if failed == nil {
+			line, failed = format(line[:0], decoded)
+		}
+		if failed == nil {
 			if _, err := o.app.Out.Write(line); err != nil {
 				failed = app.OutputFailed(err)
 			}

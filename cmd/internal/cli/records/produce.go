@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/schemacodec"
 )
 
 const produceHelp = `Produce records from files or standard input, one a line, and wait until all are durable.
@@ -38,6 +39,8 @@ skipped, unless the layout is a single field. Lines that end in CRLF need \r\n.
 -f json (or jsonl, ndjson) reads one object a line, as consume -f json writes it. "value"
 is required and may be null. A key or value that is not a string is stored as typed.
 "timestamp" is RFC 3339 or milliseconds since 1970. Other names are rejected.
+
+` + encodeHelp + `
 
 A record goes to the partition that the input gives. If the input also gives an offset, the
 record is a copy and its partition is where it came from: its key then chooses, as in any
@@ -73,6 +76,7 @@ type produceOptions struct {
 	output         string
 	receipt        receiptFormatter // nil without -o
 	transaction    produceTransaction
+	schemas        schemacodec.Choice
 }
 
 // NewProduceCmd returns millrace produce.
@@ -99,6 +103,7 @@ func NewProduceCmd(a *app.App) *cobra.Command {
 	flags.Float64Var(&o.rate, "rate", 0, "at most this many records a second")
 	flags.StringVarP(&o.output, "output-format", "o", "", "print the partition and offset of each record: text, json, or a layout")
 	o.transaction.addFlags(c)
+	o.addSchemaFlags(c)
 	app.CommandLineOnly(c, "rate") // a setting of that name is meant for bench
 	// These change what a script's command line stores or prints.
 	app.CommandLineOnly(c, "tombstone", "output-format")
@@ -285,6 +290,9 @@ func (o *produceOptions) describe(ctx context.Context, c *client.Client, to *des
 	}
 	if int(o.partition) >= len(topic.Partitions) {
 		return app.NoPartition(o.topic, o.partition, len(topic.Partitions))
+	}
+	if to.encoder, err = codecOf(o.app, c).Encoder(ctx, o.topic, o.schemas); err != nil {
+		return err
 	}
 	to.partitions, to.maxRecord = len(topic.Partitions), maxRecordBytes
 	// A user may be allowed to write without being allowed to read configurations. The broker

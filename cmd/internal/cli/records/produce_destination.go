@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/schemacodec"
 )
 
 // anyPartition in a record leaves the choice to the partitioner.
@@ -20,9 +21,10 @@ type destination struct {
 	options    *produceOptions
 	headers    []client.Header // of -H
 	partitions int
-	maxRecord  int  // max.message.bytes
-	appendTime bool // the broker replaces timestamps
-	compacted  bool // every record needs a key
+	maxRecord  int                  // max.message.bytes
+	appendTime bool                 // the broker replaces timestamps
+	compacted  bool                 // every record needs a key
+	encoder    *schemacodec.Encoder // nil without --schema
 	notef      func(format string, args ...any)
 }
 
@@ -49,6 +51,9 @@ func (d *destination) address(r *inputRecord) error {
 		r.Value = nil
 	}
 	r.Headers = append(r.Headers, d.headers...)
+	if err := d.encoder.Encode(&r.Record); err != nil {
+		return badInput(r.place, err, "each line is one record in JSON; see the schema with: millrace schema get")
+	}
 	d.noteTimestamp(r)
 	if size := r.size(); size > d.maxRecord && (size > compressibleBytes || o.codec == string(client.None)) {
 		err := fmt.Errorf("%v is a record of %d bytes, and the topic's max.message.bytes is %d (%s)",

@@ -1,0 +1,100 @@
+package schema
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/ops/schemaclient"
+	"github.com/millrace/millrace/internal/protocol/schemas"
+)
+
+// inherit as the value of a flag removes the setting.
+const inherit = "default"
+
+func (s commands) configCmd() *cobra.Command {
+	var asked schemas.Config
+	c := &cobra.Command{
+		Use:   "config [SUBJECT] [--compatibility LEVEL] [--policy P] [--mode MODE]",
+		Short: "Show or set compatibility and mode",
+		Long: `Show or set the settings of a subject, or without one those of the whole registry.
+
+With BACKWARD a new version must read the records of the last one, with FORWARD the last must
+read those of the new, and FULL is both. With _TRANSITIVE that holds for all versions. The policy
+LENIENT lets a JSON Schema add properties to an open object.
+
+--compatibility default removes level and policy, and --mode default the mode.`,
+		Example:           "  millrace schema config orders-value --compatibility FULL_TRANSITIVE\n  millrace schema config --mode READONLY",
+		Args:              subjectFirst(app.AtMostOne("subject")),
+		ValidArgsFunction: app.ByPosition(s.completeSubjects),
+	}
+	add := func(to *string, name, key string) {
+		c.Flags().StringVar(to, name, "", strings.Join(schemas.Choices[key], ", "))
+		s.app.CompleteFlag(c, name, app.OneOf(schemas.Choices[key]...))
+	}
+	add(&asked.Compatibility, "compatibility", schemas.Compatibility)
+	add(&asked.Policy, "policy", schemas.Policy)
+	add(&asked.Mode, "mode", schemas.Mode)
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		steps, err := configSteps(asked)
+		if err != nil {
+			return app.Usagef("%v", err)
+		}
+		return s.with(cmd, func(ctx context.Context, registry schemaclient.Client) error {
+			return s.configure(ctx, registry, strings.Join(args, ""), steps)
+		})
+	}
+	return c
+}
+
+type configStep struct {
+	method, root string
+	body         any
+}
+
+// configSteps sets a mode that forbids changes last, and any other first.
+func configSteps(asked schemas.Config) ([]configStep, error) {
+	var config, mode []configStep
+	if strings.EqualFold(asked.Mode, inherit) {
+		asked.Mode, mode = "", []configStep{{http.MethodDelete, "mode", nil}}
+	} else if asked.Mode != "" {
+		mode = []configStep{{http.MethodPut, "mode", schemas.Config{Mode: asked.Mode}}}
+	}
+	if strings.EqualFold(asked.Compatibility, inherit) {
+		asked.Compatibility, config = "", []configStep{{http.MethodDelete, "config", nil}}
+	}
+	if asked.Compatibility+asked.Policy != "" {
+		config = append(config, configStep{http.MethodPut, "config", schemas.Config{Compatibility: asked.Compatibility, Policy: asked.Policy}})
+	}
+	settings, err := asked.Settings()
+	if strings.HasPrefix(settings[schemas.Mode], schemas.ReadOnly) {
+		return append(config, mode...), err
+	}
+	return append(mode, config...), err
+}
+
+func (s commands) configure(ctx context.Context, registry schemaclient.Client, subject string, steps []configStep) error {
+	now := schemas.Settings{}
+	for _, step := range append(steps, configStep{http.MethodGet, "config", nil}, configStep{http.MethodGet, "mode", nil}) {
+		response, err := schemaclient.Call[schemas.Config](ctx, registry, step.method, schemaclient.Path(step.root, subject)+"?defaultToGlobal=true&force=true", step.body)
+		if err != nil && !schemas.Has(err, schemas.SubjectNotFound) { // there was nothing to remove
+			return err
+		} else if part, _ := response.Settings(); step.method == http.MethodGet {
+			now = now.With(part)
+		}
+	}
+	if subject != "" {
+		if _, err := registry.Version(ctx, subject, schemas.Latest); schemas.Has(err, schemas.SubjectNotFound) {
+			s.app.Notef("subject %q has no version yet", subject)
+		}
+	}
+	level, policy, mode := now[schemas.Compatibility], now.Effective(schemas.Policy, nil), now[schemas.Mode]
+	return s.app.Print(map[string]string{"subject": subject, "compatibility": level, "policy": policy, "mode": mode}, func(w io.Writer) {
+		fmt.Fprintf(w, "compatibility: %s\npolicy:        %s\nmode:          %s\n", level, policy, mode)
+	})
+}
