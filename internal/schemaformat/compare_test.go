@@ -108,7 +108,8 @@ func TestCompareJSON(t *testing.T) {
 		{`"contains":` + text, ``, "", "contains"},
 		{``, `"if":` + text + `,"then":{"minLength":1}`, `"if"`, ""},
 		{`"not":` + number, `"not":{"type":"integer"}`, "", `"not"`},
-		{`"items":[` + text + `]`, draft2020 + `"prefixItems":[` + text + `,` + text + `]`, "items", ""},
+		{`"items":[` + text + `]`, draft2020 + `"prefixItems":[` + text + `,` + text + `]`, "items",
+			""},
 		{`"dependencies":{"a":["b"]}`, `"dependencies":{"a":["b","c"]}`, "dependencies/a", ""},
 		{`"allOf":[{"minimum":1},{"maximum":2}]`, `"minimum":1`, "", "maximum"},
 		{a, numericA, "#/properties/a", "#/properties/a"},
@@ -136,7 +137,8 @@ func TestCompareAcrossTypes(t *testing.T) {
 
 func TestCompareSteps(t *testing.T) {
 	enums := func(name string) Source {
-		return avroText("[" + series(1100, `{"type":"enum","symbols":[],"name":"`+name+`@"}`, ",") + "]")
+		return avroText("[" + series(1100, `{"type":"enum","symbols":[],"name":"`+name+`@"}`,
+			",") + "]")
 	}
 	checkChanges(t, enums, false, []change{{"A", "B", "million", "million"}})
 	wide := mustParse(t, jsonText(`{"anyOf":[`+series(1100, `{"const":@}`, ",")+`]}`))

@@ -30,6 +30,7 @@ func sampleRecord(t testing.TB, typ Type) (*Schema, []byte) {
 func TestEncodeAndDecode(t *testing.T) {
 	events := avroText(`[{"type":"record","name":"Paid","fields":[]},
 		{"type":"record","name":"Refunded","fields":[]}]`)
+
 	imported := record(`{"name":"a","type":"int","default":"x"},{"name":"b","type":"int","default":2}`)
 	imported.Lax = true
 	optional, orders := avroText(`["null","int"]`), sample(t, Protobuf)
@@ -125,7 +126,8 @@ func TestValidate(t *testing.T) {
 		"no indexes":     {message(""), "", "indexes"},
 		"wrong index":    {message(""), "\x02\x02", "no message"},
 		"beside a map":   {sample(t, Protobuf), "\x04\x00\x00secret", ""},
-		"inside Any":     {sample(t, Protobuf), "\x00\xa2\x06\x0e\x0a\x09shop.Line\x12\x01\xff", "origin"},
+		"inside Any": {sample(t, Protobuf), "\x00\xa2\x06\x0e\x0a\x09shop.Line\x12\x01\xff",
+			"origin"},
 		"group":          {group, "\x00\x0b\x10\x01\x0c", ""},
 		"open group":     {group, "\x00\x0b\x10\x01", "malformed"},
 		"required":       {group, "\x00\x0b\x0c", `field "g.a"`},
@@ -141,8 +143,9 @@ func TestValidate(t *testing.T) {
 		"digits":         {jsonText(`{}`), strings.Repeat("1", 401), "400 digits"},
 		"JSON too deep":  {jsonText(`{}`), nest(101, "[", "", "]"), "deeper than 100"},
 		"doubling anyOf": {doubling("false"), "1", "too many steps"},
-		"doubling allOf": {jsonText(strings.ReplaceAll(doubling("{}").Text, "any", "all")), "1", "steps"},
-		"unevaluated":    {jsonText(`{` + draft2020 + `"unevaluatedItems":false}`), "[1]", "not allow"},
+		"doubling allOf": {jsonText(strings.ReplaceAll(doubling("{}").Text, "any", "all")), "1",
+			"steps"},
+		"unevaluated": {jsonText(`{` + draft2020 + `"unevaluatedItems":false}`), "[1]", "not allow"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := mustParse(t, tc.src).Validate([]byte(tc.payload), NewBudget())

@@ -36,7 +36,8 @@ func with(src Source, name string, ref Source) Source {
 func series(n int, text, separator string) string {
 	parts := make([]string, n)
 	for i := range parts {
-		parts[i] = strings.ReplaceAll(strings.ReplaceAll(text, "@", fmt.Sprint(i)), "~", fmt.Sprint(i+1))
+		parts[i] = strings.ReplaceAll(strings.ReplaceAll(text, "@", fmt.Sprint(i)), "~",
+			fmt.Sprint(i+1))
 	}
 	return strings.Join(parts, separator)
 }
@@ -145,7 +146,8 @@ func TestNormalization(t *testing.T) {
 		"imports":           {proto3(a + b), proto3(b + a + "// {"), true},
 		"default JSON name": {message(`M a_b = 1;`), message(`.M a_b = 1 [json_name="aB"];`), true},
 		"other JSON name":   {message(`M a_b = 1;`), message(`M a_b = 1 [json_name="c"];`), false},
-		"messages":          {proto3("message A {} message B {}"), proto3("message B {} message A {}"), false},
+		"messages": {proto3("message A {} message B {}"),
+			proto3("message B {} message A {}"), false},
 		"map entries": {message("map<int32,M> a = 1; message N {}"),
 			message("message N {} map<int32,M> a = 1;"), true},
 		"explicit map entry": {message("map<int32,M> a = 1;"), message(`repeated .M.AEntry a = 1;
@@ -201,10 +203,12 @@ func TestParseErrors(t *testing.T) {
 		{proto3("option (a)" + strings.Repeat(".a", 101) + " = 1;"), "deeper than 100", false},
 		{proto3("message " + long + " {}"), "1,024 bytes", false},
 		{avroText(`{"type":"enum","name":"E","namespace":"` + long + `"}`), "1,024 bytes", false},
-		{jsonText(`{"properties":{"` + long + `":[` + series(500, "{}", ",") + `]}}`), "complex", false},
+		{jsonText(`{"properties":{"` + long + `":[` + series(500, "{}", ",") + `]}}`), "complex",
+			false},
 		{jsonText(`{"allOf":[` + series(1200, `{"$ref":"#/x/@"}`, ",") + `]}`), "complex", false},
 		{jsonText(nest(99, "[", series(11_000, "1", ","), "]")), "complex", false},
 		{jsonText(`{"allOf":[` + series(10_000, "{}", ",") + `]}`), "10,000", false},
+		{message(series(1001, "map<int32,M> f@ = ~;", "")), "1,000 maps", false},
 		{proto3(series(10_001, "message M@ {}", "")), "10,000", false},
 		{with(jsonText(`{"$ref":"a/b"}`), "a/b", jsonText(`{"$ref":"a/b"}`)), "failing loading", false},
 	} {

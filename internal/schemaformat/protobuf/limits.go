@@ -10,10 +10,16 @@ import (
 	"github.com/millrace/millrace/internal/schemaformat/core"
 )
 
-// maxMembers limits each list in a descriptor, because the libraries compare some members in pairs.
-const maxMembers = 10_000
+// The compiler and the printer take quadratic time in some of a descriptor's lists.
+const (
+	maxMembers = 10_000
+	maxNested  = 1000
+)
 
-var errMembers = errors.New("a file, message or enum has more than 10,000 members; split it")
+var (
+	errMembers = errors.New("a file, message or enum has more than 10,000 members; split it")
+	errNested  = errors.New("a message has more than 1,000 maps and nested messages; split it")
+)
 
 // checkSource limits the nesting of brackets and of dotted names before the parser sees them.
 func checkSource(text []byte) error {
@@ -59,6 +65,10 @@ func checkDescriptor(file *descriptorpb.FileDescriptorProto) error {
 func checkMembers(parent protoreflect.Message, nameBytes int) error {
 	if nameBytes > core.MaxNameBytes {
 		return core.ErrName
+	}
+	asMessage, _ := parent.Interface().(*descriptorpb.DescriptorProto)
+	if len(asMessage.GetNestedType()) > maxNested {
+		return errNested
 	}
 	for f, value := range parent.Range {
 		if !f.IsList() {
