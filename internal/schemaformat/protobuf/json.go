@@ -15,14 +15,16 @@ func (s *Schema) Decode(payload []byte, _ core.Options) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.check(m, body); err != nil {
+	roomy, err := s.check(m, body)
+	if err != nil {
 		return nil, err
 	}
 	value := dynamicpb.NewMessage(m.desc)
 	if err := (proto.UnmarshalOptions{Resolver: s.types}).Unmarshal(body, value); err != nil {
 		return nil, explain(err)
 	}
-	text, err := protojson.MarshalOptions{Resolver: s.types}.Marshal(value)
+	// A filter would fail on a field that is left out because it is zero.
+	text, err := protojson.MarshalOptions{Resolver: s.types, EmitDefaultValues: roomy}.Marshal(value)
 	if err != nil {
 		return nil, explain(err)
 	}
@@ -53,5 +55,6 @@ func (s *Schema) Encode(text []byte, o core.Options) ([]byte, error) {
 	if err != nil {
 		return nil, explain(err)
 	}
-	return append(indexes, body...), s.check(m, body)
+	_, err = s.check(m, body)
+	return append(indexes, body...), err
 }

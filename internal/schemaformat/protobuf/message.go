@@ -19,13 +19,14 @@ var ErrAmbiguous = errors.New("serializers disagree on the position of a message
 
 // message holds what validation needs of a descriptor, in a form that is quick to read.
 type message struct {
-	desc     protoreflect.MessageDescriptor
-	nested   []*message
-	low      []*field // by number, for the numbers below 64
-	fields   map[protowire.Number]*field
-	required []*field // the first 64
-	hasMap   bool
-	isAny    bool
+	zeroBytes int64 // about what its fields take in JSON if all are zero
+	desc      protoreflect.MessageDescriptor
+	nested    []*message
+	low       []*field // by number, for the numbers below 64
+	fields    map[protowire.Number]*field
+	required  []*field // the first 64
+	hasMap    bool
+	isAny     bool
 }
 
 type field struct {
@@ -83,6 +84,10 @@ func (s *Schema) addField(desc protoreflect.FieldDescriptor) {
 	}
 	m := s.messages[desc.ContainingMessage().FullName()]
 	m.fields[desc.Number()] = f
+	m.zeroBytes += int64(f.nameBytes + len(`"":false,`))
+	if enum := desc.Enum(); enum != nil && enum.Values().Len() > 0 {
+		m.zeroBytes += int64(len(enum.Values().Get(0).Name()))
+	}
 	m.hasMap = m.hasMap || desc.IsMap()
 	if number := int(desc.Number()); number < 64 {
 		m.low = append(m.low, make([]*field, max(number+1-len(m.low), 0))...)

@@ -29,17 +29,18 @@ func (s *Schema) Validate(payload []byte, b *core.Budget) error {
 	return err
 }
 
-// check validates body within the limits of a decoded record.
-func (s *Schema) check(m *message, body []byte) error {
+// check validates body within the limits of a decoded record. roomy says that those also leave room
+// for the fields that are zero.
+func (s *Schema) check(m *message, body []byte) (roomy bool, _ error) {
 	w := walker{schema: s, budget: &core.Budget{Visits: core.MaxElements}}
 	_, err := w.message(m, body, 0, 1)
 	switch {
 	case errors.Is(err, core.ErrVisits):
-		return core.ErrElements
+		return false, core.ErrElements
 	case w.nameBytes > core.MaxRecordBytes:
-		return core.ErrSize
+		return false, core.ErrSize
 	}
-	return err
+	return w.zeroBytes < core.MaxRecordBytes/8, err
 }
 
 // walker checks the wire format. Its methods return the number of bytes that they have read.
@@ -47,6 +48,7 @@ type walker struct {
 	schema    *Schema
 	budget    *core.Budget
 	nameBytes int64 // what the keys would take in JSON
+	zeroBytes int64
 }
 
 // message reads fields up to the end of data, or up to the end of the group if that is not 0.
@@ -55,6 +57,7 @@ func (w *walker) message(m *message, data []byte, group protowire.Number, depth 
 		return 0, core.ErrDepth
 	}
 	at, seen := 0, uint64(0)
+	w.zeroBytes += m.zeroBytes
 	for at < len(data) || group != 0 {
 		number, wire, n := protowire.ConsumeTag(data[at:])
 		if n < 0 {
