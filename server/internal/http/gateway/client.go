@@ -35,12 +35,14 @@ func (c Client) Request(ctx context.Context, request kmsg.Request) (kmsg.Respons
 
 // RequestBroker sends a request to one broker, after the caller's throttle time.
 func (c Client) RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error) {
-	select {
-	case <-time.After(c.throttleLeft()):
-		return c.request(ctx, metadata.NodeID(broker), request, maxResponse)
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if wait := c.throttleLeft(); wait > 0 {
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
+	return c.request(ctx, metadata.NodeID(broker), request, maxResponse)
 }
 
 // Check returns nil for the error code 0. message may be nil.
