@@ -59,6 +59,8 @@
 //	kip848_test.go          groups of KIP-848: rebalances, patterns, a roll from classic
 //	queue_test.go           share groups through the kill: releases, renewals, dead letters
 //	nearest_test.go         reading from a follower, through its restart (ONLY=^nearest-)
+//	serializers*_test.go    the schema registry with Confluent's serializers, franz-go's sr and the
+//	                        SDK's codecs, through a kill (ONLY=^serializers)
 //	inflate_test.go         who is sent stored batches, and who can decode them
 //	sendfile_linux_test.go  franz-go gets the bytes of the segment files, by sendfile
 //	kcat_test.go, compacted_test.go  kcat as it is used in a shell

@@ -41,6 +41,10 @@ var (
 )
 
 func main() {
+	if os.Args[1] == "sr" {
+		runSR(os.Args[2])
+		return
+	}
 	l := map[string]library{
 		"franz-go": {franzProduce, franzConsume, franzTransact, franzCopy},
 		"sarama":   {saramaProduce, saramaConsume, saramaTransact, saramaCopy},
