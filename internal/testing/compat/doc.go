@@ -15,6 +15,7 @@
 //   - rolling_test.go rolls a cluster forward, back and forward again under the load of package
 //     durability, and finalizes it. levels_test.go has the commands and the bad input of that.
 //     transactions_test.go adds transactions and a KIP-848 group, and queues_test.go a queue.
+//     schemas_test.go registers a schema before and after finalizing.
 //     With -full (make upgrade), it rolls once more with the builds of instrumented_test.go, which
 //     take metadata snapshots all the time and crash between the steps of finalizing.
 package compat

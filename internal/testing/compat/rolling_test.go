@@ -38,6 +38,7 @@ func rollAsBuilt(t *testing.T, released build) {
 	var backup string
 	r.withAllLoads(func() {
 		r.roll(current, r.wipe, r.kill, r.stop)
+		r.rejectsSchemas()
 		if released.isFirst() {
 			r.rejectsFinalizeWithoutBroker(2)
 			r.rejectsQueues(3)
@@ -48,6 +49,7 @@ func rollAsBuilt(t *testing.T, released build) {
 		}
 		backup = r.backUp(3)
 		r.finalize()
+		r.registersSchema()
 	}, r.killAll)
 	r.rejectsOtherLevels()
 	r.createsUser()
