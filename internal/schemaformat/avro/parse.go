@@ -16,11 +16,12 @@ import (
 
 // parser builds nodes from JSON, and rewrites that JSON into the normalized form as it goes.
 type parser struct {
-	types    map[string]*node // named types of the documents before this one
-	local    map[string]*node // named types of this document
-	defaults []*field         // checked last, when recursive types are complete
-	budget   core.Budget      // for checking all defaults
-	lax      bool
+	types      map[string]*node // named types of the documents before this one
+	local      map[string]*node // named types of this document
+	defaults   []*field         // checked last, when recursive types are complete
+	budget     core.Budget      // for checking all defaults
+	lax        bool
+	aliasBytes int // that namespaces add to all aliases
 }
 
 func (p *parser) document(text string) (root *node, normal any, err error) {
@@ -152,7 +153,7 @@ func (p *parser) define(n *node, object map[string]any, namespace string) (err e
 	}
 	p.local[n.name], object["name"] = n, n.name
 	delete(object, "namespace")
-	if n.aliases, err = parseAliases(object, namespace); err != nil {
+	if n.aliases, err = p.aliases(object, namespace); err != nil {
 		return err
 	}
 	switch n.kind {
@@ -183,7 +184,7 @@ func (p *parser) record(n *node, object map[string]any, namespace string) error 
 		if f.typ, object["type"], err = p.parse(object["type"], namespace); err != nil {
 			return core.InField(name, err)
 		}
-		if f.aliases, err = parseAliases(object, ""); err != nil {
+		if f.aliases, err = p.aliases(object, ""); err != nil {
 			return core.InField(name, err)
 		}
 		if f.fallback, f.hasDefault = object["default"]; f.hasDefault {
@@ -231,8 +232,11 @@ func (p *parser) checkName(what, name string) error {
 	return nil
 }
 
-func parseAliases(object map[string]any, namespace string) ([]any, error) {
+func (p *parser) aliases(object map[string]any, namespace string) ([]any, error) {
 	aliases, ok := object["aliases"].([]any)
+	if p.aliasBytes += len(aliases) * len(namespace); p.aliasBytes > core.MaxSchemaBytes {
+		return nil, errors.New("the full names of the aliases take more than 1 MiB; remove some")
+	}
 	for i := 0; ok && i < len(aliases); i++ {
 		var alias string
 		alias, ok = aliases[i].(string)

@@ -174,7 +174,10 @@ func (c *comparison) ask(q question) reasons {
 
 // answer looks for one term of the writer that implies the reader's term.
 func (c *comparison) answer(q question) (out reasons) {
-	if q.reader.union != "" {
+	// Leniently, any branch of the reader could pass for all of a writer's union.
+	byBranch := c.lenient && q.class == classObject && !c.shareProperty(q.writer, q.writer) &&
+		slices.ContainsFunc(c.shape(q.writer).terms, func(t term) bool { return t.union != "" })
+	if q.reader.union != "" && !byBranch {
 		if out = c.someBranch(q); len(out) == 0 {
 			return nil
 		}
@@ -184,6 +187,9 @@ func (c *comparison) answer(q question) (out reasons) {
 			out = c.everyBranch(q, t)
 		} else if q.reader.union == "" {
 			out = c.keywords(q.reader.schema, t.schema, q.class)
+			out.add(c.declaredElsewhere(q, t))
+		} else {
+			continue
 		}
 		if len(out) == 0 {
 			return nil
@@ -217,9 +223,10 @@ func (c *comparison) candidates(q question) (related []term) {
 }
 
 func (c *comparison) someBranch(q question) (closest reasons) {
-	tried := 0
+	related := func(branch *js.Schema) bool { return c.shareProperty(branch, q.writer) }
+	tried, onlyRelated := 0, c.lenient && q.class == classObject && slices.ContainsFunc(q.reader.branches(), related)
 	for _, branch := range q.reader.branches() {
-		if !c.Step(1) || c.shape(branch).excludes[q.class] {
+		if !c.Step(1) || c.shape(branch).excludes[q.class] || onlyRelated && !related(branch) {
 			continue
 		}
 		out := c.class(branch, q.writer, q.class)

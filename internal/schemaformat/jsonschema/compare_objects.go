@@ -144,3 +144,32 @@ func (c *comparison) dependencies(r, w *js.Schema) (out reasons) {
 	}
 	return out
 }
+
+// shareProperty reports whether two schemas declare a property of one name, outside their unions.
+func (c *comparison) shareProperty(a, b *js.Schema) bool {
+	others := c.shape(b).terms
+	for _, t := range c.shape(a).terms {
+		for name := range t.schema.Properties {
+			if !c.Step(1+len(others)) || slices.ContainsFunc(others, func(o term) bool { return o.schema.Properties[name] != nil }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// declaredElsewhere compares the properties that a lenient comparison with one of the writer's terms
+// has taken for new, although another term declares them.
+func (c *comparison) declaredElsewhere(q question, compared term) (out reasons) {
+	for _, t := range c.shape(q.writer).terms {
+		if !c.lenient || q.class != classObject || !c.Step(1+len(t.schema.Properties)) {
+			break
+		}
+		for _, name := range core.SortedKeys(t.schema.Properties) {
+			if q.reader.schema.Properties[name] != nil && compared.schema.Properties[name] == nil {
+				out.add(c.property(q.reader.schema, t.schema, name))
+			}
+		}
+	}
+	return out
+}

@@ -47,11 +47,18 @@ func (s *Schema) compile() (out compiled, err error) {
 	if err != nil {
 		return out, err
 	}
-	if out.root, err = c.Compile(rootURL); err != nil {
+	if out.root, err = c.Compile(rootURL); s.source.Lax && breaksDraft(err) {
+		return compiled{document: out.document, root: anything}, nil
+	} else if err != nil {
 		return out, explainSchema(err)
 	}
 	out.negation, err = c.Compile(negationURL)
 	return out, err
+}
+
+// breaksDraft reports a mistake that other registries accept.
+func breaksDraft(err error) bool {
+	return errors.As(err, new(*js.SchemaValidationError)) || errors.As(err, new(*js.DuplicateAnchorError)) || errors.As(err, new(*js.DuplicateIDError))
 }
 
 func explainSchema(err error) error {

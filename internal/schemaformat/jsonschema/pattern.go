@@ -4,6 +4,7 @@ import (
 	"errors"
 	"regexp"
 	"regexp/syntax"
+	"strings"
 
 	js "github.com/santhosh-tekuri/jsonschema/v6"
 )
@@ -57,15 +58,46 @@ func (ps *patterns) build(p *pattern) error {
 	if len(p.source) > maxPatternBytes || ps.size > maxPatternsSize {
 		return nil
 	}
-	tree, err := syntax.Parse(p.source, syntax.Perl)
+	source := goSyntax(p.source)
+	if foldsUnicode.MatchString(source) {
+		return nil
+	}
+	tree, err := syntax.Parse(source, syntax.Perl)
 	if err != nil {
 		return err
 	}
 	p.instructions = ps.measure(tree)
 	if ps.size += p.instructions; ps.size <= maxPatternsSize {
-		p.re, err = regexp.Compile(p.source)
+		p.re, err = regexp.Compile(source)
 	}
 	return err
+}
+
+var (
+	// foldsUnicode finds what may make Go fold the case of each character in a large range.
+	foldsUnicode = regexp.MustCompile(`(?s)\(\?\w*i.*-(\\x|[^[:ascii:]])`)
+	patternToken = regexp.MustCompile(`(?s)\\u[0-9a-cA-Ce-fE-F][[:xdigit:]]{3}|\\.|\[\^\]|[\[\]]`)
+)
+
+// goSyntax translates the forms of ECMAScript that Go lacks, or reads in another way.
+func goSyntax(source string) string {
+	const spaces = `\p{Z}\v\x{feff}\s`
+	inClass := false
+	return patternToken.ReplaceAllStringFunc(source, func(token string) string {
+		switch {
+		case strings.HasPrefix(token, `\u`) && len(token) > 2:
+			return `\x{` + token[2:] + "}"
+		case token == `\s` && inClass:
+			return spaces
+		case token == `\s`:
+			return "[" + spaces + "]"
+		case token == "[^]" && !inClass:
+			return `(?s:.)`
+		case token[0] != '\\':
+			inClass = token == "["
+		}
+		return token
+	})
 }
 
 // measure estimates the instructions of tree, and adds its character ranges to the size.

@@ -29,7 +29,8 @@ type Schema struct {
 	idle []*validator // not a sync.Pool, which would drop them and make Validate compile again
 }
 
-// Parse compiles a schema. With Lax it accepts malformed patterns.
+// Parse compiles a schema. With Lax it accepts malformed patterns and keywords, and then validates
+// nothing.
 func Parse(src core.Source) (*Schema, error) {
 	src, err := src.Clean()
 	if err != nil {
@@ -43,7 +44,7 @@ func Parse(src core.Source) (*Schema, error) {
 	object, _ := c.document.(map[string]any)
 	s.title, _ = object["title"].(string)
 	s.root, s.digest = c.root, sha256.Sum256(core.AppendJSON(nil, c.document))
-	if s.unchecked = s.patterns.unsupported || nestsTooDeeply(c.subschemas); !s.unchecked {
+	if s.unchecked = c.root == anything || s.patterns.unsupported || nestsTooDeeply(c.subschemas); !s.unchecked {
 		s.plan = planner{}.plan(s.root)
 	}
 	text, err := core.CompactJSON([]byte(src.Text))

@@ -14,6 +14,7 @@ import (
 const (
 	maxMembers = 10_000
 	maxNested  = 1000
+	maxParts   = 30_000 // statements, blocks and values of options in one source
 )
 
 var (
@@ -23,8 +24,13 @@ var (
 
 // checkSource limits the nesting of brackets and of dotted names before the parser sees them.
 func checkSource(text []byte) error {
-	depth, dots := 0, 0
+	depth, dots, parts := 0, 0, 0
 	for i := 0; i < len(text); i++ {
+		if c := text[i]; c == ';' || c == ',' || c == '{' || c == '<' || c == ':' {
+			if parts++; parts > maxParts {
+				return errors.New("the file has more than 30,000 declarations and values of options; split it")
+			}
+		}
 		switch text[i] {
 		case '"', '\'':
 			i = core.StringEnd(text, i)

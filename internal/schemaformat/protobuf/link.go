@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -25,6 +26,9 @@ import (
 // rootPath is the file name of every schema.
 const rootPath = "default"
 
+// metaOption finds the options that Kafka Connect writes without their import.
+var metaOption = regexp.MustCompile(`\(\.?confluent\.\w+_meta\)`)
+
 // load checks the limits of one file, and prepares it for the compiler.
 func load(path, text string) (file protocompile.SearchResult, err error) {
 	if data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text)); err == nil {
@@ -34,10 +38,14 @@ func load(path, text string) (file protocompile.SearchResult, err error) {
 				"FileDescriptorProto with at most 100 levels of nesting")
 		}
 		file.Proto.Name, file.Proto.SourceCodeInfo = &path, nil
+		nameFields(file.Proto.MessageType)
 		return file, checkDescriptor(file.Proto)
 	}
 	if err := checkSource([]byte(text)); err != nil {
 		return file, err
+	}
+	if metaOption.MatchString(text) && !strings.Contains(text, "meta.proto") {
+		text += "\nimport \"confluent/meta.proto\";"
 	}
 	handler := reporter.NewHandler(nil)
 	if file.AST, err = parser.Parse(path, strings.NewReader(text), handler); err != nil {
@@ -52,6 +60,19 @@ func load(path, text string) (file protocompile.SearchResult, err error) {
 		file = protocompile.SearchResult{Proto: descriptor}
 	}
 	return file, checkDescriptor(descriptor)
+}
+
+// nameFields adds the default JSON names. Python's generated code has none, and the compiler takes
+// a missing name for an empty one.
+func nameFields(messages []*descriptorpb.DescriptorProto) {
+	for _, m := range messages {
+		for _, f := range m.Field {
+			if f.JsonName == nil {
+				f.JsonName = proto.String(defaultJSONName(f.GetName()))
+			}
+		}
+		nameFields(m.NestedType)
+	}
 }
 
 // markMapEntries interprets "option map_entry = true", and reports whether it found one. Tools that
