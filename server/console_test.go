@@ -40,6 +40,7 @@ func TestConsoleAndProxyHaveNoRightsOfTheirOwn(t *testing.T) {
 	root, alice := c.logIn("root", "r"), c.logIn("alice", "a")
 	root.want("POST", "/ui/create-topic", "name=secret", 200)
 	const query = "?topic=secret&id=g&broker=1&partition=0&offset=0&user=root&operation=Read&type=topic&resource=x"
+	c.as("root:r").registers("secret-value", `"int"`, 1)
 	for _, pattern := range slices.Concat(console.Patterns(), restproxy.Patterns()) {
 		method, path, _ := strings.Cut(strings.NewReplacer("{$}", "", "{topic}", "secret", "{partition}", "0").Replace(pattern), " ")
 		caller, body, withoutLogin := alice, "name=other&step=apply", 303
@@ -52,10 +53,13 @@ func TestConsoleAndProxyHaveNoRightsOfTheirOwn(t *testing.T) {
 			c.as("root:r").with("Sec-Fetch-Site: same-site").want(method, path+query, body, 403, "another origin")
 		}
 		switch {
+		case path == "/ui/schema":
+			caller.want(method, path+"?subject=secret-value", "", 404)
+			caller.want(method, path+"?id=1", "", 403)
 		case path == "/ui/logout":
 		case strings.Contains(path, "/instances/"):
 			caller.want(method, path, body, 404, "40403")
-		case method == "GET" && slices.Contains(strings.Fields("/ui/ /ui/topics /ui/groups /ui/connect /ui/create-topic /topics /brokers /v3/clusters"), path):
+		case method == "GET" && slices.Contains(strings.Fields("/ui/ /ui/topics /ui/groups /ui/schemas /ui/connect /ui/create-topic /topics /brokers /v3/clusters"), path):
 			if text, _ := caller.want(method, path, "", 200); strings.Contains(text, "secret") {
 				t.Errorf("%s names the topic", path)
 			}

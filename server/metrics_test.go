@@ -35,7 +35,7 @@ func TestEveryMetricMoves(t *testing.T) {
 		"hanging transaction": scraper.hangingTransaction,
 		"traffic":             scraper.traffic, "groups": scraper.groups, "cluster": scraper.cluster, "names": scraper.names, "limits": scraper.limits,
 		"volume": scraper.volume, "hung reads": scraper.hungReads, "damage": scraper.damage, "healing": scraper.healing,
-		"levels": scraper.levels, "transactions": scraper.transactions, "security": scraper.security,
+		"levels": scraper.levels, "transactions": scraper.transactions, "security": scraper.security, "schemas": scraper.schemas,
 	} {
 		playing.Go(func() { t.Run(name, func(t *testing.T) { scene(scraper{t, &seen, &moved}) }) })
 	}
@@ -58,6 +58,7 @@ func (s scraper) traffic() {
 	was := s.rose(nil, series{`build_info{goversion="` + runtime.Version() + `",version="test"}`: 1, "cluster_controller": 1}, b)
 	w := apitest.Dial(s, b.KafkaAddr())
 	defer w.Close()
+	w.Request(s, &kmsg.ApiVersionsRequest{}) // the broker closes a connection that stays silent
 	s.create(b, "t", []int32{1}, []int32{1})
 	s.rose(was, series{"cluster_topics": 1, "cluster_partitions": 2, "partition_leaders": 2, `limit_used{setting="millrace.max.topics"}`: 1,
 		"raft_leadership_changes_total": 2, `kafka_connections{listener="plaintext"}`: 1}, b)

@@ -249,3 +249,28 @@ func TestDecodingOverHTTP(t *testing.T) {
 	c.want("GET", "/ui/records?topic=t&q=value.id+%3E+5", "", 200, "9223372036854775807", "&lt;b&gt;", "Id 1, for the value")
 	c.want("GET", "/ui/schema?id=3", "", 200, "Changes from version 1 to 2", "changed good")
 }
+
+func TestOrderOfReferencesCountsWhereItDecides(t *testing.T) {
+	t.Parallel()
+	c, _ := openAPIBroker(t, 1)
+	register := func(subject, text string, id int, references ...string) {
+		c.registers(subject, `syntax = "proto3"; `+text, id, `"schemaType":"PROTOBUF","references":[`+strings.Join(references, ",")+"]")
+	}
+	const cents, euros, w = `{"name":"m","subject":"cents","version":1}`, `{"name":"m","subject":"euros","version":1}`, `{"name":"w","subject":"w","version":1}`
+	const text = `import "m"; import "w"; message O { M m = 1; }`
+	register("cents", "message M { int32 cents = 1; }", 1)
+	register("euros", "message M { string euros = 1; }", 2)
+	register("w", `import "m";`, 3, cents)
+	register("a", text, 4, w, euros)
+	register("b", text, 5, euros, w)
+	register("c", text, 6, w, cents)
+	register("d", text, 6, cents, w)
+}
+
+func (s scraper) schemas() {
+	c, _ := openAPIBroker(s.T, 1)
+	wantCode(s.T, apitest.Dial(s, c.broker.KafkaAddr()), apitest.EditRequest("t", "confluent.value.schema.validation=true"), nil)
+	c.registers("s", `"int"`, 1)
+	c.want("POST", recordsOfT, "plain", 400)
+	s.rose(nil, series{"schemas_bytes": 2*256 + 5, "schemas_max_bytes": 16 << 20, `schema_invalid_records_total{topic="t"}`: 1}, c.broker)
+}

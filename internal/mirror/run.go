@@ -58,6 +58,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err := r.m.schemas.Do(ctx); err != nil {
 		return err
 	}
+	r.m.reserveIDs(ctx)
 	defer start(ctx, r.copier)()
 	if err := r.syncTopics(ctx); err != nil {
 		return err

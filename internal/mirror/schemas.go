@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -65,7 +66,7 @@ func (m *Mirror) planSchemas(ctx context.Context, d *schemas.Dump, mirrorOf stri
 	if d == nil {
 		return nil, nil
 	}
-	plan, err := schemacopy.New(ctx, d, m.target.registry(), mirrorOf)
+	plan, err := schemacopy.New(ctx, d, m.target.registry(), schemacopy.Options{MirrorOf: mirrorOf, ForRecords: true})
 	return plan, m.target.aboutSchemas(err)
 }
 
@@ -117,6 +118,14 @@ func (f *schemaFollower) follow(ctx context.Context) (err error) {
 	return err
 }
 
+// reserveIDs keeps the target from assigning the ids that a source without schemas will assign first.
+// A mirror that may not do so goes on, and finds a clash if there ever is one.
+func (m *Mirror) reserveIDs(ctx context.Context) {
+	if has, _ := m.source.hasRegistry(ctx); has && !m.config.NoSchemas {
+		_, _ = schemaclient.Call[any](ctx, m.target.registry(), http.MethodPost, schemas.DumpPath, schemas.Entry{LastID: schemas.IDGap})
+	}
+}
+
 // promoteSchemas makes the subjects of some copies writable, and with a source's last copy all of its
 // subjects. It comes before the topics' promotion, since a repeated command would not know those.
 func (m *Mirror) promoteSchemas(ctx context.Context, topics []*Topic) error {
@@ -144,10 +153,8 @@ func (m *Mirror) promoteSchemas(ctx context.Context, topics []*Topic) error {
 // backUpSchemas comes after the records, so that the backup has the schema of each.
 func (m *Mirror) backUpSchemas(ctx context.Context) (*schemas.Dump, error) {
 	d, err := m.sourceSchemas(ctx)
-	if d != nil {
-		if d.Meanings = nil; d.Hidden > 0 {
-			m.notef("%s", schemacopy.HiddenNote(d))
-		}
+	if d != nil && d.Hidden > 0 {
+		m.notef("%s", schemacopy.HiddenNote(d))
 	}
 	return d, err
 }

@@ -85,3 +85,22 @@ func TestClashOfSchemasStopsACopy(t *testing.T) {
 	r.fails(r.mirror().NewRunner().Run(r.Context()), "--no-schemas")
 	got(r.restore(r.backup(func(c *Config) { c.NoSchemas = true }), RestoreOptions{}))
 }
+
+func TestRestoreKeepsDeletedIDsUnused(t *testing.T) {
+	r := newRig(t)
+	r.create(r.source, "t")
+	got(r.register(r.source, "s", `"int"`))
+	first := r.backup()
+	got(r.ask(r.source, "DELETE", "/subjects/s", nil))
+	got(r.ask(r.source, "DELETE", "/subjects/s?permanent=true", nil))
+	got(r.restore(r.backup(), RestoreOptions{}))
+	if id := got(r.register(r.target, "s", `"string"`)); id == 1 {
+		t.Fatal("the id of restored records has a new meaning")
+	}
+	for _, name := range []string{"u", "v"} { // only the version's number is taken
+		got(r.restore(first, RestoreOptions{As: name}, "t"))
+	}
+	if have := got(schemaclient.OverKafka(r.target.Kgo()).Named(r.Context(), schemas.Name{ID: 1}, "")); have.Version != 2 || !have.Deleted {
+		t.Errorf("%#v", have)
+	}
+}

@@ -40,7 +40,7 @@ func TestNamesAreWrittenOnce(t *testing.T) {
 	name := regexp.MustCompile(`^"\w*[._:-][\w.-]*"$`) // a plain word has other uses too
 	homes := map[string]string{}
 	eachString(t, "internal/protocol", func(file, literal string) {
-		if name.MatchString(literal) {
+		if name.MatchString(literal) && strings.Trim(literal, `".:-`) != "" {
 			homes[literal] = file
 		}
 	})

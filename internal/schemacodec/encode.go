@@ -2,6 +2,7 @@ package schemacodec
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schemaformat"
 )
 
@@ -91,7 +93,7 @@ func (e *Encoder) Encode(r *kgo.Record) error {
 			return invalid("the header %s would override the %s's schema; leave it out", schemas.Headers[part], part)
 		}
 		payload, err := e.encode(part, bytes.TrimPrefix(text, []byte("\ufeff")))
-		if err != nil {
+		if err = cmp.Or(err, rules.CheckEscapes(text)); err != nil {
 			return invalid("the %s does not match schema %d: %v", part, e.Versions[part].ID, err)
 		}
 		set(r, part, append(schemas.AppendID(make([]byte, 0, 5+len(payload)), e.Versions[part].ID), payload...))

@@ -1,10 +1,10 @@
 package schemacodec
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
@@ -29,12 +29,22 @@ func Parse(v schemas.Version, imports []schemas.Imported, lax bool) (*schemaform
 
 // Identity hashes what an id means. It covers the identities of the references, because a version's
 // number can be used again after a permanent deletion. Registries store it, so it never changes.
-func Identity(s *schemaformat.Schema, references []schemas.Reference, of func(schemas.Reference) [32]byte) [32]byte {
-	text := fmt.Appendf(nil, "%x", s.Fingerprint())
-	for _, r := range slices.SortedStableFunc(slices.Values(references), func(a, b schemas.Reference) int { return cmp.Compare(a.Name, b.Name) }) {
-		text = fmt.Appendf(text, " %x %x %d %x", r.Name, r.Subject, r.Version, of(r))
+//
+// The order of references decides between two definitions of a name. For Protobuf, whose imports have
+// no order, it counts only by what the names then mean.
+func Identity(s *schemaformat.Schema, references []schemas.Reference, find func(schemas.Reference) (schemas.Version, error), of func(schemas.Reference) [32]byte) [32]byte {
+	var lines []string
+	for _, r := range references {
+		lines = append(lines, fmt.Sprintf(" %x %x %d %x", r.Name, r.Subject, r.Version, of(r)))
 	}
-	return sha256.Sum256(text)
+	if s.Type() == schemaformat.Protobuf {
+		_, _ = schemas.Imports(references, func(r schemas.Reference) (schemas.Version, error) { // it has succeeded for Parse
+			lines = append(lines, fmt.Sprintf(" %x=%x", r.Name, of(r)))
+			return find(r)
+		})
+		slices.Sort(lines)
+	}
+	return sha256.Sum256(fmt.Appendf(nil, "%x%s", s.Fingerprint(), strings.Join(lines, "")))
 }
 
 // cacheBytes bounds the texts of a Cache's schemas, each with its references and at least 1 KiB.

@@ -73,43 +73,87 @@ func newSide(d *schemas.Dump) side {
 type planner struct {
 	Plan
 	source, target side
-	mirrorOf       string
-	identities     map[schemas.Place][32]byte
-	guids          map[string][]byte // the identity of each
-	clashes        Clashes
+	Options
+	displaced  map[schemas.Place]bool // the target has another schema there
+	identities map[schemas.Place][32]byte
+	guids      map[string][]byte // the identity of each
+	clashes    Clashes
 }
 
-// New plans to add what the target lacks. mirrorOf is empty, or the source's cluster id: the subjects
-// that such a copy creates then follow the source, with deletions and settings, until [Promote].
-func New(ctx context.Context, source *schemas.Dump, target schemaclient.Client, mirrorOf string) (*Plan, error) {
+// Options say what a copy is for.
+type Options struct {
+	// MirrorOf is empty, or the source's cluster id: the subjects that such a copy creates then follow
+	// the source, with deletions and settings, until [Promote].
+	MirrorOf string
+	// ForRecords says that only the ids must stay. A version whose number is taken gets another.
+	ForRecords bool
+}
+
+// New plans to add what the target lacks.
+func New(ctx context.Context, source *schemas.Dump, target schemaclient.Client, o Options) (*Plan, error) {
 	there, err := Read(ctx, target)
 	if err != nil {
 		return nil, err
 	}
-	p := planner{Plan: Plan{Notes: []string{}}, source: newSide(source), target: newSide(there), mirrorOf: mirrorOf,
+	p := planner{Plan: Plan{Notes: []string{}}, source: newSide(source), target: newSide(there), Options: o, displaced: map[schemas.Place]bool{},
 		identities: map[schemas.Place][32]byte{}, guids: map[string][]byte{}}
 	for _, m := range there.Meanings {
 		p.guids[m.GUID] = m.Identity
 	}
 	p.planRemovals()
 	p.planSettings()
-	lastID := source.LastID
 	for _, v := range p.source.ordered {
 		if err := p.planVersion(v); err != nil {
 			p.clashes = append(p.clashes, fmt.Sprintf("%s: %v", v, err))
 		}
-		lastID = max(lastID, v.ID)
 	}
+	p.planIDs()
 	if len(p.clashes) > 0 {
 		return nil, p.clashes
-	}
-	if p.Added > 0 && there.LastID < schemas.AfterGap(lastID)-schemas.IDGap/2 { // the source may go on registering
-		p.steps = slices.Insert(p.steps, 0, schemas.Entry{LastID: schemas.AfterGap(lastID)})
 	}
 	if source.Hidden > 0 {
 		p.Notes = append(p.Notes, HiddenNote(source))
 	}
 	return &p.Plan, nil
+}
+
+// planIDs keeps the target from using an id that the source's records may name, now or later.
+func (p *planner) planIDs() {
+	var highest int32
+	listed := map[int32]bool{}
+	for _, v := range p.source.Versions {
+		highest, listed[v.ID] = max(highest, v.ID), true
+	}
+	for _, id := range slices.Sorted(maps.Keys(p.source.Meanings)) {
+		if there, used := p.target.Meanings[id]; used && !listed[id] && !bytes.Equal(there.Identity, p.source.Meanings[id].Identity) {
+			p.clashes = append(p.clashes, fmt.Sprintf("id %d, which the source has deleted, is another schema in the target", id))
+		}
+		highest = max(highest, id)
+	}
+	behind := p.source.LastID > p.target.LastID
+	if p.MirrorOf != "" { // by the counters, mirrors in both directions would raise each other without end
+		behind = highest > p.target.LastID || p.target.LastID == 0
+	}
+	if last := schemas.AfterGap(max(highest, p.source.LastID)); (p.Added > 0 || behind) && p.target.LastID < last-schemas.IDGap/2 {
+		p.steps = slices.Insert(p.steps, 0, schemas.Entry{LastID: last})
+	}
+}
+
+// renumber returns where a version goes whose number is taken: to its id's place in the subject, or
+// soft-deleted to a free number.
+func (p *planner) renumber(v schemas.Version) schemas.Version {
+	p.displaced[v.Place()], v.Deleted = true, true
+	for _, other := range slices.Concat(p.target.Versions, p.source.Versions) {
+		if other.Subject == v.Subject && p.target.at[other.Place()].ID == v.ID {
+			v.Version, v.Deleted = other.Version, other.Deleted
+			return v
+		} else if other.Subject == v.Subject {
+			v.Version = max(v.Version, other.Version+1)
+		}
+	}
+	p.target.Versions = append(p.target.Versions, v)
+	p.Notes = append(p.Notes, fmt.Sprintf("id %d becomes the soft-deleted %s, since its number is taken", v.ID, v))
+	return v
 }
 
 // HiddenNote says that a dump is incomplete.
@@ -120,9 +164,9 @@ func HiddenNote(d *schemas.Dump) string {
 // follows reports whether the copy may change what the target has of a subject.
 func (p *planner) follows(subject string) bool {
 	if there := p.target.Settings[subject][schemas.MirrorOf]; there != "" {
-		return there == p.mirrorOf
+		return there == p.MirrorOf
 	}
-	return p.mirrorOf != "" && subject != "" && !p.target.has[subject]
+	return p.MirrorOf != "" && subject != "" && !p.target.has[subject]
 }
 
 // planRemovals removes nothing that the source may merely be hiding.
@@ -148,7 +192,7 @@ func (p *planner) planSettings() {
 		want, have := p.source.Settings[subject].With(schemas.Settings{schemas.MirrorOf: ""}), p.target.Settings[subject]
 		switch inSource := p.source.has[subject] || len(want) > 0; {
 		case p.follows(subject) && inSource:
-			want = want.With(schemas.Settings{schemas.MirrorOf: p.mirrorOf})
+			want = want.With(schemas.Settings{schemas.MirrorOf: p.MirrorOf})
 		case p.follows(subject) && have[schemas.MirrorOf] != "" && p.source.Hidden == 0: // the source has removed it
 		default:
 			want = p.addedSettings(subject, want, have)
@@ -171,7 +215,7 @@ func (p *planner) addedSettings(subject string, want, have schemas.Settings) sch
 	all := want.With(have)
 	if p.target.has[subject] || subject == "" && slices.ContainsFunc(p.target.Versions, func(v schemas.Version) bool { return !p.follows(v.Subject) }) {
 		all = have
-	} else if subject == "" && p.mirrorOf != "" && len(p.target.has) > 0 { // it has only copies
+	} else if subject == "" && p.MirrorOf != "" && len(p.target.has) > 0 { // it has only copies
 		all = want
 	}
 	for _, key := range slices.Sorted(maps.Keys(want)) {
@@ -197,7 +241,11 @@ func (p *planner) planVersion(v schemas.Version) error {
 	guid := cmp.Or(strings.ToLower(v.GUID), schemas.Name{GUID: [16]byte(identity[:])}.String())
 	meaning, used := p.target.Meanings[v.ID]
 	there, exists := p.target.at[v.Place()]
-	switch p.identities[v.Place()] = identity; {
+	if p.identities[v.Place()] = identity; exists && there.ID != v.ID && p.ForRecords {
+		v = p.renumber(v)
+		there, exists = p.target.at[v.Place()]
+	}
+	switch {
 	case used && !bytes.Equal(meaning.Identity, identity[:]):
 		return fmt.Errorf("its id %d is or was another schema in the target", v.ID)
 	case used && v.GUID != "" && guid != meaning.GUID:
@@ -208,6 +256,8 @@ func (p *planner) planVersion(v schemas.Version) error {
 		return fmt.Errorf("it has id %d, and in the target %d", v.ID, there.ID)
 	case exists:
 		p.Present++
+	case slices.ContainsFunc(v.References, func(r schemas.Reference) bool { return p.displaced[r.Place()] }):
+		return errors.New("it refers to a version that is another schema in the target")
 	default:
 		p.Added++
 	}
@@ -227,12 +277,13 @@ func (p *planner) identify(v schemas.Version) (identity [32]byte, err error) {
 	} else if v.ID <= 0 || v.Version <= 0 {
 		return identity, errors.New("it needs an id and a version from 1")
 	}
-	imports, err := schemas.Imports(v.References, func(r schemas.Reference) (schemas.Version, error) {
+	find := func(r schemas.Reference) (schemas.Version, error) {
 		if _, ok := p.identities[r.Place()]; !ok {
 			return v, fmt.Errorf("it refers to version %d of subject %q, which is missing or cannot be copied", r.Version, r.Subject)
 		}
 		return p.source.at[r.Place()], nil
-	})
+	}
+	imports, err := schemas.Imports(v.References, find)
 	if err = cmp.Or(schemas.CheckSubject(v.Subject), v.Check(), err); err != nil {
 		return identity, err
 	}
@@ -240,7 +291,7 @@ func (p *planner) identify(v schemas.Version) (identity [32]byte, err error) {
 	if err != nil {
 		return identity, err
 	}
-	return schemacodec.Identity(parsed, v.References, func(r schemas.Reference) [32]byte { return p.identities[r.Place()] }), nil
+	return schemacodec.Identity(parsed, v.References, find, func(r schemas.Reference) [32]byte { return p.identities[r.Place()] }), nil
 }
 
 // Apply carries the plan out. p may be nil.

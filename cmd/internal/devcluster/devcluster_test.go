@@ -72,9 +72,9 @@ func TestSamplesAreLiveAndGoWithTheCluster(t *testing.T) {
 			t.Errorf("%d brokers in %s", len(cluster.Nodes()), cluster.Dir())
 		}
 		started, live := time.Now(), map[string]bool{}
-		sub := must(c.Subscribe(ctx, client.Topics("sample.orders", "sample.clicks", "sample.customers")))(t)
+		sub := must(c.Subscribe(ctx, client.Topics("sample.orders", "sample.clicks", "sample.customers", "sample.payments")))(t)
 		for r, err := range sub.Records(ctx) {
-			if check(t, err); len(r.Key) == 0 || !json.Valid(r.Value) {
+			if check(t, err); len(r.Key) == 0 || json.Valid(r.Value) == (r.Topic == "sample.payments") {
 				t.Fatalf("%s has the record %q: %q", r.Topic, r.Key, r.Value)
 			}
 			if r.Timestamp.After(started) {

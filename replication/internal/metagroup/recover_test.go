@@ -38,7 +38,7 @@ func TestRecoveryIsAtomic(t *testing.T) {
 			missing, err := s.Missing(nil)
 			testutil.Must(t, errors.Join(err, s.Close()))
 			if done == nil {
-				if added != 4 || missing != 1 {
+				if added != 5 || missing != 1 {
 					t.Errorf("%d entries, %d missing voters", added, missing)
 				}
 				break

@@ -11,7 +11,23 @@ func Dump(state *metadata.Registry) *schemas.Dump {
 	if state.Revision() == 0 {
 		return nil
 	}
-	return dumpOf(state, func(string) bool { return true }, false)
+	d := dumpOf(state, func(string) bool { return true }, false)
+	addMeanings(d, state, true)
+	return d
+}
+
+// addMeanings adds those of all ids, or only of the listed ones and those that no subject has.
+func addMeanings(d *schemas.Dump, state *metadata.Registry, all bool) {
+	listed := map[int32]bool{}
+	for _, v := range d.Versions {
+		listed[v.ID] = true
+	}
+	d.Meanings = map[int32]schemas.Meaning{}
+	for s := range state.Schemas() {
+		if all || listed[s.ID] || len(s.Subjects) == 0 {
+			d.Meanings[s.ID] = schemas.Meaning{GUID: schemas.Name{GUID: s.GUID}.String(), Identity: s.Identity[:]}
+		}
+	}
 }
 
 // dumpOf returns some subjects, with the versions that they refer to. brief leaves those out, and all texts.
@@ -41,16 +57,7 @@ func dumpOf(state *metadata.Registry, selects func(string) bool, brief bool) *sc
 func (c *call) dump() (any, error) {
 	d := dumpOf(c.state, c.selects, c.flag("brief"))
 	if c.flag("meanings") {
-		d.Meanings = map[int32]schemas.Meaning{}
-		listed, imports := map[int32]bool{}, c.deps.Authorizer.Allowed(c.caller.Subject, action(acl.Alter, ""))
-		for _, v := range d.Versions {
-			listed[v.ID] = true
-		}
-		for s := range c.state.Schemas() {
-			if imports || listed[s.ID] {
-				d.Meanings[s.ID] = schemas.Meaning{GUID: schemas.Name{GUID: s.GUID}.String(), Identity: s.Identity[:]}
-			}
-		}
+		addMeanings(d, c.state, c.deps.Authorizer.Allowed(c.caller.Subject, action(acl.Alter, "")))
 	}
 	return d, nil
 }

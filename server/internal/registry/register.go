@@ -39,6 +39,13 @@ func (c *call) parse(v schemas.Version) (*candidate, error) {
 	} else if err := cmp.Or(v.Check(), c.resolve(s)); err != nil {
 		return nil, err
 	}
+	live, _ := c.versions(c.subject, false)
+	for _, known := range live { // a producer that starts need not wait for the workers
+		if stored := c.state.Schema(known.ID); stored.Text == v.Schema && stored.Type == v.Type() && slices.Equal(describe(c.state, "", known).References, s.References) {
+			parsed, err := c.parsed(c.state, known.ID)
+			return &candidate{Version: v, parsed: parsed, identity: stored.Identity}, err
+		}
+	}
 	imports, err := schemas.Imports(s.References, finder(c.state))
 	if err != nil {
 		return nil, err
@@ -50,7 +57,7 @@ func (c *call) parse(v schemas.Version) (*candidate, error) {
 				return s.flaw
 			}
 		}
-		s.identity = schemacodec.Identity(s.parsed, s.References, func(r schemas.Reference) [32]byte { return target(c.state, r).Identity })
+		s.identity = schemacodec.Identity(s.parsed, s.References, finder(c.state), func(r schemas.Reference) [32]byte { return target(c.state, r).Identity })
 		return nil
 	})
 }

@@ -158,6 +158,8 @@ func (c *call) run(r route) (any, error) {
 func (c *call) commit(cmd *metadata.AlterSchemas, changes ...string) (id int32, err error) {
 	if !c.current {
 		return 0, errStale
+	} else if c.ctx.Err() != nil {
+		return 0, schemas.Errorf(schemas.Unavailable, "the check has taken more than %v, and nothing was changed; try again, or split a large schema", requestTime)
 	} else if why := c.caller.Refusal(); why != "" {
 		return 0, schemas.Errorf(schemas.NotPermitted, "%s", why)
 	}

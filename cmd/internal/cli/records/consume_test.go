@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/schemacodec"
 )
 
 func TestRecordsOnATerminal(t *testing.T) {
@@ -25,7 +26,7 @@ func TestRecordsOnATerminal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := format(nil, r); err != nil || !strings.Contains(string(got), want) {
+		if got, err := format(nil, schemacodec.Decoded{Record: r}); err != nil || !strings.Contains(string(got), want) {
 			t.Errorf("%s: %q, %v; want %q", layout, got, err, want)
 		}
 	}

@@ -73,6 +73,7 @@ type recordSource func() (*inputRecord, error)
 
 // input is a file that produce reads, or its standard input.
 type input struct {
+	encoded   bool   // values are JSON for a schema, so white space around them is not stored
 	name      string // of the file
 	from      io.Reader
 	maxRecord int                              // the topic's max.message.bytes

@@ -102,6 +102,9 @@ func (f *fileReader) next() (*inputRecord, error) {
 		if err == nil {
 			err = f.address(r)
 		}
+		if err == errBlankLine {
+			continue
+		}
 		if err != nil {
 			f.close()
 		}

@@ -207,7 +207,7 @@ func (o *produceOptions) prepare(p *production, total int64) (stop func()) {
 // records reads files, and addresses each record to the topic.
 func (o *produceOptions) records(files []inputFile, to *destination) *fileReader {
 	return &fileReader{
-		stdin:  input{from: o.app.In, maxRecord: to.maxRecord, notef: to.notef},
+		stdin:  input{from: o.app.In, maxRecord: to.maxRecord, notef: to.notef, encoded: o.schemas.Value != ""},
 		layout: o.layout, files: files, address: to.address,
 	}
 }

@@ -1,6 +1,7 @@
 package records
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"time"
@@ -15,6 +16,9 @@ import (
 
 // anyPartition in a record leaves the choice to the partitioner.
 const anyPartition = -1
+
+// errBlankLine has a line between values in JSON skipped.
+var errBlankLine = errors.New("a blank line")
 
 // destination is the topic that produce writes to.
 type destination struct {
@@ -32,6 +36,9 @@ type destination struct {
 // input says that will not be stored gets a note.
 func (d *destination) address(r *inputRecord) error {
 	o := d.options
+	if o.schemas.Value != "" && o.layout == linesLayout && !o.tombstones && len(bytes.TrimSpace(r.Value)) == 0 {
+		return errBlankLine
+	}
 	if r.Topic != "" && r.Topic != o.topic && !r.consumed {
 		d.notef("%v names the topic %q, but all records go to %q", r.place, r.Topic, o.topic)
 	}

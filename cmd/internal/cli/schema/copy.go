@@ -138,7 +138,7 @@ func (o *importing) open(from string) (schemaclient.Client, error) {
 }
 
 func (o *importing) run(ctx context.Context, registry schemaclient.Client, d *schemas.Dump, unsupported schemacopy.Clashes) error {
-	plan, err := schemacopy.New(ctx, d, registry, "")
+	plan, err := schemacopy.New(ctx, d, registry, schemacopy.Options{})
 	clashes, _ := errors.AsType[schemacopy.Clashes](err)
 	if clashes = append(clashes, unsupported...); len(clashes) > 0 {
 		for _, text := range clashes[1:] {

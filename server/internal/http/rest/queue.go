@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
@@ -87,10 +88,13 @@ func (c *call) deliver(r *read, queue *gateway.Queue, all []gateway.Delivery) er
 			r.decoder = nil
 		}
 		decoded, err := r.decoder.Decode(c.R.Context(), d.Record)
+		if err != nil { // with this code the records lose no delivery
+			return &gateway.Error{Code: kerr.BrokerNotAvailable, Message: err.Error()}
+		}
 		if r.decoder == nil && c.query.Has("decode") {
 			decoded.Fault = "the decoded records are too large for one response; ask for fewer with max"
 		}
-		if err := cmp.Or(err, r.appendLine(decoded)); err != nil {
+		if err := r.appendLine(decoded); err != nil {
 			return err
 		}
 		r.out.Truncate(r.out.Len() - len("}\n"))

@@ -8,6 +8,10 @@ configs:
   compression.lz4.level: "9"
   compression.type: producer
   compression.zstd.level: "3"
+  confluent.key.schema.validation: "false"
+  confluent.key.subject.name.strategy: io.confluent.kafka.serializers.subject.TopicNameStrategy
+  confluent.value.schema.validation: "false"
+  confluent.value.subject.name.strategy: io.confluent.kafka.serializers.subject.TopicNameStrategy
   delete.retention.ms: "86400000"
   errors.deadletterqueue.group.enable: "false"
   file.delete.delay.ms: "60000"
@@ -28,6 +32,8 @@ configs:
   millrace.compression: zstd
   millrace.durability: fsync
   millrace.fetch.inflate: auto
+  millrace.schema.validation: id
+  millrace.schema.validation.action: reject
   min.cleanable.dirty.ratio: "0.5"
   min.compaction.lag.ms: "0"
   min.insync.replicas: "1"

@@ -24,7 +24,7 @@ export function parse(markup) {
  */
 function addPrefix(page) {
   const api = new URL("../api/v1/", location.href).href;
-  for (const example of page.querySelectorAll(".snippet pre")) {
+  for (const example of page.querySelectorAll(".snippet pre:not(:has(span))")) {
     example.textContent = example.textContent.replaceAll(`${location.origin}/api/v1/`, api);
   }
 }
