@@ -111,7 +111,7 @@ func TestRegistryFaultsMakeNoDeadLetters(t *testing.T) {
 				stop()
 				return nil
 			}, append(options, client.HandlerTimeout(100*time.Millisecond))...)
-			if stop(); errors.Is(err, client.ErrDenied) != (code == http.StatusForbidden) || (attempt == 1) != (err == nil) {
+			if stop(); errors.Is(err, client.ErrDenied) != (code == http.StatusForbidden) || (attempt == 1 && err == nil) != (code == http.StatusServiceUnavailable) {
 				t.Errorf("status %d, queue %v: handled in attempt %d, and ended with %v", code, queue, attempt, err)
 			}
 		}

@@ -259,7 +259,7 @@ func (l *layoutReader) noteLineEnding(c chunk) {
 	switch {
 	case c.place.number > 1 && !strings.Contains(l.ending, "\n") && bytes.HasPrefix(bytes.TrimPrefix(c.text, []byte("\r")), []byte("\n")):
 		l.in.notef(`%v begins with a line break, which is stored; if records are on lines of their own, end the layout with \n`, c.place)
-	case !l.oneLine(), l.in.encoded && bytes.HasSuffix(c.text, []byte("}\r")):
+	case !l.oneLine(), l.in.encoded && strings.HasSuffix(l.layout, `%v\n`) && bytes.HasSuffix(c.text, []byte("\r")):
 	case !c.terminated && bytes.Contains(bytes.TrimSuffix(c.text, []byte("\r")), []byte("\r")):
 		l.in.notef(`%v holds \r and ends without \n, so it is one record; if \r ends its lines, end the layout with \r`, c.place)
 	case l.leavesCarriageReturn(c.text) && l.parts[len(l.parts)-2].modifier != "base64": // its decoder skips \r

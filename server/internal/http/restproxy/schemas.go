@@ -101,10 +101,12 @@ type schemasV2 struct {
 	ids  [2]*int32 // for the response
 }
 
+var schemaFields = [2]string{schemas.Key: "key_schema", schemas.Value: "value_schema"}
+
 // addFields ignores them for a format without schemas, since some clients always send them.
 func (s *schemasV2) addFields(f format, to fields) fields {
 	for _, part := range schemas.Parts {
-		ref, name := &s.refs[part], part.String()+"_schema"
+		ref, name := &s.refs[part], schemaFields[part]
 		if to[name], to[name+"_id"] = ignore, ignore; schemaTypes[f] != "" {
 			ref.part, ref.format, to[name], to[name+"_id"] = part, f, text(&ref.text), whole(&ref.id)
 		}
