@@ -83,6 +83,9 @@ type Proposal = replica.Proposal
 // Guard is what must still hold when a batch is appended.
 type Guard = replica.Guard
 
+// AppendCheck is the type of Guard.Check.
+type AppendCheck = replica.AppendCheck
+
 // Result says where an accepted batch went.
 type Result = replica.Result
 

@@ -27,6 +27,8 @@ type Limits struct {
 	AllowControl bool
 	// Imported admits what another log has stored: gaps between offsets, and an append time.
 	Imported bool
+	// HeaderRules may be nil. It is a pointer so that Limits stays comparable.
+	HeaderRules *[]HeaderRule
 }
 
 // Check validates a whole frame as a client sent it, so that no later stage has to. It checks the
@@ -117,6 +119,9 @@ func checkRecords(frame []byte, h Header, limits Limits, v *visitor) (newest int
 func walkRecords(w *walker, h Header, limits Limits) (newest int64, err error) {
 	oldest, youngest := timestampRange(limits)
 	newest = -1
+	if limits.HeaderRules != nil {
+		w.rules = *limits.HeaderRules
+	}
 	previous, gaps := -1, int(h.LastOffsetDelta-(h.NumRecords-1))
 	var raw rawRecord // not from next: copying it costs as much as parsing it
 	for i := range int(h.NumRecords) {
@@ -133,6 +138,11 @@ func walkRecords(w *walker, h Header, limits Limits) (newest int64, err error) {
 			return 0, recordErrorf(InvalidTimestamp, i, "timestamp %d, must be within %d and %d", timestamp, oldest, youngest)
 		case raw.nullKey && limits.RequireKeys:
 			return 0, recordErrorf(NullKey, i, "the topic is compacted")
+		case w.matched == nil:
+		case w.matched.Rejection != "":
+			return 0, recordErrorf(InvalidRecord, i, "it has the header %s, but %s", w.matched.Name, w.matched.Rejection)
+		default:
+			w.matched = nil
 		}
 		if v := w.visitor; v != nil {
 			v.visit(raw.key, raw.value, v.values)

@@ -142,12 +142,16 @@ const (
 	VoidMarkerDone VoidCode = 9
 	// VoidTooManyTransactions means that the partition has its largest number of open transactions.
 	VoidTooManyTransactions VoidCode = 10
+	// VoidRejected means that a condition of the batch does not hold, or that the key index is full.
+	VoidRejected VoidCode = 11
+	// VoidIndexBehind means that the key index lacks records before the batch. The client retries.
+	VoidIndexBehind VoidCode = 12
 )
 
 // voidNames are the texts of VoidCode.
 var voidNames = [...]string{
 	"", "duplicate", "out of order sequence", "not leader", "fenced epoch", "stale term", "duplicate, too old",
-	"unverified", "not in transaction", "marker done", "too many transactions",
+	"unverified", "not in transaction", "marker done", "too many transactions", "rejected", "index behind",
 }
 
 // String returns the code in words.

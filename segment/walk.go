@@ -21,6 +21,10 @@ type walker struct {
 	visitor *visitor  // gets the headers instead; may be nil
 	err     error     // of the reader, io.EOF included
 	bad     bool      // met a varint that is too long or truncated
+	length  int64     // of the last record, without its length field
+
+	rules   []HeaderRule
+	matched *HeaderRule // the one that decides about the last record, or nil
 }
 
 // rawRecord is a record as the walker finds it.
@@ -67,6 +71,7 @@ func (w *walker) wrap(i int, err error) error {
 func (w *walker) record(raw *rawRecord) (err error) {
 	length := w.varint(maxVarint)
 	end := w.offset() + length
+	w.length = length
 	if w.bad {
 		return errVarint
 	}
@@ -114,6 +119,9 @@ func (w *walker) headers(raw *rawRecord, end int64) error {
 		return fmt.Errorf("%d headers in %d bytes", count, end-w.offset())
 	}
 	for range count {
+		if w.rules != nil {
+			w.matchRule()
+		}
 		key, null, err := w.bytes(end)
 		if err == nil && null {
 			err = errors.New("null")

@@ -13,9 +13,11 @@ import (
 	"github.com/millrace/millrace/server/internal/archiver"
 	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/http/monitoring"
+	"github.com/millrace/millrace/server/internal/keyindex"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/relay"
 	"github.com/millrace/millrace/server/internal/routing"
+	"github.com/millrace/millrace/server/internal/scheduler"
 )
 
 // hostConfig returns the configuration of the replication layer.
@@ -38,7 +40,8 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 		CacheBytes:                 settings.Budgets().Cache,
 		PeerMemory:                 settings.Budgets().Peer,
 		Observer:                   b.meters,
-		Archive:                    b.archiver,
+		Archive:                    compactionLimits{b.archiver, &b.keys},
+		LoadingOn:                  b.loadingOn,
 		Fatal: func(err error) {
 			select {
 			case b.fatal <- err:
@@ -80,7 +83,13 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.config.warnOfOpenPorts(s, deps.Switches())
 	deps.CheckLinks, deps.Archive = b.host.CheckLinks, b.archiver.Ask
 	deps.RPCTLSOptional, deps.BootstrapUser = b.config.RPCTLS == "optional", b.bootstrapUser
+	deps.Keys = keyindex.New(b.context, b.host, b.router, deps.Configs, logger)
+	b.keys.Store(deps.Keys)
 	b.api = api.New(deps)
+	b.scheduler = scheduler.New(scheduler.Deps{Host: b.host, Keys: deps.Keys, Configs: deps.Configs, Logger: logger,
+		ProducerID: b.api.ProducerID, Append: b.api.Share().Peers().Append})
+	b.workers.Go(deps.Keys.Run)
+	b.workers.Go(func() { b.scheduler.Run(b.draining) })
 	b.logins = login.New(login.Deps{Metadata: cluster, Logger: logger, Draining: b.draining, Report: b.api.Audit().Login})
 	b.listeners = b.newListeners(s.kafka, deps)
 	b.info.Listeners = b.listeners.String()
@@ -120,6 +129,7 @@ func (b *Broker) process() api.Process {
 	p.Warnings = append(p.Warnings, b.providerWarnings()...)
 	p.Warnings = append(p.Warnings, b.auditWarnings()...)
 	p.Warnings = append(p.Warnings, b.api.LimitWarnings()...)
+	p.Warnings = slices.Concat(p.Warnings, b.keys.Load().Warnings(), b.scheduler.Warnings())
 	p.Archive, p.Warnings = b.archiver.Status(), append(p.Warnings, b.archiver.Warnings()...)
 	for _, hung := range b.host.HungDisks() {
 		p.HungDisks = append(p.HungDisks, hung.Folder)

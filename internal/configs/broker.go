@@ -29,6 +29,7 @@ type Broker struct {
 	DeleteTopics       bool          // delete.topic.enable
 	Partitions         int32         // num.partitions
 	ReplicationFactor  int16         // default.replication.factor
+	KeyedMemory        int64         // millrace.keyed.memory.bytes
 	PartitionBytes     int64         // millrace.fetch.partition.max.bytes
 	FetchMaxBytes      int64         // fetch.max.bytes
 	RackAware          bool          // replica.selector.class
@@ -109,6 +110,7 @@ func (s *Broker) parse() {
 	s.DeleteTopics = s.text("delete.topic.enable") == "true"
 	s.Partitions = int32(s.Number("num.partitions"))
 	s.ReplicationFactor = int16(s.Number("default.replication.factor"))
+	s.KeyedMemory = s.Number(KeyedMemoryKey)
 	s.PartitionBytes = s.Number("millrace.fetch.partition.max.bytes")
 	s.FetchMaxBytes = s.Number("fetch.max.bytes")
 	s.RackAware = s.text(selectorKey) == RackAwareSelector

@@ -10,7 +10,7 @@ import (
 
 // brokerKeys are the configuration keys of a broker: all of Kafka 4.3, and those of our own, which
 // carry the prefix millrace.
-var brokerKeys = sortedTable(effectiveBrokerKeys, archiveKeys, schemaBrokerKeys, consumerGroupBrokerKeys, shareBrokerKeys, transactionKeys, saslKeys, unusedSASLKeys, switchKeys, aclKeys, httpKeys, auditKeys, startupKeys, tlsKeys, ignoredBrokerKeys, rejectedBrokerKeys)
+var brokerKeys = sortedTable(effectiveBrokerKeys, archiveKeys, schemaBrokerKeys, keyedBrokerKeys, consumerGroupBrokerKeys, shareBrokerKeys, transactionKeys, saslKeys, unusedSASLKeys, switchKeys, aclKeys, httpKeys, auditKeys, startupKeys, tlsKeys, ignoredBrokerKeys, rejectedBrokerKeys)
 
 // effectiveBrokerKeys have Kafka's names, units and defaults, except where
 // docs/coming-from-kafka.md says otherwise.

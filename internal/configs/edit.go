@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -25,7 +26,7 @@ func (s *Broker) CheckNewTopic(configs map[string]string) error {
 			return err
 		}
 	}
-	return checkLags(configs, s)
+	return cmp.Or(checkKeyed(configs), checkLags(configs, s))
 }
 
 // StoredTopicValue returns a client's value for a topic key in the form that the metadata stores.
@@ -43,7 +44,8 @@ func StoredTopicValue(name, value string) string {
 func (s *Broker) EditTopic(t *metadata.Topic, edits []Edit, replace bool) (map[string]string, error) {
 	configs := map[string]string{}
 	for name, value := range t.Configs {
-		if !replace || whyReadOnly(t, name) != "" || name == protocol.ImportSourceKey {
+		if !replace || whyReadOnly(t, name) != "" || name == protocol.ImportSourceKey || name == protocol.SchedulePausedKey ||
+			t.Keyed() && keyedDefaults[name] != "" {
 			configs[name] = value
 		}
 	}
@@ -66,10 +68,10 @@ func (s *Broker) EditTopic(t *metadata.Topic, edits []Edit, replace bool) (map[s
 			return nil, errors.New(e.Name + " is read-only: " + why)
 		}
 	}
-	if maps.Equal(configs, t.Configs) {
+	if AddKeyedDefaults(configs); maps.Equal(configs, t.Configs) {
 		return configs, nil
 	}
-	return configs, checkLags(configs, s)
+	return configs, cmp.Or(checkKeyed(configs), checkLags(configs, s))
 }
 
 // EditBroker applies the edits to the dynamic configs of a broker, or of all brokers, in place.

@@ -15,6 +15,7 @@ const ReplicaBytes = 85_000
 // sizedKeys are the keys whose default is at most the broker's memory divided by this number. For a
 // count, that lets what is counted take about a quarter of the memory.
 var sizedKeys = map[string]int64{
+	KeyedMemoryKey:                      4,
 	cacheKey:                            16,
 	"millrace.request.memory.bytes":     8,
 	"socket.request.max.bytes":          8,

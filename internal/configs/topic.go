@@ -28,6 +28,8 @@ type Topic struct {
 	InflatedBytes int64          // millrace.batch.inflated.max.bytes
 	Adaptive      bool           // no codec is named, so the broker chooses the level of zstd
 	Validation    *Validation    // nil without any
+	Keyed         bool           // millrace.keyed
+	Schedule      bool           // millrace.schedule
 }
 
 // Topic parses a topic's configs, with the defaults of s.
@@ -68,6 +70,7 @@ func (s *Broker) Topic(configs map[string]string, internal bool) *Topic {
 	for _, policy := range SplitList(get(protocol.CleanupPolicyKey)) {
 		t.Limits.RequireKeys = t.Limits.RequireKeys || policy == "compact"
 	}
+	t.parseKind(configs)
 	if t.AppendTime { // the producer's timestamps are replaced, so they are not checked
 		t.Limits.Before, t.Limits.After = 0, 0
 	}

@@ -12,7 +12,7 @@ import (
 
 // topicKeys are the configuration keys of a topic: Kafka's names, units and
 // defaults, and those of our own, which carry the prefix millrace.
-var topicKeys = sortedTable(schemaTopicKeys(), []configKey{
+var topicKeys = sortedTable(schemaTopicKeys(), keyedTopicKeys, []configKey{
 	{name: protocol.CleanupPolicyKey, kind: typeList, value: "delete", oneOf: []string{"delete", "compact"},
 		broker: []synonym{{key: "log.cleanup.policy"}},
 		doc:    "What happens to old records: delete removes whole segments by time or size, compact keeps the last record of each key; both, or empty for neither. Records of a compacted topic must have keys."},
@@ -105,6 +105,8 @@ func whyReadOnly(t *metadata.Topic, name string) string {
 		return "of " + t.Name + " only " + strings.Join(auditAlterable, ", ") + " can be altered"
 	case t.Internal && name == protocol.CleanupPolicyKey:
 		return "internal topics are always compacted, and nothing expires from them"
+	case fixesKind(t, name):
+		return "for keyed topics and schedules it is chosen at creation; create another topic with it"
 	case name == "millrace.durability":
 		// Each replica would switch when it applies the change. One that lags in the metadata would
 		// keep acknowledging without a sync after fsync was promised.

@@ -39,6 +39,8 @@ const (
 	ArchiveLevel Level = 8
 	// SchemasLevel brings the schema registry.
 	SchemasLevel Level = 8
+	// KeyedLevel brings keyed topics and schedules.
+	KeyedLevel Level = 8
 	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
 	NewestLevel Level = 8
 )

@@ -122,6 +122,8 @@ const (
 	MethodShare Method = 58
 	// MethodReaders tells the leader of partitions that consumers fetch them from a follower.
 	MethodReaders Method = 59
+	// MethodKeyIndex asks a replica whether its key index has loaded.
+	MethodKeyIndex Method = 60
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -137,7 +139,7 @@ var methodNames = [...]string{
 	MethodFrames: "Frames", MethodVouch: "Vouch",
 	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats", MethodLinks: "Links",
 	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers", MethodApplied: "Applied", MethodAudit: "Audit",
-	MethodRelay: "Relay", MethodShare: "Share", MethodReaders: "Readers",
+	MethodRelay: "Relay", MethodShare: "Share", MethodReaders: "Readers", MethodKeyIndex: "KeyIndex",
 }
 
 // String names the method in logs.

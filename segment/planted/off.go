@@ -17,6 +17,8 @@ const (
 	NoJournalRelease   = false
 	NoIdleWake         = false
 	EndlessDeferral    = false
+	NoKeyOverlay       = false
+	NoClaimsAfterLoad  = false
 	NoImportGuard      = false
 	NoAckWait          = false
 	NoStoredLocks      = false

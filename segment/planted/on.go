@@ -9,7 +9,8 @@ var chosen = os.Getenv(Variable)
 // Chosen reports whether a bug is enabled.
 func Chosen() bool {
 	return EndlessDeferral || NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
-		NoJournalSync || NoJournalRelease || NoIdleWake || NoImportGuard || InTransactions() || InShareGroups() || InArchive()
+		NoJournalSync || NoJournalRelease || NoIdleWake || NoImportGuard || InTransactions() || InShareGroups() || InArchive() ||
+		NoKeyOverlay || NoClaimsAfterLoad
 }
 
 // InTransactions reports whether a bug is enabled that only transactions can show.
@@ -36,6 +37,8 @@ var (
 	NoJournalRelease   = chosen == NameNoJournalRelease
 	NoIdleWake         = chosen == NameNoIdleWake
 	EndlessDeferral    = chosen == NameEndlessDeferral
+	NoKeyOverlay       = chosen == NameNoKeyOverlay
+	NoClaimsAfterLoad  = chosen == NameNoClaimsAfterLoad
 	NoImportGuard      = chosen == NameNoImportGuard
 	NoAckWait          = chosen == NameNoAckWait
 	NoStoredLocks      = chosen == NameNoStoredLocks

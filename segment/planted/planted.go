@@ -70,4 +70,9 @@ const (
 	NameTrimUnarchived = "trimmed-before-archived"
 	// NameSweepNewer lets a sweep delete objects that are newer than the oldest kept point.
 	NameSweepNewer = "newer-objects-swept"
+	// NameNoKeyOverlay judges a condition without the records that are accepted and not yet indexed
+	// (docs/internals/keyed.md).
+	NameNoKeyOverlay = "key-overlay-off"
+	// NameNoClaimsAfterLoad makes a schedule's new leader ignore the claims of its predecessor.
+	NameNoClaimsAfterLoad = "claims-not-sent-again"
 )

@@ -119,7 +119,8 @@ func (s *Service) Health(ctx context.Context) (Health, error) {
 	h.BrokersDown = slices.Compact(h.BrokersDown)
 	h.DiskFaults, h.Partial = s.diskFaults(ctx, without(listed, h.BrokersDown...))
 	h.Warnings = s.warnings(ctx, without(listed, h.BrokersDown...))
-	h.Settled = h.Leaderless+h.UnderReplicated+len(h.BrokersDown)+len(h.Full)+len(h.Corrupt) == 0
+	h.Settled = h.Leaderless+h.UnderReplicated+len(h.BrokersDown)+len(h.Full)+len(h.Corrupt) == 0 &&
+		!slices.ContainsFunc(h.Warnings, func(w Warning) bool { return w.Name == tags.KeyIndexWarning })
 	h.Healthy = h.Settled && !slices.ContainsFunc(h.Warnings, func(w Warning) bool { return w.Name == tags.LimitReached })
 	if h.Settled && h.Moving == 0 && len(brokers) > 0 {
 		h.IdleThrottle = s.throttle(ctx, brokers[0])

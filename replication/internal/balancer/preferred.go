@@ -28,15 +28,15 @@ const balancePause = 100 * time.Millisecond
 // nothing. There is no coordinator; each leader decides for its own partitions, from what the
 // brokers tell each other.
 type PreferredLeaders struct {
-	config    Config
-	balance   Balance
-	mover     *Mover
-	corruptOn func(context.Context, metadata.NodeID, transport.GroupID) bool
+	config  Config
+	balance Balance
+	mover   *Mover
+	unfitOn func(context.Context, metadata.NodeID, transport.GroupID) bool
 }
 
-// NewPreferredLeaders returns the loop. corruptOn asks a node whether its replica is corrupt.
-func NewPreferredLeaders(config Config, balance Balance, mover *Mover, corruptOn func(context.Context, metadata.NodeID, transport.GroupID) bool) *PreferredLeaders {
-	return &PreferredLeaders{config: config, balance: balance, mover: mover, corruptOn: corruptOn}
+// NewPreferredLeaders returns the loop. unfitOn asks a node whether its replica is corrupt or loading.
+func NewPreferredLeaders(config Config, balance Balance, mover *Mover, unfitOn func(context.Context, metadata.NodeID, transport.GroupID) bool) *PreferredLeaders {
+	return &PreferredLeaders{config: config, balance: balance, mover: mover, unfitOn: unfitOn}
 }
 
 // Run works until ctx ends. It returns at once if the interval is 0.
@@ -61,7 +61,7 @@ func (b *PreferredLeaders) Run(ctx context.Context) {
 func (b *PreferredLeaders) round(ctx context.Context) {
 	unfit := map[metadata.NodeID]bool{}
 	for _, move := range b.due(b.config.Metadata.View()) {
-		if unfit[move.to] || b.corruptOn(ctx, move.to, move.group) { // it would hand it back
+		if unfit[move.to] || b.unfitOn(ctx, move.to, move.group) {
 			continue
 		}
 		moving, cancel := context.WithTimeout(ctx, moveTimeout)

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -78,6 +79,8 @@ type Config struct {
 	Cleaner func(*metadata.View) cleanup.CleanerSettings
 	// Archive may be nil. Tiered topics then keep all their records on the disks.
 	Archive Archive
+	// LoadingOn, unless nil, reports that a preferred replica could not serve clients yet.
+	LoadingOn func(context.Context, metadata.NodeID, transport.GroupID) bool
 	// CopyRates bounds, in bytes a second, what this node sends to replicas that are new or lag
 	// far, and what it receives as snapshots. It is called whenever the metadata changes and must
 	// not block; 64 MiB each if nil.

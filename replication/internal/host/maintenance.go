@@ -1,6 +1,7 @@
 package host
 
 import (
+	"context"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/backlog"
 	"github.com/millrace/millrace/replication/internal/balancer"
@@ -51,7 +52,9 @@ func (h *Host) wireMaintenance() {
 		Scrub: c.Scrub, View: h.Meta.View, Leader: h.leaderOf, Transfer: h.Mover.Transfer,
 		AuditOwnFiles: h.auditOwnFiles, Opened: h.Reconciler.Loaded(), Logger: h.logger, Fatal: h.fatal, Failed: h.Failed,
 	})
-	h.Preferred = balancer.NewPreferredLeaders(moves, c.Balance, h.Mover, h.Repair.CorruptOn)
+	h.Preferred = balancer.NewPreferredLeaders(moves, c.Balance, h.Mover, func(ctx context.Context, node metadata.NodeID, group transport.GroupID) bool {
+		return c.LoadingOn != nil && c.LoadingOn(ctx, node, group) || h.Repair.CorruptOn(ctx, node, group)
+	})
 	h.Drainer = balancer.NewDrainer(moves, h.Mover)
 	h.Rebalancer = balancer.NewRebalancer(moves, c.Rebalance)
 

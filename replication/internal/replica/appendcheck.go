@@ -20,7 +20,11 @@ import (
 // committed.
 func checkAtAppend(batch *log.Append, table *proposalTable, p *Proposal, term segment.Term) []byte {
 	next := batch.NextOffset()
-	if void := voidOf(batch, table, p, term); void.Code != 0 {
+	void := voidOf(batch, table, p, term)
+	if void.Code == 0 && p.guard.Check != nil { // last, so that a duplicate does not conflict with itself
+		void.Code = p.guard.Check.Admit(next)
+	}
+	if void.Code != 0 {
 		return rejectedFrame(next, term, void)
 	}
 	segment.Stamp(p.frame, next, term)

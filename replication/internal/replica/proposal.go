@@ -59,6 +59,14 @@ type Guard struct {
 	// batch that passes. A batch that does not begin both there and at the log's end gets
 	// VoidOutOfOrderSequence.
 	ImportAt *segment.Offset
+	// Check, unless nil, has the last word on a batch that would be appended. It needs a Term.
+	Check AppendCheck
+}
+
+// AppendCheck is a rule of the caller's that depends on the batches before.
+type AppendCheck interface {
+	// Admit returns 0 if the batch may be appended at base, which then follows. It does no I/O.
+	Admit(base segment.Offset) segment.VoidCode
 }
 
 // Result is the position of an accepted batch.

@@ -133,7 +133,10 @@ func (t *rejectionTable) age() {
 func willRetry(err error) bool {
 	if void, ok := errors.AsType[*VoidError](err); ok {
 		code := void.Void.Code
-		return code == segment.VoidNotLeader || code == segment.VoidStaleTerm || code == segment.VoidUnverified
+		// A conflict is resent if its response is lost. Had a later batch begun the sequence meanwhile,
+		// it would then be acknowledged as an old duplicate.
+		return code == segment.VoidNotLeader || code == segment.VoidStaleTerm || code == segment.VoidUnverified ||
+			code == segment.VoidIndexBehind || code == segment.VoidRejected
 	}
 	return err != nil
 }

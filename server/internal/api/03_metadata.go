@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -89,6 +90,11 @@ func (h *metadataHandlers) metadata(ctx context.Context, r *request) (kmsg.Respo
 	}
 	resp.Topics = topics
 	view := h.meta.View()
+	for i := 0; i < len(topics) && tags.Has(&body.UnknownTags, tags.Keyed); i++ {
+		if t, ok := view.Topic(topics[i].TopicID); ok && topics[i].ErrorCode == 0 && t.Keyed() {
+			topics[i].UnknownTags.Set(tags.Keyed, nil)
+		}
+	}
 	h.router.HideUnreachable(view, r.client.Session, body.Version, resp.Topics)
 	fenced := h.router.Fenced(view)
 	for _, a := range h.router.Addresses(view, r.client.Session) {

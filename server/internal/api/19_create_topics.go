@@ -107,6 +107,7 @@ func (h *topicHandlers) specOf(view *metadata.View, want *kmsg.CreateTopicsReque
 		}
 		spec.Configs[c.Name] = configs.StoredTopicValue(c.Name, *c.Value) // of two the last one counts, as in Kafka
 	}
+	configs.AddKeyedDefaults(spec.Configs)
 	if len(want.ReplicaAssignment) == 0 {
 		return spec, nil
 	}

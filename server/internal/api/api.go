@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/server/internal/auth/audit"
 	"github.com/millrace/millrace/server/internal/auth/quota"
 	"github.com/millrace/millrace/server/internal/auth/users"
+	"github.com/millrace/millrace/server/internal/keyindex"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/nearest"
 	"github.com/millrace/millrace/server/internal/network"
@@ -62,6 +63,7 @@ type Deps struct {
 	Memory  *admission.Memory
 	Meter   Meter
 	Logger  *slog.Logger
+	Keys    *keyindex.Set
 	// Startup is what DescribeConfigs and DescribeLogDirs report. DataDir must be absolute.
 	Startup configs.Startup
 	// Switches returns the security switches in force on this broker: the strictest of the metadata,
@@ -149,7 +151,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	d.users = users.New(users.Config{Cluster: deps.Cluster, Switches: deps.Switches, RPCTLSOptional: deps.RPCTLSOptional,
 		Superusers: live.Static().SuperUsers(), Bootstrap: deps.BootstrapUser, Bootstrapped: d.audit.Bootstrapped, Logger: logger})
 	d.nearest = nearest.New(router, deps.Cluster, live.Static().RackAware)
-	reading := fetch.Deps{Router: router, Nearest: d.nearest, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining}
+	reading := fetch.Deps{Router: router, Nearest: d.nearest, Keys: deps.Keys, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining}
 	d.share = share.New(share.Deps{Deps: reading, Cluster: deps.Cluster, Groups: d.groups.coordinator, RecentView: meta.recentView,
 		OffsetsTopic: creator.Ensurer(topics.Offsets), ChangeEverywhere: meta.changeEverywhere,
 		Letters: sharepartition.DefaultLetters{Create: creator.Letters, Exposes: d.authorizer.CopyExposes}})
@@ -159,7 +161,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	h := handlers{
 		produce: produceHandler{produce.New(produce.Deps{
 			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining,
-			Coordinators: rpc, CaughtUp: meta.caughtUpSoon, Registry: d.registry})},
+			Coordinators: rpc, CaughtUp: meta.caughtUpSoon, Registry: d.registry, Keys: deps.Keys})},
 		fetch:        fetchHandler{fetch.New(reading)},
 		share:        shareHandlers{d.share},
 		logs:         &logHandlers{router: router, configs: live, searches: make(chan struct{}, searchSlots)},
@@ -225,6 +227,11 @@ func (d *Dispatcher) Groups() *groups.Coordinator { return d.groups.coordinator 
 
 // Share returns the handler of share groups, for metrics.
 func (d *Dispatcher) Share() *share.Handler { return d.share }
+
+// ProducerID returns an id that was never assigned, for the scheduler.
+func (d *Dispatcher) ProducerID(ctx context.Context) (int64, error) {
+	return d.transactions.producerIDs.next(ctx)
+}
 
 // Quotas returns the quotas of this broker's clients, for metrics.
 func (d *Dispatcher) Quotas() *quota.Manager { return d.quotas }

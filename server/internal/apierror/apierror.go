@@ -94,6 +94,8 @@ func FromBatch(err error) *Error {
 
 // voidCodes maps the definite rejections at append time.
 var voidCodes = map[segment.VoidCode]Error{
+	segment.VoidRejected:           {Code: kerr.InvalidRecord.Code},
+	segment.VoidIndexBehind:        {kerr.NotEnoughReplicas.Code, "the key index is behind the log; try again"},
 	segment.VoidOutOfOrderSequence: {Code: kerr.OutOfOrderSequenceNumber.Code},
 	segment.VoidNotLeader:          {Code: kerr.NotLeaderForPartition.Code},
 	segment.VoidFencedEpoch:        {Code: kerr.InvalidProducerEpoch.Code},

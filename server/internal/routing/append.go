@@ -9,8 +9,8 @@ import (
 
 // Append proposes a batch that the broker itself has built, and waits until it is committed. After
 // an error the batch may be in the log too.
-func Append(ctx context.Context, p Partition, frame []byte) error {
-	proposal := p.Propose(ctx, frame, replication.Guard{})
+func Append(ctx context.Context, p Partition, frame []byte, guard replication.Guard) error {
+	proposal := p.Propose(ctx, frame, guard)
 	select {
 	case <-proposal.Done():
 		_, err := proposal.Result()

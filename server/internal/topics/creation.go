@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -108,7 +109,7 @@ func (c *Creator) plan(view *metadata.View, spec *Spec) (*metadata.CreateTopic, 
 	if f := Bootstrapping(view); f != nil {
 		return nil, f
 	}
-	if f := c.CheckNewConfigs(view, spec.Configs); f != nil {
+	if f := cmp.Or(c.CheckNewConfigs(view, spec.Configs), c.checkScheduleName(spec)); f != nil {
 		return nil, f
 	}
 	partitions, failure := c.newPartitions(view, spec)
@@ -318,6 +319,9 @@ func (c *Creator) Automatic(ctx context.Context, name string, tried func(code in
 	}
 	if f := c.CheckReserved(name); f != nil { // clients do not retry this code in Metadata
 		return nil, apierror.New(kerr.InvalidTopicException, f.Message)
+	}
+	if _, schedule := protocol.ScheduleTarget(name); schedule { // an ordinary topic would take its name
+		return nil, apierror.New(kerr.UnknownTopicOrPartition, "")
 	}
 	t, f := c.once(ctx, &Spec{Name: name, Partitions: -1, Factor: -1, tried: tried})
 	if f != nil && f.Code == kerr.PolicyViolation.Code { // Metadata has no field for the message

@@ -73,3 +73,18 @@ func topicExists(name string) *apierror.Error {
 
 // UnknownText has both phrases by which scripts recognize a missing topic in Kafka's tools.
 const UnknownText = "This server does not host this topic: it does not exist"
+
+// checkScheduleName lets clients rely on names: a keyed topic is a schedule exactly if it has the
+// name of one. The target may come later, as in a restore.
+func (c *Creator) checkScheduleName(spec *Spec) *apierror.Error {
+	target, named := protocol.ScheduleTarget(spec.Name)
+	_, nested := protocol.ScheduleTarget(target)
+	switch {
+	case !protocol.IsTrue(spec.Configs, protocol.KeyedKey):
+	case named != protocol.IsTrue(spec.Configs, protocol.ScheduleKey):
+		return apierror.New(kerr.InvalidConfig, protocol.ScheduleKey+"=true and the name "+protocol.SchedulePrefix+"TOPIC go together; run: millrace schedule enable TOPIC")
+	case named && (nested || CheckName(target) != nil || c.CheckReserved(target) != nil):
+		return apierror.New(kerr.InvalidConfig, fmt.Sprintf("a schedule cannot deliver to %q; choose a topic that is neither internal nor a schedule", target))
+	}
+	return nil
+}

@@ -54,6 +54,8 @@ func (c *Creator) planAddition(view *metadata.View, t *metadata.Topic, want *kms
 		return nil, apierror.New(kerr.InvalidPartitions, fmt.Sprintf("Topic already has %d partition(s); their number can only be raised", has))
 	case want.Count < has:
 		return nil, apierror.New(kerr.InvalidPartitions, fmt.Sprintf("Topic currently has %d partition(s); %d would not be an increase", has, want.Count))
+	case t.Keyed():
+		return nil, apierror.New(kerr.InvalidPartitions, "a keyed topic keeps its number of partitions, or its keys would move; create another topic with more")
 	case want.Count > maxPartitions:
 		return nil, apierror.New(kerr.InvalidPartitions, fmt.Sprintf("%d partitions; at most %d are possible", want.Count, maxPartitions))
 	case len(want.Assignment) > 0 && len(want.Assignment) != int(want.Count-has):

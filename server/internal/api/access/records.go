@@ -3,6 +3,7 @@ package access
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
@@ -11,7 +12,7 @@ import (
 
 // The rules of the two APIs that carry records.
 var (
-	Produce = inHandler("With a transactional id, also Write on that. An import also needs Alter and Delete on the topic.", Permission{acl.Write, acl.Topic})
+	Produce = inHandler("With a transactional id, also Write on that. A schedule also needs Write on its target. An import also needs Alter and Delete on the topic.", Permission{acl.Write, acl.Topic})
 	Fetch   = inHandler("", Permission{acl.Read, acl.Topic})
 )
 
@@ -100,7 +101,15 @@ func (c *Caller) cached(g *grants, op kmsg.ACLOperation, view *metadata.View, na
 	if failure := c.resolved(op, name, id); failure != nil {
 		return failure
 	}
-	if t, exists := view.TopicNamed(name); exists { // its name takes no memory of the connection
+	t, exists := view.TopicNamed(name)
+	if target, named := protocol.ScheduleTarget(name); exists && named && op == acl.Write {
+		if !t.IsSchedule() {
+			return nil // no grant is kept, since a schedule may take the name
+		} else if failure := c.need(op, acl.Topic, target); failure != nil {
+			return failure
+		}
+	}
+	if exists { // its name takes no memory of the connection
 		g.add(t.Name, maxTopicGrants)
 	}
 	return nil

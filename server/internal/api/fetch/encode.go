@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/routing"
@@ -21,6 +22,7 @@ type fetchResponse struct {
 	throttle int32 // milliseconds
 	topics   []fetchTopic
 	brokers  []routing.Address
+	keyRead  []byte // tags.KeyRead, instead of brokers
 	release  func()
 }
 
@@ -66,7 +68,12 @@ func encodeFetch(h wire.Header, r *fetchResponse) *network.Response {
 	for i := range r.topics {
 		e.topic(&r.topics[i])
 	}
-	e.endpoints(r.brokers)
+	if r.keyRead == nil {
+		e.endpoints(r.brokers)
+	} else {
+		e.b = binary.AppendUvarint(append(e.b, 1), uint64(tags.KeyRead))
+		e.b = append(binary.AppendUvarint(e.b, uint64(len(r.keyRead))), r.keyRead...)
+	}
 	e.endPart()
 	wire.SetResponseLength(e.first, e.out.Size())
 	return e.out

@@ -24,10 +24,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/auth/quota"
+	"github.com/millrace/millrace/server/internal/keyindex"
 	"github.com/millrace/millrace/server/internal/nearest"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/routing"
@@ -43,6 +45,7 @@ type Meter interface {
 type Deps struct {
 	Router  *routing.Router
 	Nearest *nearest.Selector
+	Keys    *keyindex.Set
 	Configs *configs.Live
 	Memory  *admission.Memory
 	Meter   Meter
@@ -56,6 +59,8 @@ type Deps struct {
 type Handler struct {
 	router   *routing.Router
 	nearest  *nearest.Selector
+	keys     *keyindex.Set
+	keyReads chan struct{} // a semaphore, since their memory is known only afterwards
 	configs  *configs.Live
 	memory   *admission.Memory
 	meter    Meter
@@ -69,6 +74,7 @@ type Handler struct {
 func New(d Deps) *Handler {
 	return &Handler{
 		router: d.Router, nearest: d.Nearest, configs: d.Configs, memory: d.Memory, meter: d.Meter, logger: d.Logger, draining: d.Draining,
+		keys: d.Keys, keyReads: make(chan struct{}, 2*d.Configs.Static().Budgets().Codecs),
 		sessions: newSessionCache(d.Configs.Static().SessionSlots, d.Configs.Static().Budgets().SessionPartitions),
 	}
 }
@@ -88,6 +94,9 @@ type Client struct {
 // which holds memory and open files.
 func (h *Handler) Handle(ctx context.Context, r *network.Request, client Client) (*network.Response, error) {
 	body, usage := r.Body.(*kmsg.FetchRequest), client.Usage
+	if tags.Has(&body.UnknownTags, tags.KeyRead) {
+		return h.readKey(ctx, r, client)
+	}
 	session, code := h.sessions.open(body, client.Principal, time.Now())
 	if code != 0 {
 		return encodeFetch(r.Header, &fetchResponse{code: code, throttle: usage.ThrottleMillis()}), nil

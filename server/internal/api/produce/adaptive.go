@@ -7,7 +7,6 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
-	"github.com/millrace/millrace/server/internal/registry"
 )
 
 // zstd's quick level takes half the time of its usual one, and half as much disk again.
@@ -29,7 +28,7 @@ const (
 )
 
 // prepareAdapting is prepareBatch at the level that suits the batch's size and the broker's load.
-func (h *Handler) prepareAdapting(frame []byte, s *configs.Topic, check *registry.Check, now time.Time) (prepared, *apierror.Error) {
+func (h *Handler) prepareAdapting(frame []byte, s *configs.Topic, check *recordChecks, now time.Time) (prepared, *apierror.Error) {
 	header, err := segment.DecodeHeader(frame)
 	adapts := s.Adaptive && err == nil && header.Attributes.Codec() == segment.CodecNone
 	if !adapts || len(frame) < tinyBatch {

@@ -30,6 +30,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/keyindex"
 	"github.com/millrace/millrace/server/internal/registry"
 	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/txnrpc"
@@ -57,6 +58,7 @@ type Deps struct {
 	Recompression *admission.RecompressionBudget
 	Coordinators  Coordinators
 	Registry      *registry.Registry
+	Keys          *keyindex.Set
 	// CaughtUp returns nil once the Router's view holds every change that was acknowledged before,
 	// or an error after a short wait.
 	CaughtUp func(context.Context) error
@@ -73,6 +75,7 @@ type Handler struct {
 	recompression *admission.RecompressionBudget
 	coordinators  Coordinators
 	registry      *registry.Registry
+	keys          *keyindex.Set
 	caughtUp      func(context.Context) error
 	meter         Meter
 	logger        *slog.Logger
@@ -88,7 +91,7 @@ type Handler struct {
 func New(d Deps) *Handler {
 	return &Handler{
 		router: d.Router, configs: d.Configs, recompression: d.Recompression, meter: d.Meter, logger: d.Logger, draining: d.Draining,
-		coordinators: d.Coordinators, caughtUp: d.CaughtUp, registry: d.Registry,
+		coordinators: d.Coordinators, caughtUp: d.CaughtUp, registry: d.Registry, keys: d.Keys,
 		processors: make(chan struct{}, d.Configs.Static().Budgets().Codecs), rejections: newRejections(time.Now),
 		unawaited: semaphore.NewWeighted(d.Configs.Static().RequestMemory / 4),
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
-	"github.com/millrace/millrace/server/internal/registry"
 )
 
 // prepared is a batch that is ready to be appended.
@@ -28,7 +27,7 @@ type prepared struct {
 // prepareBatch validates a client's batch (docs/internals/request-handling.md) and converts it to
 // its stored form: with the append time, if the topic uses it, and in the topic's codec. It changes
 // nothing else in the frame, and does not retain it. For quick, see adaptive.go.
-func prepareBatch(frame []byte, s *configs.Topic, check *registry.Check, quick bool, now time.Time) (prepared, *apierror.Error) {
+func prepareBatch(frame []byte, s *configs.Topic, check *recordChecks, quick bool, now time.Time) (prepared, *apierror.Error) {
 	limits := s.Limits
 	limits.Now = now
 	p := prepared{frame: frame, appended: -1, record: -1}
@@ -46,9 +45,9 @@ func prepareBatch(frame []byte, s *configs.Topic, check *registry.Check, quick b
 		}
 		return p, checkFailure(frame, err)
 	}
-	if check != nil && check.Rejects() {
-		p.record, p.changeable = check.Record, true
-		return p, apierror.New(kerr.InvalidRecord, check.Fault)
+	if failure := check.finish(&p, now); failure != nil {
+		p.changeable = true
+		return p, failure
 	}
 	if p.header.Attributes.Control() { // an import's marker, which clients expect uncompressed
 		return p, nil

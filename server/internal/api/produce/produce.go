@@ -19,7 +19,6 @@ import (
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/network"
-	"github.com/millrace/millrace/server/internal/registry"
 	"github.com/millrace/millrace/server/internal/routing"
 )
 
@@ -72,7 +71,7 @@ type produceItem struct {
 	partition routing.Partition
 	term      segment.Term      // the term in which this broker leads the partition
 	lost      segment.Term      // that term once the leadership is lost, else 0
-	guard     replication.Guard // what the append needs to know of a transactional batch
+	guard     replication.Guard // what the append needs to know of a transactional or keyed batch
 	proposal  routing.Proposal
 	result    replication.Result
 	failure   *apierror.Error
@@ -237,7 +236,7 @@ func (p *Request) prepareItems(ctx context.Context) {
 }
 
 // prepareInSlot checks and compresses one batch while it holds a processor slot.
-func (p *Request) prepareInSlot(ctx context.Context, item *produceItem, settings *configs.Topic, check *registry.Check) {
+func (p *Request) prepareInSlot(ctx context.Context, item *produceItem, settings *configs.Topic, check *recordChecks) {
 	select {
 	case p.handler.processors <- struct{}{}:
 	case <-ctx.Done():

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/keyindex"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/routing"
 )
@@ -167,6 +168,10 @@ func (p *Request) await(ctx context.Context, item *produceItem, timer *time.Time
 // caused is not reported as data loss.
 func (p *Request) outcome(item *produceItem, err error) *apierror.Error {
 	f := apierror.FromProposal(err)
+	if check, keyed := item.guard.Check.(*keyindex.Check); keyed && f.Code == kerr.InvalidRecord.Code {
+		item.record = check.Record
+		return check.Failure
+	}
 	if f.Code == kerr.OutOfOrderSequenceNumber.Code && item.imported != nil {
 		return notAtEnd()
 	}

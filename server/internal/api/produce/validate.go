@@ -2,39 +2,111 @@ package produce
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/keyindex"
 	"github.com/millrace/millrace/server/internal/registry"
 )
 
-// prepareItem checks and compresses one batch, and validates its records if the topic says so.
+// recordChecks are a topic's rules for the content of records. It is nil for most topics.
+type recordChecks struct {
+	schemas *registry.Check      // may be nil
+	keys    *keyindex.Inspection // may be nil
+}
+
+// prepareItem checks and compresses one batch, and its records if the topic has rules for them.
 func (p *Request) prepareItem(ctx context.Context, item *produceItem) {
-	settings, registry := p.handler.configs.Topic(item.topic), p.handler.registry
-	if settings.Validation == nil || item.imported != nil || item.postponed > 0 { // the last has passed before
+	h := p.handler
+	settings := h.configs.Topic(item.topic)
+	if settings.Validation == nil && !settings.Keyed || item.imported != nil {
 		p.prepareInSlot(ctx, item, settings, nil)
 		return
 	}
-	check := registry.Check(item.topic.Name, settings.Validation)
-	if p.prepareInSlot(ctx, item, settings, check); check.Rejects() && check.Missed {
+	check, name, validation := &recordChecks{}, item.topic.Name, settings.Validation
+	if settings.Keyed {
+		check.keys = &keyindex.Inspection{Partition: item.number, Partitions: int32(len(item.topic.Partitions))}
+		if check.keys.Leader, item.failure = h.keys.Writable(ctx, item.topic, item.number, p.at.Add(keyindex.Wait)); item.failure != nil {
+			return
+		}
+	}
+	if settings.Schedule { // the target's rules apply now, and never at delivery
+		name, _ = protocol.ScheduleTarget(name)
+		if check.keys.Target = h.settingsOf(ctx, name); check.keys.Target != nil {
+			validation = check.keys.Target.Validation
+		}
+	}
+	if validation == nil || item.postponed > 0 { // the latter has passed before
+		p.prepareInSlot(ctx, item, settings, check)
+	} else {
+		p.prepareValidating(ctx, item, settings, check, func() *registry.Check { return h.registry.Check(name, validation) })
+	}
+	if settings.Keyed && item.failure == nil {
+		item.guard = check.keys.Check.Guard()
+	}
+}
+
+// settingsOf returns nil if a topic does not exist, even in the latest metadata.
+func (h *Handler) settingsOf(ctx context.Context, name string) *configs.Topic {
+	t, exists := h.router.View().TopicNamed(name)
+	if !exists && h.caughtUp(ctx) == nil {
+		t, exists = h.router.View().TopicNamed(name)
+	}
+	if !exists {
+		return nil
+	}
+	return h.configs.Topic(t)
+}
+
+func (p *Request) prepareValidating(ctx context.Context, item *produceItem, settings *configs.Topic, check *recordChecks, begin func() *registry.Check) {
+	check.schemas = begin()
+	if p.prepareInSlot(ctx, item, settings, check); check.schemas.Rejects() && check.schemas.Missed {
 		// The producer may just have registered its schema through another broker.
-		if !registry.CatchUp(ctx) {
+		if !p.handler.registry.CatchUp(ctx) {
 			item.failure, item.record = apierror.New(kerr.NotEnoughReplicas, "this broker cannot ask a majority about a record's schema"), -1
 			return
 		}
-		check = registry.Check(item.topic.Name, settings.Validation)
+		check.schemas = begin()
 		p.prepareInSlot(ctx, item, settings, check)
 	}
-	check.Report()
+	check.schemas.Report()
 }
 
-// checkBatch is segment.Check, which also passes the records to check unless that is nil.
-func checkBatch(frame []byte, limits segment.Limits, check *registry.Check) (segment.Header, error) {
-	if check == nil {
+// checkBatch is segment.Check, which also validates the records if check says so.
+func checkBatch(frame []byte, limits segment.Limits, check *recordChecks) (segment.Header, error) {
+	switch {
+	case check == nil || check.schemas == nil:
 		return segment.Check(frame, limits)
+	case check.keys == nil || check.keys.Target == nil:
+		return segment.CheckEach(frame, limits, schemas.Headers[:], check.schemas.Visit)
 	}
-	return segment.CheckEach(frame, limits, schemas.Headers[:], check.Visit)
+	return segment.CheckEach(frame, limits, append(schemas.Headers[:], protocol.HeaderDeliverKey), func(key, value []byte, headers [][]byte) {
+		if value == nil { // a cancellation delivers nothing
+			key = nil
+		} else if delivered := headers[len(schemas.Headers)]; delivered != nil {
+			key = delivered
+		}
+		check.schemas.Visit(key, value, headers)
+	})
+}
+
+// finish follows checkBatch. It may replace the frame.
+func (c *recordChecks) finish(p *prepared, now time.Time) *apierror.Error {
+	if c != nil && c.schemas != nil && c.schemas.Rejects() {
+		p.record = c.schemas.Record
+		return apierror.New(kerr.InvalidRecord, c.schemas.Fault)
+	} else if c == nil || c.keys == nil {
+		return nil
+	}
+	stripped, failure := c.keys.Inspect(p.frame, p.header, now)
+	if p.record = c.keys.Check.Record; stripped != nil {
+		p.frame, p.fresh = stripped, true
+	}
+	return failure
 }

@@ -58,7 +58,7 @@ func New(d Deps) *Handler {
 	h := &Handler{deps: d, warnings: logging.Limiter{Period: time.Minute, Lines: 10, OncePerSubject: true}}
 	calls := &peerCalls{handler: h}
 	h.rpc = sharerpc.New(d.Cluster, calls)
-	h.partitions = sharepartition.NewManager(sharepartition.Config{Router: d.Router, Configs: d.Configs, Peers: h.rpc, Logger: d.Logger, RecentView: d.RecentView, Letters: d.Letters})
+	h.partitions = sharepartition.NewManager(sharepartition.Config{Router: d.Router, Configs: d.Configs, Peers: h.rpc, Keys: d.Keys, Logger: d.Logger, RecentView: d.RecentView, Letters: d.Letters})
 	h.sessions = sessions{limit: func() int { return d.Configs.Limits().ShareSessions }, all: map[member]*session{},
 		byConnection: map[context.Context]int{}, leave: h.leave}
 	calls.Manager = h.partitions
@@ -69,6 +69,9 @@ func New(d Deps) *Handler {
 	h.resuming.Go(func() { h.forgetExpired(ctx) })
 	return h
 }
+
+// Peers returns the client for calls to other brokers, which the scheduler shares.
+func (h *Handler) Peers() *sharerpc.Client { return h.rpc }
 
 // Close drops all locks.
 func (h *Handler) Close() {

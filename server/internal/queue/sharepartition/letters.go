@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
@@ -191,10 +192,16 @@ func (m *Manager) Append(ctx context.Context, r sharerpc.Append) *apierror.Error
 	if routing.ImportSource(topic) != "" {
 		return routing.NotPromoted(topic)
 	}
-	if _, err := segment.Check(r.Batch, segment.Limits{}); err != nil {
+	if _, err := segment.Check(r.Batch, segment.Limits{Imported: true}); err != nil { // a delivery may have an append time
 		return apierror.FromBatch(err)
 	}
-	if err := routing.Append(ctx, replica, r.Batch); err != nil {
+	var guard replication.Guard
+	if topic.Keyed() {
+		if guard, failure = m.Keys.DeliveryGuard(ctx, topic, r.Partition.Number, r.Batch); failure != nil {
+			return failure
+		}
+	}
+	if err := routing.Append(ctx, replica, r.Batch, guard); err != nil {
 		return &apierror.Error{Code: apierror.FromProposal(err).Code, Message: err.Error()}
 	}
 	return nil

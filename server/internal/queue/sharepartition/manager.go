@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/keyindex"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 	"github.com/millrace/millrace/server/internal/queue/sharerpc"
@@ -44,6 +45,7 @@ type Config struct {
 	Router  *routing.Router
 	Configs *configs.Live
 	Peers   Peers
+	Keys    *keyindex.Set
 	Letters DefaultLetters
 	Logger  *slog.Logger
 	// RecentView returns the metadata after a short wait for its latest changes.

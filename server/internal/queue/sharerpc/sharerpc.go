@@ -79,7 +79,7 @@ type Figures struct {
 	Open bool `json:"open"`
 }
 
-// Append asks for a batch of dead letters to be appended.
+// Append asks for a batch of dead letters, or of scheduled records, to be appended.
 type Append struct {
 	Partition sharegroup.Partition `json:"partition"`
 	Batch     []byte               `json:"batch"`

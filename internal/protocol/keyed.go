@@ -1,0 +1,44 @@
+package protocol
+
+import (
+	"strings"
+)
+
+// The topic keys of keyed topics and schedules. See docs/internals/keyed.md.
+const (
+	KeyedKey          = "millrace.keyed"
+	ScheduleKey       = "millrace.schedule"
+	SchedulePausedKey = "millrace.schedule.paused"
+)
+
+// The record headers that a broker acts on, and the one that it adds to a delivered record.
+const (
+	HeaderExpect        = "millrace.expect"
+	HeaderDeliverPrefix = "millrace.deliver."
+	HeaderDeliverAt     = "millrace.deliver.at"
+	HeaderDeliverAfter  = "millrace.deliver.after"
+	HeaderDeliverKey    = "millrace.deliver.key"
+	HeaderScheduleID    = "millrace.schedule.id"
+)
+
+// SchedulePrefix and a topic's name are the name of the topic that holds its scheduled records.
+const SchedulePrefix = "__scheduled."
+
+// NoVersion is the version of an absent key.
+const NoVersion = -1
+
+// ConflictFormat begins the message for a condition that does not hold. Clients parse it.
+const ConflictFormat = "conflict: expected %d, found %d"
+
+// IsTrue reports whether a boolean key is set to true.
+func IsTrue(configs map[string]string, key string) bool {
+	return strings.EqualFold(configs[key], "true")
+}
+
+// ScheduleTarget returns the topic to which a schedule of that name delivers.
+func ScheduleTarget(name string) (target string, ok bool) {
+	return strings.CutPrefix(name, SchedulePrefix)
+}
+
+// IsClaim reports whether a key in a schedule is that of a claim, which only the broker writes.
+func IsClaim(key []byte) bool { return len(key) > 0 && key[0] == 0 }

@@ -1,0 +1,37 @@
+package tags
+
+// Keyed in a Metadata request asks which topics are keyed. Those have it in the response. It is empty.
+const Keyed uint32 = 10_000
+
+// KeyRead in a Fetch request for one partition holds a KeyRequest, and in the response a KeyResponse,
+// both as JSON. The batches of the response have only the records that were asked for.
+const KeyRead uint32 = 10_000
+
+// The warnings of a broker about keyed topics.
+const (
+	KeyIndexWarning = "key_index" // an index is loading, or has stopped
+	ScheduleWarning = "schedule"  // due records cannot be delivered
+)
+
+// MaxListed bounds KeyRequest.Soonest.
+const MaxListed = 10_000
+
+// KeyRequest asks for the records of a key, or for the pending records of a schedule.
+type KeyRequest struct {
+	Key []byte `json:"key"`
+	// History asks for a page of the key's records from the fetch offset on, instead of the last one.
+	History bool `json:"history,omitempty"`
+	// Soonest, if positive, asks for up to that many pending records instead of a key.
+	Soonest int `json:"soonest,omitempty"`
+}
+
+// KeyResponse describes the records of the response.
+type KeyResponse struct {
+	Version int64 `json:"version"`
+	// Previous is the key's version before the first record of a page of history.
+	Previous int64 `json:"previous"`
+	// Pending counts all pending records of a schedule's partition.
+	Pending int `json:"pending,omitempty"`
+	// Message explains the partition's error code, for which Fetch has no field.
+	Message string `json:"message,omitempty"`
+}

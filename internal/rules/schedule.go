@@ -1,0 +1,60 @@
+package rules
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+// The limits of a scheduled record.
+const (
+	MaxScheduleID     = 255
+	MaxScheduledBytes = 1 << 20
+
+	maxDelayMillis = 3653 * 24 * 3600 * 1000 // ten years
+	firstDueMillis = 978_307_200_000         // 2001, so that Unix seconds are not taken for milliseconds
+)
+
+// CheckScheduleID rejects what cannot be the id of a scheduled record.
+func CheckScheduleID(id []byte) error {
+	if len(id) == 0 || len(id) > MaxScheduleID || protocol.IsClaim(id) {
+		return fmt.Errorf("the id of a scheduled record must have 1 to %d bytes and not begin with a zero byte; %.40q has %d", MaxScheduleID, id, len(id))
+	}
+	return nil
+}
+
+// CeilMillis returns Unix milliseconds, rounded up so that no delivery is early.
+func CeilMillis(t time.Time) int64 { return t.Add(time.Millisecond - 1).UnixMilli() }
+
+// Due returns when a record is due that was appended at some time, both in Unix milliseconds. at and
+// after are the values of its headers, or nil.
+func Due(at, after []byte, appended int64) (int64, error) {
+	if (at == nil) == (after == nil) {
+		return 0, fmt.Errorf("a scheduled record needs exactly one of the headers %s and %s", protocol.HeaderDeliverAt, protocol.HeaderDeliverAfter)
+	}
+	if after != nil {
+		delay, err := strconv.ParseInt(string(after), 10, 64)
+		if err != nil || delay < 0 || delay > maxDelayMillis {
+			return 0, fmt.Errorf("%s is %.40q; want milliseconds in decimal digits, from 0 to ten years", protocol.HeaderDeliverAfter, after)
+		}
+		return appended + delay + min(delay, 1), nil // the append time was rounded down
+	}
+	due, err := strconv.ParseInt(string(at), 10, 64)
+	if err != nil {
+		t, err := time.Parse(time.RFC3339, string(at))
+		if err != nil {
+			return 0, fmt.Errorf("%s is %.40q; want Unix milliseconds, or RFC 3339 with a zone such as 2030-01-31T09:00:00Z", protocol.HeaderDeliverAt, at)
+		}
+		due = CeilMillis(t)
+	}
+	if due < firstDueMillis || due > appended+maxDelayMillis {
+		return 0, fmt.Errorf("the delivery time %s must be between 2001 and ten years from now; a number counts Unix milliseconds",
+			time.UnixMilli(due).UTC().Format(time.RFC3339))
+	}
+	return max(due, appended), nil
+}
+
+// NotKeyed is the message for a condition, or a read by key, on another kind of topic.
+const NotKeyed = "conditions and reads by key need a keyed topic; create one with: millrace topic create NAME --keyed"

@@ -1,0 +1,93 @@
+package keyindex
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
+
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+// loadedEnd returns the offset below which the index has all records, or -1 until it has loaded.
+func (x *Index) loadedEnd() segment.Offset {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if !x.loaded {
+		return -1
+	}
+	return x.end
+}
+
+func (x *Index) reached(offset segment.Offset) bool { return x.loadedEnd() >= max(offset, 0) }
+
+// loading also covers a follower whose log has caught up faster than its index.
+func (x *Index) loading() bool { return !x.reached(x.log.HighWatermark() - 10*maxLag) }
+
+// CompactionLimit returns the offset up to which a log may be compacted, or -1 for a pause. An index
+// that has seen a record must also see its tombstone.
+func (s *Set) CompactionLimit(id transport.GroupID) segment.Offset {
+	t, exists := s.router.View().Topic(id.Topic)
+	if !exists || !t.Keyed() {
+		return math.MaxInt64
+	} else if x := s.index(t, id.Partition); x != nil {
+		return x.loadedEnd()
+	}
+	return -1
+}
+
+// LoadingOn reports whether another broker could not yet serve a keyed partition, or does not say.
+func (s *Set) LoadingOn(ctx context.Context, node metadata.NodeID, id transport.GroupID) bool {
+	if t, exists := s.router.View().Topic(id.Topic); !exists || !t.Keyed() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, Wait)
+	defer cancel()
+	body, _ := binary.Append(nil, binary.BigEndian, id) // its size is fixed
+	reply, err := s.host.Call(ctx, node, transport.Control, transport.MethodKeyIndex, body)
+	return err != nil || len(reply) == 0
+}
+
+// serveLoading responds with one byte if the index has loaded, and otherwise with none.
+func (s *Set) serveLoading(r *transport.Request) {
+	var id transport.GroupID
+	_, err := binary.Decode(r.Body, binary.BigEndian, &id)
+	if t, exists := s.router.View().Topic(id.Topic); err == nil && exists && t.Keyed() {
+		if x := s.index(t, id.Partition); x != nil && !x.loading() {
+			r.Reply([]byte{1})
+			return
+		}
+	}
+	r.Reply(nil)
+}
+
+// Memory returns the bytes that the indexes count, and their limit.
+func (s *Set) Memory() (used, limit int64) { return s.budget.used.Load(), s.budget.limit() }
+
+// Warnings reports indexes that have not loaded, and memory that is nearly used up.
+func (s *Set) Warnings() (all []tags.Warning) {
+	var loading []string
+	for t := range s.router.View().Topics() {
+		for i := 0; t.Keyed() && i < len(t.Partitions); i++ {
+			if x := s.index(t, int32(i)); x != nil && x.loading() {
+				loading = append(loading, fmt.Sprintf("%s/%d", t.Name, i))
+			}
+		}
+	}
+	if len(loading) > 0 {
+		all = append(all, tags.Warning{Name: tags.KeyIndexWarning, Failure: true,
+			Message: fmt.Sprintf("key indexes that have not loaded: %d, the first is of %s", len(loading), loading[0]),
+			Hint:    "wait before you stop another broker; a load reads the whole partition, and stops at corruption until that is repaired"})
+	}
+	if used, limit := s.Memory(); used > limit/10*9 {
+		w := tags.Warning{Name: tags.LimitNear, Message: fmt.Sprintf("%d of %d bytes for key indexes are in use", used, limit), Hint: fullHint}
+		if used+keyBytes+timerBytes > limit {
+			w.Name, w.Message, w.Failure = tags.LimitReached, w.Message+", so new keys are rejected", true
+		}
+		all = append(all, w)
+	}
+	return all
+}

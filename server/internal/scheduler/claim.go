@@ -1,0 +1,92 @@
+package scheduler
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/ops/keyed"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/keyindex"
+)
+
+// claim is a batch for one partition of the target. It is stored in the schedule, and the format
+// must never change: the key is a zero byte and the partition in four bytes, big-endian, and the
+// value is the topic's id and the batch.
+type claim struct {
+	topic     segment.TopicID
+	partition int32
+	batch     []byte
+
+	records int
+	at      int64 // Unix milliseconds
+}
+
+func (c claim) key() []byte   { return binary.BigEndian.AppendUint32([]byte{0}, uint32(c.partition)) }
+func (c claim) value() []byte { return slices.Concat(c.topic[:], c.batch) }
+
+func decodeClaims(frames []byte) (claims []claim, _ error) {
+	records, err := decode(frames)
+	for _, r := range records {
+		c := claim{at: r.Timestamp}
+		c.batch = r.Value[copy(c.topic[:], r.Value):]
+		h, err := segment.DecodeHeader(c.batch)
+		if err != nil || len(r.Key) != len(c.key()) || !h.Idempotent() {
+			return nil, fmt.Errorf("the claim at offset %d is malformed", r.Offset)
+		}
+		c.partition, c.records = int32(binary.BigEndian.Uint32(r.Key[1:])), int(h.NumRecords)
+		claims = append(claims, c)
+	}
+	return claims, err
+}
+
+func decode(frames []byte) (all []segment.Record, err error) {
+	err = keyindex.EachBatch(frames, func(_ segment.Header, frame []byte) error {
+		records, err := segment.Records(frame, segment.MaxFrameSize)
+		all = append(all, records...)
+		return err
+	})
+	return all, err
+}
+
+// delivered returns a scheduled record as its target gets it. It reuses the record's headers.
+func delivered(r *segment.Record) segment.Record {
+	out := segment.Record{Key: r.Key, Value: r.Value, Headers: r.Headers[:0]}
+	for _, h := range r.Headers {
+		if h.Key == protocol.HeaderDeliverKey {
+			out.Key = h.Value
+		} else if !strings.HasPrefix(h.Key, protocol.HeaderDeliverPrefix) && h.Key != protocol.HeaderScheduleID {
+			out.Headers = append(out.Headers, h)
+		}
+	}
+	out.Headers = append(out.Headers, segment.RecordHeader{Key: protocol.HeaderScheduleID, Value: r.Key})
+	return out
+}
+
+// buildClaims keeps the order of the records within each partition.
+func buildClaims(records []segment.Record, target *metadata.Topic, settings *configs.Topic, producer *segment.Producer, now int64) (claims []claim) {
+	byPartition := map[int32][]segment.Record{}
+	for _, r := range records {
+		r.Timestamp = now
+		partition := keyed.PartitionOf(r.Key, int32(target.Announced()))
+		byPartition[partition] = append(byPartition[partition], r)
+	}
+	for _, partition := range slices.Sorted(maps.Keys(byPartition)) {
+		batch := segment.Build(byPartition[partition], segment.BuildOptions{Codec: settings.Codec, Producer: producer})
+		if settings.KeepCodec && settings.AtRest != segment.CodecNone {
+			if compressed, smaller, err := segment.Compress(batch, settings.AtRest); err == nil && smaller {
+				batch = compressed
+			}
+		}
+		if settings.AppendTime {
+			segment.SetAppendTime(batch, now)
+		}
+		claims = append(claims, claim{target.ID, partition, batch, len(byPartition[partition]), now})
+	}
+	return claims
+}

@@ -1,0 +1,34 @@
+package server
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/archiver"
+	"github.com/millrace/millrace/server/internal/keyindex"
+)
+
+// compactionLimits keeps compaction below both the archive and the key indexes.
+type compactionLimits struct {
+	*archiver.Archiver
+	keys *atomic.Pointer[keyindex.Set]
+}
+
+// CompactionLimit implements replication.Archive.
+func (c compactionLimits) CompactionLimit(id transport.GroupID, l *log.Log) segment.Offset {
+	keys := c.keys.Load()
+	if keys == nil {
+		return -1
+	}
+	return min(c.Archiver.CompactionLimit(id, l), keys.CompactionLimit(id))
+}
+
+// loadingOn is replication.Config.LoadingOn.
+func (b *Broker) loadingOn(ctx context.Context, node metadata.NodeID, id transport.GroupID) bool {
+	keys := b.keys.Load()
+	return keys == nil || keys.LoadingOn(ctx, node, id)
+}
