@@ -22,7 +22,7 @@ source code, including that of the modules under the Mozilla Public License.
 `
 
 // legalFile matches the names of files that have to accompany a binary.
-var legalFile = regexp.MustCompile(`(?i)^(licen[sc]e|copying|notice|patents)(\.(txt|md))?$`)
+var legalFile = regexp.MustCompile(`(?i)^(licen[sc]e|copying|notice|patents)(-(bsd|mit|apache))?(\.(txt|md))?$`)
 
 // linkedPackage is the part of go list's output that locates a package's licenses.
 type linkedPackage struct {
