@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -36,6 +37,18 @@ type TopicSpec struct {
 	// Configs are topic configurations such as retention.ms. Times and sizes may have a unit, as on
 	// the command line: 7d, 1h30m, 1GB, 512MiB.
 	Configs map[string]string
+	// Keyed makes a topic for [TypedTopic.Append], [TypedTopic.Get] and [TypedTopic.History]. It
+	// keeps its records unless Configs sets a retention, and cannot get more partitions.
+	Keyed bool
+}
+
+// allConfigs adds the key that Keyed stands for.
+func (s TopicSpec) allConfigs() map[string]string {
+	configs := map[string]string{}
+	if maps.Copy(configs, s.Configs); s.Keyed {
+		configs[protocol.KeyedKey] = "true"
+	}
+	return configs
 }
 
 // Topic is a topic as it is.
@@ -106,7 +119,7 @@ func (a *Admin) Create(ctx context.Context, spec TopicSpec) error {
 		replicas = -1
 	}
 	configs := make(map[string]*string, len(spec.Configs))
-	for key, value := range spec.Configs {
+	for key, value := range spec.allConfigs() {
 		plain, err := plainSetting(key, value)
 		if err != nil {
 			return fmt.Errorf("create topic %q: %w", spec.Name, err)
@@ -151,7 +164,7 @@ func (a *Admin) Ensure(ctx context.Context, spec TopicSpec) (created bool, diffe
 			differences = append(differences, Difference{"replicas", fmt.Sprint(spec.Replicas), fmt.Sprint(has)})
 		}
 	}
-	if len(spec.Configs) == 0 {
+	if spec.Configs = spec.allConfigs(); len(spec.Configs) == 0 {
 		return false, differences, nil
 	}
 	have, err := a.Configs(ctx, spec.Name)

@@ -46,6 +46,7 @@ type Client struct {
 	refusals *refusals // of the producer
 	sender   *sender
 	warner   *warner
+	keyed    keyedClient
 
 	// What the options of WithKgo have made of the producer.
 	linger             time.Duration
@@ -105,6 +106,7 @@ func Open(ctx context.Context, addresses []string, options ...Option) (*Client, 
 		closeTimeout: closeTimeout, ended: make(chan struct{}), subscriptions: map[*Subscription]struct{}{},
 		transactors: map[*Transactor]struct{}{},
 	}
+	c.keyed.client = c
 	c.closing, c.beginClose = context.WithCancelCause(context.Background())
 	c.config.connections = &connections{warner: c.warner, hook: cfg.hooks.Connection, login: cfg.login, brokers: map[string]brokerState{}}
 	c.dialer = newDialer(cfg.addresses, cfg.tls)
@@ -274,6 +276,7 @@ func (c *Client) Close() error {
 		errs = append(errs, fmt.Errorf("close: %d records were not acknowledged, %w: %w", left, ErrOutcomeUnknown, err))
 	}
 	c.sender.close()
+	c.keyed.close()
 	told, stop := context.WithTimeout(context.Background(), max(c.closeTimeout, closeTimeout))
 	defer stop()
 	c.flush(told) // the callbacks of what was left; the error above has reported those records

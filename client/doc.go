@@ -52,6 +52,12 @@
 //
 //	err := c.RunQueue(ctx, send, client.Topics("mails"), client.Group("mailer"), client.Concurrency(20))
 //
+// # State and schedules
+//
+// On a keyed topic, [TypedTopic.Append] writes only if a key is unchanged, and [TypedTopic.Get] and
+// [TypedTopic.History] read one key. [TypedTopic.Schedule] delivers a value later. These need
+// Millrace's brokers. [TypedTopic.Table] keeps the last value of each key of any topic in memory.
+//
 // # Transactions
 //
 // [Transactor.Transact] runs a function in a transaction: readers get all that it sends with its

@@ -46,7 +46,7 @@ func (s *Subscription) finishEmptyEnds(ctx context.Context) {
 			still.seen = at
 			continue
 		}
-		switch last, answered := s.emptyEnd(ctx, tp, at); {
+		switch last, answered := s.emptyEnd(ctx, tp, at, s.horizon.ends[tp]); {
 		case last != nil:
 			s.mark(last)
 			s.horizon.advance(last)
@@ -56,9 +56,9 @@ func (s *Subscription) finishEmptyEnds(ctx context.Context) {
 	}
 }
 
-// emptyEnd stands for the last record before the horizon, if the leader has none to hand out from
+// emptyEnd stands for the last record before end, if the leader has none to hand out from
 // an offset on. It is nil otherwise, and if the leader cannot be asked now.
-func (s *Subscription) emptyEnd(ctx context.Context, tp topicPartition, from int64) (last *Record, answered bool) {
+func (s *Subscription) emptyEnd(ctx context.Context, tp topicPartition, from, end int64) (last *Record, answered bool) {
 	topics, err := kadm.NewClient(s.client.kgo).ListTopics(ctx, tp.topic)
 	detail, known := topics[tp.topic].Partitions[tp.partition]
 	if err != nil || !known {
@@ -69,7 +69,6 @@ func (s *Subscription) emptyEnd(ctx context.Context, tp topicPartition, from int
 	if s.config.committed {
 		request.IsolationLevel, options.IsolationLevel = readCommitted, kgo.ReadCommitted()
 	}
-	end := s.horizon.ends[tp]
 	for options.Offset = from; options.Offset < end; {
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition, p.FetchOffset, p.PartitionMaxBytes = tp.partition, options.Offset, 1 // one batch

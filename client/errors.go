@@ -172,7 +172,7 @@ var kinds = map[int16]kind{
 	kerr.GroupSubscribedToTopic.Code:             {ErrGroupInUse, hintMembers, ""},
 	kerr.OffsetOutOfRange.Code:                   {ErrOffsetOutOfRange, "see the range with: millrace topic describe", ""},
 	kerr.MessageTooLarge.Code:                    {ErrRecordTooLarge, "raise the topic's max.message.bytes, or send smaller records", ""},
-	kerr.InvalidRecord.Code:                      {nil, "a compacted topic takes only records with a key, and one with schema validation only those of its schema (produce --schema); see: millrace topic describe", ""},
+	kerr.InvalidRecord.Code:                      {nil, "a compacted topic takes only records with a key, as does a keyed one, and one with schema validation only those of its schema (produce --schema); see: millrace topic describe", ""},
 	kerr.RecordListTooLarge.Code:                 {ErrRecordTooLarge, "send smaller batches", ""},
 	kerr.IllegalGeneration.Code:                  {ErrLostPartitions, "", ""},
 	kerr.UnknownMemberID.Code:                    {ErrLostPartitions, "", ""},

@@ -223,14 +223,36 @@ func (c *Client) producing(o *outgoing) {
 
 // produced calls the hook for a record's outcome; err is as the sender gave it.
 func (c *Client) produced(o *outgoing, err error) {
-	hook := c.config.hooks.Produced
-	if hook == nil || o.held {
-		return
+	if c.config.hooks.Produced != nil && !o.held {
+		c.tellProduced(o, c.failure(err, o.sent.Topic, o.sent.Partition, o.begin))
 	}
+}
+
+func (c *Client) tellProduced(o *outgoing, err error) {
 	sent := &o.sent
 	event := ProduceEvent{Topic: sent.Topic, Ack: ackOf(sent), Bytes: int(o.bytes), Latency: time.Since(o.begin)}
 	if err != nil {
-		event.Ack, event.Err = notAcknowledged, c.failure(err, sent.Topic, sent.Partition, o.begin)
+		event.Ack, event.Err = notAcknowledged, err
 	}
-	hook(o.hookCtx, event)
+	c.config.hooks.Produced(o.hookCtx, event)
+}
+
+// observeWrite calls the hooks for records that do not pass the sender. It replaces each by the copy
+// that is to be sent, and done takes their outcome.
+func (c *Client) observeWrite(ctx context.Context, records []*Record) (done func(error)) {
+	all := make([]outgoing, len(records))
+	for i, r := range records {
+		o := &all[i]
+		o.ctx, o.begin, o.sent, records[i] = ctx, time.Now(), *r, &o.sent
+		o.fillIn()
+		c.producing(o)
+		o.bytes, _ = measure(&o.sent)
+	}
+	return func(err error) {
+		if c.config.hooks.Produced != nil {
+			for i := range all {
+				c.tellProduced(&all[i], err)
+			}
+		}
+	}
 }

@@ -152,7 +152,7 @@ func RetryTopics(delays ...time.Duration) RunOption {
 // all attempts. A dead letter has the record's key, value and headers, followed by those from
 // [HeaderErrorTopic] to [HeaderErrorMessage]. The record is finished once that is durable.
 //
-// The topic must exist and must not be compacted. Without one, such a record ends Run with a
+// The topic must exist and not be compacted or keyed. Without one, such a record ends Run with a
 // [*HandlerError]. Add [PauseOnOutage], or an outage makes a dead letter of every record.
 func DeadLetter(topic string) RunOption {
 	return runOption("DeadLetter", topic, func(c *runConfig) { c.deadLetter = topic })

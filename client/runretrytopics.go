@@ -120,6 +120,9 @@ func (r *runner) checkKeeps(ctx context.Context, topic string, delay time.Durati
 	if err != nil {
 		return err
 	}
+	if protocol.IsTrue(configs, protocol.KeyedKey) {
+		return fmt.Errorf("topic %q is keyed, so it cannot take failed records; use an ordinary topic", topic)
+	}
 	if strings.Contains(configs[protocol.CleanupPolicyKey], "compact") {
 		return fmt.Errorf("topic %q is compacted, so it would keep only the last failed record of each key; set its cleanup.policy to delete", topic)
 	}

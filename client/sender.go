@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -290,6 +291,11 @@ func (s *sender) finish(o *outgoing, err error, inFlight bool) {
 		if s.takeBack(o, err) {
 			return
 		}
+	}
+	if err == kerr.InvalidRecord {
+		s.mu.Lock()
+		err = t.explainInvalid(&o.sent, err)
+		s.mu.Unlock()
 	}
 	o.done(o, err)
 	if o.recycle {

@@ -19,6 +19,7 @@ import (
 type topicRules struct {
 	limit         int64 // max.message.bytes
 	needsKey      bool
+	keyed         bool
 	before, after int64 // how many milliseconds a timestamp may lie from the present; 0: any
 }
 
@@ -30,7 +31,7 @@ func (c *Client) lookUpRules(ctx context.Context, topic string, r rights) (found
 	}
 	configs, err := retry(ctx, func(ctx context.Context) ([]Config, error) {
 		configs, err := c.Admin().describeConfigs(ctx, TopicResource(topic), protocol.MaxMessageBytesKey, protocol.CleanupPolicyKey,
-			protocol.TimestampTypeKey, protocol.TimestampBeforeKey, protocol.TimestampAfterKey)
+			protocol.TimestampTypeKey, protocol.TimestampBeforeKey, protocol.TimestampAfterKey, protocol.KeyedKey)
 		if errors.Is(err, ErrUnknownTopic) { // final: a broker reads current metadata for this request
 			return nil, nil
 		}
@@ -46,7 +47,8 @@ func (c *Client) lookUpRules(ctx context.Context, topic string, r rights) (found
 		}
 	}
 	found.limit, _ = strconv.ParseInt(values[protocol.MaxMessageBytesKey], 10, 64)
-	found.needsKey = strings.Contains(values[protocol.CleanupPolicyKey], "compact")
+	found.keyed = protocol.IsTrue(values, protocol.KeyedKey)
+	found.needsKey = found.keyed || strings.Contains(values[protocol.CleanupPolicyKey], "compact")
 	if values[protocol.TimestampTypeKey] == "CreateTime" {
 		found.before, _ = strconv.ParseInt(values[protocol.TimestampBeforeKey], 10, 64)
 		found.after, _ = strconv.ParseInt(values[protocol.TimestampAfterKey], 10, 64)
@@ -66,6 +68,8 @@ func (t topicRules) budget() int64 {
 func (t topicRules) checkKey(o *outgoing) error {
 	if !t.needsKey || o.sent.Key != nil {
 		return nil
+	} else if t.keyed {
+		return withMessage(kerr.InvalidRecord, "the record has no key, and the topic is keyed", o.sent.Topic)
 	}
 	return withMessage(kerr.InvalidRecord, "the record has no key, and the topic is compacted", o.sent.Topic)
 }
@@ -82,6 +86,26 @@ func (t topicRules) checkTimestamp(o *outgoing) error {
 	}
 	return withMessage(kerr.InvalidTimestamp, fmt.Sprintf("the record's timestamp is %s, and message.timestamp.%s.max.ms is %d",
 		o.sent.Timestamp.UTC().Format(time.RFC3339), side, most), o.sent.Topic)
+}
+
+// explainInvalid names the rule that a rejected record is likely to have broken, since franz-go
+// drops the broker's message.
+func (t topicRules) explainInvalid(r *Record, err error) error {
+	has := func(name string) bool { _, ok := HeaderValue(r, name); return ok }
+	_, schedule := protocol.ScheduleTarget(r.Topic)
+	var rule string
+	switch {
+	case schedule:
+		rule = "a schedule takes a record only with an id as its key, with one valid delivery time, and of its target's schema if that has one"
+	case has(HeaderErrorTopic) && !t.keyed: // a dead letter may have any header
+	case has(protocol.HeaderDeliverAt), has(protocol.HeaderDeliverAfter):
+		rule = "only a schedule takes a record with a delivery time in its headers; use Schedule, or produce --at"
+	case has(protocol.HeaderExpect):
+		rule = "the header " + protocol.HeaderExpect + " needs a keyed topic and the key's present version; use Append, or produce --expect"
+	case t.keyed:
+		rule = "a keyed topic takes a record only outside transactions, in the partition that the default partitioner gives its key, and of its schema if it has one"
+	}
+	return withMessage(convert(err, r.Topic, r.Partition), rule, r.Topic)
 }
 
 // breaksRules reports whether the error is the rejection of what a record or its batch holds.

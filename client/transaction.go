@@ -116,6 +116,8 @@ func (tx *transaction) send(c *Client, o *outgoing) {
 		tx.kgo.Produce(o.ctx, &o.sent, func(r *Record, err error) {
 			if errors.Is(err, kgo.ErrAborting) {
 				err = ErrAborted
+			} else if err == kerr.InvalidRecord {
+				err = topicRules{}.explainInvalid(r, err)
 			}
 			tx.mu.Lock()
 			tx.acknowledged = tx.acknowledged || err == nil

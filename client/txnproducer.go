@@ -211,6 +211,9 @@ func (t topicRules) transactionBytes() int64 {
 
 // checkInTransaction leaves nothing to the broker, whose rejection would not name the record.
 func (t topicRules) checkInTransaction(o *outgoing) error {
+	if t.keyed {
+		return withMessage(kerr.InvalidRecord, errInTransaction.Error(), o.sent.Topic)
+	}
 	if needed, size := o.size+lengthPrefixBytes+deltaBytes, t.transactionBytes(); needed > size {
 		return withMessage(kerr.MessageTooLarge, fmt.Sprintf("the record takes %d bytes, and in a transaction the topic's max.message.bytes leaves room for %d", needed, size), o.sent.Topic)
 	}

@@ -32,3 +32,26 @@ func TestExample(t *testing.T) {
 	}
 	cluster.Expect("orders", "\x00\x00\x00\x00\x01\x08lamp")
 }
+
+func TestCodecOnAKeyedTopic(t *testing.T) {
+	t.Parallel()
+	cluster := millracetest.Start(t)
+	cluster.CreateTopic("names", 1, "millrace.keyed=true")
+	ctx, c := t.Context(), cluster.Client()
+	codec, err := avro.Codec[string](ctx, c, "names-value", `"string"`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := client.NewTopic(c, "names", codec, nil)
+	if _, err := names.Append(ctx, "k", client.NoVersion, "lamp"); err != nil {
+		t.Fatal(err)
+	}
+	table, err := names.Table(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	row, _ := table.Get("k")
+	if got, _, err := names.Get(ctx, "k"); got != "lamp" || row != got {
+		t.Errorf("Get gives %q, the table %q: %v", got, row, err)
+	}
+}

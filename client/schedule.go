@@ -1,0 +1,89 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/millrace/millrace/internal/ops/keyed"
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+// HeaderScheduleID is the header in which a delivered record has the id of [TypedTopic.Schedule].
+const HeaderScheduleID = protocol.HeaderScheduleID // millrace.schedule.id
+
+// ScheduleOf describes the topic that holds the scheduled records of another, for [Admin.Ensure].
+// It has one partition, unless the caller changes that.
+func ScheduleOf(topic string) TopicSpec {
+	return TopicSpec{Name: protocol.SchedulePrefix + topic, Partitions: 1, Configs: map[string]string{protocol.ScheduleKey: "true"}}
+}
+
+// Schedule has the brokers deliver a value to this topic once, and not before a time; the past means
+// now. It returns when that is durable. The topic needs a schedule (see [ScheduleOf]), and the client
+// Write on both. The id has 1 to 255 bytes, and is also the key of a value that has none. The value
+// replaces a pending one with that id; an id that was delivered is delivered again.
+//
+// Waits, transactions and [ErrOutcomeUnknown] are as for [TypedTopic.Append].
+func (t *TypedTopic[T]) Schedule(ctx context.Context, id string, at time.Time, value T, options ...SendOption) error {
+	if err := t.schedule(orBackground(ctx), id, at, value, options); err != nil {
+		return failTransaction(ctx, fmt.Errorf("schedule: %w", err))
+	}
+	return nil
+}
+
+func (t *TypedTopic[T]) schedule(ctx context.Context, id string, at time.Time, value T, options []SendOption) error {
+	if err := t.writable(ctx); err != nil {
+		return err
+	}
+	record, err := t.Record(value, options...)
+	if err != nil {
+		return err
+	} else if !record.Timestamp.IsZero() {
+		return t.named(errors.New("a scheduled record gets the time of its delivery; leave WithTimestamp out"))
+	}
+	target, err := t.client.keyed.topic(t.name)
+	if err != nil {
+		return err
+	}
+	when, err := keyed.At(at)
+	if err := errors.Join(err, target.schedule.Wrap(record, id, when)); err != nil {
+		return t.named(err)
+	}
+	records, writing := []*Record{record}, access{operation: "Write", topic: record.Topic}
+	done := t.client.observeWrite(ctx, records)
+	// Unlike the producer, an append ignores the program's partitioner, and gets the broker's reason
+	// for a rejection.
+	_, err = callKeyed(ctx, t.client, writing.topic, writing, func(ctx context.Context, k *keyedTopic) (int64, error) {
+		if _, err := target.schedule.Partitions(ctx); err != nil {
+			return 0, err
+		}
+		for expected := NoVersion; ; {
+			version, err := k.Append(ctx, expected, records...)
+			conflict, ok := errors.AsType[*keyed.ConflictError](err)
+			if !ok {
+				return version, err
+			}
+			expected = conflict.Found
+		}
+	})
+	done(err)
+	return err
+}
+
+// Cancel reports whether a value of [TypedTopic.Schedule] was pending; if so, it is never delivered.
+// Otherwise the id is unknown or canceled, or its delivery has begun. Waits, transactions and
+// [ErrOutcomeUnknown] are as for [TypedTopic.Append].
+func (t *TypedTopic[T]) Cancel(ctx context.Context, id string) (canceled bool, err error) {
+	ctx = orBackground(ctx)
+	if err = t.writable(ctx); err == nil {
+		writing := access{operation: "Write", topic: protocol.SchedulePrefix + t.name}
+		canceled, err = callKeyed(ctx, t.client, t.name, writing, func(ctx context.Context, k *keyedTopic) (bool, error) {
+			return k.schedule.Cancel(ctx, id)
+		})
+	}
+	if err != nil {
+		return false, failTransaction(ctx, fmt.Errorf("cancel: %w", err))
+	}
+	return canceled, nil
+}
