@@ -50,6 +50,11 @@ func measure(ctx context.Context, s step, t target) (figures, error) {
 		n, err = produceAll(ctx, s, t, evs, acks)
 		bytes = n * int64(s.Size)
 		acks.report(f, "ack_")
+	case update, get:
+		acks := &latencies{}
+		start, err = useKeys(ctx, s, acks)
+		n, bytes = s.Records, s.Records*int64(s.Size)
+		acks.report(f, "ack_")
 	case consume:
 		n, bytes, err = t.consume(ctx, s.Records, nil)
 	case e2e:

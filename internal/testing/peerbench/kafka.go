@@ -30,6 +30,9 @@ func (t kafkaTarget) setup(ctx context.Context) error {
 	}
 	defer cl.Close()
 	config := map[string]*string{}
+	if t.Mode == update {
+		config["millrace.keyed"] = new("true")
+	}
 	if t.Durability != "" {
 		config["millrace.durability"] = &t.Durability
 	}

@@ -12,6 +12,8 @@ const (
 	produce = "produce"
 	consume = "consume" // from the start of what the step before has produced
 	e2e     = "e2e"     // consumers read while producers write
+	update  = "update"  // conditional writes by key
+	get     = "get"     // reads of the keys that the step before has written
 	idle    = "idle"    // each partition gets a record, and then nothing happens
 )
 
@@ -57,6 +59,9 @@ func newLoad(name string, steps ...step) load { return load{name, steps} }
 // idle partitions. Only Millrace takes disk that depends on the rate.
 func (l load) suits(sys system) bool {
 	s := l.steps[0]
+	if s.Mode == update {
+		return sys.kind != kafka
+	}
 	if s.HalfTop {
 		return sys.kind == millrace
 	}
@@ -82,6 +87,7 @@ const loadsHelp = `Loads, by suite. Unless stated: one producer, no linger, 1 Ki
            small   two million records of 100 bytes as fast as they go
            lz4     a million records from a producer that sends lz4 (not JetStream)
            wide    4 producers, 5 ms linger, 5,000 records/s, 500 partitions (not JetStream)
+  keys     keys-N  N clients write by key with a condition, then read; 1 partition (not Kafka)
   sweep            as stream, for 10 s at each of -rates, until one fails or takes a minute
   idle             each of -partitions, for 30 s after a rest of 75 s (not JetStream)
 `
@@ -114,7 +120,14 @@ func allSuites(rates, partitions []int) []suite {
 		s := step{Mode: e2e, Records: 10 * int64(rate), Rate: rate, Timeout: time.Minute}
 		sweep.loads = append(sweep.loads, newLoad(fmt.Sprint("sweep-", rate), s))
 	}
-	suites := []suite{compare, shapes, sweep}
+	keys := suite{name: "keys"}
+	for _, n := range []int{1, 16} {
+		writes := step{Mode: update, Records: int64(2500 + 500*n), Producers: n, Partitions: 1}
+		reads := writes
+		reads.Mode = get
+		keys.loads = append(keys.loads, newLoad(fmt.Sprint("keys-", n), writes, reads))
+	}
+	suites := []suite{compare, shapes, keys, sweep}
 	for _, n := range partitions {
 		suites = append(suites, suite{"idle", nil, []load{newLoad(fmt.Sprint("idle-", n), step{Mode: idle, Partitions: n})}})
 	}

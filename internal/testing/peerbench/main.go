@@ -49,7 +49,7 @@ func run(args []string) error {
 	r := &runner{client: spawnClient}
 	flags := flag.NewFlagSet("peerbench", flag.ExitOnError)
 	systems := flags.String("systems", "millrace,millrace-replicated,kafka,kafka-sync,jetstream,jetstream-sync", "the systems, in the order of turns and columns")
-	loads := flags.String("loads", "compare,shapes,sweep,idle", "suites or single loads")
+	loads := flags.String("loads", "compare,shapes,keys,sweep,idle", "suites or single loads")
 	rateList := flags.String("rates", "500,1000,2000,5000,10000,20000,50000", "records a second, for sweep")
 	partitionList := flags.String("partitions", "3000", "numbers of partitions, for idle")
 	binary := flags.String("millrace", "bin/millrace", "the Millrace binary")
