@@ -82,7 +82,7 @@ func (s *Set) Warnings() (all []tags.Warning) {
 			Message: fmt.Sprintf("key indexes that have not loaded: %d, the first is of %s", len(loading), loading[0]),
 			Hint:    "wait before you stop another broker; a load reads the whole partition, and stops at corruption until that is repaired"})
 	}
-	if used, limit := s.Memory(); used > limit/10*9 {
+	if used, limit := s.Memory(); used > limit/10*8 {
 		w := tags.Warning{Name: tags.LimitNear, Message: fmt.Sprintf("%d of %d bytes for key indexes are in use", used, limit), Hint: fullHint}
 		if used+keyBytes+timerBytes > limit {
 			w.Name, w.Message, w.Failure = tags.LimitReached, w.Message+", so new keys are rejected", true
