@@ -225,6 +225,7 @@ func TestDecodingOverHTTP(t *testing.T) {
 	const large = `{"id":9223372036854775807,"note":"<b>"}`
 	c.want("POST", recordsOfT+"?schema=latest&key_schema=t-key:1&key=alice", large, 200)
 	c.want("POST", recordsOfT+"?schema=1", `{"id":1,"nte":""}`, 400, "nte")
+	c.want("POST", recordsOfT+"?schema=1", `{"id":1,"note":"\ud800"}`, 400, "ud800")
 	c.want("POST", recordsOfT+"?schema=8", `{}`, 404)
 	asAvro := c.with("Content-Type: application/vnd.kafka.avro.v2+json")
 	asAvro.want("POST", "/topics/t", fmt.Sprintf(`{"value_schema":%q,"records":[{"value":{"id":2,"note":{"string":"n"},"total":3}}]}`, order(noteField, defaultTotal)), 200, `"value_schema_id":3`)

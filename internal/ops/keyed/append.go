@@ -49,6 +49,8 @@ func (t *Topic) produce(ctx context.Context, l *layout, batch []byte, records []
 	partition := l.partitionOf(records[0].Key)
 	if l.leaders[partition] < 0 {
 		return errNoLeader
+	} else if err := t.checkConnection(ctx, l, l.leaders[partition]); err != nil {
+		return err
 	}
 	response, err := t.transport.RequestBroker(ctx, l.leaders[partition], &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 10_000,
 		Topics: []kmsg.ProduceRequestTopic{{Topic: t.name, TopicID: l.id,
@@ -58,6 +60,7 @@ func (t *Topic) produce(ctx context.Context, l *layout, batch []byte, records []
 	} else if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
+	l.responded.Store(l.leaders[partition], time.Now())
 	topics := response.(*kmsg.ProduceResponse).Topics
 	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, errMalformed)
@@ -78,6 +81,16 @@ func (t *Topic) produce(ctx context.Context, l *layout, batch []byte, records []
 			return conflict
 		}
 	}
+	return err
+}
+
+// checkConnection sends an empty request after a pause. A client notices only by a request that its
+// broker has restarted, and the outcome of an append would then be unknown.
+func (t *Topic) checkConnection(ctx context.Context, l *layout, broker int32) error {
+	if last, ok := l.responded.Load(broker); ok && time.Since(last.(time.Time)) < idleAfter {
+		return nil
+	}
+	_, err := t.ask(ctx, broker, &kmsg.ProduceRequest{Acks: -1})
 	return err
 }
 

@@ -81,13 +81,9 @@ func (t *Topic) fetch(ctx context.Context, l *layout, partition int32, query tag
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: t.name, TopicID: l.id, Partitions: []kmsg.FetchRequestTopicPartition{want}}}
 	content, _ := json.Marshal(query) // no field can fail
 	request.UnknownTags.Set(tags.KeyRead, content)
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	response, err := t.transport.RequestBroker(ctx, l.leaders[partition], request)
-	if errors.Is(err, kgo.ErrClientClosed) {
+	response, err := t.ask(ctx, l.leaders[partition], request)
+	if err != nil {
 		return page, err
-	} else if err != nil {
-		return page, unanswered{err}
 	}
 	got := response.(*kmsg.FetchResponse)
 	if len(got.Topics) != 1 || len(got.Topics[0].Partitions) != 1 || json.Unmarshal(tags.Get(&got.UnknownTags, tags.KeyRead), &page.KeyResponse) != nil {

@@ -28,6 +28,7 @@ const (
 	firstPause, lastPause = 10 * time.Millisecond, 250 * time.Millisecond
 	// readTimeout bounds one attempt to read, since a frozen broker never responds.
 	readTimeout = 5 * time.Second
+	idleAfter   = 50 * time.Millisecond // see checkConnection
 )
 
 var (
@@ -82,8 +83,9 @@ type Topic struct {
 }
 
 type layout struct {
-	id      [16]byte
-	leaders []int32 // by partition
+	id        [16]byte
+	leaders   []int32  // by partition
+	responded sync.Map // by broker: the time.Time of its last response to a Produce request
 }
 
 func (l *layout) partitionOf(key []byte) int32 { return PartitionOf(key, int32(len(l.leaders))) }
@@ -166,7 +168,18 @@ func passes(err error) bool {
 	return network || errors.Is(err, ErrNotSent) || errors.Is(err, io.EOF) || errors.As(err, new(unanswered))
 }
 
-// unanswered is the error of a read that has no response.
+// ask sends a request that changes nothing.
+func (t *Topic) ask(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	response, err := t.transport.RequestBroker(ctx, broker, request)
+	if err != nil && !errors.Is(err, kgo.ErrClientClosed) {
+		err = unanswered{err}
+	}
+	return response, err
+}
+
+// unanswered is an error of ask.
 type unanswered struct{ error }
 
 func (e unanswered) Unwrap() error { return e.error }

@@ -298,3 +298,14 @@ func TestClaimOutlivesLeaderOriginalAndTarget(t *testing.T) {
 		})
 	}
 }
+
+func TestAppendAfterARestart(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	r.CreateTopic("k", 1, isKeyed)
+	r.writes("k", "", record("a", "v"))
+	r.Restart(1) // the client still holds its old connection
+	if version, err := r.topic("k").Append(t.Context(), 0, &kgo.Record{Key: []byte("a"), Value: []byte("w")}); version != 1 {
+		t.Error(err)
+	}
+}
