@@ -26,7 +26,7 @@
 //   - --format json and yaml give one document whose fields may be added to, never
 //     renamed; produce and consume give and take one object a record.
 //   - Exit codes: 0 done, 1 error (also: any item of several failed), 2 wrong
-//     usage, 3 nobody reachable or no answer in time, 4 denied, 130 interrupted;
+//     usage, 3 nobody reachable or no answer in time, 4 denied, 5 conflict, 130 interrupted;
 //     consume also 129 after SIGHUP and 141 when its pipe is closed, and
 //     produce --transactional 129 after SIGHUP.
 //     app/exit.go is the only place that knows them.

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/mirror"
 	"github.com/millrace/millrace/cmd/internal/cli/profile"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
+	"github.com/millrace/millrace/cmd/internal/cli/schedule"
 	"github.com/millrace/millrace/cmd/internal/cli/schema"
 	"github.com/millrace/millrace/cmd/internal/cli/security"
 	"github.com/millrace/millrace/cmd/internal/cli/serve"
@@ -38,8 +39,8 @@ func newRootCmd(a *app.App) *cobra.Command {
 	topics.AddCommand(records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewRedriveCmd(a))
 	root.AddCommand(
 		serve.NewDevCmd(a), serve.NewServerCmd(a),
-		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), group.NewCmd(a), group.NewTxnCmd(a),
-		schema.NewCmd(a),
+		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewGetCmd(a), schedule.NewCmd(a),
+		group.NewCmd(a), group.NewTxnCmd(a), schema.NewCmd(a),
 		cluster.NewTopCmd(a), cluster.NewCmd(a), mirror.NewCmd(a), mirror.NewBackupCmd(a), mirror.NewRestoreCmd(a), mirror.NewArchiveCmd(a),
 		debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), serve.NewGenerateCmd(a),
 		security.NewCmd(a), security.NewUserCmd(a), security.NewACLCmd(a),

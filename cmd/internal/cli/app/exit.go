@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 )
 
@@ -21,6 +22,7 @@ const (
 	ExitUsage       = 2
 	ExitUnreachable = 3
 	ExitDenied      = 4
+	ExitConflict    = 5
 	ExitHangup      = 129 // 128 plus the signal's number, as shells report it
 	ExitInterrupted = 130
 	ExitBrokenPipe  = 141
@@ -98,6 +100,11 @@ const (
 	CodeListen      = "LISTEN_FAILED"
 	CodePermission  = "PERMISSION_DENIED"
 	CodeUnknown     = "OUTCOME_UNKNOWN"
+	CodeConflict    = "CONFLICT"
+	CodeNotKeyed    = "NOT_KEYED"
+	CodeNoKey       = "KEY_NOT_FOUND"
+	CodeNoSchedule  = "NO_SCHEDULE"
+	CodeNotPending  = "NOT_PENDING"
 	CodeOther       = "ERROR"
 )
 
@@ -152,6 +159,8 @@ func Classify(err error) (code int, name string) {
 		return ExitUsage, CodeUsage
 	case errors.Is(err, errDeclined):
 		return ExitError, CodeDeclined
+	case errors.As(err, new(*keyed.ConflictError)):
+		return ExitConflict, CodeConflict
 	case errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrDenied):
 		return ExitUnreachable, CodeUnknown
 	case errors.As(err, &rejected):

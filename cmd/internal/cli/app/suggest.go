@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // Nearest gives `did you mean "x"?` for the candidate that a typing error or two
@@ -70,7 +71,9 @@ const HintListTopics = "list topics with: millrace topic list"
 
 // HintCreateTopic is the hint for a topic that somebody wants to use.
 func HintCreateTopic(name string) string {
-	if IsInternal(name) {
+	if target, ok := protocol.ScheduleTarget(name); ok {
+		return "create it with: millrace schedule enable " + ShellWord(target)
+	} else if IsInternal(name) {
 		return HintListTopics // the cluster makes it when it is needed
 	}
 	return "create it with: millrace topic create " + name + "; " + HintListTopics

@@ -40,7 +40,8 @@ before. This also notes, without calling that unhealthy, how many topics have fe
 are brokers for, as after a cluster has grown: millrace topic alter gives them more.
 
 A broker at its limit of topics, groups or the like is not healthy either. --exit-when-healthy
-reports that, but does not wait for it, so that a rolling restart can go on.`,
+reports that, but does not wait for it, so that a rolling restart can go on. It does wait until
+the indexes of keyed topics have loaded.`,
 		Example: `  millrace cluster health
   millrace cluster health --watch
   millrace cluster health --exit-when-healthy --timeout 1m`,
@@ -122,6 +123,9 @@ func (o *clusterHealthOptions) notInTime(ctx context.Context, out probe.HealthOu
 	}
 	if len(out.Damaged) > 0 && len(out.BrokersDown) == 0 {
 		return app.Advise(app.Late(fmt.Errorf("not healthy within %s: %v", o.app.Timeout, out.Damaged[0])), probe.HintDamage)
+	}
+	if w := out.Loading(); w != nil && len(out.BrokersDown)+out.Leaderless+out.UnderReplicated == 0 {
+		return app.Advise(app.Late(fmt.Errorf("not healthy within %s: broker %d: %s", o.app.Timeout, w.Broker, w.Message)), w.Hint)
 	}
 	next := "start the brokers that are down, or wait longer with --timeout"
 	if len(out.BrokersDown) == 0 {

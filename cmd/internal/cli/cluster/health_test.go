@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 func TestHealthTellsIdsFromCounts(t *testing.T) {
@@ -20,7 +21,10 @@ func TestHealthTellsIdsFromCounts(t *testing.T) {
 // TestHintWhenNotHealthy: only brokers that are down can be started.
 func TestHintWhenNotHealthy(t *testing.T) {
 	o := clusterHealthOptions{app: &app.App{Timeout: time.Second}}
-	for want, out := range map[string]probe.HealthOutput{"start the brokers": {Leaderless: 1, BrokersDown: []int32{2}}, "cluster partitions --offline": {Leaderless: 1}} {
+	for want, out := range map[string]probe.HealthOutput{
+		"start the brokers": {Leaderless: 1, BrokersDown: []int32{2}}, "cluster partitions --offline": {Leaderless: 1},
+		"wait for the load": {Warnings: []probe.HealthWarning{{Name: tags.ScheduleWarning}, {Name: tags.KeyIndexWarning, Hint: "wait for the load"}}},
+	} {
 		if hint := o.app.HintFor(o.notInTime(t.Context(), out, nil)); !strings.Contains(hint, want) {
 			t.Errorf("%+v: %q", out, hint)
 		}

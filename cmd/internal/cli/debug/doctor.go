@@ -137,6 +137,9 @@ func (o *doctorOptions) health(ctx context.Context, route doctor.Route) (problem
 			problems = append(problems, app.Count(found.n, found.thing)+" "+found.state)
 		}
 	}
+	if h.Loading() != nil {
+		problems = append(problems, "a key index has not loaded")
+	}
 	if err == nil && !h.Settled && len(problems) == 0 { // limits have checks of their own
 		problems = []string{"the cluster is not healthy"}
 	}

@@ -89,18 +89,16 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
 	flags.Int64VarP(&o.count, "num", "n", 0, "end after this many records were printed")
 	flags.StringVarP(&o.group, "group", "g", "", "consume as a member of this group, and commit")
 	flags.Int32SliceVarP(&o.partitions, "partition", "p", nil, "only this partition of each topic, repeatable")
-	flags.StringVarP(&o.layout, "layout", "f", linesLayout, "how to print a record, or json")
-	flags.BoolVar(&o.jsonValues, "json-values", false, "like -f json, with values that are JSON as JSON instead of as strings")
 	flags.BoolVarP(&o.exit, "exit", "e", false, "end at the end of the log")
 	flags.BoolVar(&o.uncommitted, "read-uncommitted", false, "also print the records of open and aborted transactions")
 	flags.StringVar(&o.protocol, "group-protocol", probe.ClassicProtocol, "with -g: classic, or consumer for that of KIP-848")
 	flags.BoolVar(&o.share, "share", false, "with -g: the group is a queue (a share group)")
+	o.addFormatFlags(c)
 	o.selection.addFlags(c)
 	o.decoding.addFlag(a, c)
 	a.CompleteFlag(c, "group-protocol", app.OneOf(probe.ClassicProtocol, probe.ConsumerProtocol))
-	app.CommandLineOnly(c, "regex", "json-values", "read-uncommitted", "group-protocol", "share") // they change what a script's command line means
+	app.CommandLineOnly(c, "regex", "read-uncommitted", "group-protocol", "share") // they change what a script's command line means
 	a.CompleteFlag(c, "offset", app.OneOf("start", "end"))
-	a.CompleteFlag(c, "layout", app.OneOf(jsonLayout))
 	kafka := addKafkaFlags(c, consumeHints)
 	kafka.addConsumerFlags()
 	c.Args = kafka.resolve

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
@@ -16,6 +17,13 @@ import (
 
 // recordFormatter appends to line what consume prints for a record.
 type recordFormatter func(line []byte, r schemacodec.Decoded) ([]byte, error)
+
+func (o *consumeOptions) addFormatFlags(c *cobra.Command) {
+	c.Flags().StringVarP(&o.layout, "layout", "f", linesLayout, "how to print a record, or json")
+	c.Flags().BoolVar(&o.jsonValues, "json-values", false, "like -f json, with values that are JSON as JSON instead of as strings")
+	app.CommandLineOnly(c, "json-values")
+	o.app.CompleteFlag(c, "layout", app.OneOf(jsonLayout))
+}
 
 // formatter checks the layout and returns its formatter.
 func (o *consumeOptions) formatter() (recordFormatter, error) {

@@ -42,6 +42,8 @@ type inputRecord struct {
 	// found the record, not where it is to go.
 	consumed bool
 	place    place
+	id       string // of a scheduled record
+	version  *int64 // of its key after a conditional append
 }
 
 // size is the bytes of key, value and headers.

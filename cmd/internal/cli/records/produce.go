@@ -22,7 +22,9 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schemacodec"
 )
 
@@ -58,7 +60,9 @@ unknown outcome: they were sent and may have been written. A signal ends it with
 With --transactional, consumers get all of the input or none of it: a record that cannot be read
 or written, a signal, or --transaction-timeout aborts the transaction. -o then prints after the
 commit. The exit code is 0 if it was committed, even after a signal. It is 3 with "outcome
-unknown" if the commit gets no response within --timeout.`
+unknown" if the commit gets no response within --timeout.
+
+` + expectHelp + "\n\n" + scheduleHelp
 
 type produceOptions struct {
 	app            *app.App
@@ -77,6 +81,9 @@ type produceOptions struct {
 	receipt        receiptFormatter // nil without -o
 	transaction    produceTransaction
 	schemas        schemacodec.Choice
+	conditional    bool // --expect is given
+	expected       int64
+	delivery       delivery
 }
 
 // NewProduceCmd returns millrace produce.
@@ -90,6 +97,8 @@ func NewProduceCmd(a *app.App) *cobra.Command {
   millrace produce orders -f '%k\t%v\n' monday.tsv tuesday.tsv.gz --rate 500
   echo customer-7: | millrace produce customers -f '%k:%v\n' -Z
   millrace produce orders monday.txt --transactional
+  echo opened | millrace produce accounts -k alice --expect -1
+  echo remind | millrace produce orders --after 10m --id order-7
   millrace consume orders -e -f json | millrace produce copy -f json`,
 	})
 	flags := c.Flags()
@@ -102,11 +111,13 @@ func NewProduceCmd(a *app.App) *cobra.Command {
 	flags.BoolVarP(&o.tombstones, "tombstone", "Z", false, "store an empty value as null, which deletes its key in a compacted topic")
 	flags.Float64Var(&o.rate, "rate", 0, "at most this many records a second")
 	flags.StringVarP(&o.output, "output-format", "o", "", "print the partition and offset of each record: text, json, or a layout")
+	flags.Int64Var(&o.expected, "expect", 0, "store all records only if their key has this `VERSION`; -1: if it is absent")
+	o.delivery.addFlags(c)
 	o.transaction.addFlags(c)
 	o.addSchemaFlags(c)
 	app.CommandLineOnly(c, "rate") // a setting of that name is meant for bench
 	// These change what a script's command line stores or prints.
-	app.CommandLineOnly(c, "tombstone", "output-format")
+	app.CommandLineOnly(c, "tombstone", "output-format", "expect")
 	a.CompleteFlag(c, "layout", app.OneOf(jsonLayout))
 	a.CompleteFlag(c, "output-format", app.OneOf("text", jsonLayout))
 	kafka := addKafkaFlags(c, produceHints)
@@ -147,7 +158,7 @@ func (o *produceOptions) check(cmd *cobra.Command, args []string, to *destinatio
 	if o.files, badFiles = findFiles(args[1:]); len(o.files) == 0 {
 		o.files = []inputFile{{name: standardInput}}
 	}
-	return errors.Join(append(faults, badFormat, badHeaders, badOutput, badFiles, o.transaction.check(cmd))...)
+	return errors.Join(append(faults, badFormat, badHeaders, badOutput, badFiles, o.transaction.check(cmd), o.checkExpect(cmd), o.checkDelivery(cmd))...)
 }
 
 func (o *produceOptions) run(ctx context.Context, to *destination) error {
@@ -158,12 +169,20 @@ func (o *produceOptions) run(ctx context.Context, to *destination) error {
 		return err
 	}
 	defer c.Close()
+	if o.conditional {
+		defer notes.close()
+		return o.appendAll(ctx, c, to)
+	}
 	p := production{client: c, limit: o.app.Timeout, out: o.app.Out}
 	total, err := o.checkFiles(ctx, to)
 	produce := func(ctx context.Context) error {
 		defer o.prepare(&p, total)()
 		defer notes.close()
-		return p.all(ctx, o.records(o.files, to).next)
+		next, err := o.source(ctx, to)
+		if err != nil {
+			return err
+		}
+		return to.explain(p.all(ctx, next))
 	}
 	if err == nil && o.transaction.on {
 		return o.transact(ctx, &p, produce)
@@ -171,7 +190,11 @@ func (o *produceOptions) run(ctx context.Context, to *destination) error {
 		err = produce(ctx)
 	}
 	acknowledged, unknown := p.counts()
-	fmt.Fprintf(o.app.Err, "produced %s\n", app.Count(acknowledged, "record"))
+	did := "produced"
+	if o.delivery.on {
+		did = "scheduled"
+	}
+	fmt.Fprintln(o.app.Err, did, app.Count(acknowledged, "record"))
 	if unknown > 0 {
 		fmt.Fprintf(o.app.Err, "%s: outcome unknown\n", app.Count(unknown, "record"))
 	}
@@ -283,7 +306,11 @@ func (o *produceOptions) open(ctx context.Context, to *destination) (*client.Cli
 func (o *produceOptions) describe(ctx context.Context, c *client.Client, to *destination) error {
 	topic, err := c.Admin().Describe(ctx, o.topic)
 	if err != nil {
-		return app.AboutTopic(ctx, c, o.topic, err, app.HintCreateTopic(o.topic))
+		hint := app.HintCreateTopic(o.topic)
+		if o.conditional {
+			hint = app.HintCreateTopic(o.topic + " --keyed")
+		}
+		return app.AboutTopic(ctx, c, o.topic, err, hint)
 	}
 	if topic.Internal {
 		return app.OwnTopic(o.topic)
@@ -297,23 +324,29 @@ func (o *produceOptions) describe(ctx context.Context, c *client.Client, to *des
 	to.partitions, to.maxRecord = len(topic.Partitions), maxRecordBytes
 	// A user may be allowed to write without being allowed to read configurations. The broker
 	// enforces them either way, and would warn of the attempt.
-	if o.app.Secure() && !mayDescribeConfigs(ctx, c, o.topic) {
-		return nil
+	var configs map[string]string
+	if probe.May(ctx, o.app, c, kadm.OpDescribeConfigs, o.topic) {
+		configs, _ = c.Admin().Configs(ctx, o.topic)
 	}
-	configs, _ := c.Admin().Configs(ctx, o.topic)
 	if limit, err := strconv.Atoi(configs[protocol.MaxMessageBytesKey]); err == nil {
 		to.maxRecord = min(limit, maxRecordBytes)
 	}
 	to.compacted = strings.Contains(configs[protocol.CleanupPolicyKey], "compact")
 	to.appendTime = configs[protocol.TimestampTypeKey] == "LogAppendTime"
+	to.readOnly = rules.CopyOf(configs) != ""
+	if to.keyed = protocol.IsTrue(configs, protocol.KeyedKey); len(configs) == 0 || o.conditional && !to.keyed {
+		_, err = app.Keyed(c, o.topic).Partitions(ctx)
+		to.keyed = err == nil
+	}
+	switch {
+	case o.conditional:
+		return app.ExplainKeyed(ctx, c, o.topic, err)
+	case o.delivery.on:
+		return to.findSchedule(ctx, c)
+	case o.transaction.on && to.keyed:
+		return invalid("leave --transactional out; --expect stores all records of one key, or none", "topic %q is keyed, and takes no transactions", o.topic)
+	}
 	return nil
-}
-
-// mayDescribeConfigs reports false if a broker says that the client may not.
-func mayDescribeConfigs(ctx context.Context, c *client.Client, topic string) bool {
-	topics, _ := c.Admin().Kadm().ListTopics(kadm.WithAuthorizedOps(ctx), topic)
-	operations := topics[topic].AuthorizedOperations // empty if they are not told
-	return len(operations) == 0 || slices.Contains(operations, kadm.OpDescribeConfigs)
 }
 
 func parseHeaders(texts []string) ([]client.Header, error) {

@@ -2,8 +2,10 @@ package records
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/schemacodec"
 )
 
@@ -25,9 +28,13 @@ type destination struct {
 	options    *produceOptions
 	headers    []client.Header // of -H
 	partitions int
-	maxRecord  int                  // max.message.bytes
-	appendTime bool                 // the broker replaces timestamps
-	compacted  bool                 // every record needs a key
+	maxRecord  int  // max.message.bytes
+	appendTime bool // the broker replaces timestamps
+	compacted  bool // every record needs a key
+	keyed      bool
+	readOnly   bool                 // the topic is a copy
+	schedule   *keyed.Schedule      // nil without --at and --after
+	conditions atomic.Bool          // a record had the header millrace.expect
 	encoder    *schemacodec.Encoder // nil without --schema
 	notef      func(format string, args ...any)
 }
@@ -49,17 +56,18 @@ func (d *destination) address(r *inputRecord) error {
 		}
 		r.Key = []byte(o.key)
 	}
-	if r.Key == nil && d.compacted { // so that a file is rejected before anything is sent
-		err := fmt.Errorf("%v has no key, and topic %q is compacted (%s)", r.place, o.topic, kerr.InvalidRecord.Message)
-		return app.Advise(err, `a compacted topic takes only records with a key: give one with -k, %k in the layout, or "key" in JSON`).
-			Named(kerr.InvalidRecord.Message)
-	}
 	if o.tombstones && len(r.Value) == 0 {
 		r.Value = nil
 	}
 	r.Headers = append(r.Headers, d.headers...)
+	if err := cmp.Or(d.checkKey(r), d.checkHeaders(r)); err != nil {
+		return err
+	}
 	if err := d.encoder.Encode(&r.Record); err != nil {
 		return badInput(r.place, err, "each line is one record in JSON; see the schema with: millrace schema get")
+	}
+	if d.schedule != nil {
+		return d.postpone(r)
 	}
 	d.noteTimestamp(r)
 	if size := r.size(); size > d.maxRecord && (size > compressibleBytes || o.codec == string(client.None)) {
@@ -67,7 +75,7 @@ func (d *destination) address(r *inputRecord) error {
 			r.place, size, d.maxRecord, kerr.MessageTooLarge.Message)
 		return app.Advise(err, sizeHint(d.maxRecord)).Named(kerr.MessageTooLarge.Message)
 	}
-	return d.choosePartition(r)
+	return cmp.Or(d.choosePartition(r), d.checkPartition(r))
 }
 
 func (d *destination) noteTimestamp(r *inputRecord) {

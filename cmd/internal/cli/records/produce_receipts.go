@@ -35,7 +35,9 @@ type ReceiptJSON struct {
 	Timestamp time.Time `json:"timestamp"`
 	File      string    `json:"file,omitempty"`
 	Line      int       `json:"line,omitempty"`
-	Record    int       `json:"record,omitempty"` // in place of line, in a layout without lines
+	Record    int       `json:"record,omitempty"`  // in place of line, in a layout without lines
+	ID        string    `json:"id,omitempty"`      // with --at or --after
+	Version   *int64    `json:"version,omitempty"` // with --expect: the key's, after all records
 }
 
 // receiptFormat checks -o and returns its formatter, which is nil without -o.
@@ -45,6 +47,9 @@ func (o *produceOptions) receiptFormat() (receiptFormatter, error) {
 		return nil, nil
 	case "text":
 		return func(line []byte, r *inputRecord) []byte {
+			if r.id != "" {
+				return fmt.Appendf(line, "%s: id %s\n", app.Escape(r.place.String()), app.Escape(r.id))
+			}
 			return fmt.Appendf(line, "%s: partition %d, offset %d\n", app.Escape(r.place.String()), r.Partition, r.Offset)
 		}, nil
 	case jsonLayout, "jsonl", "ndjson":
@@ -68,6 +73,7 @@ func (o *produceOptions) receiptFormat() (receiptFormatter, error) {
 
 func appendReceipt(line []byte, r *inputRecord) []byte {
 	out := ReceiptJSON{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UTC().Truncate(time.Millisecond), File: r.place.file}
+	out.ID, out.Version = r.id, r.version
 	if r.place.unit == "line" {
 		out.Line = r.place.number
 	} else {

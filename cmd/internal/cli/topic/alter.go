@@ -178,6 +178,8 @@ func (o *topicAlterOptions) plan(ctx context.Context, c *client.Client) (err err
 		if o.resizes(t) {
 			if err := c.Admin().ValidateGrow(ctx, t.Name, o.partitions); errors.Is(err, kerr.InvalidTopicException) {
 				return app.Advise(err, "the system's own topics keep their partitions")
+			} else if errors.Is(err, kerr.InvalidPartitions) && o.partitions > len(t.Partitions) && isKeyed(ctx, c, t.Name) {
+				return app.Advise(err, "leave out -p, or the topic "+t.Name)
 			} else if errors.Is(err, kerr.InvalidPartitions) {
 				return app.Advise(err, "-p is how many there are to be in all, and they can only become more")
 			} else if err != nil {

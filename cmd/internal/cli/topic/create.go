@@ -13,12 +13,14 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
 	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 type topicCreateOptions struct {
 	app *app.App
 	newtopic.Flags
 	ifNotExists bool
+	keyed       bool
 }
 
 // topicCreateOutput is the JSON of topic create. With one name, that topic is also at the top.
@@ -36,19 +38,27 @@ type topicCreateResult struct {
 func newTopicCreateCmd(a *app.App) *cobra.Command {
 	o := topicCreateOptions{app: a}
 	c := a.Declare(app.Traits{ChangesMetadata: true}, &cobra.Command{
-		Use:   "create NAME... [-p PARTITIONS] [-r REPLICAS] [-c key=value]... [--if-not-exists]",
+		Use:   "create NAME... [-p PARTITIONS] [-r REPLICAS] [-c key=value]... [--keyed] [--if-not-exists]",
 		Short: "Create topics",
 		Long: `Create topics, all with the same flags. If the cluster refuses one of several, the
 others are still created, and the command fails. --timeout is for all of them together.
 
+A keyed topic has reads by key (get) and conditional appends (produce --expect). It keeps its
+records for ever unless -c says otherwise. Its partitions and cleanup.policy cannot be changed, and
+it takes no transactions.
+
 ` + app.UnitsHelp,
 		Example: `  millrace topic create orders
   millrace topic create events -p 6 -r 3 -c retention.ms=7d -c retention.bytes=1GB
+  millrace topic create accounts --keyed -p 6
   millrace topic create orders payments --if-not-exists`,
 		Args: app.AtLeastOne("the name of a topic"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.Check(cmd); err != nil {
 				return err
+			}
+			if o.keyed && o.Configs.Set(protocol.KeyedKey+"=true") != nil && !protocol.IsTrue(o.Configs.Values, protocol.KeyedKey) {
+				return app.Usagef("--keyed cannot be used with -c %s=%s", protocol.KeyedKey, o.Configs.Values[protocol.KeyedKey]).WithHint("leave one of them out")
 			}
 			return a.Request(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				return o.run(ctx, c.Admin(), app.Distinct(args))
@@ -59,6 +69,8 @@ others are still created, and the command fails. --timeout is for all of them to
 	c.Flags().IntVarP(&o.Replicas, "replicas", "r", 0, "copies of each partition (default: the broker's default.replication.factor)")
 	c.Flags().VarP(&o.Configs, "topic-config", "c", "a configuration of the topic, repeatable")
 	c.Flags().BoolVar(&o.ifNotExists, "if-not-exists", false, "leave a topic that exists as it is, and say in what it differs")
+	c.Flags().BoolVar(&o.keyed, "keyed", false, "index the keys, for get and produce --expect")
+	app.CommandLineOnly(c, "keyed")
 	return c
 }
 
@@ -124,7 +136,11 @@ func (o *topicCreateOptions) create(ctx context.Context, admin *client.Admin, na
 		return result, newtopic.Advise(name, err)
 	}
 	for _, d := range differences {
-		if d.Have == "" { // also for a key that is mistyped: the broker checks only those of a new topic
+		if o.keyed && d.What == protocol.KeyedKey {
+			o.app.Notef("topic %s is not keyed, and cannot become so; create another, and copy the records", name)
+		} else if o.keyed && (d.What == "partitions" || d.What == protocol.CleanupPolicyKey) {
+			o.app.Notef("topic %s has %s=%s, not %s; a keyed topic cannot change that", name, d.What, d.Have, d.Want)
+		} else if d.Have == "" { // also for a key that is mistyped: the broker checks only those of a new topic
 			o.app.Notef("topic %s has no %s; see its keys with: millrace topic describe %[1]s --all", name, d.What)
 		} else {
 			o.app.Notef("topic %s has %s=%s, not %s; change that with: millrace topic alter", name, d.What, d.Have, d.Want)

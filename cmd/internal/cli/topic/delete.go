@@ -13,6 +13,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 type topicDeleteOptions struct {
@@ -70,6 +72,7 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 			}
 			out.Topics = append(out.Topics, topicDeleteResult{Name: name, Partitions: len(topic.Partitions), topic: topic})
 		}
+		o.noteSchedules(ctx, c)
 		return nil
 	})
 	if err != nil {
@@ -104,6 +107,24 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 			fmt.Fprintf(w, "deleted topic %s\n", t.Name)
 		}
 	})
+}
+
+// noteSchedules tells what becomes of pending records, also with -y.
+func (o *topicDeleteOptions) noteSchedules(ctx context.Context, c *client.Client) {
+	targets := make([]string, len(o.names))
+	for i, name := range o.names {
+		targets[i], _ = protocol.ScheduleTarget(name)
+	}
+	schedules := probe.Schedules(ctx, o.app, c, targets...)
+	for _, target := range app.Distinct(targets) {
+		switch s, name := schedules[target], protocol.SchedulePrefix+target; {
+		case s == nil:
+		case !slices.Contains(o.names, name):
+			o.app.Notef("the schedule of topic %s stays (%v), and would deliver to a new topic of that name; delete it with: millrace topic delete %s", target, s, name)
+		case s.Pending != 0:
+			o.app.Notef("%s is the schedule of topic %s (%v); what is deleted with it is never delivered", name, target, s)
+		}
+	}
 }
 
 // writePlan shows what would be lost. A user must be able to delete a topic that is offline, or

@@ -45,6 +45,9 @@ type DescribeOutput struct {
 	ReplicatedBytes int64             `json:"replicated_bytes"` // of all replicas that answered
 	// Denied are the permissions for lack of which something is left out.
 	Denied []string `json:"denied,omitempty"`
+	Keyed  bool     `json:"keyed,omitempty"`
+	// Schedule is the one that delivers to the topic, or that the topic is.
+	Schedule *probe.Schedule `json:"schedule,omitempty"`
 }
 
 type partitionOutput struct {
@@ -139,7 +142,16 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 		})
 	}
 	out.addUp()
+	out.Keyed = protocol.IsTrue(out.Configs, protocol.KeyedKey) || len(configs) == 0 && isKeyed(ctx, c, o.name)
+	target, _ := protocol.ScheduleTarget(o.name)
+	out.Schedule = probe.Schedules(ctx, o.app, c, target)[target]
 	return o.app.Print(out, func(w io.Writer) { write(w, out) })
+}
+
+// isKeyed needs no permission to read configurations.
+func isKeyed(ctx context.Context, c *client.Client, topic string) bool {
+	_, err := app.Keyed(c, topic).Partitions(ctx)
+	return err == nil
 }
 
 // addUp sets the totals. One that lacks a partition would mislead, so it is unknown.
@@ -287,6 +299,12 @@ func writeTotals(w io.Writer, out DescribeOutput) {
 	}
 	fmt.Fprintf(w, "NAME        %s\nID          %s\nPARTITIONS  %d\nREPLICAS    %d\nRECORDS     %s\nSIZE        %s\n",
 		out.Name, out.ID, len(out.Partitions), replicas, records, size)
+	if out.Keyed {
+		fmt.Fprintln(w, "KEYED       yes")
+	}
+	if target, _ := protocol.ScheduleTarget(out.Name); out.Schedule != nil {
+		fmt.Fprintf(w, "SCHEDULE    %v; see: millrace schedule list %s\n", out.Schedule, target)
+	}
 	if source := rules.CopyOf(out.Configs); source != "" {
 		fmt.Fprintf(w, "COPY-OF     %s\n            read-only until: %s\n", source, rules.PromotedBy(out.Configs))
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -43,16 +42,9 @@ func (o *topicListOptions) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	replicas := map[string]int{}                             // without those that leave
-	if !o.app.Secure() || probe.MayDescribeCluster(ctx, c) { // or the broker would warn of the question about moves
-		partitions, err := app.Service(c).Partitions(ctx)
-		if err != nil {
-			return app.ExplainAdmin(ctx, c, err)
-		}
-		for _, p := range partitions {
-			staying := slices.DeleteFunc(p.Replicas, func(r int32) bool { return slices.Contains(p.Removing, r) })
-			replicas[p.Topic] = max(replicas[p.Topic], len(staying))
-		}
+	replicas, err := probe.StayingReplicas(ctx, o.app, c)
+	if err != nil {
+		return err
 	}
 	out := topicListOutput{Topics: []newtopic.Output{}}
 	for _, t := range topics {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // HealthOutput is the JSON of cluster health.
@@ -33,6 +34,16 @@ type HealthWarning struct {
 	Name    string `json:"name"`
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
+}
+
+// Loading returns the first warning about a key index that has not loaded, or nil.
+func (h HealthOutput) Loading() *HealthWarning {
+	for _, w := range h.Warnings {
+		if w.Name == tags.KeyIndexWarning {
+			return &w
+		}
+	}
+	return nil
 }
 
 // RetryOnDialError repeats a read that failed because a broker could not be dialed. franz-go

@@ -5,6 +5,7 @@ package probe
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
 // Timeout bounds a request whose response only adds detail.
@@ -43,6 +45,31 @@ func MayDescribeCluster(ctx context.Context, c *client.Client) bool {
 	}
 	operations := response.ClusterAuthorizedOperations // negative if they are not told
 	return operations < 0 || operations&(1<<kmsg.ACLOperationDescribe) != 0
+}
+
+// May is MayDescribeCluster for an operation on a topic. It asks only a secured cluster.
+func May(ctx context.Context, a *app.App, c *client.Client, operation kadm.ACLOperation, topic string) bool {
+	if !a.Secure() {
+		return true
+	}
+	topics, _ := c.Admin().Kadm().ListTopics(kadm.WithAuthorizedOps(ctx), topic)
+	operations := topics[topic].AuthorizedOperations // empty if they are not told
+	return len(operations) == 0 || slices.Contains(operations, operation)
+}
+
+// StayingReplicas counts the replicas of some topics, or of all, without those that leave in a move.
+// It is empty if the client may not ask about moves.
+func StayingReplicas(ctx context.Context, a *app.App, c *client.Client, topics ...string) (map[string]int, error) {
+	replicas := map[string]int{}
+	if a.Secure() && !MayDescribeCluster(ctx, c) {
+		return replicas, nil
+	}
+	partitions, err := app.Service(c).Partitions(ctx, topics...)
+	for _, p := range partitions {
+		staying := slices.DeleteFunc(p.Replicas, func(r int32) bool { return slices.Contains(p.Removing, r) })
+		replicas[p.Topic] = max(replicas[p.Topic], len(staying))
+	}
+	return replicas, app.ExplainAdmin(ctx, c, err)
 }
 
 // OffsetOr returns the listed offset of a partition, or -1.

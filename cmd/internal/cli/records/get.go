@@ -1,0 +1,119 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/ops/keyed"
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+const getHelp = `Print the last record of a key in a keyed topic. Its offset is the key's version, which
+produce --expect takes. The exit code is 1 if the key has no record, or a tombstone deleted it.
+
+--history prints all its records since the last tombstone, oldest first. A compacted topic has
+only the last one.
+
+-f, --json-values and --decode are those of consume.`
+
+type getOptions struct {
+	app        *app.App
+	topic, key string
+	history    bool
+	from       int64
+	format     recordFormatter
+	decoding   decoding
+}
+
+// NewGetCmd returns millrace get.
+func NewGetCmd(a *app.App) *cobra.Command {
+	o, printing := getOptions{app: a}, consumeOptions{app: a}
+	c := a.Declare(app.Traits{Heading: app.WorkWithData, Needs: app.Needs{Topic: "Read"}}, &cobra.Command{
+		Use:   "get TOPIC KEY [--history] [-o OFFSET] [-f FORMAT]",
+		Short: "Print the last record of a key, or its history",
+		Long:  getHelp,
+		Example: `  millrace get accounts alice
+  millrace get accounts alice -f '%o\n'   # the version
+  millrace get accounts alice --history -o 120 -f json`,
+		Args: app.Exactly(2, "a topic and a key"),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			o.topic, o.key, printing.layoutGiven = args[0], args[1], cmd.Flags().Changed("layout")
+			if cmd.Flags().Changed("offset") && !o.history {
+				return app.Usagef("-o needs --history").WithHint("add --history to print the key's records from that offset on")
+			} else if o.from < 0 {
+				return app.Usagef("-o %d is no offset", o.from)
+			}
+			o.format, err = printing.formatter()
+			if err = errors.Join(err, o.decoding.check(nil)); err != nil {
+				return err
+			}
+			return cmp.Or(o.run(cmd.Context()), o.decoding.outcome())
+		},
+	})
+	c.Flags().BoolVar(&o.history, "history", false, "print all records of the key, oldest first")
+	c.Flags().Int64VarP(&o.from, "offset", "o", 0, "with --history: begin at this offset")
+	app.CommandLineOnly(c, "history", "offset")
+	printing.addFormatFlags(c)
+	o.decoding.addFlag(a, c)
+	return c
+}
+
+func (o *getOptions) run(ctx context.Context) error {
+	return o.app.Request(ctx, func(limited context.Context, c *client.Client) error {
+		if o.decoding.decoder != nil {
+			o.decoding.decoder.Codec = codecOf(o.app, c)
+		}
+		if o.history {
+			return o.printHistory(ctx, c) // each page has --timeout, since the reader may be slow
+		}
+		r, err := app.Keyed(c, o.topic).Get(limited, []byte(o.key))
+		if r == nil {
+			return cmp.Or(app.ExplainKeyed(limited, c, o.topic, err), o.absent())
+		}
+		return o.print(limited, r)
+	})
+}
+
+func (o *getOptions) printHistory(ctx context.Context, c *client.Client) error {
+	for page, err := range app.Keyed(c, o.topic).History(ctx, []byte(o.key), o.from, o.app.Timeout) {
+		switch {
+		case errors.Is(err, keyed.ErrHistoryChanged):
+			return app.Advise(err, "what was printed is incomplete")
+		case err != nil:
+			return app.ExplainKeyed(ctx, c, o.topic, err)
+		case page.Version == protocol.NoVersion:
+			return o.absent()
+		}
+		if err := o.print(ctx, page.Records...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *getOptions) absent() error {
+	return app.Advise(fmt.Errorf("topic %q has no key %q", o.topic, o.key), "it was never written, or is deleted; its version is -1").Named(app.CodeNoKey)
+}
+
+func (o *getOptions) print(ctx context.Context, records ...*client.Record) error {
+	var line []byte
+	for _, r := range records {
+		decoded, err := o.decoding.decode(ctx, r)
+		if err == nil {
+			line, err = o.format(line[:0], decoded)
+		}
+		if err == nil {
+			err = o.app.Write(line)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

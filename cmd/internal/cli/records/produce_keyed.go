@@ -1,0 +1,91 @@
+package records
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/ops/keyed"
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+// franz-go keeps only the code of a rejection. So this file says why a record breaks the rules of
+// keyed topics and schedules: before it is sent where that can be known, and otherwise afterwards.
+
+// invalid is the error about what a broker would reject as INVALID_RECORD.
+func invalid(hint, format string, args ...any) error {
+	return app.Advise(fmt.Errorf("%s (%s)", fmt.Sprintf(format, args...), kerr.InvalidRecord.Message), hint).Named(kerr.InvalidRecord.Message)
+}
+
+// isSchedule reports whether the command line names a schedule itself.
+func (d *destination) isSchedule() bool {
+	return d.keyed && strings.HasPrefix(d.options.topic, protocol.SchedulePrefix)
+}
+
+func (d *destination) checkKey(r *inputRecord) error {
+	if r.Key != nil || !d.keyed && !d.compacted || d.schedule != nil {
+		return nil
+	}
+	kind := "compacted"
+	if d.keyed {
+		kind = "keyed"
+	}
+	return invalid("a "+kind+` topic takes only records with a key: give one with -k, %k in the layout, or "key" in JSON`,
+		"%v has no key, and topic %q is %s", r.place, r.Topic, kind)
+}
+
+func (d *destination) checkPartition(r *inputRecord) error {
+	if d.keyed && r.Partition != anyPartition {
+		if want := keyed.PartitionOf(r.Key, int32(d.partitions)); want != r.Partition {
+			return invalid("in a keyed topic the key chooses: leave out -p, --keep-partitions and the input's partition",
+				"%v: key %.60q belongs in partition %d, not in %d", r.place, r.Key, want, r.Partition)
+		}
+	}
+	return nil
+}
+
+func (d *destination) checkHeaders(r *inputRecord) error {
+	for _, h := range r.Headers {
+		condition := h.Key == protocol.HeaderExpect
+		switch {
+		case condition && d.options.conditional, d.schedule != nil && strings.HasPrefix(h.Key, protocol.HeaderDeliverPrefix):
+			return invalid("leave the header out", "%v has the header %s, and the flags set their own", r.place, h.Key)
+		case condition && (d.keyed || d.schedule != nil):
+			d.conditions.Store(true)
+		case !condition && h.Key != protocol.HeaderDeliverAt && h.Key != protocol.HeaderDeliverAfter, d.isSchedule():
+		case slices.ContainsFunc(r.Headers, func(h client.Header) bool { return h.Key == protocol.HeaderErrorTopic }):
+			// A dead letter only reports the headers of its record.
+		case condition:
+			return fmt.Errorf("%v has the header %s: %w", r.place, h.Key, app.NotKeyed(r.Topic))
+		default:
+			return invalid("use --at or --after instead", "%v has the header %s, but topic %q would deliver it at once", r.place, h.Key, r.Topic)
+		}
+	}
+	return nil
+}
+
+// explain adds the likely cause to a broker's rejection.
+func (d *destination) explain(err error) error {
+	switch {
+	case !d.keyed && d.schedule == nil, errors.As(err, new(*app.Hinted)):
+	case errors.Is(err, kerr.PolicyViolation) && !d.readOnly:
+		return app.Advise(err, "the broker's key index is probably full, as millrace cluster health would say: "+
+			"delete keys or old records, or run: millrace cluster config set "+configs.KeyedMemoryKey+"=BYTES")
+	case errors.Is(err, kerr.MessageTooLarge) && (d.schedule != nil || d.isSchedule()):
+		return app.Advise(err, hintScheduledSize)
+	case !errors.Is(err, kerr.InvalidRecord):
+	case d.conditions.Load():
+		return app.Advise(err, "a header "+protocol.HeaderExpect+" in the batch is probably not its key's version; use --expect, which tells the version that it found")
+	case d.isSchedule():
+		return app.Advise(err, "a record in a schedule needs a valid id and delivery time; produce to its target with --at or --after instead")
+	default:
+		return app.Advise(err, "a topic with schema validation takes only records of its schema (--schema); see: millrace topic describe "+d.options.topic)
+	}
+	return err
+}
