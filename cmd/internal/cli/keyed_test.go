@@ -17,6 +17,7 @@ func TestKeyedAppendAndGet(t *testing.T) {
 	b := startOwnBroker(t, t.TempDir())
 	b.want("", "topic create accounts --keyed -p 2", app.ExitOK)
 	b.want("", "topic describe accounts", app.ExitOK, "KEYED       yes")
+	b.want("", "topic alter accounts --delete retention.ms --format json", app.ExitOK, `"after": "-1"`)
 	b.want("a\nb\n", "produce accounts -k k --expect -1 -o json", app.ExitOK, `"line":2,"version":1}`, "the version is now 1")
 	b.want("c\n", "produce accounts -k k --expect 0", app.ExitConflict, "expected 0, found 1")
 	b.want("k:c\nl:d\n", `produce accounts -f %k:%v\n --expect 1`, app.ExitError, "line 2", "one key")

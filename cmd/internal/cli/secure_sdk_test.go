@@ -42,6 +42,11 @@ func (s *secureBroker) testLeastRightsCauseNoWarning(t *testing.T) {
 	page := s.tell(t, `<MARK user create writer --new-password-file -
 		acl add writer --operation write --topic out
 		MILLRACE_PASSWORD=MARK <x produce out --user writer
+		schedule enable out
+		acl add writer --operation write --topic __scheduled.out
+		MILLRACE_PASSWORD=MARK <x produce out --after 1h --id a --user writer
+		MILLRACE_PASSWORD=MARK schedule cancel out a --user writer
+		topic delete __scheduled.out -y
 		MILLRACE_PASSWORD=MARK topic list --user writer`)
 	err := s.open(t, client.WithSCRAM("writer", marked)).Produce(t.Context(), &client.Record{Topic: "out"})
 	if err != nil || strings.Contains(page, "\nexit ") {

@@ -116,7 +116,7 @@ func printState(a *app.App, out stateOutput, sentence string) error {
 }
 
 func newPauseCmd(a *app.App) *cobra.Command {
-	return a.Declare(app.Traits{Needs: app.Needs{Topic: "Describe"}, ChangesMetadata: true}, &cobra.Command{
+	return a.Declare(app.Traits{Needs: app.Needs{Topic: "AlterConfigs"}, ChangesMetadata: true}, &cobra.Command{
 		Use:   "pause TOPIC",
 		Short: "Hold back due records until schedule enable",
 		Long: `Hold back due records until schedule enable. Records can still be scheduled and canceled, and

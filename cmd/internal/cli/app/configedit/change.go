@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 )
@@ -44,10 +45,18 @@ func (e *Edits) Changes() (all []client.ConfigChange) {
 
 // Preview tells what the edits do when they are made at a level, by the description of a resource.
 func (e *Edits) Preview(ctx context.Context, c *client.Client, described client.Resource, level client.Source) ([]Change, error) {
-	configs, err := c.Admin().DescribeConfigs(ctx, described)
+	current, err := c.Admin().DescribeConfigs(ctx, described)
+	kept := map[string]string{} // a keyed topic returns to defaults of its own
+	if i := slices.IndexFunc(current, func(c client.Config) bool { return c.Key == protocol.KeyedKey }); i >= 0 {
+		kept[protocol.KeyedKey] = current[i].Value
+		configs.AddKeyedDefaults(kept)
+	}
 	var all []Change
-	for _, config := range configs {
+	for _, config := range current {
 		after := ValueFrom(config, level+1)
+		if value, ok := kept[config.Key]; ok {
+			after = client.Setting{Value: value, Source: level}
+		}
 		if value, set := e.Set.Values[config.Key]; set {
 			after = client.Setting{Value: strings.TrimSpace(value), Source: level}
 		} else if !slices.Contains(e.Delete, config.Key) {
