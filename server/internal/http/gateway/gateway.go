@@ -98,6 +98,8 @@ type Error struct {
 	RetryAfter time.Duration
 	// Partition is set in a Reader's OFFSET_OUT_OF_RANGE.
 	Partition int32
+	// Found is the version of a key whose condition does not hold.
+	Found *int64
 }
 
 func (e *Error) Error() string { return e.Message }
@@ -255,14 +257,15 @@ func (c caller) throttleLeft() time.Duration {
 }
 
 // atLeader calls try with the partition's leader, and again until the deadline while its error
-// awaits a leader.
+// awaits a leader, or its key index.
 func (t *Topic) atLeader(ctx context.Context, partition int32, deadline time.Time, try func(metadata.NodeID) *Error) *Error {
 	for ctx.Err() == nil {
 		failure := unreachable(partition, "it has no leader")
 		if node, known := t.leader(partition); known {
 			failure = try(node)
 		}
-		if failure == nil || !failure.awaitsLeader() || time.Now().After(deadline) {
+		loading := failure != nil && failure.Code == kerr.NotEnoughReplicas && t.meta.Keyed()
+		if failure == nil || !failure.awaitsLeader() && !loading || time.Now().After(deadline) {
 			return failure
 		}
 		select {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/relay"
@@ -35,7 +36,11 @@ var byKey = kgo.StickyKeyPartitioner(nil).ForTopic("")
 func (t *Topic) Checker() func(*kgo.Record) error {
 	limits := t.gateway.config.Limits(t.meta)
 	limit := cmp.Or(limits.MaxBatchBytes, segment.MaxFrameSize)
+	isKeyed := t.meta.Keyed()
 	return func(r *kgo.Record) error {
+		if err := checkHeaders(r, limits.HeaderRules); err != nil {
+			return err
+		}
 		if segment.HeaderSize+encodedSize(r) > limit {
 			if size := len(buildBatch([]*kgo.Record{r})); size > limit {
 				return errorf(kerr.MessageTooLarge, "the record takes %d bytes, and max.message.bytes of topic %q is %d", size, t.Name(), limit)
@@ -47,6 +52,8 @@ func (t *Topic) Checker() func(*kgo.Record) error {
 			return errorf(kerr.InvalidTimestamp, "the timestamp is more than %v ahead, which is message.timestamp.after.max.ms of topic %q", limits.After, t.Name())
 		case dated && limits.Before > 0 && time.Since(r.Timestamp) > limits.Before:
 			return errorf(kerr.InvalidTimestamp, "the timestamp is more than %v ago, which is message.timestamp.before.max.ms of topic %q", limits.Before, t.Name())
+		case isKeyed:
+			return t.checkKeyed(r)
 		case limits.RequireKeys && r.Key == nil:
 			return errorf(kerr.InvalidRecord, "the record has no key, and topic %q is compacted", t.Name())
 		case r.Partition != AnyPartition:
@@ -152,6 +159,10 @@ func (t *Topic) send(ctx context.Context, node metadata.NodeID, batch []*kgo.Rec
 		for _, p := range topic.Partitions {
 			if failure := partitionError(partition, p.ErrorCode, p.ErrorMessage); failure != nil {
 				failure.Unknown = slices.Contains([]*kerr.Error{kerr.RequestTimedOut, kerr.NotEnoughReplicasAfterAppend, kerr.UnknownServerError}, failure.Code)
+				var expected, found int64
+				if _, other := fmt.Sscanf(*cmp.Or(p.ErrorMessage, new("")), protocol.ConflictFormat, &expected, &found); other == nil {
+					failure.Found = &found
+				}
 				return failure
 			}
 			if p.Partition == partition {

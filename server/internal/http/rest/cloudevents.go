@@ -72,8 +72,7 @@ func (w *write) sendEvents(array []byte) error {
 			return fmt.Errorf("event %d: %w", len(w.Records)+1, err)
 		}
 	}
-	w.sendAll()
-	return nil
+	return w.sendAll()
 }
 
 func notJSON(text []byte) error {

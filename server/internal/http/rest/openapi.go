@@ -50,10 +50,15 @@ func (row route) operation() object {
 		schema := object{"type": p.kind}
 		if p.kind == "array" {
 			schema["items"] = text
+		} else if p.kind == "int64" {
+			schema["type"], schema["format"] = "integer", p.kind
 		} else if p.oneOf != nil {
 			schema["enum"] = p.oneOf
 		}
 		parameters = append(parameters, object{"name": p.name, "in": "query", "description": p.doc, "schema": schema})
+		if p.required {
+			parameters[len(parameters)-1]["required"] = true
+		}
 	}
 	for name, doc := range row.headers {
 		headers[name] = object{"description": doc, "schema": text}

@@ -27,6 +27,8 @@ var lineHints = web.LineHints{
 type result struct {
 	Partition int32  `json:"partition"`
 	Offset    *int64 `json:"offset,omitempty"`
+	// ID is that of a scheduled record, whose partition and offset are those in the schedule.
+	ID string `json:"id,omitempty"`
 	// Code and Outcome are those of a problem. The messages would repeat a thousandfold.
 	Code    string `json:"code,omitempty"`
 	Outcome string `json:"outcome,omitempty"`
@@ -41,6 +43,7 @@ type batchResult struct {
 type write struct {
 	*call
 	*web.Batch
+	topic   *gateway.Topic
 	content []byte
 }
 
@@ -49,7 +52,7 @@ func (c *call) beginWrite() (*write, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &write{call: c, Batch: c.NewBatch(topic)}
+	w := &write{call: c, Batch: c.NewBatch(topic), topic: topic}
 	if w.Given.Partition, err = c.number("partition", gateway.AnyPartition, 0, topic.Partitions()-1); err != nil {
 		return nil, err
 	}
@@ -64,6 +67,9 @@ func (c *call) beginWrite() (*write, error) {
 		w.Given.Headers = append(w.Given.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 	}
 	if err := w.UseSchemas(schemacodec.Choice{Key: c.query.Get("key_schema"), Value: c.query.Get("schema"), Message: c.query.Get("message")}); err != nil {
+		return nil, err
+	}
+	if err := w.applyDelay(); err != nil {
 		return nil, err
 	}
 	w.content, err = c.Body()
@@ -81,27 +87,44 @@ func postRecords(c *call) error {
 	if err := w.AddLines(w.content, lineHints); err != nil {
 		return err
 	}
-	w.sendAll()
-	return nil
+	return w.sendAll()
 }
 
 func (w *write) sendOne(r *kgo.Record) error {
 	if err := w.Add(r); err != nil {
 		return err
 	}
-	if failure := w.Send()[r]; failure != nil {
-		return failure
+	if failures, err := w.send(); err != nil {
+		return err
+	} else if failures[r] != nil {
+		return failures[r]
 	}
-	w.succeed(result{Partition: r.Partition, Offset: &r.Offset})
+	w.succeed(result{Partition: r.Partition, Offset: &r.Offset, ID: w.idOf(r)})
 	return nil
 }
 
-func (w *write) sendAll() {
-	if all, p := summarize(w.Records, w.Send()); p != nil {
+func (w *write) sendAll() error {
+	failures, err := w.send()
+	if err != nil {
+		return err
+	}
+	all, p := summarize(w.Records, failures)
+	for i, r := range w.Records {
+		all.Results[i].ID = w.idOf(r)
+	}
+	if p != nil {
 		w.fail(p, all)
 	} else {
 		w.succeed(all)
 	}
+	return nil
+}
+
+func (w *write) idOf(r *kgo.Record) string {
+	if !w.schedules() {
+		return ""
+	}
+	return string(r.Key)
 }
 
 func (w *write) succeed(results any) {

@@ -158,6 +158,27 @@ func (r *read) appendLine(d schemacodec.Decoded) error {
 	})
 }
 
+// appendRecord decodes a record, and adds its line.
+func (r *read) appendRecord(record *kgo.Record) error {
+	decoded, err := r.decoder.Decode(r.R.Context(), record)
+	if err != nil {
+		return err
+	}
+	return r.appendLine(decoded)
+}
+
+// sendLines responds with the output, whose memory counts until the client has taken it.
+func (r *read) sendLines() {
+	r.W.Header().Set("Content-Type", ndjson)
+	r.W.Header().Set("Content-Length", strconv.Itoa(r.out.Len()))
+	release, _ := r.Server.Gateway.Hold(r.out.Cap())
+	defer release()
+	if r.reader != nil {
+		r.reader.Close() // a slow client holds only its page
+	}
+	_, _ = r.Write(r.out.Bytes()) // fails only if the client is gone
+}
+
 // page is a response in NDJSON. It is built in memory, since its cursor is a header.
 type page struct {
 	*read
@@ -214,8 +235,6 @@ func (p *page) serve(wait time.Duration) (err error) {
 		return err
 	}
 	h := p.W.Header()
-	h.Set("Content-Type", ndjson)
-	h.Set("Content-Length", strconv.Itoa(p.out.Len()))
 	h.Set(cursorHeader, p.cursor.String())
 	h.Set(moreHeader, strconv.FormatBool(!p.reader.CaughtUp()))
 	if p.search.Failures > 0 {
@@ -224,10 +243,7 @@ func (p *page) serve(wait time.Duration) (err error) {
 	if p.skipped > 0 {
 		h.Set(skippedHeader, strconv.FormatInt(p.skipped, 10))
 	}
-	release, _ := p.Server.Gateway.Hold(p.out.Cap())
-	defer release()
-	p.reader.Close()              // a slow client holds only its page
-	_, _ = p.Write(p.out.Bytes()) // fails only if the client is gone
+	p.sendLines()
 	return nil
 }
 

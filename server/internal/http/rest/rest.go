@@ -54,7 +54,7 @@ func (c *call) follows() bool {
 
 // fail responds with a problem, and with the result of each record if some were sent.
 func (c *call) fail(p *web.Problem, results *batchResult) {
-	if c.R.Method == http.MethodPost && !c.noOutcome {
+	if (c.R.Method == http.MethodPost || c.R.Method == http.MethodDelete) && !c.noOutcome {
 		p.Outcome = cmp.Or(p.Outcome, web.NotWritten)
 	}
 	if p.Status == http.StatusNotFound && p.Code == kerr.UnknownTopicOrPartition.Message {

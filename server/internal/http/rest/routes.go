@@ -27,8 +27,9 @@ type route struct {
 
 // parameter is a parameter of the query.
 type parameter struct {
-	name, kind, doc string // kind is a type of JSON Schema; an array may be repeated
+	name, kind, doc string // kind is a type of JSON Schema, or int64; an array may be repeated
 	oneOf           []string
+	required        bool // its handler says so, after it has authorized the caller
 }
 
 var writeParameters = []parameter{
@@ -71,11 +72,22 @@ func routes() []route {
 			headers: names{cursorHeader: "Where the next page begins.", moreHeader: "false if the page has reached the end of every partition.",
 				skippedHeader:  "How many offsets were deleted before they were read, if any.",
 				failuresHeader: "How many records were left out because the filter failed on them, if any."}},
-		{method: http.MethodPost, path: "topics/{topic}/records", id: "writeRecords", handle: postRecords, parameters: slices.Concat(writeParameters, schemaParameters),
-			summary: "Write the body as one value, or a record for each line of NDJSON.", takes: names{anyType: "Bytes", ndjson: "Record"}, gives: names{asJSON: "Written"}},
+		{method: http.MethodPost, path: "topics/{topic}/records", id: "writeRecords", handle: postRecords,
+			parameters: slices.Concat(writeParameters, schemaParameters, []parameter{expectParameter}, delayParameters),
+			headers:    names{versionHeader: "With expect, the key's new version."},
+			summary:    "Write the body as one value, or a record for each line of NDJSON.", takes: names{anyType: "Bytes", ndjson: "Record"}, gives: names{asJSON: "Written"}},
 		{method: http.MethodPost, path: "topics/{topic}/events", id: "writeEvents", handle: postEvents, parameters: writeParameters,
 			summary: "Write CloudEvents 1.0 in binary (with headers such as ce-id), structured or batch mode.",
 			takes:   names{anyType: "Bytes", eventType: "CloudEvent", eventBatchType: "CloudEvents"}, gives: names{asJSON: "Written"}},
+		{method: http.MethodGet, path: "topics/{topic}/key", id: "readKey", handle: getKey, parameters: keyParameters,
+			summary: "Read the last record of a key, or its history, from a keyed topic. An absent key is a 404.", gives: names{ndjson: "Record"},
+			headers: names{versionHeader: "The offset of the key's last record.", moreHeader: "true if the history goes on after this page's last offset."}},
+		{method: http.MethodGet, path: "topics/{topic}/scheduled", id: "listScheduled", handle: getScheduled, parameters: pendingParameters,
+			summary: "List the pending records of a topic's schedule, soonest first.", gives: names{ndjson: "Pending"},
+			headers: names{pendingHeader: "How many are pending in all."}},
+		{method: http.MethodDelete, path: "topics/{topic}/scheduled", id: "cancelScheduled", handle: deleteScheduled,
+			parameters: []parameter{{name: "id", kind: "string", required: true, doc: "The record's id."}},
+			summary:    "Cancel a scheduled record. One that is not pending is a 404.", gives: names{asJSON: "Canceled"}},
 		{method: http.MethodGet, path: queuePath, id: "describeQueue", handle: getQueue,
 			summary: "Count what is waiting, in flight, delayed and dead for a share group.", gives: names{asJSON: "Queue"}},
 		{method: http.MethodPost, path: queuePath + "/receive", id: "receiveRecords", handle: postReceive, parameters: receiveParameters, noOutcome: true,
@@ -110,6 +122,14 @@ func (row route) serve(c *call) (err error) {
 		}
 	}
 	return row.handle(c)
+}
+
+// required returns a parameter that must be given, though it may be empty.
+func (c *call) required(name string) (string, error) {
+	if !c.query.Has(name) {
+		return "", web.Invalid("this route needs ?%s=%s", name, strings.ToUpper(name))
+	}
+	return c.query.Get(name), nil
 }
 
 // number returns a parameter that must be within a range.

@@ -24,6 +24,7 @@ type Batch struct {
 	topic   *gateway.Topic
 	check   func(*kgo.Record) error
 	encoder *schemacodec.Encoder // nil without schemas
+	delay   *delay               // nil without Schedule
 }
 
 // NewBatch returns an empty Batch.
@@ -57,6 +58,11 @@ func (b *Batch) Add(r *kgo.Record) error {
 		if err := b.encoder.Encode(r); err != nil {
 			return err
 		} else if err := b.call.Reserve(len(r.Key) + len(r.Value)); err != nil {
+			return err
+		}
+	}
+	if b.delay != nil {
+		if err := b.wrap(r); err != nil {
 			return err
 		}
 	}
@@ -94,7 +100,7 @@ func (b *Batch) addLine(line []byte, hints LineHints) error {
 		return nil
 	case in.Topic != "" && in.Topic != b.topic.Name() && !in.Consumed:
 		return Invalid("it names the topic %.100q, and the path %q", in.Topic, b.topic.Name())
-	case !in.HasPartition, in.Consumed && (in.Key != nil || b.Given.Key != nil || in.Partition >= b.topic.Partitions()):
+	case !in.HasPartition, in.Consumed && (in.Key != nil || b.Given.Key != nil || b.delay != nil || in.Partition >= b.topic.Partitions()):
 		in.Partition = gateway.AnyPartition // as in the command line, a copy goes where its key belongs
 	}
 	return b.Add(&in.Record)
@@ -114,6 +120,9 @@ func (h LineHints) of(line []byte) string {
 
 // Send writes the records, as [gateway.Topic.Produce] does.
 func (b *Batch) Send() map[*kgo.Record]*gateway.Error {
+	if b.delay != nil {
+		return b.delay.schedule.Produce(b.call.R.Context(), b.Records)
+	}
 	return b.topic.Produce(b.call.R.Context(), b.Records)
 }
 

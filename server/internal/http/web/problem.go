@@ -27,6 +27,8 @@ type Problem struct {
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
 	Outcome string `json:"outcome,omitempty"`
+	// Found is the key's version in a conflict.
+	Found *int64 `json:"found,omitempty"`
 
 	Status int `json:"-"`
 	// RetryAfter is exported so that gob carries it from the broker that has a consumer.
@@ -72,6 +74,8 @@ func ProblemOf(err error) *Problem {
 	switch code := failure.Code; {
 	case failure.Unknown:
 		p.Status, p.Outcome, p.Hint = http.StatusGatewayTimeout, Unknown, "it may have been written; to send it again may write it twice"
+	case failure.Found != nil:
+		p.Status, p.Found, p.Hint = http.StatusConflict, failure.Found, "read the key again, and decide anew"
 	case code == kerr.TopicAuthorizationFailed, code == kerr.GroupAuthorizationFailed, code == kerr.ClusterAuthorizationFailed:
 		p.Status, p.Hint = http.StatusForbidden, "see: millrace acl --help"
 	case code == kerr.UnknownTopicOrPartition:

@@ -1,0 +1,86 @@
+package rest
+
+import (
+	"cmp"
+	"math"
+	"net/http"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/web"
+)
+
+const versionHeader = "Millrace-Version"
+
+var expectParameter = parameter{name: "expect", kind: "int64",
+	doc: "Writes all records or none to a keyed topic, if their one key has this version; -1 stands for an absent key. Otherwise the status is 409."}
+
+var keyParameters = []parameter{
+	{name: "key", kind: "string", required: true, doc: "The key, byte for byte."},
+	{name: "history", kind: "boolean", doc: "With true, the key's records since its last tombstone, oldest first."},
+	{name: "from", kind: "int64", doc: "The offset at which the history begins."},
+	{name: "limit", kind: "integer", doc: "The most records of the history. A page also ends after 1,000 records or 1 MiB."},
+	valuesParameter, decodeParameter,
+}
+
+// send writes the records. With a condition they fail together, which is the error.
+func (w *write) send() (map[*kgo.Record]*gateway.Error, error) {
+	if !w.query.Has("expect") {
+		return w.Send(), nil
+	}
+	expected, err := gateway.ParseVersion("expect", w.query.Get("expect"))
+	if err != nil {
+		return nil, err
+	}
+	version, err := w.topic.Append(w.R.Context(), expected, w.Records)
+	if err == nil {
+		w.W.Header().Set(versionHeader, strconv.FormatInt(version, 10))
+	}
+	return nil, err
+}
+
+// history returns whether a read asks for one, and from which offset.
+func (c *call) history() (wanted bool, from int64, err error) {
+	if wanted, err = strconv.ParseBool(c.query.Get("history")); err != nil && c.query.Has("history") {
+		return false, 0, web.Invalid("history is %.40q, want true or false", c.query.Get("history"))
+	} else if !wanted && (c.query.Has("from") || c.query.Has("limit")) {
+		return false, 0, web.Invalid("from and limit need history=true")
+	} else if from, err = strconv.ParseInt(cmp.Or(c.query.Get("from"), "0"), 10, 64); err != nil || from < 0 {
+		return false, 0, web.Invalid("from is %.40q, want an offset", c.query.Get("from"))
+	}
+	return wanted, from, nil
+}
+
+func getKey(c *call) error {
+	topic, err := c.Open(acl.Read, c.R.PathValue("topic"))
+	key, noKey := c.required("key")
+	history, from, badHistory := c.history()
+	limit, badLimit := c.number("limit", defaultLimit, 1, math.MaxInt32)
+	r, badDecode := c.newRead()
+	if err := cmp.Or(err, noKey, badHistory, badLimit, badDecode); err != nil {
+		return err
+	}
+	err = topic.WithKey(c.R.Context(), []byte(key), history, from, func(version int64, records []*kgo.Record) error {
+		if c.W.Header().Set(versionHeader, strconv.FormatInt(version, 10)); version == protocol.NoVersion {
+			return web.Errorf(http.StatusNotFound, "topic %q has no key %.100q", topic.Name(), key)
+		}
+		last := version
+		for _, record := range records {
+			if err := r.appendRecord(record); err != nil {
+				return err
+			} else if last = record.Offset; r.count == int64(limit) || r.out.Len() >= pageBytes {
+				break
+			}
+		}
+		c.W.Header().Set(moreHeader, strconv.FormatBool(last < version))
+		return nil
+	})
+	if err == nil {
+		r.sendLines()
+	}
+	return err
+}

@@ -1,0 +1,109 @@
+package rest
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/internal/ops/keyed"
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/web"
+)
+
+const pendingHeader = "Millrace-Pending"
+
+var delayParameters = []parameter{
+	{name: "at", kind: "string", doc: "Delivers the records at this time: RFC 3339 with a zone, or milliseconds since 1970. The topic needs a schedule."},
+	{name: "after", kind: "string", doc: "Delivers the records after this delay, such as 10m."},
+	{name: "id", kind: "string", doc: "The id of one scheduled record, which replaces a pending one with that id. By default random."},
+}
+
+var pendingParameters = []parameter{
+	{name: "limit", kind: "integer", doc: "The most records: 100 by default, and up to 10,000. The list also ends after 1 MiB."},
+	valuesParameter, decodeParameter,
+}
+
+func (c *call) schedules() bool { return c.query.Has("at") || c.query.Has("after") }
+
+// applyDelay sends the records to the topic's schedule, if the query asks for that.
+func (w *write) applyDelay() error {
+	var id *string
+	if w.query.Has("id") {
+		id = new(w.query.Get("id"))
+	}
+	switch {
+	case !w.schedules() && id != nil:
+		return web.Invalid("id names a scheduled record, so it needs at or after")
+	case !w.schedules():
+		return nil
+	case w.query.Has("at") && w.query.Has("after"), w.query.Has("expect"):
+		return web.Invalid("give only one of at, after and expect")
+	}
+	when, err := w.when()
+	if err != nil {
+		return web.Invalid("%v", err)
+	}
+	return w.Schedule(when, id)
+}
+
+func (c *call) when() (keyed.When, error) {
+	if text := c.query.Get("after"); c.query.Has("after") {
+		delay, err := rules.ParseDuration(text)
+		if err != nil {
+			return keyed.When{}, fmt.Errorf("after is %.40q, want a time with its unit, such as 30s or 10m", text)
+		}
+		return keyed.After(delay)
+	}
+	at, err := rules.ParseTimestamp(strings.ReplaceAll(c.query.Get("at"), " ", "+")) // a + in a URL arrives as a space
+	if err != nil {
+		if at, err = rules.ParseTimestamp(c.query.Get("at")); err != nil {
+			return keyed.When{}, fmt.Errorf("at: %w", err)
+		}
+	}
+	return keyed.At(at)
+}
+
+func getScheduled(c *call) error {
+	schedule, err := c.OpenSchedule(acl.Read, c.R.PathValue("topic"))
+	limit, badLimit := c.number("limit", 100, 1, tags.MaxListed)
+	r, badDecode := c.newRead()
+	if err := cmp.Or(err, badLimit, badDecode); err != nil {
+		return err
+	}
+	err = schedule.WithPending(c.R.Context(), int(limit), func(first []keyed.Pending, total int) error {
+		c.W.Header().Set(pendingHeader, strconv.Itoa(total))
+		for _, p := range first {
+			if err := r.appendRecord(p.Record); err != nil {
+				return err
+			}
+			id, _ := json.Marshal(p.ID) // a string cannot fail
+			r.out.Truncate(r.out.Len() - len("}\n"))
+			if fmt.Fprintf(&r.out, `,"id":%s,"due":%q}`+"\n", id, p.Due.UTC().Format(time.RFC3339Nano)); r.out.Len() >= pageBytes {
+				break
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		r.sendLines()
+	}
+	return err
+}
+
+func deleteScheduled(c *call) error {
+	schedule, err := c.OpenSchedule(acl.Write, c.R.PathValue("topic"))
+	id, noID := c.required("id")
+	if err := cmp.Or(err, noID); err != nil {
+		return err
+	} else if err := web.Cancel(c.R.Context(), schedule, id); err != nil {
+		return err
+	}
+	c.Respond(http.StatusOK, object{"id": id, "canceled": true})
+	return nil
+}
