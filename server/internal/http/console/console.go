@@ -74,6 +74,8 @@ func routes() []route {
 		{"GET topic-config", "Topics", topicConfigPage},
 		{"GET records", "Topics", recordsPage},
 		{"GET record", "Topics", recordPage},
+		{"GET key", "Topics", keyPage},
+		{"GET scheduled", "Topics", scheduledPage},
 		{"GET download", "Topics", download},
 		{"POST export", "Topics", export},
 		{"GET tail", "Topics", tail},
@@ -93,7 +95,7 @@ func routes() []route {
 	}
 	for section, actions := range map[string]map[string]action{
 		"Topics": {"create-topic": createTopic, "delete-topic": deleteTopic, "add-partitions": addPartitions, "set-config": setConfig,
-			"produce": produce, "upload": upload, "send-again": sendAgain},
+			"produce": produce, "upload": upload, "send-again": sendAgain, "cancel-scheduled": cancelScheduled},
 		"Groups":  {"reset-group": resetGroup, "delete-group": deleteGroup, "redrive": redriveQueue},
 		"Brokers": {"move": move, "balance": balance, "cancel-moves": cancelMoves, "drain": drain, "undrain": undrain, "decommission": decommission},
 		"Access": {"create-user": createUser, "reset-password": resetPassword, "delete-user": deleteUser,

@@ -137,3 +137,11 @@ func commandOn(verb, name string, flags ...any) string {
 	}
 	return "millrace " + verb + " " + quoted(name) + rest
 }
+
+// operands returns the last two words of a command, either of which may look like a flag.
+func operands(first, second string) []any {
+	if strings.HasPrefix(first, "-") || strings.HasPrefix(second, "-") {
+		return []any{"--", first, second}
+	}
+	return []any{first, second}
+}

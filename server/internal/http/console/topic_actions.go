@@ -8,8 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/web"
 )
 
 // changeMillis is how long a broker may take for a change of a topic.
@@ -20,7 +22,9 @@ func createTopic(p *page) (*change, error) {
 	const byDefault = "The cluster's default"
 	c := &change{verb: p.Title, back: "topics", fields: []field{
 		{Name: "name", Label: "Name", Required: true, Help: "Letters, digits, dots, dashes and underscores."},
-		{Name: "partitions", Label: "Partitions", Placeholder: byDefault, Help: "A group can use one consumer for each. You can add more later."},
+		{Name: "keyed", Label: "Kind", Options: options("", "Ordinary", "true", "Keyed"),
+			Help: "A keyed topic has reads by key and conditional appends, and by default keeps records forever. The kind cannot be changed."},
+		{Name: "partitions", Label: "Partitions", Placeholder: byDefault, Help: "A group can use one consumer for each. You can add more later, unless the topic is keyed."},
 		{Name: "replicas", Label: "Replicas", Placeholder: byDefault, Help: "Three survive the loss of one broker."},
 		{Name: "keep", Label: "Keep records", Options: options("", byDefault, "retention.ms=86400000", "For a day", "retention.ms=604800000", "For a week",
 			"retention.ms=2592000000", "For 30 days", "retention.ms=-1", "Forever", "cleanup.policy=compact", "The last of each key")},
@@ -32,8 +36,12 @@ func createTopic(p *page) (*change, error) {
 		if key, value, given := strings.Cut(p.word("keep"), "="); given {
 			t.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: key, Value: &value}}
 		}
+		flags := given("-p", p.word("partitions"), "-r", p.word("replicas"), "-c", p.word("keep"))
+		if p.word("keyed") == "true" {
+			t.Configs, flags = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: protocol.KeyedKey, Value: new("true")}), append(flags, "--keyed")
+		}
 		return &plan{
-			command: commandOn("topic create", t.Topic, given("-p", p.word("partitions"), "-r", p.word("replicas"), "-c", p.word("keep"))...),
+			command: commandOn("topic create", t.Topic, flags...),
 			done:    "Topic " + t.Topic + " is created", next: p.topicHref(t.Topic),
 			apply: func() error {
 				return send(p, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: changeMillis},
@@ -84,6 +92,8 @@ func addPartitions(p *page) (*change, error) {
 	topic, err := p.openTopic(acl.Alter)
 	if err != nil {
 		return nil, err
+	} else if topic.Metadata().Keyed() {
+		return nil, web.Invalid("the partitions of a keyed topic are fixed").WithHint("create a topic with more, and copy the records")
 	}
 	name := topic.Name()
 	c := &change{verb: "Preview", back: to("topic", "topic", name),

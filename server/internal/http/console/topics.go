@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/log"
@@ -66,7 +67,9 @@ func topicsPage(p *page) error {
 		if r.groups > 0 {
 			lag = count(r.lag)
 		}
-		t.add(named(r.Name, p.topicHref(r.Name)), health(p.partitionsOf(r.Topic)...), count(r.Announced()), size(r.bytes), rate(r.rate), sparkline(series), count(r.groups), lag)
+		name := named(r.Name, p.topicHref(r.Name))
+		name.Note = topicKind(r.Topic)
+		t.add(name, health(p.partitionsOf(r.Topic)...), count(r.Announced()), size(r.bytes), rate(r.rate), sparkline(series), count(r.groups), lag)
 	}
 	p.add(t)
 	return nil
@@ -131,6 +134,13 @@ func (p *page) openTopicTab(operation kmsg.ACLOperation) (*gateway.Topic, error)
 		return nil, err
 	}
 	p.addTab("Records", to("records", "topic", name))
+	if t, exists := p.view.TopicNamed(name); exists && t.Keyed() && p.may(onTopic(acl.Describe, name)) {
+		p.Subtitle = topicKind(t)
+		p.addTab("By key", to("key", "topic", name))
+	}
+	if t, exists := p.view.TopicNamed(protocol.SchedulePrefix + name); exists && t.IsSchedule() && p.may(onTopic(acl.Describe, t.Name)) {
+		p.addTab("Scheduled", to("scheduled", "topic", name))
+	}
 	p.addTab("Details", to("topic", "topic", name))
 	p.addTab("Configuration", to("topic-config", "topic", name))
 	if err == nil {
@@ -158,6 +168,9 @@ func topicPage(p *page) error {
 	name, row := topic.Name(), &topicRow{Topic: topic.Metadata()}
 	p.Live, p.Buttons = true, []link{p.button("Add partitions", to("add-partitions", "topic", name), "", onTopic(acl.Alter, name)),
 		p.button("Delete", to("delete-topic", "topic", name), "danger", onTopic(acl.Delete, name))}
+	if row.Keyed() { // its partitions are fixed
+		p.Buttons = p.Buttons[1:]
+	}
 	all := p.measureTopics([]*topicRow{row})
 	partitions := p.partitionsOf(row.Topic)
 	traffic, _ := p.trafficCharts(row.ID)

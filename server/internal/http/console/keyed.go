@@ -1,0 +1,61 @@
+package console
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/web"
+)
+
+// topicKind is empty for an ordinary topic.
+func topicKind(t *metadata.Topic) string {
+	if target, _ := protocol.ScheduleTarget(t.Name); t.IsSchedule() {
+		return "Schedule of " + target
+	} else if t.Keyed() {
+		return "Keyed topic"
+	}
+	return ""
+}
+
+func keyPage(p *page) error {
+	topic, err := p.openTopicTab(acl.Read)
+	if err != nil {
+		return err
+	} else if !topic.Metadata().Keyed() {
+		return web.Invalid("%s", rules.NotKeyed)
+	}
+	p.add(p.queryForm("Look up", field{Name: "topic", Kind: "hidden"}, field{Name: "raw", Kind: "hidden"},
+		field{Name: "key", Label: "Key", Kind: "search", Placeholder: "The whole key", Required: true},
+		field{Name: "history", Label: "Show", Options: options("", "The latest record", "true", "The history")}))
+	key, history := p.query.Get("key"), p.query.Get("history") != ""
+	from, err := number[int64]("offset", p.query.Get("from"))
+	if err != nil || !p.query.Has("key") {
+		return err
+	}
+	return topic.WithKey(p.ctx, []byte(key), history, from, func(version int64, found []*kgo.Record) error {
+		if version == protocol.NoVersion {
+			p.add(notice{Tone: neutral, Title: "The topic has no such key", Text: "It was never written, or was deleted. Upper and lower case differ."})
+			return nil
+		}
+		list, words := &records{Status: fmt.Sprint("Version ", version), Export: to("export", "topic", topic.Name())}, []any{"get"}
+		search := &gateway.Search{Decoder: p.decoder()}
+		for _, r := range found[:min(len(found), rowsOfPage)] {
+			list.Rows = append(list.Rows, recordRow{gateway.DecodedExcerpt(r, search.Decode(p.ctx, r))})
+		}
+		if n := len(list.Rows); n > 0 && list.Rows[n-1].Offset < version {
+			list.More = link{Text: "Newer records", Href: p.with("from", list.Rows[n-1].Offset+1)}
+		}
+		if history {
+			list.Status, words = list.Status+" · oldest first", append(words, "--history")
+		}
+		p.offerRaw(list.Rows...)
+		p.add(list, snippet{"On the command line", command(append(words, operands(topic.Name(), key)...)...)})
+		return nil
+	})
+}
