@@ -41,6 +41,8 @@ func scrape(t *testing.T) string {
 	_, err = producer.Request(t.Context(), &kmsg.AlterShareGroupOffsetsRequest{GroupID: "q",
 		Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "events", Partitions: make([]kmsg.AlterShareGroupOffsetsRequestTopicPartition, 1)}}})
 	must(t, err)
+	_, err = kadm.NewClient(producer).CreateTopic(t.Context(), 1, 1, map[string]*string{"millrace.schedule": new("true")}, "__scheduled.events")
+	must(t, err)
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		response, err := http.Get("http://" + broker.Info().HTTP + "/metrics")
 		must(t, err)
@@ -49,7 +51,7 @@ func scrape(t *testing.T) string {
 		must(t, err)
 		page := string(text)
 		if strings.Contains(page, "lag_seconds{") && strings.Contains(page, "lag_records{") && strings.Contains(page, "share_group_records{") &&
-			!regexp.MustCompile(`source_late\{.* 1`).MatchString(page) {
+			strings.Contains(page, "scheduled_pending{") && !regexp.MustCompile(`source_late\{.* 1`).MatchString(page) {
 			return page
 		}
 	}

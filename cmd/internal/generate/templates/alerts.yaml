@@ -94,6 +94,14 @@ groups:
           summary: The archive has lost an object, or cannot write or delete one.
           description: See "millrace archive status".
 
+      - alert: MillraceScheduledRecordsOverdue
+        expr: max by (job, topic) (millrace_scheduled_overdue_seconds{[[.Job]]}) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Scheduled records for topic {{ $labels.topic }} are {{ $value | humanizeDuration }} late.
+          description: See "millrace cluster health". If the schedule is paused, "millrace schedule enable" resumes it.
+
       - alert: MillraceDiskFull
         expr: |-
           millrace_storage_disk_free_bytes{[[.Job]]} - millrace_storage_disk_reserve_bytes{[[.Job]]}

@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/registry"
+	"github.com/millrace/millrace/server/internal/scheduler"
 	"github.com/millrace/millrace/server/internal/transactions"
 )
 
@@ -65,6 +66,10 @@ type Config struct {
 	Archive func() *tags.ArchiveStatus
 	// Schemas may be nil.
 	Schemas func() registry.Stats
+	// KeyedMemory returns the bytes of the key indexes, and their limit.
+	KeyedMemory func() (used, limit int64)
+	// Schedules describes the partitions of schedules that this broker leads.
+	Schedules func() []scheduler.Status
 	// Denials counts what the authorizer has denied.
 	Denials func() acl.Counts
 	Meters  *metrics.Meters

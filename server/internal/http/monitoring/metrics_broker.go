@@ -30,6 +30,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 		{name: "audit", read: b.auditMetrics},
 		{name: "archive", read: b.archiveMetrics},
 		{name: "schemas", read: b.schemaMetrics},
+		{name: "keyed", read: b.keyedMetrics},
 		{name: "cluster", read: b.clusterMetrics},
 		{name: "replicas", read: b.replicaMetrics},
 		{name: "damage", read: b.corruptionMetrics},
