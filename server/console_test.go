@@ -38,7 +38,8 @@ func TestConsoleAndProxyHaveNoRightsOfTheirOwn(t *testing.T) {
 	changeUser(t, b, "alice", "a")
 	c := apiClient{TB: t, broker: b}
 	root, alice := c.logIn("root", "r"), c.logIn("alice", "a")
-	root.want("POST", "/ui/create-topic", "name=secret", 200)
+	root.want("POST", "/ui/create-topic", "name=secret&keyed=true", 200)
+	wantCode(t, dialPlain(t, b, "root", "r"), scheduleRequest("secret", 1), nil)
 	const query = "?topic=secret&id=g&broker=1&partition=0&offset=0&user=root&operation=Read&type=topic&resource=x"
 	c.as("root:r").registers("secret-value", `"int"`, 1)
 	for _, pattern := range slices.Concat(console.Patterns(), restproxy.Patterns()) {
@@ -56,6 +57,11 @@ func TestConsoleAndProxyHaveNoRightsOfTheirOwn(t *testing.T) {
 		case path == "/ui/schema":
 			caller.want(method, path+"?subject=secret-value", "", 404)
 			caller.want(method, path+"?id=1", "", 403)
+		case path == "/ui/key", path == "/ui/scheduled":
+			root.want(method, path+query+"&key=k", "", 200, "By key", "Scheduled")
+			if text, _ := caller.want(method, path+query+"&key=k", "", 403); strings.Contains(text, "By key") || strings.Contains(text, "Scheduled") {
+				t.Errorf("%s tells the topic's kind", path)
+			}
 		case path == "/ui/logout":
 		case strings.Contains(path, "/instances/"):
 			caller.want(method, path, body, 404, "40403")

@@ -32,7 +32,8 @@ Each broker serves these metrics at ~/metrics~ on its HTTP address, in Prometheu
 - The ~millrace_cluster_*~ metrics describe the whole cluster as the scraped broker sees it. The
   others describe that broker's share.
 - A series with the label ~topic~ appears on the brokers that hold a replica of the topic, and one
-  with the label ~group~ on the group's coordinator.
+  with the label ~group~ on the group's coordinator. The ~millrace_scheduled_*~ series appear on the
+  leaders of the topic's schedule.
 - The ~millrace_tls_*~ metrics appear on a broker that has certificates, and the
   ~millrace_audit_*~ metrics on one that has the audit on. The ~millrace_archive_*~ metrics need
   an archive, and describe the whole cluster.
@@ -62,7 +63,8 @@ func TestReferenceMetrics(t *testing.T) {
 	_, err := apitest.NewClient(t, []string{b.KafkaAddr()}).Request(t.Context(), &kmsg.AlterShareGroupOffsetsRequest{GroupID: "q",
 		Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "t", Partitions: make([]kmsg.AlterShareGroupOffsetsRequestTopicPartition, 1)}}})
 	s.ok(err)
-	s.reach(series{lagRecords: 0, lagSeconds: 0}, b)
+	apiClient{TB: t, broker: b}.createSchedule(1)
+	s.reach(series{lagRecords: 0, lagSeconds: 0, pendingOfT: 0}, b)
 
 	scraped := httptest.NewRecorder()
 	b.http.ServeHTTP(scraped, httptest.NewRequest("GET", "/metrics", nil))
