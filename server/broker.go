@@ -16,11 +16,9 @@ import (
 	"github.com/millrace/millrace/server/internal/auth/oauth"
 	"github.com/millrace/millrace/server/internal/auth/users"
 	"github.com/millrace/millrace/server/internal/http/monitoring"
-	"github.com/millrace/millrace/server/internal/keyindex"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/relay"
 	"github.com/millrace/millrace/server/internal/routing"
-	"github.com/millrace/millrace/server/internal/scheduler"
 )
 
 const (
@@ -40,9 +38,7 @@ type Broker struct {
 	api       *api.Dispatcher
 	listeners *listeners
 	relay     *relay.Relay
-	archiver  *archiver.Archiver
-	keys      atomic.Pointer[keyindex.Set] // the host runs before it is set
-	scheduler *scheduler.Scheduler
+	logReaders
 	logins    *login.Service
 	verifiers map[string]*oauth.Verifier // by listener
 	signOn    *oauth.CodeFlow            // of the console, or nil

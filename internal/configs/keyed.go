@@ -14,7 +14,7 @@ import (
 const KeyedMemoryKey = "millrace.keyed.memory.bytes"
 
 var keyedBrokerKeys = []configKey{
-	{name: KeyedMemoryKey, kind: typeLong, value: "1073741824", low: 0, dynamic: true, level: metadata.KeyedLevel,
+	{name: KeyedMemoryKey, kind: typeLong, value: "1073741824", low: 1, dynamic: true, level: metadata.KeyedLevel,
 		doc: "The memory for the indexes of keyed topics and schedules. At the limit, leaders reject records that would need more."},
 }
 

@@ -157,7 +157,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 		Letters: sharepartition.DefaultLetters{Create: creator.Letters, Exposes: d.authorizer.CopyExposes}})
 	d.groups.deleted = d.share.ForgetDefaults
 	d.status = &statusReporter{router: router, configs: live, groups: d.groups.coordinator, transactions: d.transactions.coordinator,
-		share: d.share, process: deps.Process, switches: deps.Switches}
+		share: d.share, keys: deps.Keys, process: deps.Process, switches: deps.Switches}
 	h := handlers{
 		produce: produceHandler{produce.New(produce.Deps{
 			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining,

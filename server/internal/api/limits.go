@@ -38,7 +38,7 @@ func (r *statusReporter) limits(counts statusCounts) []tags.Limit {
 	groups, offsets := r.groups.Counts()
 	members := tags.Limit{Key: "millrace.group.memory.bytes", Of: "bytes for group members"}
 	members.Used, members.Max = r.groups.MemberBytes()
-	return []tags.Limit{
+	all := []tags.Limit{
 		limit("millrace.max.topics", "topics", r.router.View().TopicCount(), "topic list"),
 		limit("millrace.max.partitions", "partitions", counts.partitions, "topic list"),
 		limit("millrace.max.groups", "groups", groups, "group list"),
@@ -48,6 +48,10 @@ func (r *statusReporter) limits(counts statusCounts) []tags.Limit {
 		limit("millrace.max.transactional.ids", "transactional ids", counts.transactionalIDs, "txn list --all"),
 		limit("millrace.max.open.transactions", "open transactions", counts.transactions, "txn list"),
 	}
+	if r.keys != nil && r.keys.Limit().Used > 0 {
+		all = append(all, r.advise(r.keys.Limit(), "topic list"))
+	}
+	return all
 }
 
 // advise gives a limit that is near its hint. command shows what uses the limit up.

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/share"
+	"github.com/millrace/millrace/server/internal/keyindex"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/transactions"
@@ -42,6 +43,7 @@ type statusReporter struct {
 	groups       *groups.Coordinator
 	transactions *transactions.Coordinator
 	share        *share.Handler
+	keys         *keyindex.Set
 	process      func() Process
 	switches     func() metadata.Switches
 	counted      sharedCounts

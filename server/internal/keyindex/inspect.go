@@ -6,15 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
 )
@@ -53,13 +53,48 @@ func (d *directives) note(key, value []byte) {
 	*field = value
 }
 
-// Inspection applies the rules of a keyed topic to a producer's batch.
-type Inspection struct {
-	Leader                Leader
-	Partition, Partitions int32
-	// Target is nil unless the topic is a schedule whose target exists.
-	Target *configs.Topic
+// Rules are those for the records of a keyed partition that do not depend on its index.
+type Rules struct {
+	Topic     *metadata.Topic
+	Partition int32
+	// TargetBytes is the max.message.bytes of a schedule's target, or 0 if there is none.
+	TargetBytes int
+}
 
+// CheckRecord lets a gateway find a bad record before it has written any.
+func (in Rules) CheckRecord(r *kgo.Record) *apierror.Error {
+	var found directives
+	for _, h := range r.Headers {
+		found.note([]byte(h.Key), h.Value)
+	}
+	_, failure := in.check(&segment.Record{Key: r.Key, Value: r.Value}, &found, in.Topic.IsSchedule(), time.Now())
+	return failure
+}
+
+// check also returns the version that the record expects.
+func (in Rules) check(r *segment.Record, d *directives, scheduled bool, now time.Time) (expected segment.Offset, failure *apierror.Error) {
+	version, err := int64(Unconditional), in.checkKey(r.Key)
+	if err == nil && d.malformed != nil {
+		err = fmt.Errorf("the header %s is repeated or null; give it once, with a value", d.malformed)
+	}
+	if err == nil && d.expect != nil {
+		version, err = rules.ParseVersion(protocol.HeaderExpect, string(d.expect))
+	}
+	if err == nil && scheduled {
+		err = cmp.Or(rules.CheckScheduleID(r.Key), d.checkTime(r, now))
+	}
+	if err != nil {
+		failure = apierror.New(kerr.InvalidRecord, err.Error())
+	} else if scheduled && r.Value != nil {
+		failure = in.checkTarget(r, d)
+	}
+	return segment.Offset(version), failure
+}
+
+// Inspection applies the Rules to a producer's batch.
+type Inspection struct {
+	Rules
+	Leader Leader
 	// Check is set by Inspect. After a rejection its Record is the index of the cause, or -1.
 	Check *Check
 }
@@ -78,11 +113,9 @@ func (in *Inspection) Inspect(frame []byte, h segment.Header, now time.Time) (st
 	c.writes = make([]write, 0, h.NumRecords)
 	var found directives
 	err := segment.Scan(frame, found.note, func(r *segment.Record) bool {
-		expected, err := in.record(r, &found, now)
-		if err != nil {
-			c.Record, failure = len(c.writes), apierror.New(kerr.InvalidRecord, err.Error())
-		} else if c.index.settings.Schedule && r.Value != nil {
-			failure = in.checkTarget(r, &found)
+		var expected segment.Offset
+		if expected, failure = in.check(r, &found, c.index.settings.Schedule, now); failure != nil {
+			c.Record = len(c.writes)
 		}
 		c.Add(r, expected)
 		found = directives{}
@@ -96,29 +129,14 @@ func (in *Inspection) Inspect(frame []byte, h segment.Header, now time.Time) (st
 	return strip(frame, h)
 }
 
-// record checks one record, and returns the version that it expects.
-func (in *Inspection) record(r *segment.Record, d *directives, now time.Time) (segment.Offset, error) {
-	if r.Key == nil {
-		return 0, errors.New("the topic is keyed, so each record needs a key")
-	} else if want := keyed.PartitionOf(r.Key, in.Partitions); want != in.Partition {
-		return 0, fmt.Errorf("key %.60q belongs in partition %d of this keyed topic, not in %d; "+
-			"partition as Java's client does, in librdkafka with partitioner=murmur2_random", r.Key, want, in.Partition)
-	} else if d.malformed != nil {
-		return 0, fmt.Errorf("the header %s is repeated or null; give it once, with a value", d.malformed)
+func (in Rules) checkKey(key []byte) error {
+	if key == nil {
+		return errors.New("the record has no key; in a keyed topic each needs a key")
+	} else if want := keyed.PartitionOf(key, int32(len(in.Topic.Partitions))); want != in.Partition {
+		return fmt.Errorf("key %.60q belongs in partition %d of this keyed topic, not in %d; "+
+			"let the key choose it as in Java's client, which librdkafka does with partitioner=murmur2_random", key, want, in.Partition)
 	}
-	if in.Leader.settings.Schedule {
-		if err := cmp.Or(rules.CheckScheduleID(r.Key), d.checkTime(r, now)); err != nil {
-			return 0, err
-		}
-	}
-	if d.expect == nil {
-		return Unconditional, nil
-	}
-	expected, err := strconv.ParseInt(string(d.expect), 10, 64)
-	if err != nil || expected < protocol.NoVersion {
-		return 0, fmt.Errorf("%s is %.40q; want the offset of the key's last record in decimal digits, or -1 for an absent key", protocol.HeaderExpect, d.expect)
-	}
-	return segment.Offset(expected), nil
+	return nil
 }
 
 func (d *directives) checkTime(r *segment.Record, now time.Time) (err error) {
@@ -134,13 +152,13 @@ func (d *directives) checkTime(r *segment.Record, now time.Time) (err error) {
 }
 
 // checkTarget applies the target's size limit now, since nobody could be told at delivery.
-func (in *Inspection) checkTarget(r *segment.Record, d *directives) *apierror.Error {
-	if in.Target == nil {
+func (in Rules) checkTarget(r *segment.Record, d *directives) *apierror.Error {
+	if in.TargetBytes == 0 {
 		return apierror.New(kerr.PolicyViolation, "the topic to which this schedule delivers does not exist; first run: millrace topic create")
 	}
 	const framing = segment.HeaderSize + 16 + len(protocol.HeaderScheduleID)
 	size := framing + len(r.Key) + cmp.Or(len(d.key), len(r.Key)) + len(r.Value) + d.otherBytes
-	if limit := min(in.Target.Limits.MaxBatchBytes, rules.MaxScheduledBytes); size > limit {
+	if limit := min(in.TargetBytes, rules.MaxScheduledBytes); size > limit {
 		return apierror.New(kerr.MessageTooLarge, fmt.Sprintf("the delivered record would have %d bytes; the limit is %d, "+
 			"the lower of 1 MiB and its topic's max.message.bytes", size, limit))
 	}

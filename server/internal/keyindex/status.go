@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -67,7 +68,16 @@ func (s *Set) serveLoading(r *transport.Request) {
 // Memory returns the bytes that the indexes count, and their limit.
 func (s *Set) Memory() (used, limit int64) { return s.budget.used.Load(), s.budget.limit() }
 
-// Warnings reports indexes that have not loaded, and memory that is nearly used up.
+// Limit is Memory as a limit of the broker, which is reached once another key may not fit.
+func (s *Set) Limit() tags.Limit {
+	l := tags.Limit{Key: configs.KeyedMemoryKey, Of: "bytes for key indexes"}
+	if l.Used, l.Max = s.Memory(); l.Used > 0 && l.Used+keyBytes+timerBytes > l.Max {
+		l.Used = max(l.Used, l.Max)
+	}
+	return l
+}
+
+// Warnings reports indexes that have not loaded.
 func (s *Set) Warnings() (all []tags.Warning) {
 	var loading []string
 	for t := range s.router.View().Topics() {
@@ -81,13 +91,6 @@ func (s *Set) Warnings() (all []tags.Warning) {
 		all = append(all, tags.Warning{Name: tags.KeyIndexWarning, Failure: true,
 			Message: fmt.Sprintf("key indexes that have not loaded: %d, the first is of %s", len(loading), loading[0]),
 			Hint:    "wait before you stop another broker; a load reads the whole partition, and stops at corruption until that is repaired"})
-	}
-	if used, limit := s.Memory(); used > limit/10*8 {
-		w := tags.Warning{Name: tags.LimitNear, Message: fmt.Sprintf("%d of %d bytes for key indexes are in use", used, limit), Hint: fullHint}
-		if used+keyBytes+timerBytes > limit {
-			w.Name, w.Message, w.Failure = tags.LimitReached, w.Message+", so new keys are rejected", true
-		}
-		all = append(all, w)
 	}
 	return all
 }

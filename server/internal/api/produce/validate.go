@@ -31,15 +31,15 @@ func (p *Request) prepareItem(ctx context.Context, item *produceItem) {
 	}
 	check, name, validation := &recordChecks{}, item.topic.Name, settings.Validation
 	if settings.Keyed {
-		check.keys = &keyindex.Inspection{Partition: item.number, Partitions: int32(len(item.topic.Partitions))}
+		check.keys = &keyindex.Inspection{Rules: keyindex.Rules{Topic: item.topic, Partition: item.number}}
 		if check.keys.Leader, item.failure = h.keys.Writable(ctx, item.topic, item.number, p.at.Add(keyindex.Wait)); item.failure != nil {
 			return
 		}
 	}
 	if settings.Schedule { // the target's rules apply now, and never at delivery
 		name, _ = protocol.ScheduleTarget(name)
-		if check.keys.Target = h.settingsOf(ctx, name); check.keys.Target != nil {
-			validation = check.keys.Target.Validation
+		if target := h.settingsOf(ctx, name); target != nil {
+			check.keys.TargetBytes, validation = target.Limits.MaxBatchBytes, target.Validation
 		}
 	}
 	if validation == nil || item.postponed > 0 { // the latter has passed before
@@ -83,7 +83,7 @@ func checkBatch(frame []byte, limits segment.Limits, check *recordChecks) (segme
 	switch {
 	case check == nil || check.schemas == nil:
 		return segment.Check(frame, limits)
-	case check.keys == nil || check.keys.Target == nil:
+	case check.keys == nil || check.keys.TargetBytes == 0:
 		return segment.CheckEach(frame, limits, schemas.Headers[:], check.schemas.Visit)
 	}
 	return segment.CheckEach(frame, limits, append(schemas.Headers[:], protocol.HeaderDeliverKey), func(key, value []byte, headers [][]byte) {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
@@ -32,9 +33,9 @@ func (w *write) send() (map[*kgo.Record]*gateway.Error, error) {
 	if !w.query.Has("expect") {
 		return w.Send(), nil
 	}
-	expected, err := gateway.ParseVersion("expect", w.query.Get("expect"))
+	expected, err := rules.ParseVersion("expect", w.query.Get("expect"))
 	if err != nil {
-		return nil, err
+		return nil, web.Errorf(http.StatusBadRequest, "%v", err)
 	}
 	version, err := w.topic.Append(w.R.Context(), expected, w.Records)
 	if err == nil {

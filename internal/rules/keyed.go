@@ -58,3 +58,12 @@ func Due(at, after []byte, appended int64) (int64, error) {
 
 // NotKeyed is the message for a condition, or a read by key, on another kind of topic.
 const NotKeyed = "conditions and reads by key need a keyed topic; create one with: millrace topic create NAME --keyed"
+
+// ParseVersion reads the version that a parameter or a header of some name expects.
+func ParseVersion(name, text string) (int64, error) {
+	version, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || version < protocol.NoVersion {
+		return 0, fmt.Errorf("%s is %.40q, want the offset of the key's last record in decimal digits, or -1 for an absent key", name, text)
+	}
+	return version, nil
+}

@@ -10,7 +10,15 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/archiver"
 	"github.com/millrace/millrace/server/internal/keyindex"
+	"github.com/millrace/millrace/server/internal/scheduler"
 )
+
+// logReaders are the components that follow the committed records of the local replicas.
+type logReaders struct {
+	archiver  *archiver.Archiver
+	keys      atomic.Pointer[keyindex.Set] // the host runs before it is set
+	scheduler *scheduler.Scheduler
+}
 
 // compactionLimits keeps compaction below both the archive and the key indexes.
 type compactionLimits struct {
@@ -28,7 +36,7 @@ func (c compactionLimits) CompactionLimit(id transport.GroupID, l *log.Log) segm
 }
 
 // loadingOn is replication.Config.LoadingOn.
-func (b *Broker) loadingOn(ctx context.Context, node metadata.NodeID, id transport.GroupID) bool {
-	keys := b.keys.Load()
+func (r *logReaders) loadingOn(ctx context.Context, node metadata.NodeID, id transport.GroupID) bool {
+	keys := r.keys.Load()
 	return keys == nil || keys.LoadingOn(ctx, node, id)
 }
