@@ -78,9 +78,8 @@ type listed struct {
 
 // origin returns the IDs of what the topic is a copy of, which are empty if it is none.
 func (l *listed) origin() (cluster, topic string) {
-	key := l.values[protocol.ImportSourceKey]
-	i := strings.LastIndex(key, "/")
-	return key[:max(i, 0)], key[i+1:]
+	cluster, topic, _ = protocol.SplitImportSource(l.values[protocol.ImportSourceKey])
+	return cluster, topic
 }
 
 func (l *listed) hasPolicy(policy string) bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -151,6 +152,8 @@ func (s *survey) classify(t *Topic, overrides map[string]string) *Error {
 		case t.CopyOf == "":
 			t.State = Writable
 			return nil
+		case rules.IsBeingRestored(t.target.values):
+			return unfinishedRestore(t.Name).advise("delete the target's topic to copy it, or leave it out with --exclude")
 		case cluster != s.source.id:
 			return problem("the target's topic %s is a copy from cluster %s, and the source is %s", t.Name, cluster, s.source.id).
 				advise("check the source's address, or leave the topic out with --exclude")

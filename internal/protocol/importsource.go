@@ -4,7 +4,7 @@ import "strings"
 
 // SplitImportSource returns the IDs in a value of ImportSourceKey. Only a restore names a point.
 func SplitImportSource(value string) (cluster, topic, point string) {
-	cluster, topic, _ = strings.Cut(value, "/")
-	topic, point, _ = strings.Cut(topic, "@")
-	return cluster, topic, point
+	slash := strings.LastIndex(value, "/") // Kafka's cluster ID may have one too
+	topic, point, _ = strings.Cut(value[slash+1:], "@")
+	return value[:max(slash, 0)], topic, point
 }
