@@ -130,10 +130,26 @@ func (m *Mirror) writePoint(ctx context.Context, w *archive.Writer, state archiv
 			}
 		}
 	}
-	if _, topics, err = m.topicsToBackUp(ctx); err != nil {
+	at := time.Now()
+	// A delivery that the schedules show as done is then below the ends of the other topics.
+	for _, schedules := range []bool{true, false} {
+		if _, topics, err = m.topicsToBackUp(ctx); err != nil {
+			return err
+		}
+		topics = slices.DeleteFunc(topics, func(t *Topic) bool { return t.isSchedule() != schedules })
+		if err := m.saveTopics(ctx, w, &state, topics, work); err != nil {
+			return err
+		}
+	}
+	if state.Schemas, err = m.backUpSchemas(ctx); err != nil {
 		return err
 	}
-	at, partitions := time.Now(), partitionsOf(topics, (*Topic).all)
+	return w.Commit(ctx, at, state, archivedGroups(groups))
+}
+
+// saveTopics reads the ends of some topics, uploads their records, and adds them to the state.
+func (m *Mirror) saveTopics(ctx context.Context, w *archive.Writer, state *archive.State, topics []*Topic, work *Work) error {
+	partitions := partitionsOf(topics, (*Topic).all)
 	ends, err := m.source.offsets(ctx, highWatermark, partitions...)
 	if err != nil {
 		return err
@@ -162,13 +178,7 @@ func (m *Mirror) writePoint(ctx context.Context, w *archive.Writer, state archiv
 			})
 		}
 	}
-	if err := runAll(ctx, jobs); err != nil {
-		return err
-	}
-	if state.Schemas, err = m.backUpSchemas(ctx); err != nil {
-		return err
-	}
-	return w.Commit(ctx, at, state, archivedGroups(groups))
+	return runAll(ctx, jobs)
 }
 
 func archivedGroups(groups map[string]*group) (all []archive.Group) {

@@ -82,6 +82,9 @@ func (l *listed) origin() (cluster, topic string) {
 	return cluster, topic
 }
 
+// is reports whether a boolean key is true. l may be nil.
+func (l *listed) is(key string) bool { return l != nil && protocol.IsTrue(l.values, key) }
+
 func (l *listed) hasPolicy(policy string) bool {
 	return strings.Contains(l.values[protocol.CleanupPolicyKey], policy)
 }

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"sync"
 	"time"
@@ -26,7 +27,7 @@ type heldOffsets struct {
 func (h *heldOffsets) ready(progress map[partition]copier.Progress) bool {
 	for p, end := range h.ends {
 		switch now, copied := progress[p]; {
-		case !copied || now.Stopped != nil:
+		case !copied || now.Stopped != nil || errors.Is(now.Waiting, copier.ErrAlone):
 			delete(h.ends, p)
 		// Only a later fetch shows that the offsets are not those of a truncated log.
 		case now.End < end || now.CaughtUp.Before(h.read):

@@ -65,6 +65,9 @@ func (m *Mirror) PlanPromotion(ctx context.Context) (*Promotion, error) {
 	if err := cmp.Or(pause(ctx, m.round), m.checkRest(ctx, p), m.measure(ctx, p.Topics)); err != nil {
 		return nil, err
 	}
+	if err := m.checkClaims(ctx, p); err != nil {
+		return nil, err
+	}
 	p.Groups, err = m.compareGroups(ctx, p.rest.groups, p.rest.ends)
 	for _, g := range p.Groups {
 		if fault := g.movedTooEarly(); fault != nil {
@@ -126,8 +129,11 @@ func (m *Mirror) planWithoutSource(ctx context.Context) (*Promotion, error) {
 	return p, nil
 }
 
-// readRest fails if a group has members, or a transaction is open.
+// readRest fails if a schedule is not paused, a group has members, or a transaction is open.
 func (m *Mirror) readRest(ctx context.Context, topics []*Topic) (r rest, err error) {
+	if err := m.checkPaused(ctx, topics); err != nil {
+		return r, err
+	}
 	partitions := partitionsOf(topics, (*Topic).all)
 	if r.ends, err = m.source.offsets(ctx, highWatermark, partitions...); err != nil {
 		return r, err
@@ -297,12 +303,14 @@ func (m *Mirror) copyRest(ctx context.Context, p *Promotion, work *Work) error {
 
 // makeWritable deletes the keys. Nothing fences the source's producers, so it then looks for one.
 func (m *Mirror) makeWritable(ctx context.Context, p *Promotion) error {
-	for i, t := range p.Topics {
+	for i, t := range schedulesFirst(p.Topics) {
 		if err := m.target.alter(ctx, t.Name, map[string]*string{protocol.ImportSourceKey: nil}); err != nil {
 			e := asError(err)
 			return e.advise(fmt.Sprintf("%s; then repeat the command: %d of %d topics are promoted", e.Remedy, i, len(p.Topics)))
 		}
-		t.State, t.Lag = Writable, min(t.Lag, 0)
+		if t.State, t.Lag = Writable, min(t.Lag, 0); t.isSchedule() {
+			m.notef("leave the source's schedule of %s paused, or both clusters deliver its records", t.deliversTo())
+		}
 	}
 	ends, err := m.source.offsets(ctx, highWatermark, sortedPartitions(p.rest.ends)...)
 	if err != nil {

@@ -44,16 +44,24 @@ func (m *Mirror) createRestored(ctx context.Context, r *Restore, validate bool) 
 }
 
 func (m *Mirror) restoreRecords(ctx context.Context, r *Restore, work *Work) error {
-	var jobs []func(context.Context) error
+	var jobs, schedules []func(context.Context) error
 	for _, t := range r.Topics {
 		for i, log := range t.logs {
 			p := partition{Topic: t.Name, Index: int32(i)}
 			to := &copier.Importer{Client: m.target.Kgo(), Partition: p, Source: t.CopyOf, Start: r.starts[p]}
 			reached := work.track(span{to.Start, log.End})
-			jobs = append(jobs, func(ctx context.Context) error { return m.restorePartition(ctx, r, log, to, reached) })
+			job := func(ctx context.Context) error { return m.restorePartition(ctx, r, log, to, reached) }
+			if t.isSchedule() {
+				schedules = append(schedules, job)
+			} else {
+				jobs = append(jobs, job)
+			}
 		}
 	}
 	if err := runAll(ctx, jobs); err != nil {
+		return err
+	}
+	if err := runAll(ctx, schedules); err != nil { // last, since an unfinished restore can be promoted
 		return err
 	}
 	starts, err := m.target.offsets(ctx, logStart, sortedPartitions(r.starts)...)
@@ -119,9 +127,17 @@ func (m *Mirror) restoreGroups(ctx context.Context, r *Restore) error {
 
 // promoteRestored ignores an interrupt, since a later run cannot tell a promoted topic from another.
 func (m *Mirror) promoteRestored(ctx context.Context, r *Restore) error {
+	var topics []*Topic
 	for _, t := range r.Topics {
-		if err := m.target.alter(context.WithoutCancel(ctx), t.Name, map[string]*string{protocol.ImportSourceKey: nil}); err != nil {
-			return asError(err).advise(fmt.Sprintf("all is restored, but the topics from %s on are read-only; repeat the command with --exclude for the others", t.Name))
+		topics = append(topics, &t.Topic)
+	}
+	for _, t := range schedulesFirst(topics) {
+		changes := map[string]*string{protocol.ImportSourceKey: nil}
+		if t.isSchedule() { // somebody may have enabled it since its creation
+			changes[protocol.SchedulePausedKey] = new("true")
+		}
+		if err := m.target.alter(context.WithoutCancel(ctx), t.Name, changes); err != nil {
+			return asError(err).advise(fmt.Sprintf("all is restored, but the topics from %s on are read-only (schedules come first); repeat the command with --exclude for the others", t.Name))
 		}
 		t.State, t.Lag = Writable, 0
 	}

@@ -22,7 +22,7 @@ const restoreRights = "log in as a superuser; or use --topics, which needs only 
 
 // RestoreOptions are what a restore has beside the Config's selection, replicas and settings.
 type RestoreOptions struct {
-	// As is another name for the one selected topic, which then gets no offsets.
+	// As is another name for the one selected topic, which then gets no offsets. Its schedule follows.
 	As string
 	// Since, unless zero, skips older blocks at the start of topics that are not compacted.
 	Since time.Time
@@ -30,6 +30,10 @@ type RestoreOptions struct {
 	AcceptLoss bool
 	// Exact says that the user has chosen the point, by its time.
 	Exact bool
+}
+
+func (o RestoreOptions) renamesTo(name string) bool {
+	return o.As != "" && (name == o.As || name == protocol.SchedulePrefix+o.As)
 }
 
 // Restore is what a restore adds to the target.
@@ -83,7 +87,7 @@ func (m *Mirror) PlanRestore(ctx context.Context, s *archive.Snapshot, o Restore
 	if err := m.checkTarget(ctx); err != nil {
 		return nil, err
 	}
-	target, err := m.target.describe(ctx, func(name string) bool { return !strings.HasPrefix(name, "__") || m.selects(name) || name == o.As })
+	target, err := m.target.describe(ctx, func(name string) bool { return !strings.HasPrefix(name, "__") || m.selects(name) || o.renamesTo(name) })
 	if err != nil {
 		return nil, err
 	}
@@ -132,10 +136,17 @@ func groupInUse(g Group) error {
 
 func (m *Mirror) planTopics(ctx context.Context, r *Restore, target listing) error {
 	var all, names, existing []string
+	chosen := map[string]bool{} // a topic and its schedule count as one
 	for _, saved := range r.snapshot.Topics {
 		all = append(all, saved.Name)
-		// A backup has a topic with two underscores only if the user has named it.
-		if !m.selects(saved.Name) && (len(m.topics) > 0 || m.exclude.match(saved.Name, "")) {
+		owner, _ := protocol.ScheduleTarget(saved.Name)
+		// A backup has another topic with two underscores only if the user has named it.
+		if !m.selects(saved.Name) && (len(m.topics) > 0 || m.exclude.match(saved.Name, "") || m.exclude.match(owner, "")) {
+			continue
+		}
+		chosen[owner] = true
+		if r.options.As == "" && !m.matches(saved.Name) && target.hasSchedule(saved) {
+			r.notef("the schedule of %s still exists, and goes on as it is; what it delivered after the backup's time is not delivered again", owner)
 			continue
 		}
 		t, err := m.planTopic(ctx, r, saved)
@@ -163,11 +174,11 @@ func (m *Mirror) planTopics(ctx context.Context, r *Restore, target listing) err
 	switch fault := m.checkSelection("the backup", names); {
 	case fault != nil:
 		return fault.advise("millrace archive list shows its topics")
-	case r.options.As != "" && len(names) > 1:
-		return problem("--as names one topic, and --topics matches %s", some(names)).advise("restore them one by one")
+	case r.options.As != "" && len(chosen) > 1:
+		return problem("--as names one topic, and --topics matches %s", some(sortedKeys(chosen))).advise("restore them one by one")
 	case len(existing) > 0:
 		for _, d := range slices.Backward(r.snapshot.Deleted) {
-			if len(existing) == 1 && d.Topic == existing[0] {
+			if slices.Contains(existing, d.Topic) && (len(existing) == 1 || len(chosen) == 1 && chosen[d.Topic]) {
 				return problem("the target already has %s, which was created again after a deletion; nothing was changed", d.Topic).
 					advise(fmt.Sprintf("restore the deleted one beside it with --topics %s --at %s --as OTHER", d.Topic, d.Time.Format(time.RFC3339Nano)))
 			}
@@ -217,6 +228,15 @@ func (m *Mirror) planTopic(ctx context.Context, r *Restore, saved archive.Topic)
 	maps.Copy(settings, m.config.Settings)
 	if fault := t.chooseSettings(settings); fault != nil {
 		return nil, fault
+	}
+	if t.isSchedule() {
+		if owner, _ := protocol.ScheduleTarget(saved.Name); r.options.As != "" && m.matches(owner) {
+			t.Name = protocol.SchedulePrefix + r.options.As
+		}
+		t.Settings[protocol.SchedulePausedKey] = "true"
+		delete(t.Skipped, protocol.SchedulePausedKey)
+		r.notef("the schedule of %s is left paused, since it would repeat all deliveries after the backup's time; "+
+			"to go on, run: millrace schedule enable %[1]s", t.deliversTo())
 	}
 	t.Records, t.Bytes = saved.Size()
 	for i, log := range saved.Partitions {

@@ -21,7 +21,7 @@ func (m *Mirror) choosePoint(ctx context.Context, s *archive.Snapshot, o Restore
 	number := int64(0)
 	for _, name := range sortedKeys(target.topics) {
 		cluster, _, point := protocol.SplitImportSource(target.topics[name].values[protocol.ImportSourceKey])
-		if cluster == s.Cluster && point != "" && (name == o.As || o.As == "" && m.selects(name)) {
+		if cluster == s.Cluster && point != "" && (o.renamesTo(name) || o.As == "" && m.selects(name)) {
 			number = archive.Ref{Object: point}.Round()
 		}
 	}
@@ -48,17 +48,18 @@ func (m *Mirror) choosePoint(ctx context.Context, s *archive.Snapshot, o Restore
 	return point.Open(ctx)
 }
 
-// lastPointOfDeleted returns 0 unless a pattern matches only deleted topics.
+// lastPointOfDeleted returns 0 unless a pattern matches only deleted topics. A schedule comes from
+// the point of its topic, whether or not it was deleted too.
 func (m *Mirror) lastPointOfDeleted(s *archive.Snapshot) (int64, error) {
 	var present []string
 	for _, t := range s.Topics {
-		if m.selects(t.Name) {
+		if m.matches(t.Name) {
 			present = append(present, t.Name)
 		}
 	}
 	points := map[string]int64{}
 	for _, d := range s.Deleted { // oldest first
-		if m.selects(d.Topic) {
+		if m.matches(d.Topic) {
 			points[d.Topic] = d.Point
 		}
 	}

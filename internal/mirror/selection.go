@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // patterns select names. They are not those of path.Match, whose * stops at a group name's slash.
@@ -50,9 +52,15 @@ func (ps patterns) unused(names []string) []string {
 	return slices.DeleteFunc(sortedKeys(ps), func(text string) bool { return slices.ContainsFunc(names, ps[text].MatchString) })
 }
 
-// selects reports whether a topic is to be copied. Names with two underscores belong to a cluster or
-// its vendor, so * alone does not select them.
+// selects reports whether a topic is to be copied. A schedule comes with its topic.
 func (m *Mirror) selects(topic string) bool {
+	owner, _ := protocol.ScheduleTarget(topic)
+	return m.matches(topic) || m.matches(owner) && !m.exclude.match(topic, "")
+}
+
+// matches reports whether the patterns choose a topic by its own name. Names with two underscores
+// belong to a cluster or its vendor, so * alone does not match them.
+func (m *Mirror) matches(topic string) bool {
 	switch {
 	case m.exclude.match(topic, ""):
 		return false

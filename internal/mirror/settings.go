@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // oldTimestampKey is what Kafka had before 3.6 for both limits of a timestamp.
@@ -31,9 +32,16 @@ var defaults = sync.OnceValue(func() *configs.Broker {
 	return b
 })
 
+var kindKeys = []string{protocol.KeyedKey, protocol.ScheduleKey}
+
 func checkOverrides(settings map[string]string) error {
 	if _, set := settings[protocol.ImportSourceKey]; set {
 		return fmt.Errorf("the mirror sets %s itself", protocol.ImportSourceKey)
+	}
+	for _, key := range kindKeys {
+		if _, set := settings[key]; set { // an import skips the rules on keys
+			return fmt.Errorf("a copy has %s exactly if its source has; leave the key out", key)
+		}
 	}
 	return defaults().CheckNewTopic(settings)
 }
@@ -45,12 +53,33 @@ func whyNotCopied(key string) string {
 		return "a write needs a majority here"
 	case key == protocol.ImportSourceKey:
 		return "the copy has its own"
+	case key == protocol.SchedulePausedKey:
+		return "each cluster pauses its own deliveries"
 	case key == protocol.TieredKey:
 		return "it needs a target with --archive, and -c " + key + "=true"
 	case !known:
 		return "it has no effect here"
 	}
 	return ""
+}
+
+// checkSetting checks one setting for a topic of the same kind: ordinary, keyed, or a schedule.
+func (l *listed) checkSetting(key, value string) error {
+	settings := map[string]string{key: value}
+	for _, kind := range kindKeys {
+		if l.is(kind) {
+			settings[kind] = "true"
+		}
+	}
+	configs.AddKeyedDefaults(settings)
+	return defaults().CheckNewTopic(settings)
+}
+
+// allows reports whether an override applies to the topic's copy. It is given for all topics, so it
+// must neither fail on a keyed one nor cost that its keys.
+func (l *listed) allows(key, value string) bool {
+	return !l.is(protocol.KeyedKey) || value == l.values[key] ||
+		key != protocol.CleanupPolicyKey && !rules.RemovesRecords(key, l.values[key], value) && l.checkSetting(key, value) == nil
 }
 
 // chooseSettings fills in Settings and Skipped from the source's topic.
@@ -65,14 +94,20 @@ func (t *Topic) chooseSettings(overrides map[string]string) (fault *Error) {
 		delete(values, oldTimestampKey)
 	}
 	t.Settings, t.Skipped = map[string]string{}, map[string]string{}
-	maps.Copy(t.Settings, overrides)
+	for key, value := range overrides {
+		if t.source.allows(key, value) {
+			t.Settings[key] = value
+		} else {
+			t.Skipped["-c "+key] = "a keyed topic or schedule keeps its own value"
+		}
+	}
 	for _, key := range sortedKeys(values) {
-		if _, overridden := overrides[key]; overridden || !t.source.own[key] && !slices.Contains(configs.EffectiveKeys, key) {
+		if _, overridden := t.Settings[key]; overridden || !t.source.own[key] && !slices.Contains(configs.EffectiveKeys, key) {
 			continue
 		}
 		if why := whyNotCopied(key); why != "" {
 			t.Skipped[key] = why
-		} else if err := defaults().CheckNewTopic(map[string]string{key: values[key]}); err == nil {
+		} else if err := t.source.checkSetting(key, values[key]); err == nil {
 			t.Settings[key] = values[key]
 		} else if slices.Contains(configs.VitalKeys, key) {
 			fault = problem("the target cannot take a setting of topic %s: %v", t.Name, err).advise("choose a value with -c " + key + "=VALUE")

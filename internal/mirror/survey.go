@@ -101,7 +101,8 @@ func (s *survey) in(states ...State) []*Topic {
 // always follows it: what lies below was overwritten or deleted.
 func (s *survey) copies(followStart bool) (all []copier.Topic) {
 	for _, t := range s.in(Copy) {
-		all = append(all, copier.Topic{Name: t.Name, ID: t.source.id, Source: t.CopyOf, Partitions: t.shared(), FollowStart: followStart || t.onlyCompacted()})
+		all = append(all, copier.Topic{Name: t.Name, ID: t.source.id, Source: t.CopyOf, Partitions: t.shared(),
+			FollowStart: followStart || t.onlyCompacted(), After: t.deliversTo()})
 	}
 	return all
 }
@@ -133,6 +134,7 @@ func (m *Mirror) survey(ctx context.Context) (s *survey, err error) {
 		t.stop(s.classify(t, m.config.Settings))
 		s.topics = append(s.topics, t)
 	}
+	s.stopLoneSchedules(m.selects)
 	return s, nil
 }
 
@@ -161,6 +163,8 @@ func (s *survey) classify(t *Topic, overrides map[string]string) *Error {
 			return problem("topic %s was deleted on the source, or the mirror's user may no longer describe it", t.Name).advise(keepOrCopyAgain(t.Name))
 		case id != idText(t.source.id) && id != idText([16]byte{}) && t.source.id != [16]byte{}:
 			return problem("topic %s was deleted and created again on the source", t.Name).advise(keepOrCopyAgain(t.Name))
+		case t.source.is(protocol.KeyedKey) && !t.target.is(protocol.KeyedKey):
+			return problem("topic %s is keyed only on the source, as after a copy by an older release", t.Name).advise(keepOrCopyAgain(t.Name))
 		case t.source.partitions < t.target.partitions:
 			return problem("topic %s has %d partitions on the target, and only %d on the source", t.Name, t.target.partitions, t.source.partitions).
 				advise(keepOrCopyAgain(t.Name))

@@ -80,7 +80,7 @@ func (c *Copier) Set(topics []Topic) {
 			p := c.partitions[name]
 			if p == nil || p.source != t.Source || p.ids[source] != t.ID {
 				p = &partition{
-					Partition: name, ids: [2][16]byte{source: t.ID}, source: t.Source, lane: len(partitions) % lanes,
+					Partition: name, ids: [2][16]byte{source: t.ID}, source: t.Source, after: t.After, lane: len(partitions) % lanes,
 					moved: make(chan struct{}, 1), interrupt: func(error) {},
 					progress: Progress{End: -1, SourceStart: -1, SourceStable: -1, SourceEnd: -1},
 				}

@@ -48,6 +48,7 @@ type leader struct {
 type leaders struct {
 	partitions map[Partition]leader
 	topics     map[string]error
+	counts     map[string]int // of partitions
 }
 
 func (l leaders) of(p Partition) leader {
@@ -71,13 +72,13 @@ func findLeaders(ctx context.Context, cluster kmsg.Requestor, ids map[string][16
 	if err != nil {
 		return leaders{}, err
 	}
-	found, addresses := leaders{map[Partition]leader{}, map[string]error{}}, map[int32]string{}
+	found, addresses := leaders{map[Partition]leader{}, map[string]error{}, map[string]int{}}, map[int32]string{}
 	for _, b := range response.Brokers {
 		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 	}
 	for _, t := range response.Topics {
 		name := *cmp.Or(t.Topic, new(""))
-		found.topics[name] = kerr.ErrorForCode(t.ErrorCode)
+		found.topics[name], found.counts[name] = kerr.ErrorForCode(t.ErrorCode), len(t.Partitions)
 		if t.ErrorCode == 0 && t.TopicID != [16]byte{} && cmp.Or(ids[name], t.TopicID) != t.TopicID {
 			found.topics[name] = kerr.UnknownTopicOrPartition
 		}

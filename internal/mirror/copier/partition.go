@@ -19,6 +19,7 @@ type partition struct {
 	Partition
 	ids         [2][16]byte // by side; the target's stays zero
 	source      string
+	after       string // see Topic.After
 	lane        int
 	followStart atomic.Bool
 	moved       chan struct{} // signals a new leader

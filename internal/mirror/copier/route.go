@@ -28,6 +28,7 @@ const (
 type routeKey struct {
 	addresses [2]string // by side
 	lane      int
+	after     string // partitions that wait for a topic must hold up no others
 }
 
 // route copies partitions from one broker to another, on connections of its own, since a broker
@@ -45,7 +46,7 @@ type route struct {
 func (c *Copier) routeOf(a *attempt) *route {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	key := routeKey{[2]string{a.ends[source].address, a.ends[target].address}, a.lane}
+	key := routeKey{[2]string{a.ends[source].address, a.ends[target].address}, a.lane, a.after}
 	if c.routes[key] == nil {
 		c.routes[key] = &route{routeKey: key, copier: c, preparing: make(chan struct{}, maxPreparing)}
 	}
@@ -103,6 +104,9 @@ func (r *route) serve(ctx context.Context) {
 		}
 		steps, size := c.read(ctx, brokers[source], members, sharing, wait)
 		c.throttle(ctx, size)
+		if r.after != "" {
+			c.holdBack(ctx, r.after, steps)
+		}
 		c.beforeImport(ctx, steps)
 		importing.Wait()
 		importing.Go(func() { write(ctx, brokers[target], steps) })

@@ -41,6 +41,9 @@ type Topic struct {
 	Partitions int32
 	// FollowStart deletes on the target what the source deletes after the copy has begun.
 	FollowStart bool
+	// After may name another topic. Records are then imported only once that topic's copy has all
+	// that its source had when they were read.
+	After string
 }
 
 // Config configures a Copier.
