@@ -62,6 +62,9 @@ func (j *job) turn(ctx context.Context, buffer *archive.Blocks) (more bool) {
 
 func (j *job) advance(ctx context.Context, e *archive.Partition, buffer *archive.Blocks) (more bool, err error) {
 	assigned, local := j.topic.Partitions[j.ID.Partition], int64(j.log.StartOffset())
+	if j.beyondCut(max(segment.Offset(local), j.log.CompactionProgress().End)) {
+		return false, nil
+	}
 	e.NeedsCopy = e.NeedsCopy || diverges(*e, j.log, assigned)
 	if err := j.moveStart(ctx, e, local); err != nil {
 		return false, err
@@ -173,6 +176,9 @@ func (j *job) append(ctx context.Context, e *archive.Partition, buffer *archive.
 func (j *job) copy(ctx context.Context, e *archive.Partition, buffer *archive.Blocks, local int64) (more bool, err error) {
 	j.holds.pause(j.ID, 3*j.settings().Interval+uploadGrace)
 	compaction := j.log.CompactionProgress()
+	if j.beyondCut(compaction.End) {
+		return false, errCompacted
+	}
 	c := archive.Copy{Partition: e.Below(local), LeaderTerm: uint64(j.Term), Swaps: compaction.Swaps}
 	if e.Copy != nil && e.Copy.LeaderTerm == c.LeaderTerm && e.Copy.Swaps == c.Swaps && e.Copy.End >= local {
 		c = *e.Copy

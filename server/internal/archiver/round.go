@@ -54,6 +54,8 @@ func (c *controller) round(ctx context.Context, confirm bool) (o outcome, err er
 		o.problems = append(o.problems, err.Error())
 	}
 	whole := err == nil
+	request := uploadRequest{Seen: base.index, Confirm: confirm || len(shards) < view.BrokerCount()}
+	scheduleEnds := c.scheduleEnds(ctx, request, view)
 	if view, err = c.latestView(ctx); err != nil { // it has every topic to which a job had written
 		return o, err
 	}
@@ -67,9 +69,9 @@ func (c *controller) round(ctx context.Context, confirm bool) (o outcome, err er
 	if err := w.SetState(ctx, &root, stateOf(view, c.Configs.At(view), topics, c.Switches())); err != nil {
 		return o, err
 	}
-	request := uploadRequest{Seen: base.index, State: root.State, Confirm: confirm || len(shards) < view.BrokerCount(), Within: max(c.settings().Interval, time.Second)}
+	request.State, request.Within = root.State, max(c.settings().Interval, time.Second)
+	request.Topics = idsOf(topics, false)
 	for _, t := range topics {
-		request.Topics = append(request.Topics, t.ID)
 		for i := range t.Announced() {
 			fresh.ends[transport.GroupID{Topic: t.ID, Partition: int32(i)}] = math.MaxInt64
 		}
@@ -77,6 +79,16 @@ func (c *controller) round(ctx context.Context, confirm bool) (o outcome, err er
 	at := time.Now()
 	reports := c.collect(ctx, request, &root, &o)
 	next := c.assemble(base, root, topics, reports, at)
+	if request.Topics = idsOf(topics, true); len(request.Topics) > 0 {
+		request.Until = c.cutSchedules(view, scheduleEnds, next, reports)
+		for id, r := range c.collect(ctx, request, &root, &o) {
+			if earlier, reported := scheduleEnds[id]; reported { // or a busy schedule would always lag
+				r.High = earlier.High
+			}
+			reports[id] = r
+		}
+		next = c.assemble(base, root, topics, reports, at)
+	}
 	next.orderCopies(lost, reports)
 	if missing := len(fresh.ends) - len(reports); missing > 0 && len(o.problems) == 0 {
 		o.problems = append(o.problems, fmt.Sprintf("partitions without a leader: %d; the archive keeps older offsets of all groups until they have one, "+
@@ -130,8 +142,9 @@ func (c *controller) collect(ctx context.Context, request uploadRequest, root *a
 	reports, responses := map[transport.GroupID]report{}, c.uploads.AskAll(ctx, request.Within+uploadGrace+time.Second, request)
 	for _, node := range slices.Sorted(maps.Keys(responses)) {
 		response := responses[node]
-		if root.Packs = slices.Concat(root.Packs, response.Packs); response.Problem != "" {
-			o.problems = append(o.problems, fmt.Sprintf("broker %d: %s", node, response.Problem))
+		problem := fmt.Sprintf("broker %d: %s", node, response.Problem)
+		if root.Packs = slices.Concat(root.Packs, response.Packs); response.Problem != "" && !slices.Contains(o.problems, problem) {
+			o.problems = append(o.problems, problem)
 		}
 		for _, r := range response.Reports {
 			if r.Term >= reports[r.ID].Term {

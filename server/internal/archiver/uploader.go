@@ -37,7 +37,10 @@ type uploadRequest struct {
 	State archive.Ref
 	// Confirm asks idle partitions too for a confirmation of their leadership.
 	Confirm bool
-	Within  time.Duration
+	// Within is 0 to ask only for the reports.
+	Within time.Duration
+	// Until has, by a schedule's ID, the offset at which each of its partitions must end at most.
+	Until map[string][]int64
 }
 
 type uploadResponse struct {
@@ -111,11 +114,11 @@ func (u *uploader) upload(ctx context.Context, r uploadRequest) (response upload
 	if err != nil {
 		return response, err
 	}
-	jobs := up.newJobs(view, r.Topics)
+	jobs := up.newJobs(view, r)
 	if up.base, err = u.catalog.load(ctx); err != nil || up.base.index != r.Seen {
 		return response, cmp.Or(err, errors.New("another point was published meanwhile"))
 	}
-	if up.base.Number == 0 {
+	if up.base.Number == 0 && r.Within > 0 {
 		if _, err := up.base.Block(ctx, r.State); errors.Is(err, archive.ErrCorrupt) {
 			return response, fmt.Errorf("%w: %s lacks what the metadata leader has written", archive.ErrForeign, u.store)
 		} else if err != nil {
@@ -141,8 +144,8 @@ func (u *uploader) upload(ctx context.Context, r uploadRequest) (response upload
 }
 
 // newJobs notes the ends of all partitions first, so that the point has them as of one time.
-func (u *upload) newJobs(view *metadata.View, topics []segment.TopicID) (jobs []*job) {
-	for _, id := range topics {
+func (u *upload) newJobs(view *metadata.View, r uploadRequest) (jobs []*job) {
+	for _, id := range r.Topics {
 		t, exists := view.Topic(id)
 		if !exists {
 			continue
@@ -154,6 +157,9 @@ func (u *upload) newJobs(view *metadata.View, topics []segment.TopicID) (jobs []
 					j := &job{report: report{ID: p.ID(), Term: role.Term}, upload: u, topic: t, policy: &policy, replica: p, log: p.Log()}
 					high, stable := j.log.Watermarks()
 					j.Local, j.High, j.stable, jobs = int64(j.log.StartOffset()), int64(high), int64(stable), append(jobs, j)
+					if t.IsSchedule() && r.Until != nil {
+						j.stable = min(j.stable, r.Until[id.String()][i])
+					}
 				}
 			}
 		}
