@@ -79,13 +79,13 @@ func TestScheduleWaitsForItsTopic(t *testing.T) {
 func TestUndeleteWithASchedule(t *testing.T) {
 	for _, deleted := range [][]string{{"t"}, {"t", schedule}, {schedule}} {
 		t.Run(fmt.Sprint(deleted), func(t *testing.T) {
-			r := newRig(t, 3)
+			r := newRig(t, 2*len(deleted)-1) // one case has three brokers
 			r.createSchedule()
 			for _, name := range deleted {
 				got(r.client.Admin().Kadm().DeleteTopic(r.ctx(), name))
+				r.client.Kgo().PurgeTopicsFromClient(name)
 				r.sync()
 			}
-			r.client.Kgo().PurgeTopicsFromClient(deleted...)
 			r.must(r.restore(r.point(), mirror.RestoreOptions{}, deleted[0]))
 			r.delivers()
 		})
