@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -100,7 +101,8 @@ func (s *survey) in(states ...State) []*Topic {
 // always follows it: what lies below was overwritten or deleted.
 func (s *survey) copies(followStart bool) (all []copier.Topic) {
 	for _, t := range s.in(Copy) {
-		all = append(all, copier.Topic{Name: t.Name, ID: t.source.id, Source: t.CopyOf, Partitions: t.shared(), FollowStart: followStart || t.onlyCompacted()})
+		all = append(all, copier.Topic{Name: t.Name, ID: t.source.id, Source: t.CopyOf, Partitions: t.shared(),
+			FollowStart: followStart || t.onlyCompacted(), After: t.deliversTo()})
 	}
 	return all
 }
@@ -132,6 +134,7 @@ func (m *Mirror) survey(ctx context.Context) (s *survey, err error) {
 		t.stop(s.classify(t, m.config.Settings))
 		s.topics = append(s.topics, t)
 	}
+	s.stopLoneSchedules(m.selects)
 	return s, nil
 }
 
@@ -151,6 +154,8 @@ func (s *survey) classify(t *Topic, overrides map[string]string) *Error {
 		case t.CopyOf == "":
 			t.State = Writable
 			return nil
+		case rules.IsBeingRestored(t.target.values):
+			return unfinishedRestore(t.Name).advise("delete the target's topic to copy it, or leave it out with --exclude")
 		case cluster != s.source.id:
 			return problem("the target's topic %s is a copy from cluster %s, and the source is %s", t.Name, cluster, s.source.id).
 				advise("check the source's address, or leave the topic out with --exclude")
@@ -158,6 +163,8 @@ func (s *survey) classify(t *Topic, overrides map[string]string) *Error {
 			return problem("topic %s was deleted on the source, or the mirror's user may no longer describe it", t.Name).advise(keepOrCopyAgain(t.Name))
 		case id != idText(t.source.id) && id != idText([16]byte{}) && t.source.id != [16]byte{}:
 			return problem("topic %s was deleted and created again on the source", t.Name).advise(keepOrCopyAgain(t.Name))
+		case t.source.is(protocol.KeyedKey) && !t.target.is(protocol.KeyedKey):
+			return problem("topic %s is keyed only on the source, as after a copy by an older release", t.Name).advise(keepOrCopyAgain(t.Name))
 		case t.source.partitions < t.target.partitions:
 			return problem("topic %s has %d partitions on the target, and only %d on the source", t.Name, t.target.partitions, t.source.partitions).
 				advise(keepOrCopyAgain(t.Name))
