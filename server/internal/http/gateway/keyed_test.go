@@ -31,6 +31,9 @@ func keyedTopic(t *testing.T, respond func() (kmsg.Response, error)) *Topic {
 			topics[0].UnknownTags.Set(tags.Keyed, nil)
 			return &kmsg.MetadataResponse{Topics: topics}, nil
 		}
+		if p, ok := request.(*kmsg.ProduceRequest); ok && len(p.Topics) == 0 {
+			return p.ResponseKind(), nil
+		}
 		select {
 		case <-time.After(3 * time.Second):
 			return respond()
