@@ -61,6 +61,13 @@ func (c *cluster) topic(name string) {
 // run runs kcat and returns what it printed.
 func (c *cluster) run(input string, args ...string) string {
 	c.Helper()
+	out, err := c.try(input, args...)
+	check(c.T, err)
+	return out
+}
+
+// try is run for a kcat that may fail.
+func (c *cluster) try(input string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
 	defer cancel()
 	command := exec.CommandContext(ctx, filepath.Join(installed, kcat, "usr/bin/kcat"), slices.Concat(c.connect, []string{"-q"}, args)...)
@@ -68,9 +75,9 @@ func (c *cluster) run(input string, args ...string) string {
 	var out, errs bytes.Buffer
 	command.Stdin, command.Stdout, command.Stderr = strings.NewReader(input), &out, &errs
 	if err := command.Run(); err != nil {
-		c.Fatalf("kcat %s: %v\n%s", strings.Join(args, " "), err, errs.String())
+		return "", fmt.Errorf("kcat %s: %w\n%s", strings.Join(args, " "), err, errs.String())
 	}
-	return out.String()
+	return out.String(), nil
 }
 
 // everything is kcat's format of a record with all it has; lengths of -1 tell null
