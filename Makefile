@@ -17,7 +17,8 @@ SEED       ?= 0
 SYSTEMS    ?= darwin windows
 BUGS       ?= commit-clamp-off sync-left-out check-before-apply incarnation-check-off counted-before-seeded \
               stamp-guard-off aborts-not-checkpointed markers-not-sent-again leader-sync-not-awaited deferral-never-ends \
-              journal-not-synced journal-not-released idle-call-not-woken import-guard-off acks-not-awaited locks-not-stored trimmed-before-archived newer-objects-swept
+              journal-not-synced journal-not-released idle-call-not-woken import-guard-off acks-not-awaited locks-not-stored trimmed-before-archived newer-objects-swept \
+              key-overlay-off claims-not-sent-again
 
 # SECURE=1 gives a cluster TLS on all ports, a login and ACLs.
 SECURE_FLAG = $(if $(filter-out 0 no false,$(SECURE)),-secure)
@@ -162,7 +163,7 @@ planted: ## put each of the planted BUGS into the product and let the simulator 
 	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -timeout 60m -v -tags plantedbug -run TestPlantedBugIsFound ./internal/testing/simulation -seed 1; \
 	done
 
-soak: build lab ## kill, stop and restart brokers under load, for 10 minutes or more
+soak: build lab ## kill, pause, stop and restart brokers under load, for 10 minutes or more
 	bin/lab soak -millrace bin/millrace $(SECURE_FLAG)
 
 chaos: build lab ## network, disk and process faults, about 25 minutes (Linux, root, nftables)

@@ -38,6 +38,8 @@
 //	TX  transactions are atomic, isolated and fenced, and end; package txnload has their load
 //	QU  a share group gives a record to one worker at a time, until it is done; see queueload
 //	AR  the archive has what consumers read; see archivecheck
+//	KY  conditional appends and reads by key are linearizable; see keyedload
+//	SC  a scheduled record arrives once and never early, and a canceled one never
 //
 // [Ledger.Check] reads a replica's segment files directly, so that it also sees what no consumer
 // receives. [Faults] collects the violations.

@@ -22,6 +22,8 @@ const (
 	TX Mark = "TX"
 	QU Mark = "QU"
 	AR Mark = "AR"
+	KY Mark = "KY"
+	SC Mark = "SC"
 	// CE is any other violation: an error that no client should get, or a broker that exits
 	// unexpectedly.
 	CE Mark = "CE"

@@ -55,6 +55,7 @@ type cluster struct {
 	// whole is set if the processes are whole brokers, and transactions is then their load.
 	whole        bool
 	transactions *txnload.Load
+	keyed        bool              // they have the keyed load too
 	store        *storetest.Memory // nil without an archive
 }
 
@@ -152,7 +153,7 @@ func policy(_ *metadata.View, t *metadata.Topic) replication.Policy {
 
 // newCluster creates the machines, with empty disks.
 func newCluster(seed uint64, tr *trace, faults *durability.Faults) *cluster {
-	c := &cluster{trace: tr, faults: faults, network: transporttest.New()}
+	c := &cluster{trace: tr, faults: faults, network: transporttest.New(), keyed: keyed(seed)}
 	if archived(seed) {
 		c.store = new(storetest.Memory)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/durability/keyedload"
 	"github.com/millrace/millrace/internal/testing/durability/queueload"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
@@ -106,6 +107,9 @@ func (m *nemesis) moveLeaders() error {
 		if m.whole {
 			topics = append(topics, m.transactionalTopics()...)
 			topics = append(topics, m.topicsNamed(queueload.JobTopic, queueload.LetterTopic)...)
+			for _, t := range keyedload.Topics {
+				topics = append(topics, m.topicsNamed(t.Name)...)
+			}
 		}
 		t := topics[m.rng.IntN(len(topics))]
 		p, to := int32(m.rng.IntN(len(t.Partitions))), m.nodes[m.rng.IntN(len(m.nodes))]

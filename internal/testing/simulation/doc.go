@@ -18,6 +18,8 @@
 // group of package queueload, whose state is in the same partition as the committed offsets.
 // Half of those runs have an archive, on a store that is slow, fails and loses responses. Their
 // loads' topics are tiered, and package archivecheck judges them (property AR).
+// Two thirds of the runs with whole brokers also have package keyedload: conditional appends, reads
+// by key, and schedules that are compacted all the time (properties KY and SC).
 //
 // # The faults
 //
@@ -98,6 +100,12 @@
 //
 // The same seeds have a queue. The first of them, 8, violates QU if acknowledgments are confirmed
 // before they are stored, and also if locked records are left out of the stored state.
+//
+// The bugs in keyed topics only take the seeds that have that load and no archive, one in eleven.
+// They took this many such runs, starting from seeds 1, 1000 and 2000:
+//
+//	conditions ignore the appends in flight      1    1    1
+//	claims are not sent again after a load       1    4    2
 //
 // It also found bugs that were not planted. The failure detector replaces a live leader whose
 // connections are all reset and refused before that leader's lease is over, and such a leader

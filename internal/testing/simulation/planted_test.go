@@ -15,7 +15,7 @@ const enoughForBugs = 400
 
 // TestPlantedBugIsFound runs seeds with the bug that MILLRACE_PLANTED_BUG names switched on, and
 // expects one to fail. The oracle is unchanged. A bug in transactions must violate property TX,
-// and one in share groups QU.
+// one in share groups QU, and so on.
 func TestPlantedBugIsFound(t *testing.T) {
 	bug := os.Getenv(planted.Variable)
 	if !planted.Chosen() {
@@ -28,10 +28,17 @@ func TestPlantedBugIsFound(t *testing.T) {
 		mark = durability.QU
 	} else if planted.InArchive() {
 		mark = durability.AR
+	} else if planted.NoKeyOverlay {
+		mark = durability.KY
+	} else if planted.NoClaimsAfterLoad {
+		mark = durability.SC
 	}
 	first := max(1, *seedFlag)
 	for i := range uint64(enoughForBugs) {
 		if mark != "" && !transactional(first+i) || mark != "" && archived(first+i) != planted.InArchive() {
+			continue
+		}
+		if (mark == durability.KY || mark == durability.SC) && !keyed(first+i) {
 			continue
 		}
 		switch r := run(t, first+i); {

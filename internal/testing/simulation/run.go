@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/checker"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/archivecheck"
+	"github.com/millrace/millrace/internal/testing/durability/keyedload"
 	"github.com/millrace/millrace/internal/testing/durability/queueload"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
 	"github.com/millrace/millrace/replication"
@@ -42,6 +43,8 @@ type Result struct {
 	Transactions checker.TransactionCounts
 	// Queue are the totals of the queue load, which the same runs have.
 	Queue checker.QueueCounts
+	// Keyed is set if the run had the keyed load, whose events are among the Steps.
+	Keyed bool
 	// Steps counts the faults by their names.
 	Steps map[string]int
 	// Trace has a line for each event.
@@ -59,6 +62,9 @@ type Result struct {
 // simulate performs one run. It must be called in a testing/synctest bubble. The caller then checks
 // the histories outside the bubble, because porcupine's time limit is in real time.
 func simulate(seed uint64) *Result {
+	if keyed(seed) { // a bubble begins in 2000, and no record can be scheduled before 2001
+		time.Sleep(2 * 365 * 24 * time.Hour)
+	}
 	s := &simulation{
 		seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), trace: newTrace(), faults: durability.NewFaults(),
 		steps: map[string]int{},
@@ -96,6 +102,12 @@ func simulate(seed uint64) *Result {
 	}
 	if s.queue != nil {
 		r.Queue = s.queue.Counts()
+	}
+	if s.keyed != nil {
+		r.Keyed = true
+		for _, e := range keyedload.Events {
+			r.Steps[string(e)] = s.keyed.Count(e)
+		}
 	}
 	return r
 }
@@ -140,6 +152,7 @@ type simulation struct {
 	table   *table              // nil in a run without compaction
 	imports *imports            // nil in a run without them
 	queue   *queueload.Load     // nil unless the nodes are whole brokers
+	keyed   *keyedload.Load     // nil in a run without it
 	archive *archivecheck.Check // nil unless they have an archive
 	steps   map[string]int      // counts the injected faults by name
 	holders [][]*node           // by partition: the nodes that have a replica at the end
@@ -180,7 +193,13 @@ func (s *simulation) run(partitions int) error {
 	if err := m.restoreReplicas(); err != nil {
 		return err
 	}
+	if s.keyed != nil {
+		s.keyed.Close() // its last records become due while the other loads drain
+	}
 	if err := errors.Join(s.endLoad(), s.withQueue((*queueload.Load).Drain), s.withTransactions((*txnload.Load).Drain)); err != nil {
+		return err
+	}
+	if err := withLoad(s.keyed, (*keyedload.Load).Drain); err != nil {
 		return err
 	}
 	return s.verify(m)
@@ -205,7 +224,7 @@ func (s *simulation) injectAndHeal(m *nemesis, times int, name string) error {
 // createOthers creates the topics beside the main one, and starts what writes to them.
 func (s *simulation) createOthers() error {
 	if s.cluster.whole {
-		return errors.Join(s.startTransactions(), s.startQueue(), s.startArchive())
+		return errors.Join(s.startTransactions(), s.startQueue(), s.startKeyed(), s.startArchive())
 	}
 	if s.seed%7 == 2 {
 		if err := s.startImports(); err != nil {
@@ -238,7 +257,8 @@ func (s *simulation) settled(after string) error {
 			}
 		}
 	}
-	if err := errors.Join(s.withTransactions((*txnload.Load).AwaitCommits), s.withQueue((*queueload.Load).AwaitAccepts)); err != nil {
+	if err := errors.Join(s.withTransactions((*txnload.Load).AwaitCommits), s.withQueue((*queueload.Load).AwaitAccepts),
+		withLoad(s.keyed, (*keyedload.Load).AwaitAppends)); err != nil {
 		s.faults.Add(durability.LV, "%v after %s: %v", recovery, after, err)
 		return err
 	}
@@ -295,7 +315,7 @@ func (s *simulation) verify(m *nemesis) error {
 	if err := errors.Join(s.withTransactions((*txnload.Load).Verify), s.withTransactions(s.checkReplicas)); err != nil {
 		return err
 	}
-	if err := s.withQueue((*queueload.Load).Drain); err != nil {
+	if err := errors.Join(s.withQueue((*queueload.Load).Drain), withLoad(s.keyed, (*keyedload.Load).Drain)); err != nil {
 		return err
 	}
 	s.stopNodes()
@@ -434,6 +454,9 @@ func (s *simulation) stop() {
 	}
 	if s.queue != nil {
 		s.queue.Close()
+	}
+	if s.keyed != nil {
+		s.keyed.Close()
 	}
 	if s.archive != nil {
 		s.archive.Close()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/checker"
+	"github.com/millrace/millrace/internal/testing/durability/keyedload"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
 )
 
@@ -43,6 +44,8 @@ const (
 	// manyTransactionalRuns is the same for the moves of the transactional load. Any manySeeds
 	// seeds in a row have that many runs with transactions.
 	manyTransactionalRuns = manySeeds / 11 * 3
+	// manyKeyedRuns is the same for the events of the keyed load.
+	manyKeyedRuns = 5
 	// minLongest is how many operations porcupine must have explained in one history.
 	minLongest = 10_000
 )
@@ -176,7 +179,7 @@ type tally struct {
 	began                                                            time.Time
 	runs, acknowledged, refused, unknown, operations, trims, commits int
 	longest                                                          int
-	transactionalRuns, transactions, outputs, accepts                int
+	transactionalRuns, transactions, outputs, accepts, keyedRuns     int
 	steps                                                            map[string]int
 }
 
@@ -193,6 +196,9 @@ func (s *tally) add(r *Result) {
 	s.commits += r.Commits
 	if r.Transactions != (checker.TransactionCounts{}) {
 		s.transactionalRuns++
+	}
+	if r.Keyed {
+		s.keyedRuns++
 	}
 	s.transactions += r.Transactions.Committed
 	s.outputs += r.Transactions.Outputs
@@ -236,6 +242,11 @@ func (s *tally) idle() error {
 	}
 	if s.accepts < s.transactionalRuns*minAccepts {
 		return fmt.Errorf("%d records accepted in %d runs; must be %d each on average", s.accepts, s.transactionalRuns, minAccepts)
+	}
+	for _, e := range keyedload.Events {
+		if s.keyedRuns >= manyKeyedRuns && s.steps[string(e)] == 0 {
+			return fmt.Errorf("in %d runs with keyed topics never: %s", s.keyedRuns, e)
+		}
 	}
 	if runs := s.runs - s.transactionalRuns; s.operations < runs*minOperations || s.commits < runs*minCommits {
 		return fmt.Errorf("%d operations, and %d commits and fetches of groups, in %d runs; must be %d and %d each on average",

@@ -34,6 +34,9 @@ func (n *node) openBroker(p *process, config replication.Config) (err error) {
 		Listen: func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
 		OpenHost: func(ctx context.Context, given replication.Config) (_ *replication.Host, err error) {
 			config.Listener = given.Listener
+			if n.cluster.keyed { // compaction and the balancer wait for the key indexes
+				config.Archive, config.LoadingOn = given.Archive, given.LoadingOn
+			}
 			if n.cluster.store != nil {
 				config.Archive, config.RetentionInterval = given.Archive, 300*time.Millisecond
 			}

@@ -40,6 +40,8 @@ type fault struct {
 	kill bool
 	// again kills the broker once more while it starts.
 	again bool
+	// pause suspends the broker instead of ending it.
+	pause bool
 }
 
 var faultKinds = []fault{
@@ -49,6 +51,7 @@ var faultKinds = []fault{
 	{name: "SIGKILL a leader, and again while it starts", weight: 8, victims: 1, kill: true, again: true},
 	{name: "SIGTERM a leader", weight: 9, victims: 1},
 	{name: "SIGTERM all three", weight: 5, victims: 3},
+	{name: "SIGSTOP a leader", weight: 12, victims: 1, pause: true},
 }
 
 // runNemesis injects faults until the run has reached its minimums.
@@ -90,7 +93,7 @@ func (s *soak) awaitEnded(ctx context.Context) error {
 	if err := s.transactions.AwaitEnded(waiting); err != nil {
 		return err
 	}
-	return s.queue.AwaitAccepts(waiting)
+	return errors.Join(s.queue.AwaitAccepts(waiting), s.keyed.AwaitAppends(waiting))
 }
 
 // enough reports whether the run has reached all three minimums. A long run must also have fenced
@@ -121,6 +124,12 @@ func (s *soak) draw() fault {
 func (s *soak) inject(ctx context.Context, m fault) error {
 	leader, err := s.leader(ctx, s.rng.IntN(partitions))
 	if err != nil {
+		return err
+	}
+	if m.pause {
+		if err = s.pause(ctx, leader); err == nil {
+			s.resumed(ctx, time.Now(), "SIGCONT after "+m.name)
+		}
 		return err
 	}
 	victims := []int{leader}

@@ -5,8 +5,8 @@
 //
 // The load is idempotent producers, a producer that sends each batch once, a consumer group that
 // commits and has a member of each protocol, a reader from the start and one with
-// auto.offset.reset=latest, the transactions of package txnload, and the share group of package
-// queueload. Meanwhile a nemesis with a printed seed picks faults: SIGKILL of a partition's leader,
+// auto.offset.reset=latest, and the loads of packages txnload, queueload and keyedload. Meanwhile a
+// nemesis with a printed seed picks faults: SIGSTOP of a partition's leader; SIGKILL of a leader,
 // of two brokers or of all three, which restart in any order; SIGKILL during a start; SIGTERM of a
 // leader or of all. Package durability has the load and the properties that are checked. At the end
 // the brokers are stopped, and the segment files of all replicas are read and compared.
@@ -32,7 +32,9 @@ import (
 	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/archivecheck"
+	"github.com/millrace/millrace/internal/testing/durability/keyedload"
 	"github.com/millrace/millrace/internal/testing/durability/queueload"
+	"github.com/millrace/millrace/internal/testing/durability/rawclient"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
 	"github.com/millrace/millrace/internal/testing/localcluster"
 )
@@ -145,6 +147,10 @@ func run(ctx context.Context, o options) (line string, err error) {
 		return "", err
 	}
 	defer s.queue.Close()
+	s.keyed = keyedload.Start(&rawclient.Cluster{
+		Seeds: cluster.Addrs(), Dial: user.Dial, Seed: uint64(o.seed), Patience: transactions.Patience, Faults: faults,
+	}, transactions.Pause)
+	defer s.keyed.Close()
 	if err := s.startArchive(ctx, dir); err != nil {
 		return "", err
 	}
@@ -189,6 +195,9 @@ func createTopics(ctx context.Context, c *localcluster.Cluster, transactions txn
 	if err := queueload.CreateTopics(ctx, kadm.NewClient(client), replicas); err != nil {
 		return err
 	}
+	if err := keyedload.CreateTopics(ctx, kadm.NewClient(client), replicas); err != nil {
+		return err
+	}
 	return transactions.CreateTopics(ctx, kadm.NewClient(client), replicas)
 }
 
@@ -203,6 +212,7 @@ type soak struct {
 	crowd        *durability.Crowd
 	transactions *txnload.Load
 	queue        *queueload.Load
+	keyed        *keyedload.Load
 	archive      *archivecheck.Check
 	rng          *rand.Rand
 	began        time.Time

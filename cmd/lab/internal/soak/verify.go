@@ -20,8 +20,12 @@ func (s *soak) drain(ctx context.Context) ([]int64, error) {
 	}
 	s.load.WaitRead(waiting, ends, s.crowd.Readers, s.crowd.Group)
 	s.load.Close()
+	if err := s.keyed.AwaitAppends(waiting); err != nil {
+		return nil, err
+	}
+	s.keyed.Close() // its last records become due while the other loads drain
 	t := s.transactions
-	for _, step := range []func(context.Context) error{t.AwaitCommits, t.AwaitEnded, s.queue.AwaitAccepts, s.queue.Drain, t.Drain, t.Verify, s.archive.Verify} {
+	for _, step := range []func(context.Context) error{t.AwaitCommits, t.AwaitEnded, s.queue.AwaitAccepts, s.queue.Drain, t.Drain, t.Verify, s.keyed.Drain, s.archive.Verify} {
 		if err := step(waiting); err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-// Package rawclient speaks the Kafka protocol for the loads of packages txnload and queueload. A
+// Package rawclient speaks the Kafka protocol for packages txnload, queueload and keyedload. A
 // client library would choose the versions, hide which attempt an error belongs to, and never send
 // a late request. A client now and then drops a response, as if the connection had broken.
 package rawclient
@@ -355,6 +355,8 @@ func metadataRequest(topics ...kmsg.MetadataRequestTopic) kmsg.Request {
 // an acknowledgment is left to the caller.
 func firstCode(resp kmsg.Response) int16 {
 	switch r := resp.(type) {
+	case *kmsg.MetadataResponse:
+		return r.Topics[0].ErrorCode
 	case *kmsg.ProduceResponse:
 		return r.Topics[0].Partitions[0].ErrorCode
 	case *kmsg.FetchResponse:
