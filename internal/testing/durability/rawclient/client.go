@@ -358,6 +358,9 @@ func firstCode(resp kmsg.Response) int16 {
 	case *kmsg.MetadataResponse:
 		return r.Topics[0].ErrorCode
 	case *kmsg.ProduceResponse:
+		if len(r.Topics) == 0 { // package keyed tries a connection with an empty request
+			return 0
+		}
 		return r.Topics[0].Partitions[0].ErrorCode
 	case *kmsg.FetchResponse:
 		if r.ErrorCode != 0 {
