@@ -2,6 +2,7 @@ package segment
 
 import (
 	"encoding/binary"
+	"slices"
 )
 
 // HeaderRule makes [Check] reject the records that have a header.
@@ -77,6 +78,9 @@ func Extract(dst, frame []byte, offsets []Offset, limit int) (out []byte, n int,
 	err = w.scan(frame, func(r *Record) bool {
 		if n == len(offsets) || r.Offset != offsets[n] {
 			return n < len(offsets) && r.Offset < offsets[n]
+		}
+		if cap(out)-len(out) < int(w.length)+maxVarint { // append would copy a large one more often
+			out = slices.Grow(out, len(out)+int(w.length)+maxVarint)
 		}
 		out = append(binary.AppendVarint(out, w.length), w.buf[w.pos-int(w.length):w.pos]...)
 		n++

@@ -13,6 +13,10 @@ import (
 // KeyedMemoryKey bounds the key indexes of a broker.
 const KeyedMemoryKey = "millrace.keyed.memory.bytes"
 
+// KeyedMemoryHint is the remedy for a full index.
+const KeyedMemoryHint = "tombstones free keys, and retention or topic trim frees old records with their keys; " +
+	"for more memory run: millrace cluster config set " + KeyedMemoryKey + "=BYTES"
+
 var keyedBrokerKeys = []configKey{
 	{name: KeyedMemoryKey, kind: typeLong, value: "1073741824", low: 1, dynamic: true, level: metadata.KeyedLevel,
 		doc: "The memory for the indexes of keyed topics and schedules. At the limit, leaders reject records that would need more."},

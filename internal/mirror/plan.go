@@ -76,7 +76,8 @@ func (s *survey) whyNothingToCopy() error {
 		return nil
 	}
 	if stopped := s.in(Stopped); len(stopped) > 0 {
-		return stopped[0].Problem
+		cause := slices.IndexFunc(stopped, func(t *Topic) bool { return !t.isSchedule() }) // a schedule stops with its topic
+		return stopped[max(cause, 0)].Problem
 	}
 	return problem("nothing to copy: the target already has %s, promoted or created there", some(namesOf(s.topics))).
 		advise("the mirror writes only to topics that it has created; to copy one of these, delete it on the target first")

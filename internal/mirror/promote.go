@@ -109,7 +109,7 @@ func (m *Mirror) planWithoutSource(ctx context.Context) (*Promotion, error) {
 	if err := m.checkTarget(ctx); err != nil {
 		return nil, err
 	}
-	target, err := m.target.describe(ctx, m.selects, protocol.ImportSourceKey)
+	target, err := m.target.describe(ctx, m.selects, protocol.ImportSourceKey, protocol.ScheduleKey)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (m *Mirror) planWithoutSource(ctx context.Context) (*Promotion, error) {
 		} else if _, named := m.topics[name]; rules.IsBeingRestored(t.values) && !named {
 			return nil, unfinishedRestore(name).advise("repeat millrace restore; or, to keep only what has arrived, name the topic in --topics")
 		} else if key := t.values[protocol.ImportSourceKey]; key != "" {
-			p.Topics = append(p.Topics, &Topic{Name: name, State: Copy, Partitions: t.partitions, Lag: -1, CopyOf: key})
+			p.Topics = append(p.Topics, &Topic{Name: name, State: Copy, Partitions: t.partitions, Lag: -1, CopyOf: key, target: t})
 		}
 	}
 	return p, nil
@@ -309,7 +309,7 @@ func (m *Mirror) makeWritable(ctx context.Context, p *Promotion) error {
 			return e.advise(fmt.Sprintf("%s; then repeat the command: %d of %d topics are promoted", e.Remedy, i, len(p.Topics)))
 		}
 		if t.State, t.Lag = Writable, min(t.Lag, 0); t.isSchedule() {
-			m.notef("leave the source's schedule of %s paused, or both clusters deliver its records", t.deliversTo())
+			m.notef("the source's schedule of %s must be paused whenever the source runs, or both clusters deliver its records", t.deliversTo())
 		}
 	}
 	ends, err := m.source.offsets(ctx, highWatermark, sortedPartitions(p.rest.ends)...)

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"slices"
@@ -10,7 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 )
 
-func (t *Topic) isSchedule() bool { return t.source.is(protocol.ScheduleKey) }
+func (t *Topic) isSchedule() bool { return cmp.Or(t.source, t.target).is(protocol.ScheduleKey) }
 
 // deliversTo returns the topic of a schedule, and "" for any other.
 func (t *Topic) deliversTo() string {

@@ -80,6 +80,8 @@ func (s *Schedule) Wrap(r *kgo.Record, id string, when When) error {
 		return err
 	} else if r.Value == nil {
 		return errors.New("a null value cannot be scheduled; give the record a value")
+	} else if slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == protocol.HeaderExpect }) {
+		return errors.New("a delivery cannot have a condition; leave the header " + protocol.HeaderExpect + " out")
 	}
 	if r.Headers = append(slices.Clip(r.Headers), kgo.RecordHeader(when)); r.Key != nil {
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: protocol.HeaderDeliverKey, Value: r.Key})

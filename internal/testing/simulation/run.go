@@ -62,9 +62,6 @@ type Result struct {
 // simulate performs one run. It must be called in a testing/synctest bubble. The caller then checks
 // the histories outside the bubble, because porcupine's time limit is in real time.
 func simulate(seed uint64) *Result {
-	if keyed(seed) { // a bubble begins in 2000, and no record can be scheduled before 2001
-		time.Sleep(2 * 365 * 24 * time.Hour)
-	}
 	s := &simulation{
 		seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), trace: newTrace(), faults: durability.NewFaults(),
 		steps: map[string]int{},

@@ -49,7 +49,7 @@ func (r *statusReporter) limits(counts statusCounts) []tags.Limit {
 		limit("millrace.max.open.transactions", "open transactions", counts.transactions, "txn list"),
 	}
 	if r.keys != nil && r.keys.Limit().Used > 0 {
-		all = append(all, r.advise(r.keys.Limit(), "topic list"))
+		all = append(all, r.advise(r.keys.Limit(), "topic describe "+r.keys.Largest()))
 	}
 	return all
 }

@@ -121,14 +121,12 @@ func (c *Check) fitsLocked(start segment.Offset, limit int64) bool {
 			added[w.key] = true
 		}
 		if int64(len(added))*perKey > room {
-			c.Record, c.Failure = -1, apierror.New(kerr.PolicyViolation, fmt.Sprintf("the broker's key index is full, with a limit of %d bytes; %s", limit, fullHint))
+			c.Record, c.Failure = -1, apierror.New(kerr.PolicyViolation, fmt.Sprintf("the broker's key index is full, with a limit of %d bytes; %s", limit, configs.KeyedMemoryHint))
 			return false
 		}
 	}
 	return true
 }
-
-const fullHint = "delete keys or old records, or run: millrace cluster config set " + configs.KeyedMemoryKey + "=BYTES"
 
 // versionLocked returns a key's version at the end of the log.
 func (x *Index) versionLocked(key hash, start segment.Offset) segment.Offset {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,10 +46,10 @@ type Index struct {
 	log      Log
 	settings *configs.Topic // only what never changes is used
 	budget   *budget
+	counted  atomic.Int64  // its share of budget.used
 	readyIn  atomic.Uint64 // the last term in which it has reached the ready leader's high watermark
 
 	// Only run uses these.
-	counted int64          // its share of budget.used
 	sweptTo segment.Offset // the log start of the last sweep
 	unswept int            // the shards that this sweep has yet to visit
 	entries []entry
@@ -71,7 +72,7 @@ func newIndex(l Log, settings *configs.Topic, b *budget) *Index {
 // run follows the log until ctx ends, or until a batch that was unreadable can be read. A repair may
 // have replaced more than that batch, so the caller then starts a new Index.
 func (x *Index) run(ctx context.Context, logger *slog.Logger) {
-	defer func() { x.budget.used.Add(-x.counted) }()
+	defer func() { x.budget.used.Add(-x.counted.Load()) }()
 	changed, tick := make(chan struct{}, 1), time.Tick(pollInterval)
 	defer x.log.Subscribe(changed)()
 	for failed := false; ctx.Err() == nil; {
@@ -101,8 +102,7 @@ func (x *Index) update(change func()) {
 	defer x.mu.Unlock()
 	change()
 	_, bytes := x.table.size()
-	x.budget.used.Add(bytes - x.counted)
-	x.counted = bytes
+	x.budget.used.Add(bytes - x.counted.Swap(bytes))
 	close(x.moved)
 	x.moved = make(chan struct{})
 }
@@ -163,6 +163,12 @@ func (x *Index) addBatch(h segment.Header, frame []byte) error {
 	if h.Attributes.Control() {
 		return nil
 	}
+	if c := x.accepted(h); c != nil {
+		for i, w := range c.writes {
+			x.add(entry{timer: timer{key: w.key, offset: c.base + segment.Offset(i)}, tombstone: w.tombstone})
+		}
+		return nil
+	}
 	var found directives
 	var header func(key, value []byte)
 	if x.settings.Schedule {
@@ -176,16 +182,31 @@ func (x *Index) addBatch(h segment.Header, frame []byte) error {
 			e.tombstone = err != nil // only an import can store it, and it was not pending at its source
 		}
 		if found = (directives{}); r.Key != nil {
-			x.entries = append(x.entries, e)
-		}
-		if len(x.entries) == lockedEntries {
-			x.mu.Lock()
-			defer x.mu.Unlock()
-			x.addEntriesLocked()
-			x.partial = true
+			x.add(e)
 		}
 		return true
 	})
+}
+
+// accepted returns the Check of a batch that this leader has appended, which spares inflating and
+// hashing it again, or nil. A Check has no due times.
+func (x *Index) accepted(h segment.Header) *Check {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	i, found := slices.BinarySearchFunc(x.overlay.batches, h.BaseOffset, func(c *Check, base segment.Offset) int { return cmp.Compare(c.base, base) })
+	if !found || x.settings.Schedule || x.overlay.term != segment.Term(h.LeaderEpoch) {
+		return nil
+	}
+	return x.overlay.batches[i]
+}
+
+func (x *Index) add(e entry) {
+	if x.entries = append(x.entries, e); len(x.entries) == lockedEntries {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.addEntriesLocked()
+		x.partial = true
+	}
 }
 
 func (x *Index) addEntriesLocked() {

@@ -20,6 +20,9 @@ const (
 	pageBytes   = 16 << 20
 )
 
+// ErrTooSlow is the error of a read whose context has ended.
+var ErrTooSlow = errors.New("the records lie in too many batches to be read in time; ask for fewer")
+
 // missingError is an offset from the index that the log does not have.
 type missingError segment.Offset
 
@@ -41,7 +44,7 @@ func (x *Index) Read(ctx context.Context, r tags.KeyRequest, from segment.Offset
 		}
 		offsets, previous := x.history(version, max(from, start), r.History)
 		response = tags.KeyResponse{Version: int64(version), Previous: int64(previous)}
-		frames, _, err = x.extract(offsets, pageBytes, pageBytes)
+		frames, _, err = x.extract(ctx, offsets, pageBytes, pageBytes)
 		return err
 	})
 	return frames, response, err
@@ -109,8 +112,11 @@ func (x *Index) history(version, from segment.Offset, all bool) (offsets []segme
 
 // extract reads the records at the first n of some ascending offsets. It stops once it has more than
 // maxBytes, or has inflated more than maxInflated.
-func (x *Index) extract(offsets []segment.Offset, maxBytes int, maxInflated int64) (frames []byte, n int, err error) {
+func (x *Index) extract(ctx context.Context, offsets []segment.Offset, maxBytes int, maxInflated int64) (frames []byte, n int, err error) {
 	for n < len(offsets) && len(frames) <= maxBytes && maxInflated >= 0 {
+		if ctx.Err() != nil {
+			return nil, 0, ErrTooSlow
+		}
 		slice, err := x.log.Read(offsets[n], math.MaxInt64, 1, true)
 		if errors.Is(err, log.ErrOffsetOutOfRange) || err == nil && slice.Length == 0 {
 			return nil, 0, missingError(offsets[n])
@@ -145,7 +151,7 @@ func (x *Index) Soonest(ctx context.Context, n int, until int64, maxBytes int) (
 		d.pending, _ = x.table.size()
 		x.mu.Unlock()
 		for read := 0; ; d.Order = d.Order[:read] { // the index does not know their sizes
-			d.Frames, read, err = x.extract(slices.Sorted(slices.Values(d.Order)), maxBytes, math.MaxInt64)
+			d.Frames, read, err = x.extract(ctx, slices.Sorted(slices.Values(d.Order)), maxBytes, math.MaxInt64)
 			if err != nil || read == len(d.Order) {
 				return err
 			}
@@ -154,13 +160,21 @@ func (x *Index) Soonest(ctx context.Context, n int, until int64, maxBytes int) (
 	return d, err
 }
 
+// Current removes the records that are no longer the last of their key, in place.
+func (x *Index) Current(ctx context.Context, records []segment.Record) ([]segment.Record, error) {
+	err, start := x.Await(ctx, x.log.HighWatermark()), x.log.StartOffset()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return slices.DeleteFunc(records, func(r segment.Record) bool { return x.table.version(hashOf(r.Key), start) != r.Offset }), err
+}
+
 // Claims reads the unfinished claims of a schedule.
 func (x *Index) Claims(ctx context.Context) (frames []byte, err error) {
 	err = x.reading(ctx, func(segment.Offset) (err error) {
 		x.mu.Lock()
 		offsets := slices.Sorted(maps.Values(x.table.claims))
 		x.mu.Unlock()
-		frames, _, err = x.extract(offsets, math.MaxInt, math.MaxInt64)
+		frames, _, err = x.extract(ctx, offsets, math.MaxInt, math.MaxInt64)
 		return err
 	})
 	return frames, err

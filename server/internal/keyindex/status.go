@@ -77,6 +77,21 @@ func (s *Set) Limit() tags.Limit {
 	return l
 }
 
+// Largest returns the name of the topic whose indexes take the most memory.
+func (s *Set) Largest() (name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sizes := map[string]int64{}
+	for id, x := range s.indexes {
+		if t, exists := s.router.View().Topic(id.Topic); exists {
+			if sizes[t.Name] += x.counted.Load(); sizes[t.Name] > sizes[name] {
+				name = t.Name
+			}
+		}
+	}
+	return name
+}
+
 // Warnings reports indexes that have not loaded.
 func (s *Set) Warnings() (all []tags.Warning) {
 	var loading []string

@@ -53,10 +53,14 @@ var events = sync.OnceValue(func() (text []byte) {
 
 // fill writes records with new keys, and returns how long that took.
 func (c *bench) fill(topic string, n, size int, headers ...kgo.RecordHeader) time.Duration {
+	return c.fillWith(topic, n, size, func() []kgo.RecordHeader { return headers })
+}
+
+func (c *bench) fillWith(topic string, n, size int, headers func() []kgo.RecordHeader) time.Duration {
 	text, began, done := events(), time.Now(), kgo.AbortingFirstErrPromise(c.kafka)
 	for range n {
 		c.keys++
-		c.kafka.Produce(c.t.Context(), &kgo.Record{Topic: topic, Key: fmt.Append(nil, "key-", c.keys), Value: text[c.keys*size%(len(text)-size):][:size], Headers: headers}, done.Promise())
+		c.kafka.Produce(c.t.Context(), &kgo.Record{Topic: topic, Key: fmt.Append(nil, "key-", c.keys), Value: text[c.keys*size%(len(text)-size):][:size], Headers: headers()}, done.Promise())
 	}
 	apitest.Must(c.t, done.Err())
 	return time.Since(began)
@@ -160,18 +164,24 @@ func BenchmarkFailover(b *testing.B) {
 
 // BenchmarkMillionDue compares delivering with producing.
 func BenchmarkMillionDue(b *testing.B) {
+	b.Run("in-order", func(b *testing.B) { millionDue(b, 1) })
+	b.Run("shuffled", func(b *testing.B) { millionDue(b, 10_000) })
+}
+
+// millionDue spreads the due times over some milliseconds, which have passed when it resumes.
+func millionDue(b *testing.B, spread int) {
 	c := startBench(b)
 	var produced, delivered []time.Duration
 	for end := int64(2e6); b.Loop(); end += 2e6 {
 		produced = append(produced, c.fill("t", 1e6, 100))
 		c.asks(apitest.EditRequest(schedule, protocol.SchedulePausedKey+"=true"), "")
-		c.fill(schedule, 1e6, 100, delay("100"))
+		c.fillWith(schedule, 1e6, 100, func() []kgo.RecordHeader { return []kgo.RecordHeader{delay(fmt.Sprint(rand.IntN(spread)))} })
+		time.Sleep(time.Duration(spread) * time.Millisecond)
 		began := time.Now()
 		c.asks(apitest.EditRequest(schedule, protocol.SchedulePausedKey+"=false"), "")
-		apitest.Eventually(b, "all deliveries", func() bool {
-			ends, _ := kadm.NewClient(c.kafka).ListEndOffsets(b.Context(), "t")
-			return ends["t"][0].Offset == end
-		})
+		for ends := (kadm.ListedOffsets{}); ends["t"][0].Offset < end; time.Sleep(50 * time.Millisecond) {
+			ends, _ = kadm.NewClient(c.kafka).ListEndOffsets(b.Context(), "t")
+		}
 		delivered = append(delivered, time.Since(began))
 	}
 	b.ReportMetric(quantile(delivered, 50), "deliver-ms")

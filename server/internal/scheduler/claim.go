@@ -31,7 +31,7 @@ func (c claim) key() []byte   { return binary.BigEndian.AppendUint32([]byte{0}, 
 func (c claim) value() []byte { return slices.Concat(c.topic[:], c.batch) }
 
 func decodeClaims(frames []byte) (claims []claim, _ error) {
-	records, err := decode(frames)
+	records, err := decode(nil, frames)
 	for _, r := range records {
 		c := claim{at: r.Timestamp}
 		c.batch = r.Value[copy(c.topic[:], r.Value):]
@@ -45,8 +45,9 @@ func decodeClaims(frames []byte) (claims []claim, _ error) {
 	return claims, err
 }
 
-func decode(frames []byte) (all []segment.Record, err error) {
-	err = keyindex.EachBatch(frames, func(_ segment.Header, frame []byte) error {
+// decode appends the records of some batches to all.
+func decode(all []segment.Record, frames []byte) ([]segment.Record, error) {
+	err := keyindex.EachBatch(frames, func(_ segment.Header, frame []byte) error {
 		records, err := segment.Records(frame, segment.MaxFrameSize)
 		all = append(all, records...)
 		return err
@@ -54,9 +55,9 @@ func decode(frames []byte) (all []segment.Record, err error) {
 	return all, err
 }
 
-// delivered returns a scheduled record as its target gets it. It reuses the record's headers.
+// delivered returns a scheduled record as its target gets it.
 func delivered(r *segment.Record) segment.Record {
-	out := segment.Record{Key: r.Key, Value: r.Value, Headers: r.Headers[:0]}
+	out := segment.Record{Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {
 		if h.Key == protocol.HeaderDeliverKey {
 			out.Key = h.Value

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -307,5 +308,23 @@ func TestAppendAfterARestart(t *testing.T) {
 	r.Restart(1) // the client still holds its old connection
 	if version, err := r.topic("k").Append(t.Context(), 0, &kgo.Record{Key: []byte("a"), Value: []byte("w")}); version != 1 {
 		t.Error(err)
+	}
+}
+
+func TestBacklogKeepsItsOrder(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	r.CreateTopic("t", 1)
+	r.enable(protocol.SchedulePausedKey + "=true")
+	var records []segment.Record
+	for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(50) {
+		records = append(records, record(fmt.Sprint(i), strings.Repeat("v", i*5000+1), fmt.Sprint(after, i)))
+	}
+	r.writes(schedule, "", records...)
+	r.asks(apitest.EditRequest(schedule, protocol.SchedulePausedKey+"=false"), "")
+	for i, got := range r.Read("t", 50) {
+		if len(got.Value) != i*5000+1 {
+			t.Fatalf("record %d has id %s", i, got.Key)
+		}
 	}
 }

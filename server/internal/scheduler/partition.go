@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sort"
 	"sync/atomic"
 	"time"
 
@@ -45,7 +44,6 @@ var errUnknown = errors.New("the outcome of a claim is unknown; the partition's 
 // partition delivers from one partition of a schedule, in one term.
 type partition struct {
 	Deps
-	reading  chan struct{}
 	closing  <-chan struct{} // of the broker
 	leader   keyindex.Leader
 	topic    segment.TopicID
@@ -58,10 +56,11 @@ type partition struct {
 	// Only run uses these.
 	loaded   bool
 	producer *segment.Producer // of the last round
-	limit    int               // the records that the next round reads
-	open     []claim           // committed, and not known to be delivered
-	finished []claim           // delivered, and without a tombstone yet
-	sent     time.Time         // when the last of those was delivered
+	limit    int               // the records that the next round may claim
+	due      dueRecords
+	open     []claim   // committed, and not known to be delivered
+	finished []claim   // delivered, and without a tombstone yet
+	sent     time.Time // when the last of those was delivered
 }
 
 // progress is what a partition tells the metrics.
@@ -74,6 +73,7 @@ type progress struct {
 func (p *partition) run(ctx context.Context) {
 	altered := make(chan struct{}, 1)
 	defer p.Host.Meta().Watch(altered)()
+	defer p.due.clear()
 	for succeeded := time.Now(); ctx.Err() == nil; {
 		err := p.step(ctx, altered)
 		now, wait := &progress{}, pause
@@ -91,6 +91,7 @@ func (p *partition) run(ctx context.Context) {
 		if errors.Is(err, errUnknown) {
 			return
 		} else if err != nil {
+			p.due.clear()
 			select {
 			case <-time.After(wait):
 			case <-ctx.Done():
@@ -123,6 +124,7 @@ func (p *partition) step(ctx context.Context, altered <-chan struct{}) error {
 	default:
 		return p.claimDue(ctx, target)
 	}
+	p.due.clear()
 	if len(p.finished) > 0 && (wait > pause || time.Since(p.sent) > pause) {
 		return p.commit(ctx, nil, nil, nil)
 	}
@@ -184,39 +186,24 @@ func (p *partition) claimDue(ctx context.Context, target *metadata.Topic) error 
 	if err := p.nextEpoch(ctx); err != nil {
 		return err
 	}
-	ids, claims, err := p.readDue(ctx, target)
-	if err != nil || len(ids) == 0 {
+	now := time.Now().UnixMilli()
+	due, err := p.due.next(ctx, now, p.limit)
+	if err != nil || len(due) == 0 {
 		return err
 	}
-	err = p.commit(ctx, ids, nil, claims)
+	records := make([]segment.Record, len(due))
+	for i := range due {
+		records[i] = delivered(&due[i])
+	}
+	err = p.commit(ctx, due, nil, buildClaims(records, target, p.Configs.Topic(target), p.producer, now))
 	if void, ok := errors.AsType[*replication.VoidError](err); ok && void.Void.Code == segment.VoidRejected {
-		p.limit = max(len(ids)/2, 1) // a client has replaced or canceled one
-		return nil
+		p.limit = max(len(due)/2, 1) // a client has replaced or canceled one
+		return p.due.dropStale(ctx)
+	} else if err == nil {
+		p.limit = min(2*p.limit, roundRecords)
+		p.due.drop(len(due))
 	}
 	return err
-}
-
-// readDue returns the ids and offsets of due records, and the claims that would deliver them.
-func (p *partition) readDue(ctx context.Context, target *metadata.Topic) (ids []segment.Record, _ []claim, _ error) {
-	p.reading <- struct{}{}
-	defer func() { <-p.reading }()
-	now := time.Now().UnixMilli()
-	due, err := p.leader.Soonest(ctx, p.limit, now, roundBytes)
-	frames, order := due.Frames, due.Order
-	if err != nil || len(order) == 0 {
-		return nil, nil, err
-	}
-	p.limit = max(min(2*p.limit, roundRecords, roundBytes/8*7/(len(frames)/len(order))), 1)
-	stored, err := decode(frames)
-	if err != nil {
-		return nil, nil, err
-	}
-	ids, records := make([]segment.Record, len(order)), make([]segment.Record, len(order))
-	for i, offset := range order {
-		r := &stored[sort.Search(len(stored), func(at int) bool { return stored[at].Offset >= offset })]
-		ids[i], records[i] = segment.Record{Key: r.Key, Offset: offset}, delivered(r)
-	}
-	return ids, buildClaims(records, target, p.Configs.Topic(target), p.producer, now), nil
 }
 
 // claimAgain replaces claims for a topic that was recreated, restored or mirrored.
@@ -228,11 +215,10 @@ func (p *partition) claimAgain(ctx context.Context, target *metadata.Topic) erro
 	}
 	var records []segment.Record
 	for _, c := range p.open {
-		more, err := decode(c.batch)
-		if err != nil {
+		var err error
+		if records, err = decode(records, c.batch); err != nil {
 			return err
 		}
-		records = append(records, more...)
 	}
 	return p.commit(ctx, nil, p.open, buildClaims(records, target, p.Configs.Topic(target), p.producer, time.Now().UnixMilli()))
 }

@@ -41,7 +41,7 @@ type Deps struct {
 // Scheduler is safe for concurrent use.
 type Scheduler struct {
 	deps    Deps
-	reading chan struct{} // a semaphore that bounds the memory for decoded records
+	ahead   readAhead
 	workers sync.WaitGroup
 
 	mu  sync.Mutex
@@ -50,7 +50,7 @@ type Scheduler struct {
 
 // New returns a Scheduler, which delivers nothing until Run.
 func New(d Deps) *Scheduler {
-	return &Scheduler{deps: d, reading: make(chan struct{}, 4*d.Configs.Static().Budgets().Codecs)}
+	return &Scheduler{deps: d, ahead: readAhead{make(chan struct{}, 2), int(d.Configs.Static().Budgets().QueueBatches / 4)}}
 }
 
 // Run delivers until ctx ends.
@@ -79,7 +79,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 }
 
 func (s *Scheduler) start(ctx context.Context, l keyindex.Leader, t *metadata.Topic, number int32) *partition {
-	p := &partition{Deps: s.deps, reading: s.reading, leader: l, topic: t.ID, number: number, closing: ctx.Done(), done: make(chan struct{})}
+	p := &partition{Deps: s.deps, due: dueRecords{index: l.Index, ahead: s.ahead}, leader: l, topic: t.ID, number: number, closing: ctx.Done(), done: make(chan struct{})}
 	ctx, p.stop = context.WithCancel(ctx)
 	p.target, _ = protocol.ScheduleTarget(t.Name)
 	var before *partition

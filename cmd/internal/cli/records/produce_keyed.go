@@ -76,7 +76,7 @@ func (d *destination) explain(err error) error {
 	case !d.keyed && d.schedule == nil, errors.As(err, new(*app.Hinted)):
 	case errors.Is(err, kerr.PolicyViolation) && !d.readOnly:
 		return app.Advise(err, "the broker's key index is probably full, as millrace cluster health would say: "+
-			"delete keys or old records, or run: millrace cluster config set "+configs.KeyedMemoryKey+"=BYTES")
+			configs.KeyedMemoryHint)
 	case errors.Is(err, kerr.MessageTooLarge) && (d.schedule != nil || d.isSchedule()):
 		return app.Advise(err, hintScheduledSize)
 	case !errors.Is(err, kerr.InvalidRecord):

@@ -64,7 +64,9 @@ func (h *Handler) lookUp(ctx context.Context, client Client, query tags.KeyReque
 		return found, failure
 	}
 	frames, found, err := h.readIndex(ctx, leader, query, result.want.offset)
-	if err != nil {
+	if errors.Is(err, keyindex.ErrTooSlow) && query.Soonest > 1 {
+		return found, apierror.New(kerr.InvalidRequest, err.Error())
+	} else if err != nil {
 		return found, apierror.New(kerr.LeaderNotAvailable, err.Error())
 	} else if !memory.TryAdd(int64(len(frames))) {
 		return found, errNoMemory
@@ -77,6 +79,8 @@ func (h *Handler) lookUp(ctx context.Context, client Client, query tags.KeyReque
 }
 
 func (h *Handler) readIndex(ctx context.Context, leader keyindex.Leader, query tags.KeyRequest, from segment.Offset) ([]byte, tags.KeyResponse, error) {
+	reading, stop := context.WithTimeout(ctx, 4*keyindex.Wait) // our clients wait longer
+	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, keyindex.Wait)
 	defer cancel()
 	if err := leader.Await(ctx, leader.Replica.Log().HighWatermark()); err != nil { // without a slot
@@ -85,7 +89,7 @@ func (h *Handler) readIndex(ctx context.Context, leader keyindex.Leader, query t
 	select {
 	case h.keyReads <- struct{}{}:
 		defer func() { <-h.keyReads }()
-		return leader.Read(ctx, query, from)
+		return leader.Read(reading, query, from)
 	case <-ctx.Done():
 		return nil, tags.KeyResponse{}, errors.New("the broker is busy with other reads by key; try again")
 	}
