@@ -69,24 +69,14 @@ func (c *controller) round(ctx context.Context, confirm bool) (o outcome, err er
 	if err := w.SetState(ctx, &root, stateOf(view, c.Configs.At(view), topics, c.Switches())); err != nil {
 		return o, err
 	}
-	request.State, request.Within = root.State, max(c.settings().Interval, time.Second)
-	request.Topics = idsOf(topics, false)
-	for _, t := range topics {
-		for i := range t.Announced() {
-			fresh.ends[transport.GroupID{Topic: t.ID, Partition: int32(i)}] = math.MaxInt64
-		}
-	}
+	request.State, request.Topics, request.Within = root.State, idsOf(topics, false), max(c.settings().Interval, time.Second)
+	fresh.await(topics...)
 	at := time.Now()
 	reports := c.collect(ctx, request, &root, &o)
 	next := c.assemble(base, root, topics, reports, at)
 	if request.Topics = idsOf(topics, true); len(request.Topics) > 0 {
 		request.Until = c.cutSchedules(view, scheduleEnds, next, reports)
-		for id, r := range c.collect(ctx, request, &root, &o) {
-			if earlier, reported := scheduleEnds[id]; reported { // or a busy schedule would always lag
-				r.High = earlier.High
-			}
-			reports[id] = r
-		}
+		addScheduleReports(reports, c.collect(ctx, request, &root, &o), scheduleEnds)
 		next = c.assemble(base, root, topics, reports, at)
 	}
 	next.orderCopies(lost, reports)
@@ -244,4 +234,13 @@ func (c *controller) publication(next *published) *metadata.PublishPoint {
 		}
 	}
 	return cmd
+}
+
+// await adds the partitions of some topics, whose ends are not known yet.
+func (o *offsets) await(topics ...*metadata.Topic) {
+	for _, t := range topics {
+		for i := range t.Announced() {
+			o.ends[transport.GroupID{Topic: t.ID, Partition: int32(i)}] = math.MaxInt64
+		}
+	}
 }

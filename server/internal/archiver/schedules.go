@@ -3,7 +3,6 @@ package archiver
 import (
 	"cmp"
 	"context"
-	"math"
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
@@ -48,9 +47,7 @@ func (c *controller) cutSchedules(view *metadata.View, ends map[transport.GroupI
 		key, taken, fresh := t.ID.String(), new(scheduleCut), &scheduleCut{ends, offsets{ends: map[transport.GroupID]int64{}}}
 		name, _ := protocol.ScheduleTarget(t.Name)
 		if target, exists := view.TopicNamed(name); exists {
-			for i := range target.Announced() {
-				fresh.topic.ends[transport.GroupID{Topic: target.ID, Partition: int32(i)}] = math.MaxInt64
-			}
+			fresh.topic.await(target)
 		}
 		switch older := c.cuts[key]; {
 		case fresh.topic.coveredBy(next, reports):
@@ -67,6 +64,16 @@ func (c *controller) cutSchedules(view *metadata.View, ends map[transport.GroupI
 	}
 	c.cuts = waiting
 	return until
+}
+
+// addScheduleReports keeps the ends from the start of the round, or a busy schedule would always lag.
+func addScheduleReports(all, schedules, ends map[transport.GroupID]report) {
+	for id, r := range schedules {
+		if earlier, reported := ends[id]; reported {
+			r.High = earlier.High
+		}
+		all[id] = r
+	}
 }
 
 // beyondCut reports whether a schedule was cleaned further than this round may read. Its log then
