@@ -79,7 +79,7 @@ func (c *Client) tombstoneLife(ctx context.Context, topic string) (time.Duration
 	if err != nil || !strings.Contains(configs[protocol.CleanupPolicyKey], "compact") {
 		return forEver, err
 	}
-	ms, err := strconv.ParseInt(configs["delete.retention.ms"], 10, 64)
+	ms, err := strconv.ParseInt(configs[protocol.DeleteRetentionKey], 10, 64)
 	return time.Duration(min(ms, forEver.Milliseconds())) * time.Millisecond, err
 }
 

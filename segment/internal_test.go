@@ -83,7 +83,7 @@ func TestVoid(t *testing.T) {
 			t.Errorf("code %d has no name", code)
 		}
 	}
-	for _, payload := range [][]byte{nil, {1}, {0, 0, 0, 0, 0, 0, 0, 0, 0}, {11, 0, 0, 0, 0, 0, 0, 0, 0}, make([]byte, 10)} {
+	for _, payload := range [][]byte{nil, {1}, {0, 0, 0, 0, 0, 0, 0, 0, 0}, {13, 0, 0, 0, 0, 0, 0, 0, 0}, make([]byte, 10)} {
 		_, err := DecodeVoid(payload)
 		wantReason(t, err, Corrupt)
 	}

@@ -133,7 +133,8 @@ var levels = [NewestLevel + 1]levelSpec{
 		snapshot:  13,
 		commands:  map[number]uint8{numberProposePoint: 1, numberPublishPoint: 1, numberRaiseStarts: 1, numberAlterSchemas: 1},
 		frameKind: 6,
-		voidCode:  10,
+		voidCode:  12,
+		methods:   []uint8{60},
 	},
 }
 

@@ -47,7 +47,7 @@ func TestKeyedAppendAndGet(t *testing.T) {
 	} {
 		b.want("x\n", line, app.ExitError, want)
 	}
-	b.want("", "cluster config set millrace.keyed.memory.bytes=0", app.ExitOK)
+	b.want("", "cluster config set millrace.keyed.memory.bytes=1", app.ExitOK)
 	b.want("x\n", "produce accounts -k new", app.ExitError, "millrace.keyed.memory.bytes")
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/internal/testing/testbroker"
+	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server"
 )
 
@@ -76,7 +77,8 @@ func (b gatedBroker) forward(from net.Conn, address string) {
 		if _, err := io.ReadFull(from, head); err != nil {
 			return
 		}
-		if g := b.gate.Load(); g != nil && g.key == kmsg.Key(binary.BigEndian.Uint16(head[4:])) {
+		if g := b.gate.Load(); g != nil && g.key == kmsg.Key(binary.BigEndian.Uint16(head[4:])) &&
+			(g.key != kmsg.Produce || binary.BigEndian.Uint32(head) > segment.HeaderSize) { // an empty one only checks the connection
 			g.reach()
 			<-g.opened.Done()
 		}
