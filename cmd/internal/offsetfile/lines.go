@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
+var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]+$`)
 
 // parseLines skips empty lines and comments. A header may name the columns in any order.
 func parseLines(text, group string) ([]Entry, error) {
@@ -102,7 +102,7 @@ func isNumber(text string) bool {
 }
 
 func newEntry(line int, topic, partition, offset string) (Entry, error) {
-	if !topicName.MatchString(topic) {
+	if !topicName.MatchString(topic) || len(topic) > 249 {
 		return Entry{}, fmt.Errorf("line %d: %.60q is no name of a topic", line, topic)
 	}
 	p, err := strconv.ParseUint(partition, 10, 31)

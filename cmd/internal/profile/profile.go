@@ -25,6 +25,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.yaml.in/yaml/v3"
@@ -70,11 +71,12 @@ func Path(getenv func(string) string) string {
 	return ""
 }
 
-var validName = regexp.MustCompile(`^[\pL\pN][\pL\pN._-]{0,63}$`)
+// validName leaves out the length, since every command would take milliseconds to compile that.
+var validName = regexp.MustCompile(`^[\pL\pN][\pL\pN._-]*$`)
 
 // CheckName rejects a name that would need quotes in a shell, or look like a flag.
 func CheckName(name string) error {
-	if !validName.MatchString(name) {
+	if !validName.MatchString(name) || utf8.RuneCountInString(name) > 64 {
 		return fmt.Errorf("%.80q cannot name a profile: use up to 64 letters, digits, '.', '_' and '-', and begin with a letter or digit", name)
 	}
 	return nil
