@@ -50,11 +50,14 @@ func ParseTimestamp(text string) (time.Time, error) {
 }
 
 // parseZoned reads RFC 3339, which also allows lower case and a space, and the zones of ISO 8601.
+// The seconds are optional.
 func parseZoned(text string) (time.Time, bool) {
 	normal := strings.Replace(strings.ToUpper(text), " ", "T", 1)
 	for _, zone := range []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " UTC"} {
-		if t, err := time.Parse("2006-01-02T15:04:05"+zone, normal); err == nil {
-			return t, true
+		for _, clock := range []string{"15:04:05", "15:04"} {
+			if t, err := time.Parse("2006-01-02T"+clock+zone, normal); err == nil {
+				return t, true
+			}
 		}
 	}
 	return time.Time{}, false
@@ -78,7 +81,7 @@ func ParseTime(text string, now time.Time, numbers bool) (time.Time, bool) {
 	if t, ok := parseZoned(text); ok {
 		return t, true
 	}
-	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", time.DateOnly} {
+	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", "2006-01-02 15:04", time.DateOnly} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return t, true
 		}
