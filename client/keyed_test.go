@@ -80,6 +80,7 @@ func TestKeyedMistakes(t *testing.T) {
 		"1 to 255 bytes":      plain.Schedule(ctx, "", time.Now(), "v"),
 		"between 2001":        plain.Schedule(ctx, "id", time.Time{}, "v"),
 		"WithTimestamp":       plain.Schedule(ctx, "id", time.Now(), "v", client.WithTimestamp(time.Now())),
+		"have a condition":    plain.Schedule(ctx, "id", time.Now(), "v", client.WithHeader("millrace.expect", "1")),
 		"the topic is keyed":  errOf(topic.Send(ctx, "v")),
 		"use Append":          errOf(plain.Send(ctx, "v", client.WithHeader("millrace.expect", "1"))),
 		"use Schedule":        errOf(plain.Send(ctx, "v", client.WithHeader("millrace.deliver.after", "1"))),
