@@ -117,6 +117,10 @@ func TestSchedule(t *testing.T) {
 	b.want("", "topic describe orders", app.ExitOK, "SCHEDULE    2 records pending, paused")
 	b.want("", "schedule enable orders", app.ExitOK, "resumed")
 	clitest.PollUntil(t, func() bool { return b.run("", "get orders k --decode").out == "[7]\n" })
+	b.want("encoded\n", "produce orders -k [1] --key-schema 1", app.ExitOK)
+	b.want("", "get orders [1] --key-schema 1", app.ExitOK, "encoded")
+	b.want("", "get orders [1] --key-schema 1 --history", app.ExitOK, "encoded")
+	b.want("", "get orders k --key-schema 1", app.ExitError, "does not match schema 1")
 
 	b.want("", "topic delete orders -y", app.ExitOK, "stays (1 record pending)")
 	b.want("", "topic alter __scheduled.orders -c delete.retention.ms=2d", app.ExitOK)

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/schemacodec"
 )
 
 const getHelp = `Print the last record of a key in a keyed topic. Its offset is the key's version, which
@@ -25,6 +26,7 @@ only the last one.
 type getOptions struct {
 	app        *app.App
 	topic, key string
+	schemas    schemacodec.Choice
 	history    bool
 	from       int64
 	format     recordFormatter
@@ -58,7 +60,8 @@ func NewGetCmd(a *app.App) *cobra.Command {
 	})
 	c.Flags().BoolVar(&o.history, "history", false, "print all records of the key, oldest first")
 	c.Flags().Int64VarP(&o.from, "offset", "o", 0, "with --history: begin at this offset")
-	app.CommandLineOnly(c, "history", "offset")
+	c.Flags().StringVar(&o.schemas.Key, "key-schema", "", "encode KEY from JSON with the schema that it was written with: latest, an id, or SUBJECT:VERSION")
+	app.CommandLineOnly(c, "history", "offset", "key-schema")
 	printing.addFormatFlags(c)
 	o.decoding.addFlag(a, c)
 	return c
@@ -69,10 +72,15 @@ func (o *getOptions) run(ctx context.Context) error {
 		if o.decoding.decoder != nil {
 			o.decoding.decoder.Codec = codecOf(o.app, c)
 		}
-		if o.history {
-			return o.printHistory(ctx, c) // each page has --timeout, since the reader may be slow
+		encoder, err := codecOf(o.app, c).Encoder(limited, o.topic, o.schemas)
+		wanted := client.Record{Key: []byte(o.key)}
+		if err = cmp.Or(err, encoder.Encode(&wanted)); err != nil {
+			return err
 		}
-		r, err := app.Keyed(c, o.topic).Get(limited, []byte(o.key))
+		if o.history {
+			return o.printHistory(ctx, c, wanted.Key) // each page has --timeout, since the reader may be slow
+		}
+		r, err := app.Keyed(c, o.topic).Get(limited, wanted.Key)
 		if r == nil {
 			return cmp.Or(app.ExplainKeyed(limited, c, o.topic, err), o.absent())
 		}
@@ -80,8 +88,8 @@ func (o *getOptions) run(ctx context.Context) error {
 	})
 }
 
-func (o *getOptions) printHistory(ctx context.Context, c *client.Client) error {
-	for page, err := range app.Keyed(c, o.topic).History(ctx, []byte(o.key), o.from, o.app.Timeout) {
+func (o *getOptions) printHistory(ctx context.Context, c *client.Client, key []byte) error {
+	for page, err := range app.Keyed(c, o.topic).History(ctx, key, o.from, o.app.Timeout) {
 		switch {
 		case errors.Is(err, keyed.ErrHistoryChanged):
 			return app.Advise(err, "what was printed is incomplete")
