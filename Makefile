@@ -25,7 +25,8 @@ SECURE_FLAG = $(if $(filter-out 0 no false,$(SECURE)),-secure)
 
 export CGO_ENABLED = 0
 # With the same flags everywhere, the binary, the tests and what they build share compiled packages.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -pgo=off
+# The linker drops debug information from all of them, so the compiler need not write it.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -pgo=off -gcflags=all=-dwarf=false
 # A profile makes the compiler build every package again, so only what goes to bin/ or to users has it.
 PGO ?= $(CURDIR)/cmd/millrace/default.pgo
 
@@ -58,7 +59,7 @@ cluster-clean: lab ## stop the three brokers and remove their data
 # Many tests wait for timers, so four packages run at a time. The slowest are named first, so that
 # none of them ends alone. make lint runs go vet. The linker and the tests collect garbage less often.
 test: export GOGC = 300
-test: ## run the tests, with a sample of each campaign (about 5 minutes on two cores)
+test: ## run the tests, with a sample of each campaign (5 to 10 minutes on two cores)
 	$(GO) test -count=1 -vet=off -p 4 -parallel 3 -timeout 15m $(GOTESTFLAGS) \
 	  ./cmd/internal/cli ./internal/testing/localcluster ./server ./internal/testing/interop ./cmd/demo ./log ./client \
 	  ./internal/testing/durability ./internal/testing/simulation ./cmd/lab/... ./replication/... ./server/... ./...
