@@ -126,3 +126,12 @@ func TestSchedule(t *testing.T) {
 	b.want("", "topic alter __scheduled.orders -c delete.retention.ms=2d", app.ExitOK)
 	b.want("", "topic delete __scheduled.orders -y", app.ExitOK, "never delivered")
 }
+
+func TestAlterAllTopicsBesideASchedule(t *testing.T) {
+	b := startOwnBroker(t, t.TempDir())
+	b.want("", "topic create orders -p 1", app.ExitOK)
+	b.want("", "schedule enable orders", app.ExitOK)
+	b.want("", "topic alter * -p 3 --set cleanup.policy=delete -y", app.ExitOK, "altered topic orders")
+	b.want("", "topic alter * __sch* -p 3", app.ExitError, "leave out -p")
+	b.want("", "topic alter *.orders -r 3", app.ExitError, "add or undrain brokers")
+}

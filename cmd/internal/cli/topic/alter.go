@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
 	"github.com/millrace/millrace/cmd/internal/cli/app/reassign"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -31,6 +32,7 @@ type topicAlterOptions struct {
 	mover      *reassign.Mover
 
 	topics []client.Topic // that the names stand for, as they were before
+	edited []client.Topic // those of them that --set, --delete and -p apply to
 	moves  []admin.Move
 	out    topicAlterOutput
 }
@@ -49,7 +51,8 @@ func newTopicAlterCmd(a *app.App) *cobra.Command {
 		Long: `Change the configurations, partitions or replicas of topics, while they are used.
 
 A NAME may be a pattern: '*' stands for all topics but the system's own, which get their
-replicas by themselves ('__*' names these). Everything is checked before anything is changed.
+replicas by themselves ('__*' names these). Of a schedule, '*' changes only the replicas.
+Everything is checked before anything is changed.
 A shorter retention and another cleanup.policy remove records: they ask, or need -y. What is
 to change is taken from the command line only, not from the environment or --config.
 
@@ -165,7 +168,8 @@ func (o *topicAlterOptions) plan(ctx context.Context, c *client.Client) (err err
 	if o.topics, err = o.choose(ctx, c); err != nil {
 		return err
 	}
-	for _, t := range o.topics {
+	o.edited = slices.DeleteFunc(slices.Clone(o.topics), o.isImpliedSchedule)
+	for _, t := range o.edited {
 		var changes []configedit.Change
 		if edits, topic := o.edits.Changes(), client.TopicResource(t.Name); len(edits) > 0 {
 			if err := c.Admin().ValidateConfigs(ctx, topic, edits...); err != nil {
@@ -197,6 +201,19 @@ func (o *topicAlterOptions) plan(ctx context.Context, c *client.Client) (err err
 	return o.planReplicas(ctx, c)
 }
 
+// isImpliedSchedule reports whether t is a schedule that only a general pattern selects. The user
+// means its replicas too, which nothing else raises, but not its fixed partitions and policy.
+func (o *topicAlterOptions) isImpliedSchedule(t client.Topic) bool {
+	_, schedule := protocol.ScheduleTarget(t.Name)
+	return schedule && !slices.ContainsFunc(o.names, func(name string) bool { return selects(name, t.Name, true) })
+}
+
+// selects matches a topic to a pattern, which for a system's topic must begin with an underscore.
+func selects(pattern, topic string, system bool) bool {
+	ok, _ := path.Match(pattern, topic)
+	return ok && (!system || strings.HasPrefix(pattern, "_"))
+}
+
 func (o *topicAlterOptions) resizes(t client.Topic) bool {
 	return o.partitions > 0 && o.partitions != len(t.Partitions)
 }
@@ -220,7 +237,7 @@ func (o *topicAlterOptions) planReplicas(ctx context.Context, c *client.Client) 
 
 // apply makes the changes. Each can be made again, so a command that failed halfway can be repeated.
 func (o *topicAlterOptions) apply(ctx context.Context, c *client.Client) (err error) {
-	for _, t := range o.topics {
+	for _, t := range o.edited {
 		if edits := o.edits.Changes(); len(edits) > 0 {
 			err = c.Admin().AlterConfigs(ctx, client.TopicResource(t.Name), edits...)
 		}
@@ -232,7 +249,7 @@ func (o *topicAlterOptions) apply(ctx context.Context, c *client.Client) (err er
 		}
 		configedit.NoteIgnored(ctx, o.app, c.Admin(), t.Name, o.edits.Set.Values)
 	}
-	if slices.ContainsFunc(o.topics, o.resizes) { // the new partitions have as many replicas as the old
+	if slices.ContainsFunc(o.edited, o.resizes) { // the new partitions have as many replicas as the old
 		err = o.planReplicas(ctx, c)
 	}
 	if err != nil || o.replicas == 0 {
@@ -251,7 +268,7 @@ func (o *topicAlterOptions) choose(ctx context.Context, c *client.Client) ([]cli
 	for _, name := range o.names {
 		found := false
 		for _, t := range topics {
-			if ok, _ := path.Match(name, t.Name); ok && (!t.Internal || strings.HasPrefix(name, "_")) {
+			if selects(name, t.Name, t.Internal) {
 				chosen[t.Name], found = true, true
 			}
 		}
