@@ -266,3 +266,26 @@ func BenchmarkMemory(b *testing.B) {
 		})
 	}
 }
+
+func TestSoonestWithMixedSizes(t *testing.T) {
+	for _, largeDueFirst := range []bool{true, false} {
+		f, reads := newFixture(t, configs.Topic{Schedule: true}), 0
+		for _, delay := range []int{2, 1} {
+			count, size := 1000, 1
+			if largeDueFirst == (delay == 1) {
+				count, size = 3, 60_000
+			}
+			batch := make([]segment.Record, count)
+			for i := range batch {
+				batch[i] = delayed(fmt.Sprint(delay, i), delay)
+				batch[i].Value = make([]byte, size)
+			}
+			f.commit(batch...)
+		}
+		f.log.beforeRead = func() error { reads++; return nil }
+		got, err := f.Soonest(t.Context(), 2000, 100, 100_000)
+		if err != nil || reads > 24 || len(got.Order) == 0 || !largeDueFirst && len(got.Order) < 500 {
+			t.Errorf("large ones due first %v: %d records after %d reads, %v", largeDueFirst, len(got.Order), reads, err)
+		}
+	}
+}

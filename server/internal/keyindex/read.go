@@ -150,7 +150,9 @@ func (x *Index) Soonest(ctx context.Context, n int, until int64, maxBytes int) (
 		d.Order = x.table.soonest(n, until, start)
 		d.pending, _ = x.table.size()
 		x.mu.Unlock()
-		for read := 0; ; d.Order = d.Order[:read] { // the index does not know their sizes
+		// The index does not know their sizes. It halves the list, because how many fit in the
+		// order of the log says nothing about the order of delivery.
+		for read := 0; ; d.Order = d.Order[:len(d.Order)/2] {
 			d.Frames, read, err = x.extract(ctx, slices.Sorted(slices.Values(d.Order)), maxBytes, math.MaxInt64)
 			if err != nil || read == len(d.Order) {
 				return err

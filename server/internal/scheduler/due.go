@@ -20,8 +20,9 @@ type readAhead struct {
 // dueRecords reads the due records of a partition. It reads a backlog many rounds ahead, since each
 // read inflates all batches if the due times are not in the order of the log.
 type dueRecords struct {
-	index *keyindex.Index
-	ahead readAhead
+	index   *keyindex.Index
+	ahead   readAhead
+	reading chan struct{} // a semaphore that bounds how many partitions inflate batches at once
 
 	records []segment.Record // in the order of delivery
 	asOf    int64            // all were due at that time
@@ -52,6 +53,12 @@ func (d *dueRecords) next(ctx context.Context, now int64, n int) ([]segment.Reco
 
 func (d *dueRecords) read(ctx context.Context, now int64) error {
 	d.clear()
+	select {
+	case d.reading <- struct{}{}:
+		defer func() { <-d.reading }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	limit := roundBytes
 	if d.backlog {
 		select {

@@ -42,6 +42,7 @@ type Deps struct {
 type Scheduler struct {
 	deps    Deps
 	ahead   readAhead
+	reading chan struct{}
 	workers sync.WaitGroup
 
 	mu  sync.Mutex
@@ -50,7 +51,8 @@ type Scheduler struct {
 
 // New returns a Scheduler, which delivers nothing until Run.
 func New(d Deps) *Scheduler {
-	return &Scheduler{deps: d, ahead: readAhead{make(chan struct{}, 2), int(d.Configs.Static().Budgets().QueueBatches / 4)}}
+	budgets := d.Configs.Static().Budgets()
+	return &Scheduler{deps: d, ahead: readAhead{make(chan struct{}, 2), int(budgets.QueueBatches / 4)}, reading: make(chan struct{}, 4*budgets.Codecs)}
 }
 
 // Run delivers until ctx ends.
@@ -79,7 +81,8 @@ func (s *Scheduler) Run(ctx context.Context) {
 }
 
 func (s *Scheduler) start(ctx context.Context, l keyindex.Leader, t *metadata.Topic, number int32) *partition {
-	p := &partition{Deps: s.deps, due: dueRecords{index: l.Index, ahead: s.ahead}, leader: l, topic: t.ID, number: number, closing: ctx.Done(), done: make(chan struct{})}
+	due := dueRecords{index: l.Index, ahead: s.ahead, reading: s.reading}
+	p := &partition{Deps: s.deps, due: due, leader: l, topic: t.ID, number: number, closing: ctx.Done(), done: make(chan struct{})}
 	ctx, p.stop = context.WithCancel(ctx)
 	p.target, _ = protocol.ScheduleTarget(t.Name)
 	var before *partition
