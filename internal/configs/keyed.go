@@ -14,7 +14,7 @@ import (
 const KeyedMemoryKey = "millrace.keyed.memory.bytes"
 
 // KeyedMemoryHint is the remedy for a full index.
-const KeyedMemoryHint = "tombstones free keys, and retention or topic trim frees old records with their keys; " +
+const KeyedMemoryHint = "tombstones and schedule cancel free keys, and retention or topic trim frees old records with their keys; " +
 	"for more memory run: millrace cluster config set " + KeyedMemoryKey + "=BYTES"
 
 var keyedBrokerKeys = []configKey{

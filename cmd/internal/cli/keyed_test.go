@@ -127,11 +127,15 @@ func TestSchedule(t *testing.T) {
 	b.want("", "topic delete __scheduled.orders -y", app.ExitOK, "never delivered")
 }
 
-func TestAlterAllTopicsBesideASchedule(t *testing.T) {
+func TestTopicCommandsBesideASchedule(t *testing.T) {
 	b := startOwnBroker(t, t.TempDir())
 	b.want("", "topic create orders -p 1", app.ExitOK)
 	b.want("", "schedule enable orders", app.ExitOK)
-	b.want("", "topic alter * -p 3 --set cleanup.policy=delete -y", app.ExitOK, "altered topic orders")
+	b.want("", "topic alter * -p 3 --set cleanup.policy=delete -y", app.ExitOK, "altered topic orders", "1 schedule stay")
 	b.want("", "topic alter * __sch* -p 3", app.ExitError, "leave out -p")
 	b.want("", "topic alter *.orders -r 3", app.ExitError, "add or undrain brokers")
+
+	b.wantExactly("topic create __scheduled.orders --if-not-exists", "topic __scheduled.orders already exists: 1 partition, 1 replica\n", "")
+	b.want("", "topic create __scheduled.plain -p 1", app.ExitOK, "makes no schedule")
+	b.want("", "topic alter *.plain -p 2", app.ExitOK, "altered topic __scheduled.plain")
 }

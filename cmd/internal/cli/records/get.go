@@ -106,7 +106,8 @@ func (o *getOptions) printHistory(ctx context.Context, c *client.Client, key []b
 }
 
 func (o *getOptions) absent() error {
-	return app.Advise(fmt.Errorf("topic %q has no key %q", o.topic, o.key), "it was never written, or is deleted; its version is -1").Named(app.CodeNoKey)
+	return app.Advise(fmt.Errorf("topic %q has no key %q", o.topic, o.key),
+		"it was never written, or is deleted; its version is -1 (a key with a schema needs its --key-schema)").Named(app.CodeNoKey)
 }
 
 func (o *getOptions) print(ctx context.Context, records ...*client.Record) error {

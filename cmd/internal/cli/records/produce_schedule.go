@@ -102,8 +102,10 @@ func (d *destination) postpone(r *inputRecord) error {
 	if r.id, r.Partition, r.Timestamp = d.options.delivery.id, anyPartition, (time.Time{}); r.id == "" {
 		r.id = keyed.NewID()
 	}
-	if err := d.schedule.Wrap(&r.Record, r.id, d.options.delivery.when); err != nil {
+	if err := d.schedule.Wrap(&r.Record, r.id, d.options.delivery.when); err != nil && r.Value == nil {
 		return badInput(r.place, err, "to take a record back, run: millrace schedule cancel "+d.options.topic+" ID")
+	} else if err != nil {
+		return badInput(r.place, err, "to write the record now, leave out --at and --after")
 	}
 	return nil
 }

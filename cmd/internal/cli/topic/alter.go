@@ -168,7 +168,10 @@ func (o *topicAlterOptions) plan(ctx context.Context, c *client.Client) (err err
 	if o.topics, err = o.choose(ctx, c); err != nil {
 		return err
 	}
-	o.edited = slices.DeleteFunc(slices.Clone(o.topics), o.isImpliedSchedule)
+	o.edited = slices.DeleteFunc(slices.Clone(o.topics), func(t client.Topic) bool { return o.isImpliedSchedule(ctx, c, t) })
+	if n := len(o.topics) - len(o.edited); n > 0 && (o.partitions > 0 || len(o.edits.Changes()) > 0) {
+		o.app.Notef("the partitions and configurations of %s stay; to change a schedule, give its name", app.Count(n, "schedule"))
+	}
 	for _, t := range o.edited {
 		var changes []configedit.Change
 		if edits, topic := o.edits.Changes(), client.TopicResource(t.Name); len(edits) > 0 {
@@ -203,9 +206,9 @@ func (o *topicAlterOptions) plan(ctx context.Context, c *client.Client) (err err
 
 // isImpliedSchedule reports whether t is a schedule that only a general pattern selects. The user
 // means its replicas too, which nothing else raises, but not its fixed partitions and policy.
-func (o *topicAlterOptions) isImpliedSchedule(t client.Topic) bool {
-	_, schedule := protocol.ScheduleTarget(t.Name)
-	return schedule && !slices.ContainsFunc(o.names, func(name string) bool { return selects(name, t.Name, true) })
+func (o *topicAlterOptions) isImpliedSchedule(ctx context.Context, c *client.Client, t client.Topic) bool {
+	_, named := protocol.ScheduleTarget(t.Name)
+	return named && !slices.ContainsFunc(o.names, func(name string) bool { return selects(name, t.Name, true) }) && isKeyed(ctx, c, t.Name)
 }
 
 // selects matches a topic to a pattern, which for a system's topic must begin with an underscore.

@@ -124,9 +124,6 @@ func stoppedCreating(err error, untried int) error {
 }
 
 func (o *topicCreateOptions) create(ctx context.Context, admin *client.Admin, name string) (result topicCreateResult, err error) {
-	if target, named := protocol.ScheduleTarget(name); named && !protocol.IsTrue(o.Configs.Values, protocol.ScheduleKey) {
-		o.app.Notef("this makes no schedule, and takes the name of one; for that, delete it and run: millrace schedule enable %s", target)
-	}
 	spec := client.TopicSpec{Name: name, Partitions: o.Partitions, Replicas: o.Replicas, Configs: o.Configs.Values}
 	var differences []client.Difference
 	if result.Name = name; o.ifNotExists {
@@ -137,6 +134,9 @@ func (o *topicCreateOptions) create(ctx context.Context, admin *client.Admin, na
 	}
 	if err != nil {
 		return result, newtopic.Advise(name, err)
+	}
+	if target, named := protocol.ScheduleTarget(name); named && result.Created && !protocol.IsTrue(o.Configs.Values, protocol.ScheduleKey) {
+		o.app.Notef("this makes no schedule, and takes the name of one; for that, delete it and run: millrace schedule enable %s", target)
 	}
 	for _, d := range differences {
 		if o.keyed && d.What == protocol.KeyedKey {
