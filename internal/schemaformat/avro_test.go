@@ -215,3 +215,16 @@ func TestSpellingsOfTimes(t *testing.T) {
 		})
 	}
 }
+
+// The SDK calls only Check before its library decodes a record.
+func TestAvroCheckKeepsTheLimitsOfADecodedRecord(t *testing.T) {
+	s := mustParse(t, record(`{"name":"text","type":"string"},{"name":"nulls","type":{"type":"array","items":"null"}}`))
+	check := func(textBytes int, nulls int64) error {
+		payload := sized(strings.Repeat("a", textBytes)) + varint(nulls) + varint(0)
+		return s.format.(*avro.Schema).Check([]byte(payload))
+	}
+
+	wantError(t, check(1<<20, 1_999_998), "")
+	wantError(t, check(1<<20, 1_999_999), "2,000,000 elements")
+	wantError(t, check(16<<20, 1), "16 MiB")
+}

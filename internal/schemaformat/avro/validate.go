@@ -45,10 +45,18 @@ func (s *Schema) CheckLogical(payload []byte) error {
 
 // walkRecord walks one record with a budget of its own.
 func (s *Schema) walkRecord(payload []byte, c checks) error {
-	budget := core.Budget{Visits: 1 + max(100_000, 10*len(payload))}
-	err := s.walk(payload, &budget, c)
+	if len(payload) > core.MaxRecordBytes {
+		return core.ErrSize
+	}
+
+	elements, errTooMany := max(100_000, 10*len(payload)), errDense
+	if elements > core.MaxElements {
+		elements, errTooMany = core.MaxElements, core.ErrElements
+	}
+
+	err := s.walk(payload, &core.Budget{Visits: 1 + elements}, c)
 	if errors.Is(err, core.ErrVisits) {
-		return errDense
+		return errTooMany
 	}
 	return err
 }
