@@ -69,6 +69,18 @@ func TestMissingRequiredFieldIsShownButNotWritten(t *testing.T) {
 	wantError(t, err, "required")
 }
 
+func TestSpelledOutBytesExcuseOnlyTheirOwnMessage(t *testing.T) {
+	s := mustParse(t, proto2("message M { required int32 a = 1; optional string text = 2; optional M inner = 3; }"))
+	for value, want := range map[string]string{
+		`{"text":"@bytes:caf%E9"}`:            `field "a": it is required`,
+		`{"inner":{"a":1,"@unknown":"eAE="}}`: `field "a": it is required`,
+		`{"a":1,"inner":{"@unknown":"/w=="}}`: "",
+	} {
+		_, err := s.Encode([]byte(value), Options{})
+		wantError(t, err, want)
+	}
+}
+
 func TestBatchOfManyPoints(t *testing.T) {
 	s := mustParse(t, proto3(`message Batch { repeated Point points = 1; }
 		message Point { repeated Attribute attributes = 1; }

@@ -276,6 +276,13 @@ func (e *encoder) members(m *message, members []member) (out []byte, err error) 
 	if err != nil {
 		return nil, err
 	}
+	if len(unknown) == 0 {
+		// Bytes that are spelled out could hold a required field, or be no message at all.
+		if err := checkRequired(m, assignments); err != nil {
+			return nil, err
+		}
+	}
+
 	for _, a := range assignments {
 		out, err = e.field(out, a.field, a.value)
 		if err != nil {
@@ -283,6 +290,15 @@ func (e *encoder) members(m *message, members []member) (out []byte, err error) 
 		}
 	}
 	return append(out, unknown...), nil
+}
+
+// checkRequired names a required field that has no value.
+func checkRequired(m *message, assignments []assignment) error {
+	var set uint64
+	for _, a := range assignments {
+		set |= a.field.bit
+	}
+	return m.checkRequired(set)
 }
 
 // assign finds the field of each member, and returns those that are set, in wireOrder.

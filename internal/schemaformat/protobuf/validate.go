@@ -102,15 +102,23 @@ func (w *walker) message(m *message, data []byte, group protowire.Number, depth 
 		}
 		at, seen = at+n, seen|f.bit
 	}
-	for _, f := range m.required {
-		if seen&f.bit == 0 {
-			return 0, core.InField(f.name, errors.New("it is required but missing"))
-		}
+	if err := m.checkRequired(seen); err != nil {
+		return 0, err
 	}
 	if m.form == formAny {
 		return at, w.anyContent(data[:at], depth)
 	}
 	return at, nil
+}
+
+// checkRequired names a required field whose bit is not set.
+func (m *message) checkRequired(set uint64) error {
+	for _, f := range m.required {
+		if set&f.bit == 0 {
+			return core.InField(f.name, errors.New("it is required but missing"))
+		}
+	}
+	return nil
 }
 
 func (w *walker) value(
