@@ -21,6 +21,14 @@ const (
 	HeaderScheduleID    = "millrace.schedule.id"
 )
 
+// NormalHeader returns a header's name as this package would spell it. HTTP libraries and bridges
+// change the case of names, and put hyphens or underscores for dots.
+func NormalHeader(name string) string {
+	return strings.ToLower(headerSeparators.Replace(name))
+}
+
+var headerSeparators = strings.NewReplacer("-", ".", "_", ".")
+
 // SchedulePrefix and a topic's name are the name of the topic that holds its scheduled records.
 const SchedulePrefix = "__scheduled."
 

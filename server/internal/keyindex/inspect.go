@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,7 +27,8 @@ const maxRecords = 200_000
 // directives are the headers of one record that the broker acts on.
 type directives struct {
 	expect, at, after, key []byte
-	unknown                []byte // a name that begins with millrace.deliver.
+	unknown                []byte // a name that begins with millrace.deliver., in any spelling
+	misspelled             []byte // a name that was meant to be millrace.expect
 	malformed              []byte // the name of one that is null or repeated
 	otherBytes             int    // about the size of the other headers
 	keySchema              bool   // a header names the schema of the key
@@ -47,15 +49,29 @@ func (d *directives) note(key, value []byte) {
 	default:
 		d.otherBytes += 2 + len(key) + len(value)
 		d.keySchema = d.keySchema || value != nil && string(key) == schemas.Headers[schemas.Key]
-		if bytes.HasPrefix(key, []byte(protocol.HeaderDeliverPrefix)) {
-			d.unknown = key
-		}
+		d.noteMisspelled(key)
 		return
 	}
 	if *field != nil || value == nil {
 		d.malformed = key
 	}
 	*field = value
+}
+
+// noteMisspelled notes a header whose writer expects the broker to act on it, which it would not.
+func (d *directives) noteMisspelled(key []byte) {
+	const ours = "millrace"
+	if len(key) <= len(ours) || !bytes.EqualFold(key[:len(ours)], []byte(ours)) {
+		return
+	}
+
+	name := protocol.NormalHeader(string(key))
+	switch {
+	case name == protocol.HeaderExpect, name == protocol.HeaderExpect+"ed":
+		d.misspelled = key
+	case strings.HasPrefix(name, protocol.HeaderDeliverPrefix):
+		d.unknown = key
+	}
 }
 
 // Rules are those for the records of a keyed partition that do not depend on its index.
@@ -83,6 +99,9 @@ func (in Rules) check(r *segment.Record, d *directives, scheduled bool, now time
 	version, err := int64(Unconditional), in.checkKey(r.Key)
 	if err == nil && d.malformed != nil {
 		err = fmt.Errorf("the header %s is repeated or null; give it once, with a value", d.malformed)
+	}
+	if err == nil && d.misspelled != nil {
+		err = fmt.Errorf("the header %q sets no condition; spell it %s", d.misspelled, protocol.HeaderExpect)
 	}
 	if err == nil && d.expect != nil {
 		version, err = rules.ParseVersion(protocol.HeaderExpect, string(d.expect))
@@ -161,7 +180,7 @@ func (in Rules) checkKey(key []byte) error {
 func (d *directives) checkTime(r *segment.Record, now time.Time) error {
 	switch {
 	case d.unknown != nil:
-		return fmt.Errorf("unknown header %.60q; after %s come at, after or key", d.unknown, protocol.HeaderDeliverPrefix)
+		return fmt.Errorf("unknown header %.60q; after %s come at, after or key, in lower case", d.unknown, protocol.HeaderDeliverPrefix)
 	case r.Value == nil && (d.at != nil || d.after != nil):
 		return errors.New("a null value cannot be scheduled; to cancel its id, send it without a delivery time")
 	case r.Value == nil:

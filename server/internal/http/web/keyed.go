@@ -17,7 +17,7 @@ func (c *Call) CheckWriteHeaders(topic *gateway.Topic) error {
 	const route = "POST to /api/v1/topics/NAME/records with "
 
 	for name := range c.R.Header {
-		dotted := strings.ReplaceAll(strings.ToLower(name), "-", ".")
+		dotted := protocol.NormalHeader(name)
 		isPrecondition := name == "If-Match" || name == "If-None-Match"
 
 		// An ordinary topic has no versions, so there a precondition is one that a proxy has passed on.
