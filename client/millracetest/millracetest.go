@@ -136,7 +136,7 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	}})
 	c.check(err)
 	c.nodes = nodes
-	t.Cleanup(func() { nodes.KillAll() })
+	t.Cleanup(func() { nodes.Close() })
 	ctx, cancel := context.WithTimeout(context.Background(), readyTimeout)
 	defer cancel()
 	c.check(nodes.StartAll(ctx))

@@ -8,7 +8,7 @@
 //		c.Rack = fmt.Sprint("rack-", c.NodeID)
 //	}})
 //	...
-//	defer cluster.KillAll()
+//	defer cluster.Close()
 //	err = cluster.StartAll(ctx)
 package inprocess
 
@@ -62,6 +62,8 @@ type Cluster struct {
 	nodes   []*Node
 	join    []string
 	network network
+
+	reservations []net.PacketConn // of random ports, until Close or garbage collection
 }
 
 // Node is one broker, whether it runs or not.
@@ -86,7 +88,7 @@ func Listen(config Config) (*Cluster, error) {
 		c.nodes = append(c.nodes, &Node{ID: i + 1, cluster: c, bound: map[string]net.Listener{}})
 	}
 	if err := c.bindAll(); err != nil {
-		return nil, errors.Join(err, c.KillAll())
+		return nil, errors.Join(err, c.Close())
 	}
 	if config.Nodes > 1 {
 		for _, n := range c.nodes {
@@ -129,10 +131,19 @@ func (c *Cluster) StartAll(ctx context.Context) error {
 	return first
 }
 
-// KillAll ends all brokers as a crash would, and gives all ports back.
+// Close is KillAll for brokers that will not start again: other clusters may then get their ports.
+func (c *Cluster) Close() error {
+	err := c.KillAll()
+	for _, reservation := range c.reservations {
+		reservation.Close()
+	}
+	return err
+}
+
+// KillAll ends all brokers as a crash would, and closes their listeners.
 func (c *Cluster) KillAll() error { return c.each((*Node).Kill) }
 
-// StopAll ends all brokers gracefully, and gives all ports back.
+// StopAll ends all brokers gracefully, and closes their listeners.
 func (c *Cluster) StopAll() error { return c.each((*Node).Stop) }
 
 // each calls f for all nodes at once.

@@ -3,6 +3,7 @@ package inprocess
 import (
 	"errors"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -55,4 +56,19 @@ func TestOnlyATakenRPCPortIsReplaced(t *testing.T) {
 	c, err := Listen(Config{Nodes: 1, Ports: []Ports{{RPC: taken}}})
 	must(t, err)
 	must(t, c.KillAll())
+}
+
+func TestNoOtherClusterGetsThePortOfABrokerThatIsDown(t *testing.T) {
+	down, err := Listen(Config{Nodes: 1})
+	must(t, err)
+	defer down.Close()
+	must(t, down.KillAll())
+	port := int(netip.MustParseAddrPort(down.Nodes()[0].Kafka).Port())
+
+	other, err := Listen(Config{Nodes: 1})
+	must(t, err)
+	defer other.Close()
+	if _, err := other.Nodes()[0].bindAndReserve("HTTP", port); err == nil {
+		t.Errorf("another cluster got port %d", port)
+	}
 }

@@ -75,12 +75,7 @@ func (c *Cluster) bindAll() (err error) {
 // bind takes a port, and returns its address.
 func (n *Node) bind(use string, port int) (address string, err error) {
 	if port == randomPort {
-		for range portTries {
-			if address, err = n.bind(use, lowestPort+rand.IntN(highestPort-lowestPort)); err == nil {
-				return address, nil
-			}
-		}
-		return "", fmt.Errorf("listen on any of %d ports: %w", portTries, err)
+		return n.bindRandom(use)
 	}
 	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
@@ -91,6 +86,35 @@ func (n *Node) bind(use string, port int) (address string, err error) {
 	}
 	n.bound[l.Addr().String()] = l
 	return l.Addr().String(), nil
+}
+
+// bindRandom takes a port that no other cluster has reserved, and returns its address.
+func (n *Node) bindRandom(use string) (address string, err error) {
+	for range portTries {
+		address, err = n.bindAndReserve(use, lowestPort+rand.IntN(highestPort-lowestPort))
+		if err == nil {
+			return address, nil
+		}
+	}
+	return "", fmt.Errorf("listen on any of %d ports: %w", portTries, err)
+}
+
+// bindAndReserve is bind for a port that no cluster, in any process, gets while its broker is down.
+// The reservation is the UDP port of the same number, since the TCP port must then refuse clients.
+func (n *Node) bindAndReserve(use string, port int) (string, error) {
+	reservation, err := net.ListenPacket("udp", fmt.Sprintf("127.0.0.1:%d", port))
+	if err != nil {
+		return "", err
+	}
+
+	address, err := n.bind(use, port)
+	if err != nil {
+		reservation.Close()
+		return "", err
+	}
+
+	n.cluster.reservations = append(n.cluster.reservations, reservation)
+	return address, nil
 }
 
 // open opens a broker. After a restart the system may hold the old ports for a moment.

@@ -88,7 +88,7 @@ func start(dir string, settings map[string]string, alter []func(*server.Config))
 	ctx, cancel := context.WithTimeout(context.Background(), readyTimeout)
 	defer cancel()
 	if err := cluster.StartAll(ctx); err != nil {
-		return nil, errors.Join(err, cluster.KillAll())
+		return nil, errors.Join(err, cluster.Close())
 	}
 	return cluster.Nodes()[0], nil
 }
