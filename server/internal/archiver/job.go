@@ -109,7 +109,7 @@ func (j *job) moveStart(ctx context.Context, e *archive.Partition, local int64) 
 				return err
 			}
 		}
-	} else if local > max(e.End, int64(known.Start)) && e.End > 0 {
+	} else if local > max(e.End, int64(known.Start)) && e.End > 0 && !j.expiresBetweenPoints() {
 		j.warnLimited("retention has removed records before the archive had them", "topic", j.topic.Name, "partition", j.ID.Partition, "from", e.End, "to", local)
 	}
 	if e.Tiered {
@@ -121,6 +121,13 @@ func (j *job) moveStart(ctx context.Context, e *archive.Partition, local int64) 
 	j.warnLimited("neither the archive nor the disks have some offsets; millrace topic trim passes them",
 		"topic", j.topic.Name, "partition", j.ID.Partition, "from", e.ChunkEnd(), "to", local)
 	return j.writer.Extend(ctx, e, archive.Lost(e.ChunkEnd(), local, j.now.UnixMilli()))
+}
+
+// expiresBetweenPoints reports whether the topic's keys, as those of locks, are meant to expire sooner
+// than an upload is sure to come.
+func (j *job) expiresBetweenPoints() bool {
+	retention := j.Configs.Topic(j.topic).KeyRetention
+	return retention >= 0 && retention < 2*j.settings().Interval
 }
 
 // expired returns the start that a tiered partition's retention calls for. As on the disks, records
