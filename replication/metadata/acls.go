@@ -63,7 +63,7 @@ func (a *CreateACLs) apply(d *draft) Result {
 		if n := max(len(acl.Resource), len(acl.Principal), len(acl.Host)); n > MaxACLText {
 			return reject(Malformed, "an ACL with a name of %d bytes, at most %d", n, MaxACLText)
 		}
-		if s.acls = s.acls.put(acl.key(), acl); s.acls.size() > MaxACLs {
+		if s.acls = tablePut(s.acls, acl.key(), acl); tableSize(s.acls) > MaxACLs {
 			return reject(LimitReached, "the cluster would have more than %d ACLs, which is the limit: "+
 				"delete some, or use prefixes", MaxACLs)
 		}
@@ -88,17 +88,17 @@ func (a *DeleteACLs) apply(d *draft) Result {
 		return r
 	}
 	for _, acl := range a.ACLs {
-		d.security.acls = d.security.acls.remove(acl.key())
+		d.security.acls = tableRemove(d.security.acls, acl.key())
 	}
 	d.security.aclsVersion = d.index
 	return Result{}
 }
 
 // ACLs yields all ACLs, in an order that is the same on every broker.
-func (v *View) ACLs() iter.Seq[ACL] { return v.security.acls.values() }
+func (v *View) ACLs() iter.Seq[ACL] { return tableValues(v.security.acls) }
 
 // ACLCount returns the number of ACLs.
-func (v *View) ACLCount() int { return v.security.acls.size() }
+func (v *View) ACLCount() int { return tableSize(v.security.acls) }
 
 // ACLsVersion returns a number that changes whenever the ACLs do.
 func (v *View) ACLsVersion() uint64 { return v.security.aclsVersion }

@@ -90,7 +90,7 @@ func (a *AddPartitions) fields(c *coder) {
 }
 
 func (a *AddPartitions) apply(d *draft) Result {
-	topic, ok := d.topics.get(a.Topic[:])
+	topic, ok := tableGet(d.topics, a.Topic[:])
 	switch {
 	case !ok:
 		return reject(UnknownTopic, "no topic has the id %s", a.Topic)

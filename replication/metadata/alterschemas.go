@@ -99,7 +99,7 @@ func (r *Registry) assignID(s Schema) (Schema, Result) {
 	chosen := s.ID != 0
 	for _, hash := range s.hashes() {
 		if ids := r.WithGUID(hash); len(ids) > 0 {
-			if newest, _ := r.schemas.get(schemaKey(ids[len(ids)-1])); newest.Identity != s.Identity {
+			if newest, _ := tableGet(r.schemas, schemaKey(ids[len(ids)-1])); newest.Identity != s.Identity {
 				return s, reject(SchemaTaken, "the GUID is that of schema %d, which differs", newest.ID)
 			} else if !chosen {
 				s.ID = newest.ID
@@ -110,7 +110,7 @@ func (r *Registry) assignID(s Schema) (Schema, Result) {
 		return s, reject(LimitReached, "all schema ids are used")
 	}
 	s.ID = cmp.Or(s.ID, r.lastID+1)
-	switch old, used := r.schemas.get(schemaKey(s.ID)); {
+	switch old, used := tableGet(r.schemas, schemaKey(s.ID)); {
 	case !used:
 	case old.Identity != s.Identity:
 		return s, reject(SchemaTaken, "id %d is or was another schema, and an id never changes its meaning", s.ID)

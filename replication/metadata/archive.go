@@ -58,8 +58,8 @@ func (v *View) HasArchive() bool { return v.Archive().Index > 0 }
 
 // ArchiveStart returns a partition's start, or the zero value.
 func (v *View) ArchiveStart(topic segment.TopicID, partition int32) (s ArchiveStart) {
-	if v.starts.size() > 0 {
-		s, _ = v.starts.get(startKey(topic, partition))
+	if tableSize(v.starts) > 0 {
+		s, _ = tableGet(v.starts, startKey(topic, partition))
 	}
 	return s
 }
@@ -134,7 +134,7 @@ func (p *PublishPoint) apply(d *draft) Result {
 		d.archive = &Archive{Point: p.Point, Content: p.Content, Index: d.index}
 		for _, s := range p.Replaced {
 			if d.ArchiveStart(s.Topic, s.Partition) == s {
-				d.starts = d.starts.remove(startKey(s.Topic, s.Partition))
+				d.starts = tableRemove(d.starts, startKey(s.Topic, s.Partition))
 			}
 		}
 		return p.RaiseStarts.apply(d)
@@ -168,7 +168,7 @@ func (r *RaiseStarts) apply(d *draft) Result {
 		if t, ok := d.Topic(s.Topic); ok && s.Partition >= 0 && int(s.Partition) < len(t.Partitions) {
 			old := d.ArchiveStart(s.Topic, s.Partition)
 			s.Start, s.Tiered = max(s.Start, old.Start), old.Tiered || s.Tiered && t.Tiered()
-			d.starts = d.starts.put(startKey(s.Topic, s.Partition), s)
+			d.starts = tablePut(d.starts, startKey(s.Topic, s.Partition), s)
 		}
 	}
 	return Result{}
@@ -176,7 +176,7 @@ func (r *RaiseStarts) apply(d *draft) Result {
 
 // dropStarts forgets the starts of a topic that is deleted or no longer tiered.
 func (d *draft) dropStarts(t *Topic) {
-	for i := 0; i < len(t.Partitions) && d.starts.size() > 0; i++ {
-		d.starts = d.starts.remove(startKey(t.ID, int32(i)))
+	for i := 0; i < len(t.Partitions) && tableSize(d.starts) > 0; i++ {
+		d.starts = tableRemove(d.starts, startKey(t.ID, int32(i)))
 	}
 }

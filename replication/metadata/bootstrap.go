@@ -91,8 +91,8 @@ func (*EndBootstrap) number() number { return numberEndBootstrap }
 func (*EndBootstrap) fields(*coder)  {}
 
 func (*EndBootstrap) apply(d *draft) Result {
-	if d.brokers.size() < int(d.founders) {
-		return reject(BeingFounded, "%d of %d founding brokers have joined", d.brokers.size(), d.founders)
+	if tableSize(d.brokers) < int(d.founders) {
+		return reject(BeingFounded, "%d of %d founding brokers have joined", tableSize(d.brokers), d.founders)
 	}
 	d.founders = 0
 	return Result{}

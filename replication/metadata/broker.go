@@ -121,8 +121,8 @@ func (r *RegisterBroker) apply(d *draft) Result {
 	}
 	next := Broker{Node: r.Node, Incarnation: r.Incarnation, Start: r.Start, Session: r.Session, RPCAddress: r.RPCAddress,
 		KafkaAddress: r.KafkaAddress, Rack: r.Rack, Version: r.Version, Index: d.index,
-		Filled: d.founders > 0 || d.brokers.size() == 0} // the first brokers start out balanced
-	present, ok := d.brokers.get(nodeKey(r.Node))
+		Filled: d.founders > 0 || tableSize(d.brokers) == 0} // the first brokers start out balanced
+	present, ok := tableGet(d.brokers, nodeKey(r.Node))
 	if ok {
 		if rejection := r.checkAgainst(present); rejection.Code != OK {
 			return rejection
@@ -133,9 +133,9 @@ func (r *RegisterBroker) apply(d *draft) Result {
 		}
 	}
 	if !ok || present.Session != r.Session {
-		d.sessions = d.sessions.put(nodeKey(r.Node), &session{ID: r.Session})
+		d.sessions = tablePut(d.sessions, nodeKey(r.Node), &session{ID: r.Session})
 	}
-	d.brokers = d.brokers.put(nodeKey(r.Node), &next)
+	d.brokers = tablePut(d.brokers, nodeKey(r.Node), &next)
 	return Result{}
 }
 

@@ -30,7 +30,7 @@ func (b *AlterBrokerConfigs) apply(d *draft) Result {
 	if _, ok := (*View)(&d.View).Broker(b.Node); !ok && b.Node != EveryBroker {
 		return reject(UnknownBroker, "no broker %d is registered", b.Node)
 	}
-	present, _ := d.configs.get(nodeKey(b.Node))
+	present, _ := tableGet(d.configs, nodeKey(b.Node))
 	configs := maps.Clone(present)
 	if configs == nil {
 		configs = map[string]string{}
@@ -50,27 +50,27 @@ func (b *AlterBrokerConfigs) apply(d *draft) Result {
 // equal states have equal bytes.
 func (d *draft) setConfigs(node NodeID, configs map[string]string) {
 	if len(configs) == 0 {
-		d.configs = d.configs.remove(nodeKey(node))
+		d.configs = tableRemove(d.configs, nodeKey(node))
 		return
 	}
-	d.configs = d.configs.put(nodeKey(node), configs)
+	d.configs = tablePut(d.configs, nodeKey(node), configs)
 }
 
 // BrokerConfig returns a dynamic configuration of a broker: its own, else that of all brokers
 // (every is true then). ok is false if neither is set.
 func (v *View) BrokerConfig(node NodeID, key string) (value string, every, ok bool) {
-	own, _ := v.configs.get(nodeKey(node))
+	own, _ := tableGet(v.configs, nodeKey(node))
 	if value, ok = own[key]; ok {
 		return value, node == EveryBroker, true
 	}
-	all, _ := v.configs.get(nodeKey(EveryBroker))
+	all, _ := tableGet(v.configs, nodeKey(EveryBroker))
 	value, ok = all[key]
 	return value, ok, ok
 }
 
 // BrokerConfigs returns the configurations that are set for just this broker, or for EveryBroker.
 func (v *View) BrokerConfigs(node NodeID) map[string]string {
-	configs, _ := v.configs.get(nodeKey(node))
+	configs, _ := tableGet(v.configs, nodeKey(node))
 	return configs
 }
 

@@ -27,7 +27,7 @@ func (b *DrainBroker) apply(d *draft) Result {
 	}
 	next := *present
 	next.Drained = b.Drained
-	d.brokers = d.brokers.put(nodeKey(b.Node), &next)
+	d.brokers = tablePut(d.brokers, nodeKey(b.Node), &next)
 	return Result{}
 }
 

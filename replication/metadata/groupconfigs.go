@@ -44,7 +44,7 @@ func (r *ReplaceGroupConfigs) apply(d *draft) Result {
 		return reject(Malformed, "%d configurations, at most %d", len(r.Configs), MaxConfigs)
 	case !maps.Equal(present, r.Seen):
 		return reject(ConfigsChanged, "the configurations were changed meanwhile")
-	case present == nil && len(r.Configs) > 0 && d.groupConfigs.size() >= maxConfiguredGroups:
+	case present == nil && len(r.Configs) > 0 && tableSize(d.groupConfigs) >= maxConfiguredGroups:
 		return reject(Malformed, "%d groups have configurations, which is the limit: delete those of groups that are gone", maxConfiguredGroups)
 	}
 	d.setGroupConfigs(r.Group, r.Configs)
@@ -55,22 +55,22 @@ func (r *ReplaceGroupConfigs) apply(d *draft) Result {
 // equal states have equal bytes.
 func (d *draft) setGroupConfigs(group string, configs map[string]string) {
 	if len(configs) == 0 {
-		d.groupConfigs = d.groupConfigs.remove([]byte(group))
+		d.groupConfigs = tableRemove(d.groupConfigs, []byte(group))
 		return
 	}
-	d.groupConfigs = d.groupConfigs.put([]byte(group), configs)
+	d.groupConfigs = tablePut(d.groupConfigs, []byte(group), configs)
 }
 
 // GroupConfigs returns the configurations that are set for a group, or nil.
 func (v *View) GroupConfigs(group string) map[string]string {
-	configs, _ := v.groupConfigs.get([]byte(group))
+	configs, _ := tableGet(v.groupConfigs, []byte(group))
 	return configs
 }
 
 // ConfiguredGroups yields the ids of the groups that have configurations, in ascending order.
 func (v *View) ConfiguredGroups() iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for group := range v.groupConfigs.all() {
+		for group := range tableAll(v.groupConfigs) {
 			if !yield(string(group)) {
 				return
 			}

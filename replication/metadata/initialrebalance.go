@@ -28,6 +28,6 @@ func (f *InitialRebalanceDone) apply(d *draft) Result {
 	}
 	next := *present
 	next.Filled = true
-	d.brokers = d.brokers.put(nodeKey(f.Node), &next)
+	d.brokers = tablePut(d.brokers, nodeKey(f.Node), &next)
 	return Result{}
 }

@@ -65,14 +65,14 @@ func (l *SetListeners) apply(d *draft) Result {
 // states have equal bytes.
 func (d *draft) setListeners(node NodeID, listeners []Listener) {
 	if len(listeners) == 0 {
-		d.security.listeners = d.security.listeners.remove(nodeKey(node))
+		d.security.listeners = tableRemove(d.security.listeners, nodeKey(node))
 		return
 	}
-	d.security.listeners = d.security.listeners.put(nodeKey(node), listeners)
+	d.security.listeners = tablePut(d.security.listeners, nodeKey(node), listeners)
 }
 
 // Listeners returns the listeners that a broker has published, or nil.
 func (v *View) Listeners(node NodeID) []Listener {
-	listeners, _ := v.security.listeners.get(nodeKey(node))
+	listeners, _ := tableGet(v.security.listeners, nodeKey(node))
 	return listeners
 }

@@ -40,7 +40,7 @@ func find(replicas []Replica, node NodeID, incarnation uint64) int {
 
 // partitionOf returns a topic's partition, or the rejection if there is none.
 func (d *draft) partitionOf(id segment.TopicID, number int32) (*Topic, *Partition, Result) {
-	topic, ok := d.topics.get(id[:])
+	topic, ok := tableGet(d.topics, id[:])
 	if !ok {
 		return nil, nil, reject(UnknownTopic, "no topic has the id %s", id)
 	}

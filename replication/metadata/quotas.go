@@ -140,8 +140,8 @@ func (a *AlterQuotas) apply(d *draft) Result {
 		return reject(Malformed, "%d quotas for one entity, at most %d", len(values), maxQuotaKeys)
 	}
 	if len(values) == 0 {
-		s.quotas = s.quotas.remove(a.Entity.key())
-	} else if s.quotas = s.quotas.put(a.Entity.key(), quotas{a.Entity, values}); s.quotas.size() > MaxQuotaEntities {
+		s.quotas = tableRemove(s.quotas, a.Entity.key())
+	} else if s.quotas = tablePut(s.quotas, a.Entity.key(), quotas{a.Entity, values}); tableSize(s.quotas) > MaxQuotaEntities {
 		return reject(LimitReached, "%d entities have quotas, which is the limit: delete some, or use defaults", MaxQuotaEntities)
 	}
 	s.quotasVersion = d.index
@@ -150,14 +150,14 @@ func (a *AlterQuotas) apply(d *draft) Result {
 
 // Quota returns the quotas of exactly this entity by key, or nil.
 func (v *View) Quota(e QuotaEntity) map[string]float64 {
-	q, _ := v.security.quotas.get(e.key())
+	q, _ := tableGet(v.security.quotas, e.key())
 	return q.values
 }
 
 // Quotas yields the entities that have quotas, in an order that is the same on every broker.
 func (v *View) Quotas() iter.Seq2[QuotaEntity, map[string]float64] {
 	return func(yield func(QuotaEntity, map[string]float64) bool) {
-		for q := range v.security.quotas.values() {
+		for q := range tableValues(v.security.quotas) {
 			if !yield(q.entity, q.values) {
 				return
 			}

@@ -178,7 +178,7 @@ func (r *RecoverPartition) apply(d *draft) Result {
 		return reject(InvalidReplicas, "topic %s, partition %d: broker %d has no replica of it", topic.Name, r.Partition, r.From)
 	}
 	if !d.ArchiveStart(r.Topic, r.Partition).Tiered { // the log may go on from below that start
-		d.starts = d.starts.remove(startKey(r.Topic, r.Partition))
+		d.starts = tableRemove(d.starts, startKey(r.Topic, r.Partition))
 	}
 	next := *p
 	next.Changed = d.index
@@ -193,7 +193,7 @@ func (r *RecoverPartition) apply(d *draft) Result {
 		if !slices.Contains(r.Gone, old.Incarnation) {
 			continue
 		}
-		if broker, ok := d.brokers.get(nodeKey(old.Node)); ok && broker.Incarnation == old.NodeIncarnation {
+		if broker, ok := tableGet(d.brokers, nodeKey(old.Node)); ok && broker.Incarnation == old.NodeIncarnation {
 			if broker.Index > r.View {
 				return reject(StaleBroker, "broker %d is not gone: it has started again", old.Node)
 			}
@@ -273,7 +273,7 @@ func (s *ReplicaStopped) apply(d *draft) Result {
 	if !p.IsRecovering() || p.Recovery.Begun != s.Begun {
 		return Result{} // a late copy
 	}
-	broker, ok := d.brokers.get(nodeKey(s.End.Node))
+	broker, ok := tableGet(d.brokers, nodeKey(s.End.Node))
 	if s.End.Node < 0 || !ok || broker.Incarnation != s.NodeIncarnation {
 		return reject(StaleBroker, "broker %d is not registered as incarnation %s", s.End.Node, s.NodeIncarnation)
 	}
@@ -305,7 +305,7 @@ func (d *draft) finishRecovery(p Partition) Partition {
 	successor := func(node NodeID) (replica Replica, ok bool) {
 		s, _ := successorOn(r.Successors, node)
 		// it stays registered while it is assigned a replica
-		broker, ok := d.brokers.get(nodeKey(node))
+		broker, ok := tableGet(d.brokers, nodeKey(node))
 		if ok {
 			replica = Replica{Node: node, Incarnation: s.Incarnation, NodeIncarnation: broker.Incarnation, Index: d.index}
 		}

@@ -49,7 +49,7 @@ func (r *ReplaceReplicas) fields(c *coder) {
 }
 
 func (r *ReplaceReplicas) apply(d *draft) Result {
-	broker, ok := d.brokers.get(nodeKey(r.Node))
+	broker, ok := tableGet(d.brokers, nodeKey(r.Node))
 	if !ok || broker.Incarnation != r.NodeIncarnation {
 		return reject(StaleBroker, "broker %d is not registered as incarnation %s", r.Node, r.NodeIncarnation)
 	}
@@ -64,7 +64,7 @@ func (r *ReplaceReplicas) apply(d *draft) Result {
 	for _, lost := range r.Lost {
 		topic, copied := changed[lost.Topic]
 		if !copied {
-			if topic, ok = d.topics.get(lost.Topic[:]); !ok {
+			if topic, ok = tableGet(d.topics, lost.Topic[:]); !ok {
 				continue // deleted meanwhile
 			}
 		}

@@ -46,7 +46,7 @@ func (d *draft) target(p *Partition, number int32, r Replica) (Replica, Result) 
 	if i := find(p.Replicas, r.Node, r.Incarnation); i >= 0 && r.Incarnation != 0 {
 		return p.Replicas[i], Result{}
 	}
-	broker, ok := d.brokers.get(nodeKey(r.Node))
+	broker, ok := tableGet(d.brokers, nodeKey(r.Node))
 	switch i := find(p.Leaving, r.Node, r.Incarnation); {
 	case r.Node < 0 || !ok:
 		return r, reject(InvalidReplicas, "partition %d: no broker %d", number, r.Node)

@@ -55,8 +55,8 @@ func (r *RevokeSerials) apply(d *draft) Result {
 			return reject(Malformed, "%v", err)
 		}
 		if i < len(r.Remove) {
-			s.revoked = s.revoked.remove([]byte(serial))
-		} else if s.revoked = s.revoked.put([]byte(serial), serial); s.revoked.size() > MaxRevoked {
+			s.revoked = tableRemove(s.revoked, []byte(serial))
+		} else if s.revoked = tablePut(s.revoked, []byte(serial), serial); tableSize(s.revoked) > MaxRevoked {
 			return reject(LimitReached, "more than %d certificates would be revoked, which is the limit: "+
 				"remove those that have expired from the list, or replace the CA", MaxRevoked)
 		}
@@ -68,12 +68,12 @@ func (r *RevokeSerials) apply(d *draft) Result {
 // Revoked reports whether the certificate with this serial number, in lower-case hexadecimal, is
 // revoked. The empty serial is not.
 func (v *View) Revoked(serial string) bool {
-	_, ok := v.security.revoked.get([]byte(trimSerial(serial)))
+	_, ok := tableGet(v.security.revoked, []byte(trimSerial(serial)))
 	return ok && serial != ""
 }
 
 // RevokedSerials yields the serial numbers of the revoked certificates in alphabetical order.
-func (v *View) RevokedSerials() iter.Seq[string] { return v.security.revoked.values() }
+func (v *View) RevokedSerials() iter.Seq[string] { return tableValues(v.security.revoked) }
 
 // RevokedVersion returns a number that changes whenever the list of revoked certificates does.
 func (v *View) RevokedVersion() uint64 { return v.security.revokedVersion }

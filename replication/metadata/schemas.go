@@ -101,30 +101,30 @@ func schemaKey(id int32) []byte { return binary.BigEndian.AppendUint32(nil, uint
 
 // Schema returns the schema of an id, or nil unless a subject has it.
 func (r *Registry) Schema(id int32) *Schema {
-	if s, ok := r.schemas.get(schemaKey(id)); ok && len(s.Subjects) > 0 {
+	if s, ok := tableGet(r.schemas, schemaKey(id)); ok && len(s.Subjects) > 0 {
 		return s
 	}
 	return nil
 }
 
 // Schemas yields every id that was ever used, in order.
-func (r *Registry) Schemas() iter.Seq[*Schema] { return r.schemas.values() }
+func (r *Registry) Schemas() iter.Seq[*Schema] { return tableValues(r.schemas) }
 
 // WithGUID returns the ids of a GUID, which all mean the same. Only an import makes several.
 func (r *Registry) WithGUID(guid [16]byte) []int32 {
-	ids, _ := r.hashes.get(guid[:])
+	ids, _ := tableGet(r.hashes, guid[:])
 	return ids
 }
 
 // Subject returns a subject, which is empty if it does not exist.
 func (r *Registry) Subject(name string) Subject {
-	s, _ := r.subjects.get([]byte(name))
+	s, _ := tableGet(r.subjects, []byte(name))
 	s.Name = name
 	return s
 }
 
 // Subjects yields the subjects in the order of their names.
-func (r *Registry) Subjects() iter.Seq[Subject] { return r.subjects.values() }
+func (r *Registry) Subjects() iter.Seq[Subject] { return tableValues(r.subjects) }
 
 // Uses yields the subject and version of each place that a schema has.
 func (r *Registry) Uses(s *Schema) iter.Seq2[string, SchemaVersion] {
@@ -162,14 +162,14 @@ func (r *Registry) Referrers(subject string, versions ...int32) iter.Seq2[string
 func (s *Schema) hashes() [][16]byte { return [][16]byte{s.GUID, [16]byte(s.Identity[:])} }
 
 func (r *Registry) putSchema(s *Schema) {
-	if old, ok := r.schemas.get(schemaKey(s.ID)); ok {
+	if old, ok := tableGet(r.schemas, schemaKey(s.ID)); ok {
 		r.bytes -= old.size()
 	}
-	r.schemas, r.bytes, r.lastID = r.schemas.put(schemaKey(s.ID), s), r.bytes+s.size(), max(r.lastID, s.ID)
+	r.schemas, r.bytes, r.lastID = tablePut(r.schemas, schemaKey(s.ID), s), r.bytes+s.size(), max(r.lastID, s.ID)
 	for _, hash := range s.hashes() {
 		ids := r.WithGUID(hash)
 		if i, known := slices.BinarySearch(ids, s.ID); !known {
-			r.hashes = r.hashes.put(hash[:], slices.Insert(slices.Clip(ids), i, s.ID))
+			r.hashes = tablePut(r.hashes, hash[:], slices.Insert(slices.Clip(ids), i, s.ID))
 		}
 	}
 }
@@ -177,10 +177,10 @@ func (r *Registry) putSchema(s *Schema) {
 func (r *Registry) putSubject(s Subject) {
 	if r.bytes += s.size() - r.Subject(s.Name).size(); s.Name != "" && s.size() == 0 {
 		global := r.Subject("")
-		r.subjects, global.changed = r.subjects.remove([]byte(s.Name)), s.changed
+		r.subjects, global.changed = tableRemove(r.subjects, []byte(s.Name)), s.changed
 		s = global
 	}
-	r.subjects = r.subjects.put([]byte(s.Name), s)
+	r.subjects = tablePut(r.subjects, []byte(s.Name), s)
 }
 
 // The least sizes of what is encoded.
@@ -265,5 +265,5 @@ func (b *registryBody) restore(r *Registry) bool {
 		r.putSchema(&s)
 		delete(uses, s.ID)
 	}
-	return len(uses) == 0 && r.schemas.size() == len(b.schemas) && r.subjects.size() == len(b.subjects)
+	return len(uses) == 0 && tableSize(r.schemas) == len(b.schemas) && tableSize(r.subjects) == len(b.subjects)
 }

@@ -107,12 +107,12 @@ func (s *security) versions() [5]*uint64 {
 }
 
 func (s *security) body() securityBody {
-	p := securityBody{bootstrapped: slices.Collect(s.bootstrapped.values()), acls: slices.Collect(s.acls.values()),
-		quotas: slices.Collect(s.quotas.values()), revoked: slices.Collect(s.revoked.values()), switches: s.switches}
-	for u := range s.users.values() {
+	p := securityBody{bootstrapped: slices.Collect(tableValues(s.bootstrapped)), acls: slices.Collect(tableValues(s.acls)),
+		quotas: slices.Collect(tableValues(s.quotas)), revoked: slices.Collect(tableValues(s.revoked)), switches: s.switches}
+	for u := range tableValues(s.users) {
 		p.users = append(p.users, *u)
 	}
-	for key, listeners := range s.listeners.all() {
+	for key, listeners := range tableAll(s.listeners) {
 		p.listeners = append(p.listeners, SetListeners{keyNode(key), listeners})
 	}
 	if s.secret != nil {
@@ -131,16 +131,16 @@ func (p *securityBody) restore(d *draft) bool {
 		d.putUser(&p.users[i])
 	}
 	for _, f := range p.bootstrapped {
-		s.bootstrapped = s.bootstrapped.put(f[:], f)
+		s.bootstrapped = tablePut(s.bootstrapped, f[:], f)
 	}
 	for _, acl := range p.acls {
-		s.acls = s.acls.put(acl.key(), acl)
+		s.acls = tablePut(s.acls, acl.key(), acl)
 	}
 	for _, q := range p.quotas {
-		s.quotas = s.quotas.put(q.entity.key(), q)
+		s.quotas = tablePut(s.quotas, q.entity.key(), q)
 	}
 	for _, serial := range p.revoked {
-		s.revoked = s.revoked.put([]byte(serial), serial)
+		s.revoked = tablePut(s.revoked, []byte(serial), serial)
 	}
 	for _, l := range p.listeners {
 		d.setListeners(l.Node, l.Listeners)
@@ -152,7 +152,7 @@ func (p *securityBody) restore(d *draft) bool {
 	for i, version := range s.versions() {
 		*version = p.versions[i]
 	}
-	return s.users.size() == len(p.users) && s.bootstrapped.size() == len(p.bootstrapped) && s.acls.size() == len(p.acls) &&
-		s.quotas.size() == len(p.quotas) && s.revoked.size() == len(p.revoked) && s.listeners.size() == len(p.listeners) &&
+	return tableSize(s.users) == len(p.users) && tableSize(s.bootstrapped) == len(p.bootstrapped) && tableSize(s.acls) == len(p.acls) &&
+		tableSize(s.quotas) == len(p.quotas) && tableSize(s.revoked) == len(p.revoked) && tableSize(s.listeners) == len(p.listeners) &&
 		len(p.secrets) <= 1
 }

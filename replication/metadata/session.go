@@ -41,7 +41,7 @@ func (d *draft) admit(o Origin) (Result, bool) {
 	if o.Session == 0 {
 		return Result{}, true
 	}
-	s, ok := d.sessions.get(nodeKey(o.Node))
+	s, ok := tableGet(d.sessions, nodeKey(o.Node))
 	if !ok || s.ID != o.Session {
 		return reject(Fenced, "node %d has not registered this process, or registered another since", o.Node), false
 	}
@@ -61,7 +61,7 @@ func (d *draft) remember(o Origin, r Result) {
 	if o.Session == 0 {
 		return
 	}
-	s, ok := d.sessions.get(nodeKey(o.Node))
+	s, ok := tableGet(d.sessions, nodeKey(o.Node))
 	if !ok || s.ID != o.Session {
 		return
 	}
@@ -70,5 +70,5 @@ func (d *draft) remember(o Origin, r Result) {
 	if o.Sequence >= next.Done {
 		next.Results = append(next.Results, cachedResult{o.Sequence, r})
 	}
-	d.sessions = d.sessions.put(nodeKey(o.Node), &next)
+	d.sessions = tablePut(d.sessions, nodeKey(o.Node), &next)
 }

@@ -173,30 +173,30 @@ func (p *snapshotBody) code(c *coder) {
 
 func (v *View) snapshotBody() snapshotBody {
 	p := snapshotBody{index: v.index, cluster: v.cluster, founders: v.founders, nextProducerID: v.nextProducerID,
-		level: v.Level(), target: v.TargetLevel(), confirmed: slices.Collect(v.confirmed.values()), security: v.security.body(),
-		archive: v.Archive(), starts: slices.Collect(v.starts.values()), registry: v.registry.body()}
-	for b := range v.brokers.values() {
+		level: v.Level(), target: v.TargetLevel(), confirmed: slices.Collect(tableValues(v.confirmed)), security: v.security.body(),
+		archive: v.Archive(), starts: slices.Collect(tableValues(v.starts)), registry: v.registry.body()}
+	for b := range tableValues(v.brokers) {
 		p.brokers = append(p.brokers, *b)
 	}
-	for t := range v.names.values() {
+	for t := range tableValues(v.names) {
 		p.topics = append(p.topics, *t)
 	}
-	for d := range v.deletions.values() {
+	for d := range tableValues(v.deletions) {
 		p.deletions = append(p.deletions, *d)
 	}
-	for name, term := range v.terms.all() {
+	for name, term := range tableAll(v.terms) {
 		p.terms = append(p.terms, lastTerm{string(name), term})
 	}
-	for key, s := range v.sessions.all() {
+	for key, s := range tableAll(v.sessions) {
 		p.sessions = append(p.sessions, nodeSession{keyNode(key), *s})
 	}
-	for i := range v.retired.values() {
+	for i := range tableValues(v.retired) {
 		p.retired = append(p.retired, i)
 	}
-	for key, configs := range v.configs.all() {
+	for key, configs := range tableAll(v.configs) {
 		p.configs = append(p.configs, brokerConfigs{keyNode(key), configs})
 	}
-	for group, configs := range v.groupConfigs.all() {
+	for group, configs := range tableAll(v.groupConfigs) {
 		p.groups = append(p.groups, groupConfigs{string(group), configs})
 	}
 	return p
@@ -213,7 +213,7 @@ func (p *snapshotBody) view() (*View, error) {
 	d := draft{View{index: p.index, cluster: p.cluster, founders: p.founders, nextProducerID: p.nextProducerID,
 		level: p.level, targetLevel: p.target, archive: new(p.archive)}}
 	for i := range p.brokers {
-		d.brokers = d.brokers.put(nodeKey(p.brokers[i].Node), &p.brokers[i])
+		d.brokers = tablePut(d.brokers, nodeKey(p.brokers[i].Node), &p.brokers[i])
 	}
 	for i := range p.topics {
 		for _, partition := range p.topics[i].Partitions {
@@ -224,19 +224,19 @@ func (p *snapshotBody) view() (*View, error) {
 		d.putTopic(&p.topics[i])
 	}
 	for i := range p.deletions {
-		d.deletions = d.deletions.put(p.deletions[i].ID[:], &p.deletions[i])
+		d.deletions = tablePut(d.deletions, p.deletions[i].ID[:], &p.deletions[i])
 	}
 	for _, t := range p.terms {
-		d.terms = d.terms.put([]byte(t.name), t.term)
+		d.terms = tablePut(d.terms, []byte(t.name), t.term)
 	}
 	for i := range p.sessions {
-		d.sessions = d.sessions.put(nodeKey(p.sessions[i].node), &p.sessions[i].session)
+		d.sessions = tablePut(d.sessions, nodeKey(p.sessions[i].node), &p.sessions[i].session)
 	}
 	for _, i := range p.retired {
-		d.retired = d.retired.put(incarnationKey(i), i)
+		d.retired = tablePut(d.retired, incarnationKey(i), i)
 	}
 	for _, i := range p.confirmed {
-		d.confirmed = d.confirmed.put(incarnationKey(i), i)
+		d.confirmed = tablePut(d.confirmed, incarnationKey(i), i)
 	}
 	for _, b := range p.configs {
 		d.setConfigs(b.node, b.configs)
@@ -245,13 +245,13 @@ func (p *snapshotBody) view() (*View, error) {
 		d.setGroupConfigs(g.group, g.configs)
 	}
 	for _, s := range p.starts {
-		d.starts = d.starts.put(startKey(s.Topic, s.Partition), s)
+		d.starts = tablePut(d.starts, startKey(s.Topic, s.Partition), s)
 	}
 	if !p.security.restore(&d) || !p.registry.restore(&d.registry) ||
-		d.starts.size() != len(p.starts) || d.groupConfigs.size() != len(p.groups) || d.brokers.size() != len(p.brokers) ||
-		d.names.size() != len(p.topics) || d.topics.size() != len(p.topics) ||
-		d.deletions.size() != len(p.deletions) || d.terms.size() != len(p.terms) || d.sessions.size() != len(p.sessions) ||
-		d.retired.size() != len(p.retired) || d.configs.size() != len(p.configs) || d.confirmed.size() != len(p.confirmed) {
+		tableSize(d.starts) != len(p.starts) || tableSize(d.groupConfigs) != len(p.groups) || tableSize(d.brokers) != len(p.brokers) ||
+		tableSize(d.names) != len(p.topics) || tableSize(d.topics) != len(p.topics) ||
+		tableSize(d.deletions) != len(p.deletions) || tableSize(d.terms) != len(p.terms) || tableSize(d.sessions) != len(p.sessions) ||
+		tableSize(d.retired) != len(p.retired) || tableSize(d.configs) != len(p.configs) || tableSize(d.confirmed) != len(p.confirmed) {
 		return nil, fmt.Errorf("read metadata snapshot: %w: a key twice", ErrCorrupt)
 	}
 	return &d.View, nil

@@ -70,7 +70,7 @@ func filled(m *machine) *machine {
 	for b := range m.View().Brokers() {
 		next := *b
 		next.Filled = true
-		v.brokers = v.brokers.put(nodeKey(b.Node), &next)
+		v.brokers = tablePut(v.brokers, nodeKey(b.Node), &next)
 	}
 	m.view.Store(&v)
 	return m

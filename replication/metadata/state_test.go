@@ -289,7 +289,7 @@ func TestSession(t *testing.T) {
 	if late := m.from(at(1, 1), set("late")); late.Code != Expired {
 		t.Errorf("a copy of an answered command: %+v", late)
 	}
-	s, _ := m.View().sessions.get(nodeKey(1))
+	s, _ := tableGet(m.View().sessions, nodeKey(1))
 	if len(s.Results) != 2 || s.Done != 3 {
 		t.Errorf("%d answers kept, done %d", len(s.Results), s.Done)
 	}

@@ -6,13 +6,16 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix"
 )
 
-// table is a persistent map in key order: put and remove return a new table that
+// table is a persistent map in key order: tablePut and tableRemove return a new table that
 // shares all but the changed path with the old one. A view of ten thousand topics
 // therefore costs nothing to keep and a change costs the same in a large cluster
 // as in a small one. The zero value is empty.
+//
+// It has functions in place of methods, since the compiler would build the methods for each V
+// again in every package that can reach a View.
 type table[V any] struct{ tree *iradix.Tree }
 
-func (t table[V]) get(key []byte) (V, bool) {
+func tableGet[V any](t table[V], key []byte) (V, bool) {
 	var none V
 	if t.tree == nil {
 		return none, false
@@ -24,7 +27,7 @@ func (t table[V]) get(key []byte) (V, bool) {
 	return v.(V), true
 }
 
-func (t table[V]) put(key []byte, value V) table[V] {
+func tablePut[V any](t table[V], key []byte, value V) table[V] {
 	tree := t.tree
 	if tree == nil {
 		tree = iradix.New()
@@ -33,7 +36,7 @@ func (t table[V]) put(key []byte, value V) table[V] {
 	return table[V]{tree}
 }
 
-func (t table[V]) remove(key []byte) table[V] {
+func tableRemove[V any](t table[V], key []byte) table[V] {
 	if t.tree == nil {
 		return t
 	}
@@ -41,15 +44,15 @@ func (t table[V]) remove(key []byte) table[V] {
 	return table[V]{tree}
 }
 
-func (t table[V]) size() int {
+func tableSize[V any](t table[V]) int {
 	if t.tree == nil {
 		return 0
 	}
 	return t.tree.Len()
 }
 
-// all yields keys and values in ascending order of the keys' bytes.
-func (t table[V]) all() iter.Seq2[[]byte, V] {
+// tableAll yields keys and values in ascending order of the keys' bytes.
+func tableAll[V any](t table[V]) iter.Seq2[[]byte, V] {
 	return func(yield func([]byte, V) bool) {
 		if t.tree == nil {
 			return
@@ -63,10 +66,10 @@ func (t table[V]) all() iter.Seq2[[]byte, V] {
 	}
 }
 
-// values yields the values in ascending order of their keys.
-func (t table[V]) values() iter.Seq[V] {
+// tableValues yields the values in ascending order of their keys.
+func tableValues[V any](t table[V]) iter.Seq[V] {
 	return func(yield func(V) bool) {
-		for _, v := range t.all() {
+		for _, v := range tableAll(t) {
 			if !yield(v) {
 				return
 			}

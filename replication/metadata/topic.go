@@ -188,16 +188,16 @@ func (t *CreateTopic) apply(d *draft) Result {
 	if err := CheckTopicName(t.Name); err != nil {
 		return reject(InvalidTopicName, "%v", err)
 	}
-	if same, ok := d.topics.get(t.ID[:]); ok && same.Name == t.Name {
+	if same, ok := tableGet(d.topics, t.ID[:]); ok && same.Name == t.Name {
 		return Result{StartTerm: same.StartTerm, Index: same.Index}
 	}
-	if _, used := d.topics.get(t.ID[:]); used || t.ID.IsZero() {
+	if _, used := tableGet(d.topics, t.ID[:]); used || t.ID.IsZero() {
 		return reject(Malformed, "topic id %s cannot be used for %s", t.ID, t.Name)
 	}
-	if _, used := d.deletions.get(t.ID[:]); used {
+	if _, used := tableGet(d.deletions, t.ID[:]); used {
 		return reject(UnknownTopic, "topic %s with id %s was deleted", t.Name, t.ID)
 	}
-	if other, ok := d.names.get(collisionKey(t.Name)); ok {
+	if other, ok := tableGet(d.names, collisionKey(t.Name)); ok {
 		if other.Name == t.Name {
 			return reject(TopicExists, "topic %s exists", t.Name)
 		}
@@ -213,9 +213,9 @@ func (t *CreateTopic) apply(d *draft) Result {
 	if progress, founding := (*View)(&d.View).Bootstrapping(); founding {
 		return reject(BeingFounded, "%s; topics can be created after that", progress)
 	}
-	last, _ := d.terms.get([]byte(t.Name))
+	last, _ := tableGet(d.terms, []byte(t.Name))
 	topic := &Topic{Name: t.Name, ID: t.ID, Index: d.index, Configs: t.Configs, Partitions: t.Partitions, StartTerm: last + 1, Internal: t.Internal}
-	d.terms = d.terms.remove([]byte(t.Name))
+	d.terms = tableRemove(d.terms, []byte(t.Name))
 	d.putTopic(topic)
 	d.raiseProducerIDs(topic)
 	return Result{StartTerm: topic.StartTerm}
@@ -232,7 +232,7 @@ func (d *draft) checkPartitions(first int, partitions []Partition) Result {
 			return reject(InvalidReplicas, "partition %d has %d replicas, 1 to %d are possible", i, n, MaxReplicas)
 		}
 		for j, r := range p.Replicas {
-			broker, ok := d.brokers.get(nodeKey(r.Node))
+			broker, ok := tableGet(d.brokers, nodeKey(r.Node))
 			switch {
 			case !ok || r.Node < 0:
 				return reject(InvalidReplicas, "partition %d: no broker %d", i, r.Node)
@@ -270,19 +270,19 @@ func (t *DeleteTopic) fields(c *coder) {
 }
 
 func (t *DeleteTopic) apply(d *draft) Result {
-	topic, ok := d.topics.get(t.ID[:])
+	topic, ok := tableGet(d.topics, t.ID[:])
 	if !ok {
 		return reject(UnknownTopic, "no topic has the id %s", t.ID)
 	}
 	gone := &Deletion{ID: topic.ID, Name: topic.Name, Index: d.index}
-	for b := range d.brokers.values() {
+	for b := range tableValues(d.brokers) {
 		gone.Waiting = append(gone.Waiting, b.Node)
 	}
-	d.names = d.names.remove(collisionKey(topic.Name))
-	d.topics = d.topics.remove(topic.ID[:])
+	d.names = tableRemove(d.names, collisionKey(topic.Name))
+	d.topics = tableRemove(d.topics, topic.ID[:])
 	d.dropStarts(topic)
-	d.deletions = d.deletions.put(topic.ID[:], gone)
-	d.terms = d.terms.put([]byte(topic.Name), max(t.LastTerm, topic.StartTerm))
+	d.deletions = tablePut(d.deletions, topic.ID[:], gone)
+	d.terms = tablePut(d.terms, []byte(topic.Name), max(t.LastTerm, topic.StartTerm))
 	return Result{}
 }
 
@@ -306,7 +306,7 @@ func (t *ConfirmDelete) fields(c *coder) {
 
 func (t *ConfirmDelete) apply(d *draft) Result {
 	for _, id := range t.IDs {
-		if gone, ok := d.deletions.get(id[:]); ok {
+		if gone, ok := tableGet(d.deletions, id[:]); ok {
 			d.confirm(gone, t.Node)
 		}
 	}
@@ -318,10 +318,10 @@ func (d *draft) confirm(gone *Deletion, node NodeID) {
 	next := *gone
 	next.Waiting = slices.DeleteFunc(slices.Clone(gone.Waiting), func(n NodeID) bool { return n == node })
 	if len(next.Waiting) == 0 {
-		d.deletions = d.deletions.remove(gone.ID[:])
+		d.deletions = tableRemove(d.deletions, gone.ID[:])
 		return
 	}
-	d.deletions = d.deletions.put(gone.ID[:], &next)
+	d.deletions = tablePut(d.deletions, gone.ID[:], &next)
 }
 
 // AlterTopicConfigs sets and removes configurations of a topic; keys in neither
@@ -346,7 +346,7 @@ func (t *AlterTopicConfigs) fields(c *coder) {
 }
 
 func (t *AlterTopicConfigs) apply(d *draft) Result {
-	topic, ok := d.topics.get(t.ID[:])
+	topic, ok := tableGet(d.topics, t.ID[:])
 	if !ok {
 		return reject(UnknownTopic, "no topic has the id %s", t.ID)
 	}
@@ -371,8 +371,8 @@ func (d *draft) putTopic(t *Topic) {
 	if old, ok := d.Topic(t.ID); ok && old.Tiered() && !t.Tiered() {
 		d.dropStarts(old)
 	}
-	d.names = d.names.put(collisionKey(t.Name), t)
-	d.topics = d.topics.put(t.ID[:], t)
+	d.names = tablePut(d.names, collisionKey(t.Name), t)
+	d.topics = tablePut(d.topics, t.ID[:], t)
 }
 
 // termSize is the minimum size of an encoded lastTerm.

@@ -39,12 +39,12 @@ func (u *UnregisterBroker) apply(d *draft) Result {
 	if count := v.ReplicaCounts()[u.Node]; count > 0 {
 		return reject(HoldsReplicas, "broker %d holds replicas of %d partitions", u.Node, count)
 	}
-	d.brokers = d.brokers.remove(nodeKey(u.Node))
-	d.sessions = d.sessions.remove(nodeKey(u.Node))
+	d.brokers = tableRemove(d.brokers, nodeKey(u.Node))
+	d.sessions = tableRemove(d.sessions, nodeKey(u.Node))
 	d.setConfigs(u.Node, nil)
 	d.setListeners(u.Node, nil)
 	for _, i := range append(slices.Clone(b.Retired), b.Incarnation) {
-		d.retired = d.retired.put(incarnationKey(i), i)
+		d.retired = tablePut(d.retired, incarnationKey(i), i)
 	}
 	// Neither deletions nor a level wait for it any more.
 	for gone := range v.Deletions() {
@@ -59,7 +59,7 @@ func (u *UnregisterBroker) apply(d *draft) Result {
 // Retired reports whether a disk belonged to a broker that was unregistered. The earlier disks of a
 // registered broker are in its Broker.Retired.
 func (v *View) Retired(i Incarnation) bool {
-	_, ok := v.retired.get(incarnationKey(i))
+	_, ok := tableGet(v.retired, incarnationKey(i))
 	return ok
 }
 

@@ -72,7 +72,7 @@ func (l *ConfirmLevel) fields(c *coder) {
 func (l *ConfirmLevel) apply(d *draft) Result {
 	b, ok := d.Broker(l.Node)
 	if ok && b.Incarnation == l.Incarnation && l.Level == d.TargetLevel() && !d.Confirmed(b) {
-		d.confirmed = d.confirmed.put(incarnationKey(l.Incarnation), l.Incarnation)
+		d.confirmed = tablePut(d.confirmed, incarnationKey(l.Incarnation), l.Incarnation)
 		d.settleLevel()
 	}
 	return Result{}
@@ -91,7 +91,7 @@ func (d *draft) settleLevel() {
 
 // Confirmed reports whether the target level does not wait for a broker.
 func (v *View) Confirmed(b *Broker) bool {
-	_, confirmed := v.confirmed.get(incarnationKey(b.Incarnation))
+	_, confirmed := tableGet(v.confirmed, incarnationKey(b.Incarnation))
 	return confirmed || v.Level() == v.TargetLevel()
 }
 

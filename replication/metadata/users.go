@@ -266,7 +266,7 @@ func (d *draft) changeUser(change UserChange) Result {
 	switch {
 	case change.Superuser > ClearMark:
 		return reject(Malformed, "the superuser mark %d", change.Superuser)
-	case !exists && d.security.users.size() >= MaxUsers:
+	case !exists && tableSize(d.security.users) >= MaxUsers:
 		return reject(LimitReached, "the cluster has %d users, which is the limit: delete some", MaxUsers)
 	case change.Superuser != KeepMark:
 		next.Superuser = change.Superuser == SetMark
@@ -284,10 +284,10 @@ func (d *draft) putUser(u *User) {
 		s.superusers--
 	}
 	if len(u.Credentials) == 0 {
-		s.users = s.users.remove([]byte(u.Name))
+		s.users = tableRemove(s.users, []byte(u.Name))
 		return
 	}
-	s.users = s.users.put([]byte(u.Name), u)
+	s.users = tablePut(s.users, []byte(u.Name), u)
 	if u.Superuser {
 		s.superusers++
 	}
@@ -333,21 +333,21 @@ func (b *BootstrapUser) apply(d *draft) Result {
 			change.Remove = append(change.Remove, c.Mechanism)
 		}
 	}
-	d.security.bootstrapped = d.security.bootstrapped.put(b.Fingerprint[:], b.Fingerprint)
+	d.security.bootstrapped = tablePut(d.security.bootstrapped, b.Fingerprint[:], b.Fingerprint)
 	return d.changeUser(change)
 }
 
 // Bootstrapped reports whether a [BootstrapUser] with this fingerprint was applied.
 func (v *View) Bootstrapped(f Fingerprint) bool {
-	_, ok := v.security.bootstrapped.get(f[:])
+	_, ok := tableGet(v.security.bootstrapped, f[:])
 	return ok
 }
 
 // User returns the user with this name.
-func (v *View) User(name string) (*User, bool) { return v.security.users.get([]byte(name)) }
+func (v *View) User(name string) (*User, bool) { return tableGet(v.security.users, []byte(name)) }
 
 // Users yields the users in order of their names.
-func (v *View) Users() iter.Seq[*User] { return v.security.users.values() }
+func (v *View) Users() iter.Seq[*User] { return tableValues(v.security.users) }
 
 // HasSuperuser reports whether some user has the superuser mark.
 func (v *View) HasSuperuser() bool { return v.security.superusers > 0 }

@@ -58,12 +58,12 @@ func (v *View) Broker(node NodeID) (*Broker, bool) {
 	if node < 0 {
 		return nil, false
 	}
-	return v.brokers.get(nodeKey(node))
+	return tableGet(v.brokers, nodeKey(node))
 }
 
 // BrokerOf returns the broker that has this incarnation now.
 func (v *View) BrokerOf(i Incarnation) (*Broker, bool) {
-	for b := range v.brokers.values() {
+	for b := range tableValues(v.brokers) {
 		if b.Incarnation == i {
 			return b, true
 		}
@@ -72,17 +72,17 @@ func (v *View) BrokerOf(i Incarnation) (*Broker, bool) {
 }
 
 // Brokers yields the registered brokers in order of their ids.
-func (v *View) Brokers() iter.Seq[*Broker] { return v.brokers.values() }
+func (v *View) Brokers() iter.Seq[*Broker] { return tableValues(v.brokers) }
 
 // BrokerCount returns the number of registered brokers.
-func (v *View) BrokerCount() int { return v.brokers.size() }
+func (v *View) BrokerCount() int { return tableSize(v.brokers) }
 
 // Topic returns the topic with this id.
-func (v *View) Topic(id segment.TopicID) (*Topic, bool) { return v.topics.get(id[:]) }
+func (v *View) Topic(id segment.TopicID) (*Topic, bool) { return tableGet(v.topics, id[:]) }
 
 // TopicNamed returns the topic with this name.
 func (v *View) TopicNamed(name string) (*Topic, bool) {
-	t, ok := v.names.get(collisionKey(name))
+	t, ok := tableGet(v.names, collisionKey(name))
 	if !ok || t.Name != name {
 		return nil, false
 	}
@@ -90,7 +90,7 @@ func (v *View) TopicNamed(name string) (*Topic, bool) {
 }
 
 // Topics yields all topics in order of their names ('.' sorts as '_').
-func (v *View) Topics() iter.Seq[*Topic] { return v.names.values() }
+func (v *View) Topics() iter.Seq[*Topic] { return tableValues(v.names) }
 
 // TopicsSince returns the topics that differ from an earlier view, oldest first, or all if that is
 // nil. A topic in a view never changes, so this costs one comparison for each.
@@ -108,14 +108,14 @@ func (v *View) TopicsSince(before *View) (changed []*Topic) {
 }
 
 // TopicCount returns the number of topics.
-func (v *View) TopicCount() int { return v.topics.size() }
+func (v *View) TopicCount() int { return tableSize(v.topics) }
 
 // Deletion returns the record of a deleted topic that some broker has not yet
 // confirmed.
-func (v *View) Deletion(id segment.TopicID) (*Deletion, bool) { return v.deletions.get(id[:]) }
+func (v *View) Deletion(id segment.TopicID) (*Deletion, bool) { return tableGet(v.deletions, id[:]) }
 
 // Deletions yields the records of deleted topics in order of their ids.
-func (v *View) Deletions() iter.Seq[*Deletion] { return v.deletions.values() }
+func (v *View) Deletions() iter.Seq[*Deletion] { return tableValues(v.deletions) }
 
 // NextProducerID returns the first id of the next block of producer ids.
 func (v *View) NextProducerID() int64 { return v.nextProducerID }
@@ -126,6 +126,6 @@ func (v *View) HasSession(node NodeID, id uint64) bool {
 	if node < 0 {
 		return false
 	}
-	s, ok := v.sessions.get(nodeKey(node))
+	s, ok := tableGet(v.sessions, nodeKey(node))
 	return ok && s.ID == id
 }
