@@ -25,17 +25,27 @@ BUGS       ?= commit-clamp-off sync-left-out check-before-apply incarnation-chec
 SECURE_FLAG = $(if $(filter-out 0 no false,$(SECURE)),-secure)
 
 export CGO_ENABLED = 0
-# With the same flags everywhere, the binary, the tests and what they build share compiled packages.
-# The linker drops debug information from all of them, so the compiler need not write it.
-# Compiler and linker collect garbage less often.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -pgo=off -gcflags=all=-dwarf=false \
-                  "-toolexec=env GOGC=800 GOMEMLIMIT=1500MiB"
 export GO
 
-# With the profile the compiler builds every package again, and more slowly. So only what goes to
-# users and what measures speed has it. PGO=auto and PGO=off decide for any target.
-install dist idle starts catchup bench-peers bench-mirror: PGO ?= auto
-BROKER_FLAGS = -pgo='$(or $(PGO),off)' -ldflags '$(LDFLAGS)'
+# With the same flags, the binary, the tests and what they build share compiled packages. The linker
+# drops debug information from all of them, so the compiler need not write it. Compiler and linker
+# collect garbage less often.
+COMMON_FLAGS := $(shell $(GO) env GOFLAGS) -trimpath -pgo=off -gcflags=all=-dwarf=false \
+                "-toolexec=env GOGC=800 GOMEMLIMIT=1500MiB"
+
+# A quick build has no profile and little inlining, so it compiles sooner and runs more slowly. These
+# targets share one; QUICK=1 and QUICK= decide for any target.
+demo cluster cluster-down cluster-clean test test-slow lint docs test-external test-archive browser-test \
+  compat interop schemas simulate: QUICK ?= 1
+# It still inlines where tests spend their time or count allocations.
+MODULE      := github.com/millrace/millrace
+INLINED     := std github.com/klauspost/... $(MODULE)/segment/... $(MODULE)/log/... $(MODULE)/internal/schemaformat/...
+QUICK_FLAGS := "-gcflags=all=-dwarf=false -l" $(INLINED:%=-gcflags=%=-dwarf=false)
+export GOFLAGS = $(COMMON_FLAGS) $(if $(QUICK),$(QUICK_FLAGS))
+
+# PGO=off leaves the profile out of the other builds of the broker.
+PGO ?= auto
+BROKER_FLAGS = -pgo='$(if $(QUICK),off,$(PGO))' -ldflags '$(LDFLAGS)'
 
 .DEFAULT_GOAL := help
 
@@ -43,7 +53,7 @@ BROKER_FLAGS = -pgo='$(or $(PGO),off)' -ldflags '$(LDFLAGS)'
 
 .PHONY: build install demo cluster cluster-down cluster-clean test help
 
-build: ## build bin/millrace
+build: ## build bin/millrace, optimized; QUICK=1: sooner, as the demo and the tests do
 	@testdata/scripts/build build -o=bin/millrace $(BROKER_FLAGS) ./cmd/millrace
 
 install: ## install millrace, optimized by its profile, into GOBIN (by default ~/go/bin)

@@ -124,7 +124,13 @@ func startCluster(ctx context.Context, o options, dir string, ports []localclust
 		return nil, fmt.Errorf("executable: %w", err)
 	}
 	begin := time.Now()
-	c, err := localcluster.New(localcluster.Config{Binary: binary, Dir: filepath.Join(dir, "cluster"), Ports: ports})
+	c, err := localcluster.New(localcluster.Config{
+		Binary: binary,
+		Dir:    filepath.Join(dir, "cluster"),
+		Ports:  ports,
+		// Both members join at once, so the group need not wait seconds for more.
+		Args: []string{"-c", "group.initial.rebalance.delay.ms=300"},
+	})
 	if err != nil {
 		return nil, err
 	}

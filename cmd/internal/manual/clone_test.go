@@ -72,7 +72,7 @@ func typed(line string) string {
 	case "make test": // see TestFirstTargetsRunInCI
 		return ""
 	case "make demo": // likewise, but the README goes on with its binary
-		return "make build || exit"
+		return "make build QUICK=1 || exit"
 	case "millrace dev": // it has a terminal of its own, in which the reader waits for the address
 		return line + ` >"$0/dev" 2>&1 &
 dev=$!

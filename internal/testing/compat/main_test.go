@@ -132,7 +132,10 @@ func command(dir string, line ...string) *exec.Cmd {
 	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Dir = dir
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MILLRACE_") })
-	cmd.Env = append(cmd.Env, "CGO_ENABLED=0", "GOFLAGS=-trimpath -buildvcs=false -pgo=off -gcflags=all=-dwarf=false", "GOWORK=off")
+
+	// With make's flags, these builds share compiled packages with the others.
+	flags := os.Getenv("GOFLAGS") + " -trimpath -buildvcs=false -pgo=off"
+	cmd.Env = append(cmd.Env, "CGO_ENABLED=0", "GOFLAGS="+flags, "GOWORK=off")
 	return cmd
 }
 
