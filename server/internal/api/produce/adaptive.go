@@ -4,7 +4,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
 )
@@ -27,30 +26,58 @@ const (
 	maxBacklog = 120 * time.Millisecond
 )
 
-// prepareAdapting is prepareBatch at the level that suits the batch's size and the broker's load.
-func (h *Handler) prepareAdapting(frame []byte, s *configs.Topic, check *recordChecks, now time.Time) (prepared, *apierror.Error) {
-	header, err := segment.DecodeHeader(frame)
-	adapts := s.Adaptive && err == nil && header.Attributes.Codec() == segment.CodecNone
-	if !adapts || len(frame) < tinyBatch {
-		return prepareBatch(frame, s, check, adapts, now)
+// level says with what effort a batch is compressed, and why.
+type level int
+
+const (
+	// levelFixed is for a batch whose codec the user or the producer has chosen.
+	levelFixed level = iota
+	// levelTiny is the quick level, for a tiny batch.
+	levelTiny
+	// levelUsual is for a larger batch, while compression keeps up.
+	levelUsual
+	// levelFallback is the quick level, for a larger batch while compression is behind.
+	levelFallback
+)
+
+func (l level) isQuick() bool { return l == levelTiny || l == levelFallback }
+
+// chooseLevel returns the level that suits a batch's size and the broker's load.
+func (h *Handler) chooseLevel(b *batch) level {
+	header, err := segment.DecodeHeader(b.frame)
+	switch {
+	case !b.settings.Adaptive, err != nil, header.Attributes.Codec() != segment.CodecNone:
+		return levelFixed
+	case len(b.frame) < tinyBatch:
+		return levelTiny
+	case h.backlog.tooLong(b.now):
+		return levelFallback
+	default:
+		return levelUsual
 	}
-	quick := h.backlog.tooLong(now)
-	batch, failure := prepareBatch(frame, s, check, quick, now)
-	h.backlog.add(now, time.Now(), quick, cap(h.processors))
-	if quick && failure == nil {
+}
+
+// countLoad adds the time that a batch has taken to the load by which chooseLevel decides.
+func (h *Handler) countLoad(b *batch, accepted bool) {
+	if b.level != levelUsual && b.level != levelFallback {
+		// The load has no say in such a batch's level.
+		return
+	}
+
+	h.backlog.add(b.now, time.Now(), b.level.isQuick(), cap(h.processors))
+	if b.level == levelFallback && accepted {
 		h.meter.FellBack()
 	}
-	return batch, failure
 }
 
 // compressQuickly is compress at zstd's quick level.
-func compressQuickly(p *prepared) *apierror.Error {
-	out, err := segment.Recode(p.frame, segment.CodecZstd, quickLevel, int64(len(p.frame)))
+func (b *batch) compressQuickly() *apierror.Error {
+	out, err := segment.Recode(b.frame, segment.CodecZstd, quickLevel, int64(len(b.frame)))
 	if err != nil {
 		return apierror.FromBatch(err)
 	}
-	if len(out) < len(p.frame) {
-		p.frame, p.fresh = out, true
+	if len(out) < len(b.frame) {
+		b.frame, b.fresh = out, true
 	}
 	return nil
 }

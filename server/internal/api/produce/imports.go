@@ -91,7 +91,15 @@ func (p *Request) checkCopy(item *produceItem, caughtUp func() error) *apierror.
 
 // prepareImport checks and compresses the batches of an import. The source has applied its own rules
 // of size, time and keys, so the topic's do not count.
-func (p *Request) prepareImport(item *produceItem) *apierror.Error {
+func (p *Request) prepareImport(ctx context.Context, item *produceItem) *apierror.Error {
+	if failure := p.handler.takeSlot(ctx); failure != nil {
+		return failure
+	}
+	defer p.handler.releaseSlot()
+
+	began := time.Now()
+	defer func() { p.worked.Add(int64(time.Since(began))) }()
+
 	im, s := item.imported, *p.handler.configs.Topic(item.topic)
 	s.AppendTime = false
 	s.Limits = segment.Limits{MaxBatchBytes: configs.MaxBatchBytes, MaxInflatedBytes: s.InflatedBytes, AllowControl: true, Imported: true}
@@ -107,17 +115,20 @@ func (p *Request) prepareImport(item *produceItem) *apierror.Error {
 			return apierror.New(kerr.InvalidRecord, fmt.Sprintf("the batch at offset %d must begin at %d", h.BaseOffset, im.end))
 		}
 		size := min(h.FrameSize(), len(rest))
-		batch, failure := p.handler.prepareAdapting(rest[:size], &s, nil, time.Now())
+		b := newBatch(rest[:size], &s, time.Now())
+		b.level = p.handler.chooseLevel(&b)
+		failure := b.convert()
+		p.handler.countLoad(&b, failure == nil)
 		if failure == nil && !hasNoProducer(h, rest[:size]) {
 			failure = apierror.New(kerr.InvalidRecord, "an import has no producers, and only inert markers")
 		}
 		if failure != nil {
 			return &apierror.Error{Code: failure.Code, Message: fmt.Sprintf("the batch at offset %d: %s", h.BaseOffset, failure.Message)}
 		}
-		if !batch.fresh || len(batch.frame) > size { // no budget covers growth
-			batch.frame = bytes.Clone(rest[:size])
+		if !b.fresh || len(b.frame) > size { // no budget covers growth
+			b.frame = bytes.Clone(rest[:size])
 		}
-		im.frames, im.end, rest = append(im.frames, batch.frame), h.NextOffset(), rest[size:]
+		im.frames, im.end, rest = append(im.frames, b.frame), h.NextOffset(), rest[size:]
 		if !h.Attributes.Control() { // the meter counts the import as one batch
 			item.header.NumRecords += h.NumRecords
 			item.header.Length += h.Length

@@ -4,69 +4,55 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
 )
 
-// prepared is a batch that is ready to be appended.
-type prepared struct {
-	frame    []byte
-	header   segment.Header
-	appended int64 // LogAppendTime in milliseconds, -1 without
-	fresh    bool  // frame is a new buffer, not a part of the request
-	record   int   // with an error: the index of the invalid record, or -1
-	// changeable, with an error, says that the batch may have passed at an earlier time.
-	changeable bool
-	// badContent, with an error, says that the record would be invalid in any batch.
-	badContent bool
+// checkFormat is the stage that checks a batch's framing, size and times. On the way it shows each
+// record to the schemas' check.
+func (b *batch) checkFormat() *apierror.Error {
+	if len(b.frame) == 0 {
+		return apierror.New(kerr.InvalidRecord, "no record batch")
+	}
+
+	limits := b.settings.Limits
+	limits.Now = b.now
+	if !limits.Imported {
+		clearIgnored(b.frame)
+	}
+
+	var err error
+	b.header, err = b.rules.scan(b.frame, limits)
+	if err == nil {
+		return nil
+	}
+
+	if bad, ok := errors.AsType[*segment.BatchError](err); ok {
+		b.record = bad.Record
+		b.changeable = changeable(bad)
+	}
+	return checkFailure(b.frame, err)
 }
 
-// prepareBatch validates a client's batch (docs/internals/request-handling.md) and converts it to
-// its stored form: with the append time, if the topic uses it, and in the topic's codec. It changes
-// nothing else in the frame, and does not retain it. For quick, see adaptive.go.
-func prepareBatch(frame []byte, s *configs.Topic, check *recordChecks, quick bool, now time.Time) (prepared, *apierror.Error) {
-	limits := s.Limits
-	limits.Now = now
-	p := prepared{frame: frame, appended: -1, record: -1}
-	if len(frame) == 0 {
-		return p, apierror.New(kerr.InvalidRecord, "no record batch")
+// stampAppendTime is the stage that gives a batch the leader's time, if its topic uses that.
+func (b *batch) stampAppendTime() {
+	if b.settings.AppendTime {
+		b.appended = b.now.UnixMilli()
+		segment.SetAppendTime(b.frame, b.appended)
 	}
-	if !limits.Imported {
-		clearIgnored(frame)
+}
+
+// checkStoredSize is the stage that rejects a batch that has grown too large in its topic's codec.
+func (b *batch) checkStoredSize() *apierror.Error {
+	if len(b.frame) <= b.settings.Limits.MaxBatchBytes {
+		return nil
 	}
-	var err error
-	if p.header, err = checkBatch(frame, limits, check); err != nil {
-		var bad *segment.BatchError
-		if errors.As(err, &bad) {
-			p.record, p.changeable = bad.Record, changeable(bad)
-		}
-		return p, checkFailure(frame, err)
-	}
-	if failure := check.finish(&p, now); failure != nil {
-		p.changeable, p.badContent = true, p.record >= 0
-		return p, failure
-	}
-	if p.header.Attributes.Control() { // an import's marker, which clients expect uncompressed
-		return p, nil
-	}
-	if f := recode(&p, s, quick); f != nil {
-		p.changeable = true
-		return p, f
-	}
-	if s.AppendTime {
-		p.appended = now.UnixMilli()
-		segment.SetAppendTime(p.frame, p.appended)
-	}
-	if max := s.Limits.MaxBatchBytes; len(p.frame) > max {
-		p.changeable = true
-		return p, apierror.New(kerr.MessageTooLarge, "larger than max.message.bytes in the codec of the topic")
-	}
-	return p, nil
+
+	b.changeable = true
+	return apierror.New(kerr.MessageTooLarge, "larger than max.message.bytes in the codec of the topic")
 }
 
 // Positions in a record batch, and the attribute bits that Kafka ignores in a producer's batch:
@@ -112,40 +98,42 @@ func checkFailure(frame []byte, err error) *apierror.Error {
 	return f
 }
 
-// recode compresses a batch, or changes its codec, where the topic says so:
+// recode is the stage that compresses a batch, or changes its codec, where the topic says so:
 // compression.type has Kafka's meaning; with producer, a batch that came
 // uncompressed is compressed by millrace.compression if that makes it smaller.
-func recode(p *prepared, s *configs.Topic, quick bool) *apierror.Error {
-	have := p.header.Attributes.Codec()
+func (b *batch) recode() *apierror.Error {
+	s := b.settings
+	have := b.header.Attributes.Codec()
 	if s.KeepCodec {
 		if have != segment.CodecNone || s.AtRest == segment.CodecNone {
 			return nil
 		}
-		if quick {
-			return compressQuickly(p)
+		if b.level.isQuick() {
+			return b.compressQuickly()
 		}
-		return compress(p, s.AtRest)
+		return b.compress(s.AtRest)
 	}
+
 	want := s.Codec
 	if want == have {
 		return nil
 	}
-	out, err := segment.Recode(p.frame, want, s.Level, s.InflatedBytes)
+	out, err := segment.Recode(b.frame, want, s.Level, s.InflatedBytes)
 	if err != nil {
 		return apierror.FromBatch(err)
 	}
-	p.frame, p.fresh = out, true
+	b.frame, b.fresh = out, true
 	return nil
 }
 
 // compress replaces the frame by a smaller one, if the codec makes it smaller.
-func compress(p *prepared, codec segment.Codec) *apierror.Error {
-	out, smaller, err := segment.Compress(p.frame, codec)
+func (b *batch) compress(codec segment.Codec) *apierror.Error {
+	out, smaller, err := segment.Compress(b.frame, codec)
 	if err != nil {
 		return apierror.New(kerr.UnknownServerError, "compress: "+err.Error())
 	}
 	if smaller {
-		p.frame, p.fresh = out, true
+		b.frame, b.fresh = out, true
 	}
 	return nil
 }

@@ -12,7 +12,15 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/apierror"
 )
+
+// converted returns a batch as a topic without rules for its records would store it.
+func converted(frame []byte, settings *configs.Topic, now time.Time) (batch, *apierror.Error) {
+	b := newBatch(frame, settings, now)
+	failure := b.convert()
+	return b, failure
+}
 
 // Kafka accepts these batches. One of the bits marks the log's own entries, and must not get there.
 func TestIgnoredHeaderFieldsAreCleared(t *testing.T) {
@@ -40,7 +48,7 @@ func TestCompressionLevels(t *testing.T) {
 	for codec, levels := range map[string][]string{"gzip": {"1", "-1", "9"}, "lz4": {"9", "17"}, "zstd": {"-131072", "1", "22"}} {
 		stored := func(sent []byte, level string) int {
 			values := map[string]string{"compression.type": codec, "compression." + codec + ".level": level}
-			got, failure := prepareBatch(bytes.Clone(sent), broker.Topic(values, false), nil, false, time.Now())
+			got, failure := converted(bytes.Clone(sent), broker.Topic(values, false), time.Now())
 			if failure != nil {
 				t.Fatal(failure)
 			}
@@ -91,7 +99,7 @@ func TestStoredCodec(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			got, failure := prepareBatch(sent, broker.Topic(row.configs, false), nil, false, time.Now())
+			got, failure := converted(sent, broker.Topic(row.configs, false), time.Now())
 			if failure != nil {
 				t.Fatal(failure)
 			}
@@ -117,7 +125,7 @@ func TestLogAppendTime(t *testing.T) {
 	settings := broker.Topic(map[string]string{"message.timestamp.type": "LogAppendTime"}, false)
 	future := segment.Build([]segment.Record{{Timestamp: time.Now().Add(1000 * time.Hour).UnixMilli(), Value: bytes.Repeat([]byte("x"), 500)}}, segment.BuildOptions{})
 	now := time.UnixMilli(1_700_000_000_000)
-	got, failure := prepareBatch(future, settings, nil, false, now)
+	got, failure := converted(future, settings, now)
 	if failure != nil {
 		t.Fatal(failure)
 	}

@@ -1,7 +1,6 @@
 package produce
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -82,7 +81,7 @@ type produceItem struct {
 	changeable bool
 
 	invalid *registry.Check // nil unless a record has failed schema validation
-	culprit culprit         // the invalid record, if the topic's recordChecks have found it
+	culprit culprit         // the invalid record, if the topic's recordRules have found it
 }
 
 // Begin starts a request on its connection's reader. The Pipeline and the Caller are that connection's.
@@ -237,39 +236,6 @@ func (p *Request) prepareItems(ctx context.Context) {
 	}
 	close(work)
 	wg.Wait()
-}
-
-// prepareInSlot checks and compresses one batch while it holds a processor slot.
-func (p *Request) prepareInSlot(ctx context.Context, item *produceItem, settings *configs.Topic, check *recordChecks) {
-	select {
-	case p.handler.processors <- struct{}{}:
-	case <-ctx.Done():
-		item.failure = apierror.New(kerr.NotLeaderForPartition, "")
-		return
-	}
-	defer func() { <-p.handler.processors }()
-	began := time.Now()
-	if item.imported != nil {
-		item.failure = p.prepareImport(item)
-		p.worked.Add(int64(time.Since(began)))
-		return
-	}
-	batch, f := p.handler.prepareAdapting(item.frame, settings, check, began)
-	p.worked.Add(int64(time.Since(began)))
-	item.header, item.record, item.changeable = batch.header, batch.record, batch.changeable
-	item.failure, item.culprit = f, culprit{}
-	if batch.badContent {
-		item.culprit = culpritAt(item.topic.Name, item.frame, item.record)
-	}
-	if f != nil || !item.reserveGrowth(int64(len(batch.frame)-len(item.frame))) {
-		return
-	}
-	item.frame, item.appended = batch.frame, batch.appended
-	if !batch.fresh && (p.pooled != nil || 2*len(item.frame) < p.size) {
-		// The log keeps recent batches in memory: the next request must not overwrite
-		// one, and a small one must not keep the whole request alive.
-		item.frame = bytes.Clone(item.frame)
-	}
 }
 
 // Worked returns how long the request's batches took to check and compress. It is valid after Finish.

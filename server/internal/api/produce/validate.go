@@ -2,7 +2,6 @@ package produce
 
 import (
 	"context"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -15,43 +14,41 @@ import (
 	"github.com/millrace/millrace/server/internal/registry"
 )
 
-// recordChecks are a topic's rules for the content of records. It is nil for most topics.
-type recordChecks struct {
+// recordRules are a topic's rules for the content of records. Most topics have none.
+type recordRules struct {
 	schemas *registry.Check      // may be nil
 	keys    *keyindex.Inspection // may be nil
 }
 
-// prepareItem checks and compresses one batch, and its records if the topic has rules for them.
-func (p *Request) prepareItem(ctx context.Context, item *produceItem) {
+// findRules returns the rules for the records of an item. It may wait for an index or for metadata.
+func (p *Request) findRules(ctx context.Context, item *produceItem, settings *configs.Topic) (recordRules, *apierror.Error) {
 	h := p.handler
-	settings := h.configs.Topic(item.topic)
-	if settings.Validation == nil && !settings.Keyed || item.imported != nil {
-		p.prepareInSlot(ctx, item, settings, nil)
-		return
-	}
-	check, name, validation := &recordChecks{}, item.topic.Name, settings.Validation
+	var rules recordRules
+
 	if settings.Keyed {
-		check.keys = &keyindex.Inspection{Rules: keyindex.Rules{Topic: item.topic, Partition: item.number}}
-		if check.keys.Leader, item.failure = h.keys.Writable(ctx, item.topic, item.number, p.at.Add(keyindex.Wait)); item.failure != nil {
-			return
+		leader, failure := h.keys.Writable(ctx, item.topic, item.number, p.at.Add(keyindex.Wait))
+		if failure != nil {
+			return recordRules{}, failure
 		}
+		rules.keys = &keyindex.Inspection{Rules: keyindex.Rules{Topic: item.topic, Partition: item.number}, Leader: leader}
 	}
-	if settings.Schedule { // the target's rules apply now, and never at delivery
+
+	name, validation := item.topic.Name, settings.Validation
+	if settings.Schedule {
+		// The target's rules apply now, and never at delivery.
 		name, _ = protocol.ScheduleTarget(name)
 		if target := h.settingsOf(ctx, name); target != nil {
 			validation = target.Validation
-			check.keys.TargetBytes = target.Limits.MaxBatchBytes
-			check.keys.Keyless = keyindex.KeylessIn(name, target, h.router.View().Registry())
+			rules.keys.TargetBytes = target.Limits.MaxBatchBytes
+			rules.keys.Keyless = keyindex.KeylessIn(name, target, h.router.View().Registry())
 		}
 	}
-	if validation == nil || item.postponed > 0 { // the latter has passed before
-		p.prepareInSlot(ctx, item, settings, check)
-	} else {
-		p.prepareValidating(ctx, item, settings, check, func() *registry.Check { return h.registry.Check(name, validation) })
+
+	// A batch that was postponed has passed the validation before.
+	if validation != nil && item.postponed == 0 {
+		rules.schemas = h.registry.Check(name, validation)
 	}
-	if settings.Keyed && item.failure == nil {
-		item.guard = check.keys.Check.Guard()
-	}
+	return rules, nil
 }
 
 // settingsOf returns nil if a topic does not exist, even in the latest metadata.
@@ -66,32 +63,21 @@ func (h *Handler) settingsOf(ctx context.Context, name string) *configs.Topic {
 	return h.configs.Topic(t)
 }
 
-func (p *Request) prepareValidating(ctx context.Context, item *produceItem, settings *configs.Topic, check *recordChecks, begin func() *registry.Check) {
-	check.schemas = begin()
-	p.prepareInSlot(ctx, item, settings, check)
-	if check.schemas.Rejects() && check.schemas.Missed {
-		// The producer may just have registered its schema through another broker.
-		if !p.handler.registry.CatchUp(ctx) {
-			item.failure, item.record = apierror.New(kerr.NotEnoughReplicas, "this broker cannot ask a majority about a record's schema"), -1
-			return
-		}
-		check.schemas = begin()
-		p.prepareInSlot(ctx, item, settings, check)
-	}
-
-	if check.schemas.Invalid() > 0 {
-		item.invalid = check.schemas
-	}
+// missedSchema reports whether a record was rejected for a schema that this broker does not know.
+func (r recordRules) missedSchema() bool {
+	return r.schemas != nil && r.schemas.Rejects() && r.schemas.Missed
 }
 
-// checkBatch is segment.Check, which also validates the records if check says so.
-func checkBatch(frame []byte, limits segment.Limits, check *recordChecks) (segment.Header, error) {
+// scan is segment.Check, which also shows each record to the schemas' check, if there is one.
+func (r recordRules) scan(frame []byte, limits segment.Limits) (segment.Header, error) {
 	switch {
-	case check == nil || check.schemas == nil:
+	case r.schemas == nil:
 		return segment.Check(frame, limits)
-	case check.keys == nil || check.keys.TargetBytes == 0:
-		return segment.CheckEach(frame, limits, schemas.Headers[:], check.schemas.Visit)
+	case r.keys == nil || r.keys.TargetBytes == 0:
+		return segment.CheckEach(frame, limits, schemas.Headers[:], r.schemas.Visit)
 	}
+
+	// These are scheduled records, which are checked as they will be delivered.
 	return segment.CheckEach(frame, limits, append(schemas.Headers[:], protocol.HeaderDeliverKey), func(key, value []byte, headers [][]byte) {
 		switch delivered := headers[len(schemas.Headers)]; {
 		case value == nil:
@@ -103,21 +89,44 @@ func checkBatch(frame []byte, limits segment.Limits, check *recordChecks) (segme
 			// The id has no schema, so it does not become the key: see keyindex.Keyless.
 			key = nil
 		}
-		check.schemas.Visit(key, value, headers)
+		r.schemas.Visit(key, value, headers)
 	})
 }
 
-// finish follows checkBatch. It may replace the frame.
-func (c *recordChecks) finish(p *prepared, now time.Time) *apierror.Error {
-	if c != nil && c.schemas != nil && c.schemas.Rejects() {
-		p.record = c.schemas.Record
-		return apierror.New(kerr.InvalidRecord, c.schemas.Fault)
-	} else if c == nil || c.keys == nil {
+// checkSchemas is the stage that rejects a batch in which the scan has found an invalid record.
+func (b *batch) checkSchemas() *apierror.Error {
+	check := b.rules.schemas
+	if check == nil || !check.Rejects() {
 		return nil
 	}
-	stripped, failure := c.keys.Inspect(p.frame, p.header, now)
-	if p.record = c.keys.Check.Record; stripped != nil {
-		p.frame, p.fresh = stripped, true
+
+	b.blame(check.Record)
+	return apierror.New(kerr.InvalidRecord, check.Fault)
+}
+
+// checkKeys is the stage that applies the rules of a keyed topic or a schedule. It may replace the frame.
+func (b *batch) checkKeys() *apierror.Error {
+	inspection := b.rules.keys
+	if inspection == nil {
+		return nil
 	}
-	return failure
+
+	stripped, failure := inspection.Inspect(b.frame, b.header, b.now)
+	if failure != nil {
+		b.blame(inspection.Check.Record)
+		return failure
+	}
+
+	if stripped != nil {
+		b.frame = stripped
+		b.fresh = true
+	}
+	return nil
+}
+
+// blame notes that a record has broken one of the recordRules. -1 stands for the batch as a whole.
+func (b *batch) blame(record int) {
+	b.record = record
+	b.badContent = record >= 0
+	b.changeable = true
 }
