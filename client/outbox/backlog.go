@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // listedFailures bounds Backlog.Failures.
@@ -85,7 +87,7 @@ func (o *Outbox) Flush(ctx context.Context) error {
 		if err == nil && len(left) == 0 {
 			return nil
 		}
-		if err == nil && sleep(ctx, wait) {
+		if err == nil && timeutil.Sleep(ctx, wait) {
 			last = left[0]
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // Dialect is the kind of database behind a [sql.DB].
@@ -168,7 +169,7 @@ func (d *database) whileBusy(ctx context.Context, run func() error) error {
 	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
 		err := run()
 		if err == nil || d.dialect != SQLite || !strings.Contains(err.Error(), " is locked") ||
-			time.Now().After(deadline) || !sleep(ctx, wait) {
+			time.Now().After(deadline) || !timeutil.Sleep(ctx, wait) {
 			return err
 		}
 	}
@@ -178,17 +179,7 @@ func (d *database) whileBusy(ctx context.Context, run func() error) error {
 // took. They poll for the lock, and would hardly ever find it free.
 func (d *database) yield(ctx context.Context, begin time.Time) {
 	if d.dialect == SQLite {
-		sleep(ctx, time.Since(begin))
-	}
-}
-
-// sleep reports whether the time passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
+		timeutil.Sleep(ctx, time.Since(begin))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -52,7 +53,7 @@ func (o *Outbox) Relay(ctx context.Context, c *client.Client, options ...RelayOp
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		sleep(work, stopGrace)
+		timeutil.Sleep(work, stopGrace)
 		cancel()
 	})()
 	err := r.run(work)
@@ -107,7 +108,7 @@ func (r *relay) run(ctx context.Context) error {
 		case r.stop.Err() != nil:
 			return nil
 		case err == nil:
-			sleep(r.stop, r.poll)
+			timeutil.Sleep(r.stop, r.poll)
 			continue
 		case errors.Is(err, client.ErrClosed), strings.Contains(err.Error(), "sql: database is closed"):
 			return err
@@ -119,7 +120,7 @@ func (r *relay) run(ctx context.Context) error {
 		default:
 			r.log.databaseDown(explain(err))
 		}
-		sleep(r.stop, pause)
+		timeutil.Sleep(r.stop, pause)
 		pause = min(2*pause, maxPause)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -141,7 +142,7 @@ func (s *Service) unregister(ctx context.Context, broker int32) error {
 			return failed(fmt.Sprintf("unregister broker %d", broker), err)
 		case response.ErrorCode == 0:
 			return nil
-		case response.ErrorCode != kerr.InvalidRequest.Code || time.Since(begun) > unregisterWait || !sleep(ctx, pollInterval):
+		case response.ErrorCode != kerr.InvalidRequest.Code || time.Since(begun) > unregisterWait || !timeutil.Sleep(ctx, pollInterval):
 			return rejectedBroker(broker, response.ErrorCode, response.ErrorMessage)
 		}
 	}
@@ -161,7 +162,7 @@ func (s *Service) awaitMetadataQuorumWithout(ctx context.Context, broker int32) 
 			brokers[i].Up = b.Up && !b.Drained
 		}
 		quorum, soon, err := s.metadataQuorumWithout(ctx, broker, brokers)
-		if err != nil || !soon || !sleep(ctx, pollInterval) {
+		if err != nil || !soon || !timeutil.Sleep(ctx, pollInterval) {
 			return quorum, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // DrainOptions control [Service.Drain] and [Service.Undrain]. The zero value is valid.
@@ -59,7 +60,7 @@ func (s *Service) Drain(ctx context.Context, broker int32, options DrainOptions)
 		if options.Progress != nil {
 			options.Progress(status)
 		}
-		if sleep(ctx, pollInterval) {
+		if timeutil.Sleep(ctx, pollInterval) {
 			continue
 		}
 		if status.Movable > 0 {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -114,7 +116,7 @@ func (s *Service) Move(ctx context.Context, moves []Move, options MoveOptions) e
 		case options.Progress != nil:
 			options.Progress(progress)
 		}
-		if err != nil || !sleep(ctx, movePollInterval) {
+		if err != nil || !timeutil.Sleep(ctx, movePollInterval) {
 			return &IncompleteError{progress.Running, progress.Waiting, ctx.Err()}
 		}
 	}
@@ -196,7 +198,7 @@ func (s *Service) blockedLast(ctx context.Context, moves []Move, report func([]i
 // awaitLeaders removes the partitions from leaderless that get a leader within electionWait. A
 // broker that was just drained hands over one partition after another, and each has none meanwhile.
 func awaitLeaders(ctx context.Context, leaderless map[partitionID]bool, list func() ([]Partition, error)) {
-	for begun := time.Now(); len(leaderless) > 0 && time.Since(begun) < electionWait && sleep(ctx, pollInterval); {
+	for begun := time.Now(); len(leaderless) > 0 && time.Since(begun) < electionWait && timeutil.Sleep(ctx, pollInterval); {
 		all, err := list()
 		if err != nil { // the next request reports it
 			return

@@ -86,16 +86,6 @@ func (s *Service) toAnyOf(brokers []Broker) sendFunc {
 	}
 }
 
-// sleep pauses for d, and reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 // without returns a copy of brokers that lacks the excluded ones.
 func without(brokers []int32, excluded ...int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(brokers), func(b int32) bool { return slices.Contains(excluded, b) })

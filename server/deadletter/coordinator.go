@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const retryPause = 100 * time.Millisecond
@@ -60,18 +61,8 @@ func (c *coordinator) retry(ctx context.Context, timeout time.Duration, try func
 		if err == nil || !changing {
 			return err
 		}
-		if c.node.Store(nil); !pause(ctx, retryPause) {
+		if c.node.Store(nil); !timeutil.Sleep(ctx, retryPause) {
 			return err
 		}
-	}
-}
-
-// pause reports whether the time has passed before ctx ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

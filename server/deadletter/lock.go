@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -69,7 +71,7 @@ func Acquire(ctx context.Context, brokers Brokers, topic string, timeout time.Du
 		return nil, l.explain("join", err)
 	}
 	l.heartbeats.Go(func() {
-		for pause(held, heartbeatInterval) {
+		for timeutil.Sleep(held, heartbeatInterval) {
 			_ = l.coordinator.retry(held, heartbeatTime, l.heartbeat) // Check and Commit report a loss
 		}
 	})

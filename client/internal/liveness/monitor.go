@@ -35,6 +35,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -228,7 +229,7 @@ func (m *Monitor) examine(b *broker) (latency time.Duration, responded bool) {
 // outlasts reports whether a probe, which ends pending, takes much longer than that of another
 // broker and than is usual for its own.
 func (m *Monitor) outlasts(pending context.Context, b *broker) bool {
-	if !sleep(pending, probeGrace) {
+	if !timeutil.Sleep(pending, probeGrace) {
 		return false
 	}
 	ctx, cancel := context.WithCancel(pending)
@@ -248,7 +249,7 @@ func (m *Monitor) outlasts(pending context.Context, b *broker) bool {
 		m.mu.Lock()
 		usual := max(b.latency, b.setup)
 		m.mu.Unlock()
-		return sleep(pending, max(probeGrace, 2*latency, 2*usual))
+		return timeutil.Sleep(pending, max(probeGrace, 2*latency, 2*usual))
 	case <-pending.Done():
 		return false
 	}
@@ -300,14 +301,4 @@ func (m *Monitor) probe(ctx context.Context, address string) (latency time.Durat
 	}
 	_, err = c.Read(make([]byte, 4<<10)) // the whole response, since unread bytes would cause a reset
 	return time.Since(begun), err == nil
-}
-
-// sleep pauses for d, and reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return ctx.Err() == nil
-	}
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -55,7 +57,7 @@ func (n *network) dial(ctx context.Context, _, address string) (net.Conn, error)
 	n.dials++
 	setup, queue := n.setup[address], n.queue[address]
 	n.mu.Unlock()
-	if !sleep(ctx, setup) {
+	if !timeutil.Sleep(ctx, setup) {
 		return nil, ctx.Err()
 	}
 	client, server := net.Pipe()
@@ -70,7 +72,7 @@ func (n *network) dial(ctx context.Context, _, address string) (net.Conn, error)
 		}
 	}()
 	go func() {
-		sleep(n.ctx, queue)
+		timeutil.Sleep(n.ctx, queue)
 		for key := range keys {
 			n.await(address, key)
 			for _, b := range []byte{0, 0, 0, 2, 'o', 'k'} {

@@ -14,6 +14,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"go.uber.org/goleak"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +29,7 @@ func paced(t *testing.T, config Config, takes func(i int64) time.Duration) (resu
 		r.ofRecords, r.main, r.begin = []*latencies{&r.acknowledge}, &r.acknowledge, time.Now()
 		r.workers.Go(func() {
 			r.pace(0, nil, func(i int64, due time.Duration) {
-				if pause(r.ctx, takes(i)); r.ctx.Err() == nil {
+				if timeutil.Sleep(r.ctx, takes(i)); r.ctx.Err() == nil {
 					r.measure(&r.acknowledge, due, 1)
 					r.records.Add(1)
 				}
@@ -105,7 +107,7 @@ func TestAWindowHoldsRecordsBack(t *testing.T) {
 		r.pace(0, window, func(_ int64, due time.Duration) {
 			sent = append(sent, due)
 			r.workers.Go(func() {
-				pause(r.ctx, time.Second)
+				timeutil.Sleep(r.ctx, time.Second)
 				<-window
 			})
 		})

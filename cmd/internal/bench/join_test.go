@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 var (
@@ -62,7 +64,7 @@ func BenchmarkJoin(b *testing.B) {
 	}
 	settle := func() {
 		for deadline := time.Now().Add(5 * time.Minute); owned.Load() != int64(partitions) || owners.Load() != int64(*joinMembers); {
-			if pause(b.Context(), 10*time.Millisecond); time.Now().After(deadline) {
+			if timeutil.Sleep(b.Context(), 10*time.Millisecond); time.Now().After(deadline) {
 				b.Fatalf("%d members have %d of %d partitions", owners.Load(), owned.Load(), partitions)
 			}
 		}
@@ -77,7 +79,7 @@ func BenchmarkJoin(b *testing.B) {
 
 	var waits []time.Duration
 	for b.Loop() {
-		pause(b.Context(), rand.N(time.Second)) // so that joins are not in step with the heartbeats
+		timeutil.Sleep(b.Context(), rand.N(time.Second)) // so that joins are not in step with the heartbeats
 		began := time.Now()
 		c, assigned := join()
 		<-assigned

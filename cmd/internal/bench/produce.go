@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // stickyBytes is how much goes to one partition before another has its turn.
@@ -71,7 +72,7 @@ func (r *run) awaited() bool { return r.counted() < r.sent.Load() }
 // endAfter ends the run once the senders have returned and all their records are counted.
 func (r *run) endAfter(sending *sync.WaitGroup) {
 	for sending.Wait(); r.awaited() && r.ctx.Err() == nil; {
-		pause(r.ctx, time.Millisecond)
+		timeutil.Sleep(r.ctx, time.Millisecond)
 	}
 	r.end(errDone)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // Config says what to measure. A run ends at the first of Records and Duration; 0 is no limit.
@@ -123,14 +124,7 @@ func (r *run) bounds(ctx context.Context) (starts, ends map[int32]kadm.ListedOff
 		if ctx.Err() != nil || errors.Is(err, client.ErrDenied) {
 			return nil, nil, fmt.Errorf("find the ends of topic %q: %w", r.Topic, err)
 		}
-		pause(ctx, 50*time.Millisecond)
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+		timeutil.Sleep(ctx, 50*time.Millisecond)
 	}
 }
 

@@ -3,6 +3,8 @@ package bench
 import (
 	"math"
 	"time"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // overtime is how long after Config.Duration records are still sent that were due within it.
@@ -44,7 +46,7 @@ func (r *run) pace(number int, window chan<- struct{}, send func(i int64, due ti
 			return
 		case r.Rate > 0:
 			if due = r.due(i); due > now {
-				pause(r.ctx, due-now)
+				timeutil.Sleep(r.ctx, due-now)
 			}
 			if r.ctx.Err() != nil {
 				return

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/internal/testing/testbinary"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -169,7 +170,7 @@ func BenchmarkQuota(b *testing.B) {
 			_, err := Produce(ctx, flood)
 			ended <- err
 		}()
-		pause(ctx, lead)
+		timeutil.Sleep(ctx, lead)
 		beside = append(beside, p99())
 		if stop(); !errors.Is(<-ended, context.Canceled) {
 			b.Fatal("the flood has ended early")

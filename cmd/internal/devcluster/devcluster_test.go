@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/inprocess"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -92,7 +93,7 @@ func TestSamplesAreLiveAndGoWithTheCluster(t *testing.T) {
 		}
 		for _, s := range Samples[:2] {
 			for committed(s) < s.partitions {
-				sleep(ctx, 20*time.Millisecond)
+				timeutil.Sleep(ctx, 20*time.Millisecond)
 			}
 		}
 		if lag := must(c.Admin().Kadm().Lag(ctx, "sample.analytics"))(t)["sample.analytics"].Lag.Total(); lag < 20 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -143,7 +144,7 @@ func (s *samples) run(ctx context.Context, sample Sample) {
 		})
 	}
 	failing := false
-	for sleep(ctx, produceInterval) {
+	for timeutil.Sleep(ctx, produceInterval) {
 		err := s.client.Produce(ctx, sample.records(time.Now(), produceInterval)...)
 		switch {
 		case ctx.Err() != nil:
@@ -162,21 +163,11 @@ func (s *samples) consume(ctx context.Context, sample Sample) error {
 	handle := func(_ context.Context, record *client.Record) error {
 		lag := time.Duration(float64(sample.lag) * (1 + 2*wave(record.Timestamp)) / 3)
 		// A user's record may have any timestamp, so the wait has a bound of its own.
-		sleep(ctx, min(lag-time.Since(record.Timestamp), lag))
+		timeutil.Sleep(ctx, min(lag-time.Since(record.Timestamp), lag))
 		return ctx.Err()
 	}
 	return s.client.Run(ctx, handle, client.Topics(sample.Topic), client.Group(sample.Group),
 		client.ByPartition(sample.partitions), client.CommitEvery(time.Second))
-}
-
-// sleep reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 // close has the groups leave, so that the next start on kept data does not wait for their sessions.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 func check(t *testing.T, err error) {
@@ -29,7 +30,7 @@ func eventually(t *testing.T, look func() error) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for err := look(); err != nil; err = look() {
-		if !sleep(ctx, 20*time.Millisecond) {
+		if !timeutil.Sleep(ctx, 20*time.Millisecond) {
 			t.Fatal(err)
 		}
 	}

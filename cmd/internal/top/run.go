@@ -13,6 +13,7 @@ import (
 	tea "charm.land/bubbletea/v2"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // Options say how a cluster is read, and where it is shown.
@@ -54,7 +55,7 @@ func Run(ctx context.Context, c *client.Client, o Options) error {
 		})
 	})
 	polling.Go(func() {
-		for sleep(ctx, time.Until(time.Now().Truncate(time.Second).Add(time.Second))) {
+		for timeutil.Sleep(ctx, time.Until(time.Now().Truncate(time.Second).Add(time.Second))) {
 			program.Send(clockMsg(time.Now()))
 		}
 	})
@@ -74,19 +75,10 @@ func (o Options) poll(ctx context.Context, rest time.Duration, read func(context
 		read(limited)
 		cancel()
 		took := time.Since(begin)
-		if !sleep(ctx, max(o.Interval-took, min(rest*took, patience))) {
+		if !timeutil.Sleep(ctx, max(o.Interval-took, min(rest*took, patience))) {
 			return
 		}
 	}
-}
-
-// sleep reports whether the time has passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }
 
 // Measure reads the cluster twice, an interval apart. It gives the topics by rate, without the
@@ -96,7 +88,7 @@ func Measure(ctx context.Context, c *client.Client, o Options) (*Snapshot, error
 	var t tracker
 	r := &reader{client: c}
 	for i := range 2 {
-		if i > 0 && !sleep(ctx, o.Interval) {
+		if i > 0 && !timeutil.Sleep(ctx, o.Interval) {
 			return nil, ctx.Err()
 		}
 		limited, cancel := context.WithTimeout(ctx, o.Timeout)

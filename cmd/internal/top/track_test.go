@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 var start = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
@@ -142,7 +144,7 @@ func TestPollKeepsItsPaceAndRestsAfterSlowReadings(t *testing.T) {
 		first := time.Now()
 		Options{Interval: time.Second, Timeout: 10 * time.Second}.poll(ctx, 3, func(ctx context.Context) {
 			begins = append(begins, time.Since(first))
-			if sleep(ctx, takes[len(begins)-1]); len(begins) == len(takes) {
+			if timeutil.Sleep(ctx, takes[len(begins)-1]); len(begins) == len(takes) {
 				cancel()
 			}
 		})

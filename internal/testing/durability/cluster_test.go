@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metamodel"
@@ -271,7 +272,7 @@ func (c *cluster) leader(partition int32) *node {
 				return c.nodes[leader-1]
 			}
 		}
-		if !sleep(ctx, 20*time.Millisecond) {
+		if !timeutil.Sleep(ctx, 20*time.Millisecond) {
 			c.t.Fatalf("partition %d has no leader after %s: %v", partition, waitLimit, err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/internal/testing/testbinary"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -73,7 +74,7 @@ func (r *groupRun) coordinator() int {
 		if n := int(found.NodeID); found.Err == nil && n >= 1 && r.cluster.Running(n) {
 			return n
 		}
-		if !sleep(ctx, watchInterval) {
+		if !timeutil.Sleep(ctx, watchInterval) {
 			r.Fatalf("the group has no coordinator: %v", found.Err)
 		}
 	}
@@ -100,7 +101,7 @@ func (r *groupRun) progresses(after string) {
 		for p := range now {
 			stuck = stuck || now[p] <= before[p]
 		}
-		if stuck && !sleep(ctx, 10*time.Millisecond) {
+		if stuck && !timeutil.Sleep(ctx, 10*time.Millisecond) {
 			r.Fatalf("%s: positions were %v and are %v after %s; %v", after, before, now, progressLimit, r.faults.Err())
 		}
 	}
@@ -129,7 +130,7 @@ func (r *groupRun) stable() {
 		if diff := cmp.Diff([]int{1, 1, 1}, shares); diff == "" && state == "Stable" {
 			return
 		}
-		if !sleep(ctx, watchInterval) {
+		if !timeutil.Sleep(ctx, watchInterval) {
 			r.Fatalf("the group is %q with partitions %v, %v", state, shares, err)
 		}
 	}
@@ -156,10 +157,10 @@ func TestCoordinatorKills(t *testing.T) {
 	ends, err := r.load.Ends(ctx)
 	must(t, err)
 	r.load.WaitRead(ctx, ends, nil, r.group)
-	for cmp.Diff(ends, r.committed()) != "" && sleep(ctx, watchInterval) {
+	for cmp.Diff(ends, r.committed()) != "" && timeutil.Sleep(ctx, watchInterval) {
 	}
 	positions, ok := r.load.Positions(ctx, r.admin, r.group)
-	for !ok && sleep(ctx, watchInterval) {
+	for !ok && timeutil.Sleep(ctx, watchInterval) {
 		positions, ok = r.load.Positions(ctx, r.admin, r.group)
 	}
 	if diff := cmp.Diff(r.committed(), positions); diff != "" {

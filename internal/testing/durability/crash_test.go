@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -201,7 +202,7 @@ func (r *crashRun) cutOff(victim *node, f fault) {
 // duplicate.
 func (r *crashRun) resetClients() {
 	for range 50 {
-		sleep(context.Background(), time.Duration(1+r.rng.IntN(20))*time.Millisecond)
+		timeutil.Sleep(context.Background(), time.Duration(1+r.rng.IntN(20))*time.Millisecond)
 		r.network.Reset("client", r.nodes[r.rng.IntN(len(r.nodes))].host())
 	}
 	r.resumed(time.Now(), "connections of clients reset")
@@ -273,7 +274,7 @@ func (r *crashRun) check() {
 			r.t.Fatalf("partition %d has %d good replicas", partition, len(replicas))
 		}
 		for _, replica := range replicas {
-			for !replica.Reaches(ends[partition]) && sleep(ctx, 10*time.Millisecond) {
+			for !replica.Reaches(ends[partition]) && timeutil.Sleep(ctx, 10*time.Millisecond) {
 			}
 		}
 		r.ledger.CheckAll(replicas, ends[partition])
@@ -347,7 +348,7 @@ func (lyingFile) Sync() error { return nil }
 // found out by the first power cut. Without this, the other tests prove nothing.
 func TestOracleSeesLyingDisks(t *testing.T) {
 	r := newCrashRun(t, seedOf(t), func(fs bootFS) vfs.FS { return lyingFS{fs} })
-	sleep(t.Context(), 300*time.Millisecond)
+	timeutil.Sleep(t.Context(), 300*time.Millisecond)
 	for _, n := range r.nodes {
 		n.freeze(crashfs.KeepNothing)
 	}
@@ -368,7 +369,7 @@ func TestCrashes(t *testing.T) {
 	r := newCrashRun(t, seedOf(t), honest)
 	for range *roundsFlag {
 		for _, i := range r.rng.Perm(len(everyFault)) {
-			sleep(t.Context(), time.Duration(100+r.rng.IntN(400))*time.Millisecond)
+			timeutil.Sleep(t.Context(), time.Duration(100+r.rng.IntN(400))*time.Millisecond)
 			r.inject(everyFault[i])
 		}
 	}

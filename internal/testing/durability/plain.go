@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -48,14 +49,14 @@ type plain struct {
 
 func (p *plain) run() {
 	defer p.client.Close()
-	for n := int64(0); sleep(p.load.producing, plainPause); n++ {
+	for n := int64(0); timeutil.Sleep(p.load.producing, plainPause); n++ {
 		e := Event{Producer: p.id, Partition: int32(n % int64(p.load.target.Partitions)), Sequence: n / int64(p.load.target.Partitions)}
 		p.load.sent.Add(1)
 		p.load.gate.RLock()
 		sent := p.send(e, n)
 		p.load.gate.RUnlock()
 		if !sent {
-			sleep(p.load.producing, 10*time.Millisecond)
+			timeutil.Sleep(p.load.producing, 10*time.Millisecond)
 		}
 	}
 }

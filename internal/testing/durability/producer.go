@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // maxBuffered bounds the records that a producer has in flight.
@@ -111,19 +113,7 @@ func (p *pace) wait(ctx context.Context, n int64) bool {
 	case late >= time.Second: // after an outage, catch up at no more than double speed
 		p.began = p.began.Add(late / 2)
 	case late < 0:
-		return sleep(ctx, -late)
+		return timeutil.Sleep(ctx, -late)
 	}
 	return ctx.Err() == nil
-}
-
-// sleep waits for d. It returns false if ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // Ends asks for the log ends, by partition, until all are known: high watermarks of
@@ -34,7 +36,7 @@ func (l *Load) Ends(ctx context.Context) ([]int64, error) {
 		if known == len(ends) {
 			break
 		}
-		if !sleep(ctx, watchInterval) {
+		if !timeutil.Sleep(ctx, watchInterval) {
 			return nil, fmt.Errorf("log ends are not known: %d of %d: %w", known, len(ends), errOr(err, ctx.Err()))
 		}
 	}
@@ -68,7 +70,7 @@ func (l *Load) WaitRead(ctx context.Context, ends []int64, readers []*Reader, gr
 		if missing == "" {
 			return
 		}
-		if !sleep(ctx, watchInterval) {
+		if !timeutil.Sleep(ctx, watchInterval) {
 			l.faults.Add(MN, "%s", missing)
 			return
 		}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // watchInterval is the pause between two polls.
@@ -24,7 +26,7 @@ func (l *Load) Watch(group *Group) error {
 	w := &watch{load: l, group: group, admin: kadm.NewClient(client), ends: make([]int64, l.target.Partitions), positions: make([]int64, l.target.Partitions)}
 	l.others.Go(func() {
 		defer client.Close()
-		for sleep(l.context, watchInterval) {
+		for timeutil.Sleep(l.context, watchInterval) {
 			var both sync.WaitGroup
 			both.Go(w.pollEnds)
 			both.Go(w.pollPositions)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/kafkajars"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // brokers is also the number of replicas.
@@ -131,8 +132,8 @@ func (c *cluster) startUntil(ctx context.Context, pattern string) error {
 	}
 	for n := 1; n <= brokers; n++ {
 		for ready := regexp.MustCompile(pattern); !ready.MatchString(contents(c.LogFile(n))); {
-			if err := sleep(ctx, 200*time.Millisecond); err != nil {
-				return fmt.Errorf("broker %d is not ready: %w", n, err)
+			if !timeutil.Sleep(ctx, 200*time.Millisecond) {
+				return fmt.Errorf("broker %d is not ready: %w", n, context.Cause(ctx))
 			}
 		}
 	}
@@ -176,13 +177,4 @@ func (c *cluster) bind(s step, topic string) step {
 		s.Pids, s.Dirs = append(s.Pids, c.Pid(n)), append(s.Dirs, c.DataDir(n))
 	}
 	return s
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // A runner gives the systems their turns.
@@ -150,11 +151,12 @@ func (r *runner) idle(ctx context.Context, s step) (figures, error) {
 		}
 	}
 	written, second := time.Since(start), time.Duration(r.scale*float64(time.Second))
-	if err := sleep(ctx, 75*second); err != nil {
-		return nil, err
+	if !timeutil.Sleep(ctx, 75*second) {
+		return nil, context.Cause(ctx)
 	}
 	before := usageOf(s.Pids...)
-	err := sleep(ctx, 30*second)
+	timeutil.Sleep(ctx, 30*second)
+	err := context.Cause(ctx)
 	after := usageOf(s.Pids...)
 	return figures{
 		"written_s":    written.Seconds(),

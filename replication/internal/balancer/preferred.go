@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/replication/internal/syncutil"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 )
@@ -71,7 +71,7 @@ func (b *PreferredLeaders) round(ctx context.Context) {
 			unfit[move.to] = blamesTarget(err)
 			b.config.Logger.Debug("leadership does not go back to the preferred replica", "topic", move.topic, "partition", move.group.Partition, "err", err)
 		}
-		if !syncutil.Sleep(ctx, balancePause) {
+		if !timeutil.Sleep(ctx, balancePause) {
 			return
 		}
 	}

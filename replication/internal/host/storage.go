@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/diskerr"
@@ -14,7 +15,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/replicastore"
-	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -80,7 +80,7 @@ func (h *Host) openStorage() (err error) {
 
 // closeIdleFiles keeps idle partitions from holding a file open.
 func (h *Host) closeIdleFiles(ctx context.Context) {
-	for syncutil.Sleep(ctx, closeIdleInterval) {
+	for timeutil.Sleep(ctx, closeIdleInterval) {
 		h.files.CloseIdle()
 	}
 }

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/raftutil"
-	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
@@ -124,7 +124,7 @@ func (e *endCheckpoints) run(ctx context.Context) {
 	if !awaitOpened(ctx, e.config) {
 		return
 	}
-	for stored := e.encode(false); syncutil.Sleep(ctx, endsInterval*time.Duration(1+len(stored)/logEndSize/endsPerInterval)); {
+	for stored := e.encode(false); timeutil.Sleep(ctx, endsInterval*time.Duration(1+len(stored)/logEndSize/endsPerInterval)); {
 		if now := e.encode(false); !bytes.Equal(now, stored) && saveState(e.config, endsName, now) {
 			stored = now
 		}

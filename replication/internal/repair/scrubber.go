@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/raftutil"
-	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
@@ -86,9 +86,9 @@ func (s *scrubber) run(ctx context.Context) {
 	if now := time.Now().UnixMilli(); !known || state.begun > now { // a clock was wrong
 		state = scrubState{begun: now, done: len(c.Replicas.All()) == 0}
 	}
-	for syncutil.Sleep(ctx, min(scrubDelay, interval)) {
+	for timeutil.Sleep(ctx, min(scrubDelay, interval)) {
 		if state.done {
-			if !syncutil.Sleep(ctx, min(interval, interval-time.Since(time.UnixMilli(state.begun)))) {
+			if !timeutil.Sleep(ctx, min(interval, interval-time.Since(time.UnixMilli(state.begun)))) {
 				return
 			}
 			state = scrubState{begun: time.Now().UnixMilli()}
@@ -154,7 +154,7 @@ func pacer(ctx context.Context, counters *counters, bytesPerSecond int64) func(b
 	return func(bytes int64) error {
 		counters.scrubbed.Add(bytes)
 		if owed += bytes; owed >= bytesPerSecond/pausesPerSecond {
-			syncutil.Sleep(ctx, time.Duration(float64(time.Second)*float64(owed)/float64(max(1, bytesPerSecond))))
+			timeutil.Sleep(ctx, time.Duration(float64(time.Second)*float64(owed)/float64(max(1, bytesPerSecond))))
 			owed = 0
 		}
 		return ctx.Err()

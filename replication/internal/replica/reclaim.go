@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/replication/internal/diskspace"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/syncutil"
@@ -42,7 +43,7 @@ func (p *Replica) awaitReclaimed(ctx context.Context, term segment.Term, start s
 	for _, node := range p.InSyncNodes(p.config.Up) {
 		backoff := syncutil.Backoff{Min: trimPoll, Max: reclaimedPoll}
 		for !raftutil.RunsOn(p.config.Local, node) && p.stillHolds(ctx, node, start) {
-			if !syncutil.Sleep(ctx, backoff.Next()) {
+			if !timeutil.Sleep(ctx, backoff.Next()) {
 				return fmt.Errorf("%w: the log start has moved, and broker %d has not removed the files yet: %w", ErrUnknownOutcome, node, ctx.Err())
 			}
 		}

@@ -3,7 +3,7 @@
 //
 //	backoff := syncutil.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 //	for try() != nil {
-//		if !syncutil.Sleep(ctx, backoff.Next()) {
+//		if !timeutil.Sleep(ctx, backoff.Next()) {
 //			return ctx.Err()
 //		}
 //	}

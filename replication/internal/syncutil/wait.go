@@ -34,13 +34,3 @@ func (b *Backoff) Next() time.Duration {
 
 // Reset makes the next pause Min again.
 func (b *Backoff) Reset() { b.last = 0 }
-
-// Sleep waits for d; it returns false if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

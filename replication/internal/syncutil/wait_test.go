@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 func TestBackoffDoublesUpToMaxAndResets(t *testing.T) {
@@ -28,7 +30,7 @@ func TestWaitsEndWithTheContext(t *testing.T) {
 		if err := Poll(ctx, time.Second, func() bool { calls++; return calls == 3 }); err != nil || calls != 3 {
 			t.Errorf("Poll returned %v after %d calls, want nil after 3", err, calls)
 		}
-		if !Sleep(ctx, time.Second) || Sleep(ctx, time.Hour) {
+		if !timeutil.Sleep(ctx, time.Second) || timeutil.Sleep(ctx, time.Hour) {
 			t.Error("Sleep must succeed before the deadline and fail at it")
 		}
 		if err := Poll(ctx, time.Second, func() bool { return false }); !errors.Is(err, context.DeadlineExceeded) {

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -177,7 +177,7 @@ func (s *testbed) leader(ctx context.Context, name string, partition int, not ..
 		if err == nil && partition < len(st.leaders) && st.leaders[partition] != 0 && !slices.Contains(not, st.leaders[partition]) {
 			return st.leaders[partition], nil
 		}
-		if !command.Sleep(waiting, 20*time.Millisecond) {
+		if !timeutil.Sleep(waiting, 20*time.Millisecond) {
 			return 0, errors.Join(fmt.Errorf("%s partition %d has no leader but %v: %w", name, partition, not, waiting.Err()), err)
 		}
 	}
@@ -207,7 +207,7 @@ func (s *testbed) elections(ctx context.Context) (int, error) {
 			}
 			return sum, nil
 		}
-		if !command.Sleep(waiting, 50*time.Millisecond) {
+		if !timeutil.Sleep(waiting, 50*time.Millisecond) {
 			return 0, fmt.Errorf("not every partition has a leader, their epochs are %v: %w", epochs, errors.Join(append(faults, waiting.Err())...))
 		}
 	}
@@ -228,7 +228,7 @@ func (s *testbed) waitInSync(ctx context.Context) string {
 func (s *testbed) waitReached(ctx context.Context, ends []int64) string {
 	for {
 		missing := s.lagging(ctx, ends)
-		if missing == "" || !command.Sleep(ctx, 50*time.Millisecond) {
+		if missing == "" || !timeutil.Sleep(ctx, 50*time.Millisecond) {
 			return missing
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 func killLeaders(ctx context.Context, s *testbed) error {
@@ -22,7 +22,7 @@ func killLeaders(ctx context.Context, s *testbed) error {
 		if err := s.killed(ctx, n); err != nil {
 			return err
 		}
-		command.Sleep(ctx, time.Second)
+		timeutil.Sleep(ctx, time.Second)
 		if err := s.restart(ctx, n); err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func killAll(ctx context.Context, s *testbed) error {
 			if err := s.cluster.StartNode(i + 1); err != nil {
 				return err
 			}
-			command.Sleep(ctx, time.Duration(s.rng.IntN(300))*time.Millisecond)
+			timeutil.Sleep(ctx, time.Duration(s.rng.IntN(300))*time.Millisecond)
 		}
 		for _, n := range s.others() {
 			if err := s.cluster.WaitReady(ctx, n); err != nil {
@@ -78,7 +78,7 @@ func killAll(ctx context.Context, s *testbed) error {
 			}
 		}
 		s.resumed(ctx, time.Now(), "all brokers are ready again")
-		command.Sleep(ctx, 500*time.Millisecond)
+		timeutil.Sleep(ctx, 500*time.Millisecond)
 	}
 	return nil
 }
@@ -92,14 +92,14 @@ func pausedMajorities(ctx context.Context, s *testbed) error {
 		if err := errors.Join(s.pause(a), s.pause(b)); err != nil {
 			return err
 		}
-		command.Sleep(ctx, 2*time.Second)
+		timeutil.Sleep(ctx, 2*time.Second)
 		if err := s.cluster.Kill(c); err != nil {
 			return err
 		}
 		if err := errors.Join(s.resume(a), s.resume(b), s.pause(d), s.pause(e)); err != nil {
 			return err
 		}
-		command.Sleep(ctx, 4*time.Second) // a and b alone are no majority
+		timeutil.Sleep(ctx, 4*time.Second) // a and b alone are no majority
 		if err := s.majority(ctx, c, d, e); err != nil {
 			return err
 		}
@@ -162,7 +162,7 @@ func killWhileRecovering(ctx context.Context, s *testbed) error {
 		if err := s.cluster.StartNode(n); err != nil {
 			return err
 		}
-		command.Sleep(ctx, time.Duration(1+s.rng.IntN(150))*time.Millisecond)
+		timeutil.Sleep(ctx, time.Duration(1+s.rng.IntN(150))*time.Millisecond)
 		if err := s.cluster.Kill(n); err != nil {
 			return err
 		}
@@ -208,7 +208,7 @@ func killCoordinators(ctx context.Context, s *testbed) error {
 		}
 		since, before := time.Now(), s.crowd.Group.CommittedSum()
 		for s.crowd.Group.CommittedSum() <= before {
-			if !command.Sleep(ctx, 10*time.Millisecond) {
+			if !timeutil.Sleep(ctx, 10*time.Millisecond) {
 				s.faults.Add(durability.LV, "no position was committed after SIGKILL of the coordinator")
 				return ctx.Err()
 			}
@@ -217,7 +217,7 @@ func killCoordinators(ctx context.Context, s *testbed) error {
 		if err := s.restart(ctx, n); err != nil {
 			return err
 		}
-		command.Sleep(ctx, 500*time.Millisecond)
+		timeutil.Sleep(ctx, 500*time.Millisecond)
 	}
 	return nil
 }
@@ -232,7 +232,7 @@ func (s *testbed) coordinator(ctx context.Context) (int, error) {
 		if found[group].Err == nil && n >= 1 && n <= s.cluster.Nodes() && s.crowd.Group.CommittedSum() > 0 {
 			return n, nil
 		}
-		if !command.Sleep(waiting, 50*time.Millisecond) {
+		if !timeutil.Sleep(waiting, 50*time.Millisecond) {
 			return 0, fmt.Errorf("the group has no coordinator, or has committed nothing: %w", errors.Join(waiting.Err(), found[group].Err))
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // fullDisk fills a broker's disk for a while. The others keep serving. The broker must neither exit
@@ -17,7 +17,7 @@ func fullDisk(ctx context.Context, s *testbed, n int) error {
 	}
 	since := time.Now()
 	s.resumed(ctx, since, "the disk was full")
-	command.Sleep(ctx, 5*time.Second)
+	timeutil.Sleep(ctx, 5*time.Second)
 	s.mustStayUp(n, "its disk was full")
 	since = time.Now()
 	if err := s.volumes[n-1].empty(); err != nil {
@@ -64,7 +64,7 @@ func startWithFullDisk(ctx context.Context, s *testbed) error {
 		if err := s.cluster.StartNode(n); err != nil {
 			return err
 		}
-		command.Sleep(ctx, 2*time.Second)
+		timeutil.Sleep(ctx, 2*time.Second)
 	}
 	s.tell("the broker with a full disk runs", "%t", s.cluster.Running(n))
 	if err := s.volumes[n-1].empty(); err != nil {
@@ -95,12 +95,12 @@ func hungLeader(ctx context.Context, s *testbed) error {
 		}
 		s.note("another leader after the disk hung", time.Since(since))
 		s.resumed(ctx, since, "the disk hung")
-		command.Sleep(ctx, 5*time.Second)
+		timeutil.Sleep(ctx, 5*time.Second)
 		s.mustStayUp(n, "its disk hung")
 		if err := s.volumes[n-1].thaw(); err != nil {
 			return err
 		}
-		command.Sleep(ctx, 2*time.Second)
+		timeutil.Sleep(ctx, 2*time.Second)
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func hungFollower(ctx context.Context, s *testbed) error {
 	}
 	since := time.Now()
 	s.resumed(ctx, since, "the disk of a follower hung")
-	command.Sleep(ctx, 30*time.Second)
+	timeutil.Sleep(ctx, 30*time.Second)
 	return s.volumes[n-1].thaw()
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // returnLimit is how soon a returning follower must receive entries: 200 ms, plus the time of the
@@ -74,7 +74,7 @@ func absentFollower(ctx context.Context, s *testbed) error {
 	n := s.others(leader)[0]
 	goOn := s.load.Pause() // so that what it holds is known
 	var since time.Time
-	command.Sleep(ctx, time.Second)
+	timeutil.Sleep(ctx, time.Second)
 	before, err := s.sizes(ctx, n, topic)
 	if err == nil {
 		since = time.Now()
@@ -88,7 +88,7 @@ func absentFollower(ctx context.Context, s *testbed) error {
 		return err
 	}
 	s.resumedAfterSilence(ctx, since, "a broker fell silent")
-	command.Sleep(ctx, time.Minute)
+	timeutil.Sleep(ctx, time.Minute)
 	client, err := s.clientOfBroker(n) // one for all polls: TLS and a login for each would count as delay
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func absentFollower(ctx context.Context, s *testbed) error {
 		if more == partitions {
 			break
 		}
-		if !command.Sleep(waiting, 5*time.Millisecond) {
+		if !timeutil.Sleep(waiting, 5*time.Millisecond) {
 			return errors.Join(fmt.Errorf("a follower that is back got entries of %d partitions: %w", more, waiting.Err()), err)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // The names of the figures for what an idempotent producer sees when a broker goes down: the
@@ -63,7 +63,7 @@ func (s *testbed) stopped(ctx context.Context, n int) error {
 // the next measurement.
 func (s *testbed) calm(ctx context.Context) {
 	s.note(returnGap, s.load.Gaps().TakeRecent())
-	command.Sleep(ctx, calm)
+	timeutil.Sleep(ctx, calm)
 	s.note(calmGap, s.load.Gaps().TakeRecent())
 }
 

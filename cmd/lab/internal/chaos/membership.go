@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // movingLeadership keeps electing the preferred leaders while kills move leadership elsewhere.
@@ -33,7 +33,7 @@ func movingLeadership(ctx context.Context, s *testbed) error {
 		until := time.Now().Add(3 * time.Second)
 		for time.Now().Before(until) && ctx.Err() == nil {
 			moved += s.electPreferred(ctx, topic, partitions)
-			command.Sleep(ctx, 50*time.Millisecond)
+			timeutil.Sleep(ctx, 50*time.Millisecond)
 		}
 	}
 	s.tell("leaders moved on request", "%d", moved)
@@ -87,7 +87,7 @@ func foreignBroker(ctx context.Context, s *testbed) error {
 	if err := other.Start(ctx); err != nil {
 		return errors.Join(err, other.Close(ctx))
 	}
-	command.Sleep(ctx, 5*time.Second)
+	timeutil.Sleep(ctx, 5*time.Second)
 	s.resumed(ctx, time.Now(), "a stranger has the address of a broker")
 	st, err := s.describe(ctx, topic)
 	if err == nil {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -29,7 +29,7 @@ func (s *testbed) assign(ctx context.Context, replicas [][]int32) error {
 	defer cancel()
 	for {
 		err := s.assignOnce(waiting, replicas)
-		if err == nil || !command.Sleep(waiting, retryInterval) {
+		if err == nil || !timeutil.Sleep(waiting, retryInterval) {
 			return err
 		}
 	}
@@ -67,7 +67,7 @@ func (s *testbed) awaitMoved(ctx context.Context, replicas [][]int32) error {
 			}
 			err = errors.Join(looked, fmt.Errorf("the replicas are %v, not %v", st.replicas, replicas))
 		}
-		if !command.Sleep(waiting, retryInterval) {
+		if !timeutil.Sleep(waiting, retryInterval) {
 			return fmt.Errorf("%d partitions still move after %s: %w", moving, moveLimit, errors.Join(err, waiting.Err()))
 		}
 	}
@@ -136,14 +136,14 @@ func removedBroker(ctx context.Context, s *testbed) error {
 		return err
 	}
 	s.electPreferred(ctx, topic, partitions) // so that no leadership moves meanwhile
-	command.Sleep(ctx, time.Second)
+	timeutil.Sleep(ctx, time.Second)
 	return s.keepsLeaders(ctx, "a replaced broker came back", func() error {
 		since = time.Now()
 		if err := s.plug(n, true); err != nil {
 			return err
 		}
 		s.resumed(ctx, since, "the replaced broker came back")
-		command.Sleep(ctx, 8*time.Second)
+		timeutil.Sleep(ctx, 8*time.Second)
 		return nil
 	})
 }
@@ -170,7 +170,7 @@ func competingMoves(ctx context.Context, s *testbed) error {
 		for j, replicas := range [][][]int32{first, other} {
 			quarrel.Go(func() { errs[j] = s.assignOnce(ctx, replicas) })
 		}
-		command.Sleep(ctx, time.Duration(s.rng.IntN(300))*time.Millisecond)
+		timeutil.Sleep(ctx, time.Duration(s.rng.IntN(300))*time.Millisecond)
 		if err := s.cluster.Kill(n); err != nil {
 			return err
 		}
@@ -212,11 +212,11 @@ func replacedBroker(ctx context.Context, s *testbed) error {
 		return err
 	}
 	second := s.others(dead)[s.rng.IntN(s.cluster.Nodes()-1)]
-	command.Sleep(ctx, time.Duration(s.rng.IntN(200))*time.Millisecond)
+	timeutil.Sleep(ctx, time.Duration(s.rng.IntN(200))*time.Millisecond)
 	if err := s.cluster.Kill(second); err != nil {
 		return err
 	}
-	command.Sleep(ctx, 2*time.Second)
+	timeutil.Sleep(ctx, 2*time.Second)
 	if err := s.restart(ctx, second); err != nil {
 		return err
 	}

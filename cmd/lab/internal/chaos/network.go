@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // needlessLimit is how many elections, over all partitions, a fault may cause if it leaves each
@@ -66,11 +66,11 @@ func isolatedLeader(ctx context.Context, s *testbed) error {
 		}
 		s.note("another leader after the cut", time.Since(since))
 		s.resumed(ctx, since, "the leader was cut off")
-		command.Sleep(ctx, 3*time.Second)
+		timeutil.Sleep(ctx, 3*time.Second)
 		if err := s.network.lose(0, links...); err != nil {
 			return err
 		}
-		command.Sleep(ctx, time.Second)
+		timeutil.Sleep(ctx, time.Second)
 		if missing := s.waitInSync(ctx); missing != "" {
 			s.faults.Add(durability.LV, "%s", missing)
 		}
@@ -86,12 +86,12 @@ func partialCut(ctx context.Context, s *testbed) error {
 		}
 		since := time.Now()
 		s.resumed(ctx, since, "two brokers lost sight of each other")
-		command.Sleep(ctx, 3*time.Second)
+		timeutil.Sleep(ctx, 3*time.Second)
 		before, err := s.elections(ctx)
 		if err != nil {
 			return err
 		}
-		command.Sleep(ctx, 4*time.Second)
+		timeutil.Sleep(ctx, 4*time.Second)
 		after, err := s.elections(ctx)
 		if err != nil {
 			return err
@@ -119,11 +119,11 @@ func oneWayCuts(ctx context.Context, s *testbed) error {
 			}
 			since := time.Now()
 			s.resumed(ctx, since, "one direction was cut")
-			command.Sleep(ctx, 2*time.Second)
+			timeutil.Sleep(ctx, 2*time.Second)
 			if err := s.network.lose(0, link{a, b}); err != nil {
 				return err
 			}
-			command.Sleep(ctx, 500*time.Millisecond)
+			timeutil.Sleep(ctx, 500*time.Millisecond)
 			after, err := s.elections(ctx)
 			if err != nil {
 				return err
@@ -145,11 +145,11 @@ func flappingLink(ctx context.Context, s *testbed) error {
 		if err := s.network.lose(100, links...); err != nil {
 			return err
 		}
-		command.Sleep(ctx, time.Second)
+		timeutil.Sleep(ctx, time.Second)
 		if err := s.network.lose(0, links...); err != nil {
 			return err
 		}
-		command.Sleep(ctx, time.Second)
+		timeutil.Sleep(ctx, time.Second)
 	}
 	return nil
 }
@@ -163,11 +163,11 @@ func movingMinority(ctx context.Context, s *testbed) error {
 		}
 		since := time.Now()
 		s.resumed(ctx, since, "the minority moved")
-		command.Sleep(ctx, 4*time.Second)
+		timeutil.Sleep(ctx, 4*time.Second)
 		if err := s.network.lose(0, links...); err != nil {
 			return err
 		}
-		command.Sleep(ctx, 300*time.Millisecond) // the next majority has barely formed
+		timeutil.Sleep(ctx, 300*time.Millisecond) // the next majority has barely formed
 	}
 	return nil
 }
@@ -176,12 +176,12 @@ func farApart(ctx context.Context, s *testbed) error {
 	for _, p := range s.proxies {
 		p.set(impairment{delay: 50 * time.Millisecond, jitter: 25 * time.Millisecond})
 	}
-	command.Sleep(ctx, 5*time.Second) // elections caused by the change itself do not count
+	timeutil.Sleep(ctx, 5*time.Second) // elections caused by the change itself do not count
 	return s.keepsLeaders(ctx, "the brokers were far apart", func() error {
 		for _, p := range s.proxies {
 			p.set(farAway)
 		}
-		command.Sleep(ctx, 45*time.Second)
+		timeutil.Sleep(ctx, 45*time.Second)
 		return nil
 	})
 }
@@ -191,7 +191,7 @@ func flippedBytes(ctx context.Context, s *testbed) error {
 	for _, p := range s.proxies {
 		p.set(impairment{flips: 2_000})
 	}
-	command.Sleep(ctx, 25*time.Second)
+	timeutil.Sleep(ctx, 25*time.Second)
 	flips := int64(0)
 	for _, p := range s.proxies {
 		p.set(impairment{})
@@ -215,7 +215,7 @@ func silentMachine(ctx context.Context, s *testbed) error {
 			return err
 		}
 		s.resumedAfterSilence(ctx, since, "a broker fell silent")
-		command.Sleep(ctx, 3*time.Second)
+		timeutil.Sleep(ctx, 3*time.Second)
 		if err := s.plug(n, true); err != nil {
 			return err
 		}
@@ -228,6 +228,6 @@ func silentMachine(ctx context.Context, s *testbed) error {
 
 // cutClients only waits: every connection of the load is a flakyConn.
 func cutClients(ctx context.Context, s *testbed) error {
-	command.Sleep(ctx, 20*time.Second)
+	timeutil.Sleep(ctx, 20*time.Second)
 	return nil
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -101,7 +101,7 @@ func (s *testbed) overtake(ctx context.Context, name string, old int) (had int, 
 		if err = errors.Join(err, missing); err == nil && slices.Equal(got, want) {
 			return had, time.Since(since), nil
 		}
-		if !command.Sleep(waiting, 5*time.Millisecond) {
+		if !timeutil.Sleep(waiting, 5*time.Millisecond) {
 			return 0, 0, fmt.Errorf("the old leader's logs end with %+v, the others' with %+v: %w", got, want, errors.Join(err, waiting.Err()))
 		}
 	}
@@ -137,7 +137,7 @@ func (s *testbed) createLedBy(ctx context.Context, name string, leader int) erro
 			return nil
 		}
 		s.electPreferred(asking, name, floodPartitions)
-		if !command.Sleep(asking, 20*time.Millisecond) {
+		if !timeutil.Sleep(asking, 20*time.Millisecond) {
 			return errors.Join(fmt.Errorf("broker %d does not lead all of %s, but %v", leader, name, st.leaders), err)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // pausedLeader suspends a leader for 30 s. When it resumes it does not know that it was replaced,
@@ -32,7 +32,7 @@ func pausedLeader(ctx context.Context, s *testbed) error {
 		return err
 	}
 	s.resumedAfterSilence(ctx, since, "a leader was paused")
-	command.Sleep(ctx, 30*time.Second-time.Since(since))
+	timeutil.Sleep(ctx, 30*time.Second-time.Since(since))
 	ends, err := s.admin.ListEndOffsets(ctx, topic) // from the new leaders
 	if err == nil {
 		err = ends.Error()
@@ -44,7 +44,7 @@ func pausedLeader(ctx context.Context, s *testbed) error {
 	defer stop()
 	var asked sync.WaitGroup
 	asked.Go(func() { s.mustServeNothingStale(asking, n, ends) })
-	command.Sleep(ctx, 200*time.Millisecond) // so that the first request is waiting at the broker
+	timeutil.Sleep(ctx, 200*time.Millisecond) // so that the first request is waiting at the broker
 	err = s.resume(n)
 	asked.Wait()
 	return err
@@ -67,7 +67,7 @@ func (s *testbed) mustServeNothingStale(ctx context.Context, n int, ends kadm.Li
 		request.Topics = append(request.Topics, wanted)
 		response, err := request.RequestWith(ctx, s.client.Broker(n))
 		if err != nil {
-			command.Sleep(ctx, 10*time.Millisecond)
+			timeutil.Sleep(ctx, 10*time.Millisecond)
 			continue
 		}
 		for _, t := range response.Topics {
@@ -95,7 +95,7 @@ func pauseAll(ctx context.Context, s *testbed) error {
 			return err
 		}
 	}
-	command.Sleep(ctx, time.Minute)
+	timeutil.Sleep(ctx, time.Minute)
 	since := time.Now()
 	for _, n := range s.others() {
 		if err := s.resume(n); err != nil {

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // retransmission is how much later bytes arrive when the first attempt was lost, which is how a TCP
@@ -111,7 +111,7 @@ func (p *proxy) copy(to, from net.Conn) {
 	sending.Go(func() {
 		for parcel := range cable {
 			if wait := time.Until(parcel.due); wait > 0 {
-				command.Sleep(p.context, wait)
+				timeutil.Sleep(p.context, wait)
 			}
 			if _, err := to.Write(parcel.bytes); err != nil {
 				from.Close()

@@ -13,14 +13,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // helicalRot corrupts every replica under load, on each broker in a different third of the log. No
 // client reads there anymore, so the scrubbers must find it. The final check shows that the files
 // are equal again.
 func helicalRot(ctx context.Context, s *testbed) error {
-	command.Sleep(ctx, 3*time.Second)
+	timeutil.Sleep(ctx, 3*time.Second)
 	since := time.Now()
 	for _, n := range s.others() {
 		files, err := filepath.Glob(filepath.Join(s.cluster.DataDir(n), "topics", topic, "*", "*.log"))
@@ -33,7 +33,7 @@ func helicalRot(ctx context.Context, s *testbed) error {
 	}
 	for _, n := range s.others() {
 		var m map[string]float64
-		for ; m["corruptions_total"] < partitions || m["unhealed_ranges"] > 0; command.Sleep(ctx, 100*time.Millisecond) {
+		for ; m["corruptions_total"] < partitions || m["unhealed_ranges"] > 0; timeutil.Sleep(ctx, 100*time.Millisecond) {
 			var err error
 			if m, err = s.storageMetrics(ctx, n); err != nil {
 				return fmt.Errorf("wait for broker %d to heal: %w", n, err)

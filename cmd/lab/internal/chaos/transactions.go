@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -74,7 +74,7 @@ func (s *testbed) verifyTransactions(ctx context.Context) error {
 func (s *testbed) killAtCommit(ctx context.Context, within time.Duration) (int, error) {
 	select {
 	case n := <-s.transactions.Commits():
-		command.Sleep(ctx, time.Duration(s.rng.Int64N(int64(within))))
+		timeutil.Sleep(ctx, time.Duration(s.rng.Int64N(int64(within))))
 		return int(n), s.cluster.Kill(int(n))
 	case <-ctx.Done():
 		return 0, errors.New("no transaction is committed")
@@ -124,7 +124,7 @@ func killCoordinatorAndLeader(ctx context.Context, s *testbed) error {
 		if err = errors.Join(err, s.cluster.Kill(leader)); err != nil {
 			return err
 		}
-		command.Sleep(ctx, time.Second)
+		timeutil.Sleep(ctx, time.Second)
 		if err := errors.Join(s.cluster.StartNode(leader), s.restart(ctx, coordinator), s.cluster.WaitReady(ctx, leader)); err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func killCoordinatorAndLeader(ctx context.Context, s *testbed) error {
 func repeatMove(ctx context.Context, s *testbed) error {
 	made := func() int { return s.transactions.Moves()[s.scenario.favor] }
 	for kills := 0; kills < 4 || made() < leastMoves; kills++ {
-		if !command.Sleep(ctx, time.Second) {
+		if !timeutil.Sleep(ctx, time.Second) {
 			return fmt.Errorf("only %d times: %s", made(), s.scenario.favor)
 		}
 		if err := s.killCoordinatorAtCommit(ctx, 100*time.Millisecond); err != nil {
@@ -160,7 +160,7 @@ func fenceInstancesAndMembers(ctx context.Context, s *testbed) error {
 	}
 	fenced := func() int { return s.transactions.Moves()[txnload.ZombieFenced] }
 	for fenced() == 0 {
-		if !command.Sleep(ctx, time.Second) {
+		if !timeutil.Sleep(ctx, time.Second) {
 			return fmt.Errorf("never: %s", txnload.ZombieFenced)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // volumeBytes is the size of a broker's disk.
@@ -122,11 +122,11 @@ func (v *volume) thaw() error {
 // slow freezes and thaws the disk in turns until ctx ends, so that a sync waits for the rest of the
 // current freeze.
 func (v *volume) slow(ctx context.Context, frozen, thawed time.Duration) error {
-	for command.Sleep(ctx, thawed) {
+	for timeutil.Sleep(ctx, thawed) {
 		if err := v.freeze(); err != nil {
 			return err
 		}
-		command.Sleep(ctx, frozen)
+		timeutil.Sleep(ctx, frozen)
 		if err := v.thaw(); err != nil {
 			return err
 		}

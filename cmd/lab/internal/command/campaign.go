@@ -25,12 +25,3 @@ func Campaign(ctx context.Context, out io.Writer, name string, seed *int64, run 
 	}
 	return ErrReported
 }
-
-// Sleep waits for d or until ctx ends. It reports whether ctx is still live.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // cost is what one broker costs while nothing happens.
@@ -42,8 +43,8 @@ func watch(ctx context.Context, c *localcluster.Cluster, d time.Duration) ([]cos
 			return nil, err
 		}
 	}
-	if err := pause(ctx, d); err != nil {
-		return nil, err
+	if !timeutil.Sleep(ctx, d) {
+		return nil, ctx.Err()
 	}
 	costs := make([]cost, c.Nodes())
 	for i, b := range before { // all of /proc first, since counting goroutines costs CPU time

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // failoverLimit bounds how long the partitions of a dead broker may be without a leader.
@@ -56,7 +57,7 @@ func failover(ctx context.Context, c *localcluster.Cluster, partitions int) (led
 		if err == nil && of+without == 0 {
 			return led, time.Since(began), nil
 		}
-		if err := pause(ctx, 10*time.Millisecond); err != nil {
+		if !timeutil.Sleep(ctx, 10*time.Millisecond) {
 			return 0, 0, fmt.Errorf("%d partitions have no leader: %w", of+without, errors.Join(err, ctx.Err()))
 		}
 	}

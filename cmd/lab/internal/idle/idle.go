@@ -28,6 +28,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -90,8 +91,8 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := pause(ctx, o.settle); err != nil {
-		return err
+	if !timeutil.Sleep(ctx, o.settle) {
+		return ctx.Err()
 	}
 	before, err := terms(ctx, cluster.Addrs(), o.partitions)
 	if err != nil {
@@ -171,8 +172,8 @@ func create(ctx context.Context, addrs []string, partitions int) (time.Duration,
 		if led == partitions {
 			return time.Since(began), nil
 		}
-		if err := pause(ctx, 50*time.Millisecond); err != nil {
-			return 0, fmt.Errorf("%d of %d partitions have a leader: %w", led, partitions, errors.Join(err, failed))
+		if !timeutil.Sleep(ctx, 50*time.Millisecond) {
+			return 0, fmt.Errorf("%d of %d partitions have a leader: %w", led, partitions, errors.Join(ctx.Err(), failed))
 		}
 	}
 }
@@ -250,14 +251,4 @@ func get(ctx context.Context, url string) ([]byte, error) {
 		err = fmt.Errorf("%s: %s", url, response.Status)
 	}
 	return body, err
-}
-
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/server/security"
 )
 
@@ -243,7 +244,7 @@ func (m *migration) withKill(ctx context.Context, args ...string) error {
 	}
 	usual, victim, ended := time.Since(began), 1+m.rng.IntN(brokers), make(chan error, 1)
 	go func() { ended <- m.operator.run(ctx, args...) }()
-	command.Sleep(ctx, time.Duration((0.5+2*m.rng.Float64())*float64(usual)))
+	timeutil.Sleep(ctx, time.Duration((0.5+2*m.rng.Float64())*float64(usual)))
 	err := errors.Join(m.kill(victim), m.awaitClients(ctx), m.start(ctx, victim))
 	failed := <-ended
 	if err != nil || failed == nil {

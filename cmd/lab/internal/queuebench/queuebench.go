@@ -20,6 +20,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/bench"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // Command is the subcommand.
@@ -124,7 +125,7 @@ func (l load) awaitAssignments(ctx context.Context, c *kgo.Client, group string)
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	idle := func(m kmsg.ShareGroupDescribeResponseGroupMember) bool { return len(m.Assignment.TopicPartitions) == 0 }
-	for command.Sleep(ctx, 250*time.Millisecond) {
+	for timeutil.Sleep(ctx, 250*time.Millisecond) {
 		response, err := (&kmsg.ShareGroupDescribeRequest{GroupIDs: []string{group}}).RequestWith(ctx, c)
 		if err == nil && len(response.Groups[0].Members) == l.workers && !slices.ContainsFunc(response.Groups[0].Members, idle) {
 			return nil
@@ -149,7 +150,7 @@ func (l load) measure(ctx context.Context, producer *kgo.Client, workers []*kgo.
 	each(workers, func(w *kgo.Client) {
 		for working.Err() == nil {
 			for r := range w.PollFetches(working).RecordsAll() {
-				if l.handler > 0 && !command.Sleep(working, l.handler) {
+				if l.handler > 0 && !timeutil.Sleep(working, l.handler) {
 					break
 				}
 				if r.Offset < 2*int64(l.delayed) && r.Offset%2 == 0 {

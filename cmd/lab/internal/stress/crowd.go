@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // crowd is the connections of misbehaving clients.
@@ -71,10 +71,10 @@ func accepted(ctx context.Context, address string, user localcluster.Login) erro
 // stay waits for d. Meanwhile each connection sends the bytes, if any, once a second.
 func (c *crowd) stay(ctx context.Context, d time.Duration, repeats []byte) {
 	if repeats == nil {
-		command.Sleep(ctx, d)
+		timeutil.Sleep(ctx, d)
 		return
 	}
-	for began, sent := time.Now(), 0; time.Since(began) < d && command.Sleep(ctx, time.Millisecond); {
+	for began, sent := time.Now(), 0; time.Since(began) < d && timeutil.Sleep(ctx, time.Millisecond); {
 		for due := int(time.Since(began).Seconds() * float64(len(c.conns))); sent < due; sent++ {
 			_, _ = c.conns[sent%len(c.conns)].Write(repeats) // the broker may have closed it
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -204,7 +204,7 @@ func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, user 
 	var bad crowd
 	defer bad.leave()
 	var refused error
-	alone, err1 := good.measureUndisturbed(ctx, func() { command.Sleep(ctx, calmFor) })
+	alone, err1 := good.measureUndisturbed(ctx, func() { timeutil.Sleep(ctx, calmFor) })
 	before, err2 := memory(c.Pid(1), "VmRSS")
 	began := time.Now()
 	coming, err3 := good.measure(ctx, func() {

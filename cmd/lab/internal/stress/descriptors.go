@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // fewFiles is the broker's limit of open files, and how many connections each of its ports gets.
@@ -39,7 +39,7 @@ func descriptors(ctx context.Context, _ options, c *localcluster.Cluster) error 
 			}
 		}
 		most := 0
-		for i := 0; i < 50 && command.Sleep(ctx, 100*time.Millisecond); i++ {
+		for i := 0; i < 50 && timeutil.Sleep(ctx, 100*time.Millisecond); i++ {
 			files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", c.Pid(1)))
 			if err != nil {
 				return fmt.Errorf("count the broker's files: %w", err)

@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -137,7 +137,7 @@ func requesting(c *localcluster.Cluster, method string, body []byte) func(contex
 		for ctx.Err() == nil {
 			n, err := send(ctx, c.HTTPAddr(1+client%c.Nodes()))
 			if report(n, err); err != nil {
-				command.Sleep(ctx, time.Second)
+				timeutil.Sleep(ctx, time.Second)
 			}
 		}
 	}

@@ -26,6 +26,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // campaignLimit bounds a campaign, in case it hangs.
@@ -140,7 +141,7 @@ func restart(ctx context.Context, c *localcluster.Cluster, n int, away time.Dura
 	if err := c.Stop(ctx, n); err != nil {
 		return err
 	}
-	command.Sleep(ctx, away)
+	timeutil.Sleep(ctx, away)
 	if err := c.StartNode(n); err != nil {
 		return err
 	}

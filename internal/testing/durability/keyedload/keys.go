@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/rawclient"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -48,7 +49,7 @@ type operation struct {
 // round of Raft, and their reads meet appends in flight.
 func (l *Load) compete(ctx context.Context, c *client) {
 	topic := keyed.NewTopic(c, keyedTopic)
-	for rawclient.Sleep(ctx, time.Until(time.Now().Truncate(l.pause).Add(l.pause))) && c.Pause(ctx, 3*time.Millisecond) {
+	for timeutil.Sleep(ctx, time.Until(time.Now().Truncate(l.pause).Add(l.pause))) && c.Pause(ctx, 3*time.Millisecond) {
 		key := fmt.Sprint("key-", l.clock.Load()/keyTicks+c.Rand.Int64N(liveKeys))
 		version, err := int64(absent), error(nil)
 		if !c.OneIn(5) { // a deposed leader would fail the read, and so never get an append

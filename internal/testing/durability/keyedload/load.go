@@ -28,6 +28,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/checker"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/rawclient"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // OrdinaryTopic is the topic that gets only scheduled records.
@@ -144,7 +145,7 @@ func (l *Load) String() string {
 // AwaitAppends waits until another conditional append has passed.
 func (l *Load) AwaitAppends(ctx context.Context) error {
 	for before := l.Count(appended); l.Count(appended) == before; {
-		if !rawclient.Sleep(ctx, rawclient.PollInterval) {
+		if !timeutil.Sleep(ctx, rawclient.PollInterval) {
 			return errors.New(keyedTopic + " takes no conditional append")
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/testing/durability"
-	"github.com/millrace/millrace/internal/testing/durability/rawclient"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // longDelay, in pauses, lets a record wait through a compaction and a restart.
@@ -67,7 +67,7 @@ func (l *Load) play(ctx context.Context, c *client, schedule *keyed.Schedule, to
 		if p = (plan{map[string]int64{value: due.UnixMilli()}, true}); c.OneIn(2) {
 			return p, nil
 		}
-		rawclient.Sleep(ctx, min(l.pause, time.Until(due)-5*time.Millisecond)) // to race with the claim
+		timeutil.Sleep(ctx, min(l.pause, time.Until(due)-5*time.Millisecond)) // to race with the claim
 		c.Pause(ctx, 5*time.Millisecond)
 	}
 	pending, err := schedule.Cancel(ctx, id)
@@ -143,7 +143,7 @@ func (l *Load) awaitEmpty(ctx context.Context, c *client, target string) error {
 		if err != nil || len(live) == 0 {
 			l.counts[compacted] += gaps
 			return err
-		} else if !rawclient.Sleep(ctx, 5*l.pause) {
+		} else if !timeutil.Sleep(ctx, 5*l.pause) {
 			return fmt.Errorf("these keys are left, with their offsets: %.300q", fmt.Sprint(live))
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/checker"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/rawclient"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -226,7 +227,7 @@ func (l *Load) String() string {
 func (l *Load) AwaitAccepts(ctx context.Context) error {
 	for _, p := range l.partitions {
 		for before := p.accepts.Load(); p.accepts.Load() == before; {
-			if !rawclient.Sleep(ctx, rawclient.PollInterval) {
+			if !timeutil.Sleep(ctx, rawclient.PollInterval) {
 				return fmt.Errorf("%s confirms no accept", p.Partition)
 			}
 		}

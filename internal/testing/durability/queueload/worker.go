@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/checker"
 	"github.com/millrace/millrace/internal/testing/durability/rawclient"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -139,10 +140,10 @@ func (s *session) misbehave(ctx context.Context) bool {
 		s.acknowledge(ctx, s.decide(1))
 		return false
 	case 2: // stall, and acknowledge what may be another worker's by then
-		return rawclient.Sleep(ctx, s.config.Lock) && s.Pause(ctx, 2*backoff)
+		return timeutil.Sleep(ctx, s.config.Lock) && s.Pause(ctx, 2*backoff)
 	case 3: // work for longer than one lock lasts
 		renewals, stint := slices.Repeat([]checker.Ack{checker.Renew}, len(s.tasks)), s.config.Lock*7/10
-		return rawclient.Sleep(ctx, stint) && s.acknowledge(ctx, renewals) && rawclient.Sleep(ctx, stint)
+		return timeutil.Sleep(ctx, stint) && s.acknowledge(ctx, renewals) && timeutil.Sleep(ctx, stint)
 	}
 	return true
 }

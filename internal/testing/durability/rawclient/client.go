@@ -20,6 +20,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/checker"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -130,23 +131,13 @@ func (c *Client) OneIn(n int) bool { return c.Rand.IntN(n) == 0 }
 
 // Pause waits for d on average. It returns false if ctx has ended.
 func (c *Client) Pause(ctx context.Context, d time.Duration) bool {
-	return Sleep(ctx, time.Duration(1+c.Rand.Int64N(2*int64(d))))
-}
-
-// Sleep waits for d. It returns false if ctx has ended.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
+	return timeutil.Sleep(ctx, time.Duration(1+c.Rand.Int64N(2*int64(d))))
 }
 
 // Await polls until pending returns nil. If ctx ends first, it returns what is pending.
 func Await(ctx context.Context, pending func() error) error {
 	for {
-		if err := pending(); err == nil || !Sleep(ctx, PollInterval) {
+		if err := pending(); err == nil || !timeutil.Sleep(ctx, PollInterval) {
 			return err
 		}
 	}
@@ -155,7 +146,7 @@ func Await(ctx context.Context, pending func() error) error {
 // Retry repeats an attempt until it returns nil or an error that is not retriable, or ctx ends.
 func Retry(ctx context.Context, attempt func() error) error {
 	for backoff := leastBackoff; ; backoff = min(2*backoff, mostBackoff) {
-		if err := attempt(); !Retriable(err) || !Sleep(ctx, backoff) {
+		if err := attempt(); !Retriable(err) || !timeutil.Sleep(ctx, backoff) {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/checker"
 	"github.com/millrace/millrace/internal/testing/durability/rawclient"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -45,7 +46,7 @@ func (c *copier) run(ctx, until context.Context) {
 		owned := c.partitions()
 		if len(owned) < len(before) && c.OneIn(2) {
 			// The member misses its rebalance timeout, and goes on with what it had.
-			rawclient.Sleep(until, rebalanceTimeout+time.Duration(c.Rand.IntN(200)-50)*time.Millisecond)
+			timeutil.Sleep(until, rebalanceTimeout+time.Duration(c.Rand.IntN(200)-50)*time.Millisecond)
 			if memberFenced(c.copy(ctx, before[c.Rand.IntN(len(before))], epoch)) {
 				c.count(ZombieFenced)
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/checker"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/rawclient"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -96,7 +97,7 @@ func (w *workClock) await(ctx context.Context, what string, ask func() (open boo
 		}
 		if open && overdue {
 			w.faults.Add(durability.TX, "%s: %s, after %v without faults: %v", checker.Stuck, what, stuckTimeouts*w.config.Timeout, err)
-		} else if rawclient.Sleep(ctx, rawclient.PollInterval) {
+		} else if timeutil.Sleep(ctx, rawclient.PollInterval) {
 			continue
 		}
 		return fmt.Errorf("%s: %w", what, err)

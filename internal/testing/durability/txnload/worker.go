@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/checker"
 	"github.com/millrace/millrace/internal/testing/durability/rawclient"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // Move is an unusual way to end a transaction. Its text names it in counts.
@@ -165,7 +166,7 @@ func (w *worker) finish(ctx context.Context, t *transaction) error {
 	case LateBatch:
 		return w.abortBeforeBatch(ctx, t)
 	case Deadline:
-		rawclient.Sleep(ctx, time.Until(t.began.Add(t.timeout))+time.Duration(w.Rand.IntN(24)-8)*time.Millisecond)
+		timeutil.Sleep(ctx, time.Until(t.began.Add(t.timeout))+time.Duration(w.Rand.IntN(24)-8)*time.Millisecond)
 		commit = true
 	}
 	if commit {

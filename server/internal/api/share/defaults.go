@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
@@ -101,7 +102,7 @@ func (h *Handler) forgetDefaults(ctx context.Context, id string) error {
 }
 
 func (h *Handler) forgetExpired(ctx context.Context) {
-	for pause(ctx, forgetEvery); ctx.Err() == nil; pause(ctx, forgetEvery) {
+	for timeutil.Sleep(ctx, forgetEvery); ctx.Err() == nil; timeutil.Sleep(ctx, forgetEvery) {
 		h.ForgetDefaults(ctx, slices.Collect(h.deps.Router.View().ConfiguredGroups()))
 	}
 }

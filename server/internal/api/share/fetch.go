@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api/fetch"
@@ -297,13 +298,6 @@ func (f *poll) delayFailure(ctx context.Context, wait time.Duration) {
 	if len(leaderless) > 0 {
 		f.deps.Router.AwaitLeaders(ctx, leaderless, wait, nil)
 	} else if lasting {
-		pause(ctx, min(wait, failedWait))
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
+		timeutil.Sleep(ctx, min(wait, failedWait))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/fetch"
@@ -84,7 +85,7 @@ func (h *Handler) Close() {
 // otherwise learn of them only at a fetch, which a queue without workers never sends.
 func (h *Handler) resumeLetters(ctx context.Context) {
 	const interval = 3 * time.Second
-	for pause(ctx, interval); ctx.Err() == nil; pause(ctx, interval) {
+	for timeutil.Sleep(ctx, interval); ctx.Err() == nil; timeutil.Sleep(ctx, interval) {
 		var states sharerpc.Resume
 		for id, g := range h.deps.Groups.ShareGroups {
 			for _, p := range g.Archiving() {

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -25,7 +26,7 @@ func (h *Handler) Heartbeat(ctx context.Context, r *kmsg.ShareGroupHeartbeatRequ
 	}
 	if failure != nil {
 		if r.MemberEpoch == 0 && failure.Code == kerr.GroupIDNotFound.Code { // franz-go joins again at once, for ever
-			pause(ctx, failedWait)
+			timeutil.Sleep(ctx, failedWait)
 		}
 		return &kmsg.ShareGroupHeartbeatResponse{ErrorCode: failure.Code, ErrorMessage: failure.Text()}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -120,7 +121,7 @@ func (l *Log) pace(ctx context.Context) {
 		l.mu.Lock()
 		behind := l.stats.QueuedBytes >= paceBytes && l.failingSince.IsZero()
 		l.mu.Unlock()
-		if !behind || !sleep(ctx, pacePause) {
+		if !behind || !timeutil.Sleep(ctx, pacePause) {
 			return
 		}
 	}
@@ -176,7 +177,7 @@ func (l *Log) Run(ctx context.Context) {
 	var counting sync.WaitGroup
 	defer counting.Wait()
 	counting.Go(func() {
-		for sleep(ctx, repeatPeriod) {
+		for timeutil.Sleep(ctx, repeatPeriod) {
 			l.tellRepeats()
 		}
 	})
@@ -193,19 +194,9 @@ func (l *Log) Run(ctx context.Context) {
 			l.appended(batch)
 		} else if ctx.Err() == nil {
 			l.failed(err)
-			sleep(ctx, retryPause)
+			timeutil.Sleep(ctx, retryPause)
 		}
 		signal(l.advanced)
-	}
-}
-
-// sleep reports whether the time has passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
