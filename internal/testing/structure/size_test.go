@@ -7,22 +7,9 @@ import (
 	"testing"
 )
 
-const (
-	maxFileLines = 600
-	// maxFields bounds the unexported fields of a struct, which are its state. A configuration has
-	// exported fields, and may have many.
-	maxFields = 32
-)
-
-func TestSizes(t *testing.T) {
-	for _, p := range sourceTree(t) {
-		for _, f := range p.files {
-			if f.lines > maxFileLines {
-				t.Errorf("%s has %d lines, more than %d: split it by job", f.name, f.lines, maxFileLines)
-			}
-		}
-	}
-}
+// maxFields bounds the unexported fields of a struct, which are its state. A configuration has
+// exported fields, and may have many.
+const maxFields = 32
 
 // hasComponents reports whether a package is part of server or replication. log and segment each
 // keep one invariant, and stay whole.

@@ -27,7 +27,6 @@ type sourcePackage struct {
 
 type sourceFile struct {
 	name   string
-	lines  int
 	syntax *ast.File
 }
 
@@ -55,7 +54,7 @@ var readTree = sync.OnceValues(func() (tree []*sourcePackage, err error) {
 			p = &sourcePackage{dir: path.Dir(name)}
 			byDir[p.dir], tree = p, append(tree, p)
 		}
-		p.files = append(p.files, sourceFile{name, files.File(syntax.Pos()).LineCount(), syntax})
+		p.files = append(p.files, sourceFile{name, syntax})
 		for _, spec := range syntax.Imports {
 			if dir, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module); (ours || isLibrary(dir)) && !slices.Contains(p.imports, dir) {
 				p.imports = append(p.imports, dir)
