@@ -1,11 +1,12 @@
-// Package deadletter remembers which records of a dead-letter topic have been redriven, and lets
-// one redrive of it run at a time.
+// Package deadletter sends the letters of a redrive, remembers which have been sent, and lets one
+// redrive of a topic run at a time.
 //
 // The command line and the broker share it, as they do package recordtext. It is not for programs.
 package deadletter
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -36,11 +37,22 @@ type Pass struct {
 }
 
 // Progress is which dead letters of a partition have been sent: all before Offset, which is the
-// group's committed offset, and those of Passes, which are the metadata of that offset. Its size
-// depends on the number of selections, not on how many records they took.
+// group's committed offset, and those of Passes and Ahead, which are the metadata of that offset.
+// Its size depends on the number of selections, not on how many records they took.
 type Progress struct {
 	Offset int64
 	Passes []Pass
+	// Ahead has the offsets of letters that were written although an earlier one of their batch has
+	// failed. They lie beyond the pass of their selection, which is always in Passes.
+	Ahead map[Selection][]int64
+}
+
+// storedPass is a Pass in the metadata. Versions that do not know Ahead ignore it, so they send those
+// letters again and skip none.
+type storedPass struct {
+	Pass
+	// Ahead has the distance of each offset from the one before, which takes less room.
+	Ahead []int64 `json:"ahead,omitempty"`
 }
 
 // metadataPrefix tells passes from the metadata that others commit, such as a member's ID.
@@ -49,8 +61,20 @@ const metadataPrefix = "redriven:"
 // ParseProgress reads a committed offset.
 func ParseProgress(offset int64, metadata string) (Progress, error) {
 	p := Progress{Offset: offset}
-	if passes, ok := strings.CutPrefix(metadata, metadataPrefix); ok {
-		return p, json.Unmarshal([]byte(passes), &p.Passes)
+	text, hasPasses := strings.CutPrefix(metadata, metadataPrefix)
+	if !hasPasses {
+		return p, nil
+	}
+
+	var stored []storedPass
+	if err := json.Unmarshal([]byte(text), &stored); err != nil {
+		return p, err
+	}
+
+	p.Ahead = map[Selection][]int64{}
+	for _, pass := range stored {
+		p.Passes = append(p.Passes, pass.Pass)
+		p.Ahead[pass.Selection] = fromDistances(pass.Ahead)
 	}
 	return p, nil
 }
@@ -60,26 +84,101 @@ func (p Progress) Metadata() string {
 	if len(p.Passes) == 0 {
 		return ""
 	}
+
+	var stored []storedPass
+	for _, pass := range p.Passes {
+		stored = append(stored, storedPass{Pass: pass, Ahead: toDistances(p.Ahead[pass.Selection])})
+	}
+
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(p.Passes) // strings and integers
+	_ = encoder.Encode(stored) // strings and integers
 	return metadataPrefix + strings.TrimSpace(text.String())
+}
+
+func toDistances(offsets []int64) (distances []int64) {
+	var previous int64
+	for _, offset := range offsets {
+		distances = append(distances, offset-previous)
+		previous = offset
+	}
+	return distances
+}
+
+func fromDistances(distances []int64) (offsets []int64) {
+	var offset int64
+	for _, distance := range distances {
+		offset += distance
+		offsets = append(offsets, offset)
+	}
+	return offsets
 }
 
 // After is the progress once a selection has sent its records before until. left is the first
 // record that has not been sent, by this run or an earlier one.
 func (p Progress) After(s Selection, until, left int64) Progress {
-	next := Progress{Offset: min(until, left)}
+	var passes []Pass
+	own := Pass{Selection: s, Until: until}
 	for _, earlier := range p.Passes {
 		if earlier.Selection == s {
-			until = max(until, earlier.Until)
+			own.Until = max(own.Until, earlier.Until)
 		} else {
-			next.Passes = append(next.Passes, earlier)
+			passes = append(passes, earlier)
 		}
 	}
-	next.Passes = slices.DeleteFunc(append(next.Passes, Pass{s, until}), func(p Pass) bool { return p.Until <= next.Offset })
+	passes = append(passes, own)
+
+	// Only what says more than the committed offset is kept.
+	next := Progress{Offset: min(until, left), Ahead: map[Selection][]int64{}}
+	for _, pass := range passes {
+		ahead := atOrAfter(p.Ahead[pass.Selection], max(pass.Until, next.Offset))
+		if pass.Until > next.Offset || len(ahead) > 0 {
+			next.Passes = append(next.Passes, pass)
+			next.Ahead[pass.Selection] = ahead
+		}
+	}
 	return next
+}
+
+func atOrAfter(offsets []int64, first int64) []int64 {
+	return slices.DeleteFunc(slices.Clone(offsets), func(offset int64) bool { return offset < first })
+}
+
+// withAhead is the progress once a selection has also sent some letters beyond its pass.
+func (p Progress) withAhead(s Selection, offsets []int64) Progress {
+	next := Progress{Offset: p.Offset, Passes: slices.Clone(p.Passes), Ahead: map[Selection][]int64{}}
+	maps.Copy(next.Ahead, p.Ahead)
+
+	next.Ahead[s] = slices.Concat(p.Ahead[s], offsets)
+	slices.Sort(next.Ahead[s])
+
+	hasPass := slices.ContainsFunc(p.Passes, func(pass Pass) bool { return pass.Selection == s })
+	if !hasPass {
+		next.Passes = append(next.Passes, Pass{Selection: s, Until: p.Offset})
+	}
+	return next
+}
+
+// SentAhead reports whether a letter is in Ahead. A run skips those, whatever it selects.
+func (p Progress) SentAhead(offset int64) bool {
+	for _, offsets := range p.Ahead {
+		if slices.Contains(offsets, offset) {
+			return true
+		}
+	}
+	return false
+}
+
+// Left returns how many records before end may be letters of a group that have not been sent.
+func (p Progress) Left(group string, end int64) int64 {
+	next, _ := p.Next(group)
+
+	left := end - next
+	for _, offsets := range p.Ahead {
+		left -= int64(len(atOrAfter(offsets, next)))
+	}
+	return max(left, 0)
 }
 
 // Padded is Metadata, as long as a run up to end can make it. A run commits that first, so that a

@@ -136,6 +136,35 @@ func TestRedriveRepeatsNothingAfterARejectedLetter(t *testing.T) {
 	expectValues(t, "strict-not", "ac")
 }
 
+func TestRedriveRemembersLettersWrittenAfterARejectedOne(t *testing.T) {
+	dlq := newDeadLetters(t, "picky", "-c", "confluent.value.schema.validation=true")
+	newTopic(t, "picky-not", "-p", "1")
+
+	// The fourth batch has the offsets 4 to 7.
+	var lines strings.Builder
+	for offset := range 10 {
+		topic := "picky-not"
+		if offset == 5 {
+			topic = "picky"
+		}
+		lines.WriteString(deadLetter(topic, 0, "g", fmt.Sprint(offset)))
+	}
+	must(t, lines.String(), "produce", dlq, "-f", "json")
+
+	for range 2 {
+		run(t, "", "topic", "redrive", dlq, "-y").expect(t, app.ExitError, "offset 5", "no schema id")
+		expectValues(t, "picky-not", "0123467")
+	}
+
+	must(t, "", "topic", "redrive", dlq, "-y", "--filter", "offset != 5")
+	expectValues(t, "picky-not", "012346789")
+
+	must(t, "", "topic", "alter", "picky", "-c", "confluent.value.schema.validation=false")
+	must(t, "", "topic", "redrive", dlq, "-y")
+	expectValues(t, "picky", "5")
+	expectValues(t, "picky-not", "012346789")
+}
+
 // pause is an empty reader that does something when it is read.
 type pause func()
 

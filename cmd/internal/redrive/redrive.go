@@ -92,8 +92,7 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Job, error) {
 // Left returns how many letters of the selected group may not have been sent. It reads none.
 func (j *Job) Left() (letters int64) {
 	for _, p := range j.partitions {
-		next, _ := p.progress.Next(j.Selection.Group)
-		letters += max(p.end-next, 0)
+		letters += p.progress.Left(j.Selection.Group, p.end)
 	}
 	return letters
 }
@@ -170,26 +169,39 @@ func (j *Job) Plan(ctx context.Context) (*Plan, error) {
 func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit func(r *client.Record, taken bool) error) error {
 	earlier := make([]*matcher, len(p.progress.Passes))
 	for i, pass := range p.progress.Passes {
-		var err error
-		if earlier[i], err = compile(pass.Selection); err != nil {
+		m, err := compile(pass.Selection)
+		if err != nil {
 			return fmt.Errorf("group %q, partition %d: %w: %w", deadletter.Group(j.Topic), p.number, ErrBadProgress, err)
 		}
+		earlier[i] = m
 	}
+
 	return j.read(ctx, p, func(r *client.Record) error {
-		for i, pass := range p.progress.Passes {
-			if r.Offset >= pass.Until {
-				continue
-			}
-			if sent, err := earlier[i].takes(r); sent || err != nil {
-				return err
-			}
+		sent, err := wasSent(r, p.progress, earlier)
+		if sent || err != nil {
+			return err
 		}
+
 		taken, err := selected.takes(r)
 		if err != nil {
 			return err
 		}
 		return visit(r, taken)
 	})
+}
+
+// wasSent reports whether an earlier run has sent a dead letter. earlier has the matcher of each pass.
+func wasSent(r *client.Record, progress deadletter.Progress, earlier []*matcher) (bool, error) {
+	for i, pass := range progress.Passes {
+		if r.Offset >= pass.Until {
+			continue
+		}
+		sent, err := earlier[i].takes(r)
+		if sent || err != nil {
+			return sent, err
+		}
+	}
+	return progress.SentAhead(r.Offset), nil
 }
 
 // read visits the records from a partition's committed offset to the end that Open saw.

@@ -1,26 +1,18 @@
 package redrive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"math"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/deadletter"
-)
-
-// The progress is committed after each batch, so a crash repeats at most one.
-const (
-	batchRecords = 500
-	batchBytes   = 4 << 20
 )
 
 const coordinatorPause = 100 * time.Millisecond
@@ -37,12 +29,7 @@ var (
 )
 
 // Tally is what a job has sent.
-type Tally struct {
-	Sent atomic.Int64 // acknowledged; it may be read while Send runs
-	// Repeats counts the records that were written, or may have been, and that the progress does not
-	// include because of an error. The next run sends them again.
-	Repeats int64
-}
+type Tally = deadletter.Tally
 
 // Send sends what Plan has counted. When ctx ends it finishes the batch under way, so that no
 // record is written without being remembered.
@@ -51,123 +38,139 @@ func (j *Job) Send(ctx context.Context, tally *Tally) error {
 	if err != nil {
 		return err
 	}
-	if j.lock, err = deadletter.Acquire(ctx, admin.KgoTransport(j.client.Kgo()), j.Topic, j.Timeout); err != nil {
+
+	j.lock, err = deadletter.Acquire(ctx, admin.KgoTransport(j.client.Kgo()), j.Topic, j.Timeout)
+	if err != nil {
 		return j.typed(err)
 	}
 	defer j.lock.Release()
-	if stored, err := j.fetch(ctx); err != nil {
-		return err
-	} else if !maps.Equal(stored, j.stored) {
-		return ErrConcurrent
-	}
+
 	if err := j.begin(ctx); err != nil {
 		return err
 	}
+
+	run := deadletter.Run{Cluster: cluster{j}, Selection: j.Selection, Tally: tally}
 	for _, p := range j.partitions {
-		s := &sender{Job: j, partition: p, tally: tally, left: math.MaxInt64}
-		err := j.scan(ctx, p, selected, func(r *client.Record, taken bool) error { return s.visit(ctx, r, taken) })
-		if err == nil {
-			err = s.flush(ctx, p.end)
-		}
+		err := j.sendPartition(ctx, run, p, selected)
 		if errors.Is(err, errLimit) {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// begin commits where each partition starts, with metadata as long as it can get. So a group that
-// takes no such commit stops the job before it has sent anything.
+// begin checks that the plan is up to date. Then it commits where each partition starts, with metadata
+// as long as it can get. So a group that takes no such commit stops the job before it has sent anything.
 func (j *Job) begin(ctx context.Context) error {
+	stored, err := j.fetch(ctx)
+	if err != nil {
+		return err
+	}
+	if !maps.Equal(stored, j.stored) {
+		return ErrConcurrent
+	}
+
 	offsets := map[int32]deadletter.Offset{}
 	for _, p := range j.partitions {
 		offsets[p.number] = deadletter.Offset{At: p.progress.Offset, Metadata: p.progress.Padded(j.Selection, p.end)}
 	}
-	return j.commit(ctx, offsets)
-}
 
-// sender sends the selected records of one partition.
-type sender struct {
-	*Job
-	partition partition
-	tally     *Tally
-	left      int64 // the first record that is not selected
-	sent      int   // the records that were acknowledged
-
-	batch   []*client.Record
-	offsets []int64 // of the dead letters of batch
-	bytes   int
-}
-
-func (s *sender) visit(ctx context.Context, r *client.Record, taken bool) error {
-	if !taken {
-		s.left = min(s.left, r.Offset)
-		return nil
-	}
-	out, large, err := s.route(ctx, r)
-	if err != nil {
-		return err
-	}
-	// A record that may be rejected goes alone. The others of its batch would be written, and written
-	// again by each run that fails on it.
-	if large && len(s.batch) > 0 {
-		if err := s.flush(ctx, r.Offset); err != nil {
-			return err
-		}
-	}
-	s.batch, s.offsets, s.bytes = append(s.batch, out), append(s.offsets, r.Offset), s.bytes+size(out)
-	last := s.tally.Sent.Load()+int64(len(s.batch)) == s.Limit
-	if large || last || len(s.batch) == s.batchLimit() || s.bytes >= batchBytes {
-		err = s.flush(ctx, r.Offset+1)
-	}
-	if err == nil && last {
-		return errLimit
+	err = cluster{j}.Commit(ctx, offsets)
+	if errors.Is(err, kerr.OffsetMetadataTooLarge) {
+		return ErrTooManySelections
 	}
 	return err
 }
 
-// batchLimit returns the most records of the next batch. If a topic rejects one, the later ones of
-// its batch are written, and the next run begins at the rejected one. So the first goes alone, or each
-// run would write those again, and batches double from there.
-func (s *sender) batchLimit() int { return min(max(s.sent, 1), batchRecords) }
+// sendPartition sends the selected letters of a partition. It returns errLimit once the job has sent
+// as many as its Limit.
+func (j *Job) sendPartition(ctx context.Context, run deadletter.Run, p partition, selected *matcher) error {
+	sender := run.Sender(p.number, p.progress)
+	count := run.Tally.Sent.Load()
 
-// flush writes the batch, which has the selected records before until, and commits as far as they
-// were acknowledged without a gap.
-func (s *sender) flush(ctx context.Context, until int64) error {
-	batch, offsets := s.batch, s.offsets
-	s.batch, s.offsets, s.bytes = nil, nil, 0
-	if err := s.lock.Check(ctx); err != nil {
-		return s.typed(err)
-	}
-	ctx = context.WithoutCancel(ctx)
-	limited, cancel := context.WithTimeout(ctx, s.Timeout)
-	defer cancel()
-	err := s.client.Produce(limited, batch...)
-	acknowledged, whole := len(batch), len(batch) // whole: up to the first gap
-	var failed *client.ProduceError
-	if errors.As(err, &failed) {
-		first := failed.Failed[0]
-		acknowledged, whole, until = len(batch)-len(failed.Failed), first.Index, offsets[first.Index]
-		for _, f := range failed.Failed {
-			if errors.Is(f.Err, client.ErrOutcomeUnknown) {
-				s.tally.Repeats++
-			}
+	err := j.scan(ctx, p, selected, func(r *client.Record, taken bool) error {
+		if !taken {
+			sender.Leave(r.Offset)
+			return nil
 		}
-		err = fmt.Errorf("%s: %w", rules.Place(&client.Record{Partition: s.partition.number, Offset: until}), first.Err)
-	} else if err != nil {
+		if err := j.add(ctx, sender, r); err != nil {
+			return err
+		}
+
+		count++
+		if count != j.Limit {
+			return nil
+		}
+		return cmp.Or(sender.Flush(ctx, r.Offset+1), errLimit)
+	})
+	if err != nil {
 		return err
 	}
-	s.sent += acknowledged
-	s.tally.Sent.Add(int64(acknowledged))
-	next := s.partition.progress.After(s.Selection, until, s.left)
-	commitErr := s.commit(ctx, map[int32]deadletter.Offset{s.partition.number: {At: next.Offset, Metadata: next.Metadata()}})
-	if commitErr != nil {
-		whole = 0
+	return sender.Flush(ctx, p.end)
+}
+
+// add gives the sender the record for a dead letter.
+func (j *Job) add(ctx context.Context, sender *deadletter.Sender, r *client.Record) error {
+	out, large, err := j.route(ctx, r)
+	if err != nil {
+		return err
 	}
-	s.tally.Repeats += int64(acknowledged - whole)
-	return errors.Join(err, commitErr)
+
+	letter := deadletter.Letter{Offset: r.Offset, Record: out, Bytes: size(out)}
+	if large {
+		// Its topic may reject it, and then no later letter should have been written before it.
+		return sender.AddLast(ctx, letter)
+	}
+	return sender.Add(ctx, letter)
+}
+
+// cluster is the deadletter.Cluster of a job that holds the lock.
+type cluster struct{ job *Job }
+
+// CheckLock implements deadletter.Cluster.
+func (c cluster) CheckLock(ctx context.Context) error {
+	return c.job.typed(c.job.lock.Check(ctx))
+}
+
+// Commit implements deadletter.Cluster.
+func (c cluster) Commit(ctx context.Context, offsets map[int32]deadletter.Offset) error {
+	return c.job.typed(c.job.lock.Commit(ctx, c.job.topicID, offsets))
+}
+
+// Write implements deadletter.Cluster.
+func (c cluster) Write(ctx context.Context, records []*client.Record) []deadletter.Result {
+	ctx, cancel := context.WithTimeout(ctx, c.job.Timeout)
+	defer cancel()
+	err := c.job.client.Produce(ctx, records...)
+
+	results := make([]deadletter.Result, len(records))
+	if some, ok := errors.AsType[*client.ProduceError](err); ok {
+		for _, f := range some.Failed {
+			results[f.Index] = resultOf(f.Err)
+		}
+		return results
+	}
+
+	for i := range results {
+		results[i] = resultOf(err)
+	}
+	return results
+}
+
+func resultOf(err error) deadletter.Result {
+	switch {
+	case err == nil:
+		return deadletter.Result{Outcome: deadletter.Written}
+	case errors.Is(err, client.ErrOutcomeUnknown):
+		return deadletter.Result{Outcome: deadletter.Unknown, Err: err}
+	case client.Retryable(err), errors.Is(err, context.DeadlineExceeded):
+		return deadletter.Result{Outcome: deadletter.Unavailable, Err: err}
+	default:
+		return deadletter.Result{Outcome: deadletter.Rejected, Err: err}
+	}
 }
 
 // typed is client.Typed for an error of the lock. That keeps only the code, so this names the group.
@@ -201,12 +204,4 @@ func (j *Job) fetch(ctx context.Context) (map[int32]deadletter.Offset, error) {
 		}
 	}
 	return stored, nil
-}
-
-func (j *Job) commit(ctx context.Context, offsets map[int32]deadletter.Offset) error {
-	err := j.lock.Commit(ctx, j.topicID, offsets)
-	if errors.Is(err, kerr.OffsetMetadataTooLarge) {
-		return ErrTooManySelections
-	}
-	return j.typed(err)
 }

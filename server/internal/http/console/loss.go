@@ -45,25 +45,28 @@ func (p *page) lettersLeft(g *group) (name string, letters int64, known bool) {
 		return "", 0, false
 	}
 	settings, err := p.queueSettings(g)
-	if name = settings[protocol.LetterTopicKey]; name == "" {
+	name = settings[protocol.LetterTopicKey]
+	if name == "" {
 		return "", 0, err == nil
 	}
+
 	if !p.may(onTopic(acl.Describe, name)) || !p.may(onGroup(acl.Describe, deadletter.Group(name))) {
 		return "", 0, false
 	}
 	if _, exists := p.view.TopicNamed(name); !exists {
 		return name, 0, true
 	}
-	r := &redrive{page: p, selection: deadletter.Selection{Group: g.ID}}
-	if r.topic, err = p.Open(acl.Describe, name); err != nil {
-		return "", 0, false
-	}
-	cursor, err := r.begin()
+	topic, err := p.Open(acl.Describe, name)
 	if err != nil {
 		return "", 0, false
 	}
-	for number, next := range cursor.Offsets() {
-		letters += r.partitions[number].until - next
+
+	r := &redrive{page: p, topic: topic, selection: deadletter.Selection{Group: g.ID}}
+	if _, err := r.begin(); err != nil {
+		return "", 0, false
+	}
+	for _, at := range r.partitions {
+		letters += at.progress.Left(g.ID, at.until)
 	}
 	return name, letters, true
 }

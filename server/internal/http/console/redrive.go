@@ -3,10 +3,8 @@ package console
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -36,7 +34,6 @@ type redrive struct {
 	// previewed is where the preview has ended in each partition. It is nil in the preview itself,
 	// which keeps no records.
 	previewed map[int32]int64
-	lock      *deadletter.Lock // nil in the preview
 
 	partitions   map[int32]*letterPartition
 	targets      map[string]*redriveTarget
@@ -50,15 +47,14 @@ type letterPartition struct {
 	progress deadletter.Progress
 	// The redrive ends before until. left is the first letter that may be another group's to send.
 	until, left int64
-	offsets     map[*kgo.Record]int64 // of the letter of each record to send
+	letters     []deadletter.Letter // to send
 }
 
 // redriveTarget is a topic that letters go back to.
 type redriveTarget struct {
-	topic   *gateway.Topic
-	check   func(*kgo.Record) error
-	count   int
-	records []*kgo.Record
+	topic *gateway.Topic
+	check func(*kgo.Record) error
+	count int
 }
 
 func redriveQueue(p *page) (*change, error) {
@@ -147,26 +143,35 @@ func (r *redrive) begin() (*gateway.Cursor, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.partitions, r.targets = map[int32]*letterPartition{}, map[string]*redriveTarget{}
+
+	r.partitions = map[int32]*letterPartition{}
+	r.targets = map[string]*redriveTarget{}
 	from, ends := whole.Offsets(), whole.Following().Offsets()
 	for number, end := range ends {
-		stored, at := committed[gateway.TopicPartition{Topic: name, Partition: number}], &letterPartition{until: end, left: end, offsets: map[*kgo.Record]int64{}}
-		if at.progress, err = deadletter.ParseProgress(stored.Offset, stored.Metadata); err != nil || stored.Offset > end {
+		stored := committed[gateway.TopicPartition{Topic: name, Partition: number}]
+		progress, err := deadletter.ParseProgress(stored.Offset, stored.Metadata)
+		if err != nil || stored.Offset > end {
 			return nil, web.Errorf(http.StatusConflict, "the offsets of group %q are not the progress of a redrive", deadletter.Group(name)).WithHint("delete that group to send all letters again")
 		}
-		at.progress.Offset = max(at.progress.Offset, from[number])
-		next, exact := at.progress.Next(r.selection.Group)
+		progress.Offset = max(progress.Offset, from[number])
+
+		next, exact := progress.Next(r.selection.Group)
 		if !exact { // a broker does not run every filter that the command line does
 			return nil, web.Errorf(http.StatusConflict, "some letters were redriven with --filter or --grep, and only the command line can tell which").WithHint("use " + r.command() + " for the rest")
 		}
-		if next > at.progress.Offset {
-			at.left = at.progress.Offset
+
+		at := &letterPartition{progress: progress, until: end, left: end}
+		if next > progress.Offset {
+			// The letters before next are not read, and some are other groups'.
+			at.left = progress.Offset
 		}
 		if r.previewed != nil {
 			at.until = min(end, r.previewed[number])
 		}
 		at.until = max(at.until, next)
-		r.partitions[number], from[number], ends[number] = at, next, at.until
+
+		r.partitions[number] = at
+		from[number], ends[number] = next, at.until
 	}
 	return r.topic.CursorAt(from).Until(ends), nil
 }
@@ -196,24 +201,30 @@ func (*redrive) Gap(gateway.Gap) error { return nil }
 // Record implements gateway.Visitor.
 func (r *redrive) Record(letter *kgo.Record) error {
 	at := r.partitions[letter.Partition]
-	if letter.Offset >= at.until {
+	if letter.Offset >= at.until || at.progress.SentAhead(letter.Offset) {
 		return nil
 	}
 	if rules.LetterHeader(letter, protocol.HeaderErrorGroup) != r.selection.Group {
 		at.left = min(at.left, letter.Offset)
 		return nil
 	}
+
 	record, err := r.route(letter)
 	if err != nil {
 		at.until = letter.Offset
 		r.obstacle = cmp.Or(r.obstacle, err)
 		return nil
 	}
-	target := r.targets[record.Topic]
-	if target.count++; r.previewed != nil {
-		target.records, at.offsets[record] = append(target.records, record), letter.Offset
+
+	size := gateway.Memory(record)
+	if r.previewed != nil {
+		at.letters = append(at.letters, deadletter.Letter{Offset: letter.Offset, Record: record, Bytes: size})
 	}
-	if r.count, r.bytes = r.count+1, r.bytes+gateway.Memory(record); r.bytes >= redriveBytes || r.count == redriveLetters {
+	r.targets[record.Topic].count++
+	r.count++
+	r.bytes += size
+
+	if r.bytes >= redriveBytes || r.count == redriveLetters {
 		return errRedriveFull
 	}
 	return nil
@@ -248,75 +259,4 @@ func (r *redrive) describe(name string) (rules.LetterTarget, error) {
 	}
 	topic := r.targets[name].topic
 	return rules.LetterTarget{Partitions: int(topic.Partitions()), Internal: topic.Metadata().Internal}, nil
-}
-
-// apply sends what the preview has counted, as far as nobody has sent it since.
-func (r *redrive) apply() error {
-	p := r.page
-	if text := p.word("pinned"); len(text) > 64<<10 || json.Unmarshal([]byte(text), &r.previewed) != nil || r.previewed == nil {
-		return web.Invalid("the preview is missing: open the redrive again")
-	}
-	select {
-	case p.redriving <- struct{}{}:
-		defer func() { <-p.redriving }()
-	case <-p.ctx.Done():
-		return p.ctx.Err()
-	}
-	var err error
-	r.lock, err = deadletter.Acquire(p.ctx, p.client(), r.topic.Name(), pageTimeout)
-	if errors.Is(err, deadletter.ErrLocked) {
-		return web.Errorf(http.StatusConflict, "nothing was sent, since %v", err).WithHint("wait for it to end, and open the redrive again")
-	} else if err != nil {
-		return err
-	}
-	defer r.lock.Release()
-	if err := r.read(); err != nil {
-		return err
-	}
-	if r.obstacle != nil || r.more {
-		p.add(warning("Some letters of the preview were not sent", "Open the redrive again to see what is left.")...)
-	}
-	if r.count == 0 {
-		return nil
-	}
-	// A browser that leaves must not come between the records and their progress.
-	ctx := context.WithoutCancel(p.ctx)
-	// This commit also shows that the lock is still held.
-	if err := r.commit(ctx, func(at *letterPartition) (int64, string) {
-		return at.progress.Offset, at.progress.Padded(r.selection, at.until)
-	}); err != nil {
-		return fmt.Errorf("nothing was sent, since the progress cannot be stored: %w", err)
-	}
-	return r.send(ctx)
-}
-
-// send writes the records, and stores how far they were acknowledged without a gap.
-func (r *redrive) send(ctx context.Context) (err error) {
-	failures := map[*kgo.Record]*gateway.Error{}
-	for _, target := range r.targets {
-		maps.Copy(failures, target.topic.Produce(ctx, target.records))
-	}
-	for _, at := range r.partitions {
-		for record, offset := range at.offsets {
-			if failure := failures[record]; failure != nil && offset < at.until {
-				at.until, err = offset, failure
-			}
-		}
-	}
-	if err = cmp.Or(err, r.commit(ctx, func(at *letterPartition) (int64, string) {
-		next := at.progress.After(r.selection, at.until, at.left)
-		return next.Offset, next.Metadata()
-	})); err != nil {
-		return fmt.Errorf("%d of %d letters are acknowledged, and the next redrive may send some again: %w", r.count-len(failures), r.count, err)
-	}
-	return nil
-}
-
-func (r *redrive) commit(ctx context.Context, progress func(*letterPartition) (offset int64, metadata string)) error {
-	offsets := map[int32]deadletter.Offset{}
-	for number, at := range r.partitions {
-		offset, metadata := progress(at)
-		offsets[number] = deadletter.Offset{At: offset, Metadata: metadata}
-	}
-	return r.lock.Commit(ctx, r.topic.Metadata().ID, offsets)
 }
