@@ -185,6 +185,21 @@ func TestAKeyIsReadWithTheSchemaThatWroteIt(t *testing.T) {
 	c.want("GET", "/ui/key?topic=k&key=alice&key-schema=latest", "", 200, "opened", "--key-schema latest")
 }
 
+func TestAKeyIsReadInTheAvroEncodingThatWroteIt(t *testing.T) {
+	t.Parallel()
+	c, _ := openAPIBroker(t, 1)
+	c.want("POST", "/ui/create-topic", "name=k&keyed=true", 200, "--keyed")
+	c.asks("POST /subjects/k-key/versions", `{"schema":"{\"type\":\"fixed\",\"name\":\"F\",\"size\":1,\"logicalType\":\"decimal\",\"precision\":2}"}`, 200)
+
+	// In Avro's own encoding, the text 2 is the byte 50.
+	const key = "key=%222%22&key_schema=latest"
+	c.want("POST", "topics/k/records?avro_json=true&"+key, "opened", 200)
+
+	c.want("GET", "topics/k/key?avro_json=true&"+key, "", 200, `"offset":0`)
+	c.want("GET", "topics/k/key?"+key, "", 404)
+	c.want("GET", "topics/k/key?avro_json=true&key=a", "", 400, "needs decode")
+}
+
 func TestConsoleSaysThatCompactionIgnoresRetention(t *testing.T) {
 	t.Parallel()
 	c, _ := openAPIBroker(t, 1)

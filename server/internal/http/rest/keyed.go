@@ -67,7 +67,7 @@ func getKey(c *call) error {
 		return err
 	}
 
-	stored, err := c.StoredKey(topic, key, c.query.Get("key_schema"), c.query.Get(avroJSONParameter.name) == "true")
+	stored, err := c.StoredKey(topic, key, c.query.Get("key_schema"), c.avroJSON())
 	if err != nil {
 		return err
 	}

@@ -83,13 +83,12 @@ func (c *call) beginWrite() (*write, error) {
 // applySchemas has the records encoded as the query says.
 func (w *write) applySchemas() error {
 	choice := schemacodec.Choice{Key: w.query.Get("key_schema"), Value: w.query.Get("schema"), Message: w.query.Get("message")}
-	avroJSON := w.query.Get(avroJSONParameter.name) == "true"
 
 	// A line of NDJSON can name its own schema.
-	if avroJSON && choice == (schemacodec.Choice{}) && !slices.Contains(lineTypes, w.MediaType()) {
+	if w.avroJSON() && choice == (schemacodec.Choice{}) && !slices.Contains(lineTypes, w.MediaType()) {
 		return web.Invalid("avro_json needs schema or key_schema")
 	}
-	return w.UseSchemas(choice, avroJSON)
+	return w.UseSchemas(choice, w.avroJSON())
 }
 
 func postRecords(c *call) error {

@@ -59,13 +59,14 @@ func (c *call) newRead() (*read, error) {
 	return &read{call: c, jsonValues: c.query.Get("values") == "json", decoder: decoder}, nil
 }
 
+// avroJSON reports whether the query asks for Avro's own JSON encoding.
+func (c *call) avroJSON() bool { return c.query.Get(avroJSONParameter.name) == "true" }
+
 // newDecoder returns the decoder that the query asks for, or nil.
 func (c *call) newDecoder() (*schemacodec.Decoder, error) {
-	codec := c.Server.Gateway.Codec(c.Subject)
-	codec.TagUnions = c.query.Get(avroJSONParameter.name) == "true"
-
 	if !c.query.Has("decode") {
-		if codec.TagUnions {
+		// In a read by key, avro_json may be meant for that key alone.
+		if c.avroJSON() && c.query.Get("key_schema") == "" {
 			return nil, web.Invalid("avro_json needs decode").WithHint("add decode=value, or decode=value,key")
 		}
 		return nil, nil
@@ -75,6 +76,9 @@ func (c *call) newDecoder() (*schemacodec.Decoder, error) {
 	if err != nil {
 		return nil, web.Invalid("decode: %v", err)
 	}
+
+	codec := c.Server.Gateway.Codec(c.Subject)
+	codec.TagUnions = c.avroJSON()
 	return &schemacodec.Decoder{Codec: codec, Parts: parts, Mixed: true}, nil
 }
 
