@@ -3,12 +3,10 @@
 package schemacopy
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 
@@ -43,36 +41,6 @@ func (c Clashes) Error() string {
 		text += fmt.Sprintf(" (and %d more)", len(c)-1)
 	}
 	return text
-}
-
-// side is one registry.
-type side struct {
-	*schemas.Dump
-	at      map[schemas.Place]schemas.Version
-	ordered []schemas.Version // each after what it refers to
-	has     map[string]bool   // the subjects with versions
-}
-
-func newSide(d *schemas.Dump) side {
-	s := side{Dump: d, at: map[schemas.Place]schemas.Version{}, has: map[string]bool{}}
-	for _, v := range d.Whole() {
-		s.at[v.Place()], s.has[v.Subject] = v, true
-	}
-	seen := map[schemas.Place]bool{}
-	var visit func(schemas.Place)
-	visit = func(p schemas.Place) {
-		if v, exists := s.at[p]; exists && !seen[p] {
-			seen[p] = true
-			for _, r := range v.References {
-				visit(r.Place())
-			}
-			s.ordered = append(s.ordered, v)
-		}
-	}
-	for _, v := range d.Versions {
-		visit(v.Place())
-	}
-	return s
 }
 
 type planner struct {
@@ -182,45 +150,6 @@ func (p *planner) try(ctx context.Context, target schemaclient.Client) error {
 	return nil
 }
 
-// planIDs keeps the target from using an id that the source's records may name, now or later.
-func (p *planner) planIDs() {
-	var highest int32
-	listed := map[int32]bool{}
-	for _, v := range p.source.Versions {
-		highest, listed[v.ID] = max(highest, v.ID), true
-	}
-	for _, id := range slices.Sorted(maps.Keys(p.source.Meanings)) {
-		if there, used := p.target.Meanings[id]; used && !listed[id] && !bytes.Equal(there.Identity, p.source.Meanings[id].Identity) {
-			p.clashes = append(p.clashes, fmt.Sprintf("id %d, which the source has deleted, is another schema in the target", id))
-		}
-		highest = max(highest, id)
-	}
-	behind := p.source.LastID > p.target.LastID
-	if p.MirrorOf != "" { // by the counters, mirrors in both directions would raise each other without end
-		behind = highest > p.target.LastID || p.target.LastID == 0
-	}
-	if last := schemas.AfterGap(max(highest, p.source.LastID)); (p.Added > 0 || behind) && p.target.LastID < last-schemas.IDGap/2 {
-		p.steps = slices.Insert(p.steps, 0, schemas.Entry{LastID: last})
-	}
-}
-
-// renumber returns where a version goes whose number is taken: to its id's place in the subject, or
-// soft-deleted to a free number.
-func (p *planner) renumber(v schemas.Version) schemas.Version {
-	p.displaced[v.Place()], v.Deleted = true, true
-	for _, other := range slices.Concat(p.target.Versions, p.source.Versions) {
-		if other.Subject == v.Subject && p.target.at[other.Place()].ID == v.ID {
-			v.Version, v.Deleted = other.Version, other.Deleted
-			return v
-		} else if other.Subject == v.Subject {
-			v.Version = max(v.Version, other.Version+1)
-		}
-	}
-	p.target.Versions = append(p.target.Versions, v)
-	p.Notes = append(p.Notes, fmt.Sprintf("id %d becomes the soft-deleted %s, since its number is taken", v.ID, v))
-	return v
-}
-
 // HiddenNote says that a dump is incomplete.
 func HiddenNote(d *schemas.Dump) string {
 	return fmt.Sprintf("subjects left out, since the user who read them may not describe them: %d", d.Hidden)
@@ -232,71 +161,6 @@ func (p *planner) follows(subject string) bool {
 		return there == p.MirrorOf
 	}
 	return p.MirrorOf != "" && subject != "" && !p.target.has[subject]
-}
-
-// planRemovals removes nothing that the source may merely be hiding.
-func (p *planner) planRemovals() {
-	needed := map[schemas.Place]bool{}
-	for _, v := range slices.Backward(p.target.ordered) {
-		now, exists := p.source.at[v.Place()]
-		if p.follows(v.Subject) && now.ID != v.ID && (exists || p.source.Hidden == 0) && !needed[v.Place()] {
-			p.steps = append(p.steps, schemas.Entry{Version: schemas.Version{Subject: v.Subject, Version: v.Version}, Remove: true})
-			delete(p.target.at, v.Place())
-			continue
-		}
-		for _, r := range v.References {
-			needed[r.Place()] = true
-		}
-	}
-}
-
-func (p *planner) planSettings() {
-	subjects := slices.Concat(slices.Collect(maps.Keys(p.source.has)), slices.Collect(maps.Keys(p.source.Settings)), slices.Collect(maps.Keys(p.target.Settings)))
-	slices.Sort(subjects)
-
-	deleted := p.deletedSubjects()
-	for _, subject := range slices.Compact(subjects) {
-		if deleted[subject] {
-			// Its settings went with it.
-			continue
-		}
-
-		want, have := p.source.Settings[subject].With(schemas.Settings{schemas.MirrorOf: ""}), p.target.Settings[subject]
-		switch inSource := p.source.has[subject] || len(want) > 0; {
-		case p.follows(subject) && inSource:
-			want = want.With(schemas.Settings{schemas.MirrorOf: p.MirrorOf})
-		case p.follows(subject) && have[schemas.MirrorOf] != "" && p.source.Hidden == 0: // the source has removed it
-		default:
-			want = p.addedSettings(subject, want, have)
-		}
-		if maps.Equal(want, have) {
-			continue
-		}
-		if err := cmp.Or(want.Check(), schemas.CheckSubject(cmp.Or(subject, "global"))); err != nil {
-			p.clashes = append(p.clashes, fmt.Sprintf("%s: %v", nameOf(subject), err))
-		}
-		if mode := want[schemas.Mode]; mode != "" && mode != schemas.ReadWrite && mode != have[schemas.Mode] {
-			p.Notes = append(p.Notes, fmt.Sprintf("%s gets the source's mode %s; to register there, see: millrace schema config --help", nameOf(subject), mode))
-		}
-		p.steps = append(p.steps, schemas.Entry{Version: schemas.Version{Subject: subject}, Settings: want})
-		p.growth += int64(len(want)-len(have)) * schemas.EntryBytes
-	}
-}
-
-// addedSettings changes nothing where the target has schemas, since their owners rely on its settings.
-func (p *planner) addedSettings(subject string, want, have schemas.Settings) schemas.Settings {
-	all := want.With(have)
-	if p.target.has[subject] || subject == "" && slices.ContainsFunc(p.target.Versions, func(v schemas.Version) bool { return !p.follows(v.Subject) }) {
-		all = have
-	} else if subject == "" && p.MirrorOf != "" && len(p.target.has) > 0 { // it has only copies
-		all = want
-	}
-	for _, key := range slices.Sorted(maps.Keys(want)) {
-		if all[key] != want[key] {
-			p.Notes = append(p.Notes, fmt.Sprintf("%s keeps its %s; the source has %s", nameOf(subject), key, want[key]))
-		}
-	}
-	return all
 }
 
 func nameOf(subject string) string {

@@ -20,6 +20,22 @@ type Unchecked struct {
 	Parts   []string `json:"parts"`
 }
 
+// planRemovals removes nothing that the source may merely be hiding.
+func (p *planner) planRemovals() {
+	needed := map[schemas.Place]bool{}
+	for _, v := range slices.Backward(p.target.ordered) {
+		now, exists := p.source.at[v.Place()]
+		if p.follows(v.Subject) && now.ID != v.ID && (exists || p.source.Hidden == 0) && !needed[v.Place()] {
+			p.steps = append(p.steps, schemas.Entry{Version: schemas.Version{Subject: v.Subject, Version: v.Version}, Remove: true})
+			delete(p.target.at, v.Place())
+			continue
+		}
+		for _, r := range v.References {
+			needed[r.Place()] = true
+		}
+	}
+}
+
 // planVersions plans each version after those that it refers to.
 func (p *planner) planVersions() {
 	for _, v := range p.source.ordered {
@@ -100,6 +116,23 @@ func (p *planner) planVersion(v schemas.Version, identity [32]byte) error {
 		p.addVersion(v, meaning)
 	}
 	return nil
+}
+
+// renumber returns where a version goes whose number is taken: to its id's place in the subject, or
+// soft-deleted to a free number.
+func (p *planner) renumber(v schemas.Version) schemas.Version {
+	p.displaced[v.Place()], v.Deleted = true, true
+	for _, other := range slices.Concat(p.target.Versions, p.source.Versions) {
+		if other.Subject == v.Subject && p.target.at[other.Place()].ID == v.ID {
+			v.Version, v.Deleted = other.Version, other.Deleted
+			return v
+		} else if other.Subject == v.Subject {
+			v.Version = max(v.Version, other.Version+1)
+		}
+	}
+	p.target.Versions = append(p.target.Versions, v)
+	p.Notes = append(p.Notes, fmt.Sprintf("id %d becomes the soft-deleted %s, since its number is taken", v.ID, v))
+	return v
 }
 
 // checkMeaning fails if the version's id or GUID means something else in the target.
