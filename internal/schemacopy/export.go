@@ -18,7 +18,7 @@ func Export(d *schemas.Dump) (lines []schemas.Entry) {
 	lines = append(lines, schemas.Entry{LastID: d.LastID, Settings: d.Settings[""].With(nil)})
 	for _, subject := range slices.Sorted(maps.Keys(d.Settings)) {
 		if subject != "" {
-			lines = append(lines, schemas.Entry{Version: schemas.Version{Subject: subject}, Settings: d.Settings[subject]})
+			lines = append(lines, settingsEntry(subject, d.Settings[subject]))
 		}
 	}
 	for _, v := range newSide(d).ordered {

@@ -2,31 +2,54 @@ package schemacopy
 
 import (
 	"bytes"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
 )
 
-// planIDs keeps the target from using an id that the source's records may name, now or later.
-func (p *planner) planIDs() {
-	var highest int32
-	listed := map[int32]bool{}
+// checkDeletedIDs finds the clashes of ids that the source has deleted permanently. Its records may
+// still name them.
+func (p *planner) checkDeletedIDs() {
+	hasVersion := map[int32]bool{}
 	for _, v := range p.source.Versions {
-		highest, listed[v.ID] = max(highest, v.ID), true
+		hasVersion[v.ID] = true
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(p.source.Meanings)) {
-		if there, used := p.target.Meanings[id]; used && !listed[id] && !bytes.Equal(there.Identity, p.source.Meanings[id].Identity) {
-			p.clashes = append(p.clashes, fmt.Sprintf("id %d, which the source has deleted, is another schema in the target", id))
+		inTarget, used := p.target.Meanings[id]
+		if hasVersion[id] || !used {
+			continue
 		}
-		highest = max(highest, id)
+		if !bytes.Equal(inTarget.Identity, p.source.Meanings[id].Identity) {
+			p.clashf("id %d, which the source has deleted, is another schema in the target", id)
+		}
 	}
-	behind := p.source.LastID > p.target.LastID
-	if p.MirrorOf != "" { // by the counters, mirrors in both directions would raise each other without end
-		behind = highest > p.target.LastID || p.target.LastID == 0
+}
+
+// planLastID raises the target's counter of ids to a gap above the source's, so that the target gives
+// out no id that the source's records may name, now or later.
+func (p *planner) planLastID() {
+	if p.Added == 0 && !p.isCounterBehind() {
+		return
 	}
-	if last := schemas.AfterGap(max(highest, p.source.LastID)); (p.Added > 0 || behind) && p.target.LastID < last-schemas.IDGap/2 {
-		p.steps = slices.Insert(p.steps, 0, schemas.Entry{LastID: last})
+
+	last := schemas.AfterGap(max(p.source.highestID(), p.source.LastID))
+	if p.target.LastID >= last-schemas.IDGap/2 {
+		// Half of the gap is still there, as after an earlier copy.
+		return
 	}
+
+	// As the first step, it also protects a copy that is interrupted.
+	p.steps = slices.Insert(p.steps, 0, schemas.Entry{LastID: last})
+}
+
+// isCounterBehind reports whether the source has ids above the target's counter.
+func (p *planner) isCounterBehind() bool {
+	if p.MirrorOf == "" {
+		return p.source.LastID > p.target.LastID
+	}
+
+	// If mirrors in both directions compared their counters, they would raise each other without end.
+	return p.source.highestID() > p.target.LastID || p.target.LastID == 0
 }

@@ -3,7 +3,6 @@
 package schemacopy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,19 +42,25 @@ func (c Clashes) Error() string {
 	return text
 }
 
+// planner compares two registries, and fills in a Plan. As it adds steps, it updates what it knows of
+// the target, so that a later step counts on the earlier ones.
 type planner struct {
 	Plan
-	source, target side
 	Options
-	displaced  map[schemas.Place]bool // the target has another schema there
-	identities map[schemas.Place][32]byte
-	guids      map[string][]byte // the identity of each
-	clashes    Clashes
+	source, target side
 
-	ids         map[int32]idState
-	withText    map[int32]bool   // the ids whose text the target has, or gets by an earlier step
-	storedTexts map[int32]string // what the target will make of the source's texts
-	growth      int64            // the bytes that the steps add to the target
+	// Of the source.
+	identities  map[schemas.Place][32]byte // of the versions that are planned so far
+	storedTexts map[int32]string           // by id: what the target will make of the text
+	displaced   map[schemas.Place]bool     // where the target has another schema
+
+	// Of the target.
+	ids      map[int32]idState // before the copy
+	guids    map[string][]byte // the identity of each
+	withText map[int32]bool    // the ids whose text it has
+
+	clashes Clashes
+	growth  int64 // the bytes that the steps add to the target
 }
 
 // Options say what a copy is for.
@@ -112,7 +117,8 @@ func (p *planner) plan() error {
 	p.planRemovals()
 	p.planSettings()
 	p.planVersions()
-	p.planIDs()
+	p.checkDeletedIDs()
+	p.planLastID()
 	if len(p.clashes) > 0 {
 		return p.clashes
 	}
@@ -123,6 +129,14 @@ func (p *planner) plan() error {
 	return nil
 }
 
+func (p *planner) notef(format string, args ...any) {
+	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
+}
+
+func (p *planner) clashf(format string, args ...any) {
+	p.clashes = append(p.clashes, fmt.Sprintf(format, args...))
+}
+
 // try has the target check the first step in a dry run, and with it the rights and the room for all.
 func (p *planner) try(ctx context.Context, target schemaclient.Client) error {
 	p.Tried = true
@@ -130,9 +144,10 @@ func (p *planner) try(ctx context.Context, target schemaclient.Client) error {
 		return nil
 	}
 
+	// A plan with removals states no growth, since only the target knows how much room they make.
 	first := p.steps[0]
-	if !slices.ContainsFunc(p.steps, func(step schemas.Entry) bool { return step.Remove }) {
-		// How much room a removal makes is for the target to find.
+	removes := slices.ContainsFunc(p.steps, func(step schemas.Entry) bool { return step.Remove })
+	if !removes {
 		first.Growth = p.growth
 	}
 
@@ -143,7 +158,7 @@ func (p *planner) try(ctx context.Context, target schemaclient.Client) error {
 	case schemas.Has(err, schemas.Denied):
 		// Making a plan needs only the right to read.
 		p.Denied = true
-		p.Notes = append(p.Notes, fmt.Sprintf("this user may not copy schemas, so the room for them is not checked: %v", err))
+		p.notef("this user may not copy schemas, so the room for them is not checked: %v", err)
 	default:
 		return err
 	}
@@ -155,16 +170,20 @@ func HiddenNote(d *schemas.Dump) string {
 	return fmt.Sprintf("subjects left out, since the user who read them may not describe them: %d", d.Hidden)
 }
 
-// follows reports whether the copy may change what the target has of a subject.
+// follows reports whether a subject is this mirror's copy, or becomes one. Only then may the copy change
+// or remove what the target has of it.
 func (p *planner) follows(subject string) bool {
-	if there := p.target.Settings[subject][schemas.MirrorOf]; there != "" {
-		return there == p.MirrorOf
+	if followed := p.target.Settings[subject][schemas.MirrorOf]; followed != "" {
+		return followed == p.MirrorOf
 	}
-	return p.MirrorOf != "" && subject != "" && !p.target.has[subject]
+
+	// A mirror takes the subjects of which the target has no version yet.
+	return p.MirrorOf != "" && subject != global && !p.target.has[subject]
 }
 
+// nameOf names a subject in a message.
 func nameOf(subject string) string {
-	if subject == "" {
+	if subject == global {
 		return "the registry"
 	}
 	return fmt.Sprintf("subject %q", subject)
@@ -172,9 +191,14 @@ func nameOf(subject string) string {
 
 // Apply carries the plan out. p may be nil.
 func (p *Plan) Apply(ctx context.Context, target schemaclient.Client) error {
-	for i := 0; p != nil && i < len(p.steps); i++ {
-		if _, err := schemaclient.Call[any](ctx, target, http.MethodPost, schemas.DumpPath, p.steps[i]); err != nil {
-			return fmt.Errorf("copy %s: %w", nameOf(p.steps[i].Subject), err)
+	if p == nil {
+		return nil
+	}
+
+	for _, step := range p.steps {
+		_, err := schemaclient.Call[any](ctx, target, http.MethodPost, schemas.DumpPath, step)
+		if err != nil {
+			return fmt.Errorf("copy %s: %w", nameOf(step.Subject), err)
 		}
 	}
 	return nil
@@ -183,11 +207,16 @@ func (p *Plan) Apply(ctx context.Context, target schemaclient.Client) error {
 // Promote lets clients change the mirrored subjects for which chosen holds.
 func Promote(ctx context.Context, target schemaclient.Client, chosen func(subject, mirrorOf string) bool) error {
 	d, err := schemaclient.Get[schemas.Dump](ctx, target, schemas.DumpPath+"?brief=true")
+	if err != nil {
+		return err
+	}
+
 	var p Plan
 	for subject, settings := range d.Settings {
-		if source := settings[schemas.MirrorOf]; source != "" && chosen(subject, source) {
-			p.steps = append(p.steps, schemas.Entry{Version: schemas.Version{Subject: subject}, Settings: settings.With(schemas.Settings{schemas.MirrorOf: ""})})
+		followed := settings[schemas.MirrorOf]
+		if followed != "" && chosen(subject, followed) {
+			p.steps = append(p.steps, settingsEntry(subject, withMirrorOf(settings, "")))
 		}
 	}
-	return cmp.Or(err, p.Apply(ctx, target))
+	return p.Apply(ctx, target)
 }

@@ -2,7 +2,7 @@ package schemacopy
 
 import "github.com/millrace/millrace/internal/protocol/schemas"
 
-// side is one registry.
+// side is the source or the target of a copy: a registry's dump, with indexes.
 type side struct {
 	*schemas.Dump
 	at      map[schemas.Place]schemas.Version
@@ -13,21 +13,47 @@ type side struct {
 func newSide(d *schemas.Dump) side {
 	s := side{Dump: d, at: map[schemas.Place]schemas.Version{}, has: map[string]bool{}}
 	for _, v := range d.Whole() {
-		s.at[v.Place()], s.has[v.Subject] = v, true
+		s.at[v.Place()] = v
+		s.has[v.Subject] = true
 	}
+
+	s.ordered = s.inOrderOfReferences()
+	return s
+}
+
+// inOrderOfReferences returns each version once, after those that it refers to.
+func (s side) inOrderOfReferences() []schemas.Version {
+	var ordered []schemas.Version
 	seen := map[schemas.Place]bool{}
+
 	var visit func(schemas.Place)
-	visit = func(p schemas.Place) {
-		if v, exists := s.at[p]; exists && !seen[p] {
-			seen[p] = true
-			for _, r := range v.References {
-				visit(r.Place())
-			}
-			s.ordered = append(s.ordered, v)
+	visit = func(place schemas.Place) {
+		v, exists := s.at[place]
+		if !exists || seen[place] {
+			return
 		}
+		seen[place] = true
+
+		for _, r := range v.References {
+			visit(r.Place())
+		}
+		ordered = append(ordered, v)
 	}
-	for _, v := range d.Versions {
+
+	for _, v := range s.Versions {
 		visit(v.Place())
 	}
-	return s
+	return ordered
+}
+
+// highestID returns the highest id that a schema has or had. LastID may be far above it.
+func (s side) highestID() int32 {
+	var highest int32
+	for _, v := range s.Versions {
+		highest = max(highest, v.ID)
+	}
+	for id := range s.Meanings {
+		highest = max(highest, id)
+	}
+	return highest
 }

@@ -20,20 +20,33 @@ type Unchecked struct {
 	Parts   []string `json:"parts"`
 }
 
-// planRemovals removes nothing that the source may merely be hiding.
+// planRemovals removes a mirror's copies of versions that the source no longer has, each before those
+// that it refers to. A version stays while one that stays refers to it.
 func (p *planner) planRemovals() {
-	needed := map[schemas.Place]bool{}
+	referenced := map[schemas.Place]bool{}
 	for _, v := range slices.Backward(p.target.ordered) {
-		now, exists := p.source.at[v.Place()]
-		if p.follows(v.Subject) && now.ID != v.ID && (exists || p.source.Hidden == 0) && !needed[v.Place()] {
-			p.steps = append(p.steps, schemas.Entry{Version: schemas.Version{Subject: v.Subject, Version: v.Version}, Remove: true})
+		if p.follows(v.Subject) && p.isGoneFromSource(v) && !referenced[v.Place()] {
+			removal := schemas.Entry{Version: schemas.Version{Subject: v.Subject, Version: v.Version}, Remove: true}
+			p.steps = append(p.steps, removal)
 			delete(p.target.at, v.Place())
 			continue
 		}
+
 		for _, r := range v.References {
-			needed[r.Place()] = true
+			referenced[r.Place()] = true
 		}
 	}
+}
+
+// isGoneFromSource reports whether the source is known to have deleted a version permanently.
+func (p *planner) isGoneFromSource(v schemas.Version) bool {
+	if inSource, exists := p.source.at[v.Place()]; exists {
+		// It may have used the number again since.
+		return inSource.ID != v.ID
+	}
+
+	// A source that hides some subjects may be hiding this one.
+	return p.source.Hidden == 0
 }
 
 // planVersions plans each version after those that it refers to.
@@ -50,7 +63,7 @@ func (p *planner) planVersions() {
 			err = p.planVersion(stored, identity)
 		}
 		if err != nil {
-			p.clashes = append(p.clashes, fmt.Sprintf("%s: %v", v, err))
+			p.clashf("%s: %v", v, err)
 		}
 	}
 }
@@ -118,21 +131,37 @@ func (p *planner) planVersion(v schemas.Version, identity [32]byte) error {
 	return nil
 }
 
-// renumber returns where a version goes whose number is taken: to its id's place in the subject, or
-// soft-deleted to a free number.
+// renumber returns a version of the source whose number is taken in the target, with the number that it
+// has or gets there.
 func (p *planner) renumber(v schemas.Version) schemas.Version {
-	p.displaced[v.Place()], v.Deleted = true, true
-	for _, other := range slices.Concat(p.target.Versions, p.source.Versions) {
-		if other.Subject == v.Subject && p.target.at[other.Place()].ID == v.ID {
-			v.Version, v.Deleted = other.Version, other.Deleted
+	p.displaced[v.Place()] = true
+
+	for _, there := range p.target.Versions {
+		if there.Subject == v.Subject && p.target.at[there.Place()].ID == v.ID {
+			// The subject has this id under another number, as after an earlier copy.
+			v.Version = there.Version
+			v.Deleted = there.Deleted
 			return v
-		} else if other.Subject == v.Subject {
-			v.Version = max(v.Version, other.Version+1)
 		}
 	}
+
+	// It is soft-deleted, so that the subject's latest version stays the same.
+	v.Version = p.freeNumber(v.Subject)
+	v.Deleted = true
 	p.target.Versions = append(p.target.Versions, v)
-	p.Notes = append(p.Notes, fmt.Sprintf("id %d becomes the soft-deleted %s, since its number is taken", v.ID, v))
+	p.notef("id %d becomes the soft-deleted %s, since its number is taken", v.ID, v)
 	return v
+}
+
+// freeNumber returns the number after all versions that a subject has on either side.
+func (p *planner) freeNumber(subject string) int32 {
+	var highest int32
+	for _, v := range slices.Concat(p.target.Versions, p.source.Versions) {
+		if v.Subject == subject {
+			highest = max(highest, v.Version)
+		}
+	}
+	return highest + 1
 }
 
 // checkMeaning fails if the version's id or GUID means something else in the target.
@@ -159,7 +188,7 @@ func (p *planner) keepVersion(v, there schemas.Version, meaning schemas.Meaning)
 		p.steps = append(p.steps, schemas.Entry{Version: v, Identity: meaning.Identity})
 	case v.Deleted && !p.ForRecords:
 		// Since an earlier import, the source has deleted it, or has given its subject a rule that encrypts.
-		p.Notes = append(p.Notes, fmt.Sprintf("%s stays live, although a first import would bring it soft-deleted; delete it if no producer should find it", v))
+		p.notef("%s stays live, although a first import would bring it soft-deleted; delete it if no producer should find it", v)
 	}
 }
 
@@ -167,7 +196,7 @@ func (p *planner) keepVersion(v, there schemas.Version, meaning schemas.Meaning)
 func (p *planner) addVersion(v schemas.Version, meaning schemas.Meaning) {
 	if !v.Deleted && p.wasDeleted(v) {
 		v.Deleted = true
-		p.Notes = append(p.Notes, fmt.Sprintf("%s was deleted permanently in the target; it comes back soft-deleted, so that its records can be read", v))
+		p.notef("%s was deleted permanently in the target; it comes back soft-deleted, so that its records can be read", v)
 	}
 	p.Added++
 	p.steps = append(p.steps, schemas.Entry{Version: v, Identity: meaning.Identity})
