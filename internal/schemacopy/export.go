@@ -29,25 +29,37 @@ func Export(d *schemas.Dump) (lines []schemas.Entry) {
 
 const whiteSpace = " \t\r\n"
 
+// listLimit is where Confluent's registry by default ends its response to GET /schemas, without saying so.
+const listLimit = 1000
+
+var mayBeCut = fmt.Sprintf("the array has exactly %d versions, which is where Confluent's registry cuts GET /schemas; to get all, import from its URL", listLimit)
+
 var errNoEntry = errors.New(`want an object with "subject", "version", "id" and "schema", or with "settings"`)
 
 // ParseExport is the inverse of [Export]. It also takes the entries in one array, as a registry
 // responds to GET /schemas.
-func ParseExport(text string) (*schemas.Dump, error) {
+func ParseExport(text string) (Source, error) {
 	r := exportReader{
 		text:    text,
+		inArray: strings.HasPrefix(strings.TrimLeft(text, whiteSpace), "["),
 		decoder: json.NewDecoder(strings.NewReader(text)),
 		dump:    &schemas.Dump{Settings: map[string]schemas.Settings{}},
 		seen:    map[schemas.Place]schemas.Version{},
 	}
 	if err := r.readAll(); err != nil {
-		return nil, fmt.Errorf("line %d: %w", 1+strings.Count(text[:r.start], "\n"), err)
+		return Source{}, fmt.Errorf("line %d: %w", 1+strings.Count(text[:r.start], "\n"), err)
 	}
-	return r.dump, nil
+
+	source := Source{Dump: r.dump}
+	if r.inArray && len(r.dump.Versions) == listLimit {
+		source.Notes = []string{mayBeCut}
+	}
+	return source, nil
 }
 
 type exportReader struct {
 	text    string
+	inArray bool
 	decoder *json.Decoder
 	start   int // where the entry begins that is being read
 	dump    *schemas.Dump
@@ -55,8 +67,7 @@ type exportReader struct {
 }
 
 func (r *exportReader) readAll() error {
-	inArray := strings.HasPrefix(strings.TrimLeft(r.text, whiteSpace), "[")
-	if inArray {
+	if r.inArray {
 		_, _ = r.decoder.Token() // the bracket is there
 	}
 
@@ -69,9 +80,9 @@ func (r *exportReader) readAll() error {
 	r.start = int(r.decoder.InputOffset())
 	rest := strings.Trim(r.text[r.start:], whiteSpace)
 	switch {
-	case inArray && rest == "":
+	case r.inArray && rest == "":
 		return io.ErrUnexpectedEOF
-	case inArray && rest != "]", !inArray && rest != "":
+	case r.inArray && rest != "]", !r.inArray && rest != "":
 		return fmt.Errorf("unexpected %.20q after the last entry", rest)
 	}
 	return nil

@@ -115,6 +115,8 @@ type Source struct {
 	Listed []string
 	// LeftOut is what could not be read, or has no place in a Dump.
 	LeftOut []Omission
+	// Notes say why the Dump may lack more than that.
+	Notes []string
 }
 
 // subjects returns the names of all, sorted.
@@ -150,6 +152,7 @@ func (e *UnmatchedError) Error() string { return "the source has no subject " + 
 func (s Selection) Apply(source Source) (Selected, error) {
 	n := narrowing{selector: s.compile()}
 	n.Dump = &schemas.Dump{LastID: source.Dump.LastID, Settings: map[string]schemas.Settings{}}
+	n.Notes = slices.Clone(source.Notes)
 
 	subjects := source.subjects()
 	if err := n.checkPatterns(subjects); err != nil {

@@ -132,11 +132,11 @@ func (o *importing) readFile(_ context.Context, path string) (schemacopy.Source,
 		return schemacopy.Source{}, err
 	}
 
-	d, err := schemacopy.ParseExport(text)
+	source, err := schemacopy.ParseExport(text)
 	if err != nil {
 		return schemacopy.Source{}, app.Advise(fmt.Errorf("%s: %w", path, err), "this takes the lines of millrace schema export; add one schema with millrace schema register")
 	}
-	return schemacopy.Source{Dump: d}, nil
+	return source, nil
 }
 
 func (o *importing) readURL(ctx context.Context, address string) (schemacopy.Source, error) {

@@ -142,12 +142,35 @@ func TestFormsOfAnExport(t *testing.T) {
 		"[" + entry + ",\n7]":            "line 2: want an object",
 		"\n" + `{"id":"1","schema":"x"}`: `line 2: "id" cannot be this string`,
 	} {
-		d, err := schemacopy.ParseExport(text)
-		if fault == "" && (err != nil || len(d.Versions) != 1) {
+		source, err := schemacopy.ParseExport(text)
+		if fault == "" && (err != nil || len(source.Dump.Versions) != 1) {
 			t.Errorf("%q: %v, want one version", text, err)
 		}
 		if fault != "" && !strings.Contains(fmt.Sprint(err), fault) {
 			t.Errorf("%q: error = %v, want %s", text, err, fault)
+		}
+	}
+}
+
+func TestArrayThatMayBeCutGetsANote(t *testing.T) {
+	for count, wantNote := range map[int]bool{999: false, 1000: true, 1001: false} {
+		var entries []string
+		for version := 1; version <= count; version++ {
+			entries = append(entries, fmt.Sprintf(`{"subject":"a","version":%d,"id":1,"schema":"\"int\""}`, version))
+		}
+
+		source, err := schemacopy.ParseExport("[" + strings.Join(entries, ",") + "]")
+		if err != nil {
+			t.Fatal(err)
+		}
+		selected, err := schemacopy.Selection{}.Apply(source)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		hasNote := strings.Contains(strings.Join(selected.Notes, "\n"), "cuts GET /schemas")
+		if hasNote != wantNote {
+			t.Errorf("%d versions have the notes %q; want one about the cut: %t", count, selected.Notes, wantNote)
 		}
 	}
 }
