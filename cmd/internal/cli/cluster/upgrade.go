@@ -41,7 +41,7 @@ type upgradeOutput struct {
 	Level       metadata.Level `json:"level"`        // in force
 	TargetLevel metadata.Level `json:"target_level"` // above Level while brokers have yet to confirm it
 	NewestLevel metadata.Level `json:"newest_level"` // that a broker or this program supports
-	// CanGoBack is true while brokers may be replaced with a version that supports only Level.
+	// CanGoBack is true while brokers may be replaced with a version that lacks NewestLevel.
 	CanGoBack bool                  `json:"can_go_back"`
 	NextStep  string                `json:"next_step"`
 	Brokers   []upgradeBrokerOutput `json:"brokers"`
@@ -162,18 +162,28 @@ func (u upgradeOutput) nodes(match func(upgradeBrokerOutput) bool) (nodes []int3
 	return nodes
 }
 
+// wayBack says to which versions a broker can go back.
+func (u upgradeOutput) wayBack() string {
+	if u.CanGoBack {
+		return fmt.Sprintf("yes, to any version that supports level %d", u.Level)
+	}
+
+	// Finalizing has ruled out the lower levels, but an earlier version may have the same one.
+	return fmt.Sprintf("only to a version that supports level %d", u.TargetLevel)
+}
+
 func (u upgradeOutput) write(w io.Writer) {
-	level, back := fmt.Sprint(u.Level), "no"
+	level := fmt.Sprint(u.Level)
 	switch {
 	case u.Level < u.TargetLevel:
 		level += fmt.Sprintf(" (being raised to %d)", u.TargetLevel)
 	case u.CanGoBack:
 		level += fmt.Sprintf(" (the newest is %d)", u.NewestLevel)
-		back = fmt.Sprintf("yes, to any version that supports level %d", u.Level)
 	default:
 		level += " (the newest)"
 	}
-	fmt.Fprintf(w, "LEVEL        %s\nCAN-GO-BACK  %s\nNEXT-STEP    %s\n\n", level, back, u.NextStep)
+	fmt.Fprintf(w, "LEVEL        %s\nCAN-GO-BACK  %s\nNEXT-STEP    %s\n\n", level, u.wayBack(), u.NextStep)
+
 	t := app.NewTable(">NODE", "VERSION", ">MAX-LEVEL", "STATE")
 	for _, b := range u.Brokers {
 		highest, state := "?", "away"
