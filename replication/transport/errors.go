@@ -27,7 +27,16 @@ var (
 	// ErrFrame means that a peer sent bytes that are not a valid frame or handshake. The error
 	// chain contains a *FrameError, and the connection is closed.
 	ErrFrame = errors.New("not a valid frame")
+	// ErrNoHandshake means that an address accepted the connection, and then closed it, sent nothing
+	// or sent something else than a handshake. So does the port of another protocol.
+	ErrNoHandshake = errors.New("no handshake")
 )
+
+// noHandshakeError makes an error count as ErrNoHandshake too, and keeps its text.
+type noHandshakeError struct{ error }
+
+// Unwrap returns ErrNoHandshake and the cause.
+func (e noHandshakeError) Unwrap() []error { return []error{ErrNoHandshake, e.error} }
 
 // FrameError says what was wrong with bytes from a peer.
 type FrameError struct {

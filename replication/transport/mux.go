@@ -298,6 +298,8 @@ func (m *Mux) callAddress(ctx context.Context, address string, method Method, bo
 	defer context.AfterFunc(m.ctx, cancel)()
 	c, peer, err := m.dialPeer(both, address, probe, anyNode, nil)
 	switch {
+	case errors.Is(err, ErrNoHandshake) && ctx.Err() != nil:
+		return peer, nil, noHandshakeError{ctx.Err()}
 	case err != nil && ctx.Err() != nil:
 		return peer, nil, ctx.Err()
 	case err != nil && m.ctx.Err() != nil:

@@ -457,6 +457,10 @@ func (m *Mux) dialOnce(ctx context.Context, address string, class Class, want me
 		if errors.Is(err, ErrRefusedIdentity) || errors.Is(err, ErrFrame) || tlsFailure(err) != nil {
 			m.logLimited("handshake failed", peer, class, raw, err)
 		}
+		if peer == (Peer{}) && !errors.Is(err, ErrRefusedIdentity) {
+			// Nothing has shown that a broker's RPC port is there.
+			err = noHandshakeError{err}
+		}
 		return nil, peer, err
 	}
 	return m.newConn(nc, peer, own, class, true), peer, nil

@@ -144,6 +144,9 @@ func checkBootstrapPeer(self transport.Identity, list []string, without string, 
 		if a.unresolved() {
 			return fmt.Sprintf("%s does not resolve yet (%s)", a.address, rpccode.Reason(a.err))
 		}
+		if errors.Is(a.err, transport.ErrNoHandshake) {
+			return fmt.Sprintf("%s does not answer, though it accepts connections: it may be a Kafka or HTTP port, and --join takes the port of --rpc-addr", a.address)
+		}
 		return fmt.Sprintf("%s does not answer (%s)", a.address, rpccode.Reason(a.err))
 	}
 	if a.peer != self && !slices.Equal(a.hello.List, list) {

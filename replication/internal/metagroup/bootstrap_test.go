@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strings"
@@ -113,6 +114,45 @@ func TestBootstrapWaitsForAll(t *testing.T) {
 			t.Errorf("a serving node says that it waits: %s", text)
 		}
 	})
+}
+
+func TestJoinWithAnotherPortNamesTheCause(t *testing.T) {
+	for port, serve := range map[string]func(net.Conn){
+		"closes, as Kafka's does":            func(net.Conn) {},
+		"waits for a line, as HTTP's does":   func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
+		"rejects the line, as HTTP's may do": func(c net.Conn) { _, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n") },
+	} {
+		t.Run(port, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := newTestCluster(t)
+				nodes := cluster.bootstrapNodes(2)
+				nodes[0].start()
+				nodes[0].waits("host2:1 does not answer (") // nothing listens yet
+
+				nodes[1].serveOtherProtocol(serve)
+				nodes[0].waits("host2:1 does not answer, though it accepts connections: it may be a Kafka or HTTP port")
+			})
+		})
+	}
+}
+
+// serveOtherProtocol accepts connections at the node's address until the test ends, and closes each
+// after serve.
+func (n *testNode) serveOtherProtocol(serve func(net.Conn)) {
+	listener, err := n.net.network.Listen(n.address)
+	testutil.Must(n.net.T, err)
+	n.net.Cleanup(func() { _ = listener.Close() })
+
+	go func() {
+		for {
+			c, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			serve(c)
+			_ = c.Close()
+		}
+	}()
 }
 
 func TestFoundWithout(t *testing.T) {
