@@ -47,8 +47,10 @@ func TestAvroLogicalTypesAreCheckedAndShown(t *testing.T) {
 				t.Fatalf("Decode = %s, %v, want %s", shown, err, want)
 			}
 
+			// Any year is valid Avro, so only a topic's validation rejects it.
+			unwritable := strings.TrimPrefix(tc.invalid, "years 1 to 9999")
 			again, err := s.Encode(shown, Options{})
-			wantError(t, err, tc.invalid)
+			wantError(t, err, unwritable)
 			if err == nil && string(again) != payload {
 				t.Errorf("Encode = %q, want %q", again, payload)
 			}

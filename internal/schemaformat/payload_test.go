@@ -76,7 +76,7 @@ func TestEncodeAndDecode(t *testing.T) {
 		{src: logical("int", "date"), in: `5`, o: tagged},
 		{src: logical("int", "time-millis"), in: `"00:00:00.002"`, wire: "\x04"},
 		{src: logical("long", "local-timestamp-micros"), in: `"1969-12-31T23:59:59.999999"`},
-		{src: logical("long", "timestamp-millis"), in: `9223372036854775807`, err: "years 1 to 9999"},
+		{src: logical("long", "timestamp-millis"), in: `9223372036854775807`},
 		{src: logical("long", "timestamp-nanos"), in: `"9999-01-01T00:00:00Z"`, err: "such as"},
 		{src: orders, in: `{"id":1}`, out: `{"customer":"","id":"1","state":"NEW","lines":[],"labels":{}}`, wire: "\x00\x08\x01"},
 		{src: orders, in: `{"customer":"","id":"0","otherOrigin":{"@type":"x/shop.Line","sku":"","count":0,"sizes":[1,-2]},"state":"NEW","lines":[],"labels":{}}`},

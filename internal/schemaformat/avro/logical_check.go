@@ -38,15 +38,15 @@ func checkUUID(text []byte) error {
 	return nil
 }
 
-// check checks that v is a time of day, or a date or instant in the years 1 to 9999.
-func (t *timeType) check(v int64) error {
-	if t.layout == clockLayout {
-		if v < 0 || v >= int64(day/t.unit) {
-			return fmt.Errorf("the %s is not a time of day; check its unit", t.name)
-		}
-		return nil
+func (t *timeType) checkTimeOfDay(v int64) error {
+	if v < 0 || v >= int64(day/t.unit) {
+		return fmt.Errorf("the %s is not a time of day; check its unit", t.name)
 	}
+	return nil
+}
 
+// checkYear checks that a date or an instant lies in the years 1 to 9999.
+func (t *timeType) checkYear(v int64) error {
 	second := t.second(v)
 	if second < firstSecond || second > lastSecond {
 		return fmt.Errorf("the %s is not in the years 1 to 9999; check its unit", t.name)

@@ -22,11 +22,12 @@ var (
 type checks struct {
 	utf8    bool // strings are UTF-8
 	logical bool // values suit their logical types
+	years   bool // dates and instants lie in the years 1 to 9999; Avro allows others, as for "never"
 }
 
 // Validate checks that payload is exactly one value of the schema. It allocates only for an error.
 func (s *Schema) Validate(payload []byte, b *core.Budget) error {
-	return s.walk(payload, b, checks{utf8: true, logical: true})
+	return s.walk(payload, b, checks{utf8: true, logical: true, years: true})
 }
 
 // Check checks that payload can be decoded. Callers run it before they decode, because a few bytes
@@ -174,8 +175,12 @@ func (r *reader) skipInteger(n *node) error {
 		return errRange
 	case n.kind == kindEnum && uint64(v) >= uint64(len(n.symbols)):
 		return errRange
-	case n.time != nil && r.checks.logical:
-		return n.time.check(v)
+	case n.time == nil:
+		return nil
+	case n.time.layout == clockLayout && r.checks.logical:
+		return n.time.checkTimeOfDay(v)
+	case n.time.layout != clockLayout && r.checks.years:
+		return n.time.checkYear(v)
 	}
 	return nil
 }
