@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"strings"
+	"unicode"
 )
 
 // The topic keys of keyed topics and schedules. See docs/internals/keyed.md.
@@ -24,10 +25,13 @@ const (
 // NormalHeader returns a header's name as this package would spell it. HTTP libraries and bridges
 // change the case of names, and put hyphens or underscores for dots.
 func NormalHeader(name string) string {
-	return strings.ToLower(headerSeparators.Replace(name))
+	return strings.Map(func(r rune) rune {
+		if r == '-' || r == '_' {
+			return '.'
+		}
+		return unicode.ToLower(r)
+	}, name)
 }
-
-var headerSeparators = strings.NewReplacer("-", ".", "_", ".")
 
 // SchedulePrefix and a topic's name are the name of the topic that holds its scheduled records.
 const SchedulePrefix = "__scheduled."
