@@ -53,11 +53,10 @@ type (
 
 // ParseCopied parses a version as laxly as it can. It fails only for what the registry cannot store.
 func ParseCopied(v schemas.Version, find Finder, identityOf IdentityOf) (Copied, error) {
-	imports, err := schemas.Imports(v.References, find)
+	source, err := sourceOf(v, find)
 	if err != nil {
 		return Copied{}, err
 	}
-	source := sourceOf(v, imports, true)
 	if err := checkStorable(source); err != nil {
 		return Copied{}, err
 	}
@@ -73,12 +72,12 @@ func ParseCopied(v schemas.Version, find Finder, identityOf IdentityOf) (Copied,
 // ParseSent parses a version that a client has sent. If the strict parser refuses it, it returns the
 // refusal beside the result of [ParseCopied], with which it can still be found, or imported.
 func ParseSent(v schemas.Version, find Finder, identityOf IdentityOf) (_ Copied, refusal, err error) {
-	imports, err := schemas.Imports(v.References, find)
+	source, err := sourceOf(v, find)
 	if err != nil {
 		return Copied{}, nil, err
 	}
 
-	parsed, refusal := Parse(v, imports, false)
+	parsed, refusal := parseStrictly(source)
 	if refusal != nil {
 		copied, err := ParseCopied(v, find, identityOf)
 		return copied, refusal, err

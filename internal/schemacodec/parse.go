@@ -9,26 +9,63 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schemaformat"
+	"github.com/millrace/millrace/internal/schemaformat/core"
 )
 
-// Parse parses a version, with what schemas.Imports has found. lax admits what Confluent's registry
-// admits in mode IMPORT.
-func Parse(v schemas.Version, imports []schemas.Imported, lax bool) (*schemaformat.Schema, error) {
-	parsed, err := schemaformat.Parse(sourceOf(v, imports, lax))
-	if err != nil && len(v.Schema) > schemaformat.MaxSchemaBytes {
+// parseStrictly parses the source of a new schema.
+func parseStrictly(source schemaformat.Source) (*schemaformat.Schema, error) {
+	source.Lax = false
+	parsed, err := schemaformat.Parse(source)
+	switch {
+	case err == nil:
+		return parsed, nil
+	case len(source.Text) > schemaformat.MaxSchemaBytes:
 		return nil, schemas.Errorf(schemas.TooLarge, "%v", err)
-	} else if err != nil {
-		return nil, schemas.Errorf(schemas.InvalidSchema, "invalid schema: %v", err)
 	}
-	return parsed, nil
+	return nil, schemas.Errorf(schemas.InvalidSchema, "invalid schema: %v", err)
 }
 
-func sourceOf(v schemas.Version, imports []schemas.Imported, lax bool) schemaformat.Source {
-	source := schemaformat.Source{Type: schemaformat.Type(v.Type()), Text: v.Schema, Lax: lax}
+// sourceOf collects what a version refers to. The source is lax, as for a schema that a registry has stored.
+func sourceOf(v schemas.Version, find Finder) (schemaformat.Source, error) {
+	find = remembering(find)
+	source := schemaformat.Source{Type: schemaformat.Type(v.Type()), Text: v.Schema, Lax: true}
+
+	imports, err := schemas.Imports(v.References, find)
+	if err != nil {
+		return source, err
+	}
 	for _, i := range imports {
 		source.References = append(source.References, schemaformat.Reference(i))
 	}
-	return source
+
+	source.Tree, err = core.FetchTree(addressesOf(v), func(a core.Address) (string, []core.Address, error) {
+		target, err := find(schemas.Reference(a))
+		return target.Schema, addressesOf(target), err
+	})
+	return source, err
+}
+
+func addressesOf(v schemas.Version) (addresses []core.Address) {
+	for _, r := range v.References {
+		addresses = append(addresses, core.Address(r))
+	}
+	return addresses
+}
+
+// remembering returns a Finder that asks find once for each version.
+func remembering(find Finder) Finder {
+	found := map[schemas.Place]schemas.Version{}
+	return func(r schemas.Reference) (schemas.Version, error) {
+		if v, known := found[r.Place()]; known {
+			return v, nil
+		}
+
+		v, err := find(r)
+		if err == nil {
+			found[r.Place()] = v
+		}
+		return v, err
+	}
 }
 
 // Identity hashes what an id means. It covers the identities of the references, because a version's
@@ -87,7 +124,7 @@ func (c *Cache) Parsed(v schemas.Version, find func(schemas.Reference) (schemas.
 	if entry, known := c.get(v.ID); known {
 		return entry.schema, entry.fault
 	}
-	imports, err := schemas.Imports(v.References, find)
+	source, err := sourceOf(v, find)
 	if err != nil {
 		return nil, err
 	}
@@ -100,15 +137,22 @@ func (c *Cache) Parsed(v schemas.Version, find func(schemas.Reference) (schemas.
 	}
 
 	entry := cached{bytes: max(len(v.Schema), 1<<10)}
-	for _, i := range imports {
-		entry.bytes += len(i.Text)
-	}
-	entry.schema, err = schemaformat.Parse(sourceOf(v, imports, true))
+	entry.bytes += referredBytes(source)
+	entry.schema, err = schemaformat.Parse(source)
 	if err != nil {
 		entry.fault = &UnparsedError{ID: v.ID, Cause: err}
 	}
 	c.add(v.ID, entry)
 	return entry.schema, entry.fault
+}
+
+// referredBytes returns the size of the texts that a source refers to.
+func referredBytes(source schemaformat.Source) int {
+	bytes := 0
+	for _, ref := range source.References {
+		bytes += len(ref.Text)
+	}
+	return max(bytes, source.Tree.Bytes)
 }
 
 // add evicts at random, which needs no bookkeeping by readers.

@@ -7,7 +7,9 @@ package schemaformat
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/millrace/millrace/internal/schemaformat/avro"
 	"github.com/millrace/millrace/internal/schemaformat/core"
@@ -63,12 +65,21 @@ type format interface {
 type Schema struct {
 	typ    Type
 	format format
+	notes  []string // for Unchecked, beside those of the format
 }
 
 // Parse parses a schema. It drops a byte-order mark and treats CRLF as LF.
 func Parse(src Source) (_ *Schema, err error) {
 	defer recoverAsError(&err)
+
 	s := &Schema{typ: src.Type}
+	if src.Tree.TooLarge {
+		if !src.Lax {
+			return nil, errors.New(treeTooLarge + "; make references of one name lead to one version")
+		}
+		s.notes = []string{treeTooLarge + ", so of the versions that have one name only the first counts"}
+	}
+
 	switch src.Type {
 	case Avro:
 		s.format, err = avro.Parse(src)
@@ -80,9 +91,20 @@ func Parse(src Source) (_ *Schema, err error) {
 		err = fmt.Errorf("unknown schema type %.40q; use AVRO, PROTOBUF or JSON", src.Type)
 	}
 	if err != nil {
-		return nil, err
+		return nil, withNameClash(err, src)
 	}
 	return s, nil
+}
+
+const treeTooLarge = "the references lead to more than 200 versions or 8 MiB"
+
+// withNameClash adds a likely cause to a parser's error: a version that another of its name hides.
+func withNameClash(err error, src Source) error {
+	clashes := src.NameClashes()
+	if len(clashes) == 0 || src.Type == JSON || errors.Is(err, avro.ErrClash) {
+		return err
+	}
+	return fmt.Errorf("%w. Note that %v", err, clashes[0])
 }
 
 // recoverAsError keeps a library's panic from ending the process. For example, protojson panics on
@@ -124,7 +146,7 @@ func (s *Schema) Messages() []string {
 }
 
 // Unchecked returns a sentence for each part of the schema that Validate does not check.
-func (s *Schema) Unchecked() []string { return s.format.Unchecked() }
+func (s *Schema) Unchecked() []string { return slices.Concat(s.notes, s.format.Unchecked()) }
 
 // Compare returns up to 20 reasons why reader cannot read writer's data, or none if it can. They
 // speak of "the reader's schema" and "the writer's schema". With lenient, a JSON schema may

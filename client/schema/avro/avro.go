@@ -5,6 +5,7 @@ package avro
 import (
 	"context"
 	"fmt"
+	"time"
 
 	library "github.com/twmb/avro"
 
@@ -26,15 +27,21 @@ func Codec[T any](ctx context.Context, c *client.Client, subject, text string, o
 	if err != nil {
 		return nil, err
 	}
-	checker, parsed, err := parse(own, imports)
+	tree, err := fetchTree(ctx, registry, own)
+	if err != nil {
+		return nil, err
+	}
+
+	checker, parsed, err := parse(own, imports, tree)
 	if err != nil {
 		return nil, fmt.Errorf("invalid schema for subject %q: %w", subject, err)
 	}
+
 	return schema.NewCodec(ctx, registry, subject, schema.Format[T]{
 		Schema: own,
 		Append: func(dst []byte, v T) ([]byte, error) { return appendPayload(dst, &v, checker, parsed) },
 		Reader: func(writer schema.Schema, imports []schema.Import) (func([]byte) (T, error), error) {
-			return newReader[T](writer, imports, parsed)
+			return newReader[T](registry, writer, imports, parsed)
 		},
 	})
 }
@@ -54,34 +61,103 @@ func appendPayload(dst []byte, v any, checker *bounded.Schema, parsed *library.S
 	if err := checker.SortMaps(payload); err != nil {
 		return nil, err
 	}
+	if _, err := checker.ReadingOf(payload); err != nil {
+		return nil, err
+	}
 	return append(dst[:start], payload...), nil
 }
 
-func parse(s schema.Schema, imports []schema.Import) (*bounded.Schema, *library.Schema, error) {
-	source := core.Source{Text: s.Text, Lax: true}
+// fetchTree returns all versions that a schema refers to.
+func fetchTree(ctx context.Context, registry *schema.Registry, s schema.Schema) (core.Tree, error) {
+	return core.FetchTree(addressesOf(s), func(a core.Address) (string, []core.Address, error) {
+		v, err := registry.Version(ctx, a.Subject, a.Version)
+		return v.Text, addressesOf(v.Schema), err
+	})
+}
+
+func addressesOf(s schema.Schema) (addresses []core.Address) {
+	for _, r := range s.References {
+		addresses = append(addresses, core.Address(r))
+	}
+	return addresses
+}
+
+func parse(s schema.Schema, imports []schema.Import, tree core.Tree) (*bounded.Schema, *library.Schema, error) {
+	source := core.Source{Text: s.Text, Tree: tree, Lax: true}
 	for _, i := range imports {
 		source.References = append(source.References, core.Reference(i))
 	}
+
 	checker, err := bounded.Parse(source)
 	if err != nil {
 		return nil, nil, err
 	}
-	parsed, err := library.Parse(checker.Standalone(), library.WithLaxNames(nil))
+	parsed, err := forLibrary(checker)
 	return checker, parsed, err
 }
 
-func newReader[T any](writer schema.Schema, imports []schema.Import, reader *library.Schema) (func([]byte) (T, error), error) {
-	checker, resolved, err := parse(writer, imports)
-	if err == nil {
-		resolved, err = library.Resolve(resolved, reader)
+func forLibrary(s *bounded.Schema) (*library.Schema, error) {
+	return library.Parse(s.Standalone(), library.WithLaxNames(nil))
+}
+
+// fetchTime bounds the requests of newReader, which has no caller's context.
+const fetchTime = 10 * time.Second
+
+// newReader returns the function that reads a writer's payloads as values of the reader's schema.
+func newReader[T any](registry *schema.Registry, writer schema.Schema, imports []schema.Import, reader *library.Schema) (func([]byte) (T, error), error) {
+	ctx, cancel := context.WithTimeout(context.Background(), fetchTime)
+	defer cancel()
+	tree, err := fetchTree(ctx, registry, writer)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", client.ErrCodecUnavailable, err)
 	}
-	return func(payload []byte) (v T, err error) {
+
+	checker, _, err := parse(writer, imports, tree)
+	if err != nil {
+		return nil, err
+	}
+
+	// There are two readings if references give a type two definitions.
+	resolutions := map[*bounded.Schema]resolution{}
+	for _, reading := range checker.Readings() {
+		resolutions[reading] = resolve(reading, reader)
+	}
+	if err := resolutions[checker].err; err != nil {
+		return nil, err
+	}
+
+	return func(payload []byte) (v T, _ error) {
+		reading, err := checker.ReadingOf(payload)
+		if err != nil {
+			return v, err
+		}
+		resolved := resolutions[reading]
+		if resolved.err != nil {
+			return v, resolved.err
+		}
+
 		// A few bytes can stand for millions of elements.
-		if err := checker.Check(payload); err != nil {
+		if err := reading.Check(payload); err != nil {
 			return v, err
 		}
 
-		_, err = resolved.Decode(checker.Datum(payload), &v)
+		_, err = resolved.schema.Decode(reading.Datum(payload), &v)
 		return v, err
-	}, err
+	}, nil
+}
+
+// resolution is how a reader's schema reads a writer's, or why it cannot.
+type resolution struct {
+	schema *library.Schema
+	err    error
+}
+
+func resolve(writer *bounded.Schema, reader *library.Schema) resolution {
+	parsed, err := forLibrary(writer)
+	if err != nil {
+		return resolution{err: err}
+	}
+
+	resolved, err := library.Resolve(parsed, reader)
+	return resolution{schema: resolved, err: err}
 }

@@ -11,6 +11,15 @@ import (
 
 // Decode returns payload as JSON, with fields and map entries in the payload's order.
 func (s *Schema) Decode(payload []byte, o core.Options) ([]byte, error) {
+	reading, err := s.ReadingOf(payload)
+	if err != nil {
+		return nil, err
+	}
+	return reading.decode(payload, o)
+}
+
+// decode is Decode with one definition of each type.
+func (s *Schema) decode(payload []byte, o core.Options) ([]byte, error) {
 	if err := s.Check(payload); err != nil {
 		return nil, err
 	}

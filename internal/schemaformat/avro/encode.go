@@ -33,10 +33,13 @@ func (s *Schema) Encode(text []byte, o core.Options) ([]byte, error) {
 	}
 	e := encoder{out: []byte{}, budget: &core.Budget{Visits: core.MaxSteps + len(text)}}
 	if err := e.value(s.root, value, st, 0); err != nil {
-		return nil, err
+		return nil, s.withClash(err)
 	}
 
 	payload := s.Payload(e.out)
+	if _, err := s.ReadingOf(payload); err != nil {
+		return nil, err
+	}
 	return payload, s.walkRecord(payload, checks{logical: true})
 }
 

@@ -98,6 +98,9 @@ type Schema struct {
 	unchecked  []string
 	hasLogical bool
 	hasMap     bool
+
+	rival *Schema   // the other reading if a type has two definitions, and otherwise nil
+	clash typeClash // the first such type
 }
 
 // Parse parses a schema. With Lax it accepts any name and ignores wrong defaults, as it always does
@@ -135,7 +138,7 @@ func Parse(src core.Source) (*Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Schema{
+	s := &Schema{
 		root:       root,
 		text:       string(text),
 		digest:     sha256.Sum256(core.AppendJSON(nil, normal)),
@@ -143,7 +146,11 @@ func Parse(src core.Source) (*Schema, error) {
 		unchecked:  p.unchecked,
 		hasLogical: p.hasLogical,
 		hasMap:     p.hasMap,
-	}, nil
+	}
+	if err := s.checkClashes(src); err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
 // LookupKey returns a hash that is equal for schemas that Confluent's registry holds equal, whether a

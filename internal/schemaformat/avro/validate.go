@@ -27,7 +27,13 @@ type checks struct {
 
 // Validate checks that payload is exactly one value of the schema. It allocates only for an error.
 func (s *Schema) Validate(payload []byte, b *core.Budget) error {
-	return s.walk(payload, b, checks{utf8: true, logical: true, years: true})
+	all := checks{utf8: true, logical: true, years: true}
+	err := s.walk(payload, b, all)
+	if err != nil && s.rival != nil && s.rival.walk(payload, b, all) == nil {
+		// A type has two definitions, and the producer has taken the other.
+		return nil
+	}
+	return err
 }
 
 // Check checks that payload can be decoded. Callers run it before they decode, because a few bytes

@@ -43,8 +43,11 @@ type Source struct {
 	Type Type
 	// Text is the schema. For Protobuf it is source or a base64 FileDescriptorProto.
 	Text string
-	// References is the transitive closure, dependencies first.
+	// References is the transitive closure, dependencies first. Of the versions that have one name it
+	// has the first, as in Confluent's registry. Fingerprints depend on that choice.
 	References []Reference
+	// Tree has all those versions. It may be empty if no two have one name.
+	Tree Tree
 	// Lax accepts mistakes that other registries have stored. It does not change a valid schema.
 	Lax bool
 }
@@ -72,8 +75,13 @@ func (s Source) Clean() (_ Source, err error) {
 	return s, nil
 }
 
+// plainText returns text without a byte-order mark and CRLF.
+func plainText(text string) string {
+	return strings.ReplaceAll(strings.TrimPrefix(text, "\uFEFF"), "\r\n", "\n")
+}
+
 func cleanText(text string) (string, error) {
-	text = strings.ReplaceAll(strings.TrimPrefix(text, "\uFEFF"), "\r\n", "\n")
+	text = plainText(text)
 	switch {
 	case len(text) > MaxSchemaBytes:
 		return "", errors.New("the schema is larger than 1 MiB; split it into references")

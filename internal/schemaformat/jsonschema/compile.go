@@ -28,7 +28,7 @@ type compiled struct {
 // compile returns a new copy of the schema.
 func (s *Schema) compile() (compiled, error) {
 	l := newLoader(s.source, &s.patterns)
-	document, err := l.read(s.source.Text, rootURL)
+	document, err := l.read(l.root, rootURL)
 	if err != nil {
 		return compiled{}, err
 	}

@@ -21,6 +21,8 @@ const (
 	annotation
 	// ignored: the draft says that the keyword has no effect.
 	ignored
+	// assumed: the meaning is not clear, and validation checks the likely one.
+	assumed
 	// gap: the keyword constrains values in a way that validation cannot check.
 	gap
 )
@@ -90,6 +92,8 @@ func (c *compiled) describeUnchecked() []string {
 				gaps = append(gaps, f.place(s)+" is not checked: "+f.why)
 			case ignored:
 				others = append(others, f.place(s)+" is not checked: "+f.why)
+			case assumed:
+				gaps = append(gaps, f.place(s)+" may be checked against the wrong schema: "+f.why)
 			case annotation:
 				annotations[f.keyword] = append(annotations[f.keyword], f.place(s))
 			}

@@ -14,24 +14,42 @@ type loader struct {
 	size         *size
 	bytes, loads int
 
+	root   *core.Version
+	bound  map[string]*core.Version      // by the URL under which the library asks for it
+	below  map[*core.Version][]core.Link // see linksBelow
+	chosen map[query]choice
+
 	// targets has, by the URL of a document, the JSON pointers by which others refer into it.
 	targets map[string][]string
 }
 
 func newLoader(source core.Source, patterns *patterns) *loader {
-	return &loader{source: source, patterns: patterns, size: newSize(), targets: map[string][]string{}}
+	root := rootVersion(source)
+	return &loader{
+		source:   source,
+		patterns: patterns,
+		size:     newSize(),
+		root:     root,
+		bound:    map[string]*core.Version{rootURL: root},
+		below:    map[*core.Version][]core.Link{},
+		chosen:   map[query]choice{},
+		targets:  map[string][]string{},
+	}
 }
 
 // Load returns the document that a $ref leads to.
 func (l *loader) Load(url string) (any, error) {
-	text, found := l.find(url)
+	v := l.versionAt(url)
+	found := v != nil
 	if !found && !l.source.Lax {
 		return nil, errors.New("a schema opens no file and no URL; " +
 			"register that schema, and add a reference of that name")
 	}
 
 	l.loads++
-	l.bytes += len(text)
+	if found {
+		l.bytes += len(v.Text)
+	}
 	if l.loads > 10*core.MaxReferences || l.bytes > core.MaxTotalBytes {
 		return nil, errors.New(`the references are used under too many URLs; give each an "$id"`)
 	}
@@ -41,30 +59,27 @@ func (l *loader) Load(url string) (any, error) {
 		document := placeholder(l.targets[url])
 		return document, l.size.add(document, 0, 0)
 	}
-	return l.read(text, url)
+	return l.read(v, url)
 }
 
-// find returns the reference with the longest name that ends url. The library has resolved the name
-// against the $id of the schema that uses it, so the start of url can be anything.
-func (l *loader) find(url string) (text string, found bool) {
-	var best core.Reference
-	for _, ref := range l.source.References {
-		ref.Name = strings.TrimSuffix(ref.Name, "#")
-		for _, prefix := range []string{"./", "../", "/"} {
-			for strings.HasPrefix(ref.Name, prefix) {
-				ref.Name = ref.Name[len(prefix):]
-			}
-		}
-		if len(ref.Name) > len(best.Name) && strings.HasSuffix("/"+url, "/"+ref.Name) {
-			best = ref
-		}
+// versionAt returns the version that the library means by a URL, or nil.
+func (l *loader) versionAt(url string) *core.Version {
+	if v := l.bound[url]; v != nil {
+		return v
 	}
-	return best.Text, best.Name != ""
+
+	// No reference fits the $ref, or it stands where no repair has come.
+	c := l.choose(l.root, wanted{written: url, url: url})
+	if c.match == noMatch || c.rival != nil {
+		return nil
+	}
+	l.bound[url] = c.Target
+	return c.Target
 }
 
-// read parses and repairs the document at url.
-func (l *loader) read(text, url string) (any, error) {
-	document, err := core.ParseSchemaJSON(text)
+// read parses and repairs the version at url.
+func (l *loader) read(v *core.Version, url string) (any, error) {
+	document, err := core.ParseSchemaJSON(v.Text)
 	if err != nil {
 		return nil, err
 	}
@@ -73,23 +88,23 @@ func (l *loader) read(text, url string) (any, error) {
 	}
 
 	unversioned := withoutScheme(metaschemaOf(document)) == unversionedURL
-	r := newRepairer(l)
-	repaired := r.document(document, url, l.draftOf(document))
+	r := newRepairer(l, v)
+	repaired := r.document(document, url, l.draftOf(document, v))
 	if !unversioned || !r.needsLaterDraft {
 		return repaired, nil
 	}
 
 	// The URL without a version means draft 4 to Confluent's registry, and the latest draft to
 	// others. This document has keywords that only the second reading checks.
-	document, _ = core.ParseSchemaJSON(text) // it has succeeded above
-	r = newRepairer(l)
+	document, _ = core.ParseSchemaJSON(v.Text) // it has succeeded above
+	r = newRepairer(l, v)
 	r.takesDraft4 = true
 	return r.document(document, url, draft2020), nil
 }
 
 // draftOf returns the draft that a document names in "$schema", itself or through a reference that is
 // its metaschema. Any other is draft 7, as in Confluent's registry.
-func (l *loader) draftOf(document any) draft {
+func (l *loader) draftOf(document any, v *core.Version) draft {
 	const maxMetaschemas = 10
 	for range maxMetaschemas {
 		url := metaschemaOf(document)
@@ -97,12 +112,13 @@ func (l *loader) draftOf(document any) draft {
 			return d
 		}
 
-		text, found := l.find(url)
-		if !found || l.bytes > core.MaxTotalBytes {
+		c := l.choose(v, wanted{written: url, url: url})
+		if c.match == noMatch || l.bytes > core.MaxTotalBytes {
 			break
 		}
-		l.bytes += len(text)
-		document, _ = core.ParseSchemaJSON(text) // after an error it names no draft
+		v = c.Target
+		l.bytes += len(v.Text)
+		document, _ = core.ParseSchemaJSON(v.Text) // after an error it names no draft
 	}
 	return draft7
 }

@@ -14,7 +14,8 @@ import (
 // holds all of a document to its draft's metaschema, whereas Confluent's registry reads only what it
 // needs. What a repair removes is noted as a finding of its subschema.
 type repairer struct {
-	loader *loader
+	loader  *loader
+	version *core.Version // whose text the document is
 
 	resources map[string]scope  // by URL
 	anchors   map[string]bool   // by URL and fragment
@@ -34,8 +35,8 @@ type scope struct {
 	draft draft
 }
 
-func newRepairer(l *loader) *repairer {
-	return &repairer{loader: l, resources: map[string]scope{}, anchors: map[string]bool{}, named: map[string]string{}}
+func newRepairer(l *loader, v *core.Version) *repairer {
+	return &repairer{loader: l, version: v, resources: map[string]scope{}, anchors: map[string]bool{}, named: map[string]string{}}
 }
 
 // document repairs the document that was loaded from address.
@@ -86,6 +87,7 @@ func (r *repairer) repair(object map[string]any, in scope, isRoot bool) scope {
 
 	in = r.identify(object, in, isRoot)
 	r.repairRef(object, in)
+	r.queueDynamicRefs(object, in)
 	r.repairExclusive(object, "exclusiveMinimum", "minimum", in.draft)
 	r.repairExclusive(object, "exclusiveMaximum", "maximum", in.draft)
 	r.repairTuple(object, in.draft)

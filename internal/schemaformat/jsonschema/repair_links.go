@@ -1,18 +1,39 @@
 package jsonschema
 
 import (
+	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// link is a $ref.
+// link is a $ref, or one of its dynamic forms.
 type link struct {
 	from     map[string]any
-	text     string // as written
-	document string // the URL that it leads to
-	fragment string // a JSON pointer, an anchor, or empty
+	keyword  string
+	text     string   // as written
+	base     *url.URL // of the resource in which it stands
+	document string   // the URL that it leads to
+	fragment string   // a JSON pointer, an anchor, or empty
+}
+
+func newLink(from map[string]any, keyword, text string, target url.URL, in scope) link {
+	l := link{from: from, keyword: keyword, text: text, base: in.url, fragment: target.Fragment}
+	target.Fragment = ""
+	l.document = documentURL(in.url, &target)
+	return l
+}
+
+// wants returns the document that the link asks for.
+func (l link) wants() wanted {
+	written, _, _ := strings.Cut(l.text, "#")
+	return wanted{written: written, url: l.document, base: l.base}
+}
+
+// redirect makes the link lead into the document at address.
+func (l link) redirect(address string) {
+	l.from[l.keyword] = address + (&url.URL{Fragment: l.fragment}).String()
 }
 
 func (l link) hasPointer() bool { return strings.HasPrefix(l.fragment, "/") }
@@ -34,14 +55,26 @@ func (r *repairer) repairRef(object map[string]any, in scope) {
 	}
 	object["$ref"] = text
 
-	fragment := target.Fragment
-	target.Fragment = ""
-	r.links = append(r.links, link{object, text, in.resolve(target).String(), fragment})
+	r.links = append(r.links, newLink(object, "$ref", text, *target, in))
 }
 
-func dropRef(object map[string]any, why string) {
-	delete(object, "$ref")
-	note(object, finding{keyword: "$ref", effect: gap, mistake: true, why: why})
+// queueDynamicRefs queues the dynamic references that name a document, which may be a reference.
+func (r *repairer) queueDynamicRefs(object map[string]any, in scope) {
+	for _, keyword := range []string{"$dynamicRef", "$recursiveRef"} {
+		text, _ := object[keyword].(string)
+		target, err := url.Parse(text)
+		namesDocument := err == nil && text != "" && text[0] != '#'
+		if namesDocument && constraints[keyword].isIn(in.draft) {
+			r.links = append(r.links, newLink(object, keyword, text, *target, in))
+		}
+	}
+}
+
+func dropRef(object map[string]any, why string) { dropLink(object, "$ref", why) }
+
+func dropLink(object map[string]any, keyword, why string) {
+	delete(object, keyword)
+	note(object, finding{keyword: keyword, effect: gap, mistake: true, why: why})
 }
 
 // removedSuffix ends the name under which a removed member stays.
@@ -70,8 +103,14 @@ func (r *repairer) followLinks(whole scope) {
 // followLink repairs the target of a link, and points the link to where that target is now.
 func (r *repairer) followLink(l link, whole scope) {
 	in, isHere := r.resources[l.document]
-	if !isHere {
+	if !isHere || r.prefersReference(l, in, whole) {
 		r.followElsewhere(l, whole)
+		return
+	}
+	r.noteHiddenReference(l, in, whole)
+
+	if l.keyword != "$ref" {
+		// A dynamic reference leads to an anchor, which the library finds.
 		return
 	}
 	if l.fragment == "" || !l.hasPointer() && r.anchors[l.document+"#"+l.fragment] {
@@ -104,17 +143,60 @@ func (r *repairer) followLink(l link, whole scope) {
 	dropRef(l.from, "it leads to nothing")
 }
 
+// namesOwnReference reports whether a link has the name of one of the document's own references.
+func (r *repairer) namesOwnReference(l link) bool {
+	w := l.wants()
+	return w.written != "" && bestOf(r.version.Links, w).match >= sameURL
+}
+
+// prefersReference reports whether a link that leads to its own document means a reference instead. The
+// document then has that URL only because another schema calls it by the same name.
+func (r *repairer) prefersReference(l link, in, whole scope) bool {
+	_, hasID := whole.root["$id"]
+	isOwnID := hasID && whole.url.String() == l.document
+	isOwnAddress := r.loader.bound[l.document] == r.version && in.url.String() == l.document
+	return isOwnAddress && !isOwnID && r.namesOwnReference(l)
+}
+
+// noteHiddenReference notes a link to the document's own id that is also the name of a reference.
+func (r *repairer) noteHiddenReference(l link, in, whole scope) {
+	if in.url.String() == whole.url.String() && r.namesOwnReference(l) {
+		why := "it leads to the schema's own id, and not to the reference of that name; rename one"
+		note(l.from, finding{keyword: l.keyword, effect: assumed, why: why})
+	}
+}
+
 // followElsewhere handles a link to a URL that no repaired subschema has as its id.
 func (r *repairer) followElsewhere(l link, whole scope) {
-	address, _, _ := strings.Cut(l.text, "#")
-	pointer, isNamed := r.named[address]
-	_, isReference := r.loader.find(l.document)
+	w := l.wants()
+	c := r.loader.choose(r.version, w)
+	pointer, isNamed := r.named[w.written]
+	isLocal := isNamed && c.match == noMatch && l.keyword == "$ref"
 
-	if isNamed && !isReference && (l.hasPointer() || l.fragment == "") {
+	switch {
+	case isLocal && (l.hasPointer() || l.fragment == ""):
 		// The id stands outside the draft's keywords, such as in "$defs" in draft 7.
 		r.lead(l, whole, pointer+l.fragment)
-	} else if l.hasPointer() {
-		r.loader.targets[l.document] = append(r.loader.targets[l.document], l.fragment)
+		return
+
+	case c.rival != nil:
+		why := fmt.Sprintf("the reference %.200q is both %v and %v, so the schema needs one of its own with that name",
+			c.Name, c.Target, c.rival)
+		dropLink(l.from, l.keyword, why)
+		return
+
+	case c.match == sameEnd:
+		why := fmt.Sprintf("no reference has its name, so it counts as the reference %.200q; name that as it is written here", c.Name)
+		note(l.from, finding{keyword: l.keyword, effect: assumed, why: why})
+	}
+
+	address := l.document
+	if c.match != noMatch {
+		address = r.loader.bind(address, c.Target)
+	}
+	l.redirect(address)
+	if l.hasPointer() {
+		r.loader.targets[address] = append(r.loader.targets[address], l.fragment)
 	}
 }
 

@@ -123,12 +123,25 @@ func textsOf(src core.Source) map[string]string {
 	texts := map[string]string{}
 	for _, ref := range src.References {
 		// No reference replaces a well-known type, since the JSON mapping relies on its fields.
-		if !strings.HasPrefix(ref.Name, "google/protobuf/") || !frame.IsBuiltinProto(ref.Name) {
+		if !isWellKnownFile(ref.Name) {
 			texts[ref.Name] = ref.Text
 		}
 	}
 	texts[rootPath] = src.Text
 	return texts
+}
+
+func isWellKnownFile(path string) bool {
+	return strings.HasPrefix(path, "google/protobuf/") && frame.IsBuiltinProto(path)
+}
+
+// importedClashes returns the imports that references give in two versions. The first counts, as in
+// Confluent's Java and Python clients.
+func importedClashes(src core.Source, files *protoregistry.Files) []core.NameClash {
+	return slices.DeleteFunc(src.NameClashes(), func(c core.NameClash) bool {
+		_, err := files.FindFileByPath(c.Name)
+		return err != nil || isWellKnownFile(c.Name)
+	})
 }
 
 // link compiles a schema by protoc's rules, and if that fails by those of Confluent's registry.

@@ -29,6 +29,7 @@ type Schema struct {
 	digest     [32]byte
 	lookupKey  func() [32]byte
 	omitted    []omission
+	clashes    []core.NameClash
 }
 
 // Parse compiles source or a base64 descriptor. It prints a descriptor and compiles the result, so
@@ -73,6 +74,7 @@ func compile(src core.Source) (*Schema, error) {
 
 	s := &Schema{file: result.file, types: dynamicpb.NewTypes(result.files), text: src.Text, omitted: result.omitted}
 	s.index(result.files)
+	s.clashes = importedClashes(src, result.files)
 	s.lookupKey = sync.OnceValue(s.computeLookupKey)
 
 	s.descriptor, err = marshalFile(s.file)

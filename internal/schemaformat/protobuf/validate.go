@@ -42,6 +42,9 @@ func (s *Schema) match(m *message, body []byte, b *core.Budget) error {
 
 // Unchecked returns a sentence for each part of the schema that validation does not check.
 func (s *Schema) Unchecked() (notes []string) {
+	for _, clash := range s.clashes {
+		notes = core.AppendNote(notes, "%v", clash)
+	}
 	for _, o := range s.omitted {
 		notes = core.AppendNote(notes, "%s", o.note())
 	}
