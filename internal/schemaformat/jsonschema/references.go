@@ -172,6 +172,10 @@ func shortName(name string) string {
 
 // documentURL returns the URL of the document that target, which has no fragment, means at base.
 func documentURL(base, target *url.URL) string {
+	if base.Opaque != "" && target.String() != "" {
+		// A URN has no path to which a relative one could be joined, so it counts as no id.
+		base, _ = url.Parse(baseURL) // a constant
+	}
 	return scope{url: base}.resolve(target).String()
 }
 

@@ -102,6 +102,11 @@ func (r *repairer) followLinks(whole scope) {
 
 // followLink repairs the target of a link, and points the link to where that target is now.
 func (r *repairer) followLink(l link, whole scope) {
+	if l.base.Opaque != "" && l.wants().written != "" {
+		// Under a URN, the library takes every relative link for one to that URN.
+		l.redirect(l.document)
+	}
+
 	in, isHere := r.resources[l.document]
 	if !isHere || r.prefersReference(l, in, whole) {
 		r.followElsewhere(l, whole)
