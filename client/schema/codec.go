@@ -71,7 +71,7 @@ func (c *codec[T]) reader(ctx context.Context, name schemas.Name) (func([]byte) 
 	}
 	query := ""
 	if c.format.Schema.Type == TypeProtobuf {
-		query = "?format=serialized"
+		query = asDescriptor
 	}
 	writer, err := versionOf(c.registry.calls.Named(ctx, name, query))
 	var imports []Import

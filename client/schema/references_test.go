@@ -7,8 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/client/schema"
 	"github.com/millrace/millrace/client/schema/avro"
+	"github.com/millrace/millrace/client/schema/protobuf"
+	"github.com/millrace/millrace/internal/protocol/schemas"
 )
 
 // serve returns the option for a registry that has a fixed response for each path.
@@ -63,5 +68,28 @@ func TestAvroCodecDoesNotGuessBetweenTwoDefinitions(t *testing.T) {
 	read, err := decode([]byte(prefix + "\x02\x02\x04\x06\x00"))
 	if err != nil || len(read) != 1 || read[0] != (Fee{Amount: 2, Fee: 3}) {
 		t.Errorf("a record of the second version is %v, %v", read, err)
+	}
+}
+
+func TestProtobufCodecReadsAReexportedMessage(t *testing.T) {
+	t.Parallel()
+	c, ctx := millracetest.Start(t).Client(), t.Context()
+	registry := got(schema.NewRegistry(c))
+	register := func(subject, text string, references ...schema.Reference) int32 {
+		s := schema.Schema{Type: schema.TypeProtobuf, Text: `syntax = "proto3"; ` + text, References: references}
+		return got(registry.Register(ctx, subject, s)).ID
+	}
+	register("d", `package google.protobuf; message DoubleValue { double value = 1; }`)
+	codec := got(protobuf.Codec[*wrapperspb.DoubleValue](ctx, c, "own"))
+
+	for name, id := range map[string]int32{
+		"a reference":     register("a", `import public "d.proto";`, schema.Reference{Name: "d.proto", Subject: "d", Version: 1}),
+		"a built-in file": register("b", `import public "google/protobuf/wrappers.proto";`),
+	} {
+		const two = "\x00\x09\x00\x00\x00\x00\x00\x00\x00\x40"
+		read, err := codec.Decode(append(schemas.AppendID(nil, id), two...))
+		if err != nil || read.GetValue() != 2 {
+			t.Errorf("through %s it reads %v, %v", name, read, err)
+		}
 	}
 }

@@ -178,6 +178,14 @@ func (r *Registry) ByID(ctx context.Context, id int32) (Schema, error) {
 	return v.Schema, err
 }
 
+// Descriptor is [Registry.ByID] with the text of a Protobuf schema as a descriptor in base64.
+func (r *Registry) Descriptor(ctx context.Context, id int32) (Schema, error) {
+	v, err := versionOf(r.calls.Named(ctx, schemas.Name{ID: id}, asDescriptor))
+	return v.Schema, err
+}
+
+const asDescriptor = "?format=serialized"
+
 // Import is the text of a schema, under the name by which another refers to it.
 type Import struct {
 	// Name is that of a [Reference], and Text the schema that it leads to.

@@ -66,3 +66,61 @@ func TestDoubtfulRefIsNamed(t *testing.T) {
 	own := mustParse(t, with(jsonText(`{"$id":"c.json","properties":{"c":{"$ref":"c.json"}}}`), "c.json", child))
 	wantOnlyNote(t, own, "it leads to the schema's own id")
 }
+
+// reexport returns a file that only passes on a file with the given declarations.
+func reexport(declarations string) Source {
+	return with(proto3(`import public "d.proto";`), "d.proto", proto3("package shop;"+declarations))
+}
+
+func TestReexportedMessagesCount(t *testing.T) {
+	const declarations = `message C {} message D { string a = 1; }`
+	once := reexport(declarations)
+	twice := proto3(`import public "once.proto";`)
+	twice.References = once.References
+	twice = with(twice, "once.proto", once)
+
+	for _, src := range []Source{once, twice} {
+		s := mustParse(t, src)
+		wantSame(t, src, s.Serialized())
+
+		payload, err := s.Encode([]byte(`{"a":"x"}`), Options{Message: "D"})
+		wantError(t, err, "")
+		if want := "\x02\x02\x0a\x01x"; string(payload) != want {
+			t.Errorf("the payload is %q, want %q", payload, want)
+		}
+		wantError(t, s.Validate(payload, NewBudget()), "")
+
+		if text, err := s.Decode(payload, Options{}); string(text) != `{"a":"x"}` {
+			t.Errorf("it is decoded as %s, %v", text, err)
+		}
+		if name, err := s.RecordName(payload); name != "shop.D" {
+			t.Errorf("its name is %q, %v", name, err)
+		}
+	}
+}
+
+func TestReexportedMessagesAreCompared(t *testing.T) {
+	const text, number = `message D { string a = 1; }`, `message D { int32 a = 1; }`
+	several := func(declarations string) Source {
+		src := with(reexport(declarations), "e.proto", proto3(`message E {}`))
+		src.Text += `import public "e.proto";`
+		return src
+	}
+
+	for name, row := range map[string]struct {
+		reader, writer Source
+		compatible     bool
+	}{
+		"a changed field":                 {reexport(number), reexport(text), false},
+		"a message that moves":            {reexport(text), proto3("package shop;" + text), true},
+		"several imports, unchanged":      {several(text), several(text), true},
+		"several imports, one changed":    {several(number), several(text), false},
+		"several imports, a message gone": {several(""), several(text), false},
+		"a second import":                 {several(text), reexport(text), false},
+	} {
+		reasons := Compare(mustParse(t, row.reader), mustParse(t, row.writer), false)
+		if (len(reasons) == 0) != row.compatible {
+			t.Errorf("%s: reasons = %q, want compatible = %v", name, reasons, row.compatible)
+		}
+	}
+}

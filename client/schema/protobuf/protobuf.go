@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/millrace/millrace/client"
@@ -49,7 +51,7 @@ func Codec[T proto.Message](ctx context.Context, c *client.Client, subject strin
 			return proto.MarshalOptions{Deterministic: true}.MarshalAppend(frame.AppendIndexes(dst, path), v)
 		},
 		Reader: func(writer schema.Schema, _ []schema.Import) (func([]byte) (T, error), error) {
-			return newReader[T](writer, kind)
+			return newReader[T](registry, writer, kind)
 		},
 	})
 }
@@ -80,12 +82,61 @@ func schemaOf(ctx context.Context, registry *schema.Registry, file protoreflect.
 	return s, err
 }
 
-func newReader[T proto.Message](writer schema.Schema, kind protoreflect.MessageType) (func([]byte) (T, error), error) {
-	var file descriptorpb.FileDescriptorProto
-	encoded, err := base64.StdEncoding.DecodeString(writer.Text)
-	if err != nil || proto.Unmarshal(encoded, &file) != nil {
-		return nil, fmt.Errorf("%w: the registry ignores format=serialized", client.ErrCodecUnavailable)
+// fetchTime bounds the requests of newReader, which has no caller's context.
+const fetchTime = 10 * time.Second
+
+// messageFile returns the file whose messages a schema's records name. A file without messages and with
+// one public import stands for that import.
+func messageFile(ctx context.Context, registry *schema.Registry, s schema.Schema) (*descriptorpb.FileDescriptorProto, error) {
+	file := &descriptorpb.FileDescriptorProto{}
+	encoded, err := base64.StdEncoding.DecodeString(s.Text)
+	if err != nil || proto.Unmarshal(encoded, file) != nil {
+		return nil, errors.New("the registry ignores format=serialized")
 	}
+	if len(file.MessageType) > 0 || len(file.PublicDependency) != 1 {
+		return file, nil
+	}
+
+	public := int(file.PublicDependency[0])
+	at := slices.IndexFunc(s.References, func(r schema.Reference) bool { return slices.Index(file.Dependency, r.Name) == public })
+	if at < 0 {
+		// The import is built in, so only the program can have it.
+		return builtinImport(file, public), nil
+	}
+
+	v, err := registry.Version(ctx, s.References[at].Subject, s.References[at].Version)
+	if err != nil {
+		return nil, err
+	}
+	imported, err := registry.Descriptor(ctx, v.ID)
+	if err != nil {
+		return nil, err
+	}
+	return messageFile(ctx, registry, imported)
+}
+
+// builtinImport returns a file's import as the program links it, or else the file itself.
+func builtinImport(file *descriptorpb.FileDescriptorProto, index int) *descriptorpb.FileDescriptorProto {
+	if index < 0 || index >= len(file.Dependency) {
+		return file
+	}
+
+	linked, err := protoregistry.GlobalFiles.FindFileByPath(file.Dependency[index])
+	if err != nil {
+		return file
+	}
+	return protodesc.ToFileDescriptorProto(linked)
+}
+
+// newReader returns the function that reads a writer's payloads as messages of one kind.
+func newReader[T proto.Message](registry *schema.Registry, writer schema.Schema, kind protoreflect.MessageType) (func([]byte) (T, error), error) {
+	ctx, cancel := context.WithTimeout(context.Background(), fetchTime)
+	defer cancel()
+	file, err := messageFile(ctx, registry, writer)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", client.ErrCodecUnavailable, err)
+	}
+
 	want := kind.Descriptor().FullName()
 	return func(payload []byte) (v T, _ error) {
 		path, message, err := frame.Indexes(payload)

@@ -13,11 +13,21 @@ import (
 // number.
 func Compare(reader, writer *Schema) []string {
 	var c comparison
-	if r, w := reader.file.Package(), writer.file.Package(); r != w {
+	if r, w := reader.home.Package(), writer.home.Package(); r != w {
 		c.Addf("the package is %q in the reader's schema and %q in the writer's schema; "+
 			"keep the package", r, w)
 	}
-	c.declarations(reader.file.Messages(), writer.file.Messages())
+
+	c.declarations(reader.home.Messages(), writer.home.Messages())
+	for _, w := range reexportedMessages(writer.home) {
+		// The writer has several public imports, whose messages those who import it can use.
+		if r := reader.messages[w.FullName()]; r != nil {
+			c.messages.Add(r.desc, w)
+		} else {
+			c.missing(w)
+		}
+	}
+
 	c.messages.Each(c.message)
 	return c.Reasons()
 }
@@ -32,12 +42,15 @@ func (c *comparison) declarations(readers, writers protoreflect.MessageDescripto
 		switch r := readers.ByName(w.Name()); {
 		case w.IsMapEntry():
 		case r == nil:
-			c.Addf("message %s is in the writer's schema but not in the reader's schema; "+
-				"have it in both", w.FullName())
+			c.missing(w)
 		default:
 			c.messages.Add(r, w)
 		}
 	}
+}
+
+func (c *comparison) missing(w protoreflect.MessageDescriptor) {
+	c.Addf("message %s is in the writer's schema but not in the reader's schema; have it in both", w.FullName())
 }
 
 func (c *comparison) message(r, w protoreflect.MessageDescriptor) {

@@ -41,7 +41,8 @@ func (s *Schema) index(files *protoregistry.Files) {
 	var fields []protoreflect.FieldDescriptor
 	for file := range files.RangeFiles {
 		fields = slices.AppendSeq(fields, each(file.Extensions()))
-		if top := s.addMessages(file.Messages()); file == s.file {
+		top := s.addMessages(file.Messages())
+		if file.Path() == s.home.Path() {
 			s.top = top
 		}
 	}

@@ -170,6 +170,9 @@ func (s *Schema) agreedMessage(path []int) *message {
 // messageNamed returns the message with a full name, or with a unique end of one. The empty name
 // means the first message.
 func (s *Schema) messageNamed(name string) (*message, error) {
+	if len(reexported(s.home)) > 1 {
+		return nil, errors.New("the schema has no message, and several public imports; use the schema of one of them")
+	}
 	if name == "" && len(s.top) == 0 {
 		return nil, errors.New("the schema has no message")
 	}

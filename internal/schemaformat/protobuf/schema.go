@@ -21,6 +21,7 @@ import (
 // Schema is a compiled Protobuf file. It is safe for concurrent use.
 type Schema struct {
 	file       protoreflect.FileDescriptor
+	home       protoreflect.FileDescriptor // the file whose messages payloads name; see homeOf
 	types      *dynamicpb.Types
 	top        []*message
 	messages   map[protoreflect.FullName]*message // includes those of imports
@@ -73,6 +74,7 @@ func compile(src core.Source) (*Schema, error) {
 	}
 
 	s := &Schema{file: result.file, types: dynamicpb.NewTypes(result.files), text: src.Text, omitted: result.omitted}
+	s.home = homeOf(s.file)
 	s.index(result.files)
 	s.clashes = importedClashes(src, result.files)
 	s.lookupKey = sync.OnceValue(s.computeLookupKey)
