@@ -163,7 +163,7 @@ func (e *encoder) float(n *node, value any) error {
 	case bits == 32:
 		e.out = binary.LittleEndian.AppendUint32(e.out, math.Float32bits(float32(v)))
 	default:
-		e.out = binary.LittleEndian.AppendUint64(e.out, math.Float64bits(v))
+		e.out = binary.LittleEndian.AppendUint64(e.out, core.FloatBits(v))
 	}
 	return nil
 }

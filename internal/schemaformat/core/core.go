@@ -5,6 +5,7 @@ package core
 import (
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"unicode/utf8"
 )
@@ -152,4 +153,12 @@ func (e *fieldError) Error() string {
 func At(before string, err error) error {
 	column := utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1
 	return fmt.Errorf("line %d, column %d: %w", strings.Count(before, "\n")+1, column, err)
+}
+
+// FloatBits is math.Float64bits with the NaN that Java and Python write. Go's has one more bit set.
+func FloatBits(v float64) uint64 {
+	if math.IsNaN(v) {
+		return 0x7ff8_0000_0000_0000
+	}
+	return math.Float64bits(v)
 }

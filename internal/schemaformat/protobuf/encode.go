@@ -68,7 +68,7 @@ func (s *Schema) Encode(text []byte, o core.Options) ([]byte, error) {
 }
 
 // encoder leaves to the library each message that is small and in the plain mapping. It takes the others
-// apart, and writes the same bytes as the library would.
+// apart, and writes the same bytes as the library would, but for NaN.
 type encoder struct {
 	schema       *Schema
 	budget       core.Budget
@@ -83,7 +83,7 @@ func (s *Schema) newEncoder(raw core.RawJSON, libraryBytes int) *encoder {
 
 // message returns the bytes of a message, without a tag or length.
 func (e *encoder) message(m *message, raw core.RawJSON) ([]byte, error) {
-	if len(raw) <= e.libraryBytes && !strings.Contains(string(raw), `"@`) {
+	if len(raw) <= e.libraryBytes && isPlain(raw) {
 		return e.byLibrary(m, raw)
 	}
 
@@ -114,6 +114,11 @@ func (e *encoder) message(m *message, raw core.RawJSON) ([]byte, error) {
 		return e.timestamp(m, raw)
 	}
 	return e.byLibrary(m, raw)
+}
+
+// isPlain reports whether JSON has nothing spelled out, and no NaN, for which the library writes Go's.
+func isPlain(raw core.RawJSON) bool {
+	return !strings.Contains(string(raw), `"@`) && !strings.Contains(string(raw), `"NaN"`)
 }
 
 // timestamp returns a Timestamp in any of the usual spellings of a time with a zone.

@@ -79,7 +79,7 @@ func writeScalar(f *field, value any) []byte {
 	case float32:
 		bits = uint64(math.Float32bits(value))
 	case float64:
-		bits = math.Float64bits(value)
+		bits = core.FloatBits(value)
 	}
 
 	switch f.wire {
