@@ -1,6 +1,7 @@
 package archiver_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type rig struct {
 	dir    string
 	store  *storetest.Memory
 	client *client.Client
+	other  string // see about
 }
 
 func newRig(t *testing.T, nodes int, settings ...string) *rig {
@@ -113,7 +115,8 @@ func (r *rig) await(what string, holds func() bool) {
 	r.Helper()
 	for ctx, tick := r.ctx(), time.Tick(10*time.Millisecond); !holds(); <-tick {
 		if ctx.Err() != nil {
-			r.Fatalf("waited in vain for %s: %+v", what, r.status())
+			status, _ := ops.ArchiveStatus(r.ctx(), r.client.Kgo()) // nil without an archive
+			r.Fatalf("waited in vain for %s: %+v", what, status)
 		}
 	}
 }
@@ -124,13 +127,22 @@ const (
 	often     = "millrace.archive.interval.ms=20"
 )
 
-// The helpers are about partition 0 of the topic t.
+// about returns a rig whose helpers are about another topic.
+func (r *rig) about(topic string) *rig {
+	copied := *r
+	copied.other = topic
+	return &copied
+}
+
+func (r *rig) topic() string { return cmp.Or(r.other, "t") }
+
+// The helpers are about partition 0 of the rig's topic, which is t unless about names another.
 func (r *rig) create(settings ...string) {
-	r.must(r.client.Admin().Create(r.ctx(), client.TopicSpec{Name: "t", Partitions: 1, Configs: pairs(settings...)}))
+	r.must(r.client.Admin().Create(r.ctx(), client.TopicSpec{Name: r.topic(), Partitions: 1, Configs: pairs(settings...)}))
 }
 
 func (r *rig) createOn(nodes ...int32) {
-	topic := kmsg.CreateTopicsRequestTopic{Topic: "t", NumPartitions: -1, ReplicationFactor: -1,
+	topic := kmsg.CreateTopicsRequestTopic{Topic: r.topic(), NumPartitions: -1, ReplicationFactor: -1,
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: nodes}}}
 	r.equal(got((&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{topic}, TimeoutMillis: 30_000}).RequestWith(r.ctx(), r.client.Kgo())).Topics[0].ErrorCode, "0")
 }
@@ -140,7 +152,7 @@ func (r *rig) alter(settings string) error {
 	for key, value := range pairs(settings) {
 		changes = append(changes, client.SetConfig(key, value))
 	}
-	return r.client.Admin().AlterConfigs(r.ctx(), client.TopicResource("t"), changes...)
+	return r.client.Admin().AlterConfigs(r.ctx(), client.TopicResource(r.topic()), changes...)
 }
 
 var epoch = time.Now().Add(-time.Hour).Truncate(time.Second)
@@ -150,7 +162,7 @@ func (r *rig) produce(keys string) {
 	value := make([]byte, 20_000)
 	rand.NewChaCha8([32]byte{}).Read(value)
 	for key := range strings.FieldsSeq(keys) {
-		record := &kgo.Record{Topic: "t", Key: []byte(strings.TrimPrefix(key, "-")), Timestamp: epoch.Add(time.Duration(key[0]) * time.Millisecond)}
+		record := &kgo.Record{Topic: r.topic(), Key: []byte(strings.TrimPrefix(key, "-")), Timestamp: epoch.Add(time.Duration(key[0]) * time.Millisecond)}
 		if key[0] != '-' {
 			record.Value = value
 		}
@@ -162,7 +174,7 @@ func (r *rig) begin(key string) (end func(kgo.TransactionEndTry)) {
 	c := got(kgo.NewClient(kgo.SeedBrokers(r.KafkaAddrs()...), kgo.TransactionalID(key), kgo.TransactionTimeout(10*time.Minute)))
 	r.Cleanup(c.Close)
 	r.must(c.BeginTransaction())
-	r.must(c.ProduceSync(r.ctx(), &kgo.Record{Topic: "t", Key: []byte(key), Value: []byte{1}, Timestamp: epoch}).FirstErr())
+	r.must(c.ProduceSync(r.ctx(), &kgo.Record{Topic: r.topic(), Key: []byte(key), Value: []byte{1}, Timestamp: epoch}).FirstErr())
 	return func(how kgo.TransactionEndTry) {
 		before := r.offset(latest)
 		r.must(c.EndTransaction(r.ctx(), how))
@@ -175,7 +187,7 @@ const latest, earliest, newest, localStart, lastTiered, firstPending = -1, -2, -
 func (r *rig) offset(timestamp int64) (offset int64) {
 	r.Helper()
 	r.await("an offset", func() bool {
-		response, err := (&kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "t",
+		response, err := (&kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: r.topic(),
 			Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: -1, Timestamp: timestamp}}}}}).RequestWith(r.ctx(), r.client.Kgo())
 		if err != nil {
 			return false
@@ -190,7 +202,7 @@ func (r *rig) offset(timestamp int64) (offset int64) {
 func (r *rig) fetch(offset int64) error {
 	c := got(kgo.NewClient(kgo.SeedBrokers(r.KafkaAddrs()[0]), kgo.MaxVersions(kversion.V2_8_0())))
 	defer c.Close()
-	request := &kmsg.FetchRequest{ReplicaID: -1, MinBytes: 1, MaxBytes: 1, MaxWaitMillis: 30_000, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{{Topic: "t",
+	request := &kmsg.FetchRequest{ReplicaID: -1, MinBytes: 1, MaxBytes: 1, MaxWaitMillis: 30_000, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{{Topic: r.topic(),
 		Partitions: []kmsg.FetchRequestTopicPartition{{CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, FetchOffset: offset}}}}}
 	return kerr.ErrorForCode(got(request.RequestWith(r.ctx(), c.SeedBrokers()[0])).Topics[0].Partitions[0].ErrorCode)
 }
@@ -198,7 +210,7 @@ func (r *rig) fetch(offset int64) error {
 // read returns the committed records as OFFSET and KEY.
 func (r *rig) read(options ...kgo.Opt) string {
 	r.Helper()
-	c := got(kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(r.KafkaAddrs()...), kgo.ConsumeTopics("t"), kgo.KeepControlRecords(),
+	c := got(kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(r.KafkaAddrs()...), kgo.ConsumeTopics(r.topic()), kgo.KeepControlRecords(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(50 * time.Millisecond)}, options...)...))
 	defer c.Close()
 	var all []string
@@ -213,11 +225,11 @@ func (r *rig) read(options ...kgo.Opt) string {
 }
 
 func (r *rig) trim(offset int64) {
-	r.must(got(r.client.Admin().Kadm().DeleteRecords(r.ctx(), kadm.OffsetsList{{Topic: "t", At: offset}}.Offsets())).Error())
+	r.must(got(r.client.Admin().Kadm().DeleteRecords(r.ctx(), kadm.OffsetsList{{Topic: r.topic(), At: offset}}.Offsets())).Error())
 }
 
 func (r *rig) commit(offset int64) {
-	r.must(r.client.Admin().Kadm().CommitAllOffsets(r.ctx(), "g", kadm.OffsetsList{{Topic: "t", At: offset}}.Offsets()))
+	r.must(r.client.Admin().Kadm().CommitAllOffsets(r.ctx(), "g", kadm.OffsetsList{{Topic: r.topic(), At: offset}}.Offsets()))
 }
 
 func (r *rig) status() *tags.ArchiveStatus { return got(ops.ArchiveStatus(r.ctx(), r.client.Kgo())) }
@@ -258,6 +270,12 @@ func (r *rig) restore(s *archive.Snapshot, o mirror.RestoreOptions, topics ...st
 		return err
 	}
 	return m.Restore(r.ctx(), plan, new(mirror.Work))
+}
+
+func (r *rig) backup(to store.Store, work *mirror.Work) error {
+	m := got(mirror.New(mirror.Config{Source: r.client, Timeout: 30 * time.Second, Note: func(text string) { r.Log(text) }}))
+	_, err := m.Backup(r.ctx(), to, work)
+	return err
 }
 
 func (r *rig) empty() *rig { return startRig(r.TB, r.TempDir(), nil, 1, "log.cleaner.enable=false") }
