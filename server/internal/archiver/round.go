@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/registry"
 )
 
@@ -115,18 +113,6 @@ func (c *controller) saveSchemas(ctx context.Context, w *archive.Writer, root *a
 	return w.SetSchemas(ctx, root, registry.Dump(view.Registry()))
 }
 
-// chooseOffsets returns the newest offsets that a root covers, if any, and those to wait for next.
-// Older ones keep waiting, since under steady transactions the newest are never covered.
-func chooseOffsets(older, fresh *offsets, next *published, reports map[transport.GroupID]report) (taken offsets, pending *offsets) {
-	switch {
-	case fresh.coveredBy(next, reports):
-		return *fresh, nil
-	case older.coveredBy(next, reports):
-		return *older, fresh
-	}
-	return taken, cmp.Or(older, fresh)
-}
-
 // collect has the brokers upload, and returns each partition's report of the highest term.
 func (c *controller) collect(ctx context.Context, request uploadRequest, root *archive.Root, o *outcome) map[transport.GroupID]report {
 	reports, responses := map[transport.GroupID]report{}, c.uploads.AskAll(ctx, request.Within+uploadGrace+time.Second, request)
@@ -145,38 +131,6 @@ func (c *controller) collect(ctx context.Context, request uploadRequest, root *a
 	return reports
 }
 
-// assemble fills in the next root's topics, and drops the packs that none needs.
-func (c *controller) assemble(base *published, root archive.Root, topics []*metadata.Topic, reports map[transport.GroupID]report, at time.Time) *published {
-	root.Topics, root.Partitions = nil, nil
-	oldestPack := int64(math.MaxInt64)
-	for _, t := range topics {
-		entries := make([]archive.Partition, t.Announced())
-		for i := range entries {
-			id := transport.GroupID{Topic: t.ID, Partition: int32(i)}
-			e := base.entry(id)
-			e.Tiered = e.Tiered && c.view().ArchiveStart(t.ID, id.Partition).Tiered // tiering may have ended since
-			r, reported := reports[id]
-			if r.Entry != nil {
-				e = *r.Entry
-			}
-			if e.Lag = max(r.High-e.End, 0); !reported {
-				e.Lag = -1
-			}
-			entries[i], oldestPack = e, min(oldestPack, cmp.Or(e.Packed.Round, oldestPack))
-		}
-		root.Topics, root.Partitions = append(root.Topics, archive.Name{Topic: t.Name, ID: t.ID.String()}), append(root.Partitions, entries)
-	}
-	root.Packs = slices.DeleteFunc(slices.Clone(root.Packs), func(r archive.Ref) bool { return r.Round() < oldestPack })
-	next, keep := newPublished(base.Point, root, base.index), c.settings().Keep
-	_, steady := c.clock()
-	deleted := slices.Clone(root.Deleted)
-	for _, t := range base.root.Topics {
-		deleted = append(deleted, archive.Deleted{Name: t, Point: base.Number, Time: base.Time, Noticed: at.UTC()})
-	}
-	next.root.Deleted = slices.DeleteFunc(deleted, func(d archive.Deleted) bool { return next.topics[d.ID] != nil || steady && at.Sub(d.Noticed) > keep })
-	return next
-}
-
 func (c *controller) commit(ctx context.Context, w *archive.Writer, next *published, at, complete time.Time) error {
 	point, err := w.Point(ctx, next.root, at, complete)
 	if err == nil {
@@ -189,58 +143,4 @@ func (c *controller) commit(ctx context.Context, w *archive.Writer, next *publis
 		c.logger.Info("the archive has its first point", "url", c.store.String(), "cluster", point.Cluster)
 	}
 	return err
-}
-
-// publish finishes the proposed point, if there is one, and returns the published root. While the
-// store shows another writer the proposal stays, and that stops uploads, local trims and sweeps.
-func (c *controller) publish(ctx context.Context) (*published, error) {
-	base, err := c.catalog.load(ctx)
-	at := c.view().Archive()
-	if err != nil || len(at.Proposed) == 0 || at.Index != base.index {
-		return base, err
-	}
-	point, err := archive.PointOf(c.store, base.Cluster, at.Point+1, at.Proposed)
-	if err != nil {
-		return nil, err
-	}
-	root, err := point.Root(ctx)
-	if err == nil {
-		err = point.Put(ctx)
-	}
-	if err == nil { // a copy of the cluster may be so far ahead that its sweep has freed the name
-		err = base.Check(ctx)
-	}
-	if err == nil {
-		err = c.change(ctx, c.publication(newPublished(point, root, at.Index)))
-	}
-	if err != nil {
-		return nil, err
-	}
-	return c.catalog.load(ctx)
-}
-
-// publication returns the command that publishes a point, with the starts that it changes.
-func (c *controller) publication(next *published) *metadata.PublishPoint {
-	view, cmd := c.view(), &metadata.PublishPoint{Seen: next.index, Point: next.Number, Content: next.Content()}
-	for t := range view.Topics() {
-		for i, e := range next.topics[t.ID.String()] {
-			old := view.ArchiveStart(t.ID, int32(i))
-			if e.Tiered && e.Replaces > 0 && e.Replaces == int64(old.Start) {
-				cmd.Replaced, old = append(cmd.Replaced, old), metadata.ArchiveStart{}
-			}
-			if e.Tiered && t.Tiered() && (!old.Tiered || int64(old.Start) < e.Retained) {
-				cmd.Starts = append(cmd.Starts, metadata.ArchiveStart{Topic: t.ID, Partition: int32(i), Start: segment.Offset(e.Retained), Tiered: true})
-			}
-		}
-	}
-	return cmd
-}
-
-// await adds the partitions of some topics, whose ends are not known yet.
-func (o *offsets) await(topics ...*metadata.Topic) {
-	for _, t := range topics {
-		for i := range t.Announced() {
-			o.ends[transport.GroupID{Topic: t.ID, Partition: int32(i)}] = math.MaxInt64
-		}
-	}
 }
