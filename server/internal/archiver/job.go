@@ -65,11 +65,12 @@ func (j *job) advance(ctx context.Context, e *archive.Partition, buffer *archive
 	if j.beyondCut(max(segment.Offset(local), j.log.CompactionProgress().End)) {
 		return false, nil
 	}
-	e.NeedsCopy = e.NeedsCopy || diverges(*e, j.log, assigned)
-	if err := j.moveStart(ctx, e, local); err != nil {
+	facts := readLogFacts(j.log, *e, assigned)
+	e.NeedsCopy = e.NeedsCopy || diverges(*e, facts)
+	if err := j.moveStart(ctx, e, local, facts.recovery); err != nil {
 		return false, err
 	}
-	e.Recovery = recoveryOf(assigned)
+	e.Recovery = facts.recovery
 	// Compaction may have dropped the tombstone of a key that the chunks have.
 	compaction := j.log.CompactionProgress()
 	if e.NeedsCopy = e.NeedsCopy || int64(compaction.End) > e.ChunkEnd(); !e.NeedsCopy {
@@ -89,11 +90,11 @@ func (j *job) advance(ctx context.Context, e *archive.Partition, buffer *archive
 }
 
 // moveStart follows the local start, or applies the retention of a tiered partition.
-func (j *job) moveStart(ctx context.Context, e *archive.Partition, local int64) error {
+func (j *job) moveStart(ctx context.Context, e *archive.Partition, local int64, recovery uint64) error {
 	// DeleteRecords raises this before it trims, so it is read after the local start.
 	known := j.view().ArchiveStart(j.ID.Topic, j.ID.Partition)
 	// A log that was rolled back gives the offsets below its old start to new records.
-	rolledBack := e.NeedsCopy || e.Recovery != recoveryOf(j.topic.Partitions[j.ID.Partition])
+	rolledBack := e.NeedsCopy || e.Recovery != recovery
 	if rolledBack && known.Tiered && int64(known.Start) > local {
 		j.replaced = int64(known.Start)
 	}
@@ -199,7 +200,7 @@ func (j *job) copy(ctx context.Context, e *archive.Partition, buffer *archive.Bl
 	if e.Copy = &c; more {
 		return true, nil
 	}
-	j.holds.pause(j.ID, 0)
+	j.holds.resume(j.ID)
 	c.Recovery, c.Tiered, c.Retained, c.Replaces, c.Compacted = e.Recovery, e.Tiered, e.Retained, e.Replaces, int64(compaction.End)
 	err = j.writer.Trim(ctx, &c.Partition, min(e.Start, local))
 	*e = c.Partition

@@ -3,41 +3,63 @@ package archiver
 import (
 	"math"
 
+	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 )
 
-// TrimLimit implements replication.Archive. Any doubt about the store keeps the records on the disks.
+// TrimLimit implements replication.Archive. trimLimit decides.
 func (a *Archiver) TrimLimit(id transport.GroupID, l *log.Log) segment.Offset {
 	if !a.attached.Load() {
 		return 0
 	}
-	root, err := a.catalog.current()
-	view, entry := a.view(), root.entry(id)
-	start := view.ArchiveStart(id.Topic, id.Partition)
-	switch t, _ := view.Topic(id.Topic); {
-	case !start.Tiered:
-		return 0
-	case planted.TrimUnarchived:
-		return math.MaxInt64
-	case err != nil, root == nil, root.index != view.Archive().Index, len(view.Archive().Proposed) > 0,
-		entry.NeedsCopy, entry.Copy != nil, diverges(entry, l, t.Partitions[id.Partition]):
+
+	root, storeErr := a.catalog.current()
+	view := a.view()
+	t, exists := view.Topic(id.Topic)
+	if !exists || int(id.Partition) >= len(t.Partitions) {
 		return 0
 	}
-	return segment.Offset(entry.ChunkEnd())
+
+	entry := root.entry(id)
+	return trimLimit(entry, trimFacts{
+		tiered:   view.ArchiveStart(id.Topic, id.Partition).Tiered,
+		archive:  view.Archive(),
+		root:     root,
+		storeErr: storeErr,
+		log:      readLogFacts(l, entry, t.Partitions[id.Partition]),
+	})
 }
 
-// CompactionLimit implements replication.Archive.
+// CompactionLimit implements replication.Archive. cleanerWait.next decides.
 func (a *Archiver) CompactionLimit(id transport.GroupID, l *log.Log) segment.Offset {
 	if !a.attached.Load() {
-		return -1
+		return cleanerPaused
 	}
+
 	view := a.view()
-	if t, ok := view.Topic(id.Topic); !ok || !view.HasArchive() || !a.Configs.At(view).Archived(t) {
+	t, exists := view.Topic(id.Topic)
+	if !exists || !view.HasArchive() || !a.Configs.At(view).Archived(t) {
 		return math.MaxInt64
 	}
-	root, _ := a.catalog.current()
-	return a.holds.limit(id, segment.Offset(root.entry(id).ChunkEnd()), l.CompactionProgress().Horizon)
+
+	root, _ := a.catalog.current() // with an older root the cleaner only waits longer
+	chunkEnd := segment.Offset(root.entry(id).ChunkEnd())
+	return a.holds.limit(id, chunkEnd, l.CompactionProgress().Horizon)
+}
+
+// readLogFacts returns what a log and the metadata say about an entry. It reads only memory.
+func readLogFacts(l *log.Log, e archive.Partition, assigned metadata.Partition) logFacts {
+	facts := logFacts{start: int64(l.StartOffset()), highWatermark: int64(l.HighWatermark())}
+
+	term, known := l.TermAt(segment.Offset(e.End - 1))
+	facts.lastTerm = uint64(term)
+	facts.lastTermKnown = known
+
+	if assigned.Recovery != nil {
+		facts.recovery = assigned.Recovery.Ended
+	}
+	return facts
 }
