@@ -2,8 +2,10 @@ package archiver
 
 import (
 	"math"
+	"time"
 
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/planted"
@@ -54,6 +56,98 @@ func trimLimit(e archive.Partition, f trimFacts) segment.Offset {
 
 	// Consumers read only chunks, so what is in packs stays on the disks.
 	return segment.Offset(e.ChunkEnd())
+}
+
+// startFacts is what decides where a partition's entry starts.
+type startFacts struct {
+	// topicTiered is the topic's setting.
+	topicTiered bool
+	// recorded is the start in the metadata. DeleteRecords raises it before it trims the log, so it
+	// must be read after the log's start.
+	recorded metadata.ArchiveStart
+	// replaces is startPlan.replaces of an earlier turn in this round, or 0.
+	replaces int64
+	// clockSteady is false for a while after the wall clock has jumped.
+	clockSteady bool
+	// expiredBelow is the start that the topic's retention calls for. It counts only if
+	// retentionApplies.
+	expiredBelow int64
+	log          logFacts
+}
+
+// tiered reports whether the archive keeps records that have left the disks. That begins one point
+// after the topic's setting, when the metadata has marked the partition.
+func (f startFacts) tiered() bool { return f.topicTiered && f.recorded.Tiered }
+
+// retentionApplies reports whether the topic's retention may remove chunks now.
+func retentionApplies(e archive.Partition, f startFacts) bool {
+	// While a partition awaits a copy, its chunks may be of another log, whose ages say nothing.
+	return f.tiered() && f.clockSteady && e.State() != archive.AwaitingCopy
+}
+
+// startPlan says where a partition starts in the next point.
+type startPlan struct {
+	// keepFrom is the first offset that the archive keeps.
+	keepFrom int64
+	// retained and replaces become the entry's Retained and Replaces.
+	retained, replaces int64
+	// missed is set if local retention has removed records that the archive never had.
+	missed bool
+}
+
+// planStart returns where a partition starts in the next point.
+func planStart(e archive.Partition, f startFacts) startPlan {
+	plan := startPlan{replaces: f.replaces}
+	local := f.log.start
+	recorded := int64(f.recorded.Start)
+
+	rolledBack := e.State() == archive.AwaitingCopy || e.Recovery != f.log.recovery
+	if rolledBack && f.recorded.Tiered && recorded > local {
+		// The log now gives the offsets below the recorded start to new records.
+		plan.replaces = recorded
+	}
+	if plan.replaces == recorded {
+		recorded = min(recorded, local)
+	}
+
+	var start int64
+	switch {
+	case !f.tiered():
+		// The archive is a backup of the local log, so it follows that log's start.
+		start = local
+		plan.missed = e.End > 0 && local > max(e.End, recorded)
+	case retentionApplies(e, f):
+		start = max(recorded, f.expiredBelow)
+	default:
+		start = recorded
+	}
+
+	if f.topicTiered {
+		plan.retained = start
+	}
+
+	// The archive keeps all that the disks have, even if it has expired.
+	plan.keepFrom = min(start, local)
+	return plan
+}
+
+// chunksExpired reports whether retention removes the oldest chunks of a tiered partition.
+// newerBytes is the size of the records after them.
+func chunksExpired(chunks archive.Extent, newerBytes int64, retention log.Retention, now time.Time) bool {
+	if retention.Bytes >= 0 && newerBytes >= retention.Bytes {
+		return true
+	}
+	if retention.Age < 0 {
+		return false
+	}
+
+	// As on the disks, records must be old both by the broker's clock and by their timestamps. A
+	// timestamp in the future does not count, or one record could keep its chunk for good.
+	newest := chunks.Uploaded
+	if chunks.MaxTimestamp <= now.UnixMilli() {
+		newest = max(newest, chunks.MaxTimestamp)
+	}
+	return now.UnixMilli()-newest > retention.Age.Milliseconds()
 }
 
 // publication returns the command that publishes a point, with the starts that it changes.

@@ -1,7 +1,6 @@
 package archiver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,232 +15,345 @@ import (
 )
 
 const (
-	// maxPacked is how long records stay only in packs.
-	maxPacked = 6 * time.Hour
 	// turnChunks is how many chunks a partition uploads before the next has its turn.
 	turnChunks = 4
+	// readBytes is the most that one read of a log asks for.
+	readBytes = 1 << 20
+	// unthrottled is the rate of a read that is not limited.
+	unthrottled = math.MaxInt64
 )
 
 // errCompacted means that compaction has changed what an upload was reading.
 var errCompacted = errors.New("the log was compacted meanwhile")
 
-// job brings one partition's entry up to the last stable offset.
+// job brings one partition's entry up to the last stable offset. It reads the log and writes the
+// store; plan.go and deletion.go decide what.
 type job struct {
-	report
-	*upload
+	upload  *upload
+	report  report // as of the job's creation, without an entry
 	topic   *metadata.Topic
 	policy  *replication.Policy
 	replica *replication.Partition
 	log     *log.Log
-	stable  int64
+	stable  int64 // the offset to reach
 
 	entry    archive.Partition // consistent after each turn
 	packed   bool              // the entry needs this round's packs
-	replaced int64             // see archive.Partition.Replaces
+	replaces int64             // see startFacts.replaces
 }
 
-// turn reports whether the job needs another.
+// turn works on the partition for a bounded time, and reports whether it needs another turn. A turn
+// that fails leaves the entry as it was.
 func (j *job) turn(ctx context.Context, buffer *archive.Blocks) (more bool) {
 	next := j.entry
 	more, err := j.advance(ctx, &next, buffer)
+
 	switch {
-	case err == nil:
-		if next.End != j.entry.End || next.Term == 0 {
-			term, _ := j.log.TermAt(segment.Offset(next.End - 1))
-			next.Term = uint64(term)
-		}
-		j.entry = next
-		return more
-	case errors.Is(err, errCompacted), errors.Is(err, log.ErrOffsetOutOfRange): // the next turn sees that
+	case errors.Is(err, errCompacted), errors.Is(err, log.ErrOffsetOutOfRange):
+		// Cleanup has changed the log during the turn. The next one sees that from its beginning.
 		return true
-	case !errors.Is(err, log.ErrClosed):
-		j.fail(fmt.Errorf("%s-%d: %w", j.topic.Name, j.ID.Partition, err))
+	case errors.Is(err, log.ErrClosed):
+		// The replica has moved or was deleted, or the broker stops.
+		return false
+	case err != nil:
+		j.upload.fail(fmt.Errorf("%s-%d: %w", j.topic.Name, j.report.ID.Partition, err))
+		return false
 	}
-	return false
+
+	if next.End != j.entry.End || next.Term == 0 {
+		term, _ := j.log.TermAt(segment.Offset(next.End - 1)) // 0 stands for unknown
+		next.Term = uint64(term)
+	}
+	j.entry = next
+	return more
 }
 
+// advance does the steps of one turn on an entry.
 func (j *job) advance(ctx context.Context, e *archive.Partition, buffer *archive.Blocks) (more bool, err error) {
-	assigned, local := j.topic.Partitions[j.ID.Partition], int64(j.log.StartOffset())
-	if j.beyondCut(max(segment.Offset(local), j.log.CompactionProgress().End)) {
+	now := j.upload.now
+	facts := readLogFacts(j.log, *e, j.topic.Partitions[j.report.ID.Partition])
+	if j.beyondCut(segment.Offset(max(facts.start, j.compactedEnd()))) {
 		return false, nil
 	}
-	facts := readLogFacts(j.log, *e, assigned)
-	e.NeedsCopy = e.NeedsCopy || diverges(*e, facts)
-	if err := j.moveStart(ctx, e, local, facts.recovery); err != nil {
+
+	if diverges(*e, facts) {
+		e.OrderCopy()
+	}
+	if err := j.moveStart(ctx, e, facts); err != nil {
 		return false, err
 	}
 	e.Recovery = facts.recovery
-	// Compaction may have dropped the tombstone of a key that the chunks have.
-	compaction := j.log.CompactionProgress()
-	if e.NeedsCopy = e.NeedsCopy || int64(compaction.End) > e.ChunkEnd(); !e.NeedsCopy {
-		if more, err = j.append(ctx, e, buffer); more || err != nil {
+
+	compactedEnd := j.compactedEnd() // anew, since moveStart may have waited for the store
+	if compactedBeyondChunks(*e, compactedEnd) {
+		e.OrderCopy()
+	}
+	if e.State() != archive.AwaitingCopy {
+		more, err := j.append(ctx, e, buffer)
+		if more || err != nil {
 			return more, err
 		}
 	}
-	if int64(compaction.End) > max(e.Compacted, local) {
-		e.CompactedAt = cmp.Or(e.CompactedAt, j.now.UnixMilli())
-	}
-	outdated := e.CompactedAt > 0 && (j.now.Sub(time.UnixMilli(e.CompactedAt)) > j.settings().Keep ||
-		archive.Sum(e.Pages...).Bytes > 2*j.log.Size())
-	if e.NeedsCopy || e.Copy != nil || outdated {
-		return j.copy(ctx, e, buffer, local)
+
+	e.CompactedAt = compactedAt(*e, compactedEnd, facts.start, now)
+	if copyDue(*e, j.log.Size(), j.upload.keep, now) {
+		return j.copy(ctx, e, buffer, facts.start)
 	}
 	return false, nil
 }
 
-// moveStart follows the local start, or applies the retention of a tiered partition.
-func (j *job) moveStart(ctx context.Context, e *archive.Partition, local int64, recovery uint64) error {
-	// DeleteRecords raises this before it trims, so it is read after the local start.
-	known := j.view().ArchiveStart(j.ID.Topic, j.ID.Partition)
-	// A log that was rolled back gives the offsets below its old start to new records.
-	rolledBack := e.NeedsCopy || e.Recovery != recovery
-	if rolledBack && known.Tiered && int64(known.Start) > local {
-		j.replaced = int64(known.Start)
+func (j *job) compactedEnd() int64 { return int64(j.log.CompactionProgress().End) }
+
+// moveStart carries out planStart: it drops the entry's chunks below the new start.
+func (j *job) moveStart(ctx context.Context, e *archive.Partition, local logFacts) error {
+	id := j.report.ID
+	facts := startFacts{
+		topicTiered: j.topic.Tiered(),
+		recorded:    j.upload.broker.view().ArchiveStart(id.Topic, id.Partition),
+		replaces:    j.replaces,
+		clockSteady: j.upload.steady,
+		log:         local,
 	}
-	if j.replaced == int64(known.Start) {
-		known.Start = min(known.Start, segment.Offset(local))
-	}
-	start := local
-	if e.Tiered, e.Retained, e.Replaces = j.topic.Tiered(), 0, j.replaced; e.Tiered && known.Tiered {
-		start = int64(known.Start)
-		if j.steady && !e.NeedsCopy {
-			expired, err := j.expired(ctx, *e)
-			if start = max(start, expired); err != nil {
-				return err
-			}
+	if retentionApplies(*e, facts) {
+		expiredBelow, err := j.expiredBelow(ctx, *e)
+		if err != nil {
+			return err
 		}
-	} else if local > max(e.End, int64(known.Start)) && e.End > 0 && !j.expiresBetweenPoints() {
-		j.warnLimited("retention has removed records before the archive had them", "topic", j.topic.Name, "partition", j.ID.Partition, "from", e.End, "to", local)
+		facts.expiredBelow = expiredBelow
 	}
-	if e.Tiered {
-		e.Retained = start
+
+	plan := planStart(*e, facts)
+	if plan.missed {
+		j.warnOfMissed(e.End, local.start)
 	}
-	if err := j.writer.Trim(ctx, e, min(start, local)); err != nil || e.ChunkEnd() >= local {
+
+	j.replaces = plan.replaces
+	e.Tiered = facts.topicTiered
+	e.Retained = plan.retained
+	e.Replaces = plan.replaces
+	if err := j.upload.writer.Trim(ctx, e, plan.keepFrom); err != nil {
 		return err
 	}
-	j.warnLimited("neither the archive nor the disks have some offsets; millrace topic trim passes them",
-		"topic", j.topic.Name, "partition", j.ID.Partition, "from", e.ChunkEnd(), "to", local)
-	return j.writer.Extend(ctx, e, archive.Lost(e.ChunkEnd(), local, j.now.UnixMilli()))
+
+	if e.ChunkEnd() < local.start {
+		// The store has lost records that had left the disks.
+		return j.markLost(ctx, e, local.start)
+	}
+	return nil
 }
 
-// expiresBetweenPoints reports whether the topic's keys, as those of locks, are meant to expire sooner
-// than an upload is sure to come.
-func (j *job) expiresBetweenPoints() bool {
-	retention := j.Configs.Topic(j.topic).KeyRetention
-	return retention >= 0 && retention < 2*j.settings().Interval
-}
+// expiredBelow returns the start that a tiered partition's retention calls for.
+func (j *job) expiredBelow(ctx context.Context, e archive.Partition) (int64, error) {
+	retention := j.policy.Retention
+	now := j.upload.now
 
-// expired returns the start that a tiered partition's retention calls for. As on the disks, records
-// must be old both by their timestamps and by the broker's clock.
-func (j *job) expired(ctx context.Context, e archive.Partition) (int64, error) {
-	r, now := j.policy.Retention, j.now.UnixMilli()
-	if start, _ := j.log.Expired(r, j.now, math.MaxInt64); start > j.log.StartOffset() {
+	start, _ := j.log.Expired(retention, now, math.MaxInt64)
+	if start > j.log.StartOffset() {
+		// Even some local records have expired, and with them all older ones.
 		return int64(start), nil
 	}
-	return j.base.Expired(ctx, e, func(chunks archive.Extent, newer int64) bool {
-		newest := chunks.Uploaded
-		if chunks.MaxTimestamp <= now {
-			newest = max(newest, chunks.MaxTimestamp)
-		}
-		return r.Bytes >= 0 && newer >= r.Bytes || r.Age >= 0 && now-newest > r.Age.Milliseconds()
+
+	return j.upload.base.Expired(ctx, e, func(chunks archive.Extent, newerBytes int64) bool {
+		return chunksExpired(chunks, newerBytes, retention, now)
 	})
 }
 
-// append continues the entry in chunks, or in the pack if it has little and nothing waits for it.
-func (j *job) append(ctx context.Context, e *archive.Partition, buffer *archive.Blocks) (more bool, err error) {
-	from, awaited := segment.Offset(e.ChunkEnd()), j.log.CompactionProgress().Horizon
-	if j.policy.Local != nil {
-		awaited, _ = j.policy.ExpiredLocally(j.log, j.now, math.MaxInt64)
+// warnOfMissed logs that local retention was faster than the uploads, unless it is meant to be.
+func (j *job) warnOfMissed(from, to int64) {
+	b := j.upload.broker
+	if expiresBetweenPoints(b.Configs.Topic(j.topic).KeyRetention, b.settings().Interval) {
+		return
 	}
-	chunks := awaited > from || e.Packed.Round > 0 && j.now.Sub(time.UnixMilli(e.Packed.Since)).Abs() > maxPacked
-	buffer.Reset(e.End)
-	if room := min(j.chunkBytes/4, j.chunkBytes-int(e.Packed.Bytes)); !chunks {
-		err = j.read(buffer, j.stable, room, math.MaxInt64)
-		chunks = buffer.Len() >= room
-	}
-	if chunks && e.End > int64(from) {
-		buffer.Reset(int64(from))
-	} else if buffer.Len() > 0 && !j.throttle.take(j.reading, int64(buffer.Len()), j.copyRate) {
-		return false, err
-	}
-	if chunks && err == nil {
-		more, err = j.writeChunks(ctx, e, buffer, j.stable)
-	}
-	if j.log.CompactionProgress().End > from {
-		return false, errCompacted
-	}
-	if sum := buffer.Sum(); !chunks && err == nil && sum.Bytes > 0 {
-		e.End, e.Packed = sum.End, archive.Packed{Round: cmp.Or(e.Packed.Round, j.base.Number+1), Since: cmp.Or(e.Packed.Since, j.now.UnixMilli()),
-			Records: e.Packed.Records + sum.Records, Bytes: e.Packed.Bytes + sum.Bytes}
-		j.packed = true
-		j.addToPack(ctx, j.ID, buffer)
-	}
-	return more, err
+
+	b.warnLimited("retention has removed records before the archive had them",
+		"topic", j.topic.Name, "partition", j.report.ID.Partition, "from", from, "to", to)
 }
 
-// copy works on a full copy, which replaces the entry once it is complete. A replica that has
-// compacted further may lack the tombstone of a key that was copied, so the copy then starts over.
-func (j *job) copy(ctx context.Context, e *archive.Partition, buffer *archive.Blocks, local int64) (more bool, err error) {
-	j.holds.pause(j.ID, 3*j.settings().Interval+uploadGrace)
+// markLost covers the offsets from the chunks' end up to end with a chunk that is never written, so
+// that readers fail there instead of skipping them.
+func (j *job) markLost(ctx context.Context, e *archive.Partition, end int64) error {
+	j.upload.broker.warnLimited("neither the archive nor the disks have some offsets; millrace topic trim passes them",
+		"topic", j.topic.Name, "partition", j.report.ID.Partition, "from", e.ChunkEnd(), "to", end)
+
+	lost := archive.Lost(e.ChunkEnd(), end, j.upload.now.UnixMilli())
+	return j.upload.writer.Extend(ctx, e, lost)
+}
+
+// destination says where a partition's new records go.
+type destination int
+
+const (
+	toPack destination = iota
+	toChunks
+	// toNextRound means that the time for reading has ended while the throttle held the records.
+	toNextRound
+)
+
+// append continues the entry with the log's new records.
+func (j *job) append(ctx context.Context, e *archive.Partition, buffer *archive.Blocks) (more bool, err error) {
+	before := *e
+
+	to, err := j.readNew(*e, buffer)
+	if to == toNextRound {
+		return false, nil
+	}
+	if err == nil && to == toChunks {
+		more, err = j.writeChunks(ctx, e, buffer, j.stable)
+	}
+
+	if compactedBeyondChunks(before, j.compactedEnd()) {
+		// The reads may have met compacted segments, which also explains an error.
+		return false, errCompacted
+	}
+	if err != nil {
+		return false, err
+	}
+
+	if records := buffer.Sum(); to == toPack && records.Bytes > 0 {
+		*e = withPacked(*e, records, j.upload.base.Number+1, j.upload.now)
+		j.packed = true
+		j.upload.addToPack(ctx, j.report.ID, buffer)
+	}
+	return more, nil
+}
+
+// readNew finds out where the new records go. For a pack it leaves them all in the buffer. For chunks
+// the buffer begins at the chunks' end, and may have the first of them.
+func (j *job) readNew(e archive.Partition, buffer *archive.Blocks) (destination, error) {
+	if chunksDue(e, j.cleanupGoal(), j.upload.now) {
+		buffer.Reset(e.ChunkEnd())
+		return toChunks, nil
+	}
+
+	// Only a read tells how much is new. The throttle is charged below, if the records are used.
+	room := packRoom(e, j.upload.chunkBytes)
+	buffer.Reset(e.End)
+	if err := j.read(buffer, j.stable, room, unthrottled); err != nil {
+		return toPack, err
+	}
+
+	to := toPack
+	if buffer.Len() >= room {
+		to = toChunks
+	}
+
+	if to == toChunks && e.End > e.ChunkEnd() {
+		// The chunks must first take the records that are in packs.
+		buffer.Reset(e.ChunkEnd())
+	}
+	if buffer.Len() > 0 && !j.upload.throttle.take(j.upload.reading, int64(buffer.Len()), j.upload.copyRate) {
+		return toNextRound, nil
+	}
+	return to, nil
+}
+
+// cleanupGoal returns the offset up to which local retention or compaction would go, if the archive
+// let them. A tiered topic is never compacted.
+func (j *job) cleanupGoal() int64 {
+	if j.policy.Local != nil {
+		expired, _ := j.policy.ExpiredLocally(j.log, j.upload.now, math.MaxInt64)
+		return int64(expired)
+	}
+	return int64(j.log.CompactionProgress().Horizon)
+}
+
+// copy works on a full copy of the log, which replaces the entry's records once it is complete.
+func (j *job) copy(ctx context.Context, e *archive.Partition, buffer *archive.Blocks, localStart int64) (more bool, err error) {
+	// The pause outlasts the time to the next round, and ends by itself if none comes.
+	id := j.report.ID
+	j.upload.holds.pause(id, 3*j.upload.broker.settings().Interval+uploadGrace)
+
 	compaction := j.log.CompactionProgress()
 	if j.beyondCut(compaction.End) {
 		return false, errCompacted
 	}
-	c := archive.Copy{Partition: e.Below(local), LeaderTerm: uint64(j.Term), Swaps: compaction.Swaps}
-	if e.Copy != nil && e.Copy.LeaderTerm == c.LeaderTerm && e.Copy.Swaps == c.Swaps && e.Copy.End >= local {
-		c = *e.Copy
-	}
+
+	// The copy takes all compacted segments, since a record in one may have replaced an earlier one.
+	c := planCopy(*e, localStart, j.report.Term, compaction.Swaps)
 	buffer.Reset(c.End)
-	if more, err = j.writeChunks(ctx, &c.Partition, buffer, max(j.stable, int64(compaction.End))); err != nil {
+	more, err = j.writeChunks(ctx, &c.Partition, buffer, max(j.stable, int64(compaction.End)))
+	if err != nil {
 		return false, err
-	} else if j.log.CompactionProgress().Swaps != c.Swaps {
+	}
+
+	if j.log.CompactionProgress().Swaps != c.Swaps {
+		// A cleaner that had begun before the pause has replaced a segment.
 		return false, errCompacted
 	}
-	if e.Copy = &c; more {
+	if more {
+		e.SuspendCopy(c)
 		return true, nil
 	}
-	j.holds.resume(j.ID)
-	c.Recovery, c.Tiered, c.Retained, c.Replaces, c.Compacted = e.Recovery, e.Tiered, e.Retained, e.Replaces, int64(compaction.End)
-	err = j.writer.Trim(ctx, &c.Partition, min(e.Start, local))
-	*e = c.Partition
-	return false, err
+
+	// The start may have risen since the copy began.
+	j.upload.holds.resume(id)
+	keepFrom := min(e.Start, localStart)
+	e.FinishCopy(c, int64(compaction.End))
+	return false, j.upload.writer.Trim(ctx, e, keepFrom)
 }
 
-// writeChunks uploads a turn's chunks. The buffer begins at the chunk end.
+// writeChunks uploads one turn's chunks, and reports whether more are to come below until. The buffer
+// begins at the entry's chunk end.
 func (j *job) writeChunks(ctx context.Context, e *archive.Partition, buffer *archive.Blocks, until int64) (more bool, err error) {
 	var chunks []archive.Extent
-	for ; len(chunks) < turnChunks; buffer.Reset(buffer.End) {
-		if err := j.read(buffer, until, j.chunkBytes, j.copyRate); err != nil {
+	for len(chunks) < turnChunks {
+		if err := j.read(buffer, until, j.upload.chunkBytes, j.upload.copyRate); err != nil {
 			return false, err
-		} else if buffer.Len() == 0 {
+		}
+		if buffer.Len() == 0 {
 			break
 		}
-		chunk, err := j.writer.Chunk(ctx, buffer)
+
+		chunk, err := j.upload.writer.Chunk(ctx, buffer)
 		if err != nil {
 			return false, err
 		}
 		chunk.Uploaded = time.Now().UnixMilli()
 		chunks = append(chunks, chunk)
+		buffer.Reset(buffer.End)
 	}
-	more = buffer.End < until && (len(chunks) == turnChunks || j.reading.Err() != nil)
-	return more, j.writer.Extend(ctx, e, chunks...)
+
+	interrupted := len(chunks) == turnChunks || j.upload.reading.Err() != nil
+	more = interrupted && buffer.End < until
+	return more, j.upload.writer.Extend(ctx, e, chunks...)
 }
 
-// read fills the buffer up to an offset, a size, or the end of the round.
+// read fills the buffer up to an offset, a size, or the end of the time for reading.
 func (j *job) read(buffer *archive.Blocks, until int64, size int, rate int64) error {
 	for buffer.End < until && buffer.Len() < size {
-		s, aborted, err := j.log.ReadCommitted(segment.Offset(buffer.End), segment.Offset(until), int64(min(size-buffer.Len(), 1<<20)), true)
-		batches := s.Bytes
-		if s.File != nil {
-			batches = buffer.Room(int(s.Length))
-			_, err = s.File.ReadAt(batches, s.Position)
-		}
-		if s.Release(); err != nil || !j.throttle.take(j.reading, s.Length, rate) {
+		maxBytes := int64(min(size-buffer.Len(), readBytes))
+		slice, aborted, err := j.log.ReadCommitted(segment.Offset(buffer.End), segment.Offset(until), maxBytes, true)
+		if err != nil {
 			return err
 		}
-		if err := buffer.Append(batches, aborted, int64(s.Next)); err != nil || s.Length == 0 {
+
+		batches, err := batchesOf(slice, buffer)
+		slice.Release()
+		if err != nil {
 			return err
+		}
+
+		if !j.upload.throttle.take(j.upload.reading, slice.Length, rate) {
+			return nil
+		}
+		if err := buffer.Append(batches, aborted, int64(slice.Next)); err != nil {
+			return err
+		}
+		if slice.Length == 0 {
+			// Compaction has removed the rest.
+			return nil
 		}
 	}
 	return nil
+}
+
+// batchesOf returns a slice's bytes. It reads those of a file into the buffer's free room.
+func batchesOf(slice log.Slice, buffer *archive.Blocks) ([]byte, error) {
+	if slice.File == nil {
+		return slice.Bytes, nil
+	}
+
+	batches := buffer.Room(int(slice.Length))
+	_, err := slice.File.ReadAt(batches, slice.Position)
+	return batches, err
 }

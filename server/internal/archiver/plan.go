@@ -1,7 +1,11 @@
 package archiver
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/segment"
 )
 
 // This file decides how a partition's new records get into the archive. Nothing in it does I/O.
@@ -32,4 +36,85 @@ func diverges(e archive.Partition, l logFacts) bool {
 
 	// Another leader than the entry's may have written the record at its end.
 	return l.lastTermKnown && e.Term > 0 && l.lastTerm != e.Term
+}
+
+// maxPacked is how long records stay only in packs.
+const maxPacked = 6 * time.Hour
+
+// compactedBeyondChunks reports whether compaction has changed records that are in no chunk. It may
+// then have removed the tombstone of a key that the chunks have, so only a full copy can follow.
+func compactedBeyondChunks(e archive.Partition, compactedEnd int64) bool {
+	return compactedEnd > e.ChunkEnd()
+}
+
+// chunksDue reports whether a partition gets chunks however few records are new. cleanupGoal is the
+// offset up to which local retention or compaction would go, if the archive let them.
+func chunksDue(e archive.Partition, cleanupGoal int64, now time.Time) bool {
+	if cleanupGoal > e.ChunkEnd() {
+		return true
+	}
+
+	hasPacks := e.Packed.Round > 0
+	return hasPacks && now.Sub(time.UnixMilli(e.Packed.Since)).Abs() > maxPacked
+}
+
+// packRoom returns the size from which a partition's new records go into chunks instead of a pack.
+func packRoom(e archive.Partition, chunkBytes int) int {
+	return min(chunkBytes/4, chunkBytes-int(e.Packed.Bytes))
+}
+
+// withPacked returns an entry that goes on with records in a pack of a round.
+func withPacked(e archive.Partition, records archive.Extent, round int64, now time.Time) archive.Partition {
+	e.End = records.End
+	e.Packed.Round = cmp.Or(e.Packed.Round, round)
+	e.Packed.Since = cmp.Or(e.Packed.Since, now.UnixMilli())
+	e.Packed.Records += records.Records
+	e.Packed.Bytes += records.Bytes
+	return e
+}
+
+// compactedAt returns the entry's next CompactedAt: when a leader first saw that the archive has
+// records which compaction may have removed from the log.
+func compactedAt(e archive.Partition, compactedEnd, localStart int64, now time.Time) int64 {
+	if e.CompactedAt == 0 && compactedEnd > max(e.Compacted, localStart) {
+		return now.UnixMilli()
+	}
+	return e.CompactedAt
+}
+
+// copyDue reports whether a partition's leader must begin or continue a full copy.
+func copyDue(e archive.Partition, logBytes int64, keep time.Duration, now time.Time) bool {
+	switch {
+	case e.State() != archive.Appending:
+		return true
+	case e.CompactedAt <= 0:
+		// The log was not compacted since the last copy.
+		return false
+	case now.Sub(time.UnixMilli(e.CompactedAt)) > keep:
+		// Deleted keys must not stay in the archive for good.
+		return true
+	}
+
+	return archive.Sum(e.Pages...).Bytes > 2*logBytes
+}
+
+// planCopy returns the full copy on which a leader works: the entry's unfinished one, or a new one.
+// swaps is that of log.CompactionProgress.
+func planCopy(e archive.Partition, localStart int64, term segment.Term, swaps uint64) archive.Copy {
+	if begun := e.Copy; begun != nil {
+		// Another replica, or a later compaction, may lack the tombstone of a key that was copied.
+		sameSegments := begun.LeaderTerm == uint64(term) && begun.Swaps == swaps
+		if sameSegments && begun.End >= localStart {
+			return *begun
+		}
+	}
+
+	// Only the archive has the records below the local start, so the copy takes their chunks over.
+	return archive.Copy{Partition: e.Below(localStart), LeaderTerm: uint64(term), Swaps: swaps}
+}
+
+// expiresBetweenPoints reports whether a topic's keys, as those of locks, are meant to expire sooner
+// than an upload is sure to come.
+func expiresBetweenPoints(keyRetention, interval time.Duration) bool {
+	return keyRetention >= 0 && keyRetention < 2*interval
 }

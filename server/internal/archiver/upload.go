@@ -22,6 +22,7 @@ type upload struct {
 	writer     *archive.Writer
 	chunkBytes int
 	copyRate   int64
+	keep       time.Duration
 	now        time.Time
 	steady     bool            // records may expire by now
 	reading    context.Context // ends when no more records are to be read
@@ -46,7 +47,7 @@ func (u *upload) newJobs(view *metadata.View, r uploadRequest) (jobs []*job) {
 				if role := p.Leadership(); role.Ready {
 					j := &job{report: report{ID: p.ID(), Term: role.Term}, upload: u, topic: t, policy: &policy, replica: p, log: p.Log()}
 					high, stable := j.log.Watermarks()
-					j.Local, j.High, j.stable, jobs = int64(j.log.StartOffset()), int64(high), int64(stable), append(jobs, j)
+					j.report.Local, j.report.High, j.stable, jobs = int64(j.log.StartOffset()), int64(high), int64(stable), append(jobs, j)
 					if t.IsSchedule() && r.Until != nil {
 						j.stable = min(j.stable, r.Until[id.String()][i])
 					}
@@ -63,11 +64,11 @@ func (u *upload) confirmed(ctx context.Context, jobs []*job, all bool) []*job {
 	var group errgroup.Group
 	group.SetLimit(128)
 	for i, j := range jobs {
-		if j.entry = u.base.entry(j.ID); all || j.entry.End != j.stable || j.entry.NeedsCopy {
+		if j.entry = u.base.entry(j.report.ID); all || j.entry.End != j.stable || j.entry.NeedsCopy {
 			group.Go(func() error {
 				ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 				defer cancel()
-				if j.replica.Confirm(ctx, j.Term) != nil {
+				if j.replica.Confirm(ctx, j.report.Term) != nil {
 					jobs[i] = nil
 				}
 				return nil

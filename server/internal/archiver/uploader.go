@@ -84,7 +84,7 @@ func (u *uploader) serve(ctx context.Context, r uploadRequest) uploadResponse {
 }
 
 func (u *uploader) upload(ctx context.Context, r uploadRequest) (response uploadResponse, err error) {
-	up := &upload{uploader: u, chunkBytes: u.chunkBytes(), copyRate: u.settings().CopyRate}
+	up := &upload{uploader: u, chunkBytes: u.chunkBytes(), copyRate: u.settings().CopyRate, keep: u.settings().Keep}
 	up.now, up.steady = u.clock() // before the view, so that what expires was due under its retention
 	view, err := u.latestView(ctx)
 	if err != nil {
@@ -110,8 +110,8 @@ func (u *uploader) upload(ctx context.Context, r uploadRequest) (response upload
 		return response, cmp.Or(up.failure, err)
 	}
 	for _, j := range jobs {
-		if j.entry.Lag = up.base.entry(j.ID).Lag; !(j.packed && up.packFailed) && !reflect.DeepEqual(j.entry, up.base.entry(j.ID)) {
-			j.Entry = &j.entry
+		if j.entry.Lag = up.base.entry(j.report.ID).Lag; !(j.packed && up.packFailed) && !reflect.DeepEqual(j.entry, up.base.entry(j.report.ID)) {
+			j.report.Entry = &j.entry
 		}
 		response.Reports = append(response.Reports, j.report)
 	}
