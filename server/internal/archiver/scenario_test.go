@@ -7,11 +7,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -20,6 +20,8 @@ const (
 
 	// patience is how long "eventually" repeats a command.
 	patience = time.Minute
+	// With more at a time, a busy machine starves the scenarios that have five brokers.
+	parallelScenarios = 6
 )
 
 // TestScenarios runs one scenario for each rule of the archive. testdata/scenarios/README.md
@@ -35,9 +37,10 @@ func TestScenarios(t *testing.T) {
 		}
 	}
 
-	var running sync.WaitGroup
+	var running errgroup.Group
+	running.SetLimit(parallelScenarios)
 	defer running.Wait()
-	testscript.RunT(allAtOnce{t, &running}, testscript.Params{
+	testscript.RunT(sideBySide{t, &running}, testscript.Params{
 		Dir:  scenarioDir,
 		Cmds: scriptCommands,
 		Setup: func(env *testscript.Env) error {
@@ -49,19 +52,20 @@ func TestScenarios(t *testing.T) {
 
 type sceneKey struct{}
 
-// allAtOnce is a testscript.T that runs all scenarios at the same time. They mostly wait, so one for
-// each processor would take several times as long.
-type allAtOnce struct {
+// sideBySide is a testscript.T that runs several scenarios at a time, however few processors there
+// are. They mostly wait.
+type sideBySide struct {
 	*testing.T
-	running *sync.WaitGroup
+	running *errgroup.Group
 }
 
-func (t allAtOnce) Parallel()     {}
-func (t allAtOnce) Verbose() bool { return testing.Verbose() }
+func (t sideBySide) Parallel()     {}
+func (t sideBySide) Verbose() bool { return testing.Verbose() }
 
-func (t allAtOnce) Run(name string, scenario func(testscript.T)) {
-	t.running.Go(func() {
-		t.T.Run(name, func(sub *testing.T) { scenario(allAtOnce{sub, t.running}) })
+func (t sideBySide) Run(name string, scenario func(testscript.T)) {
+	t.running.Go(func() error {
+		t.T.Run(name, func(sub *testing.T) { scenario(sideBySide{sub, t.running}) })
+		return nil
 	})
 }
 
