@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -14,13 +13,8 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-const (
-	parallelUploads = 4
-	// uploadGrace is how long the uploads may take that have begun within the interval.
-	uploadGrace = 2 * time.Minute
-	// confirmTimeout bounds the wait for a partition's majority.
-	confirmTimeout = 2 * time.Second
-)
+// uploadGrace is how long the uploads may take that have begun within the interval.
+const uploadGrace = 2 * time.Minute
 
 // uploadRequest asks a broker to build on the published point.
 type uploadRequest struct {
@@ -60,22 +54,27 @@ type uploader struct {
 	holds    *holds
 	clock    func() (time.Time, bool)
 	throttle throttle
-	busy     chan struct{}
+	busy     chan struct{}                      // a semaphore of one
 	cancel   atomic.Pointer[context.CancelFunc] // of the latest request
 }
 
+// serve ends the request before, and then does the upload.
 func (u *uploader) serve(ctx context.Context, r uploadRequest) uploadResponse {
 	ctx, cancel := u.bounded(ctx, r.Within+uploadGrace)
 	defer cancel()
-	if earlier := u.cancel.Swap(&cancel); earlier != nil { // its controller has given up, or is deposed
-		(*earlier)()
+
+	if cancelEarlier := u.cancel.Swap(&cancel); cancelEarlier != nil {
+		// If that one still runs, its controller has given up, or is deposed.
+		(*cancelEarlier)()
 	}
+
 	select {
 	case u.busy <- struct{}{}:
 		defer func() { <-u.busy }()
 	case <-ctx.Done():
 		return uploadResponse{Problem: "an earlier upload does not end; see whether a disk or the store hangs"}
 	}
+
 	response, err := u.upload(ctx, r)
 	if err != nil {
 		response.Problem = explain(err)
@@ -83,38 +82,67 @@ func (u *uploader) serve(ctx context.Context, r uploadRequest) uploadResponse {
 	return response
 }
 
-func (u *uploader) upload(ctx context.Context, r uploadRequest) (response uploadResponse, err error) {
-	up := &upload{uploader: u, chunkBytes: u.chunkBytes(), copyRate: u.settings().CopyRate, keep: u.settings().Keep}
-	up.now, up.steady = u.clock() // before the view, so that what expires was due under its retention
-	view, err := u.latestView(ctx)
+// upload does this broker's part of a round. Along with an error, the response may have the
+// partitions that have succeeded.
+func (u *uploader) upload(ctx context.Context, r uploadRequest) (uploadResponse, error) {
+	up := u.newUpload()
+	view, err := u.latestView(ctx) // after the clock, so that what expires was due under its retention
 	if err != nil {
-		return response, err
+		return uploadResponse{}, err
 	}
 	jobs := up.newJobs(view, r)
-	if up.base, err = u.catalog.load(ctx); err != nil || up.base.index != r.Seen {
-		return response, cmp.Or(err, errors.New("another point was published meanwhile"))
+
+	base, err := u.loadBase(ctx, r)
+	if err != nil {
+		return uploadResponse{}, err
 	}
-	if up.base.Number == 0 && r.Within > 0 {
-		if _, err := up.base.Block(ctx, r.State); errors.Is(err, archive.ErrCorrupt) {
-			return response, fmt.Errorf("%w: %s lacks what the metadata leader has written", archive.ErrForeign, u.store)
-		} else if err != nil {
-			return response, err
-		}
-	}
-	up.writer, jobs = up.base.Next(up.chunkBytes), up.confirmed(ctx, jobs, r.Confirm)
-	reading, cancel := context.WithTimeout(ctx, r.Within)
-	defer cancel()
-	up.reading = reading
-	up.run(ctx, jobs)
+	up.buildOn(base, jobs)
+
+	jobs = confirmed(ctx, jobs, r.Confirm)
+	up.run(ctx, jobs, r.Within)
+
+	// The objects count only if the store was not unmounted meanwhile.
 	if _, err := u.catalog.load(ctx); err != nil {
-		return response, cmp.Or(up.failure, err)
+		return uploadResponse{}, cmp.Or(up.failure, err)
 	}
-	for _, j := range jobs {
-		if j.entry.Lag = up.base.entry(j.report.ID).Lag; !(j.packed && up.packFailed) && !reflect.DeepEqual(j.entry, up.base.entry(j.report.ID)) {
-			j.report.Entry = &j.entry
+	return up.response(jobs), up.failure
+}
+
+func (u *uploader) newUpload() *upload {
+	settings := u.settings()
+	now, steady := u.clock()
+	return &upload{
+		broker:     u.broker,
+		holds:      u.holds,
+		throttle:   &u.throttle,
+		chunkBytes: u.chunkBytes(),
+		copyRate:   settings.CopyRate,
+		keep:       settings.Keep,
+		now:        now,
+		steady:     steady,
+	}
+}
+
+// loadBase returns the published root from this broker's own store. It fails unless that is the root
+// on which the controller builds, in the store to which the controller writes.
+func (u *uploader) loadBase(ctx context.Context, r uploadRequest) (*published, error) {
+	base, err := u.catalog.load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if base.index != r.Seen {
+		return nil, errors.New("another point was published meanwhile")
+	}
+
+	if base.Number == 0 && r.Within > 0 {
+		// Before the first point every empty store looks right, so look for the controller's object.
+		_, err := base.Block(ctx, r.State)
+		if errors.Is(err, archive.ErrCorrupt) {
+			return nil, fmt.Errorf("%w: %s lacks what the metadata leader has written", archive.ErrForeign, u.store)
 		}
-		response.Reports = append(response.Reports, j.report)
+		if err != nil {
+			return nil, err
+		}
 	}
-	response.Packs = up.packs
-	return response, up.failure
+	return base, nil
 }
