@@ -90,5 +90,5 @@ func (c *controller) adoptStore(ctx context.Context, view *metadata.View, dryRun
 	if err != nil {
 		return "", nil, err
 	}
-	return plan, c.publication(newPublished(point, root, seen)), point.Put(ctx)
+	return plan, publication(newPublished(point, root, seen), c.view()), point.Put(ctx)
 }

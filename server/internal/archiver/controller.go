@@ -53,50 +53,102 @@ func (c *controller) leads() bool {
 	return known && leader == c.Host.Node() && c.expected() && c.Relay.Serving()
 }
 
+// pace decides when the next round is due. Its methods do no I/O.
+type pace struct {
+	// began and ended are of the last round. began is zero if this broker has not led since.
+	began, ended time.Time
+	failed       bool
+	// retry is the pause after a round that has failed, or has left a sync waiting.
+	retry time.Duration
+}
+
+// untilNext returns the time until the next round, which is due at 0 or below.
+func (p pace) untilNext(now time.Time, interval time.Duration, syncing bool) time.Duration {
+	regular := interval - now.Sub(p.began)
+	paused := now.Sub(p.ended)
+
+	switch {
+	case syncing:
+		return min(regular, min(p.retry, time.Second)-paused)
+	case p.failed:
+		return min(regular, p.retry-paused)
+	}
+	return regular
+}
+
+// after returns the pace after a round. The pause doubles until a round is complete.
+func (p pace) after(o outcome, began, ended time.Time, interval time.Duration) pace {
+	next := pace{began: began, ended: ended, failed: len(o.problems) > 0}
+	if next.failed || o.complete.IsZero() {
+		next.retry = min(max(2*p.retry, minRetry), interval)
+	}
+	return next
+}
+
+// run starts the rounds while this broker leads, until it stops.
 func (c *controller) run() {
-	var began, ended time.Time
-	retry, failed := minRetry, false
-	for wait := minRetry; await(c.stopping, c.wake, wait); {
-		c.mu.Lock()
-		syncing := c.complete.Before(c.wanted) && time.Now().Before(c.wantedUntil)
-		c.mu.Unlock()
+	p := pace{retry: minRetry}
+	wait := minRetry
+
+	// It looks at least once a second, since the leader and the interval may change.
+	for await(c.stopping, c.wake, min(wait, time.Second)) {
 		interval := c.settings().Interval
-		if wait = interval - time.Since(began); syncing {
-			wait = min(wait, min(retry, time.Second)-time.Since(ended))
-		} else if failed {
-			wait = min(wait, retry-time.Since(ended))
-		}
 		if !c.leads() {
-			wait, began = min(interval, time.Second), time.Time{}
-		}
-		if wait = min(wait, time.Second); wait > 0 {
+			p.began = time.Time{} // a new leader begins with a round
+			wait = interval
 			continue
 		}
-		began = time.Now()
-		o := c.runRound(syncing)
-		ended, failed = time.Now(), len(o.problems) > 0
-		if retry = min(max(2*retry, minRetry), interval); !failed && !o.complete.IsZero() {
-			retry = 0
+
+		syncing := c.syncing()
+		wait = p.untilNext(time.Now(), interval, syncing)
+		if wait > 0 {
+			continue
 		}
+
+		began := time.Now()
+		o := c.runRound(syncing)
+		p = p.after(o, began, time.Now(), interval)
 	}
 }
 
+// syncing reports whether a client waits for a point.
+func (c *controller) syncing() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.complete.Before(c.wanted) && time.Now().Before(c.wantedUntil)
+}
+
+// runRound runs one round, and notes its outcome for the status.
 func (c *controller) runRound(confirm bool) outcome {
 	c.turn <- struct{}{}
 	defer func() { <-c.turn }()
-	o, err := c.round(c.stopping, confirm)
+
+	r := &round{controller: c, began: time.Now(), confirm: confirm}
+	o, err := r.run(c.stopping)
 	if err != nil {
 		o = outcome{problems: []string{explain(err)}}
 	}
-	if len(o.problems) == 0 {
-		c.failingSince = time.Time{}
-	} else if c.failingSince = cmp.Or(c.failingSince, time.Now()); time.Since(c.failingSince) > syncWait { // not for a start or an election
-		c.warnLimited("the archive is not up to date", "err", o.problems[0])
-	}
+	c.warnIfFailing(o)
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.complete, c.problems = cmp.Or(o.complete, c.complete), o.problems
+	c.complete = cmp.Or(o.complete, c.complete)
+	c.problems = o.problems
 	return o
+}
+
+// warnIfFailing logs a round's problem once rounds have failed for longer than a start or an election
+// takes. The caller has the turn.
+func (c *controller) warnIfFailing(o outcome) {
+	if len(o.problems) == 0 {
+		c.failingSince = time.Time{}
+		return
+	}
+
+	c.failingSince = cmp.Or(c.failingSince, time.Now())
+	if time.Since(c.failingSince) > syncWait {
+		c.warnLimited("the archive is not up to date", "err", o.problems[0])
+	}
 }
 
 // explain adds what an operator can do.

@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/internal/archive"
@@ -150,17 +151,44 @@ func chunksExpired(chunks archive.Extent, newerBytes int64, retention log.Retent
 	return now.UnixMilli()-newest > retention.Age.Milliseconds()
 }
 
-// publication returns the command that publishes a point, with the starts that it changes.
-func (c *controller) publication(next *published) *metadata.PublishPoint {
-	view, cmd := c.view(), &metadata.PublishPoint{Seen: next.index, Point: next.Number, Content: next.Content()}
+// neededPacks returns the packs from the oldest round on of which a partition still needs one.
+func neededPacks(root archive.Root) []archive.Ref {
+	oldestRound := int64(math.MaxInt64)
+	for _, entries := range root.Partitions {
+		for _, e := range entries {
+			if e.Packed.Round != 0 {
+				oldestRound = min(oldestRound, e.Packed.Round)
+			}
+		}
+	}
+
+	return slices.DeleteFunc(slices.Clone(root.Packs), func(pack archive.Ref) bool {
+		return pack.Round() < oldestRound
+	})
+}
+
+// publication returns the command that publishes a point, and with it moves the starts of tiered
+// partitions. Consumers cannot read below those.
+func publication(next *published, view *metadata.View) *metadata.PublishPoint {
+	cmd := &metadata.PublishPoint{Seen: next.index, Point: next.Number, Content: next.Content()}
+
 	for t := range view.Topics() {
 		for i, e := range next.topics[t.ID.String()] {
-			old := view.ArchiveStart(t.ID, int32(i))
-			if e.Tiered && e.Replaces > 0 && e.Replaces == int64(old.Start) {
-				cmd.Replaced, old = append(cmd.Replaced, old), metadata.ArchiveStart{}
+			if !e.Tiered {
+				continue
 			}
-			if e.Tiered && t.Tiered() && (!old.Tiered || int64(old.Start) < e.Retained) {
-				cmd.Starts = append(cmd.Starts, metadata.ArchiveStart{Topic: t.ID, Partition: int32(i), Start: segment.Offset(e.Retained), Tiered: true})
+
+			recorded := view.ArchiveStart(t.ID, int32(i))
+			if e.Replaces > 0 && e.Replaces == int64(recorded.Start) {
+				// The log was rolled back. The metadata must forget its start to accept a lower one.
+				cmd.Replaced = append(cmd.Replaced, recorded)
+				recorded = metadata.ArchiveStart{}
+			}
+
+			changes := !recorded.Tiered || int64(recorded.Start) < e.Retained
+			if changes && t.Tiered() {
+				start := metadata.ArchiveStart{Topic: t.ID, Partition: int32(i), Start: segment.Offset(e.Retained), Tiered: true}
+				cmd.Starts = append(cmd.Starts, start)
 			}
 		}
 	}

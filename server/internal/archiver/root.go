@@ -12,70 +12,117 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// assemble fills in the next root's topics, and drops the packs that none needs.
-func (c *controller) assemble(base *published, root archive.Root, topics []*metadata.Topic, reports map[transport.GroupID]report, at time.Time) *published {
-	root.Topics, root.Partitions = nil, nil
-	oldestPack := int64(math.MaxInt64)
-	for _, t := range topics {
+// This file decides what the next point's root has. Nothing in it does I/O.
+
+// rootFacts is what the controller knows after the uploads of a round.
+type rootFacts struct {
+	// base is the published point.
+	base *published
+	// topics are those that were archived when the uploads began.
+	topics []*metadata.Topic
+	// reports lacks the partitions for which no leader has responded.
+	reports map[transport.GroupID]report
+	// view is from after the uploads.
+	view *metadata.View
+
+	at          time.Time // the point's time
+	clockSteady bool
+	keep        time.Duration
+}
+
+// nextRoot fills in the topics, packs and deleted topics of a root. The result has the base's point
+// and index, since it is not published yet.
+func nextRoot(root archive.Root, f rootFacts) *published {
+	root.Topics = nil
+	root.Partitions = nil
+	for _, t := range f.topics {
 		entries := make([]archive.Partition, t.Announced())
 		for i := range entries {
-			id := transport.GroupID{Topic: t.ID, Partition: int32(i)}
-			e := base.entry(id)
-			e.Tiered = e.Tiered && c.view().ArchiveStart(t.ID, id.Partition).Tiered // tiering may have ended since
-			r, reported := reports[id]
-			if r.Entry != nil {
-				e = *r.Entry
-			}
-			if e.Lag = max(r.High-e.End, 0); !reported {
-				e.Lag = -1
-			}
-			entries[i], oldestPack = e, min(oldestPack, cmp.Or(e.Packed.Round, oldestPack))
+			entries[i] = nextEntry(transport.GroupID{Topic: t.ID, Partition: int32(i)}, f)
 		}
-		root.Topics, root.Partitions = append(root.Topics, archive.Name{Topic: t.Name, ID: t.ID.String()}), append(root.Partitions, entries)
+		root.Topics = append(root.Topics, archive.Name{Topic: t.Name, ID: t.ID.String()})
+		root.Partitions = append(root.Partitions, entries)
 	}
-	root.Packs = slices.DeleteFunc(slices.Clone(root.Packs), func(r archive.Ref) bool { return r.Round() < oldestPack })
-	next, keep := newPublished(base.Point, root, base.index), c.settings().Keep
-	_, steady := c.clock()
-	deleted := slices.Clone(root.Deleted)
-	for _, t := range base.root.Topics {
-		deleted = append(deleted, archive.Deleted{Name: t, Point: base.Number, Time: base.Time, Noticed: at.UTC()})
-	}
-	next.root.Deleted = slices.DeleteFunc(deleted, func(d archive.Deleted) bool { return next.topics[d.ID] != nil || steady && at.Sub(d.Noticed) > keep })
+	root.Packs = neededPacks(root)
+
+	next := newPublished(f.base.Point, root, f.base.index)
+	next.root.Deleted = deletedTopics(next, f)
 	return next
 }
 
-// takeLosses makes a round write the state and offsets again if anything was lost.
-func (c *controller) takeLosses(root *archive.Root) *[]archive.Loss {
-	lost := c.lost.Load()
-	if lost != nil {
-		root.StateDigest, root.OffsetsDigest, root.SchemasDigest = "", "", ""
+// nextEntry returns a partition's entry as its leader has reported it, or else as it was.
+func nextEntry(id transport.GroupID, f rootFacts) archive.Partition {
+	e := f.base.entry(id)
+	if e.Tiered && !f.view.ArchiveStart(id.Topic, id.Partition).Tiered {
+		// Tiering has ended since the base. Its old start must not return to the metadata.
+		e.Tiered = false
 	}
-	return lost
+
+	r, reported := f.reports[id]
+	if !reported {
+		e.Lag = -1
+		return e
+	}
+
+	if r.Entry != nil {
+		e = *r.Entry
+	}
+	e.Lag = max(r.High-e.End, 0)
+	return e
 }
 
-// orderCopies marks the partitions of a new root that need a lost object, and still have its records.
-func (p *published) orderCopies(lost *[]archive.Loss, reports map[transport.GroupID]report) {
-	var newestPack int64
-	for _, l := range *cmp.Or(lost, new([]archive.Loss)) {
-		id, _ := segment.ParseTopicID(l.TopicID) // a pack has none
-		local := reports[transport.GroupID{Topic: id, Partition: l.Partition}].Local
-		if all := p.topics[l.TopicID]; int(l.Partition) < len(all) && l.End > local {
-			all[l.Partition].NeedsCopy = true
-		} else if slices.Contains(p.root.Packs, l.Ref) {
-			newestPack = max(newestPack, l.Round())
+// deletedTopics returns the topics that a root lacks and earlier points still have, oldest first.
+func deletedTopics(next *published, f rootFacts) []archive.Deleted {
+	candidates := slices.Clone(f.base.root.Deleted)
+	for _, t := range f.base.root.Topics {
+		candidates = append(candidates, archive.Deleted{Name: t, Point: f.base.Number, Time: f.base.Time, Noticed: f.at.UTC()})
+	}
+
+	return slices.DeleteFunc(candidates, func(d archive.Deleted) bool {
+		present := next.topics[d.ID] != nil
+		swept := f.clockSteady && f.at.Sub(d.Noticed) > f.keep
+		return present || swept
+	})
+}
+
+// forgetDocuments makes a round write the state, the offsets and the schemas even if they are the same.
+func forgetDocuments(root *archive.Root) {
+	root.StateDigest = ""
+	root.OffsetsDigest = ""
+	root.SchemasDigest = ""
+}
+
+// orderRepairs marks the partitions of an unpublished root that need a lost object, so that their
+// leaders upload again what they still have.
+func (p *published) orderRepairs(lost []archive.Loss, reports map[transport.GroupID]report) {
+	var newestLostPack int64 // its round
+	for _, loss := range lost {
+		topic, _ := segment.ParseTopicID(loss.TopicID) // a pack has none
+		localStart := reports[transport.GroupID{Topic: topic, Partition: loss.Partition}].Local
+		entries := p.topics[loss.TopicID]
+
+		if int(loss.Partition) < len(entries) && loss.End > localStart {
+			// It is a chunk or a page, and the disks have some of its records.
+			entries[loss.Partition].OrderCopy()
+		} else if slices.Contains(p.root.Packs, loss.Ref) {
+			newestLostPack = max(newestLostPack, loss.Round())
 		}
 	}
-	for _, all := range p.root.Partitions {
-		for i := range all {
-			if packed := &all[i].Packed; packed.Round > 0 && packed.Round <= newestPack {
-				packed.Since = 1 // so old that its leader writes chunks
+
+	// A root does not say which partitions a pack has. All that may need one get chunks instead.
+	const longAgo = 1 // see chunksDue
+	for _, entries := range p.root.Partitions {
+		for i := range entries {
+			packed := &entries[i].Packed
+			if packed.Round > 0 && packed.Round <= newestLostPack {
+				packed.Since = longAgo
 			}
 		}
 	}
 }
 
-// chooseOffsets returns the newest offsets that a root covers, if any, and those to wait for next.
-// Older ones keep waiting, since under steady transactions the newest are never covered.
+// chooseOffsets returns the newest offsets whose records a root has, if any, and those to wait for
+// next. older and fresh may be nil.
 func chooseOffsets(older, fresh *offsets, next *published, reports map[transport.GroupID]report) (taken offsets, pending *offsets) {
 	switch {
 	case fresh.coveredBy(next, reports):
@@ -83,7 +130,9 @@ func chooseOffsets(older, fresh *offsets, next *published, reports map[transport
 	case older.coveredBy(next, reports):
 		return *older, fresh
 	}
-	return taken, cmp.Or(older, fresh)
+
+	// The older ones keep waiting, since under steady transactions the newest are never covered.
+	return offsets{}, cmp.Or(older, fresh)
 }
 
 // await adds the partitions of some topics, whose ends are not known yet.

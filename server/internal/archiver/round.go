@@ -22,106 +22,274 @@ type outcome struct {
 	problems []string
 }
 
-// round writes the next point, if anything has changed. The caller has the turn.
-func (c *controller) round(ctx context.Context, confirm bool) (o outcome, err error) {
-	began := time.Now()
-	view, err := c.latestView(ctx)
-	if err != nil {
-		return o, err
-	}
-	if !view.HasArchive() && !c.settings().Backup && len(c.archivedTopics(view)) == 0 {
-		return outcome{complete: began}, nil
-	}
-	if err := view.Require(metadata.ArchiveLevel, "--archive"); err != nil {
-		return o, err
-	}
-	base, err := c.publish(ctx)
-	if err != nil {
-		return o, err
-	}
-	w := base.Next(c.chunkBytes())
-	if !c.writable {
-		if err := w.CheckWritable(ctx); err != nil {
-			return o, err
-		}
-		c.writable = true
-	}
-	shards := c.offsets.AskAll(ctx, metadataTimeout, confirm)
-	fresh := &offsets{at: began, ends: map[transport.GroupID]int64{}}
-	if fresh.groups, err = mergeOffsets(view, shards); err != nil {
-		o.problems = append(o.problems, err.Error())
-	}
-	whole := err == nil
-	request := uploadRequest{Seen: base.index, Confirm: confirm || len(shards) < view.BrokerCount()}
-	scheduleEnds := c.scheduleEnds(ctx, request, view)
-	if view, err = c.latestView(ctx); err != nil { // it has every topic to which a job had written
-		return o, err
-	}
-	topics, root := c.archivedTopics(view), base.root
-	lost := c.takeLosses(&root)
-	if confirm { // a sync must not rest on a root that only the brokers' memory has
-		if _, err := base.Root(ctx); err != nil {
-			root.StateDigest = ""
-		}
-	}
-	if err := w.SetState(ctx, &root, stateOf(view, c.Configs.At(view), topics, c.Switches())); err != nil {
-		return o, err
-	}
-	request.State, request.Topics, request.Within = root.State, idsOf(topics, false), max(c.settings().Interval, time.Second)
-	fresh.await(topics...)
-	at := time.Now()
-	reports := c.collect(ctx, request, &root, &o)
-	next := c.assemble(base, root, topics, reports, at)
-	if request.Topics = idsOf(topics, true); len(request.Topics) > 0 {
-		request.Until = c.cutSchedules(view, scheduleEnds, next, reports)
-		addScheduleReports(reports, c.collect(ctx, request, &root, &o), scheduleEnds)
-		next = c.assemble(base, root, topics, reports, at)
-	}
-	next.orderCopies(lost, reports)
-	if missing := len(fresh.ends) - len(reports); missing > 0 && len(o.problems) == 0 {
-		o.problems = append(o.problems, fmt.Sprintf("partitions without a leader: %d; the archive keeps older offsets of all groups until they have one, "+
-			"or their topics have %s=false", missing, protocol.BackupKey))
-	}
-	if !whole {
-		fresh = nil
-	}
-	taken, pending := chooseOffsets(c.pending, fresh, next, reports)
-	if o.complete = taken.at; !taken.at.IsZero() || next.root.Offsets.Object == "" {
-		if err := w.SetOffsets(ctx, &next.root, taken.groups); err != nil {
-			return o, err
-		}
-	}
-	if err := c.saveSchemas(ctx, w, &next.root); err != nil {
-		return o, err
-	}
-	if archive.Digest(next.root) != archive.Digest(base.root) {
-		if err := c.commit(ctx, w, next, at, cmp.Or(taken.at, base.Complete)); err != nil {
-			return o, err
-		}
-	}
-	c.pending = pending
-	c.lost.CompareAndSwap(lost, nil)
-	return o, nil
+// round is one attempt to write the next point. Its steps ask the brokers and write the store;
+// root.go and deletion.go decide what the point has. Each field is set by the step named beside it.
+type round struct {
+	controller *controller
+	began      time.Time
+	// confirm is set if a client waits for a sync, which must not rest on a deposed leader.
+	confirm bool
+	outcome outcome
+
+	view    *metadata.View  // catchUp
+	base    *published      // loadBase: the point that this one follows
+	writer  *archive.Writer // loadBase
+	request uploadRequest   // readOffsets, and the steps that upload
+
+	offsets      *offsets                     // readOffsets
+	offsetsWhole bool                         // readOffsets: every coordinator has responded
+	scheduleEnds map[transport.GroupID]report // readScheduleEnds
+
+	topics []*metadata.Topic // saveState: those of the point
+	root   archive.Root      // saveState: the base's, with the new state and packs
+	lost   *[]archive.Loss   // saveState: what a sweep has found, or nil
+
+	at      time.Time                    // uploadTopics: the point's time
+	reports map[transport.GroupID]report // uploadTopics, uploadSchedules
+	next    *published                   // uploadTopics, uploadSchedules: the new root
+
+	pending *offsets // saveOffsets: those that wait for a later round
 }
 
-// saveSchemas comes after the uploads, so that a point has the schema of each of its records.
-func (c *controller) saveSchemas(ctx context.Context, w *archive.Writer, root *archive.Root) error {
-	view, err := c.latestView(ctx)
+// run writes the next point, if anything has changed. The caller has the controller's turn.
+//
+// The order of the steps makes the point consistent. Whatever refers to records is read before them:
+// the groups' offsets, and the schedules' notes of deliveries. Whatever records refer to is read after
+// them: the schemas.
+func (r *round) run(ctx context.Context) (outcome, error) {
+	if err := r.catchUp(ctx); err != nil {
+		return outcome{}, err
+	}
+	if r.nothingToArchive() {
+		return outcome{complete: r.began}, nil
+	}
+
+	for _, step := range []func(context.Context) error{
+		r.loadBase,
+		r.readOffsets,
+		r.readScheduleEnds,
+		r.catchUp, // again, for every topic to which a job had written before it committed
+		r.saveState,
+		r.uploadTopics,
+		r.uploadSchedules,
+		r.orderRepairs,
+		r.saveOffsets,
+		r.saveSchemas,
+		r.commit,
+	} {
+		if err := step(ctx); err != nil {
+			return outcome{}, err
+		}
+	}
+
+	r.controller.pending = r.pending
+	r.controller.lost.CompareAndSwap(r.lost, nil) // unless a sweep has found more meanwhile
+	return r.outcome, nil
+}
+
+// catchUp takes a view with all that the metadata group has committed.
+func (r *round) catchUp(ctx context.Context) (err error) {
+	r.view, err = r.controller.latestView(ctx)
+	return err
+}
+
+// nothingToArchive reports whether the archive has not begun, and no topic asks for it.
+func (r *round) nothingToArchive() bool {
+	c := r.controller
+	return !r.view.HasArchive() && !c.settings().Backup && len(c.archivedTopics(r.view)) == 0
+}
+
+// loadBase finishes a point that an earlier round has proposed, and prepares the one after it.
+func (r *round) loadBase(ctx context.Context) (err error) {
+	c := r.controller
+	if err := r.view.Require(metadata.ArchiveLevel, "--archive"); err != nil {
+		return err
+	}
+
+	r.base, err = c.publish(ctx)
 	if err != nil {
 		return err
 	}
-	return w.SetSchemas(ctx, root, registry.Dump(view.Registry()))
+	r.writer = r.base.Next(c.chunkBytes())
+
+	if !c.writable {
+		// This is the controller's first round with this store.
+		if err := r.writer.CheckWritable(ctx); err != nil {
+			return err
+		}
+		c.writable = true
+	}
+	return nil
 }
 
-// collect has the brokers upload, and returns each partition's report of the highest term.
+// readOffsets asks all coordinators for the groups' offsets. Without some of them the round goes on.
+func (r *round) readOffsets(ctx context.Context) error {
+	shards := r.controller.offsets.AskAll(ctx, metadataTimeout, r.confirm)
+	groups, err := mergeOffsets(r.view, shards)
+	if err != nil {
+		r.outcome.problems = append(r.outcome.problems, err.Error())
+	}
+	r.offsets = &offsets{at: r.began, groups: groups, ends: map[transport.GroupID]int64{}}
+	r.offsetsWhole = err == nil
+
+	// A broker that does not respond may have replaced a leader that does.
+	brokerMissing := len(shards) < r.view.BrokerCount()
+	r.request = uploadRequest{Seen: r.base.index, Confirm: r.confirm || brokerMissing}
+	return nil
+}
+
+// readScheduleEnds asks the leaders where the schedules end.
+func (r *round) readScheduleEnds(ctx context.Context) error {
+	r.scheduleEnds = r.controller.scheduleEnds(ctx, r.request, r.view)
+	return nil
+}
+
+// saveState chooses the point's topics, and uploads the metadata unless the base has the same.
+func (r *round) saveState(ctx context.Context) error {
+	c := r.controller
+	r.topics = c.archivedTopics(r.view)
+	r.root = r.base.root
+
+	r.lost = c.lost.Load()
+	if r.lost != nil {
+		// The state, the offsets or the schemas may be among the lost objects.
+		forgetDocuments(&r.root)
+	}
+	if r.confirm {
+		if _, err := r.base.Root(ctx); err != nil {
+			// A sync must not rest on a root that only the brokers' memory has. This forces a new one.
+			r.root.StateDigest = ""
+		}
+	}
+
+	state := stateOf(r.view, c.Configs.At(r.view), r.topics, c.Switches())
+	return r.writer.SetState(ctx, &r.root, state)
+}
+
+// uploadTopics has the leaders upload all topics but the schedules.
+func (r *round) uploadTopics(ctx context.Context) error {
+	r.request.State = r.root.State
+	r.request.Topics = idsOf(r.topics, false)
+	r.request.Within = max(r.controller.settings().Interval, time.Second)
+
+	r.at = time.Now()
+	r.reports = r.controller.collect(ctx, r.request, &r.root, &r.outcome)
+	r.assemble()
+	return nil
+}
+
+// uploadSchedules has the leaders upload the schedules, as far as the point has their deliveries.
+func (r *round) uploadSchedules(ctx context.Context) error {
+	r.request.Topics = idsOf(r.topics, true)
+	if len(r.request.Topics) == 0 {
+		return nil
+	}
+
+	r.request.Until = r.controller.cutSchedules(r.view, r.scheduleEnds, r.next, r.reports)
+	reports := r.controller.collect(ctx, r.request, &r.root, &r.outcome)
+	addScheduleReports(r.reports, reports, r.scheduleEnds)
+	r.assemble()
+	return nil
+}
+
+// assemble builds the next root from the reports so far.
+func (r *round) assemble() {
+	c := r.controller
+	_, steady := c.clock()
+	r.next = nextRoot(r.root, rootFacts{
+		base:        r.base,
+		topics:      r.topics,
+		reports:     r.reports,
+		view:        c.view(),
+		at:          r.at,
+		clockSteady: steady,
+		keep:        c.settings().Keep,
+	})
+}
+
+// orderRepairs makes the next round upload again what a sweep has found lost.
+func (r *round) orderRepairs(context.Context) error {
+	if r.lost != nil {
+		r.next.orderRepairs(*r.lost, r.reports)
+	}
+	return nil
+}
+
+// saveOffsets uploads the newest offsets whose records the point has. If it has those of none, the
+// point keeps the base's.
+func (r *round) saveOffsets(ctx context.Context) error {
+	r.offsets.await(r.topics...)
+	leaderless := len(r.offsets.ends) - len(r.reports)
+	if leaderless > 0 && len(r.outcome.problems) == 0 {
+		r.outcome.problems = append(r.outcome.problems, fmt.Sprintf("partitions without a leader: %d; "+
+			"the archive keeps older offsets of all groups until they have one, or their topics have %s=false", leaderless, protocol.BackupKey))
+	}
+
+	var fresh *offsets
+	if r.offsetsWhole {
+		fresh = r.offsets
+	}
+	taken, pending := chooseOffsets(r.controller.pending, fresh, r.next, r.reports)
+	r.pending = pending
+	r.outcome.complete = taken.at
+
+	hasOffsets := r.next.root.Offsets.Object != "" // the first point needs an object, if only an empty one
+	if taken.at.IsZero() && hasOffsets {
+		return nil
+	}
+	return r.writer.SetOffsets(ctx, &r.next.root, taken.groups)
+}
+
+// saveSchemas uploads the registry as it is now, so that the point has the schema of each record.
+func (r *round) saveSchemas(ctx context.Context) error {
+	view, err := r.controller.latestView(ctx)
+	if err != nil {
+		return err
+	}
+	return r.writer.SetSchemas(ctx, &r.next.root, registry.Dump(view.Registry()))
+}
+
+// commit uploads the root, and proposes and publishes its point, unless nothing has changed.
+func (r *round) commit(ctx context.Context) error {
+	c := r.controller
+	if archive.Digest(r.next.root) == archive.Digest(r.base.root) {
+		return nil
+	}
+
+	complete := cmp.Or(r.outcome.complete, r.base.Complete)
+	point, err := r.writer.Point(ctx, r.next.root, r.at, complete)
+	if err != nil {
+		return err
+	}
+
+	if err := c.change(ctx, &metadata.ProposePoint{Seen: r.base.index, Content: point.Content()}); err != nil {
+		return err
+	}
+	if _, err := c.publish(ctx); err != nil {
+		return err
+	}
+
+	if point.Number == 1 {
+		c.logger.Info("the archive has its first point", "url", c.store.String(), "cluster", point.Cluster)
+	}
+	return nil
+}
+
+// collect sends a request to all brokers, and returns each partition's report of the highest term.
+// It adds their packs to the root, and their problems to the outcome.
 func (c *controller) collect(ctx context.Context, request uploadRequest, root *archive.Root, o *outcome) map[transport.GroupID]report {
-	reports, responses := map[transport.GroupID]report{}, c.uploads.AskAll(ctx, request.Within+uploadGrace+time.Second, request)
+	responses := c.uploads.AskAll(ctx, request.Within+uploadGrace+time.Second, request)
+
+	reports := map[transport.GroupID]report{}
 	for _, node := range slices.Sorted(maps.Keys(responses)) {
 		response := responses[node]
+		root.Packs = slices.Concat(root.Packs, response.Packs) // a copy, since the base shares the slice
+
 		problem := fmt.Sprintf("broker %d: %s", node, response.Problem)
-		if root.Packs = slices.Concat(root.Packs, response.Packs); response.Problem != "" && !slices.Contains(o.problems, problem) {
+		if response.Problem != "" && !slices.Contains(o.problems, problem) {
 			o.problems = append(o.problems, problem)
 		}
+
 		for _, r := range response.Reports {
 			if r.Term >= reports[r.ID].Term {
 				reports[r.ID] = r
@@ -129,18 +297,4 @@ func (c *controller) collect(ctx context.Context, request uploadRequest, root *a
 		}
 	}
 	return reports
-}
-
-func (c *controller) commit(ctx context.Context, w *archive.Writer, next *published, at, complete time.Time) error {
-	point, err := w.Point(ctx, next.root, at, complete)
-	if err == nil {
-		err = c.change(ctx, &metadata.ProposePoint{Seen: next.index, Content: point.Content()})
-	}
-	if err == nil {
-		_, err = c.publish(ctx)
-	}
-	if err == nil && point.Number == 1 {
-		c.logger.Info("the archive has its first point", "url", c.store.String(), "cluster", point.Cluster)
-	}
-	return err
 }
