@@ -1,7 +1,6 @@
 package archiver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,75 +19,134 @@ func (c *controller) adopt(ctx context.Context, dryRun bool) (plan string, err e
 	case <-time.After(syncWait):
 		return "", errors.New("a round is running; see millrace archive status, and try again")
 	}
+
 	view, err := c.latestView(ctx)
 	if err != nil {
 		return "", err
 	}
-	plan, cmd := "end the archive, since the metadata leader has no --archive; nothing is deleted", &metadata.PublishPoint{Seen: view.Archive().Index, End: true}
-	if c.store != nil {
-		plan, cmd, err = c.adoptStore(ctx, view, dryRun)
-	} else {
+
+	var cmd *metadata.PublishPoint
+	if c.store == nil {
+		plan = "end the archive, since the metadata leader has no --archive; nothing is deleted"
+		cmd = &metadata.PublishPoint{Seen: view.Archive().Index, End: true}
 		err = view.Try(cmd)
+	} else {
+		plan, cmd, err = c.adoptStore(ctx, view, dryRun)
 	}
 	if err != nil || dryRun {
 		return plan, err
 	}
+
 	if err := c.change(ctx, cmd); err != nil {
 		return "", err
 	}
 	c.logger.Warn("an operator has adopted the archive", "plan", plan)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.pending, c.writable, c.problems, c.swept = nil, false, nil, ""
-	c.wanted, c.wantedUntil = time.Now(), time.Now().Add(syncWait)
+	c.startOver()
 	return plan, nil
 }
 
-// adoptStore writes a point after the store's last, so that a copy of the cluster that still runs
-// stops. It has the newest readable root, with a full copy ordered for each partition.
-func (c *controller) adoptStore(ctx context.Context, view *metadata.View, dryRun bool) (string, *metadata.PublishPoint, error) {
+// startOver forgets what the controller knows of the store, and asks for a round at once. The caller
+// has the turn.
+func (c *controller) startOver() {
+	c.pending = nil
+	c.writable = false
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.problems = nil
+	c.swept = ""
+	c.wanted = time.Now()
+	c.wantedUntil = c.wanted.Add(syncWait)
+}
+
+// adoptStore returns the plan of an adoption and, unless dryRun is set, its command. For that it
+// writes a point after the store's last, so that a copy of the cluster that still runs stops.
+func (c *controller) adoptStore(ctx context.Context, view *metadata.View, dryRun bool) (plan string, _ *metadata.PublishPoint, _ error) {
 	seen := view.Archive().Index
-	anew := fmt.Sprintf("begin anew in %s, which has no readable point of this cluster; tiered records that have left the disks are lost", c.store)
+	plan = fmt.Sprintf("begin anew in %s, which has no readable point of this cluster; tiered records that have left the disks are lost", c.store)
+	if err := view.Require(metadata.ArchiveLevel, "--archive"); err != nil {
+		return plan, nil, err
+	}
+
 	last, _ := archive.PointOf(c.store, c.Host.ClusterID(), 0, nil) // there is nothing to decode
 	numbers, err := last.Numbers(ctx)
-	if err = cmp.Or(view.Require(metadata.ArchiveLevel, "--archive"), err); err != nil || len(numbers) == 0 {
-		return anew, &metadata.PublishPoint{Seen: seen}, err
+	if err != nil {
+		return plan, nil, err
 	}
-	var found archive.Point
-	var root archive.Root
+	if len(numbers) == 0 {
+		// The store is empty, so the next round writes point 1.
+		return plan, &metadata.PublishPoint{Seen: seen}, nil
+	}
+	last.Number = numbers[len(numbers)-1]
+
+	found, root, err := newestReadable(ctx, last, numbers)
+	switch {
+	case errors.Is(err, archive.ErrCorrupt):
+		root = archive.Root{}
+	case err != nil:
+		return c.describeAdoption(view, found), nil, err
+	default:
+		plan = c.describeAdoption(view, found)
+	}
+	if dryRun {
+		return plan, nil, nil
+	}
+
+	distrust(&root)
+	point, err := writeAdopted(ctx, last.Next(c.chunkBytes()), &root, found.Complete)
+	if err != nil {
+		return "", nil, err
+	}
+	cmd := publication(newPublished(point, root, seen), c.view())
+	return plan, cmd, point.Put(ctx)
+}
+
+// newestReadable returns the newest of a cluster's points whose root can be read. It fails with
+// archive.ErrCorrupt if there is none.
+func newestReadable(ctx context.Context, cluster archive.Point, numbers []int64) (point archive.Point, root archive.Root, err error) {
 	for _, number := range slices.Backward(numbers) {
-		if found, err = last.Other(ctx, number); err == nil {
-			root, err = found.Root(ctx)
+		point, err = cluster.Other(ctx, number)
+		if err == nil {
+			root, err = point.Root(ctx)
 		}
 		if !errors.Is(err, archive.ErrCorrupt) {
 			break
 		}
 	}
-	plan := fmt.Sprintf("replace what %s has by what the disks have, except for tiered records that have left the disks; "+
+	return point, root, err
+}
+
+// describeAdoption tells the operator what going on from a point of the store means.
+func (c *controller) describeAdoption(view *metadata.View, found archive.Point) string {
+	deletedAfter := time.Now().Add(c.settings().Keep).UTC()
+	return fmt.Sprintf("replace what %s has by what the disks have, except for tiered records that have left the disks; "+
 		"this cluster is at point %d, and the store at %d; records and topics that only the store has are deleted after %s, "+
 		"and until then come back with: millrace restore URL --at %s --topics NAME --as OTHER",
-		c.store, view.Archive().Point, found.Number, time.Now().Add(c.settings().Keep).UTC().Format(time.RFC3339), found.Time.Format(time.RFC3339Nano))
-	if errors.Is(err, archive.ErrCorrupt) {
-		plan, root, err = anew, archive.Root{}, nil
-	}
-	if err != nil || dryRun {
-		return plan, nil, err
-	}
-	for _, all := range root.Partitions {
-		for i := range all {
-			all[i].NeedsCopy, all[i].Copy = true, nil
+		c.store, view.Archive().Point, found.Number, deletedAfter.Format(time.RFC3339), found.Time.Format(time.RFC3339Nano))
+}
+
+// distrust makes the next round replace all of a root that the cluster has too, since another
+// cluster, or this one before a rollback, may have written it.
+func distrust(root *archive.Root) {
+	forgetDocuments(root)
+	for _, entries := range root.Partitions {
+		for i := range entries {
+			entries[i].OrderNewCopy()
 		}
 	}
-	last.Number, root.StateDigest, root.OffsetsDigest, root.SchemasDigest = numbers[len(numbers)-1], "", "", ""
-	w := last.Next(c.chunkBytes())
+}
+
+// writeAdopted uploads an adopted root, and returns its point, which is not in the store yet.
+func writeAdopted(ctx context.Context, w *archive.Writer, root *archive.Root, complete time.Time) (archive.Point, error) {
 	if root.State.Object == "" {
-		if err := cmp.Or(w.SetState(ctx, &root, archive.State{}), w.SetOffsets(ctx, &root, nil)); err != nil {
-			return "", nil, err
+		// No root was readable, and even an empty point needs these two objects.
+		if err := w.SetState(ctx, root, archive.State{}); err != nil {
+			return archive.Point{}, err
+		}
+		if err := w.SetOffsets(ctx, root, nil); err != nil {
+			return archive.Point{}, err
 		}
 	}
-	point, err := w.Point(ctx, root, time.Now(), found.Complete)
-	if err != nil {
-		return "", nil, err
-	}
-	return plan, publication(newPublished(point, root, seen), c.view()), point.Put(ctx)
+
+	return w.Point(ctx, *root, time.Now(), complete)
 }

@@ -1,13 +1,22 @@
 // Package archiver keeps a cluster's archive up to date, and serves tiered partitions from it. See
-// docs/internals/archive.md.
+// docs/internals/archive.md, whose rules each have a scenario in testdata/scenarios.
 //
-// The metadata leader's controller runs rounds, each of which ends in a point. Every broker has an
+// The metadata leader's controller runs rounds, each of which may end in a point. Every broker has an
 // uploader for the partitions that it leads, a catalog with the last published root, and a cache.
 // The replication asks an [Archiver] what it may remove, so that exists before the host:
 //
 //	a := archiver.New(store, logger) // for replication.Config.Archive
 //	a.Attach(stopping, deps)
 //	go a.Run()
+//
+// Three files decide, from facts and without I/O. Others gather the facts, and do the work:
+//
+//	deletion.go  when records leave the disks and the archive   limits.go, job.go, publish.go, sweeps.go
+//	plan.go      how a partition's new records are uploaded     job.go
+//	root.go      what the next point has                        round.go
+//
+// A partition's entry in a root is an [archive.Partition], in one of the states of
+// [archive.PartitionState].
 package archiver
 
 import (

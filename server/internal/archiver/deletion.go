@@ -12,6 +12,22 @@ import (
 	"github.com/millrace/millrace/segment/planted"
 )
 
+// This file decides when records are deleted. Nothing in it does I/O.
+//
+// From the disks. Local retention removes a tiered partition's records only below trimLimit. Other
+// topics' retention does not wait for the archive. Compaction waits for up to an hour (holds.go).
+//
+// From the archive, in three steps:
+//
+//  1. A round leaves the record out of the next point. Either planStart has raised its partition's
+//     start beyond it, or a full copy of the log lacks it (plan.go), or its topic is deleted or no
+//     longer archived (nextRoot).
+//  2. The point is published. If the partition is tiered, publication raises the start that consumers
+//     see. Earlier points still have the record, and a restore can read it there.
+//  3. Once that point is older than millrace.archive.keep.ms, a sweep deletes the earlier points and
+//     the objects that only they need (planSweep, and archive.Point.Sweep). A chunk goes when none
+//     of its records is needed, and a pack when no partition needs it or an older pack (neededPacks).
+
 // trimFacts is what a leader knows when local retention asks how far it may trim.
 type trimFacts struct {
 	// tiered is set if the metadata tells consumers that the archive serves the partition.
@@ -193,4 +209,41 @@ func publication(next *published, view *metadata.View) *metadata.PublishPoint {
 		}
 	}
 	return cmd
+}
+
+// sweepFacts is what a broker knows when a sweep is due.
+type sweepFacts struct {
+	// leads is set if the broker leads the metadata group.
+	leads bool
+	// archive, root and storeErr are as in trimFacts.
+	archive  metadata.Archive
+	root     *published
+	storeErr error
+
+	now         time.Time
+	clockSteady bool
+	keep        time.Duration
+}
+
+// planSweep reports whether the broker may sweep now. A restore to any time from cutoff on must
+// then still work.
+func planSweep(f sweepFacts) (cutoff time.Time, allowed bool) {
+	switch {
+	case !f.leads:
+		return time.Time{}, false
+
+	case !f.clockSteady:
+		// The wall clock has jumped, so all points may look old.
+		return time.Time{}, false
+
+	case f.storeErr != nil, f.root == nil, f.root.Number == 0:
+		// The store is not known to hold this cluster's archive.
+		return time.Time{}, false
+
+	case len(f.archive.Proposed) > 0:
+		// A copy of the cluster may have taken the next point's name, and need the same objects.
+		return time.Time{}, false
+	}
+
+	return f.now.Add(-f.keep), true
 }

@@ -8,39 +8,56 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 )
 
-// runSweeps deletes garbage and looks for lost objects, every tenth of the time that points are kept.
+// runSweeps sweeps ten times in the time that points are kept, until the broker stops.
 func (c *controller) runSweeps() {
 	keep := c.settings().Keep
-	for wait := min(keep/10, time.Hour); await(c.stopping, nil, wait); {
-		wait = min(keep/10, time.Hour)
-		now, steady := c.clock()
-		root, err := c.catalog.current()
-		if !steady || !c.leads() || err != nil || root == nil || root.Number == 0 || len(c.view().Archive().Proposed) > 0 {
-			continue
+	period := keep / 10
+	retry := min(period, time.Hour)
+
+	wait := retry
+	for await(c.stopping, nil, wait) {
+		wait = retry
+		if clean := c.sweep(keep); clean {
+			wait = period
 		}
-		lost, err := root.Sweep(c.stopping, now.Add(-keep))
-		problem := ""
-		switch {
-		case len(lost) > 0:
-			problem = root.describeLosses(lost)
-			if err != nil {
-				problem += "; meanwhile old objects are not deleted"
-			}
-			c.lost.Store(&lost)
-		case err != nil:
-			problem = "old objects are not deleted: " + err.Error()
-		default:
-			wait = keep / 10
-		}
-		if problem != "" {
-			c.warnLimited("a sweep of the archive has found a problem", "err", problem)
-		}
-		c.mu.Lock()
-		c.swept = problem
-		c.mu.Unlock()
 	}
 }
 
+// sweep carries out planSweep: it deletes old points and objects, and looks for lost ones. It reports
+// whether it has run and found no problem.
+func (c *controller) sweep(keep time.Duration) (clean bool) {
+	now, steady := c.clock()
+	root, storeErr := c.catalog.current()
+	cutoff, allowed := planSweep(sweepFacts{
+		leads:       c.leads(),
+		archive:     c.view().Archive(),
+		root:        root,
+		storeErr:    storeErr,
+		now:         now,
+		clockSteady: steady,
+		keep:        keep,
+	})
+	if !allowed {
+		return false
+	}
+
+	lost, err := root.Sweep(c.stopping, cutoff)
+	if len(lost) > 0 {
+		c.lost.Store(&lost)
+	}
+
+	problem := root.describeSweep(lost, err)
+	if problem != "" {
+		c.warnLimited("a sweep of the archive has found a problem", "err", problem)
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.swept = problem
+	return problem == ""
+}
+
+// sweepProblem returns the problem of the last sweep. A broker that no longer leads forgets it.
 func (c *controller) sweepProblem() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,10 +67,30 @@ func (c *controller) sweepProblem() string {
 	return c.swept
 }
 
-func (p *published) describeLosses(lost []archive.Loss) string {
-	first := lost[0].Err.Error()
-	if i := slices.IndexFunc(p.root.Topics, func(t archive.Name) bool { return t.ID == lost[0].TopicID }); i >= 0 {
-		first = archive.Piece{Extent: lost[0].Extent, Corrupt: lost[0].Err}.Gap(p.root.Topics[i].Topic, lost[0].Partition).String()
+// describeSweep words the result of a sweep for the operator, or returns "" if all is well.
+func (p *published) describeSweep(lost []archive.Loss, err error) string {
+	switch {
+	case len(lost) > 0 && err != nil:
+		return p.describeLosses(lost) + "; meanwhile old objects are not deleted"
+	case len(lost) > 0:
+		return p.describeLosses(lost)
+	case err != nil:
+		return "old objects are not deleted: " + err.Error()
 	}
-	return fmt.Sprintf("%s (lost objects: %d); the brokers upload again what they still have, and millrace topic trim passes the rest", first, len(lost))
+	return ""
+}
+
+// describeLosses names the first loss, and counts all.
+func (p *published) describeLosses(lost []archive.Loss) string {
+	first := lost[0]
+	text := first.Err.Error()
+
+	i := slices.IndexFunc(p.root.Topics, func(t archive.Name) bool { return t.ID == first.TopicID })
+	if i >= 0 {
+		// It is a chunk or a page, so its offsets are known.
+		piece := archive.Piece{Extent: first.Extent, Corrupt: first.Err}
+		text = piece.Gap(p.root.Topics[i].Topic, first.Partition).String()
+	}
+
+	return fmt.Sprintf("%s (lost objects: %d); the brokers upload again what they still have, and millrace topic trim passes the rest", text, len(lost))
 }
