@@ -23,9 +23,9 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/inprocess"
-	"github.com/millrace/millrace/internal/mirror"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/tools/mirror"
 	"github.com/millrace/millrace/server"
 )
 

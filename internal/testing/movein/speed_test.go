@@ -23,10 +23,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/testing/kafkajars"
 	"github.com/millrace/millrace/internal/testing/testbinary"
+	"github.com/millrace/millrace/internal/tools/copier"
 	"github.com/millrace/millrace/segment"
 )
 

@@ -125,10 +125,10 @@ func objection(from, to string) string {
 		return ""
 	case withinAny(to, "cmd", "internal/testing"):
 		return "only programs and the test rig import that package"
-	case within(from, "internal/mirror"): // a client of two clusters, which knows the broker's formats
+	case within(from, "internal/tools"): // clients of a cluster, which know the broker's formats
 		return ""
-	case within(to, "internal/mirror"):
-		return "only programs import the mirror"
+	case within(to, "internal/tools"):
+		return "only programs import the tools"
 	case withinAny(to, schemaPackages...) && !withinAny(from, "replication", "log", "segment"):
 		return ""
 	case withinAny(from, schemaPackages...):
@@ -211,7 +211,7 @@ func TestImportRulesObject(t *testing.T) {
 		{"server/internal/network", "replication/metadata"},
 		{"server/internal/coordinator", "server/groups"},
 		{"server", "client"},
-		{"client", "internal/mirror"},
+		{"client", "internal/tools/mirror"},
 		{"cmd/lab", "testdata/oauthtest"},
 		{"server/admin", "replication"},
 		{"client", "segment"},

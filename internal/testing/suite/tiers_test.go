@@ -23,8 +23,8 @@ var onThreeBrokers = map[string]string{
 	"schedules":                  "server/internal/scheduler TestClaimOutlivesLeaderOriginalAndTarget",
 	"queues":                     "client TestQueueOutlivesALeader",
 	"the SDK's handlers":         "client TestExactlyOnceThroughFaults",
-	"backup and restore":         "internal/mirror TestRestoreThroughFaults",
-	"mirror":                     "internal/mirror TestMirrorOutlivesTheTargetsLeader",
+	"backup and restore":         "internal/tools/mirror TestRestoreThroughFaults",
+	"mirror":                     "internal/tools/mirror TestMirrorOutlivesTheTargetsLeader",
 	"schemas":                    "server TestEveryBrokerServesAndEnforcesASchema",
 	"archive":                    "cmd/internal/manual TestDrillOfThreeLostDisks",
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
-	"github.com/millrace/millrace/internal/mirror"
+	"github.com/millrace/millrace/internal/tools/mirror"
 )
 
 // Each benchmark alternates two cases, and reports the median of their ratios. Run them with

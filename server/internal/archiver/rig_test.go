@@ -22,9 +22,9 @@ import (
 	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
 	"github.com/millrace/millrace/internal/inprocess"
-	"github.com/millrace/millrace/internal/mirror"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/tools/mirror"
 	"github.com/millrace/millrace/server"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
-	"github.com/millrace/millrace/internal/mirror"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/tools/mirror"
 )
 
 const schedule = "__scheduled.t"

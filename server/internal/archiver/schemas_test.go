@@ -3,9 +3,9 @@ package archiver_test
 import (
 	"testing"
 
-	"github.com/millrace/millrace/internal/mirror"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/tools/mirror"
 )
 
 func TestPointHasTheSchemas(t *testing.T) {

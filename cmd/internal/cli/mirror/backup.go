@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/internal/mirror"
+	"github.com/millrace/millrace/internal/tools/mirror"
 )
 
 // NewBackupCmd returns millrace backup.

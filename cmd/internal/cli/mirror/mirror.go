@@ -16,8 +16,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/internal/mirror"
 	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/tools/mirror"
 )
 
 // NewCmd returns millrace mirror.

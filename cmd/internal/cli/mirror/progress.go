@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/internal/mirror"
+	"github.com/millrace/millrace/internal/tools/mirror"
 )
 
 const (

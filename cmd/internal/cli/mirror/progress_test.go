@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/internal/mirror"
+	"github.com/millrace/millrace/internal/tools/mirror"
 )
 
 func TestProgressLines(t *testing.T) {

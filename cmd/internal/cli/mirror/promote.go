@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/internal/mirror"
+	"github.com/millrace/millrace/internal/tools/mirror"
 )
 
 type promoteOptions struct {

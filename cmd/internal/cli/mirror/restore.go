@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
-	"github.com/millrace/millrace/internal/mirror"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/tools/mirror"
 	"github.com/millrace/millrace/replication/metadata"
 )
 

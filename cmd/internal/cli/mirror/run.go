@@ -21,9 +21,9 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
 	"github.com/millrace/millrace/cmd/internal/cli/app/reassign"
 	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
-	"github.com/millrace/millrace/internal/mirror"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/tools/mirror"
 )
 
 type runOptions struct {

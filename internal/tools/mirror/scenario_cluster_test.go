@@ -20,11 +20,11 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
-	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/tools/copier"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/admin"
 )

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/tools/copier"
 )
 
 func (r *rig) ask(c *client.Client, method, target string, in any) (any, error) {

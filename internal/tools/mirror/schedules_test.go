@@ -12,10 +12,10 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
-	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/tools/copier"
 	"github.com/millrace/millrace/segment"
 )
 

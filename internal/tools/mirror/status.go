@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/internal/mirror/copier"
+	"github.com/millrace/millrace/internal/tools/copier"
 )
 
 // Status says how far the copies are.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/millrace/millrace/internal/mirror/copier"
+	"github.com/millrace/millrace/internal/tools/copier"
 )
 
 // heldOffsets are the source's groups at one time, and the high watermarks that were read after

@@ -21,7 +21,7 @@ import (
 const (
 	rulesDir     = "testdata/rules"
 	workflowsDir = "testdata/workflows"
-	rulesPage    = "../../docs/internals/mirror.md"
+	rulesPage    = "../../../docs/internals/mirror.md"
 
 	// commandTimeout is how long a command may take, or wait.
 	commandTimeout = 40 * time.Second

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/millrace/millrace/internal/mirror/copier"
+	"github.com/millrace/millrace/internal/tools/copier"
 )
 
 // Stats are the figures of a run, for one topic or for all.

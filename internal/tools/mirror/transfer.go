@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/internal/mirror/copier"
+	"github.com/millrace/millrace/internal/tools/copier"
 )
 
 // A backup and a restore each transfer partitions between one cluster and an archive.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/tools/copier"
 )
 
 // roundsPerSurvey is how many copies of the offsets there are for one of the settings and ACLs.

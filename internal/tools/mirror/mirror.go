@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/internal/mirror/copier"
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/tools/copier"
 )
 
 // Config configures a Mirror.
