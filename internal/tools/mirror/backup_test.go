@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/tools/toolstest"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -44,59 +45,39 @@ func (r *rig) restore(s store.Store, o RestoreOptions, topics ...string) (*Resto
 	return plan, m.Restore(r.Context(), plan, new(Work))
 }
 
-// holds writes a last record to the target, and expects all as OFFSET:KEY.
-func (r *rig) holds(topic, want string) {
-	r.Helper()
-	r.produce(r.target, topic, "last=")
-	var have []string
-	for _, record := range r.to.Read(topic, len(strings.Fields(want))) {
-		have = append(have, fmt.Sprintf("%d:%s", record.Offset, record.Key))
-	}
-	if strings.Join(have, " ") != want {
-		r.Fatalf("%s has %v, want %s", topic, have, want)
-	}
-}
-
-// produceBlocks writes records that take a block each, an hour apart and up to stamp.
+// produceBlocks writes records that take a block each, an hour apart and up to toolstest.Stamp.
 func (r *rig) produceBlocks(topic string, n int) {
 	value := make([]byte, 900_000)
 	rand.NewChaCha8([32]byte{}).Read(value)
 	for i := range n {
-		r.must(r.source.Kgo().ProduceSync(r.Context(), &kgo.Record{Topic: topic, Key: []byte{'a' + byte(i)}, Value: value,
-			Timestamp: stamp.Add(time.Duration(i+1-n) * time.Hour)}).FirstErr())
+		r.Must(r.Source.Kgo().ProduceSync(r.Context(), &kgo.Record{Topic: topic, Key: []byte{'a' + byte(i)}, Value: value,
+			Timestamp: toolstest.Stamp.Add(time.Duration(i+1-n) * time.Hour)}).FirstErr())
 	}
-}
-
-func newSecureRig(t *testing.T) *rig {
-	t.Parallel()
-	from := millracetest.Start(t, millracetest.Secure(), millracetest.Setting("millrace.audit.enable", "true"))
-	to := millracetest.Start(t, millracetest.Secure())
-	return &rig{t, from, to, from.Client(), to.Client()}
 }
 
 func TestBackupOfEverything(t *testing.T) {
-	r := newSecureRig(t)
-	ctx, a, service := t.Context(), r.source.Admin(), r.mirror().source.service()
-	r.must(a.AlterConfigs(ctx, client.ClusterResource(), client.SetConfig("log.retention.ms", "-1")))
-	r.must(service.Revoke(ctx, "12", "34"))
-	r.must(a.AlterConfigs(ctx, client.GroupResource("jobs"), client.SetConfig(protocol.DeliveryLimitKey, "7")))
-	r.create(r.source, "orders")
-	r.create(r.source, "table", "cleanup.policy=compact")
-	r.create(r.source, "trimmed")
+	r := &rig{toolstest.NewSecure(t)}
+	ctx, a, service := t.Context(), r.Source.Admin(), r.mirror().source.service()
+	r.Must(a.AlterConfigs(ctx, client.ClusterResource(), client.SetConfig("log.retention.ms", "-1")))
+	r.Must(service.Revoke(ctx, "12", "34"))
+	r.Must(a.AlterConfigs(ctx, client.GroupResource("jobs"), client.SetConfig(protocol.DeliveryLimitKey, "7")))
+	r.Create(r.Source, "orders")
+	r.Create(r.Source, "table", "cleanup.policy=compact")
+	r.Create(r.Source, "trimmed")
 	for _, topic := range []string{"orders", "table", "trimmed"} {
-		r.produce(r.source, topic, "a=1 b=2 c")
+		r.Produce(r.Source, topic, "a=1 b=2 c")
 	}
-	r.must(got(a.Kadm().DeleteRecords(ctx, kadm.OffsetsList{{Topic: "orders", At: 1}, {Topic: "trimmed", At: 3}}.Offsets())).Error())
-	r.commit(r.source, "orders", 2)
-	r.must(r.mirror(func(c *Config) { c.Target = r.source }).writeCommits(ctx, "jobs", true, at("orders", 3)))
-	r.must(service.CreateUser(ctx, "shop", "only-for-this-test", admin.UserOptions{}))
-	r.must(service.CreateACLs(ctx, admin.ACL{Principal: "User:shop", Operation: kmsg.ACLOperationWrite, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "ord", Prefixed: true}))
-	r.must(service.AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{admin.QuotaUser: admin.QuotaDefault}, Set: map[string]float64{"producer_byte_rate": 1e7}}))
+	r.Must(got(a.Kadm().DeleteRecords(ctx, kadm.OffsetsList{{Topic: "orders", At: 1}, {Topic: "trimmed", At: 3}}.Offsets())).Error())
+	r.Commit(r.Source, "orders", 2)
+	r.Must(r.mirror(func(c *Config) { c.Target = r.Source }).writeCommits(ctx, "jobs", true, toolstest.At("orders", 3)))
+	r.Must(service.CreateUser(ctx, "shop", "only-for-this-test", admin.UserOptions{}))
+	r.Must(service.CreateACLs(ctx, admin.ACL{Principal: "User:shop", Operation: kmsg.ACLOperationWrite, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "ord", Prefixed: true}))
+	r.Must(service.AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{admin.QuotaUser: admin.QuotaDefault}, Set: map[string]float64{"producer_byte_rate": 1e7}}))
 	r.restoresEverything(r.backup())
 
-	audit := got(kgo.NewClient(append(r.source.Kgo().Opts(), kgo.ConsumeTopics("__audit"))...))
+	audit := got(kgo.NewClient(append(r.Source.Kgo().Opts(), kgo.ConsumeTopics("__audit"))...))
 	defer audit.Close()
-	r.await("the audit", func() (found bool) {
+	r.Await("the audit", func() (found bool) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		audit.PollFetches(ctx).EachRecord(func(e *kgo.Record) { found = found || strings.Contains(string(e.Value), "back up credentials") })
@@ -107,25 +88,25 @@ func TestBackupOfEverything(t *testing.T) {
 // The golden archive is a backup from TestBackupOfEverything. It is never written again.
 func TestGoldenArchive(t *testing.T) {
 	golden := directory("testdata/archive-1")
-	r := newSecureRig(t)
+	r := &rig{toolstest.NewSecure(t)}
 	r.restoresEverything(golden)
 
-	r.target = millracetest.Start(t).Client()
+	r.Target = millracetest.Start(t).Client()
 	_, err := r.restore(golden, RestoreOptions{})
-	r.fails(err, "would be less guarded")
+	r.Fails(err, "would be less guarded")
 	got(r.restore(golden, RestoreOptions{}, "*"))
 }
 
 func (r *rig) restoresEverything(s store.Store) {
 	ctx, target := r.Context(), r.mirror().target
-	r.must(target.service().Revoke(ctx, "56"))
+	r.Must(target.service().Revoke(ctx, "56"))
 	got(r.restore(s, RestoreOptions{}))
-	r.produce(r.to.Client(client.WithSCRAM("shop", "only-for-this-test")), "orders", "d=4")
-	r.holds("orders", "1:b 2:c 3:d 4:last")
-	r.holds("table", "0:a 1:b 2:c 3:last")
-	r.holds("trimmed", "3:last")
+	r.Produce(r.To.Client(client.WithSCRAM("shop", "only-for-this-test")), "orders", "d=4")
+	r.Holds("orders", "1:b 2:c 3:d 4:last")
+	r.Holds("table", "0:a 1:b 2:c 3:last")
+	r.Holds("trimmed", "3:last")
 	table := got(target.describe(ctx, r.mirror().selects)).topics["table"]
-	have := fmt.Sprintln(r.committed("orders", 2).Metadata, table.values["cleanup.policy"], table.own["retention.ms"],
+	have := fmt.Sprintln(r.Committed("orders", 2).Metadata, table.values["cleanup.policy"], table.own["retention.ms"],
 		got(target.kadm().DescribeShareGroupOffsets(ctx, "jobs"))["jobs"].Offsets["orders"][0].StartOffset,
 		got(target.ownSettings(ctx, client.GroupResource("jobs")))[protocol.DeliveryLimitKey],
 		got(target.ownSettings(ctx, client.ClusterResource()))["log.retention.ms"],
@@ -134,19 +115,19 @@ func (r *rig) restoresEverything(s store.Store) {
 		r.Error(have)
 	}
 	_, err := r.restore(s, RestoreOptions{})
-	r.fails(err, "already has orders, table, trimmed")
+	r.Fails(err, "already has orders, table, trimmed")
 }
 
 func TestCredentialsNeedASuperuser(t *testing.T) {
-	r := newSecureRig(t)
+	r := &rig{toolstest.NewSecure(t)}
 	users := got(r.mirror().source.storedUsers(t.Context()))
-	r.target = r.to.Client(r.to.CreateUser("operator", millracetest.Right{{Operation: kmsg.ACLOperationAll, ResourceType: kmsg.ACLResourceTypeCluster}}).Login())
+	r.Target = r.To.Client(r.To.CreateUser("operator", millracetest.Right{{Operation: kmsg.ACLOperationAll, ResourceType: kmsg.ACLResourceTypeCluster}}).Login())
 	m := r.mirror()
 	_, err := m.target.storedUsers(t.Context())
-	r.fails(err, "needs a superuser")
-	r.fails(r.mirror(func(c *Config) { c.Source = r.target }).checkTopicsVisible(t.Context()), "may not describe all topics")
-	r.fails(m.restoreUsers(t.Context(), []tags.StoredUser{{Name: "new", Verifiers: users[0].Verifiers}}), "needs a superuser")
-	for _, user := range got(new(kmsg.DescribeUserSCRAMCredentialsRequest).RequestWith(t.Context(), r.target.Kgo())).Results {
+	r.Fails(err, "needs a superuser")
+	r.Fails(r.mirror(func(c *Config) { c.Source = r.Target }).checkTopicsVisible(t.Context()), "may not describe all topics")
+	r.Fails(m.restoreUsers(t.Context(), []tags.StoredUser{{Name: "new", Verifiers: users[0].Verifiers}}), "needs a superuser")
+	for _, user := range got(new(kmsg.DescribeUserSCRAMCredentialsRequest).RequestWith(t.Context(), r.Target.Kgo())).Results {
 		if user.User == "new" || tags.Has(&user.UnknownTags, tags.Verifiers) {
 			t.Error(user.User)
 		}
@@ -156,9 +137,9 @@ func TestCredentialsNeedASuperuser(t *testing.T) {
 // A job has committed its input, and its output lies behind another producer's open transaction.
 func TestBackupWaitsForTransactions(t *testing.T) {
 	r := newRig(t)
-	r.create(r.source, "output")
-	end := r.begin("output")
-	r.produce(r.source, "output", "result=1")
+	r.Create(r.Source, "output")
+	end := r.Begin("output")
+	r.Produce(r.Source, "output", "result=1")
 	got(r.restore(r.backup(func(c *Config) {
 		c.Note = func(text string) {
 			if strings.Contains(text, "open at offset 0") {
@@ -166,7 +147,7 @@ func TestBackupWaitsForTransactions(t *testing.T) {
 			}
 		}
 	}), RestoreOptions{}))
-	r.holds("output", "1:result 2:last")
+	r.Holds("output", "1:result 2:last")
 }
 
 // hooked calls a function before each write of a root, and each read of later blocks in a chunk.
@@ -193,71 +174,71 @@ func (h hooked) GetRange(ctx context.Context, name string, position, size int64)
 
 func TestRestoreThroughFaults(t *testing.T) {
 	r := newRig(t)
-	r.to = millracetest.Start(t, millracetest.Nodes(3))
-	r.target = r.to.Client()
-	r.create(r.source, "t")
+	r.To = millracetest.Start(t, millracetest.Nodes(3))
+	r.Target = r.To.Client()
+	r.Create(r.Source, "t")
 	r.produceBlocks("t", 6)
 	away, failed := func() error { return errors.New("away") }, t.TempDir()
 	_, err := r.mirror().Backup(t.Context(), hooked{directory(failed), away}, new(Work))
-	if r.fails(err, "away"); len(got(filepath.Glob(failed+"/*/*/*"))) > 0 {
+	if r.Fails(err, "away"); len(got(filepath.Glob(failed+"/*/*/*"))) > 0 {
 		t.Error("a failed backup has left objects")
 	}
 
 	s := r.backup()
 	_, err = r.restore(hooked{s, away}, RestoreOptions{AcceptLoss: true})
-	r.fails(err, "away")
-	r.fails(r.to.Client().Kgo().ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(), "POLICY_VIOLATION")
+	r.Fails(err, "away")
+	r.Fails(r.To.Client().Kgo().ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(), "POLICY_VIOLATION")
 	_, err = r.restore(r.backup(), RestoreOptions{})
-	r.fails(err, "unfinished restore of another backup")
+	r.Fails(err, "unfinished restore of another backup")
 	for want, alter := range map[string]func(*Config){
 		"with -r 3":          func(c *Config) { c.Replicas = 1 },
 		"is to be 123456789": func(c *Config) { c.Settings = map[string]string{"retention.ms": "123456789"} },
 	} {
 		_, err = r.mirror(alter).PlanRestore(t.Context(), got(archive.Open(t.Context(), s, "", time.Time{})), RestoreOptions{})
-		r.fails(err, want)
+		r.Fails(err, want)
 	}
 	_, err = r.mirror(func(c *Config) { c.Source = nil }).PlanPromotion(t.Context())
-	r.fails(err, "topic t is unfinished")
-	_, err = r.mirror(func(c *Config) { c.Source = r.target }).Backup(t.Context(), directory(t.TempDir()), new(Work))
-	r.fails(err, "topic t is unfinished")
-	leader := r.to.Leader("t", 0)
-	got(r.restore(hooked{s, sync.OnceValue(func() error { r.to.Kill(leader); r.to.StartNode(leader); return nil })}, RestoreOptions{}))
-	r.holds("t", "0:a 1:b 2:c 3:d 4:e 5:f 6:last")
+	r.Fails(err, "topic t is unfinished")
+	_, err = r.mirror(func(c *Config) { c.Source = r.Target }).Backup(t.Context(), directory(t.TempDir()), new(Work))
+	r.Fails(err, "topic t is unfinished")
+	leader := r.To.Leader("t", 0)
+	got(r.restore(hooked{s, sync.OnceValue(func() error { r.To.Kill(leader); r.To.StartNode(leader); return nil })}, RestoreOptions{}))
+	r.Holds("t", "0:a 1:b 2:c 3:d 4:e 5:f 6:last")
 }
 
 func TestRestoreOfParts(t *testing.T) {
 	r := newRig(t)
-	r.create(r.source, "t")
+	r.Create(r.Source, "t")
 	r.produceBlocks("t", 3)
-	r.commit(r.source, "t", 0)
+	r.Commit(r.Source, "t", 0)
 	s := r.backup()
-	since := RestoreOptions{Since: stamp.Add(-time.Hour)}
+	since := RestoreOptions{Since: toolstest.Stamp.Add(-time.Hour)}
 	got(r.restore(s, since))
-	r.holds("t", "1:b 2:c 3:last")
-	r.committed("t", 1)
+	r.Holds("t", "1:b 2:c 3:last")
+	r.Committed("t", 1)
 
 	chunk := got(filepath.Glob(s.String() + "/*/data/*.chunk"))[0]
 	data := got(os.ReadFile(chunk))
 	data[len(data)/2]++
-	r.must(os.WriteFile(chunk, data, 0o600))
+	r.Must(os.WriteFile(chunk, data, 0o600))
 	_, err := r.restore(s, RestoreOptions{As: "other"}, "t")
-	r.fails(err, "other-0, offsets 1 to 1: the archive is corrupt")
+	r.Fails(err, "other-0, offsets 1 to 1: the archive is corrupt")
 	if done := got(r.restore(s, RestoreOptions{As: "other", AcceptLoss: true}, "t")); len(done.Gaps) != 1 || len(done.Groups) > 0 {
 		t.Error(done.Gaps, done.Groups)
 	}
-	r.holds("other", "0:a 2:c 3:last")
+	r.Holds("other", "0:a 2:c 3:last")
 
-	r.create(r.source, "table", "cleanup.policy=compact")
+	r.Create(r.Source, "table", "cleanup.policy=compact")
 	r.produceBlocks("table", 3)
 	got(r.restore(r.backup(), since, "table"))
-	r.holds("table", "0:a 1:b 2:c 3:last")
+	r.Holds("table", "0:a 1:b 2:c 3:last")
 }
 
 func TestRestoreLeavesTheDefaultsOfOtherTopics(t *testing.T) {
 	r := newRig(t)
-	r.must(r.source.Admin().AlterConfigs(t.Context(), client.ClusterResource(), client.SetConfig("log.retention.ms", "1h")))
-	r.create(r.source, "t")
-	r.create(r.target, "kept")
+	r.Must(r.Source.Admin().AlterConfigs(t.Context(), client.ClusterResource(), client.SetConfig("log.retention.ms", "1h")))
+	r.Create(r.Source, "t")
+	r.Create(r.Target, "kept")
 	done := got(r.restore(r.backup(), RestoreOptions{}))
 	if set := got(r.mirror().target.ownSettings(t.Context(), client.ClusterResource())); set["log.retention.ms"] != "" || !strings.Contains(fmt.Sprint(done.Notes), "log.retention.ms") {
 		t.Error(set, done.Notes)
@@ -265,15 +246,15 @@ func TestRestoreLeavesTheDefaultsOfOtherTopics(t *testing.T) {
 }
 
 func TestACopyOfDeadLettersKeepsItsGroup(t *testing.T) {
-	r := newSecureRig(t)
-	worker := r.from.Client(r.from.CreateUser("worker", millracetest.Right{{Operation: kmsg.ACLOperationAll, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "*"}}).Login())
-	for group, c := range map[string]*client.Client{"jobs": r.source, "others": worker} {
-		r.create(c, "dlq."+group, protocol.TakesLettersKey+"=true", protocol.ImportSourceKey+"=old/"+configs.NewLetterTopicID(group).Kafka())
+	r := &rig{toolstest.NewSecure(t)}
+	worker := r.From.Client(r.From.CreateUser("worker", millracetest.Right{{Operation: kmsg.ACLOperationAll, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "*"}}).Login())
+	for group, c := range map[string]*client.Client{"jobs": r.Source, "others": worker} {
+		r.Create(c, "dlq."+group, protocol.TakesLettersKey+"=true", protocol.ImportSourceKey+"=old/"+configs.NewLetterTopicID(group).Kafka())
 	}
-	r.target = millracetest.Start(t).Client()
+	r.Target = millracetest.Start(t).Client()
 	got(r.restore(r.backup(), RestoreOptions{}, "*"))
 	for group, want := range map[string]bool{"jobs": true, "others": false} {
-		id := got(r.target.Admin().Kadm().ListTopics(t.Context(), "dlq."+group))["dlq."+group].ID
+		id := got(r.Target.Admin().Kadm().ListTopics(t.Context(), "dlq."+group))["dlq."+group].ID
 		if configs.IsLetterTopicOf(&metadata.Topic{ID: [16]byte(id)}, group) != want {
 			t.Errorf("dlq.%s belongs to its group: want %v", group, want)
 		}
@@ -284,20 +265,20 @@ func TestRestoreOfAQueuesTopic(t *testing.T) {
 	r := newRig(t)
 	got(r.restore(r.backup(), RestoreOptions{})) // a cluster without topics
 	ctx, jobs := t.Context(), client.GroupResource("jobs")
-	r.must(r.source.Admin().AlterConfigs(ctx, jobs, client.SetConfig(protocol.DeliveryLimitKey, "7")))
-	r.create(r.source, "t")
-	r.create(r.source, "u")
-	r.produce(r.source, "u", "a=1")
-	r.must(r.mirror(func(c *Config) { c.Target = r.source }).writeCommits(ctx, "jobs", true, at("t", 0)))
+	r.Must(r.Source.Admin().AlterConfigs(ctx, jobs, client.SetConfig(protocol.DeliveryLimitKey, "7")))
+	r.Create(r.Source, "t")
+	r.Create(r.Source, "u")
+	r.Produce(r.Source, "u", "a=1")
+	r.Must(r.mirror(func(c *Config) { c.Target = r.Source }).writeCommits(ctx, "jobs", true, toolstest.At("t", 0)))
 	s := r.backup(func(c *Config) { c.Topics = []string{"*"} })
 	got(r.restore(s, RestoreOptions{}, "t"))
 	if set := got(r.mirror().target.ownSettings(ctx, jobs)); set[protocol.DeliveryLimitKey] != "7" {
 		t.Error(set)
 	}
 
-	r.must(os.Remove(got(filepath.Glob(s.String() + "/*/data/*.offsets"))[0]))
+	r.Must(os.Remove(got(filepath.Glob(s.String() + "/*/data/*.offsets"))[0]))
 	_, err := r.restore(s, RestoreOptions{}, "u")
-	r.fails(err, "the object is missing")
+	r.Fails(err, "the object is missing")
 	got(r.restore(s, RestoreOptions{AcceptLoss: true}, "u"))
-	r.holds("u", "0:a 1:last")
+	r.Holds("u", "0:a 1:last")
 }

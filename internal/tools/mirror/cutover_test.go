@@ -10,22 +10,23 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/internal/tools/toolstest"
 	"github.com/millrace/millrace/server/admin"
 )
 
 func TestPromoteCopiesTheLastSettings(t *testing.T) {
 	r, ctx := newRig(t), t.Context()
-	r.create(r.source, "t", "retention.ms=86400000")
-	r.must(got(r.source.Admin().Kadm().AlterShareGroupOffsets(ctx, "q", at("t", 0))).Error())
+	r.Create(r.Source, "t", "retention.ms=86400000")
+	r.Must(got(r.Source.Admin().Kadm().AlterShareGroupOffsets(ctx, "q", toolstest.At("t", 0))).Error())
 	m := r.mirror()
 	r.run(m).stop()
-	r.must(r.source.Admin().AlterConfigs(ctx, client.TopicResource("t"), client.DeleteConfig("retention.ms")))
-	r.must(r.source.Admin().ConfigureQueue(ctx, "q", client.QueueSpec{DeliveryLimit: 3}))
+	r.Must(r.Source.Admin().AlterConfigs(ctx, client.TopicResource("t"), client.DeleteConfig("retention.ms")))
+	r.Must(r.Source.Admin().ConfigureQueue(ctx, "q", client.QueueSpec{DeliveryLimit: 3}))
 	got(r.promote(m, true))
-	if have := got(r.target.Admin().Configs(ctx, "t"))["retention.ms"]; have != "-1" {
+	if have := got(r.Target.Admin().Configs(ctx, "t"))["retention.ms"]; have != "-1" {
 		t.Errorf("retention.ms is %s", have)
 	}
-	if !slices.ContainsFunc(got(r.target.Admin().DescribeConfigs(ctx, client.GroupResource("q"))), func(c client.Config) bool {
+	if !slices.ContainsFunc(got(r.Target.Admin().DescribeConfigs(ctx, client.GroupResource("q"))), func(c client.Config) bool {
 		return c.Key == "share.delivery.count.limit" && c.Value == "3"
 	}) {
 		t.Error("the share group lacks its settings")
@@ -34,21 +35,21 @@ func TestPromoteCopiesTheLastSettings(t *testing.T) {
 
 func TestPromoteRefusesAGroupThatCannotGetItsOffsets(t *testing.T) {
 	r := newRig(t)
-	r.create(r.source, "t")
-	r.produce(r.source, "t", "a=1 b=2")
-	r.commit(r.source, "t", 1)
-	r.create(r.target, "earlier")
-	r.produce(r.target, "earlier", "a=1")
-	member := r.to.Client(client.WithKgo(kgo.ConsumerGroup("team/g"), kgo.ConsumeTopics("earlier"))).Kgo()
-	r.must(member.PollFetches(t.Context()).Err())
+	r.Create(r.Source, "t")
+	r.Produce(r.Source, "t", "a=1 b=2")
+	r.Commit(r.Source, "t", 1)
+	r.Create(r.Target, "earlier")
+	r.Produce(r.Target, "earlier", "a=1")
+	member := r.To.Client(client.WithKgo(kgo.ConsumerGroup("team/g"), kgo.ConsumeTopics("earlier"))).Kgo()
+	r.Must(member.PollFetches(t.Context()).Err())
 	m := r.mirror()
 	r.run(m).stop()
 	r.only(r.differences(m), "while it has members there")
 	_, err := r.promote(m, true)
-	r.fails(err, "while it has members there")
+	r.Fails(err, "while it has members there")
 	member.LeaveGroup()
 	got(r.promote(m, true))
-	r.committed("t", 1)
+	r.Committed("t", 1)
 }
 
 func TestDrainedShareGroupStartsAtTheEnd(t *testing.T) {
@@ -66,17 +67,17 @@ func deny(user string, operation kmsg.ACLOperation, topic string) admin.ACL {
 
 func TestEachSideKeepsItsFence(t *testing.T) {
 	r, ctx := newRig(t), t.Context()
-	r.create(r.source, "t")
+	r.Create(r.Source, "t")
 	notes := make(chan string, 100)
 	told := func(text string) {
-		r.await(text, func() bool { return len(notes) > 0 && strings.Contains(<-notes, text) })
+		r.Await(text, func() bool { return len(notes) > 0 && strings.Contains(<-notes, text) })
 	}
 	m := r.mirror(func(c *Config) { c.ACLs, c.Note = true, func(text string) { notes <- text } })
 	own, revoked := deny("*", kmsg.ACLOperationWrite, "archive"), deny("billing", kmsg.ACLOperationWrite, "t")
-	r.must(m.target.service().CreateACLs(ctx, own))
-	r.must(m.source.service().CreateACLs(ctx, revoked))
+	r.Must(m.target.service().CreateACLs(ctx, own))
+	r.Must(m.source.service().CreateACLs(ctx, revoked))
 	run := r.run(m)
-	r.must(m.source.service().CreateACLs(ctx, deny("*", kmsg.ACLOperationWrite, "t")))
+	r.Must(m.source.service().CreateACLs(ctx, deny("*", kmsg.ACLOperationWrite, "t")))
 	told("is not copied")
 	r.settle(run)
 	got(r.promote(m, true))
@@ -92,14 +93,14 @@ func TestACLsDoNotLockTheMirrorOut(t *testing.T) {
 	super := r.mirror(func(c *Config) { c.Target = secure.Client() })
 	m := r.mirror(func(c *Config) { c.Target = secure.Client(secure.CreateUser("mirror").Login()) })
 	all := admin.ACL{Principal: "User:*", Operation: kmsg.ACLOperationAll, ResourceType: kmsg.ACLResourceTypeCluster}
-	r.must(super.target.service().CreateACLs(ctx, all))
+	r.Must(super.target.service().CreateACLs(ctx, all))
 	_, err := m.planAccess(ctx, &survey{})
-	r.fails(err, "User:mirror needs the target's ACL")
+	r.Fails(err, "User:mirror needs the target's ACL")
 
-	r.must(m.source.service().CreateACLs(ctx, all, deny("billing", kmsg.ACLOperationDelete, "t")))
+	r.Must(m.source.service().CreateACLs(ctx, all, deny("billing", kmsg.ACLOperationDelete, "t")))
 	got(m.planAccess(ctx, &survey{}))
-	r.must(m.source.service().CreateACLs(ctx, deny("*", kmsg.ACLOperationDelete, "t")))
+	r.Must(m.source.service().CreateACLs(ctx, deny("*", kmsg.ACLOperationDelete, "t")))
 	_, err = m.planAccess(ctx, &survey{})
-	r.fails(err, "could lock User:mirror out")
+	r.Fails(err, "could lock User:mirror out")
 	got(super.planAccess(ctx, &survey{}))
 }

@@ -11,43 +11,43 @@ import (
 
 // compact has the source compact a topic until its first record has that offset.
 func (r *rig) compact(m *Mirror, topic string, first int64) {
-	r.await("compaction", func() bool {
+	r.Await("compaction", func() bool {
 		p := partition{Topic: topic}
 		all := reader{cluster: m.source, partition: p, span: got(m.source.spans(r.Context(), p))[p]}
 		if got(all.peek(r.Context())).Offset >= first {
 			return true
 		}
-		r.produce(r.source, topic, "filler=x")
+		r.Produce(r.Source, topic, "filler=x")
 		return false
 	})
 }
 
 func TestPromoteRefusesAMissedTombstone(t *testing.T) {
 	r := newRig(t)
-	r.create(r.source, "t", "cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0")
-	r.produce(r.source, "t", "a=1 b=1 c=1 d=1 e=1 kept=1")
+	r.Create(r.Source, "t", "cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0")
+	r.Produce(r.Source, "t", "a=1 b=1 c=1 d=1 e=1 kept=1")
 	m := r.mirror()
 	m.maxKeys = 2 // so that the comparison takes several passes
 	r.run(m).stop()
 
-	r.produce(r.source, "t", "a=2 b=2 c=2 d=2 e=2")
+	r.Produce(r.Source, "t", "a=2 b=2 c=2 d=2 e=2")
 	r.compact(m, "t", 5)
 	if d := r.differences(m); len(d) > 0 {
 		t.Fatalf("records that are not copied yet explain %v", d)
 	}
 
 	// The first record stays, so that the source's start does not pass the doomed one.
-	r.create(r.source, "u", "cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0")
-	r.produce(r.source, "u", "first=1 a=1 b=1 c=1 doomed=1 kept=1")
+	r.Create(r.Source, "u", "cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0")
+	r.Produce(r.Source, "u", "first=1 a=1 b=1 c=1 doomed=1 kept=1")
 	r.run(m).stop()
-	r.produce(r.source, "u", "a=2 b=2 c=2 doomed")
-	r.await("the tombstone to expire", func() bool {
-		r.produce(r.source, "u", "filler=x")
+	r.Produce(r.Source, "u", "a=2 b=2 c=2 doomed")
+	r.Await("the tombstone to expire", func() bool {
+		r.Produce(r.Source, "u", "filler=x")
 		tombstone := reader{cluster: m.source, partition: partition{Topic: "u"}, span: span{9, 10}}
 		return got(tombstone.peek(t.Context())) == nil
 	})
 	_, err := r.promote(m, true)
-	r.fails(err, "u-0 differs at offset 4: the target keeps this record, whose key the source has deleted")
+	r.Fails(err, "u-0 differs at offset 4: the target keeps this record, whose key the source has deleted")
 	if p := got(r.promote(m, false)); len(p.Topics) != 2 {
 		t.Fatalf("the refusal has left the copies %v", namesOf(p.Topics))
 	}
@@ -55,59 +55,59 @@ func TestPromoteRefusesAMissedTombstone(t *testing.T) {
 
 func TestMovedGroupKeepsItsOffsets(t *testing.T) {
 	r := newRig(t)
-	r.create(r.source, "t")
-	r.produce(r.source, "t", strings.Repeat("k=v ", 10))
-	r.commit(r.source, "t", 4)
+	r.Create(r.Source, "t")
+	r.Produce(r.Source, "t", strings.Repeat("k=v ", 10))
+	r.Commit(r.Source, "t", 4)
 	m := r.mirror()
 	run := r.run(m)
-	r.commit(r.target, "t", 8) // it has read on, and is empty while it restarts
+	r.Commit(r.Target, "t", 8) // it has read on, and is empty while it restarts
 	r.settle(run).stop()
 	run = r.run(m)
-	r.committed("t", 8)
+	r.Committed("t", 8)
 
-	r.commit(r.source, "t", 2)
+	r.Commit(r.Source, "t", 2)
 	r.settle(run).stop()
-	r.committed("t", 2)
+	r.Committed("t", 2)
 
 	stale := &Verification{Groups: []Group{{Name: "team/g", State: Ahead, Ahead: 1}}}
-	r.must(m.recountAhead(t.Context(), stale, run.survey.topics, map[partition]int64{{Topic: "t"}: 10}))
+	r.Must(m.recountAhead(t.Context(), stale, run.survey.topics, map[partition]int64{{Topic: "t"}: 10}))
 	if g := stale.Groups[0]; g.State != Same || g.Ahead != 0 {
 		t.Errorf("verify takes a copied commit for a move: %+v", g)
 	}
 
-	r.commit(r.target, "t", 9)
+	r.Commit(r.Target, "t", 9)
 	if g := got(r.promote(m, true)).Groups[0]; g.State != Ahead || g.Ahead != 7 {
 		t.Errorf("promote lists %+v", g)
 	}
-	r.committed("t", 9)
+	r.Committed("t", 9)
 }
 
 func TestOffsetsWaitForTheOutput(t *testing.T) {
 	r := newRig(t)
-	r.create(r.source, "in")
-	r.produce(r.source, "in", "a=1 b=2 c=3")
-	r.commit(r.source, "in", 1)
+	r.Create(r.Source, "in")
+	r.Produce(r.Source, "in", "a=1 b=2 c=3")
+	r.Commit(r.Source, "in", 1)
 	m := r.mirror()
 	run := r.run(m)
 
-	r.create(r.source, "out")
-	end := r.begin("out") // the job's output waits behind it
-	r.produce(r.source, "out", "b=2 c=3")
-	r.commit(r.source, "in", 3)
+	r.Create(r.Source, "out")
+	end := r.Begin("out") // the job's output waits behind it
+	r.Produce(r.Source, "out", "b=2 c=3")
+	r.Commit(r.Source, "in", 3)
 	for _, topic := range []string{"x", "y"} { // each proves a whole round
-		r.create(r.source, topic)
-		r.await(topic, func() bool { return !run.copier.Progress()[partition{Topic: topic}].CaughtUp.IsZero() })
+		r.Create(r.Source, topic)
+		r.Await(topic, func() bool { return !run.copier.Progress()[partition{Topic: topic}].CaughtUp.IsZero() })
 	}
-	r.committed("in", 1)
+	r.Committed("in", 1)
 	if s := got(m.Status(t.Context())); s.OffsetsWaitFor != "out-0" || len(s.Problems) > 0 {
 		t.Errorf("the status is %+v", s)
 	}
 	_, err := r.promote(m, true)
-	r.fails(err, "open transaction in out-0, from offset 0")
+	r.Fails(err, "open transaction in out-0, from offset 0")
 
 	end(kgo.TryAbort)
 	r.settle(run)
-	r.committed("in", 3)
+	r.Committed("in", 3)
 	if d := r.differences(m); len(d) > 0 {
 		t.Error(d)
 	}
@@ -115,42 +115,42 @@ func TestOffsetsWaitForTheOutput(t *testing.T) {
 
 func TestForgottenProducerIsReported(t *testing.T) {
 	r := newRig(t)
-	r.create(r.source, "t")
-	r.produce(r.source, "t", "a=1 b=2")
+	r.Create(r.Source, "t")
+	r.Produce(r.Source, "t", "a=1 b=2")
 	m := r.mirror()
 	r.run(m).stop()
 	p := got(m.PlanPromotion(t.Context()))
-	r.produce(r.source, "t", "c=3")
-	r.fails(m.Promote(t.Context(), p, true, new(Work)), "producers still write to the source: t-0 at offset 2")
+	r.Produce(r.Source, "t", "c=3")
+	r.Fails(m.Promote(t.Context(), p, true, new(Work)), "producers still write to the source: t-0 at offset 2")
 
 	p = got(m.PlanPromotion(t.Context()))
-	r.must(m.complete(t.Context(), p, true, new(Work)))
-	r.produce(r.source, "t", "late=1 late=2")
-	r.fails(m.makeWritable(t.Context(), p), "t-0 at offsets 3 to 4")
+	r.Must(m.complete(t.Context(), p, true, new(Work)))
+	r.Produce(r.Source, "t", "late=1 late=2")
+	r.Fails(m.makeWritable(t.Context(), p), "t-0 at offsets 3 to 4")
 	for range 2 { // also when the target's own producers have passed those offsets
 		r.only(got(m.Status(t.Context())).Problems, "lacks the source's records at offsets 3 to 4")
 		_, err := r.promote(m, true)
-		r.fails(err, "offsets 3 to 4")
-		r.produce(r.target, "t", "d=4 e=5 f=6")
+		r.Fails(err, "offsets 3 to 4")
+		r.Produce(r.Target, "t", "d=4 e=5 f=6")
 	}
 }
 
 func TestPromoteWaitsForConsumers(t *testing.T) {
 	r := newRig(t)
-	r.create(r.source, "t")
-	r.produce(r.source, "t", "a=1 b=2")
+	r.Create(r.Source, "t")
+	r.Produce(r.Source, "t", "a=1 b=2")
 	m := r.mirror()
 	r.run(m).stop()
 	p := got(m.PlanPromotion(t.Context()))
-	r.commit(r.source, "t", 1)
-	r.fails(m.Promote(t.Context(), p, true, new(Work)), `on the source: "team/g"`)
+	r.Commit(r.Source, "t", 1)
+	r.Fails(m.Promote(t.Context(), p, true, new(Work)), `on the source: "team/g"`)
 
-	member := r.from.Client(client.WithKgo(kgo.ConsumerGroup("stays"), kgo.ConsumeTopics("t")))
-	r.must(member.Kgo().PollFetches(t.Context()).Err())
+	member := r.From.Client(client.WithKgo(kgo.ConsumerGroup("stays"), kgo.ConsumeTopics("t")))
+	r.Must(member.Kgo().PollFetches(t.Context()).Err())
 	_, err := r.promote(m, true)
-	r.fails(err, `on the source: "stays"`)
+	r.Fails(err, `on the source: "stays"`)
 	_, err = r.promote(r.mirror(func(c *Config) { c.Groups = []string{"taem/g"} }), true)
-	r.fails(err, `matches "taem/g"`)
+	r.Fails(err, `matches "taem/g"`)
 	got(r.promote(r.mirror(func(c *Config) { c.Groups = []string{"t*"} }), true))
-	r.committed("t", 1)
+	r.Committed("t", 1)
 }

@@ -11,37 +11,38 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/tools/toolstest"
 	"github.com/millrace/millrace/server/admin"
 )
 
 func TestTopicsAndGroupsFollow(t *testing.T) {
 	r, ctx := newRig(t), t.Context()
-	r.create(r.source, "t", "compression.type=gzip")
-	r.create(r.source, "__vendor")
-	r.produce(r.source, "t", "a=1 b= c")
-	r.commit(r.source, "t", 99)
-	r.must(r.source.Admin().ConfigureQueue(ctx, "q", client.QueueSpec{DeliveryLimit: 3}))
-	r.must(got(r.source.Admin().Kadm().AlterShareGroupOffsets(ctx, "q", at("t", 2))).Error())
+	r.Create(r.Source, "t", "compression.type=gzip")
+	r.Create(r.Source, "__vendor")
+	r.Produce(r.Source, "t", "a=1 b= c")
+	r.Commit(r.Source, "t", 99)
+	r.Must(r.Source.Admin().ConfigureQueue(ctx, "q", client.QueueSpec{DeliveryLimit: 3}))
+	r.Must(got(r.Source.Admin().Kadm().AlterShareGroupOffsets(ctx, "q", toolstest.At("t", 2))).Error())
 	m := r.mirror()
 	if p := got(m.Plan(ctx)); len(p.Topics) != 1 || p.Topics[0].Lag != 3 || len(p.Groups) != 2 || len(got(m.target.list(ctx, m.selects)).topics) > 0 {
 		t.Fatalf("the plan is %+v, or it has created a topic", p)
 	}
 	run := r.run(m)
-	if o := r.committed("t", 3); o.LeaderEpoch != -1 || o.Metadata != "kept" {
+	if o := r.Committed("t", 3); o.LeaderEpoch != -1 || o.Metadata != "kept" {
 		t.Errorf("the commit is %+v", o)
 	}
-	if o := got(r.target.Admin().Kadm().DescribeShareGroupOffsets(ctx, "q"))["q"].Offsets["t"][0]; o.StartOffset != 2 {
+	if o := got(r.Target.Admin().Kadm().DescribeShareGroupOffsets(ctx, "q"))["q"].Offsets["t"][0]; o.StartOffset != 2 {
 		t.Errorf("the share group starts at %+v", o)
 	}
-	if !slices.ContainsFunc(got(r.target.Admin().DescribeConfigs(ctx, client.GroupResource("q"))), func(c client.Config) bool {
+	if !slices.ContainsFunc(got(r.Target.Admin().DescribeConfigs(ctx, client.GroupResource("q"))), func(c client.Config) bool {
 		return c.Key == "share.delivery.count.limit" && c.Value == "3"
 	}) {
 		t.Error("the share group lacks its settings")
 	}
 
-	r.must(r.source.Admin().AlterConfigs(ctx, client.TopicResource("t"), client.DeleteConfig("compression.type"), client.SetConfig("max.message.bytes", "5000")))
-	r.must(r.source.Admin().Grow(ctx, "t", 3))
-	r.await("the changes", func() bool {
+	r.Must(r.Source.Admin().AlterConfigs(ctx, client.TopicResource("t"), client.DeleteConfig("compression.type"), client.SetConfig("max.message.bytes", "5000")))
+	r.Must(r.Source.Admin().Grow(ctx, "t", 3))
+	r.Await("the changes", func() bool {
 		l := got(m.target.describe(ctx, m.selects)).topics["t"]
 		return l.partitions == 3 && !l.own["compression.type"] && l.values["max.message.bytes"] == "5000" && l.values["retention.ms"] == "-1"
 	})
@@ -49,8 +50,8 @@ func TestTopicsAndGroupsFollow(t *testing.T) {
 		t.Errorf("verify finds %v in %+v", v.Differences, v.Topics[0])
 	}
 	got(r.promote(m, true))
-	r.must(<-run.ended)
-	r.produce(r.target, "t", "a=2 b=2 c=2 d=2")
+	r.Must(<-run.ended)
+	r.Produce(r.Target, "t", "a=2 b=2 c=2 d=2")
 	if p := got(r.promote(m, true)); len(p.Topics) > 0 {
 		t.Error("a repeated promotion has work left")
 	}
@@ -58,30 +59,30 @@ func TestTopicsAndGroupsFollow(t *testing.T) {
 
 func TestTargetMustBeMillrace(t *testing.T) {
 	r := newRig(t)
-	featureless := r.from.Client(client.WithKgo(kgo.MaxVersions(kversion.V2_3_0())))
-	_, err := r.mirror(func(c *Config) { c.Source, c.Target = r.target, featureless }).Plan(t.Context())
-	r.fails(err, "are the two swapped?")
+	featureless := r.From.Client(client.WithKgo(kgo.MaxVersions(kversion.V2_3_0())))
+	_, err := r.mirror(func(c *Config) { c.Source, c.Target = r.Target, featureless }).Plan(t.Context())
+	r.Fails(err, "are the two swapped?")
 }
 
 func TestOwnRetentionSurvives(t *testing.T) {
 	r, ctx := newRig(t), t.Context()
-	r.create(r.source, "t", "retention.ms=86400000")
-	r.produce(r.source, "t", "a=1 b=2 c=3")
+	r.Create(r.Source, "t", "retention.ms=86400000")
+	r.Produce(r.Source, "t", "a=1 b=2 c=3")
 	run := r.run(r.mirror(func(c *Config) { c.Settings = map[string]string{"retention.ms": "-1"} }))
-	got(r.source.Admin().Kadm().DeleteRecords(ctx, at("t", 2)))
-	r.produce(r.source, "t", "d=4")
+	got(r.Source.Admin().Kadm().DeleteRecords(ctx, toolstest.At("t", 2)))
+	r.Produce(r.Source, "t", "d=4")
 	r.settle(run).stop()
 	m := r.mirror()
 	if !got(m.Plan(ctx)).RemovesRecords() {
 		t.Error("a run without the -c would not ask")
 	}
 	r.only(r.differences(m), "retention.ms is -1 on the target")
-	r.produce(r.source, "t", "e=5")
+	r.Produce(r.Source, "t", "e=5")
 	_, err := r.promote(m, true)
-	r.fails(err, "give promote the same")
+	r.Fails(err, "give promote the same")
 	got(r.promote(run.m, true))
 	p := partition{Topic: "t"}
-	if s := got(m.target.spans(ctx, p))[p]; s != (span{0, 5}) || got(r.target.Admin().Configs(ctx, "t"))["retention.ms"] != "-1" {
+	if s := got(m.target.spans(ctx, p))[p]; s != (span{0, 5}) || got(r.Target.Admin().Configs(ctx, "t"))["retention.ms"] != "-1" {
 		t.Errorf("the target has %v, or another retention", s)
 	}
 }
@@ -90,34 +91,34 @@ func TestSourceCreatedAgain(t *testing.T) {
 	for name, versions := range map[string]*kversion.Versions{"created again": kversion.Stable(), "truncated": kversion.V2_7_0()} {
 		t.Run(name, func(t *testing.T) { // without topic IDs, only the records tell
 			r, ctx := newRig(t), t.Context()
-			r.create(r.source, "t")
-			r.create(r.source, "other")
-			r.produce(r.source, "t", "a=1 b=2 c=3")
-			r.commit(r.source, "t", 1)
-			m := r.mirror(func(c *Config) { c.Source = r.from.Client(client.WithKgo(kgo.MaxVersions(versions))) })
+			r.Create(r.Source, "t")
+			r.Create(r.Source, "other")
+			r.Produce(r.Source, "t", "a=1 b=2 c=3")
+			r.Commit(r.Source, "t", 1)
+			m := r.mirror(func(c *Config) { c.Source = r.From.Client(client.WithKgo(kgo.MaxVersions(versions))) })
 			r.run(m).stop()
 			if d := r.differences(r.mirror()); len(d) > 0 { // also after the source has got IDs
 				t.Fatal(d)
 			}
-			got(r.source.Admin().Kadm().DeleteTopic(ctx, "t"))
+			got(r.Source.Admin().Kadm().DeleteTopic(ctx, "t"))
 			r.only(got(m.Status(ctx)).Problems, "was deleted on the source")
-			r.source = r.from.Client()
-			r.create(r.source, "t")
-			r.produce(r.source, "t", "x=1 y=2")
-			r.commit(r.source, "t", 2)
+			r.Source = r.From.Client()
+			r.Create(r.Source, "t")
+			r.Produce(r.Source, "t", "x=1 y=2")
+			r.Commit(r.Source, "t", 2)
 			run := r.run(m)
-			r.committed("t", 1)
+			r.Committed("t", 1)
 			r.only(got(m.Status(ctx)).Problems, name)
 			_, err := r.promote(m, true)
-			r.fails(err, name)
+			r.Fails(err, name)
 			if s, _ := run.Stats(); s.Stopped != 1 {
 				t.Errorf("the figures are %+v", s)
 			}
 
-			got(r.target.Admin().Kadm().DeleteTopic(ctx, "t"))
-			r.await("a new copy", func() bool { return run.copier.Progress()[partition{Topic: "t"}].End == 2 })
+			got(r.Target.Admin().Kadm().DeleteTopic(ctx, "t"))
+			r.Await("a new copy", func() bool { return run.copier.Progress()[partition{Topic: "t"}].End == 2 })
 			r.settle(run)
-			r.committed("t", 2)
+			r.Committed("t", 2)
 		})
 	}
 }
@@ -131,9 +132,9 @@ func TestVerifyFindsDifferences(t *testing.T) {
 		"old":       {"compact", "a=1 a=2", "a=1", "offset 1: the target does not have the source's last value"},
 		"tombstone": {"compact", "a=1 a", "a=1", "offset 0: the target keeps this record"},
 	} {
-		for side, records := range map[*client.Client]string{r.source: c.source, r.target: c.target} {
-			r.create(side, topic, "cleanup.policy="+c.policy)
-			r.produce(side, topic, records)
+		for side, records := range map[*client.Client]string{r.Source: c.source, r.Target: c.target} {
+			r.Create(side, topic, "cleanup.policy="+c.policy)
+			r.Produce(side, topic, records)
 		}
 		r.only(r.differences(r.mirror(func(c *Config) { c.Topics = []string{topic} })), c.want)
 	}
@@ -142,25 +143,25 @@ func TestVerifyFindsDifferences(t *testing.T) {
 			t.Errorf("got %q, want %q", part, want)
 		}
 	}
-	r.create(r.source, "t")
+	r.Create(r.Source, "t")
 	m := r.mirror(func(c *Config) { c.Topics = []string{"t"} })
 	r.only(r.differences(m), "does not have topic t")
 	r.run(m).stop()
-	r.commit(r.source, "t", 0)
+	r.Commit(r.Source, "t", 0)
 	r.only(r.differences(m), `group "team/g" are missing`)
 }
 
 func TestACLsFollowUntilAPromotion(t *testing.T) {
 	r, ctx := newRig(t), t.Context()
-	r.create(r.source, "t")
-	r.create(r.source, "u")
+	r.Create(r.Source, "t")
+	r.Create(r.Source, "u")
 	m := r.mirror(func(c *Config) { c.ACLs = true })
 	acl := func(user string) admin.ACL {
 		return admin.ACL{Principal: "User:" + user, Host: "*", Operation: kmsg.ACLOperationRead, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "t"}
 	}
 	give := func(c *cluster, user string) {
-		r.must(c.service().CreateACLs(ctx, acl(user)))
-		r.must(c.service().AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{"user": user}, Set: map[string]float64{"producer_byte_rate": 1e9}}))
+		r.Must(c.service().CreateACLs(ctx, acl(user)))
+		r.Must(c.service().AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{"user": user}, Set: map[string]float64{"producer_byte_rate": 1e9}}))
 	}
 	has := func(want ...admin.ACL) {
 		t.Helper()
@@ -176,17 +177,17 @@ func TestACLsFollowUntilAPromotion(t *testing.T) {
 	got(r.promote(r.mirror(func(c *Config) { c.Topics = []string{"u"} }), true))
 	r.settle(run)
 	give(m.target, "new")
-	r.create(r.source, "v") // which makes the mirror look at everything
+	r.Create(r.Source, "v") // which makes the mirror look at everything
 	r.settle(run).stop()
 	r.run(m)
 	has(acl("ANONYMOUS"), acl("billing"), acl("new"))
 
 	var a Access
-	r.must(a.compareACLs(access{noAuthorizer: true}, access{acls: []admin.ACL{acl("kept")}}))
+	r.Must(a.compareACLs(access{noAuthorizer: true}, access{acls: []admin.ACL{acl("kept")}}))
 	if len(a.Delete) > 0 {
 		t.Error("a source without an authorizer deletes the target's ACLs")
 	}
-	r.fails(a.compareACLs(access{acls: []admin.ACL{{Principal: "Group:guests", Deny: true}}}, access{}), "cannot take")
+	r.Fails(a.compareACLs(access{acls: []admin.ACL{{Principal: "Group:guests", Deny: true}}}, access{}), "cannot take")
 }
 
 func TestSettingsOfAnOldKafka(t *testing.T) {

@@ -25,6 +25,7 @@ import (
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/internal/tools/toolstest"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -238,7 +239,7 @@ func (tc *testCluster) produce(c call) error {
 	var records []*kgo.Record
 	for _, text := range c.args[1:] {
 		key, value, hasValue := strings.Cut(text, "=")
-		record := &kgo.Record{Topic: c.args[0], Key: []byte(key), Timestamp: stamp}
+		record := &kgo.Record{Topic: c.args[0], Key: []byte(key), Timestamp: toolstest.Stamp}
 		if hasValue {
 			record.Value = []byte(value)
 		}
