@@ -89,10 +89,11 @@ func TestS3(t *testing.T) {
 	}
 	from.CreateTopic("orders", 1)
 	from.Send("orders", values...)
-	note := func(text string) { t.Error(text) }
-	saved := got(got(mirror.New(mirror.Config{Source: from.Client(), Timeout: time.Minute, Note: note})).Backup(ctx, open("bucket/backup", "right"), new(mirror.Work)))
-	m := got(mirror.New(mirror.Config{Target: to.Client(), Timeout: time.Minute, Note: note}))
-	if err := m.Restore(ctx, got(m.PlanRestore(ctx, saved, mirror.RestoreOptions{})), new(mirror.Work)); err != nil {
+	on := func(c *client.Client) mirror.Options {
+		return mirror.Options{Cluster: c, Timeout: time.Minute, Note: func(text string) { t.Error(text) }}
+	}
+	saved := got(mirror.Take(ctx, on(from.Client()), open("bucket/backup", "right"), new(mirror.Work)))
+	if err := got(mirror.PlanRestore(ctx, on(to.Client()), saved, mirror.RestoreOptions{})).Run(ctx, new(mirror.Work)); err != nil {
 		t.Fatal(err)
 	}
 	to.Expect("orders", values...)
@@ -103,10 +104,9 @@ func TestS3(t *testing.T) {
 	got(0, brokers.StartAll(store.Substitute(ctx, continuous)))
 	c := got(client.Open(ctx, brokers.KafkaAddrs()))
 	defer c.Close()
-	m = got(mirror.New(mirror.Config{Target: c, Timeout: time.Minute, Note: note}))
-	got(0, m.Restore(ctx, got(m.PlanRestore(ctx, saved, mirror.RestoreOptions{})), new(mirror.Work)))
+	got(0, got(mirror.PlanRestore(ctx, on(c), saved, mirror.RestoreOptions{})).Run(ctx, new(mirror.Work)))
 	got(ops.SyncArchive(ctx, c.Kgo(), nil))
-	m = got(mirror.New(mirror.Config{Target: to.Client(), Timeout: time.Minute, Note: note}))
-	got(0, m.Restore(ctx, got(m.PlanRestore(ctx, got(archive.Open(ctx, continuous, "", time.Time{})), mirror.RestoreOptions{As: "again"})), new(mirror.Work)))
+	newest := got(archive.Open(ctx, continuous, "", time.Time{}))
+	got(0, got(mirror.PlanRestore(ctx, on(to.Client()), newest, mirror.RestoreOptions{As: "again"})).Run(ctx, new(mirror.Work)))
 	to.Expect("again", values...)
 }

@@ -30,19 +30,45 @@ import (
 
 func directory(path string) store.Store { return got(store.Open(path, store.Options{})) }
 
-func (r *rig) backup(alter ...func(*Config)) store.Store {
-	s := directory(r.TempDir())
-	got(r.mirror(append(alter, func(c *Config) { c.Target = nil })...).Backup(r.Context(), s, new(Work)))
+// options returns the options for a backup of a cluster, or a restore into it.
+func (r *rig) options(c *client.Client, topics ...string) Options {
+	return Options{Cluster: c, Topics: topics, Timeout: 20 * time.Second, Note: func(text string) { r.Log(text) }}
+}
+
+// saver returns one that reads a cluster, and soon tells of an open transaction.
+func (r *rig) saver(c *client.Client, alter ...func(*Options)) *saver {
+	o := r.options(c)
+	for _, f := range alter {
+		f(&o)
+	}
+
+	s := got(newSaver(o, new(Work)))
+	s.pollInterval = 5 * time.Millisecond
+	s.noteAfter = 25 * time.Millisecond
 	return s
 }
 
+// on returns the requests of a backup or a restore to a cluster.
+func (r *rig) on(c *client.Client) task { return got(newTask(Target, r.options(c))) }
+
+func (r *rig) backup(alter ...func(*Options)) store.Store {
+	s := directory(r.TempDir())
+	got(r.saver(r.Source, alter...).take(r.Context(), s))
+	return s
+}
+
+// startQueue gives the source's share group jobs a start offset.
+func (r *rig) startQueue(topic string, offset int64) {
+	r.Must(got(r.Source.Admin().Kadm().AlterShareGroupOffsets(r.Context(), "jobs", toolstest.At(topic, offset))).Error())
+}
+
 func (r *rig) restore(s store.Store, o RestoreOptions, topics ...string) (*Restore, error) {
-	m := r.mirror(func(c *Config) { c.Source, c.Topics = nil, topics })
-	plan, err := m.PlanRestore(r.Context(), got(archive.Open(r.Context(), s, "", time.Time{})), o)
+	saved := got(archive.Open(r.Context(), s, "", time.Time{}))
+	plan, err := PlanRestore(r.Context(), r.options(r.Target, topics...), saved, o)
 	if err != nil {
 		return nil, err
 	}
-	return plan, m.Restore(r.Context(), plan, new(Work))
+	return plan, plan.Run(r.Context(), new(Work))
 }
 
 // produceBlocks writes records that take a block each, an hour apart and up to toolstest.Stamp.
@@ -57,7 +83,7 @@ func (r *rig) produceBlocks(topic string, n int) {
 
 func TestBackupOfEverything(t *testing.T) {
 	r := &rig{toolstest.NewSecure(t)}
-	ctx, a, service := t.Context(), r.Source.Admin(), r.mirror().source.service()
+	ctx, a, service := t.Context(), r.Source.Admin(), r.on(r.Source).cluster.Service()
 	r.Must(a.AlterConfigs(ctx, client.ClusterResource(), client.SetConfig("log.retention.ms", "-1")))
 	r.Must(service.Revoke(ctx, "12", "34"))
 	r.Must(a.AlterConfigs(ctx, client.GroupResource("jobs"), client.SetConfig(protocol.DeliveryLimitKey, "7")))
@@ -69,7 +95,7 @@ func TestBackupOfEverything(t *testing.T) {
 	}
 	r.Must(got(a.Kadm().DeleteRecords(ctx, kadm.OffsetsList{{Topic: "orders", At: 1}, {Topic: "trimmed", At: 3}}.Offsets())).Error())
 	r.Commit(r.Source, "orders", 2)
-	r.Must(r.mirror(func(c *Config) { c.Target = r.Source }).writeCommits(ctx, "jobs", true, toolstest.At("orders", 3)))
+	r.startQueue("orders", 3)
 	r.Must(service.CreateUser(ctx, "shop", "only-for-this-test", admin.UserOptions{}))
 	r.Must(service.CreateACLs(ctx, admin.ACL{Principal: "User:shop", Operation: kmsg.ACLOperationWrite, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "ord", Prefixed: true}))
 	r.Must(service.AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{admin.QuotaUser: admin.QuotaDefault}, Set: map[string]float64{"producer_byte_rate": 1e7}}))
@@ -98,19 +124,19 @@ func TestGoldenArchive(t *testing.T) {
 }
 
 func (r *rig) restoresEverything(s store.Store) {
-	ctx, target := r.Context(), r.mirror().target
-	r.Must(target.service().Revoke(ctx, "56"))
+	ctx, target := r.Context(), r.on(r.Target)
+	r.Must(target.cluster.Service().Revoke(ctx, "56"))
 	got(r.restore(s, RestoreOptions{}))
 	r.Produce(r.To.Client(client.WithSCRAM("shop", "only-for-this-test")), "orders", "d=4")
 	r.Holds("orders", "1:b 2:c 3:d 4:last")
 	r.Holds("table", "0:a 1:b 2:c 3:last")
 	r.Holds("trimmed", "3:last")
-	table := got(target.describe(ctx, r.mirror().selects)).topics["table"]
-	have := fmt.Sprintln(r.Committed("orders", 2).Metadata, table.values["cleanup.policy"], table.own["retention.ms"],
-		got(target.kadm().DescribeShareGroupOffsets(ctx, "jobs"))["jobs"].Offsets["orders"][0].StartOffset,
+	table := got(target.cluster.Describe(ctx, target.selection.Selects)).Topics["table"]
+	have := fmt.Sprintln(r.Committed("orders", 2).Metadata, table.Values["cleanup.policy"], table.Own["retention.ms"],
+		got(r.Target.Admin().Kadm().DescribeShareGroupOffsets(ctx, "jobs"))["jobs"].Offsets["orders"][0].StartOffset,
 		got(target.ownSettings(ctx, client.GroupResource("jobs")))[protocol.DeliveryLimitKey],
 		got(target.ownSettings(ctx, client.ClusterResource()))["log.retention.ms"],
-		got(target.service().RevokedSerials(ctx)), got(target.service().Quotas(ctx, nil))[0].Values)
+		got(target.cluster.Service().RevokedSerials(ctx)), got(target.cluster.Service().Quotas(ctx, nil))[0].Values)
 	if have != "kept compact true 3 7 -1 [12 34 56] map[producer_byte_rate:1e+07]\n" {
 		r.Error(have)
 	}
@@ -120,13 +146,13 @@ func (r *rig) restoresEverything(s store.Store) {
 
 func TestCredentialsNeedASuperuser(t *testing.T) {
 	r := &rig{toolstest.NewSecure(t)}
-	users := got(r.mirror().source.storedUsers(t.Context()))
+	users := got(r.saver(r.Source).readUsers(t.Context()))
 	r.Target = r.To.Client(r.To.CreateUser("operator", millracetest.Right{{Operation: kmsg.ACLOperationAll, ResourceType: kmsg.ACLResourceTypeCluster}}).Login())
-	m := r.mirror()
-	_, err := m.target.storedUsers(t.Context())
+	_, err := r.saver(r.Target).readUsers(t.Context())
 	r.Fails(err, "needs a superuser")
-	r.Fails(r.mirror(func(c *Config) { c.Source = r.Target }).checkTopicsVisible(t.Context()), "may not describe all topics")
-	r.Fails(m.restoreUsers(t.Context(), []tags.StoredUser{{Name: "new", Verifiers: users[0].Verifiers}}), "needs a superuser")
+	r.Fails(r.saver(r.Target).checkTopicsVisible(t.Context()), "may not describe all topics")
+	restore := Restore{task: r.on(r.Target)}
+	r.Fails(restore.addUsers(t.Context(), []tags.StoredUser{{Name: "new", Verifiers: users[0].Verifiers}}), "needs a superuser")
 	for _, user := range got(new(kmsg.DescribeUserSCRAMCredentialsRequest).RequestWith(t.Context(), r.Target.Kgo())).Results {
 		if user.User == "new" || tags.Has(&user.UnknownTags, tags.Verifiers) {
 			t.Error(user.User)
@@ -140,7 +166,7 @@ func TestBackupWaitsForTransactions(t *testing.T) {
 	r.Create(r.Source, "output")
 	end := r.Begin("output")
 	r.Produce(r.Source, "output", "result=1")
-	got(r.restore(r.backup(func(c *Config) {
+	got(r.restore(r.backup(func(c *Options) {
 		c.Note = func(text string) {
 			if strings.Contains(text, "open at offset 0") {
 				end(kgo.TryAbort)
@@ -179,7 +205,7 @@ func TestRestoreThroughFaults(t *testing.T) {
 	r.Create(r.Source, "t")
 	r.produceBlocks("t", 6)
 	away, failed := func() error { return errors.New("away") }, t.TempDir()
-	_, err := r.mirror().Backup(t.Context(), hooked{directory(failed), away}, new(Work))
+	_, err := Take(t.Context(), r.options(r.Source), hooked{directory(failed), away}, new(Work))
 	if r.Fails(err, "away"); len(got(filepath.Glob(failed+"/*/*/*"))) > 0 {
 		t.Error("a failed backup has left objects")
 	}
@@ -190,16 +216,16 @@ func TestRestoreThroughFaults(t *testing.T) {
 	r.Fails(r.To.Client().Kgo().ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(), "POLICY_VIOLATION")
 	_, err = r.restore(r.backup(), RestoreOptions{})
 	r.Fails(err, "unfinished restore of another backup")
-	for want, alter := range map[string]func(*Config){
-		"with -r 3":          func(c *Config) { c.Replicas = 1 },
-		"is to be 123456789": func(c *Config) { c.Settings = map[string]string{"retention.ms": "123456789"} },
+	for want, other := range map[string]RestoreOptions{
+		"with -r 3":          {Replicas: 1},
+		"is to be 123456789": {Settings: map[string]string{"retention.ms": "123456789"}},
 	} {
-		_, err = r.mirror(alter).PlanRestore(t.Context(), got(archive.Open(t.Context(), s, "", time.Time{})), RestoreOptions{})
+		_, err = r.restore(s, other)
 		r.Fails(err, want)
 	}
-	_, err = r.mirror(func(c *Config) { c.Source = nil }).PlanPromotion(t.Context())
+	_, err = got(New(Config{Target: r.Target, Timeout: 20 * time.Second})).PlanPromotion(t.Context())
 	r.Fails(err, "topic t is unfinished")
-	_, err = r.mirror(func(c *Config) { c.Source = r.Target }).Backup(t.Context(), directory(t.TempDir()), new(Work))
+	_, err = Take(t.Context(), r.options(r.Target), directory(t.TempDir()), new(Work))
 	r.Fails(err, "topic t is unfinished")
 	leader := r.To.Leader("t", 0)
 	got(r.restore(hooked{s, sync.OnceValue(func() error { r.To.Kill(leader); r.To.StartNode(leader); return nil })}, RestoreOptions{}))
@@ -240,7 +266,7 @@ func TestRestoreLeavesTheDefaultsOfOtherTopics(t *testing.T) {
 	r.Create(r.Source, "t")
 	r.Create(r.Target, "kept")
 	done := got(r.restore(r.backup(), RestoreOptions{}))
-	if set := got(r.mirror().target.ownSettings(t.Context(), client.ClusterResource())); set["log.retention.ms"] != "" || !strings.Contains(fmt.Sprint(done.Notes), "log.retention.ms") {
+	if set := got(r.on(r.Target).ownSettings(t.Context(), client.ClusterResource())); set["log.retention.ms"] != "" || !strings.Contains(fmt.Sprint(done.Notes), "log.retention.ms") {
 		t.Error(set, done.Notes)
 	}
 }
@@ -269,10 +295,10 @@ func TestRestoreOfAQueuesTopic(t *testing.T) {
 	r.Create(r.Source, "t")
 	r.Create(r.Source, "u")
 	r.Produce(r.Source, "u", "a=1")
-	r.Must(r.mirror(func(c *Config) { c.Target = r.Source }).writeCommits(ctx, "jobs", true, toolstest.At("t", 0)))
-	s := r.backup(func(c *Config) { c.Topics = []string{"*"} })
+	r.startQueue("t", 0)
+	s := r.backup(func(c *Options) { c.Topics = []string{"*"} })
 	got(r.restore(s, RestoreOptions{}, "t"))
-	if set := got(r.mirror().target.ownSettings(ctx, jobs)); set[protocol.DeliveryLimitKey] != "7" {
+	if set := got(r.on(r.Target).ownSettings(ctx, jobs)); set[protocol.DeliveryLimitKey] != "7" {
 		t.Error(set)
 	}
 

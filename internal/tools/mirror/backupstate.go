@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,133 +12,212 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/configs"
-	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/schemacopy"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/admin"
 )
 
-// readState reads all of the source's metadata but its topics, as far as the source has the APIs.
-func (m *Mirror) readState(ctx context.Context) (s archive.State, err error) {
-	versions, err := m.source.versions(ctx)
+// readState reads all of the cluster's metadata but its topics and schemas.
+func (s *saver) readState(ctx context.Context) (archive.State, error) {
+	versions, err := s.cluster.Versions(ctx)
 	if err != nil {
-		return s, err
+		return archive.State{}, err
 	}
-	has := func(key kmsg.Key, version int16) bool {
-		return slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == int16(key) && k.MaxVersion >= version })
+
+	state := archive.State{Security: &archive.Security{Authorizer: metadata.AuthorizerOff.String()}}
+	err = s.fillState(ctx, &state, versions)
+
+	// What has been read gets its notes, also if the rest has failed.
+	s.dropUnportable(state.ClusterSettings)
+	if slices.ContainsFunc(state.Security.Users, lacksCredentials) {
+		s.notef("this cluster does not hand out its users' credentials, so the backup has only their names")
 	}
-	s.Security = &archive.Security{Authorizer: metadata.AuthorizerOff.String()}
-	if has(kmsg.DescribeUserSCRAMCredentials, 0) {
-		s.Security.Users, err = m.source.storedUsers(ctx)
-	}
-	if err == nil && has(kmsg.DescribeACLs, 0) && has(kmsg.DescribeClientQuotas, 0) {
-		err = m.source.addAccess(ctx, s.Security)
-	}
-	if err == nil && has(kmsg.ListConfigResources, 1) {
-		s.GroupSettings, err = m.source.groupSettings(ctx)
-	}
-	if err == nil {
-		s.ClusterSettings, err = m.source.ownSettings(ctx, client.ClusterResource())
-	}
-	for _, key := range sortedKeys(s.ClusterSettings) {
-		if !configs.IsPortable(key) {
-			delete(s.ClusterSettings, key)
-			m.notef("the cluster's setting %s is not backed up: it belongs to these brokers, or has no effect in Millrace", key)
-		}
-	}
-	if slices.ContainsFunc(s.Security.Users, func(u tags.StoredUser) bool { return len(u.Verifiers) == 0 }) {
-		m.notef("this cluster does not hand out its users' credentials, so the backup has only their names")
-	}
-	return s, err
+	return state, err
 }
 
-// ownSettings returns the keys that are set on a group, or for the whole cluster.
-func (c *cluster) ownSettings(ctx context.Context, r client.Resource) (map[string]string, error) {
-	own, source := map[string]string{}, client.SourceGroup
-	if r == client.ClusterResource() {
-		source = client.SourceCluster
-	}
-	return own, c.do(ctx, "read the settings of the "+r.String(), func(ctx context.Context) error {
-		settings, err := c.Admin().DescribeConfigs(ctx, r)
-		for _, s := range settings {
-			if s.Source == source {
-				own[s.Key] = s.Value
-			}
-		}
-		return err
-	})
-}
-
-func (c *cluster) groupSettings(ctx context.Context) (map[string]map[string]string, error) {
-	all := map[string]map[string]string{}
-	err := c.do(ctx, "list the groups that have settings", func(ctx context.Context) error {
-		request := kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}}
-		response, err := request.RequestWith(ctx, c.Kgo())
+// fillState reads the parts of the state for which the cluster has the APIs.
+func (s *saver) fillState(ctx context.Context, state *archive.State, versions *kmsg.ApiVersionsResponse) (err error) {
+	if hasAPI(versions, kmsg.DescribeUserSCRAMCredentials, 0) {
+		state.Security.Users, err = s.readUsers(ctx)
 		if err != nil {
 			return err
 		}
-		for _, r := range response.ConfigResources {
-			all[r.Name] = nil
-		}
-		return kerr.ErrorForCode(response.ErrorCode)
-	})
-	for name := range all {
-		if err == nil {
-			all[name], err = c.ownSettings(ctx, client.GroupResource(name))
+	}
+
+	if hasAPI(versions, kmsg.DescribeACLs, 0) && hasAPI(versions, kmsg.DescribeClientQuotas, 0) {
+		if err := s.fillAccess(ctx, state.Security); err != nil {
+			return err
 		}
 	}
-	return all, err
+
+	if hasAPI(versions, kmsg.ListConfigResources, 1) {
+		state.GroupSettings, err = s.readGroupSettings(ctx)
+		if err != nil {
+			return err
+		}
+	}
+
+	state.ClusterSettings, err = s.ownSettings(ctx, client.ClusterResource())
+	return err
 }
 
-func (c *cluster) storedUsers(ctx context.Context) (users []tags.StoredUser, err error) {
-	err = c.do(ctx, "read the users", func(ctx context.Context) error {
+func hasAPI(versions *kmsg.ApiVersionsResponse, key kmsg.Key, version int16) bool {
+	return slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
+		return k.ApiKey == int16(key) && k.MaxVersion >= version
+	})
+}
+
+func lacksCredentials(u tags.StoredUser) bool { return len(u.Verifiers) == 0 }
+
+// dropUnportable deletes the cluster's settings that another cluster cannot use.
+func (s *saver) dropUnportable(settings map[string]string) {
+	for _, key := range sortedKeys(settings) {
+		if !configs.IsPortable(key) {
+			delete(settings, key)
+			s.notef("the cluster's setting %s is not backed up: it belongs to these brokers, or has no effect in Millrace", key)
+		}
+	}
+}
+
+// readUsers returns the stored users, with their credentials if the cluster hands those out.
+func (s *saver) readUsers(ctx context.Context) (users []tags.StoredUser, err error) {
+	err = s.cluster.Do(ctx, "read the users", func(ctx context.Context) error {
 		var request kmsg.DescribeUserSCRAMCredentialsRequest
 		request.UnknownTags.Set(tags.Verifiers, nil)
-		response, err := request.RequestWith(ctx, c.Kgo())
+		response, err := request.RequestWith(ctx, s.cluster.Kgo())
 		if err != nil {
 			return err
 		}
-		users, err = nil, rejection(kerr.ErrorForCode(response.ErrorCode), *cmp.Or(response.ErrorMessage, new("")))
-		for _, r := range response.Results {
-			u := tags.StoredUser{Name: r.User, Superuser: tags.Has(&r.UnknownTags, tags.Superuser)}
-			if field := tags.Get(&r.UnknownTags, tags.Verifiers); field != nil {
-				err = cmp.Or(err, json.Unmarshal(field, &u.Verifiers))
-			}
-			users = append(users, u)
+		if err := rejectionOf(response.ErrorCode, response.ErrorMessage); err != nil {
+			return err
 		}
+
+		users, err = decodeUsers(response.Results)
 		return err
 	})
-	if errors.Is(err, kerr.UnsupportedVersion) { // below the cluster level of users
+
+	if errors.Is(err, kerr.UnsupportedVersion) {
+		// The cluster is below the level of users.
 		return nil, nil
 	}
 	return users, err
 }
 
-// status is nil for Kafka.
-func (c *cluster) status(ctx context.Context) (status *tags.BrokerStatus, err error) {
-	err = c.do(ctx, "read the broker's status", func(ctx context.Context) (err error) {
-		status, _, err = ops.Status(ctx, c.Kgo())
-		return err
-	})
-	return status, err
+func decodeUsers(results []kmsg.DescribeUserSCRAMCredentialsResponseResult) (users []tags.StoredUser, _ error) {
+	for _, r := range results {
+		u := tags.StoredUser{Name: r.User, Superuser: tags.Has(&r.UnknownTags, tags.Superuser)}
+		if field := tags.Get(&r.UnknownTags, tags.Verifiers); field != nil {
+			if err := json.Unmarshal(field, &u.Verifiers); err != nil {
+				return nil, err
+			}
+		}
+		users = append(users, u)
+	}
+	return users, nil
 }
 
-func (c *cluster) addAccess(ctx context.Context, s *archive.Security) error {
-	a, err := c.readAccess(ctx, "")
+// fillAccess reads the ACLs, the quotas, and whether the ACLs are enforced.
+func (s *saver) fillAccess(ctx context.Context, security *archive.Security) error {
+	access, err := s.cluster.ReadAccess(ctx, "")
 	if err != nil {
 		return err
 	}
-	for _, acl := range a.acls {
-		s.ACLs = append(s.ACLs, archive.ACL{Principal: acl.Principal, Host: acl.Host, Deny: acl.Deny, Operation: int8(acl.Operation),
-			ResourceType: int8(acl.ResourceType), Resource: acl.Resource, Prefixed: acl.Prefixed})
+	for _, acl := range access.ACLs {
+		security.ACLs = append(security.ACLs, archivedACL(acl))
 	}
-	for _, entity := range sortedKeys(a.quotas) {
-		s.Quotas = append(s.Quotas, archive.Quota{Entity: a.quotas[entity].Entity, Values: a.quotas[entity].Values})
+	for _, entity := range sortedKeys(access.Quotas) {
+		q := access.Quotas[entity]
+		security.Quotas = append(security.Quotas, archive.Quota{Entity: q.Entity, Values: q.Values})
 	}
-	status, err := c.status(ctx)
-	if status != nil && status.Security != nil {
-		s.Authorizer = status.Security.Authorizer
-	} else if !a.noAuthorizer {
-		s.Authorizer = metadata.AuthorizerEnforce.String()
+
+	status, err := s.brokerStatus(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	switch {
+	case status != nil && status.Security != nil:
+		security.Authorizer = status.Security.Authorizer
+	case !access.NoAuthorizer:
+		// Kafka names no mode, and enforces its ACLs if it has an authorizer.
+		security.Authorizer = metadata.AuthorizerEnforce.String()
+	}
+	return nil
+}
+
+func archivedACL(acl admin.ACL) archive.ACL {
+	return archive.ACL{
+		Principal:    acl.Principal,
+		Host:         acl.Host,
+		Deny:         acl.Deny,
+		Operation:    int8(acl.Operation),
+		ResourceType: int8(acl.ResourceType),
+		Resource:     acl.Resource,
+		Prefixed:     acl.Prefixed,
+	}
+}
+
+// readGroupSettings returns the settings of all groups that have any.
+func (s *saver) readGroupSettings(ctx context.Context) (map[string]map[string]string, error) {
+	var names []string
+	err := s.cluster.Do(ctx, "list the groups that have settings", func(ctx context.Context) error {
+		request := kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}}
+		response, err := request.RequestWith(ctx, s.cluster.Kgo())
+		if err != nil {
+			return err
+		}
+
+		for _, r := range response.ConfigResources {
+			names = append(names, r.Name)
+		}
+		return kerr.ErrorForCode(response.ErrorCode)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.settingsOfGroups(ctx, names)
+}
+
+// readQueueSettings returns the settings of the share groups that have offsets.
+func (s *saver) readQueueSettings(ctx context.Context, groups map[string]*GroupOffsets) (map[string]map[string]string, error) {
+	var names []string
+	for name, g := range groups {
+		if g.Share && len(g.Commits) > 0 {
+			names = append(names, name)
+		}
+	}
+	return s.settingsOfGroups(ctx, names)
+}
+
+func (s *saver) settingsOfGroups(ctx context.Context, names []string) (map[string]map[string]string, error) {
+	all := map[string]map[string]string{}
+	for _, name := range names {
+		settings, err := s.ownSettings(ctx, client.GroupResource(name))
+		if err != nil {
+			return nil, err
+		}
+		all[name] = settings
+	}
+	return all, nil
+}
+
+// readSchemas returns the registry, or nil if the backup has none.
+func (s *saver) readSchemas(ctx context.Context) (*schemas.Dump, error) {
+	has, err := s.cluster.HasRegistry(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !has || s.noSchemas {
+		return nil, nil
+	}
+
+	dump, err := s.cluster.ReadSchemas(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if dump != nil && dump.Hidden > 0 {
+		s.note(schemacopy.HiddenNote(dump))
+	}
+	return dump, nil
 }

@@ -9,14 +9,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 )
-
-// Work counts the offsets that a promotion has yet to copy, or a comparison to read.
-type Work struct{ Copy, Compare atomic.Int64 }
 
 // comparison compares one partition on both sides. It shares no code with the copier, so that a
 // mistake there cannot hide itself.
@@ -24,8 +20,8 @@ type comparison struct {
 	m              *Mirror
 	topic          *Topic
 	partition      partition
-	source, target span
-	common         span // what is compared
+	source, target Span
+	common         Span // what is compared
 	work           *Work
 	reached        int64 // the offset up to which work is counted down
 
@@ -37,34 +33,34 @@ type comparison struct {
 // compareAll runs a comparison for each partition of the topics. work may be nil.
 func (m *Mirror) compareAll(ctx context.Context, topics []*Topic, work *Work, run func(*comparison, context.Context) error) (all []*comparison, _ error) {
 	// The target comes first, so that a mirror that runs cannot take it beyond the source's end.
-	targets, err := m.target.spans(ctx, partitionsOf(topics, (*Topic).shared)...)
+	targets, err := m.target.Spans(ctx, partitionsOf(topics, (*Topic).shared)...)
 	if err != nil {
 		return nil, err
 	}
-	sources, err := m.source.spans(ctx, partitionsOf(topics, (*Topic).all)...)
+	sources, err := m.source.Spans(ctx, partitionsOf(topics, (*Topic).all)...)
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range topics {
 		for _, p := range partitionsOf([]*Topic{t}, (*Topic).all) {
 			c := &comparison{m: m, topic: t, partition: p, source: sources[p], target: targets[p], work: cmp.Or(work, new(Work))}
-			c.common = span{max(c.source.start, c.target.start), c.source.end}
+			c.common = Span{Start: max(c.source.Start, c.target.Start), End: c.source.End}
 			if t.State == Copy {
-				c.common.end = min(c.source.end, c.target.end)
+				c.common.End = min(c.source.End, c.target.End)
 			}
 			if t.onlyCompacted() {
-				c.common.start = min(c.source.start, c.target.start)
+				c.common.Start = min(c.source.Start, c.target.Start)
 			}
-			c.reached = min(c.common.start, c.common.end)
-			c.work.Compare.Add(c.common.end - c.reached)
+			c.reached = min(c.common.Start, c.common.End)
+			c.work.Compare.Add(c.common.End - c.reached)
 			all = append(all, c)
 		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallel)
+	g.SetLimit(Parallel)
 	for _, c := range all {
 		g.Go(func() error {
-			defer c.reach(c.common.end)
+			defer c.reach(c.common.End)
 			return run(c, ctx)
 		})
 	}
@@ -81,8 +77,8 @@ func (c *comparison) reach(offset int64) {
 // walk reads both sides from an offset to the first difference. It calls visit for each offset with
 // a record, and with nil for a side that has none.
 func (c *comparison) walk(ctx context.Context, from int64, visit func(source, target *kgo.Record)) error {
-	source := reader{cluster: c.m.source, partition: c.partition, span: span{c.source.start, c.common.end}, next: from}
-	target := reader{cluster: c.m.target, partition: c.partition, span: span{c.target.start, min(c.common.end, c.target.end)}, next: from}
+	source := reader{cluster: c.m.source, partition: c.partition, Span: Span{Start: c.source.Start, End: c.common.End}, next: from}
+	target := reader{cluster: c.m.target, partition: c.partition, Span: Span{Start: c.target.Start, End: min(c.common.End, c.target.End)}, next: from}
 	expires := !c.topic.onlyCompacted()
 	for c.equal, c.difference = 0, ""; c.difference == ""; {
 		s, err := source.peek(ctx)
@@ -110,7 +106,7 @@ func (c *comparison) walk(ctx context.Context, from int64, visit func(source, ta
 		}
 		c.at = cmp.Or(s, t).Offset
 		c.reach(c.at)
-		if !expires || c.at >= max(source.start, target.start) {
+		if !expires || c.at >= max(source.Start, target.Start) {
 			visit(s, t)
 		}
 	}
@@ -140,14 +136,15 @@ const (
 
 // allRecords compares each record, or in a compacted topic the last one of each key.
 func (c *comparison) allRecords(ctx context.Context) error {
-	if c.topic.State == Copy && c.target.end > c.source.end {
-		c.at, c.difference = c.source.end, fmt.Sprintf("the source was truncated: it ends here, and the target at %d", c.target.end)
+	if c.topic.State == Copy && c.target.End > c.source.End {
+		c.at = c.source.End
+		c.difference = fmt.Sprintf("the source was truncated: it ends here, and the target at %d", c.target.End)
 		return nil
 	}
 	if c.topic.compacted() {
 		return c.lastValues(ctx)
 	}
-	return c.walk(ctx, c.common.start, func(s, t *kgo.Record) {
+	return c.walk(ctx, c.common.Start, func(s, t *kgo.Record) {
 		if t == nil {
 			c.difference = targetLacks
 		} else if s == nil {
@@ -159,15 +156,15 @@ func (c *comparison) allRecords(ctx context.Context) error {
 // lastRecords finds where the source's last records begin to be missing on the target. It goes back
 // from the end in growing steps, until it meets a record that both sides have.
 func (c *comparison) lastRecords(ctx context.Context) error {
-	compacted := c.topic.target.hasPolicy("compact")
+	compacted := c.topic.target.HasPolicy("compact")
 	for back := int64(1); ; back *= 8 {
-		from := max(c.common.end-back, c.common.start)
+		from := max(c.common.End-back, c.common.Start)
 		err := c.walk(ctx, from, func(s, t *kgo.Record) {
-			if t == nil && (!compacted || s.Offset >= c.target.end) {
+			if t == nil && (!compacted || s.Offset >= c.target.End) {
 				c.difference = targetLacks
 			}
 		})
-		if err != nil || c.equal > 0 || from == c.common.start {
+		if err != nil || c.equal > 0 || from == c.common.Start {
 			return err
 		}
 	}
@@ -190,7 +187,7 @@ func (c *comparison) lastValues(ctx context.Context) error {
 	const top = ^uint64(0)
 	for low := uint64(0); ; {
 		high, doubtful := top, map[keyHash]lastOffsets{}
-		err := c.walk(ctx, c.common.start, func(s, t *kgo.Record) {
+		err := c.walk(ctx, c.common.Start, func(s, t *kgo.Record) {
 			r := cmp.Or(s, t)
 			switch key := hashKey(r); {
 			case r.Key == nil, key.high < low, key.high > high: // compaction drops a record without a key
@@ -224,7 +221,7 @@ func (c *comparison) settle(ctx context.Context, doubtful map[keyHash]lastOffset
 		}
 		return r.Offset
 	}
-	err := c.walk(ctx, c.common.start, func(s, t *kgo.Record) {
+	err := c.walk(ctx, c.common.Start, func(s, t *kgo.Record) {
 		key := hashKey(cmp.Or(s, t))
 		if last, found := doubtful[key]; found {
 			doubtful[key] = lastOffsets{after(last.source, s), after(last.target, t)}
@@ -250,15 +247,15 @@ func (c *comparison) settle(ctx context.Context, doubtful map[keyHash]lastOffset
 
 // dropOverwritten forgets the keys that have a record beyond what is compared: that lets compaction
 // remove their earlier ones.
-func (c *comparison) dropOverwritten(ctx context.Context, side *cluster, doubtful map[keyHash]lastOffsets) error {
+func (c *comparison) dropOverwritten(ctx context.Context, side *Cluster, doubtful map[keyHash]lastOffsets) error {
 	if side == c.m.target && c.partition.Index >= c.topic.shared() {
 		return nil
 	}
-	spans, err := side.spans(ctx, c.partition)
+	spans, err := side.Spans(ctx, c.partition)
 	if err != nil {
 		return err
 	}
-	for later := (reader{cluster: side, partition: c.partition, span: spans[c.partition], next: c.common.end}); len(doubtful) > 0; later.pop() {
+	for later := (reader{cluster: side, partition: c.partition, Span: spans[c.partition], next: c.common.End}); len(doubtful) > 0; later.pop() {
 		r, err := later.peek(ctx)
 		if r == nil {
 			return err
@@ -269,9 +266,9 @@ func (c *comparison) dropOverwritten(ctx context.Context, side *cluster, doubtfu
 }
 
 func (c *comparison) problem() *Error {
-	e := problem("%s differs at offset %d: %s", c.partition, c.at, c.difference)
+	e := Problemf("%s differs at offset %d: %s", c.partition, c.at, c.difference)
 	if c.topic.State == Writable {
-		return e.advise("the target's topic is no copy now; see: millrace mirror status")
+		return e.Advise("the target's topic is no copy now; see: millrace mirror status")
 	}
-	return e.advise("delete the target's topic, and let millrace mirror run copy it again")
+	return e.Advise("delete the target's topic, and let millrace mirror run copy it again")
 }

@@ -54,10 +54,10 @@ func TestPromoteRefusesAGroupThatCannotGetItsOffsets(t *testing.T) {
 
 func TestDrainedShareGroupStartsAtTheEnd(t *testing.T) {
 	done, busy, other := partition{Topic: "done"}, partition{Topic: "busy"}, partition{Topic: "not selected"}
-	g := &group{commits: map[partition]commit{done: {offset: 4}, busy: {offset: 4}}, drained: []partition{done, other}}
-	rest{map[partition]int64{done: 9, busy: 9}, map[string]*group{"q": g}}.skipAcknowledged()
-	if len(g.commits) != 2 || g.commits[done].offset != 9 || g.commits[busy].offset != 4 {
-		t.Errorf("the starts are %v", g.commits)
+	g := &GroupOffsets{Commits: map[partition]Commit{done: {Offset: 4}, busy: {Offset: 4}}, Drained: []partition{done, other}}
+	rest{map[partition]int64{done: 9, busy: 9}, map[string]*GroupOffsets{"q": g}}.skipAcknowledged()
+	if len(g.Commits) != 2 || g.Commits[done].Offset != 9 || g.Commits[busy].Offset != 4 {
+		t.Errorf("the starts are %v", g.Commits)
 	}
 }
 
@@ -74,15 +74,15 @@ func TestEachSideKeepsItsFence(t *testing.T) {
 	}
 	m := r.mirror(func(c *Config) { c.ACLs, c.Note = true, func(text string) { notes <- text } })
 	own, revoked := deny("*", kmsg.ACLOperationWrite, "archive"), deny("billing", kmsg.ACLOperationWrite, "t")
-	r.Must(m.target.service().CreateACLs(ctx, own))
-	r.Must(m.source.service().CreateACLs(ctx, revoked))
+	r.Must(m.target.Service().CreateACLs(ctx, own))
+	r.Must(m.source.Service().CreateACLs(ctx, revoked))
 	run := r.run(m)
-	r.Must(m.source.service().CreateACLs(ctx, deny("*", kmsg.ACLOperationWrite, "t")))
+	r.Must(m.source.Service().CreateACLs(ctx, deny("*", kmsg.ACLOperationWrite, "t")))
 	told("is not copied")
 	r.settle(run)
 	got(r.promote(m, true))
 	told("the target has the ACL " + revoked.String())
-	if have := got(m.target.readAccess(ctx, "")).acls; !slices.Equal(have, []admin.ACL{own, revoked}) {
+	if have := got(m.target.ReadAccess(ctx, "")).ACLs; !slices.Equal(have, []admin.ACL{own, revoked}) {
 		t.Errorf("the target has %v", have)
 	}
 }
@@ -93,13 +93,13 @@ func TestACLsDoNotLockTheMirrorOut(t *testing.T) {
 	super := r.mirror(func(c *Config) { c.Target = secure.Client() })
 	m := r.mirror(func(c *Config) { c.Target = secure.Client(secure.CreateUser("mirror").Login()) })
 	all := admin.ACL{Principal: "User:*", Operation: kmsg.ACLOperationAll, ResourceType: kmsg.ACLResourceTypeCluster}
-	r.Must(super.target.service().CreateACLs(ctx, all))
+	r.Must(super.target.Service().CreateACLs(ctx, all))
 	_, err := m.planAccess(ctx, &survey{})
 	r.Fails(err, "User:mirror needs the target's ACL")
 
-	r.Must(m.source.service().CreateACLs(ctx, all, deny("billing", kmsg.ACLOperationDelete, "t")))
+	r.Must(m.source.Service().CreateACLs(ctx, all, deny("billing", kmsg.ACLOperationDelete, "t")))
 	got(m.planAccess(ctx, &survey{}))
-	r.Must(m.source.service().CreateACLs(ctx, deny("*", kmsg.ACLOperationDelete, "t")))
+	r.Must(m.source.Service().CreateACLs(ctx, deny("*", kmsg.ACLOperationDelete, "t")))
 	_, err = m.planAccess(ctx, &survey{})
 	r.Fails(err, "could lock User:mirror out")
 	got(super.planAccess(ctx, &survey{}))

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/client"
 )
 
-// Side is one of the two clusters.
+// Side is the role of a cluster in a transfer.
 type Side string
 
 // The sides.
@@ -46,35 +46,39 @@ func (e *Error) MarshalJSON() ([]byte, error) {
 // Line returns the error and its remedy as one sentence.
 func (e *Error) Line() string { return strings.TrimSuffix(e.Error()+"; "+e.Remedy, "; ") }
 
-func problem(format string, args ...any) *Error { return &Error{Err: fmt.Errorf(format, args...)} }
+// Problemf returns an error that is no failure of a request, and so has no side.
+func Problemf(format string, args ...any) *Error { return &Error{Err: fmt.Errorf(format, args...)} }
 
-func (e *Error) advise(remedy string) *Error {
+// Advise sets the remedy, and returns e.
+func (e *Error) Advise(remedy string) *Error {
 	e.Remedy = remedy
 	return e
 }
 
-// asError returns err as an *Error; nil stays nil.
-func asError(err error) *Error {
+// AsError returns err as an *Error; nil stays nil.
+func AsError(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok || err == nil {
 		return e
 	}
 	return &Error{Err: err}
 }
 
-// rights is the remedy for a denial. It names all rights, since one alone leads to the next denial.
-var rights = map[Side]string{
-	Source: "on the source, allow the mirror's user Read and DescribeConfigs on the topics, Describe on the groups, and for --acls Describe and DescribeConfigs on the cluster",
-	Target: "log in to the target as a superuser, or allow the mirror's user All on the topics and the groups, and for --acls on the cluster, with: millrace acl add",
+// Rights returns the remedy for a denial. It names all rights, since one alone leads to the next denial.
+func (s Side) Rights() string {
+	if s == Source {
+		return "on the source, allow the mirror's user Read and DescribeConfigs on the topics, Describe on the groups, and for --acls Describe and DescribeConfigs on the cluster"
+	}
+	return "log in to the target as a superuser, or allow the mirror's user All on the topics and the groups, and for --acls on the cluster, with: millrace acl add"
 }
 
-// failed is the error of a request to this side.
-func (s Side) failed(what string, err error) *Error {
+// Failed returns the error of a request to this side.
+func (s Side) Failed(what string, err error) *Error {
 	e := &Error{Side: s, Err: fmt.Errorf("%s: %w", what, err)}
 	switch typed := client.Typed(err); {
 	case errors.As(typed, new(*client.SecurityError)):
 		e.Remedy = fmt.Sprintf("check TLS and the login for the %s", s)
 	case errors.Is(typed, client.ErrDenied):
-		e.Remedy = rights[s]
+		e.Remedy = s.Rights()
 	case errors.Is(err, kerr.InvalidReplicationFactor):
 		e.Remedy = "choose fewer replicas with -r"
 	case client.Retryable(typed):
@@ -85,16 +89,21 @@ func (s Side) failed(what string, err error) *Error {
 	return e
 }
 
-// rejection gives an error code the broker's message, if there is one; nil stays nil.
-func rejection(err error, message string) error {
+// Rejection gives an error code the broker's message, if there is one; nil stays nil.
+func Rejection(err error, message string) error {
 	if code, ok := err.(*kerr.Error); ok {
 		return &client.KafkaError{Code: code.Code, Name: code.Message, Message: cmp.Or(message, code.Description), Partition: -1}
 	}
 	return err
 }
 
-// some lists the first few items of what may be thousands.
-func some(items []string) string {
+// UnfinishedRestore is the error for a topic that a restore has begun, and has not made writable.
+func UnfinishedRestore(topic string) *Error {
+	return Problemf("the restore of topic %s is unfinished", topic)
+}
+
+// Some lists the first few items of what may be thousands.
+func Some(items []string) string {
 	const few = 5
 	if len(items) > few {
 		return fmt.Sprintf("%s and %d more", strings.Join(items[:few], ", "), len(items)-few)

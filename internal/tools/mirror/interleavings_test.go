@@ -13,7 +13,7 @@ import (
 func (r *rig) compact(m *Mirror, topic string, first int64) {
 	r.Await("compaction", func() bool {
 		p := partition{Topic: topic}
-		all := reader{cluster: m.source, partition: p, span: got(m.source.spans(r.Context(), p))[p]}
+		all := reader{cluster: m.source, partition: p, Span: got(m.source.Spans(r.Context(), p))[p]}
 		if got(all.peek(r.Context())).Offset >= first {
 			return true
 		}
@@ -43,7 +43,7 @@ func TestPromoteRefusesAMissedTombstone(t *testing.T) {
 	r.Produce(r.Source, "u", "a=2 b=2 c=2 doomed")
 	r.Await("the tombstone to expire", func() bool {
 		r.Produce(r.Source, "u", "filler=x")
-		tombstone := reader{cluster: m.source, partition: partition{Topic: "u"}, span: span{9, 10}}
+		tombstone := reader{cluster: m.source, partition: partition{Topic: "u"}, Span: Span{Start: 9, End: 10}}
 		return got(tombstone.peek(t.Context())) == nil
 	})
 	_, err := r.promote(m, true)

@@ -6,7 +6,6 @@
 //	plan, err := m.Plan(ctx)
 //	err = m.NewRunner().Run(ctx)
 //
-// [Mirror.Backup] and [Mirror.Restore] follow the same rules, with an archive as one of the sides.
 // Package copier moves the records. docs/internals/mirror.md has the reasons for the rules.
 package mirror
 
@@ -23,8 +22,7 @@ import (
 
 // Config configures a Mirror.
 type Config struct {
-	// Source and Target belong to the caller. Source is nil for a restore and for a promotion that
-	// accepts loss, and Target for a backup.
+	// Source and Target belong to the caller. Source is nil for a promotion that accepts loss.
 	Source, Target *client.Client
 	// Topics, Exclude and Groups are patterns with * and ?. Empty Topics and Groups select all.
 	Topics, Exclude, Groups []string
@@ -46,18 +44,18 @@ type Config struct {
 
 // Check rejects patterns and settings that no cluster could satisfy.
 func (c Config) Check() error {
-	if err := checkPatterns(slices.Concat(c.Topics, c.Exclude)); err != nil {
+	if err := CheckPatterns(slices.Concat(c.Topics, c.Exclude)); err != nil {
 		return err
 	}
-	return checkOverrides(c.Settings)
+	return CheckOverrides(c.Settings)
 }
 
 // Mirror is a source, a target, and a selection of topics and groups.
 type Mirror struct {
-	config                  Config
-	source, target          *cluster
-	topics, exclude, groups patterns
-	schemas                 *ops.Shared // copies their changes
+	config         Config
+	source, target *Cluster
+	selection      Selection
+	schemas        *ops.Shared // copies their changes
 
 	// Tests lower these.
 	tick    time.Duration // between two looks at what the mirror waits for
@@ -65,15 +63,16 @@ type Mirror struct {
 	maxKeys int           // that the comparison of one compacted partition holds
 }
 
-// parallel is how many topics or partitions the mirror creates or compares at a time.
-const parallel = 4
-
 // New returns a Mirror. It sends no request.
 func New(c Config) (*Mirror, error) {
 	m := &Mirror{
-		config: c, source: &cluster{Source, c.Source, c.Timeout}, target: &cluster{Target, c.Target, c.Timeout},
-		topics: compile(c.Topics), exclude: compile(c.Exclude), groups: compile(c.Groups),
-		tick: 200 * time.Millisecond, round: 5 * time.Second, maxKeys: 400_000,
+		config:    c,
+		source:    &Cluster{Side: Source, Client: c.Source, Timeout: c.Timeout},
+		target:    &Cluster{Side: Target, Client: c.Target, Timeout: c.Timeout},
+		selection: NewSelection(c.Topics, c.Exclude, c.Groups),
+		tick:      200 * time.Millisecond,
+		round:     5 * time.Second,
+		maxKeys:   400_000,
 	}
 	m.schemas = ops.NewShared((&schemaFollower{m: m}).follow)
 	return m, c.Check()
@@ -87,3 +86,5 @@ func (m *Mirror) copierConfig() copier.Config {
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+type partition = copier.Partition

@@ -24,7 +24,7 @@ func TestTopicsAndGroupsFollow(t *testing.T) {
 	r.Must(r.Source.Admin().ConfigureQueue(ctx, "q", client.QueueSpec{DeliveryLimit: 3}))
 	r.Must(got(r.Source.Admin().Kadm().AlterShareGroupOffsets(ctx, "q", toolstest.At("t", 2))).Error())
 	m := r.mirror()
-	if p := got(m.Plan(ctx)); len(p.Topics) != 1 || p.Topics[0].Lag != 3 || len(p.Groups) != 2 || len(got(m.target.list(ctx, m.selects)).topics) > 0 {
+	if p := got(m.Plan(ctx)); len(p.Topics) != 1 || p.Topics[0].Lag != 3 || len(p.Groups) != 2 || len(got(m.target.List(ctx, m.selection.Selects)).Topics) > 0 {
 		t.Fatalf("the plan is %+v, or it has created a topic", p)
 	}
 	run := r.run(m)
@@ -43,8 +43,8 @@ func TestTopicsAndGroupsFollow(t *testing.T) {
 	r.Must(r.Source.Admin().AlterConfigs(ctx, client.TopicResource("t"), client.DeleteConfig("compression.type"), client.SetConfig("max.message.bytes", "5000")))
 	r.Must(r.Source.Admin().Grow(ctx, "t", 3))
 	r.Await("the changes", func() bool {
-		l := got(m.target.describe(ctx, m.selects)).topics["t"]
-		return l.partitions == 3 && !l.own["compression.type"] && l.values["max.message.bytes"] == "5000" && l.values["retention.ms"] == "-1"
+		l := got(m.target.Describe(ctx, m.selection.Selects)).Topics["t"]
+		return l.Partitions == 3 && !l.Own["compression.type"] && l.Values["max.message.bytes"] == "5000" && l.Values["retention.ms"] == "-1"
 	})
 	if v := got(m.Verify(ctx, new(Work))); len(v.Differences) > 0 || v.Topics[0].Equal != 3 {
 		t.Errorf("verify finds %v in %+v", v.Differences, v.Topics[0])
@@ -82,7 +82,7 @@ func TestOwnRetentionSurvives(t *testing.T) {
 	r.Fails(err, "give promote the same")
 	got(r.promote(run.m, true))
 	p := partition{Topic: "t"}
-	if s := got(m.target.spans(ctx, p))[p]; s != (span{0, 5}) || got(r.Target.Admin().Configs(ctx, "t"))["retention.ms"] != "-1" {
+	if s := got(m.target.Spans(ctx, p))[p]; s != (Span{Start: 0, End: 5}) || got(r.Target.Admin().Configs(ctx, "t"))["retention.ms"] != "-1" {
 		t.Errorf("the target has %v, or another retention", s)
 	}
 }
@@ -159,13 +159,13 @@ func TestACLsFollowUntilAPromotion(t *testing.T) {
 	acl := func(user string) admin.ACL {
 		return admin.ACL{Principal: "User:" + user, Host: "*", Operation: kmsg.ACLOperationRead, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "t"}
 	}
-	give := func(c *cluster, user string) {
-		r.Must(c.service().CreateACLs(ctx, acl(user)))
-		r.Must(c.service().AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{"user": user}, Set: map[string]float64{"producer_byte_rate": 1e9}}))
+	give := func(c *Cluster, user string) {
+		r.Must(c.Service().CreateACLs(ctx, acl(user)))
+		r.Must(c.Service().AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{"user": user}, Set: map[string]float64{"producer_byte_rate": 1e9}}))
 	}
 	has := func(want ...admin.ACL) {
 		t.Helper()
-		if a := got(m.target.readAccess(ctx, "")); !slices.Equal(a.acls, want) || len(a.quotas) != len(want) {
+		if a := got(m.target.ReadAccess(ctx, "")); !slices.Equal(a.ACLs, want) || len(a.Quotas) != len(want) {
 			t.Fatalf("the target has %v", a)
 		}
 	}
@@ -183,23 +183,23 @@ func TestACLsFollowUntilAPromotion(t *testing.T) {
 	has(acl("ANONYMOUS"), acl("billing"), acl("new"))
 
 	var a Access
-	r.Must(a.compareACLs(access{noAuthorizer: true}, access{acls: []admin.ACL{acl("kept")}}))
+	r.Must(a.compareACLs(StoredAccess{NoAuthorizer: true}, StoredAccess{ACLs: []admin.ACL{acl("kept")}}))
 	if len(a.Delete) > 0 {
 		t.Error("a source without an authorizer deletes the target's ACLs")
 	}
-	r.Fails(a.compareACLs(access{acls: []admin.ACL{{Principal: "Group:guests", Deny: true}}}, access{}), "cannot take")
+	r.Fails(a.compareACLs(StoredAccess{ACLs: []admin.ACL{{Principal: "Group:guests", Deny: true}}}, StoredAccess{}), "cannot take")
 }
 
 func TestSettingsOfAnOldKafka(t *testing.T) {
-	topic := Topic{source: &listed{
-		values: map[string]string{oldTimestampKey: "5000", "retention.ms": "-1", "segment.bytes": "100", "flush.ms": "5",
+	source := &Listed{
+		Values: map[string]string{OldTimestampKey: "5000", "retention.ms": "-1", "segment.bytes": "100", "flush.ms": "5",
 			"min.insync.replicas": "2", "vendor.key": "x", "remote.storage.enable": "true", "cleanup.policy": "archive"},
-		own: map[string]bool{"min.insync.replicas": true, "vendor.key": true, "remote.storage.enable": true},
-	}}
-	if topic.chooseSettings(nil) == nil {
+		Own: map[string]bool{"min.insync.replicas": true, "vendor.key": true, "remote.storage.enable": true},
+	}
+	if _, fault := ChooseSettings("t", source, nil); fault == nil {
 		t.Error("an unknown cleanup policy does not stop the topic")
 	}
-	fault := topic.chooseSettings(map[string]string{"cleanup.policy": "delete"})
+	topic, fault := ChooseSettings("t", source, map[string]string{"cleanup.policy": "delete"})
 	want := map[string]string{"message.timestamp.before.max.ms": "5000", "message.timestamp.after.max.ms": "5000", "retention.ms": "-1", "cleanup.policy": "delete"}
 	if fault != nil || !maps.Equal(topic.Settings, want) || len(topic.Skipped) != 4 {
 		t.Errorf("got %v, skipped %v: %v", topic.Settings, topic.Skipped, fault)

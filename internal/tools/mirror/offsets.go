@@ -3,75 +3,80 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-
-	"github.com/millrace/millrace/internal/tools/copier"
 )
 
-// heldOffsets are the source's groups at one time, and the high watermarks that were read after
-// them. The mirror writes the offsets once the target has reached those: the output that a job wrote
-// before it committed its input is then on the target too.
-type heldOffsets struct {
-	groups map[string]*group
-	ends   map[partition]int64
-	read   time.Time
-	fault  error // why groups are missing
+// OffsetCopy is the offsets of some groups, to be written to a target.
+type OffsetCopy struct {
+	// Groups are the source's.
+	Groups map[string]*GroupOffsets
+	// Ends has the partitions that get offsets, and the highest offset for each.
+	Ends map[partition]int64
+	// Seen has the source's offsets that were handled last, and is updated. It may be nil.
+	Seen map[string]*GroupOffsets
+	// BeforeNewShareGroup is called before a share group gets its first offsets. It may be nil.
+	BeforeNewShareGroup func(ctx context.Context, name string)
 }
 
-// ready reports whether the offsets may be written, and drops the partitions that have stopped.
-func (h *heldOffsets) ready(progress map[partition]copier.Progress) bool {
-	for p, end := range h.ends {
-		switch now, copied := progress[p]; {
-		case !copied || now.Stopped != nil || errors.Is(now.Waiting, copier.ErrAlone):
-			delete(h.ends, p)
-		// Only a later fetch shows that the offsets are not those of a truncated log.
-		case now.End < end || now.CaughtUp.Before(h.read):
-			return false
-		}
-	}
-	return true
-}
+// WriteOffsets writes the offsets of the groups that have no members here. It lowers an offset only if
+// the source's has fallen below the one in Seen: otherwise the group has moved, and has read on at the
+// target. One group's failure does not keep the others from their offsets.
+func (c *Cluster) WriteOffsets(ctx context.Context, o OffsetCopy) error {
+	target, failure := c.counterparts(ctx, o.Groups)
+	before := maps.Clone(o.Seen)
 
-// copyOffsets writes the groups' offsets in the partitions of ends, and not beyond those. It lowers an
-// offset only if the source's has fallen below the one in seen, which it updates: otherwise the
-// group has moved, and has read on at the target.
-func (m *Mirror) copyOffsets(ctx context.Context, source map[string]*group, ends map[partition]int64, seen map[string]*group) error {
-	target, failure := m.targetGroups(ctx, source)
-	before := maps.Clone(seen)
 	var mu sync.Mutex
-	forEach(sortedKeys(target), func(name string) {
-		from, to := source[name], target[name]
-		var err error
-		if offsets := offsetsToWrite(from, to, cmp.Or(before[name], from), ends); len(offsets) > 0 && !to.active {
-			if from.share && len(to.commits) == 0 && m.config.Source != nil {
-				m.copyQueueSettings(ctx, name)
-			}
-			err = m.writeCommits(ctx, name, from.share, offsets)
-		}
+	ForEach(sortedKeys(target), func(name string) {
+		err := c.writeGroup(ctx, o, name, target[name], before[name])
+
 		mu.Lock()
 		defer mu.Unlock()
-		if failure = cmp.Or(failure, err); err == nil {
-			seen[name] = from
+		failure = cmp.Or(failure, err)
+		if err == nil && o.Seen != nil {
+			o.Seen[name] = o.Groups[name]
 		}
 	})
 	return failure
 }
 
-func offsetsToWrite(source, target, before *group, ends map[partition]int64) (offsets kadm.Offsets) {
-	for p, want := range source.commits {
+// writeGroup writes the offsets that one group lacks. before is nil if none of its offsets were seen.
+func (c *Cluster) writeGroup(ctx context.Context, o OffsetCopy, name string, target, before *GroupOffsets) error {
+	source := o.Groups[name]
+	offsets := offsetsToWrite(source, target, cmp.Or(before, source), o.Ends)
+	if len(offsets) == 0 || target.Active {
+		return nil
+	}
+
+	if source.Share && len(target.Commits) == 0 && o.BeforeNewShareGroup != nil {
+		o.BeforeNewShareGroup(ctx, name)
+	}
+	return c.writeCommits(ctx, name, source.Share, offsets)
+}
+
+// offsetsToWrite returns the source's offsets that the target is to get, none of them beyond ends.
+func offsetsToWrite(source, target, before *GroupOffsets, ends map[partition]int64) (offsets kadm.Offsets) {
+	for p, want := range source.Commits {
 		end, copied := ends[p]
-		have, has := target.commits[p]
-		fell := want.offset < before.commits[p].offset
-		want.offset = min(want.offset, end)
-		if copied && (!has || want != have && (want.offset >= have.offset || fell)) {
-			// With an epoch of the source, a consumer would wait for the target's leader to reach it.
-			offsets.Add(kadm.Offset{Topic: p.Topic, Partition: p.Index, At: want.offset, Metadata: want.metadata, LeaderEpoch: -1})
+		if !copied {
+			continue
 		}
+		sourceFell := want.Offset < before.Commits[p].Offset
+		want.Offset = min(want.Offset, end)
+
+		have, has := target.Commits[p]
+		if has && have == want {
+			continue
+		}
+		if has && have.Offset > want.Offset && !sourceFell {
+			// The group has read on at the target.
+			continue
+		}
+
+		// With an epoch of the source, a consumer would wait for the target's leader to reach it.
+		offsets.Add(kadm.Offset{Topic: p.Topic, Partition: p.Index, At: want.Offset, Metadata: want.Metadata, LeaderEpoch: -1})
 	}
 	return offsets
 }
@@ -100,40 +105,46 @@ type Group struct {
 	ActiveOnTarget bool `json:"active_on_target"`
 }
 
-func (g Group) isBehind() bool { return g.State == Behind }
+// IsBehind reports whether the target lacks some of the group's offsets.
+func (g Group) IsBehind() bool { return g.State == Behind }
 
-// movedTooEarly returns an error if members on the target keep the group from getting its offsets.
-func (g Group) movedTooEarly() *Error {
-	if !g.isBehind() || !g.ActiveOnTarget {
-		return nil
-	}
-	return problem("the offsets of group %q are missing or lower on the target, and cannot be copied while it has members there", g.Name).
-		advise("stop its consumers on the target until the offsets are copied, or name only the other groups with --groups")
-}
+// MovedTooEarly reports whether members on the target keep the group from getting its offsets.
+func (g Group) MovedTooEarly() bool { return g.IsBehind() && g.ActiveOnTarget }
 
-// compareGroups compares the offsets in the partitions of ends, as far as those go.
-func (m *Mirror) compareGroups(ctx context.Context, source map[string]*group, ends map[partition]int64) ([]Group, error) {
-	target, err := m.targetGroups(ctx, source)
+// CompareGroups compares the source's offsets with this cluster's, in the partitions of ends and as far
+// as those go. With an error it returns the groups that it could read.
+func (c *Cluster) CompareGroups(ctx context.Context, source map[string]*GroupOffsets, ends map[partition]int64) ([]Group, error) {
+	target, err := c.counterparts(ctx, source)
 	all := []Group{}
 	for _, name := range sortedKeys(target) {
-		g, missing := Group{Name: name, Share: source[name].share, State: Same, ActiveOnSource: source[name].active}, false
-		for p, want := range source[name].commits {
-			if end, copied := ends[p]; copied {
-				have, has := target[name].commits[p]
-				g.Behind += max(min(want.offset, end)-have.offset, 0)
-				g.Ahead += max(have.offset-want.offset, 0)
-				missing = missing || !has
-			}
-		}
-		switch g.ActiveOnTarget = target[name].active; {
-		case g.Behind > 0 || missing:
-			g.State = Behind
-		case g.ActiveOnTarget:
-			g.State = Moved
-		case g.Ahead > 0:
-			g.State = Ahead
-		}
-		all = append(all, g)
+		all = append(all, compareGroup(name, source[name], target[name], ends))
 	}
 	return all, err
+}
+
+func compareGroup(name string, source, target *GroupOffsets, ends map[partition]int64) Group {
+	g := Group{Name: name, Share: source.Share, ActiveOnSource: source.Active, ActiveOnTarget: target.Active}
+	missing := false
+	for p, want := range source.Commits {
+		end, copied := ends[p]
+		if !copied {
+			continue
+		}
+		have, has := target.Commits[p]
+		g.Behind += max(min(want.Offset, end)-have.Offset, 0)
+		g.Ahead += max(have.Offset-want.Offset, 0)
+		missing = missing || !has
+	}
+
+	switch {
+	case g.Behind > 0 || missing:
+		g.State = Behind
+	case g.ActiveOnTarget:
+		g.State = Moved
+	case g.Ahead > 0:
+		g.State = Ahead
+	default:
+		g.State = Same
+	}
+	return g
 }

@@ -28,7 +28,7 @@ type Promotion struct {
 // rest is a source that nobody writes to or reads.
 type rest struct {
 	ends   map[partition]int64
-	groups map[string]*group
+	groups map[string]*GroupOffsets
 }
 
 // PlanPromotion fails unless the source is at rest and all of it can be copied. Without a source it
@@ -55,22 +55,22 @@ func (m *Mirror) PlanPromotion(ctx context.Context) (*Promotion, error) {
 		return nil, err
 	}
 	// A mistyped name would leave its group without the last offsets.
-	for _, text := range m.groups.unused(sortedKeys(p.rest.groups)) {
+	for _, text := range m.selection.Groups.Unused(sortedKeys(p.rest.groups)) {
 		if isName(text) {
-			return nil, problem(noSuchGroup, text).advise("correct --groups; millrace mirror status lists the groups")
+			return nil, Problemf(noSuchGroup, text).Advise("correct --groups; millrace mirror status lists the groups")
 		}
 		m.notef(noSuchGroup, text)
 	}
 	m.notef("watching the source for %s, to see that no client uses these topics", m.round)
-	if err := cmp.Or(pause(ctx, m.round), m.checkRest(ctx, p), m.measure(ctx, p.Topics)); err != nil {
+	if err := cmp.Or(Pause(ctx, m.round), m.checkRest(ctx, p), m.measure(ctx, p.Topics)); err != nil {
 		return nil, err
 	}
 	if err := m.checkClaims(ctx, p); err != nil {
 		return nil, err
 	}
-	p.Groups, err = m.compareGroups(ctx, p.rest.groups, p.rest.ends)
+	p.Groups, err = m.target.CompareGroups(ctx, p.rest.groups, p.rest.ends)
 	for _, g := range p.Groups {
-		if fault := g.movedTooEarly(); fault != nil {
+		if fault := movedTooEarly(g); fault != nil {
 			return nil, fault
 		}
 	}
@@ -85,9 +85,9 @@ func (m *Mirror) checkPromotable(ctx context.Context, s *survey) error {
 	}
 	for _, t := range s.in(Copy) {
 		for _, c := range t.Changes {
-			if _, chosen := m.config.Settings[c.Key]; !chosen && c.removesRecords() { // the run may have had a -c
-				return problem("topic %s: %s, which deletes records", t.Name, c).
-					advise("if millrace mirror run has -c, give promote the same; otherwise let mirror run make the change; nothing was promoted")
+			if _, chosen := m.config.Settings[c.Key]; !chosen && c.RemovesRecords() { // the run may have had a -c
+				return Problemf("topic %s: %s, which deletes records", t.Name, c).
+					Advise("if millrace mirror run has -c, give promote the same; otherwise let mirror run make the change; nothing was promoted")
 			}
 		}
 	}
@@ -97,9 +97,9 @@ func (m *Mirror) checkPromotable(ctx context.Context, s *survey) error {
 		return late[0]
 	}
 	progress, err := m.check(ctx, s)
-	for _, p := range sortedPartitions(progress) {
+	for _, p := range SortedPartitions(progress) {
 		if fault := blocked(p, progress[p]); fault != nil {
-			return fault.advise("nothing was promoted; to promote the others, add --exclude " + p.Topic)
+			return fault.Advise("nothing was promoted; to promote the others, add --exclude " + p.Topic)
 		}
 	}
 	return err
@@ -109,21 +109,24 @@ func (m *Mirror) planWithoutSource(ctx context.Context) (*Promotion, error) {
 	if err := m.checkTarget(ctx); err != nil {
 		return nil, err
 	}
-	target, err := m.target.describe(ctx, m.selects, protocol.ImportSourceKey, protocol.ScheduleKey)
+	target, err := m.target.Describe(ctx, m.selection.Selects, protocol.ImportSourceKey, protocol.ScheduleKey)
 	if err != nil {
 		return nil, err
 	}
-	names, p := sortedKeys(target.topics), &Promotion{Topics: []*Topic{}, Groups: []Group{}}
-	if unused := m.topics.unused(names); len(unused) > 0 {
-		return nil, problem("the target has no topic that matches %q", unused[0]).advise("list topics with: millrace topic list")
+
+	names := sortedKeys(target.Topics)
+	if unused := m.selection.Topics.Unused(names); len(unused) > 0 {
+		return nil, Problemf("the target has no topic that matches %q", unused[0]).Advise("list topics with: millrace topic list")
 	}
+
+	p := &Promotion{Topics: []*Topic{}, Groups: []Group{}}
 	for _, name := range names {
-		if t := target.topics[name]; t.fault != nil {
-			return nil, t.fault
-		} else if _, named := m.topics[name]; rules.IsBeingRestored(t.values) && !named {
-			return nil, unfinishedRestore(name).advise("repeat millrace restore; or, to keep only what has arrived, name the topic in --topics")
-		} else if key := t.values[protocol.ImportSourceKey]; key != "" {
-			p.Topics = append(p.Topics, &Topic{Name: name, State: Copy, Partitions: t.partitions, Lag: -1, CopyOf: key, target: t})
+		if t := target.Topics[name]; t.Fault != nil {
+			return nil, t.Fault
+		} else if _, named := m.selection.Topics[name]; rules.IsBeingRestored(t.Values) && !named {
+			return nil, UnfinishedRestore(name).Advise("repeat millrace restore; or, to keep only what has arrived, name the topic in --topics")
+		} else if key := t.Values[protocol.ImportSourceKey]; key != "" {
+			p.Topics = append(p.Topics, &Topic{Name: name, State: Copy, Partitions: t.Partitions, Lag: -1, CopyOf: key, target: t})
 		}
 	}
 	return p, nil
@@ -135,24 +138,24 @@ func (m *Mirror) readRest(ctx context.Context, topics []*Topic) (r rest, err err
 		return r, err
 	}
 	partitions := partitionsOf(topics, (*Topic).all)
-	if r.ends, err = m.source.offsets(ctx, highWatermark, partitions...); err != nil {
+	if r.ends, err = m.source.Offsets(ctx, HighWatermark, partitions...); err != nil {
 		return r, err
 	}
-	stable, err := m.source.offsets(ctx, stableEnd, partitions...)
+	stable, err := m.source.Offsets(ctx, StableEnd, partitions...)
 	if err != nil {
 		return r, err
 	}
 	for _, p := range partitions {
 		if stable[p] < r.ends[p] {
-			return r, problem("the source has an open transaction in %s, from offset %d on", p, stable[p]).
-				advise("stop its producer, and wait for the transaction's timeout or abort it on the source; nothing was promoted")
+			return r, Problemf("the source has an open transaction in %s, from offset %d on", p, stable[p]).
+				Advise("stop its producer, and wait for the transaction's timeout or abort it on the source; nothing was promoted")
 		}
 	}
 	if r.groups, err = m.sourceGroups(kadm.RequireStable(ctx), topics); err != nil {
 		return r, err
 	}
 	r.skipAcknowledged()
-	return r, r.checkGroups(func(_ string, g *group) bool { return g.active })
+	return r, r.checkGroups(func(_ string, g *GroupOffsets) bool { return g.Active })
 }
 
 // skipAcknowledged moves the start of a share group without lag to the end, which was read before
@@ -160,15 +163,15 @@ func (m *Mirror) readRest(ctx context.Context, topics []*Topic) (r rest, err err
 // run leaves the start alone, since it would seem to fall with the source's next record.
 func (r rest) skipAcknowledged() {
 	for _, g := range r.groups {
-		for _, p := range g.drained {
-			if _, copied := g.commits[p]; copied {
-				g.commits[p] = commit{offset: r.ends[p]}
+		for _, p := range g.Drained {
+			if _, copied := g.Commits[p]; copied {
+				g.Commits[p] = Commit{Offset: r.ends[p]}
 			}
 		}
 	}
 }
 
-func (r rest) checkGroups(reads func(string, *group) bool) error {
+func (r rest) checkGroups(reads func(string, *GroupOffsets) bool) error {
 	var names []string
 	for _, name := range sortedKeys(r.groups) {
 		if reads(name, r.groups[name]) {
@@ -178,15 +181,15 @@ func (r rest) checkGroups(reads func(string, *group) bool) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return problem("groups still read these topics on the source: %s", some(names)).
-		advise("stop their consumers, or name only the groups that move with --groups; nothing was promoted")
+	return Problemf("groups still read these topics on the source: %s", Some(names)).
+		Advise("stop their consumers, or name only the groups that move with --groups; nothing was promoted")
 }
 
 // written lists the offsets that the source has got since it was at rest.
 func (r rest) written(ends map[partition]int64) (all []string) {
-	for _, p := range sortedPartitions(ends) {
+	for _, p := range SortedPartitions(ends) {
 		if ends[p] != r.ends[p] {
-			all = append(all, fmt.Sprintf("%s at %s", p, span{r.ends[p], ends[p]}))
+			all = append(all, fmt.Sprintf("%s at %s", p, Span{Start: r.ends[p], End: ends[p]}))
 		}
 	}
 	return all
@@ -194,21 +197,21 @@ func (r rest) written(ends map[partition]int64) (all []string) {
 
 // checkRest fails if the source has changed since the plan.
 func (m *Mirror) checkRest(ctx context.Context, p *Promotion) error {
-	if now, err := m.source.list(ctx, m.selects); err != nil {
+	if now, err := m.source.List(ctx, m.selection.Selects); err != nil {
 		return err
-	} else if !now.sameTopics(p.survey.source) {
-		return problem("topics or partitions were created or deleted on the source meanwhile").advise("repeat the command; nothing was promoted")
+	} else if !sameTopics(now, p.survey.source) {
+		return Problemf("topics or partitions were created or deleted on the source meanwhile").Advise("repeat the command; nothing was promoted")
 	}
 	now, err := m.readRest(ctx, p.Topics)
 	if err != nil {
 		return err
 	}
 	if written := p.rest.written(now.ends); len(written) > 0 {
-		return problem("producers still write to the source: %s", some(written)).advise("stop them, or leave their topics out with --exclude; nothing was promoted")
+		return Problemf("producers still write to the source: %s", Some(written)).Advise("stop them, or leave their topics out with --exclude; nothing was promoted")
 	}
 	// A consumer that assigns partitions to itself is no member, and shows only by its commits.
-	return now.checkGroups(func(name string, g *group) bool {
-		return p.rest.groups[name] == nil || !maps.Equal(g.commits, p.rest.groups[name].commits)
+	return now.checkGroups(func(name string, g *GroupOffsets) bool {
+		return p.rest.groups[name] == nil || !maps.Equal(g.Commits, p.rest.groups[name].Commits)
 	})
 }
 
@@ -247,19 +250,19 @@ func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *
 	for _, c := range compared {
 		if c.difference != "" {
 			e := c.problem()
-			return e.advise(e.Remedy + ", or accept the difference with --no-verify; nothing was promoted")
+			return e.Advise(e.Remedy + ", or accept the difference with --no-verify; nothing was promoted")
 		}
 	}
 	if err := m.checkRest(ctx, p); err != nil {
 		return err
 	}
-	if err := m.copyOffsets(ctx, p.rest.groups, p.rest.ends, map[string]*group{}); err != nil {
+	if err := m.copyOffsets(ctx, p.rest.groups, p.rest.ends, nil); err != nil {
 		return err
 	}
-	p.Groups, err = m.compareGroups(ctx, p.rest.groups, p.rest.ends)
+	p.Groups, err = m.target.CompareGroups(ctx, p.rest.groups, p.rest.ends)
 	for _, g := range p.Groups {
-		if g.isBehind() { // a mirror that runs may have written older ones, or a member has joined
-			return problem("group %q has changed on the target meanwhile", g.Name).advise("repeat the command; nothing was promoted")
+		if g.IsBehind() { // a mirror that runs may have written older ones, or a member has joined
+			return Problemf("group %q has changed on the target meanwhile", g.Name).Advise("repeat the command; nothing was promoted")
 		}
 		if g.Share && g.State == Same {
 			m.copyQueueSettings(ctx, g.Name)
@@ -273,14 +276,14 @@ func (m *Mirror) copyRest(ctx context.Context, p *Promotion, work *Work) error {
 	c := copier.New(m.copierConfig())
 	c.Set(p.survey.copies(false))
 	defer start(ctx, c)()
-	for advanced := time.Now(); pause(ctx, m.tick) == nil; {
+	for advanced := time.Now(); Pause(ctx, m.tick) == nil; {
 		var left int64
 		var slowest partition
 		progress := c.Progress()
 		for at, end := range p.rest.ends {
 			now := progress[at]
 			if fault := blocked(at, now); fault != nil {
-				return fault.advise("see: millrace mirror status")
+				return fault.Advise("see: millrace mirror status")
 			}
 			if now.End < end || now.CaughtUp.IsZero() {
 				if left += max(end-max(now.End, now.SourceStart), 1); progress[slowest].Waiting == nil {
@@ -294,8 +297,8 @@ func (m *Mirror) copyRest(ctx context.Context, p *Promotion, work *Work) error {
 		case left != before:
 			advanced = time.Now()
 		case time.Since(advanced) > 3*m.config.Timeout:
-			return problem("the rest of %s was not copied: %w", slowest, cmp.Or(progress[slowest].Waiting, context.DeadlineExceeded)).
-				advise("repeat the command when both clusters are well; nothing was promoted")
+			return Problemf("the rest of %s was not copied: %w", slowest, cmp.Or(progress[slowest].Waiting, context.DeadlineExceeded)).
+				Advise("repeat the command when both clusters are well; nothing was promoted")
 		}
 	}
 	return ctx.Err()
@@ -303,22 +306,22 @@ func (m *Mirror) copyRest(ctx context.Context, p *Promotion, work *Work) error {
 
 // makeWritable deletes the keys. Nothing fences the source's producers, so it then looks for one.
 func (m *Mirror) makeWritable(ctx context.Context, p *Promotion) error {
-	for i, t := range schedulesFirst(p.Topics) {
-		if err := m.target.alter(ctx, t.Name, map[string]*string{protocol.ImportSourceKey: nil}); err != nil {
-			e := asError(err)
-			return e.advise(fmt.Sprintf("%s; then repeat the command: %d of %d topics are promoted", e.Remedy, i, len(p.Topics)))
+	for i, t := range SchedulesFirst(p.Topics, (*Topic).isSchedule) {
+		if err := m.target.Alter(ctx, t.Name, map[string]*string{protocol.ImportSourceKey: nil}); err != nil {
+			e := AsError(err)
+			return e.Advise(fmt.Sprintf("%s; then repeat the command: %d of %d topics are promoted", e.Remedy, i, len(p.Topics)))
 		}
 		if t.State, t.Lag = Writable, min(t.Lag, 0); t.isSchedule() {
 			m.notef("the source's schedule of %s must be paused whenever the source runs, or both clusters deliver its records", t.deliversTo())
 		}
 	}
-	ends, err := m.source.offsets(ctx, highWatermark, sortedPartitions(p.rest.ends)...)
+	ends, err := m.source.Offsets(ctx, HighWatermark, SortedPartitions(p.rest.ends)...)
 	if err != nil {
-		return asError(err).advise("the topics are promoted; see whether the source has got records since with: millrace mirror status")
+		return AsError(err).Advise("the topics are promoted; see whether the source has got records since with: millrace mirror status")
 	}
 	if written := p.rest.written(ends); len(written) > 0 {
-		return problem("the topics are promoted, but a producer has just written to the source: %s", some(written)).
-			advise("millrace mirror status names the records that the target lacks; " + stopLateProducer)
+		return Problemf("the topics are promoted, but a producer has just written to the source: %s", Some(written)).
+			Advise("millrace mirror status names the records that the target lacks; " + stopLateProducer)
 	}
 	return nil
 }

@@ -16,9 +16,9 @@ import (
 // response at a time. It sends the fetches itself, since a consumer does not tell when it has passed
 // the end of a span whose last offsets have no record.
 type reader struct {
-	cluster   *cluster
+	cluster   *Cluster
 	partition partition
-	span            // start rises when retention overtakes the reader
+	Span            // Start rises when retention overtakes the reader
 	next      int64 // the offset to fetch
 	records   []*kgo.Record
 }
@@ -30,16 +30,16 @@ const emptyFetches = 3
 
 // peek returns the next record, or nil at the end.
 func (r *reader) peek(ctx context.Context) (*kgo.Record, error) {
-	for empty := 0; len(r.records) == 0 && max(r.next, r.start) < r.end; {
-		r.next = max(r.next, r.start)
+	for empty := 0; len(r.records) == 0 && max(r.next, r.Start) < r.End; {
+		r.next = max(r.next, r.Start)
 		before, age := r.next, time.Minute
-		err := r.cluster.do(ctx, "read "+r.partition.String(), func(ctx context.Context) error {
+		err := r.cluster.Do(ctx, "read "+r.partition.String(), func(ctx context.Context) error {
 			defer func() { age = time.Nanosecond }() // the leader may have changed
 			return r.fetch(ctx, age)
 		})
 		if errors.Is(err, kerr.OffsetOutOfRange) {
-			if starts, _ := r.cluster.offsets(ctx, logStart, r.partition); starts[r.partition] > r.next {
-				r.start = starts[r.partition]
+			if starts, _ := r.cluster.Offsets(ctx, LogStart, r.partition); starts[r.partition] > r.next {
+				r.Start = starts[r.partition]
 				continue
 			}
 		}
@@ -49,10 +49,10 @@ func (r *reader) peek(ctx context.Context) (*kgo.Record, error) {
 		if r.next > before {
 			empty = 0
 		} else if empty++; empty == emptyFetches {
-			r.next = r.end
+			r.next = r.End
 		}
 	}
-	if len(r.records) == 0 || r.records[0].Offset >= r.end {
+	if len(r.records) == 0 || r.records[0].Offset >= r.End {
 		return nil, nil
 	}
 	return r.records[0], nil
@@ -72,7 +72,7 @@ func (r *reader) fetch(ctx context.Context, metadataAge time.Duration) error {
 	}
 	request, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.partition.Index, r.next, 512<<10
-	request.IsolationLevel, request.MinBytes, request.MaxWaitMillis = stableEnd.isolation, 1, 500
+	request.IsolationLevel, request.MinBytes, request.MaxWaitMillis = ReadCommitted, 1, 500
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: r.partition.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	response, err := ops.KgoTransport(r.cluster.Kgo()).RequestBroker(ctx, leader, fetchByName{request})
 	if err != nil {

@@ -3,29 +3,92 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/schemacopy"
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/server/admin"
 )
 
-// Restore carries a plan out. After a failure, a new plan goes on where this one ended.
-//
-// The ACLs come before the records that they guard. Quotas and users come last, so that no quota
-// slows the restore, and no consumer logs in before it has its offsets.
-func (m *Mirror) Restore(ctx context.Context, r *Restore, work *Work) error {
-	for _, step := range []func() error{
-		func() error { return m.addSettings(ctx, client.ClusterResource(), r.Settings) },
-		func() error { return m.applyAccess(ctx, &Access{Create: r.ACLs}) },
-		func() error { return m.target.aboutSchemas(r.Schemas.Apply(ctx, m.target.registry())) },
-		func() error { return m.createRestored(ctx, r, false) },
-		func() error { return m.restoreRecords(ctx, r, work) },
-		func() error { return m.restoreGroups(ctx, r) },
-		func() error { return m.applyAccess(ctx, &Access{Quotas: r.Quotas}) },
-		func() error { return m.restoreUsers(ctx, r.users) },
-		func() error { return m.promoteRestored(ctx, r) },
-	} {
+const restoreRights = "log in as a superuser; or use --topics, which needs only All on the topics and their groups"
+
+// Restore is what a restore adds to the target. [PlanRestore] returns it, and Run carries it out.
+type Restore struct {
+	Point         archive.Point     `json:"point"`
+	TargetCluster string            `json:"target_cluster"`
+	Topics        []*RestoredTopic  `json:"topics"`
+	Groups        []string          `json:"groups"`
+	Users         []string          `json:"users"`
+	ACLs          []admin.ACL       `json:"acls"`
+	Quotas        []QuotaChange     `json:"quotas"`
+	Settings      map[string]string `json:"cluster_settings"`
+	Schemas       *schemacopy.Plan  `json:"schemas,omitempty"`
+	// Notes say what is not restored, and why.
+	Notes []string `json:"notes"`
+	// Gaps are the losses that Run has accepted.
+	Gaps []archive.Gap `json:"gaps"`
+
+	task
+	options       RestoreOptions
+	starts, ends  map[partition]int64 // of the partitions on the target, once they are restored
+	offsets       map[string]*GroupOffsets
+	groupSettings map[string]map[string]string
+	credentials   []tags.StoredUser
+	gapsMu        sync.Mutex
+}
+
+// TopicState says how far the restore of a topic has come.
+type TopicState string
+
+// The states of a topic, in their order.
+const (
+	TopicNew      TopicState = "new"      // the plan has not found it on the target
+	TopicBegun    TopicState = "copy"     // an earlier run has created it, and it rejects producers
+	TopicRestored TopicState = "writable" // it has all its records, and takes producers
+)
+
+// RestoredTopic is a topic of a restore.
+type RestoredTopic struct {
+	// Name is its name on the target.
+	Name       string     `json:"name"`
+	State      TopicState `json:"state"`
+	Partitions int32      `json:"partitions"`
+	// Lag counts the offsets to restore, and is 0 once the topic is writable.
+	Lag int64 `json:"lag"`
+	// CopyOf is its millrace.import.source until then, which names the point.
+	CopyOf string `json:"copy_of,omitempty"`
+	CopySettings
+	Records int64 `json:"records"`
+	Bytes   int64 `json:"bytes"`
+
+	original *Listed // its settings in the backup
+	logs     []archive.Partition
+}
+
+func (t *RestoredTopic) isSchedule() bool { return isSchedule(t.original) }
+
+// Run carries the plan out. After a failure, a new plan goes on where this one ended.
+func (r *Restore) Run(ctx context.Context, work *Work) error {
+	// The ACLs come before the records that they guard. Quotas and users come last, so that no quota
+	// slows the restore, and no consumer logs in before it has its offsets.
+	steps := []func() error{
+		func() error { return r.addSettings(ctx, client.ClusterResource(), r.Settings) },
+		func() error { return r.cluster.ChangeACLs(ctx, r.ACLs, nil) },
+		func() error { return r.cluster.ApplySchemas(ctx, r.Schemas) },
+		func() error { return r.createTopics(ctx, false) },
+		func() error { return r.restoreRecords(ctx, work) },
+		func() error { return r.noteExpired(ctx) },
+		func() error { return r.restoreGroups(ctx) },
+		func() error { return r.cluster.ChangeQuotas(ctx, r.Quotas) },
+		func() error { return r.addUsers(ctx, r.credentials) },
+		func() error { return r.makeWritable(ctx) },
+	}
+
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return ofOneCluster(err, restoreRights)
 		}
@@ -33,113 +96,162 @@ func (m *Mirror) Restore(ctx context.Context, r *Restore, work *Work) error {
 	return nil
 }
 
-func (m *Mirror) createRestored(ctx context.Context, r *Restore, validate bool) error {
-	var jobs []func(context.Context) error
+// createTopics creates the new topics, or with validate only asks whether the target would.
+func (r *Restore) createTopics(ctx context.Context, validate bool) error {
+	var jobs []job
 	for _, t := range r.Topics {
-		if t.State == Missing {
-			jobs = append(jobs, func(ctx context.Context) error { return m.create(ctx, t.CopyOf, &t.Topic, validate) })
+		if t.State != TopicNew {
+			continue
 		}
+		spec := CopySpec{Name: t.Name, CopyOf: t.CopyOf, Partitions: t.Partitions, Replicas: r.options.Replicas, Settings: t.Settings}
+		jobs = append(jobs, func(ctx context.Context) error { return r.cluster.CreateCopy(ctx, spec, validate) })
 	}
 	return runAll(ctx, jobs)
 }
 
-func (m *Mirror) restoreRecords(ctx context.Context, r *Restore, work *Work) error {
-	var jobs, schedules []func(context.Context) error
+// restoreRecords imports all partitions. The schedules come last, since an unfinished restore can be
+// promoted: a record that a schedule shows as delivered is then in its topic.
+func (r *Restore) restoreRecords(ctx context.Context, work *Work) error {
+	var schedules, others []job
 	for _, t := range r.Topics {
 		for i, log := range t.logs {
 			p := partition{Topic: t.Name, Index: int32(i)}
-			to := &copier.Importer{Client: m.target.Kgo(), Partition: p, Source: t.CopyOf, Start: r.starts[p]}
-			reached := work.track(span{to.Start, log.End})
-			job := func(ctx context.Context) error { return m.restorePartition(ctx, r, log, to, reached) }
+			restorer := &partitionRestorer{
+				restore: r,
+				log:     log,
+				to:      copier.Importer{Client: r.cluster.Kgo(), Partition: p, Source: t.CopyOf, Start: r.starts[p]},
+				reached: track(work, Span{Start: r.starts[p], End: log.End}),
+			}
+
 			if t.isSchedule() {
-				schedules = append(schedules, job)
+				schedules = append(schedules, restorer.run)
 			} else {
-				jobs = append(jobs, job)
+				others = append(others, restorer.run)
 			}
 		}
 	}
-	if err := runAll(ctx, jobs); err != nil {
+
+	if err := runAll(ctx, others); err != nil {
 		return err
 	}
-	if err := runAll(ctx, schedules); err != nil { // last, since an unfinished restore can be promoted
+	return runAll(ctx, schedules)
+}
+
+// partitionRestorer imports one partition of the backup.
+type partitionRestorer struct {
+	restore *Restore
+	log     archive.Partition
+	to      copier.Importer
+	reached func(int64)
+}
+
+// run imports what the target's log lacks.
+func (p *partitionRestorer) run(ctx context.Context) error {
+	// The first import also tells where an earlier run has ended.
+	if err := p.skipTo(ctx, p.to.Start); err != nil {
 		return err
 	}
-	starts, err := m.target.offsets(ctx, logStart, sortedPartitions(r.starts)...)
-	for _, p := range sortedPartitions(starts) {
+
+	return p.restore.Point.Records(ctx, p.log, p.to.End, func(piece archive.Piece) error {
+		var err error
+		if piece.Corrupt == nil {
+			err = p.write(ctx, copier.PageOf(piece))
+		} else {
+			err = p.acceptGap(piece)
+		}
+		if err != nil {
+			return err
+		}
+		return p.skipTo(ctx, piece.End)
+	})
+}
+
+func (p *partitionRestorer) write(ctx context.Context, page copier.Page) error {
+	err := p.restore.persist(ctx, "write "+p.to.Partition.String(), func(ctx context.Context) error { return p.to.Write(ctx, page) })
+	p.reached(p.to.End)
+	return err
+}
+
+// skipTo moves the log's end up to an offset, without records.
+func (p *partitionRestorer) skipTo(ctx context.Context, offset int64) error {
+	return p.write(ctx, copier.Page{Start: offset, Stable: offset})
+}
+
+// acceptGap records the loss of a corrupt piece, or fails unless the user has accepted losses.
+func (p *partitionRestorer) acceptGap(piece archive.Piece) error {
+	r := p.restore
+	piece.Start = max(piece.Start, p.to.End)
+	gap := piece.Gap(p.to.Partition.Topic, p.to.Partition.Index)
+	if !r.options.AcceptLoss {
+		return Problemf("%s", gap).Advise("replace the object from another copy and repeat the command, or go on without these records with --accept-data-loss")
+	}
+	r.notef("lost %s", gap)
+
+	r.gapsMu.Lock()
+	defer r.gapsMu.Unlock()
+	r.Gaps = append(r.Gaps, gap)
+	return nil
+}
+
+// noteExpired tells the user of restored records that the target has already deleted.
+func (r *Restore) noteExpired(ctx context.Context) error {
+	// With an error, these are the starts of some partitions.
+	starts, err := r.cluster.Offsets(ctx, LogStart, SortedPartitions(r.starts)...)
+	for _, p := range SortedPartitions(starts) {
 		if starts[p] > r.starts[p] {
-			m.notef("%s lacks %s, which its retention has removed", p, span{r.starts[p], starts[p]})
+			r.notef("%s lacks %s, which its retention has removed", p, Span{Start: r.starts[p], End: starts[p]})
 		}
 	}
 	return err
 }
 
-func (m *Mirror) restorePartition(ctx context.Context, r *Restore, log archive.Partition, to *copier.Importer, reached func(int64)) error {
-	write := func(page copier.Page) error {
-		defer func() { reached(to.End) }()
-		return m.target.persist(ctx, "write "+to.Partition.String(), func(ctx context.Context) error { return to.Write(ctx, page) })
+// restoreGroups writes the groups' settings and offsets, and checks that the target has the offsets.
+func (r *Restore) restoreGroups(ctx context.Context) error {
+	for _, name := range sortedKeys(r.groupSettings) {
+		if err := r.addSettings(ctx, client.GroupResource(name), r.groupSettings[name]); err != nil {
+			return err
+		}
 	}
-	skipTo := func(offset int64) error { return write(copier.Page{Start: offset, Stable: offset}) }
-	if err := skipTo(to.Start); err != nil {
+	if err := r.cluster.WriteOffsets(ctx, OffsetCopy{Groups: r.offsets, Ends: r.ends}); err != nil {
 		return err
 	}
-	return r.Point.Records(ctx, log, to.End, func(piece archive.Piece) error {
-		if piece.Corrupt == nil {
-			if err := write(copier.PageOf(piece)); err != nil {
-				return err
-			}
-			return skipTo(piece.End)
-		}
-		piece.Start = max(piece.Start, to.End)
-		gap := piece.Gap(to.Partition.Topic, to.Partition.Index)
-		if !r.options.AcceptLoss {
-			return problem("%s", gap).advise("replace the object from another copy and repeat the command, or go on without these records with --accept-data-loss")
-		}
-		m.notef("lost %s", gap)
-		r.mu.Lock()
-		r.Gaps = append(r.Gaps, gap)
-		r.mu.Unlock()
-		return skipTo(piece.End)
-	})
-}
 
-func (m *Mirror) restoreGroups(ctx context.Context, r *Restore) error {
-	for _, name := range sortedKeys(r.snapshot.GroupSettings) {
-		if r.whole || r.groups[name] != nil {
-			if err := m.addSettings(ctx, client.GroupResource(name), r.snapshot.GroupSettings[name]); err != nil {
-				return err
-			}
-		}
-	}
-	if err := m.copyOffsets(ctx, r.groups, r.ends, map[string]*group{}); err != nil {
-		return err
-	}
-	groups, err := m.compareGroups(ctx, r.groups, r.ends)
+	// With an error, these are the groups that could be read.
+	groups, err := r.cluster.CompareGroups(ctx, r.offsets, r.ends)
 	for _, g := range groups {
-		if g.isBehind() {
+		if g.IsBehind() {
+			// A member has joined since the plan.
 			return groupInUse(g)
-		} else if g.Ahead > 0 {
-			m.notef("group %q has run during the restore, and keeps its offsets, which are %d beyond the backup's; "+
+		}
+		if g.Ahead > 0 {
+			r.notef("group %q has run during the restore, and keeps its offsets, which are %d beyond the backup's; "+
 				"if it began at the end, move it back with: millrace group seek", g.Name, g.Ahead)
 		}
 	}
 	return err
 }
 
-// promoteRestored ignores an interrupt, since a later run cannot tell a promoted topic from another.
-func (m *Mirror) promoteRestored(ctx context.Context, r *Restore) error {
-	var topics []*Topic
-	for _, t := range r.Topics {
-		topics = append(topics, &t.Topic)
-	}
-	for _, t := range schedulesFirst(topics) {
+func groupInUse(g Group) error {
+	return Problemf("group %q has members on the target, so its offsets cannot be restored", g.Name).Advise("stop its consumers, and repeat the command")
+}
+
+// makeWritable deletes the topics' import keys. It ignores an interrupt, since a later run cannot tell
+// a promoted topic from another.
+func (r *Restore) makeWritable(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
+	for _, t := range SchedulesFirst(r.Topics, (*RestoredTopic).isSchedule) {
 		changes := map[string]*string{protocol.ImportSourceKey: nil}
-		if t.isSchedule() { // somebody may have enabled it since its creation
+		if t.isSchedule() {
+			// Somebody may have enabled it since its creation.
 			changes[protocol.SchedulePausedKey] = new("true")
 		}
-		if err := m.target.alter(context.WithoutCancel(ctx), t.Name, changes); err != nil {
-			return asError(err).advise(fmt.Sprintf("all is restored, but the topics from %s on are read-only (schedules come first); repeat the command with --exclude for the others", t.Name))
+
+		if err := r.cluster.Alter(ctx, t.Name, changes); err != nil {
+			return AsError(err).Advise(fmt.Sprintf("all is restored, but the topics from %s on are read-only (schedules come first); "+
+				"repeat the command with --exclude for the others", t.Name))
 		}
-		t.State, t.Lag = Writable, 0
+		t.State = TopicRestored
+		t.Lag = 0
 	}
 	return nil
 }

@@ -1,11 +1,11 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -23,168 +23,276 @@ import (
 // A restore only adds to the target's metadata: a user, quota or setting that exists stays as it is.
 
 // planSecurity fills in the users, ACLs and quotas that the target lacks.
-func (m *Mirror) planSecurity(ctx context.Context, r *Restore) error {
-	saved := r.snapshot.Security
+func (p *planner) planSecurity(ctx context.Context) error {
+	saved := p.snapshot.Security
 	if saved == nil {
-		r.notef("the backup was made with --topics, so it has no users, ACLs, quotas or settings of the cluster")
+		p.addNote("the backup was made with --topics, so it has no users, ACLs, quotas or settings of the cluster")
 		return nil
 	}
-	if !r.whole {
+	if !p.restoresCluster() {
 		if saved.Authorizer == metadata.AuthorizerEnforce.String() {
-			r.notef("ACLs guarded these topics, and --topics restores none: the target's own decide who reads them")
+			p.addNote("ACLs guarded these topics, and --topics restores none: the target's own decide who reads them")
 		}
 		return nil
 	}
-	status, err := m.target.status(ctx)
-	if status == nil || status.Security == nil {
-		return cmp.Or[error](err, Target.failed("read the broker's status", rejection(kerr.ClusterAuthorizationFailed, "")))
-	}
-	var was, is metadata.Switches
-	if err := cmp.Or(was.Authorizer.UnmarshalText([]byte(saved.Authorizer)), is.Authorizer.UnmarshalText([]byte(status.Security.Authorizer))); err != nil {
-		return err
-	} else if is.Authorizer < was.Authorizer {
-		return problem("the backup's cluster had %s=%s, and the target has %s, so its data would be less guarded", protocol.AuthorizerKey, was.Authorizer, is.Authorizer).
-			advise("restore into a cluster from millrace security init; or, for the topics without their ACLs, add --topics '*'")
-	}
-	if err := m.planRights(ctx, r, saved); err != nil {
-		return err
-	}
-	return cmp.Or(m.checkLockOut(ctx, &Access{Principal: status.Principal, Create: r.ACLs}), m.planUsers(ctx, r, saved.Users))
-}
 
-func (m *Mirror) planRights(ctx context.Context, r *Restore, saved *archive.Security) error {
-	target, err := m.target.readAccess(ctx, "")
+	status, err := p.brokerStatus(ctx)
 	if err != nil {
 		return err
 	}
-	has := map[admin.ACL]bool{}
-	for _, acl := range target.acls {
-		has[acl] = true
+	if status == nil || status.Security == nil {
+		// The broker has not said how it is secured, so the checks below cannot be made.
+		return Target.Failed("read the broker's status", Rejection(kerr.ClusterAuthorizationFailed, ""))
 	}
-	for _, a := range saved.ACLs {
-		acl := admin.ACL{Principal: a.Principal, Host: a.Host, Deny: a.Deny, Operation: kmsg.ACLOperation(a.Operation),
-			ResourceType: kmsg.ACLResourceType(a.ResourceType), Resource: a.Resource, Prefixed: a.Prefixed}
-		switch err := acl.Validate(); {
+	if err := checkAsGuarded(saved.Authorizer, status.Security.Authorizer); err != nil {
+		return err
+	}
+
+	existing, err := p.cluster.ReadAccess(ctx, "")
+	if err != nil {
+		return err
+	}
+	if err := p.planACLs(saved.ACLs, existing.ACLs); err != nil {
+		return err
+	}
+	p.planQuotas(saved.Quotas, existing.Quotas)
+	if err := p.cluster.CheckLockOut(ctx, status.Principal, p.plan.ACLs, nil); err != nil {
+		return err
+	}
+
+	existingUsers, err := p.cluster.UserNames(ctx)
+	if err != nil {
+		return err
+	}
+	p.planUsers(saved.Users, existingUsers)
+	return nil
+}
+
+// checkAsGuarded rejects a target whose authorizer is in a weaker mode than the backup's was.
+func checkAsGuarded(savedMode, targetMode string) error {
+	var saved, target metadata.Switches
+	if err := saved.Authorizer.UnmarshalText([]byte(savedMode)); err != nil {
+		return err
+	}
+	if err := target.Authorizer.UnmarshalText([]byte(targetMode)); err != nil {
+		return err
+	}
+
+	if target.Authorizer < saved.Authorizer {
+		return Problemf("the backup's cluster had %s=%s, and the target has %s, so its data would be less guarded", protocol.AuthorizerKey, saved.Authorizer, target.Authorizer).
+			Advise("restore into a cluster from millrace security init; or, for the topics without their ACLs, add --topics '*'")
+	}
+	return nil
+}
+
+// planACLs fills in the ACLs that the target lacks.
+func (p *planner) planACLs(saved []archive.ACL, existing []admin.ACL) error {
+	exists := map[admin.ACL]bool{}
+	for _, acl := range existing {
+		exists[acl] = true
+	}
+
+	for _, a := range saved {
+		acl := restoredACL(a)
+		err := acl.Validate()
+		switch {
 		case err != nil && acl.Deny:
-			return problem("the target cannot take the ACL %s: %v", acl, err).advise("restore with --topics '*', and add the ACLs yourself")
+			// Without this deny, the others would allow more than they did.
+			return Problemf("the target cannot take the ACL %s: %v", acl, err).Advise("restore with --topics '*', and add the ACLs yourself")
 		case err != nil:
-			r.notef("the ACL %s is not restored: %v", acl, err)
-		case !has[acl]:
-			r.ACLs = append(r.ACLs, acl)
-		}
-	}
-	for _, q := range saved.Quotas {
-		if _, exists := target.quotas[entityKey(q.Entity)]; !exists {
-			r.Quotas = append(r.Quotas, QuotaChange{Entity: q.Entity, Set: q.Values})
+			p.addNote("the ACL %s is not restored: %v", acl, err)
+		case !exists[acl]:
+			p.plan.ACLs = append(p.plan.ACLs, acl)
 		}
 	}
 	return nil
 }
 
-func (m *Mirror) planUsers(ctx context.Context, r *Restore, saved []tags.StoredUser) error {
-	existing, err := m.target.userNames(ctx)
-	var kept, unknown []string
+func restoredACL(a archive.ACL) admin.ACL {
+	return admin.ACL{
+		Principal:    a.Principal,
+		Host:         a.Host,
+		Deny:         a.Deny,
+		Operation:    kmsg.ACLOperation(a.Operation),
+		ResourceType: kmsg.ACLResourceType(a.ResourceType),
+		Resource:     a.Resource,
+		Prefixed:     a.Prefixed,
+	}
+}
+
+// planQuotas fills in the quotas of the entities that have none on the target.
+func (p *planner) planQuotas(saved []archive.Quota, existing map[string]admin.Quota) {
+	for _, q := range saved {
+		if _, exists := existing[EntityKey(q.Entity)]; !exists {
+			p.plan.Quotas = append(p.plan.Quotas, QuotaChange{Entity: q.Entity, Set: q.Values})
+		}
+	}
+}
+
+// planUsers fills in the users that the target lacks, and whose credentials the backup has.
+func (p *planner) planUsers(saved []tags.StoredUser, existing []string) {
+	var kept, withoutCredentials []string
 	for _, u := range saved {
 		switch {
 		case slices.Contains(existing, u.Name):
 			kept = append(kept, u.Name)
-		case len(u.Verifiers) == 0:
-			unknown = append(unknown, u.Name)
+		case lacksCredentials(u):
+			withoutCredentials = append(withoutCredentials, u.Name)
 		default:
-			r.Users, r.users = append(r.Users, u.Name), append(r.users, u)
+			p.plan.Users = append(p.plan.Users, u.Name)
+			p.plan.credentials = append(p.plan.credentials, u)
 		}
 	}
+
 	if len(kept) > 0 {
-		r.notef("these users exist, and keep the target's passwords: %s", some(kept))
+		p.addNote("these users exist, and keep the target's passwords: %s", Some(kept))
 	}
-	if len(unknown) > 0 {
-		r.notef("the backup has no credentials of these users, so add them with millrace user create: %s", strings.Join(unknown, ", "))
+	if len(withoutCredentials) > 0 {
+		p.addNote("the backup has no credentials of these users, so add them with millrace user create: %s", strings.Join(withoutCredentials, ", "))
 	}
-	return err
 }
 
-// restoreUsers sends one request, since an open cluster takes no second after its first superuser.
-func (m *Mirror) restoreUsers(ctx context.Context, users []tags.StoredUser) error {
+// addUsers stores users with their credentials. It sends one request, since an open cluster takes no
+// second after its first superuser.
+func (r *Restore) addUsers(ctx context.Context, users []tags.StoredUser) error {
+	if len(users) == 0 {
+		return nil
+	}
 	field, err := json.Marshal(users)
-	if err != nil || len(users) == 0 {
+	if err != nil {
 		return err
 	}
-	return m.target.do(ctx, "restore the users", func(ctx context.Context) error {
+
+	return r.cluster.Do(ctx, "restore the users", func(ctx context.Context) error {
 		var request kmsg.AlterUserSCRAMCredentialsRequest
 		request.UnknownTags.Set(tags.RestoreUsers, field)
-		response, err := request.RequestWith(ctx, m.target.Kgo())
-		if err != nil || len(response.Results) == 0 {
-			return cmp.Or(err, errors.New("the brokers cannot restore users; upgrade them"))
+		response, err := request.RequestWith(ctx, r.cluster.Kgo())
+		if err != nil {
+			return err
 		}
-		for _, r := range response.Results {
-			if err := rejection(kerr.ErrorForCode(r.ErrorCode), *cmp.Or(r.ErrorMessage, new(""))); r.User == "" {
-				return err
-			} else if err != nil && !errors.Is(err, kerr.DuplicateResource) {
-				return fmt.Errorf("user %q: %w", r.User, err)
-			}
-		}
-		return nil
+		return checkUsersAdded(response.Results)
 	})
 }
 
-// planSettings fills in the cluster's settings. shared says that the target has other topics, whose
-// records a new default could delete.
-func (m *Mirror) planSettings(ctx context.Context, r *Restore, shared bool) error {
-	have, err := m.target.ownSettings(ctx, client.ClusterResource())
-	for _, key := range sortedKeys(r.snapshot.ClusterSettings) {
-		value, why := r.snapshot.ClusterSettings[key], ""
-		switch now, set := have[key]; {
-		case set && now == value, key == protocol.AuthorizerKey:
-		case key == protocol.RevokedKey:
-			r.Settings[key] = value
-		case set:
-			why = "the target has " + now
-		case key == protocol.RPCTLSKey, key == protocol.MinInSyncKey:
-			why = "it depends on the target's brokers"
-		case shared:
-			why = "it would also apply to the target's other topics and groups"
-		default:
-			r.Settings[key] = value
+// checkUsersAdded returns the first failure among the results of addUsers. A user that exists is none.
+func checkUsersAdded(results []kmsg.AlterUserSCRAMCredentialsResponseResult) error {
+	if len(results) == 0 {
+		// The broker has ignored the tagged field.
+		return errors.New("the brokers cannot restore users; upgrade them")
+	}
+
+	for _, result := range results {
+		err := rejectionOf(result.ErrorCode, result.ErrorMessage)
+		if result.User == "" {
+			// This result is about the whole request.
+			return err
 		}
-		if why != "" {
-			r.notef("the cluster's setting %s=%s is not restored: %s", key, value, why)
+		if err != nil && !errors.Is(err, kerr.DuplicateResource) {
+			return fmt.Errorf("user %q: %w", result.User, err)
 		}
 	}
-	return err
+	return nil
 }
 
-// addSettings sets the keys that a group or the cluster lacks. A value that the target rejects must
-// not keep the records from coming back, so it only gets a note.
-func (m *Mirror) addSettings(ctx context.Context, to client.Resource, settings map[string]string) error {
+// planClusterSettings fills in the cluster's settings that the target lacks, and can safely take.
+func (p *planner) planClusterSettings(ctx context.Context) error {
+	if !p.restoresCluster() {
+		return nil
+	}
+	existing, err := p.ownSettings(ctx, client.ClusterResource())
+	if err != nil {
+		return err
+	}
+	hasOtherTopics := p.targetHasOtherTopics()
+
+	for _, key := range sortedKeys(p.snapshot.ClusterSettings) {
+		value := p.snapshot.ClusterSettings[key]
+		now, isSet := existing[key]
+		leaveOut := func(why string) { p.addNote("the cluster's setting %s=%s is not restored: %s", key, value, why) }
+
+		switch {
+		case isSet && now == value:
+		case key == protocol.AuthorizerKey:
+			// planSecurity has checked that the target's is at least as strict.
+		case key == protocol.RevokedKey:
+			// The serials are added to the target's.
+			p.plan.Settings[key] = value
+		case isSet:
+			leaveOut("the target has " + now)
+		case key == protocol.RPCTLSKey, key == protocol.MinInSyncKey:
+			leaveOut("it depends on the target's brokers")
+		case hasOtherTopics:
+			// A new default could delete their records.
+			leaveOut("it would also apply to the target's other topics and groups")
+		default:
+			p.plan.Settings[key] = value
+		}
+	}
+	return nil
+}
+
+// targetHasOtherTopics reports whether the target has a topic that is not in the plan.
+func (p *planner) targetHasOtherTopics() bool {
+	others := maps.Clone(p.target.Topics)
+	for _, t := range p.plan.Topics {
+		delete(others, t.Name)
+	}
+	return len(others) > 0
+}
+
+// addSettings sets the keys that a group or the cluster lacks, and adds revoked serials to its own.
+func (r *Restore) addSettings(ctx context.Context, to client.Resource, settings map[string]string) error {
 	if len(settings) == 0 {
 		return nil
 	}
-	have, err := m.target.ownSettings(ctx, to)
-	var keys []string
-	var changes []client.ConfigChange
-	for _, key := range sortedKeys(settings) {
-		if _, set := have[key]; !set && key != protocol.RevokedKey {
-			keys, changes = append(keys, key), append(changes, client.SetConfig(key, settings[key]))
-		}
-	}
-	alter := func(changes ...client.ConfigChange) error {
-		return m.target.do(ctx, "restore the settings of the "+to.String(), func(ctx context.Context) error {
-			return m.target.Admin().AlterConfigs(ctx, to, changes...)
-		})
-	}
-	if serials := settings[protocol.RevokedKey]; serials != "" && err == nil {
-		err = alter(client.AppendConfig(protocol.RevokedKey, serials))
-	}
-	if err != nil || len(changes) == 0 || alter(changes...) == nil { // some keys are valid only together
+	existing, err := r.ownSettings(ctx, to)
+	if err != nil {
 		return err
 	}
-	for i, key := range keys {
-		err := alter(changes[i])
-		if errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest) {
-			m.notef("%s=%s is left out: %v", key, settings[key], asError(err).Err)
-		} else if err != nil {
+
+	if serials := settings[protocol.RevokedKey]; serials != "" {
+		if err := r.alterSettings(ctx, to, client.AppendConfig(protocol.RevokedKey, serials)); err != nil {
+			return err
+		}
+	}
+
+	missing := maps.Clone(settings)
+	delete(missing, protocol.RevokedKey)
+	for key := range existing {
+		delete(missing, key)
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return r.setAcceptable(ctx, to, missing)
+}
+
+// setAcceptable sets some keys. A value that the target rejects must not keep the records from coming
+// back, so it only gets a note.
+func (r *Restore) setAcceptable(ctx context.Context, to client.Resource, settings map[string]string) error {
+	// Some keys are valid only together.
+	var all []client.ConfigChange
+	for _, key := range sortedKeys(settings) {
+		all = append(all, client.SetConfig(key, settings[key]))
+	}
+	if err := r.alterSettings(ctx, to, all...); err == nil {
+		return nil
+	}
+
+	for _, key := range sortedKeys(settings) {
+		err := r.alterSettings(ctx, to, client.SetConfig(key, settings[key]))
+		switch {
+		case errors.Is(err, kerr.InvalidConfig), errors.Is(err, kerr.InvalidRequest):
+			r.notef("%s=%s is left out: %v", key, settings[key], AsError(err).Err)
+		case err != nil:
 			return err
 		}
 	}
 	return nil
+}
+
+func (r *Restore) alterSettings(ctx context.Context, of client.Resource, changes ...client.ConfigChange) error {
+	return r.cluster.Do(ctx, "restore the settings of the "+of.String(), func(ctx context.Context) error {
+		return r.cluster.Admin().AlterConfigs(ctx, of, changes...)
+	})
 }

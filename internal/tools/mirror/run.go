@@ -22,12 +22,12 @@ type Runner struct {
 	copier *copier.Copier
 
 	surveyed time.Time
-	acls     bool                    // they are still copied
-	aclNotes []string                // of their last copy
-	held     *heldOffsets            // nil while none wait
-	seen     map[string]*group       // the source's offsets that were handled last
-	waiting  map[partition]time.Time // since when
-	told     map[string]bool         // the problems of topics and partitions that the user knows
+	acls     bool                     // they are still copied
+	aclNotes []string                 // of their last copy
+	held     *heldOffsets             // nil while none wait
+	seen     map[string]*GroupOffsets // the source's offsets that were handled last
+	waiting  map[partition]time.Time  // since when
+	told     map[string]bool          // the problems of topics and partitions that the user knows
 
 	mu       sync.Mutex // guards the following for Stats; only Run writes them
 	survey   *survey
@@ -38,7 +38,7 @@ type Runner struct {
 
 // NewRunner returns a Runner for one call of Run.
 func (m *Mirror) NewRunner() *Runner {
-	return &Runner{m: m, copier: copier.New(m.copierConfig()), acls: m.config.ACLs, seen: map[string]*group{},
+	return &Runner{m: m, copier: copier.New(m.copierConfig()), acls: m.config.ACLs, seen: map[string]*GroupOffsets{},
 		survey: &survey{}, offsets: time.Now(), failures: map[string]string{}}
 }
 
@@ -69,7 +69,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err := r.syncAccess(ctx); err != nil {
 		return err
 	}
-	for next := time.Now(); pause(ctx, r.m.tick) == nil; {
+	for next := time.Now(); Pause(ctx, r.m.tick) == nil; {
 		if !time.Now().Before(next) {
 			next = time.Now().Add(r.m.round)
 			err := r.round(ctx)
@@ -94,7 +94,7 @@ func (r *Runner) Run(ctx context.Context) error {
 // that those cover all that was written before the offsets.
 func (r *Runner) round(ctx context.Context) error {
 	// This needs no source, which is gone after a promotion that accepts loss.
-	target, err := r.m.target.describe(ctx, r.m.selects, protocol.ImportSourceKey)
+	target, err := r.m.target.Describe(ctx, r.m.selection.Selects, protocol.ImportSourceKey)
 	if err != nil {
 		return err
 	}
@@ -106,11 +106,11 @@ func (r *Runner) round(ctx context.Context) error {
 	if r.held == nil {
 		h.groups, h.fault = r.m.sourceGroups(ctx, r.survey.in(Copy))
 	}
-	source, err := r.m.source.list(ctx, r.m.selects)
+	source, err := r.m.source.List(ctx, r.m.selection.Selects)
 	if err != nil {
 		return err
 	}
-	if promoted > 0 || !source.sameTopics(r.survey.source) || !target.sameTopics(r.survey.target) || time.Since(r.surveyed) >= roundsPerSurvey*r.m.round {
+	if promoted > 0 || !sameTopics(source, r.survey.source) || !sameTopics(target, r.survey.target) || time.Since(r.surveyed) >= roundsPerSurvey*r.m.round {
 		last := r.survey
 		if err := r.syncTopics(ctx); err != nil {
 			return err
@@ -125,16 +125,16 @@ func (r *Runner) round(ctx context.Context) error {
 	}
 	running := r.copier.Progress()
 	maps.DeleteFunc(running, func(_ partition, p copier.Progress) bool { return p.Stopped != nil })
-	if h.ends, err = r.m.source.offsets(ctx, highWatermark, sortedPartitions(running)...); err == nil {
+	if h.ends, err = r.m.source.Offsets(ctx, HighWatermark, SortedPartitions(running)...); err == nil {
 		r.held = h
 	}
 	return err
 }
 
 // promoted counts the survey's copies that a later listing of the target shows promoted, and the rest.
-func (s *survey) promoted(target listing) (promoted, left int) {
+func (s *survey) promoted(target Listing) (promoted, left int) {
 	for _, t := range s.in(Missing, Copy, Stopped) {
-		if now := target.topics[t.Name]; t.CopyOf != "" && now != nil && now.fault == nil && now.values[protocol.ImportSourceKey] == "" {
+		if now := target.Topics[t.Name]; t.CopyOf != "" && now != nil && now.Fault == nil && now.Values[protocol.ImportSourceKey] == "" {
 			promoted++
 		} else {
 			left++
@@ -143,8 +143,9 @@ func (s *survey) promoted(target listing) (promoted, left int) {
 	return promoted, left
 }
 
-func (l listing) sameTopics(other listing) bool {
-	return l.id == other.id && maps.EqualFunc(l.topics, other.topics, func(a, b *listed) bool { return a.id == b.id && a.partitions == b.partitions })
+// sameTopics reports whether two listings have the same cluster, topics and numbers of partitions.
+func sameTopics(l, other Listing) bool {
+	return l.ID == other.ID && maps.EqualFunc(l.Topics, other.Topics, func(a, b *Listed) bool { return a.ID == b.ID && a.Partitions == b.Partitions })
 }
 
 func (r *Runner) writeHeld(ctx context.Context) error {
@@ -154,7 +155,7 @@ func (r *Runner) writeHeld(ctx context.Context) error {
 		return err
 	}
 	if h.fault == nil {
-		maps.DeleteFunc(r.seen, func(name string, _ *group) bool { return h.groups[name] == nil })
+		maps.DeleteFunc(r.seen, func(name string, _ *GroupOffsets) bool { return h.groups[name] == nil })
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.offsets = h.read
@@ -168,17 +169,17 @@ func (r *Runner) syncTopics(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if was := r.survey; was.source.id != "" && (was.source.id != s.source.id || was.target.id != s.target.id) {
+	if was := r.survey; was.source.ID != "" && (was.source.ID != s.source.ID || was.target.ID != s.target.ID) {
 		r.copier.Set(nil)
-		return problem("an address now leads to another cluster: the source was %s and is %s, the target was %s and is %s",
-			was.source.id, s.source.id, was.target.id, s.target.id).advise("start the mirror again if that is meant")
+		return Problemf("an address now leads to another cluster: the source was %s and is %s, the target was %s and is %s",
+			was.source.ID, s.source.ID, was.target.ID, s.target.ID).Advise("start the mirror again if that is meant")
 	}
 	settings := r.m.config.Settings
 	followStart := settings[protocol.RetentionMsKey]+settings[protocol.RetentionBytesKey] == ""
 	// The copier and the held offsets must forget a topic that was deleted on the target.
 	r.copier.Set(slices.DeleteFunc(r.survey.copies(followStart), func(t copier.Topic) bool {
-		now := s.target.topics[t.Name]
-		gone := now == nil || now.id != r.survey.target.topics[t.Name].id
+		now := s.target.Topics[t.Name]
+		gone := now == nil || now.ID != r.survey.target.Topics[t.Name].ID
 		if gone {
 			r.held = nil
 		}
@@ -188,7 +189,7 @@ func (r *Runner) syncTopics(ctx context.Context) error {
 		return err
 	}
 	s.checkRights()
-	forEach(s.in(Copy), func(t *Topic) { t.stop(asError(r.m.update(ctx, t))) })
+	ForEach(s.in(Copy), func(t *Topic) { t.stop(AsError(r.m.update(ctx, t))) })
 	for _, t := range s.in(Stopped) {
 		if client.Retryable(t.Problem) && !r.surveyed.IsZero() { // the offsets must go on waiting for it
 			return t.Problem
@@ -205,7 +206,7 @@ func (r *Runner) createMissing(ctx context.Context, s *survey) (*survey, error) 
 	if len(missing) == 0 {
 		return s, nil
 	}
-	forEach(missing, func(t *Topic) { t.stop(asError(r.m.create(ctx, s.sourceOf(t), t, false))) })
+	ForEach(missing, func(t *Topic) { t.stop(AsError(r.m.create(ctx, s.sourceOf(t), t, false))) })
 	faults := map[string]*Error{}
 	for _, t := range missing {
 		if faults[t.Name] = t.Problem; t.Problem == nil && !r.surveyed.IsZero() {
@@ -265,7 +266,7 @@ func (r *Runner) syncAccess(ctx context.Context) error {
 func (r *Runner) report(ctx context.Context, task string, err error) {
 	text := ""
 	if err != nil {
-		text = asError(err).Line()
+		text = AsError(err).Line()
 	}
 	switch {
 	case ctx.Err() != nil, text == r.failures[task]:
@@ -305,7 +306,7 @@ func (r *Runner) reportPartitions(progress map[partition]copier.Progress) {
 	told := map[string]bool{}
 	for _, cause := range sortedKeys(causes) {
 		if told[cause] = true; !r.told[cause] {
-			r.m.notef("%s: %s", some(slices.Sorted(slices.Values(causes[cause]))), cause)
+			r.m.notef("%s: %s", Some(slices.Sorted(slices.Values(causes[cause]))), cause)
 		}
 	}
 	r.told, r.waiting = told, waiting

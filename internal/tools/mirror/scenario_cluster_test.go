@@ -168,7 +168,9 @@ func (tc *testCluster) service() *admin.Service {
 	return admin.New(admin.KgoTransport(tc.client().Kgo()))
 }
 
-func (tc *testCluster) cluster() *cluster { return &cluster{tc.side, tc.client(), commandTimeout} }
+func (tc *testCluster) cluster() *Cluster {
+	return &Cluster{Side: tc.side, Client: tc.client(), Timeout: commandTimeout}
+}
 
 // toolClient returns a client that goes through the scenario's network. In a secure cluster it logs
 // in as a user, or for "" as the superuser.
@@ -250,12 +252,12 @@ func (tc *testCluster) produce(c call) error {
 
 func (tc *testCluster) records(c call) error {
 	p := partition{Topic: c.args[0]}
-	spans, err := tc.cluster().spans(c.ctx, p)
+	spans, err := tc.cluster().Spans(c.ctx, p)
 	if err != nil {
 		return err
 	}
 
-	log := reader{cluster: tc.cluster(), partition: p, span: spans[p]}
+	log := reader{cluster: tc.cluster(), partition: p, Span: spans[p]}
 	for {
 		record, err := log.peek(c.ctx)
 		if record == nil {
@@ -273,7 +275,7 @@ func (tc *testCluster) records(c call) error {
 
 func (tc *testCluster) printEnd(c call) error {
 	p := partition{Topic: c.args[0]}
-	ends, err := tc.cluster().offsets(c.ctx, highWatermark, p)
+	ends, err := tc.cluster().Offsets(c.ctx, HighWatermark, p)
 	c.printf("%d", ends[p])
 	return err
 }
@@ -372,7 +374,7 @@ func (tc *testCluster) shareStart(c call) error {
 	}
 
 	// franz-go does not repeat this request while the coordinator loads.
-	return tc.cluster().do(c.ctx, "set the start", func(ctx context.Context) error {
+	return tc.cluster().Do(c.ctx, "set the start", func(ctx context.Context) error {
 		responses, err := tc.kadm().AlterShareGroupOffsets(ctx, c.args[0], offsets)
 		return cmp.Or(err, responses.Error())
 	})

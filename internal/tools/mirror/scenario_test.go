@@ -208,9 +208,9 @@ func runLine(ts *testscript.TestScript, mustFail bool, words []string) {
 		ts.Fatalf("the command has not failed")
 	case err == nil:
 	case !mustFail, errors.Is(err, errUsage):
-		ts.Fatalf("%s", asError(err).Line())
+		ts.Fatalf("%s", AsError(err).Line())
 	default:
-		fmt.Fprintln(ts.Stderr(), asError(err).Line())
+		fmt.Fprintln(ts.Stderr(), AsError(err).Line())
 	}
 }
 
@@ -230,7 +230,7 @@ func expectOutput(ts *testscript.TestScript, negated bool, lines []string) {
 // until waits for a condition.
 func until(ctx context.Context, what string, holds func() bool) error {
 	for !holds() {
-		if pause(ctx, 10*time.Millisecond) != nil {
+		if Pause(ctx, 10*time.Millisecond) != nil {
 			return errors.New("waited in vain for " + what)
 		}
 	}

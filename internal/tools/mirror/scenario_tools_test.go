@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
 )
@@ -233,7 +234,7 @@ func (s *scenario) progress(c call) error {
 	}
 
 	all := s.mirror.copier.Progress()
-	for _, p := range sortedPartitions(all) {
+	for _, p := range SortedPartitions(all) {
 		switch now := all[p]; {
 		case now.Stopped != nil:
 			c.printf("%s has stopped: %v", p, now.Stopped)
@@ -303,6 +304,11 @@ func (s *scenario) promote(c call) error {
 	return nil
 }
 
+// options returns the flags that a backup and a restore both take.
+func (f toolFlags) options(c *client.Client) Options {
+	return Options{Cluster: c, Topics: f.Topics, Exclude: f.Exclude, Timeout: f.Timeout, Note: f.Note}
+}
+
 // openBackup reads the arguments NAME [FLAG...].
 func (s *scenario) openBackup(c call) (store.Store, toolFlags, error) {
 	f, err := parseToolFlags(c.args[1:])
@@ -321,8 +327,7 @@ func (s *scenario) backup(c call) error {
 		return err
 	}
 
-	f.Source = s.source.toolClient(f.sourceUser)
-	saved, err := got(New(f.Config)).Backup(c.ctx, location, new(Work))
+	saved, err := Take(c.ctx, f.options(s.source.toolClient(f.sourceUser)), location, new(Work))
 	if err != nil {
 		return err
 	}
@@ -344,9 +349,8 @@ func (s *scenario) restore(c call) error {
 		return err
 	}
 
-	f.Target = s.target.toolClient("")
-	m := got(New(f.Config))
-	r, err := m.PlanRestore(c.ctx, saved, RestoreOptions{As: f.as, AcceptLoss: f.acceptLoss})
+	restore := RestoreOptions{As: f.as, AcceptLoss: f.acceptLoss, Settings: f.Settings}
+	r, err := PlanRestore(c.ctx, f.options(s.target.toolClient("")), saved, restore)
 	if err != nil {
 		return err
 	}
@@ -360,5 +364,5 @@ func (s *scenario) restore(c call) error {
 	for _, text := range r.Notes {
 		c.printf("%s", text)
 	}
-	return m.Restore(c.ctx, r, new(Work))
+	return r.Run(c.ctx, new(Work))
 }

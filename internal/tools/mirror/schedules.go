@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/hex"
 	"slices"
 
-	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
 )
 
-func (t *Topic) isSchedule() bool { return cmp.Or(t.source, t.target).is(protocol.ScheduleKey) }
+func (t *Topic) isSchedule() bool { return cmp.Or(t.source, t.target).Is(protocol.ScheduleKey) }
 
 // deliversTo returns the topic of a schedule, and "" for any other.
 func (t *Topic) deliversTo() string {
@@ -21,36 +19,15 @@ func (t *Topic) deliversTo() string {
 	return ""
 }
 
-// schedulesFirst is the order in which copies become writable. A schedule delivers nothing until its
-// topic follows, while one that an interruption left behind its topic would be stopped.
-func schedulesFirst(topics []*Topic) []*Topic {
-	var schedules, others []*Topic
-	for _, t := range topics {
-		if t.isSchedule() {
-			schedules = append(schedules, t)
-		} else {
-			others = append(others, t)
-		}
-	}
-	return append(schedules, others...)
-}
-
 // stopLoneSchedules stops the schedules whose delivered records would not be copied.
 func (s *survey) stopLoneSchedules(selects func(string) bool) {
 	uncopied := namesOf(s.in(Stopped, Writable))
 	for _, t := range s.in(Missing, Copy) {
 		if owner := t.deliversTo(); owner != "" && (!selects(owner) || slices.Contains(uncopied, owner)) {
-			t.stop(problem("the schedule %s is copied only together with topic %s, which is stopped, writable or not selected", t.Name, owner).
-				advise("copy that topic too, or add --exclude " + t.Name))
+			t.stop(Problemf("the schedule %s is copied only together with topic %s, which is stopped, writable or not selected", t.Name, owner).
+				Advise("copy that topic too, or add --exclude " + t.Name))
 		}
 	}
-}
-
-// hasSchedule reports whether the cluster still has the very schedule that was saved. A backup and
-// the brokers spell its ID differently.
-func (l listing) hasSchedule(saved archive.Topic) bool {
-	live := l.topics[saved.Name]
-	return live.is(protocol.ScheduleKey) && (saved.ID == idText(live.id) || saved.ID == hex.EncodeToString(live.id[:]))
 }
 
 // checkPaused fails if the source could claim a record that the target is to deliver.
@@ -58,37 +35,37 @@ func (m *Mirror) checkPaused(ctx context.Context, topics []*Topic) error {
 	if !slices.ContainsFunc(topics, (*Topic).isSchedule) {
 		return nil
 	}
-	now, err := m.source.describe(ctx, m.selects, protocol.SchedulePausedKey)
+	now, err := m.source.Describe(ctx, m.selection.Selects, protocol.SchedulePausedKey)
 	if err != nil {
 		return err
 	}
 	var running []string
 	for _, t := range topics {
-		if t.isSchedule() && !now.topics[t.Name].is(protocol.SchedulePausedKey) {
+		if t.isSchedule() && !now.Topics[t.Name].Is(protocol.SchedulePausedKey) {
 			running = append(running, t.deliversTo())
 		}
 	}
 	if len(running) == 0 {
 		return nil
 	}
-	return problem("the source still delivers the scheduled records of %s, so both clusters would", some(running)).
-		advise("nothing was promoted; on the source, run: millrace schedule pause " + running[0])
+	return Problemf("the source still delivers the scheduled records of %s, so both clusters would", Some(running)).
+		Advise("nothing was promoted; on the source, run: millrace schedule pause " + running[0])
 }
 
 // checkClaims fails if the source at rest has a claim that it delivers although it is paused. The
 // target would deliver that too.
 func (m *Mirror) checkClaims(ctx context.Context, p *Promotion) error {
 	for _, t := range p.Topics {
-		owner := p.survey.source.topics[t.deliversTo()]
+		owner := p.survey.source.Topics[t.deliversTo()]
 		if owner == nil {
 			continue
 		}
 		for _, at := range partitionsOf([]*Topic{t}, (*Topic).all) {
-			if open, err := hasOpenClaim(ctx, reader{cluster: m.source, partition: at, span: span{0, p.rest.ends[at]}}, owner.id); err != nil {
+			if open, err := hasOpenClaim(ctx, reader{cluster: m.source, partition: at, Span: Span{Start: 0, End: p.rest.ends[at]}}, owner.ID); err != nil {
 				return err
 			} else if open {
-				return problem("the source has not finished a delivery from %s, so both clusters would make it", at).
-					advise("nothing was promoted; repeat the command when the source is well; see: millrace cluster health")
+				return Problemf("the source has not finished a delivery from %s, so both clusters would make it", at).
+					Advise("nothing was promoted; repeat the command when the source is well; see: millrace cluster health")
 			}
 		}
 	}

@@ -53,7 +53,7 @@ func TestScheduleWithAnOpenClaim(t *testing.T) {
 	m := r.mirror()
 	r.Create(r.Source, "t")
 	r.Create(r.Source, toolstest.ScheduleOfT.Topic, "millrace.schedule=true", "millrace.schedule.paused=true", "millrace.import.source=a/b")
-	id := got(m.source.list(t.Context(), m.selects)).topics["t"].id
+	id := got(m.source.List(t.Context(), m.selection.Selects)).Topics["t"].ID
 	batch := segment.Build([]segment.Record{{Key: []byte("due"), Value: []byte{1}}}, segment.BuildOptions{Producer: &segment.Producer{ID: 7}})
 	claim := segment.Build([]segment.Record{{Key: make([]byte, 5), Value: append(id[:], batch...)}}, segment.BuildOptions{})
 	to := copier.Importer{Client: r.Source.Kgo(), Partition: toolstest.ScheduleOfT, Source: "a/b"}
@@ -76,9 +76,9 @@ func TestOverridesSpareKeyedTopicsAndSchedules(t *testing.T) {
 	r.run(m).stop()
 	got(r.promote(m, true))
 	got(r.restore(r.backup(), RestoreOptions{As: "restored"}, "k"))
-	copies := got(m.target.describe(t.Context(), m.selects)).topics
+	copies := got(m.target.Describe(t.Context(), m.selection.Selects)).Topics
 	for name, want := range map[string]string{"t": "[9999999 2000000 compact,delete]", "k": "[-1 2000000 delete]", toolstest.ScheduleOfT.Topic: "[-1 67108864 compact]"} {
-		v := copies[name].values
+		v := copies[name].Values
 		r.Same([]string{v["retention.ms"], v["segment.bytes"], v["cleanup.policy"]}, want)
 	}
 	for _, name := range []string{"k", "restored"} {
@@ -97,7 +97,7 @@ func TestBackupReadsEndsAfterTheSchedule(t *testing.T) {
 		}
 		return serve()
 	})
-	got(r.mirror(func(c *Config) { c.Target, c.Topics = nil, []string{"t"} }).Backup(t.Context(), s, new(Work)))
+	got(Take(t.Context(), r.options(r.Source, "t"), s, new(Work)))
 	got(r.restore(s, RestoreOptions{As: "u"}, "t"))
 	r.Holds("u", "0:due 1:last")
 	r.Same(len(r.Pending(r.Target, "u")), 2)

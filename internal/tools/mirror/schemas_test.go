@@ -39,7 +39,7 @@ func TestMirrorCarriesSchemas(t *testing.T) {
 func TestRestoreCarriesSchemas(t *testing.T) {
 	r := newRig(t)
 	r.FillRegistry()
-	saved := r.backup(func(c *Config) { c.Topics = []string{"t"} })
+	saved := r.backup(func(c *Options) { c.Topics = []string{"t"} })
 	if got(r.restore(saved, RestoreOptions{}, "t")); !r.SameSchemas() {
 		t.Error("the schemas differ")
 	}
@@ -58,7 +58,7 @@ func TestClashOfSchemasStopsACopy(t *testing.T) {
 	_, err := r.restore(r.backup(), RestoreOptions{})
 	r.Fails(err, "its id 1 is or was another schema")
 	r.Fails(r.mirror().NewRunner().Run(r.Context()), "--no-schemas")
-	got(r.restore(r.backup(func(c *Config) { c.NoSchemas = true }), RestoreOptions{}))
+	got(r.restore(r.backup(func(c *Options) { c.NoSchemas = true }), RestoreOptions{}))
 }
 
 func TestRestoreKeepsDeletedIDsUnused(t *testing.T) {

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,36 +11,37 @@ import (
 	"github.com/millrace/millrace/internal/rules"
 )
 
-// patterns select names. They are not those of path.Match, whose * stops at a group name's slash.
-type patterns map[string]*regexp.Regexp
+// Patterns select names. They are not those of path.Match, whose * stops at a group name's slash.
+type Patterns map[string]*regexp.Regexp
 
-const aboutPatterns = "in a pattern, * is any text and ? one character; it is no regular expression"
-
-const noSuchGroup = "no group of the source that reads these topics matches %q"
-
-func isName(pattern string) bool { return !rules.HasWildcard(pattern) }
+// AboutPatterns is the remedy for a pattern that matches nothing.
+const AboutPatterns = "in a pattern, * is any text and ? one character; it is no regular expression"
 
 var topicPattern = regexp.MustCompile(`^[\w.*?-]+$`)
 
-func checkPatterns(ofTopics []string) error {
+// CheckPatterns rejects a pattern that no topic's name could match.
+func CheckPatterns(ofTopics []string) error {
 	for _, text := range ofTopics {
 		if !topicPattern.MatchString(text) {
-			return fmt.Errorf("%q can match no topic: %s", text, aboutPatterns)
+			return fmt.Errorf("%q can match no topic: %s", text, AboutPatterns)
 		}
 	}
 	return nil
 }
 
-func compile(texts []string) patterns {
-	all := patterns{}
+func compile(texts []string) Patterns {
+	all := Patterns{}
 	for _, text := range texts {
 		all[text] = rules.Wildcard(text)
 	}
 	return all
 }
 
-// match reports whether one of the patterns that begin with prefix matches a name.
-func (ps patterns) match(name, prefix string) bool {
+// Match reports whether one of the patterns matches a name.
+func (ps Patterns) Match(name string) bool { return ps.matchWithPrefix(name, "") }
+
+// matchWithPrefix reports whether one of the patterns that begin with prefix matches a name.
+func (ps Patterns) matchWithPrefix(name, prefix string) bool {
 	for text, p := range ps {
 		if strings.HasPrefix(text, prefix) && p.MatchString(name) {
 			return true
@@ -48,29 +50,56 @@ func (ps patterns) match(name, prefix string) bool {
 	return false
 }
 
-// unused returns the patterns that match none of the names.
-func (ps patterns) unused(names []string) []string {
+// Unused returns the patterns that match none of the names.
+func (ps Patterns) Unused(names []string) []string {
 	return slices.DeleteFunc(sortedKeys(ps), func(text string) bool { return slices.ContainsFunc(names, ps[text].MatchString) })
 }
 
-// selects reports whether a topic is to be copied. A schedule comes with its topic.
-func (m *Mirror) selects(topic string) bool {
-	owner, _ := protocol.ScheduleTarget(topic)
-	return m.matches(topic) || m.matches(owner) && !m.exclude.match(topic, "")
+// Selection is the user's --topics, --exclude and --groups. Empty Topics and Groups select all.
+type Selection struct {
+	Topics, Exclude, Groups Patterns
 }
 
-// matches reports whether the patterns choose a topic by its own name. Names with two underscores
+// NewSelection compiles patterns with * and ?.
+func NewSelection(topics, exclude, groups []string) Selection {
+	return Selection{Topics: compile(topics), Exclude: compile(exclude), Groups: compile(groups)}
+}
+
+// Selects reports whether a topic is to be copied. A schedule comes with its topic.
+func (s Selection) Selects(topic string) bool {
+	owner, _ := protocol.ScheduleTarget(topic)
+	return s.Matches(topic) || s.Matches(owner) && !s.Exclude.Match(topic)
+}
+
+// Matches reports whether the patterns choose a topic by its own name. Names with two underscores
 // belong to a cluster or its vendor, so * alone does not match them.
-func (m *Mirror) matches(topic string) bool {
+func (s Selection) Matches(topic string) bool {
 	switch {
-	case m.exclude.match(topic, ""):
+	case s.Exclude.Match(topic):
 		return false
 	case strings.HasPrefix(topic, "__"):
-		return m.topics.match(topic, "__")
+		return s.Topics.matchWithPrefix(topic, "__")
 	}
-	return len(m.topics) == 0 || m.topics.match(topic, "")
+	return len(s.Topics) == 0 || s.Topics.Match(topic)
 }
 
-func (m *Mirror) selectsGroup(name string) bool {
-	return len(m.groups) == 0 || m.groups.match(name, "")
+// SelectsGroup reports whether a group's offsets are to be copied.
+func (s Selection) SelectsGroup(name string) bool {
+	return len(s.Groups) == 0 || s.Groups.Match(name)
+}
+
+// NoteUnusedExcludes tells the user of each --exclude that matches none of the cluster's topics.
+func (c *Cluster) NoteUnusedExcludes(ctx context.Context, s Selection, note func(string)) {
+	if len(s.Exclude) == 0 {
+		return
+	}
+	excluded, err := c.List(ctx, s.Exclude.Match)
+	if err != nil {
+		// The note is only advice, and the command's next request meets the same error.
+		return
+	}
+
+	for _, text := range s.Exclude.Unused(sortedKeys(excluded.Topics)) {
+		note(fmt.Sprintf("--exclude %q matches no topic of the source", text))
+	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/internal/rules"
 )
 
-// oldTimestampKey is what Kafka had before 3.6 for both limits of a timestamp.
-const oldTimestampKey = "message.timestamp.difference.max.ms"
+// OldTimestampKey is what Kafka had before 3.6 for both limits of a timestamp.
+const OldTimestampKey = "message.timestamp.difference.max.ms"
 
 // topicKeys are those that have an effect in Millrace.
 var topicKeys = sync.OnceValue(func() map[string]configs.Key {
@@ -34,7 +34,8 @@ var defaults = sync.OnceValue(func() *configs.Broker {
 
 var kindKeys = []string{protocol.KeyedKey, protocol.ScheduleKey}
 
-func checkOverrides(settings map[string]string) error {
+// CheckOverrides rejects settings that no copy can have.
+func CheckOverrides(settings map[string]string) error {
 	if _, set := settings[protocol.ImportSourceKey]; set {
 		return fmt.Errorf("the mirror sets %s itself", protocol.ImportSourceKey)
 	}
@@ -64,10 +65,10 @@ func whyNotCopied(key string) string {
 }
 
 // checkSetting checks one setting for a topic of the same kind: ordinary, keyed, or a schedule.
-func (l *listed) checkSetting(key, value string) error {
+func (l *Listed) checkSetting(key, value string) error {
 	settings := map[string]string{key: value}
 	for _, kind := range kindKeys {
-		if l.is(kind) {
+		if l.Is(kind) {
 			settings[kind] = "true"
 		}
 	}
@@ -77,45 +78,81 @@ func (l *listed) checkSetting(key, value string) error {
 
 // allows reports whether an override applies to the topic's copy. It is given for all topics, so it
 // must neither fail on a keyed one nor cost that its keys.
-func (l *listed) allows(key, value string) bool {
-	return !l.is(protocol.KeyedKey) || value == l.values[key] ||
-		key != protocol.CleanupPolicyKey && !rules.RemovesRecords(key, l.values[key], value) && l.checkSetting(key, value) == nil
+func (l *Listed) allows(key, value string) bool {
+	switch {
+	case !l.Is(protocol.KeyedKey), value == l.Values[key]:
+		return true
+	case key == protocol.CleanupPolicyKey, rules.RemovesRecords(key, l.Values[key], value):
+		return false
+	}
+	return l.checkSetting(key, value) == nil
 }
 
-// chooseSettings fills in Settings and Skipped from the source's topic.
-func (t *Topic) chooseSettings(overrides map[string]string) (fault *Error) {
-	values := maps.Clone(t.source.values)
-	if limit, old := values[oldTimestampKey]; old {
-		for _, key := range []string{protocol.TimestampBeforeKey, protocol.TimestampAfterKey} {
-			if values[key] == "" || values[key] == strconv.FormatInt(math.MaxInt64, 10) {
-				values[key] = limit
-			}
-		}
-		delete(values, oldTimestampKey)
-	}
-	t.Settings, t.Skipped = map[string]string{}, map[string]string{}
+// CopySettings are the settings that a copy is to have.
+type CopySettings struct {
+	Settings map[string]string `json:"settings,omitempty"`
+	// Skipped says why the copy does not get the source's other keys.
+	Skipped map[string]string `json:"skipped_settings,omitempty"`
+}
+
+// ChooseSettings returns the settings for a copy of a topic. With an error, which is for a vital key
+// that the target cannot take, it returns the others.
+func ChooseSettings(name string, source *Listed, overrides map[string]string) (_ CopySettings, fault *Error) {
+	chosen := CopySettings{Settings: map[string]string{}, Skipped: map[string]string{}}
 	for key, value := range overrides {
-		if t.source.allows(key, value) {
-			t.Settings[key] = value
+		if source.allows(key, value) {
+			chosen.Settings[key] = value
 		} else {
-			t.Skipped["-c "+key] = "a keyed topic or schedule keeps its own value"
+			chosen.Skipped["-c "+key] = "a keyed topic or schedule keeps its own value"
 		}
 	}
+
+	values := withNewTimestampKeys(source.Values)
 	for _, key := range sortedKeys(values) {
-		if _, overridden := t.Settings[key]; overridden || !t.source.own[key] && !slices.Contains(configs.EffectiveKeys, key) {
+		_, overridden := chosen.Settings[key]
+		if overridden || !source.Carries(key) {
 			continue
 		}
 		if why := whyNotCopied(key); why != "" {
-			t.Skipped[key] = why
-		} else if err := t.source.checkSetting(key, values[key]); err == nil {
-			t.Settings[key] = values[key]
-		} else if slices.Contains(configs.VitalKeys, key) {
-			fault = problem("the target cannot take a setting of topic %s: %v", t.Name, err).advise("choose a value with -c " + key + "=VALUE")
-		} else {
-			t.Skipped[key] = err.Error()
+			chosen.Skipped[key] = why
+			continue
+		}
+
+		err := source.checkSetting(key, values[key])
+		switch {
+		case err == nil:
+			chosen.Settings[key] = values[key]
+		case slices.Contains(configs.VitalKeys, key):
+			fault = Problemf("the target cannot take a setting of topic %s: %v", name, err).Advise("choose a value with -c " + key + "=VALUE")
+		default:
+			chosen.Skipped[key] = err.Error()
 		}
 	}
-	return fault
+	return chosen, fault
+}
+
+// Carries reports whether a key goes with the topic to another cluster: it is set on the topic, or
+// matters too much to be left to the other cluster's defaults.
+func (l *Listed) Carries(key string) bool {
+	return l.Own[key] || slices.Contains(configs.EffectiveKeys, key)
+}
+
+// withNewTimestampKeys returns settings in which the old limit has become the newer ones that set none.
+func withNewTimestampKeys(values map[string]string) map[string]string {
+	limit, isOld := values[OldTimestampKey]
+	if !isOld {
+		return values
+	}
+
+	values = maps.Clone(values)
+	delete(values, OldTimestampKey)
+	noLimit := strconv.FormatInt(math.MaxInt64, 10)
+	for _, key := range []string{protocol.TimestampBeforeKey, protocol.TimestampAfterKey} {
+		if values[key] == "" || values[key] == noLimit {
+			values[key] = limit
+		}
+	}
+	return values
 }
 
 // Change is a setting of a copy that is not as it should be.
@@ -132,20 +169,33 @@ func (c Change) String() string {
 	return fmt.Sprintf("%s is %s on the target, and is to be %s", c.Key, c.From, *c.To)
 }
 
-// changes compares Settings with the target's. A key that the source does not know stays as the
-// target's operator has set it.
-func (t *Topic) changes() (all []Change) {
-	for _, key := range sortedKeys(t.target.values) {
-		have := t.target.values[key]
-		want, wanted := t.Settings[key]
-		_, known := t.source.values[key]
-		switch {
-		case !topicKeys()[key].Alterable:
-		case wanted && configs.StoredTopicValue(key, want) != configs.StoredTopicValue(key, have):
-			all = append(all, Change{key, have, &want})
-		case !wanted && known && t.target.own[key] && whyNotCopied(key)+t.Skipped[key] == "":
-			all = append(all, Change{key, have, nil})
+// RemovesRecords reports whether the copy is to keep less than it does.
+func (c Change) RemovesRecords() bool {
+	return c.To != nil && rules.RemovesRecords(c.Key, c.From, *c.To)
+}
+
+// Compare returns what the target's topic needs to have these settings. A key that the source does not
+// know stays as the target's operator has set it.
+func (s CopySettings) Compare(source, target *Listed) (changes []Change) {
+	for _, key := range sortedKeys(target.Values) {
+		if !topicKeys()[key].Alterable {
+			continue
+		}
+
+		have := target.Values[key]
+		if want, wanted := s.Settings[key]; wanted {
+			if configs.StoredTopicValue(key, want) != configs.StoredTopicValue(key, have) {
+				changes = append(changes, Change{Key: key, From: have, To: &want})
+			}
+			continue
+		}
+
+		_, sourceKnows := source.Values[key]
+		skipped := whyNotCopied(key) != "" || s.Skipped[key] != ""
+		if sourceKnows && target.Own[key] && !skipped {
+			// The source's topic leaves the key to its brokers.
+			changes = append(changes, Change{Key: key, From: have})
 		}
 	}
-	return all
+	return changes
 }

@@ -55,8 +55,8 @@ func (m *Mirror) Status(ctx context.Context) (*Status, error) {
 		return nil, err
 	}
 	ends, slowest := status.addPartitions(s, progress)
-	status.Groups, err = m.compareGroups(ctx, groups, ends)
-	if slices.ContainsFunc(status.Groups, Group.isBehind) {
+	status.Groups, err = m.target.CompareGroups(ctx, groups, ends)
+	if slices.ContainsFunc(status.Groups, Group.IsBehind) {
 		status.OffsetsWaitFor = slowest
 	}
 	return status, err
@@ -69,7 +69,7 @@ func (m *Mirror) check(ctx context.Context, s *survey) (map[partition]copier.Pro
 	defer cancel()
 	progress, err := copier.Check(ctx, m.copierConfig(), s.copies(false))
 	if err != nil {
-		return nil, problem("read the partitions' ends on both sides: %w", err).advise("check that all brokers are up, or give a longer --timeout")
+		return nil, Problemf("read the partitions' ends on both sides: %w", err).Advise("check that all brokers are up, or give a longer --timeout")
 	}
 	return progress, nil
 }
@@ -78,9 +78,9 @@ func (m *Mirror) check(ctx context.Context, s *survey) (map[partition]copier.Pro
 func blocked(p partition, now copier.Progress) *Error {
 	switch {
 	case now.Stopped != nil:
-		return problem("%s: %w", p, now.Stopped)
+		return Problemf("%s: %w", p, now.Stopped)
 	case errors.Is(now.Waiting, copier.ErrCorrupt):
-		return problem("%s: %w", p, now.Waiting)
+		return Problemf("%s: %w", p, now.Waiting)
 	}
 	return nil
 }
@@ -120,8 +120,8 @@ func (m *Mirror) leftBehind(ctx context.Context, s *survey) ([]*Error, error) {
 	problems := []*Error{}
 	for _, c := range all {
 		if c.difference != "" {
-			problems = append(problems, problem("%s is writable on the target, and lacks the source's records at %s", c.partition, span{c.at, c.source.end}).
-				advise(stopLateProducer+"; if the target's topic never was a copy, delete it or add --exclude "+c.topic.Name))
+			problems = append(problems, Problemf("%s is writable on the target, and lacks the source's records at %s", c.partition, Span{Start: c.at, End: c.source.End}).
+				Advise(stopLateProducer+"; if the target's topic never was a copy, delete it or add --exclude "+c.topic.Name))
 		}
 	}
 	return problems, err

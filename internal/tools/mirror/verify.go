@@ -51,9 +51,10 @@ func (m *Mirror) Verify(ctx context.Context, work *Work) (*Verification, error) 
 	for _, c := range compared {
 		t := byName[c.topic.Name]
 		t.Equal += c.equal
-		t.Lag += max(c.source.end-max(c.target.end, c.source.start), 0)
-		t.Expired += max(min(c.common.start, c.source.end)-c.source.start, 0)
-		if ends[c.partition] = c.target.end; c.difference != "" {
+		t.Lag += max(c.source.End-max(c.target.End, c.source.Start), 0)
+		t.Expired += max(min(c.common.Start, c.source.End)-c.source.Start, 0)
+		ends[c.partition] = c.target.End
+		if c.difference != "" {
 			t.Differs, v.Differences = true, append(v.Differences, c.problem())
 		}
 	}
@@ -70,7 +71,7 @@ func (m *Mirror) recountAhead(ctx context.Context, v *Verification, topics []*To
 	if err != nil {
 		return err
 	}
-	now, err := m.compareGroups(ctx, source, ends)
+	now, err := m.target.CompareGroups(ctx, source, ends)
 	ahead := map[string]int64{}
 	for _, g := range now {
 		ahead[g.Name] = g.Ahead
@@ -84,7 +85,7 @@ func (m *Mirror) recountAhead(ctx context.Context, v *Verification, topics []*To
 }
 
 func (t *Topic) notCopied() *Error {
-	return problem("the target does not have topic %s", t.Name).advise("copy it with millrace mirror run, or leave it out with --exclude")
+	return Problemf("the target does not have topic %s", t.Name).Advise("copy it with millrace mirror run, or leave it out with --exclude")
 }
 
 // differences returns those that are not in the records.
@@ -95,31 +96,31 @@ func (t *Topic) differences() (all []*Error) {
 	case t.State == Missing:
 		all = append(all, t.notCopied())
 	case t.State == Copy && t.shared() < t.Partitions:
-		all = append(all, problem("topic %s has %d partitions on the source, and %d on the target", t.Name, t.Partitions, t.shared()).
-			advise("millrace mirror run adds them"))
+		all = append(all, Problemf("topic %s has %d partitions on the source, and %d on the target", t.Name, t.Partitions, t.shared()).
+			Advise("millrace mirror run adds them"))
 	}
 	for _, c := range t.Changes {
-		all = append(all, problem("topic %s: %s", t.Name, c).advise("if millrace mirror run has -c, give verify the same"))
+		all = append(all, Problemf("topic %s: %s", t.Name, c).Advise("if millrace mirror run has -c, give verify the same"))
 	}
 	return all
 }
 
 // verifyGroups gives a mirror that runs three rounds to bring the offsets that the source had.
-func (m *Mirror) verifyGroups(ctx context.Context, v *Verification, source map[string]*group, ends map[partition]int64) (err error) {
+func (m *Mirror) verifyGroups(ctx context.Context, v *Verification, source map[string]*GroupOffsets, ends map[partition]int64) (err error) {
 	for deadline := time.Now().Add(3 * m.round); ; {
-		if v.Groups, err = m.compareGroups(ctx, source, ends); err != nil {
+		if v.Groups, err = m.target.CompareGroups(ctx, source, ends); err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(v.Groups, Group.isBehind) || time.Now().After(deadline) || pause(ctx, m.round/5) != nil {
+		if !slices.ContainsFunc(v.Groups, Group.IsBehind) || time.Now().After(deadline) || Pause(ctx, m.round/5) != nil {
 			break
 		}
 	}
 	for _, g := range v.Groups {
-		if fault := g.movedTooEarly(); fault != nil {
+		if fault := movedTooEarly(g); fault != nil {
 			v.Differences = append(v.Differences, fault)
-		} else if g.isBehind() {
-			v.Differences = append(v.Differences, problem("the offsets of group %q are missing or lower on the target", g.Name).
-				advise("they follow once millrace mirror run has caught up; see: millrace mirror status"))
+		} else if g.IsBehind() {
+			v.Differences = append(v.Differences, Problemf("the offsets of group %q are missing or lower on the target", g.Name).
+				Advise("they follow once millrace mirror run has caught up; see: millrace mirror status"))
 		}
 	}
 	return ctx.Err()

@@ -248,9 +248,9 @@ func TestPointHasEverything(t *testing.T) {
 	r.must(service.AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{admin.QuotaUser: admin.QuotaDefault}, Set: map[string]float64{"producer_byte_rate": 1e7}}))
 	r.must(service.CreateACLs(ctx, admin.ACL{Principal: "User:shop", Deny: true, Operation: kmsg.ACLOperationWrite, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "o", Prefixed: true}))
 	r.sync()
-	backup := got(got(mirror.New(mirror.Config{Source: r.client, Timeout: time.Minute, Note: func(string) {}})).Backup(ctx, new(storetest.Memory), new(mirror.Work)))
+	taken := got(mirror.Take(ctx, mirror.Options{Cluster: r.client, Timeout: time.Minute, Note: func(string) {}}, new(storetest.Memory), new(mirror.Work)))
 	summary := func(s *archive.Snapshot) string { return fmt.Sprint(*s.Security, s.ClusterSettings, s.GroupSettings) }
-	r.equal(summary(r.point()), summary(backup))
+	r.equal(summary(r.point()), summary(taken))
 
 	// The golden archive is this test's store. It is never written again.
 	for _, s := range []store.Store{r.store, got(store.Open("testdata/archive-1", store.Options{}))} {

@@ -264,12 +264,12 @@ func (r *rig) entry() (e archive.Partition) {
 }
 
 func (r *rig) restore(s *archive.Snapshot, o mirror.RestoreOptions, topics ...string) error {
-	m := got(mirror.New(mirror.Config{Target: r.client, Topics: topics, Timeout: 30 * time.Second, Note: func(text string) { r.Log(text) }}))
-	plan, err := m.PlanRestore(r.ctx(), s, o)
+	options := mirror.Options{Cluster: r.client, Topics: topics, Timeout: 30 * time.Second, Note: func(text string) { r.Log(text) }}
+	plan, err := mirror.PlanRestore(r.ctx(), options, s, o)
 	if err != nil {
 		return err
 	}
-	return m.Restore(r.ctx(), plan, new(mirror.Work))
+	return plan.Run(r.ctx(), new(mirror.Work))
 }
 
 func (r *rig) backup(to store.Store, work *mirror.Work) error {

@@ -23,13 +23,15 @@ backup has only those topics and their groups' offsets, and needs no superuser.`
 		Example: `  millrace backup /backups/monday
   millrace backup 's3://backups/monday?region=eu-west-1' --topics 'shop.*'`,
 	}, func(cmd *cobra.Command) error {
-		return l.connectOne(cmd, &l.config.Source, func(ctx context.Context, m *mirror.Mirror) error {
+		return l.connectOne(cmd, func(ctx context.Context, options mirror.Options) error {
 			var work mirror.Work
 			stop := l.showWork(&work)
-			s, err := m.Backup(ctx, l.store, &work)
-			if stop(); err != nil {
+			s, err := mirror.Take(ctx, options, l.store, &work)
+			stop()
+			if err != nil {
 				return err
 			}
+
 			out := describePoint(s)
 			return a.Print(out, func(w io.Writer) {
 				out.write(w)
@@ -41,19 +43,24 @@ backup has only those topics and their groups' offsets, and needs no superuser.`
 	return a.Declare(app.Traits{Heading: app.OperateCluster, UsesStore: true}, c)
 }
 
-// connectOne calls f with a mirror whose one side is the cluster of -b or -P.
-func (s *sides) connectOne(cmd *cobra.Command, side **client.Client, f func(context.Context, *mirror.Mirror) error) (err error) {
+// connectOne calls f with the options for a backup of the cluster of -b or -P, or a restore into it.
+func (s *sides) connectOne(cmd *cobra.Command, f func(context.Context, mirror.Options) error) error {
 	if err := s.check(false); err != nil {
 		return err
 	}
-	s.config.Timeout, s.config.Note = s.app.Timeout, func(text string) { s.tell("note: " + text) }
-	if *side, err = s.app.Open(cmd.Context(), client.WithClientID("millrace-"+cmd.Name())); err != nil {
-		return err
-	}
-	defer (*side).Close()
-	m, err := mirror.New(s.config)
+
+	cluster, err := s.app.Open(cmd.Context(), client.WithClientID("millrace-"+cmd.Name()))
 	if err != nil {
 		return err
 	}
-	return f(cmd.Context(), m)
+	defer cluster.Close()
+
+	return f(cmd.Context(), mirror.Options{
+		Cluster:   cluster,
+		Topics:    s.config.Topics,
+		Exclude:   s.config.Exclude,
+		NoSchemas: s.config.NoSchemas,
+		Timeout:   s.app.Timeout,
+		Note:      func(text string) { s.tell("note: " + text) },
+	})
 }

@@ -55,8 +55,9 @@ or the last one with a deleted topic that --topics names.`,
 		if o.Since, err = o.parseTime("since", o.since); err != nil {
 			return err
 		}
-		o.config.Replicas, o.Exact = o.topic.Replicas, a.Typed("at")
-		return o.connectOne(cmd, &o.config.Target, o.run)
+		o.Replicas = o.topic.Replicas
+		o.Exact = a.Typed("at")
+		return o.connectOne(cmd, o.run)
 	})
 	o.addTopicFlags(c)
 	o.addPointFlags(c)
@@ -71,12 +72,14 @@ or the last one with a deleted topic that --topics names.`,
 	return a.Declare(app.Traits{Heading: app.OperateCluster, ChangesMetadata: true, UsesStore: true}, c)
 }
 
-func (o *restoreOptions) run(ctx context.Context, m *mirror.Mirror) error {
+func (o *restoreOptions) run(ctx context.Context, options mirror.Options) error {
 	s, err := o.openPoint(ctx)
 	if err != nil {
 		return err
 	}
-	r, err := m.PlanRestore(ctx, s, o.RestoreOptions)
+
+	o.Settings = o.config.Settings
+	r, err := mirror.PlanRestore(ctx, options, s, o.RestoreOptions)
 	if err != nil {
 		return err
 	}
@@ -85,15 +88,18 @@ func (o *restoreOptions) run(ctx context.Context, m *mirror.Mirror) error {
 			return err
 		}
 	}
+
 	what := app.Count(len(r.Topics), "topic")
 	if !o.dryRun {
 		if err := o.app.Confirm(o.yes, "Restore "+what+"?"); err != nil {
 			return err
 		}
+
 		var work mirror.Work
 		stop := o.showWork(&work)
-		err = m.Restore(ctx, r, &work)
-		if stop(); err != nil {
+		err = r.Run(ctx, &work)
+		stop()
+		if err != nil {
 			o.tell("note: the restore is unfinished, and goes on when the command is repeated")
 			return err
 		}
@@ -101,6 +107,7 @@ func (o *restoreOptions) run(ctx context.Context, m *mirror.Mirror) error {
 			what += " with " + app.Count(len(r.Gaps), "gap")
 		}
 	}
+
 	return o.app.Print(restoreOutput{o.dryRun, r}, func(w io.Writer) {
 		if app.WriteOutcome(w, o.dryRun, "restore", "restored", what); !o.dryRun && o.As == "" {
 			linef(w, "restart the clients; a transaction near the backup's time can be partial, and its work be done again")
@@ -108,13 +115,15 @@ func (o *restoreOptions) run(ctx context.Context, m *mirror.Mirror) error {
 	})
 }
 
+var restoreActions = map[mirror.TopicState]string{mirror.TopicNew: "create", mirror.TopicBegun: "continue"}
+
 func (o *restoreOptions) writePlan(w io.Writer, r *mirror.Restore) {
 	linef(w, "backup: %s (%s)", o.store, pointName(r.Point))
 	linef(w, "target: %s (cluster %s)", app.Join(o.app.Brokers), r.TargetCluster)
 	table := app.NewTable("TOPIC", "ACTION", ">PARTITIONS", ">RECORDS", ">SIZE", "CLEANUP", "RETENTION")
 	remarks := map[string][]string{}
 	for _, t := range r.Topics {
-		table.Add(t.Name, actions[t.State], t.Partitions, t.Records, app.ShowBytes(t.Bytes), t.Settings[protocol.CleanupPolicyKey], retention(t.Settings))
+		table.Add(t.Name, restoreActions[t.State], t.Partitions, t.Records, app.ShowBytes(t.Bytes), t.Settings[protocol.CleanupPolicyKey], retention(t.Settings))
 		for key, why := range t.Skipped {
 			text := key + " is not restored: " + why
 			remarks[text] = append(remarks[text], t.Name)

@@ -1,0 +1,165 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/server/admin"
+)
+
+// Access is what makes the target's ACLs and quotas equal to the source's.
+type Access struct {
+	// Principal is the mirror's own on the target, whose ACLs and quotas stay as they are.
+	Principal string        `json:"principal"`
+	Create    []admin.ACL   `json:"create_acls"`
+	Delete    []admin.ACL   `json:"delete_acls"`
+	Quotas    []QuotaChange `json:"quotas"`
+	// Users are stored by the source or named by its ACLs, and not stored by the target.
+	Users []string `json:"users_to_create"`
+	// Notes say what is not copied, and why.
+	Notes []string `json:"notes"`
+}
+
+// planAccess returns what makes the target's ACLs and quotas equal to the source's.
+func (m *Mirror) planAccess(ctx context.Context, s *survey) (*Access, error) {
+	a := &Access{Create: []admin.ACL{}, Delete: []admin.ACL{}, Quotas: []QuotaChange{}, Users: []string{}, Notes: []string{}}
+	if promoted := s.in(Writable); len(promoted) > 0 {
+		a.Notes = append(a.Notes, "ACLs and quotas are not copied once a topic is writable on the target: "+Some(namesOf(promoted))+
+			"; if that was not promoted, leave it out with --exclude")
+		return a, nil
+	}
+
+	status, err := m.targetStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	a.Principal = status.Principal
+	if status.Security != nil && status.Security.Authorizer != "enforce" {
+		a.Notes = append(a.Notes, "the target does not enforce ACLs; see: millrace security status")
+	}
+
+	source, err := m.source.ReadAccess(ctx, a.Principal)
+	if err != nil {
+		return nil, err
+	}
+	target, err := m.target.ReadAccess(ctx, a.Principal)
+	if err != nil {
+		return nil, err
+	}
+
+	a.compareQuotas(source.Quotas, target.Quotas)
+	if err := a.compareACLs(source, target); err != nil {
+		return nil, err
+	}
+	return a, m.target.CheckLockOut(ctx, a.Principal, a.Create, a.Delete)
+}
+
+// targetStatus returns the status of one of the target's brokers, which names the mirror's principal.
+func (m *Mirror) targetStatus(ctx context.Context) (status *tags.BrokerStatus, err error) {
+	err = m.target.Do(ctx, "ask for the mirror's principal", func(ctx context.Context) (err error) {
+		status, _, err = ops.Status(ctx, m.target.Kgo())
+		if status == nil {
+			return cmp.Or[error](err, kerr.ClusterAuthorizationFailed)
+		}
+		return nil
+	})
+	return status, err
+}
+
+// isFence reports whether an ACL keeps all producers from topics. An operator adds one to the
+// cluster that the producers are to leave, so each side keeps its own.
+func isFence(acl admin.ACL) bool {
+	return DeniesEverybody(acl) && acl.Operation == kmsg.ACLOperationWrite && acl.ResourceType == kmsg.ACLResourceTypeTopic
+}
+
+// noteDeniedWrites names the target's ACLs that deny Write on the topics: the mirror cannot tell a
+// fence for one producer from a revoked right, and copies both.
+func (m *Mirror) noteDeniedWrites(ctx context.Context, topics []*Topic) {
+	ctx, cancel := context.WithTimeout(ctx, m.config.Timeout)
+	defer cancel()
+	// A user who may not read the ACLs has copied none.
+	acls, _ := m.target.Service().ACLs(ctx, admin.ACLFilter{Permission: kmsg.ACLPermissionTypeDeny,
+		Operation: kmsg.ACLOperationWrite, ResourceType: kmsg.ACLResourceTypeTopic})
+	for _, acl := range acls {
+		if slices.ContainsFunc(topics, func(t *Topic) bool {
+			return acl.Resource == "*" || acl.Resource == t.Name || acl.Prefixed && strings.HasPrefix(t.Name, acl.Resource)
+		}) {
+			m.notef("the target has the ACL %s; if that was meant for the source alone, remove it after the promotion", acl)
+		}
+	}
+}
+
+func (a *Access) compareACLs(source, target StoredAccess) error {
+	if source.NoAuthorizer {
+		a.Notes = append(a.Notes, "the source has no authorizer, so the target's ACLs stay as they are")
+		return nil
+	}
+	extra := map[admin.ACL]bool{}
+	for _, acl := range target.ACLs {
+		extra[acl] = true
+	}
+	for _, acl := range source.ACLs {
+		switch err := acl.Validate(); {
+		case err != nil && acl.Deny: // without it, the others would allow more than on the source
+			return Problemf("the target cannot take the source's ACL %s: %v", acl, err).Advise("replace it on the source, or leave --acls out")
+		case err != nil:
+			a.Notes = append(a.Notes, fmt.Sprintf("the ACL %s is not copied: %v", acl, err))
+		case !extra[acl] && isFence(acl):
+			a.Notes = append(a.Notes, fmt.Sprintf("the ACL %s is not copied, since it would stop the producers that move; "+
+				"to keep it, add it after the promotion", acl))
+		case !extra[acl]:
+			a.Create = append(a.Create, acl)
+		}
+		delete(extra, acl)
+		if name, ok := principals.Name(acl.Principal); ok && acl.Principal != principals.Everyone && acl.Principal != principals.Anonymous {
+			a.Users = append(a.Users, name)
+		}
+	}
+	a.Delete = append(a.Delete, slices.DeleteFunc(target.ACLs, func(acl admin.ACL) bool { return !extra[acl] || isFence(acl) })...)
+	return nil
+}
+
+func (a *Access) compareQuotas(source, target map[string]admin.Quota) {
+	both := maps.Clone(source)
+	maps.Copy(both, target)
+	for _, entity := range sortedKeys(both) {
+		if want, have := source[entity].Values, target[entity].Values; !maps.Equal(want, have) {
+			gone := slices.DeleteFunc(sortedKeys(have), func(key string) bool { _, stays := want[key]; return stays })
+			a.Quotas = append(a.Quotas, QuotaChange{Entity: both[entity].Entity, Set: want, Remove: gone})
+		}
+	}
+}
+
+// listUsers completes a.Users. It is only advice, and Kafka with KRaft had no stored users before 3.5.
+func (m *Mirror) listUsers(ctx context.Context, a *Access) {
+	stored := func(c *Cluster) (names []string) {
+		names, err := c.UserNames(ctx)
+		if err != nil {
+			a.Notes = append(a.Notes, fmt.Sprintf("the list of users to create may be wrong: %v", err))
+		}
+		return names
+	}
+
+	all := append(a.Users, stored(m.source)...)
+	existing := stored(m.target)
+	slices.Sort(all)
+	a.Users = slices.DeleteFunc(slices.Compact(all), func(name string) bool { return slices.Contains(existing, name) })
+}
+
+// applyAccess changes the target's ACLs, and then its quotas.
+func (m *Mirror) applyAccess(ctx context.Context, a *Access) error {
+	if err := m.target.ChangeACLs(ctx, a.Create, a.Delete); err != nil {
+		return err
+	}
+	return m.target.ChangeQuotas(ctx, a.Quotas)
+}

@@ -1,0 +1,175 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/tools/copier"
+)
+
+const (
+	// transactionWait is a little more than Kafka's default for transaction.max.timeout.ms.
+	transactionWait = 16 * time.Minute
+	// maxReads is how often a backup begins one partition.
+	maxReads = 3
+)
+
+// saveTopics lists the selected topics of one kind, reads their ends, and uploads their records.
+func (s *saver) saveTopics(ctx context.Context, isOfKind func(*Listed) bool) ([]archive.Topic, error) {
+	selected, err := s.selectedTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := slices.DeleteFunc(sortedKeys(selected.Topics), func(name string) bool { return !isOfKind(selected.Topics[name]) })
+
+	var partitions []partition
+	for _, name := range names {
+		partitions = append(partitions, partitionsOfTopic(name, selected.Topics[name].Partitions)...)
+	}
+	ends, err := s.cluster.Offsets(ctx, HighWatermark, partitions...)
+	if err != nil {
+		return nil, err
+	}
+	starts, err := s.cluster.Offsets(ctx, LogStart, partitions...)
+	if err != nil {
+		return nil, err
+	}
+
+	var all []archive.Topic
+	var jobs []job
+	for _, name := range names {
+		t := selected.Topics[name]
+		saved := archivedTopic(name, t)
+		all = append(all, saved)
+
+		for _, p := range partitionsOfTopic(name, t.Partitions) {
+			offsets := Span{Start: starts[p], End: ends[p]}
+			if needsReading(t, offsets) {
+				jobs = append(jobs, s.saveJob(t, p, offsets, &saved.Partitions[p.Index]))
+			} else {
+				saved.Partitions[p.Index] = archive.Partition{Start: offsets.Start, End: offsets.Start}
+			}
+		}
+	}
+	return all, runAll(ctx, jobs)
+}
+
+func partitionsOfTopic(name string, count int32) (all []partition) {
+	for i := range count {
+		all = append(all, partition{Topic: name, Index: i})
+	}
+	return all
+}
+
+// archivedTopic returns a topic with the settings that a restore needs, and with empty partitions.
+func archivedTopic(name string, t *Listed) archive.Topic {
+	settings := maps.Clone(t.Values)
+	maps.DeleteFunc(settings, func(key, _ string) bool { return !t.Carries(key) && key != OldTimestampKey })
+	return archive.Topic{Name: name, ID: IDText(t.ID), Settings: settings, Partitions: make([]archive.Partition, t.Partitions)}
+}
+
+// needsReading reports whether a partition may have records for the backup.
+func needsReading(t *Listed, offsets Span) bool {
+	if offsets.Start < offsets.End {
+		return true
+	}
+	// The start was read after the end. If compaction has moved it, later records replace the earlier.
+	return t.HasPolicy("compact") && offsets.End != 0
+}
+
+// saveJob adds a partition's offsets to the work, and returns the job that uploads them into saved.
+func (s *saver) saveJob(t *Listed, p partition, offsets Span, saved *archive.Partition) job {
+	from := copier.Exporter{Client: s.cluster.Kgo(), Partition: p, TopicID: t.ID, Until: offsets.End, Compacted: t.HasPolicy("compact")}
+	reached := track(s.work, offsets)
+
+	return func(ctx context.Context) (err error) {
+		*saved, err = s.savePartition(ctx, t, from, reached)
+		return err
+	}
+}
+
+// savePartition uploads a partition. It begins again if the result may lack a tombstone, or mix two logs.
+func (s *saver) savePartition(ctx context.Context, t *Listed, from copier.Exporter, reached func(int64)) (archive.Partition, error) {
+	tombstoneMillis, _ := strconv.ParseInt(t.Values[protocol.DeleteRetentionKey], 10, 64)
+	for read := 1; ; read++ {
+		saved, took, err := s.uploadOnce(ctx, from, reached)
+		if errors.Is(err, copier.ErrStartOver) && read < maxReads {
+			continue
+		}
+		if err != nil {
+			return saved, err
+		}
+
+		mayLackTombstone := from.Compacted && took.Milliseconds() > tombstoneMillis
+		if mayLackTombstone && read == 1 {
+			continue
+		}
+		if mayLackTombstone {
+			// No consumer of that topic could do better.
+			s.notef("%s took longer to read than its %s, so a key that was deleted meanwhile may be in the backup", from.Partition, protocol.DeleteRetentionKey)
+		}
+		return saved, nil
+	}
+}
+
+// uploadOnce reads a partition from its start, with a copy of the exporter. It also returns how long
+// the reading took, which is 0 if one fetch had all.
+func (s *saver) uploadOnce(ctx context.Context, from copier.Exporter, reached func(int64)) (_ archive.Partition, took time.Duration, _ error) {
+	var to *archive.PartitionWriter
+	began := time.Now()
+	for !from.Done {
+		batches, err := s.nextBatches(ctx, &from)
+		if err != nil {
+			return archive.Partition{}, 0, err
+		}
+
+		if to == nil {
+			// The first fetch tells where the log starts.
+			to = s.writer.Partition(from.Start)
+		} else {
+			took = time.Since(began)
+		}
+
+		if err := to.Append(ctx, batches); err != nil {
+			return archive.Partition{}, 0, err
+		}
+		reached(from.End)
+	}
+
+	if from.Skipped > 0 {
+		s.notef("%s: the cluster deleted %d offsets before they were read", from.Partition, from.Skipped)
+	}
+	saved, err := to.Close(ctx)
+	return saved, took, err
+}
+
+// nextBatches reads on, and waits for a transaction that is in the way.
+func (s *saver) nextBatches(ctx context.Context, from *copier.Exporter) ([]byte, error) {
+	began := time.Now()
+	told := false
+	for {
+		var batches []byte
+		err := s.persist(ctx, "read "+from.Partition.String(), func(ctx context.Context) (err error) {
+			batches, err = from.Read(ctx)
+			return err
+		})
+		if !errors.Is(err, copier.ErrOpenTransaction) {
+			return batches, err
+		}
+
+		if time.Since(began) > transactionWait || Pause(ctx, s.pollInterval) != nil {
+			return nil, err
+		}
+		if !told && time.Since(began) > s.noteAfter {
+			told = true
+			s.notef("%s: waiting up to %.0f minutes for the transaction that is open at offset %d; see: millrace txn list",
+				from.Partition, transactionWait.Minutes(), from.Next)
+		}
+	}
+}

@@ -1,0 +1,279 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
+)
+
+// askAboutTiering finds out whether the target has an archive, if the point has tiered topics.
+func (p *planner) askAboutTiering(ctx context.Context) error {
+	setsTiering := func(t archive.Topic) bool { return t.Settings[protocol.TieredKey] != "" }
+	if !slices.ContainsFunc(p.snapshot.Topics, setsTiering) {
+		return nil
+	}
+
+	return p.cluster.Do(ctx, "ask for the archive", func(ctx context.Context) error {
+		_, err := ops.ArchiveStatus(ctx, p.cluster.Kgo())
+		p.canTier = !errors.Is(err, ops.ErrNoArchive)
+
+		// If the user may not ask, the creation of the topics tells.
+		if !p.canTier || errors.Is(err, kerr.ClusterAuthorizationFailed) {
+			return nil
+		}
+		return err
+	})
+}
+
+// topicChoice is what planTopics has found among the backup's topics.
+type topicChoice struct {
+	planned  []string        // their names in the backup
+	owners   map[string]bool // the selected topics, where a schedule counts as its topic
+	existing []string        // names on the target that are taken, and not by an unfinished restore
+}
+
+// planTopics fills in the topics. It fails unless the target would take all of them.
+func (p *planner) planTopics(ctx context.Context) error {
+	choice := topicChoice{owners: map[string]bool{}}
+	for _, saved := range p.snapshot.Topics {
+		if !p.takes(saved.Name) {
+			continue
+		}
+		if err := p.planTopic(ctx, saved, &choice); err != nil {
+			return err
+		}
+	}
+
+	p.noteLacking(choice.planned)
+	p.noteUnusedExcludes()
+	if slices.ContainsFunc(p.plan.Topics, func(t *RestoredTopic) bool { return t.State == TopicBegun }) {
+		p.addNote("gaps that an earlier run has accepted are not listed again; millrace archive verify --full shows them")
+	}
+
+	if fault := p.checkChoice(choice); fault != nil {
+		return fault
+	}
+	return p.plan.createTopics(ctx, true)
+}
+
+// takes reports whether a topic of the backup is selected.
+func (p *planner) takes(name string) bool {
+	if p.selection.Selects(name) {
+		return true
+	}
+
+	// A backup has another topic with two underscores only if the user has named it then.
+	owner, _ := protocol.ScheduleTarget(name)
+	excluded := p.selection.Exclude.Match(name) || p.selection.Exclude.Match(owner)
+	return !p.namesTopics() && !excluded
+}
+
+// planTopic adds a selected topic to the plan, and to the choice.
+func (p *planner) planTopic(ctx context.Context, saved archive.Topic, choice *topicChoice) error {
+	owner, _ := protocol.ScheduleTarget(saved.Name)
+	choice.owners[owner] = true
+	if p.leavesSchedule(saved) {
+		p.addNote("the schedule of %s still exists, and goes on as it is; what it delivered after the backup's time is not delivered again", owner)
+		return nil
+	}
+
+	t, err := p.restoredTopic(saved)
+	if err != nil {
+		return err
+	}
+	if err := p.planPartitions(ctx, t); err != nil {
+		return err
+	}
+	p.plan.Topics = append(p.plan.Topics, t)
+	choice.planned = append(choice.planned, saved.Name)
+
+	switch there := p.target.Topics[t.Name]; {
+	case there == nil:
+		return nil
+	case there.Fault != nil:
+		return there.Fault
+	case !rules.IsBeingRestored(there.Values):
+		choice.existing = append(choice.existing, t.Name)
+		return nil
+	default:
+		return p.resume(ctx, t, there)
+	}
+}
+
+// leavesSchedule reports whether a schedule comes only with its topic, and the target still has that
+// very schedule.
+func (p *planner) leavesSchedule(saved archive.Topic) bool {
+	if p.options.renames() || p.selection.Matches(saved.Name) {
+		return false
+	}
+	live := p.target.Topics[saved.Name]
+	if !isSchedule(live) {
+		return false
+	}
+
+	// A backup and the brokers spell the ID differently.
+	return saved.ID == IDText(live.ID) || saved.ID == hex.EncodeToString(live.ID[:])
+}
+
+// restoredTopic returns a topic of the backup with the name and the settings that it is to have.
+func (p *planner) restoredTopic(saved archive.Topic) (*RestoredTopic, error) {
+	t := &RestoredTopic{
+		Name:       cmp.Or(p.options.As, saved.Name),
+		State:      TopicNew,
+		Partitions: int32(len(saved.Partitions)),
+		CopyOf:     rules.RestoreSource(p.plan.Point.Cluster, saved.ID, p.plan.Point.ID()),
+		original:   &Listed{Values: saved.Settings, Own: map[string]bool{}},
+		logs:       saved.Partitions,
+	}
+	t.Records, t.Bytes = saved.Size()
+	for key := range saved.Settings {
+		t.original.Own[key] = true
+	}
+
+	overrides := map[string]string{}
+	if tiered := saved.Settings[protocol.TieredKey]; tiered != "" && p.canTier {
+		overrides[protocol.TieredKey] = tiered
+	}
+	maps.Copy(overrides, p.options.Settings)
+
+	var fault *Error
+	t.CopySettings, fault = ChooseSettings(t.Name, t.original, overrides)
+	if fault != nil {
+		return nil, fault
+	}
+
+	if t.isSchedule() {
+		p.planSchedule(t, saved.Name)
+	}
+	return t, nil
+}
+
+// planSchedule pauses a schedule, and renames it with its topic.
+func (p *planner) planSchedule(t *RestoredTopic, savedName string) {
+	savedOwner, _ := protocol.ScheduleTarget(savedName)
+	if p.options.renames() && p.selection.Matches(savedOwner) {
+		t.Name = protocol.SchedulePrefix + p.options.As
+	}
+
+	t.Settings[protocol.SchedulePausedKey] = "true"
+	delete(t.Skipped, protocol.SchedulePausedKey)
+
+	owner, _ := protocol.ScheduleTarget(t.Name)
+	p.addNote("the schedule of %s is left paused, since it would repeat all deliveries after the backup's time; "+
+		"to go on, run: millrace schedule enable %[1]s", owner)
+}
+
+// planPartitions sets the starts and ends of a topic's partitions, and takes off what Since skips.
+func (p *planner) planPartitions(ctx context.Context, t *RestoredTopic) error {
+	skipsOlder := !p.options.Since.IsZero() && !t.original.HasPolicy("compact")
+	for i, log := range t.logs {
+		start := log.Start
+		if skipsOlder {
+			older, err := p.plan.Point.Before(ctx, log, p.options.Since)
+			if err != nil {
+				return err
+			}
+			start = older.End
+			t.Records -= older.Records
+			t.Bytes -= older.Bytes
+		}
+
+		at := partition{Topic: t.Name, Index: int32(i)}
+		p.plan.starts[at] = start
+		p.plan.ends[at] = log.End
+		t.Lag += log.End - start
+	}
+	return nil
+}
+
+// resume plans to go on with a topic that an earlier run has created. It takes the starts from the
+// target, where that run's Since or the retention may have raised them.
+func (p *planner) resume(ctx context.Context, t *RestoredTopic, there *Listed) error {
+	if fault := p.checkSameAsBefore(t, there); fault != nil {
+		return fault.Advise("repeat the command as it was; or delete the topic, to begin anew")
+	}
+	t.State = TopicBegun
+
+	starts, err := p.cluster.Offsets(ctx, LogStart, partitionsOfTopic(t.Name, t.Partitions)...)
+	if err != nil {
+		return err
+	}
+	for _, at := range SortedPartitions(starts) {
+		missing := Span{Start: p.plan.starts[at], End: starts[at]}
+		if missing.End > missing.Start {
+			p.addNote("%s lacks %s, which its retention or an earlier run's --since has removed", at, missing)
+			p.plan.starts[at] = missing.End
+			p.raised = true
+		}
+	}
+	return nil
+}
+
+// checkSameAsBefore rejects a topic's plan that differs from what an earlier run has created.
+func (p *planner) checkSameAsBefore(t *RestoredTopic, there *Listed) *Error {
+	if there.Values[protocol.ImportSourceKey] != t.CopyOf {
+		return Problemf("topic %s is an unfinished restore of another backup or topic", t.Name)
+	}
+	if changes := t.CopySettings.Compare(t.original, there); len(changes) > 0 {
+		return Problemf("an earlier run has created topic %s: %s", t.Name, changes[0])
+	}
+	if p.options.Replicas > 0 && p.options.Replicas != there.Replicas {
+		return Problemf("an earlier run has created topic %s with -r %d", t.Name, there.Replicas)
+	}
+	return nil
+}
+
+func (p *planner) noteUnusedExcludes() {
+	var names []string
+	for _, t := range p.snapshot.Topics {
+		names = append(names, t.Name)
+	}
+
+	for _, text := range p.selection.Exclude.Unused(names) {
+		p.addNote("--exclude %q matches no topic of the backup", text)
+	}
+}
+
+// checkChoice rejects a selection that the user cannot have meant, or that would overwrite a topic.
+func (p *planner) checkChoice(c topicChoice) *Error {
+	if fault := p.checkSelection("the backup", c.planned); fault != nil {
+		return fault.Advise("millrace archive list shows its topics")
+	}
+	if p.options.renames() && len(c.owners) > 1 {
+		return Problemf("--as names one topic, and --topics matches %s", Some(sortedKeys(c.owners))).Advise("restore them one by one")
+	}
+	if len(c.existing) == 0 {
+		return nil
+	}
+
+	for _, d := range slices.Backward(p.snapshot.Deleted) {
+		if c.conflictsOnlyIn(d.Topic) {
+			// The user probably wants the deleted topic back.
+			return Problemf("the target already has %s, which was created again after a deletion; nothing was changed", d.Topic).
+				Advise(fmt.Sprintf("restore the deleted one beside it with --topics %s --at %s --as OTHER", d.Topic, d.Time.Format(time.RFC3339Nano)))
+		}
+	}
+	return Problemf("the target already has %s; nothing was changed", Some(c.existing)).
+		Advise("leave a topic out with --exclude, restore it beside the other with --topics NAME --as OTHER, or delete it first")
+}
+
+// conflictsOnlyIn reports whether the target has this topic, and it is the only such one or the only
+// one that is selected.
+func (c topicChoice) conflictsOnlyIn(topic string) bool {
+	if !slices.Contains(c.existing, topic) {
+		return false
+	}
+	return len(c.existing) == 1 || len(c.owners) == 1 && c.owners[topic]
+}

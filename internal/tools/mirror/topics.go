@@ -1,0 +1,209 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+// Listing is a cluster's ID and its selected topics.
+type Listing struct {
+	ID     string
+	Topics map[string]*Listed
+}
+
+// Listed is a topic on one side.
+type Listed struct {
+	ID         [16]byte // zero if Kafka's inter.broker.protocol.version is below 2.8
+	Partitions int32
+	Replicas   int               // of the first partition
+	Values     map[string]string // the effective settings
+	Own        map[string]bool   // the keys that are set on the topic
+	Fault      *Error            // why the settings are not known
+
+	allowed int32 // a bit for each operation
+}
+
+// IDText returns a topic's ID as Kafka prints it.
+func IDText(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
+
+// Origin returns the IDs of what the topic is a copy of, which are empty if it is none.
+func (l *Listed) Origin() (cluster, topic string) {
+	cluster, topic, _ = protocol.SplitImportSource(l.Values[protocol.ImportSourceKey])
+	return cluster, topic
+}
+
+// Is reports whether a boolean key is true. l may be nil.
+func (l *Listed) Is(key string) bool { return l != nil && protocol.IsTrue(l.Values, key) }
+
+// HasPolicy reports whether cleanup.policy names a policy.
+func (l *Listed) HasPolicy(policy string) bool {
+	return strings.Contains(l.Values[protocol.CleanupPolicyKey], policy)
+}
+
+// Lacks returns a denial if the cluster has said that the user lacks one of the operations.
+func (l *Listed) Lacks(side Side, name string, operations ...kmsg.ACLOperation) *Error {
+	var missing []string
+	for _, o := range operations {
+		if l.allowed > 0 && l.allowed&(1<<o|1<<kmsg.ACLOperationAll) == 0 {
+			missing = append(missing, o.String())
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return side.Failed("topic "+name, Rejection(kerr.TopicAuthorizationFailed, "the user lacks "+Some(missing)))
+}
+
+// List returns the selected topics without their settings.
+func (c *Cluster) List(ctx context.Context, selects func(string) bool) (l Listing, err error) {
+	err = c.Do(ctx, "list the topics", func(ctx context.Context) error {
+		request := kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true}
+		response, err := request.RequestWith(ctx, c.Kgo())
+		if err != nil {
+			return err
+		}
+
+		l = Listing{ID: *cmp.Or(response.ClusterID, new("")), Topics: map[string]*Listed{}}
+		for _, t := range response.Topics {
+			if t.Topic == nil || t.IsInternal || !selects(*t.Topic) {
+				continue
+			}
+			if len(t.Partitions) == 0 { // it is being created
+				return fmt.Errorf("topic %s: %w", *t.Topic, kerr.LeaderNotAvailable)
+			}
+			l.Topics[*t.Topic] = &Listed{
+				ID:         t.TopicID,
+				Partitions: int32(len(t.Partitions)),
+				Replicas:   len(t.Partitions[0].Replicas),
+				allowed:    t.AuthorizedOperations,
+			}
+		}
+		return nil
+	})
+	return l, err
+}
+
+// Describe is List with the named settings, or with all.
+func (c *Cluster) Describe(ctx context.Context, selects func(string) bool, keys ...string) (Listing, error) {
+	l, err := c.List(ctx, selects)
+	if err != nil {
+		return l, err
+	}
+
+	const topicsPerRequest = 200
+	for names := range slices.Chunk(sortedKeys(l.Topics), topicsPerRequest) {
+		err := c.Do(ctx, "read the topics' settings", func(ctx context.Context) error { return c.addSettings(ctx, l, names, keys) })
+		if err != nil {
+			return l, err
+		}
+	}
+	return l, nil
+}
+
+// addSettings fills in the settings of some of a listing's topics.
+func (c *Cluster) addSettings(ctx context.Context, l Listing, names, keys []string) error {
+	var request kmsg.DescribeConfigsRequest
+	for _, name := range names {
+		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: keys})
+	}
+	response, err := request.RequestWith(ctx, c.Kgo())
+	if err != nil {
+		return err
+	}
+
+	for _, r := range response.Resources {
+		t := l.Topics[r.ResourceName]
+		err := Rejection(kerr.ErrorForCode(r.ErrorCode), "")
+		switch {
+		case t == nil, errors.Is(err, kerr.UnknownTopicOrPartition):
+			// The topic was deleted since the listing.
+			delete(l.Topics, r.ResourceName)
+			continue
+		case errors.Is(err, client.ErrDenied):
+			t.Fault = c.Side.Failed("read the settings of topic "+r.ResourceName, err)
+		case err != nil:
+			return err
+		}
+
+		t.Values = map[string]string{}
+		t.Own = map[string]bool{}
+		for _, s := range r.Configs {
+			if s.Value != nil {
+				t.Values[s.Name] = *s.Value
+				t.Own[s.Name] = s.Source == kmsg.ConfigSourceDynamicTopicConfig
+			}
+		}
+	}
+	return nil
+}
+
+// CopySpec is a topic that is to take imports.
+type CopySpec struct {
+	Name string
+	// CopyOf is its millrace.import.source.
+	CopyOf     string
+	Partitions int32
+	// Replicas is 0 for the cluster's default.
+	Replicas int
+	Settings map[string]string
+}
+
+// CreateCopy creates a copy, or with validate only asks whether the cluster would. A topic that exists
+// is no error: its import key tells whose it is.
+func (c *Cluster) CreateCopy(ctx context.Context, spec CopySpec, validate bool) error {
+	settings := map[string]*string{protocol.ImportSourceKey: &spec.CopyOf}
+	for key, value := range spec.Settings {
+		settings[key] = &value
+	}
+	send := c.kadm().CreateTopics
+	if validate {
+		send = c.kadm().ValidateCreateTopics
+	}
+
+	return c.Do(ctx, "create topic "+spec.Name, func(ctx context.Context) error {
+		responses, err := send(ctx, spec.Partitions, int16(cmp.Or(spec.Replicas, -1)), settings, spec.Name)
+		if err != nil {
+			return err
+		}
+		if r := responses[spec.Name]; r.Err != nil && !errors.Is(r.Err, kerr.TopicAlreadyExists) {
+			return Rejection(r.Err, r.ErrMessage)
+		}
+
+		// The right to create a topic does not include seeing it, and a listing would just omit it.
+		_, err = c.kadm().DescribeTopicConfigs(ctx, spec.Name)
+		return err
+	})
+}
+
+// Alter sets the keys of a topic, and deletes those without a value.
+func (c *Cluster) Alter(ctx context.Context, topic string, changes map[string]*string) error {
+	var edits []kadm.AlterConfig
+	for key, value := range changes {
+		edit := kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: value}
+		if value == nil {
+			edit.Op = kadm.DeleteConfig
+		}
+		edits = append(edits, edit)
+	}
+
+	return c.Do(ctx, "alter topic "+topic, func(ctx context.Context) error {
+		responses, err := c.kadm().AlterTopicConfigs(ctx, edits, topic)
+		for _, r := range responses {
+			err = cmp.Or(err, Rejection(r.Err, r.ErrMessage))
+		}
+		return err
+	})
+}
