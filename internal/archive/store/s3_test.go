@@ -25,7 +25,8 @@ import (
 	"github.com/millrace/millrace/internal/inprocess"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/testing/localcluster"
-	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/backup"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/server"
 )
 
@@ -89,11 +90,11 @@ func TestS3(t *testing.T) {
 	}
 	from.CreateTopic("orders", 1)
 	from.Send("orders", values...)
-	on := func(c *client.Client) mirror.Options {
-		return mirror.Options{Cluster: c, Timeout: time.Minute, Note: func(text string) { t.Error(text) }}
+	on := func(c *client.Client) backup.Options {
+		return backup.Options{Cluster: c, Timeout: time.Minute, Note: func(text string) { t.Error(text) }}
 	}
-	saved := got(mirror.Take(ctx, on(from.Client()), open("bucket/backup", "right"), new(mirror.Work)))
-	if err := got(mirror.PlanRestore(ctx, on(to.Client()), saved, mirror.RestoreOptions{})).Run(ctx, new(mirror.Work)); err != nil {
+	saved := got(backup.Take(ctx, on(from.Client()), open("bucket/backup", "right"), new(transfer.Work)))
+	if err := got(backup.PlanRestore(ctx, on(to.Client()), saved, backup.RestoreOptions{})).Run(ctx, new(transfer.Work)); err != nil {
 		t.Fatal(err)
 	}
 	to.Expect("orders", values...)
@@ -104,9 +105,9 @@ func TestS3(t *testing.T) {
 	got(0, brokers.StartAll(store.Substitute(ctx, continuous)))
 	c := got(client.Open(ctx, brokers.KafkaAddrs()))
 	defer c.Close()
-	got(0, got(mirror.PlanRestore(ctx, on(c), saved, mirror.RestoreOptions{})).Run(ctx, new(mirror.Work)))
+	got(0, got(backup.PlanRestore(ctx, on(c), saved, backup.RestoreOptions{})).Run(ctx, new(transfer.Work)))
 	got(ops.SyncArchive(ctx, c.Kgo(), nil))
 	newest := got(archive.Open(ctx, continuous, "", time.Time{}))
-	got(0, got(mirror.PlanRestore(ctx, on(to.Client()), newest, mirror.RestoreOptions{As: "again"})).Run(ctx, new(mirror.Work)))
+	got(0, got(backup.PlanRestore(ctx, on(to.Client()), newest, backup.RestoreOptions{As: "again"})).Run(ctx, new(transfer.Work)))
 	to.Expect("again", values...)
 }

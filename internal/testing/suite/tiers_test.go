@@ -23,7 +23,7 @@ var onThreeBrokers = map[string]string{
 	"schedules":                  "server/internal/scheduler TestClaimOutlivesLeaderOriginalAndTarget",
 	"queues":                     "client TestQueueOutlivesALeader",
 	"the SDK's handlers":         "client TestExactlyOnceThroughFaults",
-	"backup and restore":         "internal/tools/mirror TestRestoreThroughFaults",
+	"backup and restore":         "internal/tools/backup TestRestoreThroughFaults",
 	"mirror":                     "internal/tools/mirror TestMirrorOutlivesTheTargetsLeader",
 	"schemas":                    "server TestEveryBrokerServesAndEnforcesASchema",
 	"archive":                    "cmd/internal/manual TestDrillOfThreeLostDisks",

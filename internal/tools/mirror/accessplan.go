@@ -14,16 +14,17 @@ import (
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/server/admin"
 )
 
 // Access is what makes the target's ACLs and quotas equal to the source's.
 type Access struct {
 	// Principal is the mirror's own on the target, whose ACLs and quotas stay as they are.
-	Principal string        `json:"principal"`
-	Create    []admin.ACL   `json:"create_acls"`
-	Delete    []admin.ACL   `json:"delete_acls"`
-	Quotas    []QuotaChange `json:"quotas"`
+	Principal string                 `json:"principal"`
+	Create    []admin.ACL            `json:"create_acls"`
+	Delete    []admin.ACL            `json:"delete_acls"`
+	Quotas    []transfer.QuotaChange `json:"quotas"`
 	// Users are stored by the source or named by its ACLs, and not stored by the target.
 	Users []string `json:"users_to_create"`
 	// Notes say what is not copied, and why.
@@ -32,9 +33,9 @@ type Access struct {
 
 // planAccess returns what makes the target's ACLs and quotas equal to the source's.
 func (m *Mirror) planAccess(ctx context.Context, s *survey) (*Access, error) {
-	a := &Access{Create: []admin.ACL{}, Delete: []admin.ACL{}, Quotas: []QuotaChange{}, Users: []string{}, Notes: []string{}}
+	a := &Access{Create: []admin.ACL{}, Delete: []admin.ACL{}, Quotas: []transfer.QuotaChange{}, Users: []string{}, Notes: []string{}}
 	if promoted := s.in(Writable); len(promoted) > 0 {
-		a.Notes = append(a.Notes, "ACLs and quotas are not copied once a topic is writable on the target: "+Some(namesOf(promoted))+
+		a.Notes = append(a.Notes, "ACLs and quotas are not copied once a topic is writable on the target: "+transfer.Some(namesOf(promoted))+
 			"; if that was not promoted, leave it out with --exclude")
 		return a, nil
 	}
@@ -79,7 +80,7 @@ func (m *Mirror) targetStatus(ctx context.Context) (status *tags.BrokerStatus, e
 // isFence reports whether an ACL keeps all producers from topics. An operator adds one to the
 // cluster that the producers are to leave, so each side keeps its own.
 func isFence(acl admin.ACL) bool {
-	return DeniesEverybody(acl) && acl.Operation == kmsg.ACLOperationWrite && acl.ResourceType == kmsg.ACLResourceTypeTopic
+	return transfer.DeniesEverybody(acl) && acl.Operation == kmsg.ACLOperationWrite && acl.ResourceType == kmsg.ACLResourceTypeTopic
 }
 
 // noteDeniedWrites names the target's ACLs that deny Write on the topics: the mirror cannot tell a
@@ -99,7 +100,7 @@ func (m *Mirror) noteDeniedWrites(ctx context.Context, topics []*Topic) {
 	}
 }
 
-func (a *Access) compareACLs(source, target StoredAccess) error {
+func (a *Access) compareACLs(source, target transfer.StoredAccess) error {
 	if source.NoAuthorizer {
 		a.Notes = append(a.Notes, "the source has no authorizer, so the target's ACLs stay as they are")
 		return nil
@@ -111,7 +112,7 @@ func (a *Access) compareACLs(source, target StoredAccess) error {
 	for _, acl := range source.ACLs {
 		switch err := acl.Validate(); {
 		case err != nil && acl.Deny: // without it, the others would allow more than on the source
-			return Problemf("the target cannot take the source's ACL %s: %v", acl, err).Advise("replace it on the source, or leave --acls out")
+			return transfer.Problemf("the target cannot take the source's ACL %s: %v", acl, err).Advise("replace it on the source, or leave --acls out")
 		case err != nil:
 			a.Notes = append(a.Notes, fmt.Sprintf("the ACL %s is not copied: %v", acl, err))
 		case !extra[acl] && isFence(acl):
@@ -135,14 +136,14 @@ func (a *Access) compareQuotas(source, target map[string]admin.Quota) {
 	for _, entity := range sortedKeys(both) {
 		if want, have := source[entity].Values, target[entity].Values; !maps.Equal(want, have) {
 			gone := slices.DeleteFunc(sortedKeys(have), func(key string) bool { _, stays := want[key]; return stays })
-			a.Quotas = append(a.Quotas, QuotaChange{Entity: both[entity].Entity, Set: want, Remove: gone})
+			a.Quotas = append(a.Quotas, transfer.QuotaChange{Entity: both[entity].Entity, Set: want, Remove: gone})
 		}
 	}
 }
 
 // listUsers completes a.Users. It is only advice, and Kafka with KRaft had no stored users before 3.5.
 func (m *Mirror) listUsers(ctx context.Context, a *Access) {
-	stored := func(c *Cluster) (names []string) {
+	stored := func(c *transfer.Cluster) (names []string) {
 		names, err := c.UserNames(ctx)
 		if err != nil {
 			a.Notes = append(a.Notes, fmt.Sprintf("the list of users to create may be wrong: %v", err))

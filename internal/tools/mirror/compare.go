@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // comparison compares one partition on both sides. It shares no code with the copier, so that a
@@ -20,9 +22,9 @@ type comparison struct {
 	m              *Mirror
 	topic          *Topic
 	partition      partition
-	source, target Span
-	common         Span // what is compared
-	work           *Work
+	source, target transfer.Span
+	common         transfer.Span // what is compared
+	work           *transfer.Work
 	reached        int64 // the offset up to which work is counted down
 
 	equal      int64  // records that both sides have
@@ -31,7 +33,7 @@ type comparison struct {
 }
 
 // compareAll runs a comparison for each partition of the topics. work may be nil.
-func (m *Mirror) compareAll(ctx context.Context, topics []*Topic, work *Work, run func(*comparison, context.Context) error) (all []*comparison, _ error) {
+func (m *Mirror) compareAll(ctx context.Context, topics []*Topic, work *transfer.Work, run func(*comparison, context.Context) error) (all []*comparison, _ error) {
 	// The target comes first, so that a mirror that runs cannot take it beyond the source's end.
 	targets, err := m.target.Spans(ctx, partitionsOf(topics, (*Topic).shared)...)
 	if err != nil {
@@ -43,8 +45,8 @@ func (m *Mirror) compareAll(ctx context.Context, topics []*Topic, work *Work, ru
 	}
 	for _, t := range topics {
 		for _, p := range partitionsOf([]*Topic{t}, (*Topic).all) {
-			c := &comparison{m: m, topic: t, partition: p, source: sources[p], target: targets[p], work: cmp.Or(work, new(Work))}
-			c.common = Span{Start: max(c.source.Start, c.target.Start), End: c.source.End}
+			c := &comparison{m: m, topic: t, partition: p, source: sources[p], target: targets[p], work: cmp.Or(work, new(transfer.Work))}
+			c.common = transfer.Span{Start: max(c.source.Start, c.target.Start), End: c.source.End}
 			if t.State == Copy {
 				c.common.End = min(c.source.End, c.target.End)
 			}
@@ -57,7 +59,7 @@ func (m *Mirror) compareAll(ctx context.Context, topics []*Topic, work *Work, ru
 		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(Parallel)
+	g.SetLimit(transfer.Parallel)
 	for _, c := range all {
 		g.Go(func() error {
 			defer c.reach(c.common.End)
@@ -77,8 +79,8 @@ func (c *comparison) reach(offset int64) {
 // walk reads both sides from an offset to the first difference. It calls visit for each offset with
 // a record, and with nil for a side that has none.
 func (c *comparison) walk(ctx context.Context, from int64, visit func(source, target *kgo.Record)) error {
-	source := reader{cluster: c.m.source, partition: c.partition, Span: Span{Start: c.source.Start, End: c.common.End}, next: from}
-	target := reader{cluster: c.m.target, partition: c.partition, Span: Span{Start: c.target.Start, End: min(c.common.End, c.target.End)}, next: from}
+	source := reader{cluster: c.m.source, partition: c.partition, Span: transfer.Span{Start: c.source.Start, End: c.common.End}, next: from}
+	target := reader{cluster: c.m.target, partition: c.partition, Span: transfer.Span{Start: c.target.Start, End: min(c.common.End, c.target.End)}, next: from}
 	expires := !c.topic.onlyCompacted()
 	for c.equal, c.difference = 0, ""; c.difference == ""; {
 		s, err := source.peek(ctx)
@@ -247,7 +249,7 @@ func (c *comparison) settle(ctx context.Context, doubtful map[keyHash]lastOffset
 
 // dropOverwritten forgets the keys that have a record beyond what is compared: that lets compaction
 // remove their earlier ones.
-func (c *comparison) dropOverwritten(ctx context.Context, side *Cluster, doubtful map[keyHash]lastOffsets) error {
+func (c *comparison) dropOverwritten(ctx context.Context, side *transfer.Cluster, doubtful map[keyHash]lastOffsets) error {
 	if side == c.m.target && c.partition.Index >= c.topic.shared() {
 		return nil
 	}
@@ -265,8 +267,8 @@ func (c *comparison) dropOverwritten(ctx context.Context, side *Cluster, doubtfu
 	return nil
 }
 
-func (c *comparison) problem() *Error {
-	e := Problemf("%s differs at offset %d: %s", c.partition, c.at, c.difference)
+func (c *comparison) problem() *transfer.Error {
+	e := transfer.Problemf("%s differs at offset %d: %s", c.partition, c.at, c.difference)
 	if c.topic.State == Writable {
 		return e.Advise("the target's topic is no copy now; see: millrace mirror status")
 	}

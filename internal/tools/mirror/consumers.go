@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 const noSuchGroup = "no group of the source that reads these topics matches %q"
@@ -21,7 +22,7 @@ func (m *Mirror) checkGroupsVisible(ctx context.Context) error {
 
 // sourceGroups returns the selected groups that read the topics. With an error it returns those that
 // it could read.
-func (m *Mirror) sourceGroups(ctx context.Context, topics []*Topic) (map[string]*GroupOffsets, error) {
+func (m *Mirror) sourceGroups(ctx context.Context, topics []*Topic) (map[string]*transfer.GroupOffsets, error) {
 	return m.source.GroupsReading(ctx, namesOf(topics), m.selection.SelectsGroup)
 }
 
@@ -29,7 +30,7 @@ func (m *Mirror) sourceGroups(ctx context.Context, topics []*Topic) (map[string]
 // them. The mirror writes the offsets once the target has reached those: the output that a job wrote
 // before it committed its input is then on the target too.
 type heldOffsets struct {
-	groups map[string]*GroupOffsets
+	groups map[string]*transfer.GroupOffsets
 	ends   map[partition]int64
 	read   time.Time
 	fault  error // why groups are missing
@@ -50,8 +51,8 @@ func (h *heldOffsets) ready(progress map[partition]copier.Progress) bool {
 }
 
 // copyOffsets writes the groups' offsets to the target, and gives a new share group its settings.
-func (m *Mirror) copyOffsets(ctx context.Context, source map[string]*GroupOffsets, ends map[partition]int64, seen map[string]*GroupOffsets) error {
-	return m.target.WriteOffsets(ctx, OffsetCopy{Groups: source, Ends: ends, Seen: seen, BeforeNewShareGroup: m.copyQueueSettings})
+func (m *Mirror) copyOffsets(ctx context.Context, source map[string]*transfer.GroupOffsets, ends map[partition]int64, seen map[string]*transfer.GroupOffsets) error {
+	return m.target.WriteOffsets(ctx, transfer.OffsetCopy{Groups: source, Ends: ends, Seen: seen, BeforeNewShareGroup: m.copyQueueSettings})
 }
 
 // copyQueueSettings gives a share group on the target the keys that are set on the source's.
@@ -78,10 +79,10 @@ func (m *Mirror) copyQueueSettings(ctx context.Context, name string) {
 }
 
 // movedTooEarly returns an error if members on the target keep a group from getting its offsets.
-func movedTooEarly(g Group) *Error {
+func movedTooEarly(g transfer.Group) *transfer.Error {
 	if !g.MovedTooEarly() {
 		return nil
 	}
-	return Problemf("the offsets of group %q are missing or lower on the target, and cannot be copied while it has members there", g.Name).
+	return transfer.Problemf("the offsets of group %q are missing or lower on the target, and cannot be copied while it has members there", g.Name).
 		Advise("stop its consumers on the target until the offsets are copied, or name only the other groups with --groups")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/internal/tools/toolstest"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -54,8 +55,8 @@ func TestPromoteRefusesAGroupThatCannotGetItsOffsets(t *testing.T) {
 
 func TestDrainedShareGroupStartsAtTheEnd(t *testing.T) {
 	done, busy, other := partition{Topic: "done"}, partition{Topic: "busy"}, partition{Topic: "not selected"}
-	g := &GroupOffsets{Commits: map[partition]Commit{done: {Offset: 4}, busy: {Offset: 4}}, Drained: []partition{done, other}}
-	rest{map[partition]int64{done: 9, busy: 9}, map[string]*GroupOffsets{"q": g}}.skipAcknowledged()
+	g := &transfer.GroupOffsets{Commits: map[partition]transfer.Commit{done: {Offset: 4}, busy: {Offset: 4}}, Drained: []partition{done, other}}
+	rest{map[partition]int64{done: 9, busy: 9}, map[string]*transfer.GroupOffsets{"q": g}}.skipAcknowledged()
 	if len(g.Commits) != 2 || g.Commits[done].Offset != 9 || g.Commits[busy].Offset != 4 {
 		t.Errorf("the starts are %v", g.Commits)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // compact has the source compact a topic until its first record has that offset.
@@ -43,7 +44,7 @@ func TestPromoteRefusesAMissedTombstone(t *testing.T) {
 	r.Produce(r.Source, "u", "a=2 b=2 c=2 doomed")
 	r.Await("the tombstone to expire", func() bool {
 		r.Produce(r.Source, "u", "filler=x")
-		tombstone := reader{cluster: m.source, partition: partition{Topic: "u"}, Span: Span{Start: 9, End: 10}}
+		tombstone := reader{cluster: m.source, partition: partition{Topic: "u"}, Span: transfer.Span{Start: 9, End: 10}}
 		return got(tombstone.peek(t.Context())) == nil
 	})
 	_, err := r.promote(m, true)
@@ -69,14 +70,14 @@ func TestMovedGroupKeepsItsOffsets(t *testing.T) {
 	r.settle(run).stop()
 	r.Committed("t", 2)
 
-	stale := &Verification{Groups: []Group{{Name: "team/g", State: Ahead, Ahead: 1}}}
+	stale := &Verification{Groups: []transfer.Group{{Name: "team/g", State: transfer.Ahead, Ahead: 1}}}
 	r.Must(m.recountAhead(t.Context(), stale, run.survey.topics, map[partition]int64{{Topic: "t"}: 10}))
-	if g := stale.Groups[0]; g.State != Same || g.Ahead != 0 {
+	if g := stale.Groups[0]; g.State != transfer.Same || g.Ahead != 0 {
 		t.Errorf("verify takes a copied commit for a move: %+v", g)
 	}
 
 	r.Commit(r.Target, "t", 9)
-	if g := got(r.promote(m, true)).Groups[0]; g.State != Ahead || g.Ahead != 7 {
+	if g := got(r.promote(m, true)).Groups[0]; g.State != transfer.Ahead || g.Ahead != 7 {
 		t.Errorf("promote lists %+v", g)
 	}
 	r.Committed("t", 9)
@@ -121,10 +122,10 @@ func TestForgottenProducerIsReported(t *testing.T) {
 	r.run(m).stop()
 	p := got(m.PlanPromotion(t.Context()))
 	r.Produce(r.Source, "t", "c=3")
-	r.Fails(m.Promote(t.Context(), p, true, new(Work)), "producers still write to the source: t-0 at offset 2")
+	r.Fails(m.Promote(t.Context(), p, true, new(transfer.Work)), "producers still write to the source: t-0 at offset 2")
 
 	p = got(m.PlanPromotion(t.Context()))
-	r.Must(m.complete(t.Context(), p, true, new(Work)))
+	r.Must(m.complete(t.Context(), p, true, new(transfer.Work)))
 	r.Produce(r.Source, "t", "late=1 late=2")
 	r.Fails(m.makeWritable(t.Context(), p), "t-0 at offsets 3 to 4")
 	for range 2 { // also when the target's own producers have passed those offsets
@@ -143,7 +144,7 @@ func TestPromoteWaitsForConsumers(t *testing.T) {
 	r.run(m).stop()
 	p := got(m.PlanPromotion(t.Context()))
 	r.Commit(r.Source, "t", 1)
-	r.Fails(m.Promote(t.Context(), p, true, new(Work)), `on the source: "team/g"`)
+	r.Fails(m.Promote(t.Context(), p, true, new(transfer.Work)), `on the source: "team/g"`)
 
 	member := r.From.Client(client.WithKgo(kgo.ConsumerGroup("stays"), kgo.ConsumeTopics("t")))
 	r.Must(member.Kgo().PollFetches(t.Context()).Err())

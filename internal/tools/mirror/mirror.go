@@ -6,7 +6,8 @@
 //	plan, err := m.Plan(ctx)
 //	err = m.NewRunner().Run(ctx)
 //
-// Package copier moves the records. docs/internals/mirror.md has the reasons for the rules.
+// Package copier moves the records, and package transfer has the requests and rules that a backup and
+// a restore need too. docs/internals/mirror.md has the reasons for the rules.
 package mirror
 
 import (
@@ -18,6 +19,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // Config configures a Mirror.
@@ -44,17 +46,17 @@ type Config struct {
 
 // Check rejects patterns and settings that no cluster could satisfy.
 func (c Config) Check() error {
-	if err := CheckPatterns(slices.Concat(c.Topics, c.Exclude)); err != nil {
+	if err := transfer.CheckPatterns(slices.Concat(c.Topics, c.Exclude)); err != nil {
 		return err
 	}
-	return CheckOverrides(c.Settings)
+	return transfer.CheckOverrides(c.Settings)
 }
 
 // Mirror is a source, a target, and a selection of topics and groups.
 type Mirror struct {
 	config         Config
-	source, target *Cluster
-	selection      Selection
+	source, target *transfer.Cluster
+	selection      transfer.Selection
 	schemas        *ops.Shared // copies their changes
 
 	// Tests lower these.
@@ -67,9 +69,9 @@ type Mirror struct {
 func New(c Config) (*Mirror, error) {
 	m := &Mirror{
 		config:    c,
-		source:    &Cluster{Side: Source, Client: c.Source, Timeout: c.Timeout},
-		target:    &Cluster{Side: Target, Client: c.Target, Timeout: c.Timeout},
-		selection: NewSelection(c.Topics, c.Exclude, c.Groups),
+		source:    &transfer.Cluster{Side: transfer.Source, Client: c.Source, Timeout: c.Timeout},
+		target:    &transfer.Cluster{Side: transfer.Target, Client: c.Target, Timeout: c.Timeout},
+		selection: transfer.NewSelection(c.Topics, c.Exclude, c.Groups),
 		tick:      200 * time.Millisecond,
 		round:     5 * time.Second,
 		maxKeys:   400_000,

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/tools/toolstest"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -46,7 +46,7 @@ func TestTopicsAndGroupsFollow(t *testing.T) {
 		l := got(m.target.Describe(ctx, m.selection.Selects)).Topics["t"]
 		return l.Partitions == 3 && !l.Own["compression.type"] && l.Values["max.message.bytes"] == "5000" && l.Values["retention.ms"] == "-1"
 	})
-	if v := got(m.Verify(ctx, new(Work))); len(v.Differences) > 0 || v.Topics[0].Equal != 3 {
+	if v := got(m.Verify(ctx, new(transfer.Work))); len(v.Differences) > 0 || v.Topics[0].Equal != 3 {
 		t.Errorf("verify finds %v in %+v", v.Differences, v.Topics[0])
 	}
 	got(r.promote(m, true))
@@ -82,7 +82,7 @@ func TestOwnRetentionSurvives(t *testing.T) {
 	r.Fails(err, "give promote the same")
 	got(r.promote(run.m, true))
 	p := partition{Topic: "t"}
-	if s := got(m.target.Spans(ctx, p))[p]; s != (Span{Start: 0, End: 5}) || got(r.Target.Admin().Configs(ctx, "t"))["retention.ms"] != "-1" {
+	if s := got(m.target.Spans(ctx, p))[p]; s != (transfer.Span{Start: 0, End: 5}) || got(r.Target.Admin().Configs(ctx, "t"))["retention.ms"] != "-1" {
 		t.Errorf("the target has %v, or another retention", s)
 	}
 }
@@ -159,7 +159,7 @@ func TestACLsFollowUntilAPromotion(t *testing.T) {
 	acl := func(user string) admin.ACL {
 		return admin.ACL{Principal: "User:" + user, Host: "*", Operation: kmsg.ACLOperationRead, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "t"}
 	}
-	give := func(c *Cluster, user string) {
+	give := func(c *transfer.Cluster, user string) {
 		r.Must(c.Service().CreateACLs(ctx, acl(user)))
 		r.Must(c.Service().AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{"user": user}, Set: map[string]float64{"producer_byte_rate": 1e9}}))
 	}
@@ -183,25 +183,9 @@ func TestACLsFollowUntilAPromotion(t *testing.T) {
 	has(acl("ANONYMOUS"), acl("billing"), acl("new"))
 
 	var a Access
-	r.Must(a.compareACLs(StoredAccess{NoAuthorizer: true}, StoredAccess{ACLs: []admin.ACL{acl("kept")}}))
+	r.Must(a.compareACLs(transfer.StoredAccess{NoAuthorizer: true}, transfer.StoredAccess{ACLs: []admin.ACL{acl("kept")}}))
 	if len(a.Delete) > 0 {
 		t.Error("a source without an authorizer deletes the target's ACLs")
 	}
-	r.Fails(a.compareACLs(StoredAccess{ACLs: []admin.ACL{{Principal: "Group:guests", Deny: true}}}, StoredAccess{}), "cannot take")
-}
-
-func TestSettingsOfAnOldKafka(t *testing.T) {
-	source := &Listed{
-		Values: map[string]string{OldTimestampKey: "5000", "retention.ms": "-1", "segment.bytes": "100", "flush.ms": "5",
-			"min.insync.replicas": "2", "vendor.key": "x", "remote.storage.enable": "true", "cleanup.policy": "archive"},
-		Own: map[string]bool{"min.insync.replicas": true, "vendor.key": true, "remote.storage.enable": true},
-	}
-	if _, fault := ChooseSettings("t", source, nil); fault == nil {
-		t.Error("an unknown cleanup policy does not stop the topic")
-	}
-	topic, fault := ChooseSettings("t", source, map[string]string{"cleanup.policy": "delete"})
-	want := map[string]string{"message.timestamp.before.max.ms": "5000", "message.timestamp.after.max.ms": "5000", "retention.ms": "-1", "cleanup.policy": "delete"}
-	if fault != nil || !maps.Equal(topic.Settings, want) || len(topic.Skipped) != 4 {
-		t.Errorf("got %v, skipped %v: %v", topic.Settings, topic.Skipped, fault)
-	}
+	r.Fails(a.compareACLs(transfer.StoredAccess{ACLs: []admin.ACL{{Principal: "Group:guests", Deny: true}}}, transfer.StoredAccess{}), "cannot take")
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // Plan is what a run would do.
@@ -30,7 +31,7 @@ func (m *Mirror) Plan(ctx context.Context) (*Plan, error) {
 		return nil, err
 	}
 	s.checkRights()
-	ForEach(s.in(Missing), func(t *Topic) { t.stop(AsError(m.create(ctx, s.sourceOf(t), t, true))) })
+	transfer.ForEach(s.in(Missing), func(t *Topic) { t.stop(transfer.AsError(m.create(ctx, s.sourceOf(t), t, true))) })
 	if err := s.whyNothingToCopy(); err != nil {
 		return nil, err
 	}
@@ -41,7 +42,7 @@ func (m *Mirror) Plan(ctx context.Context) (*Plan, error) {
 	topics := s.in(Missing, Copy)
 	groups, err := m.sourceGroups(ctx, topics)
 	if err = cmp.Or(m.measure(ctx, topics), err); err != nil {
-		m.notef("the plan's figures are incomplete: %s", AsError(err).Line())
+		m.notef("the plan's figures are incomplete: %s", transfer.AsError(err).Line())
 	}
 	p := &Plan{SourceCluster: s.source.ID, TargetCluster: s.target.ID, Topics: s.topics, Groups: append([]string{}, sortedKeys(groups)...)}
 	for _, text := range m.selection.Groups.Unused(p.Groups) {
@@ -59,7 +60,7 @@ func (m *Mirror) Plan(ctx context.Context) (*Plan, error) {
 // RemovesRecords reports whether a copy is to keep less than it does, as when the user has
 // forgotten the -c of the last run.
 func (p *Plan) RemovesRecords() bool {
-	return slices.ContainsFunc(p.Topics, func(t *Topic) bool { return slices.ContainsFunc(t.Changes, Change.RemovesRecords) })
+	return slices.ContainsFunc(p.Topics, func(t *Topic) bool { return slices.ContainsFunc(t.Changes, transfer.Change.RemovesRecords) })
 }
 
 func (s *survey) whyNothingToCopy() error {
@@ -70,24 +71,24 @@ func (s *survey) whyNothingToCopy() error {
 		cause := slices.IndexFunc(stopped, func(t *Topic) bool { return !t.isSchedule() }) // a schedule stops with its topic
 		return stopped[max(cause, 0)].Problem
 	}
-	return Problemf("nothing to copy: the target already has %s, promoted or created there", Some(namesOf(s.topics))).
+	return transfer.Problemf("nothing to copy: the target already has %s, promoted or created there", transfer.Some(namesOf(s.topics))).
 		Advise("the mirror writes only to topics that it has created; to copy one of these, delete it on the target first")
 }
 
 // checkRights stops the copies that the mirror may not write or promote.
 func (s *survey) checkRights() {
 	for _, t := range s.in(Copy) {
-		t.stop(t.target.Lacks(Target, t.Name, kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationAlter,
+		t.stop(t.target.Lacks(transfer.Target, t.Name, kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationAlter,
 			kmsg.ACLOperationDelete, kmsg.ACLOperationAlterConfigs))
 	}
 }
 
 // sourceOf returns the millrace.import.source for a topic's copy.
-func (s *survey) sourceOf(t *Topic) string { return s.source.ID + "/" + IDText(t.source.ID) }
+func (s *survey) sourceOf(t *Topic) string { return s.source.ID + "/" + transfer.IDText(t.source.ID) }
 
 // create creates a copy, or only asks whether the target would.
 func (m *Mirror) create(ctx context.Context, source string, t *Topic, validate bool) error {
-	spec := CopySpec{Name: t.Name, CopyOf: source, Partitions: t.Partitions, Replicas: m.config.Replicas, Settings: t.Settings}
+	spec := transfer.CopySpec{Name: t.Name, CopyOf: source, Partitions: t.Partitions, Replicas: m.config.Replicas, Settings: t.Settings}
 	return m.target.CreateCopy(ctx, spec, validate)
 }
 
@@ -99,7 +100,7 @@ func (m *Mirror) grow(ctx context.Context, t *Topic) error {
 	return m.target.Do(ctx, "add partitions to topic "+t.Name, func(ctx context.Context) error {
 		responses, err := m.target.Admin().Kadm().UpdatePartitions(ctx, int(t.Partitions), t.Name)
 		r := responses[t.Name]
-		if err = cmp.Or(err, Rejection(r.Err, r.ErrMessage)); err != nil {
+		if err = cmp.Or(err, transfer.Rejection(r.Err, r.ErrMessage)); err != nil {
 			now, _ := m.target.List(ctx, m.selection.Selects) // another mirror may have been first
 			if there := now.Topics[t.Name]; there == nil || there.Partitions < t.Partitions {
 				return err
@@ -122,6 +123,6 @@ func (m *Mirror) update(ctx context.Context, t *Topic) error {
 	if err := m.target.Alter(ctx, t.Name, changes); err != nil {
 		return err
 	}
-	m.notef("topic %s: changed %s", t.Name, Some(sortedKeys(changes)))
+	m.notef("topic %s: changed %s", t.Name, transfer.Some(sortedKeys(changes)))
 	return nil
 }

@@ -10,17 +10,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // reader returns a partition's committed records as franz-go's consumer decodes them, and holds one
 // response at a time. It sends the fetches itself, since a consumer does not tell when it has passed
 // the end of a span whose last offsets have no record.
 type reader struct {
-	cluster   *Cluster
-	partition partition
-	Span            // Start rises when retention overtakes the reader
-	next      int64 // the offset to fetch
-	records   []*kgo.Record
+	cluster       *transfer.Cluster
+	partition     partition
+	transfer.Span       // Start rises when retention overtakes the reader
+	next          int64 // the offset to fetch
+	records       []*kgo.Record
 }
 
 var decompressor = kgo.DefaultDecompressor()
@@ -38,7 +39,7 @@ func (r *reader) peek(ctx context.Context) (*kgo.Record, error) {
 			return r.fetch(ctx, age)
 		})
 		if errors.Is(err, kerr.OffsetOutOfRange) {
-			if starts, _ := r.cluster.Offsets(ctx, LogStart, r.partition); starts[r.partition] > r.next {
+			if starts, _ := r.cluster.Offsets(ctx, transfer.LogStart, r.partition); starts[r.partition] > r.next {
 				r.Start = starts[r.partition]
 				continue
 			}
@@ -72,7 +73,7 @@ func (r *reader) fetch(ctx context.Context, metadataAge time.Duration) error {
 	}
 	request, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.partition.Index, r.next, 512<<10
-	request.IsolationLevel, request.MinBytes, request.MaxWaitMillis = ReadCommitted, 1, 500
+	request.IsolationLevel, request.MinBytes, request.MaxWaitMillis = transfer.ReadCommitted, 1, 500
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: r.partition.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	response, err := ops.KgoTransport(r.cluster.Kgo()).RequestBroker(ctx, leader, fetchByName{request})
 	if err != nil {

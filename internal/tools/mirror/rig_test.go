@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/tools/toolstest"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // rig is two clusters, with the tools that copy between them.
@@ -22,7 +23,7 @@ func got[T any](value T, err error) T {
 	return value
 }
 
-func (r *rig) only(problems []*Error, want string) {
+func (r *rig) only(problems []*transfer.Error, want string) {
 	r.Helper()
 	if len(problems) != 1 {
 		r.Fatalf("got %v, want only %q", problems, want)
@@ -76,9 +77,9 @@ func (r *rig) promote(m *Mirror, verify bool) (*Promotion, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p, m.Promote(r.Context(), p, verify, new(Work))
+	return p, m.Promote(r.Context(), p, verify, new(transfer.Work))
 }
 
-func (r *rig) differences(m *Mirror) []*Error {
-	return got(m.Verify(r.Context(), new(Work))).Differences
+func (r *rig) differences(m *Mirror) []*transfer.Error {
+	return got(m.Verify(r.Context(), new(transfer.Work))).Differences
 }

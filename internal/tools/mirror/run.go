@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // roundsPerSurvey is how many copies of the offsets there are for one of the settings and ACLs.
@@ -22,12 +23,12 @@ type Runner struct {
 	copier *copier.Copier
 
 	surveyed time.Time
-	acls     bool                     // they are still copied
-	aclNotes []string                 // of their last copy
-	held     *heldOffsets             // nil while none wait
-	seen     map[string]*GroupOffsets // the source's offsets that were handled last
-	waiting  map[partition]time.Time  // since when
-	told     map[string]bool          // the problems of topics and partitions that the user knows
+	acls     bool                              // they are still copied
+	aclNotes []string                          // of their last copy
+	held     *heldOffsets                      // nil while none wait
+	seen     map[string]*transfer.GroupOffsets // the source's offsets that were handled last
+	waiting  map[partition]time.Time           // since when
+	told     map[string]bool                   // the problems of topics and partitions that the user knows
 
 	mu       sync.Mutex // guards the following for Stats; only Run writes them
 	survey   *survey
@@ -38,7 +39,7 @@ type Runner struct {
 
 // NewRunner returns a Runner for one call of Run.
 func (m *Mirror) NewRunner() *Runner {
-	return &Runner{m: m, copier: copier.New(m.copierConfig()), acls: m.config.ACLs, seen: map[string]*GroupOffsets{},
+	return &Runner{m: m, copier: copier.New(m.copierConfig()), acls: m.config.ACLs, seen: map[string]*transfer.GroupOffsets{},
 		survey: &survey{}, offsets: time.Now(), failures: map[string]string{}}
 }
 
@@ -69,7 +70,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err := r.syncAccess(ctx); err != nil {
 		return err
 	}
-	for next := time.Now(); Pause(ctx, r.m.tick) == nil; {
+	for next := time.Now(); transfer.Pause(ctx, r.m.tick) == nil; {
 		if !time.Now().Before(next) {
 			next = time.Now().Add(r.m.round)
 			err := r.round(ctx)
@@ -125,14 +126,14 @@ func (r *Runner) round(ctx context.Context) error {
 	}
 	running := r.copier.Progress()
 	maps.DeleteFunc(running, func(_ partition, p copier.Progress) bool { return p.Stopped != nil })
-	if h.ends, err = r.m.source.Offsets(ctx, HighWatermark, SortedPartitions(running)...); err == nil {
+	if h.ends, err = r.m.source.Offsets(ctx, transfer.HighWatermark, transfer.SortedPartitions(running)...); err == nil {
 		r.held = h
 	}
 	return err
 }
 
 // promoted counts the survey's copies that a later listing of the target shows promoted, and the rest.
-func (s *survey) promoted(target Listing) (promoted, left int) {
+func (s *survey) promoted(target transfer.Listing) (promoted, left int) {
 	for _, t := range s.in(Missing, Copy, Stopped) {
 		if now := target.Topics[t.Name]; t.CopyOf != "" && now != nil && now.Fault == nil && now.Values[protocol.ImportSourceKey] == "" {
 			promoted++
@@ -144,8 +145,8 @@ func (s *survey) promoted(target Listing) (promoted, left int) {
 }
 
 // sameTopics reports whether two listings have the same cluster, topics and numbers of partitions.
-func sameTopics(l, other Listing) bool {
-	return l.ID == other.ID && maps.EqualFunc(l.Topics, other.Topics, func(a, b *Listed) bool { return a.ID == b.ID && a.Partitions == b.Partitions })
+func sameTopics(l, other transfer.Listing) bool {
+	return l.ID == other.ID && maps.EqualFunc(l.Topics, other.Topics, func(a, b *transfer.Listed) bool { return a.ID == b.ID && a.Partitions == b.Partitions })
 }
 
 func (r *Runner) writeHeld(ctx context.Context) error {
@@ -155,7 +156,7 @@ func (r *Runner) writeHeld(ctx context.Context) error {
 		return err
 	}
 	if h.fault == nil {
-		maps.DeleteFunc(r.seen, func(name string, _ *GroupOffsets) bool { return h.groups[name] == nil })
+		maps.DeleteFunc(r.seen, func(name string, _ *transfer.GroupOffsets) bool { return h.groups[name] == nil })
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.offsets = h.read
@@ -171,7 +172,7 @@ func (r *Runner) syncTopics(ctx context.Context) error {
 	}
 	if was := r.survey; was.source.ID != "" && (was.source.ID != s.source.ID || was.target.ID != s.target.ID) {
 		r.copier.Set(nil)
-		return Problemf("an address now leads to another cluster: the source was %s and is %s, the target was %s and is %s",
+		return transfer.Problemf("an address now leads to another cluster: the source was %s and is %s, the target was %s and is %s",
 			was.source.ID, s.source.ID, was.target.ID, s.target.ID).Advise("start the mirror again if that is meant")
 	}
 	settings := r.m.config.Settings
@@ -189,7 +190,7 @@ func (r *Runner) syncTopics(ctx context.Context) error {
 		return err
 	}
 	s.checkRights()
-	ForEach(s.in(Copy), func(t *Topic) { t.stop(AsError(r.m.update(ctx, t))) })
+	transfer.ForEach(s.in(Copy), func(t *Topic) { t.stop(transfer.AsError(r.m.update(ctx, t))) })
 	for _, t := range s.in(Stopped) {
 		if client.Retryable(t.Problem) && !r.surveyed.IsZero() { // the offsets must go on waiting for it
 			return t.Problem
@@ -206,8 +207,8 @@ func (r *Runner) createMissing(ctx context.Context, s *survey) (*survey, error) 
 	if len(missing) == 0 {
 		return s, nil
 	}
-	ForEach(missing, func(t *Topic) { t.stop(AsError(r.m.create(ctx, s.sourceOf(t), t, false))) })
-	faults := map[string]*Error{}
+	transfer.ForEach(missing, func(t *Topic) { t.stop(transfer.AsError(r.m.create(ctx, s.sourceOf(t), t, false))) })
+	faults := map[string]*transfer.Error{}
 	for _, t := range missing {
 		if faults[t.Name] = t.Problem; t.Problem == nil && !r.surveyed.IsZero() {
 			r.m.notef("created topic %s", t.Name)
@@ -266,7 +267,7 @@ func (r *Runner) syncAccess(ctx context.Context) error {
 func (r *Runner) report(ctx context.Context, task string, err error) {
 	text := ""
 	if err != nil {
-		text = AsError(err).Line()
+		text = transfer.AsError(err).Line()
 	}
 	switch {
 	case ctx.Err() != nil, text == r.failures[task]:
@@ -306,7 +307,7 @@ func (r *Runner) reportPartitions(progress map[partition]copier.Progress) {
 	told := map[string]bool{}
 	for _, cause := range sortedKeys(causes) {
 		if told[cause] = true; !r.told[cause] {
-			r.m.notef("%s: %s", Some(slices.Sorted(slices.Values(causes[cause]))), cause)
+			r.m.notef("%s: %s", transfer.Some(slices.Sorted(slices.Values(causes[cause]))), cause)
 		}
 	}
 	r.told, r.waiting = told, waiting

@@ -26,6 +26,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/tools/copier"
 	"github.com/millrace/millrace/internal/tools/toolstest"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -33,7 +34,7 @@ import (
 // testCluster is the source or the target of a scenario: one broker, whose topics have one partition.
 type testCluster struct {
 	t       testing.TB
-	side    Side
+	side    transfer.Side
 	network *network
 
 	brokers *millracetest.Cluster // nil until a command needs them
@@ -49,7 +50,7 @@ type testCluster struct {
 	rewrites        []rewrite
 }
 
-func newTestCluster(t testing.TB, side Side, n *network) *testCluster {
+func newTestCluster(t testing.TB, side transfer.Side, n *network) *testCluster {
 	return &testCluster{
 		t: t, side: side, network: n,
 		users:        map[string]millracetest.User{},
@@ -168,8 +169,8 @@ func (tc *testCluster) service() *admin.Service {
 	return admin.New(admin.KgoTransport(tc.client().Kgo()))
 }
 
-func (tc *testCluster) cluster() *Cluster {
-	return &Cluster{Side: tc.side, Client: tc.client(), Timeout: commandTimeout}
+func (tc *testCluster) cluster() *transfer.Cluster {
+	return &transfer.Cluster{Side: tc.side, Client: tc.client(), Timeout: commandTimeout}
 }
 
 // toolClient returns a client that goes through the scenario's network. In a secure cluster it logs
@@ -275,7 +276,7 @@ func (tc *testCluster) records(c call) error {
 
 func (tc *testCluster) printEnd(c call) error {
 	p := partition{Topic: c.args[0]}
-	ends, err := tc.cluster().Offsets(c.ctx, HighWatermark, p)
+	ends, err := tc.cluster().Offsets(c.ctx, transfer.HighWatermark, p)
 	c.printf("%d", ends[p])
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // network lies between the tools under test and the clusters. The scenario's own commands, such as
@@ -27,7 +28,7 @@ type network struct {
 
 // hold keeps some requests from a cluster.
 type hold struct {
-	side       Side
+	side       transfer.Side
 	api        string
 	containing string
 	skip       int64 // so many requests that match still pass
@@ -40,7 +41,7 @@ type hold struct {
 var errDropped = errors.New("the scenario has dropped the request")
 
 func (n *network) hold(c call) error {
-	h := &hold{side: Side(c.args[0]), api: c.args[1], ended: make(chan struct{})}
+	h := &hold{side: transfer.Side(c.args[0]), api: c.args[1], ended: make(chan struct{})}
 	flags := flag.NewFlagSet("hold", flag.ContinueOnError)
 	flags.StringVar(&h.containing, "containing", "", "")
 	flags.Int64Var(&h.skip, "skip", 0, "")
@@ -77,8 +78,8 @@ func (n *network) endHold(err error) {
 }
 
 // admit returns when a request may be sent.
-func (n *network) admit(side Side, api kmsg.Key, frame []byte) error {
-	if side == Target && api == kmsg.DescribeConfigs && bytes.Contains(frame, []byte(protocol.ImportSourceKey)) {
+func (n *network) admit(side transfer.Side, api kmsg.Key, frame []byte) error {
+	if side == transfer.Target && api == kmsg.DescribeConfigs && bytes.Contains(frame, []byte(protocol.ImportSourceKey)) {
 		n.rounds.Add(1)
 	}
 
@@ -104,7 +105,7 @@ type rewrite struct {
 type connection struct {
 	net.Conn
 	network  *network
-	side     Side
+	side     transfer.Side
 	rewrites []rewrite
 
 	sent   sync.Map // a requestHeader by correlation ID

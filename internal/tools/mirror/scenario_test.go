@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // testdata/README.md describes the commands of a scenario.
@@ -121,8 +123,8 @@ func runScenarios(t *testing.T, dir string) {
 
 func newScenario(t testing.TB) *scenario {
 	s := &scenario{t: t, network: new(network), backups: t.TempDir()}
-	s.source = newTestCluster(t, Source, s.network)
-	s.target = newTestCluster(t, Target, s.network)
+	s.source = newTestCluster(t, transfer.Source, s.network)
+	s.target = newTestCluster(t, transfer.Target, s.network)
 	return s
 }
 
@@ -208,9 +210,9 @@ func runLine(ts *testscript.TestScript, mustFail bool, words []string) {
 		ts.Fatalf("the command has not failed")
 	case err == nil:
 	case !mustFail, errors.Is(err, errUsage):
-		ts.Fatalf("%s", AsError(err).Line())
+		ts.Fatalf("%s", transfer.AsError(err).Line())
 	default:
-		fmt.Fprintln(ts.Stderr(), AsError(err).Line())
+		fmt.Fprintln(ts.Stderr(), transfer.AsError(err).Line())
 	}
 }
 
@@ -230,7 +232,7 @@ func expectOutput(ts *testscript.TestScript, negated bool, lines []string) {
 // until waits for a condition.
 func until(ctx context.Context, what string, holds func() bool) error {
 	for !holds() {
-		if Pause(ctx, 10*time.Millisecond) != nil {
+		if transfer.Pause(ctx, 10*time.Millisecond) != nil {
 			return errors.New("waited in vain for " + what)
 		}
 	}

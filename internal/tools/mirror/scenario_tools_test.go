@@ -15,6 +15,8 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/tools/backup"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // toolFlags are the flags of the commands mirror, backup and restore.
@@ -109,14 +111,14 @@ func printTopics(c call, topics []*Topic) {
 	}
 }
 
-func printGroups(c call, groups []Group) {
+func printGroups(c call, groups []transfer.Group) {
 	for _, g := range groups {
 		c.printf("group %s: %s", g.Name, g.State)
 	}
 }
 
 // failWith joins the problems for which the command line exits with 1.
-func failWith(problems []*Error) error {
+func failWith(problems []*transfer.Error) error {
 	var all []error
 	for _, p := range problems {
 		all = append(all, errors.New(p.Line()))
@@ -234,7 +236,7 @@ func (s *scenario) progress(c call) error {
 	}
 
 	all := s.mirror.copier.Progress()
-	for _, p := range SortedPartitions(all) {
+	for _, p := range transfer.SortedPartitions(all) {
 		switch now := all[p]; {
 		case now.Stopped != nil:
 			c.printf("%s has stopped: %v", p, now.Stopped)
@@ -272,7 +274,7 @@ func (s *scenario) verify(c call) error {
 	if err != nil {
 		return err
 	}
-	v, err := m.Verify(c.ctx, new(Work))
+	v, err := m.Verify(c.ctx, new(transfer.Work))
 	if err != nil {
 		return err
 	}
@@ -293,7 +295,7 @@ func (s *scenario) promote(c call) error {
 	if err != nil {
 		return err
 	}
-	if err := m.Promote(c.ctx, p, true, new(Work)); err != nil {
+	if err := m.Promote(c.ctx, p, true, new(transfer.Work)); err != nil {
 		return err
 	}
 
@@ -305,8 +307,8 @@ func (s *scenario) promote(c call) error {
 }
 
 // options returns the flags that a backup and a restore both take.
-func (f toolFlags) options(c *client.Client) Options {
-	return Options{Cluster: c, Topics: f.Topics, Exclude: f.Exclude, Timeout: f.Timeout, Note: f.Note}
+func (f toolFlags) options(c *client.Client) backup.Options {
+	return backup.Options{Cluster: c, Topics: f.Topics, Exclude: f.Exclude, Timeout: f.Timeout, Note: f.Note}
 }
 
 // openBackup reads the arguments NAME [FLAG...].
@@ -327,7 +329,7 @@ func (s *scenario) backup(c call) error {
 		return err
 	}
 
-	saved, err := Take(c.ctx, f.options(s.source.toolClient(f.sourceUser)), location, new(Work))
+	saved, err := backup.Take(c.ctx, f.options(s.source.toolClient(f.sourceUser)), location, new(transfer.Work))
 	if err != nil {
 		return err
 	}
@@ -349,8 +351,8 @@ func (s *scenario) restore(c call) error {
 		return err
 	}
 
-	restore := RestoreOptions{As: f.as, AcceptLoss: f.acceptLoss, Settings: f.Settings}
-	r, err := PlanRestore(c.ctx, f.options(s.target.toolClient("")), saved, restore)
+	restore := backup.RestoreOptions{As: f.as, AcceptLoss: f.acceptLoss, Settings: f.Settings}
+	r, err := backup.PlanRestore(c.ctx, f.options(s.target.toolClient("")), saved, restore)
 	if err != nil {
 		return err
 	}
@@ -364,5 +366,5 @@ func (s *scenario) restore(c call) error {
 	for _, text := range r.Notes {
 		c.printf("%s", text)
 	}
-	return r.Run(c.ctx, new(Work))
+	return r.Run(c.ctx, new(transfer.Work))
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 func (t *Topic) isSchedule() bool { return cmp.Or(t.source, t.target).Is(protocol.ScheduleKey) }
@@ -24,7 +25,7 @@ func (s *survey) stopLoneSchedules(selects func(string) bool) {
 	uncopied := namesOf(s.in(Stopped, Writable))
 	for _, t := range s.in(Missing, Copy) {
 		if owner := t.deliversTo(); owner != "" && (!selects(owner) || slices.Contains(uncopied, owner)) {
-			t.stop(Problemf("the schedule %s is copied only together with topic %s, which is stopped, writable or not selected", t.Name, owner).
+			t.stop(transfer.Problemf("the schedule %s is copied only together with topic %s, which is stopped, writable or not selected", t.Name, owner).
 				Advise("copy that topic too, or add --exclude " + t.Name))
 		}
 	}
@@ -48,7 +49,7 @@ func (m *Mirror) checkPaused(ctx context.Context, topics []*Topic) error {
 	if len(running) == 0 {
 		return nil
 	}
-	return Problemf("the source still delivers the scheduled records of %s, so both clusters would", Some(running)).
+	return transfer.Problemf("the source still delivers the scheduled records of %s, so both clusters would", transfer.Some(running)).
 		Advise("nothing was promoted; on the source, run: millrace schedule pause " + running[0])
 }
 
@@ -61,10 +62,10 @@ func (m *Mirror) checkClaims(ctx context.Context, p *Promotion) error {
 			continue
 		}
 		for _, at := range partitionsOf([]*Topic{t}, (*Topic).all) {
-			if open, err := hasOpenClaim(ctx, reader{cluster: m.source, partition: at, Span: Span{Start: 0, End: p.rest.ends[at]}}, owner.ID); err != nil {
+			if open, err := hasOpenClaim(ctx, reader{cluster: m.source, partition: at, Span: transfer.Span{Start: 0, End: p.rest.ends[at]}}, owner.ID); err != nil {
 				return err
 			} else if open {
-				return Problemf("the source has not finished a delivery from %s, so both clusters would make it", at).
+				return transfer.Problemf("the source has not finished a delivery from %s, so both clusters would make it", at).
 					Advise("nothing was promoted; repeat the command when the source is well; see: millrace cluster health")
 			}
 		}

@@ -1,15 +1,10 @@
 package mirror
 
 import (
-	"context"
-	"fmt"
-	"strings"
-	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/internal/archive/store/storetest"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
@@ -75,37 +70,12 @@ func TestOverridesSpareKeyedTopicsAndSchedules(t *testing.T) {
 	})
 	r.run(m).stop()
 	got(r.promote(m, true))
-	got(r.restore(r.backup(), RestoreOptions{As: "restored"}, "k"))
 	copies := got(m.target.Describe(t.Context(), m.selection.Selects)).Topics
 	for name, want := range map[string]string{"t": "[9999999 2000000 compact,delete]", "k": "[-1 2000000 delete]", toolstest.ScheduleOfT.Topic: "[-1 67108864 compact]"} {
 		v := copies[name].Values
 		r.Same([]string{v["retention.ms"], v["segment.bytes"], v["cleanup.policy"]}, want)
 	}
-	for _, name := range []string{"k", "restored"} {
-		for key, version := range map[string]int64{"a": 2, "b": -1} {
-			got(keyed.NewTopic(ops.KgoTransport(r.Target.Kgo()), name).Append(t.Context(), version, &kgo.Record{Key: []byte(key)}))
-		}
+	for key, version := range map[string]int64{"a": 2, "b": -1} {
+		got(keyed.NewTopic(ops.KgoTransport(r.Target.Kgo()), "k").Append(t.Context(), version, &kgo.Record{Key: []byte(key)}))
 	}
-}
-
-func TestBackupReadsEndsAfterTheSchedule(t *testing.T) {
-	r := &rig{toolstest.NewWithSchedule(t)}
-	s, fire := new(storetest.Memory), sync.OnceFunc(r.Fire)
-	s.Inject(func(_ context.Context, _, name string, serve func() error) error {
-		if strings.HasSuffix(name, ".chunk") {
-			fire()
-		}
-		return serve()
-	})
-	got(Take(t.Context(), r.options(r.Source, "t"), s, new(Work)))
-	got(r.restore(s, RestoreOptions{As: "u"}, "t"))
-	r.Holds("u", "0:due 1:last")
-	r.Same(len(r.Pending(r.Target, "u")), 2)
-	r.SetPaused(r.Target, "u", "false")
-	r.Same(string(r.To.Read("u", 3)[2].Key), "due")
-
-	plan := got(r.restore(r.backup(), RestoreOptions{}))
-	r.Same(strings.Contains(fmt.Sprint(plan.Notes), "millrace schedule enable t"), true)
-	r.Same(r.Paused("t"), true)
-	r.Same(r.Pending(r.Target, "t"), r.Pending(r.Source, "t"))
 }

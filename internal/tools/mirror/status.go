@@ -7,17 +7,18 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // Status says how far the copies are.
 type Status struct {
 	Topics     []*Topic          `json:"topics"`
 	Partitions []PartitionStatus `json:"partitions"`
-	Groups     []Group           `json:"groups"`
+	Groups     []transfer.Group  `json:"groups"`
 	// OffsetsWaitFor is the partition that holds back the offsets of the groups that are behind.
 	OffsetsWaitFor string `json:"offsets_wait_for,omitempty"`
 	// Problems are what does not pass until somebody acts.
-	Problems []*Error `json:"problems"`
+	Problems []*transfer.Error `json:"problems"`
 }
 
 // PartitionStatus is one partition of a copy. An offset is -1 if it is not known.
@@ -56,7 +57,7 @@ func (m *Mirror) Status(ctx context.Context) (*Status, error) {
 	}
 	ends, slowest := status.addPartitions(s, progress)
 	status.Groups, err = m.target.CompareGroups(ctx, groups, ends)
-	if slices.ContainsFunc(status.Groups, Group.IsBehind) {
+	if slices.ContainsFunc(status.Groups, transfer.Group.IsBehind) {
 		status.OffsetsWaitFor = slowest
 	}
 	return status, err
@@ -69,18 +70,18 @@ func (m *Mirror) check(ctx context.Context, s *survey) (map[partition]copier.Pro
 	defer cancel()
 	progress, err := copier.Check(ctx, m.copierConfig(), s.copies(false))
 	if err != nil {
-		return nil, Problemf("read the partitions' ends on both sides: %w", err).Advise("check that all brokers are up, or give a longer --timeout")
+		return nil, transfer.Problemf("read the partitions' ends on both sides: %w", err).Advise("check that all brokers are up, or give a longer --timeout")
 	}
 	return progress, nil
 }
 
 // blocked returns what keeps a partition from being copied until somebody acts, or nil.
-func blocked(p partition, now copier.Progress) *Error {
+func blocked(p partition, now copier.Progress) *transfer.Error {
 	switch {
 	case now.Stopped != nil:
-		return Problemf("%s: %w", p, now.Stopped)
+		return transfer.Problemf("%s: %w", p, now.Stopped)
 	case errors.Is(now.Waiting, copier.ErrCorrupt):
-		return Problemf("%s: %w", p, now.Waiting)
+		return transfer.Problemf("%s: %w", p, now.Waiting)
 	}
 	return nil
 }
@@ -115,12 +116,12 @@ func (status *Status) addPartitions(s *survey, progress map[partition]copier.Pro
 }
 
 // leftBehind finds records on the source that the writable topics lack, and will never get.
-func (m *Mirror) leftBehind(ctx context.Context, s *survey) ([]*Error, error) {
+func (m *Mirror) leftBehind(ctx context.Context, s *survey) ([]*transfer.Error, error) {
 	all, err := m.compareAll(ctx, s.in(Writable), nil, (*comparison).lastRecords)
-	problems := []*Error{}
+	problems := []*transfer.Error{}
 	for _, c := range all {
 		if c.difference != "" {
-			problems = append(problems, Problemf("%s is writable on the target, and lacks the source's records at %s", c.partition, Span{Start: c.at, End: c.source.End}).
+			problems = append(problems, transfer.Problemf("%s is writable on the target, and lacks the source's records at %s", c.partition, transfer.Span{Start: c.at, End: c.source.End}).
 				Advise(stopLateProducer+"; if the target's topic never was a copy, delete it or add --exclude "+c.topic.Name))
 		}
 	}

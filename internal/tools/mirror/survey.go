@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // State says how a topic on the target relates to the source's of the same name.
@@ -33,15 +34,15 @@ type Topic struct {
 	Lag int64 `json:"lag"`
 	// CopyOf is the target's millrace.import.source.
 	CopyOf string `json:"copy_of,omitempty"`
-	CopySettings
-	Changes []Change `json:"changes,omitempty"`
+	transfer.CopySettings
+	Changes []transfer.Change `json:"changes,omitempty"`
 	// Problem is why it is Stopped.
-	Problem *Error `json:"problem,omitempty"`
+	Problem *transfer.Error `json:"problem,omitempty"`
 
-	source, target *Listed // nil where it does not exist
+	source, target *transfer.Listed // nil where it does not exist
 }
 
-func (t *Topic) stop(fault *Error) {
+func (t *Topic) stop(fault *transfer.Error) {
 	if fault != nil {
 		t.State, t.Problem = Stopped, fault
 	}
@@ -85,7 +86,7 @@ func namesOf(topics []*Topic) (names []string) {
 
 // survey is the selected topics of both sides at one time.
 type survey struct {
-	source, target Listing
+	source, target transfer.Listing
 	topics         []*Topic // by name
 }
 
@@ -114,7 +115,7 @@ func (m *Mirror) survey(ctx context.Context) (s *survey, err error) {
 		return nil, err
 	}
 	if s.source.ID == s.target.ID {
-		return nil, Problemf("the source and the target are the same cluster, %s", s.source.ID).Advise(aboutSides)
+		return nil, transfer.Problemf("the source and the target are the same cluster, %s", s.source.ID).Advise(aboutSides)
 	}
 	names := maps.Clone(s.source.Topics)
 	for name, t := range s.target.Topics {
@@ -138,7 +139,7 @@ func keepOrCopyAgain(topic string) string {
 }
 
 // classify sets the state and the settings of a topic, or returns why it is stopped.
-func (s *survey) classify(t *Topic, overrides map[string]string) *Error {
+func (s *survey) classify(t *Topic, overrides map[string]string) *transfer.Error {
 	if t.State = Missing; t.target != nil {
 		t.State, t.CopyOf = Copy, t.target.Values[protocol.ImportSourceKey]
 		// Kafka gives its topics IDs during an upgrade, so one that was absent contradicts none.
@@ -149,25 +150,25 @@ func (s *survey) classify(t *Topic, overrides map[string]string) *Error {
 			t.State = Writable
 			return nil
 		case rules.IsBeingRestored(t.target.Values):
-			return UnfinishedRestore(t.Name).Advise("delete the target's topic to copy it, or leave it out with --exclude")
+			return transfer.UnfinishedRestore(t.Name).Advise("delete the target's topic to copy it, or leave it out with --exclude")
 		case cluster != s.source.ID:
-			return Problemf("the target's topic %s is a copy from cluster %s, and the source is %s", t.Name, cluster, s.source.ID).
+			return transfer.Problemf("the target's topic %s is a copy from cluster %s, and the source is %s", t.Name, cluster, s.source.ID).
 				Advise("check the source's address, or leave the topic out with --exclude")
 		case t.source == nil:
-			return Problemf("topic %s was deleted on the source, or the mirror's user may no longer describe it", t.Name).Advise(keepOrCopyAgain(t.Name))
-		case id != IDText(t.source.ID) && id != IDText([16]byte{}) && t.source.ID != [16]byte{}:
-			return Problemf("topic %s was deleted and created again on the source", t.Name).Advise(keepOrCopyAgain(t.Name))
+			return transfer.Problemf("topic %s was deleted on the source, or the mirror's user may no longer describe it", t.Name).Advise(keepOrCopyAgain(t.Name))
+		case id != transfer.IDText(t.source.ID) && id != transfer.IDText([16]byte{}) && t.source.ID != [16]byte{}:
+			return transfer.Problemf("topic %s was deleted and created again on the source", t.Name).Advise(keepOrCopyAgain(t.Name))
 		case t.source.Is(protocol.KeyedKey) && !t.target.Is(protocol.KeyedKey):
-			return Problemf("topic %s is keyed only on the source, as after a copy by an older release", t.Name).Advise(keepOrCopyAgain(t.Name))
+			return transfer.Problemf("topic %s is keyed only on the source, as after a copy by an older release", t.Name).Advise(keepOrCopyAgain(t.Name))
 		case t.source.Partitions < t.target.Partitions:
-			return Problemf("topic %s has %d partitions on the target, and only %d on the source", t.Name, t.target.Partitions, t.source.Partitions).
+			return transfer.Problemf("topic %s has %d partitions on the target, and only %d on the source", t.Name, t.target.Partitions, t.source.Partitions).
 				Advise(keepOrCopyAgain(t.Name))
 		}
 	}
 
-	var unfitSetting *Error
-	t.CopySettings, unfitSetting = ChooseSettings(t.Name, t.source, overrides)
-	fault := cmp.Or(t.source.Lacks(Source, t.Name, kmsg.ACLOperationRead), t.source.Fault, unfitSetting)
+	var unfitSetting *transfer.Error
+	t.CopySettings, unfitSetting = transfer.ChooseSettings(t.Name, t.source, overrides)
+	fault := cmp.Or(t.source.Lacks(transfer.Source, t.Name, kmsg.ACLOperationRead), t.source.Fault, unfitSetting)
 	if fault == nil && t.State == Copy {
 		t.Changes = t.CopySettings.Compare(t.source, t.target)
 	}
@@ -185,19 +186,19 @@ func (m *Mirror) firstSurvey(ctx context.Context) (*survey, error) {
 	}
 	for _, name := range sortedKeys(s.source.Topics) {
 		if cluster, _ := s.source.Topics[name].Origin(); cluster == s.target.ID {
-			return nil, Problemf("the source and the target are swapped: the source's topic %s is a copy of the target's", name).
+			return nil, transfer.Problemf("the source and the target are swapped: the source's topic %s is a copy of the target's", name).
 				Advise(aboutSides + "; to copy a topic back, promote it first")
 		}
 	}
 	for _, text := range m.selection.Topics.Unused(namesOf(s.topics)) {
 		if len(s.topics) == 0 || isName(text) {
-			return nil, Problemf("the source has no topic to copy that matches %q", text).
-				Advise("check the name, and that the mirror's user may describe it; " + AboutPatterns)
+			return nil, transfer.Problemf("the source has no topic to copy that matches %q", text).
+				Advise("check the name, and that the mirror's user may describe it; " + transfer.AboutPatterns)
 		}
 		m.notef("no topic of the source matches %q", text)
 	}
 	if len(s.topics) == 0 {
-		return nil, Problemf("the source has no topic to copy, or the mirror's user may describe none").Advise(aboutSides + "; " + Source.Rights())
+		return nil, transfer.Problemf("the source has no topic to copy, or the mirror's user may describe none").Advise(aboutSides + "; " + transfer.Source.Rights())
 	}
 	m.source.NoteUnusedExcludes(ctx, m.selection, m.config.Note)
 	return s, nil
@@ -209,14 +210,14 @@ func isName(pattern string) bool { return !rules.HasWildcard(pattern) }
 // checkTarget rejects a target that would take an import for an ordinary write.
 func (m *Mirror) checkTarget(ctx context.Context) error {
 	if m.config.Source == nil {
-		return m.target.CheckTakesImports(ctx, NameATarget)
+		return m.target.CheckTakesImports(ctx, transfer.NameATarget)
 	}
 	return m.target.CheckTakesImports(ctx, "are the two swapped? "+aboutSides)
 }
 
 // measure sets the Lag of the topics.
 func (m *Mirror) measure(ctx context.Context, topics []*Topic) error {
-	ends, err := m.target.Offsets(ctx, HighWatermark, partitionsOf(topics, (*Topic).shared)...)
+	ends, err := m.target.Offsets(ctx, transfer.HighWatermark, partitionsOf(topics, (*Topic).shared)...)
 	if err != nil {
 		return err
 	}

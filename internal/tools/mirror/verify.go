@@ -4,13 +4,15 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // Verification is the result of Verify.
 type Verification struct {
-	Topics      []*VerifiedTopic `json:"topics"`
-	Groups      []Group          `json:"groups"`
-	Differences []*Error         `json:"differences"`
+	Topics      []*VerifiedTopic  `json:"topics"`
+	Groups      []transfer.Group  `json:"groups"`
+	Differences []*transfer.Error `json:"differences"`
 }
 
 // VerifiedTopic says how much of a topic was compared.
@@ -26,7 +28,7 @@ type VerifiedTopic struct {
 
 // Verify compares records, settings and the groups' offsets. It writes nothing, and the mirror and
 // the clients may go on meanwhile.
-func (m *Mirror) Verify(ctx context.Context, work *Work) (*Verification, error) {
+func (m *Mirror) Verify(ctx context.Context, work *transfer.Work) (*Verification, error) {
 	s, err := m.firstSurvey(ctx)
 	if err != nil {
 		return nil, err
@@ -42,7 +44,7 @@ func (m *Mirror) Verify(ctx context.Context, work *Work) (*Verification, error) 
 	if err != nil {
 		return nil, err
 	}
-	v, byName, ends := &Verification{Differences: []*Error{}}, map[string]*VerifiedTopic{}, map[partition]int64{}
+	v, byName, ends := &Verification{Differences: []*transfer.Error{}}, map[string]*VerifiedTopic{}, map[partition]int64{}
 	for _, t := range s.topics {
 		found := t.differences()
 		byName[t.Name] = &VerifiedTopic{Name: t.Name, Differs: len(found) > 0}
@@ -77,41 +79,41 @@ func (m *Mirror) recountAhead(ctx context.Context, v *Verification, topics []*To
 		ahead[g.Name] = g.Ahead
 	}
 	for i, g := range v.Groups {
-		if v.Groups[i].Ahead = min(g.Ahead, ahead[g.Name]); g.State == Ahead && ahead[g.Name] == 0 {
-			v.Groups[i].State = Same
+		if v.Groups[i].Ahead = min(g.Ahead, ahead[g.Name]); g.State == transfer.Ahead && ahead[g.Name] == 0 {
+			v.Groups[i].State = transfer.Same
 		}
 	}
 	return err
 }
 
-func (t *Topic) notCopied() *Error {
-	return Problemf("the target does not have topic %s", t.Name).Advise("copy it with millrace mirror run, or leave it out with --exclude")
+func (t *Topic) notCopied() *transfer.Error {
+	return transfer.Problemf("the target does not have topic %s", t.Name).Advise("copy it with millrace mirror run, or leave it out with --exclude")
 }
 
 // differences returns those that are not in the records.
-func (t *Topic) differences() (all []*Error) {
+func (t *Topic) differences() (all []*transfer.Error) {
 	switch {
 	case t.State == Stopped:
 		all = append(all, t.Problem)
 	case t.State == Missing:
 		all = append(all, t.notCopied())
 	case t.State == Copy && t.shared() < t.Partitions:
-		all = append(all, Problemf("topic %s has %d partitions on the source, and %d on the target", t.Name, t.Partitions, t.shared()).
+		all = append(all, transfer.Problemf("topic %s has %d partitions on the source, and %d on the target", t.Name, t.Partitions, t.shared()).
 			Advise("millrace mirror run adds them"))
 	}
 	for _, c := range t.Changes {
-		all = append(all, Problemf("topic %s: %s", t.Name, c).Advise("if millrace mirror run has -c, give verify the same"))
+		all = append(all, transfer.Problemf("topic %s: %s", t.Name, c).Advise("if millrace mirror run has -c, give verify the same"))
 	}
 	return all
 }
 
 // verifyGroups gives a mirror that runs three rounds to bring the offsets that the source had.
-func (m *Mirror) verifyGroups(ctx context.Context, v *Verification, source map[string]*GroupOffsets, ends map[partition]int64) (err error) {
+func (m *Mirror) verifyGroups(ctx context.Context, v *Verification, source map[string]*transfer.GroupOffsets, ends map[partition]int64) (err error) {
 	for deadline := time.Now().Add(3 * m.round); ; {
 		if v.Groups, err = m.target.CompareGroups(ctx, source, ends); err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(v.Groups, Group.IsBehind) || time.Now().After(deadline) || Pause(ctx, m.round/5) != nil {
+		if !slices.ContainsFunc(v.Groups, transfer.Group.IsBehind) || time.Now().After(deadline) || transfer.Pause(ctx, m.round/5) != nil {
 			break
 		}
 	}
@@ -119,7 +121,7 @@ func (m *Mirror) verifyGroups(ctx context.Context, v *Verification, source map[s
 		if fault := movedTooEarly(g); fault != nil {
 			v.Differences = append(v.Differences, fault)
 		} else if g.IsBehind() {
-			v.Differences = append(v.Differences, Problemf("the offsets of group %q are missing or lower on the target", g.Name).
+			v.Differences = append(v.Differences, transfer.Problemf("the offsets of group %q are missing or lower on the target", g.Name).
 				Advise("they follow once millrace mirror run has caught up; see: millrace mirror status"))
 		}
 	}

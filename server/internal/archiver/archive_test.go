@@ -19,7 +19,8 @@ import (
 	"github.com/millrace/millrace/internal/archive/store/storetest"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
-	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/backup"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -37,7 +38,7 @@ func TestPointsRestoreEachTime(t *testing.T) {
 	r.equal(r.entry().ChunkEnd(), "8")
 
 	other := r.empty()
-	r.must(other.restore(got(archive.Open(r.ctx(), r.store, "", first.Time)), mirror.RestoreOptions{Exact: true}))
+	r.must(other.restore(got(archive.Open(r.ctx(), r.store, "", first.Time)), backup.RestoreOptions{Exact: true}))
 	r.equal(other.read(), "0a 1b 2c 3d 4e 5f 6g 7h")
 }
 
@@ -50,10 +51,10 @@ func TestUndeleteResumesFromItsPoint(t *testing.T) {
 	r.must(r.client.Admin().Delete(r.ctx(), "t"))
 	r.sync()
 	r.fail("get.*chunk")
-	r.mentions(r.restore(r.point(), mirror.RestoreOptions{}, "t"), "injected")
+	r.mentions(r.restore(r.point(), backup.RestoreOptions{}, "t"), "injected")
 	r.store.Inject(nil)
 	r.sync()
-	r.must(r.restore(r.point(), mirror.RestoreOptions{}, "t"))
+	r.must(r.restore(r.point(), backup.RestoreOptions{}, "t"))
 	r.equal(r.read(), "0a 1b 2c")
 	r.equal(got(r.client.Admin().Kadm().FetchOffsets(r.ctx(), "g"))["t"][0].At, "2")
 }
@@ -69,8 +70,8 @@ func TestLostPackLeavesOnlyItsGap(t *testing.T) {
 	r.must(r.store.Delete(r.ctx(), first))
 	r.mentions(got(r.point().Verify(r.ctx(), false)), "offsets 0 to 0: the archive is corrupt: memory/"+first)
 	other := r.empty()
-	r.mentions(other.restore(r.point(), mirror.RestoreOptions{}), first)
-	r.must(other.restore(r.point(), mirror.RestoreOptions{AcceptLoss: true}))
+	r.mentions(other.restore(r.point(), backup.RestoreOptions{}), first)
+	r.must(other.restore(r.point(), backup.RestoreOptions{AcceptLoss: true}))
 	r.equal(other.read(), "1b")
 }
 
@@ -248,14 +249,14 @@ func TestPointHasEverything(t *testing.T) {
 	r.must(service.AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{admin.QuotaUser: admin.QuotaDefault}, Set: map[string]float64{"producer_byte_rate": 1e7}}))
 	r.must(service.CreateACLs(ctx, admin.ACL{Principal: "User:shop", Deny: true, Operation: kmsg.ACLOperationWrite, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "o", Prefixed: true}))
 	r.sync()
-	taken := got(mirror.Take(ctx, mirror.Options{Cluster: r.client, Timeout: time.Minute, Note: func(string) {}}, new(storetest.Memory), new(mirror.Work)))
+	taken := got(backup.Take(ctx, backup.Options{Cluster: r.client, Timeout: time.Minute, Note: func(string) {}}, new(storetest.Memory), new(transfer.Work)))
 	summary := func(s *archive.Snapshot) string { return fmt.Sprint(*s.Security, s.ClusterSettings, s.GroupSettings) }
 	r.equal(summary(r.point()), summary(taken))
 
 	// The golden archive is this test's store. It is never written again.
 	for _, s := range []store.Store{r.store, got(store.Open("testdata/archive-1", store.Options{}))} {
 		other, point := r.empty(), got(archive.Open(ctx, s, "", time.Time{}))
-		r.must(other.restore(point, mirror.RestoreOptions{}))
+		r.must(other.restore(point, backup.RestoreOptions{}))
 		r.equal(other.read(), "2a 3y")
 		k := other.client.Admin().Kadm()
 		r.equal([]any{got(k.FetchOffsets(ctx, "g"))["t"][0].At, got(k.DescribeShareGroupOffsets(ctx, "jobs"))["jobs"].Offsets["t"][0].StartOffset,

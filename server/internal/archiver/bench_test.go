@@ -16,7 +16,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
-	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/backup"
 )
 
 // Each benchmark alternates two cases, and reports the median of their ratios. Run them with
@@ -108,7 +108,7 @@ func BenchmarkProduceAndRestore(b *testing.B) {
 		all.add("rate/without", took, timed(archived.fill))
 		archived.sync()
 		point := archived.point()
-		all.add("restore/produce", took, timed(func() { plain.must(plain.restore(point, mirror.RestoreOptions{As: "u"}, "t")) }))
+		all.add("restore/produce", took, timed(func() { plain.must(plain.restore(point, backup.RestoreOptions{As: "u"}, "t")) }))
 		plain.discard()
 		archived.discard()
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/backup"
 )
 
 // compactUnseen writes records, and compacts the log to want while the archive stands still. It is
@@ -145,7 +145,7 @@ func TestImportLeavesTheDisksByTimestamps(t *testing.T) {
 	r.sync()
 	other, point := startRig(t, t.TempDir(), new(storetest.Memory), 1), r.point()
 	r.fail("get.*pack")
-	r.mentions(other.restore(point, mirror.RestoreOptions{}), "injected")
+	r.mentions(other.restore(point, backup.RestoreOptions{}), "injected")
 	other.offload()
 	r.equal(other.read(), "0a 1b")
 	r.equal(r.offset(localStart), "0")

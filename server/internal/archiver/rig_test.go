@@ -24,7 +24,8 @@ import (
 	"github.com/millrace/millrace/internal/inprocess"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/backup"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/server"
 )
 
@@ -263,13 +264,13 @@ func (r *rig) entry() (e archive.Partition) {
 	return e
 }
 
-func (r *rig) restore(s *archive.Snapshot, o mirror.RestoreOptions, topics ...string) error {
-	options := mirror.Options{Cluster: r.client, Topics: topics, Timeout: 30 * time.Second, Note: func(text string) { r.Log(text) }}
-	plan, err := mirror.PlanRestore(r.ctx(), options, s, o)
+func (r *rig) restore(s *archive.Snapshot, o backup.RestoreOptions, topics ...string) error {
+	options := backup.Options{Cluster: r.client, Topics: topics, Timeout: 30 * time.Second, Note: func(text string) { r.Log(text) }}
+	plan, err := backup.PlanRestore(r.ctx(), options, s, o)
 	if err != nil {
 		return err
 	}
-	return plan.Run(r.ctx(), new(mirror.Work))
+	return plan.Run(r.ctx(), new(transfer.Work))
 }
 
 func (r *rig) backup(to store.Store, work *mirror.Work) error {
@@ -285,7 +286,7 @@ func (r *rig) restored() string {
 	r.Helper()
 	r.sync()
 	other := r.empty()
-	r.must(other.restore(r.point(), mirror.RestoreOptions{}))
+	r.must(other.restore(r.point(), backup.RestoreOptions{}))
 	return other.read()
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
-	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/backup"
 )
 
 const schedule = "__scheduled.t"
@@ -67,7 +67,7 @@ func TestScheduleWaitsForItsTopic(t *testing.T) {
 			}
 			r.equal(r.scheduleEntry().End, "1")
 			other := r.empty()
-			r.must(other.restore(r.point(), mirror.RestoreOptions{}))
+			r.must(other.restore(r.point(), backup.RestoreOptions{}))
 			other.delivers()
 			end(kgo.TryAbort)
 			r.sync()
@@ -86,7 +86,7 @@ func TestUndeleteWithASchedule(t *testing.T) {
 				r.client.Kgo().PurgeTopicsFromClient(name)
 				r.sync()
 			}
-			r.must(r.restore(r.point(), mirror.RestoreOptions{}, deleted[0]))
+			r.must(r.restore(r.point(), backup.RestoreOptions{}, deleted[0]))
 			r.delivers()
 		})
 	}

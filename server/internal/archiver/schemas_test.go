@@ -5,7 +5,7 @@ import (
 
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/backup"
 )
 
 func TestPointHasTheSchemas(t *testing.T) {
@@ -19,6 +19,6 @@ func TestPointHasTheSchemas(t *testing.T) {
 	r.sync()
 	r.equal(len(r.objects("schemas")), "2")
 	to := r.empty()
-	r.must(to.restore(r.point(), mirror.RestoreOptions{}))
+	r.must(to.restore(r.point(), backup.RestoreOptions{}))
 	r.equal(got(schemaclient.OverKafka(to.client.Kgo()).Named(r.ctx(), schemas.Name{ID: 2}, "")).Schema, `"long"`)
 }

@@ -8,7 +8,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/backup"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // NewBackupCmd returns millrace backup.
@@ -23,10 +24,10 @@ backup has only those topics and their groups' offsets, and needs no superuser.`
 		Example: `  millrace backup /backups/monday
   millrace backup 's3://backups/monday?region=eu-west-1' --topics 'shop.*'`,
 	}, func(cmd *cobra.Command) error {
-		return l.connectOne(cmd, func(ctx context.Context, options mirror.Options) error {
-			var work mirror.Work
+		return l.connectOne(cmd, func(ctx context.Context, options backup.Options) error {
+			var work transfer.Work
 			stop := l.showWork(&work)
-			s, err := mirror.Take(ctx, options, l.store, &work)
+			s, err := backup.Take(ctx, options, l.store, &work)
 			stop()
 			if err != nil {
 				return err
@@ -44,7 +45,7 @@ backup has only those topics and their groups' offsets, and needs no superuser.`
 }
 
 // connectOne calls f with the options for a backup of the cluster of -b or -P, or a restore into it.
-func (s *sides) connectOne(cmd *cobra.Command, f func(context.Context, mirror.Options) error) error {
+func (s *sides) connectOne(cmd *cobra.Command, f func(context.Context, backup.Options) error) error {
 	if err := s.check(false); err != nil {
 		return err
 	}
@@ -55,7 +56,7 @@ func (s *sides) connectOne(cmd *cobra.Command, f func(context.Context, mirror.Op
 	}
 	defer cluster.Close()
 
-	return f(cmd.Context(), mirror.Options{
+	return f(cmd.Context(), backup.Options{
 		Cluster:   cluster,
 		Topics:    s.config.Topics,
 		Exclude:   s.config.Exclude,

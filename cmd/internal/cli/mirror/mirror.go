@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/schemacopy"
 	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // NewCmd returns millrace mirror.
@@ -114,13 +115,13 @@ func (s *sides) connect(ctx context.Context, withSource bool, f func(context.Con
 			return fmt.Errorf("source: %w", err)
 		}
 		if config.Source, err = s.source.Open(ctx, client.WithClientID(clientID)); err != nil {
-			return &mirror.Error{Side: mirror.Source, Err: err, Remedy: s.sourceHint(err)}
+			return &transfer.Error{Side: transfer.Source, Err: err, Remedy: s.sourceHint(err)}
 		}
 		defer config.Source.Close()
 		config.Timeout = max(config.Timeout, s.source.Timeout)
 	}
 	if config.Target, err = s.app.Open(ctx, client.WithClientID(clientID)); err != nil {
-		return &mirror.Error{Side: mirror.Target, Err: err}
+		return &transfer.Error{Side: transfer.Target, Err: err}
 	}
 	defer config.Target.Close()
 	m, err := mirror.New(config)
@@ -154,12 +155,12 @@ func (s *sides) sourceHint(err error) string {
 
 // explain prints an error of the mirror with its remedy, and with the profile of the right side.
 func (s *sides) explain(ctx context.Context, err error) error {
-	e, ok := errors.AsType[*mirror.Error](err)
+	e, ok := errors.AsType[*transfer.Error](err)
 	if !ok || ctx.Err() != nil {
 		return err
 	}
 	message := app.OneLine(err)
-	if name := map[mirror.Side]string{mirror.Source: s.fromProfile, mirror.Target: s.app.Profile}[e.Side]; name != "" {
+	if name := map[transfer.Side]string{transfer.Source: s.fromProfile, transfer.Target: s.app.Profile}[e.Side]; name != "" {
 		message += " (profile " + name + ")"
 	}
 	code, name := app.Classify(client.Typed(err))
@@ -187,7 +188,7 @@ func linef(w io.Writer, format string, args ...any) {
 }
 
 // writeProblems writes a remedy once for the problems in a row that share it.
-func writeProblems(w io.Writer, label string, problems []*mirror.Error) {
+func writeProblems(w io.Writer, label string, problems []*transfer.Error) {
 	for i, p := range problems {
 		if i == 0 {
 			fmt.Fprintln(w)
@@ -199,7 +200,7 @@ func writeProblems(w io.Writer, label string, problems []*mirror.Error) {
 	}
 }
 
-func writeGroups(w io.Writer, groups []mirror.Group) {
+func writeGroups(w io.Writer, groups []transfer.Group) {
 	if len(groups) == 0 {
 		return
 	}

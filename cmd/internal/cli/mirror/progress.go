@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 const (
@@ -39,7 +40,7 @@ func (s *sides) showProgress(line func(time.Time) string) (stop func()) {
 }
 
 // showWork is showProgress for verify and promote.
-func (s *sides) showWork(work *mirror.Work) (stop func()) {
+func (s *sides) showWork(work *transfer.Work) (stop func()) {
 	var copying, comparing trend
 	return s.showProgress(func(now time.Time) string {
 		if left := work.Copy.Load(); left > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 type promoteOptions struct {
@@ -88,7 +89,7 @@ func (o *promoteOptions) promote(ctx context.Context, m *mirror.Mirror, p *mirro
 	if err := o.app.Confirm(o.yes, question); err != nil {
 		return err
 	}
-	var work mirror.Work
+	var work transfer.Work
 	defer o.showWork(&work)()
 	return m.Promote(ctx, p, !o.noVerify, &work)
 }
@@ -110,7 +111,7 @@ func writePromotion(w io.Writer, p *mirror.Promotion) {
 	}
 	writeGroups(w, p.Groups)
 	for _, g := range p.Groups {
-		if g.State != mirror.Moved && g.Ahead > 0 {
+		if g.State != transfer.Moved && g.Ahead > 0 {
 			linef(w, "group %q keeps its higher offsets; if it has not read on the target, lower them with: millrace group seek", g.Name)
 		}
 	}

@@ -11,13 +11,14 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
 	"github.com/millrace/millrace/internal/protocol"
-	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/backup"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
 type restoreOptions struct {
 	location
-	mirror.RestoreOptions
+	backup.RestoreOptions
 	topic       newtopic.Flags
 	since       string
 	yes, dryRun bool
@@ -26,7 +27,7 @@ type restoreOptions struct {
 // restoreOutput is the JSON of restore.
 type restoreOutput struct {
 	DryRun bool `json:"dry_run"`
-	*mirror.Restore
+	*backup.Restore
 }
 
 // NewRestoreCmd returns millrace restore.
@@ -72,14 +73,14 @@ or the last one with a deleted topic that --topics names.`,
 	return a.Declare(app.Traits{Heading: app.OperateCluster, ChangesMetadata: true, UsesStore: true}, c)
 }
 
-func (o *restoreOptions) run(ctx context.Context, options mirror.Options) error {
+func (o *restoreOptions) run(ctx context.Context, options backup.Options) error {
 	s, err := o.openPoint(ctx)
 	if err != nil {
 		return err
 	}
 
 	o.Settings = o.config.Settings
-	r, err := mirror.PlanRestore(ctx, options, s, o.RestoreOptions)
+	r, err := backup.PlanRestore(ctx, options, s, o.RestoreOptions)
 	if err != nil {
 		return err
 	}
@@ -95,7 +96,7 @@ func (o *restoreOptions) run(ctx context.Context, options mirror.Options) error 
 			return err
 		}
 
-		var work mirror.Work
+		var work transfer.Work
 		stop := o.showWork(&work)
 		err = r.Run(ctx, &work)
 		stop()
@@ -115,9 +116,9 @@ func (o *restoreOptions) run(ctx context.Context, options mirror.Options) error 
 	})
 }
 
-var restoreActions = map[mirror.TopicState]string{mirror.TopicNew: "create", mirror.TopicBegun: "continue"}
+var restoreActions = map[backup.TopicState]string{backup.TopicNew: "create", backup.TopicBegun: "continue"}
 
-func (o *restoreOptions) writePlan(w io.Writer, r *mirror.Restore) {
+func (o *restoreOptions) writePlan(w io.Writer, r *backup.Restore) {
 	linef(w, "backup: %s (%s)", o.store, pointName(r.Point))
 	linef(w, "target: %s (cluster %s)", app.Join(o.app.Brokers), r.TargetCluster)
 	table := app.NewTable("TOPIC", "ACTION", ">PARTITIONS", ">RECORDS", ">SIZE", "CLEANUP", "RETENTION")

@@ -24,6 +24,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 type runOptions struct {
@@ -133,7 +134,7 @@ func (o *runOptions) writePlan(w io.Writer, plan *mirror.Plan) {
 	linef(w, "target: %s (cluster %s)", app.Join(o.app.Brokers), plan.TargetCluster)
 	table := app.NewTable("TOPIC", "ACTION", ">PARTITIONS", ">TO-COPY", "CLEANUP", "RETENTION")
 	remarks, copied := map[string][]string{}, 0 // the topics of each remark
-	var problems []*mirror.Error
+	var problems []*transfer.Error
 	for _, t := range plan.Topics {
 		table.Add(t.Name, actions[t.State], t.Partitions, lagCell(t), t.Settings[protocol.CleanupPolicyKey], retention(t.Settings))
 		remark := func(text string) { remarks[text] = append(remarks[text], t.Name) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/tools/mirror"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 type verifyOptions struct{ sides }
@@ -30,7 +31,7 @@ and those that the target has already deleted (EXPIRED), are counted and not com
 }
 
 func (o *verifyOptions) run(ctx context.Context, m *mirror.Mirror) error {
-	var work mirror.Work
+	var work transfer.Work
 	stop := o.showWork(&work)
 	v, err := m.Verify(ctx, &work)
 	stop()

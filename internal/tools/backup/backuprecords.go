@@ -1,4 +1,4 @@
-package mirror
+package backup
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 const (
@@ -21,7 +22,7 @@ const (
 )
 
 // saveTopics lists the selected topics of one kind, reads their ends, and uploads their records.
-func (s *saver) saveTopics(ctx context.Context, isOfKind func(*Listed) bool) ([]archive.Topic, error) {
+func (s *saver) saveTopics(ctx context.Context, isOfKind func(*transfer.Listed) bool) ([]archive.Topic, error) {
 	selected, err := s.selectedTopics(ctx)
 	if err != nil {
 		return nil, err
@@ -32,11 +33,11 @@ func (s *saver) saveTopics(ctx context.Context, isOfKind func(*Listed) bool) ([]
 	for _, name := range names {
 		partitions = append(partitions, partitionsOfTopic(name, selected.Topics[name].Partitions)...)
 	}
-	ends, err := s.cluster.Offsets(ctx, HighWatermark, partitions...)
+	ends, err := s.cluster.Offsets(ctx, transfer.HighWatermark, partitions...)
 	if err != nil {
 		return nil, err
 	}
-	starts, err := s.cluster.Offsets(ctx, LogStart, partitions...)
+	starts, err := s.cluster.Offsets(ctx, transfer.LogStart, partitions...)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +50,7 @@ func (s *saver) saveTopics(ctx context.Context, isOfKind func(*Listed) bool) ([]
 		all = append(all, saved)
 
 		for _, p := range partitionsOfTopic(name, t.Partitions) {
-			offsets := Span{Start: starts[p], End: ends[p]}
+			offsets := transfer.Span{Start: starts[p], End: ends[p]}
 			if needsReading(t, offsets) {
 				jobs = append(jobs, s.saveJob(t, p, offsets, &saved.Partitions[p.Index]))
 			} else {
@@ -68,14 +69,14 @@ func partitionsOfTopic(name string, count int32) (all []partition) {
 }
 
 // archivedTopic returns a topic with the settings that a restore needs, and with empty partitions.
-func archivedTopic(name string, t *Listed) archive.Topic {
+func archivedTopic(name string, t *transfer.Listed) archive.Topic {
 	settings := maps.Clone(t.Values)
-	maps.DeleteFunc(settings, func(key, _ string) bool { return !t.Carries(key) && key != OldTimestampKey })
-	return archive.Topic{Name: name, ID: IDText(t.ID), Settings: settings, Partitions: make([]archive.Partition, t.Partitions)}
+	maps.DeleteFunc(settings, func(key, _ string) bool { return !t.Carries(key) && key != transfer.OldTimestampKey })
+	return archive.Topic{Name: name, ID: transfer.IDText(t.ID), Settings: settings, Partitions: make([]archive.Partition, t.Partitions)}
 }
 
 // needsReading reports whether a partition may have records for the backup.
-func needsReading(t *Listed, offsets Span) bool {
+func needsReading(t *transfer.Listed, offsets transfer.Span) bool {
 	if offsets.Start < offsets.End {
 		return true
 	}
@@ -84,7 +85,7 @@ func needsReading(t *Listed, offsets Span) bool {
 }
 
 // saveJob adds a partition's offsets to the work, and returns the job that uploads them into saved.
-func (s *saver) saveJob(t *Listed, p partition, offsets Span, saved *archive.Partition) job {
+func (s *saver) saveJob(t *transfer.Listed, p partition, offsets transfer.Span, saved *archive.Partition) job {
 	from := copier.Exporter{Client: s.cluster.Kgo(), Partition: p, TopicID: t.ID, Until: offsets.End, Compacted: t.HasPolicy("compact")}
 	reached := track(s.work, offsets)
 
@@ -95,7 +96,7 @@ func (s *saver) saveJob(t *Listed, p partition, offsets Span, saved *archive.Par
 }
 
 // savePartition uploads a partition. It begins again if the result may lack a tombstone, or mix two logs.
-func (s *saver) savePartition(ctx context.Context, t *Listed, from copier.Exporter, reached func(int64)) (archive.Partition, error) {
+func (s *saver) savePartition(ctx context.Context, t *transfer.Listed, from copier.Exporter, reached func(int64)) (archive.Partition, error) {
 	tombstoneMillis, _ := strconv.ParseInt(t.Values[protocol.DeleteRetentionKey], 10, 64)
 	for read := 1; ; read++ {
 		saved, took, err := s.uploadOnce(ctx, from, reached)
@@ -163,7 +164,7 @@ func (s *saver) nextBatches(ctx context.Context, from *copier.Exporter) ([]byte,
 			return batches, err
 		}
 
-		if time.Since(began) > transactionWait || Pause(ctx, s.pollInterval) != nil {
+		if time.Since(began) > transactionWait || transfer.Pause(ctx, s.pollInterval) != nil {
 			return nil, err
 		}
 		if !told && time.Since(began) > s.noteAfter {

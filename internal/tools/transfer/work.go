@@ -1,4 +1,4 @@
-package mirror
+package transfer
 
 import (
 	"cmp"
@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/millrace/millrace/internal/tools/copier"
 )
 
 // Work counts the offsets that a command has yet to copy, or a comparison to read.
@@ -59,3 +61,7 @@ func SchedulesFirst[T any](topics []T, isSchedule func(T) bool) []T {
 	}
 	return append(schedules, others...)
 }
+
+type partition = copier.Partition
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

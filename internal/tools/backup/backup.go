@@ -1,4 +1,4 @@
-package mirror
+package backup
 
 import (
 	"cmp"
@@ -14,13 +14,14 @@ import (
 	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 const backupRights = "log in as a superuser; or use --topics, which needs only Read and DescribeConfigs on the topics, and Describe and DescribeConfigs on the group '*'"
 
 // Take writes a point of the cluster into an empty store, and returns it as read from there. With
 // Topics, the point has only those and their groups' offsets.
-func Take(ctx context.Context, o Options, to store.Store, work *Work) (*archive.Snapshot, error) {
+func Take(ctx context.Context, o Options, to store.Store, work *transfer.Work) (*archive.Snapshot, error) {
 	s, err := newSaver(o, work)
 	if err != nil {
 		return nil, err
@@ -31,7 +32,7 @@ func Take(ctx context.Context, o Options, to store.Store, work *Work) (*archive.
 // saver takes one backup.
 type saver struct {
 	task
-	work   *Work
+	work   *transfer.Work
 	writer *archive.Writer // nil until the cluster has passed the checks
 
 	// Tests lower these.
@@ -39,8 +40,8 @@ type saver struct {
 	noteAfter    time.Duration // after which the user is told of that transaction
 }
 
-func newSaver(o Options, work *Work) (*saver, error) {
-	t, err := newTask(Source, o)
+func newSaver(o Options, work *transfer.Work) (*saver, error) {
+	t, err := newTask(transfer.Source, o)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +88,7 @@ func (s *saver) write(ctx context.Context, to store.Store) error {
 
 	s.writer, err = archive.Create(ctx, to, selected.ID)
 	if errors.Is(err, archive.ErrNotEmpty) {
-		return AsError(err).Advise("give each backup a place of its own, such as by the date in the URL's path")
+		return transfer.AsError(err).Advise("give each backup a place of its own, such as by the date in the URL's path")
 	}
 	if err != nil {
 		return err
@@ -111,34 +112,34 @@ func (s *saver) abort(ctx context.Context, in store.Store) {
 }
 
 // selectedTopics lists the topics to back up. It fails unless all of them can be.
-func (s *saver) selectedTopics(ctx context.Context) (Listing, error) {
+func (s *saver) selectedTopics(ctx context.Context) (transfer.Listing, error) {
 	selected, err := s.cluster.Describe(ctx, s.selection.Selects)
 	if err != nil {
-		return Listing{}, err
+		return transfer.Listing{}, err
 	}
 
 	names := sortedKeys(selected.Topics)
 	for _, name := range names {
 		if fault := checkReadable(name, selected.Topics[name]); fault != nil {
-			return Listing{}, fault
+			return transfer.Listing{}, fault
 		}
 	}
 	if fault := s.checkSelection("the cluster", names); fault != nil {
-		return Listing{}, fault.Advise("millrace topic list shows the topics that this user may see")
+		return transfer.Listing{}, fault.Advise("millrace topic list shows the topics that this user may see")
 	}
 	return selected, nil
 }
 
 // checkReadable returns why a topic cannot be backed up, or nil.
-func checkReadable(name string, t *Listed) *Error {
-	if denial := t.Lacks(Source, name, kmsg.ACLOperationRead); denial != nil {
+func checkReadable(name string, t *transfer.Listed) *transfer.Error {
+	if denial := t.Lacks(transfer.Source, name, kmsg.ACLOperationRead); denial != nil {
 		return denial
 	}
 	if t.Fault != nil {
 		return t.Fault
 	}
 	if rules.IsBeingRestored(t.Values) {
-		return UnfinishedRestore(name).Advise("finish the restore first, or leave the topic out with --exclude")
+		return transfer.UnfinishedRestore(name).Advise("finish the restore first, or leave the topic out with --exclude")
 	}
 	return nil
 }
@@ -154,7 +155,7 @@ func (s *saver) checkTopicsVisible(ctx context.Context) error {
 		}
 
 		if len(response.Topics) > 0 && response.Topics[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
-			return Rejection(kerr.TopicAuthorizationFailed, "the user may not describe all topics, and would miss some")
+			return transfer.Rejection(kerr.TopicAuthorizationFailed, "the user may not describe all topics, and would miss some")
 		}
 		return nil
 	})
@@ -181,7 +182,7 @@ func (s *saver) writePoint(ctx context.Context, state archive.State, topics []st
 	if err != nil {
 		return err
 	}
-	others, err := s.saveTopics(ctx, func(t *Listed) bool { return !isSchedule(t) })
+	others, err := s.saveTopics(ctx, func(t *transfer.Listed) bool { return !isSchedule(t) })
 	if err != nil {
 		return err
 	}
@@ -195,10 +196,10 @@ func (s *saver) writePoint(ctx context.Context, state archive.State, topics []st
 	return s.writer.Commit(ctx, at, state, archivedGroups(groups))
 }
 
-func isSchedule(t *Listed) bool { return t.Is(protocol.ScheduleKey) }
+func isSchedule(t *transfer.Listed) bool { return t.Is(protocol.ScheduleKey) }
 
 // archivedGroups returns the groups that have offsets, in the archive's form.
-func archivedGroups(groups map[string]*GroupOffsets) (all []archive.Group) {
+func archivedGroups(groups map[string]*transfer.GroupOffsets) (all []archive.Group) {
 	for _, name := range sortedKeys(groups) {
 		commits := groups[name].Commits
 		if len(commits) == 0 {
@@ -206,7 +207,7 @@ func archivedGroups(groups map[string]*GroupOffsets) (all []archive.Group) {
 		}
 
 		g := archive.Group{Name: []byte(name), Share: groups[name].Share}
-		for _, p := range SortedPartitions(commits) {
+		for _, p := range transfer.SortedPartitions(commits) {
 			c := commits[p]
 			g.Offsets = append(g.Offsets, archive.Offset{Topic: p.Topic, Partition: p.Index, Offset: c.Offset, Metadata: []byte(c.Metadata)})
 		}

@@ -1,4 +1,4 @@
-package mirror
+package backup
 
 import (
 	"context"
@@ -18,58 +18,16 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
-	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/tools/mirror"
 	"github.com/millrace/millrace/internal/tools/toolstest"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
-
-func directory(path string) store.Store { return got(store.Open(path, store.Options{})) }
-
-// options returns the options for a backup of a cluster, or a restore into it.
-func (r *rig) options(c *client.Client, topics ...string) Options {
-	return Options{Cluster: c, Topics: topics, Timeout: 20 * time.Second, Note: func(text string) { r.Log(text) }}
-}
-
-// saver returns one that reads a cluster, and soon tells of an open transaction.
-func (r *rig) saver(c *client.Client, alter ...func(*Options)) *saver {
-	o := r.options(c)
-	for _, f := range alter {
-		f(&o)
-	}
-
-	s := got(newSaver(o, new(Work)))
-	s.pollInterval = 5 * time.Millisecond
-	s.noteAfter = 25 * time.Millisecond
-	return s
-}
-
-// on returns the requests of a backup or a restore to a cluster.
-func (r *rig) on(c *client.Client) task { return got(newTask(Target, r.options(c))) }
-
-func (r *rig) backup(alter ...func(*Options)) store.Store {
-	s := directory(r.TempDir())
-	got(r.saver(r.Source, alter...).take(r.Context(), s))
-	return s
-}
-
-// startQueue gives the source's share group jobs a start offset.
-func (r *rig) startQueue(topic string, offset int64) {
-	r.Must(got(r.Source.Admin().Kadm().AlterShareGroupOffsets(r.Context(), "jobs", toolstest.At(topic, offset))).Error())
-}
-
-func (r *rig) restore(s store.Store, o RestoreOptions, topics ...string) (*Restore, error) {
-	saved := got(archive.Open(r.Context(), s, "", time.Time{}))
-	plan, err := PlanRestore(r.Context(), r.options(r.Target, topics...), saved, o)
-	if err != nil {
-		return nil, err
-	}
-	return plan, plan.Run(r.Context(), new(Work))
-}
 
 // produceBlocks writes records that take a block each, an hour apart and up to toolstest.Stamp.
 func (r *rig) produceBlocks(topic string, n int) {
@@ -205,7 +163,7 @@ func TestRestoreThroughFaults(t *testing.T) {
 	r.Create(r.Source, "t")
 	r.produceBlocks("t", 6)
 	away, failed := func() error { return errors.New("away") }, t.TempDir()
-	_, err := Take(t.Context(), r.options(r.Source), hooked{directory(failed), away}, new(Work))
+	_, err := Take(t.Context(), r.options(r.Source), hooked{directory(failed), away}, new(transfer.Work))
 	if r.Fails(err, "away"); len(got(filepath.Glob(failed+"/*/*/*"))) > 0 {
 		t.Error("a failed backup has left objects")
 	}
@@ -223,9 +181,9 @@ func TestRestoreThroughFaults(t *testing.T) {
 		_, err = r.restore(s, other)
 		r.Fails(err, want)
 	}
-	_, err = got(New(Config{Target: r.Target, Timeout: 20 * time.Second})).PlanPromotion(t.Context())
+	_, err = got(mirror.New(mirror.Config{Target: r.Target, Timeout: 20 * time.Second})).PlanPromotion(t.Context())
 	r.Fails(err, "topic t is unfinished")
-	_, err = Take(t.Context(), r.options(r.Target), directory(t.TempDir()), new(Work))
+	_, err = Take(t.Context(), r.options(r.Target), directory(t.TempDir()), new(transfer.Work))
 	r.Fails(err, "topic t is unfinished")
 	leader := r.To.Leader("t", 0)
 	got(r.restore(hooked{s, sync.OnceValue(func() error { r.To.Kill(leader); r.To.StartNode(leader); return nil })}, RestoreOptions{}))

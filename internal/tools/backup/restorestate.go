@@ -1,4 +1,4 @@
-package mirror
+package backup
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -42,7 +43,7 @@ func (p *planner) planSecurity(ctx context.Context) error {
 	}
 	if status == nil || status.Security == nil {
 		// The broker has not said how it is secured, so the checks below cannot be made.
-		return Target.Failed("read the broker's status", Rejection(kerr.ClusterAuthorizationFailed, ""))
+		return transfer.Target.Failed("read the broker's status", transfer.Rejection(kerr.ClusterAuthorizationFailed, ""))
 	}
 	if err := checkAsGuarded(saved.Authorizer, status.Security.Authorizer); err != nil {
 		return err
@@ -79,7 +80,7 @@ func checkAsGuarded(savedMode, targetMode string) error {
 	}
 
 	if target.Authorizer < saved.Authorizer {
-		return Problemf("the backup's cluster had %s=%s, and the target has %s, so its data would be less guarded", protocol.AuthorizerKey, saved.Authorizer, target.Authorizer).
+		return transfer.Problemf("the backup's cluster had %s=%s, and the target has %s, so its data would be less guarded", protocol.AuthorizerKey, saved.Authorizer, target.Authorizer).
 			Advise("restore into a cluster from millrace security init; or, for the topics without their ACLs, add --topics '*'")
 	}
 	return nil
@@ -98,7 +99,7 @@ func (p *planner) planACLs(saved []archive.ACL, existing []admin.ACL) error {
 		switch {
 		case err != nil && acl.Deny:
 			// Without this deny, the others would allow more than they did.
-			return Problemf("the target cannot take the ACL %s: %v", acl, err).Advise("restore with --topics '*', and add the ACLs yourself")
+			return transfer.Problemf("the target cannot take the ACL %s: %v", acl, err).Advise("restore with --topics '*', and add the ACLs yourself")
 		case err != nil:
 			p.addNote("the ACL %s is not restored: %v", acl, err)
 		case !exists[acl]:
@@ -123,8 +124,8 @@ func restoredACL(a archive.ACL) admin.ACL {
 // planQuotas fills in the quotas of the entities that have none on the target.
 func (p *planner) planQuotas(saved []archive.Quota, existing map[string]admin.Quota) {
 	for _, q := range saved {
-		if _, exists := existing[EntityKey(q.Entity)]; !exists {
-			p.plan.Quotas = append(p.plan.Quotas, QuotaChange{Entity: q.Entity, Set: q.Values})
+		if _, exists := existing[transfer.EntityKey(q.Entity)]; !exists {
+			p.plan.Quotas = append(p.plan.Quotas, transfer.QuotaChange{Entity: q.Entity, Set: q.Values})
 		}
 	}
 }
@@ -145,7 +146,7 @@ func (p *planner) planUsers(saved []tags.StoredUser, existing []string) {
 	}
 
 	if len(kept) > 0 {
-		p.addNote("these users exist, and keep the target's passwords: %s", Some(kept))
+		p.addNote("these users exist, and keep the target's passwords: %s", transfer.Some(kept))
 	}
 	if len(withoutCredentials) > 0 {
 		p.addNote("the backup has no credentials of these users, so add them with millrace user create: %s", strings.Join(withoutCredentials, ", "))
@@ -283,7 +284,7 @@ func (r *Restore) setAcceptable(ctx context.Context, to client.Resource, setting
 		err := r.alterSettings(ctx, to, client.SetConfig(key, settings[key]))
 		switch {
 		case errors.Is(err, kerr.InvalidConfig), errors.Is(err, kerr.InvalidRequest):
-			r.notef("%s=%s is left out: %v", key, settings[key], AsError(err).Err)
+			r.notef("%s=%s is left out: %v", key, settings[key], transfer.AsError(err).Err)
 		case err != nil:
 			return err
 		}

@@ -1,10 +1,11 @@
-package mirror
+package backup
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // Options are what a backup and a restore both take.
@@ -34,19 +36,19 @@ type Options struct {
 
 // task is one cluster, and what the user has selected for a backup of it or a restore into it.
 type task struct {
-	cluster   *Cluster
-	selection Selection
+	cluster   *transfer.Cluster
+	selection transfer.Selection
 	noSchemas bool
 	note      func(string)
 }
 
-func newTask(side Side, o Options) (task, error) {
-	if err := CheckPatterns(slices.Concat(o.Topics, o.Exclude)); err != nil {
+func newTask(side transfer.Side, o Options) (task, error) {
+	if err := transfer.CheckPatterns(slices.Concat(o.Topics, o.Exclude)); err != nil {
 		return task{}, err
 	}
 	return task{
-		cluster:   &Cluster{Side: side, Client: o.Cluster, Timeout: o.Timeout},
-		selection: NewSelection(o.Topics, o.Exclude, nil),
+		cluster:   &transfer.Cluster{Side: side, Client: o.Cluster, Timeout: o.Timeout},
+		selection: transfer.NewSelection(o.Topics, o.Exclude, nil),
 		noSchemas: o.NoSchemas,
 		note:      o.Note,
 	}, nil
@@ -59,12 +61,12 @@ func (t task) namesTopics() bool { return len(t.selection.Topics) > 0 }
 
 // checkSelection rejects a pattern that matches nothing, since the user would believe that its
 // topics are safe.
-func (t task) checkSelection(where string, selected []string) *Error {
+func (t task) checkSelection(where string, selected []string) *transfer.Error {
 	if unused := t.selection.Topics.Unused(selected); len(unused) > 0 {
-		return Problemf("%s has no topic that matches %q", where, unused[0])
+		return transfer.Problemf("%s has no topic that matches %q", where, unused[0])
 	}
 	if len(selected) == 0 && len(t.selection.Exclude) > 0 {
-		return Problemf("%s has no topic to copy", where)
+		return transfer.Problemf("%s has no topic to copy", where)
 	}
 	return nil
 }
@@ -88,8 +90,8 @@ func (t task) persist(ctx context.Context, what string, step func(context.Contex
 
 		final := slices.ContainsFunc(finalErrors, func(e error) bool { return errors.Is(err, e) })
 		tooLate := time.Since(began) > 6*t.cluster.Timeout
-		if final || tooLate || Pause(ctx, wait) != nil {
-			return t.cluster.Side.Failed(what, Rejection(err, "")).
+		if final || tooLate || transfer.Pause(ctx, wait) != nil {
+			return t.cluster.Side.Failed(what, transfer.Rejection(err, "")).
 				Advise("when that is mended, repeat the command; --exclude leaves a topic out")
 		}
 	}
@@ -101,7 +103,7 @@ type job func(context.Context) error
 // runAll runs a few jobs at a time, up to the first error.
 func runAll(ctx context.Context, jobs []job) error {
 	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(Parallel)
+	group.SetLimit(transfer.Parallel)
 	for _, j := range jobs {
 		if running.Err() == nil {
 			group.Go(func() error { return j(running) })
@@ -115,7 +117,7 @@ func runAll(ctx context.Context, jobs []job) error {
 }
 
 // track adds offsets to those that are left to copy. The caller reports how far it has come.
-func track(work *Work, s Span) (reached func(int64)) {
+func track(work *transfer.Work, s transfer.Span) (reached func(int64)) {
 	var left int64
 	reached = func(offset int64) {
 		now := max(s.End-max(s.Start, offset), 0)
@@ -129,10 +131,10 @@ func track(work *Work, s Span) (reached func(int64)) {
 
 // ofOneCluster words an error for a command that has no two sides, and needs rights of its own.
 func ofOneCluster(err error, rights string) error {
-	e := *AsError(err)
+	e := *transfer.AsError(err)
 	e.Side = ""
 
-	if errors.Is(client.Typed(e.Err), client.ErrDenied) || e.Remedy == LockOutRemedy {
+	if errors.Is(client.Typed(e.Err), client.ErrDenied) || e.Remedy == transfer.LockOutRemedy {
 		e.Remedy = rights
 	}
 	return &e
@@ -169,5 +171,9 @@ func (t task) brokerStatus(ctx context.Context) (status *tags.BrokerStatus, err 
 
 // rejectionOf returns the error of a response that may have a message, or nil for code 0.
 func rejectionOf(code int16, message *string) error {
-	return Rejection(kerr.ErrorForCode(code), *cmp.Or(message, new("")))
+	return transfer.Rejection(kerr.ErrorForCode(code), *cmp.Or(message, new("")))
 }
+
+type partition = copier.Partition
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -1,4 +1,4 @@
-package mirror
+package backup
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -39,11 +40,11 @@ func (o RestoreOptions) renamesTo(name string) bool {
 // PlanRestore returns what a restore would add to the cluster, and writes nothing. It fails if the
 // cluster has one of the topics, unless a restore of the same point has begun that.
 func PlanRestore(ctx context.Context, o Options, s *archive.Snapshot, restore RestoreOptions) (*Restore, error) {
-	t, err := newTask(Target, o)
+	t, err := newTask(transfer.Target, o)
 	if err != nil {
 		return nil, err
 	}
-	if err := CheckOverrides(restore.Settings); err != nil {
+	if err := transfer.CheckOverrides(restore.Settings); err != nil {
 		return nil, err
 	}
 
@@ -60,7 +61,7 @@ type planner struct {
 	options RestoreOptions
 
 	snapshot *archive.Snapshot // the point to restore
-	target   Listing           // the target's topics, without the internal ones that are not selected
+	target   transfer.Listing  // the target's topics, without the internal ones that are not selected
 	canTier  bool              // the target takes tiered topics as such
 	raised   bool              // an earlier run has left a start above the planned one
 	plan     *Restore
@@ -69,7 +70,7 @@ type planner struct {
 // run fills in the plan.
 func (p *planner) run(ctx context.Context) error {
 	if p.options.Since.After(p.snapshot.Time) {
-		return Problemf("--since is after the backup's time, %s", p.snapshot.Time.Format(time.RFC3339)).Advise("name an earlier time")
+		return transfer.Problemf("--since is after the backup's time, %s", p.snapshot.Time.Format(time.RFC3339)).Advise("name an earlier time")
 	}
 
 	if err := p.readTarget(ctx); err != nil {
@@ -98,7 +99,7 @@ func (p *planner) run(ctx context.Context) error {
 
 // readTarget checks that the target takes imports, and lists its topics.
 func (p *planner) readTarget(ctx context.Context) (err error) {
-	if err := p.cluster.CheckTakesImports(ctx, NameATarget); err != nil {
+	if err := p.cluster.CheckTakesImports(ctx, transfer.NameATarget); err != nil {
 		return err
 	}
 
@@ -117,7 +118,7 @@ func (p *planner) emptyPlan() *Restore {
 		Groups:        []string{},
 		Users:         []string{},
 		ACLs:          []admin.ACL{},
-		Quotas:        []QuotaChange{},
+		Quotas:        []transfer.QuotaChange{},
 		Settings:      map[string]string{},
 		Notes:         []string{},
 		Gaps:          []archive.Gap{},
@@ -126,7 +127,7 @@ func (p *planner) emptyPlan() *Restore {
 		options:       p.options,
 		starts:        map[partition]int64{},
 		ends:          map[partition]int64{},
-		offsets:       map[string]*GroupOffsets{},
+		offsets:       map[string]*transfer.GroupOffsets{},
 		groupSettings: map[string]map[string]string{},
 	}
 }
@@ -145,7 +146,7 @@ func (p *planner) planSchemas(ctx context.Context) (err error) {
 		return nil
 	}
 	if lost := p.snapshot.LostSchemas; lost != nil {
-		return AsError(lost).Advise("replace the object from another copy, or go on without schemas with --no-schemas")
+		return transfer.AsError(lost).Advise("replace the object from another copy, or go on without schemas with --no-schemas")
 	}
 
 	o := schemacopy.Options{ForRecords: true, SameCluster: p.snapshot.Cluster == p.target.ID}
@@ -165,7 +166,7 @@ func (p *planner) planGroups(ctx context.Context) error {
 	case p.options.AcceptLoss:
 		p.addNote("the groups' offsets are lost: %v", lost)
 	default:
-		return AsError(lost).Advise("replace the object from another copy, or go on without the groups' offsets with --accept-data-loss")
+		return transfer.AsError(lost).Advise("replace the object from another copy, or go on without the groups' offsets with --accept-data-loss")
 	}
 
 	for name, settings := range p.snapshot.GroupSettings {
@@ -176,7 +177,7 @@ func (p *planner) planGroups(ctx context.Context) error {
 
 	// With an error, these are the groups that could be read.
 	groups, err := p.cluster.CompareGroups(ctx, p.plan.offsets, p.plan.ends)
-	if i := slices.IndexFunc(groups, Group.MovedTooEarly); i >= 0 {
+	if i := slices.IndexFunc(groups, transfer.Group.MovedTooEarly); i >= 0 {
 		return groupInUse(groups[i])
 	}
 	return err
@@ -185,7 +186,7 @@ func (p *planner) planGroups(ctx context.Context) error {
 // planOffsets adds a group's offsets in the restored partitions.
 func (p *planner) planOffsets(saved archive.Group) {
 	shortened := p.raised || !p.options.Since.IsZero()
-	commits := map[partition]Commit{}
+	commits := map[partition]transfer.Commit{}
 	var unread int64
 	for _, o := range saved.Offsets {
 		at := partition{Topic: o.Topic, Index: o.Partition}
@@ -199,13 +200,13 @@ func (p *planner) planOffsets(saved archive.Group) {
 			unread += start - o.Offset
 			o.Offset = start
 		}
-		commits[at] = Commit{Offset: o.Offset, Metadata: string(o.Metadata)}
+		commits[at] = transfer.Commit{Offset: o.Offset, Metadata: string(o.Metadata)}
 	}
 
 	name := string(saved.Name)
 	if len(commits) > 0 {
 		p.plan.Groups = append(p.plan.Groups, name)
-		p.plan.offsets[name] = &GroupOffsets{Share: saved.Share, Commits: commits}
+		p.plan.offsets[name] = &transfer.GroupOffsets{Share: saved.Share, Commits: commits}
 	}
 	if unread > 0 {
 		p.addNote("the restore leaves out %d offsets that group %q has not read", unread, name)

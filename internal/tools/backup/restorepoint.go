@@ -1,4 +1,4 @@
-package mirror
+package backup
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // choosePoint replaces the snapshot by the point of an unfinished restore, since a running cluster's
@@ -65,11 +66,11 @@ func (p *planner) returnToPoint(ctx context.Context, number int64) error {
 
 	point, err := p.snapshot.Other(ctx, number)
 	if err != nil {
-		return AsError(err).Advise("an unfinished restore began from that point; if it is gone, delete the restore's topics to begin anew")
+		return transfer.AsError(err).Advise("an unfinished restore began from that point; if it is gone, delete the restore's topics to begin anew")
 	}
 	if p.options.Exact {
 		// The user has asked for another point.
-		return Problemf("an unfinished restore began from the point of %s", point.Time.Format(time.RFC3339Nano)).
+		return transfer.Problemf("an unfinished restore began from the point of %s", point.Time.Format(time.RFC3339Nano)).
 			Advise("repeat the command without --at, to go on with it; or delete its topics, to begin anew")
 	}
 
@@ -79,7 +80,7 @@ func (p *planner) returnToPoint(ctx context.Context, number int64) error {
 
 // lastPointOfDeleted returns the last point with the selected topics, or 0 unless a pattern matches
 // only deleted ones. A schedule comes from the point of its topic, whether or not it was deleted too.
-func lastPointOfDeleted(s *archive.Snapshot, selection Selection) (int64, error) {
+func lastPointOfDeleted(s *archive.Snapshot, selection transfer.Selection) (int64, error) {
 	var present []string
 	for _, t := range s.Topics {
 		if selection.Matches(t.Name) {
@@ -102,7 +103,7 @@ func lastPointOfDeleted(s *archive.Snapshot, selection Selection) (int64, error)
 	}
 	numbers := slices.Compact(slices.Sorted(maps.Values(lastPoints)))
 	if len(numbers) > 1 {
-		return 0, Problemf("the newest records of %s are in different points, since some were deleted", Some(sortedKeys(lastPoints))).
+		return 0, transfer.Problemf("the newest records of %s are in different points, since some were deleted", transfer.Some(sortedKeys(lastPoints))).
 			Advise("restore them one by one, or choose a point with --at; millrace archive list shows the times")
 	}
 	return numbers[0], nil

@@ -1,4 +1,4 @@
-package mirror
+package backup
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/schemacopy"
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -18,15 +19,15 @@ const restoreRights = "log in as a superuser; or use --topics, which needs only 
 
 // Restore is what a restore adds to the target. [PlanRestore] returns it, and Run carries it out.
 type Restore struct {
-	Point         archive.Point     `json:"point"`
-	TargetCluster string            `json:"target_cluster"`
-	Topics        []*RestoredTopic  `json:"topics"`
-	Groups        []string          `json:"groups"`
-	Users         []string          `json:"users"`
-	ACLs          []admin.ACL       `json:"acls"`
-	Quotas        []QuotaChange     `json:"quotas"`
-	Settings      map[string]string `json:"cluster_settings"`
-	Schemas       *schemacopy.Plan  `json:"schemas,omitempty"`
+	Point         archive.Point          `json:"point"`
+	TargetCluster string                 `json:"target_cluster"`
+	Topics        []*RestoredTopic       `json:"topics"`
+	Groups        []string               `json:"groups"`
+	Users         []string               `json:"users"`
+	ACLs          []admin.ACL            `json:"acls"`
+	Quotas        []transfer.QuotaChange `json:"quotas"`
+	Settings      map[string]string      `json:"cluster_settings"`
+	Schemas       *schemacopy.Plan       `json:"schemas,omitempty"`
 	// Notes say what is not restored, and why.
 	Notes []string `json:"notes"`
 	// Gaps are the losses that Run has accepted.
@@ -35,7 +36,7 @@ type Restore struct {
 	task
 	options       RestoreOptions
 	starts, ends  map[partition]int64 // of the partitions on the target, once they are restored
-	offsets       map[string]*GroupOffsets
+	offsets       map[string]*transfer.GroupOffsets
 	groupSettings map[string]map[string]string
 	credentials   []tags.StoredUser
 	gapsMu        sync.Mutex
@@ -61,18 +62,18 @@ type RestoredTopic struct {
 	Lag int64 `json:"lag"`
 	// CopyOf is its millrace.import.source until then, which names the point.
 	CopyOf string `json:"copy_of,omitempty"`
-	CopySettings
+	transfer.CopySettings
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"`
 
-	original *Listed // its settings in the backup
+	original *transfer.Listed // its settings in the backup
 	logs     []archive.Partition
 }
 
 func (t *RestoredTopic) isSchedule() bool { return isSchedule(t.original) }
 
 // Run carries the plan out. After a failure, a new plan goes on where this one ended.
-func (r *Restore) Run(ctx context.Context, work *Work) error {
+func (r *Restore) Run(ctx context.Context, work *transfer.Work) error {
 	// The ACLs come before the records that they guard. Quotas and users come last, so that no quota
 	// slows the restore, and no consumer logs in before it has its offsets.
 	steps := []func() error{
@@ -103,7 +104,7 @@ func (r *Restore) createTopics(ctx context.Context, validate bool) error {
 		if t.State != TopicNew {
 			continue
 		}
-		spec := CopySpec{Name: t.Name, CopyOf: t.CopyOf, Partitions: t.Partitions, Replicas: r.options.Replicas, Settings: t.Settings}
+		spec := transfer.CopySpec{Name: t.Name, CopyOf: t.CopyOf, Partitions: t.Partitions, Replicas: r.options.Replicas, Settings: t.Settings}
 		jobs = append(jobs, func(ctx context.Context) error { return r.cluster.CreateCopy(ctx, spec, validate) })
 	}
 	return runAll(ctx, jobs)
@@ -111,7 +112,7 @@ func (r *Restore) createTopics(ctx context.Context, validate bool) error {
 
 // restoreRecords imports all partitions. The schedules come last, since an unfinished restore can be
 // promoted: a record that a schedule shows as delivered is then in its topic.
-func (r *Restore) restoreRecords(ctx context.Context, work *Work) error {
+func (r *Restore) restoreRecords(ctx context.Context, work *transfer.Work) error {
 	var schedules, others []job
 	for _, t := range r.Topics {
 		for i, log := range t.logs {
@@ -120,7 +121,7 @@ func (r *Restore) restoreRecords(ctx context.Context, work *Work) error {
 				restore: r,
 				log:     log,
 				to:      copier.Importer{Client: r.cluster.Kgo(), Partition: p, Source: t.CopyOf, Start: r.starts[p]},
-				reached: track(work, Span{Start: r.starts[p], End: log.End}),
+				reached: track(work, transfer.Span{Start: r.starts[p], End: log.End}),
 			}
 
 			if t.isSchedule() {
@@ -183,7 +184,7 @@ func (p *partitionRestorer) acceptGap(piece archive.Piece) error {
 	piece.Start = max(piece.Start, p.to.End)
 	gap := piece.Gap(p.to.Partition.Topic, p.to.Partition.Index)
 	if !r.options.AcceptLoss {
-		return Problemf("%s", gap).Advise("replace the object from another copy and repeat the command, or go on without these records with --accept-data-loss")
+		return transfer.Problemf("%s", gap).Advise("replace the object from another copy and repeat the command, or go on without these records with --accept-data-loss")
 	}
 	r.notef("lost %s", gap)
 
@@ -196,10 +197,10 @@ func (p *partitionRestorer) acceptGap(piece archive.Piece) error {
 // noteExpired tells the user of restored records that the target has already deleted.
 func (r *Restore) noteExpired(ctx context.Context) error {
 	// With an error, these are the starts of some partitions.
-	starts, err := r.cluster.Offsets(ctx, LogStart, SortedPartitions(r.starts)...)
-	for _, p := range SortedPartitions(starts) {
+	starts, err := r.cluster.Offsets(ctx, transfer.LogStart, transfer.SortedPartitions(r.starts)...)
+	for _, p := range transfer.SortedPartitions(starts) {
 		if starts[p] > r.starts[p] {
-			r.notef("%s lacks %s, which its retention has removed", p, Span{Start: r.starts[p], End: starts[p]})
+			r.notef("%s lacks %s, which its retention has removed", p, transfer.Span{Start: r.starts[p], End: starts[p]})
 		}
 	}
 	return err
@@ -212,7 +213,7 @@ func (r *Restore) restoreGroups(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.cluster.WriteOffsets(ctx, OffsetCopy{Groups: r.offsets, Ends: r.ends}); err != nil {
+	if err := r.cluster.WriteOffsets(ctx, transfer.OffsetCopy{Groups: r.offsets, Ends: r.ends}); err != nil {
 		return err
 	}
 
@@ -231,15 +232,15 @@ func (r *Restore) restoreGroups(ctx context.Context) error {
 	return err
 }
 
-func groupInUse(g Group) error {
-	return Problemf("group %q has members on the target, so its offsets cannot be restored", g.Name).Advise("stop its consumers, and repeat the command")
+func groupInUse(g transfer.Group) error {
+	return transfer.Problemf("group %q has members on the target, so its offsets cannot be restored", g.Name).Advise("stop its consumers, and repeat the command")
 }
 
 // makeWritable deletes the topics' import keys. It ignores an interrupt, since a later run cannot tell
 // a promoted topic from another.
 func (r *Restore) makeWritable(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
-	for _, t := range SchedulesFirst(r.Topics, (*RestoredTopic).isSchedule) {
+	for _, t := range transfer.SchedulesFirst(r.Topics, (*RestoredTopic).isSchedule) {
 		changes := map[string]*string{protocol.ImportSourceKey: nil}
 		if t.isSchedule() {
 			// Somebody may have enabled it since its creation.
@@ -247,7 +248,7 @@ func (r *Restore) makeWritable(ctx context.Context) error {
 		}
 
 		if err := r.cluster.Alter(ctx, t.Name, changes); err != nil {
-			return AsError(err).Advise(fmt.Sprintf("all is restored, but the topics from %s on are read-only (schedules come first); "+
+			return transfer.AsError(err).Advise(fmt.Sprintf("all is restored, but the topics from %s on are read-only (schedules come first); "+
 				"repeat the command with --exclude for the others", t.Name))
 		}
 		t.State = TopicRestored

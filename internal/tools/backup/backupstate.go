@@ -1,4 +1,4 @@
-package mirror
+package backup
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -180,7 +181,7 @@ func (s *saver) readGroupSettings(ctx context.Context) (map[string]map[string]st
 }
 
 // readQueueSettings returns the settings of the share groups that have offsets.
-func (s *saver) readQueueSettings(ctx context.Context, groups map[string]*GroupOffsets) (map[string]map[string]string, error) {
+func (s *saver) readQueueSettings(ctx context.Context, groups map[string]*transfer.GroupOffsets) (map[string]map[string]string, error) {
 	var names []string
 	for name, g := range groups {
 		if g.Share && len(g.Commits) > 0 {

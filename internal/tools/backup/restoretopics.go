@@ -1,4 +1,4 @@
-package mirror
+package backup
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // askAboutTiering finds out whether the target has an archive, if the point has tiered topics.
@@ -124,7 +125,7 @@ func (p *planner) leavesSchedule(saved archive.Topic) bool {
 	}
 
 	// A backup and the brokers spell the ID differently.
-	return saved.ID == IDText(live.ID) || saved.ID == hex.EncodeToString(live.ID[:])
+	return saved.ID == transfer.IDText(live.ID) || saved.ID == hex.EncodeToString(live.ID[:])
 }
 
 // restoredTopic returns a topic of the backup with the name and the settings that it is to have.
@@ -134,7 +135,7 @@ func (p *planner) restoredTopic(saved archive.Topic) (*RestoredTopic, error) {
 		State:      TopicNew,
 		Partitions: int32(len(saved.Partitions)),
 		CopyOf:     rules.RestoreSource(p.plan.Point.Cluster, saved.ID, p.plan.Point.ID()),
-		original:   &Listed{Values: saved.Settings, Own: map[string]bool{}},
+		original:   &transfer.Listed{Values: saved.Settings, Own: map[string]bool{}},
 		logs:       saved.Partitions,
 	}
 	t.Records, t.Bytes = saved.Size()
@@ -148,8 +149,8 @@ func (p *planner) restoredTopic(saved archive.Topic) (*RestoredTopic, error) {
 	}
 	maps.Copy(overrides, p.options.Settings)
 
-	var fault *Error
-	t.CopySettings, fault = ChooseSettings(t.Name, t.original, overrides)
+	var fault *transfer.Error
+	t.CopySettings, fault = transfer.ChooseSettings(t.Name, t.original, overrides)
 	if fault != nil {
 		return nil, fault
 	}
@@ -200,18 +201,18 @@ func (p *planner) planPartitions(ctx context.Context, t *RestoredTopic) error {
 
 // resume plans to go on with a topic that an earlier run has created. It takes the starts from the
 // target, where that run's Since or the retention may have raised them.
-func (p *planner) resume(ctx context.Context, t *RestoredTopic, there *Listed) error {
+func (p *planner) resume(ctx context.Context, t *RestoredTopic, there *transfer.Listed) error {
 	if fault := p.checkSameAsBefore(t, there); fault != nil {
 		return fault.Advise("repeat the command as it was; or delete the topic, to begin anew")
 	}
 	t.State = TopicBegun
 
-	starts, err := p.cluster.Offsets(ctx, LogStart, partitionsOfTopic(t.Name, t.Partitions)...)
+	starts, err := p.cluster.Offsets(ctx, transfer.LogStart, partitionsOfTopic(t.Name, t.Partitions)...)
 	if err != nil {
 		return err
 	}
-	for _, at := range SortedPartitions(starts) {
-		missing := Span{Start: p.plan.starts[at], End: starts[at]}
+	for _, at := range transfer.SortedPartitions(starts) {
+		missing := transfer.Span{Start: p.plan.starts[at], End: starts[at]}
 		if missing.End > missing.Start {
 			p.addNote("%s lacks %s, which its retention or an earlier run's --since has removed", at, missing)
 			p.plan.starts[at] = missing.End
@@ -222,15 +223,15 @@ func (p *planner) resume(ctx context.Context, t *RestoredTopic, there *Listed) e
 }
 
 // checkSameAsBefore rejects a topic's plan that differs from what an earlier run has created.
-func (p *planner) checkSameAsBefore(t *RestoredTopic, there *Listed) *Error {
+func (p *planner) checkSameAsBefore(t *RestoredTopic, there *transfer.Listed) *transfer.Error {
 	if there.Values[protocol.ImportSourceKey] != t.CopyOf {
-		return Problemf("topic %s is an unfinished restore of another backup or topic", t.Name)
+		return transfer.Problemf("topic %s is an unfinished restore of another backup or topic", t.Name)
 	}
 	if changes := t.CopySettings.Compare(t.original, there); len(changes) > 0 {
-		return Problemf("an earlier run has created topic %s: %s", t.Name, changes[0])
+		return transfer.Problemf("an earlier run has created topic %s: %s", t.Name, changes[0])
 	}
 	if p.options.Replicas > 0 && p.options.Replicas != there.Replicas {
-		return Problemf("an earlier run has created topic %s with -r %d", t.Name, there.Replicas)
+		return transfer.Problemf("an earlier run has created topic %s with -r %d", t.Name, there.Replicas)
 	}
 	return nil
 }
@@ -247,12 +248,12 @@ func (p *planner) noteUnusedExcludes() {
 }
 
 // checkChoice rejects a selection that the user cannot have meant, or that would overwrite a topic.
-func (p *planner) checkChoice(c topicChoice) *Error {
+func (p *planner) checkChoice(c topicChoice) *transfer.Error {
 	if fault := p.checkSelection("the backup", c.planned); fault != nil {
 		return fault.Advise("millrace archive list shows its topics")
 	}
 	if p.options.renames() && len(c.owners) > 1 {
-		return Problemf("--as names one topic, and --topics matches %s", Some(sortedKeys(c.owners))).Advise("restore them one by one")
+		return transfer.Problemf("--as names one topic, and --topics matches %s", transfer.Some(sortedKeys(c.owners))).Advise("restore them one by one")
 	}
 	if len(c.existing) == 0 {
 		return nil
@@ -261,11 +262,11 @@ func (p *planner) checkChoice(c topicChoice) *Error {
 	for _, d := range slices.Backward(p.snapshot.Deleted) {
 		if c.conflictsOnlyIn(d.Topic) {
 			// The user probably wants the deleted topic back.
-			return Problemf("the target already has %s, which was created again after a deletion; nothing was changed", d.Topic).
+			return transfer.Problemf("the target already has %s, which was created again after a deletion; nothing was changed", d.Topic).
 				Advise(fmt.Sprintf("restore the deleted one beside it with --topics %s --at %s --as OTHER", d.Topic, d.Time.Format(time.RFC3339Nano)))
 		}
 	}
-	return Problemf("the target already has %s; nothing was changed", Some(c.existing)).
+	return transfer.Problemf("the target already has %s; nothing was changed", transfer.Some(c.existing)).
 		Advise("leave a topic out with --exclude, restore it beside the other with --topics NAME --as OTHER, or delete it first")
 }
 
