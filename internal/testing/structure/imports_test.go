@@ -57,6 +57,18 @@ var shared = under("internal", "protocol", "rules", "ops", "timeutil")
 // schemaPackages are shared too, but link the libraries of the formats.
 var schemaPackages = under("internal", "schemaformat", "schemacodec", "schemacopy")
 
+// tools lists the clients of a cluster, lowest first. One imports only from the rows above its own.
+var tools = [][]string{
+	{copier},
+	{"internal/tools/transfer"},
+	under("internal/tools", "mirror", "backup"),
+}
+
+const (
+	copier    = "internal/tools/copier"
+	toolsTest = "internal/tools/toolstest"
+)
+
 // forbidden is what a package may not link, directly or through others, although the layers would
 // allow it. A library is named by its import path.
 var forbidden = []struct{ from, to, except, why string }{
@@ -125,8 +137,8 @@ func objection(from, to string) string {
 		return ""
 	case withinAny(to, "cmd", "internal/testing"):
 		return "only programs and the test rig import that package"
-	case within(from, "internal/tools"): // clients of a cluster, which know the broker's formats
-		return ""
+	case within(from, "internal/tools"):
+		return toolObjection(from, to)
 	case within(to, "internal/tools"):
 		return "only programs import the tools"
 	case withinAny(to, schemaPackages...) && !withinAny(from, "replication", "log", "segment"):
@@ -155,6 +167,30 @@ func objection(from, to string) string {
 		return "that package is for tests"
 	case layerOf(to) >= layerOf(from):
 		return "a package imports only from lower layers: define an interface, and wire it from above"
+	}
+	return ""
+}
+
+// toolObjection returns why a package in internal/tools may not link another of ours, or "".
+func toolObjection(from, to string) string {
+	rowOf := func(pkg string) int {
+		return slices.IndexFunc(tools, func(row []string) bool { return slices.Contains(row, pkg) })
+	}
+
+	switch {
+	case from == toolsTest:
+		return ""
+	case rowOf(from) < 0:
+		return "that tool is in no row of tools: add it"
+	case withinAny(to, toolsTest, "client/millracetest", "internal/inprocess"):
+		return "that package is for tests"
+	case rowOf(to) >= rowOf(from):
+		return "a tool imports only lower ones: move what two share to transfer"
+	case from == copier && !withinAny(to, "segment", "internal/archive"):
+		return "the copier knows only batches, and the archive's pieces"
+	case within(to, "server") && !withinAny(to, "server/admin", "server/internal"):
+		// The compiler keeps a tool from server/internal, so it links only what admin imports of that.
+		return "a tool is a client, and links no broker"
 	}
 	return ""
 }
@@ -212,6 +248,16 @@ func TestImportRulesObject(t *testing.T) {
 		{"server/internal/coordinator", "server/groups"},
 		{"server", "client"},
 		{"client", "internal/tools/mirror"},
+		{"server/internal/archiver", "internal/tools/backup"},
+		{"internal/tools/mirror", "internal/tools/backup"},
+		{"internal/tools/mirror", "server"},
+		{"internal/tools/backup", "internal/tools/mirror"},
+		{"internal/tools/backup", "internal/tools/toolstest"},
+		{"internal/tools/transfer", "internal/tools/mirror"},
+		{"internal/tools/transfer", "internal/inprocess"},
+		{"internal/tools/copier", "internal/tools/transfer"},
+		{"internal/tools/copier", "client"},
+		{"internal/tools/unlisted", "segment"},
 		{"cmd/lab", "testdata/oauthtest"},
 		{"server/admin", "replication"},
 		{"client", "segment"},
