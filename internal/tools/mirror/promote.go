@@ -230,7 +230,8 @@ func (m *Mirror) Promote(ctx context.Context, p *Promotion, verify bool, work *t
 	return m.makeWritable(ctx, p)
 }
 
-// complete leaves the log starts alone: the user may have forgotten the -c of the run.
+// complete gives the copies their last settings, records and offsets. It leaves the log starts alone:
+// the user may have forgotten the -c of the run.
 func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *transfer.Work) error {
 	for _, t := range p.Topics {
 		if err := m.update(ctx, t); err != nil {
@@ -243,6 +244,7 @@ func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *
 	if err := m.copyRest(ctx, p, work); err != nil {
 		return err
 	}
+
 	compacted := slices.DeleteFunc(slices.Clone(p.Topics), func(t *Topic) bool { return !verify || !t.compacted() })
 	compared, err := m.compareAll(ctx, compacted, work, (*comparison).allRecords)
 	if err != nil {
@@ -254,12 +256,14 @@ func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *
 			return e.Advise(e.Remedy + ", or accept the difference with --no-verify; nothing was promoted")
 		}
 	}
+
 	if err := m.checkRest(ctx, p); err != nil {
 		return err
 	}
 	if err := m.copyOffsets(ctx, p.rest.groups, p.rest.ends, nil); err != nil {
 		return err
 	}
+
 	p.Groups, err = m.target.CompareGroups(ctx, p.rest.groups, p.rest.ends)
 	for _, g := range p.Groups {
 		if g.IsBehind() { // a mirror that runs may have written older ones, or a member has joined
@@ -272,11 +276,13 @@ func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *
 	return err
 }
 
-// copyRest gives up when nothing has been copied for three times the timeout.
+// copyRest copies the records up to the source's ends. It gives up when nothing has been copied for
+// three times the timeout.
 func (m *Mirror) copyRest(ctx context.Context, p *Promotion, work *transfer.Work) error {
 	c := copier.New(m.copierConfig())
 	c.Set(p.survey.copies(false))
 	defer start(ctx, c)()
+
 	for advanced := time.Now(); transfer.Pause(ctx, m.tick) == nil; {
 		var left int64
 		var slowest partition
@@ -287,11 +293,13 @@ func (m *Mirror) copyRest(ctx context.Context, p *Promotion, work *transfer.Work
 				return fault.Advise("see: millrace mirror status")
 			}
 			if now.End < end || now.CaughtUp.IsZero() {
-				if left += max(end-max(now.End, now.SourceStart), 1); progress[slowest].Waiting == nil {
+				left += max(end-max(now.End, now.SourceStart), 1)
+				if progress[slowest].Waiting == nil {
 					slowest = at
 				}
 			}
 		}
+
 		switch before := work.Copy.Swap(left); {
 		case left == 0:
 			return nil

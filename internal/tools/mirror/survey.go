@@ -140,8 +140,11 @@ func keepOrCopyAgain(topic string) string {
 
 // classify sets the state and the settings of a topic, or returns why it is stopped.
 func (s *survey) classify(t *Topic, overrides map[string]string) *transfer.Error {
-	if t.State = Missing; t.target != nil {
-		t.State, t.CopyOf = Copy, t.target.Values[protocol.ImportSourceKey]
+	t.State = Missing
+	if t.target != nil {
+		t.State = Copy
+		t.CopyOf = t.target.Values[protocol.ImportSourceKey]
+
 		// Kafka gives its topics IDs during an upgrade, so one that was absent contradicts none.
 		switch cluster, id := t.target.Origin(); {
 		case t.target.Fault != nil:

@@ -36,6 +36,7 @@ func (m *Mirror) Verify(ctx context.Context, work *transfer.Work) (*Verification
 	if err := m.checkGroupsVisible(ctx); err != nil {
 		return nil, err
 	}
+
 	groups, err := m.sourceGroups(ctx, s.in(Copy))
 	if err != nil {
 		return nil, err
@@ -44,12 +45,16 @@ func (m *Mirror) Verify(ctx context.Context, work *transfer.Work) (*Verification
 	if err != nil {
 		return nil, err
 	}
-	v, byName, ends := &Verification{Differences: []*transfer.Error{}}, map[string]*VerifiedTopic{}, map[partition]int64{}
+
+	v := &Verification{Differences: []*transfer.Error{}}
+	byName := map[string]*VerifiedTopic{}
 	for _, t := range s.topics {
 		found := t.differences()
 		byName[t.Name] = &VerifiedTopic{Name: t.Name, Differs: len(found) > 0}
 		v.Topics, v.Differences = append(v.Topics, byName[t.Name]), append(v.Differences, found...)
 	}
+
+	ends := map[partition]int64{}
 	for _, c := range compared {
 		t := byName[c.topic.Name]
 		t.Equal += c.equal
@@ -60,6 +65,7 @@ func (m *Mirror) Verify(ctx context.Context, work *transfer.Work) (*Verification
 			t.Differs, v.Differences = true, append(v.Differences, c.problem())
 		}
 	}
+
 	if err := m.verifyGroups(ctx, v, groups, ends); err != nil {
 		return nil, err
 	}
@@ -79,7 +85,8 @@ func (m *Mirror) recountAhead(ctx context.Context, v *Verification, topics []*To
 		ahead[g.Name] = g.Ahead
 	}
 	for i, g := range v.Groups {
-		if v.Groups[i].Ahead = min(g.Ahead, ahead[g.Name]); g.State == transfer.Ahead && ahead[g.Name] == 0 {
+		v.Groups[i].Ahead = min(g.Ahead, ahead[g.Name])
+		if g.State == transfer.Ahead && ahead[g.Name] == 0 {
 			v.Groups[i].State = transfer.Same
 		}
 	}
