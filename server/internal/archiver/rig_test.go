@@ -273,9 +273,9 @@ func (r *rig) restore(s *archive.Snapshot, o backup.RestoreOptions, topics ...st
 	return plan.Run(r.ctx(), new(transfer.Work))
 }
 
-func (r *rig) backup(to store.Store, work *mirror.Work) error {
-	m := got(mirror.New(mirror.Config{Source: r.client, Timeout: 30 * time.Second, Note: func(text string) { r.Log(text) }}))
-	_, err := m.Backup(r.ctx(), to, work)
+func (r *rig) backup(to store.Store, work *transfer.Work) error {
+	options := backup.Options{Cluster: r.client, Timeout: 30 * time.Second, Note: func(text string) { r.Log(text) }}
+	_, err := backup.Take(r.ctx(), options, to, work)
 	return err
 }
 

@@ -15,14 +15,15 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
-	"github.com/millrace/millrace/internal/mirror"
+	"github.com/millrace/millrace/internal/tools/backup"
+	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // sceneStore is the store of a scenario: the source's archive, or the place of its backup.
 type sceneStore struct {
 	*storetest.Memory
 	lost map[string][]byte // by name, for put-back
-	work mirror.Work       // of the backup into this store
+	work transfer.Work     // of the backup into this store
 
 	mu     sync.Mutex // guards the rest
 	fault  *storeFault
@@ -352,7 +353,7 @@ func (s *scene) backupLacks([]string) (string, error) {
 }
 
 func (s *scene) restore(args []string) (string, error) {
-	options := mirror.RestoreOptions{
+	options := backup.RestoreOptions{
 		AcceptLoss: slices.Contains(args, "--accept-data-loss"),
 		Exact:      slices.Contains(args, "--at-noted-time"),
 	}
@@ -377,7 +378,7 @@ func (s *scene) restored(args []string) (string, error) {
 
 	target := s.cluster.empty()
 	defer target.KillAll()
-	if err := target.restore(point, mirror.RestoreOptions{}); err != nil {
+	if err := target.restore(point, backup.RestoreOptions{}); err != nil {
 		return "", err
 	}
 	return recordsOf(target.about(args[0])), nil
