@@ -15,7 +15,7 @@ import (
 // The limits count statements, so that blank lines, comments and short lines cost nothing.
 const (
 	maxFileStatements     = 330
-	maxFunctionStatements = 70
+	maxFunctionStatements = 60
 )
 
 //go:embed folded.txt

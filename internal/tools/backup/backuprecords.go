@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/copier"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
@@ -164,7 +165,7 @@ func (s *saver) nextBatches(ctx context.Context, from *copier.Exporter) ([]byte,
 			return batches, err
 		}
 
-		if time.Since(began) > transactionWait || transfer.Pause(ctx, s.pollInterval) != nil {
+		if time.Since(began) > transactionWait || !timeutil.Sleep(ctx, s.pollInterval) {
 			return nil, err
 		}
 		if !told && time.Since(began) > s.noteAfter {

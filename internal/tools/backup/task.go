@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/copier"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
@@ -90,7 +91,7 @@ func (t task) persist(ctx context.Context, what string, step func(context.Contex
 
 		final := slices.ContainsFunc(finalErrors, func(e error) bool { return errors.Is(err, e) })
 		tooLate := time.Since(began) > 6*t.cluster.Timeout
-		if final || tooLate || transfer.Pause(ctx, wait) != nil {
+		if final || tooLate || !timeutil.Sleep(ctx, wait) {
 			return t.cluster.Side.Failed(what, transfer.Rejection(err, "")).
 				Advise("when that is mended, repeat the command; --exclude leaves a topic out")
 		}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // ErrAlone in Progress.Waiting means that the topic of Topic.After has stopped, or is not copied.
@@ -25,7 +27,7 @@ func (c *Copier) holdBack(ctx context.Context, topic string, steps []step) {
 		return
 	}
 	ends, err := c.sourceEnds(ctx, topic)
-	for began := time.Now(); err == nil; pause(ctx, c.times.retry, nil) {
+	for began := time.Now(); err == nil; timeutil.Sleep(ctx, c.times.retry) {
 		if err = c.dropReached(ends); err == nil && (len(ends) == 0 || !slices.ContainsFunc(steps, changes)) {
 			return
 		}

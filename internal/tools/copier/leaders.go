@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // side is one of the two clusters.
@@ -104,7 +105,7 @@ func (a anyBroker) Request(ctx context.Context, request kmsg.Request) (kmsg.Resp
 func (c *Copier) watch(ctx context.Context, s side) {
 	for ctx.Err() == nil {
 		_ = c.refresh(ctx, s) // the partitions that have no leader report the error
-		pause(ctx, 2*c.times.retry, nil)
+		timeutil.Sleep(ctx, 2*c.times.retry)
 		pause(ctx, c.times.refresh, c.stale[s])
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -166,7 +167,7 @@ func (c *Copier) read(ctx context.Context, from kmsg.Requestor, members []*attem
 	}
 	copy(members, append(passed, served...))
 	if idle { // a broker may respond at once with nothing of use
-		pause(ctx, c.times.retry-time.Since(at), nil)
+		timeutil.Sleep(ctx, c.times.retry-time.Since(at))
 	}
 	return steps, size
 }
@@ -203,7 +204,7 @@ func (c *Copier) convert(a *attempt, page Page, at time.Time, first bool) step {
 // throttle waits for the time that size bytes take.
 func (c *Copier) throttle(ctx context.Context, size int) {
 	for ; c.limiter != nil && size > 0 && ctx.Err() == nil; size -= minFetchBytes {
-		pause(ctx, c.limiter.ReserveN(time.Now(), min(size, minFetchBytes)).Delay(), nil)
+		timeutil.Sleep(ctx, c.limiter.ReserveN(time.Now(), min(size, minFetchBytes)).Delay())
 	}
 }
 

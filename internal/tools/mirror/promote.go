@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/copier"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
@@ -63,7 +64,10 @@ func (m *Mirror) PlanPromotion(ctx context.Context) (*Promotion, error) {
 		m.notef(noSuchGroup, text)
 	}
 	m.notef("watching the source for %s, to see that no client uses these topics", m.round)
-	if err := cmp.Or(transfer.Pause(ctx, m.round), m.checkRest(ctx, p), m.measure(ctx, p.Topics)); err != nil {
+	if !timeutil.Sleep(ctx, m.round) {
+		return nil, ctx.Err()
+	}
+	if err := cmp.Or(m.checkRest(ctx, p), m.measure(ctx, p.Topics)); err != nil {
 		return nil, err
 	}
 	if err := m.checkClaims(ctx, p); err != nil {
@@ -283,7 +287,7 @@ func (m *Mirror) copyRest(ctx context.Context, p *Promotion, work *transfer.Work
 	c.Set(p.survey.copies(false))
 	defer start(ctx, c)()
 
-	for advanced := time.Now(); transfer.Pause(ctx, m.tick) == nil; {
+	for advanced := time.Now(); timeutil.Sleep(ctx, m.tick); {
 		var left int64
 		var slowest partition
 		progress := c.Progress()

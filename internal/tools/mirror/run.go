@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/copier"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
@@ -70,7 +71,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err := r.syncAccess(ctx); err != nil {
 		return err
 	}
-	for next := time.Now(); transfer.Pause(ctx, r.m.tick) == nil; {
+	for next := time.Now(); timeutil.Sleep(ctx, r.m.tick); {
 		if !time.Now().Before(next) {
 			next = time.Now().Add(r.m.round)
 			err := r.round(ctx)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
@@ -232,7 +233,7 @@ func expectOutput(ts *testscript.TestScript, negated bool, lines []string) {
 // until waits for a condition.
 func until(ctx context.Context, what string, holds func() bool) error {
 	for !holds() {
-		if transfer.Pause(ctx, 10*time.Millisecond) != nil {
+		if !timeutil.Sleep(ctx, 10*time.Millisecond) {
 			return errors.New("waited in vain for " + what)
 		}
 	}

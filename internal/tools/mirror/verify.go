@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
@@ -120,7 +121,7 @@ func (m *Mirror) verifyGroups(ctx context.Context, v *Verification, source map[s
 		if v.Groups, err = m.target.CompareGroups(ctx, source, ends); err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(v.Groups, transfer.Group.IsBehind) || time.Now().After(deadline) || transfer.Pause(ctx, m.round/5) != nil {
+		if !slices.ContainsFunc(v.Groups, transfer.Group.IsBehind) || time.Now().After(deadline) || !timeutil.Sleep(ctx, m.round/5) {
 			break
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -42,7 +43,7 @@ func (c *Cluster) Do(ctx context.Context, what string, request func(context.Cont
 		}
 
 		mayPass := client.Retryable(err) || kerr.IsRetriable(err)
-		if !mayPass || Pause(ctx, wait) != nil {
+		if !mayPass || !timeutil.Sleep(ctx, wait) {
 			return c.Side.Failed(what, err)
 		}
 	}

@@ -2,11 +2,9 @@ package transfer
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -30,15 +28,6 @@ func ForEach[T any](items []T, f func(T)) {
 		})
 	}
 	_ = g.Wait() // no function fails
-}
-
-// Pause waits for a time, and returns ctx's error if that ends first.
-func Pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
 }
 
 // SortedPartitions returns the keys of a map, by topic and index.
