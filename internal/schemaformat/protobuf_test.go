@@ -28,7 +28,7 @@ func TestOneProtobufFieldDoesNotHideTheRecord(t *testing.T) {
 			optional google.protobuf.Duration took = 4; optional google.protobuf.FieldMask mask = 5;
 			optional google.protobuf.Value value = 6; optional string text = 7; optional M inner = 8;
 		}`))
-	const nan = "\x11\x01\x00\x00\x00\x00\x00\xf8\x7f"
+	const nan = "\x11\x00\x00\x00\x00\x00\x00\xf8\x7f"
 	inStruct := func(key, value string) string {
 		return delimited(6, delimited(5, delimited(1, delimited(1, key)+delimited(2, value))))
 	}

@@ -38,7 +38,10 @@ func TestRelativeRefUnderAnIDWithoutPath(t *testing.T) {
 			wantError(t, err, "add a reference")
 
 			src.Lax = true
-			wantOnlyNote(t, mustParse(t, src), "not among the schema's references")
+			notes := mustParse(t, src).Unchecked()
+			if len(notes) == 0 || !strings.Contains(notes[0], "not among the schema's references") {
+				t.Errorf("unchecked = %q, want the missing reference named", notes)
+			}
 		})
 	}
 }

@@ -13,7 +13,9 @@ import (
 // number.
 func Compare(reader, writer *Schema) []string {
 	var c comparison
-	if r, w := reader.home.Package(), writer.home.Package(); r != w {
+	r := reader.home.Package()
+	w := writer.home.Package()
+	if r != w {
 		c.Addf("the package is %q in the reader's schema and %q in the writer's schema; "+
 			"keep the package", r, w)
 	}

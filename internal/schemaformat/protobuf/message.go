@@ -42,7 +42,7 @@ func (s *Schema) index(files *protoregistry.Files) {
 	for file := range files.RangeFiles {
 		fields = slices.AppendSeq(fields, each(file.Extensions()))
 		top := s.addMessages(file.Messages())
-		if file.Path() == s.home.Path() {
+		if file == s.home {
 			s.top = top
 		}
 	}
