@@ -3,6 +3,8 @@ package schemaformat
 import (
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/internal/schemaformat/core"
 )
 
 var child = jsonText(`{"required":["id"],"definitions":{"d":{"required":["id"]}}}`)
@@ -124,6 +126,33 @@ func TestReexportedMessagesAreCompared(t *testing.T) {
 		reasons := Compare(mustParse(t, row.reader), mustParse(t, row.writer), false)
 		if (len(reasons) == 0) != row.compatible {
 			t.Errorf("%s: reasons = %q, want compatible = %v", name, reasons, row.compatible)
+		}
+	}
+}
+
+func TestTreeOfReferencesHasALimit(t *testing.T) {
+	for versions, wantTooLarge := range map[int32]bool{200: false, 201: true} {
+		// Each version refers to the next.
+		fetch := func(a core.Address) (string, []core.Address, error) {
+			if a.Version == versions {
+				return "{}", nil, nil
+			}
+			return "{}", []core.Address{{Name: "next", Subject: "s", Version: a.Version + 1}}, nil
+		}
+		tree, err := core.FetchTree([]core.Address{{Name: "next", Subject: "s", Version: 1}}, fetch)
+		if err != nil || tree.TooLarge != wantTooLarge {
+			t.Fatalf("%d versions: too large: %t, %v", versions, tree.TooLarge, err)
+		}
+		if !wantTooLarge {
+			continue
+		}
+
+		if _, err := Parse(Source{Type: JSON, Text: "{}", Tree: tree}); err == nil {
+			t.Error("a new schema with too many references was taken")
+		}
+		stored := mustParse(t, Source{Type: JSON, Text: "{}", Tree: tree, Lax: true})
+		if len(stored.Unchecked()) == 0 {
+			t.Error("a stored schema with too many references passes for checked")
 		}
 	}
 }
