@@ -230,7 +230,13 @@ func (r *rig) trim(offset int64) {
 }
 
 func (r *rig) commit(offset int64) {
-	r.must(r.client.Admin().Kadm().CommitAllOffsets(r.ctx(), "g", kadm.OffsetsList{{Topic: r.topic(), At: offset}}.Offsets()))
+	offsets := kadm.OffsetsList{{Topic: r.topic(), At: offset}}.Offsets()
+	var err error
+	r.await("a coordinator", func() bool {
+		err = r.client.Admin().Kadm().CommitAllOffsets(r.ctx(), "g", offsets)
+		return !errors.Is(err, kerr.CoordinatorNotAvailable)
+	})
+	r.must(err)
 }
 
 func (r *rig) status() *tags.ArchiveStatus { return got(ops.ArchiveStatus(r.ctx(), r.client.Kgo())) }
