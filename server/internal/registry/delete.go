@@ -42,7 +42,8 @@ func (c *call) deleteVersion() (any, error) {
 	return v.Number, c.delete(permanent, v)
 }
 
-// delete deletes versions. As in Confluent's registry, a subject's settings go with its last live version.
+// delete deletes versions. As in Confluent's registry, a subject's settings go only with the permanent
+// deletion of its last version.
 func (c *call) delete(permanent bool, versions ...metadata.SchemaVersion) error {
 	if err := c.checkWritable(); err != nil {
 		return err
@@ -51,8 +52,7 @@ func (c *call) delete(permanent bool, versions ...metadata.SchemaVersion) error 
 	cmd := c.state.Alter(c.subject)
 	cmd.Delete = numbers(versions)
 	cmd.Permanent = permanent
-	live, _ := c.versions(c.subject, false)
-	if !permanent && len(live) == len(versions) {
+	if permanent && len(versions) == len(c.state.Subject(c.subject).Versions) {
 		cmd.Settings = nil
 	}
 	return c.commitDeletion(cmd)
