@@ -226,7 +226,9 @@ func (c *call) subjectsOfID() (any, error) {
 }
 
 func (c *call) referencedBy() (any, error) {
-	v, err := c.version(c.subject, c.item, true)
+	// A number may name a soft-deleted version. As in every read, latest does so only on request.
+	v, err := c.version(c.subject, c.item, !isLatest(c.item) || c.flag("deleted"))
+
 	var ids []int32
 	for subject, by := range c.state.Referrers(c.subject, v.Number) {
 		if !by.Deleted && c.sees(subject) {
