@@ -53,6 +53,9 @@ func (s *Broker) EditTopic(t *metadata.Topic, edits []Edit, replace bool) (map[s
 	if err := applyEdits(configs, edits, topicKeys, "topic", current); err != nil {
 		return nil, err
 	}
+	if err := keepValueValidation(t.Configs, configs, edits, replace); err != nil {
+		return nil, err
+	}
 	if source, has := configs[protocol.ImportSourceKey]; has && source != t.Configs[protocol.ImportSourceKey] {
 		return nil, errors.New(protocol.ImportSourceKey + " can be set only when a topic is created; millrace mirror promote deletes it")
 	}

@@ -1,6 +1,8 @@
 package configs
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
@@ -70,6 +72,28 @@ func validated(configs map[string]string) (on [2]bool) {
 		on[schemas.Value] = strings.TrimSpace(configs[validationDepthKey]) == "payload"
 	}
 	return on
+}
+
+// keepValueValidation keeps the values of a topic checked when an alteration names the keys' validation,
+// and so ends what the payload's check has meant alone. It adds the values' setting to after. What stored
+// configs mean cannot change instead, since brokers of all releases must agree on it.
+func keepValueValidation(before, after map[string]string, edits []Edit, replace bool) error {
+	valueKey := validationKeys[schemas.Value]
+	wasImplied := before[valueKey] == "" && validated(before)[schemas.Value]
+	wantsPayload := strings.TrimSpace(after[validationDepthKey]) == "payload"
+	namesValues := slices.ContainsFunc(edits, func(e Edit) bool { return e.Name == valueKey })
+	if !wasImplied || !wantsPayload || namesValues || validated(after)[schemas.Value] {
+		return nil
+	}
+
+	if replace {
+		// The same request, sent again, would reset an added setting.
+		return fmt.Errorf("with %s set, %s=payload no longer checks the values; also set %s to true or false",
+			validationKeys[schemas.Key], validationDepthKey, valueKey)
+	}
+
+	after[valueKey] = "true"
+	return nil
 }
 
 // validation returns nil for a topic without any.
