@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schemacodec"
 )
 
@@ -46,7 +47,7 @@ func (o *produceOptions) encoder(ctx context.Context, c *client.Client) (func(*i
 
 	// Only a line of JSON can name a schema of its own.
 	if err := encoder.Missing(); err != nil && o.layout != jsonLayout {
-		return nil, err
+		return nil, explainLatest(err)
 	}
 
 	reading := context.WithoutCancel(ctx) // ctx ends before the input does, and each lookup has --timeout
@@ -58,6 +59,14 @@ func (o *produceOptions) encoder(ctx context.Context, c *client.Client) (func(*i
 		case schemas.Has(err, http.StatusBadRequest):
 			return badInput(r.place, err, "each line is one record in JSON; see the schema with: millrace schema get")
 		}
-		return fmt.Errorf("%v: %w", r.place, err)
+		return explainLatest(fmt.Errorf("%v: %w", r.place, err))
 	}, nil
+}
+
+// explainLatest says how to name another subject, if err is about a missing one.
+func explainLatest(err error) error {
+	if schemas.Has(err, schemas.SubjectNotFound) {
+		return app.Advise(err, rules.WhatLatestMeans)
+	}
+	return err
 }

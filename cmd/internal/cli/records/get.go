@@ -6,13 +6,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/ops/keyed"
+	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schemacodec"
 )
@@ -91,8 +94,11 @@ func (o *getOptions) run(ctx context.Context) error {
 			return o.printHistory(ctx, c, key) // each page has --timeout, since the reader may be slow
 		}
 		r, err := app.Keyed(c, o.topic).Get(limited, key)
+		if err != nil {
+			return app.ExplainKeyed(limited, c, o.topic, err)
+		}
 		if r == nil {
-			return cmp.Or(app.ExplainKeyed(limited, c, o.topic, err), o.absent())
+			return o.absent(limited, c)
 		}
 		return o.print(limited, r)
 	})
@@ -103,7 +109,7 @@ func (o *getOptions) run(ctx context.Context) error {
 func (o *getOptions) storedKey(ctx context.Context, c *client.Client) ([]byte, error) {
 	encoder, err := codecOf(o.app, c, o.decoding.avroJSON).Encoder(ctx, o.topic, o.schemas)
 	if err != nil {
-		return nil, err
+		return nil, explainLatest(err)
 	}
 	spelled, typed := client.Record{Key: []byte(o.key)}, client.Record{Key: []byte(o.key)}
 	if err := cmp.Or(encoder.Encode(&spelled), encoder.AsTyped().Encode(&typed)); err != nil {
@@ -133,7 +139,7 @@ func (o *getOptions) printHistory(ctx context.Context, c *client.Client, key []b
 		case err != nil:
 			return app.ExplainKeyed(ctx, c, o.topic, err)
 		case page.Version == protocol.NoVersion:
-			return o.absent()
+			return o.absent(ctx, c)
 		}
 		if err := o.print(ctx, page.Records...); err != nil {
 			return err
@@ -142,9 +148,51 @@ func (o *getOptions) printHistory(ctx context.Context, c *client.Client, key []b
 	return nil
 }
 
-func (o *getOptions) absent() error {
-	return app.Advise(fmt.Errorf("topic %q has no key %q", o.topic, o.key),
-		rules.WhyAbsent+"; its version is -1 (a key with a schema needs its --key-schema)").Named(app.CodeNoKey)
+// absent returns the error for a key that the topic does not have.
+func (o *getOptions) absent(ctx context.Context, c *client.Client) error {
+	hint := rules.WhyAbsent + "; its version is -1 (a key with a schema needs its --key-schema)"
+	if o.schemas.Key != "" {
+		hint = o.hintForEncodedKey(ctx, c)
+	}
+	return app.Advise(fmt.Errorf("topic %q has no key %q", o.topic, o.key), hint).Named(app.CodeNoKey)
+}
+
+// hintForEncodedKey names the version of the key's subject with which the topic has the key, if there
+// is one. It is only advice, so a failure counts as none.
+func (o *getOptions) hintForEncodedKey(ctx context.Context, c *client.Client) string {
+	ctx, cancel := context.WithTimeout(ctx, o.app.Timeout)
+	defer cancel()
+
+	subject := schemas.Key.Subject(o.topic)
+	numbers, _ := schemaclient.Get[[]int32](ctx, o.app.Registry(c), schemaclient.Path("subjects", subject, "versions")+"?deleted=true")
+	for _, number := range slices.Backward(numbers) {
+		version := fmt.Sprintf("%s:%d", subject, number)
+		if o.hasKeyWith(ctx, c, version) {
+			return "it was written with another version of its schema, which makes it another key; read that with --key-schema " + app.ShellWord(version)
+		}
+	}
+	return rules.WhyAbsent + "; its version is -1"
+}
+
+// hasKeyWith reports whether the topic has the key as a schema encodes it, in either spelling.
+func (o *getOptions) hasKeyWith(ctx context.Context, c *client.Client, schema string) bool {
+	encoder, err := codecOf(o.app, c, o.decoding.avroJSON).Encoder(ctx, o.topic, schemacodec.Choice{Key: schema})
+	if err != nil {
+		return false
+	}
+
+	for _, spelling := range []*schemacodec.Encoder{encoder, encoder.AsTyped()} {
+		wanted := client.Record{Key: []byte(o.key)}
+		if err := spelling.Encode(&wanted); err != nil {
+			return false
+		}
+
+		found, _ := app.Keyed(c, o.topic).Get(ctx, wanted.Key)
+		if found != nil {
+			return true
+		}
+	}
+	return false
 }
 
 func (o *getOptions) print(ctx context.Context, records ...*client.Record) error {

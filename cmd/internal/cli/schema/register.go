@@ -15,8 +15,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schemaformat"
 )
@@ -82,7 +85,35 @@ func (o *registration) read(subject, path string) (v schemas.Version, err error)
 		v.References = append(v.References, schemas.Reference{Name: parts[1], Subject: parts[2], Version: number})
 	}
 	v.Schema, err = o.readText(path, schemaformat.MaxSchemaBytes)
-	return v, err
+	if err != nil {
+		return v, err
+	}
+	if isWrapped(v.Schema) {
+		wrapped := fmt.Errorf(`%s: it is a request or a response of the registry's API, with the schema as text in its field "schema"`, path)
+		return v, app.Advise(wrapped, "register that text, which jq -r .schema prints; the output of schema export is for: millrace schema import")
+	}
+	return v, nil
+}
+
+// wrapperFields are those with which registries send a schema's text.
+var wrapperFields = []string{"schema", "schemaType", "references", "subject", "version", "id", "guid", "deleted", "ts",
+	"metadata", "ruleSet", "schemaTags", "unchecked"}
+
+// isWrapped reports whether a text is a message of the API that has a schema in it. As a JSON Schema it
+// would be valid, and accept every record.
+func isWrapped(text string) bool {
+	var fields map[string]any
+	if err := json.Unmarshal([]byte(text), &fields); err != nil {
+		return false
+	}
+
+	for name := range fields {
+		if !slices.Contains(wrapperFields, name) {
+			return false
+		}
+	}
+	_, hasText := fields["schema"].(string)
+	return hasText
 }
 
 // hintForInvalid says what may be wrong with a schema that the registry cannot parse.
@@ -129,6 +160,10 @@ func (o *registration) run(ctx context.Context, registry schemaclient.Client, v 
 	}
 
 	o.noteUnchecked(found)
+	if result.New {
+		o.noteChangedKeys(ctx, registry, found.Version, &result)
+	}
+
 	result.Version = found.Version
 	result.ID = found.ID
 	result.Unchecked = found.Unchecked
@@ -142,6 +177,40 @@ func (o *registration) run(ctx context.Context, registry schemaclient.Client, v 
 			fmt.Fprintf(w, "registered %s, with id %d\n", found, found.ID)
 		}
 	})
+}
+
+// noteChangedKeys warns of a further version of the keys' schema of a keyed or compacted topic. number
+// is that of the new version, or 0 in a dry run. The note is only advice, so a failure counts as no.
+func (o *registration) noteChangedKeys(ctx context.Context, registry schemaclient.Client, number int32, result *registered) {
+	topic := schemas.TopicOf(result.Subject)
+	if result.Subject != schemas.Key.Subject(topic) {
+		return
+	}
+
+	numbers, _ := schemaclient.Get[[]int32](ctx, registry, schemaclient.Path("subjects", result.Subject, "versions")+"?deleted=true")
+	earlier := slices.DeleteFunc(numbers, func(n int32) bool { return n == number })
+	if len(earlier) == 0 || !o.comparesKeys(ctx, topic) {
+		return
+	}
+
+	note := fmt.Sprintf("topic %q compares keys as bytes, which contain the schema's id, so a key that is written with the new version is another key; "+
+		"keep writers and readers to one version, as with --key-schema %s:%d", topic, result.Subject, slices.Max(earlier))
+	o.app.Notef("%s", note)
+	result.Notes = append(result.Notes, note)
+}
+
+// comparesKeys reports whether a topic is known to be keyed or compacted.
+func (o *registration) comparesKeys(ctx context.Context, topic string) bool {
+	var configs map[string]string
+	_ = o.app.Request(ctx, func(limited context.Context, c *client.Client) (err error) {
+		// Without this check, the request for the configs would wait for the topic to appear.
+		exists, err := ops.HasTopic(limited, c.Kgo(), topic)
+		if exists {
+			configs, err = c.Admin().Configs(limited, topic)
+		}
+		return err
+	})
+	return configs[protocol.KeyedKey] == "true" || strings.Contains(configs[protocol.CleanupPolicyKey], "compact")
 }
 
 // try makes a dry run of a registration. It adds its reservations to result, and returns only Unchecked.

@@ -24,6 +24,14 @@ func topicKind(t *metadata.Topic) string {
 	return ""
 }
 
+// whyAbsent explains a key that the topic does not have. schema is empty if the user has named none.
+func whyAbsent(schema string) string {
+	if schema != "" {
+		return sentence(rules.WhyAbsent) + ". " + sentence(rules.WhyAbsentWithSchema) + "."
+	}
+	return sentence(rules.WhyAbsent) + ". Upper and lower case differ, and a key with a schema needs that schema."
+}
+
 func keyPage(p *page) error {
 	topic, err := p.openTopicTab(acl.Read)
 	if err != nil {
@@ -49,8 +57,7 @@ func keyPage(p *page) error {
 
 	return topic.WithKey(p.ctx, stored, history, from, func(version int64, found []*kgo.Record) error {
 		if version == protocol.NoVersion {
-			p.add(notice{Tone: neutral, Title: "The topic has no such key",
-				Text: sentence(rules.WhyAbsent) + ". Upper and lower case differ, and a key with a schema needs that schema."})
+			p.add(notice{Tone: neutral, Title: "The topic has no such key", Text: whyAbsent(schema)})
 			return nil
 		}
 		list, words := &records{Status: fmt.Sprint("Version ", version), Export: to("export", "topic", topic.Name())}, []any{"get"}

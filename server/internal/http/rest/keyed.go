@@ -75,8 +75,7 @@ func getKey(c *call) error {
 	err = topic.WithKey(c.R.Context(), stored, history, from, func(version int64, records []*kgo.Record) error {
 		c.W.Header().Set(versionHeader, strconv.FormatInt(version, 10))
 		if version == protocol.NoVersion {
-			return web.Errorf(http.StatusNotFound, "topic %q has no key %.100q", topic.Name(), key).
-				WithHint(rules.WhyAbsent + "; a key with a schema needs its key_schema")
+			return web.Errorf(http.StatusNotFound, "topic %q has no key %.100q", topic.Name(), key).WithHint(c.whyAbsent())
 		}
 
 		last := version
@@ -94,4 +93,12 @@ func getKey(c *call) error {
 		r.sendLines()
 	}
 	return err
+}
+
+// whyAbsent returns the hint for a key that the topic does not have.
+func (c *call) whyAbsent() string {
+	if c.query.Get("key_schema") != "" {
+		return rules.WhyAbsent + "; " + rules.WhyAbsentWithSchema
+	}
+	return rules.WhyAbsent + "; a key with a schema needs its key_schema"
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schemacodec"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/recordtext"
@@ -54,6 +55,9 @@ func (b *Batch) encode(r *kgo.Record, shown [2]schemas.Shown) error {
 	}
 
 	encodedBytes, err := b.encoder.Encode(b.call.R.Context(), r, shown)
+	if schemas.Has(err, schemas.SubjectNotFound) {
+		return ProblemOf(err).WithHint(rules.WhatLatestMeans)
+	}
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,15 @@
+package server
+
+import "testing"
+
+func TestAbsentKeyWithASchemaSaysWhereElseItMayBe(t *testing.T) {
+	t.Parallel()
+	c, _ := openAPIBroker(t, 1)
+	c.want("POST", "/ui/create-topic", "name=k&keyed=true", 200, "--keyed")
+	c.want("POST", "topics/k/records?key=alice&key_schema=latest", "v", 404, "k-key", "as SUBJECT:latest")
+
+	c.registers("k-key", `"string"`, 1)
+	const version, spelling = "another version of its schema", "millrace get --key-schema"
+	c.want("GET", "topics/k/key?key=alice&key_schema=latest", "", 404, version, spelling)
+	c.want("GET", "/ui/key?topic=k&key=alice&key-schema=latest", "", 200, version, spelling)
+}
