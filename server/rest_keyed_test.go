@@ -206,3 +206,17 @@ func TestConsoleSaysThatCompactionIgnoresRetention(t *testing.T) {
 	c.want("POST", "/ui/create-topic", "name=k&keyed=true&keep=cleanup.policy%3Dcompact", 200, "--keyed")
 	c.want("POST", "/ui/set-config?topic=k&key=retention.ms", "value=30s", 200, "nothing expires")
 }
+
+func TestScheduledRecordWithoutAKeyIsListedAsKeyless(t *testing.T) {
+	t.Parallel()
+	c, _ := openAPIBroker(t, 1)
+	c.createSchedule(1)
+	c.want("POST", recordsOfT+"?after=1h&id=a", "v", 200)
+	c.want("POST", recordsOfT+"?after=2h&id=b&key=b", "v", 200)
+
+	lines, _ := c.want("GET", scheduledOfT, "", 200, `"id":"b"`)
+	withoutKey, withKey, _ := strings.Cut(lines, "\n")
+	if !strings.Contains(withoutKey, `"keyless":true`) || strings.Contains(withKey, "keyless") {
+		t.Errorf("want only the first record to be keyless:\n%s", lines)
+	}
+}

@@ -95,12 +95,10 @@ func getScheduled(c *call) error {
 	err = schedule.WithPending(c.R.Context(), int(limit), func(first []keyed.Pending, total int) error {
 		c.W.Header().Set(pendingHeader, strconv.Itoa(total))
 		for _, p := range first {
-			if err := r.appendRecord(p.Record); err != nil {
+			if err := r.appendPending(p); err != nil {
 				return err
 			}
-			id, _ := json.Marshal(p.ID) // a string cannot fail
-			r.out.Truncate(r.out.Len() - len("}\n"))
-			if fmt.Fprintf(&r.out, `,"id":%s,"due":%q}`+"\n", id, p.Due.UTC().Format(time.RFC3339Nano)); r.out.Len() >= pageBytes {
+			if r.out.Len() >= pageBytes {
 				break
 			}
 		}
@@ -110,6 +108,22 @@ func getScheduled(c *call) error {
 		r.sendLines()
 	}
 	return err
+}
+
+// appendPending adds the line of a record, with the fields of its delivery.
+func (r *read) appendPending(p keyed.Pending) error {
+	if err := r.appendRecord(p.Record); err != nil {
+		return err
+	}
+	r.out.Truncate(r.out.Len() - len("}\n"))
+
+	id, _ := json.Marshal(p.ID) // a string cannot fail
+	fmt.Fprintf(&r.out, `,"id":%s,"due":%q`, id, p.Due.UTC().Format(time.RFC3339Nano))
+	if p.Keyless {
+		r.out.WriteString(`,"keyless":true`)
+	}
+	r.out.WriteString("}\n")
+	return nil
 }
 
 func deleteScheduled(c *call) error {
