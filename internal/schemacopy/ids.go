@@ -3,6 +3,7 @@ package schemacopy
 import (
 	"bytes"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
@@ -33,11 +34,19 @@ func (p *planner) planLastID() {
 	if p.Added == 0 && !p.isCounterBehind() {
 		return
 	}
+	if p.SameCluster && !p.isCounterBehind() {
+		// The target has given out the source's ids itself, and no other cluster goes on from them.
+		return
+	}
 
 	last := schemas.AfterGap(max(p.source.highestID(), p.source.LastID))
 	if p.target.LastID >= last-schemas.IDGap/2 {
 		// Half of the gap is still there, as after an earlier copy.
 		return
+	}
+
+	if last == math.MaxInt32 {
+		p.notef("the source's ids reach the end of their range, so no id is left for a new schema; one then needs the mode IMPORT, and a free id of your choice")
 	}
 
 	// As the first step, it also protects a copy that is interrupted.

@@ -110,14 +110,15 @@ func (r *otherReader) readSubjects(ctx context.Context, subjects []string) error
 // readSubject fails only if the registry cannot be used at all. It lists what the registry refuses for
 // this subject alone.
 func readSubject(ctx context.Context, from schemaclient.Client, subject string) (read subjectRead, _ error) {
-	refuse := func(part string, err error) {
-		read.refused = append(read.refused, Omission{Subject: subject, Part: part, Reason: fmt.Sprintf("the source refuses the request: %.300v", err)})
+	refuse := func(part string, err error, remedy string) {
+		reason := fmt.Sprintf("the source refuses the request: %.300v; %s", err, remedy)
+		read.refused = append(read.refused, Omission{Subject: subject, Part: part, Reason: reason})
 	}
 
 	if _, name := splitContext(subject); name != "" {
 		versions, err := readVersions(ctx, from, subject)
 		if isRefusal(err) {
-			refuse(wholeSubject, err)
+			refuse(wholeSubject, err, "import again once it answers")
 			return read, nil
 		}
 		if err != nil {
@@ -128,7 +129,7 @@ func readSubject(ctx context.Context, from schemaclient.Client, subject string) 
 
 	config, err := readConfig(ctx, from, subject)
 	if isRefusal(err) {
-		refuse("settings", err)
+		refuse("settings", err, "a later import keeps the settings of what is here by then, so set them with: millrace schema config")
 		return read, nil
 	}
 	if err != nil {

@@ -107,7 +107,7 @@ func (r *Registry) assignID(s Schema) (Schema, Result) {
 		}
 	}
 	if s.ID == 0 && r.lastID == math.MaxInt32 {
-		return s, reject(LimitReached, "all schema ids are used")
+		return s, reject(LimitReached, "all schema ids are used, up to %d; a new schema needs the mode IMPORT, and a free id of your choice", r.lastID)
 	}
 	s.ID = cmp.Or(s.ID, r.lastID+1)
 	switch old, used := tableGet(r.schemas, schemaKey(s.ID)); {

@@ -74,6 +74,11 @@ func (c *call) register() (any, error) {
 
 	all := c.state.Subject(c.subject).Versions
 	next := nextNumber(all)
+	if next == noNumber && asked <= 0 {
+		return nil, schemas.Errorf(schemas.NotPermitted, "subject %q has version %d, the highest number; delete that permanently, or use another subject",
+			c.subject, math.MaxInt32)
+	}
+
 	s.Version.Version = cmp.Or(asked, next)
 	s.Deleted = false
 	if err := c.admit(s, next, live); err != nil {
@@ -91,11 +96,20 @@ func (c *call) register() (any, error) {
 	return c.showAdded(s, id)
 }
 
+// noNumber is what follows the highest number of a version.
+const noNumber = 0
+
+// nextNumber returns the number of a subject's next version, or noNumber.
 func nextNumber(all []metadata.SchemaVersion) int32 {
 	if len(all) == 0 {
 		return 1
 	}
-	return all[len(all)-1].Number + 1
+
+	last := all[len(all)-1].Number
+	if last == math.MaxInt32 {
+		return noNumber
+	}
+	return last + 1
 }
 
 // identityOfID returns nil unless a subject has the id.
@@ -125,6 +139,8 @@ func (c *call) admit(s *candidate, next int32, live []metadata.SchemaVersion) er
 		return schemas.Errorf(schemas.NotPermitted, "subject %q is not in mode IMPORT, which a chosen id or GUID needs", c.subject)
 	case s.flaw != nil:
 		return s.flaw
+	case next == noNumber:
+		return schemas.Errorf(schemas.NotPermitted, "subject %q has no next version, and a chosen one needs the mode IMPORT", c.subject)
 	case s.Version.Version != next:
 		return schemas.Errorf(schemas.InvalidSchema, "the next version of subject %q is %d; leave the version out", c.subject, next)
 	}

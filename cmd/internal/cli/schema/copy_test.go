@@ -181,3 +181,20 @@ func TestHintBlamesNoCommentInAvro(t *testing.T) {
 		t.Errorf("hint = %q, want one about --reference", hint)
 	}
 }
+
+func TestImportSaysHowToSetSettingsThatTheSourceFailsOn(t *testing.T) {
+	failing := func(ctx context.Context, r schemas.Request) (schemas.Response, error) {
+		if r.Target == "/config/money" {
+			return schemas.Response{Status: http.StatusInternalServerError, Body: []byte(`{"error_code":50001,"message":"store"}`)}, nil
+		}
+		return otherRegistry(ctx, r)
+	}
+
+	source, err := schemacopy.ReadOther(t.Context(), failing, schemacopy.Selection{Subjects: []string{"money"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(source.LeftOut) != 1 || !strings.Contains(source.LeftOut[0].Reason, "millrace schema config") {
+		t.Errorf("left out %+v, want the settings, with the command that sets them", source.LeftOut)
+	}
+}
