@@ -178,6 +178,11 @@ func TestRegistryRightsAndAudit(t *testing.T) {
 	root.asks("DELETE /subjects/ci", "", 200)
 	user.asks("GET /subjects", "", 200, `["all-key"]`)
 	user.asks("GET /subjects/t-value/versions/1", "", 200) // through the reference
+	user.asks("POST /subjects/t-value", schemaBody(order()), 200, `"version":1`)
+	user.asks("POST /subjects/t-value", schemaBody(order(noteField)), 40301)
+	user.asks("POST /subjects/t-value", schemaBody(`"int"`), 40301)
+	user.asks("POST /subjects/none", schemaBody(order()), 40301)
+	user.asks("GET /schemas/ids/2", "", 40301, "--topic SUBJECT", "millrace acl suggest")
 	user.asks("PUT /mode/all-value", `{"mode":"IMPORT"}`, 200)
 	for request, body := range map[string]string{"GET /subjects/t-value/versions/2": "", "GET /subjects/none/versions/1": "", "GET /schemas/ids/2": "",
 		"PUT /config": "{}", "DELETE /mode": "", "POST /schemas/dump": "{}", "POST /subjects/all-value/versions": schemaBody(`"int"`, `"id":9`),

@@ -13,11 +13,40 @@ import (
 	"github.com/millrace/millrace/server/internal/auth/acl"
 )
 
+// lookUp finds a schema among the versions of a subject that the caller may read.
 func (c *call) lookUp() (any, error) {
-	versions, err := c.versions(c.subject, c.flag("deleted"))
-	if err != nil {
+	versions, missing := c.versions(c.subject, c.flag("deleted"))
+	if !c.granted(c.subject) {
+		// A Protobuf serializer looks up each file that its message imports.
+		if found, ok := c.lookUpImported(versions); ok {
+			return found, nil
+		}
+	}
+
+	if err := c.need(acl.Describe, c.subject); err != nil {
 		return nil, err
 	}
+	if missing != nil {
+		return nil, missing
+	}
+	return c.lookUpIn(versions)
+}
+
+// lookUpImported looks only among the versions that the caller's own subjects refer to. It does not
+// say why it fails, since that would tell of the other versions.
+func (c *call) lookUpImported(versions []metadata.SchemaVersion) (any, bool) {
+	readable := imported(c.state, c.granted)
+	versions = slices.DeleteFunc(slices.Clone(versions), func(v metadata.SchemaVersion) bool { return !readable[place{c.subject, v.Number}] })
+	if len(versions) == 0 {
+		return nil, false
+	}
+
+	found, err := c.lookUpIn(versions)
+	return found, err == nil
+}
+
+// lookUpIn returns the one of some versions that equals the request's schema.
+func (c *call) lookUpIn(versions []metadata.SchemaVersion) (any, error) {
 	s, err := c.readCandidate()
 	if err != nil {
 		return nil, err

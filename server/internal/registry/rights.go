@@ -64,7 +64,10 @@ func (c *call) needSchema(s *metadata.Schema) (string, error) {
 	} else if c.need(acl.Describe, s.Subjects[0]) == nil {
 		return s.Subjects[0], nil
 	}
-	return "", schemas.Errorf(schemas.Denied, "%s may describe no subject that has schema %d; an administrator can allow it with: millrace acl add %s --operation describe --topic TOPIC",
+
+	// The subject's name is not for this caller to see.
+	return "", schemas.Errorf(schemas.Denied, "%s may describe no subject that has schema %d; an administrator can allow it with: "+
+		"millrace acl add %s --operation describe --topic SUBJECT (the subject without -key or -value, which millrace acl suggest names)",
 		c.caller.Principal, s.ID, rules.ShellWord(c.caller.Principal))
 }
 

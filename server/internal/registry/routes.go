@@ -49,7 +49,7 @@ var routes = []route{
 	{"GET", "schemas/dump", 0, latest, (*call).dump, ""},
 	{"POST", "schemas/dump", acl.Alter, latest, (*call).copyEntry, "ImportSchema"},
 	{"GET", "subjects", 0, latest, (*call).listSubjects, ""},
-	{"POST", "subjects/S", acl.Describe, latestOrLocal, (*call).lookUp, ""},
+	{"POST", "subjects/S", 0, latestOrLocal, (*call).lookUp, ""},
 	{"DELETE", "subjects/S", acl.Delete, latest, (*call).deleteSubject, "DeleteSchema"},
 	{"GET", "subjects/S/versions", acl.Describe, latest, (*call).listVersions, ""},
 	{"POST", "subjects/S/versions", acl.Write, latestOrLocal, (*call).register, "RegisterSchema"},
