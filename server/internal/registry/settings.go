@@ -15,17 +15,24 @@ func (c *call) setting(key string) string {
 	return c.own().Effective(key, c.state.Subject("").Settings)
 }
 
+// checkWritable fails if a mirror or a mode forbids changes to the request's subject.
 func (c *call) checkWritable() error {
 	what := "the registry"
 	if c.subject != "" {
 		what = fmt.Sprintf("subject %q", c.subject)
 	}
-	if source := c.own()[schemas.MirrorOf]; source != "" {
+
+	source := c.own()[schemas.MirrorOf]
+	mode := c.setting(schemas.Mode)
+	switch {
+	case source != "":
 		return schemas.Errorf(schemas.NotPermitted, "%s is in mode IMPORT, as a copy from cluster %s; change it there, or run: millrace mirror promote", what, source)
-	} else if mode := c.setting(schemas.Mode); mode == schemas.ReadOnly || mode == schemas.ReadOnlyOverride {
-		return schemas.Errorf(schemas.NotPermitted, "%s is in mode %s; see: millrace schema config --help", what, mode)
+	case mode != schemas.ReadOnly && mode != schemas.ReadOnlyOverride:
+		return nil
+	case c.state.Subject("").Settings[schemas.Mode] == schemas.ReadOnlyOverride:
+		return schemas.Errorf(schemas.NotPermitted, "the registry is in mode %s, which overrides that of every subject; see: millrace schema config --help", mode)
 	}
-	return nil
+	return schemas.Errorf(schemas.NotPermitted, "%s is in mode %s; see: millrace schema config --help", what, mode)
 }
 
 // section is the settings of /config, or those of /mode.

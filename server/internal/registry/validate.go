@@ -96,10 +96,13 @@ func (m miss) Error() string {
 	return fmt.Sprintf("schema %s is not registered in subject %q", m.name, m.subject)
 }
 
+// produceFlags are those that encode each part.
+var produceFlags = [2]string{schemas.Key: "--key-schema", schemas.Value: "--schema"}
+
 func (c *Check) check(part schemas.Part, data, header []byte) error {
 	name, payload, err := schemas.Split(data, header)
 	if err != nil {
-		return fmt.Errorf("%w, and topic %s needs one; write it with a registry's serializer, or with millrace produce --schema", err, c.topic)
+		return fmt.Errorf("%w, and topic %s needs one; write it with a registry's serializer, or with millrace produce %s", err, c.topic, produceFlags[part])
 	}
 	s, byTopic := &c.last[part], c.rules.Strategies[part] == configs.ByTopicName
 	if s.ids == nil || s.name != name {

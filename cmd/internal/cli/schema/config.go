@@ -48,7 +48,7 @@ LENIENT lets a JSON Schema add and drop optional properties, and close an object
 
 		subject := strings.Join(args, "")
 		return s.withSubject(cmd, subject, func(ctx context.Context, registry schemaclient.Client, _ []string) error {
-			return s.configure(ctx, registry, subject, steps)
+			return s.configure(ctx, registry, subject, steps, strings.ToUpper(asked.Mode))
 		})
 	}
 	return c
@@ -80,7 +80,7 @@ func configSteps(asked schemas.Config) ([]configStep, error) {
 	return append(mode, config...), err
 }
 
-func (s commands) configure(ctx context.Context, registry schemaclient.Client, subject string, steps []configStep) error {
+func (s commands) configure(ctx context.Context, registry schemaclient.Client, subject string, steps []configStep, askedMode string) error {
 	now := schemas.Settings{}
 	for _, step := range append(steps, configStep{http.MethodGet, "config", nil}, configStep{http.MethodGet, "mode", nil}) {
 		response, err := schemaclient.Call[schemas.Config](ctx, registry, step.method, schemaclient.Path(step.root, subject)+"?defaultToGlobal=true&force=true", step.body)
@@ -96,7 +96,19 @@ func (s commands) configure(ctx context.Context, registry schemaclient.Client, s
 		}
 	}
 	level, policy, mode := now[schemas.Compatibility], now.Effective(schemas.Policy, nil), now[schemas.Mode]
+	s.noteMode(askedMode, mode)
 	return s.app.Print(map[string]string{"subject": subject, "compatibility": level, "policy": policy, "mode": mode}, func(w io.Writer) {
 		fmt.Fprintf(w, "compatibility: %s\npolicy:        %s\nmode:          %s\n", level, policy, mode)
 	})
+}
+
+// noteMode says what may surprise about a mode that was just set. asked is empty if none was.
+func (s commands) noteMode(asked, inForce string) {
+	switch {
+	case asked == "":
+	case inForce == schemas.Import:
+		s.app.Notef("in mode IMPORT a new schema needs a chosen id, so serializers register none until --mode READWRITE; millrace schema import needs no mode")
+	case inForce == schemas.ReadOnlyOverride && asked != inForce:
+		s.app.Notef("the registry's mode READONLY_OVERRIDE overrides that of every subject; end it with: millrace schema config --mode READWRITE")
+	}
 }
