@@ -10,7 +10,7 @@ import (
 const maxIndexes = 100
 
 var errIndexes = errors.New("the payload does not begin with Protobuf message indexes; " +
-	"write it with a schema registry's serializer")
+	"write it with a serializer that has Confluent's framing")
 
 // AppendIndexes appends the position of a Protobuf message in its file: the index of a top-level
 // message, then that of each nested one. An empty path means the first message.
