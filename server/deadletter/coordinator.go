@@ -61,7 +61,8 @@ func (c *coordinator) retry(ctx context.Context, timeout time.Duration, try func
 		if err == nil || !changing {
 			return err
 		}
-		if c.node.Store(nil); !timeutil.Sleep(ctx, retryPause) {
+		c.node.Store(nil)
+		if !timeutil.Sleep(ctx, retryPause) {
 			return err
 		}
 	}

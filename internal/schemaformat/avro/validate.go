@@ -56,9 +56,11 @@ func (s *Schema) walkRecord(payload []byte, c checks) error {
 		return core.ErrSize
 	}
 
-	elements, errTooMany := max(100_000, 10*len(payload)), errDense
+	elements := max(100_000, 10*len(payload))
+	errTooMany := errDense
 	if elements > core.MaxElements {
-		elements, errTooMany = core.MaxElements, core.ErrElements
+		elements = core.MaxElements
+		errTooMany = core.ErrElements
 	}
 
 	err := s.walk(payload, &core.Budget{Visits: 1 + elements}, c)

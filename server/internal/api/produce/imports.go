@@ -128,7 +128,9 @@ func (p *Request) prepareImport(ctx context.Context, item *produceItem) *apierro
 		if !b.fresh || len(b.frame) > size { // no budget covers growth
 			b.frame = bytes.Clone(rest[:size])
 		}
-		im.frames, im.end, rest = append(im.frames, b.frame), h.NextOffset(), rest[size:]
+		im.frames = append(im.frames, b.frame)
+		im.end = h.NextOffset()
+		rest = rest[size:]
 		if !h.Attributes.Control() { // the meter counts the import as one batch
 			item.header.NumRecords += h.NumRecords
 			item.header.Length += h.Length
