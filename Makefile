@@ -39,7 +39,7 @@ demo cluster cluster-down cluster-clean test test-slow lint docs test-external t
   compat interop schemas simulate: QUICK ?= 1
 # It still inlines where tests spend their time or count allocations.
 MODULE      := github.com/millrace/millrace
-INLINED     := std github.com/klauspost/... $(MODULE)/segment/... $(MODULE)/log/... $(MODULE)/internal/schemaformat/...
+INLINED     := std github.com/klauspost/... $(MODULE)/segment/... $(MODULE)/log/... $(MODULE)/internal/schema/schemaformat/...
 QUICK_FLAGS := "-gcflags=all=-dwarf=false -l" $(INLINED:%=-gcflags=%=-dwarf=false)
 export GOFLAGS = $(COMMON_FLAGS) $(if $(QUICK),$(QUICK_FLAGS))
 

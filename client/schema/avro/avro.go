@@ -11,8 +11,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/schema"
-	bounded "github.com/millrace/millrace/internal/schemaformat/avro"
-	"github.com/millrace/millrace/internal/schemaformat/core"
+	bounded "github.com/millrace/millrace/internal/schema/schemaformat/avro"
+	"github.com/millrace/millrace/internal/schema/schemaformat/core"
 )
 
 // Codec registers an Avro schema in a subject, and returns the codec that writes it. Records of other

@@ -17,7 +17,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/schema"
-	"github.com/millrace/millrace/internal/schemaformat/frame"
+	"github.com/millrace/millrace/internal/schema/schemaformat/frame"
 )
 
 // Codec registers the file of a generated message, such as *pb.Order, in a subject, and returns its

@@ -55,7 +55,7 @@ var areas = under("server/internal", "http", "auth", "queue")
 var shared = under("internal", "protocol", "rules", "ops", "timeutil")
 
 // schemaPackages are shared too, but link the libraries of the formats.
-var schemaPackages = under("internal", "schemaformat", "schemacodec", "schemacopy")
+var schemaPackages = under("internal/schema", "schemaformat", "schemacodec", "schemacopy")
 
 // tools lists the clients of a cluster, lowest first. One imports only from the rows above its own.
 var tools = [][]string{
@@ -78,7 +78,10 @@ var forbidden = []struct{ from, to, except, why string }{
 	{from: "server/internal/network", to: "internal/configs", why: "connections get their limits as values"},
 	{from: "server/admin", to: "replication", except: "replication/metadata", why: "the admin service uses only the Kafka protocol"},
 	{from: "server/admin", to: "github.com/hashicorp/raft", why: "the admin service uses only the Kafka protocol"},
-	{from: "client/schema", to: "internal/schemaformat", why: "a program links only the library of its format"},
+	{from: "client/schema", to: "internal/schema/schemaformat", why: "a program links only the library of its format"},
+	{from: "internal/schema/schemaformat", to: "internal/schema/schemacodec", why: "the formats know no registry"},
+	{from: "internal/schema/schemaformat", to: "internal/ops", why: "the formats do no I/O"},
+	{from: "internal/schema/schemacodec", to: "internal/schema/schemacopy", why: "a copy uses the codec, and not the other way round"},
 	{from: "cmd/millrace", to: "internal/testing", why: "the binary links nothing of the test rig"},
 	{from: "cmd/millrace", to: "client/millracetest", why: "the binary links nothing of the test rig"},
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/schema/schemacopy"
 	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/schema/schemacopy"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/schema/schemacopy"
 )
 
 const otherRegistry = "the source has no schema registry of its own; if its clients use one, copy that with: millrace schema import URL"

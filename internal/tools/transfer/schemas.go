@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/schema/schemacopy"
 	"github.com/millrace/millrace/replication/metadata"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemacodec"
-	"github.com/millrace/millrace/internal/schemaformat"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
+	"github.com/millrace/millrace/internal/schema/schemaformat"
 	"github.com/millrace/millrace/replication/metadata"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemacodec"
-	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
+	"github.com/millrace/millrace/internal/schema/schemacopy"
 )
 
 // post returns the line for rig.send that sends a schema.

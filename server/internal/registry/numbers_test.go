@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/schema/schemacopy"
 )
 
 // wantRefusal expects schemas.NotPermitted, and a part of the message.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemacopy"
-	"github.com/millrace/millrace/internal/schemaformat"
+	"github.com/millrace/millrace/internal/schema/schemacopy"
+	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
 
 func refer(name, subject string, version int32) schemas.Reference {

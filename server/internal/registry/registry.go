@@ -17,7 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemacodec"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemaformat"
+	"github.com/millrace/millrace/internal/schema/schemaformat"
 	"github.com/millrace/millrace/replication/metadata"
 )
 

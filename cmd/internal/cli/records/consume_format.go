@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemacodec"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/server/recordtext"
 )
 

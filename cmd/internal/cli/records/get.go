@@ -17,7 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/internal/schemacodec"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
 )
 
 const getHelp = `Print the last record of a key in a keyed topic. Its offset is the key's version, which

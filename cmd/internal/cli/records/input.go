@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemaformat"
+	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
 
 const (

@@ -25,7 +25,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/internal/schemacodec"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
 )
 
 const produceHelp = `Produce records from files or standard input, one a line, and wait until all are durable.

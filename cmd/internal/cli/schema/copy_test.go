@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemacopy"
+	"github.com/millrace/millrace/internal/schema/schemacopy"
 )
 
 // otherRegistry has Confluent's routes for reading. Each subject has one version.

@@ -21,7 +21,7 @@ import (
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemaformat"
+	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
 
 var (

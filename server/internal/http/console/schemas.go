@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemacodec"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/server/internal/http/web"
 )
 

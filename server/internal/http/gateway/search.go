@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/internal/schemacodec"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/server/recordfilter"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schemaformat"
+	"github.com/millrace/millrace/internal/schema/schemaformat"
 	"github.com/millrace/millrace/server/internal/http/web"
 	"github.com/millrace/millrace/server/internal/registry"
 )
