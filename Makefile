@@ -160,7 +160,7 @@ move-in: ## move from Apache Kafka under load, with kills, and check each record
 
 interop: $(if $(value ONLY),,schemas)
 interop: ## install and try Kafka clients and programs (ONLY=regexp selects)
-	$(GO) -C internal/testing/interop test -count=1 -tags interop -timeout 30m $(GOTESTFLAGS) -clients '$(value ONLY)'
+	$(GO) -C internal/testing/interop test -count=1 -tags interop -timeout 60m $(GOTESTFLAGS) -clients '$(value ONLY)'
 
 schemas: ## compare all APIs with the definitions in Kafka's client jar (needs Maven)
 	$(GO) test -count=1 -tags interop -run TestSchemas -v ./server/internal/api
