@@ -14,6 +14,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/inprocess"
 	"github.com/millrace/millrace/internal/testing/localcluster"
@@ -89,7 +91,13 @@ func TestSamplesAreLiveAndGoWithTheCluster(t *testing.T) {
 			t.Errorf("new records came only in %v", live)
 		}
 		committed := func(s Sample) (partitions int) {
-			return len(must(c.Admin().Kadm().FetchOffsets(ctx, s.Group))(t)[s.Topic])
+			offsets, err := c.Admin().Kadm().FetchOffsets(ctx, s.Group)
+			if errors.Is(err, kerr.CoordinatorNotAvailable) {
+				// The topic of committed offsets is still being created.
+				return 0
+			}
+			check(t, err)
+			return len(offsets[s.Topic])
 		}
 		for _, s := range Samples[:2] {
 			for committed(s) < s.partitions {
