@@ -28,6 +28,12 @@ func runClient() error {
 	if err != nil {
 		return err
 	}
+
+	if s.NearLeaders {
+		if err := (kafkaTarget{s}).checkNearLeaders(ctx); err != nil {
+			return err
+		}
+	}
 	return json.NewEncoder(os.Stdout).Encode(f)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,7 +21,7 @@ import (
 const brokers = 3
 
 // These take a node's number, address for clients, address for brokers and data directory, the
-// addresses for brokers of all three, and the setting that makes it sync.
+// addresses for brokers of all three, the setting that makes it sync, and those for the proxy.
 const (
 	kafkaConfig = `process.roles=broker,controller
 node.id=%d
@@ -32,27 +33,81 @@ default.replication.factor=3
 min.insync.replicas=2
 group.initial.rebalance.delay.ms=0
 %s
+%s
 `
 	natsConfig = `server_name: n%[1]d
 listen: %[2]s
 max_payload: 8MB
 jetstream { store_dir: %[4]q, max_mem: 1GB, max_file: 40GB %[8]s }
-cluster { name: bench, listen: %[3]s, routes: [nats://%[5]s,nats://%[6]s,nats://%[7]s] }
+cluster { name: bench, listen: %[3]s, routes: [nats://%[5]s,nats://%[6]s,nats://%[7]s] %[9]s }
 `
+
+	// kafkaProxyConfig gives replication a listener of its own. Its first line replaces the one
+	// above. It takes the addresses for clients, controllers and replication, and the proxy's.
+	kafkaProxyConfig = `listeners=PLAINTEXT://%[1]s,CONTROLLER://%[2]s,REPLICATION://%[3]s
+advertised.listeners=PLAINTEXT://%[1]s,REPLICATION://%[4]s
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,REPLICATION:PLAINTEXT
+inter.broker.listener.name=REPLICATION`
 )
 
 // A cluster is the brokers of one turn.
 type cluster struct {
 	*localcluster.Cluster
 	system
-	dir string
-	top float64 // the most uncompressed records a second that they have accepted
+	network network
+	proxy   *proxy // nil if the network needs none
+	dir     string
+	top     float64 // the most uncompressed records a second that they have accepted
 }
 
-func newCluster(sys system, dir string, ports []localcluster.Ports) (c *cluster, err error) {
-	c = &cluster{system: sys, dir: dir}
-	c.Cluster, err = localcluster.New(localcluster.Config{Binary: sys.path, Dir: dir, Ports: ports, Wrap: c.command})
+// newCluster prepares the brokers, and starts the proxy between them. The caller calls kill.
+func newCluster(sys system, between network, dir string, ports []localcluster.Ports) (c *cluster, err error) {
+	c = &cluster{system: sys, network: between, dir: dir}
+	config := localcluster.Config{Binary: sys.path, Dir: dir, Ports: ports, Wrap: c.command}
+	if between.needsProxy() {
+		config.Join = func(int) []string { return []string{c.peerAddr(1), c.peerAddr(2), c.peerAddr(3)} }
+		config.NodeArgs = func(n int) []string { return []string{"--rpc-advertise", c.peerAddr(n)} }
+	}
+
+	c.Cluster, err = localcluster.New(config)
+	if err != nil || !between.needsProxy() {
+		return c, err
+	}
+
+	targets := []string{c.replicationAddr(1), c.replicationAddr(2), c.replicationAddr(3)}
+	c.proxy, err = startProxy(between, targets, func(accepted net.Conn) (int, error) {
+		return brokerThatCalled(accepted, []int{c.Pid(1), c.Pid(2), c.Pid(3)})
+	})
 	return c, err
+}
+
+// replicationAddr returns where a node listens for the connections that the proxy delays.
+func (c *cluster) replicationAddr(n int) string {
+	if c.kind == kafka {
+		// Its controller has the RPC port, and it serves no HTTP.
+		return c.HTTPAddr(n)
+	}
+	return c.RPCAddr(n)
+}
+
+// peerAddr returns the address by which the other nodes first find a node.
+func (c *cluster) peerAddr(n int) string {
+	if c.proxy == nil || c.kind == kafka {
+		// Kafka's nodes find the controllers, which have no part in a write.
+		return c.RPCAddr(n)
+	}
+	return c.proxy.addr(n)
+}
+
+// proxyConfig returns the settings that make a node of Kafka or JetStream advertise the proxy.
+func (c *cluster) proxyConfig(n int) string {
+	switch {
+	case c.proxy == nil:
+		return ""
+	case c.kind == kafka:
+		return fmt.Sprintf(kafkaProxyConfig, c.Addrs()[n-1], c.RPCAddr(n), c.replicationAddr(n), c.proxy.addr(n))
+	}
+	return fmt.Sprintf(", advertise: %q", c.proxy.addr(n))
 }
 
 func (c *cluster) configFile(n int) string { return c.DataDir(n) + ".conf" }
@@ -113,7 +168,8 @@ func (c *cluster) configure(format, sync string) error {
 		sync = ""
 	}
 	for n := 1; n <= brokers; n++ {
-		config := fmt.Appendf(nil, format, n, c.Addrs()[n-1], c.RPCAddr(n), c.DataDir(n), c.RPCAddr(1), c.RPCAddr(2), c.RPCAddr(3), sync)
+		config := fmt.Appendf(nil, format, n, c.Addrs()[n-1], c.RPCAddr(n), c.DataDir(n),
+			c.peerAddr(1), c.peerAddr(2), c.peerAddr(3), sync, c.proxyConfig(n))
 		if err := os.WriteFile(c.configFile(n), config, 0o644); err != nil {
 			return err
 		}
@@ -153,10 +209,13 @@ func (c *cluster) watch(ctx context.Context) (context.Context, context.CancelCau
 	return ctx, cancel
 }
 
-// kill ends the brokers and removes their data. Their logs stay.
+// kill ends the brokers and the proxy, and removes the data. The logs stay.
 func (c *cluster) kill() {
 	for n := 1; n <= brokers; n++ {
 		_ = c.Kill(n) // a parent may always kill its child
+	}
+	if c.proxy != nil {
+		c.proxy.close()
 	}
 	for n := 1; n <= brokers; n++ {
 		os.RemoveAll(c.DataDir(n))
@@ -167,6 +226,7 @@ func (c *cluster) kill() {
 // bind returns the step for a topic of these brokers.
 func (c *cluster) bind(s step, topic string) step {
 	s.Topic, s.Addrs, s.NATS = topic, c.Addrs(), c.kind == jetStream
+	s.NearLeaders = c.network.needsNearLeaders()
 	if s.HalfTop {
 		s.Rate = int(c.top / 2)
 	}

@@ -36,7 +36,7 @@ func (t kafkaTarget) setup(ctx context.Context) error {
 	if t.Durability != "" {
 		config["millrace.durability"] = &t.Durability
 	}
-	_, err = kadm.NewClient(cl).CreateTopic(ctx, int32(t.Partitions), brokers, config, t.Topic)
+	err = t.createTopic(ctx, cl, config)
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
 	}

@@ -33,7 +33,7 @@ type step struct {
 
 	// A turn sets these for its brokers.
 	Topic, Durability string
-	NATS              bool
+	NATS, NearLeaders bool
 	Addrs, Dirs       []string
 	Pids              []int
 }
@@ -44,6 +44,14 @@ func (s step) complete(scale float64) step {
 	s.Producers, s.Readers = cmp.Or(s.Producers, 1), cmp.Or(s.Readers, 1)
 	s.Inflight, s.Timeout = cmp.Or(s.Inflight, 20_000), cmp.Or(s.Timeout, 5*time.Minute)
 	s.Records = max(1, int64(float64(s.Records)*scale)/int64(s.Producers)) * int64(s.Producers)
+	return s
+}
+
+// lasting returns the step with the records for that many seconds, if it has a fixed rate.
+func (s step) lasting(seconds float64) step {
+	if seconds > 0 && s.Rate > 0 {
+		s.Records = int64(seconds * float64(s.Rate))
+	}
 	return s
 }
 
@@ -144,6 +152,9 @@ func chooseLoads(suites []suite, names []string) ([]suite, error) {
 		})
 	}
 	for _, name := range names {
+		if !known[name] && (name == "zones" || isZonesLoad(name)) {
+			return nil, fmt.Errorf("-loads: %q needs -rtt, which may be 0", name)
+		}
 		if !known[name] {
 			return nil, fmt.Errorf("-loads: there is no %q; -h lists them", name)
 		}

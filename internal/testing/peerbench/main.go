@@ -3,6 +3,7 @@
 //
 //	make bench-peers ARGS=-h
 //	make bench-peers ARGS='-systems millrace,old=../millrace,jetstream -loads one,light -out DIR'
+//	make bench-peers ARGS='-systems before=../millrace,millrace -rtt 10ms -rounds 2 -seconds 3'
 //	bin/peerbench -out DIR -report -against old
 //
 // It adds a line to results.jsonl after each measurement. In the end, also after an interrupt, it
@@ -12,10 +13,15 @@
 // A load that fails shows as failed in the tables. The run goes on with new brokers, and in the end
 // exits with 1. Brokers and clients run without the caller's GOGC, GOMEMLIMIT and GOMAXPROCS.
 //
+// With -rtt the brokers reach each other through a proxy in this process, which delays their bytes.
+// A load then fails if its records did not pass the proxy, if they were acknowledged in less than
+// the round trip, or if anything but a broker has connected to the proxy.
+//
 // It is a module of its own so that Millrace does not depend on the NATS client.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -49,7 +55,8 @@ func run(args []string) error {
 	r := &runner{client: spawnClient}
 	flags := flag.NewFlagSet("peerbench", flag.ExitOnError)
 	systems := flags.String("systems", "millrace,millrace-replicated,kafka,kafka-sync,jetstream,jetstream-sync", "the systems, in the order of turns and columns")
-	loads := flags.String("loads", "compare,shapes,keys,sweep,idle", "suites or single loads")
+	loads := flags.String("loads", "", "suites or single loads (default: zones with -rtt, else all others)")
+	networkList := flags.String("rtt", "", "round trips between the brokers, such as 2ms,10ms,far:40ms")
 	rateList := flags.String("rates", "500,1000,2000,5000,10000,20000,50000", "records a second, for sweep")
 	partitionList := flags.String("partitions", "3000", "numbers of partitions, for idle")
 	binary := flags.String("millrace", "bin/millrace", "the Millrace binary")
@@ -58,10 +65,11 @@ func run(args []string) error {
 	against := flags.String("against", "", "add the ratios to this system to the tables")
 	flags.IntVar(&r.rounds, "rounds", 5, "turns of each system")
 	flags.Float64Var(&r.scale, "scale", 1, "a factor for record counts and rests, for a trial")
+	flags.Float64Var(&r.seconds, "seconds", 0, "how long each load with a fixed rate lasts (default: 8 to 15)")
 	flags.StringVar(&r.dir, "out", time.Now().Format(".peerbench/20060102-150405"), "the directory for the results and the brokers' data")
 	flags.Usage = func() {
 		flags.PrintDefaults()
-		fmt.Fprint(os.Stderr, "\n", loadsHelp, "\nSystems:\n")
+		fmt.Fprint(os.Stderr, "\n", loadsHelp, zonesHelp, "\n", networksHelp, "\nSystems:\n")
 		for _, s := range append(knownSystems, system{name: "NAME=PATH", settings: "another Millrace binary"}) {
 			fmt.Fprintf(os.Stderr, "  %-20s %s\n", s.name, s.settings)
 		}
@@ -74,6 +82,8 @@ func run(args []string) error {
 		return report(r.dir, *against)
 	case r.rounds < 1 || !(r.scale > 0):
 		return errors.New("-rounds and -scale must be above 0")
+	case !(r.seconds >= 0):
+		return errors.New("-seconds must be above 0")
 	}
 	rates, err := multiples(*rateList, 1)
 	if err != nil {
@@ -83,9 +93,22 @@ func run(args []string) error {
 	if err != nil {
 		return fmt.Errorf("-partitions: %w", err)
 	}
-	if r.suites, err = chooseLoads(allSuites(rates, partitions), strings.Split(*loads, ",")); err != nil {
+	r.networks, err = parseNetworks(*networkList)
+	if err != nil {
+		return fmt.Errorf("-rtt: %w", err)
+	}
+
+	suites := allSuites(rates, partitions)
+	defaultLoads := "compare,shapes,keys,sweep,idle"
+	if len(r.networks) > 0 {
+		suites = withZones(suites)
+		defaultLoads = "zones"
+	}
+	r.suites, err = chooseLoads(suites, strings.Split(cmp.Or(*loads, defaultLoads), ","))
+	if err != nil {
 		return err
 	}
+
 	if r.systems, err = chooseSystems(strings.Split(*systems, ","), *binary); err != nil {
 		return err
 	}
@@ -171,7 +194,7 @@ func report(dir, against string) error {
 	if against != "" && !slices.ContainsFunc(rs.systems, func(o origin) bool { return o.System == against }) {
 		return fmt.Errorf("-against: %s has no results of %q; name another system, with -report", dir, against)
 	}
-	for name, text := range map[string]string{"tables.md": rs.markdown(against), plotFile: rs.plot()} {
+	for name, text := range map[string]string{"tables.md": rs.markdown(against), plotFile: rs.loopback().plot()} {
 		if text == "" {
 			continue
 		}

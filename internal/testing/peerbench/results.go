@@ -23,12 +23,14 @@ type origin struct {
 	Syncs    bool    `json:"syncs"`
 	Machine  string  `json:"machine"`
 	Scale    float64 `json:"scale"`
+	Seconds  float64 `json:"seconds,omitempty"`
 }
 
 // A result is one line of the results file.
 type result struct {
-	Load string `json:"load"`
-	Mode string `json:"mode"`
+	Load    string `json:"load"`
+	Mode    string `json:"mode"`
+	Network string `json:"network,omitempty"` // empty without -rtt
 	origin
 	Figures figures `json:"figures,omitempty"`
 	Error   string  `json:"error,omitempty"`
@@ -63,7 +65,7 @@ func (rs *results) admit(o origin) error {
 		if s == o {
 			return nil
 		}
-		if s.System == o.System || s.Machine != o.Machine || s.Scale != o.Scale {
+		if s.System == o.System || s.Machine != o.Machine || s.Scale != o.Scale || s.Seconds != o.Seconds {
 			return fmt.Errorf("results of %+v do not go with those of %+v; use another -out", o, s)
 		}
 	}
@@ -71,10 +73,27 @@ func (rs *results) admit(o origin) error {
 	return nil
 }
 
+// filter returns the results that keep accepts.
+func (rs results) filter(keep func(result) bool) results {
+	kept := results{systems: rs.systems}
+	for _, r := range rs.lines {
+		if keep(r) {
+			kept.lines = append(kept.lines, r)
+		}
+	}
+	return kept
+}
+
+// loopback returns the results of the runs without -rtt.
+func (rs results) loopback() results {
+	return rs.filter(func(r result) bool { return r.Network == "" })
+}
+
 // A summary is one figure of one system over its turns.
 type summary struct {
 	median        float64 // of the turns that did not fail
 	turns, failed int
+	measured      bool // one of those has the figure
 }
 
 func (rs results) summarize(system, load, mode, figure string) (s summary) {
@@ -83,7 +102,9 @@ func (rs results) summarize(system, load, mode, figure string) (s summary) {
 		if r.System == system && r.Load == load && r.Mode == mode {
 			s.turns++
 			if r.Error == "" {
-				values = append(values, r.Figures[figure])
+				value, measured := r.Figures[figure]
+				values = append(values, value)
+				s.measured = s.measured || measured
 			}
 		}
 	}

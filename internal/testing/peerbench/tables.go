@@ -7,6 +7,13 @@ import (
 	"strings"
 )
 
+const (
+	plotLink = "![Latency against load](" + plotFile + ")\n\n"
+
+	// ratioSuffix ends the name of a figure that is shown with two decimals.
+	ratioSuffix = "_ratio"
+)
+
 // A table answers one question. Its columns are the systems.
 type table struct {
 	question, note string
@@ -66,7 +73,7 @@ func (rs results) tables() []table {
 			{"Conditional write, 1 client", "keys-1", update, ""}, {"Read, 1 client", "keys-1", get, ""},
 			{"Conditional write, 16 clients", "keys-16", update, ""}, {"Read, 16 clients", "keys-16", get, ""},
 		}, "records_per_s ack_p50_ms ack_p99_ms")},
-		{"How does latency grow with load?", "![Latency against load](" + plotFile + ")\n\nMilliseconds to the consumer, p50 / p99.", each(sweep, "e2e_p50_ms e2e_p99_ms")},
+		{"How does latency grow with load?", plotLink + "Milliseconds to the consumer, p50 / p99.", each(sweep, "e2e_p50_ms e2e_p99_ms")},
 		{"Does it keep up?", "Records a second that reached the consumer.", each(sweep, "records_per_s")},
 		{"What do idle partitions cost?", "CPU and memory are those of one broker, 75 s after the last write.", rest},
 	}
@@ -80,6 +87,9 @@ func (rs results) markdown(against string) string {
 	if first.Scale != 1 {
 		fmt.Fprintf(&b, "**A trial: record counts and rests are %g times those stated.**\n\n", first.Scale)
 	}
+	if first.Seconds > 0 {
+		fmt.Fprintf(&b, "**Loads with a fixed rate lasted %g s.**\n\n", first.Seconds*first.Scale)
+	}
 	b.WriteString("| System | Version | Settings | Syncs before it acknowledges |\n|---|---|---|---|\n")
 	for _, s := range rs.systems {
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", s.Title, s.Version, s.Settings, map[bool]string{true: "yes", false: "no"}[s.Syncs])
@@ -87,9 +97,12 @@ func (rs results) markdown(against string) string {
 	if against != "" {
 		fmt.Fprintf(&b, "\nRatios to `%s` are in parentheses.\n", against)
 	}
-	for _, t := range rs.tables() {
-		rs.writeTable(&b, t, against)
+
+	loopback := rs.loopback()
+	for _, t := range loopback.tables() {
+		loopback.writeTable(&b, t, against)
 	}
+	rs.writeNetworks(&b, against)
 	return b.String()
 }
 
@@ -128,8 +141,9 @@ func (rs results) cell(r row, system, against string, turns int) string {
 	var values []string
 	for figure := range strings.FieldsSeq(r.figures) {
 		s = rs.summarize(system, r.load, r.mode, figure)
-		value := rounded(s.median)
-		if base := rs.summarize(against, r.load, r.mode, figure).median; base > 0 && system != against {
+		value := s.format(figure)
+		base := rs.summarize(against, r.load, r.mode, figure).median
+		if s.measured && base > 0 && system != against {
 			value += fmt.Sprintf(" (%.2f)", s.median/base)
 		}
 		values = append(values, value)
@@ -146,6 +160,18 @@ func (rs results) cell(r row, system, against string, turns int) string {
 		return fmt.Sprintf("%s; median of %d", text, s.turns)
 	}
 	return text
+}
+
+// format returns the median of a figure as a table shows it.
+func (s summary) format(figure string) string {
+	switch {
+	case !s.measured:
+		// A ratio lacks `one`, or the network has no proxy.
+		return "-"
+	case strings.HasSuffix(figure, ratioSuffix):
+		return fmt.Sprintf("%.2f", s.median)
+	}
+	return rounded(s.median)
 }
 
 // rounded shows few digits, since turns differ in the second.

@@ -21,48 +21,82 @@ import (
 type runner struct {
 	systems      []system
 	suites       []suite
+	networks     []network // none without -rtt
 	rounds       int
 	scale        float64
+	seconds      float64 // of each step with a fixed rate; 0 leaves its own
 	dir, machine string
 	ports        []localcluster.Ports
-	client       func(context.Context, step) (figures, error)
+	client       stepFunc
 	results      io.Writer
 	failures     int
 }
 
 func (r *runner) run(ctx context.Context) error {
+	networks := r.networks
+	if len(networks) == 0 {
+		networks = []network{{}}
+	}
+
 	for round := 1; round <= r.rounds; round++ {
-		for _, s := range r.suites {
-			for _, sys := range r.systems {
-				left := s
-				left.loads = slices.DeleteFunc(slices.Clone(s.loads), func(l load) bool { return !l.suits(sys) })
-				if sys.kind == jetStream && sys.syncs && s.name != "compare" {
-					left.warmUp = nil // its bulk writes are slow, and unlike Java it compiles nothing
-				}
-				for len(left.loads) > 0 {
-					log.Printf("round %d of %d: %s on %s", round, r.rounds, s.name, sys.name)
-					var err error
-					if left.loads, err = r.turn(ctx, sys, left); err != nil {
-						return err
-					}
+		for _, between := range networks {
+			for _, s := range r.suites {
+				if err := r.alternate(ctx, round, between, s); err != nil {
+					return err
 				}
 			}
 		}
 	}
+
 	if r.failures > 0 {
 		return fmt.Errorf("failed turns: %d; %s has the errors", r.failures, resultsFile)
 	}
 	return nil
 }
 
+// alternate gives each system its turn at a suite, and further turns for the loads after a failure.
+func (r *runner) alternate(ctx context.Context, round int, between network, s suite) error {
+	for _, sys := range r.systems {
+		if !between.suits(sys) {
+			continue
+		}
+
+		left := s.suitedTo(sys)
+		for len(left.loads) > 0 {
+			log.Printf("round %d of %d: %s on %s %s", round, r.rounds, s.name, sys.name, between.name)
+			var err error
+			left.loads, err = r.turn(ctx, sys, between, left)
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// suitedTo returns the suite with the loads and the warm-up that a system takes.
+func (s suite) suitedTo(sys system) suite {
+	s.loads = slices.DeleteFunc(slices.Clone(s.loads), func(l load) bool { return !l.suits(sys) })
+
+	switch {
+	case s.name == "zones" && sys.kind != kafka:
+		// These turns are short, and only Java has code to compile first.
+		s.warmUp = nil
+	case sys.kind == jetStream && sys.syncs && s.name != "compare":
+		// Its bulk writes are slow, and unlike Java it compiles nothing.
+		s.warmUp = nil
+	}
+	return s
+}
+
 // turn puts a suite's loads on new brokers. A load that fails may leave a backlog, so it ends the
 // turn, which returns the loads after it. An error ends the whole run.
-func (r *runner) turn(ctx context.Context, sys system, s suite) (left []load, err error) {
+func (r *runner) turn(ctx context.Context, sys system, between network, s suite) (left []load, err error) {
 	dir, err := os.MkdirTemp(r.dir, sys.name+"-")
 	if err != nil {
 		return nil, err
 	}
-	c, err := newCluster(sys, dir, r.ports)
+	c, err := newCluster(sys, between, dir, r.ports)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +121,7 @@ func (r *runner) turn(ctx context.Context, sys system, s suite) (left []load, er
 			_, failure = r.step(alive, c, "warm-"+l.name, first)
 		}
 		for _, step := range l.steps {
-			line := result{origin: r.origin(sys), Load: l.name, Mode: step.Mode}
+			line := result{origin: r.origin(sys), Load: l.name, Mode: step.Mode, Network: between.name}
 			if failure == nil {
 				line.Figures, failure = r.step(alive, c, l.name, step)
 			}
@@ -109,7 +143,7 @@ func (r *runner) turn(ctx context.Context, sys system, s suite) (left []load, er
 }
 
 func (r *runner) origin(s system) origin {
-	return origin{s.name, s.title, s.version, s.settings, s.syncs, r.machine, r.scale}
+	return origin{s.name, s.title, s.version, s.settings, s.syncs, r.machine, r.scale, r.seconds}
 }
 
 func (r *runner) warmUp(ctx context.Context, c *cluster, loads []load) error {
@@ -129,7 +163,12 @@ func (r *runner) step(ctx context.Context, c *cluster, name string, s step) (fig
 	if s.Mode == idle {
 		run = r.idle
 	}
-	f, err := run(ctx, c.bind(s.complete(r.scale), name))
+	if c.proxy != nil {
+		run = c.proxy.verified(run)
+	}
+
+	s = s.lasting(r.seconds).complete(r.scale)
+	f, err := run(ctx, c.bind(s, name))
 	if err = cmp.Or(context.Cause(ctx), err); err != nil {
 		return nil, fmt.Errorf("%s %s: %w", name, s.Mode, err)
 	}
