@@ -93,24 +93,62 @@ func (t *TypedTopic[T]) appendRecords(ctx context.Context, key string, expected 
 // T's zero value and [NoVersion]. It sees every write that was acknowledged before the call, and
 // waits for a leader as [TypedTopic.Append] does. A [*DecodeError] has the record.
 func (t *TypedTopic[T]) Get(ctx context.Context, key string) (value T, version int64, err error) {
-	ctx, cancel := context.WithTimeout(orBackground(ctx), retryLimit) // the codec may wait too
+	return t.get(orBackground(ctx), key, linearizable)
+}
+
+// GetStale is a faster [TypedTopic.Get] for caches and dashboards. While the partition keeps its
+// leader, both return the same. Around a change of leader, GetStale may miss the writes that were
+// acknowledged in the last second, also this client's, and return an older value than the call
+// before. It never misses an earlier write, and never returns one that is not committed.
+//
+// The version is safe to pass to [TypedTopic.Append]: an outdated one gives a [*ConflictError].
+func (t *TypedTopic[T]) GetStale(ctx context.Context, key string) (value T, version int64, err error) {
+	return t.get(orBackground(ctx), key, mayBeStale)
+}
+
+// consistency says which writes a read by key must see.
+type consistency int
+
+const (
+	linearizable consistency = iota
+	mayBeStale
+)
+
+// reader returns the reader of a topic that has this consistency.
+func (c consistency) reader(k *keyedTopic) keyed.Reader {
+	return keyed.Reader{Topic: k.Topic, Stale: c == mayBeStale}
+}
+
+// get reads and decodes a key's last record.
+func (t *TypedTopic[T]) get(ctx context.Context, key string, wanted consistency) (none T, version int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, retryLimit) // the codec may wait too
 	defer cancel()
-	var record *Record
-	if err = errors.Join(t.readable(), t.checkKey(key)); err == nil {
-		record, err = callKeyed(ctx, t.client, t.name, access{operation: "Read", topic: t.name}, func(ctx context.Context, k *keyedTopic) (*Record, error) {
-			return k.Get(ctx, []byte(key))
-		})
-	}
+
+	record, err := t.lastRecord(ctx, key, wanted)
 	if err != nil {
-		return value, NoVersion, fmt.Errorf("get: %w", err)
-	} else if record == nil {
-		return value, NoVersion, nil
+		return none, NoVersion, fmt.Errorf("get: %w", err)
 	}
+	if record == nil {
+		return none, NoVersion, nil
+	}
+
 	m, err := t.decode(ctx, record)
 	if err != nil {
-		return value, NoVersion, err
+		return none, NoVersion, err
 	}
 	return m.Value, record.Offset, nil
+}
+
+// lastRecord returns nil for an absent key.
+func (t *TypedTopic[T]) lastRecord(ctx context.Context, key string, wanted consistency) (*Record, error) {
+	if err := errors.Join(t.readable(), t.checkKey(key)); err != nil {
+		return nil, err
+	}
+
+	reading := access{operation: "Read", topic: t.name}
+	return callKeyed(ctx, t.client, t.name, reading, func(ctx context.Context, k *keyedTopic) (*Record, error) {
+		return wanted.reader(k).Get(ctx, []byte(key))
+	})
 }
 
 // History yields the values of a key in a keyed topic since its last tombstone, oldest first, from
@@ -118,17 +156,30 @@ func (t *TypedTopic[T]) Get(ctx context.Context, key string) (value T, version i
 // had when the loop began, which is the last message's Record.Offset. A compacted topic has only
 // that one. The loop may go on after a [*DecodeError]; any other error is the last turn.
 func (t *TypedTopic[T]) History(ctx context.Context, key string, from int64) iter.Seq2[*Message[T], error] {
+	return t.history(orBackground(ctx), key, from, linearizable)
+}
+
+// HistoryStale is [TypedTopic.History] up to a version that may be as old as that of
+// [TypedTopic.GetStale]. No value before that version is missing.
+func (t *TypedTopic[T]) HistoryStale(ctx context.Context, key string, from int64) iter.Seq2[*Message[T], error] {
+	return t.history(orBackground(ctx), key, from, mayBeStale)
+}
+
+// history makes the error of yieldHistory the last turn of a loop.
+func (t *TypedTopic[T]) history(ctx context.Context, key string, from int64, wanted consistency) iter.Seq2[*Message[T], error] {
 	return func(yield func(*Message[T], error) bool) {
-		if err := t.history(orBackground(ctx), key, from, yield); err != nil {
+		if err := t.yieldHistory(ctx, key, from, wanted, yield); err != nil {
 			yield(nil, fmt.Errorf("history: %w", err))
 		}
 	}
 }
 
-func (t *TypedTopic[T]) history(ctx context.Context, key string, from int64, yield func(*Message[T], error) bool) error {
+// yieldHistory reads and decodes a key's records, until yield returns false.
+func (t *TypedTopic[T]) yieldHistory(ctx context.Context, key string, from int64, wanted consistency, yield func(*Message[T], error) bool) error {
 	if err := errors.Join(t.readable(), t.checkKey(key)); err != nil {
 		return err
 	}
+
 	reading := access{operation: "Read", topic: t.name}
 	k, err := callKeyed(ctx, t.client, t.name, reading, func(ctx context.Context, k *keyedTopic) (*keyedTopic, error) {
 		_, err := k.Partitions(ctx)
@@ -137,12 +188,14 @@ func (t *TypedTopic[T]) history(ctx context.Context, key string, from int64, yie
 	if err != nil {
 		return err
 	}
-	for page, err := range k.History(ctx, []byte(key), from, retryLimit) {
+
+	for page, err := range wanted.reader(k).History(ctx, []byte(key), from, retryLimit) {
 		if err != nil {
 			return t.client.keyedError(err, reading)
 		}
 		for _, record := range page.Records {
-			if m, err := t.decode(ctx, record); !yield(m, err) || errors.Is(err, ErrCodecUnavailable) {
+			m, err := t.decode(ctx, record)
+			if !yield(m, err) || errors.Is(err, ErrCodecUnavailable) {
 				return nil
 			}
 		}

@@ -124,6 +124,7 @@ func TestHTTPSchedulesFollowACLsAndQuotas(t *testing.T) {
 		writer.want("GET", scheduledOfT, "", 403)
 	}
 	c.as("alice:p").want("POST", recordsOfT+"?key=k&expect=-1", "", 200)
+	c.as("alice:p").want("GET", keyOfT+"?key=k&stale=true", "", 403)
 
 	applyCommand(t, b, &metadata.AlterQuotas{Entity: metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: "root"}},
 		Set: map[string]float64{"producer_byte_rate": 100, "consumer_byte_rate": 100}})
@@ -131,6 +132,7 @@ func TestHTTPSchedulesFollowACLsAndQuotas(t *testing.T) {
 	root.want("DELETE", scheduledOfT+"?id=a", "", 429)
 	root.want("GET", scheduledOfT, "", 200)
 	root.want("GET", keyOfT+"?key=k", "", 429)
+	root.want("GET", keyOfT+"?key=k&stale=true", "", 429)
 }
 
 func (s scraper) schedules() {

@@ -25,6 +25,8 @@ func TestKeyedAppendAndGet(t *testing.T) {
 	b.want("", "produce accounts -k k --expect 1", app.ExitError, "no record")
 	b.wantExactly("get accounts k", "b\n", "")
 	b.wantExactly(`get accounts k --history -f %o:%v\n`, "0:a\n1:b\n", "")
+	b.wantExactly("get accounts k --stale", "b\n", "")
+	b.wantExactly("get accounts k --stale --history", "a\nb\n", "")
 	b.wantExactly("get accounts k --history -o 1", "b\n", "")
 	b.wantExactly("get accounts k --history -o 9", "", "")
 	b.want("\n", "produce accounts -k k --expect 1 -Z", app.ExitOK, "the version is now -1")

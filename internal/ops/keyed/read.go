@@ -25,9 +25,27 @@ type Page struct {
 	Records []*kgo.Record // by offset
 }
 
-// Get returns a key's last record, whose offset is its version, or nil if the key is absent.
+// Reader reads the keys of a topic.
+type Reader struct {
+	Topic *Topic
+	// Stale allows results that lack the writes of the last [tags.MaxStaleness], which spares the
+	// leader a round trip to its followers. Otherwise reads are linearizable.
+	Stale bool
+}
+
+// Get is a linearizable [Reader.Get].
 func (t *Topic) Get(ctx context.Context, key []byte) (*kgo.Record, error) {
-	page, err := t.read(ctx, tags.KeyRequest{Key: key}, 0)
+	return Reader{Topic: t}.Get(ctx, key)
+}
+
+// History is a linearizable [Reader.History].
+func (t *Topic) History(ctx context.Context, key []byte, from int64, timeout time.Duration) iter.Seq2[Page, error] {
+	return Reader{Topic: t}.History(ctx, key, from, timeout)
+}
+
+// Get returns a key's last record, whose offset is its version, or nil if the key is absent.
+func (r Reader) Get(ctx context.Context, key []byte) (*kgo.Record, error) {
+	page, err := r.Topic.read(ctx, tags.KeyRequest{Key: key, Stale: r.Stale}, 0)
 	if err != nil || len(page.Records) == 0 {
 		return nil, err
 	}
@@ -36,29 +54,43 @@ func (t *Topic) Get(ctx context.Context, key []byte) (*kgo.Record, error) {
 
 // History yields a key's records since its last tombstone, from an offset up to the version of the
 // first page. That page may be empty, and an error comes last. Each page has the timeout.
-func (t *Topic) History(ctx context.Context, key []byte, from int64, timeout time.Duration) iter.Seq2[Page, error] {
-	read := func(from int64) (Page, error) {
+func (r Reader) History(ctx context.Context, key []byte, from int64, timeout time.Duration) iter.Seq2[Page, error] {
+	read := func(from int64, stale bool) (Page, error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		return t.read(ctx, tags.KeyRequest{Key: key, History: true}, from)
+		return r.Topic.read(ctx, tags.KeyRequest{Key: key, History: true, Stale: stale}, from)
 	}
+
 	return func(yield func(Page, error) bool) {
-		page, err := read(max(from, 0))
-		for version := page.Version; err == nil; {
-			page.Version, page.Records = version, slices.DeleteFunc(page.Records, func(r *kgo.Record) bool { return r.Offset > version })
-			last := version
-			if len(page.Records) > 0 {
-				last = page.Records[len(page.Records)-1].Offset
-			}
+		page, err := read(max(from, 0), r.Stale)
+		version := page.Version
+
+		for err == nil {
+			last := page.endAt(version)
 			if !yield(page, nil) || last == version {
 				return
 			}
-			if page, err = read(last + 1); err == nil && page.Previous != last {
+
+			// Only the first page may be stale. A replaced leader could lack the rest of the
+			// version that its successor has named, and the history would end too early.
+			page, err = read(last+1, false)
+			if err == nil && page.Previous != last {
 				err = ErrHistoryChanged
 			}
 		}
 		yield(Page{}, err)
 	}
+}
+
+// endAt drops the records after a version. It returns the offset of the last one that is left, or
+// the version if there is none.
+func (p *Page) endAt(version int64) (last int64) {
+	p.Version = version
+	p.Records = slices.DeleteFunc(p.Records, func(r *kgo.Record) bool { return r.Offset > version })
+	if len(p.Records) == 0 {
+		return version
+	}
+	return p.Records[len(p.Records)-1].Offset
 }
 
 func (t *Topic) read(ctx context.Context, query tags.KeyRequest, from int64) (page Page, err error) {

@@ -1,5 +1,7 @@
 package tags
 
+import "time"
+
 // Keyed in a Metadata request asks which topics are keyed. Those have it in the response. It is empty.
 const Keyed uint32 = 10_000
 
@@ -16,6 +18,9 @@ const (
 // MaxListed bounds KeyRequest.Soonest.
 const MaxListed = 10_000
 
+// MaxStaleness bounds a stale read: it sees every write that was acknowledged this long before it.
+const MaxStaleness = time.Second
+
 // KeyRequest asks for the records of a key, or for the pending records of a schedule.
 type KeyRequest struct {
 	Key []byte `json:"key"`
@@ -23,6 +28,9 @@ type KeyRequest struct {
 	History bool `json:"history,omitempty"`
 	// Soonest, if positive, asks for up to that many pending records instead of a key.
 	Soonest int `json:"soonest,omitempty"`
+	// Stale allows a response that lacks the writes of the last MaxStaleness. A broker that does not
+	// know the field responds with all writes, which is valid too.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // KeyResponse describes the records of the response.

@@ -51,6 +51,8 @@ type Index struct {
 	created  time.Time     // the origin of the timeline's clock
 	trimming atomic.Bool   // a trim of expired records is under way
 
+	confirmed atomic.Pointer[confirmation] // the last that a read has got; nil before the first
+
 	// Only Set.expireKeys uses these.
 	storedEnd segment.Offset // where the log ended when the index was created
 	backdated bool           // the timeline has the ages of the records below that

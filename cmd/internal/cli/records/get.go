@@ -26,6 +26,9 @@ produce --expect takes. The exit code is 1 if the key has no record, or a tombst
 --history prints all its records since the last tombstone, oldest first. A compacted topic has
 only the last one.
 
+--stale spares the leader a round trip to its followers. Around a change of leader, the result may
+then lack the writes of the last second, but no earlier one.
+
 -f, --json-values, --decode and --avro-json are those of consume.`
 
 type getOptions struct {
@@ -33,6 +36,7 @@ type getOptions struct {
 	topic, key string
 	schemas    schemacodec.Choice
 	history    bool
+	stale      bool
 	from       int64
 	format     recordFormatter
 	printed    [2]bool // as in consumeOptions
@@ -43,7 +47,7 @@ type getOptions struct {
 func NewGetCmd(a *app.App) *cobra.Command {
 	o, printing := getOptions{app: a}, consumeOptions{app: a}
 	c := a.Declare(app.Traits{Heading: app.WorkWithData, Needs: app.Needs{Topic: "Read"}}, &cobra.Command{
-		Use:   "get TOPIC KEY [--history] [-o OFFSET] [-f FORMAT]",
+		Use:   "get TOPIC KEY [--history] [-o OFFSET] [--stale] [-f FORMAT]",
 		Short: "Print the last record of a key, or its history",
 		Long:  getHelp,
 		Example: `  millrace get accounts alice
@@ -67,8 +71,9 @@ func NewGetCmd(a *app.App) *cobra.Command {
 	})
 	c.Flags().BoolVar(&o.history, "history", false, "print all records of the key, oldest first")
 	c.Flags().Int64VarP(&o.from, "offset", "o", 0, "with --history: begin at this offset")
+	c.Flags().BoolVar(&o.stale, "stale", false, "accept a result that lacks the writes of the last second")
 	c.Flags().StringVar(&o.schemas.Key, "key-schema", "", "encode KEY from JSON with the schema that it was written with: latest, an id, or SUBJECT:VERSION")
-	app.CommandLineOnly(c, "history", "offset", "key-schema")
+	app.CommandLineOnly(c, "history", "offset", "stale", "key-schema")
 	printing.addFormatFlags(c)
 	o.decoding.addFlag(a, c)
 	return c
@@ -93,7 +98,7 @@ func (o *getOptions) run(ctx context.Context) error {
 		if o.history {
 			return o.printHistory(ctx, c, key) // each page has --timeout, since the reader may be slow
 		}
-		r, err := app.Keyed(c, o.topic).Get(limited, key)
+		r, err := o.reader(c).Get(limited, key)
 		if err != nil {
 			return app.ExplainKeyed(limited, c, o.topic, err)
 		}
@@ -102,6 +107,11 @@ func (o *getOptions) run(ctx context.Context) error {
 		}
 		return o.print(limited, r)
 	})
+}
+
+// reader returns the reader for all look-ups of the command.
+func (o *getOptions) reader(c *client.Client) keyed.Reader {
+	return keyed.Reader{Topic: app.Keyed(c, o.topic), Stale: o.stale}
 }
 
 // storedKey returns the bytes to look up. A key with a JSON Schema has one spelling, but another
@@ -117,7 +127,7 @@ func (o *getOptions) storedKey(ctx context.Context, c *client.Client) ([]byte, e
 	}
 
 	exists := func(key []byte) bool {
-		r, _ := app.Keyed(c, o.topic).Get(ctx, key) // the caller's look-up reports an error
+		r, _ := o.reader(c).Get(ctx, key) // the caller's look-up reports an error
 		return r != nil
 	}
 	if bytes.Equal(spelled.Key, typed.Key) || !exists(typed.Key) {
@@ -132,7 +142,7 @@ func (o *getOptions) storedKey(ctx context.Context, c *client.Client) ([]byte, e
 }
 
 func (o *getOptions) printHistory(ctx context.Context, c *client.Client, key []byte) error {
-	for page, err := range app.Keyed(c, o.topic).History(ctx, key, o.from, o.app.Timeout) {
+	for page, err := range o.reader(c).History(ctx, key, o.from, o.app.Timeout) {
 		switch {
 		case errors.Is(err, keyed.ErrHistoryChanged):
 			return app.Advise(err, "what was printed is incomplete")
@@ -187,7 +197,7 @@ func (o *getOptions) hasKeyWith(ctx context.Context, c *client.Client, schema st
 			return false
 		}
 
-		found, _ := app.Keyed(c, o.topic).Get(ctx, wanted.Key)
+		found, _ := o.reader(c).Get(ctx, wanted.Key)
 		if found != nil {
 			return true
 		}

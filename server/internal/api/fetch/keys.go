@@ -53,7 +53,7 @@ func (h *Handler) readKey(ctx context.Context, r *network.Request, client Client
 
 var errNoMemory = apierror.New(kerr.RequestTimedOut, "no memory for the records of a key")
 
-// lookUp puts the records into result, once a majority has confirmed that this broker leads.
+// lookUp puts the records into result, if a majority has confirmed that this broker leads.
 func (h *Handler) lookUp(ctx context.Context, client Client, query tags.KeyRequest, result *fetchResult, memory *admission.ResponseClaim) (found tags.KeyResponse, _ *apierror.Error) {
 	topic, failure := h.keyedTopic(client, query, result.want)
 	if failure != nil {
@@ -63,19 +63,27 @@ func (h *Handler) lookUp(ctx context.Context, client Client, query tags.KeyReque
 	if failure != nil {
 		return found, failure
 	}
+
 	frames, found, err := h.readIndex(ctx, leader, query, result.want.offset)
 	if errors.Is(err, keyindex.ErrTooSlow) && query.Soonest > 1 {
 		return found, apierror.New(kerr.InvalidRequest, err.Error())
-	} else if err != nil {
+	}
+	if err != nil {
 		return found, apierror.New(kerr.LeaderNotAvailable, err.Error())
-	} else if !memory.TryAdd(int64(len(frames))) {
+	}
+	if !memory.TryAdd(int64(len(frames))) {
 		return found, errNoMemory
 	}
-	if failure = routing.Confirm(ctx, leader.Replica, leader.Term); failure == nil {
-		result.open(leader.Replica.Log())
-		result.topic, result.bytes, result.size = topic, frames, int64(len(frames))
+
+	if failure := leader.Confirm(ctx, query.Stale); failure != nil {
+		return found, failure
 	}
-	return found, failure
+
+	result.open(leader.Replica.Log())
+	result.topic = topic
+	result.bytes = frames
+	result.size = int64(len(frames))
+	return found, nil
 }
 
 func (h *Handler) readIndex(ctx context.Context, leader keyindex.Leader, query tags.KeyRequest, from segment.Offset) ([]byte, tags.KeyResponse, error) {

@@ -55,7 +55,8 @@ func keyPage(p *page) error {
 		return err
 	}
 
-	return topic.WithKey(p.ctx, stored, history, from, func(version int64, found []*kgo.Record) error {
+	read := gateway.KeyRead{Key: stored, History: history, From: from}
+	return topic.WithKey(p.ctx, read, func(version int64, found []*kgo.Record) error {
 		if version == protocol.NoVersion {
 			p.add(notice{Tone: neutral, Title: "The topic has no such key", Text: whyAbsent(schema)})
 			return nil

@@ -25,23 +25,34 @@ func (t *Topic) Append(ctx context.Context, expected int64, records []*kgo.Recor
 	return version, err
 }
 
-// WithKey calls use with a key's version and its last record, or with one page of its history from
-// an offset. Their memory counts until use returns.
-func (t *Topic) WithKey(ctx context.Context, key []byte, history bool, from int64, use func(version int64, records []*kgo.Record) error) error {
+// KeyRead says what to read of a key.
+type KeyRead struct {
+	Key []byte
+	// History asks for one page of the key's records, from the offset From on, instead of the last one.
+	History bool
+	From    int64
+	// Stale is [keyed.Reader.Stale].
+	Stale bool
+}
+
+// WithKey calls use with a key's version and its records. Their memory counts until use returns.
+func (t *Topic) WithKey(ctx context.Context, read KeyRead, use func(version int64, records []*kgo.Record) error) error {
 	return t.keyedCall(ctx, func(ctx context.Context, via *keyedTransport) error {
-		topic := keyed.NewTopic(via, t.Name())
-		if history {
-			for page, err := range topic.History(ctx, key, from, leaderTimeout) {
+		reader := keyed.Reader{Topic: keyed.NewTopic(via, t.Name()), Stale: read.Stale}
+		if read.History {
+			for page, err := range reader.History(ctx, read.Key, read.From, leaderTimeout) {
 				if err != nil {
 					return err
 				}
 				return use(page.Version, page.Records)
 			}
 		}
-		last, err := topic.Get(ctx, key)
+
+		last, err := reader.Get(ctx, read.Key)
 		if err != nil {
 			return err
-		} else if last == nil {
+		}
+		if last == nil {
 			return use(protocol.NoVersion, nil)
 		}
 		return use(last.Offset, []*kgo.Record{last})

@@ -84,7 +84,7 @@ func TestReadsByKeyShareTheMemory(t *testing.T) {
 			return response, nil
 		})
 		read := func(meanwhile func() error) error {
-			return topic.WithKey(t.Context(), nil, false, 0, func(int64, []*kgo.Record) error { return meanwhile() })
+			return topic.WithKey(t.Context(), KeyRead{}, func(int64, []*kgo.Record) error { return meanwhile() })
 		}
 		alone := func() error { return read(func() error { return nil }) }
 		if second, later := read(alone), alone(); !errors.Is(second, errNoReadMemory) || later != nil {

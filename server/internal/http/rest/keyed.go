@@ -26,6 +26,7 @@ var keyParameters = []parameter{
 	{name: "history", kind: "boolean", doc: "With true, the key's records since its last tombstone, oldest first."},
 	{name: "from", kind: "int64", doc: "The offset at which the history begins."},
 	{name: "limit", kind: "integer", doc: "The most records of the history. A page also ends after 1,000 records or 1 MiB."},
+	{name: "stale", kind: "boolean", doc: "With true the read is faster, and around a change of leader may lack the writes of the last second."},
 	valuesParameter, decodeParameter, avroJSONParameter,
 }
 
@@ -45,34 +46,57 @@ func (w *write) send() (map[*kgo.Record]*gateway.Error, error) {
 	return nil, err
 }
 
-// history returns whether a read asks for one, and from which offset.
-func (c *call) history() (wanted bool, from int64, err error) {
-	if wanted, err = strconv.ParseBool(c.query.Get("history")); err != nil && c.query.Has("history") {
-		return false, 0, web.Invalid("history is %.40q, want true or false", c.query.Get("history"))
-	} else if !wanted && (c.query.Has("from") || c.query.Has("limit")) {
-		return false, 0, web.Invalid("from and limit need history=true")
-	} else if from, err = strconv.ParseInt(cmp.Or(c.query.Get("from"), "0"), 10, 64); err != nil || from < 0 {
-		return false, 0, web.Invalid("from is %.40q, want an offset", c.query.Get("from"))
+// boolean returns a parameter that is false unless it is given.
+func (c *call) boolean(name string) (bool, error) {
+	if !c.query.Has(name) {
+		return false, nil
 	}
-	return wanted, from, nil
+
+	value, err := strconv.ParseBool(c.query.Get(name))
+	if err != nil {
+		return false, web.Invalid("%s is %.40q, want true or false", name, c.query.Get(name))
+	}
+	return value, nil
+}
+
+// keyRead returns what the query asks for, without the key.
+func (c *call) keyRead() (none gateway.KeyRead, _ error) {
+	stale, err := c.boolean("stale")
+	if err != nil {
+		return none, err
+	}
+
+	history, err := c.boolean("history")
+	if err != nil {
+		return none, err
+	}
+	if !history && (c.query.Has("from") || c.query.Has("limit")) {
+		return none, web.Invalid("from and limit need history=true")
+	}
+
+	from, err := strconv.ParseInt(cmp.Or(c.query.Get("from"), "0"), 10, 64)
+	if err != nil || from < 0 {
+		return none, web.Invalid("from is %.40q, want an offset", c.query.Get("from"))
+	}
+	return gateway.KeyRead{History: history, From: from, Stale: stale}, nil
 }
 
 func getKey(c *call) error {
 	topic, err := c.Open(acl.Read, c.R.PathValue("topic"))
 	key, noKey := c.required("key")
-	history, from, badHistory := c.history()
+	wanted, badRead := c.keyRead()
 	limit, badLimit := c.number("limit", defaultLimit, 1, math.MaxInt32)
 	r, badDecode := c.newRead()
-	if err := cmp.Or(err, noKey, badHistory, badLimit, badDecode); err != nil {
+	if err := cmp.Or(err, noKey, badRead, badLimit, badDecode); err != nil {
 		return err
 	}
 
-	stored, err := c.StoredKey(topic, key, c.query.Get("key_schema"), c.avroJSON())
+	wanted.Key, err = c.StoredKey(topic, key, c.query.Get("key_schema"), c.avroJSON())
 	if err != nil {
 		return err
 	}
 
-	err = topic.WithKey(c.R.Context(), stored, history, from, func(version int64, records []*kgo.Record) error {
+	err = topic.WithKey(c.R.Context(), wanted, func(version int64, records []*kgo.Record) error {
 		c.W.Header().Set(versionHeader, strconv.FormatInt(version, 10))
 		if version == protocol.NoVersion {
 			return web.Errorf(http.StatusNotFound, "topic %q has no key %.100q", topic.Name(), key).WithHint(c.whyAbsent())
@@ -82,7 +106,10 @@ func getKey(c *call) error {
 		for _, record := range records {
 			if err := r.appendRecord(record); err != nil {
 				return err
-			} else if last = record.Offset; r.count == int64(limit) || r.out.Len() >= pageBytes {
+			}
+
+			last = record.Offset
+			if r.count == int64(limit) || r.out.Len() >= pageBytes {
 				break
 			}
 		}
