@@ -104,6 +104,9 @@ type GroupConfig struct {
 	// committed is set if all of them are already committed. stored is called after raft has
 	// handled them. After a rejection the leader waits for a GroupUp. May be nil.
 	Admit func(entries []*raft.Log, committed bool) (stored func(), ok bool)
+	// AdmitLeader is called before the first entries that this replica takes in a term, with their
+	// sender. It may block until ctx ends. After an error the entries are rejected. May be nil.
+	AdmitLeader func(ctx context.Context, leader metadata.NodeID) error
 	// AwaitSync returns nil once this replica's own entries up to an index are durable. It is for a
 	// log store whose StoreLogs returns before that while it leads; see
 	// docs/internals/transport.md#the-leaders-sync. May be nil.
@@ -219,6 +222,8 @@ type GroupTransport struct {
 	leader atomic.Pointer[raft.ServerID]
 	bound  atomic.Pointer[Instance]
 	work   sync.WaitGroup // goroutines of this transport
+
+	admittedTerm atomic.Uint64 // the last whose leader has passed GroupConfig.AdmitLeader
 
 	confirming confirming
 	clock      groupClock

@@ -144,6 +144,9 @@ func (g *GroupTransport) receiveAppend(ctx context.Context, sender raft.ServerID
 		g.config.Logger.Warn("entries refused", "raft_group", g.config.Group.String(), "from", string(sender), "err", err)
 		return nil, &RemoteError{Code: CodeBadEntries, Message: err.Error()}
 	}
+	if err := g.admitLeader(ctx, sender, args); err != nil {
+		return nil, err
+	}
 	if g.config.Admit != nil && len(args.Entries) > 0 {
 		last, _ := lastEntry(args)
 		stored, ok := g.config.Admit(args.Entries, last <= args.LeaderCommitIndex)

@@ -114,6 +114,7 @@ func (h *Host) replicaConfig() replica.Config {
 		OnRestart:     h.Leaders.TellPeers,
 		OnReclaimable: func(p *replica.Replica) { h.Retention.Reclaim(p) },
 		WritesEnded:   func(topic segment.TopicID) bool { return h.Meta.View().WritesEnded(topic) },
+		SharesView:    h.Meta.SharesView,
 		ReportedLost: func(group transport.GroupID, id raft.ServerID) bool {
 			return h.States.ReportsLost(h.context, group, id)
 		},

@@ -168,6 +168,9 @@ func (c *Controller) advance(ctx context.Context, a datadir.Assignment) {
 		p.CommitConfiguration()
 		return // a configuration change is in flight
 	}
+	if a.Topic.Fenced() {
+		return // its deletion has counted the voters that lack the fence
+	}
 	target := a.Topic.Partitions[a.Partition]
 	if target.Recovery != nil && p.ReplacedBy(target) {
 		return // the target replicas form another group; the reconciler stops this replica

@@ -36,6 +36,14 @@ func (m *Group) AwaitApplied(ctx context.Context, index uint64) {
 	calls.Wait()
 }
 
+// SharesView reports whether another node confirms, before ctx ends, that it has applied all of this
+// node's current view. It needs metadata.SecurityLevel.
+func (m *Group) SharesView(ctx context.Context, node metadata.NodeID) bool {
+	body := binary.BigEndian.AppendUint64(nil, m.View().Index())
+	_, err := m.config.Mux.Call(ctx, node, transport.Control, transport.MethodApplied, body)
+	return err == nil
+}
+
 // serveApplied responds, with no body, once this node has applied the index (u64) of the request.
 func (m *Group) serveApplied(ctx context.Context, body []byte) ([]byte, error) {
 	if len(body) != 8 {

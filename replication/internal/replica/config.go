@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -49,6 +50,9 @@ type Config struct {
 	ReportedLost func(transport.GroupID, raft.ServerID) bool
 	// WritesEnded is metadata.View.WritesEnded of the node's current view. It is optional.
 	WritesEnded func(segment.TopicID) bool
+	// SharesView reports whether another node confirms, before ctx ends, that it has applied all of this
+	// node's current view. It is required with WritesEnded.
+	SharesView func(context.Context, metadata.NodeID) bool
 
 	// OnRoleChange is called when leadership or the in-sync set may have changed.
 	OnRoleChange func(*Replica)

@@ -1,12 +1,19 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/millrace/millrace/internal/timeutil"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/planted"
 )
+
+// admitPause is the time between two questions to a leader that may lack the fence.
+const admitPause = 100 * time.Millisecond
 
 // ErrFenced means that the batch was not appended, since its topic is being deleted. A retry succeeds
 // if the deletion is given up.
@@ -19,8 +26,35 @@ var errFencedInFlight = fmt.Errorf("%w: the deletion of the topic has begun", Er
 // fencedOut reports whether a deletion keeps a batch from being acknowledged. Markers pass, since the
 // archive waits for open transactions to end.
 func (p *Replica) fencedOut(h segment.Header) bool {
-	if p.config.WritesEnded == nil || h.Attributes.Control() || planted.NoDeletionFence {
+	return !h.Attributes.Control() && p.writesEnded()
+}
+
+// writesEnded reports whether this node knows that the topic is fenced or deleted.
+func (p *Replica) writesEnded() bool {
+	if p.config.WritesEnded == nil || planted.NoDeletionFence {
 		return false
 	}
 	return p.config.WritesEnded(p.config.Group.Topic)
+}
+
+// admitLeader returns once this replica may take the entries of a new leader: at once without a fence,
+// and otherwise when that leader has the fence too, or the fence is lifted. A leader that is cut off
+// from the metadata would acknowledge records behind the archive's last point.
+func (p *Replica) admitLeader(ctx context.Context, leader metadata.NodeID) error {
+	for p.writesEnded() {
+		if p.sharesView(ctx, leader) {
+			return nil
+		}
+		if !timeutil.Sleep(ctx, admitPause) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// sharesView asks a node once whether it has all of this node's metadata.
+func (p *Replica) sharesView(ctx context.Context, node metadata.NodeID) bool {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return p.config.SharesView(ctx, node)
 }

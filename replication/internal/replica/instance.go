@@ -351,7 +351,7 @@ func (p *Replica) newTransport(l *log.Log, clock *timeouts.Group, roleChanged fu
 		OnCommitted: l.NoteCommitted, OnInSync: func() { p.config.OnRoleChange(p) },
 		OnLoss: p.proposeBarrier, OnRole: roleChanged,
 
-		Admit: p.admitEntries, AwaitSync: l.AwaitSync,
+		Admit: p.admitEntries, AdmitLeader: p.admitLeader, AwaitSync: l.AwaitSync,
 		Belongs: func(id raft.ServerID) bool { return slices.Contains(raftutil.ServerIDs(p.Assignment()), id) },
 	})
 }
