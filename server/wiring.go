@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/admission"
@@ -164,6 +165,9 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) monito
 		Logins:        b.logins.Counts,
 		RequestMemory: memory.InUse, Throttled: b.api.Quotas().Throttled(),
 		Links: b.host.Links, Limits: b.api.Limits,
+		Warnings: func() []tags.Warning {
+			return slices.Concat(b.keys.Load().Warnings(), b.archiver.StopWarnings(), b.archiver.Warnings())
+		},
 		KeyedMemory: b.keys.Load().Memory, Schedules: b.scheduler.Statuses,
 		MinInSync: func(t *metadata.Topic, needed int) int {
 			return configs.EffectiveMinInSync(live.Topic(t).MinInSync, needed)

@@ -58,6 +58,8 @@ type Config struct {
 	Transactions func() transactions.Stats
 	// Limits returns how much is used of the limits that all clients share.
 	Limits func() []tags.Limit
+	// Warnings returns this broker's warnings about the archive and the key indexes; may be nil.
+	Warnings func() []tags.Warning
 	// Throttled yields the sum of the throttle times of each kind of client quota.
 	Throttled iter.Seq2[string, time.Duration]
 	// Audit is nil if the audit is off.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 )
@@ -77,6 +78,30 @@ type Health struct {
 	DisksFull []int32 `json:"disks_full,omitempty"`
 	// LimitsReached are the settings at whose limit this broker rejects what is new.
 	LimitsReached []string `json:"limits_reached,omitempty"`
+	// TieredUnreadable says that this broker cannot read tiered records that have left the disks.
+	TieredUnreadable bool `json:"tiered_unreadable,omitempty"`
+	// KeyIndexUnavailable says that a key index of this broker has not loaded.
+	KeyIndexUnavailable bool `json:"key_index_unavailable,omitempty"`
+}
+
+// addWarnings notes those of the broker's warnings that make `millrace cluster health` fail.
+func (h *Health) addWarnings(warnings []tags.Warning) {
+	for _, w := range warnings {
+		switch {
+		case w.Name == tags.ArchiveWarning && w.Failure:
+			h.TieredUnreadable = true
+		case w.Name == tags.KeyIndexWarning:
+			h.KeyIndexUnavailable = true
+		}
+	}
+}
+
+// hasNoFault reports whether there is a controller, and no other field reports a fault.
+func (h *Health) hasNoFault() bool {
+	partitionsWell := h.Leaderless == 0 && h.UnderReplicated == 0
+	brokersWell := len(h.BrokersDown) == 0 && len(h.DisksFull) == 0
+	servesAll := len(h.LimitsReached) == 0 && !h.TieredUnreadable && !h.KeyIndexUnavailable
+	return h.Controller >= 0 && partitionsWell && brokersWell && servesAll
 }
 
 // healthz shows the cluster as this broker sees it. The status is 200 even if the cluster is not
@@ -109,7 +134,11 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
 			h.LimitsReached = append(h.LimitsReached, l.Key)
 		}
 	}
-	h.Healthy = h.Controller >= 0 && h.Leaderless == 0 && h.UnderReplicated == 0 && len(h.BrokersDown)+len(h.DisksFull)+len(h.LimitsReached) == 0
+	if s.config.Warnings != nil {
+		h.addWarnings(s.config.Warnings())
+	}
+
+	h.Healthy = h.hasNoFault()
 	writeJSON(w, http.StatusOK, h)
 }
 
