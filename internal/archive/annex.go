@@ -6,12 +6,16 @@ import (
 	"io"
 )
 
-// annex is a second JSON value in a state's document. A reader of 0.3.0 rejects an unknown field, but
+// annex is a second JSON value in the document of a state or a root. A reader of 0.3.0 rejects an unknown field, but
 // stops after the first value. So the annex has only what a restore can do without, and its own
 // unknown fields are ignored.
 type annex struct {
+	// These are a state's.
 	Topics  map[string]topicAnnex `json:"topics,omitempty"`
 	LeftOut map[string]Omission   `json:"left_out,omitempty"`
+
+	// CompleteDeletions is a root's, and has the IDs of topics.
+	CompleteDeletions map[string]bool `json:"complete_deletions,omitempty"`
 }
 
 type topicAnnex struct {
@@ -45,23 +49,38 @@ func (t Topic) HasLayout() bool { return t.Replicas > 0 }
 // Digest tells states apart, also by their annexes.
 func (s State) Digest() string { return Digest([]any{s, s.annex()}) }
 
-// marshal returns the JSON of a document, and after that of a state its annex.
+func (r Root) annex() annex {
+	a := annex{CompleteDeletions: map[string]bool{}}
+	for _, d := range r.Deleted {
+		if d.Complete {
+			a.CompleteDeletions[d.ID] = true
+		}
+	}
+	return a
+}
+
+// marshal returns the JSON of a document, and after it the annex, if its kind has one.
 func marshal(document any) ([]byte, error) {
 	body, err := json.Marshal(document)
 	if err != nil {
 		return nil, err
 	}
-	state, isState := document.(State)
-	if !isState {
+	annexed, hasAnnex := document.(interface{ annex() annex })
+	if !hasAnnex {
 		return body, nil
 	}
 
-	rest, err := json.Marshal(state.annex())
+	rest, err := json.Marshal(annexed.annex())
 	return append(body, rest...), err
 }
 
-// readAnnex fills in a state from what follows it in its document.
-func (s *State) readAnnex(d *json.Decoder) error {
+// readAnnex fills in a document from what follows it, if its kind has an annex.
+func readAnnex(d *json.Decoder, document any) error {
+	annexed, hasAnnex := document.(interface{ setAnnex(annex) })
+	if !hasAnnex {
+		return nil
+	}
+
 	var text json.RawMessage
 	err := d.Decode(&text)
 	if errors.Is(err, io.EOF) {
@@ -76,12 +95,22 @@ func (s *State) readAnnex(d *json.Decoder) error {
 	if err := json.Unmarshal(text, &a); err != nil {
 		return err
 	}
+	annexed.setAnnex(a)
+	return nil
+}
 
+func (s *State) setAnnex(a annex) {
 	s.LeftOut = a.LeftOut
 	for i := range s.Topics {
 		t := &s.Topics[i]
 		t.Replicas = a.Topics[t.Name].Replicas
 		t.Own = a.Topics[t.Name].Own
 	}
-	return nil
+}
+
+func (r *Root) setAnnex(a annex) {
+	for i := range r.Deleted {
+		d := &r.Deleted[i]
+		d.Complete = a.CompleteDeletions[d.ID]
+	}
 }

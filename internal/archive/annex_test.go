@@ -31,3 +31,21 @@ func TestAnnexIsHiddenFromOlderReaders(t *testing.T) {
 		t.Errorf("0.3.0 reads %+v, %v; want %+v", seen, err, plain)
 	}
 }
+
+func TestARootsAnnexHasTheCompleteDeletions(t *testing.T) {
+	plain := Root{Deleted: []Deleted{{Name: Name{ID: "whole"}}, {Name: Name{ID: "cut"}}}}
+	root := Root{Deleted: []Deleted{{Name: Name{ID: "whole"}, Complete: true}, {Name: Name{ID: "cut"}}}}
+	document := got(encode(root))
+
+	var read Root
+	if err := decode(document, &read); err != nil || !reflect.DeepEqual(read, root) {
+		t.Errorf("read %+v, %v; want %+v", read, err, root)
+	}
+
+	older := json.NewDecoder(bytes.NewReader(document[8 : len(document)-4]))
+	older.DisallowUnknownFields()
+	var seen Root
+	if err := older.Decode(&seen); err != nil || !reflect.DeepEqual(seen, plain) {
+		t.Errorf("0.3.0 reads %+v, %v; want %+v", seen, err, plain)
+	}
+}

@@ -130,6 +130,9 @@ type Deleted struct {
 	Time  time.Time `json:"time"`
 	// Noticed is the time of the next point.
 	Noticed time.Time `json:"noticed"`
+	// Complete says that the writes had ended before Point, which so has every acknowledged record. It
+	// is stored in the annex.
+	Complete bool `json:"-"`
 }
 
 // Partition is an archived log. Its pages, and then packs, cover its offsets without a gap.
@@ -312,8 +315,5 @@ func decode(data []byte, v any) error {
 		return fmt.Errorf("%v: %w", err, ErrNewer)
 	}
 
-	if state, isState := v.(*State); isState {
-		return state.readAnnex(d)
-	}
-	return nil
+	return readAnnex(d, v)
 }

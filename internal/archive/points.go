@@ -108,6 +108,21 @@ func (p Point) Other(ctx context.Context, number int64) (Point, error) {
 	return p.load(ctx, entries[i])
 }
 
+// NewestDeletions returns the deleted topics in the newest point of the same cluster.
+func (p Point) NewestDeletions(ctx context.Context) ([]Deleted, error) {
+	entries, err := p.entriesToNewest(ctx)
+	if err != nil || len(entries) == 0 {
+		return nil, err
+	}
+
+	newest, err := p.load(ctx, entries[len(entries)-1])
+	if err != nil {
+		return nil, err
+	}
+	root, err := newest.Root(ctx)
+	return root.Deleted, err
+}
+
 // Snapshot is the content of a point.
 type Snapshot struct {
 	Point
@@ -118,6 +133,8 @@ type Snapshot struct {
 	// LostSchemas is the same for the schemas.
 	LostSchemas error
 	Deleted     []Deleted
+	// Continuous says that brokers have written the point, and not a backup.
+	Continuous bool
 
 	packs []Ref
 }
@@ -207,7 +224,7 @@ func (p Point) Read(ctx context.Context) (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Snapshot{Point: p, Deleted: root.Deleted, packs: root.Packs}
+	s := &Snapshot{Point: p, Deleted: root.Deleted, Continuous: len(root.Topics) > 0, packs: root.Packs}
 
 	s.LostGroups, err = p.optionalDocument(ctx, root.Offsets, &s.Groups)
 	if err != nil {

@@ -82,19 +82,46 @@ func (p *planner) explainCreatedAgain(ctx context.Context, names []string, at ti
 		records += span.End - span.Start
 	}
 
-	content := "it is empty"
-	steps := []string{"stop its clients"}
+	words := wordsForOne
+	if len(names) > 1 {
+		words = wordsForSeveral
+	}
+
+	content := words.empty
+	steps := []string{words.stop}
 	if records > 0 {
-		content = "it has " + countOf(records, "record")
+		content = words.has + " " + countOf(records, "record")
 		steps = append(steps, "keep the new records with: millrace backup DIRECTORY --topics "+strings.Join(names, ","))
 	}
 	atFlag := "--at " + at.Format(time.RFC3339Nano)
 	steps = append(steps, "run: millrace topic delete "+strings.Join(names, " "), "repeat this command with "+atFlag)
 
-	return transfer.Problemf("the target already has %s, which was created again after a deletion, as by a client or an earlier restore; "+
-		"%s, and nothing was changed", transfer.Some(names), content).
-		Advise(fmt.Sprintf("to replace it: %s. Or restore the deleted one beside it with --topics %s %s --as OTHER", numbered(steps), names[0], atFlag))
+	return transfer.Problemf("the target already has %s, which %s created again after a deletion, as by a client or an earlier restore; "+
+		"%s, and nothing was changed", transfer.Some(names), words.was, content).
+		Advise(fmt.Sprintf("%s: %s. Or %s --topics %s %s --as OTHER", words.replace, numbered(steps), words.beside, names[0], atFlag))
 }
+
+// createdAgainWords are the parts of explainCreatedAgain's error that depend on the number of topics.
+type createdAgainWords struct{ was, empty, has, stop, replace, beside string }
+
+var (
+	wordsForOne = createdAgainWords{
+		was:     "was",
+		empty:   "it is empty",
+		has:     "it has",
+		stop:    "stop its clients",
+		replace: "to replace it",
+		beside:  "restore the deleted one beside it with",
+	}
+	wordsForSeveral = createdAgainWords{
+		was:     "were",
+		empty:   "they are empty",
+		has:     "together they have",
+		stop:    "stop their clients",
+		replace: "to replace them",
+		beside:  "restore the deleted ones beside them, one at a time, as with",
+	}
+)
 
 func countOf(n int64, noun string) string {
 	if n == 1 {

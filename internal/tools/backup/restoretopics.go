@@ -54,6 +54,7 @@ func (p *planner) planTopics(ctx context.Context) error {
 		}
 	}
 
+	p.noteLastRecords(ctx, choice.planned)
 	p.noteLacking(choice.planned)
 	p.noteUnusedExcludes()
 	p.noteEffectOfSince()
