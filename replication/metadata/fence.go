@@ -1,7 +1,10 @@
 package metadata
 
 import (
+	"encoding/json"
 	"maps"
+	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/segment"
 )
@@ -11,15 +14,64 @@ import (
 // see or set. Release 0.3.0 stores it without reading it.
 const (
 	fenceKey = "millrace.deletion.fence"
-	// sealedFence is the value of a fence that is never lifted. Any other value is a unique token.
-	sealedFence = "sealed"
+	// sealPrefix begins the value of a sealed fence, and the brokers' Starts follow as JSON. Any other
+	// value is a unique token.
+	sealPrefix = "sealed "
 )
+
+// fencesSuffix follows the release in the registered version of a broker that obeys fences. The level
+// cannot tell, since 0.3.0 has the same. Earlier releases take the suffix for a part of the release.
+const fencesSuffix = "+fences"
+
+// CurrentVersion returns the text for [RegisterBroker.Version] of a release with all that this build
+// supports.
+func CurrentVersion(release string) string { return JoinVersion(release+fencesSuffix, NewestLevel) }
+
+// ObeysFences reports whether the broker was last started with a release that ends a fenced topic's writes.
+func (b *Broker) ObeysFences() bool { return strings.Contains(b.Version, fencesSuffix+levelsSuffix) }
+
+// Starts has the [Broker.Start] of each broker at one time, or 0 for one that ignores fences.
+type Starts map[NodeID]uint64
+
+// Starts returns those of the registered brokers.
+func (v *View) Starts() Starts {
+	starts := Starts{}
+	for b := range v.Brokers() {
+		starts[b.Node] = 0
+		if b.ObeysFences() {
+			starts[b.Node] = b.Start
+		}
+	}
+	return starts
+}
+
+// FindIgnoringFences returns a broker that may have ignored fences since an earlier view, if there is
+// one. A broker registers before it runs a replica, so none is missed. certain is false for one that has
+// started several times, since neither view has the release in between.
+func (v *View) FindIgnoringFences(since Starts) (_ NodeID, certain, found bool) {
+	now := v.Starts()
+
+	for _, starts := range []Starts{since, now} {
+		for _, node := range slices.Sorted(maps.Keys(starts)) {
+			if starts[node] == 0 {
+				return node, true, true
+			}
+		}
+	}
+
+	for _, node := range slices.Sorted(maps.Keys(since)) {
+		if now[node] > since[node]+1 {
+			return node, false, true
+		}
+	}
+	return 0, false, false
+}
 
 // Fenced reports whether a deletion has ended the topic's writes.
 func (t *Topic) Fenced() bool { return t.Configs[fenceKey] != "" }
 
 // Sealed reports whether the topic is fenced, and its deletion can no longer be given up.
-func (t *Topic) Sealed() bool { return t.Configs[fenceKey] == sealedFence }
+func (t *Topic) Sealed() bool { return strings.HasPrefix(t.Configs[fenceKey], sealPrefix) }
 
 // ConfigsWithoutFence returns a copy of the configurations that clients have set.
 func (t *Topic) ConfigsWithoutFence() map[string]string {
@@ -37,10 +89,20 @@ func (t *Topic) Fence(token string) Command {
 	return &ReplaceConfigs{Topic: t.ID, Seen: t.Configs, Configs: configs}
 }
 
-// Seal returns the command that seals the topic's fence.
-func (t *Topic) Seal() Command { return t.Fence(sealedFence) }
+// Seal returns the command that seals the topic's fence, given the brokers' starts from before the fence.
+func (t *Topic) Seal(starts Starts) Command {
+	text, _ := json.Marshal(starts) // numbers cannot fail
+	return t.Fence(sealPrefix + string(text))
+}
 
-// LiftFence returns the command that lets the topic take writes again. t must not be sealed.
+// SealedStarts returns what was given to [Topic.Seal]. t must be sealed.
+func (t *Topic) SealedStarts() (starts Starts) {
+	text := strings.TrimPrefix(t.Configs[fenceKey], sealPrefix)
+	_ = json.Unmarshal([]byte(text), &starts) // Seal has written it
+	return starts
+}
+
+// LiftFence returns the command that lets the topic take writes again.
 func (t *Topic) LiftFence() Command {
 	return &ReplaceConfigs{Topic: t.ID, Seen: t.Configs, Configs: t.ConfigsWithoutFence()}
 }

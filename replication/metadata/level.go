@@ -166,8 +166,8 @@ func JoinVersion(release string, highest Level) string {
 	return fmt.Sprintf("%s%s%d", release, levelsSuffix, highest)
 }
 
-// SplitVersion is the inverse of [JoinVersion]. A version that names no levels supports only
-// [BaseLevel].
+// SplitVersion is the inverse of [JoinVersion] and [CurrentVersion]. A version that names no levels
+// supports only [BaseLevel].
 func SplitVersion(version string) (release string, highest Level) {
 	i := strings.LastIndex(version, levelsSuffix)
 	if i < 0 {
@@ -177,7 +177,7 @@ func SplitVersion(version string) (release string, highest Level) {
 	if err != nil || Level(n) < BaseLevel {
 		return version, BaseLevel
 	}
-	return version[:i], Level(n)
+	return strings.TrimSuffix(version[:i], fencesSuffix), Level(n)
 }
 
 // Level returns the level in force: every broker has confirmed it, so its features may be used.

@@ -173,6 +173,7 @@ func TestSplitVersion(t *testing.T) {
 		{"v0.1.0", "v0.1.0", 1},
 		{JoinVersion("v0.2.0", 2), "v0.2.0", 2},
 		{JoinVersion("", 17), "", 17},
+		{CurrentVersion("v0.4.0"), "v0.4.0", NewestLevel},
 		{JoinVersion("a levels=1-9", 2), "a levels=1-9", 2},
 		{"a levels=1-0", "a levels=1-0", 1},
 		{"a levels=1-2x", "a levels=1-2x", 1},

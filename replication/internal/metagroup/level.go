@@ -34,7 +34,7 @@ import (
 func announcedVersion(version string) string {
 	release, highest := metadata.SplitVersion(version)
 	if release == version {
-		highest = metadata.NewestLevel
+		return metadata.CurrentVersion(release)
 	}
 	return metadata.JoinVersion(release, min(highest, metadata.NewestLevel))
 }

@@ -34,16 +34,20 @@ type Admin struct {
 // NewAdmin returns an Admin that must be attached before it gets a request.
 func NewAdmin(a *Archiver) *Admin { return &Admin{archiver: a} }
 
-// Attach registers the RPCs, after the Archiver's own Attach. lastTerm returns a topic's
+// Attach registers the RPCs, between the Archiver's own Attach and its Run. lastTerm returns a topic's
 // metadata.DeleteTopic.LastTerm.
 func (a *Admin) Attach(lastTerm func(*metadata.Topic) uint64) {
 	b := a.archiver.broker
-	a.peers = newPeers(b, a.archiver.monitor.controller)
+	a.peers = newPeers(b)
+	completed := newCompletedDeletions(a.peers)
+	a.archiver.controller.completed = completed
+
 	a.deleter = &deleter{
-		broker:   b,
-		peers:    a.peers,
-		progress: relay.Register(b.Relay, "archive-progress", a.archiver.controller.serveProgress),
-		lastTerm: lastTerm,
+		broker:    b,
+		peers:     a.peers,
+		progress:  relay.Register(b.Relay, "archive-progress", a.archiver.controller.serveProgress),
+		lastTerm:  lastTerm,
+		completed: completed,
 	}
 }
 
@@ -59,7 +63,7 @@ func (a *Admin) Run() {
 // published yet.
 func (a *Admin) Ask(ctx context.Context, r Request) (*tags.ArchiveStatus, error) {
 	if a.archiver.expected() {
-		return a.archiver.Ask(ctx, r)
+		return a.askWithURL(ctx, r)
 	}
 
 	status := a.archiver.monitor.status()
@@ -80,6 +84,15 @@ func (a *Admin) Ask(ctx context.Context, r Request) (*tags.ArchiveStatus, error)
 		return nil, errors.New("the archive has not begun, so there is nothing to adopt; start all brokers with --archive")
 	}
 	return status, nil
+}
+
+// askWithURL is Archiver.Ask. On a broker without --archive, the status has the URL of another.
+func (a *Admin) askWithURL(ctx context.Context, r Request) (*tags.ArchiveStatus, error) {
+	status, err := a.archiver.Ask(ctx, r)
+	if status != nil && status.URL == "" {
+		status.URL = a.peers.findURL(ctx)
+	}
+	return status, err
 }
 
 // Protects reports whether a topic must be deleted by DeleteTopics.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -138,8 +139,9 @@ func (c *controller) describeAdoption(view *metadata.View, found archive.Point) 
 	deletedAfter := time.Now().Add(c.settings().Keep).UTC()
 	return fmt.Sprintf("replace what %s has by what the disks have, except for tiered records that have left the disks; "+
 		"this cluster is at point %d, and the store at %d; records and topics that only the store has are deleted after %s, "+
-		"and until then come back with: millrace restore URL --at %s --topics NAME --as OTHER",
-		c.store, view.Archive().Point, found.Number, deletedAfter.Format(time.RFC3339), found.Time.Format(time.RFC3339Nano))
+		"and until then come back with: millrace restore '%s' --cluster=%s --at %s --topics NAME --as OTHER",
+		c.store, view.Archive().Point, found.Number, deletedAfter.Format(time.RFC3339),
+		store.URL(c.store), c.Host.ClusterID(), found.Time.Format(time.RFC3339Nano))
 }
 
 // orderReplacement makes the next round replace all of a root that the cluster has too, since

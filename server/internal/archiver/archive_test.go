@@ -277,7 +277,7 @@ func TestRolledBackLogKeepsItsNewRecords(t *testing.T) {
 	r.must(r.StopAll())
 	r = startRig(t, old, r.store, 1)
 	r.produce("x y z")
-	r.mentions(got(ops.AdoptArchive(r.ctx(), r.client.Kgo(), false)).Adoption, "millrace restore URL --at")
+	r.mentions(got(ops.AdoptArchive(r.ctx(), r.client.Kgo(), false)).Adoption, "millrace restore '"+store.URL(r.store)+"' --cluster="+r.status().Cluster+" --at")
 	r.offload()
 	r.equal(r.restored(), "0x 1y 2z")
 	r.equal(r.read(), "0x 1y 2z")

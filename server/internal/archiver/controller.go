@@ -27,12 +27,13 @@ const (
 // controller runs the rounds while this broker leads the metadata group.
 type controller struct {
 	*broker
-	catalog *catalog
-	clock   func() (time.Time, bool)
-	offsets relay.Service[bool, []offsetsShard]
-	uploads relay.Service[uploadRequest, uploadResponse]
-	wake    chan struct{}
-	lost    atomic.Pointer[[]archive.Loss] // from a sweep, for the next round
+	catalog   *catalog
+	clock     func() (time.Time, bool)
+	offsets   relay.Service[bool, []offsetsShard]
+	uploads   relay.Service[uploadRequest, uploadResponse]
+	completed *completedDeletions // set by Admin.Attach
+	wake      chan struct{}
+	lost      atomic.Pointer[[]archive.Loss] // from a sweep, for the next round
 
 	turn         chan struct{} // a semaphore of one for rounds and adoptions, which guards the next five
 	pending      *offsets

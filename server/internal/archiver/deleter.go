@@ -37,18 +37,20 @@ type Deletion struct {
 }
 
 // deleter deletes archived topics: it fences them, waits for a point, and seals and deletes them or
-// lifts their fences. See docs/internals/archive.md#deleting-a-topic; progress.go has the decisions.
+// lifts their fences. See docs/internals/archive.md#deleting-a-topic; progress.go and fences.go decide.
 type deleter struct {
 	*broker
-	peers    *peers
-	progress relay.Service[progressRequest, []progress]
-	lastTerm func(*metadata.Topic) uint64
+	peers     *peers
+	progress  relay.Service[progressRequest, []progress]
+	lastTerm  func(*metadata.Topic) uint64
+	completed *completedDeletions
 }
 
 // target is one topic of a request.
 type target struct {
 	// topic has the fence on which this deletion relies, once it is fenced.
 	topic    *metadata.Topic
+	before   metadata.Starts // from before the fence
 	progress progress
 	since    time.Time // when progress reached its stage
 	err      error
@@ -57,6 +59,7 @@ type target struct {
 // deleteAll deletes topics, and returns their results in the same order.
 func (d *deleter) deleteAll(ctx context.Context, topics []*metadata.Topic, accepted tags.Loss) []Deletion {
 	defer d.peers.announce(topics)()
+	d.completed.forgetOld()
 
 	// The wait ends early enough for the client to get the response within its timeout.
 	deadline, _ := ctx.Deadline()
@@ -64,12 +67,14 @@ func (d *deleter) deleteAll(ctx context.Context, topics []*metadata.Topic, accep
 	waiting, cancel := d.bounded(ctx, left-min(left/10, time.Second))
 	defer cancel()
 
+	view := d.view()
+	starts := view.Starts()
 	var targets []*target
 	for _, t := range topics {
-		targets = append(targets, &target{topic: t})
+		targets = append(targets, &target{topic: t, before: starts})
 	}
 
-	if node, found := d.peers.findEarlierRelease(waiting); found {
+	if node, found := d.peers.findEarlierRelease(view); found {
 		d.deleteUnfenced(ctx, targets, node)
 	} else {
 		d.deleteFenced(ctx, waiting, targets, accepted)
@@ -84,10 +89,14 @@ func (d *deleter) deleteAll(ctx context.Context, topics []*metadata.Topic, accep
 
 // deleteUnfenced deletes topics at once, as the earlier release on some broker would.
 func (d *deleter) deleteUnfenced(ctx context.Context, targets []*target, earlier metadata.NodeID) {
-	cause := fmt.Sprintf("broker %d runs an earlier release, which takes writes until the topic is gone", earlier)
 	forEach(targets, func(t *target) error {
-		t.progress = progress{Stage: unfenced, Cause: cause}
-		return d.remove(ctx, t)
+		t.progress = ignoredBy(earlier)
+		if err := d.deleteTopic(ctx, t.topic); err != nil {
+			return err
+		}
+
+		d.noteDeleted(t)
+		return nil
 	})
 }
 
@@ -99,9 +108,7 @@ func (d *deleter) deleteFenced(ctx, waiting context.Context, targets []*target, 
 		forEach(targets, func(t *target) error { return d.fence(ctx, t) })
 		fenced := where(targets, func(t *target) bool { return t.err == nil })
 
-		if len(fenced) > 0 && d.awaitFences(waiting, fenced) {
-			d.awaitPoint(waiting, fenced)
-		}
+		d.awaitArchive(waiting, fenced)
 		forEach(fenced, func(t *target) error { return d.finish(ctx, t, accepted) })
 
 		interrupted := where(targets, func(t *target) bool { return rejectedWith(t.err, metadata.ConfigsChanged) })
@@ -136,32 +143,55 @@ func (d *deleter) fence(ctx context.Context, t *target) error {
 	}
 }
 
-// awaitFences reports whether the brokers of the topics' replicas have applied the fences before ctx ends.
-func (d *deleter) awaitFences(ctx context.Context, targets []*target) bool {
+// awaitArchive waits for each topic until its replicas have the fence, and then for its point. A topic
+// whose brokers are down does not hold the others back.
+func (d *deleter) awaitArchive(ctx context.Context, targets []*target) {
 	index := d.view().Index()
-	var topics []*metadata.Topic
-	for _, t := range targets {
-		topics = append(topics, t.topic)
-	}
-
 	began := time.Now()
-	for {
-		node, found := d.peers.findLagging(ctx, topics, index)
-		if !found {
-			return true
-		}
-		if await(ctx, nil, progressPoll) {
-			continue
+
+	for len(targets) > 0 {
+		fenced := d.peers.askApplied(ctx, index)
+		if ctx.Err() != nil {
+			// The missing responses say nothing about the brokers.
+			return
 		}
 
-		if time.Since(began) > peerTimeout {
-			// The broker has had its time, so it is not the client's timeout that was too short.
-			for _, t := range targets {
-				t.progress = progress{Stage: unavailable, Cause: fmt.Sprintf("broker %d does not confirm that it has ended the writes", node)}
+		var ready, waiting []*target
+		for _, t := range targets {
+			p, ended := d.progressOfFence(t.topic, fenced, time.Since(began))
+			t.progress = p
+			if ended {
+				ready = append(ready, t)
+			} else if d.fenceStands(t) {
+				waiting = append(waiting, t)
 			}
 		}
-		return false
+
+		if len(ready) > 0 {
+			d.awaitPoint(ctx, ready)
+		} else {
+			await(ctx, nil, progressPoll)
+		}
+		targets = waiting
 	}
+}
+
+// progressOfFence reports whether a topic's writes have ended, given the brokers that have its fence
+// after some time. Otherwise the progress says why not.
+func (d *deleter) progressOfFence(t *metadata.Topic, fenced nodeSet, waited time.Duration) (_ progress, ended bool) {
+	node, lagging := d.peers.findLagging(t, fenced)
+	partition, unfencedMajority := findUnfencedMajority(t, fenced)
+
+	switch {
+	case lagging && waited < peerTimeout:
+		// The client's timeout may just be too short for that broker.
+		return noRoundYet, false
+	case lagging:
+		return progress{Stage: unavailable, Cause: fmt.Sprintf("broker %d does not confirm that it has ended the writes", node)}, false
+	case unfencedMajority:
+		return progress{Stage: unavailable, Cause: fmt.Sprintf("too many brokers of partition %d are down to end its writes", partition)}, false
+	}
+	return noRoundYet, true
 }
 
 // awaitPoint follows the progress of fenced topics until none is worth waiting for, or ctx ends.
@@ -225,21 +255,29 @@ func (d *deleter) finish(ctx context.Context, t *target, accepted tags.Loss) err
 	ctx = context.WithoutCancel(ctx) // each change has its own timeout
 
 	sealedByOther := t.topic.Sealed()
-	if !sealedByOther {
-		if abandoned || !t.progress.allowsDeletion(accepted) {
-			return d.giveUp(ctx, t, abandoned)
-		}
-		if err := d.change(ctx, t.topic.Seal()); err != nil {
-			return err
-		}
+	if !sealedByOther && (abandoned || !t.progress.allowsDeletion(accepted)) {
+		return d.giveUp(ctx, t, abandoned)
 	}
 
-	err := d.remove(ctx, t)
-	if rejectedWith(err, metadata.UnknownTopic) {
-		// Any broker may delete a sealed topic, and one was faster.
-		return nil
+	// A seal of another request is renewed, which fails if it was lifted meanwhile.
+	err := d.change(ctx, t.topic.Seal(t.before))
+	if err == nil {
+		err = d.deleteTopic(ctx, t.topic)
+	} else if !sealedByOther {
+		return err
 	}
-	return err
+
+	if rejectedWith(err, metadata.UnknownTopic) {
+		// Any broker may delete a sealed topic, and one was faster. The view must have that deletion.
+		_, err = d.latestView(ctx)
+	}
+	if err != nil {
+		return err
+	}
+
+	t.progress = t.progress.afterDeletion(t.before, d.view())
+	d.noteDeleted(t)
+	return nil
 }
 
 // giveUp lifts a topic's fence, and returns the error for the client. If the metadata group does not
@@ -261,18 +299,15 @@ func (d *deleter) giveUp(ctx context.Context, t *target, abandoned bool) error {
 	return fmt.Errorf("%w: %s", ErrNotArchived, t.progress.Cause)
 }
 
-// remove deletes a topic from the metadata.
-func (d *deleter) remove(ctx context.Context, t *target) error {
-	if err := d.deleteTopic(ctx, t.topic); err != nil {
-		return err
+// noteDeleted tells the log, and the next round, what the archive has of a deleted topic.
+func (d *deleter) noteDeleted(t *target) {
+	if !t.progress.hasRecords() {
+		d.logger.Warn("deleted a topic of which the archive may lack records", "topic", t.topic.Name, "err", t.progress.Cause)
+		return
 	}
 
-	if t.progress.hasRecords() {
-		d.logger.Info("deleted a topic that millrace restore can bring back", "topic", t.topic.Name, "at", t.progress.Point.Format(time.RFC3339Nano))
-	} else {
-		d.logger.Warn("deleted a topic of which the archive may lack records", "topic", t.topic.Name, "err", t.progress.Cause)
-	}
-	return nil
+	d.completed.add(t.topic.ID)
+	d.logger.Info("deleted a topic that millrace restore can bring back", "topic", t.topic.Name, "at", t.progress.Point.Format(time.RFC3339Nano))
 }
 
 func (d *deleter) deleteTopic(ctx context.Context, t *metadata.Topic) error {
@@ -299,7 +334,7 @@ func (d *deleter) watchFences() {
 }
 
 // endAbandoned lifts the fences of the topics that no broker says it is deleting, and deletes those
-// that are sealed. It does no harm to a deletion whose broker has only failed to respond.
+// whose seal holds. It does no harm to a deletion whose broker has only failed to respond.
 func (d *deleter) endAbandoned(ctx context.Context, fenced []*metadata.Topic) {
 	if !d.Relay.Serving() {
 		// This broker's view may be from before its start.
@@ -314,17 +349,34 @@ func (d *deleter) endAbandoned(ctx context.Context, fenced []*metadata.Topic) {
 	}
 
 	for _, t := range fenced {
-		switch {
-		case inProgress[t.ID]:
-		case t.Sealed():
-			if d.deleteTopic(ctx, t) == nil {
-				d.logger.Info("finished an interrupted deletion", "topic", t.Name)
-			}
-		default:
-			if d.change(ctx, t.LiftFence()) == nil {
-				d.logger.Warn("a deletion was interrupted, so the topic stays and takes writes again", "topic", t.Name)
-			}
+		if !inProgress[t.ID] {
+			d.endDeletion(ctx, t)
 		}
+	}
+}
+
+// endDeletion finishes or gives up a deletion that no broker works on. After a failure, watchFences
+// tries again.
+func (d *deleter) endDeletion(ctx context.Context, t *metadata.Topic) {
+	view, err := d.latestView(ctx)
+	if err != nil {
+		return
+	}
+	current, exists := view.Topic(t.ID)
+	if !exists || !maps.Equal(current.Configs, t.Configs) {
+		// Another broker has ended it, or works on it after all.
+		return
+	}
+
+	if sealHolds(view, t) {
+		if d.deleteTopic(ctx, t) == nil {
+			d.logger.Info("finished an interrupted deletion", "topic", t.Name)
+		}
+		return
+	}
+
+	if d.change(ctx, t.LiftFence()) == nil {
+		d.logger.Warn("a deletion was interrupted, so the topic stays and takes writes again", "topic", t.Name)
 	}
 }
 

@@ -30,15 +30,13 @@ type peerState struct {
 type peers struct {
 	*broker
 	state relay.Service[uint64, peerState]
-	// control is a service that release 0.3.0 has too.
-	control relay.Service[Request, controlResponse]
 
 	mu       sync.Mutex
 	deleting map[segment.TopicID]int // how many requests delete each topic
 }
 
-func newPeers(b *broker, control relay.Service[Request, controlResponse]) *peers {
-	p := &peers{broker: b, control: control, deleting: map[segment.TopicID]int{}}
+func newPeers(b *broker) *peers {
+	p := &peers{broker: b, deleting: map[segment.TopicID]int{}}
 	p.state = relay.Register(b.Relay, "archive-peer", p.serve)
 	return p
 }
@@ -81,51 +79,57 @@ func (p *peers) announce(topics []*metadata.Topic) (done func()) {
 	return func() { add(-1) }
 }
 
+// isDeleting reports whether this broker is deleting a topic for a client.
+func (p *peers) isDeleting(id segment.TopicID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.deleting[id] > 0
+}
+
 // isUp reports whether a broker is connected, and has not gone silent.
 func (p *peers) isUp(node metadata.NodeID) bool {
 	return node == p.Host.Node() || p.Host.Reachable(node) && !p.Host.Missed(node)
 }
 
 // findEarlierRelease returns a running broker that ignores fences, if there is one.
-func (p *peers) findEarlierRelease(ctx context.Context) (_ metadata.NodeID, found bool) {
-	for b := range p.view().Brokers() {
-		if p.isUp(b.Node) && p.runsEarlierRelease(ctx, b.Node) {
+func (p *peers) findEarlierRelease(view *metadata.View) (_ metadata.NodeID, found bool) {
+	for b := range view.Brokers() {
+		if !b.ObeysFences() && p.isUp(b.Node) {
 			return b.Node, true
 		}
 	}
 	return 0, false
 }
 
-// runsEarlierRelease reports whether a broker lacks the state service. A broker that starts or stops
-// rejects every service with the same error, so it must serve another one between the rejections.
-func (p *peers) runsEarlierRelease(ctx context.Context, node metadata.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
-
-	for range 2 {
-		if _, err := p.state.Ask(ctx, node, 0); err == nil {
-			return false
-		}
-		if _, err := p.control.Ask(ctx, node, Request{}); err != nil {
-			return false
-		}
+// askApplied returns the brokers that confirm that they have applied a metadata index.
+func (p *peers) askApplied(ctx context.Context, index uint64) nodeSet {
+	applied := nodeSet{}
+	for node, state := range p.ask(ctx, index) {
+		applied[node] = state.Applied >= index
 	}
-	return true
+	return applied
 }
 
-// findLagging returns a broker that is up, has a replica of one of the topics, and does not confirm
-// that it has applied a metadata index, if there is one.
-func (p *peers) findLagging(ctx context.Context, topics []*metadata.Topic, index uint64) (_ metadata.NodeID, found bool) {
-	states := p.ask(ctx, index)
-
-	for _, t := range topics {
-		for _, partition := range t.Partitions {
-			for _, r := range slices.Concat(partition.Replicas, partition.Leaving) {
-				if states[r.Node].Applied < index && p.isUp(r.Node) {
-					return r.Node, true
-				}
+// findLagging returns a broker that is up, has a replica of a topic, and is not among the fenced, if
+// there is one.
+func (p *peers) findLagging(t *metadata.Topic, fenced nodeSet) (_ metadata.NodeID, found bool) {
+	for _, partition := range t.Partitions {
+		for _, node := range brokersWithout(fenced, partition) {
+			if p.isUp(node) {
+				return node, true
 			}
 		}
 	}
 	return 0, false
+}
+
+// findURL returns the archive of any broker that has --archive, or "".
+func (p *peers) findURL(ctx context.Context) string {
+	states := p.ask(ctx, 0)
+	for _, node := range slices.Sorted(maps.Keys(states)) {
+		if url := states[node].URL; url != "" {
+			return url
+		}
+	}
+	return ""
 }

@@ -37,6 +37,8 @@ type rig struct {
 	store  *storetest.Memory
 	client *client.Client
 	other  string // see about
+	// version is what the next broker starts with, unless it is empty.
+	version string
 }
 
 func newRig(t *testing.T, nodes int, settings ...string) *rig {
@@ -62,6 +64,7 @@ func startRig(t testing.TB, dir string, s *storetest.Memory, nodes int, settings
 	r := &rig{TB: t, dir: dir, store: s}
 	_, durable := t.(*testing.B)
 	r.Cluster = got(inprocess.Listen(inprocess.Config{Dir: dir, Nodes: nodes, HTTP: true, Durable: durable, OnConfig: func(c *server.Config) {
+		c.Version = cmp.Or(r.version, c.Version)
 		if r.store != nil {
 			c.Archive = "memory"
 		}

@@ -24,6 +24,8 @@ type rootFacts struct {
 	reports map[transport.GroupID]report
 	// view is from after the uploads.
 	view *metadata.View
+	// completeDeletions has the IDs of the deleted topics of which the base has all records.
+	completeDeletions map[string]bool
 
 	at          time.Time // the point's time
 	clockSteady bool
@@ -79,7 +81,13 @@ func nextEntry(id transport.GroupID, f rootFacts) archive.Partition {
 func deletedTopics(next *published, f rootFacts) []archive.Deleted {
 	candidates := slices.Clone(f.base.root.Deleted)
 	for _, t := range f.base.root.Topics {
-		candidates = append(candidates, archive.Deleted{Name: t, Point: f.base.Number, Time: f.base.Time, Noticed: f.at.UTC()})
+		candidates = append(candidates, archive.Deleted{
+			Name:     t,
+			Point:    f.base.Number,
+			Time:     f.base.Time,
+			Noticed:  f.at.UTC(),
+			Complete: f.completeDeletions[t.ID],
+		})
 	}
 
 	return slices.DeleteFunc(candidates, func(d archive.Deleted) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/registry"
 )
 
@@ -48,6 +49,8 @@ type round struct {
 	root   archive.Root      // saveState: the base's, with the new state and packs
 	lost   *[]archive.Loss   // saveState: what a sweep has found, or nil
 
+	completeDeletions map[string]bool // readDeletions: by the topic's ID
+
 	at      time.Time                    // uploadTopics: the point's time
 	reports map[transport.GroupID]report // uploadTopics, uploadSchedules
 	next    *published                   // uploadTopics, uploadSchedules: the new root
@@ -74,6 +77,7 @@ func (r *round) run(ctx context.Context) (outcome, error) {
 		r.readScheduleEnds,
 		r.catchUp, // again, for every topic to which a job had written before it committed
 		r.saveState,
+		r.readDeletions,
 		r.uploadTopics,
 		r.uploadSchedules,
 		r.orderRepairs,
@@ -170,6 +174,22 @@ func (r *round) saveState(ctx context.Context) error {
 	return r.writer.SetState(ctx, &r.root, state)
 }
 
+// readDeletions asks the brokers which of the topics that were deleted since the base it has whole.
+func (r *round) readDeletions(ctx context.Context) error {
+	var deleted []segment.TopicID
+	for _, t := range r.base.root.Topics {
+		id, _ := segment.ParseTopicID(t.ID) // a broker has written it
+		if _, exists := r.view.Topic(id); !exists {
+			deleted = append(deleted, id)
+		}
+	}
+
+	if len(deleted) > 0 {
+		r.completeDeletions = r.controller.completed.askAll(ctx, deleted)
+	}
+	return nil
+}
+
 // uploadTopics has the leaders upload all topics but the schedules.
 func (r *round) uploadTopics(ctx context.Context) error {
 	fenced, others := splitFenced(r.topics)
@@ -212,13 +232,14 @@ func (r *round) assemble() {
 	c := r.controller
 	_, steady := c.clock()
 	r.next = nextRoot(r.root, rootFacts{
-		base:        r.base,
-		topics:      r.topics,
-		reports:     r.reports,
-		view:        c.view(),
-		at:          r.at,
-		clockSteady: steady,
-		keep:        c.settings().Keep,
+		base:              r.base,
+		topics:            r.topics,
+		reports:           r.reports,
+		view:              c.view(),
+		completeDeletions: r.completeDeletions,
+		at:                r.at,
+		clockSteady:       steady,
+		keep:              c.settings().Keep,
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -17,10 +18,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/tools/backup"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/http/monitoring"
 )
 
 func init() {
@@ -35,6 +39,9 @@ func init() {
 		"reject":               (*scene).reject,
 		"auto-create":          (*scene).autoCreate,
 		"start-adding-archive": (*scene).startAddingArchive,
+		"start-broker-as":      (*scene).startBrokerAs,
+		"url-via":              (*scene).urlVia,
+		"healthz":              (*scene).healthz,
 		"status-via":           (*scene).statusVia,
 	})
 }
@@ -293,4 +300,44 @@ func (s *scene) statusVia(args []string) (string, error) {
 		return "", err
 	}
 	return strings.Join(status.Problems, "; "), nil
+}
+
+func (s *scene) urlVia(args []string) (string, error) {
+	c := s.cluster.dial(int32(number(args[0])))
+	defer c.Close()
+
+	status, err := ops.ArchiveStatus(s.cluster.ctx(), c.SeedBrokers()[0])
+	if err != nil {
+		return "", err
+	}
+	if status.URL != store.URL(s.cluster.store) {
+		return "", fmt.Errorf("the URL is %q", status.URL)
+	}
+	return "right", nil
+}
+
+// startBrokerAs takes "RELEASE ID". The broker registers as that release does, and is ready on return.
+func (s *scene) startBrokerAs(args []string) (string, error) {
+	r := s.cluster
+	if release := args[0]; release != "current" {
+		r.version = metadata.JoinVersion(release, metadata.ArchiveLevel)
+		defer func() { r.version = "" }()
+	}
+
+	if _, err := s.startBroker(args[1:]); err != nil {
+		return "", err
+	}
+	return "", r.Nodes()[number(args[1])-1].WaitReady(r.ctx())
+}
+
+func (s *scene) healthz([]string) (string, error) {
+	response, err := http.Get("http://" + s.cluster.Nodes()[0].Broker().Info().HTTP + "/healthz")
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+
+	var health monitoring.Health
+	err = json.NewDecoder(response.Body).Decode(&health)
+	return fmt.Sprintf("healthy=%t tiered_unreadable=%t", health.Healthy, health.TieredUnreadable), err
 }
