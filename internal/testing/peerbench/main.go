@@ -112,6 +112,9 @@ func run(args []string) error {
 	if r.systems, err = chooseSystems(strings.Split(*systems, ","), *binary); err != nil {
 		return err
 	}
+	if err := checkSomeSystemSuits(r.networks, r.systems); err != nil {
+		return err
+	}
 	if r.ports, err = choosePorts(*port); err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ const (
 	stallLength = 200 * time.Millisecond
 	stallPeriod = 2 * time.Second
 
-	// maxRoundTrip is longer than any round trip on earth.
+	// maxRoundTrip rejects a mistaken unit, with which brokers would only time out.
 	maxRoundTrip = time.Second
 )
 
@@ -76,8 +76,18 @@ func (n network) needsProxy() bool { return n.roundTrip > 0 || n.stalls }
 // needsNearLeaders reports whether farBroker must be only a follower.
 func (n network) needsNearLeaders() bool { return n.onlyFar || n.stalls }
 
-// suits leaves out JetStream where leaders must be placed, which a new stream does not allow.
+// suits leaves out JetStream where leaders must be placed, which is done only in Kafka's protocol.
 func (n network) suits(sys system) bool { return sys.kind != jetStream || !n.needsNearLeaders() }
+
+// checkSomeSystemSuits fails if a network would get no turn at all.
+func checkSomeSystemSuits(networks []network, systems []system) error {
+	for _, n := range networks {
+		if !slices.ContainsFunc(systems, n.suits) {
+			return fmt.Errorf("-rtt %s cannot keep JetStream's leaders off broker %d; add another system", n.name, farBroker)
+		}
+	}
+	return nil
+}
 
 // shortestAck returns the time that a leader needs to hear from its nearest follower.
 func (n network) shortestAck() time.Duration {
