@@ -113,7 +113,8 @@ func zonesTables(networks []string) []table {
 	return []table{
 		{
 			"How soon is a record acknowledged between zones?",
-			"Milliseconds, p50 / p99, by the round trip between brokers.",
+			"Milliseconds, p50 / p99, by the round trip between brokers. A client of JetStream talks to one server,\n" +
+				"and waits for a second round trip where that is not the leader.",
 			rows("ack_p50_ms ack_p99_ms", "one", "steady", "light", "spread"),
 		},
 		{
