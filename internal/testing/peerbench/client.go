@@ -56,7 +56,7 @@ func measure(ctx context.Context, s step, t target) (figures, error) {
 		n, err = produceAll(ctx, s, t, evs, acks)
 		bytes = n * int64(s.Size)
 		acks.report(f, "ack_")
-	case update, get:
+	case update, get, stale:
 		acks := &latencies{}
 		start, err = useKeys(ctx, s, acks)
 		n, bytes = s.Records, s.Records*int64(s.Size)

@@ -26,11 +26,12 @@ type store struct {
 func (t kafkaTarget) openStore(ctx context.Context) (store, error) {
 	cl, err := kgo.NewClient(t.opts()...)
 	topic := keyed.NewTopic(ops.KgoTransport(cl), t.Topic)
+	reader := keyed.Reader{Topic: topic, Stale: t.Mode == stale}
 	return store{func(key string, value []byte, revision uint64) (uint64, error) {
 		version, err := topic.Append(ctx, int64(revision)-1, &kgo.Record{Key: []byte(key), Value: value})
 		return uint64(version + 1), err
 	}, func(key string) error {
-		r, err := topic.Get(ctx, []byte(key))
+		r, err := reader.Get(ctx, []byte(key))
 		if r == nil && err == nil {
 			err = fmt.Errorf("key %s is absent", key)
 		}

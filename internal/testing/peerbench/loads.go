@@ -14,6 +14,7 @@ const (
 	e2e     = "e2e"     // consumers read while producers write
 	update  = "update"  // conditional writes by key
 	get     = "get"     // reads of the keys that the step before has written
+	stale   = "stale"   // the same reads, which may be stale; JetStream has no others
 	idle    = "idle"    // each partition gets a record, and then nothing happens
 )
 
@@ -133,7 +134,9 @@ func allSuites(rates, partitions []int) []suite {
 		writes := step{Mode: update, Records: int64(2500 + 500*n), Producers: n, Partitions: 1}
 		reads := writes
 		reads.Mode = get
-		keys.loads = append(keys.loads, newLoad(fmt.Sprint("keys-", n), writes, reads))
+		staleReads := writes
+		staleReads.Mode = stale
+		keys.loads = append(keys.loads, newLoad(fmt.Sprint("keys-", n), writes, reads, staleReads))
 	}
 	suites := []suite{compare, shapes, keys, sweep}
 	for _, n := range partitions {

@@ -69,9 +69,11 @@ func (rs results) tables() []table {
 		{"How soon does a consumer have it?", "Milliseconds from the send, p50 / p99.", each(paced, "e2e_p50_ms e2e_p99_ms")},
 		{"How much of the tail is the start?", "Milliseconds to the consumer: p99 of all records / of the second half.", each(paced, "e2e_p99_ms e2e_settled_p99_ms")},
 		{"What do small writes cost?", "CPU seconds of the three brokers for the whole load / cores in use.", each(small, "broker_cpu_s broker_cores")},
-		{"How fast is access by key?", "Requests a second / p50 / p99 in milliseconds. JetStream's reads may be stale.", each([]row{
+		{"How fast is access by key?", "Requests a second / p50 / p99 in milliseconds. All of JetStream's reads may be stale.", each([]row{
 			{"Conditional write, 1 client", "keys-1", update, ""}, {"Read, 1 client", "keys-1", get, ""},
+			{"Stale read, 1 client", "keys-1", stale, ""},
 			{"Conditional write, 16 clients", "keys-16", update, ""}, {"Read, 16 clients", "keys-16", get, ""},
+			{"Stale read, 16 clients", "keys-16", stale, ""},
 		}, "records_per_s ack_p50_ms ack_p99_ms")},
 		{"How does latency grow with load?", plotLink + "Milliseconds to the consumer, p50 / p99.", each(sweep, "e2e_p50_ms e2e_p99_ms")},
 		{"Does it keep up?", "Records a second that reached the consumer.", each(sweep, "records_per_s")},
