@@ -39,10 +39,14 @@ type budget struct {
 	used  atomic.Int64
 	limit func() int64
 	slots chan struct{} // a semaphore for inflating batches
+
+	records recordCache
+	lastID  atomic.Uint64 // of an Index
 }
 
 // Index follows the committed records of one replica. It is safe for concurrent use.
 type Index struct {
+	id       uint64 // unique in this broker
 	log      Log
 	settings *configs.Topic // only what never changes is used
 	budget   *budget
@@ -79,7 +83,7 @@ type Index struct {
 }
 
 func newIndex(l Log, settings *configs.Topic, b *budget) *Index {
-	return &Index{log: l, settings: settings, budget: b, table: newTable(settings), moved: make(chan struct{}), created: time.Now()}
+	return &Index{id: b.lastID.Add(1), log: l, settings: settings, budget: b, table: newTable(settings), moved: make(chan struct{}), created: time.Now()}
 }
 
 // run follows the log until ctx ends, or until a batch that was unreadable can be read. A repair may

@@ -36,6 +36,7 @@ func (x *Index) Read(ctx context.Context, r tags.KeyRequest, from segment.Offset
 		due, err := x.Soonest(ctx, min(r.Soonest, tags.MaxListed), math.MaxInt64, pageBytes)
 		return due.Frames, tags.KeyResponse{Pending: due.pending}, err
 	}
+
 	key := hashOf(r.Key)
 	err = x.reading(ctx, func(start segment.Offset) error {
 		version, err := x.version(ctx, key, start)
@@ -47,6 +48,11 @@ func (x *Index) Read(ctx context.Context, r tags.KeyRequest, from segment.Offset
 		frames, _, err = x.extract(ctx, offsets, pageBytes, pageBytes)
 		return err
 	})
+
+	if err == nil && len(frames) > 0 && wantsLastRecord(r, from) {
+		id := recordID{x.id, segment.Offset(response.Version)}
+		x.budget.records.put(id, frames, x.budget.cacheLimit())
+	}
 	return frames, response, err
 }
 

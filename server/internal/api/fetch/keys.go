@@ -86,7 +86,12 @@ func (h *Handler) lookUp(ctx context.Context, client Client, query tags.KeyReque
 	return found, nil
 }
 
+// readIndex reads from the cache, or else waits for the index and for a slot to read the log.
 func (h *Handler) readIndex(ctx context.Context, leader keyindex.Leader, query tags.KeyRequest, from segment.Offset) ([]byte, tags.KeyResponse, error) {
+	if frames, found, ok := leader.ReadCached(query, from); ok {
+		return frames, found, nil
+	}
+
 	reading, stop := context.WithTimeout(ctx, 4*keyindex.Wait) // our clients wait longer
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, keyindex.Wait)
@@ -94,6 +99,7 @@ func (h *Handler) readIndex(ctx context.Context, leader keyindex.Leader, query t
 	if err := leader.Await(ctx, leader.Replica.Log().HighWatermark()); err != nil { // without a slot
 		return nil, tags.KeyResponse{}, err
 	}
+
 	select {
 	case h.keyReads <- struct{}{}:
 		defer func() { <-h.keyReads }()
