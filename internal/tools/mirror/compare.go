@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -33,31 +30,12 @@ type comparison struct {
 }
 
 // compareAll runs a comparison for each partition of the topics. work may be nil.
-func (m *Mirror) compareAll(ctx context.Context, topics []*Topic, work *transfer.Work, run func(*comparison, context.Context) error) (all []*comparison, _ error) {
-	// The target comes first, so that a mirror that runs cannot take it beyond the source's end.
-	targets, err := m.target.Spans(ctx, partitionsOf(topics, (*Topic).shared)...)
+func (m *Mirror) compareAll(ctx context.Context, topics []*Topic, work *transfer.Work, run func(*comparison, context.Context) error) ([]*comparison, error) {
+	all, err := m.planComparisons(ctx, topics, cmp.Or(work, new(transfer.Work)))
 	if err != nil {
 		return nil, err
 	}
-	sources, err := m.source.Spans(ctx, partitionsOf(topics, (*Topic).all)...)
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range topics {
-		for _, p := range partitionsOf([]*Topic{t}, (*Topic).all) {
-			c := &comparison{m: m, topic: t, partition: p, source: sources[p], target: targets[p], work: cmp.Or(work, new(transfer.Work))}
-			c.common = transfer.Span{Start: max(c.source.Start, c.target.Start), End: c.source.End}
-			if t.State == Copy {
-				c.common.End = min(c.source.End, c.target.End)
-			}
-			if t.onlyCompacted() {
-				c.common.Start = min(c.source.Start, c.target.Start)
-			}
-			c.reached = min(c.common.Start, c.common.End)
-			c.work.Compare.Add(c.common.End - c.reached)
-			all = append(all, c)
-		}
-	}
+
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(transfer.Parallel)
 	for _, c := range all {
@@ -69,6 +47,47 @@ func (m *Mirror) compareAll(ctx context.Context, topics []*Topic, work *transfer
 	return all, g.Wait()
 }
 
+// planComparisons reads the partitions' spans on both sides, and adds what is to be compared to work.
+func (m *Mirror) planComparisons(ctx context.Context, topics []*Topic, work *transfer.Work) (all []*comparison, _ error) {
+	// The target comes first, so that a mirror that runs cannot take it beyond the source's end.
+	targets, err := m.target.Spans(ctx, partitionsOf(topics, (*Topic).shared)...)
+	if err != nil {
+		return nil, err
+	}
+	sources, err := m.source.Spans(ctx, partitionsOf(topics, (*Topic).all)...)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, t := range topics {
+		for _, p := range partitionsOf([]*Topic{t}, (*Topic).all) {
+			c := &comparison{m: m, topic: t, partition: p, source: sources[p], target: targets[p], work: work}
+			c.common = t.spanToCompare(c.source, c.target)
+			c.reached = min(c.common.Start, c.common.End)
+
+			work.Compare.Add(c.common.End - c.reached)
+			all = append(all, c)
+		}
+	}
+	return all, nil
+}
+
+// spanToCompare returns the offsets of a partition in which both sides should agree.
+func (t *Topic) spanToCompare(source, target transfer.Span) transfer.Span {
+	span := transfer.Span{Start: max(source.Start, target.Start), End: source.End}
+
+	if t.State == Copy {
+		// It may lag, while a writable topic must have all that the source has.
+		span.End = min(source.End, target.End)
+	}
+	if t.onlyCompacted() {
+		// No retention excuses a key that only one side has, however old it is.
+		span.Start = min(source.Start, target.Start)
+	}
+	return span
+}
+
+// reach counts the work down to an offset.
 func (c *comparison) reach(offset int64) {
 	if offset > c.reached {
 		c.work.Compare.Add(c.reached - offset)
@@ -76,60 +95,107 @@ func (c *comparison) reach(offset int64) {
 	}
 }
 
-// walk reads both sides from an offset to the first difference. It calls visit for each offset with
-// a record, and with nil for a side that has none.
-func (c *comparison) walk(ctx context.Context, from int64, visit func(source, target *kgo.Record)) error {
-	source := reader{cluster: c.m.source, partition: c.partition, Span: transfer.Span{Start: c.source.Start, End: c.common.End}, next: from}
-	target := reader{cluster: c.m.target, partition: c.partition, Span: transfer.Span{Start: c.target.Start, End: min(c.common.End, c.target.End)}, next: from}
-	expires := !c.topic.onlyCompacted()
-	for c.equal, c.difference = 0, ""; c.difference == ""; {
-		s, err := source.peek(ctx)
+// pair is the records at one offset. A side that has none there is nil.
+type pair struct{ source, target *kgo.Record }
+
+func (p pair) onBothSides() bool { return p.source != nil && p.target != nil }
+
+// either returns one of the records, or nil after the last pair.
+func (p pair) either() *kgo.Record { return cmp.Or(p.source, p.target) }
+
+// nextPair takes the records at the lowest offset that either side has left.
+func nextPair(ctx context.Context, source, target *reader) (pair, error) {
+	s, err := source.peek(ctx)
+	if err != nil {
+		return pair{}, err
+	}
+	t, err := target.peek(ctx)
+	if err != nil {
+		return pair{}, err
+	}
+
+	var next pair
+	if s != nil && (t == nil || s.Offset <= t.Offset) {
+		next.source = s
+		source.pop()
+	}
+	if t != nil && (s == nil || t.Offset <= s.Offset) {
+		next.target = t
+		target.pop()
+	}
+	return next, nil
+}
+
+// readerOf returns a reader of one side's part of the partition, from an offset on.
+func (c *comparison) readerOf(side *transfer.Cluster, span transfer.Span, from int64) *reader {
+	return &reader{cluster: side, partition: c.partition, Span: span, next: from}
+}
+
+// walk reads both sides from an offset to the first difference, and replaces the result of an earlier
+// walk. It compares the records that both sides have. What a record on one side alone means is for
+// visit to decide, which gets each pair.
+func (c *comparison) walk(ctx context.Context, from int64, visit func(pair)) error {
+	source := c.readerOf(c.m.source, transfer.Span{Start: c.source.Start, End: c.common.End}, from)
+	target := c.readerOf(c.m.target, transfer.Span{Start: c.target.Start, End: min(c.common.End, c.target.End)}, from)
+	hasRetention := !c.topic.onlyCompacted()
+
+	c.equal = 0
+	c.difference = ""
+	for c.difference == "" {
+		p, err := nextPair(ctx, source, target)
 		if err != nil {
 			return err
 		}
-		t, err := target.peek(ctx)
-		switch {
-		case err != nil, s == nil && t == nil:
-			return err
-		case t == nil, s != nil && s.Offset < t.Offset:
-			source.pop()
-			t = nil
-		case s == nil, t.Offset < s.Offset:
-			target.pop()
-			s = nil
-		default:
-			source.pop()
-			target.pop()
-			if part := differingPart(s, t); part != "" {
-				c.difference = "the records differ in their " + part
-			} else {
-				c.equal++
-			}
+		if p.either() == nil {
+			return nil
 		}
-		c.at = cmp.Or(s, t).Offset
+
+		c.at = p.either().Offset
 		c.reach(c.at)
-		if !expires || c.at >= max(source.Start, target.Start) {
-			visit(s, t)
+		if p.onBothSides() {
+			c.compareRecords(p)
+		}
+
+		// Retention may have overtaken one of the readers.
+		hasExpired := hasRetention && c.at < max(source.Start, target.Start)
+		if !hasExpired {
+			visit(p)
 		}
 	}
 	return nil
 }
 
-func sameBytes(a, b []byte) bool { return bytes.Equal(a, b) && (a == nil) == (b == nil) }
+// compareRecords counts two records as equal, or makes them the difference.
+func (c *comparison) compareRecords(p pair) {
+	part := differingPart(p.source, p.target)
+	if part != "" {
+		c.difference = "the records differ in their " + part
+		return
+	}
+	c.equal++
+}
 
-func differingPart(s, t *kgo.Record) string {
+// differingPart names the first part in which two records differ, or returns "".
+func differingPart(source, target *kgo.Record) string {
+	hasTimestamp := source.Attrs.TimestampType() >= 0 // message format 0 has none
+
 	switch {
-	case !sameBytes(s.Key, t.Key):
+	case !sameBytes(source.Key, target.Key):
 		return "keys"
-	case !sameBytes(s.Value, t.Value):
+	case !sameBytes(source.Value, target.Value):
 		return "values"
-	case !slices.EqualFunc(s.Headers, t.Headers, func(a, b kgo.RecordHeader) bool { return a.Key == b.Key && sameBytes(a.Value, b.Value) }):
+	case !slices.EqualFunc(source.Headers, target.Headers, sameHeader):
 		return "headers"
-	case s.Attrs.TimestampType() >= 0 && !s.Timestamp.Equal(t.Timestamp): // message format 0 has none
+	case hasTimestamp && !source.Timestamp.Equal(target.Timestamp):
 		return "timestamps"
 	}
 	return ""
 }
+
+// sameBytes also tells null from empty.
+func sameBytes(a, b []byte) bool { return bytes.Equal(a, b) && (a == nil) == (b == nil) }
+
+func sameHeader(a, b kgo.RecordHeader) bool { return a.Key == b.Key && sameBytes(a.Value, b.Value) }
 
 const (
 	targetLacks = "the target lacks the source's record"
@@ -146,10 +212,12 @@ func (c *comparison) allRecords(ctx context.Context) error {
 	if c.topic.compacted() {
 		return c.lastValues(ctx)
 	}
-	return c.walk(ctx, c.common.Start, func(s, t *kgo.Record) {
-		if t == nil {
+
+	return c.walk(ctx, c.common.Start, func(p pair) {
+		switch {
+		case p.target == nil:
 			c.difference = targetLacks
-		} else if s == nil {
+		case p.source == nil:
 			c.difference = sourceLacks
 		}
 	})
@@ -158,115 +226,29 @@ func (c *comparison) allRecords(ctx context.Context) error {
 // lastRecords finds where the source's last records begin to be missing on the target. It goes back
 // from the end in growing steps, until it meets a record that both sides have.
 func (c *comparison) lastRecords(ctx context.Context) error {
-	compacted := c.topic.target.HasPolicy("compact")
+	targetCompacts := c.topic.target.HasPolicy("compact")
+	noteMissing := func(p pair) {
+		if p.target != nil {
+			return
+		}
+		mayBeCompacted := targetCompacts && p.source.Offset < c.target.End
+		if !mayBeCompacted {
+			c.difference = targetLacks
+		}
+	}
+
 	for back := int64(1); ; back *= 8 {
 		from := max(c.common.End-back, c.common.Start)
-		err := c.walk(ctx, from, func(s, t *kgo.Record) {
-			if t == nil && (!compacted || s.Offset >= c.target.End) {
-				c.difference = targetLacks
-			}
-		})
-		if err != nil || c.equal > 0 || from == c.common.Start {
+		if err := c.walk(ctx, from, noteMissing); err != nil {
 			return err
 		}
+		if c.equal > 0 || from == c.common.Start {
+			return nil
+		}
 	}
 }
 
-type keyHash struct{ high, low uint64 }
-
-func hashKey(r *kgo.Record) keyHash {
-	sum := sha256.Sum256(r.Key)
-	return keyHash{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}
-}
-
-// lastOffsets has the offset of a key's value on each side, or -1 if it is absent or deleted.
-type lastOffsets struct{ source, target int64 }
-
-// lastValues compares a compacted partition. It remembers only the keys whose latest record is on
-// one side alone. When those are too many, it halves the range of hashes that it looks at, and reads
-// the partition again for the rest.
-func (c *comparison) lastValues(ctx context.Context) error {
-	const top = ^uint64(0)
-	for low := uint64(0); ; {
-		high, doubtful := top, map[keyHash]lastOffsets{}
-		err := c.walk(ctx, c.common.Start, func(s, t *kgo.Record) {
-			r := cmp.Or(s, t)
-			switch key := hashKey(r); {
-			case r.Key == nil, key.high < low, key.high > high: // compaction drops a record without a key
-			case s != nil && t != nil:
-				delete(doubtful, key)
-			default:
-				if doubtful[key] = (lastOffsets{-1, -1}); len(doubtful) > c.m.maxKeys {
-					high = low + (high-low)/2
-					maps.DeleteFunc(doubtful, func(key keyHash, _ lastOffsets) bool { return key.high > high })
-				}
-			}
-		})
-		if err == nil && c.difference == "" && len(doubtful) > 0 {
-			err = c.settle(ctx, doubtful)
-		}
-		if err != nil || c.difference != "" || high == top {
-			return err
-		}
-		low = high + 1
-	}
-}
-
-// settle reads the partition again for the last value of each doubtful key.
-func (c *comparison) settle(ctx context.Context, doubtful map[keyHash]lastOffsets) error {
-	after := func(last int64, r *kgo.Record) int64 {
-		switch {
-		case r == nil:
-			return last
-		case r.Value == nil:
-			return -1
-		}
-		return r.Offset
-	}
-	err := c.walk(ctx, c.common.Start, func(s, t *kgo.Record) {
-		key := hashKey(cmp.Or(s, t))
-		if last, found := doubtful[key]; found {
-			doubtful[key] = lastOffsets{after(last.source, s), after(last.target, t)}
-		}
-	})
-	if err != nil || c.difference != "" {
-		return err
-	}
-	maps.DeleteFunc(doubtful, func(_ keyHash, last lastOffsets) bool { return last.source == last.target })
-	if err := cmp.Or(c.dropOverwritten(ctx, c.m.source, doubtful), c.dropOverwritten(ctx, c.m.target, doubtful)); err != nil {
-		return err
-	}
-	for _, last := range doubtful {
-		if at := max(last.source, last.target); c.difference == "" || at < c.at {
-			c.at, c.difference = at, "the target does not have the source's last value of this record's key"
-			if last.source < 0 {
-				c.difference = "the target keeps this record, whose key the source has deleted"
-			}
-		}
-	}
-	return nil
-}
-
-// dropOverwritten forgets the keys that have a record beyond what is compared: that lets compaction
-// remove their earlier ones.
-func (c *comparison) dropOverwritten(ctx context.Context, side *transfer.Cluster, doubtful map[keyHash]lastOffsets) error {
-	if side == c.m.target && c.partition.Index >= c.topic.shared() {
-		return nil
-	}
-	spans, err := side.Spans(ctx, c.partition)
-	if err != nil {
-		return err
-	}
-	for later := (reader{cluster: side, partition: c.partition, Span: spans[c.partition], next: c.common.End}); len(doubtful) > 0; later.pop() {
-		r, err := later.peek(ctx)
-		if r == nil {
-			return err
-		}
-		delete(doubtful, hashKey(r))
-	}
-	return nil
-}
-
+// problem returns the difference as an error, with its remedy.
 func (c *comparison) problem() *transfer.Error {
 	e := transfer.Problemf("%s differs at offset %d: %s", c.partition, c.at, c.difference)
 	if c.topic.State == Writable {
