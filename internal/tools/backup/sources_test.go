@@ -173,8 +173,7 @@ func TestAPartitionWithoutALeaderIsNamed(t *testing.T) {
 	// A new client has never known a leader.
 	task := r.on(cluster.Client())
 	task.cluster.Timeout = time.Second
-	r.Await("an error that names the partition", func() bool {
-		_, err := task.cluster.Offsets(t.Context(), transfer.HighWatermark, partition{Topic: "t"})
-		return err != nil && strings.Contains(err.Error(), "t-0")
-	})
+	_, err := task.cluster.Offsets(t.Context(), transfer.HighWatermark, partition{Topic: "t"})
+	r.Fails(err, "no leader for t-0")
+	r.Fails(err, "--exclude t")
 }

@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -37,11 +38,17 @@ func (c *Cluster) Do(ctx context.Context, what string, request func(context.Cont
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 
+	var earlier error
 	for wait := 10 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		err := Rejection(request(ctx), "")
 		if err == nil {
 			return nil
 		}
+		if earlier != nil && errors.Is(err, context.DeadlineExceeded) {
+			// The timeout has cut this attempt short. The one before tells why there were several.
+			return c.Side.Failed(what, earlier)
+		}
+		earlier = err
 
 		mayPass := client.Retryable(err) || kerr.IsRetriable(err)
 		if !mayPass || !timeutil.Sleep(ctx, wait) {
