@@ -41,7 +41,7 @@ type copyEntry struct {
 
 // stopEntry is why a run has stopped a topic.
 type stopEntry struct {
-	// SourceID is what the copy has, or would have, as millrace.import.source.
+	// SourceID is the source that the copy names, or would name.
 	SourceID string `json:"source_id"`
 	Message  string `json:"message"`
 	Remedy   string `json:"remedy"`
@@ -76,23 +76,6 @@ func (j *journal) copyOf(t *Topic) copyEntry {
 		return copyEntry{TargetID: t.targetID()}
 	}
 	return e
-}
-
-// noteUnknownCopies tells the user of copies that the journal does not know.
-func (m *Mirror) noteUnknownCopies(s *survey) {
-	var unknown []string
-	for _, t := range s.in(Copy) {
-		e := m.journal.copyOf(t)
-		if e.Run == "" && e.Starts == nil {
-			unknown = append(unknown, t.Name)
-		}
-	}
-
-	// A journal that is unavailable has a note of its own.
-	if len(unknown) > 0 && m.journal.whyUnavailable() == nil {
-		m.notef("%s has nothing about the copies of %s, since it was deleted or release 0.3.0 made them: earlier gaps are unknown, "+
-			"and a run raises the offsets of a group that was rewound on the target", transfer.JournalTopic, transfer.Some(unknown))
-	}
 }
 
 // runsOf returns the runs that have last copied the topics, by their keys.

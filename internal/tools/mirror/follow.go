@@ -49,8 +49,8 @@ type followedGroup struct {
 	checkpoints    map[partition]checkpoint
 	// ends has the partitions that get offsets, and the highest offset for each.
 	ends map[partition]int64
-	// unrecorded has the topics in which a mirror may have written offsets without a checkpoint.
-	unrecorded map[string]bool
+	// histories tell, by topic, whether a mirror may have written offsets that have no checkpoint.
+	histories map[string]history
 	// extra are the partitions that only the target has.
 	extra []partition
 }
@@ -92,7 +92,28 @@ func (g *followedGroup) hasForeignOffset(p partition) bool {
 	if last, known := g.checkpoints[p]; known {
 		return !last.wrote(have.Offset)
 	}
-	return !g.unrecorded[p.Topic] && have.Offset != g.wanted(p).Offset
+	return g.histories[p.Topic] == recorded && have.Offset != g.wanted(p).Offset
+}
+
+// mayBeRewound reports whether the target's offset is lower than the source's, and nothing shows
+// whether a mirror has written it or somebody has chosen it.
+func (g *followedGroup) mayBeRewound(p partition) bool {
+	have, onTarget := g.target.Commits[p]
+	_, known := g.checkpoints[p]
+	if known || !onTarget || have.Offset >= g.wanted(p).Offset {
+		return false
+	}
+
+	switch g.histories[p.Topic] {
+	case lost:
+		return true
+	case unrecorded:
+		// Release 0.3.0 raised any offset in each round, so a group that nobody has used has its offsets.
+		return g.target.Active || g.target.HadConsumers
+	}
+
+	// The group came to the target before the mirror had written its first offsets.
+	return false
 }
 
 // actions decides for each partition.
@@ -133,6 +154,8 @@ func (g *followedGroup) decide(p partition, hasRun bool) action {
 		return keep
 	case known && have.Offset < min(last.Target, want.Offset) && !last.wrote(have.Offset):
 		// Somebody has rewound the group on the target.
+		return conflict
+	case g.mayBeRewound(p):
 		return conflict
 	}
 	return raise

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -51,17 +52,17 @@ func (m *Mirror) followGroups(ctx context.Context, copies []*Topic, source map[s
 	source = maps.Clone(source)
 	checkpoints := m.checkpoints(copies, source)
 
-	unrecorded := map[string]bool{}
+	histories := map[string]history{}
 	var extra []partition
 	for _, t := range copies {
-		unrecorded[t.Name] = m.journal.copyOf(t).Starts == nil
+		histories[t.Name] = m.journal.historyOf(t)
 		extra = append(extra, t.extraPartitions()...)
 	}
 	ends = withExtraEnds(ends, extra)
 
 	target, err := m.target.Counterparts(ctx, source)
 	for _, name := range sortedKeys(target) {
-		g := &followedGroup{name: name, target: target[name], checkpoints: map[partition]checkpoint{}, ends: ends, unrecorded: unrecorded, extra: extra}
+		g := &followedGroup{name: name, target: target[name], checkpoints: map[partition]checkpoint{}, ends: ends, histories: histories, extra: extra}
 		g.setSource(source[name])
 		maps.Copy(g.checkpoints, checkpoints[name])
 		all = append(all, g)
@@ -144,17 +145,31 @@ func (p offsetPlan) states() []transfer.Group {
 	return all
 }
 
-// conflicts returns a problem for each group whose offsets the operator must choose.
+// conflicts returns the problems of the groups whose offsets the operator must choose.
 func (p offsetPlan) conflicts() (all []*transfer.Error) {
+	var doubtful []string
 	for _, g := range p.groups {
 		if !g.inConflict() {
 			continue
 		}
 
 		at := partitionsTo(g.actions, conflict)[0]
+		if g.mayBeRewound(at) {
+			doubtful = append(doubtful, strconv.Quote(g.name))
+			continue
+		}
+
 		problem := transfer.Problemf("group %q has run on the target, and was rewound on one side: in %s it is at %d on the source, and at %d on the target",
 			g.name, at, g.source.Commits[at].Offset, g.target.Commits[at].Offset)
 		all = append(all, problem.Advise("choose which offsets count with: millrace mirror resolve --groups NAME --offsets source, or --offsets target"))
+	}
+
+	if len(doubtful) > 0 {
+		// After the journal's deletion these may be all groups, so they share one problem.
+		problem := transfer.Problemf("these groups have lower offsets on the target, and %s does not tell whether they were rewound there: %s",
+			transfer.JournalTopic, transfer.Some(doubtful))
+		all = append(all, problem.Advise("millrace mirror status lists them; let those that nobody has rewound follow with: "+
+			"millrace mirror resolve --groups PATTERN,... --offsets source; keep the others with --offsets target"))
 	}
 	return all
 }
@@ -220,6 +235,10 @@ func (m *Mirror) writeGroup(ctx context.Context, g *groupPlan) (written bool, _ 
 			return false, err
 		}
 		m.notef("group %q: deleted its offsets in %s, as the source has", g.name, transfer.Some(partitionNames(gone)))
+
+		if err := m.followDeletion(ctx, g); err != nil {
+			m.notef("group %q stays on the target without offsets: %v; remove it with: millrace group delete", g.name, err)
+		}
 	}
 
 	commits := map[partition]transfer.Commit{}

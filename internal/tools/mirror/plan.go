@@ -108,12 +108,12 @@ func (s *survey) checkRights() {
 	}
 }
 
-// sourceOf returns the millrace.import.source for a topic's copy.
+// sourceOf names a topic's source as millrace.import.source does.
 func (s *survey) sourceOf(t *Topic) string { return s.source.ID + "/" + transfer.IDText(t.source.ID) }
 
 // specOf describes a topic's copy. With 0 replicas, the target chooses their number.
 func (s *survey) specOf(t *Topic, replicas int) transfer.CopySpec {
-	return transfer.CopySpec{Name: t.Name, CopyOf: s.sourceOf(t), Partitions: t.Partitions, Replicas: replicas, Settings: t.Settings}
+	return transfer.CopySpec{Name: t.Name, CopyOf: s.sourceOf(t) + journalSuffix, Partitions: t.Partitions, Replicas: replicas, Settings: t.Settings}
 }
 
 // grow gives a copy the partitions that were added on the source.

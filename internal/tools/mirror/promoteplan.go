@@ -52,6 +52,7 @@ func (m *Mirror) PlanPromotion(ctx context.Context) (*Promotion, error) {
 		return nil, err
 	}
 
+	m.noteTargetOnlyGroups(ctx, p.Topics, p.Groups)
 	m.noteUnknownAccess(ctx, s)
 	m.noteDeniedWrites(ctx, p.Topics)
 	return p, nil
@@ -190,7 +191,7 @@ func (m *Mirror) planWithoutSource(ctx context.Context) (*Promotion, error) {
 	for _, name := range names {
 		t := target.Topics[name]
 		_, named := m.selection.Topics[name]
-		key := t.Values[protocol.ImportSourceKey]
+		key := copiedFrom(t)
 		switch {
 		case t.Fault != nil:
 			return nil, t.Fault

@@ -46,6 +46,9 @@ func (g *followedGroup) lacksPosition(p partition) bool {
 	case g.hasForeignOffset(p), g.checkpoints[p].Kept:
 		// A consumer or the operator has chosen it.
 		return false
+	case g.mayBeRewound(p):
+		// With a checkpoint, the next round would raise it to the source's.
+		return false
 	}
 	return have.Offset < g.wanted(p).Offset
 }

@@ -78,6 +78,7 @@ func (tc *testCluster) commands() map[string]command {
 		"abort-transaction": {1, tc.abortTransaction},
 
 		"commit":         {3, tc.commit},
+		"groups":         {0, tc.groups},
 		"offsets":        {1, tc.offsets},
 		"leader-epoch":   {2, tc.leaderEpoch},
 		"join":           {2, tc.join},
@@ -337,6 +338,14 @@ func (tc *testCluster) commit(c call) error {
 		return err
 	}
 	return tc.kadm().CommitAllOffsets(c.ctx, c.args[0], offsets)
+}
+
+func (tc *testCluster) groups(c call) error {
+	groups, err := tc.kadm().ListGroups(c.ctx)
+	for _, name := range groups.Groups() {
+		c.printf("%s", name)
+	}
+	return err
 }
 
 func (tc *testCluster) offsets(c call) error {

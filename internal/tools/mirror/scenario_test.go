@@ -169,6 +169,8 @@ func (s *scenario) commands() map[string]command {
 		"mirror promote":  {0, s.promote},
 		"backup":          {1, s.backup},
 		"restore":         {1, s.restore},
+
+		"old-copy": {1, s.createOldCopy},
 	}
 	for name, c := range s.source.commands() {
 		all["source "+name] = c

@@ -431,3 +431,15 @@ func (s *scenario) restore(c call) error {
 	}
 	return r.Run(c.ctx, new(transfer.Work))
 }
+
+// createOldCopy creates the empty copy of a source's topic, with the key that release 0.3.0 gives it.
+func (s *scenario) createOldCopy(c call) error {
+	topic := c.args[0]
+	source, err := s.source.cluster().List(c.ctx, func(name string) bool { return name == topic })
+	if err != nil {
+		return err
+	}
+
+	key := source.ID + "/" + transfer.IDText(source.Topics[topic].ID)
+	return s.target.cluster().CreateCopy(c.ctx, transfer.CopySpec{Name: topic, CopyOf: key, Partitions: 1}, false)
+}

@@ -32,7 +32,7 @@ type Topic struct {
 	Partitions int32  `json:"partitions"`
 	// Lag counts the offsets that are left to copy.
 	Lag int64 `json:"lag"`
-	// CopyOf is the target's millrace.import.source.
+	// CopyOf is the target's millrace.import.source, without journalSuffix.
 	CopyOf string `json:"copy_of,omitempty"`
 	transfer.CopySettings
 	Changes []transfer.Change `json:"changes,omitempty"`
@@ -103,7 +103,7 @@ func (s *survey) in(states ...State) []*Topic {
 // always follows it: what lies below was overwritten or deleted.
 func (s *survey) copies(followStart bool) (all []copier.Topic) {
 	for _, t := range s.in(Copy) {
-		all = append(all, copier.Topic{Name: t.Name, ID: t.source.ID, Source: t.CopyOf, Partitions: t.shared(),
+		all = append(all, copier.Topic{Name: t.Name, ID: t.source.ID, Source: importKey(t.target), Partitions: t.shared(),
 			FollowStart: followStart || t.onlyCompacted(), After: t.deliversTo()})
 	}
 	return all
@@ -158,7 +158,7 @@ func (s *survey) classify(t *Topic, overrides map[string]string) *transfer.Error
 	t.State = Missing
 	if t.target != nil {
 		t.State = Copy
-		t.CopyOf = t.target.Values[protocol.ImportSourceKey]
+		t.CopyOf = copiedFrom(t.target)
 
 		// Kafka gives its topics IDs during an upgrade, so one that was absent contradicts none.
 		switch cluster, id := t.target.Origin(); {

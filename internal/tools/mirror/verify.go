@@ -71,6 +71,8 @@ func (m *Mirror) Verify(ctx context.Context, work *transfer.Work) (*Verification
 	if err := m.recountAhead(ctx, v, s.in(Copy), ends); err != nil {
 		return nil, err
 	}
+
+	m.noteTargetOnlyGroups(ctx, s.in(Copy), v.Groups)
 	return v, m.verifyState(ctx, v, s)
 }
 

@@ -70,3 +70,14 @@ func (c *Cluster) deleteShareStarts(ctx context.Context, name string, topics []s
 	}
 	return kerr.ErrorForCode(code)
 }
+
+// DeleteGroup deletes a group, unless it is gone or has got a member.
+func (c *Cluster) DeleteGroup(ctx context.Context, name string) error {
+	return c.Do(ctx, fmt.Sprintf("delete group %q", name), func(ctx context.Context) error {
+		_, err := c.kadm().DeleteGroup(ctx, name)
+		if errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.NonEmptyGroup) {
+			return nil
+		}
+		return err
+	})
+}
