@@ -22,6 +22,8 @@ type RestoreOptions struct {
 	Since time.Time
 	// AcceptLoss leaves gaps where the archive is corrupt.
 	AcceptLoss bool
+	// AcceptUnfinished takes the part that a point has of a topic that was itself being restored.
+	AcceptUnfinished bool
 	// Exact says that the user has chosen the point, by its time.
 	Exact bool
 	// Replicas is for new topics. With 0 they get as many as they had, as far as the target has brokers.

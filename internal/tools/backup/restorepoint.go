@@ -53,7 +53,7 @@ func (p *planner) goToPointOfDeleted(ctx context.Context) error {
 // checkWhole rejects a point in which a selected topic was itself being restored. The part that had
 // arrived would come back as if it were the whole topic.
 func (p *planner) checkWhole() error {
-	if p.options.AcceptLoss {
+	if p.options.AcceptUnfinished {
 		return nil
 	}
 
@@ -62,7 +62,7 @@ func (p *planner) checkWhole() error {
 			continue
 		}
 		return transfer.Problemf("the point has only a part of %s, which was an unfinished restore at that time", t.Name).
-			Advise(p.howToGetWhole(t) + "; or restore that part with --accept-data-loss, or leave it out with --exclude")
+			Advise(p.howToGetWhole(t) + "; or restore that part with --accept-unfinished, or leave it out with --exclude")
 	}
 	return nil
 }

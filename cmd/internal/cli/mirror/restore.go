@@ -60,10 +60,11 @@ or the last one with a deleted topic that --topics names.`,
 	c.Flags().IntVarP(&o.topic.Replicas, "replicas", "r", 0, "replicas of each partition (default: as many as it had, if the cluster has the brokers)")
 	c.Flags().VarP(&o.settings, "topic-config", "c", "a configuration for all new topics in place of the backup's, repeatable")
 	c.Flags().BoolVar(&o.AcceptLoss, "accept-data-loss", false, "leave gaps where the backup is corrupt, and list them")
+	c.Flags().BoolVar(&o.AcceptUnfinished, "accept-unfinished", false, "restore the part that the backup has of a topic that was itself being restored")
 	c.Flags().BoolVar(&o.SkipActiveGroups, "skip-active-groups", false, "leave out the offsets of groups that have members, instead of stopping")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show the plan")
-	app.CommandLineOnly(c, "as", "since", "topic-config", "accept-data-loss", "skip-active-groups")
+	app.CommandLineOnly(c, "as", "since", "topic-config", "accept-data-loss", "accept-unfinished", "skip-active-groups")
 	return a.Declare(app.Traits{Heading: app.OperateCluster, ChangesMetadata: true, UsesStore: true}, c)
 }
 
