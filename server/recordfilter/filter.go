@@ -68,6 +68,8 @@ type Filter struct {
 	machine vm.VM
 	uses    map[string]bool // the expression's variables, functions and operators
 
+	zoneless zonelessTimes
+
 	// What is left for the current record.
 	values   int
 	deadline time.Time
@@ -97,9 +99,17 @@ func Compile(source string, now func() time.Time) (*Filter, error) {
 	if strings.TrimSpace(source) == "" {
 		return nil, errors.New("the expression is empty")
 	}
-	if _, err := parse(source, maxLength); err != nil {
+	tree, err := parse(source, maxLength)
+	if err != nil {
 		return nil, err
 	}
+
+	var zoneless zonelessTimes
+	ast.Walk(&tree.Node, &zoneless)
+	if err := zoneless.check(now); err != nil {
+		return nil, err
+	}
+
 	text, literals := hideBigIntegers(source)
 	common := []expr.Option{
 		expr.DisableBuiltin("uniq"), // its time is quadratic, and nothing can interrupt it
@@ -116,7 +126,7 @@ func Compile(source string, now func() time.Time) (*Filter, error) {
 	if _, err := expr.Compile(text, append(common, expr.Env(declared{}), expr.AsBool(), expr.Optimize(false))...); err != nil {
 		return nil, located(source, err)
 	}
-	f := &Filter{machine: vm.VM{MemoryBudget: maxValues}}
+	f := &Filter{machine: vm.VM{MemoryBudget: maxValues}, zoneless: zoneless}
 	found := newSurvey()
 	program, err := expr.Compile(text, append(common, expr.Env(variables{}),
 		expr.Patch(found), expr.Patch(&rewriter{found, literals, map[*ast.Node]bool{}}),

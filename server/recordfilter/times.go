@@ -2,9 +2,12 @@ package recordfilter
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/expr-lang/expr/ast"
 	"github.com/expr-lang/expr/builtin"
 
 	"github.com/millrace/millrace/internal/rules"
@@ -16,7 +19,7 @@ func date(args ...any) (any, error) {
 		return nil, errors.New("date takes a text, which a layout and a zone may follow")
 	}
 
-	result, err := builtin.Builtins[builtin.Index["date"]].Func(args...)
+	result, err := builtinDate(args...)
 	text, isText := args[0].(string)
 	if err == nil || !isText || len(args) > 1 || len(text) > maxTimeText {
 		return result, err
@@ -28,6 +31,47 @@ func date(args ...any) (any, error) {
 	}
 	return nil, err
 }
+
+func builtinDate(args ...any) (any, error) {
+	return builtin.Builtins[builtin.Index["date"]].Func(args...)
+}
+
+// zonelessTimes collects the times of day without a zone that an expression gives to date as literals.
+type zonelessTimes []string
+
+// Visit implements ast.Visitor.
+func (z *zonelessTimes) Visit(node *ast.Node) {
+	call, isBuiltin := (*node).(*ast.BuiltinNode)
+	if !isBuiltin || call.Name != "date" || len(call.Arguments) != 1 {
+		return
+	}
+	literal, isLiteral := call.Arguments[0].(*ast.StringNode)
+	if !isLiteral {
+		return
+	}
+
+	_, isZoneless := rules.ParseZoneless(literal.Value)
+	if isZoneless && !slices.Contains(*z, literal.Value) {
+		*z = append(*z, literal.Value)
+	}
+}
+
+// check rejects a time that is in the future in UTC, as a flag does. It lets the language's own form
+// pass, which filters of earlier releases have.
+func (z zonelessTimes) check(now func() time.Time) error {
+	for _, text := range z {
+		if _, err := builtinDate(text); err == nil {
+			continue
+		}
+		if err := rules.CheckZone(text, now()); err != nil {
+			return fmt.Errorf("date: %w; %s", err, rules.AddZone)
+		}
+	}
+	return nil
+}
+
+// ZonelessTimes returns the times of day in the expression that have no zone, and are read as UTC.
+func (f *Filter) ZonelessTimes() []string { return slices.Clone(f.zoneless) }
 
 // maxTimeText spares a long field of a record the attempt with every layout.
 const maxTimeText = 100

@@ -27,22 +27,38 @@ func isUTC(t time.Time) bool {
 // CheckZone looks at a flag's time of day that has no zone, and so was read as UTC. It rejects one that
 // is then in the future, and tells a user in another zone what it means there.
 func (a *App) CheckZone(flag, text string) error {
-	t, isZoneless := rules.ParseZoneless(text)
-	if !isZoneless {
-		return nil
+	if err := rules.CheckZone(text, a.Now()); err != nil {
+		t, _ := rules.ParseZoneless(text)
+		return Usagef("%s %s", flag, err).WithHint(a.howToAddZone(t))
 	}
 
-	asLocal := time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), a.Now().Location())
-	remedy := "for the local time, write " + asLocal.Format(time.RFC3339Nano)
-	if isUTC(asLocal) {
-		remedy = rules.AddZone
+	a.NoteZone(flag, text)
+	return nil
+}
+
+// NoteZone is CheckZone for a time that must not be rejected. One in the future gets a note too.
+func (a *App) NoteZone(flag, text string) {
+	t, isZoneless := rules.ParseZoneless(text)
+	if !isZoneless {
+		return
 	}
 
 	if err := rules.CheckZone(text, a.Now()); err != nil {
-		return Usagef("%s %s", flag, err).WithHint(remedy)
+		a.Notef("%s %s; %s", flag, err, a.howToAddZone(t))
+	} else if !isUTC(a.asLocal(t)) {
+		a.Notef("%s %q has no time zone, and is read as UTC; %s", flag, text, a.howToAddZone(t))
 	}
-	if !isUTC(asLocal) {
-		a.Notef("%s %q has no time zone, and is read as UTC; %s", flag, text, remedy)
+}
+
+// asLocal returns the same date and time of day in the user's zone.
+func (a *App) asLocal(t time.Time) time.Time {
+	return time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), a.Now().Location())
+}
+
+func (a *App) howToAddZone(t time.Time) string {
+	local := a.asLocal(t)
+	if isUTC(local) {
+		return rules.AddZone
 	}
-	return nil
+	return "for the local time, write " + local.Format(time.RFC3339Nano)
 }

@@ -114,6 +114,8 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+
+		o.selection.noteZones(a)
 		return cmp.Or(o.run(cmd.Context(), subscription, format), o.decoding.finish())
 	}
 	return c

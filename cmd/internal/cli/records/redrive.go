@@ -91,6 +91,7 @@ func NewRedriveCmd(a *app.App) *cobra.Command {
 
 func (o *topicRedriveOptions) check(cmd *cobra.Command) error {
 	faults := []error{o.selection.compile(o.app.Now)}
+	o.selection.noteZones(o.app)
 	for _, name := range []string{"to", "failed-group"} {
 		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
 			faults = append(faults, app.Usagef("--%s is empty", name))

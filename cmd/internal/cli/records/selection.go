@@ -66,6 +66,16 @@ func (s *selection) compile(now func() time.Time) error {
 	return errors.Join(badGrep, badFilter)
 }
 
+// noteZones tells the user of the filter's times that have no zone.
+func (s *selection) noteZones(a *app.App) {
+	if s.Filter == nil {
+		return
+	}
+	for _, text := range s.Filter.ZonelessTimes() {
+		a.NoteZone("--filter", text)
+	}
+}
+
 // takes reports whether a record is selected. Its only error is a filter that ran out of time: the
 // record may match, so a group must not commit it.
 func (s *selection) takes(r *client.Record) (bool, error) {
