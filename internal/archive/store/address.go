@@ -56,6 +56,9 @@ func parseAddress(location string, getenv func(string) string) (address, error) 
 	if err != nil {
 		return address{}, err
 	}
+	if a.lookup == minio.BucketLookupPath && a.isAmazonDirectoryBucket() {
+		return address{}, errors.New("the archive's URL has addressing=path, which Amazon does not serve for a directory bucket; leave it out")
+	}
 
 	a.encryption, err = parseEncryption(query.Get("sse"), query.Get("kms-key"))
 	if err != nil {
@@ -143,9 +146,13 @@ func (a address) atGoogle() bool { return strings.HasSuffix(a.endpoint.Hostname(
 // isDirectoryBucket reports whether the name is that of a bucket of S3 Express One Zone.
 func (a address) isDirectoryBucket() bool { return strings.HasSuffix(a.name, "--x-s3") }
 
+func (a address) isAmazonDirectoryBucket() bool {
+	return a.isDirectoryBucket() && s3utils.IsAmazonEndpoint(a.endpoint)
+}
+
 // host returns the host from which the library derives that of each request.
 func (a address) host() string {
-	if a.isDirectoryBucket() && s3utils.IsAmazonEndpoint(a.endpoint) {
+	if a.isAmazonDirectoryBucket() {
 		// The library derives the host of the bucket's zone only from the region's control host.
 		return "s3express-control." + a.region + ".amazonaws.com"
 	}

@@ -44,9 +44,15 @@ func newBucket(location string, o Options) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	b.transport.session = b.session
 
 	b.client, err = b.newClient(b.transport)
 	return b, err
+}
+
+// session returns the keys for a directory bucket. The library keeps them until they expire.
+func (b *bucket) session(ctx context.Context) (credentials.Value, error) {
+	return b.client.CreateSession(ctx, b.name, minio.SessionReadWrite)
 }
 
 func (b *bucket) newClient(transport http.RoundTripper) (minio.Core, error) {

@@ -204,15 +204,46 @@ func TestTheURLsEndpointNamesTheRegionBeforeTheEnvironment(t *testing.T) {
 	}
 }
 
-func TestADeniedReadIsNeitherALossNorAnObject(t *testing.T) {
-	s := mock(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusForbidden)
-		fmt.Fprint(w, "<Error><Code>AccessDenied</Code></Error>")
-	}).open(t, "")
+// deniesReads is a store that lists these objects, and responds to each read with 403.
+func deniesReads(listed ...string) mock {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if !r.URL.Query().Has("list-type") {
+			deniesAll(w, r)
+			return
+		}
 
-	_, err := s.GetRange(t.Context(), "x", 0, 1)
-	fails(t, err, "403 AccessDenied")
-	if exists, err := Exists(t.Context(), s, "x"); exists || err != nil {
-		t.Errorf("Exists: got %t and %v, want false", exists, err)
+		fmt.Fprint(w, "<ListBucketResult>")
+		for _, name := range listed {
+			fmt.Fprintf(w, "<Contents><Key>p/%s</Key></Contents>", name)
+		}
+		fmt.Fprint(w, "</ListBucketResult>")
 	}
+}
+
+func deniesAll(w http.ResponseWriter, _ *http.Request) {
+	w.WriteHeader(http.StatusForbidden)
+	fmt.Fprint(w, "<Error><Code>AccessDenied</Code></Error>")
+}
+
+func TestADeniedReadIsNoLoss(t *testing.T) {
+	_, err := deniesReads().open(t, "").GetRange(t.Context(), "x", 0, 1)
+
+	fails(t, err, "403 AccessDenied")
+	fails(t, err, "list the whole bucket")
+	if errors.Is(err, ErrNotFound) {
+		t.Errorf("%v counts as a missing object", err)
+	}
+}
+
+func TestADeniedReadIsAnAbsenceOnlyIfAListingAgrees(t *testing.T) {
+	s := deniesReads("points/1").open(t, "")
+	if exists, err := Exists(t.Context(), s, "points/2"); exists || err != nil {
+		t.Errorf("an object that is not listed: got %t and %v, want false", exists, err)
+	}
+
+	_, err := Exists(t.Context(), s, "points/1")
+	fails(t, err, "read s3://bucket/p/points/1: 403 AccessDenied")
+
+	_, err = Exists(t.Context(), mock(deniesAll).open(t, ""), "points/1")
+	fails(t, err, "list s3://bucket/p/points/: 403 AccessDenied")
 }

@@ -160,6 +160,9 @@ func (a address) remedy(verb string, err error) string {
 		return "name the bucket's region in the URL with region=" + cmp.Or(response.Region, "REGION")
 	case code == minio.AccessDenied && verb == "write":
 		return a.remedyForDeniedWrite()
+	case code == minio.AccessDenied && verb == "read":
+		return "check the keys of --archive-credentials, and their rights on the bucket: they must read, and list the whole bucket, " +
+			"or a store such as Ceph gives this response for a missing object too"
 	case response.StatusCode == http.StatusForbidden, response.StatusCode == http.StatusUnauthorized, code == "ExpiredToken":
 		return "check the keys of --archive-credentials, and their rights on the bucket"
 	case errors.As(err, new(*tls.CertificateVerificationError)):

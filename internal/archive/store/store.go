@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -122,10 +123,22 @@ func Exists(ctx context.Context, s Store, name string) (bool, error) {
 	case errors.Is(err, ErrNotFound), errors.Is(err, ErrNoLocation):
 		return false, nil
 	case errors.Is(err, errDenied):
-		// Some stores respond so about a missing object, to keys that may list only a prefix.
-		return false, nil
+		return false, explainDenial(ctx, s, name, err)
 	}
 	return false, err
+}
+
+// explainDenial returns nil if a denied read is about a missing object, and otherwise the denial. Ceph
+// responds with 403 for a missing object unless the keys may list the whole bucket, also if they may
+// list its prefix. So a listing decides.
+func explainDenial(ctx context.Context, s Store, name string, denial error) error {
+	dir, base := path.Split(name)
+	return s.ListPages(ctx, dir, func(page []Entry) error {
+		if slices.ContainsFunc(page, func(e Entry) bool { return e.Name == base }) {
+			return denial
+		}
+		return nil
+	})
 }
 
 // CheckWritable fails unless the store takes writes and rejects a second PutNew, which is what keeps

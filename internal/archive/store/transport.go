@@ -16,9 +16,11 @@ import (
 
 // bucketTransport does for all requests to a bucket what the library cannot.
 type bucketTransport struct {
-	next   http.RoundTripper
-	keys   *credentials.Credentials
-	region string
+	next    http.RoundTripper
+	keys    *credentials.Credentials
+	address address
+	// session returns the keys of a directory bucket's current session.
+	session func(context.Context) (credentials.Value, error)
 	// google is set once the endpoint's name or a response has shown Google Cloud Storage.
 	google atomic.Bool
 	// versioned says that the last deletion has left a delete marker. An upload's version is no such
@@ -36,7 +38,7 @@ func newBucketTransport(a address, keys *credentials.Credentials, next http.Roun
 		next = network
 	}
 
-	t := &bucketTransport{next: next, keys: keys, region: a.region}
+	t := &bucketTransport{next: next, keys: keys, address: a}
 	t.google.Store(a.atGoogle())
 	return t, nil
 }
@@ -63,12 +65,9 @@ func newNetworkTransport(caFile string) (*http.Transport, error) {
 // RoundTrip sends a request to the bucket's region, words a conditional write for Google, notes what a
 // response shows of the store, and rejects a web page that reports success.
 func (t *bucketTransport) RoundTrip(request *http.Request) (*http.Response, error) {
-	if host, differs := regionalHost(request.URL.Host, t.region); differs {
-		keys, err := t.keys.GetWithContext(nil)
-		if err != nil {
-			return nil, err
-		}
-		request = withHost(request, host, t.region, keys)
+	request, err := t.toOwnRegion(request)
+	if err != nil {
+		return nil, err
 	}
 
 	if t.google.Load() && request.Method == http.MethodPut && request.Header.Get("If-None-Match") == "*" {
@@ -96,6 +95,23 @@ func (t *bucketTransport) RoundTrip(request *http.Request) (*http.Response, erro
 		return nil, fmt.Errorf("%w: it is a web page", errNotTheStore)
 	}
 	return response, nil
+}
+
+// toOwnRegion corrects the host of a request for a region that the library does not know.
+func (t *bucketTransport) toOwnRegion(request *http.Request) (*http.Request, error) {
+	if t.address.lacksZonalHost(request) {
+		return t.toZonalHost(request)
+	}
+
+	host, differs := regionalHost(request.URL.Host, t.address.region)
+	if !differs {
+		return request, nil
+	}
+	keys, err := t.keys.GetWithContext(nil)
+	if err != nil {
+		return nil, err
+	}
+	return withHost(request, host, t.address.region, keys), nil
 }
 
 // listingTransport carries the requests of one listing, one at a time.
