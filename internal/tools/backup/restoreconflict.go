@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/plural"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
@@ -90,7 +91,7 @@ func (p *planner) explainCreatedAgain(ctx context.Context, names []string, at ti
 	content := words.empty
 	steps := []string{words.stop}
 	if records > 0 {
-		content = words.has + " " + countOf(records, "record")
+		content = words.has + " " + plural.Count(records, "record")
 		steps = append(steps, "keep the new records with: millrace backup DIRECTORY --topics "+strings.Join(names, ","))
 	}
 	atFlag := "--at " + at.Format(time.RFC3339Nano)
@@ -122,13 +123,6 @@ var (
 		beside:  "restore the deleted ones beside them, one at a time, as with",
 	}
 )
-
-func countOf(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
 
 func numbered(steps []string) string {
 	var parts []string

@@ -13,6 +13,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/term"
+
+	"github.com/millrace/millrace/internal/plural"
 )
 
 // Print writes v in the format that was asked for. v is a struct with json tags;
@@ -94,24 +96,11 @@ func block(n *yaml.Node) {
 	}
 }
 
-type integer interface {
-	~int | ~int32 | ~int64 | ~uint64
-}
-
-// Count is a number of things for people: "1 record", "2 records", "3 batches", "4 entries".
-func Count[N integer](n N, thing string) string {
-	several := thing + "s"
-	switch stem, endsInY := strings.CutSuffix(thing, "y"); {
-	case endsInY && strings.TrimRight(stem, "aeiou") == stem:
-		several = stem + "ies"
-	case strings.HasSuffix(thing, "s"), strings.HasSuffix(thing, "x"), strings.HasSuffix(thing, "tch"):
-		several = thing + "es"
-	}
-	return fmt.Sprintf("%d %s", n, Plural(n, thing, several))
-}
+// Count is a number of things for people: "1 record", "2 records".
+func Count[N plural.Integer](n N, thing string) string { return plural.Count(n, thing) }
 
 // Plural chooses the words that go with a number: plural(n, "is", "are").
-func Plural[N integer](n N, one, several string) string {
+func Plural[N plural.Integer](n N, one, several string) string {
 	if n == 1 {
 		return one
 	}
