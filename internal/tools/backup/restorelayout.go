@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
@@ -108,7 +108,7 @@ func (p *planner) inheritedKeys(t *RestoredTopic) (keys []string) {
 	for key := range t.saved.Settings {
 		_, overridden := p.options.Settings[key]
 		// A tiered topic gets both limits of its local retention, which programs find among its settings.
-		isLocalRetention := strings.HasPrefix(key, "local.")
+		isLocalRetention := archive.IsLocalRetention(key)
 		if !overridden && !isLocalRetention && !slices.Contains(t.saved.Own, key) {
 			keys = append(keys, key)
 		}
