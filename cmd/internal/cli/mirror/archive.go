@@ -1,10 +1,8 @@
 package mirror
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -74,11 +72,11 @@ type pointOutput struct {
 	Quotas int           `json:"quotas"`
 	// OnlyTopics is set for a backup with --topics.
 	OnlyTopics bool `json:"only_topics"`
-	// Earlier are the other points of a continuous archive.
+	// Earlier are the other points of a continuous archive. streamJSON writes them without this field.
 	Earlier []archive.Point   `json:"earlier_points,omitempty"`
 	Deleted []archive.Deleted `json:"deleted_topics,omitempty"`
 
-	span archive.Span // for the text, which needs no list of the earlier points
+	history archive.History // only in a list
 }
 
 type topicOutput struct {
@@ -109,8 +107,8 @@ func pointName(p archive.Point) string {
 
 func (p pointOutput) write(w io.Writer) {
 	linef(w, "backup of %s", pointName(p.Point))
-	if p.span.Earlier > 0 {
-		linef(w, "and %s, from %s on", app.Count(p.span.Earlier, "earlier point"), p.span.Oldest.Time.Format(time.RFC3339Nano))
+	if p.history.Earlier > 0 {
+		linef(w, "and %s, from %s on", app.Count(p.history.Earlier, "earlier point"), p.history.Oldest.Time.Format(time.RFC3339Nano))
 	}
 	table := app.NewTable("TOPIC", ">PARTITIONS", ">RECORDS", ">SIZE")
 	for _, t := range p.Topics {
@@ -140,38 +138,6 @@ func writeCounts(w io.Writer, groups, users, acls, quotas int) {
 	linef(w, "with %s, %s, %s and %s", app.Count(groups, "group"), app.Count(users, "user"), app.Count(acls, "ACL"), app.Count(quotas, "quota"))
 }
 
-// describeClusters returns the newest point of each cluster.
-func (l *location) describeClusters(ctx context.Context) ([]pointOutput, error) {
-	spans, err := archive.Spans(ctx, l.store)
-	if err != nil {
-		return nil, err
-	}
-
-	var all []pointOutput
-	for _, span := range spans {
-		s, err := span.Newest.Read(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if s.LostGroups != nil {
-			l.tell("note: the groups' offsets: " + s.LostGroups.Error())
-		}
-
-		out := describePoint(s)
-		out.span = span
-		if l.app.Format != "text" && span.Earlier > 0 {
-			// Only the JSON has each point, which takes a request.
-			points, err := archive.Points(ctx, l.store, s.Cluster)
-			if err != nil {
-				return nil, err
-			}
-			out.Earlier = slices.DeleteFunc(points, func(p archive.Point) bool { return p.Number >= s.Number })
-		}
-		all = append(all, out)
-	}
-	return all, nil
-}
-
 func newListCmd(a *app.App) *cobra.Command {
 	l := &location{sides: sides{app: a}}
 	c := l.withURL(&cobra.Command{
@@ -180,21 +146,7 @@ func newListCmd(a *app.App) *cobra.Command {
 		Short:   "Show what a backup holds",
 		Long:    "Show the clusters under a URL, each with its newest point, its topics and its deleted topics.\nThe JSON has the times of all points.",
 		Example: "  millrace archive list /backups/monday\n  millrace archive list 's3://backups/monday?region=eu-west-1' --format json",
-	}, func(cmd *cobra.Command) error {
-		all, err := l.describeClusters(cmd.Context())
-		if err != nil {
-			return err
-		}
-
-		return a.Print(map[string]any{"points": all}, func(w io.Writer) {
-			for i, p := range all {
-				if i > 0 {
-					fmt.Fprintln(w)
-				}
-				p.write(w)
-			}
-		})
-	})
+	}, func(cmd *cobra.Command) error { return l.list(cmd.Context()) })
 	return l.urlIsOptional(c)
 }
 
