@@ -145,6 +145,7 @@ func (s *saver) uploadOnce(ctx context.Context, from copier.Exporter, reached fu
 			took = time.Since(began)
 		}
 
+		to.Reserve(len(batches))
 		if err := to.Append(ctx, batches); err != nil {
 			return archive.Partition{}, 0, err
 		}
@@ -154,8 +155,13 @@ func (s *saver) uploadOnce(ctx context.Context, from copier.Exporter, reached fu
 	if from.Skipped > 0 {
 		s.notef("%s: the cluster deleted %d offsets before they were read", from.Partition, from.Skipped)
 	}
+
 	saved, err := to.Close(ctx)
-	return saved, took, err
+	if err != nil {
+		return archive.Partition{}, 0, err
+	}
+	to.Release()
+	return saved, took, nil
 }
 
 // nextBatches reads on, and waits for a transaction that is in the way.
