@@ -17,7 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
-const backupRights = "log in as a superuser; or use --topics, which needs only Read and DescribeConfigs on the topics, and Describe and DescribeConfigs on the group '*'"
+const backupRights = "log in as a superuser; or use --topics, which needs only Read and DescribeConfigs on the topics and their schedules, and Describe and DescribeConfigs on the group '*'"
 
 // Take writes a point of the cluster into an empty store, and returns it as read from there. With
 // Topics, the point has only those and their groups' offsets.
@@ -86,6 +86,10 @@ func (s *saver) write(ctx context.Context, to store.Store) error {
 	s.cluster.NoteUnusedExcludes(ctx, s.selection, s.note)
 	if err := s.cluster.CheckGroupsVisible(ctx); err != nil {
 		return err
+	}
+	if s.namesTopics() {
+		// Any other backup must see all topics.
+		s.cluster.NoteHiddenSchedules(ctx, s.selection, selected, s.note)
 	}
 
 	var state archive.State

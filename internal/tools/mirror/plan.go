@@ -33,6 +33,7 @@ func (m *Mirror) Plan(ctx context.Context) (*Plan, error) {
 		return nil, err
 	}
 	m.noteUnknownCopies(s)
+	m.source.NoteHiddenSchedules(ctx, m.selection, s.source, m.config.Note)
 	s.checkRights()
 	m.tryCreating(ctx, s)
 	if err := s.whyNothingToCopy(); err != nil {

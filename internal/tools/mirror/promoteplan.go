@@ -52,6 +52,7 @@ func (m *Mirror) PlanPromotion(ctx context.Context) (*Promotion, error) {
 		return nil, err
 	}
 
+	m.source.NoteHiddenSchedules(ctx, m.selection, s.source, m.config.Note)
 	m.noteTargetOnlyGroups(ctx, p.Topics, p.Groups)
 	m.noteUnknownAccess(ctx, s)
 	m.noteDeniedWrites(ctx, p.Topics)

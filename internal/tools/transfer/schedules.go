@@ -1,0 +1,64 @@
+package transfer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+// NoteHiddenSchedules tells the user of listed topics whose schedules the cluster would hide. A listing
+// omits those without an error.
+func (c *Cluster) NoteHiddenSchedules(ctx context.Context, s Selection, listed Listing, note func(string)) {
+	owners, err := c.withHiddenSchedules(ctx, s, listed)
+	if err != nil {
+		note(fmt.Sprintf("cannot tell whether this user sees all schedules: %v", err))
+	}
+	if len(owners) > 0 {
+		note(fmt.Sprintf("this user may not see the schedules of %s, so any that exist are left out; "+
+			"allow it Read and DescribeConfigs on the topics with the prefix %s", Some(owners), protocol.SchedulePrefix))
+	}
+}
+
+// withHiddenSchedules returns the topics whose selected schedule the user may not describe, whether or
+// not that exists.
+func (c *Cluster) withHiddenSchedules(ctx context.Context, s Selection, listed Listing) (owners []string, _ error) {
+	var request kmsg.MetadataRequest
+	for name := range listed.Topics {
+		_, isSchedule := protocol.ScheduleTarget(name)
+		schedule := protocol.SchedulePrefix + name
+		if !isSchedule && s.Selects(schedule) && listed.Topics[schedule] == nil {
+			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &schedule})
+		}
+	}
+	if len(request.Topics) == 0 {
+		return nil, nil
+	}
+
+	_, isMillrace, err := c.level(ctx)
+	if err != nil || !isMillrace {
+		return nil, err
+	}
+
+	var response *kmsg.MetadataResponse
+	err = c.Do(ctx, "look for schedules", func(ctx context.Context) (err error) {
+		response, err = request.RequestWith(ctx, c.Kgo())
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	for _, t := range response.Topics {
+		if t.ErrorCode == kerr.TopicAuthorizationFailed.Code && t.Topic != nil {
+			owner, _ := protocol.ScheduleTarget(*t.Topic)
+			owners = append(owners, owner)
+		}
+	}
+	slices.Sort(owners)
+	return owners, nil
+}
