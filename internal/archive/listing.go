@@ -121,25 +121,6 @@ type Span struct {
 	Earlier int
 }
 
-// Spans returns the span of each cluster. Unlike Points it reads two points of each, however many
-// there are.
-func Spans(ctx context.Context, s store.Store) ([]Span, error) {
-	clusters, err := clustersOf(ctx, s, "")
-	if err != nil {
-		return nil, err
-	}
-
-	var spans []Span
-	for _, c := range clusters {
-		span, err := c.span(ctx)
-		if err != nil {
-			return nil, err
-		}
-		spans = append(spans, span)
-	}
-	return spans, nil
-}
-
 func (c listing) span(ctx context.Context) (Span, error) {
 	last := len(c.list) - 1
 	newest, err := c.load(ctx, c.list[last])

@@ -37,10 +37,10 @@ func NewTopic(f TopicFacts, carries func(key string, isOwn bool) bool) Topic {
 
 // restoreNeeds reports whether a point keeps an inherited setting that a mirror leaves to its target.
 func (f TopicFacts) restoreNeeds(key string) bool {
-	switch key {
-	case "local." + protocol.RetentionMsKey, "local." + protocol.RetentionBytesKey:
+	switch {
+	case IsLocalRetention(key):
 		return protocol.IsTrue(f.Values, protocol.TieredKey)
-	case protocol.MinInSyncKey:
+	case key == protocol.MinInSyncKey:
 		// The brokers may demand more than the default.
 		return f.Values[key] != "1"
 	}
