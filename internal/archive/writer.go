@@ -136,7 +136,9 @@ type PartitionWriter struct {
 
 // Partition begins a log at an offset.
 func (w *Writer) Partition(start int64) *PartitionWriter {
-	return &PartitionWriter{w: w, partition: Partition{Start: start, End: start}, blocks: &Blocks{End: start, blockBytes: w.blockBytes}}
+	blocks := w.Blocks()
+	blocks.Reset(start)
+	return &PartitionWriter{w: w, partition: Partition{Start: start, End: start}, blocks: blocks}
 }
 
 // Append adds whole batches that continue the log without a gap.
@@ -146,16 +148,22 @@ func (p *PartitionWriter) Append(ctx context.Context, batches []byte) error {
 		if err != nil || int64(h.BaseOffset) != p.partition.End || h.FrameSize() > len(batches) {
 			return errors.Join(fmt.Errorf("no whole batch continues the log at offset %d", p.partition.End), err)
 		}
+
 		size := h.FrameSize()
 		if p.blocks.Len()+size > p.w.chunkBytes {
 			if err := p.flush(ctx, p.w.pageChunks); err != nil {
 				return err
 			}
 		}
+
+		// To grow the chunk batch by batch would take half of a backup's processor time.
+		p.blocks.Room(size)
 		if err := p.blocks.Append(batches[:size], nil, 0); err != nil {
 			return err
 		}
-		batches, p.partition.End = batches[size:], p.blocks.End
+
+		p.partition.End = p.blocks.End
+		batches = batches[size:]
 	}
 	return nil
 }
@@ -178,8 +186,13 @@ func (p *PartitionWriter) flush(ctx context.Context, pageChunks int) (err error)
 	return err
 }
 
-// Close uploads the rest.
+// Close uploads the rest, and gives the memory to later partitions.
 func (p *PartitionWriter) Close(ctx context.Context) (Partition, error) {
-	err := p.flush(ctx, 1)
-	return p.partition, err
+	if err := p.flush(ctx, 1); err != nil {
+		// An upload that hangs may still read the memory.
+		return p.partition, err
+	}
+
+	p.blocks.Release()
+	return p.partition, nil
 }

@@ -145,7 +145,6 @@ func (s *saver) uploadOnce(ctx context.Context, from copier.Exporter, reached fu
 			took = time.Since(began)
 		}
 
-		to.Reserve(len(batches))
 		if err := to.Append(ctx, batches); err != nil {
 			return archive.Partition{}, 0, err
 		}
@@ -157,11 +156,7 @@ func (s *saver) uploadOnce(ctx context.Context, from copier.Exporter, reached fu
 	}
 
 	saved, err := to.Close(ctx)
-	if err != nil {
-		return archive.Partition{}, 0, err
-	}
-	to.Release()
-	return saved, took, nil
+	return saved, took, err
 }
 
 // nextBatches reads on, and waits for a transaction that is in the way.

@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/internal/archive/store"
 )
 
-func TestAReservedChunkIsNeverMoved(t *testing.T) {
+func TestAChunkOfSeveralBlocksIsNeverMoved(t *testing.T) {
 	w := got(Create(t.Context(), got(store.Open(t.TempDir(), store.Options{})), "c"))
 	w.blockBytes = len(batches(0, 2))
 	w.chunkBytes = len(batches(0, 30))
@@ -15,9 +15,7 @@ func TestAReservedChunkIsNeverMoved(t *testing.T) {
 	const step = 4
 	places := map[*byte]bool{}
 	for offset := int64(0); offset < 40; offset += step {
-		next := batches(offset, offset+step)
-		p.Reserve(len(next))
-		if err := p.Append(t.Context(), next); err != nil {
+		if err := p.Append(t.Context(), batches(offset, offset+step)); err != nil {
 			t.Fatal(err)
 		}
 		places[&p.blocks.data[0]] = true
