@@ -24,6 +24,7 @@
 //     rolling_schemas_test.go schemas, all while the builds are mixed.
 //     With -full (make upgrade), it rolls once more with the builds of instrumented_test.go, which
 //     take metadata snapshots all the time and crash between the steps of finalizing.
+//     It then also deletes archived topics beside brokers that ignore fences (deletion_test.go).
 //
 // The flag -release builds and checks one release alone. With -add-folder, the binary of a release
 // first writes its zip file in testdata/folders/releases, which must not exist yet:

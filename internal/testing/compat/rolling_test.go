@@ -24,6 +24,9 @@ func TestRollingUpgrade(t *testing.T) {
 		if *full {
 			t.Run("instrumented", func(t *testing.T) { rollInstrumented(t, released) })
 		}
+		if *full && released.hasThirdRelease() {
+			t.Run("deletions", func(t *testing.T) { deleteAcrossReleases(t, released) })
+		}
 	})
 }
 
