@@ -9,12 +9,12 @@ import (
 
 // admitLeader returns once this replica may take the entries of a request; see GroupConfig.AdmitLeader.
 // The request is held instead of rejected, since raft would back off for up to ten seconds.
-func (g *GroupTransport) admitLeader(ctx context.Context, sender raft.ServerID, args *raft.AppendEntriesRequest) error {
+func (g *GroupTransport) admitLeader(ctx context.Context, args *raft.AppendEntriesRequest) error {
 	if g.config.AdmitLeader == nil || len(args.Entries) == 0 || g.admittedTerm.Load() == args.Term {
 		return nil
 	}
 
-	node, _, err := ParseServerID(sender)
+	node, _, err := ParseServerID(raft.ServerID(args.ID))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrMalformed, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/planted"
 )
@@ -36,9 +37,23 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, a
 	if len(args.Entries) == 0 || g.config.Source == nil { // clients read the metadata from followers
 		return g.appendWithRetries(ctx, p, args, resp)
 	}
+	return g.replicate(ctx, p, args, resp)
+}
+
+// replicate brings a partition's entries to a follower, unless pipelined requests have done so. It
+// returns when raft may see the outcome, which is later for a follower that is deferred.
+func (g *GroupTransport) replicate(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	g.beginRound(p, args)
-	err = g.appendWithRetries(ctx, p, args, resp)
-	g.endRound(ctx, p, args, err == nil && resp.Success)
+
+	accepted, pipelined := g.respondFromWindow(ctx, p, args, resp)
+	if pipelined {
+		g.endRound(ctx, p, args, roundOutcome{accepted: true, bytes: accepted.Bytes, took: accepted.Took})
+		return nil
+	}
+
+	begun := time.Now()
+	err := g.appendWithRetries(ctx, p, args, resp)
+	g.endRound(ctx, p, args, roundOutcome{accepted: err == nil && resp.Success, bytes: p.sentBytes.Load(), took: time.Since(begun)})
 	return err
 }
 
@@ -165,6 +180,32 @@ func (g *GroupTransport) sendAppend(ctx context.Context, p *replica, args *raft.
 			return context.Cause(ctx)
 		}
 	}
+	if class == Bulk {
+		return g.callWithWindow(ctx, p, args, resp, body)
+	}
+	return g.callAppend(ctx, p, class, args, resp, body)
+}
+
+// callWithWindow is callAppend for entries that pipelined requests may follow.
+func (g *GroupTransport) callWithWindow(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, body [][]byte) error {
+	last, lastTerm := lastEntry(args)
+	request := pipeline.Request{Last: last, LastTerm: lastTerm, Bytes: p.sentBytes.Load(), SentAt: time.Now()}
+	window := g.openWindow(p, args, request)
+
+	err := g.callAppend(ctx, p, Bulk, args, resp, body)
+	if window == nil {
+		return err
+	}
+
+	if err == nil {
+		p.link.NoteResponse(request.Bytes, time.Since(request.SentAt))
+	}
+	g.recordFirstResponse(p, window, request, err == nil && resp.Success && resp.Term == args.Term)
+	return err
+}
+
+// callAppend sends an encoded AppendEntries, and records what the response proves.
+func (g *GroupTransport) callAppend(ctx context.Context, p *replica, class Class, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, body [][]byte) error {
 	g.mark(p)
 	begun := time.Now()
 	reply, err := g.config.Network.Call(ctx, p.node, class, MethodRaftAppend, body...)
@@ -174,12 +215,14 @@ func (g *GroupTransport) sendAppend(ctx context.Context, p *replica, args *raft.
 	if err != nil {
 		return err
 	}
+
 	if err := decodeAppendReply(reply, p.id, resp); err != nil {
 		return err
 	}
 	if err := g.awaitSync(ctx, args); err != nil {
 		return err
 	}
+
 	g.acknowledge(p, args, resp)
 	g.keepToBase(args, resp)
 	return nil
@@ -188,10 +231,15 @@ func (g *GroupTransport) sendAppend(ctx context.Context, p *replica, args *raft.
 // awaitSync waits until the local log has synced the entries that a request vouches for. Raft counts
 // them as stored here, both when a follower acknowledges them and when a later leader asks.
 func (g *GroupTransport) awaitSync(ctx context.Context, args *raft.AppendEntriesRequest) error {
+	return g.awaitSyncThrough(ctx, args.PrevLogEntry+uint64(len(args.Entries)))
+}
+
+// awaitSyncThrough waits until the local log has synced the entries up to an index.
+func (g *GroupTransport) awaitSyncThrough(ctx context.Context, index uint64) error {
 	if g.config.AwaitSync == nil || planted.NoLeaderSyncWait {
 		return nil
 	}
-	return g.config.AwaitSync(ctx, segment.Index(args.PrevLogEntry)+segment.Index(len(args.Entries)))
+	return g.config.AwaitSync(ctx, segment.Index(index))
 }
 
 // keepToBase raises the hint in a follower's rejection to the base of the local log. After a

@@ -35,7 +35,7 @@ import (
 // Indexes are implied: prev index + 1 and on. Form says what the data of an entry is: 0 raft's own
 // data (the metadata group), 1 the whole frame as the log stores it (partitions). A heartbeat is an
 // AppendEntries of which all but the term is zero. Extensions and append times of entries are not
-// sent.
+// sent. A pipelined request and its reply differ only in their method.
 //
 // RequestVote and RequestPreVote:   term (8) last index (8) last term (8) flags (1) TimeoutNow:
 // term of the sender (8) HandOver:                         term of the sender (8) mark (8)

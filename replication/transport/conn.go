@@ -52,10 +52,8 @@ type conn struct {
 	// arrivals is the node's, if the connection counts toward its liveness.
 	arrivals atomic.Pointer[arrivalTimes]
 
-	pinged      atomic.Bool // the peer has sent a ping since ours was last due
-	pingPending atomic.Bool // a ping waits for the writer
-	pingID      atomic.Uint64
-	pingSent    atomic.Int64 // when ping pingID was queued, since mux.epoch
+	pinged      atomic.Bool  // the peer has sent a ping since ours was last due
+	pingPending atomic.Bool  // a ping waits for the writer
 	rtt         atomic.Int64 // of the last answered ping, in nanoseconds; 0 none yet
 
 	mu     sync.Mutex
@@ -261,9 +259,7 @@ func (c *conn) receive(r *bufio.Reader, h frameHeader) error {
 		c.out.pong(h.id)
 		return nil
 	case h.kind == framePong:
-		if h.id == c.pingID.Load() {
-			c.rtt.Store(max(1, int64(c.mux.now())-c.pingSent.Load()))
-		}
+		c.notePong(h.id)
 		return nil
 	case h.kind == frameRequest && !c.dialed:
 		return c.serve(r, h)
@@ -362,9 +358,24 @@ func (c *conn) ping() {
 	if c.pinged.Swap(false) && !c.dialed || c.pingPending.Swap(true) {
 		return
 	}
-	id := c.pingID.Add(1)
-	c.pingSent.Store(int64(c.mux.now()))
+
+	// The pong repeats the ID. As a time, it gives the round trip even if the next ping is out by then.
+	id := uint64(c.mux.now())
 	c.out.push(newFrame(frameHeader{kind: framePing, id: id}, nil, func() { c.pingPending.Store(false) }))
+}
+
+// notePong records the round trip of the ping with an ID.
+func (c *conn) notePong(id uint64) {
+	now := uint64(c.mux.now())
+	if id > now { // no ping of ours
+		return
+	}
+
+	took := time.Duration(max(1, now-id))
+	c.rtt.Store(int64(took))
+	if c.link != nil {
+		c.mux.config.Links.To(c.peer.Node).NotePing(took, time.Now())
+	}
 }
 
 // silence returns how long nothing has arrived from the peer, in awake time, so that a process that

@@ -58,13 +58,21 @@ func (g *GroupTransport) beginRound(p *replica, args *raft.AppendEntriesRequest)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	d := &g.deferrals
-	p.sentAt = time.Now()
+	now := time.Now()
+
+	p.sentAt = now
+	if sentAt, found := p.progress.window.OldestSentAt(); found { // raft will wait for a pipelined request
+		p.sentAt = sentAt
+	}
+
 	if last, _ := lastEntry(args); last > d.last {
-		if d.streak++; p.sentAt.Sub(d.lastAt) > busyGap {
+		d.streak++
+		if now.Sub(d.lastAt) > busyGap {
 			d.streak = 0
 		}
-		d.last, d.lastAt = last, p.sentAt
+		d.last, d.lastAt = last, now
 	}
+
 	for _, entry := range args.Entries {
 		if entry.Type != raft.LogCommand { // a configuration may change the majority
 			d.streak = 0
@@ -90,9 +98,16 @@ func (g *GroupTransport) watchLocked(p *replica) {
 	})
 }
 
+// roundOutcome is how a request of raft's with entries has ended.
+type roundOutcome struct {
+	accepted bool
+	bytes    int64
+	took     time.Duration
+}
+
 // endRound follows beginRound, and returns when raft may see the outcome.
-func (g *GroupTransport) endRound(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, accepted bool) {
-	resume := g.deferral(p, args, accepted)
+func (g *GroupTransport) endRound(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, outcome roundOutcome) {
+	resume := g.deferral(p, args, outcome)
 	if resume == nil {
 		return
 	}
@@ -114,35 +129,60 @@ func (g *GroupTransport) endRound(ctx context.Context, p *replica, args *raft.Ap
 }
 
 // deferral decides whether a follower is deferred, and if so returns the channel that ends that.
-func (g *GroupTransport) deferral(p *replica, args *raft.AppendEntriesRequest, accepted bool) chan struct{} {
+func (g *GroupTransport) deferral(p *replica, args *raft.AppendEntriesRequest, outcome roundOutcome) chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	d, took := &g.deferrals, time.Since(p.sentAt)
-	if p.sentAt = (time.Time{}); p.slow != nil {
-		p.slow.Stop()
-	}
-	d.bytes, d.entries = d.bytes+p.sentBytes.Load(), d.entries+uint64(len(args.Entries))
-	if !accepted || d.bytes >= fullRoundBytes || d.entries >= fullRoundEntries {
-		g.resumeLocked()
-	}
-	if took > maxDeferral { // the follower lags enough as it is
-		d.streak = 0
-	}
+	d := &g.deferrals
+	g.countRoundLocked(p, args, outcome)
+
+	p.spare = false
+
 	last, _ := lastEntry(args)
 	switch {
-	case !accepted:
+	case !outcome.accepted:
 		return nil
 	case !g.spareLocked(p, last):
-		d.roundTrip += (min(took, maxDeferral) - d.roundTrip) / 4
+		d.roundTrip += (min(outcome.took, maxDeferral) - d.roundTrip) / 4
 		return nil
-	case d.streak < busyRounds, p.expedited(), p.sentBytes.Load() >= 2*fullRoundBytes, d.last-last >= fullRoundEntries:
+	case d.streak < busyRounds, p.expedited(), outcome.bytes >= 2*fullRoundBytes, d.last-last >= fullRoundEntries:
 		return nil
-	case took < d.roundTrip/2: // it may well respond first next time, and then the other is deferred
+	case outcome.took < d.roundTrip/2: // it may well respond first next time, and then the other is deferred
+		return nil
+	case p.progress.window.GoesBeyond(last): // commits may need the responses that are on their way
+		p.spare = true
 		return nil
 	}
-	if p.deferred = true; d.resume == nil {
+
+	p.spare = true
+	return g.deferLocked(p)
+}
+
+// countRoundLocked records that a follower's round is over, and ends the deferrals if that calls for it.
+func (g *GroupTransport) countRoundLocked(p *replica, args *raft.AppendEntriesRequest, outcome roundOutcome) {
+	p.sentAt = time.Time{}
+	if p.slow != nil {
+		p.slow.Stop()
+	}
+
+	d := &g.deferrals
+	d.bytes += outcome.bytes
+	d.entries += uint64(len(args.Entries))
+	if !outcome.accepted || d.bytes >= fullRoundBytes || d.entries >= fullRoundEntries {
+		g.resumeLocked()
+	}
+	if outcome.took > maxDeferral { // the follower lags enough as it is
+		d.streak = 0
+	}
+}
+
+// deferLocked defers a follower, and returns the channel that ends that.
+func (g *GroupTransport) deferLocked(p *replica) chan struct{} {
+	d := &g.deferrals
+	p.deferred = true
+	if d.resume == nil {
 		d.resume, d.bytes, d.entries = make(chan struct{}), 0, 0
 	}
+
 	for _, other := range g.replicas {
 		if !other.sentAt.IsZero() && !other.progress.match.Away {
 			g.watchLocked(other)
@@ -152,7 +192,7 @@ func (g *GroupTransport) deferral(p *replica, args *raft.AppendEntriesRequest, a
 }
 
 // spareLocked reports whether a follower votes, and a majority has an entry without it and without
-// those that are deferred. A learner is never spare, since its promotion waits for it to catch up.
+// those that are spare already. A learner is never spare, since its promotion waits for it to catch up.
 func (g *GroupTransport) spareLocked(p *replica, index uint64) bool {
 	instance := g.instance()
 	if instance == nil {
@@ -168,7 +208,7 @@ func (g *GroupTransport) spareLocked(p *replica, index uint64) bool {
 		case other == p:
 			votes = true
 		case server.ID == g.config.LocalID,
-			other != nil && !other.deferred && !other.progress.match.Away && uint64(other.progress.match.Index) >= index:
+			other != nil && !other.spare && !other.progress.match.Away && uint64(other.progress.match.Index) >= index:
 			have++
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/internal/timeouts"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -144,6 +145,9 @@ type GroupConfig struct {
 	// Timeouts is for the broker's own use. It makes the transport keep time in place of raft, and
 	// requires Heartbeats. May be nil.
 	Timeouts *timeouts.Group
+	// Links is for the broker's own use. It lets a leader pipeline its requests to distant followers,
+	// and requires Behind and calls of EntriesStored. May be nil.
+	Links *pipeline.Links
 	// VoteTimeout bounds votes and campaign requests, which raft gives no time
 	// limit. Default 5 s.
 	VoteTimeout time.Duration
@@ -187,6 +191,7 @@ var (
 //
 // When sending, it
 //   - reads a partition's frames itself, and shortens a request to 1 MiB in place
+//   - pipelines its requests to distant followers
 //   - throttles followers that lag far behind
 //   - sends fewer and larger rounds to followers that commits do not need
 //   - holds entries for a peer that is unavailable
@@ -200,6 +205,7 @@ var (
 //
 // When receiving, it
 //   - verifies every frame, and fails the request if one is corrupt
+//   - puts pipelined requests in order, and stores those that wait with one sync
 //   - clamps the commit index
 //   - passes heartbeats through raft's main queue
 //   - tells the leader where the logs agree
@@ -227,6 +233,7 @@ type GroupTransport struct {
 
 	confirming confirming
 	clock      groupClock
+	arrivals   pipeline.Queue // of a follower
 
 	mu               sync.Mutex // guards what follows; raft is never waited for under it
 	isClosed         bool
@@ -248,6 +255,7 @@ type leaderTerm struct {
 	term   uint64
 	ctx    context.Context
 	cancel context.CancelCauseFunc
+	stored uint64 // see EntriesStored
 }
 
 // replica is this transport's state for another member of the group. GroupTransport.mu guards the
@@ -255,10 +263,12 @@ type leaderTerm struct {
 type replica struct {
 	id   raft.ServerID   // never changes
 	node metadata.NodeID // never changes
+	link *pipeline.Link  // to that node; never changes
 
 	announced uint64 // number of its GroupUp announcements
 	unknown   bool   // its node has since responded that it has no such replica
 	appending int    // AppendEntries in flight to it, not counting heartbeats
+	pipelined int    // pipelined requests in flight to it, also those of earlier windows
 	notifying bool   // a commit notice is in flight to it
 	// noticesLost counts the consecutive commit notices that were lost.
 	noticesLost atomic.Int32
@@ -267,10 +277,11 @@ type replica struct {
 	beat    *heartbeat   // of the last leader term; only visit uses the field
 	resting atomic.Int32 // raft's calls that wait in respondForIdle
 
-	sentAt    time.Time    // when the request with entries that is in flight began, or zero
-	sentBytes atomic.Int64 // of the last such request
+	sentAt    time.Time    // when the request with entries that raft waits for began, or zero
+	sentBytes atomic.Int64 // of raft's last such request
 	slow      *time.Timer  // see watchLocked
 	deferred  bool
+	spare     bool // it is deferred, was at its last response, or will be once its window is empty
 
 	expeditedUntil time.Time // see Expedite
 }
@@ -405,7 +416,7 @@ func (g *GroupTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntriesPipeline implements raft.Transport by declining. Raft's pipeline sends one request
 // per trigger, and whatever does not fit would wait for CommitTimeout. With requests bounded in
-// bytes, that is most entries.
+// bytes, that is most entries. The transport pipelines by itself instead; see pipeline_send.go.
 func (g *GroupTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -499,7 +510,7 @@ func (g *GroupTransport) replica(id raft.ServerID) (*replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &replica{id: id, node: node}
+	p := &replica{id: id, node: node, link: g.config.Links.To(node)}
 	g.replicas[id] = p
 	return p, nil
 }

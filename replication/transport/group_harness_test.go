@@ -1,11 +1,13 @@
 package transport
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"math"
+	"reflect"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/internal/timeouts"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -38,6 +41,9 @@ type member struct {
 	stable   *raft.InmemStore
 	beats    *Heartbeats  // if set, the transport keeps raft's time
 	syncTime atomic.Int64 // of each term that it stores
+	// links, if set, lets it pipeline; disk then stands between raft and the log.
+	links *pipeline.Links
+	disk  *pipelineDisk
 	// Of the running instance.
 	facade  *GroupTransport
 	machine *machine
@@ -119,8 +125,13 @@ func (m *member) start() {
 		}}
 		settings.CommitTimeout, logs = clock.Commit, clock.TakeOver(settings, logs)
 	}
-	m.facade, err = NewGroupTransport(GroupConfig{Group: testGroup, LocalID: testID(m.node), Network: m.server, Source: m.log, Logger: quiet, MaxEntriesBytes: 64 << 10,
-		Heartbeats: m.beats, Timeouts: clock})
+	config := GroupConfig{Group: testGroup, LocalID: testID(m.node), Network: m.server, Source: m.log, Logger: quiet, MaxEntriesBytes: 64 << 10,
+		Heartbeats: m.beats, Timeouts: clock}
+	if m.links != nil {
+		config.Links, config.Behind, config.AwaitSync = m.links, m.disk.behind, m.disk.awaitSync
+		logs = m.disk
+	}
+	m.facade, err = NewGroupTransport(config)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -231,12 +242,12 @@ func (g *group) same() {
 			g.t.Fatalf("node %d has %d entries, node %d %d", m.node, m.log.last(), want.node, want.log.last())
 		}
 		for i := uint64(1); i <= uint64(want.log.last()); i++ {
-			if diff := cmp.Diff(want.log.frame(i), m.log.frame(i)); diff != "" {
-				g.t.Fatalf("entry %d of node %d differs:\n%s", i, m.node, diff)
+			if !bytes.Equal(want.log.frame(i), m.log.frame(i)) {
+				g.t.Fatalf("entry %d of node %d differs:\n%s", i, m.node, cmp.Diff(want.log.frame(i), m.log.frame(i)))
 			}
 		}
-		if diff := cmp.Diff(want.machine.applied, m.machine.applied); diff != "" {
-			g.t.Fatalf("node %d applied something else:\n%s", m.node, diff)
+		if !reflect.DeepEqual(want.machine.applied, m.machine.applied) {
+			g.t.Fatalf("node %d applied something else:\n%s", m.node, cmp.Diff(want.machine.applied, m.machine.applied))
 		}
 	}
 }

@@ -38,8 +38,8 @@ const (
 )
 
 // maxInbound bounds the requests of one group that wait for raft. Each replica sends one
-// AppendEntries, one heartbeat, one commit notice and one vote at a time, so any excess is left
-// over from connections that broke while raft was busy.
+// AppendEntries, one heartbeat, one commit notice and one vote at a time, and a leader up to
+// pipeline.MaxRequests more. Any excess is left over from connections that broke while raft was busy.
 const maxInbound = 64
 
 // unknownGroup returns the response for a group that is not here.
@@ -69,6 +69,8 @@ func (g *GroupTransport) dispatch(ctx context.Context, method Method, sender raf
 	switch method {
 	case MethodRaftAppend:
 		return g.receiveAppend(ctx, sender, r)
+	case MethodRaftAppendPipelined:
+		return g.receivePipelined(ctx, sender, r)
 	case MethodRaftVote:
 		return g.receiveVote(ctx, sender, r)
 	case MethodRaftPreVote:
@@ -129,6 +131,20 @@ func (g *GroupTransport) deliver(ctx context.Context, rpc raft.RPC) (any, error)
 
 // receiveAppend handles a leader's AppendEntries or heartbeat.
 func (g *GroupTransport) receiveAppend(ctx context.Context, sender raft.ServerID, r *wireReader) ([]byte, error) {
+	args, err := g.readAppend(sender, r)
+	if err != nil {
+		return nil, err
+	}
+
+	resp, err := g.storeAppend(ctx, args)
+	if err != nil {
+		return nil, err
+	}
+	return encodeAppendReply(resp), nil
+}
+
+// readAppend decodes an AppendEntries, and verifies its entries.
+func (g *GroupTransport) readAppend(sender raft.ServerID, r *wireReader) (*raft.AppendEntriesRequest, error) {
 	args, form, err := decodeAppend(r, sender)
 	if err != nil {
 		return nil, err
@@ -136,6 +152,7 @@ func (g *GroupTransport) receiveAppend(ctx context.Context, sender raft.ServerID
 	if form != g.form() {
 		return nil, fmt.Errorf("%w: entries of form %d, this group has %d", ErrMalformed, form, g.form())
 	}
+
 	check := checkData
 	if form == formFrames {
 		check = checkFrames
@@ -144,7 +161,13 @@ func (g *GroupTransport) receiveAppend(ctx context.Context, sender raft.ServerID
 		g.config.Logger.Warn("entries refused", "raft_group", g.config.Group.String(), "from", string(sender), "err", err)
 		return nil, &RemoteError{Code: CodeBadEntries, Message: err.Error()}
 	}
-	if err := g.admitLeader(ctx, sender, args); err != nil {
+	return args, nil
+}
+
+// storeAppend hands a verified AppendEntries to raft, if there is space for it, and returns the
+// response for the leader.
+func (g *GroupTransport) storeAppend(ctx context.Context, args *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	if err := g.admitLeader(ctx, args); err != nil {
 		return nil, err
 	}
 	if g.config.Admit != nil && len(args.Entries) > 0 {
@@ -158,19 +181,22 @@ func (g *GroupTransport) receiveAppend(ctx context.Context, sender raft.ServerID
 	if err := g.awaitSync(ctx, args); err != nil {
 		return nil, err
 	}
+
 	clampCommit(args)
 	g.skipBelowBase(args)
 	answer, err := g.deliver(ctx, raft.RPC{Command: args})
 	if err != nil {
 		return nil, err
 	}
+	g.arrivals.Wake()
+
 	resp, ok := answer.(*raft.AppendEntriesResponse)
 	if !ok {
 		return nil, fmt.Errorf("raft answered an AppendEntries with %T", answer)
 	}
 	g.noteCommitted(args, resp)
 	g.hint(args, resp)
-	return encodeAppendReply(resp), nil
+	return resp, nil
 }
 
 // noteCommitted reports what an accepted request proves to be committed: its clamped commit index.

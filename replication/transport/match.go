@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -43,6 +44,8 @@ type progress struct {
 	// acknowledges that index, it was caught up as of that time.
 	watchedAt    time.Time
 	watchedIndex uint64
+
+	window *pipeline.Window // the requests in flight to a distant follower, or nil
 
 	far      bool      // in throttled catch-up; see Catchup
 	left     int64     // its lag in bytes after the last request; 0 if unknown
@@ -91,6 +94,7 @@ func (g *GroupTransport) forget(p *replica, args *raft.AppendEntriesRequest) {
 	g.update(p, args.Term, func(pr *progress, now time.Time) {
 		if args.PrevLogEntry <= uint64(pr.match.Index) {
 			pr.match, pr.commit = Match{}, 0
+			pr.dropWindow()
 		}
 		pr.accepted, pr.match.Away, p.unknown = now, false, false
 	})

@@ -124,6 +124,8 @@ const (
 	MethodReaders Method = 59
 	// MethodKeyIndex asks a replica whether its key index has loaded.
 	MethodKeyIndex Method = 60
+	// MethodRaftAppendPipelined is an AppendEntries that may arrive before the entries that it follows.
+	MethodRaftAppendPipelined Method = 61
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -140,6 +142,7 @@ var methodNames = [...]string{
 	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats", MethodLinks: "Links",
 	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers", MethodApplied: "Applied", MethodAudit: "Audit",
 	MethodRelay: "Relay", MethodShare: "Share", MethodReaders: "Readers", MethodKeyIndex: "KeyIndex",
+	MethodRaftAppendPipelined: "RaftAppendPipelined",
 }
 
 // String names the method in logs.

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/internal/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -40,6 +41,8 @@ type Config struct {
 	PeerMemory int64
 	// TLS decides which connections must have TLS, and verifies their peers. Nil: plaintext.
 	TLS *rpctls.Guard
+	// Links is for the broker's own use. It is told the round trips of pings. May be nil.
+	Links *pipeline.Links
 }
 
 // Limits and defaults of a mux.

@@ -57,7 +57,10 @@ type RouterConfig struct {
 }
 
 // raftMethods are the methods whose requests go to a group's transport.
-var raftMethods = [...]Method{MethodRaftAppend, MethodRaftVote, MethodRaftPreVote, MethodRaftTimeoutNow, MethodRaftSnapshot, MethodRaftHandOver}
+var raftMethods = [...]Method{
+	MethodRaftAppend, MethodRaftAppendPipelined, MethodRaftVote, MethodRaftPreVote, MethodRaftTimeoutNow, MethodRaftSnapshot,
+	MethodRaftHandOver,
+}
 
 // Router delivers the raft requests that arrive at a node to the transports of its groups. It has
 // one goroutine, which watches peers go up and down. Requests are handled in the mux's goroutines.

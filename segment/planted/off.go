@@ -28,4 +28,6 @@ const (
 	NoOffsetRewind     = false
 	NoLastACLPass      = false
 	NoLostRange        = false
+
+	FailedRequestCounted = false
 )

@@ -10,7 +10,7 @@ var chosen = os.Getenv(Variable)
 func Chosen() bool {
 	return EndlessDeferral || NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
 		NoJournalSync || NoJournalRelease || NoIdleWake || NoImportGuard || InTransactions() || InShareGroups() || InArchive() ||
-		NoKeyOverlay || NoClaimsAfterLoad || InCopies()
+		NoKeyOverlay || NoClaimsAfterLoad || FailedRequestCounted || InCopies()
 }
 
 // InTransactions reports whether a bug is enabled that only transactions can show.
@@ -52,4 +52,6 @@ var (
 	NoOffsetRewind     = chosen == NameNoOffsetRewind
 	NoLastACLPass      = chosen == NameNoLastACLPass
 	NoLostRange        = chosen == NameNoLostRange
+
+	FailedRequestCounted = chosen == NameFailedRequestCounted
 )

@@ -75,6 +75,9 @@ const (
 	NameNoKeyOverlay = "key-overlay-off"
 	// NameNoClaimsAfterLoad makes a schedule's new leader ignore the claims of its predecessor.
 	NameNoClaimsAfterLoad = "claims-not-sent-again"
+	// NameFailedRequestCounted makes a leader count the requests in flight to a follower as
+	// acknowledged when one of them fails (docs/internals/pipelining.md).
+	NameFailedRequestCounted = "failed-request-counted"
 )
 
 // Names of the bugs that the model check of mirror, backup and restore finds.

@@ -106,6 +106,7 @@ func (h *Host) replicaConfig() replica.Config {
 		OnLeaderless:  h.Replicas.MarkLeaderless,
 		Network:       h.Mux,
 		Heartbeats:    h.heartbeats,
+		Links:         h.pipelines,
 		Rounds:        h.rounds,
 		Throttle:      h.Throttle,
 		RetentionWait: cmp.Or(h.config.RetentionWait, defaultRetentionWait),

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/leaders"
 	"github.com/millrace/millrace/replication/internal/links"
 	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/rounds"
@@ -33,6 +34,7 @@ type Network struct {
 
 	heartbeats *transport.Heartbeats           // of the partitions
 	rounds     *rounds.Limiter                 // likewise
+	pipelines  *pipeline.Links                 // likewise
 	opened     atomic.Pointer[metagroup.Group] // Meta; see knownView
 }
 
@@ -45,8 +47,9 @@ func (h *Host) openNetwork(ctx context.Context) (err error) {
 	if h.Guard, err = h.newGuard(); err != nil {
 		return err
 	}
+	h.pipelines = pipeline.NewLinks()
 	h.Mux = transport.New(transport.Config{Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.Node.Identity, TLS: h.Guard,
-		PeerMemory: c.PeerMemory})
+		PeerMemory: c.PeerMemory, Links: h.pipelines})
 	h.Links = links.New(links.Config{Node: h.Node.ID(), Peers: h.Mux, Guard: h.Guard})
 	h.Mux.Handle(transport.MethodLinks, h.Links.Handler(h.knownView))
 	h.Router = transport.NewRouter(transport.RouterConfig{Server: h.Mux, OnGroupUp: func(from metadata.NodeID, up transport.GroupUp) {

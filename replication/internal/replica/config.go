@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/rounds"
 	"github.com/millrace/millrace/replication/metadata"
@@ -39,6 +40,7 @@ type Config struct {
 	Network    transport.Network
 	Heartbeats *transport.Heartbeats // optional; without it raft keeps its own time
 	Rounds     *rounds.Limiter       // optional
+	Links      *pipeline.Links       // optional; without it no request is pipelined
 	Observer   Observer              // optional
 	Logger     *slog.Logger
 

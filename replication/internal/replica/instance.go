@@ -95,6 +95,7 @@ func (p *Replica) newInstance() (in *instance, err error) {
 	p.probation.applyTo(in.transport)
 	in.store = &logStore{log: l, proposals: p.proposals, disk: &in.disk, space: p.config.Space, observer: p.config.Observer, failed: in.poisoned,
 		needsFollowers: in.needsFollowers,
+		proposed:       in.transport.EntriesStored,
 		watch:          raftutil.NewStoreWatch(p.config.Disk, l.Steps, in.diskHangs),
 		appended:       func(done *Proposal) { p.queue.release(len(done.frame)) }}
 	snapshots := &snapshotStore{log: l, checkpoint: l.AppliedState()}
@@ -343,7 +344,7 @@ func (p *Replica) newTransport(l *log.Log, clock *timeouts.Group, roleChanged fu
 	return transport.NewGroupTransport(transport.GroupConfig{
 		Group: p.config.Group, LocalID: p.config.Local, Logger: p.config.Logger,
 		Network: p.config.Network, Heartbeats: p.config.Heartbeats, Catchup: p.config.Throttle.catchup,
-		Timeouts: clock,
+		Timeouts: clock, Links: p.config.Links,
 
 		Source: frames{l}, LastKnownCommitted: l.Applied, Base: l.ReplayBase, TermOf: l.TermOf,
 		Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.receiveSnapshot,

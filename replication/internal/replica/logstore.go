@@ -38,6 +38,9 @@ type logStore struct {
 	failed func(error)
 	// needsFollowers reports whether this replica cannot commit alone. May be nil.
 	needsFollowers func() bool
+	// proposed is called with the log's last entry once new proposals may be sent to followers. May
+	// be nil.
+	proposed func(last segment.Index)
 
 	// storing counts the StoreLogs that has not ended. A leader's ends after it has returned.
 	storing sync.WaitGroup
@@ -127,6 +130,10 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	}
 	if !early || err != nil {
 		end(err)
+	}
+
+	if early && err == nil && s.proposed != nil {
+		s.proposed(segment.Index(entries[len(entries)-1].Index))
 	}
 	return err
 }

@@ -1,0 +1,169 @@
+// Package pipeline decides when a leader sends a follower further entries before the response to
+// the last ones, and puts such requests back in order on the follower. It does no I/O and reads no
+// clock; package transport does both (docs/internals/pipelining.md).
+//
+// A [Link] is the way to another broker, which all partitions share. A [Window] is what one
+// partition has in flight to one follower. A [Queue] is the follower's side.
+package pipeline
+
+import (
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+const (
+	// minRoundTrip is about the processor time of a small request. On a quicker link it is cheaper
+	// to wait for the response, and to send more entries at once.
+	minRoundTrip = 500 * time.Microsecond
+	// A link's round trip is its quickest ping of the last one or two pingPeriods.
+	pingPeriod = 10 * time.Second
+	// requestsPerRoundTrip is how many small requests a partition may send in one round trip.
+	requestsPerRoundTrip = 8
+
+	// A response is late after twice the round trip and storeTime.
+	storeTime = 5 * time.Millisecond
+
+	// MaxLinkBytes bounds the pipelined requests of all partitions to one broker.
+	MaxLinkBytes = 16 << 20
+	// requestOverhead is what a request counts beside its entries.
+	requestOverhead = 4 << 10
+	// minGrowth is the least that a timely response adds to a link's limit.
+	minGrowth = 4 * requestOverhead
+
+	// unsupportedTime is how long a broker of an earlier release is sent no pipelined request. It may
+	// have been upgraded by then.
+	unsupportedTime = 30 * time.Second
+)
+
+// Links has a broker's link to each other broker. It is safe for concurrent use.
+type Links struct {
+	mu     sync.Mutex
+	byNode map[metadata.NodeID]*Link
+}
+
+// NewLinks returns the links of a broker. None allows pipelining before its round trip is known.
+func NewLinks() *Links {
+	return &Links{byNode: map[metadata.NodeID]*Link{}}
+}
+
+// To returns the link to a broker. A nil Links returns one that never allows pipelining.
+func (l *Links) To(node metadata.NodeID) *Link {
+	if l == nil {
+		return &Link{}
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byNode[node] == nil {
+		l.byNode[node] = &Link{}
+	}
+	return l.byNode[node]
+}
+
+// Link limits the bytes of the pipelined requests to one broker. The limit grows while responses
+// are timely, and is halved by each late one. So pipelining ends where requests only queue: for the
+// network, the follower's disk, or a processor. It is safe for concurrent use.
+type Link struct {
+	mu sync.Mutex
+
+	periodEnd    time.Time
+	quickest     time.Duration // of the pings in this period; 0 before the first
+	lastQuickest time.Duration // of those in the period before
+
+	limit            int64
+	inFlight         int64
+	unsupportedUntil time.Time
+}
+
+// NotePing records the round trip of a ping.
+func (l *Link) NotePing(took time.Duration, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if now.Before(l.periodEnd) {
+		l.quickest = min(l.quickest, took)
+		return
+	}
+
+	l.periodEnd = now.Add(pingPeriod)
+	l.lastQuickest = l.quickest
+	l.quickest = took
+}
+
+// roundTripLocked returns the link's round trip without any queue, or 0 if it is not known.
+func (l *Link) roundTripLocked() time.Duration {
+	if l.lastQuickest == 0 {
+		return l.quickest
+	}
+	return min(l.quickest, l.lastQuickest)
+}
+
+// Pipelines reports whether the broker is far enough for pipelining, and takes such requests.
+func (l *Link) Pipelines(now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.roundTripLocked() >= minRoundTrip && !now.Before(l.unsupportedUntil)
+}
+
+// Interval returns the least time between two small requests of one partition.
+func (l *Link) Interval() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return max(l.roundTripLocked()/requestsPerRoundTrip, minRoundTrip)
+}
+
+// NoteResponse adjusts the limit by how long a request with entries took, pipelined or not.
+func (l *Link) NoteResponse(bytes int64, took time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if took > 2*l.roundTripLocked()+storeTime {
+		l.limit /= 2
+		return
+	}
+
+	growth := max(bytes+requestOverhead, minGrowth)
+	l.limit = min(l.limit+growth, MaxLinkBytes)
+}
+
+// NoteUnsupported records that the broker does not know pipelined requests.
+func (l *Link) NoteUnsupported(now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unsupportedUntil = now.Add(unsupportedTime)
+}
+
+// HasRoom reports whether the smallest request would be within the limit.
+func (l *Link) HasRoom() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.inFlight+requestOverhead <= l.limit
+}
+
+// Reserve counts a request with entries of that size as in flight, if it is within the limit.
+func (l *Link) Reserve(bytes int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.inFlight+bytes+requestOverhead > l.limit {
+		return false
+	}
+	l.inFlight += bytes + requestOverhead
+	return true
+}
+
+// Resize corrects a reservation. That may exceed the limit, by an entry that is larger than expected.
+func (l *Link) Resize(reserved, actual int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inFlight += actual - reserved
+}
+
+// Release undoes Reserve.
+func (l *Link) Release(bytes int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inFlight -= bytes + requestOverhead
+}

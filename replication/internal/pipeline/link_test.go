@@ -1,0 +1,99 @@
+package pipeline
+
+import (
+	"testing"
+	"time"
+)
+
+var start = time.Unix(1000, 0)
+
+// distantLink returns a link with a round trip of 10 ms, and the largest limit.
+func distantLink() *Link {
+	link := NewLinks().To(2)
+	link.NotePing(10*time.Millisecond, start)
+	link.NoteResponse(10*MaxLinkBytes, 10*time.Millisecond)
+	return link
+}
+
+// room returns how many requests of 1 MiB, with their overhead, a link admits.
+func room(link *Link) (requests int) {
+	const bytes = 1<<20 - requestOverhead
+	for link.Reserve(bytes) {
+		requests++
+	}
+	for range requests {
+		link.Release(bytes)
+	}
+	return requests
+}
+
+func TestSlowPingsOfABusyBrokerDoNotMakeALinkLong(t *testing.T) {
+	var link Link
+	if link.Pipelines(start) {
+		t.Error("a link pipelines before its first ping")
+	}
+
+	link.NotePing(100*time.Microsecond, start)
+	link.NotePing(time.Second, start.Add(time.Second))
+	link.NotePing(20*time.Millisecond, start.Add(pingPeriod))
+	if link.Pipelines(start) {
+		t.Error("a link pipelines in the period after a quick ping")
+	}
+
+	link.NotePing(20*time.Millisecond, start.Add(2*pingPeriod))
+	if !link.Pipelines(start) || link.Interval() != 2500*time.Microsecond {
+		t.Errorf("a link that has become long does not pipeline, or at intervals of %v", link.Interval())
+	}
+}
+
+func TestLimitOfALinkFollowsItsResponses(t *testing.T) {
+	link := distantLink()
+	if got := room(link); got != 16 {
+		t.Errorf("the largest limit has room for %d MiB", got)
+	}
+
+	const timely, late = 25 * time.Millisecond, 26 * time.Millisecond
+	link.NoteResponse(100, late)
+	if got := room(link); got != 8 {
+		t.Errorf("after a late response there is room for %d MiB", got)
+	}
+
+	for range 12 {
+		link.NoteResponse(100, late)
+	}
+	if link.HasRoom() {
+		t.Error("there is room after 13 late responses")
+	}
+
+	link.NoteResponse(1<<20, timely)
+	if got := room(link); got != 1 {
+		t.Errorf("after a timely response to 1 MiB there is room for %d MiB", got)
+	}
+}
+
+func TestEntryThatIsLargerThanExpectedFillsTheLink(t *testing.T) {
+	link := distantLink()
+	link.Reserve(1 << 20)
+
+	link.Resize(1<<20, 2*MaxLinkBytes)
+	if link.HasRoom() {
+		t.Error("there is room beside an entry above the limit")
+	}
+
+	link.Release(2 * MaxLinkBytes)
+	if got := room(link); got != 16 {
+		t.Errorf("afterward there is room for %d MiB", got)
+	}
+}
+
+func TestBrokerOfAnEarlierReleaseIsTriedAgain(t *testing.T) {
+	link := distantLink()
+	link.NoteUnsupported(start)
+
+	if link.Pipelines(start.Add(unsupportedTime - 1)) {
+		t.Error("the link pipelines at once")
+	}
+	if !link.Pipelines(start.Add(unsupportedTime)) {
+		t.Error("the link does not pipeline again")
+	}
+}

@@ -1,0 +1,73 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/pipeline"
+)
+
+// maxPredecessorWait is how long a pipelined request waits for the entries before it. Their request
+// may have failed, or their leader may have been replaced.
+const maxPredecessorWait = time.Second
+
+// receivePipelined handles a leader's pipelined request. Raft gets it once the log has the entries
+// before it, together with the requests that follow it and have arrived by then.
+func (g *GroupTransport) receivePipelined(ctx context.Context, sender raft.ServerID, r *wireReader) ([]byte, error) {
+	args, err := g.readAppend(sender, r)
+	if err != nil {
+		return nil, err
+	}
+
+	instance := g.instance()
+	if instance == nil {
+		return nil, ErrNotStarted
+	}
+
+	arrival := g.arrivals.Add(args)
+	defer g.arrivals.Remove(arrival)
+
+	outcome := g.awaitOutcome(ctx, instance, arrival)
+	if outcome.Err != nil {
+		return nil, outcome.Err
+	}
+	return encodeAppendReply(outcome.Response), nil
+}
+
+// awaitOutcome stores a request when it is next, or waits until an earlier one's batch has stored it.
+func (g *GroupTransport) awaitOutcome(ctx context.Context, instance Instance, arrival *pipeline.Arrival) pipeline.Outcome {
+	limits := pipeline.Limits{Entries: maxPipelinedEntries, Bytes: g.config.MaxEntriesBytes}
+	var timeout <-chan time.Time
+
+	for {
+		batch := g.arrivals.Take(arrival, instance.LastIndex(), limits)
+		if batch != nil {
+			response, err := g.storeAppend(ctx, batch.Request)
+			batch.Finish(pipeline.Outcome{Response: response, Err: err})
+			return <-arrival.Outcome
+		}
+
+		if timeout == nil {
+			timeout = time.After(maxPredecessorWait)
+		}
+
+		select {
+		case outcome := <-arrival.Outcome:
+			return outcome
+		case <-arrival.Retry:
+		case <-timeout:
+			if g.arrivals.Remove(arrival) {
+				message := fmt.Sprintf("the entries before a pipelined request were not stored within %v", maxPredecessorWait)
+				return pipeline.Outcome{Err: &RemoteError{Code: CodeGroupBusy, Message: message}}
+			}
+			// A batch has the request, and waits for the disk.
+		case <-ctx.Done():
+			return pipeline.Outcome{Err: ctx.Err()}
+		case <-g.ctx.Done():
+			return pipeline.Outcome{Err: ErrGroupClosed}
+		}
+	}
+}

@@ -1,0 +1,333 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/pipeline"
+	"github.com/millrace/millrace/segment"
+)
+
+// Raft has one request in flight to a follower. While that is on a long link, the leader sends the
+// entries that it stores meanwhile in pipelined requests, of which raft knows nothing. Raft's next
+// request then gets its response from what the follower has acknowledged to those. After any failure
+// raft's request is sent as it is. See docs/internals/pipelining.md.
+
+const (
+	// maxPipelinedEntries bounds the entries of a pipelined request, and of a follower's batch.
+	maxPipelinedEntries = 256
+	// A pipelined request of unpacedBytes, or of maxPipelinedEntries, does not wait for more entries.
+	unpacedBytes = 256 << 10
+)
+
+// errNoRoom means that a pipelined request would exceed its link's limit.
+var errNoRoom = errors.New("the link has no room for the request")
+
+// EntriesStored is for the broker's own use. It reports that the leader's log now ends at last. It
+// does not block.
+func (g *GroupTransport) EntriesStored(last segment.Index) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	g.leading.stored = uint64(last)
+	for _, p := range g.replicas {
+		g.extendWindowLocked(p)
+	}
+}
+
+// openWindow lets pipelined requests follow a request of raft's that is about to be sent. It returns
+// nil on a short link, and while the leader looks for the entry up to which the logs match.
+func (g *GroupTransport) openWindow(p *replica, args *raft.AppendEntriesRequest, request pipeline.Request) *pipeline.Window {
+	if g.config.Source == nil || !p.link.Pipelines(request.SentAt) {
+		return nil
+	}
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.leading.term != args.Term || uint64(p.progress.match.Index) < args.PrevLogEntry {
+		return nil
+	}
+
+	p.progress.window = pipeline.NewWindow(request)
+	g.extendWindowLocked(p)
+	return p.progress.window
+}
+
+// extendWindowLocked begins a pipelined request to a follower, if there are entries and room for it.
+func (g *GroupTransport) extendWindowLocked(p *replica) {
+	window := p.progress.window
+	switch {
+	case g.isClosed || !window.WantsRequest(g.leading.stored):
+		return
+	case p.spare: // commits do not wait for it, so it gets fewer and larger requests
+		return
+	case p.pipelined >= pipeline.MaxRequests || !p.link.HasRoom():
+		return
+	case !g.isMember(p.id):
+		return
+	}
+
+	p.pipelined++
+	call := &pipelinedCall{follower: p, window: window, previous: window.Prepare(), term: g.leading.term}
+	ctx := g.leading.ctx
+	g.work.Go(func() { g.sendPipelined(ctx, call) })
+}
+
+// pipelinedCall is one pipelined request on the leader.
+type pipelinedCall struct {
+	follower *replica
+	window   *pipeline.Window
+	previous pipeline.Request // the request that this one follows
+	term     uint64
+
+	// These are set once the entries are read.
+	args    *raft.AppendEntriesRequest
+	body    [][]byte
+	request pipeline.Request
+}
+
+// sendPipelined makes one pipelined request, and records its outcome in its window.
+func (g *GroupTransport) sendPipelined(ctx context.Context, call *pipelinedCall) {
+	p := call.follower
+	g.awaitInterval(ctx, call)
+
+	err := g.preparePipelined(call)
+	if err != nil {
+		g.abandonPipelined(call, err)
+		return
+	}
+
+	accepted := g.addToWindow(call) && g.callPipelined(ctx, call)
+	p.link.Release(call.request.Bytes)
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	p.pipelined--
+	g.recordResponseLocked(p, call.window, call.request, accepted)
+}
+
+// awaitInterval lets a small request wait for more entries, until its link's interval has passed
+// since the previous one.
+func (g *GroupTransport) awaitInterval(ctx context.Context, call *pipelinedCall) {
+	left := call.follower.link.Interval() - time.Since(call.previous.SentAt)
+	if left <= 0 {
+		return
+	}
+
+	entries, bytes := g.unsent(call)
+	if entries == maxPipelinedEntries || bytes >= unpacedBytes {
+		return
+	}
+
+	timer := time.NewTimer(left)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}
+
+// unsent returns how many entries a pipelined request may have, and about how many bytes follow the
+// previous request in the log.
+func (g *GroupTransport) unsent(call *pipelinedCall) (entries int, bytes int64) {
+	g.mu.Lock()
+	stored := max(g.leading.stored, call.previous.Last) // a new term begins with 0
+	g.mu.Unlock()
+
+	entries = int(min(stored-call.previous.Last, maxPipelinedEntries))
+	bytes = g.config.Behind(segment.Index(call.previous.Last))
+	return entries, bytes
+}
+
+// preparePipelined reads and encodes a request. After a success its bytes are reserved on the link.
+func (g *GroupTransport) preparePipelined(call *pipelinedCall) error {
+	link := call.follower.link
+	entries, behind := g.unsent(call)
+	if entries == 0 {
+		return ErrNotLeading
+	}
+	if behind > farBehind { // raft's next request begins a throttled catch-up
+		return errNoRoom
+	}
+
+	// Reserve before the read, so that many partitions do not all read what the link has no room for.
+	expected := min(behind, int64(g.config.MaxEntriesBytes))
+	if !link.Reserve(expected) {
+		return errNoRoom
+	}
+
+	err := g.readPipelined(call, entries)
+	if err != nil {
+		link.Release(expected)
+		return err
+	}
+
+	link.Resize(expected, call.request.Bytes)
+	return nil
+}
+
+// readPipelined fills in a call with up to count entries that follow its previous request.
+func (g *GroupTransport) readPipelined(call *pipelinedCall, count int) error {
+	previous := call.previous
+	frames, headers, err := g.config.Source.ReadEntries(segment.Index(previous.Last+1), count, g.config.MaxEntriesBytes)
+	if err != nil {
+		return fmt.Errorf("read entries: %w", err)
+	}
+	commit := g.instance().CommitIndex()
+
+	// Check the role after both reads. A leader truncates nothing, but a former leader may have the
+	// entries and the commit index of its successor, which it must not send in its own term.
+	if !g.leads(call.term) {
+		return ErrNotLeading
+	}
+
+	table := make([]entryMeta, len(headers))
+	for i, header := range headers {
+		table[i] = entryMeta{term: uint64(header.Term), kind: RaftType(header.Kind), size: header.Size}
+	}
+	call.args = &raft.AppendEntriesRequest{Term: call.term, PrevLogEntry: previous.Last, PrevLogTerm: previous.LastTerm, LeaderCommitIndex: commit}
+	call.body = [][]byte{encodeAppend(g.envelope(call.follower.id), call.args, formFrames, table), frames}
+
+	last := headers[len(headers)-1]
+	call.request = pipeline.Request{Last: uint64(last.Index), LastTerm: uint64(last.Term), Bytes: int64(len(frames)), SentAt: time.Now()}
+	return nil
+}
+
+// abandonPipelined ends a call whose request could not be prepared. Its entries are left to a later
+// one if only room was lacking, and otherwise to raft.
+func (g *GroupTransport) abandonPipelined(call *pipelinedCall, cause error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	call.follower.pipelined--
+	if errors.Is(cause, errNoRoom) {
+		call.window.Cancel()
+	} else {
+		call.window.End()
+	}
+}
+
+// addToWindow counts a prepared request as in flight, and begins the next. It reports false if the
+// window has ended meanwhile.
+func (g *GroupTransport) addToWindow(call *pipelinedCall) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	if !call.window.Send(call.request) {
+		return false
+	}
+	g.extendWindowLocked(call.follower)
+	return true
+}
+
+// callPipelined sends a prepared request, and reports whether both logs have synced its entries.
+// It neither retries nor interprets a rejection: raft's own request meets the same failure.
+func (g *GroupTransport) callPipelined(ctx context.Context, call *pipelinedCall) bool {
+	p := call.follower
+	request := call.request
+	g.mark(p)
+
+	reply, err := g.config.Network.Call(ctx, p.node, Bulk, MethodRaftAppendPipelined, call.body...)
+	var remote *RemoteError
+	if errors.As(err, &remote) && remote.Code == CodeUnknownMethod {
+		p.link.NoteUnsupported(time.Now())
+	}
+	if err != nil {
+		return false
+	}
+	p.link.NoteResponse(request.Bytes, time.Since(request.SentAt))
+
+	var resp raft.AppendEntriesResponse
+	err = decodeAppendReply(reply, p.id, &resp)
+	if err != nil || !resp.Success || resp.Term != call.term {
+		return false
+	}
+
+	err = g.awaitSyncThrough(ctx, request.Last)
+	if err != nil {
+		return false
+	}
+
+	g.advance(p, call.term, request.Last, request.LastTerm, call.args.LeaderCommitIndex)
+	return true
+}
+
+// recordFirstResponse records the outcome of the request that opened a window.
+func (g *GroupTransport) recordFirstResponse(p *replica, window *pipeline.Window, request pipeline.Request, accepted bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	g.recordResponseLocked(p, window, request, accepted)
+	window.Report() // raft gets this response itself
+}
+
+// recordResponseLocked records the outcome of a request in its window, which may make room for another.
+func (g *GroupTransport) recordResponseLocked(p *replica, window *pipeline.Window, request pipeline.Request, accepted bool) {
+	if accepted {
+		window.Acknowledge(request, time.Now())
+	} else {
+		window.Fail()
+	}
+	g.extendWindowLocked(p)
+}
+
+// respondFromWindow responds to a request of raft's whose first entry was pipelined, as soon as the
+// follower has acknowledged that. Like AppendEntries it shortens the request, to what is acknowledged.
+// It reports false if the request must be sent.
+func (g *GroupTransport) respondFromWindow(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (pipeline.Accepted, bool) {
+	acknowledged, accepted, found := g.awaitAcknowledgement(ctx, p, args)
+	if !found {
+		return pipeline.Accepted{}, false
+	}
+
+	count := min(acknowledged-args.PrevLogEntry, uint64(len(args.Entries)))
+	args.Entries = args.Entries[:count]
+	*resp = raft.AppendEntriesResponse{RPCHeader: rpcHeader(p.id), Term: args.Term, LastLog: acknowledged, Success: true}
+	return accepted, true
+}
+
+// awaitAcknowledgement waits until the follower has acknowledged the first entry of raft's request,
+// and returns its window's report. It reports false, and drops the window, if that will not happen.
+func (g *GroupTransport) awaitAcknowledgement(ctx context.Context, p *replica, args *raft.AppendEntriesRequest) (uint64, pipeline.Accepted, bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	for ctx.Err() == nil { // else the window may be a later term's
+		window := p.progress.window
+		switch window.StepFor(args.PrevLogEntry + 1) {
+		case pipeline.Respond:
+			acknowledged, accepted := window.Report()
+			return acknowledged, accepted, true
+		case pipeline.Send:
+			p.progress.dropWindow()
+			return 0, pipeline.Accepted{}, false
+		case pipeline.Wait:
+			g.awaitChangeLocked(ctx, window)
+		}
+	}
+	return 0, pipeline.Accepted{}, false
+}
+
+// awaitChangeLocked gives up the transport's lock until a window has changed or ctx has ended.
+func (g *GroupTransport) awaitChangeLocked(ctx context.Context, window *pipeline.Window) {
+	changed := window.Changed()
+	g.mu.Unlock()
+	defer g.mu.Lock()
+
+	select {
+	case <-changed:
+	case <-ctx.Done():
+	}
+}
+
+// dropWindow forgets the pipelined requests to a follower. Raft learns nothing from their responses.
+func (pr *progress) dropWindow() {
+	if pr.window != nil {
+		pr.window.End()
+		pr.window = nil
+	}
+}

@@ -1,0 +1,281 @@
+package transport
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/pipeline"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+const (
+	// zoneTrip is the round trip of most tests, and oneTrip what a commit may take on it.
+	zoneTrip = 40 * time.Millisecond
+	oneTrip  = zoneTrip + zoneTrip/8
+	// writeGap is the time between two records, and small their size.
+	writeGap = 2 * time.Millisecond
+	small    = 100
+)
+
+func TestBusyPartitionCommitsInOneRoundTrip(t *testing.T) {
+	for _, roundTrip := range []time.Duration{4 * time.Millisecond, 10 * time.Millisecond, zoneTrip, 150 * time.Millisecond} {
+		withDistantGroup(t, roundTrip, roundTrip, func(t *testing.T, g *distantGroup) {
+			wantAtMost(t, g.write(300, small, writeGap), roundTrip+roundTrip/8)
+			g.converge()
+		})
+	}
+}
+
+func TestNothingIsPipelinedOnAShortLink(t *testing.T) {
+	const roundTrip = 400 * time.Microsecond
+	withDistantGroup(t, roundTrip, roundTrip, func(t *testing.T, g *distantGroup) {
+		g.write(100, small, roundTrip/4)
+
+		if calls := g.leader.pipelinedTo(2) + g.leader.pipelinedTo(3); calls > 0 {
+			t.Errorf("%d requests were pipelined", calls)
+		}
+	})
+}
+
+func TestLoneWriteIsNotPipelined(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+		wantAtMost(t, g.write(5, small, 2*zoneTrip), zoneTrip)
+
+		if calls := g.leader.pipelinedTo(2) + g.leader.pipelinedTo(3); calls > 0 {
+			t.Errorf("%d requests were pipelined", calls)
+		}
+	})
+}
+
+func TestFarFollowerDelaysNoCommitAndGetsEachEntryOnce(t *testing.T) {
+	const near, records, size = 10 * time.Millisecond, 500, 1000
+	withDistantGroup(t, near, 10*near, func(t *testing.T, g *distantGroup) {
+		wantAtMost(t, g.write(records, size, writeGap), near+near/8)
+		g.converge()
+
+		g.leader.change(func() {
+			if sent := g.leader.sentBytes[3]; sent > records*size*5/4 {
+				t.Errorf("the far follower was sent %d bytes for %d bytes of records", sent, records*size)
+			}
+		})
+	})
+}
+
+// In each case the fifth pipelined request goes wrong, with others before and behind it.
+func TestFaultOfOneRequestAmongOthers(t *testing.T) {
+	rejection := func(term uint64) []byte {
+		return encodeAppendReply(&raft.AppendEntriesResponse{Term: term, LastLog: 1})
+	}
+	faults := map[string]struct {
+		call  func(term uint64, send sendCall) ([]byte, error)
+		limit time.Duration
+	}{
+		"lost request": {limit: 4 * zoneTrip, call: func(uint64, sendCall) ([]byte, error) {
+			wait(zoneTrip)
+			return nil, ErrConnectionLost
+		}},
+		"lost response": {limit: 3 * zoneTrip, call: func(_ uint64, send sendCall) ([]byte, error) {
+			send()
+			return nil, ErrConnectionLost
+		}},
+		"late request": {limit: 3 * zoneTrip, call: func(_ uint64, send sendCall) ([]byte, error) {
+			wait(zoneTrip / 2)
+			return send()
+		}},
+		"request later than its successors wait": {limit: maxPredecessorWait + 4*zoneTrip, call: func(_ uint64, send sendCall) ([]byte, error) {
+			wait(3 * maxPredecessorWait)
+			return send()
+		}},
+		"late response, which the next one stands in for": {limit: oneTrip + zoneTrip/8, call: func(_ uint64, send sendCall) ([]byte, error) {
+			defer wait(10 * zoneTrip)
+			return send()
+		}},
+		"rejected request": {limit: 4 * zoneTrip, call: func(term uint64, _ sendCall) ([]byte, error) {
+			wait(zoneTrip)
+			return rejection(term), nil
+		}},
+		"follower without space": {limit: 4 * zoneTrip, call: func(uint64, sendCall) ([]byte, error) {
+			wait(zoneTrip)
+			return nil, &RemoteError{Code: CodeNoSpace}
+		}},
+	}
+
+	for name, fault := range faults {
+		t.Run(name, func(t *testing.T) {
+			withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+				g.onlySecond()
+				term := g.members[0].raft.CurrentTerm()
+				g.setFault(func(_ metadata.NodeID, number int, send sendCall) ([]byte, error) {
+					if number == 5 {
+						return fault.call(term, send)
+					}
+					return send()
+				})
+
+				wantAtMost(t, g.write(100, small, writeGap), fault.limit)
+
+				wait(3 * maxPredecessorWait)
+				g.write(50, small, writeGap) // the link's limit grows again
+				wantAtMost(t, g.write(50, small, writeGap), oneTrip)
+				g.converge()
+			})
+		})
+	}
+}
+
+func TestRandomFaultsOfPipelinedRequests(t *testing.T) {
+	for seed := range uint64(10) {
+		withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+			g.setFault(func(to metadata.NodeID, number int, send sendCall) ([]byte, error) {
+				random := rand.New(rand.NewPCG(seed, uint64(number)<<8|uint64(to)))
+				wait(time.Duration(random.Int64N(int64(zoneTrip / 2))))
+
+				switch random.IntN(20) {
+				case 0:
+					return nil, ErrConnectionLost
+				case 1:
+					send()
+					return nil, ErrConnectionLost
+				default:
+					return send()
+				}
+			})
+
+			g.write(150, small, writeGap)
+			g.converge()
+		})
+	}
+}
+
+func TestPipelinedEntriesCommitAfterTheLeadersSync(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+		const leadersSync = 10 * zoneTrip
+		until := time.Now().Add(leadersSync)
+		g.members[0].disk.syncedUntil.Store(&until)
+
+		took := g.write(2, small, zoneTrip/4)
+
+		if g.leader.pipelinedTo(2) != 1 || took[1] != leadersSync-zoneTrip/4 {
+			t.Errorf("after %d pipelined requests the commits took %v", g.leader.pipelinedTo(2), took)
+		}
+	})
+}
+
+func TestFollowerWithASlowDiskSyncsSeveralRequestsAtOnce(t *testing.T) {
+	const syncTime = 15 * time.Millisecond
+	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+		g.onlySecond()
+		disk := g.members[1].disk
+		disk.syncTime.Store(int64(syncTime))
+
+		wantAtMost(t, g.write(300, small, writeGap), oneTrip+2*syncTime)
+
+		if syncs, requests := disk.syncs.Load(), g.leader.pipelinedTo(2); syncs > int64(requests)/2 {
+			t.Errorf("the follower synced %d times for %d requests", syncs, requests)
+		}
+		g.converge()
+	})
+}
+
+func TestStalledLinkHoldsABoundedNumberOfRequests(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+		g.onlySecond()
+		stallEnds := time.Now().Add(800 * time.Millisecond)
+		g.setFault(func(_ metadata.NodeID, _ int, send sendCall) ([]byte, error) {
+			wait(time.Until(stallEnds))
+			return send()
+		})
+
+		g.write(300, small, writeGap)
+
+		g.leader.change(func() {
+			if g.leader.mostAtOnce != pipeline.MaxRequests {
+				t.Errorf("%d pipelined requests were in flight, want %d", g.leader.mostAtOnce, pipeline.MaxRequests)
+			}
+		})
+		g.converge()
+	})
+}
+
+func TestDeferredFollowerTakesOverFromAStalledLink(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip+writeGap, func(t *testing.T, g *distantGroup) {
+		var stall sync.WaitGroup
+		stall.Go(func() {
+			wait(500 * time.Millisecond)
+			g.leader.change(func() { g.leader.roundTrips[2] = 10 * time.Second })
+		})
+
+		took := g.write(800, small, writeGap)
+		stall.Wait()
+
+		wantAtMost(t, took, (slowFactor+2)*oneTrip)
+		wantAtMost(t, took[500:], oneTrip+2*writeGap)
+	})
+}
+
+func TestFollowerOfAnEarlierReleaseGetsRaftsRequests(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+		g.onlySecond()
+		g.members[1].server.Handle(MethodRaftAppendPipelined, nil)
+
+		wantAtMost(t, g.write(500, small, writeGap), 3*zoneTrip)
+
+		if calls := g.leader.pipelinedTo(2); calls > pipeline.MaxRequests {
+			t.Errorf("it was sent %d pipelined requests", calls)
+		}
+		g.converge()
+	})
+}
+
+func TestRequestsOfADeposedLeaderChangeNothing(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+		arrival := time.Now().Add(10 * zoneTrip)
+		g.setFault(func(_ metadata.NodeID, _ int, send sendCall) ([]byte, error) {
+			wait(time.Until(arrival))
+			return send()
+		})
+
+		var futures []raft.ApplyFuture
+		for range 5 {
+			futures = append(futures, g.members[0].raft.ApplyLog(fresh("old"), 0))
+			wait(zoneTrip / 8)
+		}
+		wait(zoneTrip)
+		g.elect(1).propose(0, 10)
+
+		failed := slices.IndexFunc(futures, func(future raft.ApplyFuture) bool { return future.Error() != nil })
+		if failed != 1 {
+			t.Errorf("the first record that failed is number %d, want the first pipelined one", failed)
+		}
+
+		wait(time.Until(arrival) + zoneTrip)
+		g.level(11, time.Second)
+		g.same()
+	})
+}
+
+func TestRemovedFollowerGetsNoPipelinedRequests(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip/2, func(t *testing.T, g *distantGroup) {
+		var before int
+		var removal sync.WaitGroup
+		removal.Go(func() {
+			wait(5 * zoneTrip)
+			if err := g.members[0].raft.RemoveServer(testID(3), 0, 0).Error(); err != nil {
+				t.Error(err)
+			}
+			before = g.leader.pipelinedTo(3)
+		})
+
+		g.write(400, small, writeGap)
+		removal.Wait()
+
+		if after := g.leader.pipelinedTo(3); before == 0 || after != before {
+			t.Errorf("node 3 had %d pipelined requests at its removal, and then %d", before, after)
+		}
+	})
+}
