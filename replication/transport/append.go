@@ -137,6 +137,7 @@ func (g *GroupTransport) endTermLocked() {
 	g.deferrals.last, g.deferrals.streak = 0, 0
 	for _, p := range g.replicas {
 		p.progress = progress{}
+		p.need = followerNeeded
 	}
 }
 
@@ -193,14 +194,9 @@ func (g *GroupTransport) callWithWindow(ctx context.Context, p *replica, args *r
 	window := g.openWindow(p, args, request)
 
 	err := g.callAppend(ctx, p, Bulk, args, resp, body)
-	if window == nil {
-		return err
+	if window != nil {
+		g.recordFirstResponse(p, window, request, err == nil && resp.Success && resp.Term == args.Term)
 	}
-
-	if err == nil {
-		p.link.NoteResponse(request.Bytes, time.Since(request.SentAt))
-	}
-	g.recordFirstResponse(p, window, request, err == nil && resp.Success && resp.Term == args.Term)
 	return err
 }
 
@@ -214,6 +210,9 @@ func (g *GroupTransport) callAppend(ctx context.Context, p *replica, class Class
 	}
 	if err != nil {
 		return err
+	}
+	if class == Bulk && g.config.Source != nil {
+		p.link.NoteResponse(p.sentBytes.Load(), begun, time.Now())
 	}
 
 	if err := decodeAppendReply(reply, p.id, resp); err != nil {

@@ -102,7 +102,11 @@ func (g *GroupTransport) notifyLocked(p *replica) {
 // needsCommitNotice reports whether the follower holds committed entries that it does not know to
 // be committed, with no request in flight that would tell it.
 func (p *replica) needsCommitNotice(commit uint64) bool {
-	return p.appending == 0 && !p.notifying && min(commit, uint64(p.progress.match.Index)) > p.progress.commit
+	// On a long link, the requests in flight have an older commit index, and readers must not wait
+	// for their responses.
+	urgent := p.progress.window != nil && p.expedited()
+
+	return (p.appending == 0 || urgent) && !p.notifying && min(commit, uint64(p.progress.match.Index)) > p.progress.commit
 }
 
 // notifyCommit sends one commit notice, and schedules another if it was lost or the commit index

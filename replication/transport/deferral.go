@@ -27,6 +27,19 @@ const (
 	busyGap    = time.Second
 )
 
+// followerNeed says whether a leader expects its commits to depend on a follower.
+type followerNeed uint8
+
+const (
+	// followerNeeded: it is sent entries as soon as possible.
+	followerNeeded followerNeed = iota
+	// followerSpare: its last response came too late to count, so it gets no pipelined requests. It is
+	// between two deferrals, or will be deferred once its window is empty.
+	followerSpare
+	// followerDeferred: its last response is kept from raft.
+	followerDeferred
+)
+
 // deferrals is a leader's state for deferring followers. GroupTransport.mu guards it.
 type deferrals struct {
 	resume    chan struct{} // closed to end all deferrals; nil while there is none
@@ -43,9 +56,24 @@ func (g *GroupTransport) ResumeFollowers() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.deferrals.streak = 0
-	g.resumeLocked()
+	g.needAllLocked()
 }
 
+// needAllLocked ends the deferrals because somebody waits for the deferred followers.
+func (g *GroupTransport) needAllLocked() {
+	g.resumeLocked()
+	for _, p := range g.replicas {
+		g.setNeedLocked(p, followerNeeded)
+	}
+}
+
+// setNeedLocked changes a follower's state. One that is needed gets the entries that it has waited for.
+func (g *GroupTransport) setNeedLocked(p *replica, need followerNeed) {
+	p.need = need
+	g.extendWindowLocked(p)
+}
+
+// resumeLocked lets raft see the responses of the deferred followers.
 func (g *GroupTransport) resumeLocked() {
 	if d := &g.deferrals; d.resume != nil {
 		close(d.resume)
@@ -76,7 +104,7 @@ func (g *GroupTransport) beginRound(p *replica, args *raft.AppendEntriesRequest)
 	for _, entry := range args.Entries {
 		if entry.Type != raft.LogCommand { // a configuration may change the majority
 			d.streak = 0
-			g.resumeLocked()
+			g.needAllLocked()
 		}
 	}
 	if d.resume != nil {
@@ -94,7 +122,7 @@ func (g *GroupTransport) watchLocked(p *replica) {
 	p.slow = time.AfterFunc(left, func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.resumeLocked()
+		g.needAllLocked()
 	})
 }
 
@@ -123,7 +151,10 @@ func (g *GroupTransport) endRound(ctx context.Context, p *replica, args *raft.Ap
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if p.deferred = false; g.deferrals.resume == resume {
+	if p.need == followerDeferred {
+		p.need = followerSpare
+	}
+	if g.deferrals.resume == resume {
 		g.resumeLocked()
 	}
 }
@@ -132,29 +163,35 @@ func (g *GroupTransport) endRound(ctx context.Context, p *replica, args *raft.Ap
 func (g *GroupTransport) deferral(p *replica, args *raft.AppendEntriesRequest, outcome roundOutcome) chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	d := &g.deferrals
 	g.countRoundLocked(p, args, outcome)
 
-	p.spare = false
-
 	last, _ := lastEntry(args)
-	switch {
-	case !outcome.accepted:
-		return nil
-	case !g.spareLocked(p, last):
-		d.roundTrip += (min(outcome.took, maxDeferral) - d.roundTrip) / 4
-		return nil
-	case d.streak < busyRounds, p.expedited(), outcome.bytes >= 2*fullRoundBytes, d.last-last >= fullRoundEntries:
-		return nil
-	case outcome.took < d.roundTrip/2: // it may well respond first next time, and then the other is deferred
-		return nil
-	case p.progress.window.GoesBeyond(last): // commits may need the responses that are on their way
-		p.spare = true
+	g.setNeedLocked(p, g.needAfterLocked(p, last, outcome))
+	if p.need != followerDeferred {
 		return nil
 	}
+	return g.beginDeferralLocked()
+}
 
-	p.spare = true
-	return g.deferLocked(p)
+// needAfterLocked returns the state of a follower after a round that ended with the entry last. It
+// also records the time of a response that a commit has waited for.
+func (g *GroupTransport) needAfterLocked(p *replica, last uint64, outcome roundOutcome) followerNeed {
+	d := &g.deferrals
+	switch {
+	case !outcome.accepted:
+		return followerNeeded
+	case !g.spareLocked(p, last):
+		d.roundTrip += (min(outcome.took, maxDeferral) - d.roundTrip) / 4
+		return followerNeeded
+	case d.streak < busyRounds, p.expedited(), outcome.bytes >= 2*fullRoundBytes, d.last-last >= fullRoundEntries:
+		return followerNeeded
+	case outcome.took < d.roundTrip/2: // it may well respond first next time, and then the other is deferred
+		return followerNeeded
+	case p.progress.window.GoesBeyond(last): // commits may need the responses that are on their way
+		return followerSpare
+	default:
+		return followerDeferred
+	}
 }
 
 // countRoundLocked records that a follower's round is over, and ends the deferrals if that calls for it.
@@ -167,18 +204,21 @@ func (g *GroupTransport) countRoundLocked(p *replica, args *raft.AppendEntriesRe
 	d := &g.deferrals
 	d.bytes += outcome.bytes
 	d.entries += uint64(len(args.Entries))
-	if !outcome.accepted || d.bytes >= fullRoundBytes || d.entries >= fullRoundEntries {
+	switch {
+	case !outcome.accepted:
+		g.needAllLocked()
+	case d.bytes >= fullRoundBytes || d.entries >= fullRoundEntries:
 		g.resumeLocked()
 	}
+
 	if outcome.took > maxDeferral { // the follower lags enough as it is
 		d.streak = 0
 	}
 }
 
-// deferLocked defers a follower, and returns the channel that ends that.
-func (g *GroupTransport) deferLocked(p *replica) chan struct{} {
+// beginDeferralLocked watches the other followers, and returns the channel that ends a deferral.
+func (g *GroupTransport) beginDeferralLocked() chan struct{} {
 	d := &g.deferrals
-	p.deferred = true
 	if d.resume == nil {
 		d.resume, d.bytes, d.entries = make(chan struct{}), 0, 0
 	}
@@ -208,7 +248,7 @@ func (g *GroupTransport) spareLocked(p *replica, index uint64) bool {
 		case other == p:
 			votes = true
 		case server.ID == g.config.LocalID,
-			other != nil && !other.spare && !other.progress.match.Away && uint64(other.progress.match.Index) >= index:
+			other != nil && other.need == followerNeeded && !other.progress.match.Away && uint64(other.progress.match.Index) >= index:
 			have++
 		}
 	}

@@ -19,8 +19,8 @@ func (g *GroupTransport) Expedite(node metadata.NodeID, d time.Duration) (match 
 		}
 		p.expeditedUntil, match = time.Now().Add(d), p.progress.match.Index
 		g.notifier.expedites = true
-		if p.deferred {
-			g.resumeLocked()
+		if p.need != followerNeeded {
+			g.needAllLocked()
 		}
 	}
 	g.notifyExpeditedLocked()

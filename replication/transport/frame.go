@@ -18,7 +18,7 @@ import (
 //	type      u8   below
 //	method    u8   of a request, else 0
 //	code      u16  of an error, else 0
-//	call ID   u64  chosen by the caller, echoed in the response; counter of a ping
+//	call ID   u64  chosen by the caller, echoed in the response; time of a ping
 //	body CRC  u32  CRC32C of the body
 //	head CRC  u32  CRC32C of bytes 0 to 19
 //

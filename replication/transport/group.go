@@ -280,8 +280,7 @@ type replica struct {
 	sentAt    time.Time    // when the request with entries that raft waits for began, or zero
 	sentBytes atomic.Int64 // of raft's last such request
 	slow      *time.Timer  // see watchLocked
-	deferred  bool
-	spare     bool // it is deferred, was at its last response, or will be once its window is empty
+	need      followerNeed
 
 	expeditedUntil time.Time // see Expedite
 }

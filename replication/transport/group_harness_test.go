@@ -129,6 +129,7 @@ func (m *member) start() {
 		Heartbeats: m.beats, Timeouts: clock}
 	if m.links != nil {
 		config.Links, config.Behind, config.AwaitSync = m.links, m.disk.behind, m.disk.awaitSync
+		config.Admit = m.disk.admit
 		logs = m.disk
 	}
 	m.facade, err = NewGroupTransport(config)

@@ -164,9 +164,19 @@ func (g *GroupTransport) readAppend(sender raft.ServerID, r *wireReader) (*raft.
 	return args, nil
 }
 
-// storeAppend hands a verified AppendEntries to raft, if there is space for it, and returns the
-// response for the leader.
+// storeAppend handles a verified AppendEntries, and tells the pipelined requests that may wait for it.
 func (g *GroupTransport) storeAppend(ctx context.Context, args *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	hasEntries := len(args.Entries) > 0
+	resp, err := g.deliverAppend(ctx, args)
+	if hasEntries {
+		g.arrivals.NoteAppend(args.Term, err == nil && resp.Success)
+	}
+	return resp, err
+}
+
+// deliverAppend hands an AppendEntries to raft, if there is space for it, and returns the response
+// for the leader.
+func (g *GroupTransport) deliverAppend(ctx context.Context, args *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
 	if err := g.admitLeader(ctx, args); err != nil {
 		return nil, err
 	}
@@ -188,7 +198,6 @@ func (g *GroupTransport) storeAppend(ctx context.Context, args *raft.AppendEntri
 	if err != nil {
 		return nil, err
 	}
-	g.arrivals.Wake()
 
 	resp, ok := answer.(*raft.AppendEntriesResponse)
 	if !ok {

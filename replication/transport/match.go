@@ -102,13 +102,20 @@ func (g *GroupTransport) forget(p *replica, args *raft.AppendEntriesRequest) {
 
 // advance records an acknowledgement.
 func (g *GroupTransport) advance(p *replica, leaderTerm, index, term, commit uint64) {
-	g.update(p, leaderTerm, func(pr *progress, now time.Time) {
-		p.unknown = false
-		// A response may have waited for the leader's sync while its sender died.
-		gone := pr.match.Away && !g.config.Network.Up(p.node)
-		g.advanceLocked(pr, now, index, term, commit)
-		pr.match.Away = gone
+	g.update(p, leaderTerm, func(_ *progress, now time.Time) {
+		g.advanceReplicaLocked(p, now, index, term, commit)
 	})
+}
+
+// advanceReplicaLocked is advance within update.
+func (g *GroupTransport) advanceReplicaLocked(p *replica, now time.Time, index, term, commit uint64) {
+	pr := &p.progress
+	p.unknown = false
+
+	// A response may have waited for the leader's sync while its sender died.
+	gone := pr.match.Away && !g.config.Network.Up(p.node)
+	g.advanceLocked(pr, now, index, term, commit)
+	pr.match.Away = gone
 }
 
 // update changes a follower's progress within a term, and calls OnInSync if that brings it in sync.

@@ -24,6 +24,7 @@ type pipelineDisk struct {
 
 	syncTime    atomic.Int64 // of a follower's append
 	syncs       atomic.Int64
+	full        atomic.Bool
 	syncedUntil atomic.Pointer[time.Time] // when the leader's sync ends, if it takes any time
 }
 
@@ -38,6 +39,11 @@ func (d *pipelineDisk) StoreLogs(entries []*raft.Log) error {
 		d.member.facade.EntriesStored(segment.Index(d.last()))
 	}
 	return err
+}
+
+// admit is GroupConfig.Admit.
+func (d *pipelineDisk) admit([]*raft.Log, bool) (stored func(), ok bool) {
+	return func() {}, !d.full.Load()
 }
 
 // behind is GroupConfig.Behind.
@@ -163,7 +169,7 @@ func withDistantGroup(t *testing.T, second, third time.Duration, test func(*test
 
 // prepare makes a member pipeline, over links that have seen timely responses.
 func (g *distantGroup) prepare(m *member) {
-	m.links = pipeline.NewLinks()
+	m.links = pipeline.NewLinks(DefaultPeerMemory)
 	m.disk = &pipelineDisk{memLog: m.log, member: m}
 	if m.node != 1 {
 		return
@@ -173,7 +179,7 @@ func (g *distantGroup) prepare(m *member) {
 	m.server = g.leader
 	for node, roundTrip := range g.leader.roundTrips {
 		m.links.To(node).NotePing(roundTrip, time.Now())
-		m.links.To(node).NoteResponse(pipeline.MaxLinkBytes, roundTrip)
+		m.links.To(node).NoteResponse(pipeline.MaxLinkBytes, time.Now(), time.Now())
 	}
 }
 

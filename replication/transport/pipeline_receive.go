@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -10,9 +9,12 @@ import (
 	"github.com/millrace/millrace/replication/internal/pipeline"
 )
 
-// maxPredecessorWait is how long a pipelined request waits for the entries before it. Their request
-// may have failed, or their leader may have been replaced.
+// maxPredecessorWait is how long a pipelined request waits for the entries before it, whose request
+// may never arrive.
 const maxPredecessorWait = time.Second
+
+// errNoPredecessor is the response to a pipelined request that has waited in vain.
+var errNoPredecessor = &RemoteError{Code: CodeGroupBusy, Message: "the entries before a pipelined request were not stored"}
 
 // receivePipelined handles a leader's pipelined request. Raft gets it once the log has the entries
 // before it, together with the requests that follow it and have arrived by then.
@@ -50,6 +52,10 @@ func (g *GroupTransport) awaitOutcome(ctx context.Context, instance Instance, ar
 			return <-arrival.Outcome
 		}
 
+		if g.arrivals.InVain(arrival, instance.CurrentTerm()) && g.arrivals.Remove(arrival) {
+			return pipeline.Outcome{Err: errNoPredecessor}
+		}
+
 		if timeout == nil {
 			timeout = time.After(maxPredecessorWait)
 		}
@@ -60,8 +66,7 @@ func (g *GroupTransport) awaitOutcome(ctx context.Context, instance Instance, ar
 		case <-arrival.Retry:
 		case <-timeout:
 			if g.arrivals.Remove(arrival) {
-				message := fmt.Sprintf("the entries before a pipelined request were not stored within %v", maxPredecessorWait)
-				return pipeline.Outcome{Err: &RemoteError{Code: CodeGroupBusy, Message: message}}
+				return pipeline.Outcome{Err: errNoPredecessor}
 			}
 			// A batch has the request, and waits for the disk.
 		case <-ctx.Done():

@@ -24,8 +24,9 @@ const (
 	unpacedBytes = 256 << 10
 )
 
-// errNoRoom means that a pipelined request would exceed its link's limit.
-var errNoRoom = errors.New("the link has no room for the request")
+// errNotNow means that a pipelined request would exceed its link's limit, or that the follower lags
+// so far that raft's next request begins a throttled catch-up.
+var errNotNow = errors.New("the entries are left to a later request")
 
 // EntriesStored is for the broker's own use. It reports that the leader's log now ends at last. It
 // does not block.
@@ -40,7 +41,7 @@ func (g *GroupTransport) EntriesStored(last segment.Index) {
 }
 
 // openWindow lets pipelined requests follow a request of raft's that is about to be sent. It returns
-// nil on a short link, and while the leader looks for the entry up to which the logs match.
+// nil on a short link, and unless the follower is known to have the entry before, and to take more.
 func (g *GroupTransport) openWindow(p *replica, args *raft.AppendEntriesRequest, request pipeline.Request) *pipeline.Window {
 	if g.config.Source == nil || !p.link.Pipelines(request.SentAt) {
 		return nil
@@ -48,7 +49,8 @@ func (g *GroupTransport) openWindow(p *replica, args *raft.AppendEntriesRequest,
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.leading.term != args.Term || uint64(p.progress.match.Index) < args.PrevLogEntry {
+	match := p.progress.match
+	if g.leading.term != args.Term || match.Away || uint64(match.Index) < args.PrevLogEntry {
 		return nil
 	}
 
@@ -63,7 +65,7 @@ func (g *GroupTransport) extendWindowLocked(p *replica) {
 	switch {
 	case g.isClosed || !window.WantsRequest(g.leading.stored):
 		return
-	case p.spare: // commits do not wait for it, so it gets fewer and larger requests
+	case p.need != followerNeeded: // commits do not wait for it, so it gets fewer and larger requests
 		return
 	case p.pipelined >= pipeline.MaxRequests || !p.link.HasRoom():
 		return
@@ -95,13 +97,16 @@ func (g *GroupTransport) sendPipelined(ctx context.Context, call *pipelinedCall)
 	p := call.follower
 	g.awaitInterval(ctx, call)
 
-	err := g.preparePipelined(call)
+	err := g.preparePipelined(ctx, call)
 	if err != nil {
 		g.abandonPipelined(call, err)
 		return
 	}
 
-	accepted := g.addToWindow(call) && g.callPipelined(ctx, call)
+	accepted := false
+	if g.addToWindow(call) {
+		accepted = g.callPipelined(ctx, call)
+	}
 	p.link.Release(call.request.Bytes)
 
 	g.mu.Lock()
@@ -111,7 +116,7 @@ func (g *GroupTransport) sendPipelined(ctx context.Context, call *pipelinedCall)
 }
 
 // awaitInterval lets a small request wait for more entries, until its link's interval has passed
-// since the previous one.
+// since the previous one, or no request is in flight.
 func (g *GroupTransport) awaitInterval(ctx context.Context, call *pipelinedCall) {
 	left := call.follower.link.Interval() - time.Since(call.previous.SentAt)
 	if left <= 0 {
@@ -123,11 +128,13 @@ func (g *GroupTransport) awaitInterval(ctx context.Context, call *pipelinedCall)
 		return
 	}
 
-	timer := time.NewTimer(left)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
+	interval, cancel := context.WithTimeout(ctx, left)
+	defer cancel()
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for interval.Err() == nil && call.window.HasInFlight() {
+		g.awaitChangeLocked(interval, call.window)
 	}
 }
 
@@ -135,7 +142,7 @@ func (g *GroupTransport) awaitInterval(ctx context.Context, call *pipelinedCall)
 // previous request in the log.
 func (g *GroupTransport) unsent(call *pipelinedCall) (entries int, bytes int64) {
 	g.mu.Lock()
-	stored := max(g.leading.stored, call.previous.Last) // a new term begins with 0
+	stored := g.leading.stored
 	g.mu.Unlock()
 
 	entries = int(min(stored-call.previous.Last, maxPipelinedEntries))
@@ -144,20 +151,20 @@ func (g *GroupTransport) unsent(call *pipelinedCall) (entries int, bytes int64) 
 }
 
 // preparePipelined reads and encodes a request. After a success its bytes are reserved on the link.
-func (g *GroupTransport) preparePipelined(call *pipelinedCall) error {
+func (g *GroupTransport) preparePipelined(ctx context.Context, call *pipelinedCall) error {
 	link := call.follower.link
 	entries, behind := g.unsent(call)
-	if entries == 0 {
+	if ctx.Err() != nil { // after unsent, which would otherwise have seen a later term's entries
 		return ErrNotLeading
 	}
-	if behind > farBehind { // raft's next request begins a throttled catch-up
-		return errNoRoom
+	if behind > farBehind {
+		return errNotNow
 	}
 
 	// Reserve before the read, so that many partitions do not all read what the link has no room for.
 	expected := min(behind, int64(g.config.MaxEntriesBytes))
 	if !link.Reserve(expected) {
-		return errNoRoom
+		return errNotNow
 	}
 
 	err := g.readPipelined(call, entries)
@@ -176,6 +183,9 @@ func (g *GroupTransport) readPipelined(call *pipelinedCall, count int) error {
 	frames, headers, err := g.config.Source.ReadEntries(segment.Index(previous.Last+1), count, g.config.MaxEntriesBytes)
 	if err != nil {
 		return fmt.Errorf("read entries: %w", err)
+	}
+	if len(headers) == 0 {
+		return fmt.Errorf("no entry after %d", previous.Last)
 	}
 	commit := g.instance().CommitIndex()
 
@@ -197,14 +207,14 @@ func (g *GroupTransport) readPipelined(call *pipelinedCall, count int) error {
 	return nil
 }
 
-// abandonPipelined ends a call whose request could not be prepared. Its entries are left to a later
-// one if only room was lacking, and otherwise to raft.
+// abandonPipelined ends a call whose request could not be prepared. After a failure the
+// window ends, and its entries are left to raft.
 func (g *GroupTransport) abandonPipelined(call *pipelinedCall, cause error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
 	call.follower.pipelined--
-	if errors.Is(cause, errNoRoom) {
+	if errors.Is(cause, errNotNow) {
 		call.window.Cancel()
 	} else {
 		call.window.End()
@@ -217,7 +227,7 @@ func (g *GroupTransport) addToWindow(call *pipelinedCall) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	if !call.window.Send(call.request) {
+	if !call.window.Add(call.request) {
 		return false
 	}
 	g.extendWindowLocked(call.follower)
@@ -237,9 +247,10 @@ func (g *GroupTransport) callPipelined(ctx context.Context, call *pipelinedCall)
 		p.link.NoteUnsupported(time.Now())
 	}
 	if err != nil {
+		p.link.NoteFailure(request.SentAt, time.Now())
 		return false
 	}
-	p.link.NoteResponse(request.Bytes, time.Since(request.SentAt))
+	p.link.NoteResponse(request.Bytes, request.SentAt, time.Now())
 
 	var resp raft.AppendEntriesResponse
 	err = decodeAppendReply(reply, p.id, &resp)
@@ -252,7 +263,11 @@ func (g *GroupTransport) callPipelined(ctx context.Context, call *pipelinedCall)
 		return false
 	}
 
-	g.advance(p, call.term, request.Last, request.LastTerm, call.args.LeaderCommitIndex)
+	g.update(p, call.term, func(pr *progress, now time.Time) {
+		if pr.window == call.window { // else the follower may have failed since, or lost the entries
+			g.advanceReplicaLocked(p, now, request.Last, request.LastTerm, call.args.LeaderCommitIndex)
+		}
+	})
 	return true
 }
 

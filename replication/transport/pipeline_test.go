@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
 )
 
 const (
@@ -276,6 +277,67 @@ func TestRemovedFollowerGetsNoPipelinedRequests(t *testing.T) {
 
 		if after := g.leader.pipelinedTo(3); before == 0 || after != before {
 			t.Errorf("node 3 had %d pipelined requests at its removal, and then %d", before, after)
+		}
+	})
+}
+
+func TestFollowerWithAFullDiskHoldsNoRequests(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+		g.members[2].disk.full.Store(true)
+
+		wantAtMost(t, g.write(50, small, writeGap), oneTrip)
+		calls := g.leader.pipelinedTo(3)
+		if waiting := g.members[2].facade.inbound.Load(); calls == 0 || waiting > 0 {
+			t.Errorf("%d of %d pipelined requests wait for refused entries", waiting, calls)
+		}
+
+		g.members[2].announce(g.members[0])
+		g.write(50, small, writeGap)
+		if again := g.leader.pipelinedTo(3) - calls; again > 0 {
+			t.Errorf("%d requests were pipelined behind a retry", again)
+		}
+
+		g.members[2].disk.full.Store(false)
+		g.members[2].announce(g.members[0])
+		g.converge()
+	})
+}
+
+func TestLateResponseDoesNotPutAFullFollowerBackInSync(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+		g.setFault(func(to metadata.NodeID, number int, send sendCall) ([]byte, error) {
+			reply, err := send()
+			if to == 3 && number == 1 {
+				g.members[2].disk.full.Store(true)
+				wait(10 * zoneTrip)
+			}
+			return reply, err
+		})
+
+		g.write(12, small, zoneTrip/4)
+		wait(10 * zoneTrip)
+
+		leader := g.members[0]
+		match := leader.facade.Matches(segment.Term(leader.raft.CurrentTerm()))[testID(3)]
+		if match.InSync(time.Now()) {
+			t.Errorf("the full follower is in sync: %+v", match)
+		}
+	})
+}
+
+func TestFollowerWithReadersLearnsOfACommitWhileRequestsAreInFlight(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
+		g.onlySecond()
+		wait(time.Second)
+		g.members[0].facade.Expedite(2, time.Minute)
+
+		g.members[0].raft.ApplyLog(fresh("first"), 0)
+		wait(zoneTrip * 3 / 4)
+		g.members[0].raft.ApplyLog(fresh("second"), 0)
+		wait(zoneTrip*3/4 + time.Millisecond)
+
+		if applied := g.members[1].machine.count(); applied != 1 {
+			t.Errorf("half a round trip after the first commit, the follower has applied %d records", applied)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 
@@ -47,7 +48,7 @@ func (h *Host) openNetwork(ctx context.Context) (err error) {
 	if h.Guard, err = h.newGuard(); err != nil {
 		return err
 	}
-	h.pipelines = pipeline.NewLinks()
+	h.pipelines = pipeline.NewLinks(cmp.Or(c.PeerMemory, transport.DefaultPeerMemory))
 	h.Mux = transport.New(transport.Config{Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.Node.Identity, TLS: h.Guard,
 		PeerMemory: c.PeerMemory, Links: h.pipelines})
 	h.Links = links.New(links.Config{Node: h.Node.ID(), Peers: h.Mux, Guard: h.Guard})

@@ -27,6 +27,9 @@ const (
 
 	// MaxLinkBytes bounds the pipelined requests of all partitions to one broker.
 	MaxLinkBytes = 16 << 20
+	// They also take no more than this part of a broker's memory for one peer's requests. If waiting
+	// requests filled that, the request that they wait for could not be read.
+	peerMemoryParts = 4
 	// requestOverhead is what a request counts beside its entries.
 	requestOverhead = 4 << 10
 	// minGrowth is the least that a timely response adds to a link's limit.
@@ -39,13 +42,19 @@ const (
 
 // Links has a broker's link to each other broker. It is safe for concurrent use.
 type Links struct {
+	maxBytes int64 // of each link
+
 	mu     sync.Mutex
 	byNode map[metadata.NodeID]*Link
 }
 
-// NewLinks returns the links of a broker. None allows pipelining before its round trip is known.
-func NewLinks() *Links {
-	return &Links{byNode: map[metadata.NodeID]*Link{}}
+// NewLinks returns the links of a broker whose peers have peerMemory bytes for its requests. None
+// allows pipelining before its round trip is known.
+func NewLinks(peerMemory int64) *Links {
+	return &Links{
+		maxBytes: min(peerMemory/peerMemoryParts, MaxLinkBytes),
+		byNode:   map[metadata.NodeID]*Link{},
+	}
 }
 
 // To returns the link to a broker. A nil Links returns one that never allows pipelining.
@@ -57,15 +66,17 @@ func (l *Links) To(node metadata.NodeID) *Link {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byNode[node] == nil {
-		l.byNode[node] = &Link{}
+		l.byNode[node] = &Link{maxBytes: l.maxBytes}
 	}
 	return l.byNode[node]
 }
 
 // Link limits the bytes of the pipelined requests to one broker. The limit grows while responses
-// are timely, and is halved by each late one. So pipelining ends where requests only queue: for the
+// are timely, and is halved after a late one. So pipelining ends where requests only queue: for the
 // network, the follower's disk, or a processor. It is safe for concurrent use.
 type Link struct {
+	maxBytes int64
+
 	mu sync.Mutex
 
 	periodEnd    time.Time
@@ -73,6 +84,7 @@ type Link struct {
 	lastQuickest time.Duration // of those in the period before
 
 	limit            int64
+	halvedAt         time.Time
 	inFlight         int64
 	unsupportedUntil time.Time
 }
@@ -115,17 +127,34 @@ func (l *Link) Interval() time.Duration {
 }
 
 // NoteResponse adjusts the limit by how long a request with entries took, pipelined or not.
-func (l *Link) NoteResponse(bytes int64, took time.Duration) {
+func (l *Link) NoteResponse(bytes int64, sentAt, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if took > 2*l.roundTripLocked()+storeTime {
-		l.limit /= 2
+	if now.Sub(sentAt) > 2*l.roundTripLocked()+storeTime {
+		l.halveLocked(sentAt, now)
 		return
 	}
 
 	growth := max(bytes+requestOverhead, minGrowth)
-	l.limit = min(l.limit+growth, MaxLinkBytes)
+	l.limit = min(l.limit+growth, l.maxBytes)
+}
+
+// NoteFailure counts a pipelined request that has failed like a late one.
+func (l *Link) NoteFailure(sentAt, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.halveLocked(sentAt, now)
+}
+
+// halveLocked halves the limit, unless that has happened since the request was sent: one pause
+// delays all requests in flight.
+func (l *Link) halveLocked(sentAt, now time.Time) {
+	if sentAt.Before(l.halvedAt) {
+		return
+	}
+	l.limit /= 2
+	l.halvedAt = now
 }
 
 // NoteUnsupported records that the broker does not know pipelined requests.

@@ -9,9 +9,9 @@ var start = time.Unix(1000, 0)
 
 // distantLink returns a link with a round trip of 10 ms, and the largest limit.
 func distantLink() *Link {
-	link := NewLinks().To(2)
+	link := NewLinks(1 << 30).To(2)
 	link.NotePing(10*time.Millisecond, start)
-	link.NoteResponse(10*MaxLinkBytes, 10*time.Millisecond)
+	link.NoteResponse(10*MaxLinkBytes, start, start)
 	return link
 }
 
@@ -53,21 +53,35 @@ func TestLimitOfALinkFollowsItsResponses(t *testing.T) {
 	}
 
 	const timely, late = 25 * time.Millisecond, 26 * time.Millisecond
-	link.NoteResponse(100, late)
+	now := start.Add(late)
+	for range 20 {
+		link.NoteResponse(100, start, now)
+	}
 	if got := room(link); got != 8 {
-		t.Errorf("after a late response there is room for %d MiB", got)
+		t.Errorf("after one pause there is room for %d MiB", got)
 	}
 
-	for range 12 {
-		link.NoteResponse(100, late)
+	for range 6 {
+		link.NoteResponse(100, now, now.Add(late))
+		link.NoteFailure(now.Add(late), now.Add(2*late))
+		now = now.Add(2 * late)
 	}
 	if link.HasRoom() {
-		t.Error("there is room after 13 late responses")
+		t.Error("there is room after 13 late or failed requests in a row")
 	}
 
-	link.NoteResponse(1<<20, timely)
+	link.NoteResponse(1<<20, now, now.Add(timely))
 	if got := room(link); got != 1 {
 		t.Errorf("after a timely response to 1 MiB there is room for %d MiB", got)
+	}
+}
+
+func TestLinkTakesAQuarterOfASmallBrokersMemoryForAPeer(t *testing.T) {
+	link := NewLinks(16 << 20).To(2)
+	link.NoteResponse(MaxLinkBytes, start, start)
+
+	if got := room(link); got != 4 {
+		t.Errorf("there is room for %d MiB", got)
 	}
 }
 

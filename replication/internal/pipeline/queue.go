@@ -15,6 +15,8 @@ import (
 type Queue struct {
 	mu      sync.Mutex
 	waiting []*Arrival
+	// refusedTerm is the term of the last request with entries if that was not stored, and else 0.
+	refusedTerm uint64
 }
 
 // Arrival is a pipelined request on a follower.
@@ -22,7 +24,7 @@ type Arrival struct {
 	request *raft.AppendEntriesRequest
 	bytes   int
 
-	// Retry has a value when the log may have grown, so that Take may succeed.
+	// Retry has a value when Take or InVain may decide otherwise.
 	Retry chan struct{}
 	// Outcome has a value once the request's batch has been handled.
 	Outcome chan Outcome
@@ -80,13 +82,27 @@ func (q *Queue) removeLocked(arrival *Arrival) bool {
 	return true
 }
 
-// Wake tells the waiting requests that the log may have grown.
-func (q *Queue) Wake() {
+// NoteAppend records whether the entries of a request of any kind were stored, and tells the waiting
+// requests.
+func (q *Queue) NoteAppend(term uint64, stored bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
+	q.refusedTerm = term
+	if stored {
+		q.refusedTerm = 0
+	}
 	for _, arrival := range q.waiting {
 		syncutil.Signal(arrival.Retry)
 	}
+}
+
+// InVain reports whether the entries that a request waits for will not come: they were refused, or
+// the follower is in a later term than their leader.
+func (q *Queue) InVain(arrival *Arrival, currentTerm uint64) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return arrival.request.Term == q.refusedTerm || arrival.request.Term < currentTerm
 }
 
 // Take returns a batch of a request and those that follow it without a gap. It returns nil while

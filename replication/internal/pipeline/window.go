@@ -61,7 +61,7 @@ func (w *Window) WantsRequest(stored uint64) bool {
 	return w != nil && w.state == ready && len(w.inFlight) > 0 && stored > w.newest.Last
 }
 
-// Prepare begins a pipelined request, and returns the one that it follows. Send or Cancel is next.
+// Prepare begins a pipelined request, and returns the one that it follows. Add, Cancel or End is next.
 func (w *Window) Prepare() (previous Request) {
 	w.state = preparing
 	return w.newest
@@ -75,8 +75,8 @@ func (w *Window) Cancel() {
 	w.wake()
 }
 
-// Send adds the prepared request. It reports false if the window has ended meanwhile.
-func (w *Window) Send(request Request) bool {
+// Add counts the prepared request as in flight. It reports false if the window has ended meanwhile.
+func (w *Window) Add(request Request) bool {
 	if w.state == ended {
 		return false
 	}
@@ -158,15 +158,20 @@ func (w *Window) GoesBeyond(index uint64) bool {
 	return w.StepFor(index+1) != Send
 }
 
+// HasInFlight reports whether the window waits for a response.
+func (w *Window) HasInFlight() bool {
+	return w != nil && w.state != ended && len(w.inFlight) > 0
+}
+
 // OldestSentAt returns when the oldest request in flight was sent, if there is one.
 func (w *Window) OldestSentAt() (sentAt time.Time, found bool) {
-	if w == nil || w.state == ended || len(w.inFlight) == 0 {
+	if !w.HasInFlight() {
 		return time.Time{}, false
 	}
 	return w.inFlight[0].SentAt, true
 }
 
-// Changed returns a channel that is closed when StepFor may decide otherwise.
+// Changed returns a channel that is closed when StepFor or HasInFlight may decide otherwise.
 func (w *Window) Changed() <-chan struct{} {
 	if w.changed == nil {
 		w.changed = make(chan struct{})
