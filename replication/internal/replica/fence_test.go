@@ -6,7 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
 )
 
 // fenceAtAppend sets a fence at the moment at which its batch gets a position in the log.
@@ -44,5 +46,29 @@ func TestAFenceEndsAcknowledgements(t *testing.T) {
 			t.Errorf("a batch after the fence was lifted got %v", err)
 		}
 		expectWatermarks(g, 2, 2) // the first and the third
+	})
+}
+
+func TestOnlyAReadyLeaderAcknowledgesARetryWithoutSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader := newTestGroup(t).leader().partition
+		frame := testutil.Batch(7, 0, 0, 1)
+		header, err := segment.DecodeHeader(frame)
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-leader.Propose(t.Context(), frame, Guard{}).Done()
+
+		retry := func() (Result, error) {
+			return leader.respondWithoutSpace(newProposal(nil, header, Guard{}), vfs.ErrNoSpace).Result()
+		}
+		if result, err := retry(); err != nil || !result.Duplicate {
+			t.Errorf("a ready leader gave %+v and %v, want a duplicate", result, err)
+		}
+
+		leader.leadership.Store(&Leadership{Leader: true, Term: leader.Leadership().Term})
+		if _, err := retry(); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("a leader that has committed nothing gave %v, want ErrNotLeader", err)
+		}
 	})
 }

@@ -175,12 +175,7 @@ func (p *Replica) Propose(ctx context.Context, frame []byte, guard Guard) *Propo
 	proposal := newProposal(frame, header, guard)
 	proposal.offered = time.Now()
 	if err := p.admit(proposal); err != nil {
-		if base, found := p.Log().FirstCopy(header); found && !p.fencedOut(header) { // a retry needs no space
-			proposal.resolve(Result{Base: base, Duplicate: true}, nil)
-			return proposal
-		}
-		p.proposals.reject(header)
-		return failedProposal(err)
+		return p.respondWithoutSpace(proposal, err)
 	}
 	return p.enqueue(ctx, proposal)
 }

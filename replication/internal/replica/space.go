@@ -62,6 +62,27 @@ func (p *Replica) admit(proposal *Proposal) error {
 	return nil
 }
 
+// respondWithoutSpace resolves a proposal that admit has rejected. A retry of a stored batch needs no
+// space, and is acknowledged.
+func (p *Replica) respondWithoutSpace(proposal *Proposal, noSpace error) *Proposal {
+	header := proposal.header
+	base, isRetry := p.Log().FirstCopy(header)
+
+	rejection := noSpace
+	switch {
+	case !isRetry || p.fencedOut(header):
+	case !p.Leadership().Ready:
+		// Until it has committed an entry, a leader may lack a deletion's fence that the others have.
+		rejection = ErrNotLeader
+	default:
+		proposal.resolve(Result{Base: base, Duplicate: true}, nil)
+		return proposal
+	}
+
+	p.proposals.reject(header)
+	return failedProposal(rejection)
+}
+
 // settleReservation ends the reservation that admit made. Only the first call has an effect.
 func (p *Proposal) settleReservation() {
 	if cost := p.reserved.Swap(0); cost > 0 {
