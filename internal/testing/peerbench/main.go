@@ -48,6 +48,15 @@ func main() {
 	}
 }
 
+// printUsage lists the flags, and the loads, networks and systems that they take.
+func printUsage(flags *flag.FlagSet) {
+	flags.PrintDefaults()
+	fmt.Fprint(os.Stderr, "\n", loadsHelp, zonesHelp, "\n", networksHelp, "\nSystems:\n")
+	for _, s := range append(knownSystems, system{name: "NAME=PATH", settings: "another Millrace binary"}) {
+		fmt.Fprintf(os.Stderr, "  %-20s %s\n", s.name, s.settings)
+	}
+}
+
 func run(args []string) error {
 	if slices.Equal(args, []string{"client"}) {
 		return runClient()
@@ -67,13 +76,7 @@ func run(args []string) error {
 	flags.Float64Var(&r.scale, "scale", 1, "a factor for record counts and rests, for a trial")
 	flags.Float64Var(&r.seconds, "seconds", 0, "how long each load with a fixed rate lasts (default: 8 to 15)")
 	flags.StringVar(&r.dir, "out", time.Now().Format(".peerbench/20060102-150405"), "the directory for the results and the brokers' data")
-	flags.Usage = func() {
-		flags.PrintDefaults()
-		fmt.Fprint(os.Stderr, "\n", loadsHelp, zonesHelp, "\n", networksHelp, "\nSystems:\n")
-		for _, s := range append(knownSystems, system{name: "NAME=PATH", settings: "another Millrace binary"}) {
-			fmt.Fprintf(os.Stderr, "  %-20s %s\n", s.name, s.settings)
-		}
-	}
+	flags.Usage = func() { printUsage(flags) }
 	_ = flags.Parse(args) // exits on an error
 	switch {
 	case flags.NArg() > 0:
