@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -338,6 +339,56 @@ func TestFollowerWithReadersLearnsOfACommitWhileRequestsAreInFlight(t *testing.T
 
 		if applied := g.members[1].machine.count(); applied != 1 {
 			t.Errorf("half a round trip after the first commit, the follower has applied %d records", applied)
+		}
+	})
+}
+
+func TestQuickerFollowerTakesOverWithoutDelayingACommit(t *testing.T) {
+	withDistantGroup(t, zoneTrip, zoneTrip+2*writeGap, func(t *testing.T, g *distantGroup) {
+		var change sync.WaitGroup
+		change.Go(func() {
+			wait(400 * time.Millisecond)
+			g.leader.change(func() { g.leader.roundTrips[3] = zoneTrip * 3 / 4 })
+		})
+
+		took := g.write(600, small, writeGap)
+		change.Wait()
+
+		wantAtMost(t, took, oneTrip)
+		wantAtMost(t, took[500:], zoneTrip)
+	})
+}
+
+func TestLeaderThatIsDeposedWhileItReadsPipelinesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		instance, entries := leading(2, 4), filled(t, 2, 3)
+		deposing := sourceFunc(func(first segment.Index, count, maxBytes int) ([]byte, []EntryHeader, error) {
+			if first == 4 {
+				instance.change(func(r *fakeRaft) { r.state, r.term, r.commit = raft.Follower, 3, 4 })
+			}
+			return entries.ReadEntries(first, count, maxBytes)
+		})
+
+		links := pipeline.NewLinks(DefaultPeerMemory)
+		links.To(2).NotePing(zoneTrip, time.Now())
+
+		network := newFakeNetwork(t)
+		network.deliveries = func(_, _ metadata.NodeID, method Method) []time.Duration {
+			if method == MethodRaftAppendPipelined {
+				t.Error("a former leader has pipelined a request in its old term")
+			}
+			return []time.Duration{zoneTrip}
+		}
+		newEndpoint(t, network, 2, GroupConfig{Source: &memLog{}}).answer(t, accepts)
+		leader := newEndpoint(t, network, 1, GroupConfig{Source: deposing, Links: links, Behind: func(segment.Index) int64 { return small }})
+		leader.Bind(instance)
+
+		leader.appendTo(2, &raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entries.raftEntries(t, 2, 2)})
+		leader.EntriesStored(4)
+		leader.appendTo(2, &raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 2, PrevLogTerm: 2, Entries: entries.raftEntries(t, 3, 3)})
+
+		if instance.State() != raft.Follower {
+			t.Error("the leader has not read the entry to pipeline")
 		}
 	})
 }
