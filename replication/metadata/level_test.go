@@ -18,6 +18,12 @@ import (
 
 const addALevel = "add it to a new row of the table of levels, see docs/internals/metadata.md#adding-a-level"
 
+// optionalMethods need no level: they store nothing new, and their caller does the same by an older
+// method when a broker rejects them as unknown. Each has a test of that.
+var optionalMethods = []uint8{
+	61, // RaftAppendPipelined; TestFollowerOfAnEarlierReleaseGetsRaftsRequests in package transport
+}
+
 // TestEverythingHasALevel fails for a command, snapshot version, format, frame or RPC method that
 // a broker could write before the other brokers can read it.
 func TestEverythingHasALevel(t *testing.T) {
@@ -39,7 +45,7 @@ func TestEverythingHasALevel(t *testing.T) {
 			t.Errorf("%T %q has no level: %s", next, next, addALevel)
 		}
 	}
-	var listed []uint8
+	listed := slices.Clone(optionalMethods)
 	for _, row := range levels {
 		listed = append(listed, row.methods...)
 	}
