@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -44,6 +45,8 @@ type member struct {
 	// links, if set, lets it pipeline; disk then stands between raft and the log.
 	links *pipeline.Links
 	disk  *pipelineDisk
+	// admitLeader is GroupConfig.AdmitLeader, from the next start.
+	admitLeader func(context.Context, metadata.NodeID) error
 	// Of the running instance.
 	facade  *GroupTransport
 	machine *machine
@@ -126,7 +129,7 @@ func (m *member) start() {
 		settings.CommitTimeout, logs = clock.Commit, clock.TakeOver(settings, logs)
 	}
 	config := GroupConfig{Group: testGroup, LocalID: testID(m.node), Network: m.server, Source: m.log, Logger: quiet, MaxEntriesBytes: 64 << 10,
-		Heartbeats: m.beats, Timeouts: clock}
+		Heartbeats: m.beats, Timeouts: clock, AdmitLeader: m.admitLeader}
 	if m.links != nil {
 		config.Links, config.Behind, config.AwaitSync = m.links, m.disk.behind, m.disk.awaitSync
 		config.Admit = m.disk.admit

@@ -146,25 +146,33 @@ func (n *distantNode) pipelinedTo(to metadata.NodeID) int {
 type distantGroup struct {
 	*group
 	leader  *distantNode
+	links   *pipeline.Links // the leader's
 	written int
 }
 
 // withDistantGroup runs a test on a group whose leader has these round trips to nodes 2 and 3.
 func withDistantGroup(t *testing.T, second, third time.Duration, test func(*testing.T, *distantGroup)) {
 	synctest.Test(t, func(t *testing.T) {
-		g := &distantGroup{leader: &distantNode{
-			roundTrips: map[metadata.NodeID]time.Duration{2: second, 3: third},
-			pipelined:  map[metadata.NodeID]int{},
-			sentBytes:  map[metadata.NodeID]int64{},
-		}}
-		g.group = newGroup(t, g.prepare)
+		g := newDistantGroup(t, pipeline.NewLinks(DefaultPeerMemory), second, third)
 		defer wait(time.Minute) // for the calls that still travel
 		defer g.stop()
 
-		g.elect(0)
-		wait(2 * max(second, third))
 		test(t, g)
 	})
+}
+
+// newDistantGroup starts a group in a bubble. Its leader may share its links with those of others.
+func newDistantGroup(t *testing.T, links *pipeline.Links, second, third time.Duration) *distantGroup {
+	g := &distantGroup{links: links, leader: &distantNode{
+		roundTrips: map[metadata.NodeID]time.Duration{2: second, 3: third},
+		pipelined:  map[metadata.NodeID]int{},
+		sentBytes:  map[metadata.NodeID]int64{},
+	}}
+	g.group = newGroup(t, g.prepare)
+
+	g.elect(0)
+	wait(2 * max(second, third))
+	return g
 }
 
 // prepare makes a member pipeline, over links that have seen timely responses.
@@ -177,6 +185,7 @@ func (g *distantGroup) prepare(m *member) {
 
 	g.leader.Server = m.server
 	m.server = g.leader
+	m.links = g.links
 	for node, roundTrip := range g.leader.roundTrips {
 		m.links.To(node).NotePing(roundTrip, time.Now())
 		m.links.To(node).NoteResponse(pipeline.MaxLinkBytes, time.Now(), time.Now())
