@@ -94,6 +94,7 @@ func measure(ctx context.Context, s step, t target) (figures, error) {
 	f["records_per_s"], f["mb_per_s"] = float64(n)/seconds, float64(bytes)/seconds/1e6
 	f["client_cpu_s"] = usageOf(os.Getpid()).cpuSeconds - self.cpuSeconds
 	f["broker_cpu_s"], f["broker_cores"] = cpu, cpu/seconds
+	f[cpuSinceStart] = after.cpuSeconds
 	f["broker_cpu_s_per_gb"] = cpu / (float64(bytes) / 1e9)
 	f["broker_written_mb"] = (after.writeBytes - before.writeBytes) / 1e6
 	f["broker_rss_peak_mb"], f["disk_mb"] = after.rssPeakMiB, diskMB(s.Dirs, "")

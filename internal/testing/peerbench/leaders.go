@@ -53,7 +53,16 @@ func (t kafkaTarget) checkNearLeaders(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range metadata.Topics[t.Topic].Partitions {
+
+	topic := metadata.Topics[t.Topic]
+	if topic.Err != nil {
+		return fmt.Errorf("the leaders of %s: %w", t.Topic, topic.Err)
+	}
+	if len(topic.Partitions) == 0 {
+		return fmt.Errorf("the metadata has no partition of %s", t.Topic)
+	}
+
+	for _, p := range topic.Partitions {
 		if p.Leader == farBroker {
 			return fmt.Errorf("broker %d should only follow, but leads partition %d", farBroker, p.Partition)
 		}

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -171,4 +172,27 @@ func TestStepMustShowTheDelay(t *testing.T) {
 			contains(t, fmt.Sprint(err), c.want)
 		})
 	}
+}
+
+func TestCatchUpOfTheFarBrokerCountsForItsStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const catchUp = 2 * time.Second
+		p := &proxy{network: mustParse(t, "far:40ms")}
+		began := time.Now()
+
+		go func() {
+			for time.Since(began) < catchUp {
+				<-time.After(stallLength)
+				p.carried[farBroker-1].Add(1 << 20)
+			}
+		}()
+
+		// The brokers use a core all the time.
+		used, err := p.awaitQuiet(t.Context(), func() float64 { return time.Since(began).Seconds() })
+		check(t, err)
+
+		if most := catchUp + p.network.roundTrip + quietTime; used < catchUp.Seconds() || used > most.Seconds() {
+			t.Errorf("%g CPU seconds count, want those of %v to %v", used, catchUp, most)
+		}
+	})
 }

@@ -15,6 +15,14 @@ const (
 
 	// catchUpTimeout is how long a far follower may take to get a step's records.
 	catchUpTimeout = 20 * time.Second
+
+	// A follower has caught up when its links carry less than quietBytes in a round trip and quietTime.
+	// That is longer than a stall, and than Millrace defers a follower.
+	quietBytes = 32 << 10
+	quietTime  = 300 * time.Millisecond
+
+	// cpuSinceStart is the figure with all CPU seconds that the brokers had used when a step ended.
+	cpuSinceStart = "broker_cpu_since_start_s"
 )
 
 // A stepFunc makes a step and returns its figures.
@@ -47,7 +55,46 @@ func (p *proxy) verified(run stepFunc) stepFunc {
 		if err := checkAcks(p.network, f); err != nil {
 			return nil, err
 		}
+		if p.network.needsNearLeaders() {
+			if err := p.addCatchUp(ctx, f, s); err != nil {
+				return nil, err
+			}
+		}
 		return f, p.awaitReplication(ctx, before, s.Records*int64(s.Size))
+	}
+}
+
+// addCatchUp waits until the far broker has caught up, and adds the CPU time of that to the step's. A
+// system that acknowledges without that broker would otherwise leave a part of its work to the next step.
+func (p *proxy) addCatchUp(ctx context.Context, f figures, s step) error {
+	used, err := p.awaitQuiet(ctx, func() float64 { return usageOf(s.Pids...).cpuSeconds })
+	if err != nil {
+		return err
+	}
+
+	catchUp := max(0, used-f[cpuSinceStart])
+	f["broker_cpu_s"] += catchUp
+	f["broker_cpu_s_per_gb"] += catchUp / (float64(s.Records) * float64(s.Size) / 1e9)
+	return nil
+}
+
+// awaitQuiet waits until the far broker's links are quiet. It returns what cpuSeconds gave before the
+// quiet time.
+func (p *proxy) awaitQuiet(ctx context.Context, cpuSeconds func() float64) (float64, error) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+
+	for {
+		before := p.trafficSince(traffic{})
+		used := cpuSeconds()
+		inTime := timeutil.Sleep(ctx, p.network.roundTrip+quietTime)
+
+		if p.trafficSince(before).carried[farBroker-1] < quietBytes {
+			return used, nil
+		}
+		if !inTime {
+			return 0, fmt.Errorf("broker %d has not caught up: %w", farBroker, context.Cause(ctx))
+		}
 	}
 }
 

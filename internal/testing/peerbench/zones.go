@@ -129,7 +129,7 @@ func zonesTables(networks []string) []table {
 		},
 		{
 			"What do writes between zones cost?",
-			"CPU seconds of the three brokers for the whole load / cores in use.",
+			"CPU seconds of the three brokers for the whole load, with a far one's catch-up / cores in use during the load.",
 			rows("broker_cpu_s broker_cores", "one", "steady", "light", "spread", "bulk"),
 		},
 		{
