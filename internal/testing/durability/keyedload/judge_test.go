@@ -36,6 +36,34 @@ func TestJudgeKey(t *testing.T) {
 	}
 }
 
+// The key gets "a" at offset 7, a tombstone at 8 and "b" at 9. An append of "lost" was not committed.
+func TestJudgeStaleReads(t *testing.T) {
+	const uncommitted, tooOld = "a stale read returned what was not committed", "a stale read missed a write"
+	ops := []operation{{call: 1, value: "a"}, {call: 3}, {call: 5, value: "lost"}, {call: 7, value: "b"}}
+	log := []stored{{call: 1, offset: 7}, {call: 3, offset: 8}, {call: 7, offset: 9}}
+
+	for name, c := range map[string]struct {
+		read staleRead
+		want string
+	}{
+		"the newest record":            {staleRead{version: 9, value: "b", required: 9, back: 8}, legal},
+		"it misses the last second":    {staleRead{version: 7, value: "a", required: 7, back: 8}, legal},
+		"it misses the first write":    {staleRead{version: absent, required: absent, back: 2}, legal},
+		"the tombstone":                {staleRead{version: absent, required: 8, back: 8}, legal},
+		"a record that was truncated":  {staleRead{version: 9, value: "lost", required: absent, back: 8}, uncommitted},
+		"a record at another offset":   {staleRead{version: 8, value: "b", required: absent, back: 8}, uncommitted},
+		"a record that was sent later": {staleRead{version: 9, value: "b", required: absent, back: 6}, uncommitted},
+		"it misses an older tombstone": {staleRead{version: 7, value: "a", required: 8, back: 8}, tooOld},
+		"absent after an older write":  {staleRead{version: absent, required: 9, back: 8}, tooOld},
+		"absent before it was deleted": {staleRead{version: absent, required: 7, back: 2}, tooOld},
+	} {
+		err := judgeStaleReads([]staleRead{c.read}, ops, log)
+		if !strings.HasPrefix(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: %v, want %s", name, err, c.want)
+		}
+	}
+}
+
 func TestJudgeDeliveries(t *testing.T) {
 	p := plan{map[string]int64{"a": 5, "b": 5, "c": 6}, true}
 	for values, want := range map[string]string{"a": legal, "": "lost", "aa": "duplicated", "ab": "duplicated", "c": "early", "d": "revived"} {

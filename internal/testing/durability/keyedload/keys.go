@@ -50,7 +50,7 @@ type operation struct {
 func (l *Load) compete(ctx context.Context, c *client) {
 	topic := keyed.NewTopic(c, keyedTopic)
 	for timeutil.Sleep(ctx, time.Until(time.Now().Truncate(l.pause).Add(l.pause))) && c.Pause(ctx, 3*time.Millisecond) {
-		key := fmt.Sprint("key-", l.clock.Load()/keyTicks+c.Rand.Int64N(liveKeys))
+		key := l.liveKey(c)
 		version, err := int64(absent), error(nil)
 		if !c.OneIn(5) { // a deposed leader would fail the read, and so never get an append
 			version, err = l.get(ctx, topic, key)
@@ -60,6 +60,11 @@ func (l *Load) compete(ctx context.Context, c *client) {
 		}
 		l.expect(ctx, err)
 	}
+}
+
+// liveKey draws one of the keys that the rivals share now.
+func (l *Load) liveKey(c *client) string {
+	return fmt.Sprint("key-", l.clock.Load()/keyTicks+c.Rand.Int64N(liveKeys))
 }
 
 func (l *Load) get(ctx context.Context, topic *keyed.Topic, key string) (version int64, _ error) {
@@ -102,6 +107,9 @@ func (l *Load) record(key string, op operation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.keys[key] = append(l.keys[key], op)
+	if op.outcome == passed {
+		l.acknowledged[key] = append(l.acknowledged[key], acknowledgement{offset: op.offset, at: time.Now()})
+	}
 }
 
 // verifyKeys reads every key once more. It reads the log after that, so that the log has any late
@@ -125,6 +133,12 @@ func (l *Load) verifyKeys(ctx context.Context, c *client) error {
 	for key, log := range logs {
 		l.counts[storedUnknown] += len(log)
 		if err := judgeKey(l.keys[key], log); err != nil {
+			l.cluster.Faults.Add(durability.KY, "%s: %v", key, err)
+		}
+	}
+
+	for key, reads := range l.staleReads {
+		if err := judgeStaleReads(reads, l.keys[key], logs[key]); err != nil {
 			l.cluster.Faults.Add(durability.KY, "%s: %v", key, err)
 		}
 	}

@@ -8,6 +8,7 @@
 //	// Look at cluster.Faults.Err.
 //
 // Rival clients read, write and delete a few keys, and porcupine judges what they saw (property KY).
+// One more reads them stale, and must get only committed records, and miss only the last second's.
 // Others schedule records for that topic and for an ordinary one, and replace or cancel them, often
 // just as they are due. The deliveries are counted at the end (property SC).
 package keyedload
@@ -78,6 +79,7 @@ const (
 	appended      Event = "a conditional append passes"
 	conflicted    Event = "a conditional append conflicts"
 	storedUnknown Event = "an append of unknown outcome is stored"
+	readStale     Event = "a stale read returns a record"
 	delivered     Event = "a scheduled record is delivered"
 	replaced      Event = "a scheduled record is replaced"
 	canceled      Event = "a scheduled record is canceled"
@@ -86,7 +88,7 @@ const (
 )
 
 // Events lists them all.
-var Events = []Event{appended, conflicted, storedUnknown, delivered, replaced, canceled, tooLate, compacted}
+var Events = []Event{appended, conflicted, storedUnknown, readStale, delivered, replaced, canceled, tooLate, compacted}
 
 // Load is the clients that work on a cluster, and their history.
 type Load struct {
@@ -100,12 +102,21 @@ type Load struct {
 	keys   map[string][]operation
 	plans  map[string]plan // by id
 	counts map[Event]int
+
+	// These are by key too.
+	acknowledged map[string][]acknowledgement
+	staleReads   map[string][]staleRead
 }
 
 // Start starts the clients. Each rests for about pause between two calls.
 func Start(cluster *rawclient.Cluster, pause time.Duration) *Load {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &Load{cluster: cluster, pause: pause, cancel: cancel, keys: map[string][]operation{}, plans: map[string]plan{}, counts: map[Event]int{}}
+	l := &Load{
+		cluster: cluster, pause: pause, cancel: cancel,
+		keys: map[string][]operation{}, plans: map[string]plan{}, counts: map[Event]int{},
+		acknowledged: map[string][]acknowledgement{}, staleReads: map[string][]staleRead{},
+	}
+
 	for range rivals {
 		c := l.newClient()
 		l.running.Go(func() { defer c.Disconnect(); l.compete(ctx, c) })
@@ -114,6 +125,12 @@ func Start(cluster *rawclient.Cluster, pause time.Duration) *Load {
 		c := l.newClient()
 		l.running.Go(func() { defer c.Disconnect(); l.schedule(ctx, c, i, targets[i%len(targets)]) })
 	}
+
+	reader := l.newClient()
+	l.running.Go(func() {
+		defer reader.Disconnect()
+		l.readStale(ctx, reader)
+	})
 	return l
 }
 
@@ -138,8 +155,8 @@ func (l *Load) note(e Event) {
 
 // String sums up the history.
 func (l *Load) String() string {
-	return fmt.Sprintf("%d appends, %d conflicts; %d scheduled records delivered, %d replaced, %d canceled",
-		l.Count(appended), l.Count(conflicted), l.Count(delivered), l.Count(replaced), l.Count(canceled))
+	return fmt.Sprintf("%d appends, %d conflicts, %d stale reads; %d scheduled records delivered, %d replaced, %d canceled",
+		l.Count(appended), l.Count(conflicted), l.Count(readStale), l.Count(delivered), l.Count(replaced), l.Count(canceled))
 }
 
 // AwaitAppends waits until another conditional append has passed.
