@@ -3,10 +3,8 @@ package fetch
 import (
 	"context"
 	"errors"
-	"runtime"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,15 +19,6 @@ import (
 )
 
 const (
-	// maxFetchWait caps how long a fetch waits for records.
-	maxFetchWait = 60 * time.Second
-	// loadWait is how long a fetch without records waits for the archive, however short its own wait.
-	// Its client would otherwise ask again at once.
-	loadWait = 500 * time.Millisecond
-	// transferWait bounds how long a fetch on a stopping broker waits for its other partitions to
-	// move (see routing/shutdown.go). If leadership cannot move, records must not be delayed for long.
-	transferWait = 200 * time.Millisecond
-	transferPoll = 10 * time.Millisecond
 	// maxKeptResults bounds the buffers of results that are reused, since no budget covers them.
 	maxKeptResults = 1024
 	// abortedBytes is the memory that a response takes for an aborted transaction: its entry in the
@@ -99,121 +88,6 @@ type fetchResult struct {
 	// redirected says that the client is to fetch from the replica on preferred instead.
 	redirected bool
 	preferred  metadata.NodeID
-}
-
-// gather polls, and waits for memory if there is none for the first batch. It holds neither memory
-// nor files while it waits, since thousands of fetches may be waiting.
-func (f *request) gather(ctx context.Context) error {
-	err := f.poll(ctx)
-	for err == nil && f.memory.Needed() > 0 && f.bytes == 0 && !f.failed {
-		need := f.memory.Needed()
-		f.release()
-		if err = f.memory.ReservePaced(ctx, need); err == nil {
-			f.collect(ctx)
-		}
-	}
-	return err
-}
-
-// leaderless returns the partitions whose new leader the response should wait for.
-func (f *request) leaderless() map[routing.PartitionID]segment.Term {
-	partitions := map[routing.PartitionID]segment.Term{}
-	for i := range f.results {
-		if result := &f.results[i]; routing.NeedsHint(result.code) {
-			if topic, failure := routing.FindTopic(f.view, result.want.ref); failure == nil {
-				partitions[routing.PartitionID{Topic: topic.ID, Partition: result.want.number}] = 0
-			}
-		}
-	}
-	return partitions
-}
-
-// poll collects until the response is worth sending.
-func (f *request) poll(ctx context.Context) error {
-	wait := min(time.Duration(max(f.body.MaxWaitMillis, 0))*time.Millisecond, maxFetchWait)
-	changed := make(chan struct{}, 1)
-	defer f.handler.router.Watch(changed)()
-	if f.collect(ctx); f.loading && f.bytes == 0 {
-		wait = max(wait, loadWait)
-	}
-	if f.enough() || wait == 0 {
-		return nil
-	}
-	defer f.subscribe(changed)()
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	var check <-chan time.Time
-	if wait > admission.StallCheck {
-		check = time.Tick(admission.StallCheck)
-	}
-	for {
-		expired, dropped := false, f.memory.Held() > 0
-		if dropped { // less than min_bytes, but too much memory to hold during a long poll
-			f.release()
-		}
-		select {
-		case <-changed:
-			runtime.Gosched() // partitions that shared a sync commit together, and can share the response
-		case <-check:
-			// Later requests of the connection hold their memory until this one completes.
-			expired = f.client.Backlogged() && f.handler.memory.ShouldEvict(&f.client.Account)
-		case <-timer.C:
-			expired = true
-		case <-f.handler.draining.Done():
-			expired = true
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		if dropped || !expired {
-			f.release()
-			f.collect(ctx)
-		}
-		if expired || f.enough() {
-			return nil
-		}
-	}
-}
-
-// subscribe has changed signalled when a log has moved since collect, which must have read them
-// all. A marker moves the last stable offset and the high watermark together.
-func (f *request) subscribe(changed chan<- struct{}) (cancel func()) {
-	cancels := make([]func(), len(f.results))
-	for i := range f.results {
-		r := &f.results[i]
-		cancels[i] = r.log.Subscribe(changed)
-		if f.loading || r.log.HighWatermark() != r.watermark || r.log.StartOffset() != r.start {
-			select {
-			case changed <- struct{}{}:
-			default:
-			}
-		}
-	}
-	return func() {
-		for _, cancel := range cancels {
-			cancel()
-		}
-	}
-}
-
-// enough reports whether to respond now. As in Kafka, a fetch with min_bytes 0 does not wait. Nor
-// does one that has run out of memory, or that reads the archive, which gives one block at a time.
-func (f *request) enough() bool {
-	return f.failed || f.throttled || f.memory.Needed() > 0 || len(f.wanted) == 0 || f.cold ||
-		f.claimed >= int64(f.body.MinBytes) && (f.bytes > 0 || !f.loading)
-}
-
-// leadsAny reports whether this broker leads one of the fetch's partitions.
-func (f *request) leadsAny() bool {
-	for _, want := range f.wanted {
-		topic, failure := routing.FindTopic(f.view, want.ref)
-		if failure != nil {
-			continue
-		}
-		if _, _, failure := f.handler.router.Leading(topic, want.number, want.epoch); failure == nil {
-			return true
-		}
-	}
-	return false
 }
 
 // collect reads the available records of every requested partition, within the limits.
@@ -476,18 +350,4 @@ func (f *request) response(session fetchSession) *fetchResponse {
 	}
 	session.sent(f.results)
 	return resp
-}
-
-// awaitTransfer waits until this broker leads none of the fetch's partitions, and collects again.
-func (f *request) awaitTransfer(ctx context.Context, atMost time.Duration) {
-	waiting, cancel := context.WithTimeout(ctx, min(atMost, transferWait))
-	defer cancel()
-	f.release()
-	for waiting.Err() == nil && f.leadsAny() {
-		select {
-		case <-time.After(transferPoll):
-		case <-waiting.Done():
-		}
-	}
-	f.collect(ctx)
 }
