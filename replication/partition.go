@@ -65,6 +65,10 @@ func (p *Partition) ProposeRoll(term segment.Term) {
 	p.inner().ProposeHorizon(term, segment.Horizon{Roll: true})
 }
 
+// Running reports whether [Host.Partition] still returns this replica, and it has not failed. It is
+// much cheaper than that lookup.
+func (p *Partition) Running() bool { return p.inner().Running() }
+
 // Topic returns the name of the topic.
 func (p *Partition) Topic() string { return p.inner().Topic() }
 

@@ -27,3 +27,10 @@ func (p *Replica) Expedite(node metadata.NodeID, d time.Duration) segment.Offset
 	end := l.NextOffset() // first, so that an append in between can only lower the result
 	return end - segment.Offset(l.RecordsBehind(match))
 }
+
+// Unpublish records that the node no longer lists the replica as running. Closing it may take long,
+// and it keeps its role until then.
+func (p *Replica) Unpublish() { p.unpublished.Store(true) }
+
+// Running reports whether the replica is neither unpublished nor failed. It takes no lock.
+func (p *Replica) Running() bool { return !p.unpublished.Load() && p.Failed() == nil }

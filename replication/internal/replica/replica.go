@@ -62,6 +62,7 @@ type Replica struct {
 	leaderSince atomic.Pointer[time.Time]          // start of the current or last leadership
 	leaderTerm  atomic.Uint64                      // its term; 0 before the first
 	failure     atomic.Pointer[error]              // see Failed
+	unpublished atomic.Bool                        // see Unpublish
 	starved     atomic.Bool                        // see Starved
 
 	// These say themselves what guards their fields.

@@ -157,6 +157,7 @@ func (s *Set) Failures() map[transport.GroupID]Failure {
 func (s *Set) Add(p *replica.Replica) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.unpublishLocked(p.ID())
 	s.running[p.ID()] = p
 	s.MarkLeaderless(p.ID())
 }
@@ -192,14 +193,23 @@ func (s *Set) Leaderless() (found []*replica.Replica) {
 func (s *Set) Remove(group transport.GroupID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.running, group)
+	s.unpublishLocked(group)
+}
+
+// unpublishLocked removes the running replica of a group, if there is one, and marks it for those
+// who have kept it from Get.
+func (s *Set) unpublishLocked(group transport.GroupID) {
+	if p, ok := s.running[group]; ok {
+		p.Unpublish()
+		delete(s.running, group)
+	}
 }
 
 // SetFailed records that a replica does not run, and why. The reconciler does not open it again
 // until the failure is cleared.
 func (s *Set) SetFailed(group transport.GroupID, f Failure) {
 	s.mu.Lock()
-	delete(s.running, group)
+	s.unpublishLocked(group)
 	s.failed[group] = f
 	s.mu.Unlock()
 	s.failures.Notify()

@@ -81,3 +81,23 @@ func TestMarkLostCountsEachReplicaOnce(t *testing.T) {
 		t.Errorf("took %d, then %d", len(first), len(second))
 	}
 }
+
+// Who has kept a replica from Get learns that it is gone, although it may not be closed yet.
+func TestUnpublishedReplicaIsNotRunning(t *testing.T) {
+	for name, unpublish := range map[string]func(*Set, transport.GroupID){
+		"removed":  (*Set).Remove,
+		"failed":   func(s *Set, id transport.GroupID) { s.SetFailed(id, Failure{Err: ErrLostReplica}) },
+		"replaced": func(s *Set, _ transport.GroupID) { s.Add(&replica.Replica{}) },
+	} {
+		s, p := New(), &replica.Replica{}
+		s.Add(p)
+		if !p.Running() {
+			t.Fatal("a published replica is not running")
+		}
+
+		unpublish(s, p.ID())
+		if p.Running() {
+			t.Errorf("a %s replica is still running", name)
+		}
+	}
+}

@@ -34,6 +34,8 @@ type tieredLog struct {
 	id transport.GroupID
 }
 
+var _ routing.TieredLog = (*tieredLog)(nil)
+
 // Log returns a replica's log as consumers see it.
 func (a *Archiver) Log(p *replication.Partition) routing.Log {
 	if !a.attached.Load() || !a.expected() {
@@ -84,6 +86,9 @@ func (a *Archiver) raiseRecordedStart(ctx context.Context, id transport.GroupID,
 
 // StartOffset implements routing.Log.
 func (l *tieredLog) StartOffset() segment.Offset { return l.a.Start(l.id, l.Log) }
+
+// Local implements routing.TieredLog.
+func (l *tieredLog) Local() routing.Log { return l.Log }
 
 // LocalStart implements routing.TieredLog.
 func (l *tieredLog) LocalStart() segment.Offset { return l.Log.StartOffset() }

@@ -51,6 +51,8 @@ type Partition interface {
 	InSync() int
 	// Log returns the log that consumers read.
 	Log() Log
+	// Running reports whether Cluster.Partition still returns this replica, and it has not failed.
+	Running() bool
 	// Readable reports whether the replica takes part in its group and is not on probation.
 	Readable() bool
 	// Expedite has this leader send entries and commits to a follower without delay, for the time d.

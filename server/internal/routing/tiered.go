@@ -17,12 +17,23 @@ var (
 
 // TieredLog is a Log in a cluster with an archive. Its StartOffset may be below what the disk has.
 type TieredLog interface {
+	// Local returns the log on the disk.
+	Local() Log
 	LocalStart() segment.Offset
 	// ChunkEnd returns the first offset that is not tiered yet, and false unless the log is tiered.
 	ChunkEnd() (segment.Offset, bool)
 	// KnowsStart reports whether the leader of a term can trust StartOffset. It finds that out in
 	// the background, and with wait it waits a moment for the result.
 	KnowsStart(ctx context.Context, term segment.Term, wait bool) bool
+}
+
+// LocalLog returns the part of any log that is on the disk. Unlike a TieredLog, which is made anew for
+// each caller, it can be compared to tell whether a replica still has the same log.
+func LocalLog(l Log) Log {
+	if tiered, ok := l.(TieredLog); ok {
+		return tiered.Local()
+	}
+	return l
 }
 
 // LocalStart returns the first offset of any log that is on the disk.

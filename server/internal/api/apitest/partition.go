@@ -35,6 +35,13 @@ func (p *Partition) InSync() int                        { return int(p.InSyncCou
 func (p *Partition) Log() routing.Log                   { return p.Records }
 func (p *Partition) Copied() int64                      { return 0 }
 
+// Running implements routing.Partition.
+func (p *Partition) Running() bool {
+	p.Mu.Lock()
+	defer p.Mu.Unlock()
+	return p.Failed == nil
+}
+
 // Readable implements routing.Partition.
 func (p *Partition) Readable() bool { return !p.OnProbation.Load() }
 
