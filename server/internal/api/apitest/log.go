@@ -36,7 +36,7 @@ type Log struct {
 	File        vfs.File
 	size        int64
 	ReadErr     error
-	watchers    map[chan<- struct{}]struct{}
+	watchers    map[*subscription]struct{}
 	producers   map[int64]log.ProducerInfo
 	aborted     []segment.AbortedTransaction
 	// OnSearch, unless nil, is called by each search by time before it looks.
@@ -45,8 +45,11 @@ type Log struct {
 	OnSubscribe func()
 }
 
+// subscription is one call of Subscribe. As in a real log, a channel may have several.
+type subscription struct{ ch chan<- struct{} }
+
 func newFakeLog() *Log {
-	return &Log{watchers: map[chan<- struct{}]struct{}{}, producers: map[int64]log.ProducerInfo{}}
+	return &Log{watchers: map[*subscription]struct{}{}, producers: map[int64]log.ProducerInfo{}}
 }
 
 // InFile keeps the frames that follow in a real file, so that they are sent from it.
@@ -81,13 +84,24 @@ func (l *Log) Append(frame []byte, term segment.Term) segment.Offset {
 	}
 	l.size += int64(len(frame))
 	l.next += segment.Offset(h.LastOffsetDelta) + 1
-	for ch := range l.watchers {
+	l.wakeLocked()
+	return base
+}
+
+// Wake signals the subscribers although nothing was appended.
+func (l *Log) Wake() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.wakeLocked()
+}
+
+func (l *Log) wakeLocked() {
+	for s := range l.watchers {
 		select {
-		case ch <- struct{}{}:
+		case s.ch <- struct{}{}:
 		default:
 		}
 	}
-	return base
 }
 
 func (l *Log) Read(from, limit segment.Offset, maxBytes int64, minOne bool) (log.Slice, error) {
@@ -144,11 +158,12 @@ func (l *Log) Subscribe(ch chan<- struct{}) func() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.watchers[ch] = struct{}{}
+	s := &subscription{ch}
+	l.watchers[s] = struct{}{}
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.watchers, ch)
+		delete(l.watchers, s)
 	}
 }
 
