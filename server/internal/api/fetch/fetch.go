@@ -33,13 +33,17 @@ type request struct {
 	client  Client
 	view    *metadata.View
 	wanted  []*fetchPartition
-	results []fetchResult
-	bytes   int64 // record bytes in results
+	results []fetchResult // of the wanted partitions, except those found unchanged
+	bytes   int64         // record bytes in results
 	// claimed is how much of the byte limits the results use. As in Kafka, which fills a limit with
 	// a partial batch, a partition claims its whole limit if an inflated batch did not fit.
 	claimed int64
 	failed  bool                    // a result has an error, or is redirected
 	memory  admission.ResponseClaim // of results
+
+	// incremental says that the fetch continues a session, which has lent it the watcher.
+	incremental bool
+	watcher     *watcher
 
 	// loading says that a partition waits for the archive, and cold that one has records from there.
 	loading, cold bool
@@ -58,13 +62,21 @@ type fetchPartition struct {
 	epoch    int32
 	offset   segment.Offset
 	maxBytes int32
-	// sent holds the offsets and the code of the last response, so that a session can omit unchanged
-	// partitions.
-	sent struct {
-		watermark, stable, start segment.Offset
-		code                     int16
-		known                    bool
-	}
+	slot     int32 // its place in the watcher; no two partitions of a fetch have the same
+	sent     sentState
+}
+
+// sentState holds the offsets and the code of a partition's last response, so that a session can omit
+// unchanged partitions.
+type sentState struct {
+	watermark, stable, start segment.Offset
+	code                     int16
+	known                    bool
+}
+
+// has reports whether the client has been sent these offsets.
+func (s *sentState) has(watermark, stable, start segment.Offset) bool {
+	return s.known && s.watermark == watermark && s.stable == stable && s.start == start
 }
 
 // fetchResult is one partition's part of the response.
@@ -85,6 +97,10 @@ type fetchResult struct {
 	added     int64 // the part of size that inflating has added
 	claimed   int64 // see request.claimed
 
+	// leader is the replica, if it is the ready leader, and topicID is then that of its topic.
+	leader  routing.Partition
+	topicID segment.TopicID
+
 	// redirected says that the client is to fetch from the replica on preferred instead.
 	redirected bool
 	preferred  metadata.NodeID
@@ -93,32 +109,47 @@ type fetchResult struct {
 // collect reads the available records of every requested partition, within the limits.
 func (f *request) collect(ctx context.Context) {
 	f.view, f.loading, f.cold = f.handler.router.View(), false, false
-	f.results, f.bytes, f.claimed, f.failed = slices.Grow(f.results[:0], len(f.wanted)), 0, 0, false
-	left := min(f.handler.configs.Static().FetchMaxBytes, f.quotaBytes)
-	if f.body.Version >= 3 && int64(f.body.MaxBytes) < left {
-		left = int64(max(f.body.MaxBytes, 0))
+	f.results, f.bytes, f.claimed, f.failed = f.results[:0], 0, 0, false
+	if !f.incremental {
+		f.results = slices.Grow(f.results, len(f.wanted))
 	}
+
+	limit := min(f.handler.configs.Static().FetchMaxBytes, f.quotaBytes)
+	if f.body.Version >= 3 {
+		limit = min(limit, int64(max(f.body.MaxBytes, 0)))
+	}
+
 	var denial *apierror.Error
+	var skippable *metadata.Topic
 	for i, want := range f.wanted {
-		result := fetchResult{want: want, watermark: -1, stable: -1, start: -1, hint: routing.Hint{Node: -1, Epoch: -1}}
 		if i == 0 || want.ref != f.wanted[i-1].ref {
 			denial = f.authorize(want)
+			skippable = f.skippableTopic(want)
 		}
-		failure := denial
-		if failure == nil {
-			failure = f.read(ctx, &result, left)
+		if denial == nil && skippable != nil && f.unchanged(ctx, skippable, want) {
+			continue
 		}
-		if failure != nil {
-			result.code, result.watermark, result.stable, result.start = failure.Code, -1, -1, -1
-		}
-		f.failed = f.failed || failure != nil || result.redirected
-		result.claimed = max(result.claimed, result.size)
-		left -= result.claimed
-		f.claimed += result.claimed
-		f.bytes += result.size
-		f.results = append(f.results, result)
+		f.addResult(ctx, want, denial, limit-f.claimed)
 	}
 	f.memory.Trim()
+}
+
+// addResult reads a partition unless it is denied, and counts the result against the limits.
+func (f *request) addResult(ctx context.Context, want *fetchPartition, denial *apierror.Error, left int64) {
+	result := fetchResult{want: want, watermark: -1, stable: -1, start: -1, hint: routing.Hint{Node: -1, Epoch: -1}}
+	failure := denial
+	if failure == nil {
+		failure = f.read(ctx, &result, left)
+	}
+	if failure != nil {
+		result.code, result.watermark, result.stable, result.start = failure.Code, -1, -1, -1
+	}
+	result.claimed = max(result.claimed, result.size)
+
+	f.failed = f.failed || failure != nil || result.redirected
+	f.claimed += result.claimed
+	f.bytes += result.size
+	f.results = append(f.results, result)
 }
 
 // storedBytes returns the size of the results' batches in the log, which is what quotas count.
@@ -147,7 +178,8 @@ func (f *request) authorize(want *fetchPartition) *apierror.Error {
 	return caller.ReadTopic(f.view, ref.Name, ref.ID)
 }
 
-// read reads one partition that the client may read.
+// read reads one partition that the client may read. Whatever makes it respond to a consumer that
+// has caught up must also make request.unchanged return false.
 func (f *request) read(ctx context.Context, result *fetchResult, left int64) *apierror.Error {
 	want := result.want
 	committed, failure := routing.ReadsCommitted(f.body.IsolationLevel)
@@ -172,6 +204,8 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		}
 		return failure
 	}
+	result.leader = p
+	result.topicID = topic.ID
 	records := p.Log()
 	local := want.offset >= routing.LocalStart(records)
 	knowsStart := routing.KnowsStart(ctx, records, leadership.Term, !local)
@@ -317,8 +351,8 @@ func (f *request) release() {
 	f.memory.Release()
 }
 
-// resultBuffers holds *[]fetchResult. A fetch has a result for every partition, however few of them
-// have records.
+// resultBuffers holds *[]fetchResult. A fetch without a session has a result for every partition,
+// however few of them have records.
 var resultBuffers = sync.Pool{New: func() any { return new([]fetchResult) }}
 
 // close is the last release. The results may then be another fetch's.

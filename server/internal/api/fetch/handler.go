@@ -102,6 +102,7 @@ func (h *Handler) Handle(ctx context.Context, r *network.Request, client Client)
 		return encodeFetch(r.Header, &fetchResponse{code: code, throttle: usage.ThrottleMillis()}), nil
 	}
 	f := &request{handler: h, body: body, client: client, wanted: session.wanted, results: *resultBuffers.Get().(*[]fetchResult)}
+	f.incremental, f.watcher = session.incremental, session.watcher
 	f.throttled, f.quotaBytes = usage.Exceeded(quota.FetchedBytes), usage.FetchLimit()
 	f.memory = h.memory.NewResponseClaim(&client.Account)
 	if err := f.gather(ctx); err != nil {
@@ -118,6 +119,10 @@ func (h *Handler) Handle(ctx context.Context, r *network.Request, client Client)
 	if f.failed && (f.bytes == 0 || h.router.Stopping()) && h.router.AwaitLeaders(ctx, f.leaderless(), left(), nil) { // records are not delayed, except at shutdown
 		f.release()
 		f.collect(ctx)
+	}
+	if f.incremental {
+		// Even if this fetch has not waited, the next can then skip what is unchanged.
+		f.watcher.subscribe(f.results, f.loading)
 	}
 	usage.Charge(quota.FetchedBytes, float64(f.storedBytes()))
 	response := f.response(session)

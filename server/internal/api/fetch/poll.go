@@ -51,29 +51,50 @@ func (f *request) leaderless() map[routing.PartitionID]segment.Term {
 
 // poll collects until the response is worth sending.
 func (f *request) poll(ctx context.Context) error {
+	if f.incremental {
+		f.watcher.keepOnly(f.wanted)
+	} else {
+		f.watcher = &watcher{}
+		defer f.watcher.close()
+	}
+	f.watcher.start(f.handler.router)
+	f.refresh(ctx)
+
 	wait := min(time.Duration(max(f.body.MaxWaitMillis, 0))*time.Millisecond, maxFetchWait)
-	changed := make(chan struct{}, 1)
-	defer f.handler.router.Watch(changed)()
-	if f.collect(ctx); f.loading && f.bytes == 0 {
+	if f.loading && f.bytes == 0 {
 		wait = max(wait, loadWait)
 	}
 	if f.enough() || wait == 0 {
 		return nil
 	}
-	defer f.subscribe(changed)()
+	return f.await(ctx, wait)
+}
+
+// refresh replaces the results. They then cover every change that has been signalled so far.
+func (f *request) refresh(ctx context.Context) {
+	f.release()
+	f.watcher.reset()
+	f.collect(ctx)
+}
+
+// await collects after each change, until there is enough or the wait is over.
+func (f *request) await(ctx context.Context, wait time.Duration) error {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	var check <-chan time.Time
 	if wait > admission.StallCheck {
 		check = time.Tick(admission.StallCheck)
 	}
+
 	for {
+		f.watcher.subscribe(f.results, f.loading)
 		expired, dropped := false, f.memory.Held() > 0
 		if dropped { // less than min_bytes, but too much memory to hold during a long poll
 			f.release()
 		}
+
 		select {
-		case <-changed:
+		case <-f.watcher.changed:
 			runtime.Gosched() // partitions that shared a sync commit together, and can share the response
 		case <-check:
 			// Later requests of the connection hold their memory until this one completes.
@@ -85,33 +106,12 @@ func (f *request) poll(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+
 		if dropped || !expired {
-			f.release()
-			f.collect(ctx)
+			f.refresh(ctx)
 		}
 		if expired || f.enough() {
 			return nil
-		}
-	}
-}
-
-// subscribe has changed signalled when a log has moved since collect, which must have read them
-// all. A marker moves the last stable offset and the high watermark together.
-func (f *request) subscribe(changed chan<- struct{}) (cancel func()) {
-	cancels := make([]func(), len(f.results))
-	for i := range f.results {
-		r := &f.results[i]
-		cancels[i] = r.log.Subscribe(changed)
-		if f.loading || r.log.HighWatermark() != r.watermark || r.log.StartOffset() != r.start {
-			select {
-			case changed <- struct{}{}:
-			default:
-			}
-		}
-	}
-	return func() {
-		for _, cancel := range cancels {
-			cancel()
 		}
 	}
 }

@@ -38,6 +38,9 @@ type sessionCache struct {
 	// lent counts the partitions of the incremental fetches in flight. No budget covers them, since
 	// their requests are tiny, and any number of connections may fetch one session and never read.
 	lent int
+	// watched counts the partitions of the watchers that sessions keep between their fetches. They
+	// share the bound of lent.
+	watched int
 }
 
 // storedSession is a session between requests; guarded by the cache.
@@ -49,7 +52,12 @@ type storedSession struct {
 	used  time.Time
 	order *list.List // of *fetchPartition, in the order in which they are served
 	keys  map[sessionKey]*list.Element
-	gone  int // deletions from keys since the map was allocated
+	gone  int   // deletions from keys since the map was allocated
+	slots int32 // the next fetchPartition.slot
+
+	watcher *watcher    // nil while a fetch has it, and after expiry
+	watched int         // its part of sessionCache.watched
+	expiry  *time.Timer // drops the watcher
 }
 
 type sessionKey struct {
@@ -62,6 +70,7 @@ type fetchSession struct {
 	id          int32 // 0 without a session
 	wanted      []*fetchPartition
 	incremental bool
+	watcher     *watcher // set if incremental
 	cache       *sessionCache
 }
 
@@ -134,15 +143,31 @@ func (c *sessionCache) resume(body *kmsg.FetchRequest, principal string, now tim
 		c.removeLocked(s.id)
 		return fetchSession{}, 0
 	}
-	if s.gone > len(s.keys) { // a map keeps the memory of deleted entries, which no budget covers
-		s.keys, s.gone = maps.Collect(maps.All(s.keys)), 0
+	if s.gone > len(s.keys) {
+		s.compact()
 	}
 	if c.lent+len(s.keys) > c.maxPartitions {
 		c.removeLocked(s.id)
 		return fetchSession{}, kerr.FetchSessionIDNotFound.Code
 	}
+
 	c.lent += len(s.keys)
-	return fetchSession{id: s.id, incremental: true, cache: c, wanted: c.snapshotLocked(s.id)}, 0
+	w := c.takeWatcherLocked(s)
+	c.trimWatchersLocked()
+	return fetchSession{id: s.id, incremental: true, watcher: w, cache: c, wanted: c.snapshotLocked(s.id)}, 0
+}
+
+// compact frees the room of forgotten partitions, which no budget covers: a map keeps the memory of
+// deleted entries, and a watcher that of unused slots.
+func (s *storedSession) compact() {
+	s.keys = maps.Collect(maps.All(s.keys))
+	s.gone = 0
+
+	s.slots = 0
+	for e := s.order.Front(); e != nil; e = e.Next() {
+		e.Value.(*fetchPartition).slot = s.slots
+		s.slots++
+	}
 }
 
 // done must be called once, when the response was written or abandoned.
@@ -151,6 +176,7 @@ func (s *fetchSession) done() {
 		s.cache.mu.Lock()
 		defer s.cache.mu.Unlock()
 		s.cache.lent -= len(s.wanted)
+		s.cache.keepWatcherLocked(s.id, s.watcher, len(s.wanted))
 	}
 }
 
@@ -174,6 +200,7 @@ func requested(body *kmsg.FetchRequest) []*fetchPartition {
 	}
 	var once []*fetchPartition
 	for p := range wire.Distinct(all, func(p **fetchPartition) sessionKey { return sessionKey{(*p).ref, (*p).number} }) {
+		(*p).slot = int32(len(once))
 		once = append(once, *p)
 	}
 	return once
@@ -229,6 +256,8 @@ func (c *sessionCache) putLocked(s *storedSession, p *fetchPartition, now time.T
 		return false
 	}
 	kept := *p
+	kept.slot = s.slots
+	s.slots++
 	s.keys[key] = s.order.PushBack(&kept)
 	c.partitions++
 	return true
@@ -248,7 +277,14 @@ func (c *sessionCache) removeLocked(id int32) {
 	if !ok {
 		return
 	}
-	c.partitions -= len(place.Value.(*storedSession).keys)
+
+	s := place.Value.(*storedSession)
+	c.dropWatcherLocked(s)
+	if s.expiry != nil {
+		s.expiry.Stop()
+	}
+
+	c.partitions -= len(s.keys)
 	c.byUse.Remove(place)
 	delete(c.byID, id)
 }
@@ -265,9 +301,7 @@ func (c *sessionCache) snapshotLocked(id int32) []*fetchPartition {
 
 // skips reports whether an incremental response omits the result.
 func (s *fetchSession) skips(r *fetchResult) bool {
-	sent := &r.want.sent
-	return s.incremental && r.code == 0 && !r.redirected && r.size == 0 && sent.known &&
-		sent.watermark == r.watermark && sent.stable == r.stable && sent.start == r.start
+	return s.incremental && r.code == 0 && !r.redirected && r.size == 0 && r.want.sent.has(r.watermark, r.stable, r.start)
 }
 
 // sent records the offsets in the response, and moves partitions that had records to the end, so
