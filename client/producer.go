@@ -155,19 +155,6 @@ func (c *Client) sendAndWait(ctx context.Context, n int, next func(i int) (*outg
 	return await(ctx, answers, n)
 }
 
-// stopLingerAfter ends the linger of all partitions from d on, until resume is called.
-func (c *Client) stopLingerAfter(d time.Duration) (resume func()) {
-	resumed := make(chan struct{})
-	timer := time.AfterFunc(d, func() {
-		defer c.sender.stopLinger()()
-		<-resumed
-	})
-	return func() {
-		timer.Stop()
-		close(resumed)
-	}
-}
-
 // prepare makes the copy of a record that is sent, and warns of fields that will not be honoured.
 func (c *Client) prepare(ctx context.Context, r *Record) *outgoing {
 	o := newOutgoing(ctx)

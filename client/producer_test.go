@@ -203,8 +203,39 @@ func TestProduceAsyncLingers(t *testing.T) {
 	if err := c.Flush(limited(t)); err != nil {
 		t.Fatal(err)
 	}
-	if n := batches.n.Load(); n > 3 { // the first Flush may still take the second record along
+	if n := batches.n.Load(); n != 2 {
 		t.Errorf("%d batches for 51 records", n)
+	}
+}
+
+// slowFlushes counts the calls of franz-go's Flush that are running, and delays their end.
+type slowFlushes struct{ running atomic.Int32 }
+
+func (*slowFlushes) Level() kgo.LogLevel { return kgo.LogLevelDebug }
+
+func (f *slowFlushes) Log(_ kgo.LogLevel, message string, _ ...any) {
+	switch message {
+	case "flushing":
+		f.running.Add(1)
+	case "flushed":
+		time.Sleep(20 * time.Millisecond) // as on a busy machine
+		f.running.Add(-1)
+	}
+}
+
+// Records do not linger while franz-go flushes.
+func TestNoFlushOutlastsItsCall(t *testing.T) {
+	t.Parallel()
+	flushes := &slowFlushes{}
+	c := open(t, client.WithLinger(time.Minute), client.WithKgo(kgo.WithLogger(flushes)))
+	topic := newTopic(t, c, 1)
+	mustProduceAll(t, c, topic, []byte("the first one waits for the topic's limit"))
+
+	for range 3 {
+		mustProduceAll(t, c, topic, smallValues(2)...)
+		if n := flushes.running.Load(); n != 0 {
+			t.Fatalf("%d flushes run after Produce has returned", n)
+		}
 	}
 }
 

@@ -70,11 +70,6 @@ type generation struct {
 	done    chan struct{} // closed when this generation and all older ones are empty
 }
 
-type flusher struct {
-	again chan struct{}
-	stop  context.CancelFunc
-}
-
 func newSender() *sender {
 	return &sender{topics: map[string]*topicQueue{}, generations: []*generation{{done: make(chan struct{})}}}
 }
@@ -270,10 +265,7 @@ func (s *sender) produce(to *kgo.Client, o *outgoing) {
 	o.via = to
 	to.Produce(o.ctx, &o.sent, o.promise)
 	if f := s.flusher.Load(); f != nil {
-		select {
-		case f.again <- struct{}{}:
-		default:
-		}
+		f.repeat()
 	}
 }
 
@@ -349,38 +341,6 @@ func (s *sender) flush(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
-	}
-}
-
-// stopLinger makes the main client send without lingering until resume is called.
-func (s *sender) stopLinger() (resume func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.waiters++; s.waiters == 1 {
-		ctx, stop := context.WithCancel(context.Background())
-		f := &flusher{again: make(chan struct{}, 1), stop: stop}
-		s.flusher.Store(f)
-		go func() {
-			for s.main.Flush(ctx) == nil {
-				select {
-				case <-f.again:
-				case <-ctx.Done():
-					return
-				}
-			}
-		}()
-	} else {
-		select {
-		case s.flusher.Load().again <- struct{}{}:
-		default:
-		}
-	}
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.waiters--; s.waiters == 0 {
-			s.flusher.Swap(nil).stop()
-		}
 	}
 }
 

@@ -349,9 +349,9 @@ func (s *sender) sendGroup(t *topicQueue, group []*outgoing, toMain bool) {
 		o.alone = len(group) == 1
 		s.produce(to, o)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	go to.Flush(ctx) // ends the linger; other topics' records may keep it from returning
+
+	flusher := startFlusher(to)
+	defer flusher.stop()
 	s.awaitIdle(t, nil)
 }
 

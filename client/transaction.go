@@ -168,16 +168,6 @@ func (tx *transaction) report() {
 	}
 }
 
-// stopLinger has the records that are buffered sent at once, until resume is called.
-func (tx *transaction) stopLinger() (resume func()) {
-	if tx.kgo == nil {
-		return func() {}
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	go tx.kgo.Flush(ctx)
-	return cancel
-}
-
 // flush waits until every record has its outcome and its callback has returned.
 func (tx *transaction) flush(ctx context.Context) error {
 	tx.mu.Lock()
