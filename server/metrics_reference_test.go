@@ -33,7 +33,7 @@ Each broker serves these metrics at ~/metrics~ on its HTTP address, in Prometheu
   others describe that broker's share.
 - A series with the label ~topic~ appears on the brokers that hold a replica of the topic, and one
   with the label ~group~ on the group's coordinator. The ~millrace_scheduled_*~ series appear on the
-  leaders of the topic's schedule.
+  leaders of the topic's schedule. The label ~peer~ is the id of another broker.
 - The ~millrace_tls_*~ metrics appear on a broker that has certificates, and the
   ~millrace_audit_*~ metrics on one that has the audit on. The ~millrace_archive_*~ metrics need
   an archive, and describe the whole cluster.
@@ -66,10 +66,9 @@ func TestReferenceMetrics(t *testing.T) {
 	apiClient{TB: t, broker: b}.createSchedule(1)
 	s.reach(series{lagRecords: 0, lagSeconds: 0, pendingOfT: 0}, b)
 
-	scraped := httptest.NewRecorder()
-	b.http.ServeHTTP(scraped, httptest.NewRequest("GET", "/metrics", nil))
+	_, cluster, _ := openThree(t) // for the series with the label peer
 	page := strings.ReplaceAll(metricsReferenceIntroduction, "~", "`")
-	for _, family := range metricFamily.FindAllStringSubmatch(scraped.Body.String(), -1) {
+	for _, family := range metricFamiliesOf(b, cluster[0]) {
 		name, help, kind, firstSeries := family[1], family[2], family[3], family[4]
 		var labels []string
 		for _, label := range metricLabel.FindAllStringSubmatch(firstSeries, -1) {
@@ -88,6 +87,19 @@ func TestReferenceMetrics(t *testing.T) {
 	var p referencetest.Page
 	p.WriteString(page)
 	p.Check(t, metricsReferencePage)
+}
+
+// metricFamiliesOf returns a match of metricFamily for each metric that any of the brokers exports.
+func metricFamiliesOf(brokers ...*Broker) [][]string {
+	var families [][]string
+	for _, b := range brokers {
+		scraped := httptest.NewRecorder()
+		b.http.ServeHTTP(scraped, httptest.NewRequest("GET", "/metrics", nil))
+		families = append(families, metricFamily.FindAllStringSubmatch(scraped.Body.String(), -1)...)
+	}
+
+	slices.SortStableFunc(families, func(a, b []string) int { return strings.Compare(a[1], b[1]) })
+	return slices.CompactFunc(families, func(a, b []string) bool { return a[1] == b[1] })
 }
 
 // metricFamily matches the beginning of a metric in a scrape, and metricLabel the name of a label.

@@ -281,7 +281,7 @@ func (g *GroupTransport) readEntries(args *raft.AppendEntriesRequest) ([][]byte,
 	if len(headers) == 0 || len(headers) > len(args.Entries) {
 		return nil, nil, fmt.Errorf("asked for %d entries from %d on, got %d", len(args.Entries), first, len(headers))
 	}
-	table, size := make([]entryMeta, len(headers)), 0
+	size := 0
 	for i, h := range headers {
 		// The log may have been truncated and rewritten since raft read it. These would then not be
 		// the entries that raft records as acknowledged.
@@ -289,14 +289,22 @@ func (g *GroupTransport) readEntries(args *raft.AppendEntriesRequest) ([][]byte,
 		if uint64(h.Index) != want.Index || uint64(h.Term) != want.Term || RaftType(h.Kind) != want.Type {
 			return nil, nil, fmt.Errorf("wanted entry %d of term %d, got entry %d of term %d (%s)", want.Index, want.Term, h.Index, h.Term, h.Kind)
 		}
-		table[i] = entryMeta{term: want.Term, kind: want.Type, size: h.Size}
 		size += h.Size
 	}
 	if size != len(frames) {
 		return nil, nil, fmt.Errorf("%d bytes of entries from %d on, their frames have %d", len(frames), first, size)
 	}
 	args.Entries = args.Entries[:len(headers)]
-	return [][]byte{frames}, table, nil
+	return [][]byte{frames}, tableOf(headers), nil
+}
+
+// tableOf returns what a request says about stored entries, beside their frames.
+func tableOf(headers []EntryHeader) []entryMeta {
+	table := make([]entryMeta, len(headers))
+	for i, header := range headers {
+		table[i] = entryMeta{term: uint64(header.Term), kind: RaftType(header.Kind), size: header.Size}
+	}
+	return table
 }
 
 // limitEntries bounds the size of entries that carry their own data. It always keeps the first.

@@ -195,12 +195,8 @@ func (g *GroupTransport) readPipelined(call *pipelinedCall, count int) error {
 		return ErrNotLeading
 	}
 
-	table := make([]entryMeta, len(headers))
-	for i, header := range headers {
-		table[i] = entryMeta{term: uint64(header.Term), kind: RaftType(header.Kind), size: header.Size}
-	}
 	call.args = &raft.AppendEntriesRequest{Term: call.term, PrevLogEntry: previous.Last, PrevLogTerm: previous.LastTerm, LeaderCommitIndex: commit}
-	call.body = [][]byte{encodeAppend(g.envelope(call.follower.id), call.args, formFrames, table), frames}
+	call.body = [][]byte{encodeAppend(g.envelope(call.follower.id), call.args, formFrames, tableOf(headers)), frames}
 
 	last := headers[len(headers)-1]
 	call.request = pipeline.Request{Last: uint64(last.Index), LastTerm: uint64(last.Term), Bytes: int64(len(frames)), SentAt: time.Now()}
@@ -257,6 +253,7 @@ func (g *GroupTransport) callPipelined(ctx context.Context, call *pipelinedCall)
 	if err != nil || !resp.Success || resp.Term != call.term {
 		return false
 	}
+	p.link.NoteAccepted()
 
 	err = g.awaitSyncThrough(ctx, request.Last)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/internal/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -50,6 +51,8 @@ type Link struct {
 	Protocol string `json:"protocol"`
 	// Problem is why TLS failed, if this broker knows.
 	Problem string `json:"problem,omitempty"`
+	// Pipeline is for this broker's own metrics.
+	Pipeline pipeline.Stats `json:"-"`
 }
 
 // Peers is the part of transport.Mux that a Reporter needs.
@@ -65,6 +68,8 @@ type Config struct {
 	Node  metadata.NodeID
 	Peers Peers
 	Guard *rpctls.Guard
+	// Pipelines may be nil.
+	Pipelines *pipeline.Links
 }
 
 // Reporter describes a broker's links. It has no state of its own.
@@ -97,6 +102,8 @@ func (r *Reporter) Local(view *metadata.View) Report {
 
 func (r *Reporter) describe(node metadata.NodeID, open []transport.Link) Link {
 	link := Link{Node: node, Protocol: TLS}
+	link.Pipeline = r.config.Pipelines.To(node).Stats(time.Now())
+
 	if status, _ := r.config.Peers.Status(node); !status.Up {
 		link.Protocol = Down
 		if refused, ok := errors.AsType[*transport.RefusedError](status.Err); ok && refused.Reason == transport.RefusedTLS {

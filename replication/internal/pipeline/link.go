@@ -87,6 +87,36 @@ type Link struct {
 	halvedAt         time.Time
 	inFlight         int64
 	unsupportedUntil time.Time
+	accepted         int64
+}
+
+// Stats describes a link, for metrics.
+type Stats struct {
+	// RoundTrip is 0 before the first ping has returned.
+	RoundTrip time.Duration
+	// Limit is how many bytes of pipelined requests may be in flight; 0 if the link takes none.
+	Limit int64
+	// Accepted counts the pipelined requests that the broker has accepted.
+	Accepted int64
+}
+
+// Stats returns the link's figures.
+func (l *Link) Stats(now time.Time) Stats {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	stats := Stats{RoundTrip: l.roundTripLocked(), Accepted: l.accepted}
+	if l.pipelinesLocked(now) {
+		stats.Limit = l.limit
+	}
+	return stats
+}
+
+// NoteAccepted counts a pipelined request whose entries the broker has stored.
+func (l *Link) NoteAccepted() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.accepted++
 }
 
 // NotePing records the round trip of a ping.
@@ -116,6 +146,11 @@ func (l *Link) roundTripLocked() time.Duration {
 func (l *Link) Pipelines(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.pipelinesLocked(now)
+}
+
+// pipelinesLocked is Pipelines for a caller that holds the lock.
+func (l *Link) pipelinesLocked(now time.Time) bool {
 	return l.roundTripLocked() >= minRoundTrip && !now.Before(l.unsupportedUntil)
 }
 

@@ -3,6 +3,7 @@ package monitoring
 import (
 	"context"
 	"runtime"
+	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -25,6 +26,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 	return []*metricSource{
 		{name: "requests", read: b.requestMetrics},
 		{name: "connections", read: b.connectionMetrics},
+		{name: "pipelines", read: b.pipelineMetrics},
 		{name: "tls", read: b.tlsMetrics},
 		{name: "acls", read: b.aclMetrics},
 		{name: "audit", read: b.auditMetrics},
@@ -74,6 +76,22 @@ func (b brokerMetrics) connectionMetrics(s *sample) {
 		s.counter("kafka_connections_refused_total", "Connections closed at once because there were too many; the log names the limit.", stats.Rejected, "listener", name)
 		s.counter("kafka_received_bytes_total", "Bytes of requests that have arrived whole.", stats.ReceivedBytes, "listener", name)
 		s.counter("kafka_sent_bytes_total", "Bytes of answers that were sent whole.", stats.SentBytes, "listener", name)
+	}
+}
+
+// pipelineMetrics has series for each other broker.
+func (b brokerMetrics) pipelineMetrics(s *sample) {
+	const (
+		roundTrip = "The quickest ping to another broker of the last 10 to 20 seconds in which it responded; 0 before the first."
+		requests  = "Requests that another broker has accepted, and that were sent before its response to earlier ones."
+		limit     = "How many bytes of pipelined requests may be in flight to another broker. It falls while responses are late, and is 0 on a link that is too short for pipelining."
+	)
+
+	for _, link := range b.Links().Links {
+		peer := strconv.Itoa(int(link.Node))
+		s.add(prometheus.GaugeValue, "replication_round_trip_seconds", roundTrip, link.Pipeline.RoundTrip.Seconds(), "peer", peer)
+		s.counter("replication_pipelined_requests_total", requests, link.Pipeline.Accepted, "peer", peer)
+		s.gauge("replication_pipeline_limit_bytes", limit, link.Pipeline.Limit, "peer", peer)
 	}
 }
 
