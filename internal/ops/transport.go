@@ -34,13 +34,10 @@ func (t kgoTransport) Request(ctx context.Context, request kmsg.Request) (kmsg.R
 	return shard.Resp, shard.Meta.NodeID, shard.Err
 }
 
-// RequestBroker implements [Transport].
+// RequestBroker implements [Transport]. It needs no await, because this call of franz-go returns
+// as soon as ctx ends.
 func (t kgoTransport) RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error) {
-	shard := await(ctx, func() (shard kgo.ResponseShard) {
-		shard.Resp, shard.Err = t.client.Broker(int(broker)).Request(ctx, request)
-		return shard
-	})
-	return shard.Resp, shard.Err
+	return t.client.Broker(int(broker)).Request(ctx, request)
 }
 
 // await returns the result of send, or ctx's error soon after ctx ends. franz-go ignores the
