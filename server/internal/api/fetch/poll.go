@@ -79,12 +79,9 @@ func (f *request) refresh(ctx context.Context) {
 
 // await collects after each change, until there is enough or the wait is over.
 func (f *request) await(ctx context.Context, wait time.Duration) error {
-	timer := time.NewTimer(wait)
+	deadline := time.Now().Add(wait)
+	timer := f.watcher.startTimer(min(wait, admission.StallCheck))
 	defer timer.Stop()
-	var check <-chan time.Time
-	if wait > admission.StallCheck {
-		check = time.Tick(admission.StallCheck)
-	}
 
 	for {
 		f.watcher.subscribe(f.results, f.loading)
@@ -96,11 +93,12 @@ func (f *request) await(ctx context.Context, wait time.Duration) error {
 		select {
 		case <-f.watcher.changed:
 			runtime.Gosched() // partitions that shared a sync commit together, and can share the response
-		case <-check:
-			// Later requests of the connection hold their memory until this one completes.
-			expired = f.client.Backlogged() && f.handler.memory.ShouldEvict(&f.client.Account)
 		case <-timer.C:
-			expired = true
+			left := time.Until(deadline)
+			expired = left <= 0 || f.holdsUpOthers()
+			if !expired {
+				timer.Reset(min(left, admission.StallCheck))
+			}
 		case <-f.handler.draining.Done():
 			expired = true
 		case <-ctx.Done():
@@ -114,6 +112,12 @@ func (f *request) await(ctx context.Context, wait time.Duration) error {
 			return nil
 		}
 	}
+}
+
+// holdsUpOthers reports whether to end the wait because later requests of the connection hold memory
+// that others need. They release it only after this one has completed.
+func (f *request) holdsUpOthers() bool {
+	return f.client.Backlogged() && f.handler.memory.ShouldEvict(&f.client.Account)
 }
 
 // enough reports whether to respond now. As in Kafka, a fetch with min_bytes 0 does not wait. Nor

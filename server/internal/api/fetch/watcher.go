@@ -1,6 +1,8 @@
 package fetch
 
 import (
+	"time"
+
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/routing"
 )
@@ -12,6 +14,7 @@ type watcher struct {
 	changed    chan struct{}
 	unwatch    func()             // cancels the watch of leaderships
 	partitions []watchedPartition // by fetchPartition.slot
+	timer      *time.Timer        // stopped unless a fetch waits
 }
 
 // watchedPartition is the subscription to a partition's log, and what the last read has looked up.
@@ -102,6 +105,16 @@ func (w *watcher) leader(topic segment.TopicID, want *fetchPartition) (routing.P
 	p := &w.partitions[want.slot]
 	found := p.replica != nil && p.id == routing.PartitionID{Topic: topic, Partition: want.number}
 	return p.replica, p.log, found
+}
+
+// startTimer returns the timer for a wait, set to d. The caller must stop it.
+func (w *watcher) startTimer(d time.Duration) *time.Timer {
+	if w.timer == nil {
+		w.timer = time.NewTimer(d)
+	} else {
+		w.timer.Reset(d)
+	}
+	return w.timer
 }
 
 // signal ends the next wait at once.
