@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"container/list"
+	"iter"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -126,8 +127,8 @@ func (c *sessionCache) resume(body *kmsg.FetchRequest, principal string, now tim
 	}
 	s.used = now
 	c.byUse.MoveToBack(place)
-	for _, p := range requested(body) {
-		if !c.putLocked(s, p, now) {
+	for p := range named(body) {
+		if !c.putLocked(s, &p, now) {
 			// The client would wait for that partition forever. This makes it open a new session.
 			c.removeLocked(s.id)
 			return fetchSession{}, kerr.FetchSessionIDNotFound.Code
@@ -180,20 +181,31 @@ func (s *fetchSession) done() {
 	}
 }
 
-// requested lists the partitions a request names, each once.
+// named yields the partitions of a request as it names them, perhaps more than once.
+func named(body *kmsg.FetchRequest) iter.Seq[fetchPartition] {
+	return func(yield func(fetchPartition) bool) {
+		for i := range body.Topics {
+			t := &body.Topics[i]
+			for j := range t.Partitions {
+				p := &t.Partitions[j]
+				want := fetchPartition{ref: routing.TopicRef{Name: t.Topic, ID: t.TopicID}, number: p.Partition, epoch: -1,
+					offset: segment.Offset(p.FetchOffset), maxBytes: p.PartitionMaxBytes}
+				if body.Version >= 9 {
+					want.epoch = max(p.CurrentLeaderEpoch, -1)
+				}
+				if !yield(want) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// requested lists the partitions a request names, each once: in its first place, with its last values.
 func requested(body *kmsg.FetchRequest) []*fetchPartition {
 	var all []*fetchPartition
-	for i := range body.Topics {
-		t := &body.Topics[i]
-		for j := range t.Partitions {
-			p := &t.Partitions[j]
-			want := &fetchPartition{ref: routing.TopicRef{Name: t.Topic, ID: t.TopicID}, number: p.Partition, epoch: -1,
-				offset: segment.Offset(p.FetchOffset), maxBytes: p.PartitionMaxBytes}
-			if body.Version >= 9 {
-				want.epoch = max(p.CurrentLeaderEpoch, -1)
-			}
-			all = append(all, want)
-		}
+	for want := range named(body) {
+		all = append(all, &want)
 	}
 	if len(all) < 2 {
 		return all
