@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// maxKeptResults bounds the buffers of results that are reused, since no budget covers them.
+	// maxKeptResults bounds the buffers of results and the snapshots that are reused, since no budget
+	// covers them.
 	maxKeptResults = 1024
 	// abortedBytes is the memory that a response takes for an aborted transaction: its entry in the
 	// result, and its encoding.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -71,7 +72,8 @@ type fetchSession struct {
 	id          int32 // 0 without a session
 	wanted      []*fetchPartition
 	incremental bool
-	watcher     *watcher // set if incremental
+	snapshot    *snapshot // holds wanted, if incremental
+	watcher     *watcher  // set if incremental
 	cache       *sessionCache
 }
 
@@ -93,7 +95,7 @@ func (c *sessionCache) open(body *kmsg.FetchRequest, principal string, now time.
 			s.id = c.storeLocked(body, principal, s.wanted, now)
 			s.cache = c
 			if s.id != 0 { // the session keeps its own copy
-				s.wanted = c.snapshotLocked(s.id)
+				s.wanted = c.snapshotLocked(s.id).wanted
 			}
 		}
 		return s, 0
@@ -155,7 +157,8 @@ func (c *sessionCache) resume(body *kmsg.FetchRequest, principal string, now tim
 	c.lent += len(s.keys)
 	w := c.takeWatcherLocked(s)
 	c.trimWatchersLocked()
-	return fetchSession{id: s.id, incremental: true, watcher: w, cache: c, wanted: c.snapshotLocked(s.id)}, 0
+	copied := c.snapshotLocked(s.id)
+	return fetchSession{id: s.id, wanted: copied.wanted, incremental: true, snapshot: copied, watcher: w, cache: c}, 0
 }
 
 // compact frees the room of forgotten partitions, which no budget covers: a map keeps the memory of
@@ -178,6 +181,7 @@ func (s *fetchSession) done() {
 		defer s.cache.mu.Unlock()
 		s.cache.lent -= len(s.wanted)
 		s.cache.keepWatcherLocked(s.id, s.watcher, len(s.wanted))
+		s.snapshot.release()
 	}
 }
 
@@ -301,14 +305,34 @@ func (c *sessionCache) removeLocked(id int32) {
 	delete(c.byID, id)
 }
 
-// snapshotLocked copies a session's partitions, so that the request can use them without the lock.
-func (c *sessionCache) snapshotLocked(id int32) []*fetchPartition {
-	s := c.byID[id].Value.(*storedSession)
-	all, copies := make([]*fetchPartition, s.order.Len()), make([]fetchPartition, s.order.Len())
-	for i, e := 0, s.order.Front(); e != nil; i, e = i+1, e.Next() {
-		all[i], copies[i] = &copies[i], *e.Value.(*fetchPartition)
+// snapshot is a copy of a session's partitions, which a request can use without the lock.
+type snapshot struct {
+	wanted []*fetchPartition // points into copies
+	copies []fetchPartition
+}
+
+// snapshots holds the *snapshot of finished fetches.
+var snapshots = sync.Pool{New: func() any { return new(snapshot) }}
+
+// snapshotLocked copies a session's partitions, in the order in which they are served.
+func (c *sessionCache) snapshotLocked(id int32) *snapshot {
+	order := c.byID[id].Value.(*storedSession).order
+	s := snapshots.Get().(*snapshot)
+	s.wanted = slices.Grow(s.wanted[:0], order.Len())
+	s.copies = slices.Grow(s.copies[:0], order.Len())
+
+	for e := order.Front(); e != nil; e = e.Next() {
+		s.copies = append(s.copies, *e.Value.(*fetchPartition))
+		s.wanted = append(s.wanted, &s.copies[len(s.copies)-1])
 	}
-	return all
+	return s
+}
+
+// release lets another fetch use the snapshot's memory.
+func (s *snapshot) release() {
+	if cap(s.copies) <= maxKeptResults {
+		snapshots.Put(s)
+	}
 }
 
 // skips reports whether an incremental response omits the result.
