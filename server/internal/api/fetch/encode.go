@@ -3,6 +3,7 @@ package fetch
 import (
 	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server/internal/apierror"
@@ -46,11 +47,27 @@ func (r *fetchResponse) add(result *fetchResult) {
 	r.topics = append(r.topics, fetchTopic{ref: result.want.ref, results: []*fetchResult{result}})
 }
 
+// room returns how many bytes the response takes at most in any version, without its record sets and
+// the addresses of brokers.
+func (r *fetchResponse) room() int {
+	const headerRoom, topicRoom, partitionRoom, abortedRoom = 40, 24, 56, 17
+
+	n := headerRoom + len(r.keyRead)
+	for i := range r.topics {
+		n += topicRoom + len(r.topics[i].ref.Name)
+		for _, result := range r.topics[i].results {
+			n += partitionRoom + abortedRoom*len(result.aborted)
+		}
+	}
+	return n
+}
+
 // fetchEncoder encodes a response in one version.
 type fetchEncoder struct {
 	out      *network.Response
 	first    []byte // the piece that begins with the length
-	b        []byte
+	b        []byte // all that is encoded, without the record sets
+	added    int    // how much of b is already in out
 	version  int16
 	flexible bool
 }
@@ -58,7 +75,7 @@ type fetchEncoder struct {
 // encodeFetch encodes a response without copying its record sets.
 func encodeFetch(h wire.Header, r *fetchResponse) *network.Response {
 	e := &fetchEncoder{out: &network.Response{Release: r.release, ErrorCode: r.code}, version: h.Version, flexible: h.Version >= 12}
-	e.b = wire.AppendResponseHeader(make([]byte, 0, 512), h.CorrelationID, e.flexible)
+	e.b = wire.AppendResponseHeader(make([]byte, 0, r.room()), h.CorrelationID, e.flexible)
 	e.i32(r.throttle)
 	if e.version >= 7 {
 		e.i16(r.code)
@@ -173,15 +190,17 @@ func (e *fetchEncoder) endpoints(brokers []routing.Address) {
 	e.b = append(e.b, inner.b...)
 }
 
-// endPart appends the encoded bytes to the response and starts a new buffer.
+// endPart appends the bytes that were encoded since the last call to the response.
 func (e *fetchEncoder) endPart() {
+	part := slices.Clip(e.b[e.added:])
+	e.added = len(e.b)
+
 	if e.first == nil {
-		e.first = e.b
+		e.first = part
 	}
-	if len(e.b) > 0 {
-		e.out.AddBytes(e.b)
+	if len(part) > 0 {
+		e.out.AddBytes(part)
 	}
-	e.b = make([]byte, 0, 128)
 }
 
 func (e *fetchEncoder) i16(v int16) { e.b = binary.BigEndian.AppendUint16(e.b, uint16(v)) }
