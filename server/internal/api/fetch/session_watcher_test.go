@@ -121,16 +121,23 @@ func TestEndedSessionUnsubscribes(t *testing.T) {
 	}
 }
 
-func TestForgottenPartitionsAreUnsubscribed(t *testing.T) {
+// forget removes partitions from the session.
+func (s *watchedSession) forget(numbers ...int32) {
+	request := s.next(0)
+	request.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: numbers}}
+	s.Call(s.t, request)
+}
+
+func TestForgottenPartitionIsUnsubscribed(t *testing.T) {
 	inWatchedSession(t, func(t *testing.T, s *watchedSession) {
-		forget := func(number int32) {
-			request := s.next(0)
-			request.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: []int32{number}}}
-			s.Call(t, request)
-		}
-		forget(0)
+		s.forget(0)
 		s.wantWatched(1, 2)
-		forget(1) // the last partition moves to the first slot
+	})
+}
+
+func TestPartitionInAnothersSlotIsSubscribed(t *testing.T) {
+	inWatchedSession(t, func(t *testing.T, s *watchedSession) {
+		s.forget(0, 1) // partition 2 moves to the slot of 0, which has the same offsets
 		s.wantWatched(2)
 
 		c, request := s.Dial(), s.next(time.Minute)

@@ -58,6 +58,24 @@ func TestSkippingMatchesFullReads(t *testing.T) {
 	}
 }
 
+func TestFetchSeesALoadThatEndsBeforeItSubscribes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, 0)
+		p := m.replica("a", 0)
+		p.Fill(apitest.Batch(1))
+		p.Set(func(p *apitest.Partition) { p.Records.Start = 1 })
+		p.loading.Store(true)
+		p.local().OnSubscribe = func() { p.loading.Store(false) }
+
+		request := apitest.FetchAll("a", 1)
+		request.SessionEpoch = fetchInitial
+		got := m.skipping.fetch(t, *request)
+		if got.took > 0 || len(got.body.Topics[0].Partitions[0].RecordBatches) == 0 {
+			t.Errorf("%+v, want the record at once", got)
+		}
+	})
+}
+
 // model is a broker with two handlers, and the state that their consumers share.
 type model struct {
 	*apitest.Node
@@ -214,6 +232,12 @@ var modelChanges = map[string]modelChange{
 	"trim": func(m *model, p *modelReplica) func() {
 		_, err := p.holder.Load().Trim(m.t.Context(), p.local().HighWatermark())
 		apitest.Must(m.t, err)
+		return nil
+	},
+	"delete records": func(m *model, p *modelReplica) func() {
+		start, err := p.holder.Load().Trim(m.t.Context(), p.local().HighWatermark())
+		apitest.Must(m.t, err)
+		p.archiveStart.Store(int64(start))
 		return nil
 	},
 	"expire in the archive": func(_ *model, p *modelReplica) func() {
