@@ -19,7 +19,7 @@ func combinedFaults(ctx context.Context, s *testbed) error {
 			return err
 		}
 		for _, p := range s.proxies {
-			p.set(farAway)
+			p.Set(farAway)
 		}
 		return s.slowSyncs(ctx, combinedLasts)
 	})

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/millrace/millrace/cmd/lab/internal/proxy"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/timeutil"
 )
@@ -20,7 +21,7 @@ const needlessLimit = 1
 const oneWayLimit = 3
 
 // farAway is the worst network on which leaders must stay stable.
-var farAway = impairment{delay: 100 * time.Millisecond, jitter: 50 * time.Millisecond, loss: 5}
+var farAway = proxy.Impairment{Delay: 100 * time.Millisecond, Jitter: 50 * time.Millisecond, Loss: 5}
 
 // needless checks the number of unnecessary elections.
 func (s *testbed) needless(elections int, during string) { s.elected(elections, needlessLimit, during) }
@@ -174,12 +175,12 @@ func movingMinority(ctx context.Context, s *testbed) error {
 
 func farApart(ctx context.Context, s *testbed) error {
 	for _, p := range s.proxies {
-		p.set(impairment{delay: 50 * time.Millisecond, jitter: 25 * time.Millisecond})
+		p.Set(proxy.Impairment{Delay: 50 * time.Millisecond, Jitter: 25 * time.Millisecond})
 	}
 	timeutil.Sleep(ctx, 5*time.Second) // elections caused by the change itself do not count
 	return s.keepsLeaders(ctx, "the brokers were far apart", func() error {
 		for _, p := range s.proxies {
-			p.set(farAway)
+			p.Set(farAway)
 		}
 		timeutil.Sleep(ctx, 45*time.Second)
 		return nil
@@ -189,13 +190,13 @@ func farApart(ctx context.Context, s *testbed) error {
 // flippedBytes tests the checksums of frames. On a secure cluster TLS rejects the bytes before them.
 func flippedBytes(ctx context.Context, s *testbed) error {
 	for _, p := range s.proxies {
-		p.set(impairment{flips: 2_000})
+		p.Set(proxy.Impairment{Flips: 2_000})
 	}
 	timeutil.Sleep(ctx, 25*time.Second)
 	flips := int64(0)
 	for _, p := range s.proxies {
-		p.set(impairment{})
-		flips += p.flipped.Load()
+		p.Set(proxy.Impairment{})
+		flips += p.Flipped()
 	}
 	s.tell("bits flipped between brokers", "%d", flips)
 	if flips == 0 {

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/cmd/lab/internal/proxy"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
 	"github.com/millrace/millrace/internal/testing/localcluster"
@@ -49,6 +50,10 @@ const (
 	stopLimit = 30 * time.Second
 )
 
+// proxyPort is the port of the first broker's proxy. It is below the ports that Linux gives to
+// outgoing connections, such as the load's, since one of those would keep the proxy from listening.
+const proxyPort = 23145
+
 // testbed is the cluster of one scenario, with its load.
 type testbed struct {
 	scenario     scenario
@@ -56,7 +61,7 @@ type testbed struct {
 	dir          string
 	network      *network
 	volumes      []*volume
-	proxies      []*proxy
+	proxies      []*proxy.Proxy
 	cluster      *localcluster.Cluster
 	user         localcluster.Login // of the loads
 	faults       *durability.Faults
@@ -124,7 +129,7 @@ func (s *testbed) build(o options) (err error) {
 	}
 	if s.scenario.proxied {
 		for i := range n {
-			p, err := newProxy(rpc[i], fmt.Sprintf("%s:33145", hosts[i]))
+			p, err := proxy.New(rpc[i], fmt.Sprintf("%s:33145", hosts[i]))
 			if err != nil {
 				return err
 			}
@@ -274,7 +279,7 @@ func (s *testbed) heal(ctx context.Context) error {
 func (s *testbed) repair() error {
 	var faults []error
 	for _, p := range s.proxies {
-		p.set(impairment{})
+		p.Set(proxy.Impairment{})
 	}
 	if s.network != nil {
 		faults = append(faults, s.network.healAll())
@@ -350,7 +355,7 @@ func (s *testbed) close(keep bool) error {
 		s.cluster.Close(ended)
 	}
 	for _, p := range s.proxies {
-		p.close()
+		p.Close()
 	}
 	for _, v := range s.volumes {
 		faults = append(faults, v.close(keep))

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/millrace/millrace/cmd/lab/internal/proxy"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
 	"github.com/millrace/millrace/internal/timeutil"
 )
@@ -102,7 +103,7 @@ func (s *testbed) killCoordinatorAtCommit(ctx context.Context, within time.Durat
 // are. A marker for another broker's partition crosses a link four times.
 func killBetweenMarkers(ctx context.Context, s *testbed) error {
 	for _, p := range s.proxies {
-		p.set(impairment{delay: markerDelay, jitter: markerDelay / 2})
+		p.Set(proxy.Impairment{Delay: markerDelay, Jitter: markerDelay / 2})
 	}
 	for range 10 {
 		if err := s.killCoordinatorAtCommit(ctx, 4*markerDelay); err != nil {

@@ -1,6 +1,5 @@
-//go:build linux
-
-package chaos
+// Package proxy delays and corrupts the connections between brokers, for lab chaos and lab soak.
+package proxy
 
 import (
 	"context"
@@ -21,21 +20,21 @@ const retransmission = 200 * time.Millisecond
 // chunkBytes is how much a proxy moves at once.
 const chunkBytes = 16 << 10
 
-// impairment is what a proxy does to the bytes of a link, in both directions.
-type impairment struct {
-	// delay is how long bytes are in flight, and jitter how much that varies.
-	delay, jitter time.Duration
-	// loss is the percentage of chunks that arrive only on the second attempt.
-	loss int
-	// flips is how many of a million chunks have one bit flipped.
-	flips int
+// Impairment is what a proxy does to the bytes of a link, in both directions.
+type Impairment struct {
+	// Delay is how long bytes are in flight, and Jitter how much that varies.
+	Delay, Jitter time.Duration
+	// Loss is the percentage of chunks that arrive only on the second attempt.
+	Loss int
+	// Flips is how many of a million chunks have one bit flipped.
+	Flips int
 }
 
-// proxy forwards connections to a broker's address.
-type proxy struct {
+// Proxy forwards connections to a broker's address.
+type Proxy struct {
 	listener   net.Listener
 	target     string
-	impairment atomic.Pointer[impairment]
+	impairment atomic.Pointer[Impairment]
 	flipped    atomic.Int64
 
 	context context.Context
@@ -43,33 +42,33 @@ type proxy struct {
 	ends    sync.WaitGroup
 }
 
-// proxyPort is the port of the first broker's proxy. It is below the ports that Linux gives to
-// outgoing connections, such as the load's, since one of those would keep the proxy from listening.
-const proxyPort = 23145
-
-// newProxy listens on one address and forwards to target.
-func newProxy(listen, target string) (*proxy, error) {
+// New listens on one address and forwards to target.
+func New(listen, target string) (*Proxy, error) {
 	l, err := net.Listen("tcp", listen)
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
-	p := &proxy{listener: l, target: target}
+	p := &Proxy{listener: l, target: target}
 	p.context, p.cancel = context.WithCancel(context.Background())
-	p.impairment.Store(&impairment{})
+	p.impairment.Store(&Impairment{})
 	p.ends.Go(p.accept)
 	return p, nil
 }
 
-func (p *proxy) set(w impairment) { p.impairment.Store(&w) }
+// Set replaces the impairment, also of open connections.
+func (p *Proxy) Set(w Impairment) { p.impairment.Store(&w) }
 
-// close ends all connections and waits until nothing is left.
-func (p *proxy) close() {
+// Flipped returns how many bits were flipped so far.
+func (p *Proxy) Flipped() int64 { return p.flipped.Load() }
+
+// Close ends all connections and waits until nothing is left.
+func (p *Proxy) Close() {
 	p.cancel()
 	p.listener.Close()
 	p.ends.Wait()
 }
 
-func (p *proxy) accept() {
+func (p *Proxy) accept() {
 	for {
 		client, err := p.listener.Accept()
 		if err != nil {
@@ -81,7 +80,7 @@ func (p *proxy) accept() {
 
 // pass connects both sides until one of them or the proxy closes. If the target refuses the
 // connection, the client gets a reset, so that a dead broker looks dead.
-func (p *proxy) pass(client net.Conn) {
+func (p *Proxy) pass(client net.Conn) {
 	defer client.Close()
 	broker, err := net.DialTimeout("tcp", p.target, time.Second)
 	if err != nil {
@@ -105,7 +104,7 @@ type chunk struct {
 
 // copy forwards bytes in order, each chunk when it is due. The queue models the cable: a chunk in
 // flight does not delay the sending of the next.
-func (p *proxy) copy(to, from net.Conn) {
+func (p *Proxy) copy(to, from net.Conn) {
 	cable := make(chan chunk, 1024)
 	var sending sync.WaitGroup
 	sending.Go(func() {
@@ -135,20 +134,20 @@ func (p *proxy) copy(to, from net.Conn) {
 	sending.Wait()
 }
 
-func (p *proxy) transitTime() time.Duration {
+func (p *Proxy) transitTime() time.Duration {
 	w := p.impairment.Load()
-	d := w.delay
-	if w.jitter > 0 {
-		d += rand.N(2*w.jitter) - w.jitter
+	d := w.Delay
+	if w.Jitter > 0 {
+		d += rand.N(2*w.Jitter) - w.Jitter
 	}
-	if rand.IntN(100) < w.loss {
+	if rand.IntN(100) < w.Loss {
 		d += retransmission
 	}
 	return d
 }
 
-func (p *proxy) corrupt(b []byte) []byte {
-	if w := p.impairment.Load(); w.flips > 0 && rand.IntN(1_000_000) < w.flips {
+func (p *Proxy) corrupt(b []byte) []byte {
+	if w := p.impairment.Load(); w.Flips > 0 && rand.IntN(1_000_000) < w.Flips {
 		b[rand.IntN(len(b))] ^= 1 << rand.IntN(8)
 		p.flipped.Add(1)
 	}
