@@ -27,6 +27,7 @@ COPY_BUGS = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-r
 
 # SECURE=1 gives a cluster TLS on all ports, a login and ACLs.
 SECURE_FLAG = $(if $(filter-out 0 no false,$(SECURE)),-secure)
+RTT_FLAG = $(if $(RTT),-rtt $(RTT))
 
 export CGO_ENABLED = 0
 export GO
@@ -196,10 +197,10 @@ planted: ## put each of the planted BUGS into the product and let the simulator 
 	done
 
 soak: build lab ## kill, pause, stop and restart brokers under load, for 10 minutes or more
-	bin/lab soak -millrace bin/millrace $(SECURE_FLAG)
+	bin/lab soak -millrace bin/millrace $(SECURE_FLAG) $(RTT_FLAG)
 
 chaos: build lab ## network, disk and process faults, about 25 minutes (Linux, root, nftables)
-	@bin/lab chaos -millrace bin/millrace $(SECURE_FLAG) $(if $(ONLY),-only $(ONLY))
+	@bin/lab chaos -millrace bin/millrace $(SECURE_FLAG) $(RTT_FLAG) $(if $(ONLY),-only $(ONLY))
 
 rolling: build lab ## ten rolling restarts under load: no client error, no gap above 1 s
 	@bin/lab stress -millrace bin/millrace $(SECURE_FLAG) rolling

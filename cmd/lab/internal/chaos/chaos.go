@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/cmd/lab/internal/pipelining"
 )
 
 // scenarioLimit bounds one scenario, with its setup and checks, unless it has its own limit.
@@ -21,12 +22,13 @@ const scenarioLimit = 4 * time.Minute
 
 // options are the flags.
 type options struct {
-	binary string
-	only   string
-	list   bool
-	keep   bool
-	secure bool
-	seed   int64
+	binary    string
+	only      string
+	list      bool
+	keep      bool
+	secure    bool
+	seed      int64
+	roundTrip time.Duration
 }
 
 func setup(flags *flag.FlagSet) command.Run {
@@ -35,6 +37,7 @@ func setup(flags *flag.FlagSet) command.Run {
 	flags.StringVar(&o.only, "only", "", "play these scenarios, by `numbers` such as C1,N3")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios, those left out too, and end")
 	flags.BoolVar(&o.keep, "keep", false, "keep the brokers' data and logs of scenarios that did not fail, too")
+	command.RoundTripFlag(flags, &o.roundTrip)
 	command.SeedFlag(flags, &o.seed)
 	command.SecureFlag(flags, &o.secure)
 	return func(ctx context.Context) error {
@@ -81,21 +84,29 @@ func run(ctx context.Context, o options) (string, error) {
 // judge returns the last line of the output, or the failure.
 func judge(o options, results []result, chosen int, took time.Duration) (string, error) {
 	var failed []string
-	acknowledged := int64(0)
+	var acknowledged, pipelined int64
+	delayed := false
 	for _, r := range results {
 		acknowledged += r.counts.Acknowledged
+		pipelined += r.pipelined
+		if r.scenario.distances(o.roundTrip).roundTrip > 0 {
+			delayed = true
+		}
 		if r.err != nil {
 			failed = append(failed, r.scenario.number)
 		}
 	}
+
 	switch {
 	case len(failed) > 0:
 		return "", fmt.Errorf("%d of %d scenarios: %s", len(failed), len(results), strings.Join(failed, ", "))
 	case len(results) < chosen:
 		return "", fmt.Errorf("only %d of %d scenarios were played", len(results), chosen)
+	case delayed && pipelined == 0:
+		return "", pipelining.ErrNone
 	}
-	return fmt.Sprintf("chaos: ok seed=%d scenarios=%d seconds=%d acknowledged=%d lost=0 duplicated=0 conflicting=0",
-		o.seed, len(results), int(took.Seconds()), acknowledged), nil
+	return fmt.Sprintf("chaos: ok seed=%d scenarios=%d seconds=%d acknowledged=%d lost=0 duplicated=0 conflicting=0 pipelined=%d",
+		o.seed, len(results), int(took.Seconds()), acknowledged, pipelined), nil
 }
 
 // choose finds scenarios by their numbers; a full round if none is named.
@@ -127,6 +138,7 @@ func playOne(ctx context.Context, o options, sc scenario) (r result) {
 	}
 	defer func() {
 		r.took, r.figures, r.counts = time.Since(r.began), s.figures, s.ledger.Counts()
+		r.pipelined = s.pipelined
 		if r.err != nil && limited.Err() != nil {
 			r.err = errors.Join(context.Cause(limited), r.err)
 		}

@@ -5,6 +5,7 @@ package chaos
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"regexp"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/millrace/millrace/cmd/lab/internal/pipelining"
 	"github.com/millrace/millrace/internal/testing/durability"
 )
 
@@ -108,7 +110,7 @@ func TestJudge(t *testing.T) {
 	good := result{scenario: scenarios[0], counts: durability.Counts{Acknowledged: 5}}
 	bad := result{scenario: scenarios[1], err: io.ErrUnexpectedEOF}
 	if line, err := judge(options{seed: 7}, []result{good, good}, 2, time.Second); err != nil ||
-		line != "chaos: ok seed=7 scenarios=2 seconds=1 acknowledged=10 lost=0 duplicated=0 conflicting=0" {
+		line != "chaos: ok seed=7 scenarios=2 seconds=1 acknowledged=10 lost=0 duplicated=0 conflicting=0 pipelined=0" {
 		t.Errorf("%q, %v", line, err)
 	}
 	if _, err := judge(options{}, []result{good, bad}, 2, 0); err == nil || !strings.Contains(err.Error(), scenarios[1].number) {
@@ -116,6 +118,38 @@ func TestJudge(t *testing.T) {
 	}
 	if _, err := judge(options{}, []result{good}, 2, 0); err == nil {
 		t.Error("one that was not played is no failure")
+	}
+}
+
+func TestRoundWithADelayMustPipeline(t *testing.T) {
+	for name, c := range map[string]struct {
+		roundTrip time.Duration
+		result    result
+		want      error
+	}{
+		"a delay and no request":      {time.Millisecond, result{}, pipelining.ErrNone},
+		"a delay and a request":       {time.Millisecond, result{pipelined: 1}, nil},
+		"-rtt 0":                      {0, result{}, nil},
+		"only a scenario in one rack": {time.Millisecond, result{scenario: scenario{layout: oneRack}}, nil},
+	} {
+		_, err := judge(options{roundTrip: c.roundTrip}, []result{c.result}, 1, 0)
+		if !errors.Is(err, c.want) {
+			t.Errorf("%s: %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+func TestOnlyTheLinksOfTheFarBrokerAreLong(t *testing.T) {
+	d := scenario{layout: oneFar}.distances(4 * time.Millisecond)
+
+	for l, want := range map[link]time.Duration{
+		{from: 1, to: 2}: 2 * time.Millisecond,
+		{from: 1, to: 3}: 20 * time.Millisecond,
+		{from: 3, to: 2}: 20 * time.Millisecond,
+	} {
+		if got := d.oneWay(l); got != want {
+			t.Errorf("%+v takes %v, want %v", l, got, want)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@
 //	lab chaos               # all scenarios
 //	lab chaos -only C1,N3   # some of them
 //	lab chaos -secure       # with TLS on all ports, and a load that logs in and needs ACLs
+//	lab chaos -rtt 0        # without a delay between brokers
 //	lab chaos -list
 //
 // Each scenario gets its own cluster of three to five brokers, with producers, consumers and
@@ -13,7 +14,10 @@
 // can be cut in one direction, and on its own small disk if the scenario fills or freezes it. A
 // proxy in this process delays a link or corrupts its bytes.
 //
-// It needs Linux, root, and the commands ip, nft, mkfs.ext4 and mount, and names what is missing.
+// In most scenarios the links between brokers have the round trip of -rtt, so that leaders pipeline.
+// A run with such a scenario fails if none has.
+//
+// It needs Linux, root, /dev/net/tun, and the commands ip, nft, mkfs.ext4 and mount, and names what is missing.
 // It prints a row for each scenario, then the faults that processes cannot show with the reason,
 // and last "chaos: ok ..." or "chaos: FAILED ...". It always removes what it set up, but keeps the
 // data of a failed scenario and prints its directory.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -21,11 +22,14 @@ import (
 // Packets are dropped in the receiver's namespace, by an nftables table that is replaced as a whole
 // on each change. Client traffic is never dropped there.
 //
+// Frames between brokers take a detour through a delayer, if the scenario has a delay.
+//
 // All ARP entries are permanent. The kernel retries ARP only once a second, which would distort the
 // measurements after a broker is plugged in again.
 type network struct {
-	bridge string
-	net    string // the first three numbers of the addresses
+	bridge  string
+	net     string   // the first three numbers of the addresses
+	delayer *delayer // nil without a delay
 
 	mu      sync.Mutex
 	brokers int
@@ -54,7 +58,7 @@ func checkTools() error {
 }
 
 // newNetwork creates the bridge and the namespaces, after removing what a killed run left.
-func newNetwork(brokers int) (*network, error) {
+func newNetwork(brokers int, d distances) (*network, error) {
 	if err := errors.Join(removeLeftovers(), removeLeftoverVolumes()); err != nil {
 		return nil, err
 	}
@@ -62,28 +66,40 @@ func newNetwork(brokers int) (*network, error) {
 	w := &network{bridge: fmt.Sprintf("mr%d", pid), net: fmt.Sprintf("10.213.%d", pid%250), brokers: brokers, losses: map[link]int{}}
 	steps := [][]string{
 		{"ip", "link", "add", w.bridge, "type", "bridge"},
-		{"ip", "link", "set", w.bridge, "address", hardware(hostNumber)},
+		{"ip", "link", "set", w.bridge, "address", hardware(hostNumber).String()},
 		{"ip", "addr", "add", w.hostAddress() + "/24", "dev", w.bridge},
 		{"ip", "link", "set", w.bridge, "up"},
 	}
+
+	if d.roundTrip > 0 {
+		device := w.bridge + "-d"
+		delay, err := startDelayer(device, d)
+		if err != nil {
+			return nil, err
+		}
+
+		w.delayer = delay
+		steps = append(steps, []string{"ip", "link", "set", device, "master", w.bridge, "txqueuelen", strconv.Itoa(maxQueued), "up"})
+	}
+
 	for n := 1; n <= brokers; n++ {
 		ns := w.namespace(n)
 		steps = append(steps,
 			[]string{"ip", "netns", "add", ns},
 			[]string{"ip", "link", "add", ns, "type", "veth", "peer", "name", "eth0", "netns", ns},
-			[]string{"ip", "-n", ns, "link", "set", "eth0", "address", hardware(n)},
+			[]string{"ip", "-n", ns, "link", "set", "eth0", "address", hardware(n).String()},
 			[]string{"ip", "-n", ns, "addr", "add", w.address(n) + "/24", "dev", "eth0"},
 			[]string{"ip", "-n", ns, "link", "set", "lo", "up"},
 			[]string{"ip", "-n", ns, "link", "set", "eth0", "up"},
 			[]string{"ip", "link", "set", ns, "master", w.bridge, "up"},
-			[]string{"ip", "neigh", "replace", w.address(n), "lladdr", hardware(n), "nud", "permanent", "dev", w.bridge},
+			[]string{"ip", "neigh", "replace", w.address(n), "lladdr", hardware(n).String(), "nud", "permanent", "dev", w.bridge},
 		)
 		for other := 1; other <= brokers; other++ {
 			if other != n {
-				steps = append(steps, []string{"ip", "-n", ns, "neigh", "replace", w.address(other), "lladdr", hardware(other), "nud", "permanent", "dev", "eth0"})
+				steps = append(steps, []string{"ip", "-n", ns, "neigh", "replace", w.address(other), "lladdr", w.nextHop(other).String(), "nud", "permanent", "dev", "eth0"})
 			}
 		}
-		steps = append(steps, []string{"ip", "-n", ns, "neigh", "replace", w.hostAddress(), "lladdr", hardware(hostNumber), "nud", "permanent", "dev", "eth0"})
+		steps = append(steps, []string{"ip", "-n", ns, "neigh", "replace", w.hostAddress(), "lladdr", hardware(hostNumber).String(), "nud", "permanent", "dev", "eth0"})
 	}
 	for _, step := range steps {
 		if err := execute("", step...); err != nil {
@@ -100,11 +116,19 @@ func (w *network) address(n int) string { return fmt.Sprintf("%s.%d", w.net, n) 
 
 func (w *network) hostAddress() string { return w.address(hostNumber) }
 
-// hostNumber stands for this process where a broker's number is expected.
-const hostNumber = 254
+// These stand for this process and for its delayer, where a broker's number is expected.
+const hostNumber, delayerNumber = 254, 253
 
 // hardware returns a broker's MAC address.
-func hardware(n int) string { return fmt.Sprintf("02:6d:72:00:00:%02x", n) }
+func hardware(n int) net.HardwareAddr { return net.HardwareAddr{0x02, 0x6d, 0x72, 0, 0, byte(n)} }
+
+// nextHop returns the MAC address to which the other brokers send their packets for broker n.
+func (w *network) nextHop(n int) net.HardwareAddr {
+	if w.delayer != nil {
+		return hardware(delayerNumber)
+	}
+	return hardware(n)
+}
 
 // wrap makes a command run in a broker's namespace; ip replaces itself by it.
 func (w *network) wrap(n int, line []string) []string {
@@ -181,7 +205,12 @@ func (w *network) plug(n int, in bool) error {
 }
 
 // close removes everything. No process may still run in the namespaces.
-func (w *network) close() error { return removeNetwork(w.bridge, w.brokers) }
+func (w *network) close() error {
+	if w.delayer != nil {
+		w.delayer.close()
+	}
+	return removeNetwork(w.bridge, w.brokers)
+}
 
 func removeNetwork(bridge string, brokers int) error {
 	names, err := namespaces()

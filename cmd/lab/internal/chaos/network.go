@@ -190,7 +190,7 @@ func farApart(ctx context.Context, s *testbed) error {
 // flippedBytes tests the checksums of frames. On a secure cluster TLS rejects the bytes before them.
 func flippedBytes(ctx context.Context, s *testbed) error {
 	for _, p := range s.proxies {
-		p.Set(proxy.Impairment{Flips: 2_000})
+		p.Set(proxy.Impairment{Delay: s.distances.roundTrip / 2, Flips: 2_000})
 	}
 	timeutil.Sleep(ctx, 25*time.Second)
 	flips := int64(0)

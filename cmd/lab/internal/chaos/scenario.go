@@ -26,6 +26,8 @@ type scenario struct {
 	volumes bool
 	// proxied routes traffic between brokers through proxies, which can delay and corrupt it.
 	proxied bool
+	// layout says how far apart the brokers are.
+	layout layout
 	// flaky makes client connections sometimes break before a response is read.
 	flaky bool
 	// rate is what each of the producers sends, in records a second; 0 means 1,500.
@@ -45,6 +47,30 @@ type scenario struct {
 	play func(ctx context.Context, s *testbed) error
 }
 
+// layout is where the brokers of a scenario are.
+type layout int
+
+const (
+	// zones: all links have the round trip of -rtt, so leaders pipeline.
+	zones layout = iota
+	// oneFar: those of the last broker take farFactor times as long.
+	oneFar
+	// oneRack: no link has a delay. That tests replication without pipelining, and the tightest time limits.
+	oneRack
+)
+
+// distances returns the round trips of a scenario in a run with that -rtt.
+func (sc scenario) distances(roundTrip time.Duration) distances {
+	switch {
+	case roundTrip == 0, sc.layout == oneRack:
+		return distances{}
+	case sc.layout == oneFar:
+		return distances{roundTrip: roundTrip, far: sc.count()}
+	default:
+		return distances{roundTrip: roundTrip}
+	}
+}
+
 // scenarios lists all scenarios, in the order in which they are played.
 var scenarios = []scenario{
 	{number: "C1", title: "SIGKILL of a leader every few seconds", play: killLeaders},
@@ -54,7 +80,7 @@ var scenarios = []scenario{
 	{number: "C7", title: "SIGTERM of a leader", play: stopLeaders},
 	{number: "C8", title: "SIGKILL of the group's coordinator between commits", play: killCoordinators},
 	{number: "C9", title: "SIGKILL of a transaction's coordinator between its markers", proxied: true, rate: 200, transactional: true, play: killBetweenMarkers},
-	{number: "C10", title: "rolling restart, six rounds", play: rollingRestart},
+	{number: "C10", title: "rolling restart, six rounds", layout: oneRack, play: rollingRestart},
 	{number: "D3", title: "the leader's disk is full, then has space again", volumes: true, play: fullLeader},
 	{number: "D4", title: "a follower's disk is full, then has space again", volumes: true, play: fullFollower},
 	{number: "D10", title: "bits flip in another third of the logs of each broker", args: []string{"-c", "millrace.scrub.interval.ms=1000"}, play: helicalRot},
@@ -76,7 +102,7 @@ var scenarios = []scenario{
 	{number: "M4", title: "a broker is replaced while it is cut off, and comes back", brokers: 4, replicas: 3, play: removedBroker},
 	{number: "M5", title: "replicas are moved by several at once, while leaders are killed", brokers: 4, replicas: 3, play: competingMoves},
 	{number: "M6", title: "a dead broker is replaced, another dies meanwhile", brokers: 4, replicas: 3, play: replacedBroker},
-	{number: "M7", title: "leadership moves on and on, with kills in between", play: movingLeadership},
+	{number: "M7", title: "leadership moves on and on, with kills in between and one far broker", layout: oneFar, play: movingLeadership},
 	{number: "M9", title: "five replicas, three, one, three and five again", brokers: 5, play: changingFactor},
 	{number: "M11", title: "a broker of another cluster answers at a known address", play: foreignBroker},
 	{number: "M12", title: "a broker starts with a full disk, and again with space", volumes: true, play: startWithFullDisk},
@@ -84,9 +110,9 @@ var scenarios = []scenario{
 	{number: "K4", title: "EndTxn arrives during the next transaction", rate: 200, transactional: true, favor: txnload.LateEnd, play: repeatMove},
 	{number: "K5", title: "SIGKILL of a transaction's coordinator and of a leader at once", rate: 200, transactional: true, play: killCoordinatorAndLeader},
 	{number: "K6", title: "commits race the transaction's timeout", rate: 200, transactional: true, favor: txnload.Deadline, play: repeatMove},
-	{number: "K8", title: "a hundred SIGKILLs of leaders; a consumer that began at the end", rate: 300, limit: 7 * time.Minute, play: killHundredLeaders},
-	{number: "F1", title: "a follower is away for a minute", play: absentFollower},
-	{number: "F2", title: "an old leader has 20,000 entries that nobody else got", play: overtakenLeader},
+	{number: "K8", title: "a hundred SIGKILLs of leaders; a consumer that began at the end", rate: 300, limit: 7 * time.Minute, layout: oneRack, play: killHundredLeaders},
+	{number: "F1", title: "a follower is away for a minute", layout: oneRack, play: absentFollower},
+	{number: "F2", title: "an old leader has 20,000 entries that nobody else got", layout: oneRack, play: overtakenLeader},
 	{
 		number: "F3", title: "ten minutes of delay and loss, slow syncs and one core, all at once",
 		proxied: true, volumes: true, rate: 100, commitInterval: 2 * time.Second,
@@ -104,12 +130,13 @@ func list(w io.Writer) {
 
 // result is the outcome of a scenario.
 type result struct {
-	scenario scenario
-	began    time.Time
-	took     time.Duration
-	figures  []figure
-	counts   durability.Counts
-	err      error
+	scenario  scenario
+	began     time.Time
+	took      time.Duration
+	figures   []figure
+	counts    durability.Counts
+	pipelined int64 // requests
+	err       error
 }
 
 // print prints one row, and below it the figures or the reason.

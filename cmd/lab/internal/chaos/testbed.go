@@ -11,13 +11,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/cmd/lab/internal/pipelining"
 	"github.com/millrace/millrace/cmd/lab/internal/proxy"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
@@ -59,6 +59,7 @@ type testbed struct {
 	scenario     scenario
 	binary       string
 	dir          string
+	distances    distances
 	network      *network
 	volumes      []*volume
 	proxies      []*proxy.Proxy
@@ -73,6 +74,7 @@ type testbed struct {
 	admin        *kadm.Client
 	client       *kgo.Client
 	figures      []figure
+	pipelined    int64 // requests, until the faults were healed
 
 	watching sync.WaitGroup
 	stop     context.CancelFunc
@@ -111,34 +113,39 @@ func newTestbed(ctx context.Context, o options, sc scenario) (*testbed, error) {
 	return s, nil
 }
 
+// build sets up the network, the proxies, the cluster's directory and the disks.
 func (s *testbed) build(o options) (err error) {
 	n := s.scenario.count()
-	if s.network, err = newNetwork(n); err != nil {
+	s.distances = s.scenario.distances(o.roundTrip)
+	if s.network, err = newNetwork(n, s.distances); err != nil {
 		return err
 	}
+
 	var ports []localcluster.Ports
-	var hosts, rpc []string
+	var hosts []string
 	for i := 1; i <= n; i++ {
 		ports = append(ports, localcluster.Ports{Kafka: 9092, RPC: 33145, HTTP: 9644})
 		hosts = append(hosts, s.network.address(i))
-		rpc = append(rpc, fmt.Sprintf("%s:%d", s.network.hostAddress(), proxyPort+i))
 	}
 	config := localcluster.Config{
 		Binary: o.binary, Dir: s.dir, Ports: ports, Hosts: hosts, Secure: o.secure,
 		Args: slices.Concat(txnload.BrokerArgs, s.scenario.args), Wrap: s.network.wrap,
 	}
+
 	if s.scenario.proxied {
-		for i := range n {
-			p, err := proxy.New(rpc[i], fmt.Sprintf("%s:33145", hosts[i]))
+		for i, host := range hosts {
+			listen := fmt.Sprintf("%s:%d", s.network.hostAddress(), proxyPort+i+1)
+			p, err := proxy.New(listen, host+":33145")
 			if err != nil {
 				return err
 			}
+
+			p.Set(proxy.Impairment{Delay: s.distances.roundTrip / 2})
 			s.proxies = append(s.proxies, p)
 		}
-		config.NodeArgs = func(n int) []string {
-			return []string{"--rpc-advertise", rpc[n-1], "--join", strings.Join(rpc, ",")}
-		}
+		proxy.Route(&config, s.proxies)
 	}
+
 	if s.cluster, err = localcluster.New(config); err != nil {
 		return err
 	}
@@ -175,6 +182,9 @@ func (s *testbed) run(ctx context.Context) error {
 	if took, quiet := s.load.Gaps().WaitResumed(ctx, began); len(quiet) > 0 {
 		return fmt.Errorf("partitions %v took no record in %s", quiet, took)
 	}
+
+	counter := pipelining.Watch(s.cluster)
+	defer counter.Close()
 	if err := s.scenario.play(ctx, s); err != nil {
 		return errors.Join(err, s.faults.Err())
 	}
@@ -182,10 +192,32 @@ func (s *testbed) run(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("heal: %w", err), s.faults.Err())
 	}
 	s.note("longest gap of a partition's acknowledgements", s.load.Gaps().Longest())
+	s.notePipelined(counter)
+
 	if err := s.verify(ctx); err != nil {
 		return errors.Join(err, s.faults.Err())
 	}
 	return s.faults.Err()
+}
+
+// notePipelined records the pipelined requests of a scenario with a delay. A far broker must have got some.
+func (s *testbed) notePipelined(counter *pipelining.Counter) {
+	if s.distances.roundTrip == 0 {
+		return
+	}
+
+	s.pipelined = counter.Total()
+	s.tell("pipelined requests", "%d", s.pipelined)
+
+	far := s.distances.far
+	if far == 0 {
+		return
+	}
+
+	s.tell("pipelined requests to the far broker", "%d", counter.To(far))
+	if counter.To(far) == 0 {
+		s.faults.Add(durability.CE, "no request to the far broker %d was pipelined: nothing was shown", far)
+	}
 }
 
 // openClients opens the scenario's own clients, and creates the topic and the user of the loads.

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/internal/timeutil"
 )
 
@@ -19,6 +22,10 @@ const retransmission = 200 * time.Millisecond
 
 // chunkBytes is how much a proxy moves at once.
 const chunkBytes = 16 << 10
+
+// dialTimeout bounds a connection to the target, and probeInterval is the pause between two tries at
+// one that is down.
+const dialTimeout, probeInterval = time.Second, 2 * time.Millisecond
 
 // Impairment is what a proxy does to the bytes of a link, in both directions.
 type Impairment struct {
@@ -30,9 +37,10 @@ type Impairment struct {
 	Flips int
 }
 
-// Proxy forwards connections to a broker's address.
+// Proxy forwards connections to a broker's address. It listens only while the broker does, because
+// brokers take a refused connection, and nothing else, to mean that a process is dead.
 type Proxy struct {
-	listener   net.Listener
+	address    string
 	target     string
 	impairment atomic.Pointer[Impairment]
 	flipped    atomic.Int64
@@ -44,15 +52,33 @@ type Proxy struct {
 
 // New listens on one address and forwards to target.
 func New(listen, target string) (*Proxy, error) {
-	l, err := net.Listen("tcp", listen)
+	listener, err := net.Listen("tcp", listen)
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
-	p := &Proxy{listener: l, target: target}
+
+	p := &Proxy{address: listener.Addr().String(), target: target}
 	p.context, p.cancel = context.WithCancel(context.Background())
 	p.impairment.Store(&Impairment{})
-	p.ends.Go(p.accept)
+
+	p.ends.Go(func() {
+		for listener != nil {
+			p.accept(listener)
+			listener = p.listenAgain()
+		}
+	})
 	return p, nil
+}
+
+// Route makes the brokers of a cluster reach each other through their proxies, broker 1's first.
+func Route(config *localcluster.Config, proxies []*Proxy) {
+	var addresses []string
+	for _, p := range proxies {
+		addresses = append(addresses, p.address)
+	}
+
+	config.Join = func(int) []string { return addresses }
+	config.NodeArgs = func(n int) []string { return []string{"--rpc-advertise", addresses[n-1]} }
 }
 
 // Set replaces the impairment, also of open connections.
@@ -64,36 +90,85 @@ func (p *Proxy) Flipped() int64 { return p.flipped.Load() }
 // Close ends all connections and waits until nothing is left.
 func (p *Proxy) Close() {
 	p.cancel()
-	p.listener.Close()
 	p.ends.Wait()
 }
 
-func (p *Proxy) accept() {
+// accept serves connections until the target refuses one, or the proxy is closed.
+func (p *Proxy) accept(listener net.Listener) {
+	defer listener.Close()
+	stop := context.AfterFunc(p.context, func() { listener.Close() })
+	defer stop()
+
 	for {
-		client, err := p.listener.Accept()
+		client, err := listener.Accept()
 		if err != nil {
 			return
 		}
-		p.ends.Go(func() { p.pass(client) })
+		p.ends.Go(func() { p.pass(client, listener) })
 	}
 }
 
-// pass connects both sides until one of them or the proxy closes. If the target refuses the
-// connection, the client gets a reset, so that a dead broker looks dead.
-func (p *Proxy) pass(client net.Conn) {
-	defer client.Close()
-	broker, err := net.DialTimeout("tcp", p.target, time.Second)
+// listenAgain listens as soon as the target does. It returns nil once the proxy is closed.
+func (p *Proxy) listenAgain() net.Listener {
+	for timeutil.Sleep(p.context, probeInterval) {
+		if p.targetRefuses() {
+			continue
+		}
+
+		listener, err := net.Listen("tcp", p.address)
+		if err == nil {
+			return listener
+		}
+	}
+	return nil
+}
+
+// targetRefuses tries a connection to the target.
+func (p *Proxy) targetRefuses() bool {
+	probe, err := net.DialTimeout("tcp", p.target, dialTimeout)
 	if err != nil {
-		client.(*net.TCPConn).SetLinger(0)
+		return isRefusal(err)
+	}
+
+	probe.Close()
+	return false
+}
+
+// isRefusal reports whether a dial has failed at once, unlike one to a broker that is only slow.
+func isRefusal(err error) bool { return !os.IsTimeout(err) }
+
+// pass connects both sides until one of them or the proxy closes. If the broker is dead, it closes the
+// listener before the client's connection, so that the client's next dial is refused.
+func (p *Proxy) pass(client net.Conn, listener net.Listener) {
+	defer client.Close()
+
+	broker, err := net.DialTimeout("tcp", p.target, dialTimeout)
+	if err != nil {
+		if isRefusal(err) {
+			listener.Close()
+		}
 		return
 	}
-	defer broker.Close()
-	stop := context.AfterFunc(p.context, func() { client.Close(); broker.Close() })
+
+	closeBoth := func() {
+		client.Close()
+		broker.Close()
+	}
+	stop := context.AfterFunc(p.context, closeBoth)
 	defer stop()
-	var both sync.WaitGroup
-	both.Go(func() { p.copy(broker, client); broker.Close(); client.Close() })
-	both.Go(func() { p.copy(client, broker); broker.Close(); client.Close() })
-	both.Wait()
+
+	var requests sync.WaitGroup
+	requests.Go(func() {
+		p.copy(broker, client)
+		broker.Close()
+	})
+	p.copy(client, broker)
+
+	if p.context.Err() == nil && p.targetRefuses() {
+		listener.Close()
+	}
+	closeBoth()
+	requests.Wait()
 }
 
 // chunk is bytes in flight.
@@ -120,11 +195,12 @@ func (p *Proxy) copy(to, from net.Conn) {
 			}
 		}
 	})
+
+	buf := make([]byte, chunkBytes)
 	for {
-		buf := make([]byte, chunkBytes)
 		n, err := from.Read(buf)
 		if n > 0 {
-			cable <- chunk{bytes: p.corrupt(buf[:n]), due: time.Now().Add(p.transitTime())}
+			cable <- chunk{bytes: p.corrupt(slices.Clone(buf[:n])), due: time.Now().Add(p.transitTime())}
 		}
 		if err != nil {
 			break

@@ -2,13 +2,19 @@ package proxy
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 	"io"
 	"net"
-	"strings"
+	"os"
+	"runtime"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -36,7 +42,7 @@ func echo(t *testing.T) string {
 
 // through sends bytes through a proxy and returns what comes back.
 func through(t *testing.T, p *Proxy, sent []byte) []byte {
-	c, err := net.Dial("tcp", p.listener.Addr().String())
+	c, err := net.Dial("tcp", p.address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,28 +84,60 @@ func TestProxy(t *testing.T) {
 	}
 }
 
-// TestProxyResets: a target that refuses connections looks dead through the proxy too.
-func TestProxyResets(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+// awaitDial dials the proxy until that succeeds, or until it fails if wantRefusal is set.
+func awaitDial(t *testing.T, p *Proxy, wantRefusal bool) net.Conn {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+
+	for timeutil.Sleep(ctx, probeInterval) {
+		conn, err := net.Dial("tcp", p.address)
+		if err == nil {
+			t.Cleanup(func() { conn.Close() })
+		}
+		if (err != nil) == wantRefusal {
+			return conn
+		}
+	}
+	t.Fatalf("no dial had the outcome refused=%v", wantRefusal)
+	return nil
+}
+
+func TestProxyRefusesWhileItsTargetIsDown(t *testing.T) {
+	ports, err := localcluster.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dead := l.Addr().String()
-	l.Close()
-	p, err := New("127.0.0.1:0", dead)
+	defer runtime.KeepAlive(ports) // which keeps them reserved
+
+	target := fmt.Sprint("127.0.0.1:", ports[0].RPC)
+	p, err := New(fmt.Sprint("127.0.0.1:", ports[0].HTTP), target)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	c, err := net.Dial("tcp", p.listener.Addr().String())
+
+	// The target has not started yet.
+	awaitDial(t, p, true)
+
+	broker, err := net.Listen("tcp", target)
 	if err != nil {
-		return // the reset came before Dial returned
-	}
-	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Read(make([]byte, 1)); err == nil || strings.Contains(err.Error(), "timeout") {
-		t.Errorf("the connection stays: %v", err)
+	defer broker.Close()
+	client := awaitDial(t, p, false)
+
+	// The target dies, which resets the connections that it has not accepted.
+	broker.Close()
+	client.SetDeadline(time.Now().Add(time.Minute))
+	_, err = client.Read(make([]byte, 1))
+	if err == nil || os.IsTimeout(err) {
+		t.Fatalf("the connection stays: %v", err)
+	}
+
+	again, err := net.Dial("tcp", p.address)
+	if err == nil {
+		again.Close()
+		t.Error("the first dial after the target's death is not refused")
 	}
 }

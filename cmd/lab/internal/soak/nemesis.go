@@ -72,6 +72,9 @@ func (s *soak) runNemesis(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		if s.delayedEnough() {
+			s.links.end()
+		}
 		if err := s.inject(ctx, s.draw()); err != nil {
 			return err
 		}
@@ -103,6 +106,12 @@ func (s *soak) enough() bool {
 		return false
 	}
 	return time.Since(s.began) >= s.duration && s.kills >= s.options.kills && s.ledger.Counts().Acknowledged >= s.records
+}
+
+// delayedEnough reports whether the rest of the run is for short links, on which brokers replicate
+// otherwise.
+func (s *soak) delayedEnough() bool {
+	return time.Since(s.began) >= s.duration/2 && s.pipelined.Total() > 0
 }
 
 // draw picks the next fault.

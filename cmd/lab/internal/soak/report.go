@@ -41,7 +41,8 @@ func (s *soak) summary(counts durability.Counts) string {
 	fmt.Printf("  transactions: %s; %d zombie members fenced\n", s.transactions, s.transactions.Moves()[txnload.ZombieFenced])
 	fmt.Printf("  queue: %s\n", s.queue)
 	fmt.Printf("  keyed: %s\n", s.keyed)
-	return fmt.Sprintf("soak: ok seed=%d seconds=%d kills=%d acknowledged=%d refused=%d unknown=%d lost=0 duplicated=0 conflicting=0 slowest_resume_ms=%d longest_gap_ms=%d transactions=%d accepted=%d",
+	return fmt.Sprintf("soak: ok seed=%d seconds=%d kills=%d acknowledged=%d refused=%d unknown=%d lost=0 duplicated=0 conflicting=0 slowest_resume_ms=%d longest_gap_ms=%d transactions=%d accepted=%d pipelined=%d",
 		s.seed, int(time.Since(s.began).Seconds()), s.kills, counts.Acknowledged, counts.Refused, counts.Unknown,
-		slowest.Milliseconds(), s.load.Gaps().Longest().Milliseconds(), s.transactions.Counts().Committed, s.queue.Counts().Accepted)
+		slowest.Milliseconds(), s.load.Gaps().Longest().Milliseconds(), s.transactions.Counts().Committed, s.queue.Counts().Accepted,
+		s.pipelined.Total())
 }

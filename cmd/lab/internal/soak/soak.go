@@ -11,6 +11,9 @@
 // leader or of all. Package durability has the load and the properties that are checked. At the end
 // the brokers are stopped, and the segment files of all replicas are read and compared.
 //
+// Until half of -duration has passed, the links between brokers have the round trip of -rtt, so that
+// leaders pipeline. A run with that delay fails if none has.
+//
 // The last line is "soak: ok ..." or "soak: FAILED ...". A run fails if a property is violated, or
 // if it does not reach -duration, -kills and -records; either way it prints what it did. It leaves
 // nothing running. It keeps the data of a failed run and prints the directory, unless the run was
@@ -30,6 +33,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/cmd/lab/internal/command"
+	"github.com/millrace/millrace/cmd/lab/internal/pipelining"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/archivecheck"
 	"github.com/millrace/millrace/internal/testing/durability/keyedload"
@@ -61,14 +65,15 @@ const (
 
 // options are the flags.
 type options struct {
-	binary   string
-	untimed  bool // see durability.Load.Untimed
-	duration time.Duration
-	kills    int
-	records  int64
-	limit    time.Duration
-	seed     int64
-	secure   bool
+	binary    string
+	untimed   bool // see durability.Load.Untimed
+	duration  time.Duration
+	kills     int
+	records   int64
+	limit     time.Duration
+	seed      int64
+	secure    bool
+	roundTrip time.Duration
 }
 
 // define defines the flags; their defaults are the minimums of make soak.
@@ -78,6 +83,7 @@ func (o *options) define(flags *flag.FlagSet) {
 	flags.IntVar(&o.kills, "kills", 100, "the least number of kills")
 	flags.Int64Var(&o.records, "records", 10_000_000, "the least number of acknowledged records")
 	flags.DurationVar(&o.limit, "limit", 30*time.Minute, "when to give up")
+	command.RoundTripFlag(flags, &o.roundTrip)
 	command.SeedFlag(flags, &o.seed)
 	command.SecureFlag(flags, &o.secure)
 }
@@ -113,7 +119,14 @@ func run(ctx context.Context, o options) (line string, err error) {
 	if err != nil {
 		return "", err
 	}
-	cluster, err := startCluster(ctx, o, dir, ports)
+
+	links, err := startDelay(ports, o.roundTrip)
+	if err != nil {
+		return "", err
+	}
+	defer links.close()
+
+	cluster, err := startCluster(ctx, o, dir, ports, links)
 	if err != nil {
 		return "", err
 	}
@@ -138,7 +151,7 @@ func run(ctx context.Context, o options) (line string, err error) {
 	}
 	faults := durability.NewFaults()
 	s := &soak{
-		options: o, cluster: cluster, user: user, faults: faults, rng: rand.New(rand.NewPCG(uint64(o.seed), 0)),
+		options: o, cluster: cluster, links: links, user: user, faults: faults, rng: rand.New(rand.NewPCG(uint64(o.seed), 0)),
 		ledger: durability.NewLedger(uint32(o.seed), faults), began: time.Now(), resumes: map[string][]time.Duration{},
 	}
 	s.transactions = txnload.Start(transactions, faults)
@@ -168,9 +181,12 @@ func (s *soak) startQueue(ctx context.Context) (err error) {
 }
 
 // startCluster starts three brokers.
-func startCluster(ctx context.Context, o options, dir string, ports []localcluster.Ports) (*localcluster.Cluster, error) {
+func startCluster(ctx context.Context, o options, dir string, ports []localcluster.Ports, links *delay) (*localcluster.Cluster, error) {
 	args := append([]string{"-c", fmt.Sprintf("%s=%d", queueload.MinLockKey, queueLock.Milliseconds())}, txnload.BrokerArgs...)
-	c, err := localcluster.New(localcluster.Config{Binary: o.binary, Dir: dir, Ports: ports, Secure: o.secure, Args: append(args, archiveArgs(dir)...)})
+	config := localcluster.Config{Binary: o.binary, Dir: dir, Ports: ports, Secure: o.secure, Args: append(args, archiveArgs(dir)...)}
+	links.route(&config)
+
+	c, err := localcluster.New(config)
 	if err != nil {
 		return nil, err
 	}
@@ -205,6 +221,8 @@ func createTopics(ctx context.Context, c *localcluster.Cluster, transactions txn
 type soak struct {
 	options
 	cluster      *localcluster.Cluster
+	links        *delay
+	pipelined    *pipelining.Counter
 	user         localcluster.Login // of the loads
 	faults       *durability.Faults
 	ledger       *durability.Ledger
@@ -240,6 +258,10 @@ func (s *soak) play(ctx context.Context) (line string, err error) {
 	if s.crowd, err = s.load.Crowd(group, producers); err != nil {
 		return "", err
 	}
+
+	s.pipelined = pipelining.Watch(s.cluster)
+	defer s.pipelined.Close()
+
 	watching := make(chan struct{})
 	go func() {
 		defer close(watching)
@@ -260,6 +282,9 @@ func (s *soak) play(ctx context.Context) (line string, err error) {
 	}
 	if s.faults.Err() != nil {
 		return "", errors.New("the records were checked")
+	}
+	if s.roundTrip > 0 && s.pipelined.Total() == 0 {
+		return "", pipelining.ErrNone
 	}
 	return s.summary(counts), nil
 }

@@ -20,11 +20,12 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // TestShortSoak is a small make soak: real processes, a few kills, every check.
 func TestShortSoak(t *testing.T) {
 	o := options{binary: testbinary.Build(t), duration: 5 * time.Second, kills: 2, records: 20_000, limit: 2 * time.Minute, seed: 1, untimed: true}
+	o.roundTrip = 20 * time.Millisecond // so long that a busy machine's responses are timely too
 	line, err := run(t.Context(), o)
 	if err != nil {
 		t.Fatalf("seed %d: %v", o.seed, err)
 	}
-	if !regexp.MustCompile(`^soak: ok seed=\d+ seconds=\d+ kills=\d+ acknowledged=\d+ .*lost=0 duplicated=0 .* transactions=[1-9]\d* accepted=[1-9]`).MatchString(line) {
+	if !regexp.MustCompile(`^soak: ok seed=\d+ seconds=\d+ kills=\d+ acknowledged=\d+ .*lost=0 duplicated=0 .* transactions=[1-9]\d* accepted=[1-9]\d* pipelined=[1-9]`).MatchString(line) {
 		t.Errorf("last line: %s", line)
 	}
 }
@@ -43,7 +44,7 @@ func TestSoakGivesUp(t *testing.T) {
 func TestMinimums(t *testing.T) {
 	var o options
 	o.define(flag.NewFlagSet("", flag.ContinueOnError))
-	if o.duration < 10*time.Minute || o.kills < 100 || o.records < 10_000_000 {
+	if o.duration < 10*time.Minute || o.kills < 100 || o.records < 10_000_000 || o.roundTrip == 0 {
 		t.Errorf("make soak demands %+v", o)
 	}
 	for _, test := range []struct {
