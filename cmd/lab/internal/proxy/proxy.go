@@ -188,7 +188,7 @@ func (p *Proxy) copy(to, from net.Conn) {
 				timeutil.Sleep(p.context, wait)
 			}
 			if _, err := to.Write(parcel.bytes); err != nil {
-				from.Close()
+				// The other direction finds the connection broken too, and ends this one.
 				for range cable {
 				}
 				return
