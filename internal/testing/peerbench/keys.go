@@ -6,15 +6,16 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/millrace/millrace/internal/ops"
-	"github.com/millrace/millrace/internal/ops/keyed"
+	"github.com/millrace/millrace/client"
 )
 
 // keysOfClient is how many keys each client writes in turn.
 const keysOfClient = 100
+
+// keyOf returns the key of client n's request i.
+func keyOf(n, i int) string { return fmt.Sprintf("%d-%d", n, i%keysOfClient) }
 
 // A store is one connection to a keyed topic, or to a bucket of JetStream. Revision 0 means absent.
 type store struct {
@@ -23,20 +24,33 @@ type store struct {
 	close  func()
 }
 
+// openStore uses the SDK, as JetStream's side uses its own.
 func (t kafkaTarget) openStore(ctx context.Context) (store, error) {
-	cl, err := kgo.NewClient(t.opts()...)
-	topic := keyed.NewTopic(ops.KgoTransport(cl), t.Topic)
-	reader := keyed.Reader{Topic: topic, Stale: t.Mode == stale}
-	return store{func(key string, value []byte, revision uint64) (uint64, error) {
-		version, err := topic.Append(ctx, int64(revision)-1, &kgo.Record{Key: []byte(key), Value: value})
-		return uint64(version + 1), err
-	}, func(key string) error {
-		r, err := reader.Get(ctx, []byte(key))
-		if r == nil && err == nil {
-			err = fmt.Errorf("key %s is absent", key)
-		}
-		return err
-	}, cl.Close}, err
+	c, err := client.Open(ctx, t.Addrs)
+	if err != nil {
+		return store{}, err
+	}
+
+	topic := client.NewTopic(c, t.Topic, client.Bytes(), nil)
+	read := topic.Get
+	if t.Mode == stale {
+		read = topic.GetStale
+	}
+
+	return store{
+		update: func(key string, value []byte, revision uint64) (uint64, error) {
+			version, err := topic.Append(ctx, key, int64(revision)-1, value)
+			return uint64(version + 1), err
+		},
+		get: func(key string) error {
+			_, version, err := read(ctx, key)
+			if err == nil && version == client.NoVersion {
+				return fmt.Errorf("key %s is absent", key)
+			}
+			return err
+		},
+		close: func() { c.Close() },
+	}, nil
 }
 
 func (t natsTarget) openStore(ctx context.Context) (store, error) {
@@ -67,14 +81,27 @@ func useKeys(ctx context.Context, s step, lat *latencies) (start time.Time, err 
 		}
 		defer stores[i].close()
 	}
-	evs := events(corpusBytes/s.Size, s.Size, 1)
+
+	var evs [][]byte
+	if s.Mode == update {
+		// Making these takes as much processor time as thousands of reads.
+		evs = events(corpusBytes/s.Size, s.Size, 1)
+	} else {
+		// The SDK connects to the leader at its first read, while JetStream's client is connected by now.
+		for n, store := range stores {
+			if err := store.get(keyOf(n, 0)); err != nil {
+				return start, err
+			}
+		}
+	}
+
 	start = time.Now()
 	var clients errgroup.Group
 	for n, store := range stores {
 		clients.Go(func() (err error) {
 			revisions := map[string]uint64{}
 			for i := 0; i < int(s.Records)/s.Producers && err == nil; i++ {
-				key, began := fmt.Sprintf("%d-%d", n, i%keysOfClient), time.Now()
+				key, began := keyOf(n, i), time.Now()
 				if s.Mode == update {
 					revisions[key], err = store.update(key, evs[i%len(evs)], revisions[key])
 				} else {
