@@ -137,7 +137,8 @@ func isNormalEnd(err error) bool {
 // readLoop is the reader goroutine.
 func (c *conn) readLoop() (err error) {
 	defer c.recover(&err)
-	reader := bufio.NewReaderSize(c.stream, readBuffer)
+	timed := &timedReader{stream: c.stream}
+	reader := bufio.NewReaderSize(timed, readBuffer)
 	var ordered chan struct{} // call.done of the last request that later ones must not overtake
 	idle, err := c.logIn(reader)
 	if err != nil {
@@ -160,6 +161,7 @@ func (c *conn) readLoop() (err error) {
 			}
 			ordered = nil
 		}
+		next.request.Arrived = timed.lastRead
 		next.request.Alone = c.inFlight.Load() == 1
 		next.pending = c.handler.Begin(c.ctx, &next.request)
 		if !c.hasWriter {

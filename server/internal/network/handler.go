@@ -122,6 +122,9 @@ type Request struct {
 	Size int
 	// Received is when the request had been read and decoded.
 	Received time.Time
+	// Arrived is when the last bytes of the request had been read from the socket, or zero if that
+	// is unknown. Requests that came in one read have the same, however long each waits for its turn.
+	Arrived time.Time
 	// Alone says that all earlier requests of the connection have had their responses, so that
 	// Respond follows Begin at once.
 	Alone bool

@@ -41,6 +41,19 @@ const (
 // errSlowRequest reports a request of which a piece did not arrive within frameTimeout.
 var errSlowRequest = errors.New("the client began a request and did not send the rest in time")
 
+// timedReader notes when bytes last came from a stream.
+type timedReader struct {
+	stream   io.Reader
+	lastRead time.Time // from after the read, so that all bytes so far were sent before it
+}
+
+// Read implements [io.Reader].
+func (r *timedReader) Read(p []byte) (int, error) {
+	n, err := r.stream.Read(p)
+	r.lastRead = time.Now()
+	return n, err
+}
+
 // readCall reads and decodes one request. idle bounds the wait for its length; 0 means no bound.
 func (c *conn) readCall(reader *bufio.Reader, idle time.Duration) (*call, error) {
 	buffered := reader.Buffered() > 0

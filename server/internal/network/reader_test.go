@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,6 +68,34 @@ func TestWaitingRequestKeepsNoGuess(t *testing.T) {
 		l.connect(t).send(&kmsg.FetchRequest{Version: 12, Rack: string(make([]byte, readBuffer))})
 		if synctest.Wait(); l.config.Memory.InUse() > 0 {
 			t.Errorf("a small request holds %d bytes", l.config.Memory.InUse())
+		}
+	})
+}
+
+// Requests that came together keep that time while they wait for their turn, and the next has its own.
+func TestArrivedIsTheTimeOfTheRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const together = freeCalls + 2
+		arrivals := make(chan time.Time, together+1)
+		handler := &fakeHandler{respond: slowHandler.respond, begin: func(r *Request) { arrivals <- r.Arrived }}
+		c := newPipedListener(t, Config{Handler: handler}).connect(t)
+
+		elapse(time.Second) // while the reader waits in Read
+		sent := time.Now()
+		c.send(slices.Repeat([]kmsg.Request{&kmsg.HeartbeatRequest{}}, together)...)
+		for i := range together {
+			c.receive()
+			arrived := <-arrivals
+			if !arrived.Equal(sent) {
+				t.Errorf("request %d arrived at %v, want %v", i, arrived, sent)
+			}
+		}
+
+		sent = time.Now()
+		c.ping()
+		arrived := <-arrivals
+		if !arrived.Equal(sent) {
+			t.Errorf("the later request arrived at %v, want %v", arrived, sent)
 		}
 	})
 }
