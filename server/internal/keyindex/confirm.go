@@ -29,12 +29,39 @@ func (c confirmation) servesStaleRead(term segment.Term, now time.Time) bool {
 	return max(monotonicAge, wallAge) < tags.MaxStaleness
 }
 
+// servesLinearizableRead reports whether the leader of a term was confirmed after a read had arrived.
+func (c confirmation) servesLinearizableRead(term segment.Term, arrived time.Time) bool {
+	if c.term != term || arrived.IsZero() {
+		return false
+	}
+
+	// Equal times do not say which came first.
+	return c.asked.After(arrived)
+}
+
+// Consistency says which writes a read must see: all that were acknowledged before it arrived, unless it is stale.
+type Consistency struct {
+	// Stale allows it to miss the writes of the last tags.MaxStaleness.
+	Stale bool
+	// Arrived is a time at which the broker had the request, or zero if none is known.
+	Arrived time.Time
+}
+
+// serves reports whether the leader of a term may respond to a read without asking again.
+func (c confirmation) serves(read Consistency, term segment.Term, now time.Time) bool {
+	if read.Stale {
+		return c.servesStaleRead(term, now)
+	}
+	return c.servesLinearizableRead(term, read.Arrived)
+}
+
 // Confirm returns nil if what was read before the call may be sent. For a linearizable read a majority
-// must confirm the leadership now. For a stale one it is enough that it has within tags.MaxStaleness.
-func (l Leader) Confirm(ctx context.Context, stale bool) *apierror.Error {
+// must confirm the leadership after the read has arrived. For a stale one it is enough that it has
+// within tags.MaxStaleness.
+func (l Leader) Confirm(ctx context.Context, read Consistency) *apierror.Error {
 	now := time.Now()
 	last := l.confirmed.Load()
-	if stale && last != nil && last.servesStaleRead(l.Term, now) {
+	if last != nil && last.serves(read, l.Term, now) {
 		return nil
 	}
 
@@ -42,7 +69,7 @@ func (l Leader) Confirm(ctx context.Context, stale bool) *apierror.Error {
 		return failure
 	}
 
-	// This may replace a later one of a concurrent call, which only makes a stale read ask sooner.
+	// This may replace a later one of a concurrent call, which only makes a read ask sooner.
 	l.confirmed.Store(&confirmation{term: l.Term, asked: now})
 	return nil
 }

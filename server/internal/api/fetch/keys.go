@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,13 +33,13 @@ func (h *Handler) readKey(ctx context.Context, r *network.Request, client Client
 	want := &fetchPartition{ref: routing.TopicRef{Name: t.Topic, ID: t.TopicID}, number: t.Partitions[0].Partition, offset: segment.Offset(t.Partitions[0].FetchOffset)}
 	result := &fetchResult{want: want, watermark: -1, stable: -1, start: -1, hint: routing.Hint{Node: -1, Epoch: -1}}
 	memory := h.memory.NewResponseClaim(&client.Account)
-	found, failure := h.lookUp(ctx, client, query, result, &memory)
+	found, failure := h.lookUp(ctx, client, query, r.Arrived, result, &memory)
 	for failure == errNoMemory { // it holds no records while it waits
 		need := memory.Needed()
 		if memory.Release(); memory.ReservePaced(ctx, need) != nil {
 			return nil, failure
 		}
-		found, failure = h.lookUp(ctx, client, query, result, &memory)
+		found, failure = h.lookUp(ctx, client, query, r.Arrived, result, &memory)
 	}
 	if failure != nil {
 		result.code, found = failure.Code, tags.KeyResponse{Message: failure.Message}
@@ -54,7 +55,7 @@ func (h *Handler) readKey(ctx context.Context, r *network.Request, client Client
 var errNoMemory = apierror.New(kerr.RequestTimedOut, "no memory for the records of a key")
 
 // lookUp puts the records into result, if a majority has confirmed that this broker leads.
-func (h *Handler) lookUp(ctx context.Context, client Client, query tags.KeyRequest, result *fetchResult, memory *admission.ResponseClaim) (found tags.KeyResponse, _ *apierror.Error) {
+func (h *Handler) lookUp(ctx context.Context, client Client, query tags.KeyRequest, arrived time.Time, result *fetchResult, memory *admission.ResponseClaim) (found tags.KeyResponse, _ *apierror.Error) {
 	topic, failure := h.keyedTopic(client, query, result.want)
 	if failure != nil {
 		return found, failure
@@ -75,7 +76,8 @@ func (h *Handler) lookUp(ctx context.Context, client Client, query tags.KeyReque
 		return found, errNoMemory
 	}
 
-	if failure := leader.Confirm(ctx, query.Stale); failure != nil {
+	wanted := keyindex.Consistency{Stale: query.Stale, Arrived: arrived}
+	if failure := leader.Confirm(ctx, wanted); failure != nil {
 		return found, failure
 	}
 
