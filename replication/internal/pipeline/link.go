@@ -34,6 +34,8 @@ const (
 	requestOverhead = 4 << 10
 	// minGrowth is the least that a timely response adds to a link's limit.
 	minGrowth = 4 * requestOverhead
+	// untriedLimit is how far the limit grows however little is in flight.
+	untriedLimit = 256 << 10
 
 	// unsupportedTime is how long a broker of an earlier release is sent no pipelined request. It may
 	// have been upgraded by then.
@@ -171,8 +173,16 @@ func (l *Link) NoteResponse(bytes int64, sentAt, now time.Time) {
 		return
 	}
 
+	// The response shows only that the link carries what is in flight. Small writes would otherwise
+	// raise the limit of a narrow link to the largest, and a burst would then fill it for seconds.
+	tried := l.inFlight + bytes + requestOverhead
+	ceiling := min(max(2*tried, untriedLimit), l.maxBytes)
+	if l.limit >= ceiling {
+		return
+	}
+
 	growth := max(bytes+requestOverhead, minGrowth)
-	l.limit = min(l.limit+growth, l.maxBytes)
+	l.limit = min(l.limit+growth, ceiling)
 }
 
 // NoteFailure counts a pipelined request that has failed like a late one.

@@ -76,6 +76,36 @@ func TestLimitOfALinkFollowsItsResponses(t *testing.T) {
 	}
 }
 
+func TestLimitGrowsOnlyToTwiceWhatIsInFlight(t *testing.T) {
+	link := NewLinks(1 << 30).To(2)
+	link.NotePing(10*time.Millisecond, start)
+
+	for range 10_000 {
+		link.NoteResponse(100, start, start)
+	}
+	if got := link.Stats(start).Limit; got != untriedLimit {
+		t.Errorf("after small writes the limit is %d", got)
+	}
+
+	const request = 1<<20 - requestOverhead
+	for range 5 {
+		link.NoteResponse(request, start, start)
+	}
+	if got := room(link); got != 2 {
+		t.Errorf("after requests of 1 MiB, one at a time, there is room for %d MiB", got)
+	}
+
+	link.Reserve(request)
+	for range 5 {
+		link.NoteResponse(request, start, start)
+	}
+	link.Release(request)
+	link.NoteResponse(100, start, start)
+	if got := room(link); got != 4 {
+		t.Errorf("after two at a time there is room for %d MiB", got)
+	}
+}
+
 func TestLinkTakesAQuarterOfASmallBrokersMemoryForAPeer(t *testing.T) {
 	link := NewLinks(16 << 20).To(2)
 	link.NoteResponse(MaxLinkBytes, start, start)
