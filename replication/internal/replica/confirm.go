@@ -11,7 +11,8 @@ import (
 // caller must have read the response from this replica after the client's request arrived and
 // before this call. Confirm waits, until ctx ends, for a majority of the group to accept a
 // heartbeat sent after the call. Otherwise it returns ErrNotLeader, and the client must retry.
-// Concurrent calls share heartbeats.
+// Concurrent calls share heartbeats. A success also covers later reads of committed records, for
+// requests that had arrived before the call (docs/internals/keyed.md).
 //
 // The package comment explains why a lease would not work.
 func (p *Replica) Confirm(ctx context.Context, term segment.Term) error {
