@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/workers"
 	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/internal/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
@@ -43,6 +44,8 @@ type Config struct {
 	TLS *rpctls.Guard
 	// Links is for the broker's own use. It is told the round trips of pings. May be nil.
 	Links *pipeline.Links
+	// Workers is for the broker's own use. It runs the handlers. May be nil.
+	Workers *workers.Pool
 }
 
 // Limits and defaults of a mux.
@@ -206,11 +209,7 @@ func (m *Mux) spawnLocked(f func()) bool {
 	if m.closed {
 		return false
 	}
-	m.wg.Add(1)
-	go func() {
-		defer m.wg.Done()
-		f()
-	}()
+	m.config.Workers.GoIn(&m.wg, f)
 	return true
 }
 

@@ -70,6 +70,7 @@ func (h *Host) closeParts() error {
 	if h.logs != nil {
 		errs = append(errs, h.logs.Close())
 	}
+	h.pool.Close()
 	return errors.Join(errs...)
 }
 

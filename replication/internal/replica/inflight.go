@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/internal/workers"
 )
 
 // maxInflight is how many unresolved proposals raft may hold before the next one waits.
@@ -19,6 +21,7 @@ type inflightProposal struct {
 // and runs only while there are any, so an idle partition costs neither a stack nor a buffer.
 type inflightProposals struct {
 	complete func(inflightProposal) // waits for the future and resolves the proposal
+	workers  *workers.Pool
 
 	mu       sync.Mutex
 	queued   []inflightProposal
@@ -71,7 +74,7 @@ func (u *inflightProposals) add(p inflightProposal) {
 	u.queued, u.applying = append(u.queued, p), nil
 	if u.idle == nil {
 		u.idle = make(chan struct{})
-		go u.run()
+		u.workers.Go(u.run)
 	}
 }
 
