@@ -25,6 +25,9 @@ const (
 	// busyRounds in a row, each within busyGap of the last, make a partition busy.
 	busyRounds = 16
 	busyGap    = time.Second
+	// A round within burstGap of the last counts burstWeight times, since a deferral would gather several.
+	burstGap    = maxDeferral / 4
+	burstWeight = 4
 )
 
 // followerNeed says whether a leader expects its commits to depend on a follower.
@@ -94,10 +97,7 @@ func (g *GroupTransport) beginRound(p *replica, args *raft.AppendEntriesRequest)
 	}
 
 	if last, _ := lastEntry(args); last > d.last {
-		d.streak++
-		if now.Sub(d.lastAt) > busyGap {
-			d.streak = 0
-		}
+		d.streak = nextStreak(d.streak, now.Sub(d.lastAt))
 		d.last, d.lastAt = last, now
 	}
 
@@ -109,6 +109,18 @@ func (g *GroupTransport) beginRound(p *replica, args *raft.AppendEntriesRequest)
 	}
 	if d.resume != nil {
 		g.watchLocked(p)
+	}
+}
+
+// nextStreak returns a partition's count toward busyRounds after a round that began gap after the last.
+func nextStreak(streak int, gap time.Duration) int {
+	switch {
+	case gap > busyGap:
+		return 0
+	case gap > burstGap:
+		return streak + 1
+	default:
+		return streak + burstWeight
 	}
 }
 
