@@ -25,8 +25,9 @@ const (
 	// busyRounds in a row, each within busyGap of the last, make a partition busy.
 	busyRounds = 16
 	busyGap    = time.Second
-	// A round within burstGap of the last counts burstWeight times, since a deferral would gather several.
-	burstGap    = maxDeferral / 4
+	// A round within burstGap of the last counts burstWeight times on a link that pipelines, where
+	// nothing else gathers the entries of a burst.
+	burstGap    = 60 * time.Millisecond
 	burstWeight = 4
 )
 
@@ -97,7 +98,7 @@ func (g *GroupTransport) beginRound(p *replica, args *raft.AppendEntriesRequest)
 	}
 
 	if last, _ := lastEntry(args); last > d.last {
-		d.streak = nextStreak(d.streak, now.Sub(d.lastAt))
+		d.streak = nextStreak(d.streak, now.Sub(d.lastAt), p.link.Pipelines(now))
 		d.last, d.lastAt = last, now
 	}
 
@@ -113,14 +114,14 @@ func (g *GroupTransport) beginRound(p *replica, args *raft.AppendEntriesRequest)
 }
 
 // nextStreak returns a partition's count toward busyRounds after a round that began gap after the last.
-func nextStreak(streak int, gap time.Duration) int {
+func nextStreak(streak int, gap time.Duration, pipelines bool) int {
 	switch {
 	case gap > busyGap:
 		return 0
-	case gap > burstGap:
-		return streak + 1
-	default:
+	case gap <= burstGap && pipelines:
 		return streak + burstWeight
+	default:
+		return streak + 1
 	}
 }
 

@@ -34,6 +34,33 @@ func TestFollowerIsNotDeferredWhileItsResponsesAreOnTheirWay(t *testing.T) {
 	})
 }
 
+func TestShortBurstDefersADistantFollower(t *testing.T) {
+	const near, far = 10 * time.Millisecond, 12 * time.Millisecond
+
+	for _, row := range []struct {
+		gap      time.Duration
+		writes   int
+		deferred bool
+	}{
+		{gap: 20 * time.Millisecond, writes: 5, deferred: false},
+		{gap: 20 * time.Millisecond, writes: 6, deferred: true},
+		{gap: 100 * time.Millisecond, writes: 6, deferred: false},
+	} {
+		withDistantGroup(t, near, far, func(t *testing.T, g *distantGroup) {
+			wait(2 * busyGap)
+			g.write(row.writes, small, row.gap)
+			wait(2 * far)
+
+			// A follower that was deferred after the last but one write lacks the last.
+			deferred := g.members[2].log.last() < g.members[0].log.last()
+			if deferred != row.deferred {
+				t.Errorf("after %d writes, %v apart, node 3 is deferred: %v", row.writes, row.gap, deferred)
+			}
+			g.converge()
+		})
+	}
+}
+
 func TestPipelinedRequestsNeedAnAdmittedLeader(t *testing.T) {
 	refusals := map[string]func(ctx context.Context, until time.Time) error{
 		"held": func(ctx context.Context, until time.Time) error {

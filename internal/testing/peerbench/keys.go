@@ -101,7 +101,8 @@ func useKeys(ctx context.Context, s step, lat *latencies) (start time.Time, err 
 		clients.Go(func() (err error) {
 			revisions := map[string]uint64{}
 			for i := 0; i < int(s.Records)/s.Producers && err == nil; i++ {
-				key, began := keyOf(n, i), time.Now()
+				key := keyOf(n, i)
+				began := time.Now()
 				if s.Mode == update {
 					revisions[key], err = store.update(key, evs[i%len(evs)], revisions[key])
 				} else {
