@@ -45,9 +45,11 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, a
 func (g *GroupTransport) replicate(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	g.beginRound(p, args)
 
+	requested := len(args.Entries)
 	accepted, pipelined := g.respondFromWindow(ctx, p, args, resp)
 	if pipelined {
-		g.endRound(ctx, p, args, roundOutcome{accepted: true, bytes: accepted.Bytes, took: accepted.Took})
+		outcome := roundOutcome{accepted: true, bytes: accepted.Bytes, took: accepted.Took, partial: len(args.Entries) < requested}
+		g.endRound(ctx, p, args, outcome)
 		return nil
 	}
 

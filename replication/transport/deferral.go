@@ -144,6 +144,9 @@ type roundOutcome struct {
 	accepted bool
 	bytes    int64
 	took     time.Duration
+	// partial says that the response covers only the first entries of the request. Raft's next one then
+	// has just the rest, and none that were stored meanwhile.
+	partial bool
 }
 
 // endRound follows beginRound, and returns when raft may see the outcome.
@@ -201,6 +204,8 @@ func (g *GroupTransport) needAfterLocked(p *replica, last uint64, outcome roundO
 	case outcome.took < d.roundTrip/2: // it may well respond first next time, and then the other is deferred
 		return followerNeeded
 	case p.progress.window.GoesBeyond(last): // commits may need the responses that are on their way
+		return followerSpare
+	case outcome.partial: // newer entries would wait for this deferral, and then for the next
 		return followerSpare
 	default:
 		return followerDeferred

@@ -61,6 +61,33 @@ func TestShortBurstDefersADistantFollower(t *testing.T) {
 	}
 }
 
+func TestDistantFollowerLagsByOneDeferralAtMost(t *testing.T) {
+	const (
+		far    = zoneTrip + writeGap
+		maxLag = maxDeferral + 3*far
+	)
+
+	for gap := 3 * time.Millisecond; gap < 12*time.Millisecond; gap += time.Millisecond {
+		withDistantGroup(t, zoneTrip, far, func(t *testing.T, g *distantGroup) {
+			var work sync.WaitGroup
+			work.Go(func() { g.write(int(time.Second/gap), small, gap) })
+
+			for range 20 {
+				wait(20 * time.Millisecond)
+				stored := g.members[0].log.last()
+				work.Go(func() {
+					wait(maxLag)
+					held := min(g.members[1].log.last(), g.members[2].log.last())
+					if held < stored {
+						t.Errorf("with writes %v apart, a follower has entry %d of %d after %v", gap, held, stored, maxLag)
+					}
+				})
+			}
+			work.Wait()
+		})
+	}
+}
+
 func TestPipelinedRequestsNeedAnAdmittedLeader(t *testing.T) {
 	refusals := map[string]func(ctx context.Context, until time.Time) error{
 		"held": func(ctx context.Context, until time.Time) error {
