@@ -7,6 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// maxFlusherStop bounds the wait for a flusher's end, on which only the size of batches depends.
+const maxFlusherStop = time.Second
+
 // flusher keeps a franz-go client from lingering. That has no switch for it, but sends records at
 // once while a call of its Flush runs.
 type flusher struct {
@@ -48,7 +51,11 @@ func (f *flusher) repeat() {
 // otherwise be sent one by one.
 func (f *flusher) stop() {
 	f.cancel()
-	<-f.stopped
+
+	select {
+	case <-f.stopped:
+	case <-time.After(maxFlusherStop): // a hook or logger of the program's holds it up, and may be the caller
+	}
 }
 
 // stopLinger makes the main client send without lingering until resume is called.

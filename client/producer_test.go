@@ -209,7 +209,10 @@ func TestProduceAsyncLingers(t *testing.T) {
 }
 
 // slowFlushes counts the calls of franz-go's Flush that are running, and delays their end.
-type slowFlushes struct{ running atomic.Int32 }
+type slowFlushes struct {
+	running atomic.Int32
+	delay   func()
+}
 
 func (*slowFlushes) Level() kgo.LogLevel { return kgo.LogLevelDebug }
 
@@ -218,7 +221,7 @@ func (f *slowFlushes) Log(_ kgo.LogLevel, message string, _ ...any) {
 	case "flushing":
 		f.running.Add(1)
 	case "flushed":
-		time.Sleep(20 * time.Millisecond) // as on a busy machine
+		f.delay()
 		f.running.Add(-1)
 	}
 }
@@ -226,7 +229,7 @@ func (f *slowFlushes) Log(_ kgo.LogLevel, message string, _ ...any) {
 // Records do not linger while franz-go flushes.
 func TestNoFlushOutlastsItsCall(t *testing.T) {
 	t.Parallel()
-	flushes := &slowFlushes{}
+	flushes := &slowFlushes{delay: func() { time.Sleep(20 * time.Millisecond) }} // as on a busy machine
 	c := open(t, client.WithLinger(time.Minute), client.WithKgo(kgo.WithLogger(flushes)))
 	topic := newTopic(t, c, 1)
 	mustProduceAll(t, c, topic, []byte("the first one waits for the topic's limit"))
@@ -236,6 +239,20 @@ func TestNoFlushOutlastsItsCall(t *testing.T) {
 		if n := flushes.running.Load(); n != 0 {
 			t.Fatalf("%d flushes run after Produce has returned", n)
 		}
+	}
+}
+
+func TestLoggerThatHangsInAFlushDoesNotHoldUpProduce(t *testing.T) {
+	t.Parallel()
+	returned := make(chan struct{})
+	defer close(returned)
+	flushes := &slowFlushes{delay: func() { <-returned }}
+	c := open(t, client.WithKgo(kgo.WithLogger(flushes)))
+
+	mustProduceAll(t, c, newTopic(t, c, 1), smallValues(2)...)
+
+	if flushes.running.Load() == 0 {
+		t.Error("no flush hangs")
 	}
 }
 
