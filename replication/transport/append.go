@@ -46,17 +46,24 @@ func (g *GroupTransport) replicate(ctx context.Context, p *replica, args *raft.A
 	g.beginRound(p, args)
 
 	requested := len(args.Entries)
+	outcome, err := g.runRound(ctx, p, args, resp)
+
+	// Raft puts no more entries into a request than a pipelined one has.
+	outcome.partial = len(args.Entries) < requested || requested >= maxPipelinedEntries
+	g.endRound(ctx, p, args, outcome)
+	return err
+}
+
+// runRound gets the follower's response to raft's request, from the window or by sending it.
+func (g *GroupTransport) runRound(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (roundOutcome, error) {
 	accepted, pipelined := g.respondFromWindow(ctx, p, args, resp)
 	if pipelined {
-		outcome := roundOutcome{accepted: true, bytes: accepted.Bytes, took: accepted.Took, partial: len(args.Entries) < requested}
-		g.endRound(ctx, p, args, outcome)
-		return nil
+		return roundOutcome{accepted: true, bytes: accepted.Bytes, took: accepted.Took}, nil
 	}
 
 	begun := time.Now()
 	err := g.appendWithRetries(ctx, p, args, resp)
-	g.endRound(ctx, p, args, roundOutcome{accepted: err == nil && resp.Success, bytes: p.sentBytes.Load(), took: time.Since(begun)})
-	return err
+	return roundOutcome{accepted: err == nil && resp.Success, bytes: p.sentBytes.Load(), took: time.Since(begun)}, err
 }
 
 // appendWithRetries sends a request until the follower responds, or raft has to see an error.

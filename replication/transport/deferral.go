@@ -38,7 +38,7 @@ const (
 	// followerNeeded: it is sent entries as soon as possible.
 	followerNeeded followerNeed = iota
 	// followerSpare: its last response came too late to count, so it gets no pipelined requests. It is
-	// between two deferrals, or will be deferred once its window is empty.
+	// between two deferrals, or will be deferred after a whole round that leaves its window empty.
 	followerSpare
 	// followerDeferred: its last response is kept from raft.
 	followerDeferred
@@ -144,8 +144,8 @@ type roundOutcome struct {
 	accepted bool
 	bytes    int64
 	took     time.Duration
-	// partial says that the response covers only the first entries of the request. Raft's next one then
-	// has just the rest, and none that were stored meanwhile.
+	// partial says that the response may cover only the first of the entries that raft set out to send.
+	// Its next request then has just the rest, and none that were stored meanwhile.
 	partial bool
 }
 
@@ -199,7 +199,11 @@ func (g *GroupTransport) needAfterLocked(p *replica, last uint64, outcome roundO
 	case !g.spareLocked(p, last):
 		d.roundTrip += (min(outcome.took, maxDeferral) - d.roundTrip) / 4
 		return followerNeeded
-	case d.streak < busyRounds, p.expedited(), outcome.bytes >= 2*fullRoundBytes, d.last-last >= fullRoundEntries:
+	case d.streak < busyRounds: // a deferral would gather nothing
+		return followerNeeded
+	case p.expedited(): // its readers wait
+		return followerNeeded
+	case outcome.bytes >= 2*fullRoundBytes, d.last-last >= fullRoundEntries: // its rounds are large already
 		return followerNeeded
 	case outcome.took < d.roundTrip/2: // it may well respond first next time, and then the other is deferred
 		return followerNeeded

@@ -44,7 +44,7 @@ type Config struct {
 	TLS *rpctls.Guard
 	// Links is for the broker's own use. It is told the round trips of pings. May be nil.
 	Links *pipeline.Links
-	// Workers is for the broker's own use. It runs the handlers. May be nil.
+	// Workers is for the broker's own use. It runs the handlers and all other goroutines. May be nil.
 	Workers *workers.Pool
 }
 

@@ -175,6 +175,7 @@ func (l *Link) NoteResponse(bytes int64, sentAt, now time.Time) {
 
 	// The response shows only that the link carries what is in flight. Small writes would otherwise
 	// raise the limit of a narrow link to the largest, and a burst would then fill it for seconds.
+	// A pipelined request is still in flight, and so counts twice. That leaves room for a larger one.
 	tried := l.inFlight + bytes + requestOverhead
 	ceiling := min(max(2*tried, untriedLimit), l.maxBytes)
 	if l.limit >= ceiling {
