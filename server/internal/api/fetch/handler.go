@@ -105,9 +105,16 @@ func (h *Handler) Handle(ctx context.Context, r *network.Request, client Client)
 	f.incremental, f.watcher = session.incremental, session.watcher
 	f.throttled, f.quotaBytes = usage.Exceeded(quota.FetchedBytes), usage.FetchLimit()
 	f.memory = h.memory.NewResponseClaim(&client.Account)
+
+	var encoded *network.Response
+	defer func() {
+		if encoded == nil { // after an error or a panic; else the response releases both
+			f.close()
+			session.done()
+		}
+	}()
+
 	if err := f.gather(ctx); err != nil {
-		f.close()
-		session.done()
 		return nil, err
 	}
 	left := func() time.Duration {
@@ -127,5 +134,6 @@ func (h *Handler) Handle(ctx context.Context, r *network.Request, client Client)
 	usage.Charge(quota.FetchedBytes, float64(f.storedBytes()))
 	response := f.response(session)
 	response.throttle = usage.ThrottleMillis()
-	return encodeFetch(r.Header, response), nil
+	encoded = encodeFetch(r.Header, response)
+	return encoded, nil
 }

@@ -85,11 +85,12 @@ func (f *request) await(ctx context.Context, wait time.Duration) error {
 
 	for {
 		f.watcher.subscribe(f.results, f.loading)
-		expired, dropped := false, f.memory.Held() > 0
+		dropped := f.memory.Held() > 0
 		if dropped { // less than min_bytes, but too much memory to hold during a long poll
 			f.release()
 		}
 
+		expired := false
 		select {
 		case <-f.watcher.changed:
 			runtime.Gosched() // partitions that shared a sync commit together, and can share the response

@@ -39,11 +39,17 @@ func (c *sessionCache) keepWatcherLocked(id int32, w *watcher, partitions int) {
 		s.expiry.Reset(watcherIdle)
 		return
 	}
-	s.expiry = time.AfterFunc(watcherIdle, func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.dropWatcherLocked(s)
-	})
+	s.expiry = time.AfterFunc(watcherIdle, func() { c.expireWatcher(s) })
+}
+
+// expireWatcher closes the watcher of an idle session. That takes the lock of each of its logs, for
+// which other fetches need not wait.
+func (c *sessionCache) expireWatcher(s *storedSession) {
+	c.mu.Lock()
+	w := c.takeWatcherLocked(s)
+	c.mu.Unlock()
+
+	w.close()
 }
 
 // dropWatcherLocked closes the watcher that a session keeps, if any. Its next fetch reads every

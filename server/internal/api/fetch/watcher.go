@@ -35,8 +35,8 @@ func (w *watcher) start(router *routing.Router) {
 	}
 }
 
-// keepOnly cancels the subscriptions that none of the wanted partitions uses, and gives each of
-// those its slot.
+// keepOnly cancels the subscriptions that none of the wanted partitions uses, and makes room for
+// the slots of those. It marks the wanted slots, and then sweeps the others.
 func (w *watcher) keepOnly(wanted []*fetchPartition) {
 	slots := 0
 	for _, want := range wanted {
@@ -64,7 +64,7 @@ func (w *watcher) keepOnly(wanted []*fetchPartition) {
 // subscribe watches the logs of the results. loading says that one of them waits for the archive.
 func (w *watcher) subscribe(results []fetchResult, loading bool) {
 	if len(w.partitions) == 0 {
-		// The fetch has no session, so each of its partitions has a result.
+		// The fetch is not incremental, so each of its partitions has a result.
 		w.partitions = make([]watchedPartition, len(results))
 	}
 
