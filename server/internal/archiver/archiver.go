@@ -173,38 +173,3 @@ func signal(ch chan<- struct{}) {
 	default:
 	}
 }
-
-// throttle limits a rate of bytes. It charges after the fact, so a transfer of any size can pass.
-type throttle struct {
-	mu    sync.Mutex
-	last  time.Time
-	bytes float64 // what exceeds the rate
-}
-
-// take waits until earlier bytes are within the rate, and reports whether ctx goes on.
-func (t *throttle) take(ctx context.Context, bytes, rate int64) bool {
-	for ctx.Err() == nil && rate < math.MaxInt64 {
-		wait := t.charge(bytes, rate)
-		if wait == 0 {
-			break
-		}
-		await(ctx, nil, wait)
-	}
-	return ctx.Err() == nil
-}
-
-// charge counts the bytes and returns 0, or returns how long earlier bytes still exceed the rate.
-func (t *throttle) charge(bytes, rate int64) (wait time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-
-	excess := t.bytes - time.Since(t.last).Seconds()*float64(rate)
-	if excess > 0 {
-		seconds := excess / float64(rate)
-		return time.Duration(seconds*float64(time.Second)) + 1 // rounded up
-	}
-
-	t.bytes = float64(bytes)
-	t.last = time.Now()
-	return 0
-}

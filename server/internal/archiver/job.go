@@ -251,7 +251,7 @@ func (j *job) readNew(e archive.Partition, buffer *archive.Blocks) (destination,
 		// The chunks must first take the records that are in packs.
 		buffer.Reset(e.ChunkEnd())
 	}
-	if buffer.Len() > 0 && !j.upload.throttle.take(j.upload.reading, int64(buffer.Len()), j.upload.copyRate) {
+	if buffer.Len() > 0 && !j.upload.throttle.take(j.upload.reading, j.topic, int64(buffer.Len()), j.upload.copyRate) {
 		return toNextRound, nil
 	}
 	return to, nil
@@ -342,7 +342,7 @@ func (j *job) read(buffer *archive.Blocks, until int64, size int, rate int64) er
 			return err
 		}
 
-		if !j.upload.throttle.take(j.upload.reading, slice.Length, rate) {
+		if !j.upload.throttle.take(j.upload.reading, j.topic, slice.Length, rate) {
 			return nil
 		}
 		if err := buffer.Append(slice.Bytes, aborted, int64(slice.Next)); err != nil {

@@ -29,7 +29,7 @@ type upload struct {
 	broker     *broker
 	cleaners   *cleanerLimits
 	lastCopies *lastCopies
-	throttle   *throttle
+	throttle   *uploadThrottle
 
 	// These are constant while the jobs run.
 	chunkBytes int

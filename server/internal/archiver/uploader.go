@@ -54,7 +54,7 @@ type uploader struct {
 	cleaners   *cleanerLimits
 	clock      func() (time.Time, bool)
 	lastCopies lastCopies
-	throttle   throttle
+	throttle   uploadThrottle
 	busy       chan struct{}                      // a semaphore of one
 	cancel     atomic.Pointer[context.CancelFunc] // of the latest request
 }
