@@ -61,13 +61,17 @@ const (
 
 // distances returns the round trips of a scenario in a run with that -rtt.
 func (sc scenario) distances(roundTrip time.Duration) distances {
-	switch {
-	case roundTrip == 0, sc.layout == oneRack:
+	if roundTrip == 0 {
 		return distances{}
-	case sc.layout == oneFar:
+	}
+
+	switch sc.layout {
+	case zones:
+		return distances{roundTrip: roundTrip}
+	case oneFar:
 		return distances{roundTrip: roundTrip, far: sc.count()}
 	default:
-		return distances{roundTrip: roundTrip}
+		return distances{}
 	}
 }
 
