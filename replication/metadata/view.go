@@ -78,6 +78,10 @@ func (v *View) Brokers() iter.Seq[*Broker] { return tableValues(v.brokers) }
 func (v *View) BrokerCount() int { return tableSize(v.brokers) }
 
 // Topic returns the topic with this id.
+//
+// Where it is inlined, the compiler cannot see that the id stays on the stack, and allocates it.
+//
+//go:noinline
 func (v *View) Topic(id segment.TopicID) (*Topic, bool) { return tableGet(v.topics, id[:]) }
 
 // TopicNamed returns the topic with this name.
