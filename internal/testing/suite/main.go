@@ -35,6 +35,9 @@ func run(args []string) error {
 		return errUsage
 	}
 	command, flags := args[0], args[1:]
+	if command == "until" { // go test calls this for suite race, in the folder of a package
+		return runUntil(args[1:])
+	}
 
 	packages, err := readPackages(".")
 	if err != nil {

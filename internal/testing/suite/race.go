@@ -53,11 +53,11 @@ func runRace(packages []testPackage, args []string) error {
 	changed, sample := h.choose(packages)
 	fmt.Printf("changed of late: %s\nthis tree's sample: %s\n", strings.Join(changed, " "), strings.Join(sample, " "))
 
-	wrapper, err := filepath.Abs("testdata/scripts/race-exec")
+	wrapper, err := wrapperUntil(deadline)
 	if err != nil {
 		return err
 	}
-	flags := slices.Concat([]string{"-race", "-vet=off", "-parallel=2", "-exec='" + wrapper + "'"}, args[1:])
+	flags := slices.Concat([]string{"-race", "-vet=off", "-parallel=2", "-timeout=" + hangsAfter.String(), "-exec=" + wrapper}, args[1:])
 
 	if err := compileForRace(deadline); err != nil {
 		return err
@@ -71,6 +71,19 @@ func runRace(packages []testPackage, args []string) error {
 		return fmt.Errorf("under the race detector these fail: %s", strings.Join(dirs[failed], " "))
 	}
 	return nil
+}
+
+// wrapperUntil returns the command with which go test is to start each test binary.
+func wrapperUntil(deadline time.Time) (string, error) {
+	suite, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	raceExec, err := filepath.Abs("testdata/scripts/race-exec")
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("'%s' until %s '%s'", suite, deadline.Format(time.RFC3339Nano), raceExec), nil
 }
 
 // compileForRace compiles the broker and the command line, which most packages need. Otherwise each
@@ -124,23 +137,20 @@ func raceAll(dirs, flags []string, deadline time.Time) map[outcome][]string {
 
 // raceOne runs the tests of one package until they end or the deadline has passed.
 func raceOne(dir string, flags []string, deadline time.Time) (outcome, string) {
-	left := time.Until(deadline).Round(time.Second)
-	if left < leastTime {
+	if time.Until(deadline) < leastTime {
 		return outOfTime, ""
 	}
 
-	// The tests end themselves at their time-out, so that they show what has failed by then. That
-	// time-out does not count the compiler, for which there is a later limit.
-	ctx, cancel := context.WithDeadline(context.Background(), deadline.Add(time.Minute))
+	// The wrapper ends the tests at the deadline. This later limit is for the compiler.
+	ctx, cancel := context.WithDeadline(context.Background(), deadline.Add(15*time.Second))
 	defer cancel()
-	timeout := "-timeout=" + min(left, hangsAfter).String()
-	cmd := withDetector(ctx, slices.Concat([]string{"test", timeout}, flags, []string{"./" + dir})...)
+	cmd := withDetector(ctx, slices.Concat([]string{"test"}, flags, []string{"./" + dir})...)
 
 	output, err := cmd.CombinedOutput()
 	if err == nil {
 		return passed, string(output)
 	}
-	pastDeadline := !time.Now().Before(deadline.Add(-time.Second))
+	pastDeadline := !time.Now().Before(deadline)
 	return judgeFailure(string(output), pastDeadline), fmt.Sprintf("%s%s: %v\n", output, dir, err)
 }
 
@@ -150,11 +160,30 @@ func judgeFailure(output string, pastDeadline bool) outcome {
 		return failed
 	}
 
-	output = strings.ReplaceAll(output, "panic: test timed out", "")
 	for _, sign := range []string{"DATA RACE", "--- FAIL", "panic: ", "fatal error: ", "[build failed]"} {
 		if strings.Contains(output, sign) {
 			return failed
 		}
 	}
 	return outOfTime
+}
+
+// runUntil runs the program in args[1], and kills it at the time in args[0]. The flag -timeout would
+// not do: tests can see that deadline, and those of scripts then fail shortly before it.
+func runUntil(args []string) error {
+	if len(args) < 2 {
+		return errUsage
+	}
+	deadline, err := time.Parse(time.RFC3339Nano, args[0])
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+
+	cmd := exec.CommandContext(ctx, args[1], args[2:]...)
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
+	return cmd.Run()
 }

@@ -77,20 +77,34 @@ func repositoryWithCommits(t *testing.T, commits int, apart time.Duration) strin
 }
 
 func TestTheDeadlineHidesNoFailure(t *testing.T) {
-	const timedOut = "panic: test timed out after 40s\n"
+	const killed = "suite: signal: killed\n"
 	for name, c := range map[string]struct {
 		output       string
 		pastDeadline bool
 		want         outcome
 	}{
-		"cut short":               {timedOut, true, outOfTime},
-		"hanging, with time left": {timedOut, false, failed},
-		"a race, then cut short":  {"WARNING: DATA RACE\n" + timedOut, true, failed},
-		"failed, then cut short":  {"--- FAIL: TestStart\n" + timedOut, true, failed},
+		"cut short":               {killed, true, outOfTime},
+		"hanging, with time left": {"panic: test timed out after 30m\n", false, failed},
+		"a race, then cut short":  {"WARNING: DATA RACE\n" + killed, true, failed},
+		"failed, then cut short":  {"--- FAIL: TestStart\n" + killed, true, failed},
 		"a panic at the deadline": {"panic: nil map\n", true, failed},
 	} {
 		if got := judgeFailure(c.output, c.pastDeadline); got != c.want {
 			t.Errorf("%s: got outcome %d, want %d", name, got, c.want)
 		}
+	}
+}
+
+func TestAProgramRunsUntilTheDeadline(t *testing.T) {
+	in := func(d time.Duration) string { return time.Now().Add(d).Format(time.RFC3339Nano) }
+
+	if err := runUntil([]string{in(time.Hour), "true"}); err != nil {
+		t.Errorf("a program that passes: %v", err)
+	}
+	if err := runUntil([]string{in(time.Hour), "false"}); err == nil {
+		t.Error("a program that fails has passed")
+	}
+	if err := runUntil([]string{in(50 * time.Millisecond), "sleep", "3600"}); err == nil {
+		t.Error("a program that was cut short has passed")
 	}
 }
