@@ -33,7 +33,7 @@ func (t *throttle) charge(bytes, rate int64) (wait time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	excess := t.bytes - time.Since(t.last).Seconds()*float64(rate)
+	excess := t.excessLocked(rate)
 	if excess > 0 {
 		seconds := excess / float64(rate)
 		return time.Duration(seconds*float64(time.Second)) + 1 // rounded up
@@ -53,9 +53,14 @@ func (t *throttle) add(bytes, rate int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	excess := t.bytes - time.Since(t.last).Seconds()*float64(rate)
-	t.bytes = max(excess, 0) + float64(bytes)
+	t.bytes = t.excessLocked(rate) + float64(bytes)
 	t.last = time.Now()
+}
+
+// excessLocked returns how many of the counted bytes still exceed the rate.
+func (t *throttle) excessLocked(rate int64) float64 {
+	allowed := time.Since(t.last).Seconds() * float64(rate)
+	return max(t.bytes-allowed, 0)
 }
 
 // uploadThrottle limits a broker's uploads. A deletion waits for the records of a fenced topic, so
