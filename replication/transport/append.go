@@ -48,8 +48,7 @@ func (g *GroupTransport) replicate(ctx context.Context, p *replica, args *raft.A
 	requested := len(args.Entries)
 	outcome, err := g.runRound(ctx, p, args, resp)
 
-	// Raft puts no more entries into a request than a pipelined one has.
-	outcome.partial = len(args.Entries) < requested || requested >= maxPipelinedEntries
+	outcome.partial = len(args.Entries) < requested || requested >= pipeline.MaxEntries
 	g.endRound(ctx, p, args, outcome)
 	return err
 }

@@ -41,7 +41,7 @@ func (g *GroupTransport) receivePipelined(ctx context.Context, sender raft.Serve
 
 // awaitOutcome stores a request when it is next, or waits until an earlier one's batch has stored it.
 func (g *GroupTransport) awaitOutcome(ctx context.Context, instance Instance, arrival *pipeline.Arrival) pipeline.Outcome {
-	limits := pipeline.Limits{Entries: maxPipelinedEntries, Bytes: g.config.MaxEntriesBytes}
+	limits := pipeline.Limits{Entries: pipeline.MaxEntries, Bytes: g.config.MaxEntriesBytes}
 	var timeout <-chan time.Time
 
 	for {

@@ -17,12 +17,8 @@ import (
 // request then gets its response from what the follower has acknowledged to those. After any failure
 // raft's request is sent as it is. See docs/internals/pipelining.md.
 
-const (
-	// maxPipelinedEntries bounds the entries of a pipelined request, and of a follower's batch.
-	maxPipelinedEntries = 256
-	// A pipelined request of unpacedBytes, or of maxPipelinedEntries, does not wait for more entries.
-	unpacedBytes = 256 << 10
-)
+// A pipelined request of unpacedBytes, or of pipeline.MaxEntries, does not wait for more entries.
+const unpacedBytes = 256 << 10
 
 // errNotNow means that a pipelined request would exceed its link's limit, or that the follower lags
 // so far that raft's next request begins a throttled catch-up.
@@ -124,7 +120,7 @@ func (g *GroupTransport) awaitInterval(ctx context.Context, call *pipelinedCall)
 	}
 
 	entries, bytes := g.unsent(call)
-	if entries == maxPipelinedEntries || bytes >= unpacedBytes {
+	if entries == pipeline.MaxEntries || bytes >= unpacedBytes {
 		return
 	}
 
@@ -145,7 +141,7 @@ func (g *GroupTransport) unsent(call *pipelinedCall) (entries int, bytes int64) 
 	stored := g.leading.stored
 	g.mu.Unlock()
 
-	entries = int(min(stored-call.previous.Last, maxPipelinedEntries))
+	entries = int(min(stored-call.previous.Last, pipeline.MaxEntries))
 	bytes = g.config.Behind(segment.Index(call.previous.Last))
 	return entries, bytes
 }

@@ -7,8 +7,12 @@ import (
 	"github.com/millrace/millrace/segment/planted"
 )
 
-// MaxRequests bounds the pipelined requests of one partition to one follower.
-const MaxRequests = 16
+const (
+	// MaxEntries bounds the entries of a request, raft's own or pipelined, and of a follower's batch.
+	MaxEntries = 256
+	// MaxRequests bounds the pipelined requests of one partition to one follower.
+	MaxRequests = 16
+)
 
 // Request is an AppendEntries with entries.
 type Request struct {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/diskerr"
+	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/timeouts"
 	"github.com/millrace/millrace/replication/transport"
@@ -24,7 +25,7 @@ import (
 
 // maxAppendEntries is the most entries in one AppendEntries, and roughly in one StoreLogs. The
 // transport also limits their bytes.
-const maxAppendEntries = 256
+const maxAppendEntries = pipeline.MaxEntries
 
 // raftConfig returns the settings that the adapters rely on (docs/internals/raft.md#adapters): raft
 // never takes a snapshot, never trims, and starts from the checkpoint.
