@@ -64,5 +64,5 @@ func (r *rig) restore(s store.Store, o RestoreOptions, topics ...string) (*Resto
 
 // startQueue gives the source's share group jobs a start offset.
 func (r *rig) startQueue(topic string, offset int64) {
-	r.Must(got(r.Source.Admin().Kadm().AlterShareGroupOffsets(r.Context(), "jobs", toolstest.At(topic, offset))).Error())
+	r.StartQueue("jobs", topic, offset)
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
-	"github.com/millrace/millrace/internal/tools/toolstest"
 	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -18,7 +17,7 @@ import (
 func TestPromoteCopiesTheLastSettings(t *testing.T) {
 	r, ctx := newRig(t), t.Context()
 	r.Create(r.Source, "t", "retention.ms=86400000")
-	r.Must(got(r.Source.Admin().Kadm().AlterShareGroupOffsets(ctx, "q", toolstest.At("t", 0))).Error())
+	r.StartQueue("q", "t", 0)
 	m := r.mirror()
 	r.run(m).stop()
 	r.Must(r.Source.Admin().AlterConfigs(ctx, client.TopicResource("t"), client.DeleteConfig("retention.ms")))

@@ -22,7 +22,7 @@ func TestTopicsAndGroupsFollow(t *testing.T) {
 	r.Produce(r.Source, "t", "a=1 b= c")
 	r.Commit(r.Source, "t", 99)
 	r.Must(r.Source.Admin().ConfigureQueue(ctx, "q", client.QueueSpec{DeliveryLimit: 3}))
-	r.Must(got(r.Source.Admin().Kadm().AlterShareGroupOffsets(ctx, "q", toolstest.At("t", 2))).Error())
+	r.StartQueue("q", "t", 2)
 	m := r.mirror()
 	if p := got(m.Plan(ctx)); len(p.Topics) != 1 || p.Topics[0].Lag != 3 || len(p.Groups) != 2 || len(got(m.target.List(ctx, m.selection.Selects)).Topics) > 0 {
 		t.Fatalf("the plan is %+v, or it has created a topic", p)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
@@ -118,6 +119,23 @@ func At(topic string, offset int64) kadm.Offsets {
 // Commit commits for the group team/g, whose name a pattern for paths would miss.
 func (r *Rig) Commit(c *client.Client, topic string, offset int64) {
 	r.Must(c.Admin().Kadm().CommitAllOffsets(r.Context(), "team/g", At(topic, offset)))
+}
+
+// StartQueue sets the start offset of a share group on the source.
+func (r *Rig) StartQueue(group, topic string, offset int64) {
+	r.Helper()
+
+	// franz-go does not repeat this request while the coordinator loads.
+	r.Await("the coordinator of "+group, func() bool {
+		responses, err := r.Source.Admin().Kadm().AlterShareGroupOffsets(r.Context(), group, At(topic, offset))
+		if kerr.IsRetriable(err) {
+			return false
+		}
+
+		r.Must(err)
+		r.Must(responses.Error())
+		return true
+	})
 }
 
 // Committed expects an offset of that group on the target.

@@ -241,7 +241,10 @@ func TestPointHasEverything(t *testing.T) {
 	r.sync()
 	r.must(a.Delete(ctx, "gone"))
 	r.commit(3)
-	got(a.Kadm().AlterShareGroupOffsets(ctx, "jobs", kadm.OffsetsList{{Topic: "t", At: 2}}.Offsets()))
+	r.await("the queue's coordinator", func() bool { // franz-go does not repeat this request
+		_, err := a.Kadm().AlterShareGroupOffsets(ctx, "jobs", kadm.OffsetsList{{Topic: "t", At: 2}}.Offsets())
+		return err == nil
+	})
 	r.must(a.AlterConfigs(ctx, client.GroupResource("jobs"), client.SetConfig(protocol.DeliveryLimitKey, "7")))
 	r.must(a.AlterConfigs(ctx, client.ClusterResource(), client.SetConfig("log.retention.ms", "-1"), client.SetConfig("message.max.bytes", "99999")))
 	service := admin.New(admin.KgoTransport(r.client.Kgo()))
