@@ -17,3 +17,7 @@ const (
 // HeaderErrorEarlierTopics is on a queue's letter of a record that was a letter already. It lists the
 // topics before the one in HeaderErrorTopic, with commas between them.
 const HeaderErrorEarlierTopics = "__dlq.errors.earlier.topics"
+
+// HeaderErrorTopicID is on a queue's letter that has no copy of its record. It holds the id of the
+// record's topic in unpadded base64url, by which a redrive notices that the topic was created again.
+const HeaderErrorTopicID = "__dlq.errors.topic.id"

@@ -22,6 +22,7 @@ const (
 	NoImportGuard      = false
 	NoAckWait          = false
 	NoStoredLocks      = false
+	NoRedriveWait      = false
 	TrimUnarchived     = false
 	SweepNewer         = false
 	NoDeletionFence    = false

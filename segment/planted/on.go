@@ -17,7 +17,7 @@ func Chosen() bool {
 func InTransactions() bool { return NoStampGuard || NoCheckpointAborts || NoMarkersAfterLoad }
 
 // InShareGroups reports whether a bug is enabled that only share groups can show.
-func InShareGroups() bool { return NoAckWait || NoStoredLocks }
+func InShareGroups() bool { return NoAckWait || NoStoredLocks || NoRedriveWait }
 
 // InArchive reports whether a bug is enabled that only an archive can show.
 func InArchive() bool { return TrimUnarchived || SweepNewer }
@@ -46,6 +46,7 @@ var (
 	NoImportGuard      = chosen == NameNoImportGuard
 	NoAckWait          = chosen == NameNoAckWait
 	NoStoredLocks      = chosen == NameNoStoredLocks
+	NoRedriveWait      = chosen == NameNoRedriveWait
 	TrimUnarchived     = chosen == NameTrimUnarchived
 	SweepNewer         = chosen == NameSweepNewer
 	NoDeletionFence    = chosen == NameNoDeletionFence

@@ -65,6 +65,9 @@ const (
 	// NameNoStoredLocks leaves the locked records out of a share group's stored state, so that a
 	// new leader takes them for done.
 	NameNoStoredLocks = "locks-not-stored"
+	// NameNoRedriveWait confirms a redrive without having the coordinator store it, so that a new
+	// leader takes its records for done (docs/internals/share-groups.md#redrive).
+	NameNoRedriveWait = "redrive-not-awaited"
 	// NameTrimUnarchived lets local retention pass the end of a tiered partition's chunks
 	// (docs/internals/archive.md#rules-of-the-brokers).
 	NameTrimUnarchived = "trimmed-before-archived"

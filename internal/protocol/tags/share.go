@@ -1,5 +1,7 @@
 package tags
 
+import "strings"
+
 const (
 	// Sessionless in a ShareFetch or ShareAcknowledge request asks for no share session: the request names
 	// its partitions, and locks outlive the connection. Such a fetch creates its group, which begins at the
@@ -9,11 +11,22 @@ const (
 	// Unhandled in an acknowledgment batch says that no handler has seen the records that it
 	// releases. Their delivery does not count, and they get no backoff.
 	Unhandled uint32 = 10_000
+	// HandlerError in an acknowledgment batch holds an [ErrorText], which says why its records have failed.
+	// Those that the acknowledgment makes dead get it in their dead letters.
+	HandlerError uint32 = 10_001
 	// Queue in a DescribeShareGroupOffsets request asks for QueueFigures. The response has them in the same
 	// field of each partition whose leader has responded, as JSON. In the request it is empty, except
 	// from the SDK of 0.2.0.
 	Queue uint32 = 10_000
 )
+
+// MaxErrorText bounds the bytes of a handler's error in a dead letter.
+const MaxErrorText = 1 << 10
+
+// ErrorText returns the first MaxErrorText bytes of a message, without those that are not valid UTF-8.
+func ErrorText(message string) string {
+	return strings.ToValidUTF8(message[:min(len(message), MaxErrorText)], "")
+}
 
 // QueueFigures say where the records of one partition stand for a share group.
 type QueueFigures struct {
@@ -28,6 +41,7 @@ type QueueFigures struct {
 	// Archiving records wait to be written to the dead-letter topic.
 	Archiving int64 `json:"archiving"`
 	// Dead counts the records that were rejected or ran out of deliveries, since the last reset.
+	// A redrive does not lower it.
 	Dead int64 `json:"dead"`
 	// Missed counts the offsets that were deleted before they were done, until a day after the last.
 	Missed int64 `json:"missed,omitempty"`

@@ -1,0 +1,247 @@
+package requeue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/timeutil"
+)
+
+const (
+	defaultPatience = 30 * time.Second
+	// requestWait outlasts a leader's own limit for a request.
+	requestWait = 15 * time.Second
+	// The pause after a round that settles nothing doubles from minPause to maxPause.
+	minPause, maxPause = 20 * time.Millisecond, 500 * time.Millisecond
+)
+
+// item is an Original on its way. Until it is settled, its result is that of the last attempt.
+type item struct {
+	Original
+	topic   [16]byte // as last looked up
+	result  Result
+	settled bool
+}
+
+func (it *item) settle(outcome Outcome, err error) {
+	it.result = Result{outcome, err}
+	it.settled = true
+}
+
+// postpone notes an attempt that has changed nothing. An earlier one may still have.
+func (it *item) postpone(err error) { it.result.Err = err }
+
+// fail is postpone for an error that no retry can change.
+func (it *item) fail(err error) { it.settle(it.result.Outcome, err) }
+
+// Send returns a Result for each Original, in their order. It looks up the leaders, and asks them again
+// until each Original is settled, ctx ends, or the Patience is over.
+func (r Request) Send(ctx context.Context, t ops.Transport) []Result {
+	r.Patience = cmp.Or(r.Patience, defaultPatience)
+
+	items := map[Original]*item{}
+	var open []*item
+	for _, o := range r.Originals {
+		if items[o] == nil {
+			items[o] = &item{Original: o}
+			open = append(open, items[o])
+		}
+	}
+
+	// In this order a leader reads each batch once.
+	slices.SortFunc(open, func(a, b *item) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+	})
+	sender{r, t}.settleAll(ctx, open)
+
+	results := make([]Result, len(r.Originals))
+	for i, o := range r.Originals {
+		results[i] = items[o].result
+		if results[i].Outcome == Requeued {
+			// A later letter of the same record finds it in the queue.
+			items[o].result.Outcome = Pending
+		}
+	}
+	return results
+}
+
+// sender is one call of Send.
+type sender struct {
+	Request
+	transport ops.Transport
+}
+
+// settleAll makes rounds until no item is open, or it has to give up.
+func (s sender) settleAll(ctx context.Context, open []*item) {
+	progressed := time.Now()
+	pause := minPause
+
+	for len(open) > 0 {
+		s.round(ctx, open)
+
+		before := len(open)
+		open = slices.DeleteFunc(open, func(it *item) bool { return it.settled })
+		if len(open) < before {
+			progressed = time.Now()
+			pause = minPause
+			continue
+		}
+
+		if time.Since(progressed) >= s.Patience || !timeutil.Sleep(ctx, pause) {
+			return
+		}
+		pause = min(2*pause, maxPause)
+	}
+}
+
+// round makes one attempt at each item, at all leaders at once.
+func (s sender) round(ctx context.Context, open []*item) {
+	topics, err := s.lookUp(ctx, open)
+	if err != nil {
+		noteError(open, err)
+		return
+	}
+
+	var asking sync.WaitGroup
+	for leader, items := range route(open, topics) {
+		asking.Go(func() { s.askLeader(ctx, leader, items) })
+	}
+	asking.Wait()
+}
+
+// call makes one request within the time that it may take.
+func (s sender) call(ctx context.Context, send ops.RequestorFunc, request kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, min(s.Patience, requestWait))
+	defer cancel()
+	return send(ctx, request)
+}
+
+// lookUp returns the metadata of the items' topics by name. It creates none.
+func (s sender) lookUp(ctx context.Context, items []*item) (map[string]kmsg.MetadataResponseTopic, error) {
+	request := &kmsg.MetadataRequest{}
+	for i, it := range items {
+		if i == 0 || it.Topic != items[i-1].Topic {
+			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &it.Topic})
+		}
+	}
+
+	toAnyBroker := func(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+		response, _, err := s.transport.Request(ctx, request)
+		return response, err
+	}
+	response, err := s.call(ctx, toAnyBroker, request)
+	if err != nil {
+		return nil, fmt.Errorf("look up the leaders: %w", err)
+	}
+
+	topics := map[string]kmsg.MetadataResponseTopic{}
+	for _, t := range response.(*kmsg.MetadataResponse).Topics {
+		if t.Topic != nil {
+			topics[*t.Topic] = t
+		}
+	}
+	return topics, nil
+}
+
+// route returns the items by leader. Those that have none get their result here.
+func route(items []*item, topics map[string]kmsg.MetadataResponseTopic) map[int32][]*item {
+	byLeader := map[int32][]*item{}
+	for _, it := range items {
+		topic, listed := topics[it.Topic]
+		if !listed {
+			it.postpone(fmt.Errorf("topic %q is missing from the metadata", it.Topic))
+			continue
+		}
+
+		leader, err := leaderOf(it.Original, topic)
+		switch {
+		case errors.Is(err, ErrGone):
+			it.settle(Gone, err)
+		case err != nil:
+			noteError([]*item{it}, fmt.Errorf("topic %q partition %d: %w", it.Topic, it.Partition, err))
+		default:
+			it.topic = topic.TopicID
+			byLeader[leader] = append(byLeader[leader], it)
+		}
+	}
+	return byLeader
+}
+
+// leaderOf returns the broker to ask for an Original, or ErrGone if the metadata shows that none has it.
+func leaderOf(o Original, topic kmsg.MetadataResponseTopic) (int32, error) {
+	err := kerr.ErrorForCode(topic.ErrorCode)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return 0, ErrGone
+	}
+	if err != nil {
+		return 0, err
+	}
+
+	i := slices.IndexFunc(topic.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Partition == o.Partition })
+	if i < 0 || !o.mayBeIn(topic.TopicID) {
+		// The topic was deleted and created again.
+		return 0, ErrGone
+	}
+
+	leader := topic.Partitions[i].Leader
+	if leader < 0 {
+		return 0, kerr.LeaderNotAvailable
+	}
+	return leader, nil
+}
+
+// askLeader sends a leader its items, in requests of a bounded size. It stops at one without a response.
+func (s sender) askLeader(ctx context.Context, leader int32, items []*item) {
+	toLeader := func(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+		return s.transport.RequestBroker(ctx, leader, request)
+	}
+
+	for len(items) > 0 {
+		sent := items[:min(len(items), tags.MaxOriginals)]
+		parts := byPartition(sent)
+
+		response, err := s.call(ctx, toLeader, s.build(parts))
+		if err != nil {
+			s.noteUnconfirmed(sent)
+			noteError(items, fmt.Errorf("broker %d: %w", leader, err))
+			return
+		}
+
+		s.read(response.(*kmsg.ShareAcknowledgeResponse), parts)
+		items = items[len(sent):]
+	}
+}
+
+// noteUnconfirmed notes an attempt that may have requeued the items.
+func (s sender) noteUnconfirmed(items []*item) {
+	if s.CheckOnly {
+		return
+	}
+	for _, it := range items {
+		it.result.Outcome = Unknown
+	}
+}
+
+// noteError postpones the items, or fails them if a broker has rejected them for good.
+func noteError(items []*item, err error) {
+	code, fromBroker := errors.AsType[*kerr.Error](err)
+	final := fromBroker && !code.Retriable || errors.Is(err, ErrUnsupported)
+
+	for _, it := range items {
+		if final {
+			it.fail(err)
+		} else {
+			it.postpone(err)
+		}
+	}
+}
