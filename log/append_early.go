@@ -39,7 +39,7 @@ func (a *Append) CommitEarly(ended func(error)) error {
 	if pending == nil {
 		ended(l.finishAppend(nil))
 	} else {
-		l.options.Workers.Go(func() { ended(l.finishAppend(pending)) })
+		go func() { ended(l.finishAppend(pending)) }()
 	}
 	return nil
 }

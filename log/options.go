@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/millrace/millrace/internal/workers"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -82,8 +81,6 @@ type Options struct {
 	CleanStop bool
 	// Cache is the tail cache that the node's logs share. If nil, frames are read from the files.
 	Cache *TailCache
-	// Workers is for the broker's own use. It runs the syncs of CommitEarly. May be nil.
-	Workers *workers.Pool
 	// Files bounds the node's open segments. If nil, the log uses its own cache of 16.
 	Files *FileCache
 	// FlushInterval is the longest time after an append until the Flusher syncs it. Open reports

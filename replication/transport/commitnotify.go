@@ -96,7 +96,7 @@ func (g *GroupTransport) notifyLocked(p *replica) {
 		PrevLogEntry: uint64(match.Index), PrevLogTerm: uint64(match.Term),
 		LeaderCommitIndex: min(commit, uint64(match.Index)),
 	}
-	g.config.Workers.GoIn(&g.work, func() { g.notifyCommit(ctx, p, args) })
+	g.work.Go(func() { g.notifyCommit(ctx, p, args) })
 }
 
 // needsCommitNotice reports whether the follower holds committed entries that it does not know to

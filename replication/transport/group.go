@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/internal/workers"
 	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/internal/timeouts"
 	"github.com/millrace/millrace/replication/metadata"
@@ -149,8 +148,6 @@ type GroupConfig struct {
 	// Links is for the broker's own use. It lets a leader pipeline its requests to distant followers,
 	// and requires Behind and calls of EntriesStored. May be nil.
 	Links *pipeline.Links
-	// Workers is for the broker's own use. It runs pipelined requests and commit notices. May be nil.
-	Workers *workers.Pool
 	// VoteTimeout bounds votes and campaign requests, which raft gives no time
 	// limit. Default 5 s.
 	VoteTimeout time.Duration

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/millrace/millrace/internal/workers"
 	"github.com/millrace/millrace/replication/internal/pipeline"
 	"github.com/millrace/millrace/replication/internal/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
@@ -44,8 +43,6 @@ type Config struct {
 	TLS *rpctls.Guard
 	// Links is for the broker's own use. It is told the round trips of pings. May be nil.
 	Links *pipeline.Links
-	// Workers is for the broker's own use. It runs the handlers and all other goroutines. May be nil.
-	Workers *workers.Pool
 }
 
 // Limits and defaults of a mux.
@@ -209,7 +206,11 @@ func (m *Mux) spawnLocked(f func()) bool {
 	if m.closed {
 		return false
 	}
-	m.config.Workers.GoIn(&m.wg, f)
+	m.wg.Add(1)
+	go func() {
+		defer m.wg.Done()
+		f()
+	}()
 	return true
 }
 

@@ -72,7 +72,7 @@ func (g *GroupTransport) extendWindowLocked(p *replica) {
 	p.pipelined++
 	call := &pipelinedCall{follower: p, window: window, previous: window.Prepare(), term: g.leading.term}
 	ctx := g.leading.ctx
-	g.config.Workers.GoIn(&g.work, func() { g.sendPipelined(ctx, call) })
+	g.work.Go(func() { g.sendPipelined(ctx, call) })
 }
 
 // pipelinedCall is one pipelined request on the leader.

@@ -52,7 +52,7 @@ var testSupport = []string{
 var areas = under("server/internal", "http", "auth", "queue")
 
 // shared are the packages that the SDK and the broker both import, with those below them.
-var shared = under("internal", "protocol", "rules", "ops", "timeutil", "plural", "workers")
+var shared = under("internal", "protocol", "rules", "ops", "timeutil", "plural")
 
 // schemaPackages are shared too, but link the libraries of the formats.
 var schemaPackages = under("internal/schema", "schemaformat", "schemacodec", "schemacopy")

@@ -70,7 +70,6 @@ func (h *Host) closeParts() error {
 	if h.logs != nil {
 		errs = append(errs, h.logs.Close())
 	}
-	h.pool.Close()
 	return errors.Join(errs...)
 }
 

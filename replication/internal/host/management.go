@@ -43,7 +43,7 @@ func (h *Host) wireManagement() {
 		FS: c.FS, DataDir: c.DataDir, Node: h.Node, Votes: h.Votes, Space: h.Space, LogFS: h.logs, Journal: h.journal,
 		LogOptions: log.Options{
 			Flusher: h.flusher, Checkpointer: h.checkpointer, Cache: h.cache, Files: h.files,
-			Damaged: reportCorrupt, Logger: h.logger, Workers: h.pool,
+			Damaged: reportCorrupt, Logger: h.logger,
 		},
 		Policy:   h.cachedPolicy(),
 		CheckEnd: func(a datadir.Assignment, l *log.Log) error { return h.Repair.CheckEnd(a, l) },
@@ -107,7 +107,6 @@ func (h *Host) replicaConfig() replica.Config {
 		Network:       h.Mux,
 		Heartbeats:    h.heartbeats,
 		Links:         h.pipelines,
-		Workers:       h.pool,
 		Rounds:        h.rounds,
 		Throttle:      h.Throttle,
 		RetentionWait: cmp.Or(h.config.RetentionWait, defaultRetentionWait),

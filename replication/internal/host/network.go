@@ -5,7 +5,6 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/millrace/millrace/internal/workers"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/failover"
 	"github.com/millrace/millrace/replication/internal/leaders"
@@ -37,7 +36,6 @@ type Network struct {
 	heartbeats *transport.Heartbeats           // of the partitions
 	rounds     *rounds.Limiter                 // likewise
 	pipelines  *pipeline.Links                 // likewise
-	pool       *workers.Pool                   // runs the short goroutines of their rounds
 	opened     atomic.Pointer[metagroup.Group] // Meta; see knownView
 }
 
@@ -50,10 +48,9 @@ func (h *Host) openNetwork(ctx context.Context) (err error) {
 	if h.Guard, err = h.newGuard(); err != nil {
 		return err
 	}
-	h.pool = workers.NewPool()
 	h.pipelines = pipeline.NewLinks(cmp.Or(c.PeerMemory, transport.DefaultPeerMemory))
 	h.Mux = transport.New(transport.Config{Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.Node.Identity, TLS: h.Guard,
-		PeerMemory: c.PeerMemory, Links: h.pipelines, Workers: h.pool})
+		PeerMemory: c.PeerMemory, Links: h.pipelines})
 	h.Links = links.New(links.Config{Node: h.Node.ID(), Peers: h.Mux, Guard: h.Guard, Pipelines: h.pipelines})
 	h.Mux.Handle(transport.MethodLinks, h.Links.Handler(h.knownView))
 	h.Router = transport.NewRouter(transport.RouterConfig{Server: h.Mux, OnGroupUp: func(from metadata.NodeID, up transport.GroupUp) {

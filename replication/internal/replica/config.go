@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/internal/workers"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/diskspace"
 	"github.com/millrace/millrace/replication/internal/pipeline"
@@ -42,7 +41,6 @@ type Config struct {
 	Heartbeats *transport.Heartbeats // optional; without it raft keeps its own time
 	Rounds     *rounds.Limiter       // optional
 	Links      *pipeline.Links       // optional; without it no request is pipelined
-	Workers    *workers.Pool         // optional
 	Observer   Observer              // optional
 	Logger     *slog.Logger
 

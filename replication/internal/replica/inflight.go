@@ -4,8 +4,6 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/millrace/millrace/internal/workers"
 )
 
 // maxInflight is how many unresolved proposals raft may hold before the next one waits.
@@ -21,7 +19,6 @@ type inflightProposal struct {
 // and runs only while there are any, so an idle partition costs neither a stack nor a buffer.
 type inflightProposals struct {
 	complete func(inflightProposal) // waits for the future and resolves the proposal
-	workers  *workers.Pool
 
 	mu       sync.Mutex
 	queued   []inflightProposal
@@ -74,7 +71,7 @@ func (u *inflightProposals) add(p inflightProposal) {
 	u.queued, u.applying = append(u.queued, p), nil
 	if u.idle == nil {
 		u.idle = make(chan struct{})
-		u.workers.Go(u.run)
+		go u.run()
 	}
 }
 

@@ -84,7 +84,6 @@ func (p *Replica) newInstance() (in *instance, err error) {
 		abandoned: make(chan struct{}),
 	}
 	in.inflight.complete = in.complete
-	in.inflight.workers = p.config.Workers
 	l := p.Log() // fixed for the life of the instance
 	p.configure(l)
 	var clock *timeouts.Group
@@ -346,7 +345,7 @@ func (p *Replica) newTransport(l *log.Log, clock *timeouts.Group, roleChanged fu
 	return transport.NewGroupTransport(transport.GroupConfig{
 		Group: p.config.Group, LocalID: p.config.Local, Logger: p.config.Logger,
 		Network: p.config.Network, Heartbeats: p.config.Heartbeats, Catchup: p.config.Throttle.catchup,
-		Timeouts: clock, Links: p.config.Links, Workers: p.config.Workers,
+		Timeouts: clock, Links: p.config.Links,
 
 		Source: frames{l}, LastKnownCommitted: l.Applied, Base: l.ReplayBase, TermOf: l.TermOf,
 		Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.receiveSnapshot,

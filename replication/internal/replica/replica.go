@@ -87,7 +87,7 @@ func Start(config Config) (*Replica, error) {
 	}
 	p.log.Store(config.Log)
 	p.snapshot.dirExists.Store(true) // the previous process may have left one
-	p.queue = newQueue(func() { p.config.Workers.GoIn(&p.draining, p.drain) })
+	p.queue = newQueue(func() { p.draining.Go(p.drain) })
 	p.leadership.Store(&Leadership{})
 	p.assignment.Store(&config.Replicas)
 	if err := p.beginProbation(); err != nil {
