@@ -36,6 +36,23 @@ func StopAfter(n int64) RunOption {
 // A queue that reads only committed records ends at an open transaction.
 func UntilEmpty() RunOption { return runOption("UntilEmpty", true, func(*runConfig) {}) }
 
+// Unhandled marks an error of a handler as the worker's fault and not the record's, such as a missing
+// program. [Client.RunQueue] then starts no further handler, gives back this record and those that it
+// has fetched, lets the running handlers finish, and returns the error. Millrace counts no delivery
+// for those records. To [Client.Run] it is an error like any other.
+//
+// The result wraps err; for nil it is nil.
+func Unhandled(err error) error {
+	if err == nil {
+		return nil
+	}
+	return unhandledError{err}
+}
+
+type unhandledError struct{ error }
+
+func (e unhandledError) Unwrap() error { return e.error }
+
 // RunQueue is a worker of a queue, which is a share group (KIP-932): it calls the handler for
 // records of the [Topics] until ctx ends. Any number of workers with the same [Group] share the
 // records, also those of one partition. Each is handled at least once, in no particular order.
@@ -43,7 +60,8 @@ func UntilEmpty() RunOption { return runOption("UntilEmpty", true, func(*runConf
 // When the handler returns nil, the record is accepted. After an error or a panic it is released,
 // and delivered again after the queue's backoff; [Attempt] tells its delivery count. After a
 // [Permanent] error, or at the delivery limit, it is dead: it goes to the queue's dead-letter topic,
-// and without one is only counted. See [Admin.ConfigureQueue].
+// and without one is only counted. See [Admin.ConfigureQueue]. Its dead letter has the first 1,024
+// bytes of the error in [HeaderErrorMessage]. A handler that cannot work at all returns [Unhandled].
 //
 // A record's lock is renewed until its handler returns. If it is lost all the same, as when the
 // partition gets a new leader, the handler's context ends and the record is delivered again.
@@ -278,8 +296,8 @@ func (q *queue) warn(message string, err error) {
 // kafkaDeliveryLimit is the default of a cluster that does not tell a queue's policy.
 const kafkaDeliveryLimit = 5
 
-// deliver makes one attempt at a record. The protocol has no room for the error, so it is logged.
-func (q *queue) deliver(ctx context.Context, record *Record, delivery int, policy tags.QueuePolicy) kgo.AckStatus {
+// deliver makes one attempt at a record, and logs a failure.
+func (q *queue) deliver(ctx context.Context, record *Record, delivery int, policy tags.QueuePolicy) share.Result {
 	read := *record // the handler may set its fields
 	cutShort := func() bool { return ctx.Err() != nil || q.client.isClosed() }
 	warnDead := func(message string, err error) {
@@ -290,12 +308,16 @@ func (q *queue) deliver(ctx context.Context, record *Record, delivery int, polic
 		}
 		q.warnFailure(message, &read, err, "delivery", delivery, "hint", "see: millrace doctor")
 	}
-	switch err := q.attemptWithCodec(ctx, record, delivery); {
+
+	err := q.attemptWithCodec(ctx, record, delivery)
+	switch {
 	case err == nil:
-		return kgo.AckAccept
+		return share.Result{Outcome: kgo.AckAccept}
+	case errors.As(err, new(unhandledError)):
+		return share.Result{Outcome: share.Unhandled, Err: err}
 	case IsPermanent(err) && !cutShort():
 		warnDead("the handler failed for good, and the record is rejected", err)
-		return kgo.AckReject
+		return share.Result{Outcome: kgo.AckReject, Err: err}
 	case policy.DeliveryLimit > 0 && delivery >= policy.DeliveryLimit:
 		warnDead("the handler failed at the last delivery, and the record is dead", err)
 	case cutShort(): // probably not the record's fault
@@ -304,7 +326,7 @@ func (q *queue) deliver(ctx context.Context, record *Record, delivery int, polic
 	default:
 		q.warnFailure("the handler failed, and the record is released", &read, err, "delivery", delivery)
 	}
-	return kgo.AckRelease
+	return share.Result{Outcome: kgo.AckRelease, Err: err}
 }
 
 // empty reports whether it is known that no record of the topics is waiting, or if asked in

@@ -29,11 +29,13 @@ const (
 	requestWait = 15 * time.Second
 	// fetchBytes and fetchRecords bound a response.
 	fetchBytes, fetchRecords = 4 << 20, 10_000
+	// maxErrorTexts bounds the handlers' errors in one request. A broker takes 10,000 tagged fields.
+	maxErrorTexts = 1000
 	// recordLimit is the ShareAcquireMode in which MaxRecords is exact (KIP-1206).
 	recordLimit = 1
-	// unhandled is sent as a release with tags.Unhandled, for which Millrace counts no delivery. Kafka
+	// Unhandled is sent as a release with tags.Unhandled, for which Millrace counts no delivery. Kafka
 	// ignores the tag.
-	unhandled kgo.AckStatus = -1
+	Unhandled kgo.AckStatus = -1
 )
 
 // session is the share session at one broker. It has one request in flight at most.
@@ -139,24 +141,44 @@ type ackBatch = kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch
 // batches are the acknowledgments of a request.
 type batches map[partition][]ackBatch
 
-func newBatches(locks []*lock, outcome func(*lock) kgo.AckStatus) batches {
-	slices.SortFunc(locks, func(a, b *lock) int { return cmp.Compare(a.offset, b.offset) })
+// acknowledgment is what a broker is told of a record.
+type acknowledgment struct {
+	outcome   kgo.AckStatus
+	errorText string
+}
+
+// batch returns the batch for one offset.
+func (a acknowledgment) batch(offset int64) ackBatch {
+	b := ackBatch{FirstOffset: offset, LastOffset: offset, AcknowledgeTypes: []int8{int8(a.outcome)}}
+	if a.outcome == Unhandled {
+		b.AcknowledgeTypes[0] = int8(kgo.AckRelease)
+		b.UnknownTags.Set(tags.Unhandled, []byte{1})
+	}
+	if a.errorText != "" {
+		b.UnknownTags.Set(tags.HandlerError, []byte(a.errorText))
+	}
+	return b
+}
+
+// newBatches gives consecutive records with the same acknowledgment one batch.
+func newBatches(locks []*lock, acknowledge func(*lock) acknowledgment) batches {
+	slices.SortFunc(locks, func(a, b *lock) int {
+		return cmp.Or(bytes.Compare(a.topic[:], b.topic[:]), cmp.Compare(a.number, b.number), cmp.Compare(a.offset, b.offset))
+	})
+
 	all := batches{}
+	var previous acknowledgment
 	for _, l := range locks {
-		list, kind := all[l.partition], int8(outcome(l))
-		if last := len(list) - 1; last >= 0 && list[last].LastOffset+1 == l.offset && list[last].AcknowledgeTypes[0] == kind {
+		list := all[l.partition]
+		last := len(list) - 1
+		current := acknowledge(l)
+
+		if last >= 0 && list[last].LastOffset+1 == l.offset && current == previous {
 			list[last].LastOffset++
 		} else {
-			all[l.partition] = append(list, ackBatch{FirstOffset: l.offset, LastOffset: l.offset, AcknowledgeTypes: []int8{kind}})
+			all[l.partition] = append(list, current.batch(l.offset))
 		}
-	}
-	for _, list := range all {
-		for i := range list {
-			if b := &list[i]; b.AcknowledgeTypes[0] == int8(unhandled) {
-				b.AcknowledgeTypes[0] = int8(kgo.AckRelease)
-				b.UnknownTags.Set(tags.Unhandled, []byte{1})
-			}
-		}
+		previous = current
 	}
 	return all
 }
@@ -172,12 +194,22 @@ func (b batches) topics() (topics []kmsg.ShareFetchRequestTopic) {
 	return topics
 }
 
+// takeFinished returns the acknowledgments for the next request. Those beyond maxErrorTexts wait for another.
 func (s *session) takeFinished() batches {
-	s.sent, s.finished = s.finished, nil
+	var taken, texts int
+	for taken < len(s.finished) && texts < maxErrorTexts {
+		if s.finished[taken].errorText != "" {
+			texts++
+		}
+		taken++
+	}
+
+	s.sent = s.finished[:taken]
+	s.finished = slices.Clone(s.finished[taken:])
 	for _, l := range s.sent {
 		delete(s.locks, l.place)
 	}
-	return newBatches(s.sent, func(l *lock) kgo.AckStatus { return l.outcome })
+	return newBatches(s.sent, func(l *lock) acknowledgment { return acknowledgment{l.outcome, l.errorText} })
 }
 
 // renew extends all locks, also of the records that wait for a handler. It has a request of its
@@ -185,7 +217,8 @@ func (s *session) takeFinished() batches {
 func (w *worker) renew(s *session) {
 	locks := slices.Collect(maps.Values(s.locks))
 	again := false // at once, without the oldest locks
-	w.acknowledge(s, newBatches(locks, func(*lock) kgo.AckStatus { return kgo.AckRenew }), true, func(p partition, err error, message *string) {
+	renewals := newBatches(locks, func(*lock) acknowledgment { return acknowledgment{outcome: kgo.AckRenew} })
+	w.acknowledge(s, renewals, true, func(p partition, err error, message *string) {
 		now, lost := time.Now(), notHeld(err, message)
 		if s.renewed, again = now, again || lost; again {
 			s.renewed = time.Time{}

@@ -57,7 +57,7 @@ type Config struct {
 	MaxBytes     int64 // of the records that wait for a handler
 	DrainTimeout time.Duration
 
-	Handle func(ctx context.Context, r *kgo.Record, delivery int, policy tags.QueuePolicy) kgo.AckStatus
+	Handle func(ctx context.Context, r *kgo.Record, delivery int, policy tags.QueuePolicy) Result
 	// Describe looks up the topics.
 	Describe func(context.Context) (kadm.TopicDetails, error)
 	// Empty, unless nil, is asked when the worker has nothing to do. True ends it. With inFlight set, records
@@ -69,6 +69,14 @@ type Config struct {
 	// Final reports whether an error ends the worker.
 	Final func(error) bool
 	Warn  func(message string, err error)
+}
+
+// Result is what a handler has made of a record.
+type Result struct {
+	Outcome kgo.AckStatus
+	// Err says why the record has failed, and is sent to the broker. With the outcome [Unhandled] it
+	// says why the worker cannot go on, and Run returns it.
+	Err error
 }
 
 type partition struct {
@@ -91,6 +99,7 @@ type lock struct {
 	cancel           context.CancelCauseFunc // of its handler, once that runs
 	finished         bool
 	outcome          kgo.AckStatus // 0 for an offset without a record
+	errorText        string        // for its dead letter
 }
 
 type worker struct {
@@ -118,6 +127,7 @@ type worker struct {
 
 	stop     context.CancelFunc
 	stopping bool
+	disabled bool // a handler has returned Unhandled, so no other starts
 	err      error
 }
 
@@ -209,7 +219,7 @@ func (w *worker) unacknowledged(err error) {
 }
 
 func (w *worker) startHandlers(ctx context.Context) {
-	for len(w.waiting) > 0 && (w.running < w.Handlers || ctx.Err() != nil) {
+	for len(w.waiting) > 0 && (w.running < w.Handlers || ctx.Err() != nil || w.disabled) {
 		l := w.waiting[0]
 		w.waiting[0], w.waiting = nil, w.waiting[1:]
 		w.waitingBytes -= size(l.record)
@@ -217,8 +227,8 @@ func (w *worker) startHandlers(ctx context.Context) {
 		case !l.held():
 		case time.Now().After(l.expires): // the process was suspended
 			l.lose()
-		case ctx.Err() != nil, w.Limit > 0 && w.started == w.Limit:
-			l.finish(unhandled)
+		case ctx.Err() != nil, w.disabled, w.Limit > 0 && w.started == w.Limit:
+			l.finish(Unhandled)
 		default:
 			w.startHandler(ctx, l)
 		}
@@ -230,19 +240,43 @@ func (w *worker) startHandler(ctx context.Context, l *lock) {
 	w.running++
 	w.started++
 	policy := *w.policy
+
 	go func() {
-		begin, outcome := time.Now(), kgo.AckRelease
+		begin := time.Now()
+		result := Result{Outcome: kgo.AckRelease}
+		var errorText string
 		defer func() { // also after runtime.Goexit
 			took := time.Since(begin)
 			l.cancel(nil)
 			w.post(func() {
-				w.running, w.returned = w.running-1, time.Now()
-				w.meanTime = (7*cmp.Or(w.meanTime, took)+took)/8 + 1
-				l.finish(outcome)
+				l.errorText = errorText
+				w.handlerReturned(l, result, took)
 			})
 		}()
-		outcome = w.Handle(ctx, l.record, l.delivery, policy)
+
+		result = w.Handle(ctx, l.record, l.delivery, policy)
+		errorText = result.errorText()
 	}()
+}
+
+// errorText returns what the broker is told of a failure. It is empty if there was none.
+func (r Result) errorText() string {
+	if r.Err == nil || r.Outcome == Unhandled {
+		return ""
+	}
+	return tags.ErrorText(fmt.Sprint(r.Err)) // which contains a panic of the error's method
+}
+
+func (w *worker) handlerReturned(l *lock, result Result, took time.Duration) {
+	w.running--
+	w.returned = time.Now()
+	w.meanTime = (7*cmp.Or(w.meanTime, took)+took)/8 + 1
+	l.finish(result.Outcome)
+
+	if result.Outcome == Unhandled {
+		w.disabled = true
+		w.fail(result.Err)
+	}
 }
 
 func size(r *kgo.Record) int64 {
@@ -299,7 +333,7 @@ func (w *worker) releaseQueued() {
 			return false
 		}
 		w.waitingBytes -= size(l.record)
-		l.finish(unhandled)
+		l.finish(Unhandled)
 		return true
 	})
 }

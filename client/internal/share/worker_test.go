@@ -23,7 +23,7 @@ func TestRecordsBehindASlowHandlerAreLeftToOthers(t *testing.T) {
 		t.Errorf("with Kafka, finished are %v", s.finished)
 	}
 	w.policy.DeliveryLimit = 2
-	if w.releaseQueued(); len(w.waiting) != 1 || len(s.finished) != 2 || s.finished[0].outcome != unhandled {
+	if w.releaseQueued(); len(w.waiting) != 1 || len(s.finished) != 2 || s.finished[0].outcome != Unhandled {
 		t.Errorf("%d wait, and finished are %v", len(w.waiting), s.finished)
 	}
 }
