@@ -238,9 +238,13 @@ func noteError(items []*item, err error) {
 	final := fromBroker && !code.Retriable || errors.Is(err, ErrUnsupported)
 
 	for _, it := range items {
-		if final {
+		switch {
+		case code == kerr.GroupIDNotFound:
+			// Whatever an earlier attempt has requeued is gone with the group.
+			it.settle(Failed, err)
+		case final:
 			it.fail(err)
-		} else {
+		default:
 			it.postpone(err)
 		}
 	}

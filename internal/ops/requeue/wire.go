@@ -125,7 +125,7 @@ func (it *item) take(outcome tags.RedriveOutcome) {
 	case tags.OriginalUnreadable:
 		it.fail(ErrUnreadable)
 	case tags.NoGroupOffsets:
-		it.fail(ErrNoOffsets)
+		it.settle(Failed, ErrNoOffsets)
 	case tags.StillArchiving:
 		it.postpone(ErrArchiving)
 	case tags.QueueFull:

@@ -80,13 +80,13 @@ func (r *request) check() *apierror.Error {
 	return failure
 }
 
-// authorize checks Read on a partition's topic. One that this broker does not know yet must not pass.
-func (r *request) authorize(p *part) *apierror.Error {
+// authorize checks Read on a topic. One that this broker does not know yet must not pass.
+func (r *request) authorize(topic segment.TopicID) *apierror.Error {
 	view := r.deps.Router.View()
-	if _, exists := view.Topic(p.id.Topic); !exists {
+	if _, exists := view.Topic(topic); !exists {
 		return apierror.New(kerr.UnknownTopicID, "")
 	}
-	return r.client.Caller.ReadTopic(view, "", p.id.Topic)
+	return r.client.Caller.ReadTopic(view, "", topic)
 }
 
 // acknowledge applies the request's acknowledgments, and waits until they are durable.
@@ -111,14 +111,33 @@ func (r *request) acknowledge(ctx context.Context, renews bool) {
 
 func (r *request) apply(p *part, renews bool) (none sharepartition.Ticket, _ *apierror.Error) {
 	acks, failure := decodeAcks(p.acks, renews)
-	if failure = cmp.Or(r.authorize(p), failure); failure != nil {
+	failure = cmp.Or(r.authorize(p.id.Topic), failure)
+	if failure != nil {
 		return none, failure
 	}
 	partition, failure := r.partitions.Find(r.group, p.id)
 	if failure != nil {
 		return none, failure
 	}
-	return partition.Acknowledge(r.id, acks)
+	return partition.Acknowledge(r.id, acks, handlerErrors(p.acks))
+}
+
+// handlerErrors returns the errors that a worker has sent with its acknowledgments, or nil.
+func handlerErrors(batches []ackBatch) (reasons []sharepartition.HandlerError) {
+	for i := range batches {
+		b := &batches[i]
+		if b.UnknownTags.Len() == 0 {
+			continue
+		}
+
+		// Cut first, or the text would keep all of a long one in memory.
+		sent := tags.Get(&b.UnknownTags, tags.HandlerError)
+		text := tags.ErrorText(string(sent[:min(len(sent), tags.MaxErrorText)]))
+		if text != "" {
+			reasons = append(reasons, sharepartition.HandlerError{First: b.FirstOffset, Last: b.LastOffset, Text: text})
+		}
+	}
+	return reasons
 }
 
 // decodeAcks checks batches, which have one type for all their offsets or one for each.
@@ -164,6 +183,10 @@ func (r *request) lockMillis() int32 {
 // Acknowledge serves ShareAcknowledge.
 func (h *Handler) Acknowledge(ctx context.Context, body *kmsg.ShareAcknowledgeRequest, client fetch.Client) kmsg.Response {
 	r := h.newRequest(body.GroupID, body.MemberID, &body.UnknownTags, client)
+	if tags.Has(&body.UnknownTags, tags.Redrive) {
+		return r.redrive(ctx, body)
+	}
+
 	for _, t := range body.Topics {
 		for _, p := range t.Partitions {
 			acks := make([]ackBatch, len(p.AcknowledgementBatches))
@@ -180,9 +203,12 @@ func (h *Handler) Acknowledge(ctx context.Context, body *kmsg.ShareAcknowledgeRe
 	if failure != nil {
 		return &kmsg.ShareAcknowledgeResponse{ErrorCode: failure.Code, ErrorMessage: failure.Text()}
 	}
-	if r.acknowledge(ctx, body.IsRenewAck); r.session != nil && body.ShareSessionEpoch == closeEpoch {
+
+	r.acknowledge(ctx, body.IsRenewAck)
+	if r.session != nil && body.ShareSessionEpoch == closeEpoch {
 		h.sessions.close(r.member, r.session)
 	}
+
 	full := r.response()
 	resp := &kmsg.ShareAcknowledgeResponse{AcquisitionLockTimeoutMillis: full.AcquisitionLockTimeoutMillis}
 	for _, t := range full.Topics {

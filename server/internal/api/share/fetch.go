@@ -136,7 +136,9 @@ func (f *poll) open(ctx context.Context, fetched map[sharegroup.Partition]bool) 
 	var added []*part
 	for id, isNew := range fetched {
 		p := f.part(id)
-		if f.wanted, p.failure = append(f.wanted, p), f.authorize(p); isNew {
+		p.failure = f.authorize(id.Topic)
+		f.wanted = append(f.wanted, p)
+		if isNew {
 			added = append(added, p)
 		}
 	}

@@ -67,6 +67,7 @@ var describers = map[kmsg.Key]describer{
 	kmsg.AlterUserSCRAMCredentials: describe(alterUsers),
 
 	kmsg.DescribeUserSCRAMCredentials: describe(exportUsers),
+	kmsg.ShareAcknowledge:             describe(redriveQueue),
 	kmsg.DescribeCluster:              describe(adoptArchive),
 }
 
@@ -84,6 +85,9 @@ func IsChange(request kmsg.Request) bool {
 	}
 	if c, ok := request.(*kmsg.DescribeClusterRequest); ok {
 		return tags.Has(&c.UnknownTags, tags.ArchiveAdopt) && len(tags.Get(&c.UnknownTags, tags.ArchiveAdopt)) == 0
+	}
+	if acks, ok := request.(*kmsg.ShareAcknowledgeRequest); ok {
+		return tags.Has(&acks.UnknownTags, tags.Redrive) && !tags.Has(&acks.UnknownTags, tags.RedriveCheck)
 	}
 	validate := reflect.ValueOf(request).Elem().FieldByName("ValidateOnly")
 	return !validate.IsValid() || !validate.Bool()

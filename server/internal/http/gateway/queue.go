@@ -257,7 +257,7 @@ func (r *receive) finish(ctx context.Context, deliver func([]Delivery) error) er
 		if failure, ok := errors.AsType[*Error](err); ctx.Err() != nil || ok && failure.Code == kerr.BrokerNotAvailable {
 			outcome = sharestate.Unhandled // the records are not at fault
 		}
-		r.Acknowledge(ctx, receipts, outcome) // if that fails, the locks time out
+		r.Acknowledge(ctx, receipts, outcome, "") // if that fails, the locks time out
 	}
 	return err
 }

@@ -61,8 +61,9 @@ type Acknowledged struct {
 	LockedUntil time.Time
 }
 
-// Acknowledge returns a result for each receipt. It goes on if ctx ends, since the work is done.
-func (q *Queue) Acknowledge(ctx context.Context, receipts []Receipt, outcome sharestate.Outcome) map[Receipt]Acknowledged {
+// Acknowledge returns a result for each receipt. reason, unless empty, says why the records have
+// failed. It goes on if ctx ends, since the work is done.
+func (q *Queue) Acknowledge(ctx context.Context, receipts []Receipt, outcome sharestate.Outcome, reason string) map[Receipt]Acknowledged {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*leaderTimeout)
 	defer cancel()
 	together := map[Receipt][]Receipt{}
@@ -79,7 +80,7 @@ func (q *Queue) Acknowledge(ctx context.Context, receipts []Receipt, outcome sha
 		for i, set := range sets {
 			senders.Go(func() error {
 				ofSet[i].Failure = q.topic.atLeader(ctx, set[0].Partition, deadline, func(node metadata.NodeID) (failure *Error) {
-					ofSet[i].LockedUntil, failure = q.acknowledge(ctx, node, set, outcome)
+					ofSet[i].LockedUntil, failure = q.acknowledge(ctx, node, set, outcome, reason)
 					return failure
 				})
 				return nil
@@ -102,13 +103,17 @@ func (q *Queue) Acknowledge(ctx context.Context, receipts []Receipt, outcome sha
 }
 
 // acknowledge sends receipts of one member and partition, by ascending offset.
-func (q *Queue) acknowledge(ctx context.Context, node metadata.NodeID, set []Receipt, outcome sharestate.Outcome) (lockedUntil time.Time, _ *Error) {
+func (q *Queue) acknowledge(ctx context.Context, node metadata.NodeID, set []Receipt, outcome sharestate.Outcome, reason string) (lockedUntil time.Time, _ *Error) {
 	p := kmsg.ShareAcknowledgeRequestTopicPartition{Partition: set[0].Partition}
+	text := []byte(tags.ErrorText(reason))
 	for _, r := range set {
 		batch := kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{FirstOffset: r.Offset, LastOffset: r.Offset, AcknowledgeTypes: []int8{int8(outcome)}}
 		if outcome == sharestate.Unhandled {
 			batch.AcknowledgeTypes[0] = int8(sharestate.Release)
 			batch.UnknownTags.Set(tags.Unhandled, nil)
+		}
+		if len(text) > 0 {
+			batch.UnknownTags.Set(tags.HandlerError, text)
 		}
 		p.AcknowledgementBatches = append(p.AcknowledgementBatches, batch)
 	}

@@ -33,8 +33,11 @@ var receiveParameters = []parameter{
 	valuesParameter, decodeParameter, avroJSONParameter,
 }
 
-func acknowledgeRoute(verb string, outcome sharestate.Outcome, summary string) route {
-	return route{method: http.MethodPost, path: queuePath + "/" + verb, id: verb + "Records", summary: summary,
+var errorParameter = parameter{name: "error", kind: "string",
+	doc: "Why the records have failed. Those that are dead after this request get its first 1,024 bytes in their dead letters."}
+
+func acknowledgeRoute(verb string, outcome sharestate.Outcome, summary string, parameters ...parameter) route {
+	return route{method: http.MethodPost, path: queuePath + "/" + verb, id: verb + "Records", summary: summary, parameters: parameters,
 		takes: map[string]string{"text/plain": "Receipts"}, gives: map[string]string{"application/json": "Acknowledged"},
 		handle: func(c *call) error { return c.acknowledge(outcome) }}
 }
@@ -136,7 +139,11 @@ func (c *call) acknowledge(outcome sharestate.Outcome) error {
 	if err != nil {
 		return err
 	}
-	all, status := summarizeReceipts(receipts, queue.Acknowledge(c.R.Context(), receipts, outcome)), http.StatusOK
+
+	results := queue.Acknowledge(c.R.Context(), receipts, outcome, c.query.Get(errorParameter.name))
+	all := summarizeReceipts(receipts, results)
+
+	status := http.StatusOK
 	if all.Error != nil {
 		status = all.Error.Status
 		c.AdviseRetry(all.Error)

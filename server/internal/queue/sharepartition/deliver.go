@@ -148,13 +148,15 @@ func (p *Partition) Withdraw(member string, d Delivery) {
 	p.update(func(time.Time) { p.state.Withdraw(member, d.Acquired) })
 }
 
-// Acknowledge applies acknowledgments, all or none. The caller responds after the Ticket.
-func (p *Partition) Acknowledge(member string, acks []sharestate.Ack) (t Ticket, failure *apierror.Error) {
+// Acknowledge applies acknowledgments, all or none. reasons are those of some of their records. The
+// caller responds after the Ticket.
+func (p *Partition) Acknowledge(member string, acks []sharestate.Ack, reasons []HandlerError) (t Ticket, failure *apierror.Error) {
 	open := p.update(func(now time.Time) {
 		if !p.settings.Renew && slices.ContainsFunc(acks, func(a sharestate.Ack) bool { return a.Outcome == sharestate.Renew }) {
 			failure = apierror.New(kerr.InvalidRecordState, "the group has share.renew.acknowledge.enable=false")
 			return
 		}
+
 		unlocked, took, err := p.state.Acknowledge(member, acks, now)
 		if err != nil {
 			failure = apierror.New(kerr.InvalidRecordState, err.Error())
@@ -163,8 +165,11 @@ func (p *Partition) Acknowledge(member string, acks []sharestate.Ack) (t Ticket,
 		if unlocked == 0 { // renewals are not stored
 			return
 		}
-		if t = p.ticket(); p.workers[member] != nil {
-			p.workers[member].pace = int(time.Duration(unlocked) * quickWork / max(took, time.Millisecond))
+
+		p.keepErrors(reasons)
+		t = p.ticket()
+		if w := p.workers[member]; w != nil {
+			w.pace = int(time.Duration(unlocked) * quickWork / max(took, time.Millisecond))
 		}
 	})
 	if !open {

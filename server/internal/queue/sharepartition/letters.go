@@ -33,31 +33,46 @@ const (
 // until they are stored as such: a new leader then repeats the letter, and not the delivery.
 func (p *Partition) writeLetters() {
 	for await(p, p.dying) {
-		var dead []sharestate.Returned
+		var dead deadRecords
 		var settings configs.ShareGroup
 		var stored Ticket
 		p.update(func(time.Time) {
-			if dead, settings = p.state.Archiving(letterRecords), p.settings; len(dead) > 0 {
+			dead.records = p.state.Archiving(letterRecords)
+			dead.errors = p.errors.of(dead.records)
+			settings = p.settings
+			if len(dead.records) > 0 {
 				stored = p.ticket()
 			}
 		})
-		if len(dead) == 0 || stored.Wait(p.ctx) != nil {
+		if len(dead.records) == 0 || stored.Wait(p.ctx) != nil {
 			continue
 		}
+
 		sent, err := p.sendLetters(dead, settings)
 		p.update(func(time.Time) {
-			if p.letterProblem = ""; err != nil {
+			p.letterProblem = ""
+			if err != nil {
 				p.letterProblem = "dead letters cannot be written: " + err.Error()
 				p.warnLimited("dead letters cannot be written; they are kept, and stop the partition for the group at share.partition.max.record.locks", "err", err)
 			}
-			if p.state.Archived(sent.records, sent.unreadable...); p.state.Changed() {
+
+			p.state.Archived(sent.records, sent.unreadable...)
+			p.dropErrors(dead.records[:sent.records])
+			if p.state.Changed() {
 				signal(p.unstored)
 			}
 		})
+
 		if sent.records == len(sent.unreadable) {
 			await(p, time.After(maxRetry))
 		}
 	}
+}
+
+// deadRecords are archiving records, with the errors that workers have sent for some of them.
+type deadRecords struct {
+	records []sharestate.Returned
+	errors  map[int64]string // by offset
 }
 
 // covered says which of the dead records have a letter: the first so many, but for the unreadable.
@@ -67,10 +82,10 @@ type covered struct {
 }
 
 // buildLetters returns the letters of one batch, and the error of the first record that it cannot read.
-func (p *Partition) buildLetters(dead []sharestate.Returned, copyRecords bool) (letters []segment.Record, c covered, firstErr error) {
+func (p *Partition) buildLetters(dead deadRecords, copyRecords bool) (letters []segment.Record, c covered, firstErr error) {
 	originals := reader{log: p.reader.log, memory: p.manager.memory}
-	for size := 0; c.records < len(dead) && size < letterBytes && originals.work < maxRead; c.records++ {
-		r := dead[c.records]
+	for size := 0; c.records < len(dead.records) && size < letterBytes && originals.work < maxRead; c.records++ {
+		r := dead.records[c.records]
 		var original []byte
 		var readErr error
 		if copyRecords {
@@ -79,21 +94,26 @@ func (p *Partition) buildLetters(dead []sharestate.Returned, copyRecords bool) (
 				original, readErr = originals.record(r.Offset)
 			}
 		}
-		letter, err := p.letter(r, original)
-		if err = cmp.Or(readErr, err); err != nil {
+
+		message := errorMessage(r.Cause, dead.errors[r.Offset])
+		letter, err := p.letter(r, original, message)
+		err = cmp.Or(readErr, err)
+		if err != nil {
 			c.unreadable = append(c.unreadable, r)
 			firstErr = cmp.Or(firstErr, fmt.Errorf("read offset %d: %w; if no repair mends that, set errors.deadletterqueue.copy.record.enable=false", r.Offset, err))
 			continue
 		}
-		letters, size = append(letters, letter), size+len(original)+len(p.group)
+
+		letters = append(letters, letter)
+		size += len(original) + len(p.group) + len(message)
 	}
 	return letters, c, firstErr
 }
 
 // sendLetters appends one batch. What it returns is covered also if there is an error.
-func (p *Partition) sendLetters(dead []sharestate.Returned, s configs.ShareGroup) (covered, error) {
+func (p *Partition) sendLetters(dead deadRecords, s configs.ShareGroup) (covered, error) {
 	if s.DeadLetterTopic == "" { // an operator has removed it, and update logs the loss
-		return covered{records: len(dead)}, nil
+		return covered{records: len(dead.records)}, nil
 	}
 	if s.DefaultLetterTopic {
 		if err := p.prepareDefaultTopic(s.DeadLetterTopic); err != nil {
@@ -165,7 +185,7 @@ func (p *Partition) letterTopic(name string) (*metadata.Topic, error) {
 }
 
 // letter returns the dead letter of a record. original is its batch, or nil.
-func (p *Partition) letter(r sharestate.Returned, original []byte) (letter segment.Record, err error) {
+func (p *Partition) letter(r sharestate.Returned, original []byte, message string) (letter segment.Record, err error) {
 	var earlier []string
 	copied := original != nil && len(original) <= maxCopy
 	if copied {
@@ -187,16 +207,13 @@ func (p *Partition) letter(r sharestate.Returned, original []byte) (letter segme
 	add(protocol.HeaderErrorOffset, r.Offset)
 	add(protocol.HeaderErrorGroup, p.group)
 	add(protocol.HeaderErrorDeliveryCount, r.Deliveries)
-	if r.Cause == sharestate.Rejected {
-		add(protocol.HeaderErrorMessage, "a worker rejected the record")
-	} else {
-		add(protocol.HeaderErrorMessage, "the record reached share.delivery.count.limit")
-	}
+	add(protocol.HeaderErrorMessage, message)
 	if len(earlier) > 0 {
 		add(protocol.HeaderErrorEarlierTopics, strings.Join(earlier, ","))
 	}
 	if !copied { // otherwise the letter would pass for the copy of a tombstone
 		add(protocol.HeaderErrorCopied, false)
+		add(protocol.HeaderErrorTopicID, p.topic.ID.Kafka())
 	}
 	letter.Timestamp = time.Now().UnixMilli() // retention must not count the time before it
 	return letter, nil

@@ -55,13 +55,14 @@ type Config struct {
 // Manager holds the Partitions of a broker. It is safe for concurrent use.
 type Manager struct {
 	Config
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	running  sync.WaitGroup
-	attempts atomic.Uint64 // see sharegroup.Writer
-	retries  atomic.Int64  // see maxRetries
-	memory   *readMemory
-	warnings logging.Limiter
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+	running    sync.WaitGroup
+	attempts   atomic.Uint64 // see sharegroup.Writer
+	retries    atomic.Int64  // see maxRetries
+	errorBytes atomic.Int64  // see maxErrorBytes
+	memory     *readMemory
+	warnings   logging.Limiter
 
 	mu         sync.Mutex
 	partitions map[key]*Partition

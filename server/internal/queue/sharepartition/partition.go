@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,6 +41,8 @@ type Partition struct {
 	term    segment.Term
 	ctx     context.Context
 	end     context.CancelCauseFunc // the cause is an *apierror.Error
+	// missing is the coordinator's response if a Partition that may create no state has found none.
+	missing atomic.Pointer[apierror.Error]
 
 	// Each wakes one goroutine, and has room for one signal.
 	rescheduled, unstored, dying chan struct{}
@@ -58,6 +61,7 @@ type Partition struct {
 	workers  map[string]*worker
 	waiters  []chan<- struct{} // of fetches that found nothing, oldest first
 	reader   reader
+	errors   errorTexts
 	// The problems that last, for QueueFigures.
 	storeProblem, letterProblem string
 }
@@ -66,6 +70,7 @@ func newPartition(m *Manager, k key, topic *metadata.Topic, replica routing.Part
 	p := &Partition{key: k, manager: m, topic: topic, replica: replica, term: term, workers: map[string]*worker{}, fetched: time.Now(),
 		rescheduled: make(chan struct{}, 1), unstored: make(chan struct{}, 1), dying: make(chan struct{}, 1)}
 	p.reader = reader{log: replica.Log(), memory: m.memory}
+	p.errors.total = &m.errorBytes
 	p.ctx, p.end = context.WithCancelCause(m.ctx)
 	return p
 }
@@ -115,6 +120,7 @@ func (p *Partition) run(by opener) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			p.reader.drop()
+			p.errors.removeAll()
 			p.manager.retries.Add(-int64(p.retries))
 			for _, w := range p.waiters {
 				signal(w)

@@ -75,7 +75,7 @@ func TestUnreadableRecordsHoldUpNoLetters(t *testing.T) {
 	p, l := failedPartition(t, 15, sharestate.Reject)
 	for i, want := range []int{0, 5, 0, 10} {
 		l.corrupt = i < 3
-		letters, c, err := p.buildLetters(p.state.Archiving(10), true)
+		letters, c, err := p.buildLetters(deadRecords{records: p.state.Archiving(10)}, true)
 		if len(letters) != want || (err != nil) != l.corrupt {
 			t.Fatalf("round %d: %d letters, want %d: %v", i, len(letters), want, err)
 		}

@@ -206,7 +206,7 @@ func (r *reader) record(offset int64) ([]byte, error) {
 	if offset < int64(r.log.StartOffset()) {
 		return nil, nil
 	}
-	b, err := r.at(offset, endOf(r.log, false))
+	b, err := r.at(offset, endOf(r.log, r.committed))
 	if err != nil || offset < b.First || b.Offsets != nil && !slices.Contains(b.Offsets, offset) {
 		return nil, err
 	}

@@ -105,6 +105,7 @@ func (p *Partition) open(by opener) bool {
 		request.Writer = sharegroup.Writer{Term: p.term, Attempt: p.manager.attempts.Add(1)}
 		stored, failure = p.manager.Peers.Open(p.ctx, request)
 		if by == byResume && fenced(failure) {
+			p.missing.Store(failure)
 			return ErrDropped
 		}
 		return failure

@@ -1,0 +1,208 @@
+package sharepartition
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/timeutil"
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/planted"
+	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/queue/sharegroup"
+	"github.com/millrace/millrace/server/internal/routing"
+)
+
+// Redrive asks for records of one partition to be delivered to a group again.
+type Redrive struct {
+	Group     string
+	Partition sharegroup.Partition
+	Originals []tags.Original
+	// CheckOnly asks what would happen.
+	CheckOnly bool
+	// ReadUntil is the time after which no further record is read. The client asks again for the rest.
+	ReadUntil time.Time
+}
+
+// intact stands in a list of outcomes for a record that the log has, and that the state has yet to judge.
+const intact tags.RedriveOutcome = ""
+
+var (
+	errNoState = apierror.New(kerr.FencedStateEpoch, "the group has no offsets in the partition")
+	errNotOpen = apierror.New(kerr.CoordinatorLoadInProgress, "the group's coordinator does not respond; see: millrace cluster health")
+)
+
+// Redrive returns an outcome for each Original, once the state is durable. It creates neither a group
+// nor a state. Only after REQUEST_TIMED_OUT may a failure have changed something.
+func (m *Manager) Redrive(ctx context.Context, r Redrive) ([]tags.RedriveOutcome, *apierror.Error) {
+	p, failure := m.openExisting(ctx, r)
+	if failure == errNoState {
+		return p.redriveWithoutState(ctx, r)
+	}
+	if failure != nil {
+		return nil, failure
+	}
+
+	outcomes, failure := p.compareOriginals(ctx, r)
+	if failure != nil {
+		return nil, failure
+	}
+
+	stored, failure := p.requeue(r, outcomes)
+	if failure != nil {
+		return nil, failure
+	}
+	if stored.Wait(ctx) != nil {
+		return nil, apierror.New(kerr.RequestTimedOut, "the group's coordinator has not confirmed the redrive, which may still take effect")
+	}
+	return outcomes, nil
+}
+
+// openExisting returns the Partition once the coordinator has confirmed it as the writer. With
+// errNoState it returns one that has ended, whose log can still be read.
+func (m *Manager) openExisting(ctx context.Context, r Redrive) (*Partition, *apierror.Error) {
+	// A redrive is confirmed again by its write, and a check is not.
+	maxAge := tick
+	if r.CheckOnly {
+		maxAge = 0
+	}
+
+	// The first Partition may be left from before a reset or a deletion, which only the coordinator knows.
+	for range 2 {
+		p, failure := m.get(r.Group, r.Partition, byResume)
+		if failure != nil {
+			return nil, failure
+		}
+
+		unconfirmed := p.Verify(maxAge).Wait(ctx)
+		ended := p.Ended()
+		switch {
+		case ended == nil && unconfirmed == nil:
+			return p, nil
+		case ended == nil:
+			return nil, errNotOpen
+		case ended != ErrDropped:
+			return nil, ended
+		}
+
+		switch missing := p.missing.Load(); {
+		case missing == nil:
+		case missing.Code == kerr.GroupIDNotFound.Code:
+			return nil, missing
+		default:
+			return p, errNoState
+		}
+	}
+	return nil, errNotLeader
+}
+
+// redriveWithoutState only tells which records are gone, as all are in a topic that was created again.
+// The others are not queued either: a new state may begin after them.
+func (p *Partition) redriveWithoutState(ctx context.Context, r Redrive) ([]tags.RedriveOutcome, *apierror.Error) {
+	outcomes, failure := p.compareOriginals(ctx, r)
+	if failure != nil {
+		return nil, failure
+	}
+
+	for i := range outcomes {
+		if outcomes[i] == intact {
+			outcomes[i] = tags.NoGroupOffsets
+		}
+	}
+	return outcomes, p.Confirm(ctx) // the log of a deposed leader lacks records
+}
+
+// requeue replaces each intact outcome by that of the state. The caller responds after the Ticket, even
+// if nothing has changed: a record may be queued only in memory, by a request whose response was lost.
+func (p *Partition) requeue(r Redrive, outcomes []tags.RedriveOutcome) (stored Ticket, _ *apierror.Error) {
+	open := p.update(func(time.Time) {
+		judge := p.state.Redrive
+		if r.CheckOnly {
+			judge = p.state.CheckRedrive
+		}
+
+		for i, o := range r.Originals {
+			if outcomes[i] == intact {
+				outcomes[i] = judge(o.Offset)
+			}
+		}
+
+		if !r.CheckOnly && !planted.NoRedriveWait {
+			stored = p.ticket()
+		}
+	})
+	if !open {
+		return stored, errNotLeader // after which the client asks again
+	}
+	return stored, nil
+}
+
+// compareOriginals reads the records without the Partition's lock, and returns the outcome of each
+// or intact. It reads as the group does, for which an aborted record may not exist.
+func (p *Partition) compareOriginals(ctx context.Context, r Redrive) ([]tags.RedriveOutcome, *apierror.Error) {
+	ctx, cancel := context.WithDeadline(ctx, r.ReadUntil)
+	defer cancel()
+
+	records := &reader{log: p.replica.Log(), memory: p.manager.memory, committed: p.manager.Configs.ShareGroup(p.group).ReadCommitted}
+	outcomes := make([]tags.RedriveOutcome, len(r.Originals))
+	for i, o := range r.Originals {
+		// The first record is read in any case, so that a slow broker makes progress.
+		if i > 0 && ctx.Err() != nil {
+			outcomes[i] = tags.NotReadYet
+			continue
+		}
+
+		outcome, err := records.compare(o)
+		for errors.Is(err, routing.ErrLoading) && timeutil.Sleep(ctx, minRetry) {
+			outcome, err = records.compare(o)
+		}
+
+		switch {
+		case err == nil:
+			outcomes[i] = outcome
+		case errors.Is(err, log.ErrClosed):
+			return nil, errNotLeader
+		case errors.Is(err, routing.ErrLoading), errors.Is(err, log.ErrOffsetOutOfRange):
+			// The download goes on, or the log's start has just moved.
+			outcomes[i] = tags.NotReadYet
+		default:
+			p.warnLimited("a redrive cannot read a record", "offset", o.Offset, "err", err)
+			outcomes[i] = tags.OriginalUnreadable
+		}
+	}
+	return outcomes, nil
+}
+
+// compare returns intact if the log has a record at the Original's offset, with its hash if it has one.
+func (r *reader) compare(o tags.Original) (tags.RedriveOutcome, error) {
+	if o.Offset >= endOf(r.log, false) {
+		return tags.OriginalGone, nil
+	}
+	if o.Offset >= endOf(r.log, r.committed) {
+		// An open transaction may yet abort it.
+		return tags.NotReadYet, nil
+	}
+
+	frame, err := r.record(o.Offset)
+	if err != nil || frame == nil {
+		return tags.OriginalGone, err
+	}
+	if len(o.Hash) == 0 {
+		return intact, nil
+	}
+
+	records, err := segment.Records(frame, maxCopy)
+	if err != nil {
+		return tags.OriginalUnreadable, err
+	}
+	hash := tags.ContentHash(records[0].Key, records[0].Value)
+	if !bytes.Equal(hash[:], o.Hash) {
+		return tags.OriginalGone, nil
+	}
+	return intact, nil
+}
