@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // testQueue is a topic of numbers with a queue of the same name.
@@ -287,4 +289,49 @@ func BenchmarkQueue(b *testing.B) {
 			b.ReportMetric(float64(b.N*records)/b.Elapsed().Seconds(), "records/s")
 		})
 	}
+}
+
+func TestQueuePutsHandlersErrorsIntoDeadLetters(t *testing.T) {
+	q := newQueue(t, 4)
+	q.check(q.c.Admin().ConfigureQueue(limited(t), q.name, client.QueueSpec{DeliveryLimit: 2, DeadLetter: "dlq." + q.name}))
+	q.check(q.run(limited(t), func(ctx context.Context, r *client.Record) error {
+		switch r.Offset {
+		case 0:
+			return client.Permanent(errors.New(strings.Repeat("x", 2000)))
+		case 1:
+			panic("no address")
+		}
+		return fmt.Errorf("record %d fails in delivery %d", r.Offset, client.Attempt(ctx))
+	}, client.Concurrency(4), client.UntilEmpty()))
+	q.reaches(client.QueueFigures{Dead: 4})
+
+	got := map[string]string{}
+	for letter, err := range subscribe(t, q.c, client.Topics("dlq."+q.name), client.Until(client.End())).Records(limited(t)) {
+		q.check(err)
+		got[string(letter.Value)] = rules.LetterHeader(letter, client.HeaderErrorMessage)
+	}
+	want := map[string]string{"0": strings.Repeat("x", 1024), "1": "panic: no address", "2": "record 2 fails in delivery 2", "3": "record 3 fails in delivery 2"}
+	if !maps.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestQueueEndsAtUnhandledAndCountsNoDelivery(t *testing.T) {
+	q := newQueue(t, 1000, client.SetConfig("millrace.share.redelivery.backoff.ms", "600000"))
+	broken := errors.New("no such program")
+	err := q.run(limited(t), func(_ context.Context, r *client.Record) error {
+		if r.Offset < 500 {
+			return nil
+		}
+		if r.Offset > 500 {
+			t.Errorf("a handler has started for offset %d", r.Offset)
+		}
+		return client.Unhandled(broken)
+	})
+	if !errors.Is(err, broken) {
+		t.Errorf("got %v", err)
+	}
+
+	q.reaches(client.QueueFigures{Waiting: 500})
+	q.check(q.run(limited(t), q.firstDelivery, client.UntilEmpty()))
 }

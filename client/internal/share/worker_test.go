@@ -63,3 +63,21 @@ func TestAFailedAcknowledgmentIsLoggedAtAStop(t *testing.T) {
 		t.Errorf("logged %v, and returns %v", logged, w.err)
 	}
 }
+
+func TestARequestHasABoundedNumberOfErrors(t *testing.T) {
+	s := newSession(1)
+	for offset := range int64(maxErrorTexts + 2) {
+		l := &lock{place: place{offset: offset}, session: s, errorText: fmt.Sprint("error ", min(offset, maxErrorTexts))}
+		s.locks[l.place] = l
+		l.finish(kgo.AckRelease)
+	}
+
+	if first := s.takeFinished()[partition{}]; len(first) != maxErrorTexts {
+		t.Errorf("the first request has %d batches", len(first))
+	}
+	// The last two records have the same error.
+	rest := s.takeFinished()[partition{}]
+	if len(rest) != 1 || rest[0].LastOffset != maxErrorTexts+1 || string(tags.Get(&rest[0].UnknownTags, tags.HandlerError)) != "error 1000" {
+		t.Errorf("the second request has %+v", rest)
+	}
+}

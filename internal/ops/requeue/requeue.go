@@ -122,7 +122,7 @@ var (
 	ErrNoOffsets   = errors.New("the queue has no offsets in the record's partition; start a worker for that topic, and try again")
 	ErrArchiving   = errors.New("the record has died again, and its new dead letter is not written yet; see: millrace doctor")
 	ErrFull        = errors.New("too many records of the queue wait for a retry; let its workers catch up and try again, " +
-		"or raise millrace.share.partition.max.delayed.records")
+		"or raise the brokers' millrace.share.partition.max.delayed.records")
 
 	errNotRead = errors.New("the record is still being loaded from the archive, or is behind an open transaction; try again")
 )
