@@ -2,6 +2,7 @@ package checker
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -10,7 +11,8 @@ import (
 const (
 	// HeldTwice is a record that two workers held at once, from the leader of one term.
 	HeldTwice Violation = "held twice"
-	// Revived is a record that was delivered or settled again after a confirmed accept or reject.
+	// Revived is a record that was delivered or settled again after a confirmed accept or reject,
+	// with no redrive in between.
 	Revived Violation = "revived"
 	// Early is a released record that came back before its backoff had ended.
 	Early Violation = "early"
@@ -84,6 +86,8 @@ type QueueCounts struct {
 	Accepted, Released, Rejected, Renewed int
 	// Dead counts the records with a dead letter, and Exhausted those that nobody had rejected.
 	Dead, Exhausted int
+	// Redriven counts the confirmed redrives.
+	Redriven int
 }
 
 // confirmation is an acknowledgment that succeeded.
@@ -106,9 +110,10 @@ type queued struct {
 	holds     []Hold
 	confirmed []confirmation
 	sent      [Renew + 1]bool // the acknowledgments that may have taken effect
-	settled   Ack             // a confirmed Accept or Reject
-	dead      bool
-	reported  bool // by Finish
+	settled   Ack             // a confirmed Accept or Reject, before any redrive
+	letters   []int64         // their offsets in the dead-letter topic
+	redrive   *redrive        // nil without one
+	reported  bool            // by Finish
 }
 
 // Queue checks the history of one share group that has a dead-letter topic. It reports each
@@ -200,6 +205,7 @@ func (q *Queue) Delivered(t Task, request Span) {
 func (q *Queue) compare(at Position, c confirmation, f fetch) {
 	switch {
 	case !f.From.After(c.To):
+	case q.at(at).redrive.mayExplain(c.Span, f.Span):
 	case c.ack != Release:
 		q.violate(Revived, at, "was delivered (%s) after its %s (%s)", f.Span, c.ack, c.Span)
 	case f.deliveries <= c.deliveries:
@@ -231,7 +237,12 @@ func (q *Queue) Held(at Position, h Hold) {
 func (q *Queue) Acknowledging(t Task, ack Ack) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.at(t.Position).sent[ack] = true
+
+	r := q.at(t.Position)
+	r.sent[ack] = true
+	if r.redrive != nil && ack == Accept {
+		r.redrive.acceptSent = true
+	}
 }
 
 // Confirmed says that an acknowledgment has succeeded.
@@ -249,12 +260,10 @@ func (q *Queue) Confirmed(t Task, ack Ack, request Span) {
 		q.counts.Renewed++
 		return
 	}
+
 	r, c := q.at(t.Position), confirmation{request, ack, t.Deliveries}
 	if ack != Release {
-		if r.settled != 0 {
-			q.violate(Revived, t.Position, "has a confirmed %s (%s) beside its %s", ack, request, r.settled)
-		}
-		r.settled = ack
+		q.settle(t.Position, c)
 	}
 	r.confirmed = append(r.confirmed, c)
 	for _, f := range r.fetches {
@@ -262,8 +271,22 @@ func (q *Queue) Confirmed(t Task, ack Ack, request Span) {
 	}
 }
 
-// DeadLetter says that the dead-letter topic has a record. A new leader may repeat a letter.
-func (q *Queue) DeadLetter(t Task) {
+// settle notes a confirmed accept or reject. A record can have one before its redrive, and one after it.
+func (q *Queue) settle(at Position, c confirmation) {
+	r := q.at(at)
+	settled, mayRepeat := &r.settled, false
+	if r.redrive.covers(c.Span) {
+		settled, mayRepeat = &r.redrive.settled, r.redrive.inDoubt
+	}
+
+	if *settled != 0 && !mayRepeat {
+		q.violate(Revived, at, "has a confirmed %s (%s) beside its %s", c.ack, c.Span, *settled)
+	}
+	*settled = c.ack
+}
+
+// DeadLetter says that the dead-letter topic has a record at an offset. A new leader may repeat a letter.
+func (q *Queue) DeadLetter(t Task, offset int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if t.Record != 0 {
@@ -275,12 +298,16 @@ func (q *Queue) DeadLetter(t Task) {
 	if !r.sent[Reject] && t.Deliveries < q.policy.DeliveryLimit {
 		q.violate(WronglyDead, t.Position, "was not rejected, and is dead after delivery %d of %d", t.Deliveries, q.policy.DeliveryLimit)
 	}
-	if !r.dead {
-		if q.counts.Dead++; !r.sent[Reject] {
+
+	if len(r.letters) == 0 {
+		q.counts.Dead++
+		if !r.sent[Reject] {
 			q.counts.Exhausted++
 		}
 	}
-	r.dead = true
+	if !slices.Contains(r.letters, offset) {
+		r.letters = append(r.letters, offset)
+	}
 }
 
 // Finish checks how each record has ended. The group must have nothing left to do, and all dead
@@ -289,14 +316,20 @@ func (q *Queue) Finish() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for at, r := range q.queued {
+		dead := len(r.letters) > 0
+		trimmed := at.Offset < q.trimmed[at.Partition]
+		afterRedrive := r.redrive.unfinished(len(r.letters), trimmed)
+
 		switch {
 		case r.reported:
-		case r.dead && r.settled == Accept:
+		case dead && r.settled == Accept:
 			q.violate(WronglyDead, at, "was accepted, and has a dead letter")
-		case !r.dead && r.settled == Reject:
+		case !dead && r.settled == Reject:
 			q.violate(Lost, at, "was rejected, and has no dead letter")
-		case !r.dead && !r.sent[Accept] && at.Offset >= q.trimmed[at.Partition]:
+		case !dead && !r.sent[Accept] && !trimmed:
 			q.violate(Lost, at, "is neither accepted, dead nor trimmed; its deliveries: %v", r.fetches)
+		case afterRedrive != "":
+			q.violate(Lost, at, "%s; its deliveries: %v", afterRedrive, r.fetches)
 		default:
 			continue
 		}

@@ -9,7 +9,8 @@ import (
 // queueScript tells a history of one record. Its times are in seconds.
 type queueScript struct {
 	*Queue
-	task Task
+	task    Task
+	letters int64
 }
 
 func seconds(from, to int64) Span { return Span{time.Unix(from, 0), time.Unix(to, 0)} }
@@ -36,7 +37,24 @@ func (s *queueScript) hold(term int32, from, to int64) *queueScript {
 }
 
 func (s *queueScript) letter(id RecordID, count int16) *queueScript {
-	s.DeadLetter(Task{s.task.Position, id, count})
+	s.DeadLetter(Task{s.task.Position, id, count}, s.letters)
+	s.letters++
+	return s
+}
+
+// redriving has the record rejected, and its redrive begun at second 10.
+func (s *queueScript) redriving() *queueScript {
+	s.confirm(Reject, 2, 3).letter(1, 1).Redriving(s.task.Position, time.Unix(10, 0))
+	return s
+}
+
+func (s *queueScript) inDoubt() *queueScript {
+	s.RedriveInDoubt(s.task.Position)
+	return s
+}
+
+func (s *queueScript) redriven() *queueScript {
+	s.redriving().Redriven(s.task.Position)
 	return s
 }
 
@@ -86,6 +104,20 @@ func TestQueue(t *testing.T) {
 		"not copied":                 {Lost, func(s script) { s.letter(0, 3) }},
 		"not copied after a trim":    {"", func(s script) { s.trim(8).letter(0, 3) }},
 
+		"redriven and accepted":                {"", func(s script) { s.redriven().deliver(1, 9, 11).confirm(Accept, 12, 13) }},
+		"redriven and dead again":              {"", func(s script) { s.redriven().deliver(1, 11, 12).confirm(Reject, 13, 14).letter(1, 1) }},
+		"redriven and trimmed":                 {"", func(s script) { s.redriven().trim(8) }},
+		"a redrive without a result":           {"", func(s script) { s.redriving().inDoubt() }},
+		"redriven and forgotten":               {Lost, func(s script) { s.redriven() }},
+		"the same, with its letter read twice": {Lost, func(s script) { s.redriven().DeadLetter(s.task, 0) }},
+		"rejected again, without a letter":     {Lost, func(s script) { s.redriving().deliver(1, 11, 12).confirm(Reject, 13, 14) }},
+		"not found by its redrive":             {Lost, func(s script) { s.redriving().OriginalGone(s.task.Position) }},
+		"back before its redrive":              {Revived, func(s script) { s.redriving().deliver(1, 8, 9) }},
+		"back twice for one redrive":           {Revived, func(s script) { s.redriven().confirm(Accept, 12, 13).deliver(1, 14, 15) }},
+		"back twice for two requests": {"", func(s script) {
+			s.redriven().inDoubt().confirm(Accept, 12, 13).deliver(1, 14, 15).confirm(Accept, 16, 17)
+		}},
+
 		"the letter of another record": {Conflict, func(s script) { s.letter(s.Write(s.task.Partition), 3) }},
 		"a value that nobody sent":     {Conflict, func(s script) { s.task.Record = 9; s.deliver(2, 2, 3).send(Accept) }},
 		"a value at two offsets":       {Conflict, func(s script) { s.send(Accept).task.Offset++; s.deliver(1, 2, 3).send(Accept) }},
@@ -97,7 +129,7 @@ func TestQueue(t *testing.T) {
 				got = append(got, v)
 			})
 			at := Position{Partition{Topic: "jobs"}, 7}
-			s := &queueScript{q, Task{Position: at, Record: q.Write(at.Partition)}}
+			s := &queueScript{Queue: q, task: Task{Position: at, Record: q.Write(at.Partition)}}
 			q.Produced(s.task.Record, at)
 			c.play(s.deliver(1, 0, 1))
 			q.Finish()

@@ -23,7 +23,7 @@ func (s *simulation) startQueue() (err error) {
 	defer cancel()
 	s.queue, err = queueload.Start(ctx, queueload.Config{
 		Seeds: s.cluster.kafkaAddresses(), Dial: s.cluster.network.Dialer("client"), Seed: s.seed,
-		Pause: 100 * time.Millisecond, Patience: maxPatience, Lock: queueLock,
+		Pause: 100 * time.Millisecond, Patience: maxPatience, Lock: queueLock, Redrive: true,
 	}, s.faults)
 	return err
 }

@@ -13,6 +13,9 @@
 // out of deliveries. The group has a backoff and a dead-letter topic. The first partition is
 // trimmed under its workers; the other is not, since a trim excuses a lost record.
 //
+// With Config.Redrive each partition also has an operator, who reads the dead letters and redrives
+// most of their records, once. Those must be delivered again, and no other.
+//
 // # When a worker holds a record
 //
 // A lock may end without its worker knowing, so the history gets only the time that is certain. It

@@ -83,6 +83,8 @@ type Config struct {
 	Patience time.Duration
 	// Lock is the group's share.record.lock.duration.ms.
 	Lock time.Duration
+	// Redrive has dead records redriven, which no broker of 0.3.0 or earlier can do.
+	Redrive bool
 }
 
 // partition is a partition of JobTopic.
@@ -126,6 +128,9 @@ func Start(ctx context.Context, config Config, faults *durability.Faults) (*Load
 		l.running.Go(func() { defer c.Disconnect(); l.produce(ctx, c, p) })
 		for i := range workersEach {
 			l.startWorker(ctx, p, i == 0)
+		}
+		if config.Redrive {
+			l.startOperator(ctx, p)
 		}
 	}
 	return l, nil
@@ -219,8 +224,8 @@ func (l *Load) Counts() checker.QueueCounts { return l.history.Counts() }
 // String sums up the history.
 func (l *Load) String() string {
 	c := l.Counts()
-	return fmt.Sprintf("%d records, %d deliveries; %d accepted, %d released, %d rejected, %d renewed; %d dead letters",
-		c.Produced, c.Delivered, c.Accepted, c.Released, c.Rejected, c.Renewed, c.Dead)
+	return fmt.Sprintf("%d records, %d deliveries; %d accepted, %d released, %d rejected, %d renewed; %d dead letters, %d redriven",
+		c.Produced, c.Delivered, c.Accepted, c.Released, c.Rejected, c.Renewed, c.Dead, c.Redriven)
 }
 
 // AwaitAccepts waits until each partition has confirmed another accept.
@@ -289,7 +294,7 @@ func (l *Load) readLetters(ctx context.Context, c *rawclient.Client) error {
 			var read kgo.FetchPartition
 			read, offset, err = c.Fetch(ctx, letters, offset, fetchBytes, l.config.Pause)
 			for _, r := range read.Records {
-				l.history.DeadLetter(parseLetter(r))
+				l.history.DeadLetter(parseLetter(r), r.Offset)
 			}
 		}
 		return err

@@ -282,6 +282,9 @@ func (c *Client) exchange(ctx context.Context, conn net.Conn, req kmsg.Request) 
 	return resp, err
 }
 
+// Forget drops a route, so that the next request looks it up.
+func (c *Client) Forget(to Route) { delete(c.routes, to) }
+
 // Resolve looks a route up, so that the next request need not.
 func (c *Client) Resolve(ctx context.Context, to Route) { _, _ = c.find(ctx, to) }
 
@@ -358,6 +361,8 @@ func firstCode(resp kmsg.Response) int16 {
 			return r.ErrorCode
 		}
 		return r.Topics[0].Partitions[0].ErrorCode
+	case *kmsg.MetadataResponse:
+		return r.Topics[0].ErrorCode
 	case *kmsg.ListOffsetsResponse:
 		return r.Topics[0].Partitions[0].ErrorCode
 	case *kmsg.DeleteRecordsResponse:
