@@ -361,8 +361,6 @@ func firstCode(resp kmsg.Response) int16 {
 			return r.ErrorCode
 		}
 		return r.Topics[0].Partitions[0].ErrorCode
-	case *kmsg.MetadataResponse:
-		return r.Topics[0].ErrorCode
 	case *kmsg.ListOffsetsResponse:
 		return r.Topics[0].Partitions[0].ErrorCode
 	case *kmsg.DeleteRecordsResponse:
