@@ -29,6 +29,8 @@ var layers = [][]string{
 
 	{"server/internal/rawjson", "internal/configs"},
 	{"server/recordtext", "server/recordfilter", "server/deadletter"},
+	{"internal/search"},
+	{"internal/search/scan"},
 	under("server/internal", "auth/certs", "auth/sasl", "queue/sharestate", "logging", "wire", "admission", "metrics", "coordinator", "assignor", "namepattern", "apierror"),
 	under("server/internal", "txnrpc", "auth/oauth", "auth/users", "consumergroup", "queue/sharegroup", "auth/acl"),
 	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "auth/quota", "queue/sharerpc")),
@@ -104,7 +106,7 @@ func withinAny(pkg string, dirs ...string) bool {
 }
 
 func isBroker(pkg string) bool {
-	return withinAny(pkg, "server", "replication", "log", "segment", "internal/configs", "internal/inprocess")
+	return withinAny(pkg, "server", "replication", "log", "segment", "internal/configs", "internal/search", "internal/inprocess")
 }
 
 const cli = "cmd/internal/cli"

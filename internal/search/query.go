@@ -1,0 +1,204 @@
+// Package search holds the rules of a search across topics (docs/search.md): which topics and records
+// it selects, which matches it keeps, and when it is incomplete. It reads no records itself. The
+// command line feeds it through internal/search/scan, and the console through the gateway.
+package search
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/server/recordfilter"
+)
+
+// DefaultSince is how far a search goes back unless it is told otherwise.
+const DefaultSince = "24h"
+
+// Request is a search as a user has typed it. An empty field was not given.
+type Request struct {
+	// Globs may each hold several, with commas or spaces between them.
+	Globs                    []string
+	Key, Text, Filter, Trace string
+	Since, Until             string
+}
+
+// HasCondition reports whether the request says what to look for.
+func (r Request) HasCondition() bool {
+	return cmp.Or(r.Key, r.Text, r.Filter, r.Trace) != ""
+}
+
+// InputError is a mistake in a Request.
+type InputError struct {
+	// Field is the name of the flag or parameter.
+	Field string
+	Err   error
+	// Hint says what to write instead. It may be empty.
+	Hint string
+}
+
+// Error names the field and the mistake.
+func (e *InputError) Error() string { return e.Field + ": " + e.Err.Error() }
+
+// Query is a checked Request. A record must meet all of its conditions.
+type Query struct {
+	Globs []string
+	// Since is the first time that is covered, and Until the first that is not. Each is zero for no bound.
+	Since, Until time.Time
+	// Filter may be nil.
+	Filter *recordfilter.Filter
+
+	key   []byte
+	text  Text
+	trace []byte
+}
+
+// Compiler is recordfilter.Compile or recordfilter.CompileRestricted.
+type Compiler func(source string, now func() time.Time) (*recordfilter.Filter, error)
+
+// Parse checks a request. Its error is an *InputError.
+func Parse(r Request, now time.Time, compile Compiler) (*Query, error) {
+	q := &Query{key: []byte(r.Key), text: NewText(r.Text)}
+
+	var err error
+	q.Globs, err = parseGlobs(r.Globs)
+	if err != nil {
+		return nil, err
+	}
+
+	q.Since, q.Until, err = parsePeriod(cmp.Or(r.Since, DefaultSince), r.Until, now)
+	if err != nil {
+		return nil, err
+	}
+
+	if r.Trace != "" {
+		q.trace, err = parseTrace(r.Trace)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	if r.Filter != "" {
+		q.Filter, err = compile(r.Filter, func() time.Time { return now })
+		if err != nil {
+			return nil, &InputError{Field: "filter", Err: err, Hint: recordfilter.Hint(err)}
+		}
+	}
+	return q, nil
+}
+
+func parseGlobs(lists []string) ([]string, error) {
+	globs := strings.Fields(strings.ReplaceAll(strings.Join(lists, " "), ",", " "))
+	for _, glob := range globs {
+		if _, err := path.Match(glob, ""); err != nil {
+			return nil, &InputError{Field: "topics", Err: fmt.Errorf("%.80q is no glob", glob), Hint: GlobHint}
+		}
+	}
+	return globs, nil
+}
+
+// GlobHint explains globs.
+const GlobHint = "a glob matches whole names: * stands for anything, ? for one character, [a-c] for one of some"
+
+// parsePeriod reads both bounds of the timestamps. until may be empty.
+func parsePeriod(sinceText, untilText string, now time.Time) (since, until time.Time, err error) {
+	if sinceText != "all" {
+		since, err = parseTime("since", sinceText, now)
+		if err != nil {
+			return since, until, err
+		}
+	}
+	if untilText == "" {
+		return since, until, nil
+	}
+
+	until, err = parseTime("until", untilText, now)
+	if err != nil {
+		return since, until, err
+	}
+	if !until.After(since) {
+		mistake := fmt.Errorf("%s is not after %s, where the search begins", showTime(until), showTime(since))
+		return since, until, &InputError{Field: "until", Err: mistake, Hint: "give an earlier since, or all; its default is " + DefaultSince}
+	}
+	return since, until, nil
+}
+
+// parseTime reads a time, or a span before now with or without its minus sign.
+func parseTime(field, text string, now time.Time) (time.Time, error) {
+	if err := rules.CheckZone(text, now); err != nil {
+		return time.Time{}, &InputError{Field: field, Err: err, Hint: rules.AddZone}
+	}
+
+	// A short number is a span without its unit, and not a Unix time in 1970.
+	const unixDigits = 10
+	bare := strings.TrimLeft(text, "@-")
+	lacksUnit := len(bare) < unixDigits && strings.Trim(bare, "0123456789") == ""
+
+	t, ok := rules.ParseTime(strings.TrimPrefix(text, "@"), now, true)
+	if !ok {
+		t, ok = rules.ParseTime("-"+text, now, false)
+	}
+	if !ok || lacksUnit {
+		hint := "give a span such as 90m or 7d, or a time such as 2026-11-01T10:00:00Z"
+		return time.Time{}, &InputError{Field: field, Err: fmt.Errorf("%.40q is no time", text), Hint: hint}
+	}
+
+	// Records have milliseconds.
+	return t.Truncate(time.Millisecond), nil
+}
+
+func showTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// covers reports whether a timestamp is within the query's period.
+func (q *Query) covers(t time.Time) bool {
+	tooEarly := !q.Since.IsZero() && t.Before(q.Since)
+	tooLate := !q.Until.IsZero() && !t.Before(q.Until)
+	return !tooEarly && !tooLate
+}
+
+// SelectTopics returns those of the topics that the query names, sorted. It fails for a glob that
+// matches none, since that is more likely a mistake than a topic without matches.
+func (q *Query) SelectTopics(topics []string) ([]string, error) {
+	var selected []string
+	selectBy := func(glob string) {
+		for _, topic := range topics {
+			if globSelects(glob, topic) {
+				selected = append(selected, topic)
+			}
+		}
+	}
+
+	if len(q.Globs) == 0 {
+		selectBy("*")
+	}
+	for _, glob := range q.Globs {
+		before := len(selected)
+		selectBy(glob)
+		if len(selected) == before {
+			return nil, &UnmatchedError{Glob: glob}
+		}
+	}
+
+	slices.Sort(selected)
+	return slices.Compact(selected), nil
+}
+
+// globSelects matches a name. A glob for the cluster's own topics must begin as they do.
+func globSelects(glob, topic string) bool {
+	if strings.HasPrefix(topic, "__") && !strings.HasPrefix(glob, "__") {
+		return false
+	}
+	matches, _ := path.Match(glob, topic) // Parse has checked the glob
+	return matches
+}
+
+// UnmatchedError is a glob that selects no topic.
+type UnmatchedError struct{ Glob string }
+
+// Error names the glob.
+func (e *UnmatchedError) Error() string {
+	return fmt.Sprintf("no topic that you may describe matches %.80q", e.Glob)
+}

@@ -1,0 +1,136 @@
+package search
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/plural"
+)
+
+// Report collects what a search has covered and what it has left out. The zero value is ready for use.
+type Report struct {
+	// Topics counts those that were selected, and Records those of the period that were read.
+	Topics  int
+	Records int64
+
+	unfinished       map[string]error // the first reason of each topic
+	denied, withheld map[string]bool
+
+	filterFailures, searchedRaw, shownRaw tally
+}
+
+// tally counts the records to which something has happened, and describes the first.
+type tally struct {
+	count int64
+	first string
+}
+
+func (t *tally) add(r *kgo.Record, why string) {
+	t.count++
+	if t.count == 1 {
+		t.first = Place(r) + ": " + why
+	}
+}
+
+// MarkUnfinished notes that a topic may have matches which the search has not found.
+func (r *Report) MarkUnfinished(topic string, reason error) {
+	if r.unfinished == nil {
+		r.unfinished = map[string]error{}
+	}
+	if r.unfinished[topic] == nil {
+		r.unfinished[topic] = reason
+	}
+}
+
+// MarkDeleted notes that offsets from one up to another were deleted before the search came to them.
+func (r *Report) MarkDeleted(topic string, partition int32, from, until int64) {
+	r.MarkUnfinished(topic, fmt.Errorf("offsets %d to %d of partition %d were deleted during the search", from, until-1, partition))
+}
+
+// MarkDenied notes that the user may not read a topic.
+func (r *Report) MarkDenied(topic string) {
+	if r.denied == nil {
+		r.denied = map[string]bool{}
+	}
+	r.denied[topic] = true
+}
+
+// MarkWithheld notes that a topic has records from the start of an open transaction on.
+func (r *Report) MarkWithheld(topic string) {
+	if r.withheld == nil {
+		r.withheld = map[string]bool{}
+	}
+	r.withheld[topic] = true
+}
+
+// AllDenied reports whether there were topics to search, and the user may read none of them.
+func (r *Report) AllDenied() bool { return r.Topics > 0 && len(r.denied) == r.Topics }
+
+// Unfinished is the topics that were not fully searched for one reason.
+type Unfinished struct {
+	Topics []string
+	Reason error
+}
+
+// Unfinished returns nothing if the search is complete. The topics are sorted.
+func (r *Report) Unfinished() []Unfinished {
+	var groups []Unfinished
+	indexOf := map[string]int{}
+	for _, topic := range slices.Sorted(maps.Keys(r.unfinished)) {
+		reason := r.unfinished[topic]
+		i, known := indexOf[reason.Error()]
+		if !known {
+			i = len(groups)
+			indexOf[reason.Error()] = i
+			groups = append(groups, Unfinished{Reason: reason})
+		}
+		groups[i].Topics = append(groups[i].Topics, topic)
+	}
+	return groups
+}
+
+// Notes returns a sentence for each thing that even a complete search has left out.
+func (r *Report) Notes() []string {
+	var notes []string
+	if len(r.denied) > 0 {
+		notes = append(notes, "left out, since you may not read them: "+listTopics(r.denied))
+	}
+	if len(r.withheld) > 0 {
+		notes = append(notes, "an open transaction hides its own and all later records of a partition in: "+listTopics(r.withheld))
+	}
+
+	noteTally := func(t tally, format string) {
+		if t.count > 0 {
+			notes = append(notes, fmt.Sprintf(format, plural.Count(t.count, "record"))+"; the first is "+t.first)
+		}
+	}
+	noteTally(r.filterFailures, "the filter failed on %s, which did not match")
+	noteTally(r.searchedRaw, "no schema could decode %s, whose stored bytes were searched")
+	noteTally(r.shownRaw, "the stored bytes of %s are shown")
+	return notes
+}
+
+func listTopics(topics map[string]bool) string {
+	const most = 20
+	names := slices.Sorted(maps.Keys(topics))
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}
+
+// Scope says what was read, as in "12 records of 3 topics since 2026-11-01T10:00:00Z".
+func (s *Search) Scope() string {
+	scope := plural.Count(s.Records, "record") + " of " + plural.Count(s.Topics-len(s.denied), "topic")
+	if !s.Since.IsZero() {
+		scope += " since " + showTime(s.Since)
+	}
+	if !s.Until.IsZero() {
+		scope += " until " + showTime(s.Until)
+	}
+	return scope
+}

@@ -1,0 +1,219 @@
+package search
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
+	"github.com/millrace/millrace/server/recordfilter"
+)
+
+var now = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
+
+const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
+
+func parse(t *testing.T, r Request) *Query {
+	t.Helper()
+	q, err := Parse(r, now, recordfilter.Compile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return q
+}
+
+func record(key, value string, headers ...string) *kgo.Record {
+	r := &kgo.Record{Topic: "t", Key: []byte(key), Value: []byte(value), Timestamp: now}
+	for pair := range slices.Chunk(headers, 2) {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: pair[0], Value: []byte(pair[1])})
+	}
+	return r
+}
+
+func recordAt(t time.Time) *kgo.Record {
+	r := record("k", "")
+	r.Timestamp = t
+	return r
+}
+
+func TestConditions(t *testing.T) {
+	traced := record("", "", "TraceParent", "00-"+trace+"-00f067aa0ba902b7-01")
+	for _, c := range []struct {
+		name    string
+		request Request
+		record  *kgo.Record
+		want    bool
+	}{
+		{"the whole key", Request{Key: "o-7"}, record("o-7", ""), true},
+		{"a longer key", Request{Key: "o-7"}, record("o-77", "o-7"), false},
+		{"text in the key", Request{Text: "o-7"}, record("o-77", ""), true},
+		{"text in a header's name", Request{Text: "id"}, record("", "", "order-id", ""), true},
+		{"text in a header's value", Request{Text: "o-7"}, record("", "", "h", "o-7"), true},
+		{"text is no pattern", Request{Text: "a.c"}, record("", "abc"), false},
+		{"text has a case", Request{Text: "paid"}, record("", "PAID"), false},
+		{"text as Python escapes it", Request{Text: "Müller😀"}, record("", `"M\u00fcller\ud83d\ude00"`), true},
+		{"text as Go escapes it", Request{Text: `"R&D"`}, record("", `"\"R\u0026D\""`), true},
+		{"binary text", Request{Text: "\xff"}, record("", "\ufffd"), false},
+		{"one of two conditions", Request{Key: "k", Filter: "value.n > 1"}, record("k", `{"n":1}`), false},
+		{"both conditions", Request{Key: "k", Filter: "value.n > 1"}, record("k", `{"n":2}`), true},
+		{"a trace id in upper case", Request{Trace: strings.ToUpper(trace)}, traced, true},
+		{"another span of the trace", Request{Trace: "00-" + trace + "-1111111111111111-00"}, traced, true},
+		{"a trace id elsewhere", Request{Trace: trace}, record(trace, trace, "traceparent", trace), false},
+		{"the first moment of the default", Request{Key: "k"}, recordAt(now.Add(-24 * time.Hour)), true},
+		{"just before it", Request{Key: "k"}, recordAt(now.Add(-24*time.Hour - time.Millisecond)), false},
+		{"a clock that is ahead", Request{Key: "k"}, recordAt(now.Add(time.Hour)), true},
+		{"no timestamp", Request{Key: "k", Since: "all"}, recordAt(time.UnixMilli(-1)), true},
+		{"a span in days", Request{Key: "k", Since: "7d"}, recordAt(now.AddDate(0, 0, -6)), true},
+		{"a date", Request{Key: "k", Since: "2026-11-01"}, recordAt(now.AddDate(0, 0, -20)), true},
+		{"until is exclusive", Request{Key: "k", Until: "-1h"}, recordAt(now.Add(-time.Hour)), false},
+	} {
+		got, err := New(parse(t, c.request), nil).Match(t.Context(), c.record)
+		if got != c.want || err != nil {
+			t.Errorf("%s: matches is %v, with the error %v", c.name, got, err)
+		}
+	}
+}
+
+func TestMistakesNameTheirField(t *testing.T) {
+	for _, c := range []struct {
+		field   string
+		request Request
+	}{
+		{"topics", Request{Globs: []string{"shop.[a"}}},
+		{"trace", Request{Trace: trace[1:]}},
+		{"trace", Request{Trace: strings.Repeat("0", 32)}},
+		{"since", Request{Since: "24"}},
+		{"since", Request{Since: "yesterday"}},
+		{"until", Request{Until: "all"}},
+		{"until", Request{Until: "2d"}},
+		{"filter", Request{Filter: "key = 1"}},
+	} {
+		_, err := Parse(c.request, now, recordfilter.Compile)
+		mistake, ok := errors.AsType[*InputError](err)
+		if !ok || mistake.Field != c.field || mistake.Hint == "" {
+			t.Errorf("%+v: got %#v, want a hint about %s", c.request, err, c.field)
+		}
+	}
+}
+
+func TestGlobs(t *testing.T) {
+	topics := []string{"shop.b", "shop.a", "_own", "__internal"}
+	for globs, want := range map[string][]string{
+		"":              {"_own", "shop.a", "shop.b"},
+		"*":             {"_own", "shop.a", "shop.b"},
+		"shop.*,shop.a": {"shop.a", "shop.b"},
+		"__* shop.[b]":  {"__internal", "shop.b"},
+	} {
+		got, err := parse(t, Request{Globs: []string{globs}}).SelectTopics(topics)
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("%q selects %v, %v; want %v", globs, got, err, want)
+		}
+	}
+
+	_, err := parse(t, Request{Globs: []string{"shop.*", "shop"}}).SelectTopics(topics)
+	if unmatched, ok := errors.AsType[*UnmatchedError](err); !ok || unmatched.Glob != "shop" {
+		t.Errorf("got %v, want that shop matches nothing", err)
+	}
+}
+
+func TestNewestKeepsTheSameInAnyOrder(t *testing.T) {
+	at := func(second int, topic string, partition int32, offset int64) *kgo.Record {
+		return &kgo.Record{Timestamp: time.Unix(int64(second), 0), Topic: topic, Partition: partition, Offset: offset}
+	}
+	oldestFirst := []*kgo.Record{at(1, "z", 9, 9), at(2, "a", 2, 5), at(2, "a", 10, 1), at(2, "a", 10, 2), at(2, "b", 0, 0), at(3, "a", 0, 0)}
+
+	for name, c := range map[string]struct {
+		limit, kept int
+		sizes       [6]int
+	}{
+		"by count":                     {limit: 4, kept: 4},
+		"without a limit":              {kept: 6},
+		"by size, and without a hole":  {kept: 2, sizes: [6]int{1, 1, 1, MaxBytes, 1, 1}},
+		"one that is beyond the bound": {kept: 1, sizes: [6]int{5: 2 * MaxBytes}},
+	} {
+		random := rand.New(rand.NewPCG(1, 2))
+		for range 50 {
+			newest := Newest[*kgo.Record]{Limit: c.limit}
+			for _, i := range random.Perm(len(oldestFirst)) {
+				newest.Add(oldestFirst[i], func() (*kgo.Record, int) { return oldestFirst[i], c.sizes[i] })
+			}
+
+			dropped := len(oldestFirst) - c.kept
+			if !slices.Equal(newest.Sorted(), oldestFirst[dropped:]) || newest.Dropped != int64(dropped) {
+				t.Fatalf("%s: it keeps %d and drops %d, want the newest %d in order", name, len(newest.Sorted()), newest.Dropped, c.kept)
+			}
+		}
+	}
+}
+
+func TestRecordsWithSchemas(t *testing.T) {
+	const hello = "\x00\x00\x00\x00\x01\x0ahello" // an Avro string of schema 1
+	serving := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schema":"\"string\""}`)}
+	unknown := schemas.Response{Status: 404, Body: []byte(`{"error_code":40403,"message":"no such schema"}`)}
+	byValue := Request{Filter: `value == "hello"`}
+
+	for name, c := range map[string]struct {
+		response          schemas.Response
+		err               error
+		request           Request
+		record            *kgo.Record
+		matches, complete bool
+	}{
+		"a value":                     {serving, nil, byValue, record("", hello), true, true},
+		"a key":                       {serving, nil, Request{Key: "hello"}, record(hello, ""), true, true},
+		"a damaged value":             {serving, nil, Request{Text: "hel"}, record("", hello[:9]), true, true},
+		"bytes that look like an id":  {unknown, nil, byValue, record("", hello), false, true},
+		"a registry that is down":     {schemas.Response{}, errors.New("down"), byValue, record("", hello), false, false},
+		"a registry that fails":       {schemas.Response{Status: 503}, nil, byValue, record("", hello), false, false},
+		"a wrong URL":                 {schemas.Response{Status: 404}, nil, byValue, record("", hello), false, false},
+		"a denied schema":             {schemas.Response{Status: 403}, nil, byValue, record("", hello), false, false},
+		"a schema that is not needed": {schemas.Response{Status: 403}, nil, Request{Key: "k"}, record("k", hello), true, true},
+	} {
+		registry := func(context.Context, schemas.Request) (schemas.Response, error) { return c.response, c.err }
+		s := New(parse(t, c.request), &schemacodec.Decoder{Codec: schemacodec.Codec{Registry: registry, Cache: new(schemacodec.Cache)}, Mixed: true})
+
+		matches, err := s.Match(t.Context(), c.record)
+		if err != nil || matches != c.matches || (len(s.Unfinished()) == 0) != c.complete {
+			t.Errorf("%s: matches is %v, the error %v, and unfinished are %v", name, matches, err, s.Unfinished())
+		}
+	}
+}
+
+func TestARegistryThatIsDownIsAskedOnce(t *testing.T) {
+	calls := 0
+	registry := func(context.Context, schemas.Request) (schemas.Response, error) {
+		calls++
+		return schemas.Response{}, errors.New("down")
+	}
+	s := New(parse(t, Request{Text: "x"}), &schemacodec.Decoder{Codec: schemacodec.Codec{Registry: registry}, Mixed: true})
+
+	for _, value := range []string{"\x00\x00\x00\x00\x01", "\x00\x00\x00\x00\x02"} {
+		if _, err := s.Match(t.Context(), record("", value)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if calls != 1 {
+		t.Errorf("it was asked %d times", calls)
+	}
+}
+
+func TestFailuresOfTheFilter(t *testing.T) {
+	s := New(parse(t, Request{Filter: "value.total > 1"}), nil)
+	matches, err := s.Match(t.Context(), record("", "{}"))
+	want := []string{"the filter failed on 1 record, which did not match; the first is t/0/0: value.total is missing"}
+	if matches || err != nil || !slices.Equal(s.Notes(), want) || len(s.Unfinished()) > 0 {
+		t.Errorf("a missing field: %v, %v, with the notes %q", matches, err, s.Notes())
+	}
+
+	s.Evaluate = func(*kgo.Record) (bool, error) { return false, recordfilter.ErrTooSlow }
+	if _, err := s.Match(t.Context(), record("", "{}")); !errors.Is(err, recordfilter.ErrTooSlow) {
+		t.Errorf("a slow filter: got %v, want that the search stops", err)
+	}
+}
