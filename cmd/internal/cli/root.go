@@ -39,7 +39,7 @@ func newRootCmd(a *app.App) *cobra.Command {
 	topics.AddCommand(records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewRedriveCmd(a))
 	root.AddCommand(
 		serve.NewDevCmd(a), serve.NewServerCmd(a),
-		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewGetCmd(a), schedule.NewCmd(a),
+		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewGetCmd(a), records.NewSearchCmd(a), schedule.NewCmd(a),
 		group.NewCmd(a), group.NewTxnCmd(a), schema.NewCmd(a),
 		cluster.NewTopCmd(a), cluster.NewCmd(a), mirror.NewCmd(a), mirror.NewBackupCmd(a), mirror.NewRestoreCmd(a), mirror.NewArchiveCmd(a),
 		debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), serve.NewGenerateCmd(a),

@@ -1,0 +1,278 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/progress"
+	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/schemaclient"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
+	"github.com/millrace/millrace/internal/search"
+	"github.com/millrace/millrace/internal/search/scan"
+	"github.com/millrace/millrace/server/recordfilter"
+)
+
+const searchHelp = `Find records in many topics, and print them oldest first. A GLOB such as 'shop.*' selects
+topics. Without one, search reads all that you may read, but for the cluster's own.
+
+It reads every committed record of the last 24 hours, unless --since says otherwise, and joins
+no group. All conditions must hold. Keys and values with a schema are searched as JSON.
+
+` + filterHelp + `
+
+-f takes the layouts of consume, or json.
+
+A search that is incomplete prints what it has found, names the unfinished topics on standard
+error, and ends with exit code 3. No match is exit code 0.`
+
+type searchOptions struct {
+	app      *app.App
+	request  search.Request
+	limit    int
+	maxTime  time.Duration
+	layout   string
+	raw      bool
+	registry string
+
+	// The results of check.
+	query       *search.Query
+	format      recordFormatter // nil for the table
+	registryURL *url.URL        // nil for the cluster's own registry
+}
+
+// NewSearchCmd returns millrace search.
+func NewSearchCmd(a *app.App) *cobra.Command {
+	o := searchOptions{app: a}
+	c := a.Declare(app.Traits{Heading: app.WorkWithData, Needs: app.Needs{Topic: "Read"}}, &cobra.Command{
+		Use:   "search [GLOB...] [--key KEY] [--text TEXT] [--filter EXPR] [--trace ID]",
+		Short: "Find records across topics, by key, text, filter or trace",
+		Long:  searchHelp,
+		Example: `  millrace search 'shop.*' --key o-7
+  millrace search --text alice@example.com --since 7d
+  millrace search orders --filter 'value.total > 100' --since all -f json
+  millrace search --trace 4bf92f3577b34da6a3ce929d0e0e4736`,
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: a.CompleteTopics,
+	})
+
+	flags := c.Flags()
+	flags.StringVarP(&o.request.Key, "key", "k", "", "only records with this whole key")
+	flags.StringVar(&o.request.Text, "text", "", "only records with this literal text in the key, the value or a header")
+	flags.StringVar(&o.request.Filter, "filter", "", "only records for which this expression is true")
+	flags.StringVar(&o.request.Trace, "trace", "", "only records with this trace id in their traceparent header")
+	flags.StringVar(&o.request.Since, "since", search.DefaultSince, "only records from this long ago or this time on, or all")
+	flags.StringVar(&o.request.Until, "until", "", "only records from before this long ago or this time")
+	flags.IntVarP(&o.limit, "num", "n", 1000, "print only the newest so many matches; 0 for all that fit 64 MiB")
+	app.DurationVar(flags, &o.maxTime, "max-time", time.Minute, "stop reading after this long; 0 for no limit")
+	flags.StringVarP(&o.layout, "layout", "f", "", "how to print a record, or json (default: a table)")
+	flags.BoolVar(&o.raw, "raw", false, "search and print the stored bytes, without schemas")
+	flags.StringVar(&o.registry, "registry", "", "the URL of a schema registry to use in place of the cluster's own")
+
+	// A condition that nobody sees on the command line would hide records.
+	app.CommandLineOnly(c, "key", "text", "filter", "trace", "since", "until", "num", "raw")
+	a.CompleteFlag(c, "layout", app.OneOf(jsonLayout))
+	a.CompleteFlag(c, "since", app.OneOf("1h", "24h", "7d", "all"))
+
+	c.RunE = func(cmd *cobra.Command, globs []string) error {
+		o.request.Globs = globs
+		if err := o.check(cmd); err != nil {
+			return err
+		}
+
+		ctx, stop := untilOutputCloses(cmd.Context(), a)
+		defer stop()
+		return outputClosed(ctx, o.run(ctx))
+	}
+	return c
+}
+
+// check reads the command line into query, format and registryURL.
+func (o *searchOptions) check(cmd *cobra.Command) error {
+	if err := o.checkGiven(cmd); err != nil {
+		return err
+	}
+
+	err := errors.Join(o.app.CheckZone("--since", o.request.Since), o.app.CheckZone("--until", o.request.Until))
+	if err != nil {
+		return err
+	}
+	o.query, err = search.Parse(o.request, o.app.Now(), recordfilter.Compile)
+	if mistake, ok := errors.AsType[*search.InputError](err); ok {
+		return searchUsage(mistake)
+	}
+	(&selection{Selector: recordfilter.Selector{Filter: o.query.Filter}}).noteZones(o.app)
+
+	if o.registry != "" {
+		o.registryURL, err = schemaclient.ParseURL(o.registry)
+		if err != nil {
+			return app.Usagef("--registry: %s", err)
+		}
+	}
+
+	if o.layout != "" || o.app.Format != "text" {
+		asConsume := consumeOptions{app: o.app, layout: o.layout, layoutGiven: o.layout != ""}
+		o.format, err = asConsume.formatter()
+	}
+	return err
+}
+
+// checkGiven rejects a command line that lacks a condition, or has an empty or negative value.
+func (o *searchOptions) checkGiven(cmd *cobra.Command) error {
+	// An empty value is likely an unset variable of the shell, and would widen the search.
+	for _, name := range []string{"key", "text", "filter", "trace", "since", "until"} {
+		flag := cmd.Flags().Lookup(name)
+		if flag.Changed && flag.Value.String() == "" {
+			return app.Usagef("--%s is empty", name)
+		}
+	}
+
+	switch {
+	case slices.Contains(o.request.Globs, ""):
+		return app.Usagef("a glob is empty").WithHint("leave it out to search all topics")
+	case !o.request.HasCondition():
+		return app.Usagef("nothing to search for").WithHint("give --key, --text, --filter or --trace; the arguments name topics")
+	case o.limit < 0:
+		return app.Usagef("-n %d is less than 0", o.limit)
+	case o.maxTime < 0:
+		return app.Usagef("--max-time %v is less than 0", o.maxTime)
+	}
+	return nil
+}
+
+// searchUsage words a mistake in a request for the command line.
+func searchUsage(mistake *search.InputError) error {
+	switch mistake.Field {
+	case "topics":
+		return app.Usagef("%s", mistake.Err).WithHint(mistake.Hint)
+	case "filter":
+		return app.Usagef("--filter: %s", mistake.Err).WithHint(filterHint(mistake.Err))
+	}
+	return app.Usagef("--%s: %s", mistake.Field, mistake.Err).WithHint(mistake.Hint)
+}
+
+// run searches, prints the matches, and tells what was left out.
+func (o *searchOptions) run(ctx context.Context) error {
+	limited, done := o.app.Limit(ctx)
+	defer done()
+	c, err := o.app.Open(limited)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	topics, err := o.selectTopics(limited, c)
+	if err != nil {
+		return err
+	}
+
+	s := search.New(o.query, o.decoder(c))
+	s.Topics = len(topics)
+	matches := o.read(ctx, c, s, topics)
+	if s.AllDenied() {
+		denial := o.app.Lacks(kerr.TopicAuthorizationFailed, fmt.Sprintf("Read on topic %q", topics[0].Name))
+		return fmt.Errorf("no topic was searched: %w", denial)
+	}
+
+	// After Ctrl-C the matches are still decoded, and after a closed pipe the notes are still told.
+	sorted := matches.Sorted()
+	printErr := o.print(context.WithoutCancel(ctx), s, sorted)
+	o.note(s, len(sorted), matches.Dropped)
+	incomplete := o.reportUnfinished(ctx, s.Unfinished())
+	if printErr != nil {
+		return printErr
+	}
+	return incomplete
+}
+
+// selectTopics returns the topics that the globs name.
+func (o *searchOptions) selectTopics(ctx context.Context, c *client.Client) ([]scan.Topic, error) {
+	all, err := scan.ListTopics(ctx, ops.KgoTransport(c.Kgo()))
+	if err != nil {
+		return nil, fmt.Errorf("list the topics: %w", client.Typed(err))
+	}
+	names := make([]string, len(all))
+	for i, t := range all {
+		names[i] = t.Name
+	}
+
+	selected, err := o.query.SelectTopics(names)
+	if unmatched, ok := errors.AsType[*search.UnmatchedError](err); ok {
+		hint := strings.TrimSpace(app.Nearest(unmatched.Glob, names) + " " + search.GlobHint + "; " + app.HintListTopics)
+		return nil, app.Advise(err, hint).Named(kerr.UnknownTopicOrPartition.Message)
+	}
+
+	return slices.DeleteFunc(all, func(t scan.Topic) bool {
+		_, isSelected := slices.BinarySearch(selected, t.Name)
+		return !isSelected
+	}), nil
+}
+
+// decoder returns nil with --raw.
+func (o *searchOptions) decoder(c *client.Client) *schemacodec.Decoder {
+	if o.raw {
+		return nil
+	}
+
+	codec := codecOf(o.app, c, false)
+	if o.registryURL != nil {
+		codec.Registry = schemaclient.OverHTTP(http.DefaultClient, o.registryURL).Within(o.app.Timeout)
+	}
+	return &schemacodec.Decoder{Codec: codec, Mixed: true}
+}
+
+var errMaxTime = errors.New("--max-time was reached")
+
+// read scans the topics until --max-time, and returns the newest matches as they are stored.
+func (o *searchOptions) read(ctx context.Context, c *client.Client, s *search.Search, topics []scan.Topic) *search.Newest[*client.Record] {
+	if o.maxTime > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, o.maxTime, errMaxTime)
+		defer cancel()
+	}
+
+	matches := &search.Newest[*client.Record]{Limit: o.limit}
+	visit := func(r *client.Record) error {
+		isMatch, err := s.Match(ctx, r)
+		if isMatch {
+			matches.Add(r, func() (*client.Record, int) { return copyOfRecord(r) })
+		}
+		return err
+	}
+
+	reading := scan.Scan{Cluster: ops.KgoTransport(c.Kgo()), Since: s.Since, Patience: o.app.Timeout, Report: &s.Report, Visit: visit}
+	if o.app.ErrTerminal {
+		reading.Progress = progress.New(o.app, "searching", "left").Left
+	}
+	reading.Run(ctx, topics)
+	return matches
+}
+
+// copyOfRecord returns a record that shares no memory with its response, and about what it takes.
+func copyOfRecord(r *client.Record) (_ *client.Record, bytes int) {
+	const recordOverhead, headerOverhead = 320, 80
+
+	own := *r
+	own.Key = slices.Clone(r.Key)
+	own.Value = slices.Clone(r.Value)
+	own.Headers = slices.Clone(r.Headers)
+	bytes = recordOverhead + len(r.Key) + len(r.Value)
+
+	for i, h := range own.Headers {
+		own.Headers[i].Key = strings.Clone(h.Key)
+		own.Headers[i].Value = slices.Clone(h.Value)
+		bytes += headerOverhead + len(h.Key) + len(h.Value)
+	}
+	return &own, bytes
+}

@@ -1,0 +1,124 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+)
+
+// produceAt writes a record with a time on the day of the tests' clock, which stands at noon.
+func produceAt(t *testing.T, topic string, partition int, timestamp, key, value string) {
+	t.Helper()
+	line := fmt.Sprintf(`{"key":%q,"value":"%s","timestamp":%q}`, key, value, timestamp)
+	words(t, line, fmt.Sprintf("produce %s -p %d -f json", topic, partition))
+}
+
+func TestSearchFollowsAKey(t *testing.T) {
+	newTopic(t, "find.orders", "-p", "3")
+	newTopic(t, "find.payments", "-p", "1")
+	produceAt(t, "find.orders", 2, "2026-11-24T09:00:02Z", "o-7", "shipped")
+	produceAt(t, "find.orders", 2, "2026-11-20T09:00:00Z", "o-7", "old")
+	produceAt(t, "find.orders", 2, "2026-11-24T09:00:00Z", "o-7", "placed")
+	produceAt(t, "find.orders", 0, "2026-11-24T09:00:03Z", "o-7", `\u001b[2J\nforged`)
+	produceAt(t, "find.orders", 0, "2026-11-24T09:00:04Z", "o-77", "other")
+	produceAt(t, "find.payments", 0, "2026-11-24T09:00:01Z", "o-7", "paid")
+
+	const table = `TIME                      RECORD             KEY  VALUE
+2026-11-24T09:00:00.000Z  find.orders/2/2    o-7  placed
+2026-11-24T09:00:01.000Z  find.payments/0/0  o-7  paid
+2026-11-24T09:00:02.000Z  find.orders/2/0    o-7  shipped
+2026-11-24T09:00:03.000Z  find.orders/0/0    o-7  \x1b[2J\nforged
+`
+	for flags, want := range map[string]struct{ out, note string }{
+		"find.* --key o-7": {table, ""},
+		`find.* --key o-7 --until 2026-11-24T09:00:02Z -f %v,`: {"placed,paid,", ""},
+		`--key o-7 --since all --until 1d -f %v,`:              {"old,", ""},
+		`find.* --text o-7 -n 1 -f %v,`:                        {"other,", "the newest 1 of 5 matches"},
+		"find.* --key o-8":                                     {"", "no match in 5 records of 2 topics since 2026-11-23T12:00:00Z"},
+	} {
+		o := run(t, "", strings.Fields("search "+flags)...)
+		if o.code != 0 || o.out != want.out || !strings.Contains(o.err, want.note) {
+			t.Errorf("%s: exit code %d, and\n%s%s\nwant\n%s%s", flags, o.code, o.out, o.err, want.out, want.note)
+		}
+	}
+}
+
+func TestSearchRejectsMistakes(t *testing.T) {
+	run(t, "", "search", "o-7").expect(t, app.ExitUsage, "nothing to search for")
+	run(t, "", "search", "--key", "", "--text", "x").expect(t, app.ExitUsage, "--key is empty")
+	run(t, "", "search", "", "--text", "x").expect(t, app.ExitUsage, "a glob is empty")
+	run(t, "", "search", "--trace", "abc").expect(t, app.ExitUsage, "32 hex digits")
+	run(t, "", "search", "--filter", `key = "a"`).expect(t, app.ExitUsage, "compare with ==")
+	run(t, "", "search", "--key", "k", "--until", "2d").expect(t, app.ExitUsage, "earlier since")
+	run(t, "", "search", "absent.*", "--key", "k").expect(t, app.ExitError, `matches "absent.*"`)
+}
+
+func TestSearchSaysWhenItIsIncomplete(t *testing.T) {
+	newTopic(t, "cut", "-p", "1")
+	registerSchema(t, "cut-value", "v.avsc", paymentV1)
+	words(t, "plain 2.50", "produce cut")
+	words(t, `{"amount":2.50}`, "produce cut -k k --schema latest")
+	byText := []string{"search", "cut", "--since", "all", "--text", "2.5", "-f", `%v\n`}
+
+	if got, want := must(t, "", byText...), "plain 2.50\n"+`{"amount":2.50}`+"\n"; got != want {
+		t.Errorf("with the cluster's registry it prints %q, want %q", got, want)
+	}
+	if got := must(t, "", append(byText, "--raw")...); got != "plain 2.50\n" {
+		t.Errorf("with --raw it prints %q", got)
+	}
+	run(t, "", "search", "cut", "--key", "k", "--max-time", "1ns", "--format", "json").
+		expect(t, app.ExitUnreachable, `"code":"INCOMPLETE"`, "cut (--max-time was reached)")
+
+	down := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
+	defer down.Close()
+	o := run(t, "", append(byText, "--registry", down.URL)...)
+	o.expect(t, app.ExitUnreachable, "incomplete in cut (records were searched without their schemas", "--raw")
+	if o.out != "plain 2.50\n" {
+		t.Errorf("without the registry it prints %q", o.out)
+	}
+
+	var errOut bytes.Buffer
+	env := app.Environment{Context: t.Context(), Out: &failingWriter{err: syscall.EPIPE}, Err: &errOut, Now: time.Now}
+	code := Main(append(byText, "--registry", down.URL, "-b", brokerAddress), env)
+	if code != app.ExitBrokenPipe || !strings.Contains(errOut.String(), "incomplete") {
+		t.Errorf("at a closed pipe: exit code %d, and %q", code, errOut.String())
+	}
+}
+
+func TestSearchPrintsItsMatchesAtCtrlC(t *testing.T) {
+	newTopic(t, "stopped", "-p", "1")
+	words(t, "found", "produce stopped")
+	words(t, "000000000100\n", `produce stopped -f %v{hex}\n`)
+
+	// The user presses Ctrl-C while the search waits for the second record's schema.
+	signals := make(chan chan<- os.Signal, 1)
+	var once sync.Once
+	slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		once.Do(func() { <-signals <- os.Interrupt })
+		<-r.Context().Done()
+	}))
+	defer slow.Close()
+
+	var out, errOut bytes.Buffer
+	env := app.Environment{Context: context.Background(), Out: &out, Err: &errOut, Now: time.Now}
+	env.Notify = func(to chan<- os.Signal, which ...os.Signal) {
+		if which[0] == os.Interrupt {
+			signals <- to
+		}
+	}
+	code := Main([]string{"search", "stopped", "--text", "found", "--registry", slow.URL, "-b", brokerAddress}, env)
+
+	if code != app.ExitInterrupted || !strings.Contains(out.String(), "found") || !strings.Contains(errOut.String(), "incomplete in stopped") {
+		t.Errorf("exit code %d, and\n%s%s", code, &out, &errOut)
+	}
+}
