@@ -79,6 +79,7 @@ func routes() []route {
 		{"GET download", "Topics", download},
 		{"POST export", "Topics", export},
 		{"GET tail", "Topics", tail},
+		{"GET search", "Search", searchPage},
 		{"GET schemas", "Schemas", schemasPage},
 		{"GET schema", "Schemas", schemaPage},
 		{"GET groups", "Groups", groupsPage},

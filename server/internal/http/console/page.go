@@ -171,8 +171,16 @@ func (p *page) render() {
 
 // Sections returns the entries of the navigation.
 func (p *page) Sections() []link {
-	return []link{{Text: "Overview", Href: "./"}, {Text: "Topics", Href: "topics"}, {Text: "Groups", Href: "groups"}, {Text: "Schemas", Href: "schemas"},
-		{Text: "Brokers", Href: "brokers"}, {Text: "Access", Href: "users"}, {Text: "Connect", Href: "connect"}}
+	return []link{
+		{Text: "Overview", Href: "./"},
+		{Text: "Topics", Href: "topics"},
+		{Text: "Groups", Href: "groups"},
+		{Text: "Schemas", Href: "schemas"},
+		{Text: "Search", Href: "search"},
+		{Text: "Brokers", Href: "brokers"},
+		{Text: "Access", Href: "users"},
+		{Text: "Connect", Href: "connect"},
+	}
 }
 
 // Theme returns what the user has chosen, or "" to follow the system.

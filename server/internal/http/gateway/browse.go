@@ -28,6 +28,8 @@ const (
 // errEnough ends a read early.
 var errEnough = errors.New("enough records")
 
+var errBusySearching = errorf(kerr.BrokerNotAvailable, "this broker is busy with the searches of others")
+
 // Excerpt is a copy of the beginning of a record.
 type Excerpt struct {
 	kgo.Record
@@ -103,7 +105,7 @@ func (t *Topic) Browse(ctx context.Context, c *Cursor, p Page) (page []*Excerpt,
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-ctx.Done():
-		return nil, errorf(kerr.BrokerNotAvailable, "this broker is busy with the searches of others")
+		return nil, errBusySearching
 	}
 	scans, keep := make([]*scan, len(c.ranges)), min(p.Limit, maxExcerpts/len(c.ranges))
 	window := int64(keep)

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/schema/schemacodec"
+	"github.com/millrace/millrace/internal/search"
 	"github.com/millrace/millrace/server/recordfilter"
 )
 
@@ -72,11 +72,8 @@ func (s *Search) Match(r *kgo.Record) bool {
 	return matches
 }
 
-func (s *Search) hasText(r *kgo.Record) bool {
-	return bytes.Contains(r.Key, s.text) || bytes.Contains(r.Value, s.text) || slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool {
-		return bytes.Contains(h.Value, s.text) || bytes.Contains([]byte(h.Key), s.text)
-	})
-}
+// hasText looks for the text in its one spelling, as the HTTP API promises.
+func (s *Search) hasText(r *kgo.Record) bool { return search.Text{s.text}.In(r) }
 
 func (s *Search) evaluate(r *kgo.Record) (bool, error) {
 	if Memory(r) > maxFiltered {

@@ -1,0 +1,256 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/search"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+)
+
+const (
+	// turnTime is how long a topic is read while others wait, so that a large one hides no small one.
+	turnTime = 250 * time.Millisecond
+	// stepTimeout is how long a search of many topics waits for one partition's bounds, and in one
+	// turn for a response.
+	stepTimeout = 4 * time.Second
+)
+
+// TopicsSearch is a search across topics, in a caller's name.
+type TopicsSearch struct {
+	*search.Search
+	// Matches are decoded excerpts.
+	Matches search.Newest[*Excerpt]
+
+	gateway *Gateway
+	who     acl.Subject
+}
+
+// SearchTopics reads the query's topics in turns until ctx ends, and keeps the newest matches. What it
+// has not read is in the result's Report.
+func (g *Gateway) SearchTopics(ctx context.Context, who acl.Subject, query *search.Query, keep int) (*TopicsSearch, error) {
+	var described []string
+	for _, t := range g.Topics(who) {
+		described = append(described, t.Name)
+	}
+	names, err := query.SelectTopics(described)
+	if err != nil {
+		return nil, errorf(kerr.UnknownTopicOrPartition, "%v", err)
+	}
+
+	select {
+	case g.searching <- struct{}{}:
+		defer func() { <-g.searching }()
+	case <-ctx.Done():
+		return nil, errBusySearching
+	}
+
+	s := &TopicsSearch{Search: search.New(query, g.AutomaticDecoder(who)), gateway: g, who: who}
+	s.Topics = len(names)
+	s.Matches.Limit = keep
+	s.Evaluate = (&Search{ctx: ctx, filter: query.Filter, slots: g.filtering}).evaluateOrSkip
+
+	s.readInTurns(ctx, s.plan(ctx, s.open(ctx, names)))
+	return s, nil
+}
+
+// evaluateOrSkip is evaluate, with an error that tells apart a record on which the filter has not run.
+func (s *Search) evaluateOrSkip(r *kgo.Record) (bool, error) {
+	if Memory(r) > maxFiltered {
+		return false, fmt.Errorf("%w on records of more than %d MiB", search.ErrNotTested, maxFiltered>>20)
+	}
+
+	matches, err := s.evaluate(r)
+	if err != nil && s.ctx.Err() != nil {
+		return false, fmt.Errorf("%w: %w", search.ErrNotTested, context.Cause(s.ctx))
+	}
+	return matches, err
+}
+
+// open returns the topics that the caller may read.
+func (s *TopicsSearch) open(ctx context.Context, names []string) []*Topic {
+	var topics []*Topic
+	for _, name := range names {
+		// Open would audit a denial, although the caller has not asked for this very topic.
+		if !s.gateway.config.Authorizer.Allowed(s.who, acl.Action{Operation: acl.Read, Type: acl.Topic, Name: name}) {
+			s.MarkDenied(name)
+			continue
+		}
+
+		topic, err := s.gateway.Open(ctx, s.who, acl.Read, name)
+		if err != nil {
+			s.MarkUnfinished(name, err)
+			continue
+		}
+		topics = append(topics, topic)
+	}
+	return topics
+}
+
+// searchBounds is what a search has to read of one partition.
+type searchBounds struct {
+	offsetRange
+	withheld bool // there are records beyond the last stable offset
+	err      error
+}
+
+// reading is what is left to read of some partitions of a topic.
+type reading struct {
+	topic  *Topic
+	cursor *Cursor
+}
+
+// plan finds the bounds of all partitions, before any is read.
+func (s *TopicsSearch) plan(ctx context.Context, topics []*Topic) []reading {
+	from := Start
+	if s.Since.UnixMilli() > 0 {
+		from = rules.Position{Origin: rules.AtTime, N: s.Since.UnixMilli()}
+	}
+
+	bounds := make([][]searchBounds, len(topics))
+	var lookups errgroup.Group
+	lookups.SetLimit(concurrency)
+	for i, t := range topics {
+		bounds[i] = make([]searchBounds, t.Partitions())
+		for partition := range t.Partitions() {
+			lookups.Go(func() error {
+				bounds[i][partition] = t.searchBounds(ctx, partition, from)
+				return nil
+			})
+		}
+	}
+	_ = lookups.Wait() // each has its own error
+
+	var readings []reading
+	for i, t := range topics {
+		for ranges := range slices.Chunk(s.readable(ctx, t, bounds[i]), MaxPartitions) {
+			readings = append(readings, reading{t, &Cursor{topic: t.meta.ID, ranges: ranges}})
+		}
+	}
+	return readings
+}
+
+// searchBounds asks a partition's leader where to begin and to end. It waits for no election.
+func (t *Topic) searchBounds(ctx context.Context, partition int32, from rules.Position) searchBounds {
+	leader, led := t.leader(partition)
+	if !led || !t.gateway.config.Cluster.Alive(leader) {
+		return searchBounds{err: unreachable(partition, "it has no leader")}
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+
+	// In this order, a record that is written meanwhile does not look withheld.
+	high, err := t.listOffset(ctx, partition, latest, readUncommitted)
+	if err != nil {
+		return searchBounds{err: err}
+	}
+	end, err := t.resolve(ctx, partition, End)
+	if err != nil {
+		return searchBounds{err: err}
+	}
+	start, err := t.resolve(ctx, partition, from)
+	return searchBounds{offsetRange: offsetRange{partition, start, end}, withheld: high > end, err: err}
+}
+
+// readable returns the ranges that have offsets, and reports what the bounds leave out.
+func (s *TopicsSearch) readable(ctx context.Context, t *Topic, bounds []searchBounds) []offsetRange {
+	var ranges []offsetRange
+	for _, b := range bounds {
+		switch {
+		case b.err != nil:
+			s.giveUp(ctx, t, b.err)
+		case b.next < b.until:
+			ranges = append(ranges, b.offsetRange)
+		}
+
+		if b.withheld {
+			s.MarkWithheld(t.Name())
+		}
+	}
+	return ranges
+}
+
+// giveUp marks a topic as unfinished. Once ctx has ended, that is the reason for every error.
+func (s *TopicsSearch) giveUp(ctx context.Context, t *Topic, err error) {
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	s.MarkUnfinished(t.Name(), err)
+}
+
+// readInTurns reads until nothing is left, or ctx ends.
+func (s *TopicsSearch) readInTurns(ctx context.Context, queue []reading) {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+
+	for len(queue) > 0 && ctx.Err() == nil {
+		next := queue[0]
+		queue = queue[1:]
+
+		err := s.takeTurn(ctx, next, len(queue) == 0, stop)
+		switch {
+		case err != nil:
+			s.giveUp(ctx, next.topic, err)
+		case next.cursor.Left() > 0:
+			queue = append(queue, next)
+		}
+	}
+
+	for _, left := range queue {
+		s.giveUp(ctx, left.topic, ctx.Err())
+	}
+}
+
+// takeTurn reads for turnTime, or to the end if no other topic waits. stop ends the whole search.
+func (s *TopicsSearch) takeTurn(ctx context.Context, r reading, alone bool, stop context.CancelCauseFunc) error {
+	reader := r.topic.NewReader(ctx, r.cursor)
+	defer reader.Close()
+
+	visitor := searchVisitor{s, ctx, stop, r.topic.Name()}
+	began := time.Now()
+	for !reader.Done() && (alone || time.Since(began) < turnTime) {
+		if err := reader.Poll(stepTimeout, visitor); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// searchVisitor is the Visitor of one turn.
+type searchVisitor struct {
+	search *TopicsSearch
+	ctx    context.Context
+	stop   context.CancelCauseFunc
+	topic  string
+}
+
+// Record implements Visitor.
+func (v searchVisitor) Record(r *kgo.Record) error {
+	matches, err := v.search.Match(v.ctx, r)
+	if err != nil {
+		v.stop(err)
+		return err
+	}
+
+	if matches {
+		v.search.Matches.Add(r, func() (*Excerpt, int) {
+			excerpt := DecodedExcerpt(r, v.search.Decode(v.ctx, r))
+			return excerpt, Memory(&excerpt.Record)
+		})
+	}
+	return nil
+}
+
+// Gap implements Visitor.
+func (v searchVisitor) Gap(gap Gap) error {
+	v.search.MarkDeleted(v.topic, gap.Partition, gap.From, gap.Until)
+	return nil
+}
