@@ -41,6 +41,41 @@ func (m *nemesis) slowDisk() error {
 	return nil
 }
 
+// unsyncedLeaderStep is the name of loseUnsyncedLeader among a run's steps.
+const unsyncedLeaderStep = "a leader loses what only one follower has"
+
+// loseUnsyncedLeader cuts the power of a leader whose newest entries are synced on one follower
+// alone. That follower stays down while the other two nodes go on without those entries, so none of
+// them may have been acknowledged. Random faults hardly ever meet in this way.
+func (m *nemesis) loseUnsyncedLeader() error {
+	leader := m.leader(int32(m.rng.IntN(len(m.topic.Partitions))))
+	if leader == nil {
+		return nil
+	}
+	m.count[unsyncedLeaderStep]++
+
+	followers := m.others(leader)
+	m.rng.Shuffle(len(followers), func(i, j int) { followers[i], followers[j] = followers[j], followers[i] })
+	ahead, behind := followers[0], followers[1]
+
+	m.trace.add("%s leads, syncs slowly and does not reach %s", leader, behind)
+	m.network.Drop(leader.host(), behind.host())
+	restoreDisk := leader.slowSyncs(400 * time.Millisecond)
+	m.sleep(100, 380)
+
+	m.trace.add("%s: the power is cut; %s: the process is killed", leader, ahead)
+	leader.crash(crashfs.CrashOptions{})
+	ahead.crash(crashfs.CrashOptions{Keep: crashfs.KeepEverything})
+	restoreDisk()
+	m.heal()
+
+	if err := leader.start(); err != nil {
+		return err
+	}
+	m.sleep(3000, 5000)
+	return ahead.start()
+}
+
 // fullDisk leaves one node little free space, and restores it some time later. It restarts a
 // process that failed for lack of space, as an operator would.
 func (m *nemesis) fullDisk() error {

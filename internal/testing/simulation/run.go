@@ -190,6 +190,9 @@ func (s *simulation) run(partitions int) error {
 	if err := m.restoreReplicas(); err != nil {
 		return err
 	}
+	if err := s.loseUnsyncedLeader(m); err != nil {
+		return err
+	}
 	if s.keyed != nil {
 		s.keyed.Close() // its last records become due while the other loads drain
 	}
@@ -216,6 +219,19 @@ func (s *simulation) injectAndHeal(m *nemesis, times int, name string) error {
 		return err
 	}
 	return s.withTransactions((*txnload.Load).AwaitEnded)
+}
+
+// loseUnsyncedLeader ends a third of the runs with that fault. A replicated topic does not promise
+// to survive it.
+func (s *simulation) loseUnsyncedLeader(m *nemesis) error {
+	if s.cluster.replicated || s.seed%3 != 2 {
+		return nil
+	}
+
+	if err := m.loseUnsyncedLeader(); err != nil {
+		return fmt.Errorf("%s: %w", unsyncedLeaderStep, err)
+	}
+	return s.injectAndHeal(m, 0, "the leader's power cut")
 }
 
 // createOthers creates the topics beside the main one, and starts what writes to them.
