@@ -53,7 +53,7 @@ func TestBackupOfEverything(t *testing.T) {
 	}
 	r.Must(got(a.Kadm().DeleteRecords(ctx, kadm.OffsetsList{{Topic: "orders", At: 1}, {Topic: "trimmed", At: 3}}.Offsets())).Error())
 	r.Commit(r.Source, "orders", 2)
-	r.startQueue("orders", 3)
+	r.StartQueue("jobs", "orders", 3)
 	r.Must(service.CreateUser(ctx, "shop", "only-for-this-test", admin.UserOptions{}))
 	r.Must(service.CreateACLs(ctx, admin.ACL{Principal: "User:shop", Operation: kmsg.ACLOperationWrite, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "ord", Prefixed: true}))
 	r.Must(service.AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{admin.QuotaUser: admin.QuotaDefault}, Set: map[string]float64{"producer_byte_rate": 1e7}}))
@@ -253,7 +253,7 @@ func TestRestoreOfAQueuesTopic(t *testing.T) {
 	r.Create(r.Source, "t")
 	r.Create(r.Source, "u")
 	r.Produce(r.Source, "u", "a=1")
-	r.startQueue("t", 0)
+	r.StartQueue("jobs", "t", 0)
 	s := r.backup(func(c *Options) { c.Topics = []string{"*"} })
 	got(r.restore(s, RestoreOptions{}, "t"))
 	if set := got(r.on(r.Target).ownSettings(ctx, jobs)); set[protocol.DeliveryLimitKey] != "7" {

@@ -61,8 +61,3 @@ func (r *rig) restore(s store.Store, o RestoreOptions, topics ...string) (*Resto
 	}
 	return plan, plan.Run(r.Context(), new(transfer.Work))
 }
-
-// startQueue gives the source's share group jobs a start offset.
-func (r *rig) startQueue(topic string, offset int64) {
-	r.StartQueue("jobs", topic, offset)
-}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -243,7 +244,11 @@ func TestPointHasEverything(t *testing.T) {
 	r.commit(3)
 	r.await("the queue's coordinator", func() bool { // franz-go does not repeat this request
 		_, err := a.Kadm().AlterShareGroupOffsets(ctx, "jobs", kadm.OffsetsList{{Topic: "t", At: 2}}.Offsets())
-		return err == nil
+		if kerr.IsRetriable(err) {
+			return false
+		}
+		r.must(err)
+		return true
 	})
 	r.must(a.AlterConfigs(ctx, client.GroupResource("jobs"), client.SetConfig(protocol.DeliveryLimitKey, "7")))
 	r.must(a.AlterConfigs(ctx, client.ClusterResource(), client.SetConfig("log.retention.ms", "-1"), client.SetConfig("message.max.bytes", "99999")))
