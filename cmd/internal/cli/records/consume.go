@@ -45,7 +45,9 @@ With -g a record is committed only after it was written to standard output, or l
 instead of head. When the pipe is closed or the terminal hangs up, consume leaves the group
 and ends with exit code 141 or 129.
 
-` + shareHelp
+` + shareHelp + `
+
+` + execHelp
 
 type consumeOptions struct {
 	app         *app.App
@@ -67,6 +69,7 @@ type consumeOptions struct {
 	uncommitted bool
 	protocol    string
 	share       bool
+	exec        execFlags
 	selection   selection
 	decoding    decoding
 }
@@ -83,7 +86,8 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
   millrace consume -r 'orders\..*' -o @-1h:end -f json
   millrace consume orders --filter 'value.total > 100' --json-values
   millrace consume orders -g billing
-  millrace consume mails -g mailer --share`,
+  millrace consume mails -g mailer --share
+  millrace consume mails -g mailer --share --exec ./send.py --concurrency 8`,
 	})
 	flags := c.Flags()
 	flags.BoolVarP(&o.regex, "regex", "r", false, "take each TOPIC as a regular expression for whole names")
@@ -95,6 +99,7 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
 	flags.BoolVar(&o.uncommitted, "read-uncommitted", false, "also print the records of open and aborted transactions")
 	flags.StringVar(&o.protocol, "group-protocol", probe.ClassicProtocol, "with -g: classic, or consumer for that of KIP-848")
 	flags.BoolVar(&o.share, "share", false, "with -g: the group is a queue (a share group)")
+	o.exec.add(c)
 	o.addFormatFlags(c)
 	o.selection.addFlags(c)
 	o.selection.addHeadersFlag(c)
@@ -107,12 +112,17 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
 	c.Args = kafka.resolve
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		o.layoutGiven = cmd.Flags().Changed("layout")
+		badExec := o.exec.check(cmd, o.share)
 		format, badFormat := o.formatter()
 		subscription, badSubscription := o.subscription()
-		err := errors.Join(kafka.conflicts, o.name(append(kafka.topics, args...)), o.checkShare(cmd), badSubscription, badFormat,
+		err := errors.Join(kafka.conflicts, o.name(append(kafka.topics, args...)), o.checkShare(cmd), badExec, badSubscription, badFormat,
 			o.selection.compile(a.Now), o.decoding.check(args), o.decoding.checkAvroJSON())
 		if err != nil {
 			return err
+		}
+
+		if o.exec.given {
+			a.Err = &lockedWriter{writer: a.Err} // the commands and the notes share it
 		}
 
 		o.selection.noteZones(a)
@@ -136,6 +146,9 @@ func (o *consumeOptions) run(ctx context.Context, subscription []client.Subscrib
 	}
 	defer c.Close()
 	o.decoding.connect(c, o.printed)
+	if o.exec.given {
+		return outputClosed(ctx, o.execQueue(ctx, c, format))
+	}
 	if o.share {
 		return outputClosed(ctx, o.consumeQueue(ctx, c, format))
 	}

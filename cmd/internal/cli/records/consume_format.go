@@ -26,6 +26,9 @@ func (o *consumeOptions) addFormatFlags(c *cobra.Command) {
 	o.app.CompleteFlag(c, "layout", app.OneOf(jsonLayout))
 }
 
+// printsToTerminal reports whether a terminal gets the formatted records, and so needs them escaped.
+func (o *consumeOptions) printsToTerminal() bool { return o.app.OutTerminal && !o.exec.given }
+
 // formatter checks the layout and returns its formatter.
 func (o *consumeOptions) formatter() (recordFormatter, error) {
 	layout, err := recordLayout(o.app, o.layout, o.layoutGiven)
@@ -50,7 +53,7 @@ func (o *consumeOptions) formatter() (recordFormatter, error) {
 	o.printed = [2]bool{schemas.Key: parts.has("k"), schemas.Value: parts.has("v")}
 
 	format := whole.AppendRecord
-	if o.app.OutTerminal {
+	if o.printsToTerminal() {
 		if format, err = escapingFormatter(parts); err != nil {
 			return nil, badLayout(layout, err)
 		}
@@ -63,8 +66,8 @@ func (o *consumeOptions) formatJSON() recordFormatter {
 	write := func(buffer *bytes.Buffer, r *client.Record, decoded bool) error {
 		if decoded || o.jsonValues && recordtext.IsEmbeddable(r.Value) {
 			// A terminal would get a tab between two tokens as \t, which is not JSON.
-			value := recordtext.OnOneLine(r.Value, o.app.OutTerminal)
-			if len(value) != len(r.Value) && !o.app.OutTerminal && !noted {
+			value := recordtext.OnOneLine(r.Value, o.printsToTerminal())
+			if len(value) != len(r.Value) && !o.printsToTerminal() && !noted {
 				noted = true
 				o.app.Notef("the value of topic %q partition %d offset %d is printed without its white space, to fit one line; "+
 					"-f json without --json-values keeps every byte", r.Topic, r.Partition, r.Offset)
@@ -76,7 +79,7 @@ func (o *consumeOptions) formatJSON() recordFormatter {
 	return func(line []byte, r schemacodec.Decoded) ([]byte, error) {
 		buffer := bytes.NewBuffer(line)
 		err := r.AppendLine(buffer, write)
-		if o.app.OutTerminal {
+		if o.printsToTerminal() {
 			return app.EscapeLines(buffer.Bytes()), err
 		}
 		return buffer.Bytes(), err

@@ -39,8 +39,8 @@ func (o *consumeOptions) checkShare(cmd *cobra.Command) error {
 	return errors.Join(faults...)
 }
 
-// consumeQueue prints records as a worker of a queue, until ctx ends.
-func (o *consumeOptions) consumeQueue(ctx context.Context, c *client.Client, format recordFormatter) error {
+// queueOptions returns what the flags say about a worker.
+func (o *consumeOptions) queueOptions() []client.RunOption {
 	options := []client.RunOption{client.Topics(o.topics.all()...), client.Group(o.group)}
 	if o.count > 0 {
 		options = append(options, client.StopAfter(o.count))
@@ -48,29 +48,42 @@ func (o *consumeOptions) consumeQueue(ctx context.Context, c *client.Client, for
 	if o.exit {
 		options = append(options, client.UntilEmpty())
 	}
-	working, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
+	return options
+}
+
+// consumeQueue prints records as a worker of a queue, until ctx ends.
+func (o *consumeOptions) consumeQueue(ctx context.Context, c *client.Client, format recordFormatter) error {
 	var line []byte
-	err := c.RunQueue(working, func(handling context.Context, record *client.Record) (failed error) {
-		decoded, failed := o.decoding.decode(handling, record)
-		if failed == nil {
-			line, failed = format(line[:0], decoded)
+	printRecord := func(ctx context.Context, record *client.Record) error {
+		decoded, err := o.decoding.decode(ctx, record)
+		if err != nil {
+			return err
 		}
-		if failed == nil {
-			if _, err := o.app.Out.Write(line); err != nil {
-				failed = app.OutputFailed(err)
-			}
-			o.decoding.hint.look(handling, record)
-			o.decoding.hint.show()
+		line, err = format(line[:0], decoded)
+		if err != nil {
+			return err
 		}
-		if failed != nil {
-			stop(failed)
-			go c.Close() // ends the drain, so that the records that were fetched ahead lose no delivery
-			<-handling.Done()
+		_, err = o.app.Out.Write(line)
+		if err != nil {
+			return app.OutputFailed(err)
 		}
-		return failed
-	}, options...)
-	if cause := context.Cause(working); err == nil || errors.Is(err, cause) || errors.Is(err, client.ErrClosed) {
+
+		o.decoding.hint.look(ctx, record)
+		o.decoding.hint.show()
+		return nil
+	}
+
+	// Whatever keeps a record from being printed is no fault of the record.
+	handle := func(ctx context.Context, record *client.Record) error {
+		return client.Unhandled(printRecord(ctx, record))
+	}
+	return o.queueEnded(ctx, c, c.RunQueue(ctx, handle, o.queueOptions()...))
+}
+
+// queueEnded turns the result of RunQueue into the command's.
+func (o *consumeOptions) queueEnded(ctx context.Context, c *client.Client, err error) error {
+	cause := context.Cause(ctx)
+	if err == nil || errors.Is(err, cause) {
 		return ignoreCancel(ctx, cause)
 	}
 	return o.aboutTopics(ctx, c, cmp.Or(errors.Unwrap(err), err))
