@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -75,7 +76,8 @@ func TestSamplesAreLiveAndGoWithTheCluster(t *testing.T) {
 			t.Errorf("%d brokers in %s", len(cluster.Nodes()), cluster.Dir())
 		}
 		started, live := time.Now(), map[string]bool{}
-		sub := must(c.Subscribe(ctx, client.Topics("sample.orders", "sample.clicks", "sample.customers", "sample.payments")))(t)
+		topics := []string{"sample.orders", "sample.clicks", "sample.customers", "sample.payments", "sample.accounts", "sample.mails"}
+		sub := must(c.Subscribe(ctx, client.Topics(topics...)))(t)
 		for r, err := range sub.Records(ctx) {
 			if check(t, err); len(r.Key) == 0 || json.Valid(r.Value) == (r.Topic == "sample.payments") {
 				t.Fatalf("%s has the record %q: %q", r.Topic, r.Key, r.Value)
@@ -83,11 +85,11 @@ func TestSamplesAreLiveAndGoWithTheCluster(t *testing.T) {
 			if r.Timestamp.After(started) {
 				live[r.Topic] = true
 			}
-			if len(live) == len(Samples) {
+			if len(live) == len(topics) {
 				break
 			}
 		}
-		if len(live) != len(Samples) {
+		if len(live) != len(topics) {
 			t.Errorf("new records came only in %v", live)
 		}
 		committed := func(s Sample) (partitions int) {
@@ -107,9 +109,54 @@ func TestSamplesAreLiveAndGoWithTheCluster(t *testing.T) {
 		if lag := must(c.Admin().Kadm().Lag(ctx, "sample.analytics"))(t)["sample.analytics"].Lag.Total(); lag < 20 {
 			t.Errorf("sample.analytics is %d records behind, want some seconds' worth", lag)
 		}
+
+		wantSampleLetter(ctx, t, c)
+		wantSampleAccount(ctx, t, c)
+		if pending := firstRecord(ctx, t, c, client.ScheduleOf("sample.reminders").Name); !strings.HasPrefix(string(pending.Key), "cart-") {
+			t.Errorf("the schedule has the id %q", pending.Key)
+		}
 	})
 	if left := names(t, temp); len(left) > 0 {
 		t.Errorf("%v is left", left)
+	}
+}
+
+// firstRecord waits for a topic, and returns its first record.
+func firstRecord(ctx context.Context, t *testing.T, c *client.Client, topic string) *client.Record {
+	t.Helper()
+
+	sub, err := c.Subscribe(ctx, client.Topics(topic))
+	for errors.Is(err, client.ErrUnknownTopic) && timeutil.Sleep(ctx, 20*time.Millisecond) {
+		sub, err = c.Subscribe(ctx, client.Topics(topic))
+	}
+	check(t, err)
+	defer sub.Close()
+
+	for record, err := range sub.Records(ctx) {
+		check(t, err)
+		return record
+	}
+	t.Fatalf("%s has no record", topic)
+	return nil
+}
+
+func wantSampleLetter(ctx context.Context, t *testing.T, c *client.Client) {
+	t.Helper()
+
+	letter := firstRecord(ctx, t, c, "dlq.sample.mailer")
+	saysWhy := func(h client.Header) bool { return string(h.Value) == errMailboxFull.Error() }
+	if !slices.ContainsFunc(letter.Headers, saysWhy) {
+		t.Errorf("the dead letter has the headers %q", letter.Headers)
+	}
+}
+
+func wantSampleAccount(ctx context.Context, t *testing.T, c *client.Client) {
+	t.Helper()
+
+	customer := string(firstRecord(ctx, t, c, "sample.accounts").Key)
+	_, version, err := client.NewTopic(c, "sample.accounts", client.JSON[any](), nil).Get(ctx, customer)
+	if err != nil || version == client.NoVersion {
+		t.Errorf("the account of %s has version %d: %v", customer, version, err)
 	}
 }
 

@@ -34,6 +34,9 @@ type Sample struct {
 
 	partitions int
 	compacted  bool
+	keyed      bool
+	queue      bool    // Group is a queue
+	scheduled  bool    // its records come from a schedule
 	rate       float64 // records a second, on average
 	event      func(at time.Time) *client.Record
 	lag        time.Duration // the most by which Group is behind
@@ -47,6 +50,9 @@ var Samples = []Sample{
 	{Topic: "sample.clicks", Group: "sample.analytics", partitions: 3, rate: 20, event: newClick, lag: 30 * time.Second},
 	{Topic: "sample.customers", partitions: 1, compacted: true, rate: 1, event: newCustomerUpdate},
 	{Topic: "sample.payments", partitions: 1, rate: 1, register: registerPayments},
+	{Topic: "sample.accounts", partitions: 1, keyed: true, rate: 1, event: newPoints},
+	{Topic: "sample.mails", Group: "sample.mailer", partitions: 1, queue: true, rate: 1, event: newMail},
+	{Topic: "sample.reminders", partitions: 1, scheduled: true},
 }
 
 // spec bounds the topic on disk.
@@ -55,7 +61,7 @@ func (s Sample) spec() client.TopicSpec {
 	if s.compacted {
 		configs = map[string]string{"segment.bytes": segmentBytes, "segment.ms": "600000", protocol.CleanupPolicyKey: "compact"}
 	}
-	return client.TopicSpec{Name: s.Topic, Partitions: s.partitions, Configs: configs}
+	return client.TopicSpec{Name: s.Topic, Partitions: s.partitions, Configs: configs, Keyed: s.keyed}
 }
 
 // records are the events of a span that ends at a time, oldest first.
@@ -129,6 +135,9 @@ func (s *samples) create(ctx context.Context, sample *Sample) (err error) {
 	if err != nil {
 		return err
 	}
+	if sample.scheduled {
+		return s.createSchedule(ctx, *sample)
+	}
 	return s.client.Produce(ctx, sample.records(time.Now(), history)...)
 }
 
@@ -136,6 +145,11 @@ func (s *samples) create(ctx context.Context, sample *Sample) (err error) {
 func (s *samples) run(ctx context.Context, sample Sample) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if sample.scheduled {
+		s.remind(ctx, sample)
+		return
+	}
+
 	if sample.Group != "" {
 		s.work.Go(func() {
 			if err := s.consume(ctx, sample); err != nil && ctx.Err() == nil && !errors.Is(err, client.ErrUnknownTopic) {
@@ -160,6 +174,10 @@ func (s *samples) run(ctx context.Context, sample Sample) {
 
 // consume reads as the sample's group, which finishes each record only once it is old enough.
 func (s *samples) consume(ctx context.Context, sample Sample) error {
+	if sample.queue {
+		return s.sendMails(ctx, sample)
+	}
+
 	handle := func(_ context.Context, record *client.Record) error {
 		lag := time.Duration(float64(sample.lag) * (1 + 2*wave(record.Timestamp)) / 3)
 		// A user's record may have any timestamp, so the wait has a bound of its own.

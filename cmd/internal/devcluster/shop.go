@@ -93,3 +93,11 @@ func newCustomerUpdate(at time.Time) *client.Record {
 		Newsletter bool   `json:"newsletter"`
 	}{customerID(customer), countryOf(customer), pick(tiers), rand.IntN(3) == 0})
 }
+
+// newPoints returns an event of a customer's account of loyalty points.
+func newPoints(at time.Time) *client.Record {
+	return event(anyCustomer(), at, struct {
+		Points int    `json:"points"`
+		Reason string `json:"reason"`
+	}{10 * (1 + rand.IntN(5)), pick([]string{"order", "order", "review"})})
+}

@@ -54,7 +54,7 @@ func NewDevCmd(a *app.App) *cobra.Command {
 	c := a.Declare(app.Traits{Heading: app.RunBrokers, Local: true}, &cobra.Command{
 		Use:   "dev",
 		Short: "Run a local cluster with sample data, for development",
-		Long: `Run a cluster in one process, reachable from this machine only. It has four sample topics with live traffic, one with an Avro schema, and two consumer groups, all named sample.*.
+		Long: `Run a cluster in one process, reachable from this machine only. It has sample topics with live traffic, all named sample.*: among them a keyed one, one with an Avro schema and one with a schedule. Two consumer groups read them, and a queue that has a dead letter.
 
 The first broker listens on --port, and on that port plus 552 for HTTP (9092 and 9644); each further broker 1000 higher. The addresses are printed once the cluster serves.
 
