@@ -19,7 +19,7 @@ SYSTEMS    ?= darwin windows
 BUGS       ?= commit-clamp-off sync-left-out check-before-apply incarnation-check-off counted-before-seeded \
               stamp-guard-off aborts-not-checkpointed markers-not-sent-again leader-sync-not-awaited deferral-never-ends failed-request-counted \
               journal-not-synced journal-not-released idle-call-not-woken import-guard-off acks-not-awaited locks-not-stored trimmed-before-archived newer-objects-swept \
-              key-overlay-off claims-not-sent-again $(COPY_BUGS)
+              key-overlay-off claims-not-sent-again redrive-not-awaited $(COPY_BUGS)
 STEPS      ?= 20
 
 # The model check of copies finds these planted bugs, and the simulator the others.
