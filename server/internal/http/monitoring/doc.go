@@ -2,7 +2,7 @@
 //
 //	/livez         200 while the process runs; never depends on a quorum
 //	/readyz        200 from when the broker can serve until it stops, while its disks respond;
-//	               ?verbose lists the checks
+//	               ?verbose lists the checks, and ?synced also waits for its replicas to catch up
 //	/healthz       the cluster as this broker sees it
 //	/metrics       for Prometheus
 //	/version       the program's version

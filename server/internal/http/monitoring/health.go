@@ -32,19 +32,25 @@ func (s *Server) checkDisks() Check {
 	return c
 }
 
-// readyz reports whether traffic should be sent to this broker.
+// readyz reports whether traffic should be sent to this broker. With ?synced it also reports whether
+// a rolling restart may go on to the next one.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	checks := []Check{
 		{Name: "ready", OK: isClosed(s.config.Ready)},
 		{Name: "not_stopping", OK: !isClosed(s.config.Stopping)},
 		s.checkDisks(),
 	}
+	if r.URL.Query().Has("synced") {
+		checks = append(checks, s.checkSynced())
+	}
+
 	status := http.StatusOK
 	for _, c := range checks {
 		if !c.OK {
 			status = http.StatusServiceUnavailable
 		}
 	}
+
 	if r.URL.Query().Has("verbose") {
 		writeJSON(w, status, map[string]any{"ready": status == http.StatusOK, "checks": checks})
 		return

@@ -10,6 +10,7 @@ import (
 	"net/http/pprof"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -28,6 +29,7 @@ type Server struct {
 	server  *http.Server
 	metrics *exporter
 	conns   *connLimit
+	synced  atomic.Bool // whether checkSynced has passed
 }
 
 // New returns a server that does not serve yet. ctx ends with the broker: from then on a scrape

@@ -1,0 +1,97 @@
+package monitoring
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/apitest"
+)
+
+// soundDisks is a Storage of which only HungDisks may be called.
+type soundDisks struct{ Storage }
+
+func (soundDisks) HungDisks() []replication.HungDisk { return nil }
+
+// createTopic creates a topic of one partition, with a replica on every broker.
+func createTopic(cluster *apitest.Cluster) *metadata.Topic {
+	var partition metadata.Partition
+	for broker := range cluster.View().Brokers() {
+		replica := metadata.Replica{Node: broker.Node, Incarnation: 1, NodeIncarnation: broker.Incarnation}
+		partition.Replicas = append(partition.Replicas, replica)
+	}
+
+	id := segment.NewTopicID()
+	cluster.MustChange(&metadata.CreateTopic{Name: "orders", ID: id, Partitions: []metadata.Partition{partition}})
+	topic, _ := cluster.View().Topic(id)
+	return topic
+}
+
+func TestSyncedWaitsForTheReplicasOnce(t *testing.T) {
+	cluster := apitest.NewCluster(t, 3) // as broker 1 sees it
+	ready := make(chan struct{})
+	stopping := make(chan struct{})
+	server := New(t.Context(), Config{
+		Logger: slog.New(slog.DiscardHandler), Cluster: cluster, Storage: soundDisks{}, Ready: ready, Stopping: stopping,
+	})
+	want := func(path string, status int, text string) {
+		t.Helper()
+		page := httptest.NewRecorder()
+		server.ServeHTTP(page, httptest.NewRequest("GET", path, nil))
+		if page.Code != status || !strings.Contains(page.Body.String(), text) {
+			t.Fatalf("%s: got %d %s, want %d and %q", path, page.Code, page.Body, status, text)
+		}
+	}
+
+	// A probe before the metadata has caught up finds no replica, and must not count.
+	want("/readyz?synced", http.StatusServiceUnavailable, "not ready")
+
+	topic := createTopic(cluster)
+	cluster.SetInSync(topic, 0, 2, 2, 3)
+	close(ready)
+	want("/readyz", http.StatusOK, "ok")
+	want("/readyz?synced&verbose", http.StatusServiceUnavailable, "not in sync yet: 1")
+
+	cluster.SetInSync(topic, 0, replication.NoLeader)
+	want("/readyz?synced", http.StatusServiceUnavailable, "not ready")
+
+	// Broker 3 is down for good.
+	cluster.SetInSync(topic, 0, 2, 1, 2)
+	want("/readyz?synced", http.StatusOK, "ok")
+
+	// Then broker 2 fails too.
+	cluster.SetInSync(topic, 0, replication.NoLeader)
+	want("/readyz?synced", http.StatusOK, "ok")
+
+	close(stopping)
+	want("/readyz?synced", http.StatusServiceUnavailable, "not ready")
+}
+
+func TestWhichReplicasAPartitionCountsOn(t *testing.T) {
+	old := func(node metadata.NodeID) metadata.Replica { return metadata.Replica{Node: node} }
+	joining := func(node metadata.NodeID) metadata.Replica { return metadata.Replica{Node: node, Index: 7} }
+	type replicas = []metadata.Replica
+
+	for _, c := range []struct {
+		name            string
+		target, leaving replicas
+		want            bool
+	}{
+		{"one of three", replicas{old(1), old(2), old(3)}, nil, true},
+		{"none here", replicas{old(2), old(3)}, nil, false},
+		{"the only one", replicas{old(1)}, nil, false},
+		{"moving here", replicas{joining(1), old(2), old(3)}, replicas{old(4)}, false},
+		{"moving away", replicas{joining(4), old(2), old(3)}, replicas{old(1)}, true},
+		{"replacing that of a lost disk", replicas{joining(1), old(2), old(3)}, replicas{old(1)}, true},
+	} {
+		partition := metadata.Partition{Replicas: c.target, Leaving: c.leaving}
+		if got := countsOn(partition, 1); got != c.want {
+			t.Errorf("%s: counts on broker 1 is %v, want %v", c.name, got, c.want)
+		}
+	}
+}
