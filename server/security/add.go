@@ -2,6 +2,7 @@ package security
 
 import (
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -224,7 +225,7 @@ func (b Broker) certificateSettings() map[string]string {
 // without names of all brokers. A broker's certificate keeps its hosts and gains extraHosts; a
 // running broker loads it within ten seconds. A client's java.properties is written again, since it
 // holds the key. The old certificates stay valid, and are kept in ca/replaced so that they can be
-// revoked.
+// revoked. In a directory for Kubernetes it rewrites [Dir.SecretsFile], and takes no names.
 func (d Dir) Renew(extraHosts []string, names ...string) (renewed []Certificate, err error) {
 	ca, err := d.loadCA()
 	if err != nil {
@@ -233,6 +234,18 @@ func (d Dir) Renew(extraHosts []string, names ...string) (renewed []Certificate,
 	if extraHosts, err = parseHosts(extraHosts); err != nil {
 		return nil, err
 	}
+
+	if d.ForKubernetes() {
+		if len(names) > 0 {
+			return nil, fmt.Errorf("%s has one certificate for all brokers: leave %.80q out", d, names[0])
+		}
+		shared, err := d.renewKubernetes(ca, extraHosts)
+		if err != nil {
+			return nil, err
+		}
+		return []Certificate{shared}, nil
+	}
+
 	if len(names) == 0 {
 		ids, err := d.nodeIDs()
 		if err != nil {
@@ -287,6 +300,12 @@ func (d Dir) renew(all tree, ca *keyPair, name string, extraHosts []string) (c C
 		c = client.Certificate
 	}
 	c.Replaces = certs.Serial(old)
-	all[fmt.Sprintf("ca/replaced/%s-%s.crt", name, c.Replaces)] = file{public, encodePEM("CERTIFICATE", old.Raw)}
+	all.keepReplaced(name, old)
 	return c, nil
+}
+
+// keepReplaced adds the certificate that name had before a renewal, so that it can be revoked.
+func (t tree) keepReplaced(name string, old *x509.Certificate) {
+	path := fmt.Sprintf("ca/replaced/%s-%s.crt", name, certs.Serial(old))
+	t[path] = file{public, encodePEM("CERTIFICATE", old.Raw)}
 }

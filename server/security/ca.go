@@ -129,6 +129,14 @@ func brokerTemplate(id int32, hosts []string) *x509.Certificate {
 	return template
 }
 
+// sharedBrokerTemplate is the certificate of all brokers of a StatefulSet, which is valid for any id.
+func sharedBrokerTemplate(hosts []string) *x509.Certificate {
+	template := brokerTemplate(0, hosts)
+	template.Subject.CommonName = "broker"
+	template.URIs[0].Path = ""
+	return template
+}
+
 func addHosts(template *x509.Certificate, hosts []string) {
 	for _, host := range hosts {
 		switch ip := net.ParseIP(host); {

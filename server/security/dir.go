@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -80,41 +81,77 @@ func (d Dir) AdminLogin() (config *tls.Config, password string, err error) {
 func (d Dir) Init(brokers ...Broker) error {
 	switch {
 	case d == "":
-		return errors.New("the name of the directory is empty")
+		return errNoDirectory
 	case len(brokers) == 0:
 		return errors.New("a cluster needs a broker")
 	}
-	ca, err := newCA()
+
+	cluster, err := newCredentials()
 	if err != nil {
 		return err
 	}
-	password := rand.Text()
-	user, err := users.NewBootstrap(Admin, password)
-	if err != nil {
-		return err
-	}
-	all := tree{
-		".gitignore": {public, []byte("# Keys and passwords belong in no repository.\n*\n")},
-		caFile:       {public, ca.certificatePEM}, caKeyFile: {secret, ca.keyPEM},
-	}
+
+	all := tree{}
 	for i, b := range brokers {
 		if slices.ContainsFunc(brokers[:i], func(other Broker) bool { return other.ID == b.ID }) {
 			return fmt.Errorf("two brokers have the id %d", b.ID)
 		}
-		files, _, err := b.files(ca, user.Format())
+		files, _, err := b.files(cluster.ca, cluster.bootstrap)
 		if err != nil {
 			return err
 		}
 		all.add(nodeName(b.ID), files)
 	}
-	admin := clientSpec{name: Admin, brokers: addresses(brokers, configs.SASLSSL), ca: ca, password: password}
-	if len(admin.brokers) == 0 {
+
+	logins := addresses(brokers, configs.SASLSSL)
+	if len(logins) == 0 {
 		return errors.New("no broker has a SASL_SSL listener, so the superuser could not log in")
 	}
-	files, err := admin.files(d.path(Admin))
+	files, err := cluster.files(d, logins)
 	if err != nil {
 		return err
 	}
-	all.add(Admin, files)
+	maps.Copy(all, files)
 	return all.create(string(d))
+}
+
+var errNoDirectory = errors.New("the name of the directory is empty")
+
+// credentials are the CA and the superuser of a new cluster.
+type credentials struct {
+	ca        *keyPair
+	password  string
+	bootstrap []byte // the content of admin.user
+}
+
+func newCredentials() (credentials, error) {
+	ca, err := newCA()
+	if err != nil {
+		return credentials{}, err
+	}
+
+	password := rand.Text()
+	user, err := users.NewBootstrap(Admin, password)
+	if err != nil {
+		return credentials{}, err
+	}
+	return credentials{ca, password, user.Format()}, nil
+}
+
+// files returns what the directory has besides the brokers' files: the CA, and the files with which
+// the superuser logs in at these addresses.
+func (c credentials) files(d Dir, brokers []string) (tree, error) {
+	admin := clientSpec{name: Admin, brokers: brokers, ca: c.ca, password: c.password}
+	adminFiles, err := admin.files(d.path(Admin))
+	if err != nil {
+		return nil, err
+	}
+
+	all := tree{
+		".gitignore": {public, []byte("# Keys and passwords belong in no repository.\n*\n")},
+		caFile:       {public, c.ca.certificatePEM},
+		caKeyFile:    {secret, c.ca.keyPEM},
+	}
+	all.add(Admin, adminFiles)
+	return all, nil
 }

@@ -17,6 +17,7 @@
 //	ca.crt          the CA's certificate, for every client
 //	ca/             the CA's key, which goes to no broker, and the certificates that were replaced
 //	node-ID/        millrace.yaml, ca.crt, node.crt, node.key and admin.user: all that a broker needs
+//	secrets.yaml    in place of those after [Dir.InitKubernetes]: the Secrets of the Helm chart
 //	admin/          admin.password, ca.crt, and the files of clients that log in as the superuser
 //	clients/NAME/   client.crt, client.key, ca.crt, and the files of clients that show this certificate
 //

@@ -30,8 +30,11 @@ func (d Dir) nodeIDs() (ids []int32, err error) {
 			ids = append(ids, id)
 		}
 	}
+	if len(ids) == 0 && d.ForKubernetes() {
+		return nil, fmt.Errorf("%s is for the Helm chart, whose brokers share a certificate and whose clients have passwords: raise its value replicas, or create a user", d)
+	}
 	if len(ids) == 0 {
-		return nil, fmt.Errorf("%s has no directory of a broker: copy node-1 and the others back into it", d)
+		return nil, fmt.Errorf("%s has no directory of a broker: copy node-1 and the others back into it, or for Kubernetes %s", d, secretsFile)
 	}
 	slices.Sort(ids)
 	return ids, nil

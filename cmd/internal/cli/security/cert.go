@@ -152,7 +152,9 @@ func newCertRenewCmd(a *app.App) *cobra.Command {
 		Short: "Replace keys and certificates, by default those of all brokers",
 		Long: `Replace keys and certificates, by default those of all brokers.
 
-The new files take the place of the old ones in DIR. A running broker loads them within ten seconds of their arrival, and closes no connection. The old certificates stay valid until they expire or are revoked.`,
+The new files take the place of the old ones in DIR. A running broker loads them within ten seconds of their arrival, and closes no connection. The old certificates stay valid until they expire or are revoked.
+
+In a directory of "security init --kubernetes" it rewrites secrets.yaml, which you then apply again.`,
 		Example: `  millrace security cert renew secure
   millrace security cert renew secure node-2 --extra-host kafka.example.com
   millrace security cert renew secure reports`,
@@ -163,21 +165,22 @@ The new files take the place of the old ones in DIR. A running broker loads them
 			for _, path := range args[1:] { // as a shell completes them: secure/node-1/
 				names = append(names, filepath.Base(path))
 			}
-			renewed, err := security.Dir(args[0]).Renew(extraHosts, names...)
+			dir := security.Dir(args[0])
+			renewed, err := dir.Renew(extraHosts, names...)
 			if err != nil {
 				return explainCert(a, err, "remove what is in the way, and run the command again")
 			}
 			view := struct {
 				Renewed []security.Certificate `json:"renewed"`
 			}{renewed}
-			return a.Print(view, func(w io.Writer) { writeRenewed(w, renewed) })
+			return a.Print(view, func(w io.Writer) { writeRenewed(w, dir, renewed) })
 		},
 	}
 	c.Flags().StringSliceVar(&extraHosts, "extra-host", nil, "a name or address to add to the brokers' certificates")
 	return c
 }
 
-func writeRenewed(w io.Writer, renewed []security.Certificate) {
+func writeRenewed(w io.Writer, dir security.Dir, renewed []security.Certificate) {
 	t, kinds := app.NewTable("FILE", "EXPIRES", "OLD-SERIAL", "HOSTS"), map[security.Kind]bool{}
 	for _, c := range renewed {
 		t.Add(c.File, c.Expires.Format(time.DateOnly), c.Replaces, app.Join(c.Hosts))
@@ -185,6 +188,14 @@ func writeRenewed(w io.Writer, renewed []security.Certificate) {
 	}
 	t.Write(w)
 	fmt.Fprintf(w, "renewed %s\n\n", app.Count(len(renewed), "certificate"))
+
+	if dir.ForKubernetes() {
+		fmt.Fprintf(w, "Run: kubectl apply -f %s\n", app.ShellWord(dir.SecretsFile()))
+		fmt.Fprintln(w, "The brokers load it without a restart, once Kubernetes has updated their volumes.")
+		fmt.Fprintln(w, "If the old key was stolen, wait until all have, and then run: millrace security revoke OLD-SERIAL")
+		return
+	}
+
 	if kinds[security.KindBroker] {
 		fmt.Fprintln(w, "Copy node.crt and node.key to each broker that runs elsewhere. It loads them within ten seconds.")
 	}

@@ -25,20 +25,32 @@ const codeSecurityDir = "SECURITY_DIRECTORY"
 func newSecurityInitCmd(a *app.App) *cobra.Command {
 	var layout security.Layout
 	var existing bool
+	var release security.Release
 	c := a.Declare(app.Traits{Local: true}, &cobra.Command{
-		Use:   "init DIR HOST... | DIR --existing",
+		Use:   "init DIR HOST... | DIR --existing | DIR --kubernetes NAME -n NAMESPACE",
 		Short: "Write everything for a secure cluster and its clients",
 		Long: `Write everything for a secure cluster into the new directory DIR: a CA, a directory for the broker on each HOST, and the files with which clients log in as the superuser admin. The brokers use TLS on all ports, ask clients for a password, and enforce ACLs.
 
 A HOST is the name or IP address that clients and other brokers dial. Repeat it for several brokers on one machine. The command works offline and overwrites nothing.
 
-With --existing it asks a running cluster without TLS for its brokers, and writes settings with which they keep their data and all their clients. It changes nothing there, and prints the steps to take.`,
+With --existing it asks a running cluster without TLS for its brokers, and writes settings with which they keep their data and all their clients. It changes nothing there, and prints the steps to take.
+
+With --kubernetes it writes DIR/secrets.yaml, with the two Secrets that a release of the chart of "millrace generate helm" needs.`,
 		Example: `  millrace security init secure localhost
   millrace security init secure localhost localhost localhost
   millrace security init secure m1.example.com m2.example.com m3.example.com
-  millrace security init secure --existing -b m1.example.com:9092`,
+  millrace security init secure --existing -b m1.example.com:9092
+  millrace security init secure --kubernetes log --namespace events`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("kubernetes") || cmd.Flags().Changed("namespace") {
+				if err := checkKubernetesUsage(cmd, args); err != nil {
+					return err
+				}
+				release.ExtraHosts = layout.ExtraHosts
+				return initKubernetes(a, security.Dir(args[0]), release)
+			}
+
 			if err := checkPort(cmd, layout.Port); err != nil {
 				return err
 			}
@@ -55,7 +67,9 @@ With --existing it asks a running cluster without TLS for its brokers, and write
 	flags.StringSliceVar(&layout.ExtraHosts, "extra-host", nil, "a further name or address for all certificates, such as a load balancer's")
 	flags.BoolVar(&layout.ClientCertificates, "client-certs", false, "add a listener at the next port, for clients with a certificate")
 	flags.BoolVar(&existing, "existing", false, "write settings for the running cluster of --brokers")
-	app.CommandLineOnly(c, "port", "data-dir", "existing")
+	flags.StringVar(&release.Name, "kubernetes", "", "write Secrets for the Helm release of this name")
+	flags.StringVarP(&release.Namespace, "namespace", "n", "", "the namespace of that release")
+	app.CommandLineOnly(c, "port", "data-dir", "existing", "kubernetes", "namespace")
 	return c
 }
 
@@ -117,10 +131,18 @@ func looksLikeHost(dir string, hosts []string) bool {
 
 // explainInit says what to do about a directory that was not written.
 func explainInit(dir security.Dir, err error) error {
-	hint := "nothing was written; name a directory that you can write"
-	if _, statErr := os.Stat(dir.CAFile()); statErr == nil && errors.Is(err, fs.ErrExist) {
+	_, statErr := os.Stat(dir.CAFile())
+	hasCA := statErr == nil
+
+	var hint string
+	switch {
+	case !errors.Is(err, fs.ErrExist):
+		hint = "nothing was written; name a directory that you can write"
+	case dir.ForKubernetes():
+		hint = fmt.Sprintf("it has Secrets already: create them with: kubectl apply -f %s; for another cluster, name a new directory", app.ShellWord(dir.SecretsFile()))
+	case hasCA:
 		hint = fmt.Sprintf("it has a CA already: add a broker with: millrace security cert node %s HOST; for another cluster, name a new directory", app.ShellWord(string(dir)))
-	} else if errors.Is(err, fs.ErrExist) {
+	default:
 		hint = "name a directory that does not exist yet, such as: secure"
 	}
 	return app.Advise(err, hint).Named(codeSecurityDir)
