@@ -15,12 +15,12 @@ func NewGenerateCmd(a *app.App) *cobra.Command {
 		Short:   "Print files for systemd, Compose, Kubernetes, Prometheus and Grafana",
 		Long: `Print files for systemd, Compose, Kubernetes, Prometheus and Grafana.
 
-Each command writes one file to standard output and needs no cluster. With --format json or yaml it prints the same content in that syntax.`,
+No command needs a cluster. Each writes one file to standard output, and with --format json or yaml the same content in that syntax. Only helm writes a directory.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: app.RunGroup,
 	})
 	c.AddCommand(newGenerateSystemdCmd(a), newGenerateConfigCmd(a), newGenerateComposeCmd(a),
-		newGenerateKubernetesCmd(a), newGenerateAlertsCmd(a), newGenerateDashboardCmd(a))
+		newGenerateKubernetesCmd(a), newGenerateHelmCmd(a), newGenerateAlertsCmd(a), newGenerateDashboardCmd(a))
 	return c
 }
 

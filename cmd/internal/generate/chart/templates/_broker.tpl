@@ -1,0 +1,154 @@
+{{/* The template of a broker's pod. */}}
+{{- define "millrace.brokerPod" -}}
+{{- $scheme := ternary "HTTPS" "HTTP" .Values.security.enabled -}}
+metadata:
+  labels: {{ merge (include "millrace.brokerLabels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
+  {{- with .Values.podAnnotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+spec:
+  {{- include "millrace.podSettings" . | nindent 2 }}
+  terminationGracePeriodSeconds: 60
+  affinity: {{ include "millrace.affinity" . }}
+  {{- with .Values.topologySpreadConstraints }}
+  topologySpreadConstraints:
+    {{- range . }}
+    {{- /* Without a selector, a constraint would count no pod. */}}
+    {{- $selector := .labelSelector | default (dict "matchLabels" (include "millrace.brokerLabels" $ | fromYaml)) }}
+    - {{ set (deepCopy .) "labelSelector" $selector | toJson }}
+    {{- end }}
+  {{- end }}
+  {{- with .Values.priorityClassName }}
+  priorityClassName: {{ quote . }}
+  {{- end }}
+  {{- with .Values.serviceAccountName }}
+  serviceAccountName: {{ quote . }}
+  {{- end }}
+  containers:
+    - name: millrace
+      {{- include "millrace.containerSettings" . | nindent 6 }}
+      args:
+        {{- include "millrace.brokerArgs" . | nindent 8 }}
+      env:
+        - name: POD
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: INDEX
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+        {{- include "millrace.clientEnv" . | nindent 8 }}
+        {{- range .Values.extraEnv }}
+        - {{ toJson . }}
+        {{- end }}
+      ports:
+        - {name: kafka, containerPort: 9092}
+        - {name: rpc, containerPort: 33145}
+        - {name: http, containerPort: 9644}
+      startupProbe:
+        httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
+        periodSeconds: 2
+        timeoutSeconds: 5
+        failureThreshold: 300
+      livenessProbe:
+        httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
+        timeoutSeconds: 5
+        failureThreshold: 6
+      # The next pod may restart once this one is ready, so its replicas must have caught up.
+      readinessProbe:
+        httpGet: {path: "/readyz?synced", port: http, scheme: {{ $scheme }}}
+        periodSeconds: 5
+        timeoutSeconds: 5
+      resources: {{ .Values.resources | default dict | toJson }}
+      volumeMounts:
+        - {name: data, mountPath: /var/lib/millrace}
+        {{- if .Values.security.enabled }}
+        {{- include "millrace.secretMounts" . | nindent 8 }}
+        {{- end }}
+        {{- range .Values.extraVolumeMounts }}
+        - {{ toJson . }}
+        {{- end }}
+  {{- if or .Values.security.enabled .Values.extraVolumes }}
+  volumes:
+    {{- if .Values.security.enabled }}
+    - name: tls
+      secret:
+        secretName: {{ include "millrace.tlsSecret" . | quote }}
+        items:
+          - {key: ca.crt, path: ca.crt}
+          - {key: tls.crt, path: node.crt}
+          - {key: tls.key, path: node.key}
+    - name: admin
+      secret:
+        secretName: {{ include "millrace.adminSecret" . | quote }}
+        items:
+          - {key: admin.user, path: admin.user}
+          - {key: password, path: password}
+    {{- end }}
+    {{- range .Values.extraVolumes }}
+    - {{ toJson . }}
+    {{- end }}
+  {{- end }}
+{{- end -}}
+
+{{/* The command line of a broker. Its settings are part of it, so that a change restarts the pods. */}}
+{{- define "millrace.brokerArgs" -}}
+{{- $host := include "millrace.host" . -}}
+- server
+- --node-id=$(INDEX)
+- --advertise=$(POD).{{ $host }}:9092
+- --rpc-advertise=$(POD).{{ $host }}:33145
+- --join={{ include "millrace.join" . }}
+{{- if .Values.security.enabled }}
+- --certs-dir=/etc/millrace/tls
+- --bootstrap-user-file=/etc/millrace/admin/admin.user
+{{- end }}
+{{- range $key, $text := include "millrace.settings" . | fromJson }}
+- {{ include "millrace.literal" (printf "--broker-config=%s=%s" $key $text) }}
+{{- end }}
+{{- range .Values.extraArgs }}
+- {{ quote . }}
+{{- end }}
+{{- end -}}
+
+{{/* The addresses of the first three pods at most, so that adding a fourth changes no pod. */}}
+{{- define "millrace.join" -}}
+  {{- range $index := until (min .Values.replicas 3 | int) -}}
+    {{- if $index }},{{ end -}}
+    {{- include "millrace.name" $ }}-{{ $index }}.{{ include "millrace.host" $ }}:33145
+  {{- end -}}
+{{- end -}}
+
+{{/* The brokers' settings as a JSON object of texts: those of security init, and then config. */}}
+{{- define "millrace.settings" -}}
+  {{- $settings := dict -}}
+  {{- if .Values.security.enabled -}}
+    {{- $settings = dict "millrace.authorizer" "enforce" "millrace.audit.enable" "true" "millrace.http.metrics.login" "true" -}}
+  {{- end -}}
+
+  {{- $config := dict -}}
+  {{- include "millrace.flatten" (dict "from" .Values.config "into" $config "prefix" "") -}}
+  {{- range $key, $value := $config -}}
+    {{- if has $key (list "node.id" "broker.id" "log.dir" "log.dirs" "listeners" "advertised.listeners") -}}
+      {{- fail (printf "config: the chart sets %s for each pod: leave it out" $key) -}}
+    {{- end -}}
+    {{- /* A null takes back the value of an earlier file. */ -}}
+    {{- if not (kindIs "invalid" $value) -}}
+      {{- $_ := set $settings $key (include "millrace.text" (dict "key" $key "value" $value)) -}}
+    {{- end -}}
+  {{- end -}}
+  {{- toJson $settings -}}
+{{- end -}}
+
+{{/* The value affinity as JSON, with a rule that keeps the brokers apart unless it has its own. */}}
+{{- define "millrace.affinity" -}}
+  {{- $brokers := dict "matchLabels" (include "millrace.brokerLabels" . | fromYaml) -}}
+  {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $brokers -}}
+  {{- $apart := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) -}}
+  {{- if .Values.oneBrokerPerNode -}}
+    {{- $apart = dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term) -}}
+  {{- end -}}
+
+  {{- $affinity := dict "podAntiAffinity" $apart -}}
+  {{- range $kind, $rules := .Values.affinity -}}
+    {{- $_ := set $affinity $kind $rules -}}
+  {{- end -}}
+  {{- toJson $affinity -}}
+{{- end -}}

@@ -1,0 +1,39 @@
+{{/* Prints .value as the user wrote it, and a list with commas. .key names it in an error. */}}
+{{- define "millrace.text" -}}
+  {{- if kindIs "string" .value -}}
+    {{- .value -}}
+  {{- else if kindIs "slice" .value -}}
+    {{- range $i, $item := .value -}}
+      {{- if $i }},{{ end -}}
+      {{- include "millrace.text" (dict "key" $.key "value" $item) -}}
+    {{- end -}}
+  {{- else -}}
+    {{- /* Helm reads a file's numbers as floats, which are exact only below 2^53. */ -}}
+    {{- if and (kindIs "float64" .value) (regexMatch "^-?[0-9]{16}|e\\+" (toJson .value)) -}}
+      {{- fail (printf "%s: Helm rounds a number of this size: put it in quotes" .key) -}}
+    {{- end -}}
+    {{- /* Without toJson, 1209600000 would be printed as 1.2096e+09. */ -}}
+    {{- toJson .value -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Prints a text for a container's args or env, in which Kubernetes would expand $(NAME) and $$. */}}
+{{- define "millrace.literal" -}}
+  {{- replace "$" "$$" . | quote -}}
+{{- end -}}
+
+{{/* Copies the map .from into the map .into, and joins the keys of nested maps with dots. That
+undoes what --set does to a key such as log.retention.ms, so the nested keys win. */}}
+{{- define "millrace.flatten" -}}
+  {{- range $key, $value := .from -}}
+    {{- if not (kindIs "map" $value) -}}
+      {{- $_ := set $.into (print $.prefix $key) $value -}}
+    {{- end -}}
+  {{- end -}}
+
+  {{- range $key, $value := .from -}}
+    {{- if kindIs "map" $value -}}
+      {{- include "millrace.flatten" (dict "from" $value "into" $.into "prefix" (print $.prefix $key ".")) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}

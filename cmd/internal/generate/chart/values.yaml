@@ -1,0 +1,87 @@
+# The values of the chart. docs/operations/kubernetes.md describes the tasks.
+
+# No image is published: push the one that "make dist" writes to a registry of yours.
+image:
+  repository: ""
+  # By default the version of Millrace that wrote this chart.
+  tag: ""
+  # If set, such as sha256:..., it takes the place of the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+# Such as [{name: registry-login}].
+imagePullSecrets: []
+
+# The name of the StatefulSet and the Service. By default that of the release.
+fullnameOverride: ""
+
+# The number of brokers. A broker's node id is its pod's index.
+replicas: 3
+
+# The volume of each broker. Uninstalling keeps it.
+storage:
+  size: 100Gi
+  # By default the default class of the Kubernetes cluster.
+  class: ""
+
+# Settings of the brokers, such as "log.retention.ms: 14d". A change restarts the pods, one at a time.
+config: {}
+
+# TLS on all ports, a login and ACLs. "millrace security init DIR --kubernetes NAME --namespace NS"
+# writes both Secrets.
+security:
+  enabled: true
+  # Has tls.crt, tls.key and ca.crt. By default NAME-tls, which must exist before the release.
+  tlsSecret: ""
+  # Has admin.user and password. By default NAME-admin, which must exist before the release.
+  adminSecret: ""
+
+# A Job that runs "millrace apply" after each install and upgrade.
+apply:
+  # The text of the file: --set-file apply.file=system.yaml. Without it there is no Job.
+  file: ""
+  # The variables that the file uses.
+  env: {}
+  # The texts of the files that it refers to, by their relative paths.
+  extraFiles: {}
+  # A Secret whose keys appear in secrets/ beside the file.
+  secret: ""
+  # Whether the Job may delete topics and shorten their retention.
+  allowDataLoss: false
+  # How long the Job waits for a healthy cluster.
+  timeout: 10m
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  # A mesh's sidecar would keep the Job from ending.
+  podLabels: {sidecar.istio.io/inject: "false"}
+  podAnnotations: {linkerd.io/inject: disabled}
+
+# Lets an upgrade lower replicas. First run "millrace cluster decommission" for each broker that goes.
+allowScaleDown: false
+# Lets an upgrade restart pods while others are not ready, which can stop writes.
+allowUnreadyRestart: false
+
+# There is no memory limit, because the page cache would count against it.
+resources:
+  requests: {cpu: "1", memory: 2Gi}
+
+# With false, brokers only prefer nodes of their own, as a cluster of one node needs.
+oneBrokerPerNode: true
+affinity: {}
+# One without a labelSelector selects the brokers.
+topologySpreadConstraints: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+serviceAccountName: ""
+
+# These three hold for the Job too.
+nodeSelector: {}
+tolerations: []
+# Added to the chart's own, which satisfies the restricted policy.
+podSecurityContext: {}
+
+# Further flags of "millrace server", such as --archive=s3://BUCKET/PREFIX.
+extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
