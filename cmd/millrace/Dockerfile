@@ -9,10 +9,11 @@ RUN go mod download
 COPY . .
 ARG TARGETARCH
 ARG VERSION=devel
-RUN go run ./cmd/internal/release -version "$VERSION" -platforms "linux/$TARGETARCH" -deb=false -out /dist \
+RUN go run ./cmd/internal/release -version "$VERSION" -platforms "linux/$TARGETARCH" -deb=false -image=false -out /dist \
     && mkdir -p /out/release /out/lib/millrace \
     && tar -xzf /dist/*.tar.gz -C /out/release --strip-components 1
 
+# cmd/internal/release/image.go writes the same image without a container engine.
 FROM scratch
 LABEL org.opencontainers.image.title="Millrace" \
       org.opencontainers.image.source="https://github.com/millrace/millrace" \

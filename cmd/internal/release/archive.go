@@ -56,6 +56,13 @@ func (r *release) archive(p platform, stage string) (file, error) {
 func writeTarGzip(w io.Writer, entries []file, modified time.Time) error {
 	compressed := gzip.NewWriter(w)
 	archive := tar.NewWriter(compressed)
+	if err := writeTarFiles(archive, entries, modified); err != nil {
+		return err
+	}
+	return errors.Join(archive.Close(), compressed.Close())
+}
+
+func writeTarFiles(archive *tar.Writer, entries []file, modified time.Time) error {
 	for _, e := range entries {
 		header := &tar.Header{Name: e.name, Size: int64(len(e.data)), Mode: int64(e.mode()),
 			ModTime: modified}
@@ -66,7 +73,7 @@ func writeTarGzip(w io.Writer, entries []file, modified time.Time) error {
 			return err
 		}
 	}
-	return errors.Join(archive.Close(), compressed.Close())
+	return nil
 }
 
 func writeZip(w io.Writer, entries []file, modified time.Time) error {

@@ -25,7 +25,7 @@ const testVersion = "v0.99.0"
 
 func TestInstallFromArchive(t *testing.T) {
 	t.Parallel()
-	dist := hostRelease(t, "-deb=false")
+	dist := hostRelease(t, "-deb=false", "-image=false")
 	name := fmt.Sprintf("millrace_0.99.0_%s_%s", runtime.GOOS, runtime.GOARCH)
 	archive := filepath.Join(dist, name+".tar.gz")
 	want := fmt.Sprintf("%x  %s.tar.gz\n", sha256.Sum256([]byte(read(t, archive))), name)

@@ -1,9 +1,10 @@
 // Release builds what make dist writes: an archive for each platform, a Debian package for each
-// Linux platform, and checksums.txt. Run it at the top of a checkout:
+// Linux platform, a container image for all of those, the Helm chart, and checksums.txt. Run it at
+// the top of a checkout:
 //
 //	go run ./cmd/internal/release -version v1.2.3 -out dist
 //
-// The same source, version and Go toolchain give the same bytes. File times come from
+// The same source, version, Go toolchain and -ca-bundle give the same bytes. File times come from
 // SOURCE_DATE_EPOCH or, without it, from the last commit.
 //
 // The tests with the build tag install (make test-install) install the broker in each documented
@@ -27,6 +28,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/generate"
 )
 
 const (
@@ -38,6 +41,8 @@ const (
 
 // platform is a target of the Go compiler.
 type platform struct{ os, arch string }
+
+func (p platform) isLinux() bool { return p.os == "linux" }
 
 // environ makes the go command build a static binary for the platform.
 func (p platform) environ() []string {
@@ -51,6 +56,8 @@ type release struct {
 	version   string
 	platforms []platform
 	deb       bool
+	image     bool
+	publicCAs []byte    // for the image
 	modified  time.Time // the time of every packed file
 }
 
@@ -74,6 +81,8 @@ func parseArgs(ctx context.Context, source string, args []string) (*release, err
 	flags.StringVar(&r.version, "version", "", "the version, such as v1.2.3 (required)")
 	flags.StringVar(&r.out, "out", "dist", "the directory to write to")
 	flags.BoolVar(&r.deb, "deb", true, "write a Debian package for each Linux platform")
+	flags.BoolVar(&r.image, "image", true, "write a container image of the Linux platforms, and the Helm chart")
+	caBundle := flags.String("ca-bundle", "", "a PEM file with the CAs that the image trusts (default: the system's)")
 	platforms := flags.String("platforms", defaultPlatforms, "the targets, separated by commas")
 	_ = flags.Parse(args) // exits on an error
 	if flags.NArg() > 0 {
@@ -92,7 +101,16 @@ func parseArgs(ctx context.Context, source string, args []string) (*release, err
 	if _, err := os.Stat(filepath.Join(source, "cmd", "millrace")); err != nil {
 		return nil, fmt.Errorf("run this at the top of a checkout of Millrace: %w", err)
 	}
+
 	var err error
+	r.image = r.image && slices.ContainsFunc(r.platforms, platform.isLinux)
+	if r.image {
+		r.publicCAs, err = readPublicCAs(*caBundle)
+		if err != nil {
+			return nil, fmt.Errorf("-ca-bundle: %w", err)
+		}
+	}
+
 	r.modified, err = sourceTime(ctx, source)
 	return r, err
 }
@@ -123,21 +141,29 @@ func (r *release) write(ctx context.Context, progress io.Writer) error {
 	if err := os.Remove(sumsPath); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+
 	var sums bytes.Buffer
+	image := newOCILayout(r.modified)
 	for _, p := range r.platforms {
-		artifacts, err := r.build(ctx, p)
+		artifacts, err := r.build(ctx, p, image)
 		if err != nil {
 			return fmt.Errorf("%s/%s: %w", p.os, p.arch, err)
 		}
-		for _, a := range artifacts {
-			path := filepath.Join(r.out, a.name)
-			if err := os.WriteFile(path, a.data, 0o644); err != nil {
-				return err
-			}
-			fmt.Fprintf(&sums, "%x  %s\n", sha256.Sum256(a.data), a.name)
-			fmt.Fprintln(progress, path)
+		if err := r.save(artifacts, &sums, progress); err != nil {
+			return err
 		}
 	}
+
+	if r.image {
+		artifacts, err := r.imageAndChart(image)
+		if err != nil {
+			return err
+		}
+		if err := r.save(artifacts, &sums, progress); err != nil {
+			return err
+		}
+	}
+
 	if err := os.WriteFile(sumsPath, sums.Bytes(), 0o644); err != nil {
 		return err
 	}
@@ -145,13 +171,28 @@ func (r *release) write(ctx context.Context, progress io.Writer) error {
 	return nil
 }
 
-// build compiles the broker for one platform and returns its archive and its package, if any.
-func (r *release) build(ctx context.Context, p platform) ([]file, error) {
+// save writes artifacts, and prints their checksums to sums and their paths to progress.
+func (r *release) save(artifacts []file, sums, progress io.Writer) error {
+	for _, a := range artifacts {
+		path := filepath.Join(r.out, a.name)
+		if err := os.WriteFile(path, a.data, 0o644); err != nil {
+			return err
+		}
+		fmt.Fprintf(sums, "%x  %s\n", sha256.Sum256(a.data), a.name)
+		fmt.Fprintln(progress, path)
+	}
+	return nil
+}
+
+// build compiles the broker for one platform and returns its archive and its package, if any. It
+// adds a Linux platform to the image.
+func (r *release) build(ctx context.Context, p platform, image *ociLayout) ([]file, error) {
 	stage, err := os.MkdirTemp("", "millrace-release-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(stage)
+
 	if err := r.stage(ctx, p, stage); err != nil {
 		return nil, err
 	}
@@ -159,11 +200,36 @@ func (r *release) build(ctx context.Context, p platform) ([]file, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p.os != "linux" || !r.deb {
+
+	if p.isLinux() && r.image {
+		layer, err := r.imageLayer(stage)
+		if err != nil {
+			return nil, err
+		}
+		if err := image.addImage(p, layer, imageRunConfig); err != nil {
+			return nil, err
+		}
+	}
+
+	if !p.isLinux() || !r.deb {
 		return []file{archive}, nil
 	}
 	deb, err := r.debianPackage(ctx, p, stage)
 	return []file{archive, deb}, err
+}
+
+// imageAndChart returns the image, with the tag that the chart runs by default, and the chart.
+func (r *release) imageAndChart(image *ociLayout) ([]file, error) {
+	packed, err := image.pack(generate.Chart{Version: r.version}.ImageTag())
+	if err != nil {
+		return nil, err
+	}
+
+	chart, err := r.packedChart()
+	if err != nil {
+		return nil, err
+	}
+	return []file{{"millrace_" + fileVersion(r.version) + ".oci.tar", packed}, chart}, nil
 }
 
 // stage fills dir with the content of an archive: the binary, the licenses and the manual.
