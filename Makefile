@@ -4,7 +4,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERSION)
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # The build tags of the tests that make test leaves to other targets.
-TEST_TAGS := compat,deb,differential,external,install,interop,mounts,movein,s3
+TEST_TAGS := chart,compat,deb,differential,external,install,interop,mounts,movein,s3
 # The outbox and the examples have no code for one system, and their SQLite driver takes a minute to
 # check for each.
 WITHOUT_SQLITE = $$($(GO) list ./... | grep -vE '/client/(outbox|examples)')
@@ -40,7 +40,7 @@ COMMON_FLAGS := $(shell $(GO) env GOFLAGS) -trimpath -pgo=off -gcflags=all=-dwar
 
 # A quick build has no profile and little inlining, so it compiles sooner and runs more slowly. These
 # targets share one; QUICK=1 and QUICK= decide for any target.
-demo cluster cluster-down cluster-clean test test-slow lint docs test-external test-archive browser-test \
+demo cluster cluster-down cluster-clean test test-slow lint docs test-external test-archive test-chart browser-test \
   compat interop schemas simulate copy-check: QUICK ?= 1
 # It still inlines where tests spend their time or count allocations.
 MODULE      := github.com/millrace/millrace
@@ -89,7 +89,7 @@ help: ## show this list
 
 ##@ Develop and release
 
-.PHONY: lab test-slow lint docs race race-recent test-external test-archive browser-test compat test-install pgo dist
+.PHONY: lab test-slow lint docs race race-recent test-external test-archive test-chart browser-test compat test-install pgo dist
 
 lab: ## build bin/lab, the program behind make cluster and most long tests
 	@$(GO) build -buildvcs=false -o bin/lab ./cmd/lab
@@ -135,6 +135,9 @@ test-external: ## the outbox on PostgreSQL, top in tmux, alerts in promtool, fil
 test-archive: ## the store's contract, a backup and a restore on a real S3 server (needs micromamba)
 	$(GO) test -count=1 -vet=off -tags s3 -run '^TestS3' $(GOTESTFLAGS) ./internal/archive/store
 
+test-chart: ## the Helm chart and the image on a Kubernetes API server (Linux, root, iproute2, micromamba)
+	$(GO) test -count=1 -vet=off -tags chart -timeout 30m -v $(GOTESTFLAGS) ./internal/testing/charttest
+
 browser-test: build ## the console in Chromium, and the lint and types of its scripts (needs chromium and npm)
 	cd internal/testing/browsertest && npm install --no-package-lock --no-audit --no-fund --ignore-scripts && npx tsc
 	internal/testing/browsertest/node_modules/.bin/oxlint --deny-warnings server/internal/http/console/assets
@@ -150,7 +153,7 @@ test-install: ## install from an archive and from a clone, and follow the README
 pgo: build lab ## renew the profile by which the compiler optimizes the broker (needs curl)
 	testdata/scripts/pgo
 
-dist: ## write archives, Debian packages and checksums to dist/
+dist: ## write archives, Debian packages, the image, the Helm chart and checksums to dist/
 	@GOFLAGS='$(GOFLAGS) -pgo=$(PGO)' $(GO) run ./cmd/internal/release -version '$(VERSION)' -out dist
 
 ##@ Compare with Kafka and its clients

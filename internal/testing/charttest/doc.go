@@ -1,0 +1,10 @@
+// Package charttest installs the Helm chart and the image of a release on a real Kubernetes API
+// server with its controllers. Run it with make test-chart, as root on Linux.
+//
+// There is no container engine, so the test stands in for the kubelet, the scheduler, the cluster's
+// DNS and the volume driver. It runs each container from the unpacked image, as its user, with
+// namespaces and a read-only root. Each pod has an address of its own, and finds the others in a
+// hosts file that follows the EndpointSlices. Liveness probes and resources are ignored.
+//
+// Everything runs in network, mount and process namespaces of the test's own, and ends with it.
+package charttest
