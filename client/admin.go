@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules/configvalue"
 )
 
 // Admin manages topics and consumer groups, tells their lag, and configures brokers. It uses
@@ -173,7 +174,7 @@ func (a *Admin) Ensure(ctx context.Context, spec TopicSpec) (created bool, diffe
 	}
 	for key, want := range spec.Configs {
 		plain, _ := plainSetting(key, want) // Create has checked it
-		if !sameSetting(plain, have[key]) && !surpassed(key, want, have[key]) {
+		if !configvalue.Same(plain, have[key]) && !surpassed(key, want, have[key]) {
 			differences = append(differences, Difference{key, want, have[key]})
 		}
 	}
@@ -193,27 +194,6 @@ func (a *Admin) replicasToBe(ctx context.Context, topic Topic) int {
 		most = max(most, len(p.Replicas)-len(moves[topic.Name][p.ID].RemovingReplicas))
 	}
 	return most
-}
-
-// sameSetting reports whether a value is another spelling of the one that a broker describes.
-// Brokers describe the parsed value: 0.10 as 0.1, True as true, "a, b" as "a,b".
-func sameSetting(want, have string) bool {
-	var items []string
-	for item := range strings.SplitSeq(want, ",") {
-		if item = strings.TrimSpace(item); item != "" && !slices.Contains(items, item) {
-			items = append(items, item)
-		}
-	}
-	plain := strings.Join(items, ",")
-	if want == have || plain == have || (have == "true" || have == "false") && strings.EqualFold(plain, have) {
-		return true
-	}
-	if n, err := strconv.ParseInt(plain, 10, 64); err == nil && !strings.Contains(have, ".") {
-		return strconv.FormatInt(n, 10) == have
-	}
-	x, wantErr := strconv.ParseFloat(plain, 64)
-	y, haveErr := strconv.ParseFloat(have, 64)
-	return wantErr == nil && haveErr == nil && x == y
 }
 
 // surpassed reports a min.insync.replicas that was asked for and is below the one in

@@ -17,6 +17,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/millrace/millrace/cmd/internal/textfile"
 )
 
 // maxConfigBytes bounds the file of --config, which may be a device or a data file by mistake.
@@ -97,7 +99,7 @@ const SyntaxHint = `each line is "key: value", indented with spaces; ` +
 
 // syntaxError gives an error of the parser its line, and advice.
 func (c *configFile) syntaxError(text []byte, err error) error {
-	if encoding := UnmarkedUTF16(text); encoding != "" {
+	if encoding := textfile.UnmarkedUTF16(text); encoding != "" {
 		return Usagef("%s:1: the file is %s without a byte order mark", c.name, encoding).WithHint("save it as UTF-8")
 	}
 	message := yamlPrefix.ReplaceAllString(err.Error(), "")
@@ -248,25 +250,4 @@ func wholeNumber(n *yaml.Node) string {
 		return strconv.FormatInt(int64(number), 10)
 	}
 	return n.Value
-}
-
-// UnmarkedUTF16 names the encoding if the text begins with ASCII characters in UTF-16.
-func UnmarkedUTF16(text []byte) string {
-	const least, most = 8, 16
-	if len(text) < least {
-		return ""
-	}
-	printable := func(c byte) bool { return c >= ' ' && c <= '~' || c == '\t' || c == '\n' || c == '\r' }
-	little, big := true, true
-	for i := 0; i+1 < min(len(text), most); i += 2 {
-		little = little && printable(text[i]) && text[i+1] == 0
-		big = big && text[i] == 0 && printable(text[i+1])
-	}
-	switch {
-	case little:
-		return "UTF-16LE"
-	case big:
-		return "UTF-16BE"
-	}
-	return ""
 }

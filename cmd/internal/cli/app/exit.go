@@ -23,6 +23,7 @@ const (
 	ExitUnreachable = 3
 	ExitDenied      = 4
 	ExitConflict    = 5
+	ExitDiffers     = 6
 	ExitHangup      = 129 // 128 plus the signal's number, as shells report it
 	ExitInterrupted = 130
 	ExitBrokenPipe  = 141

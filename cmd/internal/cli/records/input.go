@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/textfile"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
@@ -154,7 +155,7 @@ func (in *input) checkEncoding(r *bufio.Reader, lines bool) error {
 		}
 	}
 	if start, _ := r.Peek(r.Buffered()); lines {
-		if name := app.UnmarkedUTF16(start); name != "" {
+		if name := textfile.UnmarkedUTF16(start); name != "" {
 			return reject(name, "iconv -f "+name+" -t UTF-8")
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/schemafile"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol"
@@ -24,10 +24,7 @@ import (
 	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
 
-var (
-	typesByExtension = map[string]string{".avsc": schemas.Avro, ".proto": schemas.Protobuf, ".json": schemas.JSON}
-	referenceFlag    = regexp.MustCompile(`^(.+?)=(.+):([^:]+)$`)
-)
+var referenceFlag = regexp.MustCompile(`^(.+?)=(.+):([^:]+)$`)
 
 type registration struct {
 	commands
@@ -72,7 +69,7 @@ a limit forbids it. It needs only the right to describe, and says if the right t
 }
 
 func (o *registration) read(subject, path string) (v schemas.Version, err error) {
-	v = schemas.Version{Subject: subject, SchemaType: cmp.Or(strings.ToUpper(o.kind), typesByExtension[strings.ToLower(filepath.Ext(path))])}
+	v = schemas.Version{Subject: subject, SchemaType: cmp.Or(strings.ToUpper(o.kind), schemafile.TypeOf(path))}
 	if !slices.Contains([]string{schemas.Avro, schemas.Protobuf, schemas.JSON}, v.SchemaType) {
 		return v, app.Usagef("the type of %s is not known", app.ShellWord(path)).WithHint("name it with --type avro, protobuf or json; the subject comes before the file")
 	}
@@ -88,32 +85,11 @@ func (o *registration) read(subject, path string) (v schemas.Version, err error)
 	if err != nil {
 		return v, err
 	}
-	if isWrapped(v.Schema) {
+	if schemafile.IsWrapped(v.Schema) {
 		wrapped := fmt.Errorf(`%s: it is a request or a response of the registry's API, with the schema as text in its field "schema"`, path)
 		return v, app.Advise(wrapped, "register that text, which jq -r .schema prints; the output of schema export is for: millrace schema import")
 	}
 	return v, nil
-}
-
-// wrapperFields are those with which registries send a schema's text.
-var wrapperFields = []string{"schema", "schemaType", "references", "subject", "version", "id", "guid", "deleted", "ts",
-	"metadata", "ruleSet", "schemaTags", "unchecked"}
-
-// isWrapped reports whether a text is a message of the API that has a schema in it. As a JSON Schema it
-// would be valid, and accept every record.
-func isWrapped(text string) bool {
-	var fields map[string]any
-	if err := json.Unmarshal([]byte(text), &fields); err != nil {
-		return false
-	}
-
-	for name := range fields {
-		if !slices.Contains(wrapperFields, name) {
-			return false
-		}
-	}
-	_, hasText := fields["schema"].(string)
-	return hasText
 }
 
 // hintForInvalid says what may be wrong with a schema that the registry cannot parse.
@@ -224,7 +200,7 @@ func (o *registration) try(ctx context.Context, registry schemaclient.Client, v 
 	o.app.Notef("%s", note)
 	result.Notes = append(result.Notes, note)
 	result.Denied = schemas.Has(err, schemas.OnlyDenied)
-	return checkCompatible(ctx, registry, v)
+	return schemafile.CheckCompatible(ctx, registry, v)
 }
 
 // reservation returns the note for an error with which a dry run still passes, or "" for any other.
@@ -236,13 +212,4 @@ func reservation(err error) string {
 		return "this user could not make the change: " + err.Error()
 	}
 	return ""
-}
-
-// checkCompatible fails unless a schema is valid and compatible. Its result has only Unchecked.
-func checkCompatible(ctx context.Context, registry schemaclient.Client, v schemas.Version) (schemas.Version, error) {
-	verdict, err := registry.Test(ctx, v)
-	if err == nil && !verdict.Compatible {
-		err = schemas.Errorf(schemas.Incompatible, "the schema is incompatible with subject %q: %s", v.Subject, strings.Join(verdict.Messages, ". "))
-	}
-	return schemas.Version{Unchecked: verdict.Unchecked}, err
 }

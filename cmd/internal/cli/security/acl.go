@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/aclrule"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
@@ -146,7 +147,7 @@ func overrides(deny, allow admin.ACL) bool {
 	return (deny.Principal == principals.Everyone || deny.Principal == allow.Principal) &&
 		(deny.Operation == kmsg.ACLOperationAll || deny.Operation == allow.Operation) &&
 		(deny.Host == "*" || allow.Host == "*" || deny.Host == allow.Host) &&
-		aclResource{resourceKind{kind: allow.ResourceType}, allow.Resource, allow.Prefixed}.isCoveredBy(deny)
+		aclResource{aclrule.Kind{Type: allow.ResourceType}, allow.Resource, allow.Prefixed}.isCoveredBy(deny)
 }
 
 func noteNotEnforced(a *app.App, mode metadata.AuthorizerMode) {
@@ -228,9 +229,9 @@ func (o *aclOptions) list(ctx context.Context, args []string) error {
 // isCoveredBy reports whether an ACL applies to the resource, or to all with its prefix.
 func (r aclResource) isCoveredBy(acl admin.ACL) bool {
 	if acl.Prefixed {
-		return acl.ResourceType == r.kind && strings.HasPrefix(r.name, acl.Resource)
+		return acl.ResourceType == r.Type && strings.HasPrefix(r.name, acl.Resource)
 	}
-	return acl.ResourceType == r.kind && (acl.Resource == "*" || acl.Resource == r.name && !r.prefixed)
+	return acl.ResourceType == r.Type && (acl.Resource == "*" || acl.Resource == r.name && !r.prefixed)
 }
 
 // fetch returns the cluster's ACLs that are wanted.
@@ -293,7 +294,7 @@ func (o *aclOptions) doomed(args []string) (func(admin.ACL) bool, error) {
 			return slices.Contains(exact, acl)
 		}
 		return len(resources) == 0 || slices.ContainsFunc(resources, func(r aclResource) bool {
-			return acl.ResourceType == r.kind && acl.Resource == r.name && acl.Prefixed == r.prefixed
+			return acl.ResourceType == r.Type && acl.Resource == r.name && acl.Prefixed == r.prefixed
 		})
 	}, nil
 }

@@ -2,6 +2,7 @@ package security
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,40 +10,19 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/cmd/internal/aclrule"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/admin"
 )
 
-// resourceKind is a type of resource as the command line knows it.
-type resourceKind struct {
-	kind       kmsg.ACLResourceType
-	flag       string
-	operations []string // besides all
-	// producer and consumer are what those flags allow. The first is what a client cannot do without.
-	producer, consumer []string
-}
+var allOperations = aclrule.AllOperations()
 
-// resourceKinds give a producer what kafka-acls.sh does, and describe-configs, by which the SDK
-// learns how large a batch may be.
-var resourceKinds = []resourceKind{
-	{kmsg.ACLResourceTypeTopic, "topic", []string{"read", "write", "create", "delete", "alter", "describe", "describe-configs", "alter-configs"},
-		[]string{"write", "describe", "create", "describe-configs"}, []string{"read", "describe"}},
-	{kmsg.ACLResourceTypeGroup, "group", []string{"read", "delete", "describe", "describe-configs", "alter-configs"}, nil, []string{"read"}},
-	{kmsg.ACLResourceTypeTransactionalId, "transactional-id", []string{"write", "describe"}, []string{"write", "describe"}, nil},
-	{kmsg.ACLResourceTypeCluster, "cluster", []string{"create", "alter", "describe", "describe-configs", "alter-configs", "idempotent-write", "cluster-action"}, nil, nil},
-}
-
-var allOperations = app.SortedSet(slices.Concat([]string{"all"}, resourceKinds[0].operations, resourceKinds[3].operations))
-
-// dashed spells one of Kafka's enums as flags take it: DESCRIBE_CONFIGS is describe-configs.
-func dashed(enum fmt.Stringer) string {
-	return strings.ToLower(strings.ReplaceAll(enum.String(), "_", "-"))
-}
+// dashed is [aclrule.Dashed].
+func dashed(enum fmt.Stringer) string { return aclrule.Dashed(enum) }
 
 // aclFlags say which ACLs a command is about.
 type aclFlags struct {
-	names, prefixes          [3][]string // in the order of resourceKinds
+	names, prefixes          [3][]string // in the order of aclrule.Kinds
 	cluster                  bool
 	operations               []string
 	producer, consumer, deny bool
@@ -52,12 +32,12 @@ type aclFlags struct {
 // add defines the flags. None is a setting: MILLRACE_TOPIC must not grant anything.
 func (f *aclFlags) add(a *app.App, c *cobra.Command, withPrefixes, withOperations bool) {
 	flags, added := c.Flags(), []string{"cluster"}
-	for i, k := range resourceKinds[:len(f.names)] {
-		noun := strings.ReplaceAll(k.flag, "-", " ")
-		flags.StringArrayVar(&f.names[i], k.flag, nil, "a "+noun+" by its `NAME`, or '*' for all; repeatable")
-		if added = append(added, k.flag); withPrefixes {
-			flags.StringArrayVar(&f.prefixes[i], k.flag+"-prefix", nil, "every "+noun+" that begins with this `PREFIX`; repeatable")
-			added = append(added, k.flag+"-prefix")
+	for i, k := range aclrule.Kinds[:len(f.names)] {
+		noun := strings.ReplaceAll(k.Name, "-", " ")
+		flags.StringArrayVar(&f.names[i], k.Name, nil, "a "+noun+" by its `NAME`, or '*' for all; repeatable")
+		if added = append(added, k.Name); withPrefixes {
+			flags.StringArrayVar(&f.prefixes[i], k.Name+"-prefix", nil, "every "+noun+" that begins with this `PREFIX`; repeatable")
+			added = append(added, k.Name+"-prefix")
 		}
 	}
 	flags.BoolVar(&f.cluster, "cluster", false, "the cluster")
@@ -74,31 +54,41 @@ func (f *aclFlags) add(a *app.App, c *cobra.Command, withPrefixes, withOperation
 
 // aclResource is a resource or a prefix that the flags name.
 type aclResource struct {
-	resourceKind
+	aclrule.Kind
 	name     string
 	prefixed bool
 }
 
+// check rejects a name that would match nothing.
+func (r aclResource) check() error {
+	forAll := fmt.Sprintf("for all of them write --%s '*'", r.Name)
+	stem, _, _ := strings.Cut(r.name, "*")
+
+	switch r.MistakeIn(r.name, r.prefixed) {
+	case aclrule.EmptyName:
+		return app.Usagef("--%s is given an empty name", r.Name).WithHint(forAll)
+	case aclrule.StarForAll:
+		return app.Usagef("%s %q would match nothing", r.Name, r.name).WithHint(forAll)
+	case aclrule.StarForPrefix:
+		return app.Usagef("topic %q would match nothing", r.name).WithHint("for all that begin so write --topic-prefix " + app.ShellWord(stem))
+	case aclrule.SeveralNames:
+		return app.Usagef("topic %q would match nothing", r.name).WithHint("repeat the flag for each topic")
+	}
+	return nil
+}
+
 func (f *aclFlags) resources() (all []aclResource, err error) {
-	for i, k := range resourceKinds[:len(f.names)] {
+	for i, k := range aclrule.Kinds[:len(f.names)] {
 		for j, name := range slices.Concat(f.names[i], f.prefixes[i]) {
 			r := aclResource{k, name, j >= len(f.names[i])}
-			stem, _, starred := strings.Cut(name, "*")
-			switch isTopic := k.kind == kmsg.ACLResourceTypeTopic; {
-			case name == "":
-				return nil, app.Usagef("--%s is given an empty name", k.flag).WithHint(fmt.Sprintf("for all of them write --%s '*'", k.flag))
-			case starred && stem == "" && (r.prefixed || isTopic && name != "*"):
-				return nil, app.Usagef("%s %q would match nothing", k.flag, name).WithHint(fmt.Sprintf("for all of them write --%s '*'", k.flag))
-			case starred && stem != "" && isTopic:
-				return nil, app.Usagef("topic %q would match nothing", name).WithHint("for all that begin so write --topic-prefix " + app.ShellWord(stem))
-			case isTopic && strings.Contains(name, ","):
-				return nil, app.Usagef("topic %q would match nothing", name).WithHint("repeat the flag for each topic")
+			if err := r.check(); err != nil {
+				return nil, err
 			}
 			all = append(all, r)
 		}
 	}
 	if f.cluster {
-		all = append(all, aclResource{resourceKind: resourceKinds[3], name: "kafka-cluster"})
+		all = append(all, aclResource{Kind: aclrule.Cluster, name: aclrule.ClusterName})
 	}
 	return all, nil
 }
@@ -107,31 +97,19 @@ func (f *aclFlags) hasOperations() bool { return f.producer || f.consumer || len
 
 // operationsOn returns what the flags say of one resource. If essential is set, a role has only the
 // operation that it cannot do without.
-func (f *aclFlags) operationsOn(r aclResource, essential bool) (operations []kmsg.ACLOperation, err error) {
-	var names []string
-	for _, role := range []struct {
-		asked bool
-		names []string
-	}{{f.producer, r.producer}, {f.consumer, r.consumer}} {
-		if role.asked && essential {
-			names = append(names, role.names[:min(len(role.names), 1)]...)
-		} else if role.asked {
-			names = append(names, role.names...)
-		}
-	}
-	for _, name := range append(names, f.operations...) {
-		operation, err := kmsg.ParseACLOperation(strings.TrimSpace(name))
-		switch {
-		case err != nil || !slices.Contains(allOperations, dashed(operation)):
-			return nil, app.Usagef("--operation %q is not an operation", name).WithHint(strings.TrimSpace(app.Nearest(name, allOperations) + " there are: " + strings.Join(allOperations, ", ")))
-		case operation != kmsg.ACLOperationAll && !slices.Contains(r.operations, dashed(operation)):
-			return nil, app.Usagef("--operation %s does not apply to --%s", dashed(operation), r.flag).WithHint("it has: " + strings.Join(r.operations, ", ") + ", all")
-		case !slices.Contains(operations, operation):
-			operations = append(operations, operation)
-		}
-	}
-	if len(operations) == 0 {
-		return nil, app.Usagef("no operation is named for --%s", r.flag).
+func (f *aclFlags) operationsOn(r aclResource, essential bool) ([]kmsg.ACLOperation, error) {
+	grant := aclrule.Grant{Producer: f.producer, Consumer: f.consumer, Essential: essential, Operations: f.operations}
+	operations, err := grant.On(r.Kind)
+
+	wrong, isWrong := errors.AsType[*aclrule.OperationError](err)
+	switch {
+	case isWrong && wrong.Known:
+		return nil, app.Usagef("--operation %s does not apply to --%s", wrong.Name, r.Name).WithHint("it has: " + strings.Join(r.Operations, ", ") + ", all")
+	case isWrong:
+		hint := app.Nearest(wrong.Name, allOperations) + " there are: " + strings.Join(allOperations, ", ")
+		return nil, app.Usagef("--operation %q is not an operation", wrong.Name).WithHint(strings.TrimSpace(hint))
+	case len(operations) == 0:
+		return nil, app.Usagef("no operation is named for --%s", r.Name).
 			WithHint("--producer is for topics and transactional ids, --consumer for topics and groups, and --operation for all")
 	}
 	return operations, nil
@@ -153,7 +131,7 @@ func (f *aclFlags) acls(principals []string, essential bool) (all []admin.ACL, e
 				return nil, err
 			}
 			for _, operation := range operations {
-				acl := admin.ACL{Principal: principal, Host: cmp.Or(f.host, "*"), Deny: f.deny, Operation: operation, ResourceType: r.kind, Resource: r.name, Prefixed: r.prefixed}
+				acl := admin.ACL{Principal: principal, Host: cmp.Or(f.host, "*"), Deny: f.deny, Operation: operation, ResourceType: r.Type, Resource: r.name, Prefixed: r.prefixed}
 				if err := acl.Validate(); err != nil {
 					return nil, app.Usagef("%s", err)
 				}
@@ -169,17 +147,14 @@ func (f *aclFlags) acls(principals []string, essential bool) (all []admin.ACL, e
 // parsePrincipals gives bare names their type.
 func parsePrincipals(args []string) (all []string, err error) {
 	for _, arg := range args {
-		kind, name, typed := strings.Cut(arg, ":")
-		switch {
-		case typed && strings.EqualFold(kind+":", principals.Prefix):
-			arg = name
-		case typed && strings.EqualFold(kind, "Group"):
-			return nil, app.Usagef("principal %q: there are no groups of users", arg).WithHint("name each user, or '*' for everybody")
+		principal, err := aclrule.Principal(arg)
+		if errors.Is(err, aclrule.ErrGroupOfUsers) {
+			return nil, app.Usagef("principal %q: %s", arg, err).WithHint("name each user, or '*' for everybody")
 		}
-		if arg == "" {
-			return nil, app.Usagef("a principal is empty").WithHint("name a user, or '*' for everybody")
+		if err != nil {
+			return nil, app.Usagef("%s", err).WithHint("name a user, or '*' for everybody")
 		}
-		all = append(all, principals.Of(arg))
+		all = append(all, principal)
 	}
 	return app.SortedSet(all), nil
 }

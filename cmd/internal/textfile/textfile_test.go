@@ -1,4 +1,4 @@
-package schema
+package textfile
 
 import (
 	"fmt"
