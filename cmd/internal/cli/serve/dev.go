@@ -20,7 +20,9 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/applying"
 	"github.com/millrace/millrace/cmd/internal/devcluster"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -46,6 +48,10 @@ type devOptions struct {
 	settings  app.Pairs
 	logLevel  string
 	level     slog.LevelVar
+
+	files  applying.Files
+	yes    bool
+	system *declared.System // nil without -f
 }
 
 // NewDevCmd returns millrace dev.
@@ -58,13 +64,26 @@ func NewDevCmd(a *app.App) *cobra.Command {
 
 The first broker listens on --port, and on that port plus 552 for HTTP (9092 and 9644); each further broker 1000 higher. The addresses are printed once the cluster serves.
 
+With -f it has no samples, and first applies the files as "millrace apply" does. It passes over their users, ACLs and quotas, and gives no topic more replicas than it has brokers.
+
 Ctrl-C, SIGTERM and SIGHUP stop it and remove its data. With --keep or --data-dir the data stays, and the same command starts on it again.`,
 		Example: `  millrace dev
+  millrace dev -f system.yaml
   millrace dev --keep --nodes 1 --no-samples
   millrace dev --port 0 --format json > cluster.json &`,
-		Args: app.Exactly(0, "no argument"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(o.files) > 0 {
+				// The arguments are further files.
+				return nil
+			}
+			return app.Exactly(0, "no argument")(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.files = append(o.files, args...)
 			if err := o.check(cmd.Flags().Changed); err != nil {
+				return err
+			}
+			if err := o.loadFiles(); err != nil {
 				return err
 			}
 			return o.run(cmd.Context())
@@ -78,6 +97,8 @@ Ctrl-C, SIGTERM and SIGHUP stop it and remove its data. With --keep or --data-di
 	flags.BoolVar(&o.noSamples, "no-samples", false, "no sample topics, traffic or groups")
 	flags.VarP(&o.settings, "broker-config", "c", "a configuration of the brokers, repeatable")
 	flags.StringVar(&o.logLevel, "log-level", "warn", "debug, info, warn or error")
+	o.files.AddFlag(a, c, "apply this `FILE` in place of the samples; repeatable")
+	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask before -f removes kept data")
 	app.CommandLineOnly(c, "data-dir") // MILLRACE_DATA_DIR names the directory of a real broker
 	return c
 }
@@ -148,14 +169,7 @@ func (o *devOptions) run(ctx context.Context) error {
 		return o.explain(err)
 	}
 	level.Set(asked)
-	if err = o.announce(cluster); err == nil {
-		select {
-		case <-ctx.Done():
-		case <-hangups:
-		case err = <-cluster.Failed():
-			err = app.Advise(err, "check the disk of "+cluster.Dir()).Named(app.CodeStorage)
-		}
-	}
+	err = o.serve(ctx, cluster, hangups)
 	level.Set(math.MaxInt) // brokers that stop together complain of each other
 	if stopErr := cluster.Close(); err != nil || stopErr != nil {
 		// Not returned: after Ctrl-C an error would count as an interruption and go unsaid.
@@ -169,6 +183,32 @@ func (o *devOptions) run(ctx context.Context) error {
 	return &app.Silent{Code: app.ExitOK}
 }
 
+// serve applies the files, prints the addresses, and returns when the cluster is to stop.
+func (o *devOptions) serve(ctx context.Context, cluster *devcluster.Cluster, hangups <-chan os.Signal) error {
+	if o.system != nil {
+		err := o.applyFiles(ctx, cluster)
+		if ctx.Err() != nil {
+			// Ctrl-C is the usual way to end this command, and no error.
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	if err := o.announce(cluster); err != nil {
+		return err
+	}
+
+	select {
+	case <-ctx.Done():
+	case <-hangups:
+	case err := <-cluster.Failed():
+		return app.Advise(err, "check the disk of "+cluster.Dir()).Named(app.CodeStorage)
+	}
+	return nil
+}
+
 // again is the command that starts the kept cluster.
 func (o *devOptions) again() string {
 	command := "millrace dev --keep"
@@ -180,6 +220,9 @@ func (o *devOptions) again() string {
 	}
 	if o.noSamples {
 		command += " --no-samples"
+	}
+	for _, file := range o.files {
+		command += " -f " + app.ShellWord(file)
 	}
 	for _, key := range o.settings.Keys {
 		command += " -c " + app.ShellWord(key+"="+o.settings.Values[key])
@@ -265,6 +308,9 @@ func (o *devOptions) writeReport(w io.Writer, r DevReport) {
 	if o.config.Samples {
 		fmt.Fprintf(w, "\nSample topics: %s\n", strings.Join(r.SampleTopics, ", "))
 		commands = []string{"millrace top", "millrace consume " + r.SampleTopics[0], "millrace group list", "millrace topic create orders"}
+	}
+	if o.system != nil {
+		commands = []string{"millrace topic list", "millrace top"}
 	}
 	// A profile or a variable may point the other commands elsewhere, even with the default port.
 	if first := r.Nodes[0].Kafka; len(o.app.Brokers) == 0 || o.app.Brokers[0] != first {

@@ -20,7 +20,7 @@ No command needs a cluster. Each writes one file to standard output, and with --
 		RunE: app.RunGroup,
 	})
 	c.AddCommand(newGenerateSystemdCmd(a), newGenerateConfigCmd(a), newGenerateComposeCmd(a),
-		newGenerateKubernetesCmd(a), newGenerateHelmCmd(a), newGenerateAlertsCmd(a), newGenerateDashboardCmd(a))
+		newGenerateKubernetesCmd(a), newGenerateHelmCmd(a), newGenerateAlertsCmd(a), newGenerateDashboardCmd(a), newGenerateApplySchemaCmd(a))
 	return c
 }
 

@@ -1,0 +1,331 @@
+package apply_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/cli"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
+	"github.com/millrace/millrace/cmd/internal/cli/serve"
+)
+
+const examplePlan = `create  schema money
+create  schema shop.orders-value
+create  topic shop.orders
+create  topic shop.accounts
+create  topic mailer.dead
+create  schedule shop.orders
+create  queue mailer
+create  user billing
+create  acl User:*  deny delete on topic prefix shop.
+create  acl User:billing  allow read, describe on topic shop.orders
+create  acl User:billing  allow read on group billing
+create  quota user billing  producer_byte_rate 10MiB/s
+`
+
+func TestTheManualsFile(t *testing.T) {
+	t.Parallel()
+	cluster := millracetest.Start(t, millracetest.Nodes(3))
+	sh := newShell(t, cluster)
+	file := sh.writeExample()
+
+	sh.run("apply", "-f", file, "--dry-run").exits(0, examplePlan+"would make 12 changes")
+	sh.run("diff", "-f", file).exits(6, examplePlan)
+	sh.run("apply", "-f", file).exits(0, examplePlan+"made 12 changes")
+	sh.run("diff", "-f", file).isSilent()
+	sh.run("apply", "-f", file).exits(0, "the cluster matches")
+
+	// Other commands see what was declared.
+	sh.run("topic", "describe", "mailer.dead").exits(0, "retention.ms", "-1")
+	sh.run("group", "config", "get", "mailer", "share.isolation.level").exits(0, "read_committed")
+	sh.run("schema", "config", "shop.orders-value").exits(0, "FULL")
+
+	// A new version of a reference gives its referrer a new version too.
+	sh.write("schemas/money.proto", strings.Replace(moneySchema, "}", "string currency = 2; }", 1))
+	sh.run("apply", "-f", file).exits(0, "schema money  a new version after 1", "schema shop.orders-value  a new version after 1")
+
+	exported := sh.run("export").exits(0).out
+	sh.on("diff", exported).isSilent()
+	sh.on("diff", sh.run("export", "--format", "json").out).isSilent()
+	sh.run("export", "--topics", "shop.o*").exits(0, "shop.orders:", "schedule:", "shop.orders-value:", "money:")
+	sh.run("export", "--topics", "shop.o*,none*").exits(1, `no topic matches "none*"`)
+
+	// The export fits a cluster whose subjects have another history.
+	second := newShell(t, millracetest.Start(t))
+	second.run("user", "create", "billing").exits(0)
+	onOneBroker := strings.ReplaceAll(exported, "replicas: 3", "replicas: 1")
+	second.on("apply", onOneBroker).exits(0)
+	second.run("export").exits(0, onOneBroker)
+
+	// Deletions work while a broker is down.
+	const gone = `
+topics: {shop.orders: {absent: true, schedule: {absent: true}}}
+schemas: {money: {absent: true}, shop.orders-value: {absent: true}}
+queues: {mailer: {absent: true}}
+users: {billing: {absent: true}}
+acls: [{principal: billing, role: consumer, topics: shop.orders, absent: true}]
+quotas: [{user: billing, absent: true}]`
+	cluster.Stop(3)
+	sh.on("apply", gone, "-y").exits(0, "made 8 changes")
+	sh.on("diff", gone).isSilent()
+	sh.run("export").exits(0, "shop.accounts:", "mailer.dead:", "groups: [billing]")
+	sh.run("schema", "list", "--deleted").exits(0, "money")
+}
+
+func TestNothingChangesUnlessAllCan(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, millracetest.Start(t, millracetest.Setting("log.retention.ms", "86400000")))
+	sh.on("apply", `{topics: {kept: {config: {retention.ms: 90d}}}, schemas: {s: {type: avro, text: '"int"'}}}`).exits(0)
+	before := sh.run("export").exits(0).out
+
+	const fine = "topics:\n  new: {}\n"
+	sh.on("apply", fine+"  b: {partitons: 1}\n  c: {replica: 1}").exits(2, `other.yaml:3: unknown key "partitons"`, "other.yaml:4: ")
+	sh.on("apply", fine+"  b:\n    config:\n      segment.ms: 1h\n      retention.mss: 1").exits(1, "other.yaml:6: topic b: ", "nothing was changed")
+	sh.on("apply", fine+"  b: {replicas: 2}").exits(1, "other.yaml:3: topic b: ")
+	sh.on("apply", fine+"  kept: {config: {min.insync.replicas: x}}").exits(1, "other.yaml:3: topic kept: ")
+	sh.on("apply", fine+"queues: {q: {isolation_level: none}}").exits(1, "other.yaml:3: queue q: ")
+	sh.on("apply", fine+"quotas: [{ip: '*', producer_byte_rate: 1}]").exits(1, "other.yaml:3: quota each ip: ")
+	sh.on("apply", fine+`schemas: {s: {type: avro, text: '"string"'}}`, "--dry-run").exits(1, "other.yaml:3: schema s: ", "incompatible")
+
+	// This schema is compatible by the old level, and is rejected only under the new one.
+	sh.on("apply", fine+`schemas: {s: {type: avro, text: '"long"', compatibility: FULL}}`).
+		exits(1, "made 0 of 2 changes; these remain:", "incompatible", "can be repeated")
+
+	const shorter = fine + "  kept: {config: {retention.ms: {absent: true}}}"
+	sh.on("apply", shorter).exits(2, "change  topic kept  retention.ms 90d to 1d (the default)  (removes records)", "add -y")
+	sh.answering("n\n").on("apply", shorter).exits(1, "not confirmed")
+	sh.on("apply", fine+"  kept: {absent: true}", "--format", "json").exits(2, "delete  topic kept")
+
+	if after := sh.run("export").out; after != before {
+		t.Fatalf("the cluster was\n%s\nand is\n%s", before, after)
+	}
+
+	sh.answering("y\n").on("apply", shorter, "--format", "json").exits(0, `"removes records"`, `"line": 3`, `"done": true`)
+	sh.on("apply", `schemas: {s: {type: avro, text: '"string"', compatibility: NONE}}`).exits(0)
+}
+
+func TestAFailedApplyCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, millracetest.Start(t)).with("REPLICAS=1")
+	file := sh.writeExample()
+
+	// A schema whose reference is new cannot be checked before that is registered.
+	sh.write("schemas/order.proto", strings.Replace(orderSchema, "Money total", "Many total", 1))
+	sh.run("apply", "-f", file).exits(1, "made 1 of 12 changes; these remain:\ncreate  schema shop.orders-value\ncreate  topic shop.orders")
+
+	sh.write("schemas/order.proto", orderSchema)
+	sh.run("apply", "-f", file).exits(0, "made 11 changes")
+}
+
+func TestAppliesOfOneFileCanRunTogether(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, millracetest.Start(t)).with("REPLICAS=1")
+	file := sh.writeExample()
+	sh.run("topic", "create", "shop.orders").exits(0)
+
+	results := make([]result, 3)
+	var running sync.WaitGroup
+	for i := range results {
+		running.Go(func() { results[i] = sh.run("apply", "-f", file) })
+	}
+	running.Wait()
+
+	for _, r := range results {
+		r.exits(0)
+	}
+	sh.run("diff", "-f", file).isSilent()
+}
+
+func TestRights(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, millracetest.Start(t, millracetest.Secure()))
+	sh.write("password", "first password")
+	const users = "users: {ops: {password_file: password}, ci: {password_file: password}}\n"
+	sh.on("apply", users+`
+topics: {team.a: {}, hidden: {}}
+acls:
+  - {principal: ops, operations: [alter, describe], cluster: true}
+  - {principal: ops, operations: [create, describe, describe-configs], topic_prefixes: team.}
+  - {principal: ci, operations: [describe, describe-configs], topic_prefixes: team.}`).exits(0)
+	ops := sh.as(millracetest.User{Name: "ops", Password: "first password"})
+	ci := sh.as(millracetest.User{Name: "ci", Password: "first password"})
+
+	// A hidden topic is neither absent nor to be created.
+	ci.on("diff", "topics: {hidden: {absent: true}}").exits(4, `lacks Describe on topic "hidden"`)
+	ci.on("diff", "topics: {team.b: {}}").exits(6, "create  topic team.b")
+	ci.on("apply", "topics: {team.b: {}}", "--dry-run").exits(4, "nothing was changed")
+	partial := ci.run("export").exits(0, "team.a:", "note: the file lacks the ACLs")
+	ci.on("diff", partial.out).isSilent()
+
+	// A missing right is found before the first change.
+	ops.on("apply", "topics: {team.b: {}, team.a: {absent: true}}", "-y").exits(4, `lacks Delete on topic "team.a"`)
+	ops.on("apply", "topics: {team.b: {}}\nusers: {ci: {superuser: true}}").exits(4, "only a superuser")
+	ops.on("apply", "topics: {team.b: {}}\nusers: {ops: {absent: true}}", "-y").exits(1, "is not deleted")
+	sh.on("diff", "topics: {team.b: {absent: true}}").isSilent()
+
+	// Only a superuser sees that a password differs.
+	sh.write("password", "second password")
+	ops.on("diff", users).exits(0, "--reset-passwords")
+	sh.on("diff", users).exits(6, "change  user ops  password")
+	reset := ops.on("apply", users, "--reset-passwords", "--format", "json").exits(0)
+	if strings.Contains(reset.out+reset.err, "second") {
+		t.Errorf("the password was printed:\n%s%s", reset.out, reset.err)
+	}
+	sh.on("diff", users).isSilent()
+
+	ops = sh.as(millracetest.User{Name: "ops", Password: "second password"})
+	const lockOut = "acls: [{principal: ops, operations: [alter, describe], cluster: true, absent: true}, {principal: ci, role: consumer, topics: x}]"
+	ops.on("apply", lockOut).exits(2, "(may lock you out)")
+	ops.on("apply", lockOut, "-y").exits(0, "made 2 changes")
+	sh.on("diff", lockOut).isSilent()
+}
+
+func TestTheFirstSuperuserDoesNotStopTheApply(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, millracetest.Start(t))
+	sh.write("password", "a password")
+
+	sh.on("apply", "users: {root: {password_file: password, superuser: true}}\nacls: [{principal: app, role: consumer, topics: a}]").
+		exits(0, "made 2 changes", "log in as root")
+}
+
+func TestRegistryByURL(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, millracetest.Start(t))
+	registry := "http://" + startDev(t, sh.write("empty.yaml", "topics: {}")).Nodes[0].HTTP
+	const file = `schemas: {s: {type: avro, text: '"int"'}}`
+
+	sh.on("apply", file, "--registry", registry).exits(0, "create  schema s")
+	sh.on("diff", file, "--registry", registry).isSilent()
+	sh.on("diff", file).exits(6)
+	sh.on("diff", "schemas: {s: {absent: true}}", "--registry", registry+"/elsewhere").exits(1, "other.yaml:1: schema s: ")
+}
+
+// startDev runs millrace dev with one broker on a file until the test ends.
+func startDev(t *testing.T, file string) (report serve.DevReport) {
+	t.Helper()
+	ctx, stop := context.WithCancel(t.Context())
+	var out, errOut clitest.SafeBuffer
+	var running sync.WaitGroup
+	ended := make(chan struct{})
+
+	running.Go(func() {
+		defer close(ended)
+		args := []string{"dev", "--port", "0", "--nodes", "1", "--format", "json", "-f", file}
+		cli.Main(args, app.Environment{Context: ctx, Out: &out, Err: &errOut, Now: time.Now})
+	})
+	t.Cleanup(func() {
+		stop()
+		running.Wait()
+	})
+
+	clitest.PollUntil(t, func() bool {
+		select {
+		case <-ended:
+			return true
+		default:
+			return out.String() != ""
+		}
+	})
+	if err := json.Unmarshal([]byte(out.String()), &report); err != nil {
+		t.Fatalf("%v: %s%s", err, out.String(), errOut.String())
+	}
+	return report
+}
+
+func TestDevAppliesBeforeItReports(t *testing.T) {
+	t.Parallel()
+	sh := shell{t: t, dir: t.TempDir()}
+	file := sh.writeExample()
+	sh.write("secrets/billing", "")
+
+	report := startDev(t, file)
+	exported := sh.run("export", "-b", report.Brokers, "--timeout", "1m").exits(0, "shop.orders:", "replicas: 1", "mailer:", "money:").out
+	if strings.Contains(exported, "billing") || strings.Contains(exported, "sample.") {
+		t.Errorf("the cluster has users, ACLs, quotas or samples:\n%s", exported)
+	}
+
+	sh.on("dev", "topics: {a: {partitons: 1}}", "--port", "0").exits(2, "other.yaml:1: ")
+}
+
+func TestReferenceApplySchema(t *testing.T) {
+	sh := shell{t: t, dir: t.TempDir()}
+	text := sh.run("generate", "apply-schema").exits(0).out
+
+	const page = docs + "reference/apply.schema.json"
+	if *clitest.Update {
+		if err := os.WriteFile(page, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if stored, _ := os.ReadFile(page); string(stored) != text {
+		t.Errorf("docs/reference/apply.schema.json is out of date; run make docs")
+	}
+
+	schema, err := jsonschema.NewCompiler().Compile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	example, err := os.ReadFile(sh.writeExample())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	validate := func(file []byte) error {
+		var value any
+		if err := yaml.Unmarshal(file, &value); err != nil {
+			t.Fatal(err)
+		}
+		return schema.Validate(value)
+	}
+	if err := validate(example); err != nil {
+		t.Errorf("the manual's file is rejected: %v", err)
+	}
+	if validate(bytes.Replace(example, []byte("partitions"), []byte("partitons"), 1)) == nil {
+		t.Error("a misspelled key is accepted")
+	}
+}
+
+// BenchmarkDiff reports how many times as long a diff takes as topic list and acl list together.
+func BenchmarkDiff(b *testing.B) {
+	for _, topics := range []int{250, 1000, 4000} {
+		b.Run(fmt.Sprintf("topics=%d", topics), func(b *testing.B) {
+			var declaredTopics, acls strings.Builder
+			for i := range topics {
+				fmt.Fprintf(&declaredTopics, "  t%d: {partitions: 1, config: {retention.ms: 30d}}\n", i)
+				fmt.Fprintf(&acls, "  - {principal: u%d, role: consumer, topics: [t%[1]d]}\n", i)
+			}
+
+			sh := newShell(b, millracetest.Start(b))
+			file := sh.write("system.yaml", "topics:\n"+declaredTopics.String()+"acls:\n"+acls.String())
+			sh.run("apply", "-f", file).exits(0)
+
+			var lists, diffs time.Duration
+			for b.Loop() {
+				begin := time.Now()
+				sh.run("topic", "list").exits(0)
+				sh.run("acl", "list").exits(0)
+				lists += time.Since(begin)
+
+				begin = time.Now()
+				sh.run("diff", "-f", file).isSilent()
+				diffs += time.Since(begin)
+			}
+
+			b.ReportMetric(float64(diffs)/float64(lists), "diff/lists")
+			b.ReportMetric(float64(diffs.Microseconds())/float64(b.N*topics), "µs/topic")
+		})
+	}
+}

@@ -1,0 +1,74 @@
+package serve
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/applying"
+	"github.com/millrace/millrace/cmd/internal/devcluster"
+	"github.com/millrace/millrace/cmd/internal/generate"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
+	"github.com/millrace/millrace/cmd/internal/system/live"
+)
+
+// loadFiles reads the files of -f, before any broker starts.
+func (o *devOptions) loadFiles() (err error) {
+	if len(o.files) == 0 {
+		return nil
+	}
+
+	o.config.Samples = false
+	o.system, err = o.files.Load(o.app, declared.WithoutAccess)
+	return err
+}
+
+// applyFiles brings the cluster to what the files of -f declare. The plan goes to standard error, since
+// standard output is for the addresses.
+func (o *devOptions) applyFiles(ctx context.Context, cluster *devcluster.Cluster) error {
+	a := o.app
+	nodes := cluster.Nodes()
+	for i := range o.system.Topics {
+		t := &o.system.Topics[i]
+		t.Replicas = min(t.Replicas, len(nodes))
+	}
+
+	// The command's own address and login are those of another cluster.
+	c, err := client.Open(ctx, []string{nodes[0].Kafka}, client.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	target := &live.Cluster{Client: c, Registry: a.Registry(c), Timeout: devStartTimeout}
+	run := applying.Run{App: a, Cluster: target, System: o.system}
+	p, err := run.Plan(ctx)
+	if err != nil {
+		return err
+	}
+
+	applying.WriteChanges(a.Err, p.Changes)
+	applying.WriteNotes(a, p)
+	if err := run.Confirm(p, o.yes); err != nil {
+		return err
+	}
+
+	_, err = run.Apply(ctx, p)
+	return err
+}
+
+func newGenerateApplySchemaCmd(a *app.App) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "apply-schema",
+		Short: "Print the JSON Schema of the file of millrace apply",
+		Long:  "Print the JSON Schema of the file of millrace apply, with which an editor checks and completes it.",
+		Example: `  millrace generate apply-schema > apply.schema.json
+  millrace generate apply-schema --format yaml`,
+	}
+	return generating(a, c, func() (generate.File, error) {
+		return generate.File{Text: declared.JSONSchema(), Syntax: generate.JSON}, nil
+	})
+}

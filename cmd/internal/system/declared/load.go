@@ -1,0 +1,206 @@
+package declared
+
+import (
+	"io"
+	"strings"
+
+	"github.com/millrace/millrace/cmd/internal/yamlfile"
+	"github.com/millrace/millrace/internal/rules"
+)
+
+// Input says what to load.
+type Input struct {
+	// Files are paths, or "-" for Stdin.
+	Files   []string
+	Stdin   io.Reader
+	Environ []string
+	Scope   Scope
+}
+
+// Scope says which sections are read. The variables and files of the others need not exist.
+type Scope int
+
+// The scopes.
+const (
+	Everything    Scope = iota
+	WithoutAccess       // passes over users, ACLs and quotas
+)
+
+// Load reads files as one system. Its error is [yamlfile.Faults].
+func Load(in Input) (*System, error) {
+	l := &loader{
+		Loader:     yamlfile.Loader{Environ: in.Environ, Stdin: in.Stdin},
+		scope:      in.Scope,
+		declaredAt: map[string]yamlfile.Position{},
+	}
+	for _, path := range in.Files {
+		for _, document := range l.Open(path) {
+			l.readDocument(document)
+		}
+	}
+	if err := l.Err(); err != nil {
+		return nil, err
+	}
+
+	// These rules are about several entries, and would mislead while one of them is faulty.
+	l.checkTopicNames()
+	l.checkDeadLetters()
+	l.resolveReferences()
+	l.mergeACLs()
+	if err := l.Err(); err != nil {
+		return nil, err
+	}
+	return &l.system, nil
+}
+
+// loader collects the entries of all files.
+type loader struct {
+	yamlfile.Loader
+	scope Scope
+
+	system     System
+	declaredAt map[string]yamlfile.Position // by kind and name
+}
+
+func (l *loader) readDocument(document yamlfile.Node) {
+	for _, section := range document.Entries() {
+		switch key := section.Key; {
+		case key == "connectors", strings.HasPrefix(key, "x-"):
+		case l.scope == WithoutAccess && (key == "users" || key == "acls" || key == "quotas"):
+		case key == "topics":
+			each(section.Entries(), l.readTopic)
+		case key == "schemas":
+			each(section.Entries(), l.readSchema)
+		case key == "queues":
+			each(section.Entries(), l.readQueue)
+		case key == "users":
+			each(section.Entries(), l.readUser)
+		case key == "acls":
+			each(section.List(), l.readACL)
+		case key == "quotas":
+			each(section.List(), l.readQuota)
+		default:
+			section.Unknown(sectionKeys.names())
+		}
+	}
+}
+
+func each(entries []yamlfile.Node, read func(yamlfile.Node)) {
+	for _, entry := range entries {
+		read(entry)
+	}
+}
+
+// fields are the values of an entry, by key.
+type fields map[string]yamlfile.Node
+
+// readFields returns the values of an entry whose keys are known.
+func readFields(entry yamlfile.Node, known keys) fields {
+	all := fields{}
+	for _, value := range entry.Entries() {
+		switch {
+		case known[value.Key] != nil:
+			all[value.Key] = value
+		case value.Key == "password":
+			value.Faultf(`"password" is not allowed; use password_file`)
+		case strings.Contains(value.Key, ".") && known["config"] != nil:
+			value.Faultf("unknown key %.80q; a configuration belongs under config", value.Key)
+		default:
+			value.Unknown(known.names())
+		}
+	}
+	return all
+}
+
+// isTrue reads a key that is false unless it is given.
+func (f fields) isTrue(key string) bool {
+	value, given := f[key]
+	return given && value.Bool()
+}
+
+// optionalBool reads a key that is nil unless it is given.
+func (f fields) optionalBool(key string) *bool {
+	if value, given := f[key]; given {
+		return new(value.Bool())
+	}
+	return nil
+}
+
+// count reads a key that is 0 unless it is given.
+func (f fields) count(key string, most int) int {
+	if value, given := f[key]; given {
+		return value.Count(most)
+	}
+	return 0
+}
+
+// isAbsent reads the key absent. With other keys beside it, it may have been meant for one of them and
+// be indented wrongly, so it then deletes nothing.
+func (f fields) isAbsent(what string) bool {
+	absent := f.isTrue("absent")
+	if absent && len(f) > 1 {
+		f["absent"].Faultf("absent: true deletes the %s, and takes no other keys; remove those, or check the indentation", what)
+	}
+	return absent
+}
+
+// declare returns the entry for a name, which no other of its kind may have in any file.
+func (l *loader) declare(kind, name string, at yamlfile.Position) Entry {
+	if first, twice := l.declaredAt[kind+" "+name]; twice {
+		l.Faultf(at, "%s %q is declared twice, first at %s", kind, name, first)
+	} else {
+		l.declaredAt[kind+" "+name] = at
+	}
+	return Entry{At: at, Name: name}
+}
+
+// isReset reports whether a value is {absent: true}.
+func isReset(value yamlfile.Node) bool {
+	if !value.IsMapping() {
+		return false
+	}
+
+	entries := value.Entries()
+	if len(entries) != 1 || entries[0].Key != "absent" || !entries[0].Bool() {
+		value.Faultf("%s takes a value, or {absent: true} to return to the default", value.Key)
+	}
+	return true
+}
+
+// readSetting reads the value of a configuration.
+func readSetting(key string, value yamlfile.Node) Setting {
+	s := Setting{Entry: Entry{At: value.At, Name: key, Absent: isReset(value)}}
+	if s.Absent {
+		return s
+	}
+
+	var items []string
+	for _, item := range value.OneOrMore() {
+		items = append(items, strings.TrimSpace(item.Text()))
+	}
+
+	plain, err := rules.PlainSetting(key, strings.Join(items, ","))
+	if err != nil {
+		value.Faultf("%w", err)
+	}
+	s.Value = plain
+	return s
+}
+
+// readConfig reads the key config of a topic or a queue.
+func readConfig(f fields) (settings []Setting) {
+	config, given := f["config"]
+	if !given {
+		return nil
+	}
+
+	for _, value := range config.Entries() {
+		if value.IsEmptyText() {
+			// The empty list is a value of keys such as cleanup.policy.
+			settings = append(settings, Setting{Entry: Entry{At: value.At, Name: value.Key}})
+		} else {
+			settings = append(settings, readSetting(value.Key, value))
+		}
+	}
+	return settings
+}

@@ -1,0 +1,285 @@
+package declared
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/millrace/millrace/cmd/internal/aclrule"
+	"github.com/millrace/millrace/cmd/internal/yamlfile"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/server/admin"
+)
+
+// YAML returns the file of a system in which nothing is absent. It has no passwords.
+func (s *System) YAML() ([]byte, error) {
+	topics, subjects, queues, users := block(), block(), block(), block()
+	for _, t := range s.Topics {
+		put(topics, t.Name, t.node())
+	}
+	for _, schema := range s.Schemas {
+		put(subjects, schema.Name, schema.node())
+	}
+	for _, q := range s.Queues {
+		put(queues, q.Name, q.node())
+	}
+	for _, u := range s.Users {
+		put(users, u.Name, u.node())
+	}
+
+	quotas := &yaml.Node{Kind: yaml.SequenceNode}
+	for _, q := range s.Quotas {
+		quotas.Content = append(quotas.Content, q.node())
+	}
+
+	file := block()
+	put(file, "topics", topics) // also without any, since an empty file is a mistake
+	putUnlessEmpty(file, "schemas", subjects)
+	putUnlessEmpty(file, "queues", queues)
+	putUnlessEmpty(file, "users", users)
+	putUnlessEmpty(file, "acls", aclNodes(s.ACLs))
+	putUnlessEmpty(file, "quotas", quotas)
+
+	var out bytes.Buffer
+	encoder := yaml.NewEncoder(&out)
+	encoder.SetIndent(2)
+	err := encoder.Encode(file)
+	return out.Bytes(), err
+}
+
+func (t Topic) node() *yaml.Node {
+	n := block()
+	put(n, "partitions", text(strconv.Itoa(t.Partitions)))
+	put(n, "replicas", text(strconv.Itoa(t.Replicas)))
+	if t.Keyed != nil {
+		put(n, "keyed", text(strconv.FormatBool(*t.Keyed)))
+	}
+	if t.Schedule != nil {
+		schedule := flow()
+		put(schedule, "partitions", text(strconv.Itoa(t.Schedule.Partitions)))
+		put(n, "schedule", schedule)
+	}
+	if t.Validation != "" {
+		put(n, "validation", text(string(t.Validation)))
+	}
+
+	config := block()
+	for _, s := range t.Config {
+		put(config, s.Name, text(WithUnit(s.Name, s.Value)))
+	}
+	putUnlessEmpty(n, "config", config)
+	return n
+}
+
+func (s Schema) node() *yaml.Node {
+	n := block()
+	put(n, "type", text(strings.ToLower(s.Type)))
+	if s.Compatibility != nil {
+		put(n, "compatibility", text(s.Compatibility.Value))
+	}
+
+	references := block()
+	for _, r := range s.References {
+		target := r.Subject
+		if r.Version != 0 {
+			target = fmt.Sprintf("%s:%d", r.Subject, r.Version)
+		}
+		put(references, r.Name, text(target))
+	}
+	putUnlessEmpty(n, "references", references)
+
+	// The encoder gets the indentation of a block wrong if that begins with white space.
+	schema := text(s.Text)
+	if strings.TrimLeft(s.Text, " \t\n") == s.Text {
+		schema.Style = yaml.LiteralStyle
+	}
+	put(n, "text", schema)
+	return n
+}
+
+func (q Queue) node() *yaml.Node {
+	n, config := block(), block()
+	for _, s := range q.Config {
+		value := text(WithUnit(s.Name, s.Value))
+		key := QueueKey(s.Name)
+
+		// The key dead_letter would also ask for the topic.
+		onlyNamesTopic := s.Name == protocol.LetterTopicKey && q.DeadLetter == ""
+		if key == s.Name || onlyNamesTopic {
+			put(config, s.Name, value)
+		} else {
+			put(n, key, value)
+		}
+	}
+	putUnlessEmpty(n, "config", config)
+	return n
+}
+
+func (u User) node() *yaml.Node {
+	n := flow()
+	if u.Superuser != nil {
+		put(n, "superuser", text(strconv.FormatBool(*u.Superuser)))
+	}
+	return n
+}
+
+func (q Quota) node() *yaml.Node {
+	n := flow()
+	for _, key := range slices.Backward(slices.Sorted(maps.Keys(quotaTypes))) { // the user first
+		name, named := q.Entity[quotaTypes[key]]
+		if named && name == admin.QuotaDefault {
+			put(n, key, text("*"))
+		} else if named {
+			put(n, key, text(name))
+		}
+	}
+
+	for _, limit := range q.Limits {
+		put(n, limit.Name, text(LimitText(limit.Name, limit.Value)))
+	}
+	return n
+}
+
+// CanDeclareQuota reports whether a file can name an entity.
+func CanDeclareQuota(entity admin.QuotaEntity) bool {
+	for entityType, name := range entity {
+		misread := name == "*" || name == "<default>" || entityType == admin.QuotaUser && strings.HasPrefix(name, principals.Prefix)
+		if misread {
+			return false
+		}
+	}
+	return true
+}
+
+// CanDeclareACL reports whether a file can name an ACL. Other tools make some that can match nothing.
+func CanDeclareACL(acl admin.ACL) bool {
+	key, known := resourceKeyOf(acl)
+	return known && key.kind.Has(acl.Operation) &&
+		key.kind.MistakeIn(acl.Resource, acl.Prefixed) == aclrule.NoMistake &&
+		strings.HasPrefix(acl.Principal, principals.Prefix) && acl.Validate() == nil
+}
+
+func resourceKeyOf(acl admin.ACL) (resourceKey, bool) {
+	for _, key := range resourceKeys {
+		if key.kind.Type == acl.ResourceType && key.prefixed == acl.Prefixed {
+			return key, true
+		}
+	}
+	return resourceKey{}, false
+}
+
+// ByResource puts together the ACLs that differ only in their operation.
+func ByResource(acls []ACL) (groups [][]ACL) {
+	places := map[admin.ACL]int{}
+	for _, acl := range acls {
+		common := acl.ACL
+		common.Operation = kmsg.ACLOperationUnknown
+
+		place, seen := places[common]
+		if !seen {
+			place = len(groups)
+			places[common] = place
+			groups = append(groups, nil)
+		}
+		groups[place] = append(groups[place], acl)
+	}
+	return groups
+}
+
+func aclNodes(acls []ACL) *yaml.Node {
+	all := &yaml.Node{Kind: yaml.SequenceNode}
+	for _, group := range ByResource(acls) {
+		first := group[0]
+		n := flow()
+
+		principal := first.Principal
+		if name, _ := principals.Name(principal); !strings.Contains(name, ":") {
+			principal = name
+		}
+		put(n, "principal", text(principal))
+		if first.Deny {
+			put(n, "deny", text("true"))
+		}
+
+		operations := list()
+		for _, acl := range group {
+			operations.Content = append(operations.Content, text(aclrule.Dashed(acl.Operation)))
+		}
+		put(n, "operations", operations)
+
+		key, _ := resourceKeyOf(first.ACL)
+		if first.ResourceType == kmsg.ACLResourceTypeCluster {
+			put(n, key.name, text("true"))
+		} else {
+			put(n, key.name, list(text(first.Resource)))
+		}
+		if first.Host != "*" {
+			put(n, "host", text(first.Host))
+		}
+		all.Content = append(all.Content, n)
+	}
+	return all
+}
+
+// WithUnit spells the plain value of a key with a unit, if that is exact.
+func WithUnit(key, value string) string {
+	human := rules.HumanSetting(key, value)
+	if plain, _ := rules.PlainSetting(key, human); human != "" && plain == value {
+		return human
+	}
+	return value
+}
+
+// LimitText is [WithUnit] for a quota.
+func LimitText(key string, value float64) string {
+	return WithUnit(key, strconv.FormatFloat(value, 'f', -1, 64))
+}
+
+func block() *yaml.Node { return &yaml.Node{Kind: yaml.MappingNode} }
+
+func flow() *yaml.Node { return &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle} }
+
+func list(items ...*yaml.Node) *yaml.Node {
+	return &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle, Content: items}
+}
+
+func put(mapping *yaml.Node, key string, value *yaml.Node) {
+	name := text(key)
+	name.Tag = "!!str"
+	mapping.Content = append(mapping.Content, name, value)
+}
+
+func putUnlessEmpty(mapping *yaml.Node, key string, value *yaml.Node) {
+	if len(value.Content) > 0 {
+		put(mapping, key, value)
+	}
+}
+
+var (
+	// typed matches the numbers and truth values that every reader of YAML gives back as they are.
+	typed = regexp.MustCompile(`^(true|false|0|-?[1-9][0-9]{0,17})$`)
+	word  = regexp.MustCompile(`^[\w][\w./-]*$`)
+)
+
+// text returns a value that the loader reads as exactly this text.
+func text(value string) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.ScalarNode, Value: yamlfile.Literal(value)}
+	if typed.MatchString(value) {
+		return n
+	}
+
+	n.Tag = "!!str"
+	if !word.MatchString(value) {
+		n.Style = yaml.DoubleQuotedStyle
+	}
+	return n
+}

@@ -1,0 +1,284 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
+	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/cmd/internal/yamlfile"
+	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/server/admin"
+)
+
+// Validate asks the cluster about each change, and makes none. It returns all that would be rejected.
+func (c *Cluster) Validate(ctx context.Context, changes []plan.Change) (rejected yamlfile.Faults) {
+	for batch := range batches(changes) {
+		for i, err := range c.validate(ctx, batch) {
+			if err == nil {
+				continue
+			}
+
+			rejected = append(rejected, faultOf(batch[i], err))
+			responded := isAnswer(err) || errors.As(err, new(*schemas.Error))
+			if !responded || client.Retryable(err) {
+				// Every further request would wait in vain too.
+				return rejected
+			}
+		}
+	}
+	return rejected
+}
+
+// IsDenial reports whether an error says only that the caller lacks a right.
+func IsDenial(err error) bool {
+	return errors.Is(err, client.ErrDenied) || schemas.Has(err, http.StatusUnauthorized, http.StatusForbidden)
+}
+
+func (c *Cluster) validate(ctx context.Context, batch []plan.Change) []error {
+	switch op := batch[0].Operation.(type) {
+	case plan.CreateTopic:
+		return c.createTopics(ctx, operationsOf[plan.CreateTopic](batch), validateOnly)
+	case plan.ConfigureTopic:
+		return c.configureTopics(ctx, operationsOf[plan.ConfigureTopic](batch), validateOnly)
+	case plan.GrowTopic:
+		return []error{c.growTopic(ctx, op, validateOnly)}
+	case plan.DeleteTopic:
+		return []error{c.validateTopicDeletion(ctx, op.Topic)}
+	case plan.UpdateSubject:
+		return []error{c.validateSubject(ctx, op)}
+	case plan.DeleteSubject:
+		return []error{c.validateSubjectDeletion(ctx, op)}
+	case plan.ConfigureQueue:
+		return []error{c.configureGroup(ctx, op.Group, op.Settings, validateOnly)}
+	case plan.DeleteQueue:
+		return []error{c.configureGroup(ctx, op.Group, op.Settings, validateOnly)}
+	case plan.AlterQuotas:
+		op.ValidateOnly = true
+		return []error{c.alterQuotas(ctx, op)}
+	case plan.CreateUser:
+		return []error{c.validateRights(ctx, op.Superuser)}
+	case plan.SetSuperuser:
+		return []error{c.validateRights(ctx, true)}
+	}
+	return []error{c.validateRights(ctx, false)}
+}
+
+// validateRights checks that the caller may change users and ACLs, whose requests have no dry run.
+func (c *Cluster) validateRights(ctx context.Context, needsSuperuser bool) error {
+	_, allowed, err := c.describeCluster(ctx)
+	if err != nil {
+		return err
+	}
+	if !allowed.allow(kmsg.ACLOperationAlter) {
+		return c.lacks(kerr.ClusterAuthorizationFailed, "Alter on the cluster")
+	}
+	if !needsSuperuser {
+		return nil
+	}
+
+	// The verifiers go to exactly those who may make a superuser.
+	_, err = c.describeUsers(ctx, true)
+	if errors.Is(err, client.ErrDenied) {
+		return rejection(kerr.ClusterAuthorizationFailed.Code, new("only a superuser may change who is one"), "")
+	}
+	return err
+}
+
+// Apply makes the changes in their order, and stops at the first request that fails. done says of each
+// change whether it is known to be made. The error is [yamlfile.Faults].
+func (c *Cluster) Apply(ctx context.Context, changes []plan.Change) (done []bool, _ error) {
+	done = make([]bool, len(changes))
+	registered := map[string]int32{}
+
+	next := 0
+	for batch := range batches(changes) {
+		var failures yamlfile.Faults
+		for i, err := range c.apply(ctx, batch, registered) {
+			done[next+i] = err == nil
+			if err != nil {
+				failures = append(failures, faultOf(batch[i], err))
+			}
+		}
+
+		if len(failures) > 0 {
+			return done, failures
+		}
+		next += len(batch)
+	}
+	return done, nil
+}
+
+// apply returns the result of each change of a batch.
+func (c *Cluster) apply(ctx context.Context, batch []plan.Change, registered map[string]int32) []error {
+	var err error
+	switch op := batch[0].Operation.(type) {
+	case plan.CreateTopic:
+		return c.createTopics(ctx, operationsOf[plan.CreateTopic](batch), forReal)
+	case plan.ConfigureTopic:
+		return c.configureTopics(ctx, operationsOf[plan.ConfigureTopic](batch), forReal)
+	case plan.GrowTopic:
+		err = c.growTopic(ctx, op, forReal)
+	case plan.DeleteTopic:
+		err = c.deleteTopic(ctx, op.Topic)
+	case plan.UpdateSubject:
+		err = c.updateSubject(ctx, op, registered)
+	case plan.DeleteSubject:
+		err = deleteSubject(ctx, c.Registry, op.Subject)
+	case plan.ConfigureQueue:
+		err = c.configureQueue(ctx, op)
+	case plan.DeleteQueue:
+		err = c.deleteQueue(ctx, op)
+	case plan.CreateACLs:
+		err = c.createACLs(ctx, operationsOf[plan.CreateACLs](batch))
+	case plan.DeleteACLs:
+		err = c.deleteACLs(ctx, operationsOf[plan.DeleteACLs](batch))
+	case plan.AlterQuotas:
+		err = c.alterQuotas(ctx, op)
+	default:
+		err = c.try(ctx, func(ctx context.Context) error { return c.alterUser(ctx, op) })
+	}
+	return slices.Repeat([]error{err}, len(batch))
+}
+
+// batchSize returns how many changes of one type go into one request.
+func batchSize(op plan.Operation) int {
+	switch op.(type) {
+	case plan.CreateTopic:
+		return 20 // each takes an election for each partition
+	case plan.ConfigureTopic:
+		return 50
+	case plan.CreateACLs, plan.DeleteACLs:
+		return 100 // each has up to nine ACLs, and a request takes 1,000
+	}
+	return 1
+}
+
+// batches yields runs of changes that go into one request.
+func batches(changes []plan.Change) iter.Seq[[]plan.Change] {
+	return func(yield func([]plan.Change) bool) {
+		for len(changes) > 0 {
+			first := changes[0].Operation
+			most := min(batchSize(first), len(changes))
+
+			size := 1
+			for size < most && reflect.TypeOf(changes[size].Operation) == reflect.TypeOf(first) {
+				size++
+			}
+
+			if !yield(changes[:size]) {
+				return
+			}
+			changes = changes[size:]
+		}
+	}
+}
+
+func operationsOf[T plan.Operation](batch []plan.Change) []T {
+	all := make([]T, len(batch))
+	for i, change := range batch {
+		all[i] = change.Operation.(T)
+	}
+	return all
+}
+
+// faultOf places a change's error at the setting that it names, or else at the entry.
+func faultOf(change plan.Change, err error) yamlfile.Fault {
+	var settings []declared.Setting
+	switch op := change.Operation.(type) {
+	case plan.CreateTopic:
+		settings = op.Settings
+	case plan.ConfigureTopic:
+		settings = op.Settings
+	case plan.ConfigureQueue:
+		settings = op.Settings
+	}
+
+	// A suggestion comes after the key that is wrong, and one key may end in another.
+	at := change.At
+	message := err.Error()
+	earliest := len(message)
+	for _, s := range settings {
+		if i := strings.Index(message, s.Name); i >= 0 && i < earliest {
+			at = s.At
+			earliest = i
+		}
+	}
+	return yamlfile.Fault{At: at, Err: fmt.Errorf("%s %s: %w", change.Kind, change.Name, err)}
+}
+
+func (c *Cluster) configureQueue(ctx context.Context, op plan.ConfigureQueue) error {
+	// This gives a new queue the safe defaults, and checks that it does not read its own dead letters.
+	err := c.try(ctx, func(ctx context.Context) error {
+		return c.Client.Admin().ConfigureQueue(ctx, op.Group, client.QueueSpec{DeadLetter: op.DeadLetter})
+	})
+	if err != nil {
+		return err
+	}
+	return c.configureGroup(ctx, op.Group, op.Settings, forReal)
+}
+
+func (c *Cluster) deleteQueue(ctx context.Context, op plan.DeleteQueue) error {
+	if op.Exists {
+		err := c.try(ctx, func(ctx context.Context) error {
+			return ignoring(client.ErrUnknownGroup, c.Client.Admin().DeleteGroups(ctx, op.Group))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return c.configureGroup(ctx, op.Group, op.Settings, forReal)
+}
+
+func (c *Cluster) alterUser(ctx context.Context, operation plan.Operation) error {
+	service := c.service()
+
+	switch op := operation.(type) {
+	case plan.CreateUser:
+		err := service.CreateUser(ctx, op.User, op.Password(), admin.UserOptions{Superuser: op.Superuser})
+		return ignoring(kerr.DuplicateResource, err)
+	case plan.SetPassword:
+		return service.SetPassword(ctx, op.User, op.Password())
+	case plan.SetSuperuser:
+		return service.SetSuperuser(ctx, op.User, op.Superuser)
+	case plan.DeleteUser:
+		return ignoring(kerr.ResourceNotFound, service.DeleteUser(ctx, op.User))
+	}
+	return fmt.Errorf("%T is not an operation on a user", operation)
+}
+
+func (c *Cluster) createACLs(ctx context.Context, batch []plan.CreateACLs) error {
+	var acls []admin.ACL
+	for _, op := range batch {
+		acls = append(acls, op.ACLs...)
+	}
+	return c.try(ctx, func(ctx context.Context) error { return c.service().CreateACLs(ctx, acls...) })
+}
+
+func (c *Cluster) deleteACLs(ctx context.Context, batch []plan.DeleteACLs) error {
+	var filters []admin.ACLFilter
+	for _, op := range batch {
+		for _, acl := range op.ACLs {
+			filters = append(filters, acl.Filter())
+		}
+	}
+
+	return c.try(ctx, func(ctx context.Context) error {
+		_, err := c.service().DeleteACLs(ctx, filters...)
+		return err
+	})
+}
+
+func (c *Cluster) alterQuotas(ctx context.Context, op plan.AlterQuotas) error {
+	return c.try(ctx, func(ctx context.Context) error { return c.service().AlterQuotas(ctx, op.QuotaChange) })
+}

@@ -1,0 +1,268 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
+	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+// topicsPerQuestion bounds the size of a response with configurations.
+const topicsPerQuestion = 500
+
+// need is how much must be known of a topic. Each includes those before it.
+type need int
+
+const (
+	// needNothing is for a topic that only a note is about, so the caller may be denied everything.
+	needNothing need = iota
+	// needShape is whether it exists, and its partitions.
+	needShape
+	needConfig
+	// needInherited adds the values that would hold without the topic's own.
+	needInherited
+)
+
+// namedTopics returns the topics and schedules that a system is about.
+func namedTopics(want *declared.System) map[string]need {
+	needs := map[string]need{}
+	for _, t := range want.Topics {
+		switch {
+		case slices.ContainsFunc(t.Config, func(s declared.Setting) bool { return s.Absent }):
+			needs[t.Name] = needInherited
+		case len(t.Config) > 0, t.Keyed != nil, t.Validation != "":
+			needs[t.Name] = needConfig
+		default:
+			needs[t.Name] = needShape
+		}
+
+		if t.Schedule != nil {
+			needs[protocol.SchedulePrefix+t.Name] = needConfig
+		} else if t.Absent {
+			needs[protocol.SchedulePrefix+t.Name] = needNothing
+		}
+	}
+
+	for _, q := range want.Queues {
+		if q.DeadLetter != "" {
+			needs[q.DeadLetter] = max(needs[q.DeadLetter], needConfig)
+		}
+	}
+	return needs
+}
+
+// visibleTopics lists the selected topics that are not the cluster's own, and their schedules.
+func (c *Cluster) visibleTopics(ctx context.Context, selects func(string) bool) (map[string]need, error) {
+	needs := map[string]need{}
+	err := c.try(ctx, func(ctx context.Context) error {
+		topics, err := c.Client.Admin().List(ctx, true)
+		for _, t := range topics {
+			target, _ := protocol.ScheduleTarget(t.Name)
+			if selects(target) && !strings.HasPrefix(target, "__") {
+				needs[t.Name] = needConfig
+			}
+		}
+		return err
+	})
+	return needs, err
+}
+
+// readTopics reads topics by name. A list would leave out those that the caller may not describe, and
+// they would look absent.
+func (c *Cluster) readTopics(ctx context.Context, state *plan.State, needs map[string]need) error {
+	state.Topics = make(map[string]plan.Topic, len(needs))
+	if len(needs) == 0 {
+		return nil
+	}
+
+	leaving := c.leavingReplicas(ctx)
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(needs)), topicsPerQuestion) {
+		err := c.try(ctx, func(ctx context.Context) error {
+			topics, err := c.readShapes(ctx, names, needs, leaving)
+			if err != nil {
+				return err
+			}
+			if err := c.addConfigs(ctx, topics, needs); err != nil {
+				return err
+			}
+
+			maps.Copy(state.Topics, topics)
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("read the topics: %w", err)
+		}
+	}
+	return nil
+}
+
+// partition names one.
+type partition struct {
+	topic  string
+	number int32
+}
+
+// leavingReplicas counts the replicas that moves take away. If the caller cannot find that out, all count
+// as staying.
+func (c *Cluster) leavingReplicas(ctx context.Context) map[partition]int {
+	_, allowed, err := c.describeCluster(ctx)
+	if err != nil || !allowed.allow(kmsg.ACLOperationDescribe) {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	response, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, c.Client.Kgo())
+	if err != nil {
+		return nil
+	}
+
+	leaving := map[partition]int{}
+	for _, t := range response.Topics {
+		for _, p := range t.Partitions {
+			leaving[partition{t.Topic, p.Partition}] = len(p.RemovingReplicas)
+		}
+	}
+	return leaving
+}
+
+// metadata asks about topics, and creates none.
+func (c *Cluster) metadata(ctx context.Context, names []string, withOperations bool) ([]kmsg.MetadataResponseTopic, error) {
+	request := kmsg.NewPtrMetadataRequest()
+	request.AllowAutoTopicCreation = false
+	request.IncludeTopicAuthorizedOperations = withOperations
+	for _, name := range names {
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+
+	response, err := request.RequestWith(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if len(response.Topics) != len(names) {
+		return nil, errIncomplete
+	}
+	return response.Topics, nil
+}
+
+var errIncomplete = errors.New("the broker's response leaves out a part of the request")
+
+// readShapes returns those of the topics that exist, without their configurations.
+func (c *Cluster) readShapes(ctx context.Context, names []string, needs map[string]need, leaving map[partition]int) (map[string]plan.Topic, error) {
+	described, err := c.metadata(ctx, names, false)
+	if err != nil {
+		return nil, err
+	}
+
+	topics := make(map[string]plan.Topic, len(names))
+	for _, d := range described {
+		name := *d.Topic
+		switch {
+		case d.ErrorCode == 0:
+		case d.ErrorCode == kerr.UnknownTopicOrPartition.Code, needs[name] == needNothing:
+			continue
+		case d.ErrorCode == kerr.TopicAuthorizationFailed.Code:
+			return nil, c.lacks(kerr.TopicAuthorizationFailed, fmt.Sprintf("Describe on topic %q", name))
+		default:
+			return nil, rejection(d.ErrorCode, nil, name)
+		}
+
+		t := plan.Topic{Partitions: len(d.Partitions), Internal: d.IsInternal}
+		for _, p := range d.Partitions {
+			t.Replicas = max(t.Replicas, len(p.Replicas)-leaving[partition{name, p.Partition}])
+		}
+		topics[name] = t
+	}
+	return topics, nil
+}
+
+// addConfigs fills in the configurations of topics.
+func (c *Cluster) addConfigs(ctx context.Context, topics map[string]plan.Topic, needs map[string]need) error {
+	// Synonyms double the size of a response, so only the topics that need them get them.
+	bySynonyms := map[bool][]string{}
+	for name := range topics {
+		withSynonyms := needs[name] == needInherited
+		bySynonyms[withSynonyms] = append(bySynonyms[withSynonyms], name)
+	}
+
+	for withSynonyms, names := range bySynonyms {
+		described, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, names, withSynonyms)
+		if err != nil {
+			return err
+		}
+
+		for _, d := range described {
+			name := d.ResourceName
+			denied := d.ErrorCode == kerr.TopicAuthorizationFailed.Code
+
+			switch {
+			case d.ErrorCode == 0:
+				t := topics[name]
+				t.Config = configOf(d.Configs)
+				topics[name] = t
+			case denied && needs[name] < needConfig:
+			case denied:
+				return c.lacks(kerr.TopicAuthorizationFailed, fmt.Sprintf("DescribeConfigs on topic %q", name))
+			default:
+				return rejection(d.ErrorCode, d.ErrorMessage, name)
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, withSynonyms bool) ([]kmsg.DescribeConfigsResponseResource, error) {
+	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: withSynonyms}
+	for _, name := range names {
+		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
+	}
+
+	response, err := request.RequestWith(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if len(response.Resources) != len(names) {
+		return nil, errIncomplete
+	}
+	return response.Resources, nil
+}
+
+func configOf(described []kmsg.DescribeConfigsResponseResourceConfig) plan.Config {
+	config := make(plan.Config, len(described))
+	for _, d := range described {
+		own := d.Source == kmsg.ConfigSourceDynamicTopicConfig || d.Source == kmsg.ConfigSourceGroupConfig
+		value := plan.Value{Text: textOf(d.Value), Own: own, Secret: d.IsSensitive}
+		if d.Source == kmsg.ConfigSourceDynamicTopicConfig {
+			value.Inherited = inherited(d)
+		}
+		config[d.Name] = value
+	}
+	return config
+}
+
+// inherited returns what a topic's key would be by the brokers' settings, or "" if its synonyms do not tell.
+func inherited(d kmsg.DescribeConfigsResponseResourceConfig) string {
+	config := client.Config{Setting: client.Setting{Key: d.Name, Source: client.SourceTopic}}
+	for _, s := range d.ConfigSynonyms {
+		config.Synonyms = append(config.Synonyms, client.Setting{Key: s.Name, Value: textOf(s.Value), Source: client.Source(s.Source)})
+	}
+	return configedit.ValueFrom(config, client.SourceBroker).Value
+}
+
+func textOf(text *string) string {
+	if text == nil {
+		return ""
+	}
+	return *text
+}

@@ -1,0 +1,98 @@
+package live
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/pbkdf2"
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
+	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// readUsers reads all users, and compares the declared passwords if the cluster lets the caller.
+func (c *Cluster) readUsers(ctx context.Context, state *plan.State, want []declared.User) error {
+	compares := slices.ContainsFunc(want, func(u declared.User) bool { return u.Password != nil })
+	results, err := c.describeUsers(ctx, compares)
+	if compares && errors.Is(err, client.ErrDenied) {
+		// Only a superuser gets the verifiers.
+		results, err = c.describeUsers(ctx, false)
+	}
+	if err != nil {
+		return fmt.Errorf("read the users: %w", err)
+	}
+
+	passwords := map[string]func() string{}
+	for _, u := range want {
+		passwords[u.Name] = u.Password
+	}
+
+	state.Users = map[string]plan.User{}
+	for _, r := range results {
+		user := plan.User{Superuser: tags.Has(&r.UnknownTags, tags.Superuser)}
+		if password := passwords[r.User]; password != nil {
+			user.Password = comparePassword(password(), tags.Get(&r.UnknownTags, tags.Verifiers))
+		}
+		state.Users[r.User] = user
+	}
+	return nil
+}
+
+func (c *Cluster) describeUsers(ctx context.Context, withVerifiers bool) (results []kmsg.DescribeUserSCRAMCredentialsResponseResult, err error) {
+	err = c.try(ctx, func(ctx context.Context) error {
+		request := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+		if withVerifiers {
+			request.UnknownTags.Set(tags.Verifiers, nil)
+		}
+
+		response, err := request.RequestWith(ctx, c)
+		if err != nil {
+			return err
+		}
+		results = response.Results
+		return rejection(response.ErrorCode, response.ErrorMessage, "")
+	})
+	return results, err
+}
+
+// comparePassword checks a password against a user's field tags.Verifiers, which may be missing.
+func comparePassword(password string, field []byte) plan.PasswordState {
+	var verifiers []tags.Verifier
+	if json.Unmarshal(field, &verifiers) != nil || len(verifiers) == 0 {
+		return plan.PasswordUnknown
+	}
+
+	for _, verifier := range verifiers {
+		if !verifies(verifier, password) {
+			return plan.PasswordDiffers
+		}
+	}
+	return plan.PasswordSame
+}
+
+// verifies derives the ServerKey of RFC 5802 from a password, and compares it with the stored one.
+func verifies(v tags.Verifier, password string) bool {
+	hash := sha256.New
+	if metadata.Mechanism(v.Mechanism) == metadata.ScramSHA512 {
+		hash = sha512.New
+	}
+
+	salted, err := pbkdf2.Key(hash, password, v.Salt, int(v.Iterations), hash().Size())
+	if err != nil {
+		return false
+	}
+
+	mac := hmac.New(hash, salted)
+	mac.Write([]byte("Server Key"))
+	return hmac.Equal(mac.Sum(nil), v.ServerKey)
+}

@@ -1,0 +1,157 @@
+package plan
+
+import (
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
+	"github.com/millrace/millrace/cmd/internal/yamlfile"
+	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/server/admin"
+)
+
+// Change is one step of a plan.
+type Change struct {
+	At     yamlfile.Position
+	Action Action
+	// Kind and Name say what changes, such as topic and shop.orders.
+	Kind, Name string
+	Details    []Detail
+	Operation  Operation
+	// LimitsCaller is true if the caller may be unable to go on after the change, which is made last.
+	LimitsCaller bool
+}
+
+// Action is what a change does to a thing.
+type Action string
+
+// The actions.
+const (
+	Create Action = "create"
+	Alter  Action = "change"
+	Delete Action = "delete"
+)
+
+// Detail is one line of a change, for people. Either field may be empty.
+type Detail struct {
+	Text string
+	// Warning is a consequence that needs a confirmation.
+	Warning string
+}
+
+// Operation is what to ask of the cluster: one of the types below.
+type Operation interface{ isOperation() }
+
+type operation struct{}
+
+func (operation) isOperation() {}
+
+// CreateTopic creates a topic or a schedule.
+type CreateTopic struct {
+	operation
+	Spec client.TopicSpec
+	// Settings are the declared ones, for their lines.
+	Settings []declared.Setting
+}
+
+// GrowTopic adds partitions.
+type GrowTopic struct {
+	operation
+	Topic      string
+	Partitions int
+}
+
+// ConfigureTopic sets and resets configurations, all or none.
+type ConfigureTopic struct {
+	operation
+	Topic    string
+	Settings []declared.Setting
+}
+
+// DeleteTopic deletes a topic or a schedule.
+type DeleteTopic struct {
+	operation
+	Topic string
+}
+
+// UpdateSubject sets a subject's level, and then registers a schema.
+type UpdateSubject struct {
+	operation
+	Subject string
+	// Level is nil if it stays. LevelBefore is empty if the subject had none of its own.
+	Level       *declared.Setting
+	LevelBefore string
+	// Schema is nil if none is registered. A reference has the version 0 if it is to the schema that an
+	// earlier change registers.
+	Schema *schemas.Version
+	// AwaitsReference is true if the schema refers to a new one, so that it cannot be checked before.
+	AwaitsReference bool
+}
+
+// DeleteSubject soft-deletes all versions.
+type DeleteSubject struct {
+	operation
+	Subject string
+	// AwaitsReferrer is true if a subject refers to it that an earlier change deletes.
+	AwaitsReferrer bool
+}
+
+// ConfigureQueue sets and resets configurations of a queue. One that is new gets the safe defaults.
+type ConfigureQueue struct {
+	operation
+	Group      string
+	DeadLetter string
+	Settings   []declared.Setting
+}
+
+// DeleteQueue deletes a queue's progress and its configurations.
+type DeleteQueue struct {
+	operation
+	Group    string
+	Exists   bool
+	Settings []declared.Setting
+}
+
+// CreateUser creates a user.
+type CreateUser struct {
+	operation
+	User      string
+	Password  func() string
+	Superuser bool
+}
+
+// SetPassword replaces a user's password.
+type SetPassword struct {
+	operation
+	User     string
+	Password func() string
+}
+
+// SetSuperuser makes a user a superuser, or an ordinary one.
+type SetSuperuser struct {
+	operation
+	User      string
+	Superuser bool
+}
+
+// DeleteUser deletes a user.
+type DeleteUser struct {
+	operation
+	User string
+}
+
+// CreateACLs creates the ACLs of one principal on one resource.
+type CreateACLs struct {
+	operation
+	ACLs []admin.ACL
+}
+
+// DeleteACLs deletes exactly these ACLs.
+type DeleteACLs struct {
+	operation
+	ACLs []admin.ACL
+}
+
+// AlterQuotas sets and removes the quotas of one entity.
+type AlterQuotas struct {
+	operation
+	admin.QuotaChange
+}

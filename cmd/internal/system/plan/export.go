@@ -1,0 +1,142 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/cmd/internal/system/declared"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/server/admin"
+)
+
+// Export returns a system for which the plan has no changes. leftOut names what no file can declare.
+func Export(actual *State) (system *declared.System, leftOut []string) {
+	system = &declared.System{
+		Topics:  exportTopics(actual),
+		Schemas: exportSchemas(actual.Subjects),
+		Queues:  exportQueues(actual),
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(actual.Users)) {
+		u := declared.User{Entry: declared.Entry{Name: name}}
+		if actual.Users[name].Superuser {
+			u.Superuser = new(true)
+		}
+		system.Users = append(system.Users, u)
+	}
+
+	for _, acl := range actual.ACLs {
+		if declared.CanDeclareACL(acl) {
+			system.ACLs = append(system.ACLs, declared.ACL{ACL: acl})
+		} else {
+			leftOut = append(leftOut, fmt.Sprintf("the ACL %s, which a file cannot declare", acl))
+		}
+	}
+
+	for _, q := range actual.Quotas {
+		if declared.CanDeclareQuota(q.Entity) {
+			system.Quotas = append(system.Quotas, exportQuota(q))
+		} else {
+			leftOut = append(leftOut, fmt.Sprintf("the quotas of %s, a name that a file cannot declare", q.Entity))
+		}
+	}
+	return system, leftOut
+}
+
+func exportTopics(actual *State) (topics []declared.Topic) {
+	defaultLetterTopics := map[string]bool{}
+	for _, group := range actual.Groups {
+		if value := group.Config[protocol.LetterTopicKey]; !value.Own {
+			defaultLetterTopics[value.Text] = true
+		}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(actual.Topics)) {
+		have := actual.Topics[name]
+		if have.Internal || strings.HasPrefix(name, "__") || defaultLetterTopics[name] {
+			continue
+		}
+
+		t := declared.Topic{Entry: declared.Entry{Name: name}, Partitions: have.Partitions, Replicas: have.Replicas}
+		if have.Config.isTrue(protocol.KeyedKey) {
+			t.Keyed = new(true)
+		}
+		if schedule, _ := actual.schedule(name); schedule.Config.isTrue(protocol.ScheduleKey) {
+			t.Schedule = &declared.Schedule{Wanted: true, Partitions: schedule.Partitions}
+		}
+
+		values := chosen(have.Config)
+		maps.DeleteFunc(values, func(key, _ string) bool { return have.Config[key].Secret })
+		if validation := validationOf(values); validation != declared.ValidationOff && !actual.Kafka {
+			t.Validation = validation
+			for key := range validation.Configs() {
+				delete(values, key)
+			}
+		}
+
+		t.Config = settingsOf(t.Entry, values)
+		topics = append(topics, t)
+	}
+	return topics
+}
+
+func exportSchemas(subjects map[string]Subject) (all []declared.Schema) {
+	for _, name := range slices.Sorted(maps.Keys(subjects)) {
+		have := subjects[name]
+		s := declared.Schema{Entry: declared.Entry{Name: name}, Type: have.Latest.Type(), Text: have.Latest.Schema}
+		if have.Compatibility != "" {
+			s.Compatibility = &declared.Setting{Value: have.Compatibility}
+		}
+
+		for _, r := range have.Latest.References {
+			if r.Version == subjects[r.Subject].Latest.Version {
+				// Without the number, the file also fits a registry whose history is another.
+				r.Version = 0
+			}
+			s.References = append(s.References, r)
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+func exportQueues(actual *State) (queues []declared.Queue) {
+	for _, name := range slices.Sorted(maps.Keys(actual.Groups)) {
+		have := actual.Groups[name]
+		values := have.Config.own()
+
+		willBeQueue := have.Type == NoGroup && slices.ContainsFunc(slices.Collect(maps.Keys(values)), isQueueKey)
+		if have.Type != ShareGroup && !willBeQueue {
+			continue
+		}
+
+		if values[protocol.QueueDefaultsKey] != protocol.KafkaDefaults {
+			// Every declared queue gets the safe defaults.
+			delete(values, protocol.QueueDefaultsKey)
+		}
+
+		q := declared.Queue{Entry: declared.Entry{Name: name}}
+		q.Config = settingsOf(q.Entry, values)
+
+		letters := actual.Topics[values[protocol.LetterTopicKey]].Config
+		if letters.isTrue(protocol.TakesLettersKey) && !strings.Contains(letters[protocol.CleanupPolicyKey].Text, "compact") {
+			q.DeadLetter = values[protocol.LetterTopicKey]
+		}
+		queues = append(queues, q)
+	}
+	return queues
+}
+
+func isQueueKey(key string) bool {
+	return strings.Contains(key, "share.") || strings.HasPrefix(key, "errors.deadletterqueue.")
+}
+
+func exportQuota(have admin.Quota) declared.Quota {
+	q := declared.Quota{Entity: have.Entity}
+	for _, key := range slices.Sorted(maps.Keys(have.Values)) {
+		q.Limits = append(q.Limits, declared.Limit{Entry: declared.Entry{Name: key}, Value: have.Values[key]})
+	}
+	return q
+}

@@ -1,0 +1,118 @@
+package plan
+
+import (
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/server/admin"
+)
+
+// State is what a cluster has. A name that a map lacks does not exist: what the caller may not see is an
+// error of the reader, and never gets here.
+type State struct {
+	// Kafka is true if the cluster is not Millrace.
+	Kafka bool
+	// Caller is the user who has logged in by password, or empty.
+	Caller string
+
+	// Topics include the schedules, under their own names.
+	Topics   map[string]Topic
+	Subjects map[string]Subject
+	Groups   map[string]Group
+	Users    map[string]User
+	ACLs     []admin.ACL
+	Quotas   []admin.Quota
+}
+
+// Topic is a topic as it is.
+type Topic struct {
+	Partitions int
+	// Replicas leaves out those that a move takes away.
+	Replicas int
+	Internal bool
+	Config   Config
+}
+
+// Config has the configurations of a topic or a group, by key.
+type Config map[string]Value
+
+// Value is a configuration as it is in force.
+type Value struct {
+	Text string
+	// Own is true if it is set on the topic or the group itself, and false if it follows the brokers.
+	Own bool
+	// Inherited is what would hold if it were not. It is known only for a key that is declared absent.
+	Inherited string
+	// Secret is true if the cluster does not tell Text.
+	Secret bool
+}
+
+// own returns the values that are set on the topic or the group itself.
+func (c Config) own() map[string]string {
+	own := map[string]string{}
+	for key, value := range c {
+		if value.Own {
+			own[key] = value.Text
+		}
+	}
+	return own
+}
+
+func (c Config) isTrue(key string) bool { return c[key].Text == "true" }
+
+// schedule returns the topic that has the name of another's schedule.
+func (s *State) schedule(target string) (_ Topic, exists bool) {
+	t, exists := s.Topics[protocol.SchedulePrefix+target]
+	return t, exists
+}
+
+// Subject is a subject as it is. The zero value is one that does not exist.
+type Subject struct {
+	// Latest has the version 0 if all are deleted, or there is none.
+	Latest schemas.Version
+	// Declared is the number of the version that equals the declared schema, or 0.
+	Declared int32
+	// Compatibility is empty unless the subject has its own.
+	Compatibility string
+}
+
+// Group is a group as it is. It can have configurations without existing.
+type Group struct {
+	Type    GroupType
+	Members int
+	Config  Config
+}
+
+// GroupType says what has the name of a queue.
+type GroupType int
+
+// The types of groups.
+const (
+	NoGroup GroupType = iota
+	ShareGroup
+	ConsumerGroup
+)
+
+// User is a user as it is.
+type User struct {
+	Superuser bool
+	Password  PasswordState
+}
+
+func (s *State) hasSuperuser() bool {
+	for _, u := range s.Users {
+		if u.Superuser {
+			return true
+		}
+	}
+	return false
+}
+
+// PasswordState says how a user's password compares with the declared one.
+type PasswordState int
+
+// The results of the comparison.
+const (
+	PasswordUnknown PasswordState = iota
+	PasswordSame
+	PasswordDiffers
+)

@@ -1,0 +1,251 @@
+package plan
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
+	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rules"
+)
+
+// wantedTopic is a topic that the file declares, or names as a queue's dead_letter, or both.
+type wantedTopic struct {
+	declared.Topic
+	isDeclared, takesLetters bool
+}
+
+func wantedTopics(want *declared.System) []wantedTopic {
+	var all []wantedTopic
+	places := map[string]int{}
+	for _, t := range want.Topics {
+		places[t.Name] = len(all)
+		all = append(all, wantedTopic{Topic: t, isDeclared: true})
+	}
+
+	for _, q := range want.Queues {
+		if q.DeadLetter == "" {
+			continue
+		}
+		if _, listed := places[q.DeadLetter]; !listed {
+			places[q.DeadLetter] = len(all)
+			all = append(all, wantedTopic{Topic: declared.Topic{Entry: declared.Entry{At: q.At, Name: q.DeadLetter}}})
+		}
+		all[places[q.DeadLetter]].takesLetters = true
+	}
+	return all
+}
+
+func (p *planner) planTopics(want *declared.System) {
+	for _, t := range wantedTopics(want) {
+		have, exists := p.actual.Topics[t.Name]
+		p.checkTopic(t, have)
+
+		switch {
+		case t.Absent && exists:
+			p.add(deleteTopicPhase, Delete, "topic", t.Entry, DeleteTopic{Topic: t.Name}, Detail{Warning: "removes records"})
+		case t.Absent:
+		case exists:
+			p.compareShape(t, have)
+			p.compareConfig(t, have.Config)
+		default:
+			p.createTopic(t)
+		}
+		p.planSchedule(t.Topic, cmp.Or(have.Replicas, t.Replicas))
+	}
+}
+
+// checkTopic refuses what no change could make true.
+func (p *planner) checkTopic(t wantedTopic, have Topic) {
+	if t.Keyed != nil {
+		p.needsMillrace("topic", t.Entry, "keyed")
+	}
+	if t.Schedule != nil {
+		p.needsMillrace("topic", t.Entry, "schedule")
+	}
+	if t.Validation != "" {
+		p.needsMillrace("topic", t.Entry, "validation")
+	}
+	if have.Internal {
+		p.refusals.Add(t.At, "topic %s is the cluster's own; leave it out", t.Name)
+	}
+
+	policy := have.Config[protocol.CleanupPolicyKey].Text
+	for _, s := range t.Config {
+		if s.Name == protocol.CleanupPolicyKey {
+			policy = s.Value
+		}
+	}
+	if t.takesLetters && strings.Contains(policy, "compact") {
+		p.refusals.Add(t.At, "topic %s is compacted, and would drop dead letters; name another as dead_letter", t.Name)
+	}
+}
+
+func (p *planner) createTopic(t wantedTopic) {
+	values := map[string]string{}
+	if t.takesLetters {
+		values = rules.LetterTopicConfigs()
+	}
+	if t.Validation != declared.ValidationOff {
+		maps.Copy(values, t.Validation.Configs())
+	}
+	if t.Keyed != nil && *t.Keyed {
+		values[protocol.KeyedKey] = "true"
+	}
+
+	for _, s := range t.Config {
+		if s.Absent {
+			delete(values, s.Name)
+		} else {
+			values[s.Name] = s.Value
+		}
+	}
+	if t.Validation == declared.ValidationOff && validationOf(values) != declared.ValidationOff {
+		// A key under config would turn it on.
+		maps.Copy(values, t.Validation.Configs())
+	}
+
+	spec := client.TopicSpec{Name: t.Name, Partitions: t.Partitions, Replicas: t.Replicas, Configs: values}
+	p.add(createTopicPhase, Create, "topic", t.Entry, CreateTopic{Spec: spec, Settings: t.Config})
+	p.noteIdleRetention(t.Name, t.Config, values)
+}
+
+// compareShape grows a topic, and refuses the differences for which it would have to be recreated or moved.
+func (p *planner) compareShape(t wantedTopic, have Topic) {
+	isKeyed := have.Config.isTrue(protocol.KeyedKey)
+	if t.Keyed != nil && *t.Keyed != isKeyed && !p.actual.Kafka {
+		p.refusals.Add(t.At, "topic %s has keyed: %t, which is chosen at creation; declare that, or another topic", t.Name, isKeyed)
+	}
+	if t.Replicas != 0 && t.Replicas != have.Replicas {
+		p.refusals.Add(t.At, "topic %s has replicas: %d, not %d; change that first with: millrace topic alter %[1]s -r %[3]d",
+			t.Name, have.Replicas, t.Replicas)
+	}
+
+	switch {
+	case t.Partitions == 0, t.Partitions == have.Partitions:
+	case t.Partitions < have.Partitions:
+		p.refusals.Add(t.At, "topic %s has partitions: %d, and cannot go down to %d; declare %[2]d, or another topic",
+			t.Name, have.Partitions, t.Partitions)
+	case isKeyed:
+		p.refusals.Add(t.At, "topic %s is keyed, and keeps its partitions: %d; declare that, or another topic", t.Name, have.Partitions)
+	default:
+		grow := GrowTopic{Topic: t.Name, Partitions: t.Partitions}
+		p.add(growTopicPhase, Alter, "topic", t.Entry, grow, detailf("partitions %d to %d", have.Partitions, t.Partitions))
+		p.notef("topic %s: with more partitions, a key's next records may go to another one than those before", t.Name)
+	}
+}
+
+func (p *planner) compareConfig(t wantedTopic, have Config) {
+	settings := p.differing(t.Config, have)
+	setsLetters := slices.ContainsFunc(settings, func(s declared.Setting) bool { return s.Name == protocol.TakesLettersKey })
+	if t.takesLetters && !have.isTrue(protocol.TakesLettersKey) && !setsLetters {
+		settings = append(settings, settingsOf(t.Entry, map[string]string{protocol.TakesLettersKey: "true"})...)
+	}
+
+	var details []Detail
+	after := have.own()
+	for _, s := range settings {
+		details = append(details, describeSetting(s.Name, s, have))
+		if s.Absent {
+			delete(after, s.Name)
+		} else {
+			after[s.Name] = s.Value
+		}
+	}
+
+	// The validation is compared by its effect, which several combinations of keys can have.
+	if t.Validation != "" && t.Validation != validationOf(after) {
+		settings = append(settings, settingsOf(t.Entry, t.Validation.Configs())...)
+		details = append(details, detailf("validation %s to %s", validationOf(have.own()), t.Validation))
+	}
+
+	if len(settings) > 0 {
+		p.add(configureTopicPhase, Alter, "topic", t.Entry, ConfigureTopic{Topic: t.Name, Settings: settings}, details...)
+		p.noteIdleRetention(t.Name, settings, after)
+	}
+	if t.isDeclared {
+		p.noteOmitted(t, have)
+	}
+}
+
+// validationOf returns how a topic with these configurations of its own checks values.
+func validationOf(own map[string]string) declared.Validation {
+	if !configs.Validates(own) {
+		return declared.ValidationOff
+	}
+
+	v := new(configs.Broker).Topic(own, false).Validation
+	switch {
+	case v.Strategies[schemas.Value] == "":
+		return declared.ValidationOff
+	case v.Payload:
+		return declared.ValidationPayload
+	}
+	return declared.ValidationID
+}
+
+func (p *planner) noteIdleRetention(topic string, changed []declared.Setting, after map[string]string) {
+	for _, s := range changed {
+		if why := rules.IdleRetention(s.Name, s.Value, after); why != "" && !s.Absent {
+			p.notef("topic %s: %s", topic, why)
+		}
+	}
+}
+
+// noteOmitted names the configurations of a topic that stay, since the file does not mention them.
+func (p *planner) noteOmitted(t wantedTopic, have Config) {
+	omitted := chosen(have)
+	for _, s := range t.Config {
+		delete(omitted, s.Name)
+	}
+	if t.Validation != "" {
+		for key := range declared.ValidationID.Configs() {
+			delete(omitted, key)
+		}
+	}
+	if t.takesLetters {
+		letterConfigs := rules.LetterTopicConfigs()
+		maps.DeleteFunc(omitted, func(key, value string) bool { return letterConfigs[key] == value })
+	}
+	if len(omitted) == 0 {
+		return
+	}
+
+	var pairs []string
+	for _, s := range settingsOf(t.Entry, omitted) {
+		pairs = append(pairs, s.Name+"="+declared.WithUnit(s.Name, s.Value))
+	}
+	p.notef("topic %s keeps %s, which the file omits; {absent: true} resets a key", t.Name, strings.Join(pairs, ", "))
+}
+
+// planSchedule plans the schedule of a topic that has or gets so many replicas; 0 is the brokers' default.
+func (p *planner) planSchedule(t declared.Topic, replicas int) {
+	name := protocol.SchedulePrefix + t.Name
+	have, exists := p.actual.schedule(t.Name)
+	want := t.Schedule
+
+	switch {
+	case want == nil && exists && t.Absent:
+		p.notef("the schedule of topic %s stays, and would deliver to a new topic of that name; delete it with schedule: {absent: true}", t.Name)
+	case want == nil, !want.Wanted && !exists:
+	case !exists:
+		spec := client.TopicSpec{Name: name, Partitions: cmp.Or(want.Partitions, 1), Replicas: replicas}
+		spec.Configs = map[string]string{protocol.ScheduleKey: "true"}
+		p.add(schedulePhase, Create, "schedule", t.Entry, CreateTopic{Spec: spec})
+	case !have.Config.isTrue(protocol.ScheduleKey):
+		p.refusals.Add(t.At, "topic %s exists, and is no schedule; if its records are not needed, first run: millrace topic delete %[1]s", name)
+	case want.Absent:
+		p.add(deleteSchedulePhase, Delete, "schedule", t.Entry, DeleteTopic{Topic: name}, Detail{Warning: "removes pending records"})
+	case !want.Wanted:
+		p.refusals.Add(t.At, "topic %s has a schedule, which false does not delete; for that, write schedule: {absent: true}", t.Name)
+	case want.Partitions != 0 && want.Partitions != have.Partitions:
+		p.refusals.Add(t.At, "the schedule of topic %s has partitions: %d, which cannot change; declare that", t.Name, have.Partitions)
+	case have.Config.isTrue(protocol.SchedulePausedKey):
+		p.notef("the schedule of topic %s stays paused; resume it with: millrace schedule enable %[1]s", t.Name)
+	}
+}

@@ -1,0 +1,77 @@
+package yamlfile
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+var (
+	lineInError = regexp.MustCompile(`^line (\d+): `)
+	// skipped are the parts of a line in which a $ or a * is harmless.
+	skipped      = regexp.MustCompile(`"[^"]*"|'[^']*'|(^|\s)#.*`)
+	flowToken    = regexp.MustCompile(`\$\{[^}]*\}|[{}\[\]]`)
+	unquotedStar = regexp.MustCompile(`[\s\[,]\*(\s|[,\]}]|$)`)
+	leadingTab   = regexp.MustCompile(`^ *\t`)
+)
+
+// explainSyntax returns the line of a parser's error, and says what to do about the common mistakes.
+func explainSyntax(text string, err error) (line int, problem string) {
+	problem = strings.TrimPrefix(err.Error(), "yaml: ")
+	line = 1
+	if match := lineInError.FindStringSubmatch(problem); match != nil {
+		line, _ = strconv.Atoi(match[1]) // the parser has printed it
+		problem = problem[len(match[0]):]
+	}
+
+	// The parser names the line on which the enclosing construct begins, or the one before it.
+	lines := strings.Split(text, "\n")
+	find := func(mistake *regexp.Regexp) int {
+		for i := line - 1; i < len(lines); i++ {
+			if mistake.MatchString(skipped.ReplaceAllString(lines[i], "_")) {
+				return i + 1
+			}
+		}
+		return 0
+	}
+
+	switch {
+	case strings.Contains(problem, "expected ',' or"):
+		if number, variable := variableInFlow(lines, line); number > 0 {
+			return number, "inside braces, quote " + variable
+		}
+	case strings.Contains(problem, "alphabetic or numeric"):
+		if number := find(unquotedStar); number > 0 {
+			return number, `quote the star: "*"`
+		}
+	case strings.Contains(problem, "tab character"), strings.Contains(problem, "cannot start any token"):
+		if number := find(leadingTab); number > 0 {
+			return number, "indent with spaces, not with tabs"
+		}
+	case strings.HasPrefix(problem, "unknown anchor"):
+		// The parser tells no line for this one.
+		_, name, _ := strings.Cut(problem, "'")
+		name, _, _ = strings.Cut(name, "'")
+		line = find(regexp.MustCompile(`\*` + regexp.QuoteMeta(name)))
+	}
+	return line, "not valid YAML: " + problem
+}
+
+// variableInFlow returns the first unquoted variable from a line on that stands within braces or brackets.
+// Its line is 0 if there is none.
+func variableInFlow(lines []string, from int) (line int, variable string) {
+	depth := 0
+	for i := from - 1; i < len(lines); i++ {
+		for _, token := range flowToken.FindAllString(skipped.ReplaceAllString(lines[i], "_"), -1) {
+			switch {
+			case token == "{", token == "[":
+				depth++
+			case token == "}", token == "]":
+				depth = max(depth-1, 0)
+			case depth > 0:
+				return i + 1, token
+			}
+		}
+	}
+	return 0, ""
+}
