@@ -117,9 +117,11 @@ func (q *Queue) acknowledge(ctx context.Context, node metadata.NodeID, set []Rec
 		}
 		p.AcknowledgementBatches = append(p.AcknowledgementBatches, batch)
 	}
+
 	request := &kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: &q.group, MemberID: new(set[0].Member.String()), IsRenewAck: outcome == sharestate.Renew,
 		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: q.topic.meta.ID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{p}}}}
 	request.UnknownTags.Set(tags.Sessionless, nil)
+
 	sent := time.Now()
 	got, err := q.topic.request(ctx, node, request, maxResponse)
 	if err != nil {
@@ -129,6 +131,7 @@ func (q *Queue) acknowledge(ctx context.Context, node metadata.NodeID, set []Rec
 	if response.ErrorCode != 0 {
 		return lockedUntil, errorOf("", response.ErrorCode, response.ErrorMessage)
 	}
+
 	result := response.Topics[0].Partitions[0]
 	failure := partitionError(p.Partition, result.ErrorCode, result.ErrorMessage)
 	if failure != nil {

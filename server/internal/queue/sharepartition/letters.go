@@ -199,6 +199,7 @@ func (p *Partition) letter(r sharestate.Returned, original []byte, message strin
 		}
 		letter.Headers = slices.DeleteFunc(letter.Headers, func(h segment.RecordHeader) bool { return strings.HasPrefix(h.Key, protocol.HeaderPrefix) })
 	}
+
 	add := func(name string, value any) {
 		letter.Headers = append(letter.Headers, segment.RecordHeader{Key: name, Value: fmt.Append(nil, value)})
 	}
@@ -215,6 +216,7 @@ func (p *Partition) letter(r sharestate.Returned, original []byte, message strin
 		add(protocol.HeaderErrorCopied, false)
 		add(protocol.HeaderErrorTopicID, p.topic.ID.Kafka())
 	}
+
 	letter.Timestamp = time.Now().UnixMilli() // retention must not count the time before it
 	return letter, nil
 }
