@@ -205,7 +205,7 @@ func (q *Queue) Delivered(t Task, request Span) {
 func (q *Queue) compare(at Position, c confirmation, f fetch) {
 	switch {
 	case !f.From.After(c.To):
-	case q.at(at).redrive.mayExplain(c.Span, f.Span):
+	case q.at(at).redrive.mayExplain(c.Span, f.Span): // then the record has begun anew
 	case c.ack != Release:
 		q.violate(Revived, at, "was delivered (%s) after its %s (%s)", f.Span, c.ack, c.Span)
 	case f.deliveries <= c.deliveries:

@@ -48,7 +48,7 @@ func (m *Manager) Redrive(ctx context.Context, r Redrive) ([]tags.RedriveOutcome
 		return nil, failure
 	}
 
-	outcomes, failure := p.compareOriginals(ctx, r)
+	outcomes, failure := p.compareOriginals(ctx, p.groupReader(), r)
 	if failure != nil {
 		return nil, failure
 	}
@@ -90,13 +90,15 @@ func (m *Manager) openExisting(ctx context.Context, r Redrive) (*Partition, *api
 			return nil, ended
 		}
 
-		switch missing := p.missing.Load(); {
-		case missing == nil:
-		case missing.Code == kerr.GroupIDNotFound.Code:
-			return nil, missing
-		default:
-			return p, errNoState
+		missing := p.missing.Load()
+		if missing == nil {
+			// It was the one that was left.
+			continue
 		}
+		if missing.Code == kerr.GroupIDNotFound.Code {
+			return nil, missing
+		}
+		return p, errNoState
 	}
 	return nil, errNotLeader
 }
@@ -104,7 +106,7 @@ func (m *Manager) openExisting(ctx context.Context, r Redrive) (*Partition, *api
 // redriveWithoutState only tells which records are gone, as all are in a topic that was created again.
 // The others are not queued either: a new state may begin after them.
 func (p *Partition) redriveWithoutState(ctx context.Context, r Redrive) ([]tags.RedriveOutcome, *apierror.Error) {
-	outcomes, failure := p.compareOriginals(ctx, r)
+	outcomes, failure := p.compareOriginals(ctx, p.groupReader(), r)
 	if failure != nil {
 		return nil, failure
 	}
@@ -142,13 +144,17 @@ func (p *Partition) requeue(r Redrive, outcomes []tags.RedriveOutcome) (stored T
 	return stored, nil
 }
 
-// compareOriginals reads the records without the Partition's lock, and returns the outcome of each
-// or intact. It reads as the group does, for which an aborted record may not exist.
-func (p *Partition) compareOriginals(ctx context.Context, r Redrive) ([]tags.RedriveOutcome, *apierror.Error) {
+// groupReader returns a new reader that reads as the group does, for which an aborted record may not exist.
+func (p *Partition) groupReader() *reader {
+	return &reader{log: p.replica.Log(), memory: p.manager.memory, committed: p.manager.Configs.ShareGroup(p.group).ReadCommitted}
+}
+
+// compareOriginals returns the outcome of each Original, or intact. It does not take the Partition's
+// lock, so workers go on while it reads.
+func (p *Partition) compareOriginals(ctx context.Context, records *reader, r Redrive) ([]tags.RedriveOutcome, *apierror.Error) {
 	ctx, cancel := context.WithDeadline(ctx, r.ReadUntil)
 	defer cancel()
 
-	records := &reader{log: p.replica.Log(), memory: p.manager.memory, committed: p.manager.Configs.ShareGroup(p.group).ReadCommitted}
 	outcomes := make([]tags.RedriveOutcome, len(r.Originals))
 	for i, o := range r.Originals {
 		// The first record is read in any case, so that a slow broker makes progress.
