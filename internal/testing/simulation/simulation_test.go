@@ -219,6 +219,7 @@ func queueEvents(c checker.QueueCounts) map[string]int {
 		"a worker rejects a record":               c.Rejected,
 		"a worker renews a lock":                  c.Renewed,
 		"a record runs out of deliveries":         c.Exhausted,
+		"a dead record is redriven":               c.Redriven,
 	}
 }
 
