@@ -18,35 +18,52 @@ type Description = kmsg.DescribeConfigsResponseResourceConfig
 
 // DescribeTopic lists the keys of a topic. Each reads back as it was set. If the effective value
 // differs, the documentation and a last synonym say so.
-func (s *Broker) DescribeTopic(t *metadata.Topic) (all []Description) {
+func (s *Broker) DescribeTopic(t *metadata.Topic) []Description {
+	all := make([]Description, 0, len(topicKeys))
 	for i := range topicKeys {
 		key := &topicKeys[i]
-		resolved := effective(key, t.Configs, kmsg.ConfigSourceDynamicTopicConfig, s)
-		if key.hidden && resolved.source == kmsg.ConfigSourceDefaultConfig {
-			continue
+		described := s.describeTopicKey(t, key)
+		if !key.hidden || described.Source != kmsg.ConfigSourceDefaultConfig {
+			all = append(all, described)
 		}
-		inForce, differs := key.capped(resolved.value)
-		if key.name == protocol.MinInSyncKey && len(t.Partitions) > 0 {
-			set := int(inForce)
-			if t.Internal { // the coordinators append without that check
-				set = 1
-			}
-			inForce = int64(EffectiveMinInSync(set, t.Partitions[0].Needed()))
-			differs = inForce != key.uncapped(resolved.value)
-		}
-		doc := key.documentation()
-		if t.Internal && !followedBy(t, key.name) && !key.ignored() {
-			doc += " An internal topic does not follow this key."
-		}
-		if differs {
-			resolved.chain = append(resolved.chain, sourced{protocol.EffectivePrefix + key.name, strconv.FormatInt(inForce, 10), kmsg.ConfigSourceDefaultConfig})
-			doc = fmt.Sprintf("In force for this topic: %d. %s", inForce, doc)
-		}
-		described := describeKey(key, resolved, whyReadOnly(t, key.name) != "")
-		described.Documentation = &doc
-		all = append(all, described)
 	}
 	return all
+}
+
+// DescribeOwnKeys is DescribeTopic for only the keys that are set on the topic.
+func (s *Broker) DescribeOwnKeys(t *metadata.Topic) (own []Description) {
+	for _, name := range sortedKeys(t.Configs) {
+		if key, known := findKey(topicKeys, name); known {
+			own = append(own, s.describeTopicKey(t, key))
+		}
+	}
+	return own
+}
+
+func (s *Broker) describeTopicKey(t *metadata.Topic, key *configKey) Description {
+	resolved := effective(key, t.Configs, kmsg.ConfigSourceDynamicTopicConfig, s)
+	inForce, differs := key.capped(resolved.value)
+	if key.name == protocol.MinInSyncKey && len(t.Partitions) > 0 {
+		set := int(inForce)
+		if t.Internal { // the coordinators append without that check
+			set = 1
+		}
+		inForce = int64(EffectiveMinInSync(set, t.Partitions[0].Needed()))
+		differs = inForce != key.uncapped(resolved.value)
+	}
+
+	doc := key.documentation()
+	if t.Internal && !followedBy(t, key.name) && !key.ignored() {
+		doc += " An internal topic does not follow this key."
+	}
+	if differs {
+		resolved.chain = append(resolved.chain, sourced{protocol.EffectivePrefix + key.name, strconv.FormatInt(inForce, 10), kmsg.ConfigSourceDefaultConfig})
+		doc = fmt.Sprintf("In force for this topic: %d. %s", inForce, doc)
+	}
+
+	described := describeKey(key, resolved, whyReadOnly(t, key.name) != "")
+	described.Documentation = &doc
+	return described
 }
 
 // DescribeNewTopic lists the keys of a new topic for a CreateTopics response, which has the values

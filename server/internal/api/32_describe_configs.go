@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/auth/users"
@@ -81,6 +82,9 @@ func (h *configHandlers) describeResource(view *metadata.View, c *client, want *
 		t, failure := h.configuredTopic(view, want.ResourceName)
 		if failure != nil {
 			return nil, failure
+		}
+		if tags.Has(&want.UnknownTags, tags.OwnConfigs) {
+			return h.configs.At(view).DescribeOwnKeys(t), nil
 		}
 		return h.configs.At(view).DescribeTopic(t), nil
 	case kmsg.ConfigResourceTypeBroker:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
@@ -313,5 +314,19 @@ func TestCopyRates(t *testing.T) {
 	}
 	if give, take := settings.CopyRates(1, n.Cluster.View()); give != 2000000 || take != 64<<10 {
 		t.Errorf("with rates from -c, and an altered one of 0, broker 1 gives %d and takes %d", give, take)
+	}
+}
+
+func TestDescribeOnlyATopicsOwnConfigs(t *testing.T) {
+	n := newTestNode(t, 1, map[string]string{"log.retention.hours": "2"})
+	n.Topic(t, "t", 1, map[string]string{"segment.bytes": "4194304"})
+
+	resource := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t"}
+	resource.UnknownTags.Set(tags.OwnConfigs, nil)
+	request := &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{resource}}
+
+	got := n.Call(t, request).(*kmsg.DescribeConfigsResponse).Resources[0].Configs
+	if len(got) != 1 || got[0].Name != "segment.bytes" || *got[0].Value != "4194304" {
+		t.Errorf("got %+v, want only segment.bytes", got)
 	}
 }

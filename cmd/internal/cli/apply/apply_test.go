@@ -103,6 +103,9 @@ func TestNothingChangesUnlessAllCan(t *testing.T) {
 	sh.on("apply", fine+`schemas: {s: {type: avro, text: '"long"', compatibility: FULL}}`).
 		exits(1, "made 0 of 2 changes; these remain:", "incompatible", "can be repeated")
 
+	sh.on("apply", "topics: {kept: {config: {retenton.ms: {absent: true}}}}").exits(1, `did you mean "retention.ms"?`)
+	sh.on("apply", "topics: {kept: {config: {cleanup.policy: compact}}}").exits(2, "cleanup.policy delete to compact  (removes records)")
+
 	const shorter = fine + "  kept: {config: {retention.ms: {absent: true}}}"
 	sh.on("apply", shorter).exits(2, "change  topic kept  retention.ms 90d to 1d (the default)  (removes records)", "add -y")
 	sh.answering("n\n").on("apply", shorter).exits(1, "not confirmed")

@@ -160,7 +160,7 @@ func (c *Cluster) readGroup(ctx context.Context, name string) (group plan.Group,
 	}
 
 	err = c.try(ctx, func(ctx context.Context) error {
-		described, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeGroupConfig, []string{name}, true)
+		described, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeGroupConfig, []string{name}, allKeys)
 		if err != nil {
 			return err
 		}

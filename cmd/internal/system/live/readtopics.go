@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // topicsPerQuestion bounds the size of a response with configurations.
@@ -29,71 +30,79 @@ const (
 	needNothing need = iota
 	// needShape is whether it exists, and its partitions.
 	needShape
-	needConfig
-	// needInherited adds the values that would hold without the topic's own.
-	needInherited
+	// needOwnConfig adds the configurations that are set on the topic.
+	needOwnConfig
+	// needWholeConfig adds the others, and what would hold without the topic's own.
+	needWholeConfig
 )
 
+// question is what to find out about one topic.
+type question struct {
+	need need
+	// settings are the declared ones. For one that the topic lacks, the plan needs the whole configuration.
+	settings []declared.Setting
+}
+
 // namedTopics returns the topics and schedules that a system is about.
-func namedTopics(want *declared.System) map[string]need {
-	needs := map[string]need{}
+func namedTopics(want *declared.System) map[string]question {
+	questions := map[string]question{}
 	for _, t := range want.Topics {
+		q := question{need: needShape, settings: t.Config}
 		switch {
 		case slices.ContainsFunc(t.Config, func(s declared.Setting) bool { return s.Absent }):
-			needs[t.Name] = needInherited
+			q.need = needWholeConfig
 		case len(t.Config) > 0, t.Keyed != nil, t.Validation != "":
-			needs[t.Name] = needConfig
-		default:
-			needs[t.Name] = needShape
+			q.need = needOwnConfig
 		}
+		questions[t.Name] = q
 
 		if t.Schedule != nil {
-			needs[protocol.SchedulePrefix+t.Name] = needConfig
+			questions[protocol.SchedulePrefix+t.Name] = question{need: needOwnConfig}
 		} else if t.Absent {
-			needs[protocol.SchedulePrefix+t.Name] = needNothing
+			questions[protocol.SchedulePrefix+t.Name] = question{need: needNothing}
 		}
 	}
 
 	for _, q := range want.Queues {
 		if q.DeadLetter != "" {
-			needs[q.DeadLetter] = max(needs[q.DeadLetter], needConfig)
+			questions[q.DeadLetter] = question{need: needWholeConfig}
 		}
 	}
-	return needs
+	return questions
 }
 
 // visibleTopics lists the selected topics that are not the cluster's own, and their schedules.
-func (c *Cluster) visibleTopics(ctx context.Context, selects func(string) bool) (map[string]need, error) {
-	needs := map[string]need{}
+func (c *Cluster) visibleTopics(ctx context.Context, selects func(string) bool) (map[string]question, error) {
+	questions := map[string]question{}
 	err := c.try(ctx, func(ctx context.Context) error {
 		topics, err := c.Client.Admin().List(ctx, true)
 		for _, t := range topics {
 			target, _ := protocol.ScheduleTarget(t.Name)
 			if selects(target) && !strings.HasPrefix(target, "__") {
-				needs[t.Name] = needConfig
+				questions[t.Name] = question{need: needOwnConfig}
 			}
 		}
 		return err
 	})
-	return needs, err
+	return questions, err
 }
 
 // readTopics reads topics by name. A list would leave out those that the caller may not describe, and
 // they would look absent.
-func (c *Cluster) readTopics(ctx context.Context, state *plan.State, needs map[string]need) error {
-	state.Topics = make(map[string]plan.Topic, len(needs))
-	if len(needs) == 0 {
+func (c *Cluster) readTopics(ctx context.Context, state *plan.State, questions map[string]question) error {
+	state.Topics = make(map[string]plan.Topic, len(questions))
+	if len(questions) == 0 {
 		return nil
 	}
 
 	leaving := c.leavingReplicas(ctx)
-	for names := range slices.Chunk(slices.Sorted(maps.Keys(needs)), topicsPerQuestion) {
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(questions)), topicsPerQuestion) {
 		err := c.try(ctx, func(ctx context.Context) error {
-			topics, err := c.readShapes(ctx, names, needs, leaving)
+			topics, err := c.readShapes(ctx, names, questions, leaving)
 			if err != nil {
 				return err
 			}
-			if err := c.addConfigs(ctx, topics, needs); err != nil {
+			if err := c.addConfigs(ctx, topics, questions); err != nil {
 				return err
 			}
 
@@ -159,7 +168,7 @@ func (c *Cluster) metadata(ctx context.Context, names []string, withOperations b
 var errIncomplete = errors.New("the broker's response leaves out a part of the request")
 
 // readShapes returns those of the topics that exist, without their configurations.
-func (c *Cluster) readShapes(ctx context.Context, names []string, needs map[string]need, leaving map[partition]int) (map[string]plan.Topic, error) {
+func (c *Cluster) readShapes(ctx context.Context, names []string, questions map[string]question, leaving map[partition]int) (map[string]plan.Topic, error) {
 	described, err := c.metadata(ctx, names, false)
 	if err != nil {
 		return nil, err
@@ -170,7 +179,7 @@ func (c *Cluster) readShapes(ctx context.Context, names []string, needs map[stri
 		name := *d.Topic
 		switch {
 		case d.ErrorCode == 0:
-		case d.ErrorCode == kerr.UnknownTopicOrPartition.Code, needs[name] == needNothing:
+		case d.ErrorCode == kerr.UnknownTopicOrPartition.Code, questions[name].need == needNothing:
 			continue
 		case d.ErrorCode == kerr.TopicAuthorizationFailed.Code:
 			return nil, c.lacks(kerr.TopicAuthorizationFailed, fmt.Sprintf("Describe on topic %q", name))
@@ -187,45 +196,69 @@ func (c *Cluster) readShapes(ctx context.Context, names []string, needs map[stri
 	return topics, nil
 }
 
-// addConfigs fills in the configurations of topics.
-func (c *Cluster) addConfigs(ctx context.Context, topics map[string]plan.Topic, needs map[string]need) error {
-	// Synonyms double the size of a response, so only the topics that need them get them.
-	bySynonyms := map[bool][]string{}
-	for name := range topics {
-		withSynonyms := needs[name] == needInherited
-		bySynonyms[withSynonyms] = append(bySynonyms[withSynonyms], name)
+// addConfigs fills in the configurations of topics. A whole one is some thirty times as large as a topic's
+// own keys, so it is read only where those do not suffice.
+func (c *Cluster) addConfigs(ctx context.Context, topics map[string]plan.Topic, questions map[string]question) error {
+	if err := c.readConfigs(ctx, topics, slices.Collect(maps.Keys(topics)), ownKeys, questions); err != nil {
+		return err
 	}
 
-	for withSynonyms, names := range bySynonyms {
-		described, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, names, withSynonyms)
-		if err != nil {
-			return err
+	var incomplete []string
+	for name, t := range topics {
+		lacks := func(s declared.Setting) bool { return !t.Config[s.Name].Own }
+		if q := questions[name]; q.need == needWholeConfig || slices.ContainsFunc(q.settings, lacks) {
+			incomplete = append(incomplete, name)
 		}
+	}
+	return c.readConfigs(ctx, topics, incomplete, allKeys, questions)
+}
 
-		for _, d := range described {
-			name := d.ResourceName
-			denied := d.ErrorCode == kerr.TopicAuthorizationFailed.Code
+// readConfigs replaces the configurations of the named topics.
+func (c *Cluster) readConfigs(ctx context.Context, topics map[string]plan.Topic, names []string, which keySet, questions map[string]question) error {
+	if len(names) == 0 {
+		return nil
+	}
+	described, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, names, which)
+	if err != nil {
+		return err
+	}
 
-			switch {
-			case d.ErrorCode == 0:
-				t := topics[name]
-				t.Config = configOf(d.Configs)
-				topics[name] = t
-			case denied && needs[name] < needConfig:
-			case denied:
-				return c.lacks(kerr.TopicAuthorizationFailed, fmt.Sprintf("DescribeConfigs on topic %q", name))
-			default:
-				return rejection(d.ErrorCode, d.ErrorMessage, name)
-			}
+	for _, d := range described {
+		name := d.ResourceName
+		denied := d.ErrorCode == kerr.TopicAuthorizationFailed.Code
+
+		switch {
+		case d.ErrorCode == 0:
+			t := topics[name]
+			t.Config = configOf(d.Configs)
+			topics[name] = t
+		case denied && questions[name].need < needOwnConfig:
+			// Only a note would have come of it.
+		case denied:
+			return c.lacks(kerr.TopicAuthorizationFailed, fmt.Sprintf("DescribeConfigs on topic %q", name))
+		default:
+			return rejection(d.ErrorCode, d.ErrorMessage, name)
 		}
 	}
 	return nil
 }
 
-func (c *Cluster) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, withSynonyms bool) ([]kmsg.DescribeConfigsResponseResource, error) {
-	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: withSynonyms}
+// keySet says which configurations to describe.
+type keySet int
+
+const (
+	ownKeys keySet = iota // at least those that are set on a topic
+	allKeys               // with their synonyms
+)
+
+func (c *Cluster) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, which keySet) ([]kmsg.DescribeConfigsResponseResource, error) {
+	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: which == allKeys}
 	for _, name := range names {
-		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
+		resource := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name}
+		if which == ownKeys {
+			resource.UnknownTags.Set(tags.OwnConfigs, nil)
+		}
+		request.Resources = append(request.Resources, resource)
 	}
 
 	response, err := request.RequestWith(ctx, c)

@@ -32,7 +32,8 @@ type Topic struct {
 	Config   Config
 }
 
-// Config has the configurations of a topic or a group, by key.
+// Config has the configurations of a topic or a group, by key. It may lack inherited ones if the topic
+// has all declared keys as its own.
 type Config map[string]Value
 
 // Value is a configuration as it is in force.
