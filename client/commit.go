@@ -160,14 +160,21 @@ func (s *Subscription) commit(ctx context.Context, records ...*Record) error {
 	if len(records) > 0 || len(s.kgo.MarkedOffsets()) > 0 { // or no request is sent
 		defer func() { s.observeCommit(err) }()
 	}
-	if len(records) > 0 {
-		err = s.kgo.CommitRecords(s.committing(ctx), records...)
-	} else {
-		err = s.kgo.CommitMarkedOffsets(s.committing(ctx))
+	err = s.sendCommit(ctx, records)
+	if s.dropMark(err) {
+		err = s.sendCommit(ctx, records)
 	}
 	err = s.explainRead(convertCommit(err, "", -1))
 	s.noteCommit(err)
 	return err
+}
+
+// sendCommit commits the records, or all that is finished if there are none.
+func (s *Subscription) sendCommit(ctx context.Context, records []*Record) error {
+	if len(records) > 0 {
+		return s.kgo.CommitRecords(s.committing(ctx), records...)
+	}
+	return s.kgo.CommitMarkedOffsets(s.committing(ctx))
 }
 
 func (s *Subscription) noteCommit(err error) {
@@ -179,6 +186,7 @@ func (s *Subscription) noteCommit(err error) {
 // autoCommitted notes the outcome of a commit that no call waits for. It logs a failure unless a
 // later commit is likely to make up for it.
 func (s *Subscription) autoCommitted(err error) {
+	s.dropMark(err)
 	if err = s.explainRead(err); !s.isClosing() { // Close cancels this commit, and makes its own
 		s.noteCommit(err)
 	}

@@ -76,3 +76,8 @@ func (c *Client) KeyedIdleAfter(topic string, d time.Duration) error {
 	t.IdleAfter = d
 	return nil
 }
+
+// SearchEvery sets how often Run looks for retry topics.
+func SearchEvery(d time.Duration) RunOption {
+	return runFunc(func(c *runConfig) { c.searchInterval = d })
+}

@@ -115,12 +115,12 @@ func (g *groupStart) metadataOf(topic string) *string {
 	return (*g.metadata.Load())[topic]
 }
 
-// committing returns a context under which franz-go's commits have the metadata of the group's start.
+// committing returns a context under which franz-go's commits have the member's commitMetadata.
 func (s *Subscription) committing(ctx context.Context) context.Context {
 	hook := kgo.PreCommitFnContext(context.Background(), func(request *kmsg.OffsetCommitRequest) error {
 		for _, t := range request.Topics {
 			for i, p := range t.Partitions {
-				t.Partitions[i].Metadata = cmp.Or(s.start.metadataOf(t.Topic), p.Metadata)
+				t.Partitions[i].Metadata = cmp.Or(s.commitMetadata(t.Topic), p.Metadata)
 			}
 		}
 		return nil

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // unknown stands for an offset, a number of records or a time that could not be found out.
@@ -30,6 +32,8 @@ type GroupLag struct {
 	Queue QueueFigures
 	// Withheld is the sum over the partitions.
 	Withheld int64
+	// DeadLetters are the topics that the group's commits name as [DeadLetter], sorted.
+	DeadLetters []string
 }
 
 // PartitionLag is how far a group is behind in one partition.
@@ -146,9 +150,17 @@ func (a *Admin) committed(ctx context.Context, groups []GroupInfo) []GroupLag {
 		}
 		if lags[i].GroupInfo = g; g.Err == nil {
 			lags[i].Partitions = partitionsOf(g, answer.Fetched)
+			lags[i].DeadLetters = deadLettersOf(answer.Fetched)
 		}
 	}
 	return lags
+}
+
+// deadLettersOf returns the dead-letter topics in the metadata of a group's offsets.
+func deadLettersOf(committed kadm.OffsetResponses) []string {
+	var marks rules.RunMarks
+	committed.Each(func(o kadm.OffsetResponse) { marks.Add(o.Topic, o.Metadata) })
+	return marks.LetterTopics
 }
 
 func partitionsOf(g GroupInfo, committed kadm.OffsetResponses) []PartitionLag {

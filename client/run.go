@@ -68,8 +68,7 @@ type runner struct {
 	client  *Client
 	config  runConfig
 	handler BatchHandler
-	stages  map[string]stage // of the retry topics
-	// slots bounds the handler's calls where two dispatchers make them; otherwise it is nil.
+	// slots bounds the handler's calls where two dispatchers may make them; otherwise it is nil.
 	slots  chan struct{}
 	outage outage
 
@@ -109,13 +108,16 @@ func (c *Client) runOnce(ctx context.Context, cfg runConfig, handler BatchHandle
 		}
 		return fmt.Errorf("run: %w", err)
 	}
-	errs := make([]error, len(readers))
+	errs := make([]error, len(readers)+1)
 	var reading sync.WaitGroup
 	for i, reader := range readers {
 		reading.Go(func() {
 			r.fail(reader.read(running))
 			errs[i] = reader.shutDown()
 		})
+	}
+	if cfg.mayFindRetryTopics() {
+		reading.Go(func() { errs[len(readers)] = r.readFoundRetryTopics(running) })
 	}
 	reading.Wait()
 	if cause := r.err.Load(); cause != nil {
@@ -135,9 +137,8 @@ func (r *runner) fail(err error) {
 	r.stop()
 }
 
-// open subscribes to the topics and to their retry topics. These have a group of their own, or one
-// member could be assigned all of them and the others all the work.
-func (r *runner) open(ctx context.Context) (readers []reader, err error) {
+// open subscribes to the topics, and to those of RetryTopics.
+func (r *runner) open(ctx context.Context) ([]reader, error) {
 	if r.client.isClosed() {
 		return nil, ErrClosed
 	}
@@ -147,30 +148,39 @@ func (r *runner) open(ctx context.Context) (readers []reader, err error) {
 	if err := r.checkDeadLetter(ctx); err != nil {
 		return nil, err
 	}
-	if r.stages, err = r.prepareRetryTopics(ctx); err != nil {
-		return nil, err
-	}
-	configs := []subscribeConfig{r.config.subscribeConfig}
-	if len(r.stages) > 0 {
-		r.slots = make(chan struct{}, r.config.workers)
-		configs = append(configs, r.retrySubscription())
-	}
-	for _, cfg := range configs {
-		next, err := r.openReader(ctx, cfg)
+
+	var stages map[string]stage
+	if len(r.config.delays) > 0 {
+		var err error
+		stages, err = r.prepareRetryTopics(ctx)
 		if err != nil {
-			for _, opened := range readers {
-				opened.Close()
-			}
 			return nil, err
 		}
-		readers = append(readers, next)
 	}
-	return readers, nil
+	if len(stages) > 0 || r.config.mayFindRetryTopics() {
+		r.slots = make(chan struct{}, r.config.workers)
+	}
+
+	main, err := r.openReader(ctx, r.config.subscribeConfig, nil)
+	if err != nil {
+		return nil, err
+	}
+	if len(stages) == 0 {
+		return []reader{main}, nil
+	}
+
+	retries, err := r.openRetryReader(ctx, stages)
+	if err != nil {
+		main.Close()
+		return nil, err
+	}
+	return []reader{main, retries}, nil
 }
 
-func (r *runner) openReader(ctx context.Context, cfg subscribeConfig) (_ reader, err error) {
+// openReader subscribes to topics. If they are retry topics, stages has them.
+func (r *runner) openReader(ctx context.Context, cfg subscribeConfig, stages map[string]stage) (_ reader, err error) {
 	var s *Subscription
-	h := &handling{runner: r}
+	h := &handling{runner: r, stages: stages}
 	if r.config.has("ExactlyOnce") {
 		if h.exact, err = r.newExactCommitter(ctx, cfg.group); err != nil {
 			return reader{}, err

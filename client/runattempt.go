@@ -75,7 +75,8 @@ func (f failures) own() bool { return f.first > 0 && f.survived >= f.first }
 // handling is the runner as the dispatcher of one subscription calls it.
 type handling struct {
 	*runner
-	exact *exactCommitter // nil without ExactlyOnce
+	exact  *exactCommitter  // nil without ExactlyOnce
+	stages map[string]stage // nil unless the subscription is that of the retry topics
 }
 
 // handle makes one attempt at the task's records, or takes the step that follows a failure.

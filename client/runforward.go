@@ -5,16 +5,14 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/client/internal/dispatch"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
-	// maxErrorMessage bounds the value of HeaderErrorMessage.
-	maxErrorMessage = 1 << 10
 	// headerRetryDue and headerRetryTimestamp follow the error headers in a retry topic: when the
 	// record is to be handled, and its own timestamp, in milliseconds since 1970.
 	headerRetryDue       = "__retry.due"
@@ -34,14 +32,13 @@ type forward struct {
 func (r *runner) newForward(d delayed, attempts int, permanent bool, err error) *forward {
 	f := &forward{Forward: Forward{Group: r.config.group, Record: d.record, To: r.config.deadLetter, DeadLetter: true, Err: err}}
 	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
-	message := err.Error()
 	f.headers = slices.Concat(d.record.Headers, []Header{
 		{Key: HeaderErrorTopic, Value: []byte(d.record.Topic)},
 		{Key: HeaderErrorPartition, Value: number(int64(d.record.Partition))},
 		{Key: HeaderErrorOffset, Value: number(d.record.Offset)},
 		{Key: HeaderErrorGroup, Value: []byte(r.config.group)},
 		{Key: HeaderErrorDeliveryCount, Value: number(int64(attempts))},
-		{Key: HeaderErrorMessage, Value: []byte(strings.ToValidUTF8(message[:min(len(message), maxErrorMessage)], ""))},
+		{Key: HeaderErrorMessage, Value: []byte(tags.ErrorText(err.Error()))},
 	})
 	if !permanent && d.stage < len(r.config.delays) {
 		f.To, f.DeadLetter = RetryTopic(d.record.Topic, r.config.group, d.stage+1), false

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -44,6 +46,13 @@ type runConfig struct {
 	delays        []time.Duration
 	deadLetter    string
 	longestOutage time.Duration // 0 without PauseOnOutage
+
+	searchInterval time.Duration // between two looks for retry topics
+}
+
+// mayFindRetryTopics reports whether Run reads the retry topics that exist, without having any of its own.
+func (c *runConfig) mayFindRetryTopics() bool {
+	return c.group != "" && c.until == nil && len(c.delays) == 0
 }
 
 // runOption is an option that takes a value. It is noted under its name, for the checks.
@@ -154,12 +163,16 @@ func RetryTopics(delays ...time.Duration) RunOption {
 //
 // The topic must exist and not be compacted or keyed. Without one, such a record ends Run with a
 // [*HandlerError]. Add [PauseOnOutage], or an outage makes a dead letter of every record.
+//
+// In a group, the metadata of each commit names the topic. So millrace group redrive finds the
+// letters, and writes them to the group's first [RetryTopic], for which Run looks every 10 seconds
+// unless it has [Until]. If it may not read that topic, it logs a warning and goes on.
 func DeadLetter(topic string) RunOption {
 	return runOption("DeadLetter", topic, func(c *runConfig) { c.deadLetter = topic })
 }
 
 func applyRunOptions(batches bool, options []RunOption) runConfig {
-	c := runConfig{subscribeConfig: defaultSubscribeConfig(), batches: batches, workers: 1, maxBytes: defaultMaxBufferedBytes}
+	c := runConfig{subscribeConfig: defaultSubscribeConfig(), batches: batches, workers: 1, maxBytes: defaultMaxBufferedBytes, searchInterval: retrySearchInterval}
 	if batches {
 		c.batchRecords = defaultBatchRecords
 	}
@@ -182,6 +195,7 @@ func newRunConfig(batches, hasHandler bool, options []RunOption) (runConfig, err
 	c.backoff.Max = cmp.Or(c.backoff.Max, max(defaultMaxBackoff, c.backoff.First))
 	if c.deadLetter != "" {
 		c.backoff.Attempts = cmp.Or(c.backoff.Attempts, defaultAttempts)
+		c.mark = rules.RunMark{DeadLetter: c.deadLetter, Until: c.until != nil}
 	}
 	if c.has("ExactlyOnce") && !c.has(commitOption) {
 		c.commitEvery = exactInterval

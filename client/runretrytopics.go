@@ -15,13 +15,6 @@ import (
 	"github.com/millrace/millrace/internal/rules"
 )
 
-const (
-	// retryRetention is how long a retry topic keeps a record after it is due, at least.
-	retryRetention = 7 * 24 * time.Hour
-	// forwardOverhead is room for the headers that a record gains in a retry topic.
-	forwardOverhead = 4 << 10
-)
-
 // RetryTopic is the name of a group's nth retry topic for a topic, counted from 1:
 // TOPIC.GROUP.retry.N. A record that someone else writes to it is handled as one of TOPIC, with no
 // delay of its own; it still waits for the earlier records of its partition or key.
@@ -85,12 +78,19 @@ func (s stage) unwrap(r *Record) delayed {
 	return d
 }
 
-// retrySubscription reads all retry topics, from their start.
-func (r *runner) retrySubscription() subscribeConfig {
+// topicOf returns the name of a stage's topic.
+func (r *runner) topicOf(s stage) string { return RetryTopic(s.source, r.config.group, s.number) }
+
+// openRetryReader subscribes to retry topics, from their start. They have a group of their own, or
+// one member could be assigned all of them and the others all the work.
+func (r *runner) openRetryReader(ctx context.Context, stages map[string]stage) (reader, error) {
 	cfg := r.config.subscribeConfig
-	cfg.topics, cfg.group, cfg.from = slices.Sorted(maps.Keys(r.stages)), cfg.group+".retry", Start()
-	cfg.warnings = nil // the other subscription logs them
-	return cfg
+	cfg.topics = slices.Sorted(maps.Keys(stages))
+	cfg.group = rules.RetryGroup(cfg.group)
+	cfg.from = Start()
+	cfg.mark = rules.RunMark{} // the letters name the other group
+	cfg.warnings = nil         // the other subscription logs them
+	return r.openReader(ctx, cfg, stages)
 }
 
 // checkDeadLetter fails if the dead-letter topic is missing, or would lose records.
@@ -141,14 +141,11 @@ func (r *runner) configs(ctx context.Context, topic string) (map[string]string, 
 	return configs, err
 }
 
-// prepareRetryTopics creates the retry topics that are missing, and returns all by name. That
+// prepareRetryTopics creates the topics of RetryTopics that are missing, and returns all by name. That
 // includes those left from a run with more delays, which may still hold records.
 func (r *runner) prepareRetryTopics(ctx context.Context) (map[string]stage, error) {
-	if r.config.group == "" || r.config.until != nil {
-		return nil, nil
-	}
 	stages := map[string]stage{}
-	var next []stage
+	var beyond []stage
 	for _, source := range r.config.topics {
 		for i, delay := range r.config.delays {
 			name := RetryTopic(source, r.config.group, i+1)
@@ -160,34 +157,12 @@ func (r *runner) prepareRetryTopics(ctx context.Context) (map[string]stage, erro
 			}
 			stages[name] = stage{source, i + 1}
 		}
-		next = append(next, stage{source, len(r.config.delays) + 1})
+		beyond = append(beyond, stage{source, len(r.config.delays) + 1})
 	}
-	for len(next) > 0 {
-		next = r.existing(ctx, next)
-		for i, s := range next {
-			stages[RetryTopic(s.source, r.config.group, s.number)] = s
-			next[i].number++
-		}
-	}
-	if len(stages) == 0 {
-		return nil, nil
-	}
-	return stages, nil
-}
 
-// existing returns the stages whose topic exists and is not one that the program reads itself. What
-// cannot be asked now is found at the next start.
-func (r *runner) existing(ctx context.Context, stages []stage) []stage {
-	var names []string
-	for _, s := range stages {
-		names = append(names, RetryTopic(s.source, r.config.group, s.number))
-	}
-	topics, _ := r.client.Admin().kadm.ListTopics(fresh(ctx), names...)
-	return slices.DeleteFunc(stages, func(s stage) bool {
-		name := RetryTopic(s.source, r.config.group, s.number)
-		topic, listed := topics[name]
-		return !listed || topic.Err != nil || slices.Contains(r.config.topics, name)
-	})
+	left, _ := r.findRetryTopics(ctx, beyond)
+	maps.Copy(stages, left)
+	return stages, nil
 }
 
 func (r *runner) ensureRetryTopic(ctx context.Context, name, source string, delay time.Duration) error {
@@ -200,13 +175,7 @@ func (r *runner) ensureRetryTopic(ctx context.Context, name, source string, dela
 	if err != nil {
 		return err
 	}
-	spec := TopicSpec{Name: name, Partitions: len(like.Partitions), Replicas: like.Replicas(), Configs: map[string]string{
-		protocol.CleanupPolicyKey: "delete", protocol.RetentionBytesKey: "-1",
-		protocol.RetentionMsKey: retryRetentionMs(configs[protocol.RetentionMsKey], delay),
-	}}
-	if limit, err := strconv.ParseInt(configs[protocol.MaxMessageBytesKey], 10, 32); err == nil {
-		spec.Configs[protocol.MaxMessageBytesKey] = strconv.FormatInt(min(limit+forwardOverhead, math.MaxInt32), 10)
-	}
+	spec := TopicSpec{Name: name, Partitions: len(like.Partitions), Replicas: like.Replicas(), Configs: rules.RetryTopicConfigs(configs, delay)}
 	_, err = retry(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, admin.Create(ctx, spec) })
 	err = r.client.explain(err, access{operation: "Create"})
 	if err == nil {
@@ -217,14 +186,4 @@ func (r *runner) ensureRetryTopic(ctx context.Context, name, source string, dela
 		return fmt.Errorf("retry topic %q: %w", name, err)
 	}
 	return r.checkKeeps(ctx, name, delay)
-}
-
-// retryRetentionMs keeps a due record as long as its source would, so that an outage of the program
-// which the source outlasts costs no retries. source is empty if it is not known.
-func retryRetentionMs(source string, delay time.Duration) string {
-	ms, _ := strconv.ParseInt(source, 10, 64)
-	if ms < 0 || ms > math.MaxInt64-delay.Milliseconds() {
-		return "-1"
-	}
-	return strconv.FormatInt(delay.Milliseconds()+max(ms, retryRetention.Milliseconds()), 10)
 }

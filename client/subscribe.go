@@ -247,11 +247,12 @@ func (c *subscribeConfig) groupOptions(s *Subscription, within map[topicPartitio
 		opts = append(opts, kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd()))
 	}
 	return append(opts, kgo.AdjustFetchOffsetsFn(func(ctx context.Context, assigned map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+		if s.start != nil && s.start.metadata.Load() == nil { // the coordinator was away during Subscribe
+			<-s.opened
+			s.start.resume(ctx, kadm.NewClient(s.kgo), c.group, false)
+		}
+		s.renewMark(ctx, assigned)
 		if s.start != nil {
-			if s.start.metadata.Load() == nil { // the coordinator was away during Subscribe
-				<-s.opened
-				s.start.resume(ctx, kadm.NewClient(s.kgo), c.group, false)
-			}
 			if starts := s.start.apply(assigned); len(starts) > 0 && c.commitEvery > 0 {
 				<-s.opened
 				limited, cancel := context.WithTimeout(ctx, coordinatorWait)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // SubscribeOption says what a subscription reads, and how.
@@ -30,6 +32,7 @@ type subscribeConfig struct {
 	commitEvery time.Duration // 0: only by Commit
 	committed   bool
 	extra       []kgo.Opt
+	mark        rules.RunMark // of a Run with DeadLetter
 
 	session      time.Duration
 	drainTimeout time.Duration

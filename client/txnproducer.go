@@ -389,7 +389,7 @@ func (tx *transaction) commitOffsets(ctx context.Context, s *Subscription, reque
 		t := kmsg.TxnOffsetCommitRequestTopic{Topic: topic}
 		for partition, at := range partitions {
 			t.Partitions = append(t.Partitions, kmsg.TxnOffsetCommitRequestTopicPartition{
-				Partition: partition, Offset: at.Offset, LeaderEpoch: at.Epoch, Metadata: s.start.metadataOf(topic),
+				Partition: partition, Offset: at.Offset, LeaderEpoch: at.Epoch, Metadata: s.commitMetadata(topic),
 			})
 		}
 		request.Topics = append(request.Topics, t)
@@ -398,6 +398,7 @@ func (tx *transaction) commitOffsets(ctx context.Context, s *Subscription, reque
 	tx.offsets = request
 	tx.mu.Unlock()
 	_, err = retry(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, sendOffsets(ctx, tx.kgo, request) })
+	s.dropMark(err) // ExactlyOnce sends the transaction again
 	if recreated := s.checkRecreated(ctx, offsets); recreated != nil {
 		return recreated
 	}

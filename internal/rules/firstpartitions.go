@@ -17,7 +17,8 @@ func FirstPartitions(metadata string) (count int32, found bool) {
 // MetadataAfterSeek returns what a seek keeps of an offset's metadata. That of other programs may
 // describe the old offset.
 func MetadataAfterSeek(metadata string) string {
-	if _, found := FirstPartitions(metadata); found {
+	_, hasFirst := FirstPartitions(metadata)
+	if hasFirst || ParseRunMark(metadata) != (RunMark{}) {
 		return metadata
 	}
 	return ""

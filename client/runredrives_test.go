@@ -1,0 +1,141 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/millracetest"
+)
+
+var quickSearch = client.SearchEvery(20 * time.Millisecond)
+
+func declineAll(context.Context, *client.Record) error {
+	return client.Permanent(errors.New("declined"))
+}
+
+// metadataOf returns what a group has committed beside its offset in partition 0.
+func metadataOf(t *testing.T, c *client.Client, group, topic string) string {
+	offsets, _ := c.Admin().Kadm().FetchOffsets(limited(t), group)
+	return offsets[topic][0].Metadata
+}
+
+func TestCommitsNameTheDeadLetterTopic(t *testing.T) {
+	t.Parallel()
+	c := open(t, quickGroups)
+	topic, dead := newTopic(t, c, 1), newTopic(t, c, 1)
+	numbers(t, c, topic, 1)
+	mark := "millrace.dead-letter=" + dead
+	options := func(group string, more ...client.RunOption) []client.RunOption {
+		return append(more, client.Topics(topic), client.Group(group), client.DeadLetter(dead), client.CommitEvery(100*time.Millisecond))
+	}
+	awaitMetadata := func(group, want string) {
+		t.Helper()
+		waitUntil(t, group+" commits "+want, func() bool { return metadataOf(t, c, group, topic) == want })
+	}
+
+	exact := topic + "-exact"
+	start(t, c, declineAll, options(exact, client.ExactlyOnce())...)
+	awaitMetadata(exact, mark)
+
+	late := topic + "-late"
+	start(t, c, declineAll, options(late, client.From(client.End()))...)
+	awaitMetadata(late, "millrace.first.partitions=1;"+mark)
+
+	if err := c.Run(limited(t), declineAll, options(topic, client.Until(client.End()))...); err != nil {
+		t.Fatal(err)
+	}
+	awaitMetadata(topic, mark+";until")
+
+	// The service that follows has no record to commit.
+	start(t, c, declineAll, options(topic)...)
+	awaitMetadata(topic, mark)
+}
+
+func TestCommitsDoWithoutAMarkThatIsTooLarge(t *testing.T) {
+	t.Parallel()
+	const dead = "a-dead-letter-topic-whose-name-is-longer-than-the-id-of-a-member-of-the-group"
+	cluster := millracetest.Start(t, millracetest.Setting("offset.metadata.max.bytes", "80"))
+	cluster.CreateTopic("in", 1)
+	cluster.CreateTopic(dead, 1)
+	cluster.Send("in", "a")
+
+	for group, more := range map[string][]client.RunOption{"plain": nil, "exact": {client.ExactlyOnce()}} {
+		var w warnings
+		c := cluster.Client(w.option(), quickGroups)
+		err := c.Run(limited(t), declineAll, append(more, client.Topics("in"), client.Group(group), client.DeadLetter(dead), client.Until(client.End()))...)
+		if err != nil || groupOffset(t, c, group) != 1 || !w.has("offset.metadata.max.bytes") {
+			t.Errorf("group %s has committed %d: %v; log: %s", group, groupOffset(t, c, group), err, w.text.String())
+		}
+	}
+}
+
+func TestRunFindsRetryTopicsThatComeAndGo(t *testing.T) {
+	t.Parallel()
+	var w warnings
+	var tr trail
+	c := open(t, w.option(), quickGroups)
+	first, second, dead := newTopic(t, c, 1), newTopic(t, c, 1), newTopic(t, c, 1)
+	group := first
+
+	stop := start(t, c, func(_ context.Context, r *client.Record) error {
+		tr.note("%s:%s", r.Topic, r.Value)
+		return nil
+	}, client.Topics(first, second), client.Group(group), client.DeadLetter(dead), quickSearch)
+	sendAndAwait := func(to, source, value string) {
+		t.Helper()
+		if err := c.Produce(limited(t), &client.Record{Topic: to, Value: []byte(value)}); err != nil {
+			t.Fatal(err)
+		}
+		waitUntil(t, value+" is handled", func() bool { return slices.Contains(tr.all(), source+":"+value) })
+	}
+	sendAndAwait(first, first, "started")
+
+	for _, source := range []string{first, second} {
+		retries := client.RetryTopic(source, group, 1)
+		if err := c.Admin().Create(limited(t), client.TopicSpec{Name: retries}); err != nil {
+			t.Fatal(err)
+		}
+		sendAndAwait(retries, source, "redriven")
+	}
+	if handled := tr.all(); len(handled) != 3 {
+		t.Errorf("the second retry topic has repeated a record: %q", handled)
+	}
+
+	if _, err := c.Admin().Kadm().DeleteTopic(limited(t), client.RetryTopic(first, group, 1)); err != nil {
+		t.Fatal(err)
+	}
+	waitUntil(t, "the deletion is noticed", func() bool { return w.has("cannot be read now") })
+	sendAndAwait(client.RetryTopic(second, group, 1), second, "later")
+	if err := stop(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestRunGoesOnWithoutARetryTopicThatItMayNotRead(t *testing.T) {
+	t.Parallel()
+	cluster := millracetest.Start(t, millracetest.Secure())
+	for _, topic := range []string{"in", "dead", "in.a.retry.1", "in.b.retry.1"} {
+		cluster.CreateTopic(topic, 1)
+	}
+	user := cluster.CreateUser("service", millracetest.Consumes("in", "a", "b"), millracetest.Produces("dead"), millracetest.Consumes("in.b.retry.1"))
+
+	for group, lacking := range map[string]string{"a": "--topic in.a.retry.1", "b": "--group b.retry"} {
+		var w warnings
+		var tr trail
+		stop := start(t, cluster.Client(user.Login(), w.option(), quickGroups), func(_ context.Context, r *client.Record) error {
+			tr.note("%s", r.Value)
+			return nil
+		}, client.Topics("in"), client.Group(group), client.DeadLetter("dead"), quickSearch)
+
+		waitUntil(t, "the warning names "+lacking, func() bool { return w.has("may not read its retry topics") && w.has(lacking) })
+		cluster.Send("in", group)
+		waitUntil(t, "the handler goes on", func() bool { return slices.Contains(tr.all(), group) })
+		if err := stop(); err != nil {
+			t.Errorf("group %s: %v", group, err)
+		}
+	}
+}
