@@ -131,14 +131,36 @@ type Offset struct {
 
 // Commit stores the progress of some partitions, unless the lock is lost.
 func (l *Lock) Commit(ctx context.Context, topicID [16]byte, offsets map[int32]Offset) error {
+	member := kmsg.OffsetCommitRequest{InstanceID: &l.name, MemberID: l.member, Generation: l.generation}
+	return l.explain("store the progress in", l.commit(ctx, l.coordinator, member, topicID, offsets))
+}
+
+// CommitPage stores a page of some partitions. Its group has no member, so this checks the lock first.
+func (l *Lock) CommitPage(ctx context.Context, topicID [16]byte, page int, offsets map[int32]Offset) error {
+	if err := l.Check(ctx); err != nil {
+		return err
+	}
+
+	at := &coordinator{brokers: l.coordinator.brokers, group: PageGroup(l.topic, page)}
+	err := l.commit(ctx, at, kmsg.OffsetCommitRequest{Generation: -1}, topicID, offsets)
+	if err != nil {
+		return &PageError{Group: at.group, Err: err}
+	}
+	return nil
+}
+
+// commit commits offsets of the topic for a coordinator's group. from is a request that has only the member.
+func (l *Lock) commit(ctx context.Context, at *coordinator, from kmsg.OffsetCommitRequest, topicID [16]byte, offsets map[int32]Offset) error {
 	topic := kmsg.OffsetCommitRequestTopic{Topic: l.topic, TopicID: topicID}
 	for number, o := range offsets {
 		topic.Partitions = append(topic.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: number, Offset: o.At, LeaderEpoch: -1, Metadata: &o.Metadata})
 	}
-	return l.explain("store the progress in", l.coordinator.retry(ctx, l.timeout, func(ctx context.Context) error {
-		request := kmsg.OffsetCommitRequest{Group: Group(l.topic), InstanceID: &l.name, MemberID: l.member, Generation: l.generation,
-			Topics: []kmsg.OffsetCommitRequestTopic{topic}}
-		response, err := request.RequestWith(ctx, l.coordinator)
+
+	return at.retry(ctx, l.timeout, func(ctx context.Context) error {
+		request := from
+		request.Group = at.group
+		request.Topics = []kmsg.OffsetCommitRequestTopic{topic}
+		response, err := request.RequestWith(ctx, at)
 		if err != nil {
 			return err
 		}
@@ -148,7 +170,7 @@ func (l *Lock) Commit(ctx context.Context, topicID [16]byte, offsets map[int32]O
 			}
 		}
 		return err
-	}))
+	})
 }
 
 // Release frees the lock.

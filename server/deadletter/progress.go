@@ -45,7 +45,13 @@ type Progress struct {
 	// Ahead has the offsets of letters that were written although an earlier one of their batch has
 	// failed. They lie beyond the pass of their selection, which is always in Passes.
 	Ahead map[Selection][]int64
+	// Pages is how many pages hold further passes, and Paged has those (see pages.go).
+	Pages int
+	Paged []Pass
 }
+
+// AllPasses returns Paged and Passes.
+func (p Progress) AllPasses() []Pass { return slices.Concat(p.Paged, p.Passes) }
 
 // storedPass is a Pass in the metadata. Versions that do not know Ahead ignore it, so they send those
 // letters again and skip none.
@@ -53,12 +59,14 @@ type storedPass struct {
 	Pass
 	// Ahead has the distance of each offset from the one before, which takes less room.
 	Ahead []int64 `json:"ahead,omitempty"`
+	// Pages is set in an entry of its own, which older versions take for a pass that has sent nothing.
+	Pages int `json:"pages,omitempty"`
 }
 
 // metadataPrefix tells passes from the metadata that others commit, such as a member's ID.
 const metadataPrefix = "redriven:"
 
-// ParseProgress reads a committed offset.
+// ParseProgress reads a committed offset. [Load] also reads its pages.
 func ParseProgress(offset int64, metadata string) (Progress, error) {
 	p := Progress{Offset: offset}
 	text, hasPasses := strings.CutPrefix(metadata, metadataPrefix)
@@ -73,6 +81,10 @@ func ParseProgress(offset int64, metadata string) (Progress, error) {
 
 	p.Ahead = map[Selection][]int64{}
 	for _, pass := range stored {
+		if pass.Pages > 0 {
+			p.Pages = pass.Pages
+			continue
+		}
 		p.Passes = append(p.Passes, pass.Pass)
 		p.Ahead[pass.Selection] = fromDistances(pass.Ahead)
 	}
@@ -81,13 +93,16 @@ func ParseProgress(offset int64, metadata string) (Progress, error) {
 
 // Metadata returns what to commit with Offset.
 func (p Progress) Metadata() string {
-	if len(p.Passes) == 0 {
+	if len(p.Passes) == 0 && p.Pages == 0 {
 		return ""
 	}
 
 	var stored []storedPass
 	for _, pass := range p.Passes {
 		stored = append(stored, storedPass{Pass: pass, Ahead: toDistances(p.Ahead[pass.Selection])})
+	}
+	if p.Pages > 0 {
+		stored = append(stored, storedPass{Pages: p.Pages})
 	}
 
 	var text strings.Builder
@@ -129,16 +144,29 @@ func (p Progress) After(s Selection, until, left int64) Progress {
 	}
 	passes = append(passes, own)
 
-	// Only what says more than the committed offset is kept.
-	next := Progress{Offset: min(until, left), Ahead: map[Selection][]int64{}}
+	// Only what says more than the committed offset and the run's own pass is kept.
+	next := Progress{Offset: max(p.Offset, min(until, left)), Ahead: map[Selection][]int64{}}
 	for _, pass := range passes {
 		ahead := atOrAfter(p.Ahead[pass.Selection], max(pass.Until, next.Offset))
-		if pass.Until > next.Offset || len(ahead) > 0 {
+		saysMore := pass.Until > next.Offset && !own.includes(pass)
+		if saysMore || len(ahead) > 0 {
 			next.Passes = append(next.Passes, pass)
 			next.Ahead[pass.Selection] = ahead
 		}
 	}
+
+	if slices.ContainsFunc(p.Paged, func(pass Pass) bool { return pass.Until > next.Offset }) {
+		next.Pages = p.Pages
+		next.Paged = p.Paged
+	}
 	return next
+}
+
+// includes reports whether p is of all letters of a group, and so has sent those of a pass that took
+// only some of them.
+func (p Pass) includes(other Pass) bool {
+	wholeGroup := Selection{Group: other.Group}
+	return p.Selection == wholeGroup && other.Selection != wholeGroup && p.Until >= other.Until
 }
 
 func atOrAfter(offsets []int64, first int64) []int64 {
@@ -147,7 +175,9 @@ func atOrAfter(offsets []int64, first int64) []int64 {
 
 // withAhead is the progress once a selection has also sent some letters beyond its pass.
 func (p Progress) withAhead(s Selection, offsets []int64) Progress {
-	next := Progress{Offset: p.Offset, Passes: slices.Clone(p.Passes), Ahead: map[Selection][]int64{}}
+	next := p
+	next.Passes = slices.Clone(p.Passes)
+	next.Ahead = map[Selection][]int64{}
 	maps.Copy(next.Ahead, p.Ahead)
 
 	next.Ahead[s] = slices.Concat(p.Ahead[s], offsets)
@@ -195,11 +225,12 @@ func (p Progress) Padded(s Selection, end int64) string {
 // run with Grep or Filter may have sent later ones.
 func (p Progress) Next(group string) (offset int64, exact bool) {
 	offset, reached := p.Offset, p.Offset
-	for _, pass := range p.Passes {
+	for _, pass := range p.AllPasses() {
 		if pass.Group != "" && pass.Group != group {
 			continue
 		}
-		if reached = max(reached, pass.Until); pass.Grep == "" && pass.Filter == "" {
+		reached = max(reached, pass.Until)
+		if pass.Grep == "" && pass.Filter == "" {
 			offset = max(offset, pass.Until)
 		}
 	}

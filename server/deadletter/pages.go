@@ -1,0 +1,211 @@
+package deadletter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// When many groups share a dead-letter topic, their passes outgrow the metadata of one offset. They
+// then move to pages: the metadata of further groups' offsets. A pass stays true for good, so a page
+// that is old or lost can have letters repeated, but never skipped.
+
+const (
+	// A page has the largest size that the brokers take, found by halving.
+	largestPage, smallestPage = 4096, 128
+	// maxPages bounds what damaged metadata can make a reader fetch.
+	maxPages = 10_000
+)
+
+// ErrBadProgress is a committed offset that no redrive can have stored.
+var ErrBadProgress = errors.New("the committed offset is not the progress of this topic")
+
+// PageGroup is the group that keeps a page of a topic's progress, counted from 1. No topic's name has
+// a slash, so it is not the Group of another.
+func PageGroup(topic string, page int) string { return Group(topic) + "/" + strconv.Itoa(page) }
+
+// PageError is a failure to store a page.
+type PageError struct {
+	Group string
+	Err   error
+}
+
+// Error names the page's group.
+func (e *PageError) Error() string {
+	return fmt.Sprintf("store the progress of other groups in group %q: %v", e.Group, e.Err)
+}
+
+// Unwrap gives the reason.
+func (e *PageError) Unwrap() error { return e.Err }
+
+// Load returns the progress of each partition that has some. stored is what the topic's Group has
+// committed, and fetch returns the same of another group.
+func Load(topic string, stored map[int32]Offset, fetch func(group string) (map[int32]Offset, error)) (map[int32]Progress, error) {
+	all := map[int32]Progress{}
+	pages := 0
+	for number, o := range stored {
+		progress, err := ParseProgress(o.At, o.Metadata)
+		if err != nil || progress.Pages > maxPages {
+			return nil, BadProgress(Group(topic), number)
+		}
+		all[number] = progress
+		pages = max(pages, progress.Pages)
+	}
+
+	for page := 1; page <= pages; page++ {
+		fetched, err := fetch(PageGroup(topic, page))
+		if err != nil {
+			return nil, err
+		}
+
+		for number, progress := range all {
+			if page > progress.Pages {
+				continue
+			}
+			content, err := ParseProgress(0, fetched[number].Metadata)
+			if err != nil {
+				return nil, BadProgress(PageGroup(topic, page), number)
+			}
+			progress.Paged = append(progress.Paged, content.Passes...)
+			all[number] = progress
+		}
+	}
+	return all, nil
+}
+
+// BadProgress returns ErrBadProgress with its place.
+func BadProgress(group string, partition int32) error {
+	return fmt.Errorf("group %q, partition %d: %w", group, partition, ErrBadProgress)
+}
+
+// Store is where the holder of a [Lock] commits.
+type Store interface {
+	// Commit is [Lock.Commit].
+	Commit(ctx context.Context, offsets map[int32]Offset) error
+	// CommitPage is [Lock.CommitPage].
+	CommitPage(ctx context.Context, page int, offsets map[int32]Offset) error
+}
+
+// Span is a partition as a run finds it: what has been sent, and where the run will end.
+type Span struct {
+	Progress Progress
+	End      int64
+}
+
+// Begin commits where each partition starts, with metadata as long as a run can make it. So a group
+// that takes no such commit stops the run before it has sent anything. If there is no room, Begin moves
+// passes to pages, and updates the spans.
+func Begin(ctx context.Context, store Store, s Selection, spans map[int32]*Span) error {
+	err := commitPadded(ctx, store, s, spans)
+	if !errors.Is(err, kerr.OffsetMetadataTooLarge) {
+		return err
+	}
+
+	moved := false
+	for _, span := range spans {
+		before := len(span.Progress.Passes)
+		span.Progress = span.Progress.withPaged(s)
+		moved = moved || len(span.Progress.Passes) < before
+	}
+	if !moved {
+		// The filters themselves are too long.
+		return err
+	}
+
+	for size := largestPage; size >= smallestPage; size /= 2 {
+		err = commitPages(ctx, store, size, spans)
+		if !errors.Is(err, kerr.OffsetMetadataTooLarge) {
+			break
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return commitPadded(ctx, store, s, spans)
+}
+
+func commitPadded(ctx context.Context, store Store, s Selection, spans map[int32]*Span) error {
+	offsets := map[int32]Offset{}
+	for number, span := range spans {
+		offsets[number] = Offset{At: span.Progress.Offset, Metadata: span.Progress.Padded(s, span.End)}
+	}
+	return store.Commit(ctx, offsets)
+}
+
+// withPaged moves the passes of single groups to Paged, but for that of the running selection. Those
+// that are there already keep their order, and those that say nothing any more are dropped.
+func (p Progress) withPaged(running Selection) Progress {
+	next := p
+	next.Passes = nil
+	next.Paged = slices.Clone(p.Paged)
+
+	for _, pass := range p.Passes {
+		if pass.Group == "" || pass.Selection == running || len(p.Ahead[pass.Selection]) > 0 {
+			next.Passes = append(next.Passes, pass)
+			continue
+		}
+
+		next.Paged = slices.DeleteFunc(next.Paged, pass.includes)
+		i := slices.IndexFunc(next.Paged, func(paged Pass) bool { return paged.Selection == pass.Selection })
+		if i < 0 {
+			next.Paged = append(next.Paged, pass)
+		} else {
+			next.Paged[i].Until = max(next.Paged[i].Until, pass.Until)
+		}
+	}
+
+	next.Paged = slices.DeleteFunc(next.Paged, func(pass Pass) bool { return pass.Until <= p.Offset })
+	return next
+}
+
+// commitPages stores Paged in pages of a size, and sets Pages. It goes from the first page to the last.
+// A pass only ever moves to an earlier page, so none is lost if this stops halfway.
+func commitPages(ctx context.Context, store Store, size int, spans map[int32]*Span) error {
+	pages := map[int]map[int32]Offset{}
+	for number, span := range spans {
+		contents := paginate(span.Progress.Paged, size)
+		span.Progress.Pages = len(contents)
+
+		for i, passes := range contents {
+			if pages[i+1] == nil {
+				pages[i+1] = map[int32]Offset{}
+			}
+			// The padding makes the same size succeed each time.
+			metadata := Progress{Passes: passes}.Metadata()
+			metadata += strings.Repeat(" ", max(size-len(metadata), 0))
+			pages[i+1][number] = Offset{At: span.Progress.Offset, Metadata: metadata}
+		}
+	}
+
+	for _, page := range slices.Sorted(maps.Keys(pages)) {
+		if err := store.CommitPage(ctx, page, pages[page]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// paginate splits passes into pages of a size. Each gets the room that it takes with any Until.
+func paginate(passes []Pass, size int) (pages [][]Pass) {
+	room := 0
+	for _, pass := range passes {
+		longest := Pass{Selection: pass.Selection, Until: math.MaxInt64}
+		needed := len(Progress{Passes: []Pass{longest}}.Metadata()) - len(metadataPrefix)
+		if needed > room {
+			pages = append(pages, nil)
+			room = size - len(metadataPrefix)
+		}
+
+		last := len(pages) - 1
+		pages[last] = append(pages[last], pass)
+		room -= needed
+	}
+	return pages
+}
