@@ -208,7 +208,11 @@ func TestANewQueueBacksOffAndShowsItsLosses(t *testing.T) {
 		c.awaitPage("/ui/", "Queue q has 2 dead records")
 		preview, _ := c.want("GET", "/ui/redrive?id=q", "", 200, "dlq.q")
 		c.want("POST", "/ui/redrive?id=q", "step=apply&pinned="+c.attribute(preview, `name="pinned" value`), 200)
-		c.want("GET", "/ui/", "", 200, "No problems found")
+		if overview, _ := c.want("GET", "/ui/", "", 200); strings.Contains(overview, "Queue q") {
+			t.Error("the overview still warns of the queue")
+		}
+		c.acknowledge("accept", c.receive(2, 1), 200)
+		c.fill(0, 2)
 
 		admin := kadm.NewClient(cluster.client())
 		apitest.Must(t, admin.CommitAllOffsets(t.Context(), "g", kadm.OffsetsList{{Topic: "t", At: 1}}.Offsets()))
@@ -223,12 +227,13 @@ func TestWhichQueuesGetTheSafeDefaults(t *testing.T) {
 		s := &shareScene{T: t, client: cluster.client()}
 		c.fill(0, 1)
 		createTopic1(t, s.client, "dlq.not_ours", 1, 1)
-		for group, topic := range map[string]string{"q": "dlq.q ", "not_ours": "dlq.not_ours.", "not.ours": "dlq.not.ours.", "a%20%C3%BC": "dlq.a-.", strings.Repeat("x", 1000): "dlq.xx"} {
+		for group, topic := range map[string]string{"q": "dlq.q<", "not_ours": "dlq.not_ours.", "not.ours": "dlq.not.ours.", "a%20%C3%BC": "dlq.a-.", strings.Repeat("x", 1000): "dlq.xx"} {
 			var d struct{ Receipt string }
 			body, _ := c.want("POST", "topics/t/queues/"+group+"/receive?wait=20s", "", 200)
 			apitest.Must(t, json.Unmarshal([]byte(body), &d))
 			c.want("POST", "topics/t/queues/"+group+"/reject", d.Receipt, 200)
-			c.awaitPage("/ui/group?id="+group, "topic redrive "+topic)
+			c.awaitPage("/ui/group?id="+group, ">"+topic)
+			c.awaitPage("/ui/group?id="+group, "has 1 dead record")
 		}
 		// A Kafka client creates the group anew, and a worker of ours joins it.
 		s.call(&kmsg.DeleteGroupsRequest{Groups: []string{"q"}}, nil)
@@ -269,16 +274,17 @@ func TestConsoleRedrivesEachLetterOnce(t *testing.T) {
 		lock, err := deadletter.Acquire(t.Context(), brokers, "dlq.t", time.Minute)
 		apitest.Must(t, err)
 		c.want("POST", redrive, form, 409, "under way")
-		c.wantValues("partition=2&from=3", "")
+		c.want("GET", queueOfT, "", 200, `"waiting":0`)
 		lock.Release()
 		var clicks sync.WaitGroup
 		for range 3 {
 			clicks.Go(func() { c.want("POST", redrive, form, 200) })
 		}
 		clicks.Wait()
-		c.wantValues("partition=2&from=3", "v v")
+		receipts = c.receive(2, 1)
 		c.want("POST", redrive, confirmation("1 dead letter will"), 200, "Sent 1 dead letter")
-		c.want("GET", recordsOfT+"?partition=2&from=5", "", 200, `"key":"k"`, `[{"key":"h","value":"1"}]`)
+		receipts = append(receipts, c.receive(1, 1)...)
+		c.wantValues("partition=2&from=3", "") // no other group gets them
 		c.want("GET", redrive, "", 200, "Nothing to send")
 		stored, err := admin.FetchOffsets(t.Context(), deadletter.Group("dlq.t"))
 		if o := stored["dlq.t"][0]; err != nil || o.At != 2 || o.Metadata != `redriven:[{"group":"q","until":4}]` {
@@ -286,16 +292,19 @@ func TestConsoleRedrivesEachLetterOnce(t *testing.T) {
 		}
 
 		configure("errors.deadletterqueue.copy.record.enable=false")
-		c.acknowledge("reject", c.receive(3, 1), 200)
-		c.awaitPage(redrive, "has no copy")
-		c.want("POST", redrive, `step=apply&pinned={"0":99}`, 200, "were not sent")
-		c.wantValues("from=6", "")
+		c.acknowledge("reject", receipts, 200)
+		c.awaitPage(redrive, "3 dead letters will")
+		_, err = admin.DeleteRecords(t.Context(), kadm.OffsetsList{{Topic: "t", Partition: 2, At: 1}}.Offsets())
+		apitest.Must(t, err)
+		c.awaitPage(redrive+"&missing=copy", "has no copy")
+		c.want("POST", redrive+"&missing=copy", `step=apply&pinned={"0":99}`, 409, "Nothing was sent")
+		c.wantValues("partition=2&from=3", "")
 		apitest.Must(t, admin.CommitAllOffsets(t.Context(), deadletter.Group("dlq.t"), kadm.OffsetsList{{Topic: "dlq.t", Metadata: `redriven:[{"grep":"v","until":4}]`}}.Offsets()))
-		c.want("GET", redrive, "", 409, "--failed-group q")
+		c.want("GET", redrive, "", 409, "queue redrive q")
 
-		preview, _ := c.want("POST", "/ui/reset-group?id=q", "to=start", 200, "Reads 6 again")
+		preview, _ := c.want("POST", "/ui/reset-group?id=q", "to=start", 200, "Reads 2 again")
 		c.want("POST", "/ui/reset-group?id=q", "to=start&step=apply&confirm=q&pinned="+c.attribute(preview, `name="pinned" value`), 200, "are reset")
-		c.receive(6, 1)
+		c.receive(2, 1)
 		c.want("POST", "/ui/delete-group?id=q", "step=apply&confirm=q", 200, "is deleted")
 		c.want("GET", queueOfT, "", 404)
 	})

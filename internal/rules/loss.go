@@ -1,8 +1,9 @@
 package rules
 
 import (
-	"fmt"
 	"strings"
+
+	"github.com/millrace/millrace/internal/plural"
 )
 
 // RedriveGroupPrefix and a dead-letter topic's name make the group that keeps its redrives' progress.
@@ -19,41 +20,77 @@ func Missed(group string, committed, logStart int64) int64 {
 
 // Loss is the work that a group has left undone.
 type Loss struct {
+	Group FailedGroup
 	// Missed records were deleted before the group had finished them.
 	Missed int64
 	// Dead records of a queue were rejected or ran out of deliveries.
 	Dead int64
-	// LettersKnown says that the caller could look up LetterTopic, which is empty if there is none,
-	// and Letters, the number of those in it that were neither redriven nor trimmed.
+	// LettersKnown says that the caller could look up the group's dead-letter topics, and Letters has
+	// a count for each.
 	LettersKnown bool
-	LetterTopic  string
-	Letters      int64
+	Letters      []LetterCount
 }
+
+// LetterCount is how many letters of a group in a topic were neither redriven nor trimmed.
+type LetterCount struct {
+	Topic   string
+	Letters int64
+	Bound   Bound
+}
+
+// Bound says how a count relates to the true number. Its text goes before the count.
+type Bound string
+
+// The bounds of a count.
+const (
+	Exactly Bound = ""
+	AtLeast Bound = "at least "
+	AtMost  Bound = "up to "
+)
 
 // LossNotice is a warning about a group. What follows the group's name in a sentence.
 type LossNotice struct{ What, Advice string }
 
 // Notices returns what to tell an operator. word is the group's name as a shell reads it.
 func (l Loss) Notices(word string) (all []LossNotice) {
-	add := func(format string, n int64, advice string) {
-		noun := "records"
-		if n == 1 {
-			noun = "record"
-		}
+	add := func(verb string, n int64, noun, advice string) {
 		if n > 0 {
-			all = append(all, LossNotice{fmt.Sprintf(format, n, noun), advice})
+			all = append(all, LossNotice{verb + plural.Count(n, noun), advice})
 		}
 	}
+
 	switch {
 	case !l.LettersKnown:
-		add("has %d dead %s", l.Dead, "see where they go with: millrace group config queue "+word)
-	case l.LetterTopic == "":
-		add("has given up %d dead %s", l.Dead, "it has no dead-letter topic, so only a seek delivers them again; "+
-			"keep later ones with: millrace group config queue "+word+" --dead-letter TOPIC")
-	default:
-		add("has %d dead %s", min(l.Dead, l.Letters), "mend the cause, and send them back with: millrace topic redrive "+l.LetterTopic+" --failed-group "+word)
+		add("has ", l.Dead, "dead record", "see where they go with: millrace queue config "+word)
+	case len(l.Letters) == 0:
+		add("has given up ", l.Dead, "dead record", "it has no dead-letter topic, so only a seek delivers them again; "+
+			"keep later ones with: millrace queue config "+word+" --dead-letter TOPIC")
 	}
-	add("has missed up to %d deleted %s", l.Missed, "retention or a trim has passed its offsets; raise the topic's retention.ms "+
+
+	for _, count := range l.Letters {
+		if l.Group.Queue {
+			// A seek delivers the earlier dead records again, and starts Dead anew.
+			count.Letters = min(count.Letters, l.Dead)
+		}
+		add("has "+string(count.Bound), count.Letters, "dead record", l.letterAdvice(word, count.Topic))
+	}
+
+	add("has missed up to ", l.Missed, "deleted record", "retention or a trim has passed its offsets; raise the topic's retention.ms "+
 		"and retention.bytes, or delete the group if it is unused")
 	return all
+}
+
+// letterAdvice names the commands that show and redrive the group's letters in a topic.
+func (l Loss) letterAdvice(word, topic string) string {
+	operands := word
+	if len(l.Group.LetterTopics) > 1 {
+		operands += " --dead-letter " + ShellWord(topic)
+	}
+	noun := l.Group.Noun()
+
+	see := "see why with: millrace " + noun + " dead-letters " + operands
+	if l.Group.OnlyUntil() {
+		return see + "; its Run has Until, so only this sends them back, to every group: " + l.Group.TopicRedrive(word, topic)
+	}
+	return see + "; fix the cause, and send them back with: millrace " + noun + " redrive " + operands
 }

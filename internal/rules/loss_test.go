@@ -7,6 +7,12 @@ import (
 )
 
 func TestLossNotices(t *testing.T) {
+	queue := FailedGroup{Queue: true}
+	run := FailedGroup{RunMarks: RunMarks{LetterTopics: []string{"dead"}}}
+	twoRuns := FailedGroup{RunMarks: RunMarks{LetterTopics: []string{"dead", "other"}}}
+	until := FailedGroup{RunMarks: RunMarks{ReadsRetries: map[string]bool{"t": false}}}
+	letters := func(n int64, bound Bound) []LetterCount { return []LetterCount{{"dead", n, bound}} }
+
 	for _, c := range []struct {
 		loss Loss
 		want string
@@ -17,8 +23,13 @@ func TestLossNotices(t *testing.T) {
 		{Loss{Missed: Missed(RedriveGroupPrefix+"dead", 2, 5)}, "[]"},
 		{Loss{Dead: 1}, "has 1 dead record see where they go"},
 		{Loss{Dead: 3, LettersKnown: true}, "has given up 3 dead records"},
-		{Loss{Dead: 3, LettersKnown: true, LetterTopic: "dead", Letters: 2}, "has 2 dead records mend the cause"},
-		{Loss{Dead: 3, LettersKnown: true, LetterTopic: "dead"}, "[]"},
+		{Loss{Group: queue, Dead: 3, LettersKnown: true, Letters: letters(2, Exactly)}, "has 2 dead records see why with: millrace queue dead-letters g"},
+		{Loss{Group: queue, Dead: 3, LettersKnown: true, Letters: letters(9, AtMost)}, "has up to 3 dead records"},
+		{Loss{Group: queue, Dead: 3, LettersKnown: true, Letters: letters(0, Exactly)}, "[]"},
+		{Loss{Group: run, LettersKnown: true, Letters: letters(1000, AtLeast)}, "has at least 1000 dead records"},
+		{Loss{Group: run, LettersKnown: true, Letters: letters(1, Exactly)}, "millrace group redrive g}"},
+		{Loss{Group: twoRuns, LettersKnown: true, Letters: letters(1, Exactly)}, "millrace group redrive g --dead-letter dead"},
+		{Loss{Group: until, LettersKnown: true, Letters: letters(1, Exactly)}, "millrace topic redrive dead --failed-group g"},
 	} {
 		if got := fmt.Sprint(c.loss.Notices("g")); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %s, want %s", c.loss, got, c.want)

@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,8 @@ const (
 // Letter is a dead letter on its way back.
 type Letter struct {
 	Offset int64       // in the dead-letter topic
-	Record *kgo.Record // to write
+	Record *kgo.Record // for Cluster.Write
+	Topic  string      // that errors name, if it is not that of Record
 	Bytes  int         // about what the record takes
 }
 
@@ -57,7 +59,7 @@ type SendError struct {
 // Error names the letter, its topic and the reason.
 func (e *SendError) Error() string {
 	place := rules.Place(&kgo.Record{Partition: e.Partition, Offset: e.Offset})
-	return fmt.Sprintf("%s, for topic %q: %v", place, e.Record.Topic, e.Err)
+	return fmt.Sprintf("%s, for topic %q: %v", place, cmp.Or(e.Topic, e.Record.Topic), e.Err)
 }
 
 // Unwrap gives the reason.

@@ -38,10 +38,14 @@ func newRootCmd(a *app.App) *cobra.Command {
 	}
 	topics := topic.NewCmd(a)
 	topics.AddCommand(records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewRedriveCmd(a))
+	groups := group.NewCmd(a)
+	groups.AddCommand(records.NewGroupLetterCmds(a)...)
+	queues := group.NewQueueCmd(a)
+	queues.AddCommand(records.NewQueueLetterCmds(a)...)
 	root.AddCommand(
 		serve.NewDevCmd(a), serve.NewServerCmd(a),
 		topics, records.NewProduceCmd(a), records.NewConsumeCmd(a), records.NewGetCmd(a), records.NewSearchCmd(a), schedule.NewCmd(a),
-		group.NewCmd(a), group.NewTxnCmd(a), schema.NewCmd(a),
+		groups, queues, group.NewTxnCmd(a), schema.NewCmd(a),
 		apply.NewCmd(a), apply.NewDiffCmd(a), apply.NewExportCmd(a),
 		cluster.NewTopCmd(a), cluster.NewCmd(a), mirror.NewCmd(a), mirror.NewBackupCmd(a), mirror.NewRestoreCmd(a), mirror.NewArchiveCmd(a),
 		debug.NewDoctorCmd(a), bench.NewCmd(a), debug.NewCmd(a), serve.NewGenerateCmd(a),

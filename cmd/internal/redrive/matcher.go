@@ -41,3 +41,47 @@ func (m *matcher) takes(r *client.Record) (bool, error) {
 	}
 	return matches, nil
 }
+
+// earlierRuns is the progress of a partition, with the selections of its passes compiled.
+type earlierRuns struct {
+	progress deadletter.Progress
+	// byGroup has the passes by the group that they select, which is "" for those of any group.
+	byGroup map[string][]compiledPass
+}
+
+type compiledPass struct {
+	*matcher
+	until int64
+}
+
+func (j *Job) earlierRuns(p partition) (earlierRuns, error) {
+	runs := earlierRuns{progress: p.progress, byGroup: map[string][]compiledPass{}}
+	for _, pass := range p.progress.AllPasses() {
+		m, err := compile(pass.Selection)
+		if err != nil {
+			return runs, fmt.Errorf("%w: %w", deadletter.BadProgress(deadletter.Group(j.Topic), p.number), err)
+		}
+		runs.byGroup[pass.Group] = append(runs.byGroup[pass.Group], compiledPass{m, pass.Until})
+	}
+	return runs, nil
+}
+
+// haveSent reports whether an earlier run has sent a dead letter.
+func (e earlierRuns) haveSent(r *client.Record) (bool, error) {
+	if r.Offset < e.progress.Offset || e.progress.SentAhead(r.Offset) {
+		return true, nil
+	}
+
+	for _, group := range []string{rules.LetterHeader(r, client.HeaderErrorGroup), ""} {
+		for _, pass := range e.byGroup[group] {
+			if r.Offset >= pass.until {
+				continue
+			}
+			sent, err := pass.takes(r)
+			if sent || err != nil {
+				return sent, err
+			}
+		}
+	}
+	return false, nil
+}

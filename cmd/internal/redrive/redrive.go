@@ -1,4 +1,5 @@
-// Package redrive writes the records of a dead-letter topic back to where they came from.
+// Package redrive writes the records of a dead-letter topic back to where they came from, or gives
+// them to the group that failed.
 //
 // A [Job] reads the topic twice, up to the same end: Plan finds what would be sent and what cannot
 // be, and Send sends it. What has been sent is kept in the committed offsets of a group.
@@ -32,6 +33,11 @@ type Options struct {
 	Selection    deadletter.Selection
 	Limit        int64 // of the records to send; 0 is none
 	StartOver    bool  // forget what has been sent
+	// Failed, if set, is the only group that gets the records. Selection.Group is its name. StartOver
+	// then forgets nothing, since other groups share the progress: it sends those letters again.
+	Failed *rules.FailedGroup
+	// CopyMissing writes a queue's record to its topic if the original is gone.
+	CopyMissing bool
 	// Timeout limits each wait for the cluster.
 	Timeout time.Duration
 }
@@ -45,13 +51,15 @@ type Job struct {
 	stored     map[int32]deadletter.Offset // what the group had at Open
 	lock       *deadletter.Lock            // held during Send
 	targets    map[string]target
+	// newRetryTopics are those that Send has to create, each with its source.
+	newRetryTopics map[string]string
 }
 
 // partition is what a job knew of a partition when it began.
 type partition struct {
-	number   int32
-	end      int64
-	progress deadletter.Progress
+	number     int32
+	start, end int64
+	progress   deadletter.Progress
 }
 
 // Open looks up the topic's ends and its progress. The client must write a record to the partition
@@ -63,39 +71,48 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Job, error) {
 	if err = cmp.Or(err, topics.Error()); err != nil {
 		return nil, client.Typed(err)
 	}
-	j := &Job{Options: o, client: c, topicID: topics[o.Topic].ID, targets: map[string]target{}}
+	j := &Job{Options: o, client: c, topicID: topics[o.Topic].ID, targets: map[string]target{}, newRetryTopics: map[string]string{}}
 	starts, err := c.Offsets(ctx, o.Topic, client.Start())
 	if err != nil {
 		return nil, err
 	}
 	// The progress is read before the ends, so that no other run can have taken it beyond them.
-	if j.stored, err = j.fetch(ctx); err != nil {
+	progress, err := j.loadProgress(ctx)
+	if err != nil {
 		return nil, err
 	}
 	ends, err := c.Offsets(ctx, o.Topic, client.End())
 	if err != nil {
 		return nil, err
 	}
+
 	for _, number := range slices.Sorted(maps.Keys(ends)) {
-		p := partition{number: number, end: ends[number]}
-		if stored, ok := j.stored[number]; ok && !o.StartOver {
-			if p.progress, err = deadletter.ParseProgress(stored.At, stored.Metadata); err != nil || stored.At > p.end {
-				return nil, fmt.Errorf("group %q, partition %d: %w", deadletter.Group(o.Topic), number, ErrBadProgress)
-			}
+		p := partition{number: number, start: starts[number], end: ends[number], progress: progress[number]}
+		if p.progress.Offset > p.end {
+			return nil, deadletter.BadProgress(deadletter.Group(o.Topic), number)
 		}
-		p.progress.Offset = max(p.progress.Offset, starts[number])
+		p.progress.Offset = max(p.progress.Offset, p.start)
 		j.partitions = append(j.partitions, p)
 	}
 	return j, nil
 }
 
-// Left returns how many letters of the selected group may not have been sent. It reads none.
-func (j *Job) Left() (letters int64) {
-	for _, p := range j.partitions {
-		letters += p.progress.Left(j.Selection.Group, p.end)
+// loadProgress sets stored, and returns the progress on which the job builds.
+func (j *Job) loadProgress(ctx context.Context) (_ map[int32]deadletter.Progress, err error) {
+	j.stored, err = j.fetch(ctx, deadletter.Group(j.Topic))
+	if err != nil {
+		return nil, err
 	}
-	return letters
+	if j.StartOver && j.Failed == nil {
+		return nil, nil
+	}
+
+	fetch := func(group string) (map[int32]deadletter.Offset, error) { return j.fetch(ctx, group) }
+	return deadletter.Load(j.Topic, j.stored, fetch)
 }
+
+// repeatsSent reports whether the job also takes the letters that its progress has as sent.
+func (j *Job) repeatsSent() bool { return j.StartOver && j.Failed != nil }
 
 // Plan is what a job would do.
 type Plan struct {
@@ -110,6 +127,8 @@ type Plan struct {
 	FirstFailure error
 	// OnlyInHeaders counts those of NotSelected in which Grep has a match only in a header.
 	OnlyInHeaders int
+	// Missing counts those of a queue's Records whose originals are gone.
+	Missing deadletter.Missing
 }
 
 // Row counts the dead letters that have the same origin and error.
@@ -127,86 +146,124 @@ func (j *Job) Plan(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	plan, rows := &Plan{}, map[Row]int64{}
-	for _, p := range j.partitions {
-		err := j.scan(ctx, p, selected, func(r *client.Record, taken bool) error {
-			if !taken || j.Limit > 0 && plan.Records == j.Limit {
+	check := queueCheck{job: j}
+	err = j.scanAll(ctx, selected, func(r *client.Record, taken bool) error {
+		if !taken || j.Limit > 0 && plan.Records == j.Limit {
+			if j.concerns(r) {
 				plan.NotSelected++
-				return nil
 			}
-			plan.Records++
-			row := Row{Topic: rules.LetterHeader(r, client.HeaderErrorTopic), Group: rules.LetterHeader(r, client.HeaderErrorGroup), Error: rules.LetterHeader(r, client.HeaderErrorMessage)}
-			if row.To, _ = j.rule().Destination(r); rows[row] == 0 && len(rows) >= maxErrors {
-				row.Error = OtherErrors
-			}
-			rows[row]++
-			var unroutable *rules.UnroutableError
-			if _, _, err := j.route(ctx, r); !errors.As(err, &unroutable) {
-				return err
-			}
-			plan.Unroutable++
-			plan.FirstUnroutable = cmp.Or(plan.FirstUnroutable, unroutable)
 			return nil
-		})
-		if err != nil {
-			return nil, err
 		}
-	}
-	for row, records := range rows {
-		row.Records = records
-		plan.Rows = append(plan.Rows, row)
-	}
-	slices.SortFunc(plan.Rows, func(a, b Row) int {
-		return cmp.Or(cmp.Compare(b.Records, a.Records), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Error, b.Error))
+
+		plan.Records++
+		j.addToRows(rows, r)
+		if j.toQueue() {
+			return check.add(ctx, r)
+		}
+		_, _, err := j.route(ctx, r)
+		return plan.addUnroutable(1, err)
 	})
+	if err != nil {
+		return nil, err
+	}
+	if err := check.finish(ctx, plan); err != nil {
+		return nil, err
+	}
+
+	plan.Rows = sortedRows(rows)
 	plan.Failures, plan.FirstFailure = selected.Failures, selected.FirstFailure
 	plan.OnlyInHeaders = selected.OnlyInHeaders
 	return plan, nil
 }
 
-// scan visits the dead letters of a partition that no earlier run has sent, and tells of each
-// whether it is selected.
-func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit func(r *client.Record, taken bool) error) error {
-	earlier := make([]*matcher, len(p.progress.Passes))
-	for i, pass := range p.progress.Passes {
-		m, err := compile(pass.Selection)
-		if err != nil {
-			return fmt.Errorf("group %q, partition %d: %w: %w", deadletter.Group(j.Topic), p.number, ErrBadProgress, err)
-		}
-		earlier[i] = m
+// concerns reports whether a letter is among those of which the job chooses. A group's job has nothing
+// to say of other groups' letters.
+func (j *Job) concerns(r *client.Record) bool {
+	return j.Failed == nil || rules.LetterHeader(r, client.HeaderErrorGroup) == j.Failed.Name
+}
+
+// addUnroutable counts letters for which err says that they have nowhere to go. It returns any other error.
+func (p *Plan) addUnroutable(letters int64, err error) error {
+	unroutable, ok := errors.AsType[*rules.UnroutableError](err)
+	if !ok {
+		return err
 	}
 
-	return j.read(ctx, p, func(r *client.Record) error {
-		sent, err := wasSent(r, p.progress, earlier)
-		if sent || err != nil {
+	p.Unroutable += letters
+	p.FirstUnroutable = cmp.Or(p.FirstUnroutable, unroutable)
+	return nil
+}
+
+// addToRows counts a letter in the row of its origin and error.
+func (j *Job) addToRows(rows map[Row]int64, r *client.Record) {
+	row := Row{
+		Topic: rules.LetterHeader(r, client.HeaderErrorTopic),
+		Group: rules.LetterHeader(r, client.HeaderErrorGroup),
+		Error: rules.LetterHeader(r, client.HeaderErrorMessage),
+	}
+	if !j.toQueue() {
+		row.To, _ = j.rule().Destination(r)
+	}
+	if rows[row] == 0 && len(rows) >= maxErrors {
+		row.Error = OtherErrors
+	}
+	rows[row]++
+}
+
+// sortedRows returns the rows with their counts, the most frequent first.
+func sortedRows(counts map[Row]int64) (rows []Row) {
+	for row, records := range counts {
+		row.Records = records
+		rows = append(rows, row)
+	}
+	slices.SortFunc(rows, func(a, b Row) int {
+		return cmp.Or(cmp.Compare(b.Records, a.Records), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Error, b.Error))
+	})
+	return rows
+}
+
+// scanAll is scan for each partition in turn.
+func (j *Job) scanAll(ctx context.Context, selected *matcher, visit func(r *client.Record, taken bool) error) error {
+	for _, p := range j.partitions {
+		if err := j.scan(ctx, p, selected, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scan visits the dead letters of a partition that no earlier run has sent, and tells of each
+// whether it is selected. If the job repeats sent letters, it also visits the selected ones of those.
+func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit func(r *client.Record, taken bool) error) error {
+	earlier, err := j.earlierRuns(p)
+	if err != nil {
+		return err
+	}
+
+	from := p.progress.Offset
+	if j.repeatsSent() {
+		from = p.start
+	}
+
+	return j.read(ctx, p, from, func(r *client.Record) error {
+		sent, err := earlier.haveSent(r)
+		if err != nil || sent && !j.repeatsSent() {
 			return err
 		}
 
 		taken, err := selected.takes(r)
-		if err != nil {
+		if err != nil || sent && !taken {
 			return err
 		}
 		return visit(r, taken)
 	})
 }
 
-// wasSent reports whether an earlier run has sent a dead letter. earlier has the matcher of each pass.
-func wasSent(r *client.Record, progress deadletter.Progress, earlier []*matcher) (bool, error) {
-	for i, pass := range progress.Passes {
-		if r.Offset >= pass.Until {
-			continue
-		}
-		sent, err := earlier[i].takes(r)
-		if sent || err != nil {
-			return sent, err
-		}
-	}
-	return progress.SentAhead(r.Offset), nil
-}
-
-// read visits the records from a partition's committed offset to the end that Open saw.
-func (j *Job) read(ctx context.Context, p partition, visit func(*client.Record) error) error {
-	if p.progress.Offset >= p.end {
+// read visits the records of a partition from an offset to the end that Open saw.
+func (j *Job) read(ctx context.Context, p partition, from int64, visit func(*client.Record) error) error {
+	if from >= p.end {
 		return nil
 	}
 	// The subscription would wait for ever for a partition without a leader.
@@ -216,7 +273,7 @@ func (j *Job) read(ctx context.Context, p partition, visit func(*client.Record) 
 	silence := time.AfterFunc(j.Timeout, func() { cancel(late) })
 	defer silence.Stop()
 	sub, err := j.client.Subscribe(reading, client.Topics(j.Topic), client.Partitions(p.number),
-		client.From(client.At(p.progress.Offset)), client.Until(client.At(p.end)))
+		client.From(client.At(from)), client.Until(client.At(p.end)))
 	if err != nil {
 		return cmp.Or(context.Cause(reading), err)
 	}

@@ -29,6 +29,8 @@ func (j *Job) target(ctx context.Context, name string) (target, error) {
 	defer cancel()
 	var t target
 	switch topic, err := j.client.Admin().Describe(ctx, name); {
+	case errors.Is(err, client.ErrInvalidTopic) && j.toRun():
+		t.Unavailable = rules.ErrRetryTopicName
 	case errors.Is(err, client.ErrUnknownTopic), errors.Is(err, client.ErrInvalidTopic):
 		t.Unavailable = rules.ErrNoTopic
 	case err != nil:
@@ -45,16 +47,24 @@ func (j *Job) target(ctx context.Context, name string) (target, error) {
 }
 
 func (j *Job) rule() rules.Redrive {
-	return rules.Redrive{From: j.Topic, To: j.To, ToRetryTopic: j.ToRetryTopic}
+	return rules.Redrive{From: j.Topic, To: j.To, ToRetryTopic: j.ToRetryTopic || j.toRun()}
 }
 
 // route returns the record to write for a dead letter, and whether its topic may find it too large.
 func (j *Job) route(ctx context.Context, r *client.Record) (_ *client.Record, large bool, _ error) {
 	var t target
-	out, err := j.rule().Route(r, func(topic string) (_ rules.LetterTarget, err error) {
+	describe := func(topic string) (_ rules.LetterTarget, err error) {
 		t, err = j.target(ctx, topic)
 		return t.LetterTarget, err
-	})
+	}
+
+	var out *client.Record
+	var err error
+	if j.toRun() {
+		out, err = j.routeToRun(r, describe)
+	} else {
+		out, err = j.rule().Route(r, describe)
+	}
 	if err != nil {
 		return nil, false, err
 	}

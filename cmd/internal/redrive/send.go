@@ -23,7 +23,7 @@ var (
 	// ErrTooManySelections stops a job, before it sends anything, that could not store its progress.
 	ErrTooManySelections = errors.New("the selections of this run and of earlier ones do not fit into offset.metadata.max.bytes")
 	// ErrBadProgress is a committed offset that no job can have stored.
-	ErrBadProgress = errors.New("the committed offset is not the progress of this topic")
+	ErrBadProgress = deadletter.ErrBadProgress
 
 	errLimit = errors.New("the limit is reached")
 )
@@ -48,8 +48,14 @@ func (j *Job) Send(ctx context.Context, tally *Tally) error {
 	if err := j.begin(ctx); err != nil {
 		return err
 	}
+	if err := j.createRetryTopics(ctx); err != nil {
+		return err
+	}
 
 	run := deadletter.Run{Cluster: cluster{j}, Selection: j.Selection, Tally: tally}
+	if j.toQueue() {
+		run.Cluster = j.queue().Through(ctx, run.Cluster)
+	}
 	for _, p := range j.partitions {
 		err := j.sendPartition(ctx, run, p, selected)
 		if errors.Is(err, errLimit) {
@@ -62,10 +68,9 @@ func (j *Job) Send(ctx context.Context, tally *Tally) error {
 	return nil
 }
 
-// begin checks that the plan is up to date. Then it commits where each partition starts, with metadata
-// as long as it can get. So a group that takes no such commit stops the job before it has sent anything.
+// begin checks that the plan is up to date, and that the progress can be stored.
 func (j *Job) begin(ctx context.Context) error {
-	stored, err := j.fetch(ctx)
+	stored, err := j.fetch(ctx, deadletter.Group(j.Topic))
 	if err != nil {
 		return err
 	}
@@ -73,16 +78,23 @@ func (j *Job) begin(ctx context.Context) error {
 		return ErrConcurrent
 	}
 
-	offsets := map[int32]deadletter.Offset{}
+	spans := map[int32]*deadletter.Span{}
 	for _, p := range j.partitions {
-		offsets[p.number] = deadletter.Offset{At: p.progress.Offset, Metadata: p.progress.Padded(j.Selection, p.end)}
+		spans[p.number] = &deadletter.Span{Progress: p.progress, End: p.end}
 	}
 
-	err = cluster{j}.Commit(ctx, offsets)
+	err = deadletter.Begin(ctx, cluster{j}, j.Selection, spans)
 	if errors.Is(err, kerr.OffsetMetadataTooLarge) {
 		return ErrTooManySelections
 	}
-	return err
+	if err != nil {
+		return err
+	}
+
+	for i, p := range j.partitions {
+		j.partitions[i].progress = spans[p.number].Progress
+	}
+	return nil
 }
 
 // sendPartition sends the selected letters of a partition. It returns errLimit once the job has sent
@@ -114,6 +126,10 @@ func (j *Job) sendPartition(ctx context.Context, run deadletter.Run, p partition
 
 // add gives the sender the record for a dead letter.
 func (j *Job) add(ctx context.Context, sender *deadletter.Sender, r *client.Record) error {
+	if j.toQueue() {
+		return sender.Add(ctx, deadletter.QueueLetter(r, size(r)))
+	}
+
 	out, large, err := j.route(ctx, r)
 	if err != nil {
 		return err
@@ -138,6 +154,11 @@ func (c cluster) CheckLock(ctx context.Context) error {
 // Commit implements deadletter.Cluster.
 func (c cluster) Commit(ctx context.Context, offsets map[int32]deadletter.Offset) error {
 	return c.job.typed(c.job.lock.Commit(ctx, c.job.topicID, offsets))
+}
+
+// CommitPage implements deadletter.Store.
+func (c cluster) CommitPage(ctx context.Context, page int, offsets map[int32]deadletter.Offset) error {
+	return c.job.typed(c.job.lock.CommitPage(ctx, c.job.topicID, page, offsets))
 }
 
 // Write implements deadletter.Cluster.
@@ -175,27 +196,33 @@ func resultOf(err error) deadletter.Result {
 
 // typed is client.Typed for an error of the lock. That keeps only the code, so this names the group.
 func (j *Job) typed(err error) error {
-	if typed := client.Typed(err); typed != err {
-		return fmt.Errorf("keep the progress in group %q: %w", deadletter.Group(j.Topic), typed)
+	typed := client.Typed(err)
+	if typed == err {
+		return err
 	}
-	return err
+
+	group := deadletter.Group(j.Topic)
+	if page, ok := errors.AsType[*deadletter.PageError](err); ok {
+		group = page.Group
+	}
+	return fmt.Errorf("keep the progress in group %q: %w", group, typed)
 }
 
-// fetch returns the group's committed offsets in the topic.
-func (j *Job) fetch(ctx context.Context) (map[int32]deadletter.Offset, error) {
+// fetch returns a group's committed offsets in the topic.
+func (j *Job) fetch(ctx context.Context, group string) (map[int32]deadletter.Offset, error) {
 	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
 	defer cancel()
-	fetched, err := j.client.Admin().Kadm().FetchOffsets(ctx, deadletter.Group(j.Topic))
+	fetched, err := j.client.Admin().Kadm().FetchOffsets(ctx, group)
 	// A new Kafka cluster takes longer to create __consumer_offsets than the client retries.
 	for kerr.IsRetriable(err) && ctx.Err() == nil {
 		time.Sleep(coordinatorPause)
-		fetched, err = j.client.Admin().Kadm().FetchOffsets(ctx, deadletter.Group(j.Topic))
+		fetched, err = j.client.Admin().Kadm().FetchOffsets(ctx, group)
 	}
 	if err == nil {
 		err = fetched.Error()
 	}
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, fmt.Errorf("read the progress in group %q: %w", deadletter.Group(j.Topic), client.Typed(err))
+		return nil, fmt.Errorf("read the progress in group %q: %w", group, client.Typed(err))
 	}
 	stored := map[int32]deadletter.Offset{}
 	for number, o := range fetched[j.Topic] {

@@ -32,6 +32,9 @@ func (f Foreign) AppliesTo(cmd *cobra.Command) bool {
 	if path == "topic consume" || path == "topic produce" { // the same commands as at the top
 		path = cmd.Name()
 	}
+	if verb, ofQueue := strings.CutPrefix(path, "queue "); ofQueue { // the group commands, for queues
+		path = "group " + verb
+	}
 
 	for in := range strings.SplitSeq(f.In, ", ") {
 		parent, below := strings.CutSuffix(in, "*")

@@ -21,6 +21,7 @@ import (
 
 type groupConfigOptions struct {
 	app    *app.App
+	scope  scope
 	group  string
 	keys   []string
 	edits  configedit.Edits
@@ -80,7 +81,7 @@ func (o *groupConfigOptions) command(use, short, more string, run func(context.C
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.group, o.keys = args[0], args[1:]; o.group == "" {
-			return app.Usagef("the name of the group is empty").WithHint(listGroups)
+			return app.Usagef("the name of the group is empty").WithHint(app.HintListGroups)
 		}
 		return o.app.Request(cmd.Context(), run, options...)
 	}
@@ -214,7 +215,7 @@ func inheritedByGroup(config client.Config) client.Setting {
 func (o *groupConfigOptions) noteUnused(ctx context.Context, c *client.Client) {
 	switch groups, err := c.Admin().Groups(ctx, o.group); {
 	case errors.Is(err, client.ErrUnknownGroup):
-		o.app.Notef("group %q does not exist yet; %s", o.group, o.app.HintFor(aboutGroup(ctx, c, o.group, err)))
+		o.app.Notef("group %q does not exist yet; %s", o.group, o.app.HintFor(app.AboutGroup(ctx, c, o.group, err)))
 	case err == nil && groups[0].Type == probe.ClassicProtocol && len(groups[0].Members) > 0:
 		o.app.Notef("the members of group %q use the classic protocol, for which these configurations do not hold", o.group)
 	}

@@ -15,6 +15,7 @@ import (
 
 type groupDeleteOptions struct {
 	app    *app.App
+	scope  scope
 	groups []string
 	yes    bool
 	dryRun bool
@@ -32,8 +33,8 @@ type groupDeleteResult struct {
 	Deleted bool   `json:"deleted"`
 }
 
-func newGroupDeleteCmd(a *app.App) *cobra.Command {
-	o := groupDeleteOptions{app: a}
+func newGroupDeleteCmd(a *app.App, s scope) *cobra.Command {
+	o := groupDeleteOptions{app: a, scope: s}
 	c := a.Declare(app.Traits{Needs: app.Needs{Group: "Delete"}, ChangesMetadata: true}, &cobra.Command{
 		Use:   "delete GROUP... [-y] [--dry-run]",
 		Short: "Delete groups with their committed positions",
@@ -59,6 +60,9 @@ func (o *groupDeleteOptions) run(ctx context.Context) error {
 			}
 			g, err := findGroup(ctx, c, name)
 			if err != nil {
+				return err
+			}
+			if err := o.scope.check(g, "delete"); err != nil {
 				return err
 			}
 			out.Groups = append(out.Groups, groupDeleteResult{Group: name, State: g.State})
@@ -95,7 +99,7 @@ func (o *groupDeleteOptions) delete(ctx context.Context, c *client.Client, out g
 	err := o.app.Print(out, func(w io.Writer) {
 		for _, g := range out.Groups {
 			if g.Deleted {
-				fmt.Fprintf(w, "deleted group %s\n", app.Escape(g.Group))
+				fmt.Fprintf(w, "deleted %s %s\n", o.scope.noun(), app.Escape(g.Group))
 			}
 		}
 	})

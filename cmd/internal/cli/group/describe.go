@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
+	"github.com/millrace/millrace/cmd/internal/doctor"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
 
@@ -28,6 +29,7 @@ under GIVES-UP. WAITS-FOR are those that a member gets once they are free.`
 
 type groupDescribeOptions struct {
 	app   *app.App
+	scope scope
 	group string
 }
 
@@ -77,8 +79,8 @@ type groupOffsetOutput struct {
 	Queue *client.QueueFigures `json:"queue,omitempty"`
 }
 
-func newGroupDescribeCmd(a *app.App) *cobra.Command {
-	o := groupDescribeOptions{app: a}
+func newGroupDescribeCmd(a *app.App, s scope) *cobra.Command {
+	o := groupDescribeOptions{app: a, scope: s}
 	c := a.Declare(app.Traits{Needs: app.Needs{Topic: "Describe", Group: "Describe"}}, &cobra.Command{
 		Use:   "describe GROUP [--watch]",
 		Short: "Show a group's members, committed positions and lag",
@@ -99,23 +101,30 @@ func newGroupDescribeCmd(a *app.App) *cobra.Command {
 func (o *groupDescribeOptions) run(ctx context.Context, c *client.Client) error {
 	lags, err := c.Admin().Lag(ctx, o.group)
 	if err != nil {
-		return aboutGroup(ctx, c, o.group, err)
+		return app.AboutGroup(ctx, c, o.group, err)
 	}
 	g := lags[0]
+	if err := o.scope.check(g.GroupInfo, "describe"); err != nil {
+		return err
+	}
 	if g.Err != nil && len(g.Partitions) == 0 { // a script must not take it for a group without offsets
 		return g.Err
 	}
 	err = o.app.Print(describedGroup(g), func(w io.Writer) { writeGroup(w, g) })
 	noteUnknownLag(o.app.Err, lags)
+
+	var findings []doctor.Finding
 	if g.IsQueue() {
 		noteQueueProblems(o.app, lags)
-		for _, f := range probe.Losses(ctx, o.app, c, g) {
-			o.app.Notef("%s; %s", f.Message, app.Escape(f.Hint))
-		}
-		return err
+		findings = probe.Losses(ctx, o.app, c, g)
+	} else {
+		noteOffsetsOutside(o.app.Err, opentxn.NotInside(ctx, c, g.Partitions))
+		opentxn.NoteLag(o.app, g)
+		findings = probe.FailedWork(ctx, o.app, c, g)
 	}
-	noteOffsetsOutside(o.app.Err, opentxn.NotInside(ctx, c, g.Partitions))
-	opentxn.NoteLag(o.app, g)
+	for _, f := range findings {
+		o.app.Notef("%s; %s", f.Message, app.Escape(f.Hint))
+	}
 	return err
 }
 

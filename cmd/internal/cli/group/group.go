@@ -1,9 +1,8 @@
-// Package group has the commands for what coordinators keep: group, for groups and queues, and txn.
+// Package group has the commands for what coordinators keep: group, queue and txn.
 package group
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +18,8 @@ func NewCmd(a *app.App) *cobra.Command {
 		Args:  cobra.ArbitraryArgs,
 		RunE:  app.RunGroup,
 	})
-	c.AddCommand(newGroupListCmd(a), newGroupDescribeCmd(a), newGroupSeekCmd(a), newGroupOffsetDeleteCmd(a), newGroupDeleteCmd(a), newGroupConfigCmd(a))
+	c.AddCommand(newGroupListCmd(a, anyGroup), newGroupDescribeCmd(a, anyGroup), newGroupSeekCmd(a, anyGroup),
+		newGroupOffsetDeleteCmd(a), newGroupDeleteCmd(a, anyGroup), newGroupConfigCmd(a))
 	return c
 }
 
@@ -27,7 +27,7 @@ func NewCmd(a *app.App) *cobra.Command {
 func findGroup(ctx context.Context, c *client.Client, name string) (client.GroupInfo, error) {
 	groups, err := c.Admin().Groups(ctx, name)
 	if err != nil {
-		return client.GroupInfo{}, aboutGroup(ctx, c, name, err)
+		return client.GroupInfo{}, app.AboutGroup(ctx, c, name, err)
 	}
 	return groups[0], nil
 }
@@ -39,20 +39,3 @@ const codeNoOffsets = "NO_COMMITTED_POSITIONS"
 func describeHint(group string) string { return "see: millrace group describe " + app.ShellWord(group) }
 
 func stopMembersHint(group string) string { return "stop its members first; " + describeHint(group) }
-
-const listGroups = "list groups with: millrace group list"
-
-// aboutGroup adds the name that was meant to an error about an unknown group.
-func aboutGroup(ctx context.Context, c *client.Client, group string, err error) error {
-	if !errors.Is(err, client.ErrUnknownGroup) {
-		return err
-	}
-	groups, listErr := c.Admin().Kadm().ListGroups(ctx)
-	if listErr != nil {
-		return err
-	}
-	if near := app.Nearest(group, groups.Groups()); near != "" {
-		return app.Advise(err, near+" "+listGroups)
-	}
-	return app.Advise(err, listGroups)
-}

@@ -16,7 +16,10 @@ import (
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
 
-type groupListOptions struct{ app *app.App }
+type groupListOptions struct {
+	app   *app.App
+	scope scope
+}
 
 // groupListOutput is the JSON of group list.
 type groupListOutput struct {
@@ -38,8 +41,8 @@ type groupOutput struct {
 	Queue *client.QueueFigures `json:"queue,omitempty"`
 }
 
-func newGroupListCmd(a *app.App) *cobra.Command {
-	o := groupListOptions{app: a}
+func newGroupListCmd(a *app.App, s scope) *cobra.Command {
+	o := groupListOptions{app: a, scope: s}
 	c := &cobra.Command{
 		Use:   "list [--watch]",
 		Short: "List consumer groups and queues with their lag",
@@ -63,6 +66,10 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 	if err != nil && len(groups) == 0 || errors.Is(err, context.Canceled) {
 		return err
 	}
+	if o.scope == queuesOnly {
+		groups = slices.DeleteFunc(groups, func(g client.GroupLag) bool { return !g.IsQueue() })
+	}
+
 	out := groupListOutput{Groups: []groupOutput{}}
 	t := app.NewTable("GROUP", "STATE", "PROTOCOL", ">COORDINATOR", ">MEMBERS", ">LAG", ">LAG-TIME", "TYPE")
 	for _, g := range groups {
@@ -78,6 +85,10 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 		t.Add(g.Name, g.State, g.Protocol, g.Coordinator, grouptext.Number(int64(members)), grouptext.Number(g.Records), grouptext.Age(g.Time), g.Type)
 	}
 	printErr := o.app.Print(out, func(w io.Writer) {
+		if o.scope == queuesOnly {
+			writeQueueList(w, groups)
+			return
+		}
 		t.Write(w)
 		writeQueues(w, groups)
 	})

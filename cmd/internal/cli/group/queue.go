@@ -57,6 +57,10 @@ back.`
 }
 
 func (o *groupConfigOptions) configureQueue(ctx context.Context, c *client.Client, spec client.QueueSpec) error {
+	if err := o.scope.checkNamed(ctx, c, o.group, "config list"); err != nil {
+		return err
+	}
+
 	if spec != (client.QueueSpec{}) {
 		if err := c.Admin().ConfigureQueue(ctx, o.group, spec); errors.Is(err, kerr.InvalidConfig) {
 			return app.Advise(err, "nothing was changed; "+o.listHint())
@@ -104,7 +108,6 @@ func writeQueueTable(w io.Writer, rows []queueRow, first ...string) {
 		}
 		t.Add(cells[:len(columns)]...)
 	}
-	io.WriteString(w, "\n")
 	t.Write(w)
 }
 
@@ -117,8 +120,18 @@ func writeQueues(w io.Writer, groups []client.GroupLag) {
 		}
 	}
 	if len(rows) > 0 {
+		io.WriteString(w, "\n")
 		writeQueueTable(w, rows, "QUEUE")
 	}
+}
+
+// writeQueueList is the table of queue list.
+func writeQueueList(w io.Writer, queues []client.GroupLag) {
+	var rows []queueRow
+	for _, q := range queues {
+		rows = append(rows, queueRow{[]any{q.Name, q.State, len(q.Members)}, q.Queue})
+	}
+	writeQueueTable(w, rows, "QUEUE", "STATE", ">WORKERS")
 }
 
 func writeQueuePartitions(w io.Writer, partitions []client.PartitionLag) {
@@ -126,6 +139,7 @@ func writeQueuePartitions(w io.Writer, partitions []client.PartitionLag) {
 	for _, p := range partitions {
 		rows = append(rows, queueRow{[]any{p.Topic, p.Partition, grouptext.Number(p.Committed), grouptext.Number(p.End)}, p.Queue})
 	}
+	io.WriteString(w, "\n")
 	writeQueueTable(w, rows, "TOPIC", ">PARTITION", ">START", ">LOG-END")
 }
 

@@ -24,6 +24,7 @@ const topicsHint = "name topics as orders, or partitions as orders:0,2-5"
 
 type groupSeekOptions struct {
 	app     *app.App
+	scope   scope
 	group   string
 	to      string
 	shift   int64
@@ -52,8 +53,8 @@ type groupSeekOffset struct {
 	To        int64  `json:"to"`
 }
 
-func newGroupSeekCmd(a *app.App) *cobra.Command {
-	o := groupSeekOptions{app: a}
+func newGroupSeekCmd(a *app.App, s scope) *cobra.Command {
+	o := groupSeekOptions{app: a, scope: s, share: s == queuesOnly}
 	c := a.Declare(app.Traits{Needs: app.Needs{Topic: "Read", Group: "Read"}}, &cobra.Command{
 		Use:   "seek GROUP --to POS | --shift N | --to-group G | --to-file F",
 		Short: "Move the committed positions of a group that has no members",
@@ -88,8 +89,10 @@ accepted or dead.`,
 	c.Flags().StringVar(&o.toGroup, "to-group", "", "to the offsets of another `GROUP`")
 	c.Flags().StringVar(&o.toFile, "to-file", "", "to the offsets in a `FILE`; - is standard input")
 	c.Flags().StringSliceVar(&o.topics, "topics", nil, "only these topics, or partitions: orders:0,1")
-	c.Flags().BoolVar(&o.share, "share", false, "if the group does not exist, create it as a queue")
-	app.CommandLineOnly(c, "share")
+	if s == anyGroup {
+		c.Flags().BoolVar(&o.share, "share", false, "if the group does not exist, create it as a queue")
+		app.CommandLineOnly(c, "share")
+	}
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would change")
 	a.CompleteFlag(c, "to", app.OneOf("start", "end"))
@@ -109,6 +112,9 @@ func (o *groupSeekOptions) run(ctx context.Context) (err error) {
 	}
 	var plan client.SeekPlan
 	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		if err := o.scope.checkNamed(ctx, c, o.group, "seek"); err != nil {
+			return err
+		}
 		plan, err = c.Admin().PlanSeek(ctx, o.group, target, only...)
 		if err == nil && o.share && !plan.Queue {
 			if _, err := c.Admin().Groups(ctx, o.group); err == nil {
@@ -137,7 +143,7 @@ func (o *groupSeekOptions) run(ctx context.Context) (err error) {
 	if !o.yes {
 		writeSeek(o.app.Err, "TO", out.Offsets)
 	}
-	if err := o.app.Confirm(o.yes, "Move the group "+o.group+"?"); err != nil {
+	if err := o.app.Confirm(o.yes, "Move the "+o.scope.noun()+" "+o.group+"?"); err != nil {
 		return err
 	}
 	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
@@ -148,7 +154,7 @@ func (o *groupSeekOptions) run(ctx context.Context) (err error) {
 	}
 	return o.app.Print(out, func(w io.Writer) {
 		writeSeek(w, "TO", out.Offsets)
-		fmt.Fprintf(w, "moved group %s in %s\n", app.Escape(o.group), app.Count(len(out.Offsets), "partition"))
+		fmt.Fprintf(w, "moved %s %s in %s\n", o.scope.noun(), app.Escape(o.group), app.Count(len(out.Offsets), "partition"))
 	})
 }
 
@@ -163,7 +169,7 @@ func (o *groupSeekOptions) target() (client.SeekTarget, error) {
 	slices.Sort(given)
 	switch last := len(given) - 1; {
 	case last < 0:
-		return nil, app.Usagef("group seek needs --to, --shift, --to-group or --to-file").WithHint("--to start, end, an offset or a time such as @-1h")
+		return nil, app.Usagef("%s seek needs --to, --shift, --to-group or --to-file", o.scope.noun()).WithHint("--to start, end, an offset or a time such as @-1h")
 	case last > 0:
 		return nil, app.Usagef("%s and %s cannot be used together", strings.Join(given[:last], ", "), given[last]).WithHint("give one of them")
 	case o.shifts:
@@ -245,7 +251,7 @@ func (o *groupSeekOptions) explain(ctx context.Context, c *client.Client, err er
 		}
 		return err
 	}
-	err = aboutGroup(ctx, c, source, err)
+	err = app.AboutGroup(ctx, c, source, err)
 	if advised, ok := err.(*app.Hinted); ok && o.to != "" {
 		advised.Hint += "; for a new group, name its topics with --topics"
 	}

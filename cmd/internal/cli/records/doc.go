@@ -1,2 +1,2 @@
-// Package records has the commands that write and read records: produce, consume and topic redrive.
+// Package records has the commands that write and read records: produce, consume, and those for dead letters.
 package records

@@ -27,7 +27,8 @@ headers, with their own key, value and headers. It reads up to the end that it s
 it starts, and sends nothing if a selected record has nowhere to go.
 
 Every group that reads the original topic gets such a record again. With --to-retry-topic
-only the group that failed does, by way of its first retry topic. A queue has none.
+only the group that failed does, by way of its first retry topic. For one group's letters,
+queue redrive and group redrive do that by themselves.
 
 The dead letters stay. The group millrace-redrive.TOPIC remembers which were sent, so that
 a later run sends only the others: the new ones, and those that were not selected.
@@ -106,18 +107,30 @@ func (o *topicRedriveOptions) check(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("num") && o.Limit < 1 {
 		faults = append(faults, app.Usagef("-n %d is less than 1", o.Limit))
 	}
-	o.Selection.Grep, o.Selection.Filter = o.selection.grep, o.selection.filter
-	if o.selection.Filter != nil && o.selection.Filter.UsesClock() {
-		o.Selection.Now = o.app.Now().UnixMilli()
-	}
+	o.Selection = o.selection.stored(o.Selection.Group, o.app.Now())
 	return errors.Join(faults...)
+}
+
+// stored returns the compiled selection, among the letters of a group, as a redrive's progress keeps it.
+func (s *selection) stored(group string, now time.Time) deadletter.Selection {
+	stored := deadletter.Selection{Group: group, Grep: s.grep, Filter: s.filter}
+	if s.Filter != nil && s.Filter.UsesClock() {
+		stored.Now = now.UnixMilli()
+	}
+	return stored
+}
+
+// notePlan tells why a plan has left out records that the user may have wanted.
+func (s *selection) notePlan(a *app.App, plan *redrive.Plan) {
+	s.Failures, s.FirstFailure = plan.Failures, plan.FirstFailure
+	s.OnlyInHeaders = plan.OnlyInHeaders
+	s.noteAll(a)
 }
 
 func (o *topicRedriveOptions) run(ctx context.Context) error {
 	limited, done := o.app.Limit(ctx)
 	defer done()
-	c, err := o.app.Open(limited, client.WithKgo(
-		kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }), kgo.RecordPartitioner(inputPartitioner{})))
+	c, err := openForRedrive(limited, o.app)
 	if err != nil {
 		return err
 	}
@@ -135,9 +148,7 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 	if err != nil {
 		return o.explain(err)
 	}
-	o.selection.Failures, o.selection.FirstFailure = plan.Failures, plan.FirstFailure
-	o.selection.OnlyInHeaders = plan.OnlyInHeaders
-	o.selection.noteAll(o.app)
+	o.selection.notePlan(o.app, plan)
 	out := RedriveOutput{
 		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: deadletter.Group(o.Topic),
 		Selected: plan.Records, NotSelected: plan.NotSelected, Summary: app.OrEmpty(plan.Rows),
@@ -157,6 +168,12 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 	return o.send(ctx, job, plan, out)
 }
 
+// openForRedrive connects with the partitioner that redrive.Open asks for.
+func openForRedrive(ctx context.Context, a *app.App) (*client.Client, error) {
+	return a.Open(ctx, client.WithKgo(
+		kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }), kgo.RecordPartitioner(inputPartitioner{})))
+}
+
 func (o *topicRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *redrive.Plan, out RedriveOutput) error {
 	if !o.yes {
 		writeRedriveRows(o.app.Err, plan.Rows)
@@ -165,24 +182,46 @@ func (o *topicRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *
 	if err := o.app.Confirm(o.yes, "Redrive "+app.Count(plan.Records, "record")+"?"); err != nil {
 		return err
 	}
+
+	err := sendPlan(ctx, o.app, job, plan, describeRedrive(plan.Records, plan), func(sent int64) any {
+		out.Redriven = sent
+		return out
+	})
+	return o.explain(err)
+}
+
+// sendPlan sends what a job has planned, and prints how far it came. whole describes all of the plan,
+// and output returns the JSON for a number of records sent.
+func sendPlan(ctx context.Context, a *app.App, job *redrive.Job, plan *redrive.Plan, whole string, output func(sent int64) any) error {
 	var tally redrive.Tally
-	stop := showProgress(o.app, "redrove", plan.Records, tally.Sent.Load)
+	stop := showProgress(a, "redrove", plan.Records, tally.Sent.Load)
 	err := job.Send(ctx, &tally)
 	stop()
-	if out.Redriven = tally.Sent.Load(); tally.Repeats > 0 {
-		o.app.Notef("the next run sends %s again that may have been written", app.Count(tally.Repeats, "record"))
+
+	if tally.Repeats > 0 {
+		a.Notef("the next run sends %s again that may have been written", app.Count(tally.Repeats, "record"))
 	}
-	printErr := o.app.Print(out, func(w io.Writer) {
-		if err != nil {
-			fmt.Fprintf(w, "redrove %d of %s; run the command again for the rest\n", out.Redriven, app.Count(plan.Records, "record"))
-		} else {
-			fmt.Fprintf(w, "redrove %s\n", describeRedrive(out.Redriven, plan))
+
+	sent := tally.Sent.Load()
+	printErr := a.Print(output(sent), func(w io.Writer) {
+		switch {
+		case err != nil:
+			fmt.Fprintf(w, "redrove %d of %s; run the command again for the rest\n", sent, app.Count(plan.Records, "record"))
+		case sent != plan.Records:
+			// Retention or a trim has removed letters since the plan.
+			fmt.Fprintf(w, "redrove %d of %s\n", sent, whole)
+		default:
+			fmt.Fprintf(w, "redrove %s\n", whole)
 		}
 	})
+
 	if err != nil && ctx.Err() != nil && tally.Repeats == 0 {
 		return &app.Silent{Code: app.ExitInterrupted} // the count says the rest
 	}
-	return errors.Join(o.explain(err), printErr)
+	if printErr != nil {
+		return errors.Join(err, printErr)
+	}
+	return err
 }
 
 // describeRedrive is "3 records to topic orders", and what is left.
@@ -199,10 +238,15 @@ func describeRedrive(records int64, plan *redrive.Plan) string {
 	} else if len(topics) > 1 {
 		text += " to " + app.Count(len(topics), "topic")
 	}
-	if plan.NotSelected > 0 {
-		text += fmt.Sprintf("; %d %s not selected", plan.NotSelected, app.Plural(plan.NotSelected, "is", "are"))
+	return text + describeNotSelected(plan)
+}
+
+// describeNotSelected is "; 2 are not selected", or empty.
+func describeNotSelected(plan *redrive.Plan) string {
+	if plan.NotSelected == 0 {
+		return ""
 	}
-	return text
+	return fmt.Sprintf("; %d %s not selected", plan.NotSelected, app.Plural(plan.NotSelected, "is", "are"))
 }
 
 func (o *topicRedriveOptions) writeNothing(w io.Writer, plan *redrive.Plan) {
@@ -218,7 +262,7 @@ func (o *topicRedriveOptions) writeNothing(w io.Writer, plan *redrive.Plan) {
 
 func (o *topicRedriveOptions) noteAudience(plan *redrive.Plan) {
 	if o.To == "" && !o.ToRetryTopic && plan.Unroutable == 0 {
-		o.app.Notef("every group that reads the original topic gets %s again; with --to-retry-topic only a failed consumer group does",
+		o.app.Notef("every group that reads the original topic gets %s again; with queue redrive or group redrive only the failed one does",
 			app.Plural(plan.Records, "the record", "these records"))
 	}
 }
@@ -232,7 +276,7 @@ func writeRedriveRows(w io.Writer, rows []redrive.Row) {
 	room := max(80-len("RECORDS")-topics-groups-3*2, 30)
 	t := app.NewTable("TOPIC", "GROUP", ">RECORDS", "ERROR")
 	for _, row := range shown {
-		message, _, _ := strings.Cut(row.Error, "\n")
+		message, _, _ := strings.Cut(strings.TrimSpace(row.Error), "\n")
 		t.Add(row.Topic, row.Group, row.Records, ansi.Truncate(app.Escape(message), room, "..."))
 	}
 	t.Write(w)
@@ -246,24 +290,37 @@ func (o *topicRedriveOptions) unroutable(plan *redrive.Plan) error {
 	if plan.Unroutable == 0 {
 		return nil
 	}
-	return o.explain(fmt.Errorf("nothing was redriven, because %s %s nowhere to go: %w",
-		app.Count(plan.Unroutable, "record"), app.Plural(plan.Unroutable, "has", "have"), plan.FirstUnroutable))
+	return o.explain(nowhereToGo(plan))
+}
+
+// nowhereToGo is the error of a plan with records that cannot be sent.
+func nowhereToGo(plan *redrive.Plan) error {
+	return fmt.Errorf("nothing was redriven, because %s %s nowhere to go: %w",
+		app.Count(plan.Unroutable, "record"), app.Plural(plan.Unroutable, "has", "have"), plan.FirstUnroutable)
+}
+
+// explainOtherRedrive adds what to do to an error that a second redrive of the topic has caused. It
+// returns any other error as it is.
+func explainOtherRedrive(err error) error {
+	switch {
+	case errors.Is(err, redrive.ErrConcurrent), errors.Is(err, deadletter.ErrLockLost):
+		return app.Advise(err, "run this command again for what is left")
+	case errors.Is(err, deadletter.ErrLocked):
+		return app.Advise(err, "wait for it to end, and run this command again")
+	}
+	return err
 }
 
 // explain adds what to do to an error of package redrive.
 func (o *topicRedriveOptions) explain(err error) error {
 	var lost *rules.UnroutableError
 	switch {
-	case errors.Is(err, redrive.ErrConcurrent), errors.Is(err, deadletter.ErrLockLost):
-		return app.Advise(err, "run this command again for what is left")
-	case errors.Is(err, deadletter.ErrLocked):
-		return app.Advise(err, "wait for it to end, and run this command again")
 	case errors.Is(err, redrive.ErrTooManySelections):
 		return app.Advise(err, "redrive the rest without --failed-group, --grep and --filter, or use a shorter filter")
 	case errors.Is(err, redrive.ErrBadProgress):
 		return app.Advise(err, "--start-over forgets it, and sends every record again")
 	case !errors.As(err, &lost):
-		return err
+		return explainOtherRedrive(err)
 	case lost.Header != "":
 		return app.Advise(err, fmt.Sprintf(`name a topic with --to, or leave such records out: --filter '(headers[%q] ?? "") != ""'`, lost.Header)).Named(app.CodeInput)
 	case lost.Reason == rules.ErrNotCopied:

@@ -97,7 +97,7 @@ func routes() []route {
 	for section, actions := range map[string]map[string]action{
 		"Topics": {"create-topic": createTopic, "delete-topic": deleteTopic, "add-partitions": addPartitions, "set-config": setConfig,
 			"produce": produce, "upload": upload, "send-again": sendAgain, "cancel-scheduled": cancelScheduled},
-		"Groups":  {"reset-group": resetGroup, "delete-group": deleteGroup, "redrive": redriveQueue},
+		"Groups":  {"reset-group": resetGroup, "delete-group": deleteGroup, "redrive": redriveGroup},
 		"Brokers": {"move": move, "balance": balance, "cancel-moves": cancelMoves, "drain": drain, "undrain": undrain, "decommission": decommission},
 		"Access": {"create-user": createUser, "reset-password": resetPassword, "delete-user": deleteUser,
 			"add-acl": addACL, "delete-acl": deleteACL, "set-quota": setQuota},

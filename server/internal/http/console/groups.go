@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
@@ -163,12 +164,13 @@ func groupPage(p *page) error {
 	}
 	p.Live, p.Buttons = true, []link{p.button("Reset offsets", to("reset-group", "id", g.ID), "", onGroup(acl.Read, g.ID)),
 		p.button("Delete", to("delete-group", "id", g.ID), "danger", onGroup(acl.Delete, g.ID))}
-	for _, n := range p.lossNotices(g) {
+	for _, n := range p.lossNotices(g, time.Now().Add(countTime)) {
 		p.add(n)
 	}
 	if g.IsQueue() {
 		return p.showQueue(g)
 	}
+	p.addLetterButtons(rules.FailedGroup{Name: g.ID, RunMarks: g.Marks})
 	if g.stuck() {
 		p.add(g.stuckNotice())
 	}

@@ -1,20 +1,29 @@
 package console
 
 import (
+	"errors"
 	"strings"
+	"time"
 
-	"github.com/millrace/millrace/internal/protocol"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/gateway"
 )
+
+// countTime is how long one page may read dead letters to count them. Later counts are upper bounds.
+const countTime = 2 * time.Second
 
 // addLosses tells on the overview of the first groups that have left work undone.
 func (p *page) addLosses(all []*group) {
+	deadline := time.Now().Add(countTime)
 	shown := 0
 	for _, g := range all {
-		for _, n := range p.lossNotices(g) {
-			if shown++; shown > 5 {
+		for _, n := range p.lossNotices(g, deadline) {
+			shown++
+			if shown > 5 {
 				p.add(notice{Tone: warn, Title: "More groups have dead or missed records", Text: "List them with: millrace doctor"})
 				return
 			}
@@ -24,49 +33,102 @@ func (p *page) addLosses(all []*group) {
 	}
 }
 
-func (p *page) lossNotices(g *group) (all []notice) {
+// lossNotices tells of a group's dead and missed records. It reads no letters after the deadline.
+func (p *page) lossNotices(g *group, deadline time.Time) (all []notice) {
 	kind, loss := "Group ", rules.Loss{Missed: g.lag.Missed}
 	if g.IsQueue() {
 		kind, loss = "Queue ", rules.Loss{Missed: g.lag.Queue.Missed, Dead: g.lag.Queue.Dead}
 	}
-	if loss.Dead > 0 {
-		loss.LetterTopic, loss.Letters, loss.LettersKnown = p.lettersLeft(g)
+	if loss.Dead > 0 || len(g.Marks.LetterTopics) > 0 {
+		p.addLetterCounts(&loss, g, deadline)
 	}
+
 	for _, n := range loss.Notices(quoted(g.ID)) {
 		all = append(all, notice{Tone: warn, Title: kind + shorten(g.ID, 100) + " " + n.What, Text: strings.ToUpper(n.Advice[:1]) + n.Advice[1:]})
 	}
 	return all
 }
 
-// lettersLeft counts the letters that a redrive of a queue would look at. It asks only what the
-// caller may, so that a page causes no denials.
-func (p *page) lettersLeft(g *group) (name string, letters int64, known bool) {
-	if !p.may(onGroup(acl.DescribeConfigs, g.ID)) {
-		return "", 0, false
+// addLetterCounts adds to a group's loss how many of its letters wait for a redrive, if that can be
+// found out. It asks only what the caller may, so that a page causes no denials.
+func (p *page) addLetterCounts(loss *rules.Loss, g *group, deadline time.Time) {
+	if g.IsQueue() && !p.may(onGroup(acl.DescribeConfigs, g.ID)) {
+		return
 	}
-	settings, err := p.queueSettings(g)
-	name = settings[protocol.LetterTopicKey]
-	if name == "" {
-		return "", 0, err == nil
-	}
-
-	if !p.may(onTopic(acl.Describe, name)) || !p.may(onGroup(acl.Describe, deadletter.Group(name))) {
-		return "", 0, false
-	}
-	if _, exists := p.view.TopicNamed(name); !exists {
-		return name, 0, true
-	}
-	topic, err := p.Open(acl.Describe, name)
+	failed, err := p.failedGroup(g)
 	if err != nil {
-		return "", 0, false
+		return
 	}
 
-	r := &redrive{page: p, topic: topic, selection: deadletter.Selection{Group: g.ID}}
-	if _, err := r.begin(); err != nil {
-		return "", 0, false
+	var counts []rules.LetterCount
+	for _, name := range failed.LetterTopics {
+		if !p.may(onTopic(acl.Describe, name)) || !p.may(onGroup(acl.Describe, deadletter.Group(name))) {
+			return
+		}
+		count, err := p.countLetters(name, g.ID, deadline)
+		if err != nil {
+			return
+		}
+		counts = append(counts, count)
 	}
-	for _, at := range r.partitions {
-		letters += at.progress.Left(g.ID, at.until)
+
+	loss.Group = failed
+	loss.Letters = counts
+	loss.LettersKnown = true
+}
+
+// countLetters counts a group's letters in a topic that have not been sent.
+func (p *page) countLetters(name, group string, deadline time.Time) (rules.LetterCount, error) {
+	if _, exists := p.view.TopicNamed(name); !exists {
+		return rules.LetterCount{Topic: name}, nil
 	}
-	return name, letters, true
+
+	operation := acl.Describe
+	if p.may(onTopic(acl.Read, name)) {
+		operation = acl.Read
+	}
+	topic, err := p.Open(operation, name)
+	if err != nil {
+		return rules.LetterCount{}, err
+	}
+	spans, err := p.letterSpans(topic)
+	if err != nil {
+		return rules.LetterCount{}, err
+	}
+
+	counter := &letterCounter{Count: deadletter.Count{Topic: name, Group: group}, spans: spans}
+	from, ends := map[int32]int64{}, map[int32]int64{}
+	for number, span := range spans {
+		next, exact := span.Progress.Next(group)
+		counter.Left += span.Progress.Left(group, span.End)
+		counter.Filtered = counter.Filtered || !exact
+		from[number] = next
+		ends[number] = max(next, span.End)
+	}
+	if counter.Left == 0 || operation != acl.Read {
+		return counter.Result(false), nil
+	}
+
+	complete, _ := p.readLetters(topic, topic.CursorAt(from).Until(ends), deadline, counter) // what is not read counts as unknown
+	return counter.Result(complete), nil
+}
+
+var errCounted = errors.New("the count has read enough")
+
+// letterCounter is the gateway.Visitor of a count.
+type letterCounter struct {
+	deadletter.Count
+	spans map[int32]deadletter.Span
+}
+
+// Gap implements gateway.Visitor.
+func (*letterCounter) Gap(gateway.Gap) error { return nil }
+
+// Record implements gateway.Visitor.
+func (c *letterCounter) Record(letter *kgo.Record) error {
+	sent := c.spans[letter.Partition].Progress.SentAhead(letter.Offset)
+	if !c.Add(letter, sent) {
+		return errCounted
+	}
+	return nil
 }

@@ -7,8 +7,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/internal/protocol"
-	"github.com/millrace/millrace/server/deadletter"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/history"
@@ -112,11 +114,15 @@ func (p *page) addWorkers(g *group) error {
 
 func (p *page) queueSettings(g *group) (map[string]string, error) {
 	described, err := p.client().GroupConfigs(p.ctx, g.ID)
+	return configValues(described), err
+}
+
+func configValues(described []kmsg.DescribeConfigsResponseResourceConfig) map[string]string {
 	values := map[string]string{}
 	for _, c := range described {
 		values[c.Name] = *cmp.Or(c.Value, new(string))
 	}
-	return values, err
+	return values
 }
 
 // addQueueSettings also adds the buttons that need the dead-letter topic.
@@ -143,11 +149,9 @@ func (p *page) addQueueSettings(g *group) error {
 		t.add(o.Text, value, o.Value)
 	}
 	p.add(t)
-	name := values[protocol.LetterTopicKey]
-	if _, exists := p.view.TopicNamed(name); exists && p.may(onTopic(acl.Describe, name)) {
-		own := to("records", "topic", name, "in", "filter", "q", fmt.Sprintf("headers[%q] == %q", protocol.HeaderErrorGroup, g.ID))
-		p.Buttons = slices.Insert(p.Buttons, 0, p.button("Dead letters", own, "", onTopic(acl.Read, name)),
-			p.button("Redrive", to("redrive", "id", g.ID), "", onGroup(acl.Read, deadletter.Group(name))))
+
+	if name := values[protocol.LetterTopicKey]; name != "" {
+		p.addLetterButtons(rules.FailedGroup{Name: g.ID, Queue: true, RunMarks: rules.RunMarks{LetterTopics: []string{name}}})
 	}
 	return nil
 }

@@ -130,6 +130,7 @@ func recordPage(p *page) error {
 		} else if p.query.Has("all") {
 			row.Record, row.Cut = *decoded.Record, false
 		}
+		p.addFailure(r)
 		p.add(record{row}, snippet{"On the command line", commandOn("consume", r.Topic, "-p", r.Partition, "-o", r.Offset, "-n", 1, "-f", "json")})
 		p.render() // while the record's memory counts
 		return nil

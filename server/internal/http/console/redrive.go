@@ -1,15 +1,12 @@
 package console
 
 import (
-	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -21,73 +18,148 @@ import (
 	"github.com/millrace/millrace/server/internal/http/web"
 )
 
-// One redrive ends at so many letters or bytes, or after reading for so long.
-const redriveLetters, redriveBytes, redriveTime = 5000, 8 << 20, 8 * time.Second
-
-var errRedriveFull = errors.New("the redrive is full")
-
-// redrive is one reading of a queue's dead letters. It shares its progress with the command line.
+// redrive is one reading of a group's dead letters, to give them to that group alone. It shares its
+// progress with the command line.
 type redrive struct {
-	page      *page
-	topic     *gateway.Topic
-	selection deadletter.Selection
-	// previewed is where the preview has ended in each partition. It is nil in the preview itself,
-	// which keeps no records.
+	page        *page
+	failed      rules.FailedGroup
+	topic       *gateway.Topic
+	copyMissing bool
+	// previewed is where the preview has ended in each partition. It is nil in the preview itself.
 	previewed map[int32]int64
 
-	partitions   map[int32]*letterPartition
-	targets      map[string]*redriveTarget
-	count, bytes int
-	more         bool
-	obstacle     error // the first letter that cannot be sent
+	partitions map[int32]*letterPartition
+	targets    map[string]*redriveTarget
+	// newRetryTopics are those that the redrive has to create, each with its source.
+	newRetryTopics map[string]string
+	origins        map[string]int // the letters by the topic of their records
+	count, bytes   int
+	more           bool
+	obstacle       error            // the first letter of a client.Run that cannot be sent
+	check          deadletter.Check // of a queue's letters
 }
 
 // letterPartition is a partition of the dead-letter topic.
 type letterPartition struct {
-	progress deadletter.Progress
-	// The redrive ends before until. left is the first letter that may be another group's to send.
-	until, left int64
-	letters     []deadletter.Letter // to send
+	deadletter.Span
+	left    int64               // the first letter that may be another group's to send
+	letters []deadletter.Letter // to send
 }
 
-// redriveTarget is a topic that letters go back to.
+// redriveTarget is a topic that records are written to. If it is Unavailable, it has nothing else.
 type redriveTarget struct {
+	rules.LetterTarget
 	topic *gateway.Topic
 	check func(*kgo.Record) error
-	count int
 }
 
-func redriveQueue(p *page) (*change, error) {
+// failedGroup looks up where a group has its dead letters, and how it can get them back.
+func (p *page) failedGroup(g *group) (rules.FailedGroup, error) {
+	failed := rules.FailedGroup{Name: g.ID, Queue: g.IsQueue(), RunMarks: g.Marks}
+	if g.IsQueue() {
+		settings, err := p.queueSettings(g)
+		if name := settings[protocol.LetterTopicKey]; name != "" {
+			failed.LetterTopics = []string{name}
+		}
+		return failed, err
+	}
+
+	for _, l := range g.Lags {
+		if _, exists := p.view.TopicNamed(rules.RetryTopic(l.Topic, g.ID, 1)); exists {
+			failed.HasRetryTopic = true
+		}
+	}
+	return failed, nil
+}
+
+// addLetterButtons adds the buttons for those of a group's dead-letter topics that exist.
+func (p *page) addLetterButtons(failed rules.FailedGroup) {
+	var buttons []link
+	for _, name := range failed.LetterTopics {
+		if _, exists := p.view.TopicNamed(name); !exists || !p.may(onTopic(acl.Describe, name)) {
+			continue
+		}
+
+		suffix, named := "", ""
+		if len(failed.LetterTopics) > 1 {
+			suffix, named = " in "+name, name
+		}
+
+		own := to("records", "topic", name, "in", "filter", "q", fmt.Sprintf("headers[%q] == %q", protocol.HeaderErrorGroup, failed.Name))
+		buttons = append(buttons, p.button("Dead letters"+suffix, own, "", onTopic(acl.Read, name)))
+		if failed.CheckRedrive() == nil {
+			buttons = append(buttons, p.button("Redrive"+suffix, to("redrive", "id", failed.Name, "topic", named), "", onGroup(acl.Read, deadletter.Group(name))))
+		}
+	}
+	p.Buttons = slices.Insert(p.Buttons, 0, buttons...)
+}
+
+func redriveGroup(p *page) (*change, error) {
 	p.Title = "Redrive"
 	g, err := p.openGroup(acl.Describe)
 	if err != nil {
 		return nil, err
 	}
-	settings, err := p.queueSettings(g)
+	failed, err := p.failedGroup(g)
 	if err != nil {
 		return nil, err
 	}
-	name := settings[protocol.LetterTopicKey]
-	if name == "" {
+
+	if err := failed.CheckRedrive(); err != nil {
+		return nil, web.Invalid("the group cannot get a record alone: %v", err).WithHint("millrace topic redrive writes dead letters back for every group")
+	}
+	name, err := failed.LetterTopic(p.query.Get("topic"))
+	if errors.Is(err, rules.ErrNoLetterTopic) {
 		return nil, web.Invalid("the group has no dead-letter topic").WithHint("set " + protocol.LetterTopicKey + " on it")
 	}
+	if err != nil {
+		return nil, web.Invalid("the group's letters cannot be found: %v", err).WithHint("use " + commandOn("group redrive", g.ID, "--dead-letter", "TOPIC"))
+	}
+
 	topic, err := p.Open(acl.Read, name)
-	if err := cmp.Or(err, p.require(onGroup(acl.Read, deadletter.Group(name)))); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	r := &redrive{page: p, topic: topic, selection: deadletter.Selection{Group: g.ID}}
+	if err := p.require(onGroup(acl.Read, deadletter.Group(name))); err != nil {
+		return nil, err
+	}
+
+	r := &redrive{
+		page: p, failed: failed, topic: topic, copyMissing: p.query.Get("missing") == "copy",
+		partitions: map[int32]*letterPartition{}, targets: map[string]*redriveTarget{},
+		newRetryTopics: map[string]string{}, origins: map[string]int{},
+	}
 	return &change{back: g.href(), plan: r.plan}, nil
 }
 
 func (r *redrive) command() string {
-	return commandOn("topic redrive", r.topic.Name(), "--failed-group", r.selection.Group)
+	var flags []any
+	if r.page.query.Get("topic") != "" {
+		flags = append(flags, "--dead-letter", r.topic.Name())
+	}
+	if r.copyMissing {
+		flags = append(flags, "--copy-missing")
+	}
+	return commandOn(r.failed.Noun()+" redrive", r.failed.Name, flags...)
+}
+
+// awaitTurn waits until no other redrive of this broker holds letters in memory.
+func (r *redrive) awaitTurn() (done func(), _ error) {
+	p := r.page
+	select {
+	case p.redriving <- struct{}{}:
+		return func() { <-p.redriving }, nil
+	case <-p.ctx.Done():
+		return nil, web.Errorf(http.StatusConflict, "nothing was sent, since another redrive is under way").WithHint("open the redrive again")
+	}
 }
 
 func (r *redrive) plan() (*plan, error) {
 	planned := &plan{command: r.command()}
 	planned.apply = func() error {
 		err := r.apply()
-		if planned.done = "Sent " + plural(r.count, "dead letter") + " back"; r.count == 0 {
+		planned.done = "Sent " + plural(r.count, "dead letter") + " back"
+		if r.count == 0 {
 			planned.done = "Nothing of this preview is left to send"
 		}
 		return err
@@ -95,168 +167,85 @@ func (r *redrive) plan() (*plan, error) {
 	if r.page.word("step") == "apply" {
 		return planned, nil
 	}
+
+	done, err := r.awaitTurn()
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	if err := r.read(); err != nil {
 		return nil, err
 	}
+
 	ends := map[int32]int64{}
 	for number, at := range r.partitions {
-		ends[number] = at.until
+		ends[number] = at.End
+		at.letters = nil
 	}
 	pinned, _ := json.Marshal(ends) // no field can fail
-	if planned.preview, planned.pinned = r.preview(), string(pinned); r.count == 0 {
+	planned.pinned = string(pinned)
+	planned.preview = r.preview()
+	if r.count == 0 || r.refusal() != nil {
 		planned.apply = nil
 	}
 	return planned, nil
 }
 
+// refusal returns why none of a queue's letters may be sent, or nil.
+func (r *redrive) refusal() error {
+	if r.check.Uncopyable > 0 {
+		return r.check.FirstUncopyable
+	}
+	if len(r.check.Missing) > 0 && !r.copyMissing {
+		return r.check.Missing
+	}
+	return nil
+}
+
 func (r *redrive) preview() (blocks []any) {
+	if refusal := r.refusal(); refusal != nil {
+		return []any{r.refusalNotice(refusal)}
+	}
+
 	if r.obstacle != nil {
 		blocks = append(blocks, notice{Tone: bad, Title: sentence(r.obstacle.Error()),
 			Text: "It stays, with the letters after it in its partition. On the command line, --filter can leave it out."})
 	}
 	if r.count > 0 {
 		blocks = append(blocks, notice{Tone: warn, Title: plural(r.count, "dead letter") + " will be sent back",
-			Text: "Each becomes a new record of its topic, so every other group that reads the topic gets it again too. The letters stay in " + r.topic.Name() + "."})
+			Text: r.audience() + " The letters stay in " + r.topic.Name() + "."})
 	}
 	if r.more {
 		blocks = append(blocks, notice{Tone: warn, Title: "There may be more", Text: "Repeat the redrive for the rest, or send all at once on the command line."})
 	}
-	t := newTable("Preview", "To topic", ">Dead letters")
+
+	t := newTable("Preview", "Records of topic", ">Dead letters")
 	t.Empty = empty{Title: "Nothing to send", Text: "Letters that were redriven before, here or on the command line, are not sent again."}
-	for _, name := range slices.Sorted(maps.Keys(r.targets)) {
-		if n := r.targets[name].count; n > 0 {
-			t.add(named(name, r.page.topicHref(name)), count(n))
-		}
+	for _, name := range slices.Sorted(maps.Keys(r.origins)) {
+		t.add(named(name, r.page.topicHref(name)), count(r.origins[name]))
 	}
 	return append(blocks, t)
 }
 
-// begin finds what is left to read. It reads the progress before the ends, so that no other redrive
-// can have taken it beyond them.
-func (r *redrive) begin() (*gateway.Cursor, error) {
-	p, name := r.page, r.topic.Name()
-	committed, err := p.client().Committed(p.ctx, deadletter.Group(name))
-	if err != nil {
-		return nil, err
+// refusalNotice says why nothing is sent, and offers copies if they would help.
+func (r *redrive) refusalNotice(refusal error) notice {
+	n := notice{Tone: bad, Title: sentence(refusal.Error()), Text: "So nothing is sent. On the command line, --filter can leave letters out."}
+	if !r.copyMissing {
+		n.Text += " Or write the missing records again from their letters: every group of the topic gets those."
+		n.Link = link{Text: "Preview with copies", Href: r.page.with("missing", "copy")}
 	}
-	whole, err := r.topic.Seek(p.ctx, nil, gateway.Start, &gateway.End)
-	if err != nil {
-		return nil, err
-	}
-
-	r.partitions = map[int32]*letterPartition{}
-	r.targets = map[string]*redriveTarget{}
-	from, ends := whole.Offsets(), whole.Following().Offsets()
-	for number, end := range ends {
-		stored := committed[gateway.TopicPartition{Topic: name, Partition: number}]
-		progress, err := deadletter.ParseProgress(stored.Offset, stored.Metadata)
-		if err != nil || stored.Offset > end {
-			return nil, web.Errorf(http.StatusConflict, "the offsets of group %q are not the progress of a redrive", deadletter.Group(name)).WithHint("delete that group to send all letters again")
-		}
-		progress.Offset = max(progress.Offset, from[number])
-
-		next, exact := progress.Next(r.selection.Group)
-		if !exact { // a broker does not run every filter that the command line does
-			return nil, web.Errorf(http.StatusConflict, "some letters were redriven with --filter or --grep, and only the command line can tell which").WithHint("use " + r.command() + " for the rest")
-		}
-
-		at := &letterPartition{progress: progress, until: end, left: end}
-		if next > progress.Offset {
-			// The letters before next are not read, and some are other groups'.
-			at.left = progress.Offset
-		}
-		if r.previewed != nil {
-			at.until = min(end, r.previewed[number])
-		}
-		at.until = max(at.until, next)
-
-		r.partitions[number] = at
-		from[number], ends[number] = next, at.until
-	}
-	return r.topic.CursorAt(from).Until(ends), nil
+	return n
 }
 
-func (r *redrive) read() error {
-	cursor, err := r.begin()
-	if err != nil {
-		return err
+// audience says who gets the records.
+func (r *redrive) audience() string {
+	switch {
+	case len(r.check.Missing) > 0:
+		return sentence(r.check.Missing.Error()) + " Every group gets a copy of what is missing, and only this queue gets the rest."
+	case r.failed.Queue:
+		return "Only this queue gets their records again."
+	case len(r.newRetryTopics) > 0:
+		return "Only this group gets their records again, through a new retry topic. A running program finds it within 10 seconds."
 	}
-	reader := r.topic.NewReader(r.page.ctx, cursor)
-	defer reader.Close()
-	for deadline := time.Now().Add(redriveTime); err == nil && !reader.Done() && time.Now().Before(deadline); {
-		err = reader.Poll(time.Until(deadline), r)
-	}
-	for number, next := range cursor.Offsets() {
-		r.partitions[number].until = min(r.partitions[number].until, next)
-	}
-	if r.more = !reader.Done(); err == errRedriveFull {
-		return nil
-	}
-	return err
-}
-
-// Gap implements gateway.Visitor.
-func (*redrive) Gap(gateway.Gap) error { return nil }
-
-// Record implements gateway.Visitor.
-func (r *redrive) Record(letter *kgo.Record) error {
-	at := r.partitions[letter.Partition]
-	if letter.Offset >= at.until || at.progress.SentAhead(letter.Offset) {
-		return nil
-	}
-	if rules.LetterHeader(letter, protocol.HeaderErrorGroup) != r.selection.Group {
-		at.left = min(at.left, letter.Offset)
-		return nil
-	}
-
-	record, err := r.route(letter)
-	if err != nil {
-		at.until = letter.Offset
-		r.obstacle = cmp.Or(r.obstacle, err)
-		return nil
-	}
-
-	size := gateway.Memory(record)
-	if r.previewed != nil {
-		at.letters = append(at.letters, deadletter.Letter{Offset: letter.Offset, Record: record, Bytes: size})
-	}
-	r.targets[record.Topic].count++
-	r.count++
-	r.bytes += size
-
-	if r.bytes >= redriveBytes || r.count == redriveLetters {
-		return errRedriveFull
-	}
-	return nil
-}
-
-// route returns a letter's record, as a copy that does not keep the whole response in memory.
-func (r *redrive) route(letter *kgo.Record) (*kgo.Record, error) {
-	record, err := rules.Redrive{From: r.topic.Name()}.Route(letter, r.describe)
-	if err != nil {
-		return nil, err
-	}
-	if err := r.targets[record.Topic].check(record); err != nil {
-		return nil, &rules.UnroutableError{Place: rules.Place(letter), Topic: record.Topic, Reason: err}
-	}
-	record.Key, record.Value = bytes.Clone(record.Key), bytes.Clone(record.Value)
-	headers := make([]kgo.RecordHeader, len(record.Headers))
-	for i, h := range record.Headers {
-		headers[i] = kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)}
-	}
-	record.Headers = headers
-	return record, nil
-}
-
-// describe opens a target, once. Its check knows whether it is compacted.
-func (r *redrive) describe(name string) (rules.LetterTarget, error) {
-	if r.targets[name] == nil {
-		topic, err := r.page.Open(acl.Write, name)
-		if err != nil {
-			return rules.LetterTarget{Unavailable: err}, nil
-		}
-		r.targets[name] = &redriveTarget{topic: topic, check: topic.Checker()}
-	}
-	topic := r.targets[name].topic
-	return rules.LetterTarget{Partitions: int(topic.Partitions()), Internal: topic.Metadata().Internal}, nil
+	return "Only this group gets their records again, through its first retry topic."
 }

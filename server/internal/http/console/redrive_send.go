@@ -9,9 +9,12 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
+	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
 )
@@ -27,12 +30,11 @@ func (r *redrive) apply() error {
 		return web.Invalid("the preview is missing: open the redrive again")
 	}
 
-	select {
-	case p.redriving <- struct{}{}:
-		defer func() { <-p.redriving }()
-	case <-p.ctx.Done():
-		return p.ctx.Err()
+	done, err := r.awaitTurn()
+	if err != nil {
+		return err
 	}
+	defer done()
 
 	lock, err := deadletter.Acquire(p.ctx, p.client(), r.topic.Name(), pageTimeout)
 	if errors.Is(err, deadletter.ErrLocked) {
@@ -46,6 +48,9 @@ func (r *redrive) apply() error {
 	if err := r.read(); err != nil {
 		return err
 	}
+	if refusal := r.refusal(); refusal != nil {
+		return web.Errorf(http.StatusConflict, "nothing was sent, since %v", refusal).WithHint("open the redrive again")
+	}
 	if r.obstacle != nil || r.more {
 		p.add(warning("Some letters of the preview were not sent", "Open the redrive again to see what is left.")...)
 	}
@@ -53,18 +58,58 @@ func (r *redrive) apply() error {
 		return nil
 	}
 
+	for name, source := range r.newRetryTopics {
+		if err := r.createRetryTopic(name, source); err != nil {
+			return fmt.Errorf("nothing was sent, since retry topic %q cannot be created: %w", name, err)
+		}
+	}
+
 	// A browser that leaves does not stop what its user has confirmed.
 	return r.send(context.WithoutCancel(p.ctx), redriveCluster{r, lock})
 }
 
-// send writes the letters that were read. A rejected letter ends only its partition, and any other
+// createRetryTopic creates a topic like its source, as client.RetryTopics would, and opens it.
+func (r *redrive) createRetryTopic(name, source string) error {
+	p := r.page
+	like, err := p.Open(acl.Describe, source)
+	if err != nil {
+		return err
+	}
+
+	sourceConfigs := map[string]string{}
+	if p.may(onTopic(acl.DescribeConfigs, source)) {
+		described, err := p.client().TopicConfigs(p.ctx, source)
+		if err != nil {
+			return err
+		}
+		sourceConfigs = configValues(described)
+	}
+
+	err = p.client().CreateTopicLike(p.ctx, name, like, rules.RetryTopicConfigs(sourceConfigs, 0))
+	if err != nil && !gateway.HasCode(err, kerr.TopicAlreadyExists) {
+		return err
+	}
+
+	r.targets[name] = r.openTarget(name)
+	return r.targets[name].Unavailable
+}
+
+// send sends the letters that were read. A rejected letter ends only its partition, and any other
 // failure ends the redrive.
-func (r *redrive) send(ctx context.Context, cluster deadletter.Cluster) error {
-	if err := cluster.Commit(ctx, r.paddedProgress()); err != nil {
+func (r *redrive) send(ctx context.Context, cluster redriveCluster) error {
+	run := deadletter.Run{Cluster: cluster, Selection: deadletter.Selection{Group: r.failed.Name}, Tally: &deadletter.Tally{}}
+	if r.failed.Queue {
+		run.Cluster = r.queue().Through(ctx, cluster)
+	}
+
+	spans := map[int32]*deadletter.Span{}
+	for number, at := range r.partitions {
+		spans[number] = &at.Span
+	}
+	if err := deadletter.Begin(ctx, cluster, run.Selection, spans); err != nil {
 		return fmt.Errorf("nothing was sent, since the progress cannot be stored: %w", err)
 	}
 
-	run := deadletter.Run{Cluster: cluster, Selection: r.selection, Tally: &deadletter.Tally{}}
 	var failures []error
 	for _, number := range slices.Sorted(maps.Keys(r.partitions)) {
 		err := r.partitions[number].send(ctx, run, number)
@@ -84,17 +129,8 @@ func (r *redrive) send(ctx context.Context, cluster deadletter.Cluster) error {
 	return r.report(failures, run.Tally)
 }
 
-// paddedProgress returns where each partition starts, with metadata as long as it can get.
-func (r *redrive) paddedProgress() map[int32]deadletter.Offset {
-	offsets := map[int32]deadletter.Offset{}
-	for number, at := range r.partitions {
-		offsets[number] = deadletter.Offset{At: at.progress.Offset, Metadata: at.progress.Padded(r.selection, at.until)}
-	}
-	return offsets
-}
-
 func (at *letterPartition) send(ctx context.Context, run deadletter.Run, number int32) error {
-	sender := run.Sender(number, at.progress)
+	sender := run.Sender(number, at.Progress)
 	sender.Leave(at.left)
 
 	for _, letter := range at.letters {
@@ -102,7 +138,7 @@ func (at *letterPartition) send(ctx context.Context, run deadletter.Run, number 
 			return err
 		}
 	}
-	return sender.Flush(ctx, at.until)
+	return sender.Flush(ctx, at.End)
 }
 
 func isRejection(err error) bool {
@@ -139,6 +175,11 @@ func (c redriveCluster) CheckLock(ctx context.Context) error { return c.lock.Che
 // Commit implements deadletter.Cluster.
 func (c redriveCluster) Commit(ctx context.Context, offsets map[int32]deadletter.Offset) error {
 	return c.lock.Commit(ctx, c.redrive.topic.Metadata().ID, offsets)
+}
+
+// CommitPage implements deadletter.Store.
+func (c redriveCluster) CommitPage(ctx context.Context, page int, offsets map[int32]deadletter.Offset) error {
+	return c.lock.CommitPage(ctx, c.redrive.topic.Metadata().ID, page, offsets)
 }
 
 // Write implements deadletter.Cluster.

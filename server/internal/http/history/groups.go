@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
@@ -27,6 +28,8 @@ type Group struct {
 	// Lags has an entry for each partition with a committed offset, or in a list of all groups their sum
 	// for each topic.
 	Lags []lag.Lag
+	// Marks are what a client.Run with DeadLetter has committed beside its offsets.
+	Marks rules.RunMarks
 }
 
 // IsQueue reports whether it is a share group.
@@ -102,7 +105,11 @@ func (r *Recorder) measure(ctx context.Context, ids []string) (response groupsRe
 			queues = append(queues, g)
 			continue
 		}
-		g.Lags = lag.Committed(view, g.ID, coordinator.UnconfirmedOffsets(g.ID))
+		offsets := coordinator.UnconfirmedOffsets(g.ID)
+		g.Lags = lag.Committed(view, g.ID, offsets)
+		for _, o := range offsets {
+			g.Marks.Add(o.Topic, o.Metadata)
+		}
 		response.Groups = append(response.Groups, g)
 	}
 	var asking sync.WaitGroup

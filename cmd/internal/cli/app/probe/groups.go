@@ -9,46 +9,80 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/doctor"
 	"github.com/millrace/millrace/cmd/internal/redrive"
-	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/plural"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
 )
 
 // Losses tells of a group's dead and missed records.
-func Losses(ctx context.Context, a *app.App, c *client.Client, g client.GroupLag) (found []doctor.Finding) {
-	kind, loss := "group", rules.Loss{Missed: g.Queue.Missed}
-	for _, p := range g.Partitions {
-		if g.IsQueue() {
-			kind, loss.Dead = "queue", loss.Dead+max(p.Queue.Dead, 0)
-		} else {
-			loss.Missed += rules.Missed(g.Name, p.Committed, p.Start)
+func Losses(ctx context.Context, a *app.App, c *client.Client, g client.GroupLag) []doctor.Finding {
+	missed := rules.Loss{Group: rules.FailedGroup{Queue: g.IsQueue()}, Missed: g.Queue.Missed}
+	if !g.IsQueue() {
+		for _, p := range g.Partitions {
+			missed.Missed += rules.Missed(g.Name, p.Committed, p.Start)
 		}
 	}
-	if loss.Dead > 0 {
-		loss.LetterTopic, loss.Letters, loss.LettersKnown = lettersLeft(ctx, a, c, g.Name)
+	return append(FailedWork(ctx, a, c, g), findingsOf(g.Name, missed)...)
+}
+
+// FailedWork tells of a group's dead records, and of its retry topics that nobody reads.
+func FailedWork(ctx context.Context, a *app.App, c *client.Client, g client.GroupLag) []doctor.Finding {
+	loss := rules.Loss{Group: rules.FailedGroup{Queue: g.IsQueue()}}
+	for _, p := range g.Partitions {
+		loss.Dead += max(p.Queue.Dead, 0)
 	}
-	for _, n := range loss.Notices(app.ShellWord(g.Name)) {
-		found = append(found, doctor.Finding{Message: fmt.Sprintf("%s %q %s", kind, g.Name, n.What), Hint: n.Advice})
+	if loss.Dead == 0 && len(g.DeadLetters) == 0 {
+		return nil
+	}
+
+	failed, err := redrive.FindGroup(ctx, c, g.GroupInfo)
+	if err != nil {
+		return findingsOf(g.Name, loss)
+	}
+	loss.Group = failed
+	loss.Letters, loss.LettersKnown = countLetters(ctx, a, c, failed)
+
+	found := findingsOf(g.Name, loss)
+	if !failed.Queue && failed.HasRetryTopic {
+		found = append(found, unreadRetries(ctx, c, failed)...)
 	}
 	return found
 }
 
-// lettersLeft counts the letters that a redrive of a queue would look at.
-func lettersLeft(ctx context.Context, a *app.App, c *client.Client, queue string) (topic string, letters int64, known bool) {
-	configs, err := c.Admin().DescribeConfigs(ctx, client.GroupResource(queue))
-	for _, config := range configs {
-		if config.Key == protocol.LetterTopicKey {
-			topic = config.Value
+func findingsOf(group string, loss rules.Loss) (found []doctor.Finding) {
+	for _, n := range loss.Notices(app.ShellWord(group)) {
+		found = append(found, doctor.Finding{Message: fmt.Sprintf("%s %q %s", loss.Group.Noun(), group, n.What), Hint: n.Advice})
+	}
+	return found
+}
+
+// countLetters counts the letters of a group that wait for a redrive.
+func countLetters(ctx context.Context, a *app.App, c *client.Client, g rules.FailedGroup) (counts []rules.LetterCount, known bool) {
+	for _, topic := range g.LetterTopics {
+		job, err := redrive.Open(ctx, c, redrive.Options{Topic: topic, Selection: deadletter.Selection{Group: g.Name}, Timeout: a.Timeout})
+		switch {
+		case errors.Is(err, client.ErrUnknownTopic):
+			counts = append(counts, rules.LetterCount{Topic: topic})
+		case err != nil:
+			return nil, false
+		default:
+			counts = append(counts, job.Count(ctx))
 		}
 	}
-	if topic == "" {
-		return "", 0, err == nil
+	return counts, true
+}
+
+// unreadRetries tells of the retry topics of a client.Run that have unread records and no reader.
+func unreadRetries(ctx context.Context, c *client.Client, g rules.FailedGroup) (found []doctor.Finding) {
+	readers := rules.RetryGroup(g.Name)
+	for _, retries := range redrive.UnreadRetries(ctx, c, g) {
+		found = append(found, doctor.Finding{
+			Message: fmt.Sprintf("retry topic %q of group %q has %s and no reader", retries.Topic, g.Name, plural.Count(retries.Records, "unread record")),
+			Hint: fmt.Sprintf("a running program finds a new one within 10 seconds; otherwise start it, without Until, "+
+				"and with Read on that topic and on group %q", readers),
+		})
 	}
-	job, err := redrive.Open(ctx, c, redrive.Options{Topic: topic, Selection: deadletter.Selection{Group: queue}, Timeout: a.Timeout})
-	if err != nil {
-		return topic, 0, errors.Is(err, client.ErrUnknownTopic)
-	}
-	return topic, job.Left(), true
+	return found
 }
 
 // The protocols by which members join a group, which are also the types of groups.

@@ -1,0 +1,202 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/clitest"
+	"github.com/millrace/millrace/cmd/internal/cli/records"
+	"github.com/millrace/millrace/internal/testing/testbroker"
+)
+
+// startRedriveBroker starts a broker at which a redrive gets its lock at once.
+func startRedriveBroker(t *testing.T) ownBroker {
+	t.Helper()
+	broker := testbroker.Start(t, map[string]string{"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0"})
+	return ownBroker{t, broker.KafkaAddr(), func() { check(t, broker.Close()) }}
+}
+
+// deadLetters returns what dead-letters lists.
+func (b ownBroker) deadLetters(t *testing.T, line string) []records.LetterOutput {
+	t.Helper()
+	var out records.DeadLettersOutput
+	got := b.run("", line+" --format json")
+	if err := json.Unmarshal([]byte(got.out), &out); err != nil {
+		t.Fatalf("%s: %v", line, got)
+	}
+	return out.Letters
+}
+
+// commitMark commits an offset as a client.Run would, with this metadata.
+func commitMark(t *testing.T, c *client.Client, group, topic, metadata string) {
+	t.Helper()
+	offsets := kadm.OffsetsList{{Topic: topic, LeaderEpoch: -1, Metadata: metadata}}.Offsets()
+	clitest.PollUntil(t, func() bool { return c.Admin().Kadm().CommitAllOffsets(t.Context(), group, offsets) == nil })
+}
+
+func TestQueueRedriveReachesOnlyItsQueue(t *testing.T) {
+	t.Parallel()
+	b := startRedriveBroker(t)
+	b.want("", "topic create mails", app.ExitOK)
+	b.want("a\nb\nc\n", "produce mails", app.ExitOK)
+	b.want("", "queue seek idle --topics mails --to start -y", app.ExitOK, "moved queue idle")
+	b.want("", "queue redrive idle -y", app.ExitOK, "nothing to redrive")
+
+	const failure = "no route\n\x1b[2Jto host"
+	reject := func(context.Context, *client.Record) error { return client.Permanent(errors.New(failure)) }
+	for _, queue := range []string{"q", "other"} {
+		b.want("", "queue config "+queue+" --dead-letter dead", app.ExitOK)
+		check(t, b.quietClient().RunQueue(t.Context(), reject, client.Topics("mails"), client.Group(queue), client.Concurrency(1), client.StopAfter(3)))
+		clitest.PollUntil(t, func() bool { return len(b.deadLetters(t, "queue dead-letters "+queue)) == 3 })
+	}
+
+	first := b.deadLetters(t, "queue dead-letters q")[0]
+	if first.Origin != (records.OriginOutput{Topic: "mails"}) || first.Deliveries != 1 || first.Error != failure {
+		t.Errorf("the first letter is %+v", first)
+	}
+	table := b.run("", "queue dead-letters q -n 2")
+	if strings.Count(table.out, "\n") != 3 || strings.Contains(table.out, "\x1b") || !strings.Contains(table.err, "1 more letter") {
+		t.Errorf("want a line for each of two letters, and a note: %v", table)
+	}
+
+	b.want("", "queue redrive q", app.ExitUsage, "add -y")
+	b.want("", "queue redrive q --dry-run", app.ExitOK, "would redrive 3 records to queue q")
+	b.want("", "queue redrive q -n 1 -y", app.ExitOK, "redrove 1 record to queue q; 2 are not selected")
+	b.wantExactly("consume mails --share -g q -e -f %o:%v", "0:a", "")
+	b.want("", "queue describe q", app.ExitOK, `queue "q" has 2 dead records`, "millrace queue redrive q")
+	b.wantExactly("consume mails -e -f %v", "abc", "")
+
+	// The original of b is gone.
+	b.want("", "topic trim mails --offset 2 -y", app.ExitOK)
+	b.want("", "queue redrive q -y", app.ExitError, "1 record is no longer in topic mails; --copy-missing writes it again")
+	b.want("", "group redrive q --copy-missing -y", app.ExitOK, "redrove 2 records to queue q", "every group gets its copy")
+	b.wantExactly("consume mails --share -g q -e -f %o:%v", "2:c3:b", "")
+	if got := b.run("", "queue describe q"); strings.Contains(got.err, "dead record") {
+		t.Errorf("the letters of the other queue keep the warning up: %s", got.err)
+	}
+
+	// Each command leaves out what the other has sent.
+	b.want("", "topic redrive dead -y", app.ExitOK, "redrove 3 records to topic mails")
+	b.want("", "queue redrive other -y", app.ExitOK, "nothing to redrive")
+
+	b.want("", `queue redrive q --start-over --filter value=="c" -y`, app.ExitOK, "redrove 1 record to queue q")
+	b.want("", "topic redrive dead -y", app.ExitOK, "nothing to redrive")
+	if all := b.deadLetters(t, "queue dead-letters q --all"); len(all) != 3 {
+		t.Errorf("--all lists %d letters, want 3", len(all))
+	}
+}
+
+func TestQueueCommandsTakeOnlyQueues(t *testing.T) {
+	t.Parallel()
+	b := startRedriveBroker(t)
+	b.want("", "topic create t", app.ExitOK)
+	b.want("", "group seek readers --topics t --to start -y", app.ExitOK)
+	b.want("", "queue seek workers --topics t --to start -y", app.ExitOK)
+
+	for _, line := range []string{"describe readers", "config readers --backoff 1s", "seek readers --to end -y", "delete workers readers -y", "dead-letters readers", "redrive readers -y"} {
+		b.want("", "queue "+line, app.ExitError, `"readers" is a consumer group`, "use: millrace group")
+	}
+	if got := b.run("", "queue list"); !strings.Contains(got.out, "workers") || strings.Contains(got.out, "readers") {
+		t.Errorf("queue list: %v", got)
+	}
+
+	b.want("", "queue redrive worker", app.ExitError, `"workers"`)
+	b.want("", "queue redrive t", app.ExitError, "that is a topic")
+	b.want("", "queue redrive workers -n 0", app.ExitUsage, "less than 1")
+	b.want("", "queue delete workers -y", app.ExitOK, "deleted queue workers")
+}
+
+func TestGroupRedriveGoesThroughTheRetryTopic(t *testing.T) {
+	t.Parallel()
+	b := startRedriveBroker(t)
+	c := b.quietClient()
+	b.want("", "topic create t dead", app.ExitOK)
+	b.want(deadLetter("t", 0, "job", "x")+deadLetter("t", 0, "bank", "a")+deadLetter("t", 0, "plain", "y"), "produce dead -f json", app.ExitOK)
+	commitMark(t, c, "bank", "t", "millrace.dead-letter=dead")
+	commitMark(t, c, "job", "t", "millrace.dead-letter=dead;until")
+	commitMark(t, c, "plain", "t", "")
+
+	b.want("", "group redrive job -y", app.ExitError, "has Until", "topic redrive dead --failed-group job")
+	b.want("", "group redrive plain -y", app.ExitError, "--to TOPIC")
+	b.want("", "group redrive plain --dead-letter dead -y", app.ExitError, "topic redrive dead --failed-group plain --to TOPIC")
+	b.want("", "group describe bank", app.ExitOK, `group "bank" has 1 dead record`, "millrace group redrive bank")
+
+	b.want("", "group redrive bank --dry-run", app.ExitOK, "would redrive 1 record to group bank", "creates t.bank.retry.1")
+	b.want("", "topic describe t.bank.retry.1", app.ExitError)
+	b.want("", "group redrive bank -y", app.ExitOK, "redrove 1 record to group bank")
+	b.wantExactly("consume t -e", "", "")
+
+	report := b.run("", "doctor").out
+	if !strings.Contains(report, `"t.bank.retry.1" of group "bank" has 1 unread record`) || strings.Contains(report, `"bank" has 1 dead`) {
+		t.Errorf("doctor says:\n%s", report)
+	}
+
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var handled string
+	check(t, c.Run(ctx, func(_ context.Context, r *client.Record) error {
+		handled = fmt.Sprintf("%s/%d/%d %s=%s %s", r.Topic, r.Partition, r.Offset, r.Key, r.Value, r.Headers)
+		stop()
+		return nil
+	}, client.Topics("t"), client.Group("bank"), client.DeadLetter("dead")))
+	if want := "t/0/7 k=a [{own h}]"; handled != want {
+		t.Errorf("the handler got %q, want %q", handled, want)
+	}
+	if got := b.run("", "group describe bank"); got.err != "" {
+		t.Errorf("a warning stays: %s", got.err)
+	}
+
+	// A Run of an older release has a retry topic, and no mark.
+	b.want("", "topic create t.plain.retry.1", app.ExitOK)
+	b.want("", "group redrive plain -y", app.ExitError, "--dead-letter")
+	b.want("", "group redrive plain --dead-letter dead -y", app.ExitOK, "redrove 1 record")
+	b.wantExactly("consume t.plain.retry.1 -e -f %v", "y", "")
+}
+
+func TestManyGroupsShareADeadLetterTopic(t *testing.T) {
+	t.Parallel()
+	b := startRedriveBroker(t)
+	c := b.quietClient()
+	b.want("", "topic create t dead", app.ExitOK)
+	b.want(deadLetter("t", 0, "never", "!"), "produce dead -f json", app.ExitOK)
+
+	// Four of these names fill the metadata of an offset.
+	var groups []string
+	for i := range 9 {
+		groups = append(groups, fmt.Sprint(i, strings.Repeat("g", 900)))
+	}
+	for i, group := range groups {
+		b.want(deadLetter("t", 0, group, fmt.Sprint(i)), "produce dead -f json", app.ExitOK)
+		b.want("", "topic redrive dead -y --failed-group "+group, app.ExitOK, "redrove 1 record")
+	}
+
+	commitMark(t, c, groups[0], "t", "millrace.dead-letter=dead")
+	b.want("", "group redrive "+groups[0], app.ExitOK, "nothing to redrive")
+	b.want("", "topic redrive dead -y", app.ExitOK, "redrove 1 record")
+	b.wantExactly("consume t -e -f %v", "012345678!", "")
+}
+
+func TestAWarningBehindManyLettersOfOthersCanBeCleared(t *testing.T) {
+	t.Parallel()
+	b := startRedriveBroker(t)
+	c := b.quietClient()
+	b.want("", "topic create t dead", app.ExitOK)
+	b.want(strings.Repeat(deadLetter("t", 0, "noisy", "x"), 1005), "produce dead -f json", app.ExitOK)
+	commitMark(t, c, "noisy", "t", "millrace.dead-letter=dead")
+	commitMark(t, c, "calm", "t", "millrace.dead-letter=dead")
+
+	b.want("", "group describe calm", app.ExitOK, "has up to 5 dead records")
+	b.want("", "group redrive calm", app.ExitOK, "nothing to redrive")
+	if got := b.run("", "group describe calm"); got.err != "" {
+		t.Errorf("the warning stays: %s", got.err)
+	}
+	b.want("", "group describe noisy", app.ExitOK, "has at least 1000 dead records")
+}

@@ -1,0 +1,170 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/internal/rules"
+)
+
+// NewGroupLetterCmds returns dead-letters and redrive for millrace group, which also take a queue.
+func NewGroupLetterCmds(a *app.App) []*cobra.Command {
+	o := letterOptions{app: a, noun: "group"}
+	return []*cobra.Command{newDeadLettersCmd(o), newGroupRedriveCmd(o)}
+}
+
+// NewQueueLetterCmds returns dead-letters and redrive for millrace queue.
+func NewQueueLetterCmds(a *app.App) []*cobra.Command {
+	o := letterOptions{app: a, noun: "queue", queuesOnly: true}
+	return []*cobra.Command{newDeadLettersCmd(o), newGroupRedriveCmd(o)}
+}
+
+// letterOptions choose among the dead letters of one group.
+type letterOptions struct {
+	app        *app.App
+	noun, verb string // of the command
+	queuesOnly bool
+
+	group     string
+	topic     string // of --dead-letter
+	selection selection
+	redrive.Options
+}
+
+// addFlags adds the flags that dead-letters and redrive share.
+func (o *letterOptions) addFlags(c *cobra.Command) {
+	o.verb = c.Name()
+	c.Example = strings.ReplaceAll(c.Example, "NOUN", o.noun)
+	c.Args = app.Exactly(1, "the name of a "+o.noun)
+
+	o.selection.addFlags(c)
+	c.Flags().StringVar(&o.topic, "dead-letter", "", "the `TOPIC` with the letters, if it is not the group's only one")
+	app.CommandLineOnly(c, "dead-letter", "num")
+	o.app.CompleteFlag(c, "dead-letter", o.app.CompleteTopics)
+}
+
+// check takes the argument, and reports all mistakes in it and in the flags.
+func (o *letterOptions) check(cmd *cobra.Command, group string) error {
+	faults := []error{o.selection.compile(o.app.Now)}
+	o.selection.noteZones(o.app)
+
+	if group == "" {
+		faults = append(faults, app.Usagef("the name of the %s is empty", o.noun).WithHint(app.HintListGroups))
+	}
+	if cmd.Flags().Changed("dead-letter") && o.topic == "" {
+		faults = append(faults, app.Usagef("--dead-letter is empty"))
+	}
+	if cmd.Flags().Changed("num") && o.Limit < 1 {
+		faults = append(faults, app.Usagef("-n %d is less than 1", o.Limit))
+	}
+
+	o.group = group
+	o.Selection = o.selection.stored(group, o.app.Now())
+	o.Timeout = o.app.Timeout
+	return errors.Join(faults...)
+}
+
+// withGroup connects, sets Failed, and calls use.
+func (o *letterOptions) withGroup(ctx context.Context, use func(context.Context, *client.Client) error) error {
+	limited, done := o.app.Limit(ctx)
+	defer done()
+	c, err := openForRedrive(limited, o.app)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	failed, err := o.findGroup(limited, c)
+	if err != nil {
+		return err
+	}
+	o.Failed = &failed
+	return use(ctx, c)
+}
+
+func (o *letterOptions) findGroup(ctx context.Context, c *client.Client) (rules.FailedGroup, error) {
+	groups, err := c.Admin().Groups(ctx, o.group)
+	if err != nil {
+		return rules.FailedGroup{}, o.aboutGroup(ctx, c, err)
+	}
+	if groups[0].Err != nil {
+		return rules.FailedGroup{}, groups[0].Err
+	}
+
+	if o.queuesOnly {
+		if err := app.RequireQueue(groups[0], o.verb); err != nil {
+			return rules.FailedGroup{}, err
+		}
+	}
+	if groups[0].IsQueue() && o.topic != "" {
+		// Nothing is left to look up, which spares the permission to see its configuration.
+		return rules.FailedGroup{Name: o.group, Queue: true}, nil
+	}
+	return redrive.FindGroup(ctx, c, groups[0])
+}
+
+// aboutGroup says what was meant by the name of a group that does not exist.
+func (o *letterOptions) aboutGroup(ctx context.Context, c *client.Client, err error) error {
+	if !errors.Is(err, client.ErrUnknownGroup) {
+		return err
+	}
+
+	_, noTopic := c.Admin().Describe(ctx, o.group)
+	if noTopic == nil {
+		return app.Advise(err, "that is a topic; name the "+o.noun+" that failed, and "+app.HintListGroups)
+	}
+	return app.AboutGroup(ctx, c, o.group, err)
+}
+
+// openJob finds the group's dead-letter topic, and opens it. The job is nil if that is the topic which
+// a queue creates with its first letter.
+func (o *letterOptions) openJob(ctx context.Context, c *client.Client) (_ *redrive.Job, err error) {
+	o.Topic, err = o.Failed.LetterTopic(o.topic)
+	if err != nil {
+		return nil, o.explainGroup("find the dead letters of", err)
+	}
+
+	job, err := redrive.Open(ctx, c, o.Options)
+	switch {
+	case errors.Is(err, client.ErrUnknownTopic) && o.Failed.Queue && o.topic == "":
+		return nil, nil
+	case errors.Is(err, redrive.ErrBadProgress):
+		return nil, app.Advise(err, "to have every letter of the topic count as not sent, delete that group")
+	case err != nil:
+		return nil, app.AboutTopic(ctx, c, o.Topic, fmt.Errorf("dead-letter topic %q: %w", o.Topic, err), app.HintListTopics)
+	}
+	return job, nil
+}
+
+// codeNoRedrive names the error of a group whose letters cannot be found, or not be given to it alone.
+const codeNoRedrive = "NO_REDRIVE_FOR_GROUP"
+
+// explainGroup words a refusal of rules.FailedGroup. action is what cannot be done to the group.
+func (o *letterOptions) explainGroup(action string, reason error) error {
+	word := app.ShellWord(o.group)
+	letterTopic, err := o.Failed.LetterTopic(o.topic)
+	if err != nil {
+		letterTopic = "DEAD_LETTER_TOPIC"
+	}
+	toAll := o.Failed.TopicRedrive(word, letterTopic)
+
+	hint := "name the topic with --dead-letter"
+	switch {
+	case errors.Is(reason, rules.ErrNoLetterTopic):
+		hint = "its dead records are only counted; keep later ones with: millrace queue config " + word + " --dead-letter TOPIC"
+	case errors.Is(reason, rules.ErrUntil):
+		hint = "start the program once without Until, or write the records back for every group with: " + toAll
+	case errors.Is(reason, rules.ErrPlainConsumer):
+		hint = "a Kafka consumer cannot get a record that other groups do not; write the letters to a topic that only it reads with: " + toAll + " --to TOPIC"
+	}
+
+	err = fmt.Errorf("cannot %s %s %q: %w", action, o.Failed.Noun(), o.group, reason)
+	return app.Advise(err, hint).Named(codeNoRedrive)
+}

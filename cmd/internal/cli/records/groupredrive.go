@@ -1,0 +1,218 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/internal/ops/requeue"
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/server/deadletter"
+)
+
+const queueRedriveHelp = `Give a queue the records of its dead letters again. No other group gets them.
+
+Nothing is written: the brokers deliver each original again, counting its deliveries from 1. If
+originals are no longer in their topic, nothing is sent. --copy-missing then writes those from
+their letters, and every group of the topic gets them.`
+
+const groupRedriveHelp = `Give a group the records of its dead letters again. No other group gets them.
+
+A Go program that uses Run with DeadLetter gets them through the topic TOPIC.GROUP.retry.1, which
+is created if needed. A queue gets them as with queue redrive. Other Kafka consumers cannot get a
+record alone: use topic redrive for those.`
+
+const sharedProgressHelp = `It reads up to the end that it sees when it starts, so a record that fails again waits for the
+next run. The letters stay. A letter that this command, topic redrive or the console has sent is
+not sent again, unless you give --start-over.`
+
+// codeOriginalsGone names the error of a queue's redrive that would have to copy records.
+const codeOriginalsGone = "ORIGINALS_GONE"
+
+type groupRedriveOptions struct {
+	letterOptions
+	yes, dryRun bool
+}
+
+// GroupRedriveOutput is the JSON of queue redrive and group redrive.
+type GroupRedriveOutput struct {
+	Group string `json:"group"`
+	RedriveOutput
+	// Missing counts those of Selected whose originals are gone.
+	Missing int64 `json:"missing"`
+}
+
+func newGroupRedriveCmd(shared letterOptions) *cobra.Command {
+	o := &groupRedriveOptions{letterOptions: shared}
+	help := groupRedriveHelp
+	if o.queuesOnly {
+		help = queueRedriveHelp
+	}
+
+	c := &cobra.Command{
+		Use:   "redrive GROUP [-n N] [--filter EXPR] [-y] [--dry-run]",
+		Short: "Give a " + o.noun + " its dead records again, and no other group",
+		Long:  help + "\n\n" + sharedProgressHelp,
+		Example: `  millrace NOUN redrive billing --dry-run
+  millrace NOUN redrive billing -n 1 -y
+  millrace NOUN redrive billing --filter 'key == "alice"'`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.check(cmd, args[0]); err != nil {
+				return err
+			}
+			return o.withGroup(cmd.Context(), o.run)
+		},
+	}
+
+	flags := c.Flags()
+	flags.Int64VarP(&o.Limit, "num", "n", 0, "at most this many records")
+	flags.BoolVar(&o.CopyMissing, "copy-missing", false, "write a queue's record to its topic, for every group, if the original is gone")
+	flags.BoolVar(&o.StartOver, "start-over", false, "also send the letters that were redriven before")
+	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would be redriven")
+	app.CommandLineOnly(c, "copy-missing", "start-over")
+	o.addFlags(c)
+	return c
+}
+
+func (o *groupRedriveOptions) run(ctx context.Context, c *client.Client) error {
+	if err := o.Failed.CheckRedrive(); err != nil {
+		return o.explainGroup("redrive to", err)
+	}
+
+	job, err := o.openJob(ctx, c)
+	if err != nil {
+		return err
+	}
+	if job == nil {
+		return o.printNothing(&redrive.Plan{})
+	}
+
+	plan, err := job.Plan(ctx)
+	if err != nil {
+		return o.explain(err)
+	}
+	o.selection.notePlan(o.app, plan)
+
+	obstacle := o.obstacle(plan)
+	switch {
+	case plan.Records == 0:
+		return o.sendNothing(ctx, job, plan)
+	case o.dryRun:
+		return errors.Join(o.printDryRun(job, plan, obstacle), obstacle)
+	case obstacle != nil:
+		return obstacle
+	}
+	return o.send(ctx, job, plan)
+}
+
+func (o *groupRedriveOptions) output(plan *redrive.Plan, sent int64) GroupRedriveOutput {
+	return GroupRedriveOutput{Group: o.group, Missing: plan.Missing.Total(), RedriveOutput: RedriveOutput{
+		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: deadletter.Group(o.Topic),
+		Selected: plan.Records, NotSelected: plan.NotSelected, Redriven: sent, Summary: app.OrEmpty(plan.Rows),
+	}}
+}
+
+// obstacle returns why nothing of a plan may be sent, or nil.
+func (o *groupRedriveOptions) obstacle(plan *redrive.Plan) error {
+	if plan.Unroutable > 0 {
+		return o.explain(nowhereToGo(plan))
+	}
+	if len(plan.Missing) == 0 || o.CopyMissing {
+		return nil
+	}
+
+	n := plan.Missing.Total()
+	err := fmt.Errorf("%w; --copy-missing writes %s again, and every group gets %s", plan.Missing, app.Plural(n, "it", "them"), app.Plural(n, "that", "those"))
+	return app.Advise(err, "nothing was redriven; to do without them, use --filter, or trim topic "+app.ShellWord(o.Topic)).Named(codeOriginalsGone)
+}
+
+// sendNothing ends a run whose plan is empty.
+func (o *groupRedriveOptions) sendNothing(ctx context.Context, job *redrive.Job, plan *redrive.Plan) error {
+	if !o.dryRun && job.ClearsWarnings(ctx) {
+		if err := job.Send(ctx, &redrive.Tally{}); err != nil {
+			return o.explain(err)
+		}
+	}
+	return o.printNothing(plan)
+}
+
+func (o *groupRedriveOptions) printNothing(plan *redrive.Plan) error {
+	reason := o.whom() + " has no dead letter that was not redriven"
+	switch {
+	case plan.NotSelected > 0:
+		reason = app.Count(plan.NotSelected, "record") + app.Plural(plan.NotSelected, " is", " are") + " not selected"
+	case o.StartOver:
+		reason = "no dead letter of " + o.whom() + " is selected"
+	}
+	return o.app.Print(o.output(plan, 0), func(w io.Writer) { fmt.Fprintf(w, "nothing to redrive: %s\n", reason) })
+}
+
+func (o *groupRedriveOptions) printDryRun(job *redrive.Job, plan *redrive.Plan, obstacle error) error {
+	if obstacle == nil {
+		o.noteEffects(job, plan)
+	}
+	return o.app.Print(o.output(plan, 0), func(w io.Writer) {
+		writeRedriveRows(w, plan.Rows)
+		if obstacle == nil {
+			fmt.Fprintf(w, "would redrive %s\n", o.describe(plan))
+		}
+	})
+}
+
+func (o *groupRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *redrive.Plan) error {
+	if !o.yes {
+		writeRedriveRows(o.app.Err, plan.Rows)
+	}
+	o.noteEffects(job, plan)
+	if err := o.app.Confirm(o.yes, "Redrive "+app.Count(plan.Records, "record")+" to "+o.whom()+"?"); err != nil {
+		return err
+	}
+
+	err := sendPlan(ctx, o.app, job, plan, o.describe(plan), func(sent int64) any { return o.output(plan, sent) })
+	return o.explain(err)
+}
+
+// whom is "queue mailer".
+func (o *groupRedriveOptions) whom() string { return o.Failed.Noun() + " " + app.Escape(o.group) }
+
+// describe is "3 records to queue mailer", and what is left.
+func (o *groupRedriveOptions) describe(plan *redrive.Plan) string {
+	return app.Count(plan.Records, "record") + " to " + o.whom() + describeNotSelected(plan)
+}
+
+// noteEffects tells what a plan does besides giving the group its records.
+func (o *groupRedriveOptions) noteEffects(job *redrive.Job, plan *redrive.Plan) {
+	if n := plan.Missing.Total(); n > 0 {
+		o.app.Notef("%v, so every group gets %s", plan.Missing, app.Plural(n, "its copy", "their copies"))
+	}
+	if topics := job.NewRetryTopics(); len(topics) > 0 {
+		o.app.Notef("the redrive creates %s; a running program finds %s within 10 seconds, if it may read %[2]s as group %s",
+			strings.Join(topics, ", "), app.Plural(len(topics), "it", "them"), rules.RetryGroup(o.group))
+	}
+}
+
+// explain adds what to do to an error of package redrive.
+func (o *groupRedriveOptions) explain(err error) error {
+	toAll := o.Failed.TopicRedrive(app.ShellWord(o.group), o.Topic)
+	_, unroutable := errors.AsType[*rules.UnroutableError](err)
+
+	switch {
+	case errors.Is(err, redrive.ErrTooManySelections):
+		return app.Advise(err, "redrive the rest without --grep and --filter, or use a shorter filter")
+	case errors.Is(err, requeue.ErrUnsupported):
+		return app.Advise(err, "until then, this writes the records back for every group: "+toAll)
+	case errors.Is(err, requeue.ErrGone):
+		return app.Advise(err, "run this command again to see what is missing").Named(codeOriginalsGone)
+	case unroutable:
+		return app.Advise(err, "leave such letters out with --filter, or see what this can do for them: "+toAll+" --dry-run").Named(app.CodeInput)
+	}
+	return explainOtherRedrive(err)
+}

@@ -1,0 +1,92 @@
+package redrive
+
+import (
+	"context"
+	"errors"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/server/deadletter"
+)
+
+// List visits the letters that the job would send, in that order. The plan has only counts, and its
+// NotSelected are the letters beyond the job's Limit.
+func (j *Job) List(ctx context.Context, visit func(*client.Record)) (*Plan, error) {
+	selected, err := compile(j.Selection)
+	if err != nil {
+		return nil, err
+	}
+
+	plan := &Plan{}
+	err = j.scanAll(ctx, selected, func(r *client.Record, taken bool) error {
+		switch {
+		case !taken:
+		case j.Limit > 0 && plan.Records == j.Limit:
+			plan.NotSelected++
+		default:
+			plan.Records++
+			visit(r)
+		}
+		return nil
+	})
+
+	plan.Failures, plan.FirstFailure = selected.Failures, selected.FirstFailure
+	plan.OnlyInHeaders = selected.OnlyInHeaders
+	return plan, err
+}
+
+var errCounted = errors.New("the count has read enough")
+
+// Count returns how many letters of the selected group have not been sent. If it cannot read them, it
+// gives an upper bound.
+func (j *Job) Count(ctx context.Context) rules.LetterCount {
+	count := deadletter.Count{Topic: j.Topic, Group: j.Selection.Group, Left: j.left()}
+	for _, p := range j.partitions {
+		if err := j.countPartition(ctx, p, &count); err != nil {
+			return count.Result(false)
+		}
+	}
+	return count.Result(true)
+}
+
+func (j *Job) countPartition(ctx context.Context, p partition, count *deadletter.Count) error {
+	earlier, err := j.earlierRuns(p)
+	if err != nil {
+		return err
+	}
+
+	from, _ := p.progress.Next(j.Selection.Group)
+	return j.read(ctx, p, from, func(r *client.Record) error {
+		sent, err := earlier.haveSent(r)
+		if err != nil {
+			return err
+		}
+		if !count.Add(r, sent) {
+			return errCounted
+		}
+		return nil
+	})
+}
+
+// left returns how many letters of the selected group may not have been sent. It reads none.
+func (j *Job) left() (letters int64) {
+	for _, p := range j.partitions {
+		letters += p.progress.Left(j.Selection.Group, p.end)
+	}
+	return letters
+}
+
+// ClearsWarnings reports whether Send is of use although the plan is empty. It then stores that the
+// group has no letter left, which a count cannot see behind many others or behind a filter.
+func (j *Job) ClearsWarnings(ctx context.Context) bool {
+	if j.Selection != (deadletter.Selection{Group: j.Selection.Group}) {
+		return false
+	}
+
+	for _, p := range j.partitions {
+		if _, exact := p.progress.Next(j.Selection.Group); !exact {
+			return true
+		}
+	}
+	return j.Count(ctx).Letters > 0
+}

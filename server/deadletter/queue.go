@@ -1,0 +1,196 @@
+package deadletter
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/requeue"
+	"github.com/millrace/millrace/internal/plural"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/timeutil"
+)
+
+// interruptGrace is how long a batch may take once its run is interrupted. Brokers confirm one sooner,
+// unless the queue is full.
+const interruptGrace = 3 * time.Second
+
+// Queue gives a queue the records of its dead letters again, and no other group.
+type Queue struct {
+	Group   string
+	Brokers ops.Transport
+	// Patience is how long a batch may make no progress.
+	Patience time.Duration
+	// Copy returns the record to write for a letter whose original is gone, or why there is none. If
+	// Copy is nil, such a letter is rejected.
+	Copy func(ctx context.Context, letter *kgo.Record) (*kgo.Record, error)
+}
+
+// Missing counts, by topic, the letters whose originals are gone.
+type Missing map[string]int64
+
+// Total returns the sum.
+func (m Missing) Total() (records int64) {
+	for _, n := range m {
+		records += n
+	}
+	return records
+}
+
+// Error says how many are gone from where.
+func (m Missing) Error() string {
+	verb, noun := "are", "topic"
+	if m.Total() == 1 {
+		verb = "is"
+	}
+	if len(m) > 1 {
+		noun = "topics"
+	}
+
+	topics := strings.Join(slices.Sorted(maps.Keys(m)), ", ")
+	return fmt.Sprintf("%s %s no longer in %s %s", plural.Count(m.Total(), "record"), verb, noun, topics)
+}
+
+// Check is what a first pass over a queue's letters has found.
+type Check struct {
+	Missing Missing
+	// Uncopyable has the error of Copy for the missing records that have one.
+	Uncopyable      int64
+	FirstUncopyable error
+}
+
+// Check adds to a result what would become of some letters, and changes nothing.
+func (q Queue) Check(ctx context.Context, letters []*kgo.Record, found *Check) error {
+	for i, result := range q.request(ctx, letters, true) {
+		if result.Done() {
+			continue
+		}
+		if result.Outcome != requeue.Gone {
+			return fmt.Errorf("%s: %w", rules.Place(letters[i]), result.Err)
+		}
+
+		if found.Missing == nil {
+			found.Missing = Missing{}
+		}
+		found.Missing[rules.LetterHeader(letters[i], protocol.HeaderErrorTopic)]++
+
+		if q.Copy == nil {
+			continue
+		}
+		if _, err := q.Copy(ctx, letters[i]); err != nil {
+			found.addUncopyable(err)
+		}
+	}
+	return nil
+}
+
+func (c *Check) addUncopyable(err error) {
+	if c.Uncopyable == 0 {
+		c.FirstUncopyable = err
+	}
+	c.Uncopyable++
+}
+
+// request asks the leaders to deliver the letters' originals again. A letter that does not say where
+// its original was counts as one whose original is gone.
+func (q Queue) request(ctx context.Context, letters []*kgo.Record, checkOnly bool) []requeue.Result {
+	results := make([]requeue.Result, len(letters))
+	request := requeue.Request{Group: q.Group, CheckOnly: checkOnly, Patience: q.Patience}
+	var asked []int // the index of each original's letter
+
+	for i, letter := range letters {
+		original, err := requeue.OriginalOf(letter)
+		if err != nil {
+			results[i] = requeue.Result{Outcome: requeue.Gone, Err: err}
+			continue
+		}
+		request.Originals = append(request.Originals, original)
+		asked = append(asked, i)
+	}
+
+	if len(asked) > 0 {
+		for i, result := range request.Send(ctx, q.Brokers) {
+			results[asked[i]] = result
+		}
+	}
+	return results
+}
+
+// QueueLetter returns what to give the [Sender] of a queue's run for a dead letter.
+func QueueLetter(letter *kgo.Record, bytes int) Letter {
+	return Letter{Offset: letter.Offset, Record: letter, Topic: rules.LetterHeader(letter, protocol.HeaderErrorTopic), Bytes: bytes}
+}
+
+// Through returns the Cluster of a queue's run. Its Write takes the dead letters themselves, and gives
+// only copies to cluster. It waits for a full queue until soon after the run's context has ended.
+func (q Queue) Through(run context.Context, cluster Cluster) Cluster {
+	return queueCluster{Cluster: cluster, queue: q, run: run}
+}
+
+type queueCluster struct {
+	Cluster
+	queue Queue
+	run   context.Context
+}
+
+// Write implements Cluster.
+func (c queueCluster) Write(ctx context.Context, letters []*kgo.Record) []Result {
+	results := make([]Result, len(letters))
+	var copies []*kgo.Record
+	var copied []int // the index of each copy's letter
+
+	for i, result := range c.requeue(ctx, letters) {
+		results[i] = resultOfRequeue(result)
+		if result.Outcome != requeue.Gone || c.queue.Copy == nil {
+			continue
+		}
+
+		record, err := c.queue.Copy(ctx, letters[i])
+		if err != nil {
+			results[i].Err = err
+			continue
+		}
+		copies = append(copies, record)
+		copied = append(copied, i)
+	}
+
+	if len(copies) > 0 {
+		for i, result := range c.Cluster.Write(ctx, copies) {
+			results[copied[i]] = result
+		}
+	}
+	return results
+}
+
+// requeue sends the request for a batch, and gives up a while after the run is interrupted.
+func (c queueCluster) requeue(ctx context.Context, letters []*kgo.Record) []requeue.Result {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	stop := context.AfterFunc(c.run, func() {
+		timeutil.Sleep(ctx, interruptGrace)
+		cancel()
+	})
+	defer stop()
+
+	return c.queue.request(ctx, letters, false)
+}
+
+func resultOfRequeue(r requeue.Result) Result {
+	switch r.Outcome {
+	case requeue.Requeued, requeue.Pending:
+		return Result{Outcome: Written}
+	case requeue.Gone:
+		return Result{Outcome: Rejected, Err: r.Err}
+	case requeue.Unknown:
+		return Result{Outcome: Unknown, Err: r.Err}
+	}
+	return Result{Outcome: Unavailable, Err: r.Err}
+}

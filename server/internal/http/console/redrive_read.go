@@ -1,0 +1,250 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/server/deadletter"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/http/gateway"
+	"github.com/millrace/millrace/server/internal/http/web"
+)
+
+// One redrive ends at so many letters or bytes, or after reading for so long.
+const redriveLetters, redriveBytes, redriveTime = 5000, 8 << 20, 8 * time.Second
+
+var errRedriveFull = errors.New("the redrive is full")
+
+// letterSpans returns each partition of a dead-letter topic with what has been sent of it. It reads the
+// progress before the ends, so that no other redrive can have taken it beyond them.
+func (p *page) letterSpans(topic *gateway.Topic) (map[int32]deadletter.Span, error) {
+	name := topic.Name()
+	fetch := func(group string) (map[int32]deadletter.Offset, error) {
+		committed, err := p.client().Committed(p.ctx, group)
+		offsets := map[int32]deadletter.Offset{}
+		for at, c := range committed {
+			if at.Topic == name {
+				offsets[at.Partition] = deadletter.Offset{At: c.Offset, Metadata: c.Metadata}
+			}
+		}
+		return offsets, err
+	}
+	notProgress := web.Errorf(http.StatusConflict, "the offsets of group %q are not the progress of a redrive", deadletter.Group(name)).
+		WithHint("delete that group to send all letters again")
+
+	stored, err := fetch(deadletter.Group(name))
+	if err != nil {
+		return nil, err
+	}
+	progress, err := deadletter.Load(name, stored, fetch)
+	if errors.Is(err, deadletter.ErrBadProgress) {
+		return nil, notProgress
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	whole, err := topic.Seek(p.ctx, nil, gateway.Start, &gateway.End)
+	if err != nil {
+		return nil, err
+	}
+
+	spans := map[int32]deadletter.Span{}
+	starts := whole.Offsets()
+	for number, end := range whole.Following().Offsets() {
+		span := deadletter.Span{Progress: progress[number], End: end}
+		if span.Progress.Offset > end {
+			return nil, notProgress
+		}
+		span.Progress.Offset = max(span.Progress.Offset, starts[number])
+		spans[number] = span
+	}
+	return spans, nil
+}
+
+// readLetters gives a visitor the records of a cursor, until it fails or the time is over. It reports
+// whether that were all.
+func (p *page) readLetters(topic *gateway.Topic, cursor *gateway.Cursor, deadline time.Time, v gateway.Visitor) (complete bool, err error) {
+	reader := topic.NewReader(p.ctx, cursor)
+	defer reader.Close()
+
+	for err == nil && !reader.Done() && time.Now().Before(deadline) {
+		err = reader.Poll(time.Until(deadline), v)
+	}
+	return reader.Done(), err
+}
+
+// begin finds what is left to read.
+func (r *redrive) begin() (*gateway.Cursor, error) {
+	spans, err := r.page.letterSpans(r.topic)
+	if err != nil {
+		return nil, err
+	}
+
+	from, ends := map[int32]int64{}, map[int32]int64{}
+	for number, span := range spans {
+		next, exact := span.Progress.Next(r.failed.Name)
+		if !exact { // a broker does not run every filter that the command line does
+			return nil, web.Errorf(http.StatusConflict, "some letters were redriven with --filter or --grep, and only the command line can tell which").
+				WithHint("use " + r.command() + " for the rest")
+		}
+
+		at := &letterPartition{Span: span, left: span.End}
+		if next > span.Progress.Offset {
+			// The letters before next are not read, and some are other groups'.
+			at.left = span.Progress.Offset
+		}
+		if r.previewed != nil {
+			at.End = min(at.End, r.previewed[number])
+		}
+		at.End = max(at.End, next)
+
+		r.partitions[number] = at
+		from[number], ends[number] = next, at.End
+	}
+	return r.topic.CursorAt(from).Until(ends), nil
+}
+
+// read finds the letters to send. Of a queue's, it also asks whether their originals are still there.
+func (r *redrive) read() error {
+	cursor, err := r.begin()
+	if err != nil {
+		return err
+	}
+
+	complete, err := r.page.readLetters(r.topic, cursor, time.Now().Add(redriveTime), r)
+	if err != nil && err != errRedriveFull {
+		return err
+	}
+	r.more = !complete
+	for number, next := range cursor.Offsets() {
+		r.partitions[number].End = min(r.partitions[number].End, next)
+	}
+
+	if !r.failed.Queue {
+		return nil
+	}
+	var letters []*kgo.Record
+	for _, at := range r.partitions {
+		for _, letter := range at.letters {
+			letters = append(letters, letter.Record)
+		}
+	}
+	return r.queue().Check(r.page.ctx, letters, &r.check)
+}
+
+// Gap implements gateway.Visitor.
+func (*redrive) Gap(gateway.Gap) error { return nil }
+
+// Record implements gateway.Visitor.
+func (r *redrive) Record(record *kgo.Record) error {
+	at := r.partitions[record.Partition]
+	if record.Offset >= at.End || at.Progress.SentAhead(record.Offset) {
+		return nil
+	}
+	if rules.LetterHeader(record, protocol.HeaderErrorGroup) != r.failed.Name {
+		at.left = min(at.left, record.Offset)
+		return nil
+	}
+
+	letter, err := r.letterOf(detached(record))
+	if err != nil {
+		at.End = record.Offset
+		r.obstacle = cmp.Or(r.obstacle, err)
+		return nil
+	}
+
+	at.letters = append(at.letters, letter)
+	r.origins[rules.LetterHeader(record, protocol.HeaderErrorTopic)]++
+	r.count++
+	r.bytes += letter.Bytes
+
+	if r.bytes >= redriveBytes || r.count == redriveLetters {
+		return errRedriveFull
+	}
+	return nil
+}
+
+// detached returns a copy of a record that does not keep the whole response in memory.
+func detached(r *kgo.Record) *kgo.Record {
+	out := &kgo.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
+	for _, h := range r.Headers {
+		out.Headers = append(out.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
+	}
+	return out
+}
+
+// letterOf returns what to send for a dead letter, or why nothing can be.
+func (r *redrive) letterOf(letter *kgo.Record) (deadletter.Letter, error) {
+	if r.failed.Queue {
+		return deadletter.QueueLetter(letter, gateway.Memory(letter)), nil
+	}
+
+	record, create, err := r.failed.Route(letter, r.describe)
+	if err != nil {
+		return deadletter.Letter{}, err
+	}
+
+	if create {
+		r.newRetryTopics[record.Topic] = rules.LetterHeader(letter, protocol.HeaderErrorTopic)
+	} else if err := r.checkFits(letter, record); err != nil {
+		return deadletter.Letter{}, err
+	}
+	return deadletter.Letter{Offset: letter.Offset, Record: record, Bytes: gateway.Memory(record)}, nil
+}
+
+func (r *redrive) queue() deadletter.Queue {
+	q := deadletter.Queue{Group: r.failed.Name, Brokers: r.page.client(), Patience: redriveTime}
+	if r.copyMissing {
+		q.Copy = r.copyOf
+	}
+	return q
+}
+
+// copyOf returns the record to write for a queue's letter whose original is gone.
+func (r *redrive) copyOf(_ context.Context, letter *kgo.Record) (*kgo.Record, error) {
+	record, err := rules.Redrive{From: r.topic.Name()}.Route(letter, r.describe)
+	if err != nil {
+		return nil, err
+	}
+	return record, r.checkFits(letter, record)
+}
+
+// checkFits fails if a letter's record is one that its topic does not take.
+func (r *redrive) checkFits(letter, record *kgo.Record) error {
+	if err := r.targets[record.Topic].check(record); err != nil {
+		return &rules.UnroutableError{Place: rules.Place(letter), Topic: record.Topic, Reason: err}
+	}
+	return nil
+}
+
+// describe opens a target, once. Its check knows whether it is compacted.
+func (r *redrive) describe(name string) (rules.LetterTarget, error) {
+	if r.targets[name] == nil {
+		r.targets[name] = r.openTarget(name)
+	}
+	return r.targets[name].LetterTarget, nil
+}
+
+func (r *redrive) openTarget(name string) *redriveTarget {
+	topic, err := r.page.Open(acl.Write, name)
+	if gateway.HasCode(err, kerr.UnknownTopicOrPartition) {
+		err = rules.ErrNoTopic
+	}
+	if err != nil {
+		return &redriveTarget{LetterTarget: rules.LetterTarget{Unavailable: err}}
+	}
+
+	described := rules.LetterTarget{Partitions: int(topic.Partitions()), Internal: topic.Metadata().Internal}
+	return &redriveTarget{LetterTarget: described, topic: topic, check: topic.Checker()}
+}
