@@ -31,3 +31,9 @@ func TestConnectPageHasTheSafeSettings(t *testing.T) {
 	c.want("GET", "/ui/connect", "", 200, "PLAINTEXT\nenable.idempotence=true</pre>", "enable.idempotence=true\npartitioner=murmur2_random\n",
 		"schema.registry.url=http://", "RequiredAcks: kafka.RequireAll")
 }
+
+func TestTheSectionForClientsIsNotCalledConnect(t *testing.T) {
+	t.Parallel()
+	c, _ := openAPIBroker(t, 1)
+	c.want("GET", "/ui/connect", "", 200, "<h1>Clients</h1>", `href="connect" aria-current="true"`, "</svg>Clients</a>")
+}

@@ -9,7 +9,7 @@ import (
 )
 
 func connectPage(p *page) error {
-	p.Title, p.Subtitle = "Connect", "Any Kafka client works, and so does curl."
+	p.Title, p.Subtitle = "Clients", "Any Kafka client works, and so does curl."
 	p.addConnections()
 	p.addSafeSettings()
 	return nil

@@ -91,7 +91,7 @@ func routes() []route {
 		{"GET denials", "Access", denialsPage},
 		{"GET quotas", "Access", quotasPage},
 		{"GET audit", "Access", auditPage},
-		{"GET connect", "Connect", connectPage},
+		{"GET connect", "Clients", connectPage},
 		{"POST logout", "", logOut},
 	}
 	for section, actions := range map[string]map[string]action{

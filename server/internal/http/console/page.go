@@ -179,7 +179,7 @@ func (p *page) Sections() []link {
 		{Text: "Search", Href: "search"},
 		{Text: "Brokers", Href: "brokers"},
 		{Text: "Access", Href: "users"},
-		{Text: "Connect", Href: "connect"},
+		{Text: "Clients", Href: "connect"},
 	}
 }
 
