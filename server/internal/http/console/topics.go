@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,6 +31,7 @@ type topicRow struct {
 	bytes, lag int64
 	rate       float64
 	groups     int
+	records    int64 // its offsets, or -1 if a leader has not told
 }
 
 func (p *page) noTopics() empty {
@@ -40,9 +42,11 @@ func (p *page) noTopics() empty {
 func topicsPage(p *page) error {
 	p.Title, p.Live = "Topics", true
 	p.Buttons = []link{{Text: "Create topic", Href: "create-topic", Class: "primary"}} // the right depends on the name
-	t := newTable("", "Name", "State?", ">Partitions?", ">Size", ">Records", "Trend?", ">Groups?", ">Worst lag?")
+
+	t := newTable("", "Name", "State?", ">Partitions?", ">Size", ">Records", ">Rate", "Trend?", ">Groups?", ">Worst lag?")
 	t.Empty = p.noTopics()
 	passes := p.addFilter(t, "Name", field{Name: "internal", Label: "Internal topics", Kind: "checkbox"})
+
 	var rows []*topicRow
 	for _, topic := range p.Server.Gateway.Topics(p.Subject) {
 		if passes(topic.Name) && (!topic.Internal || p.query.Has("internal")) {
@@ -50,18 +54,36 @@ func topicsPage(p *page) error {
 		}
 	}
 	p.measureTopics(rows)
+
+	// Counting asks the leaders, so it covers only this page's topics, unless it decides the order.
+	byRecords := p.query.Get("sort") == "Records"
+	if byRecords {
+		p.countRecords(rows)
+	}
 	sortRows(p, t, rows, map[string]func(*topicRow) float64{
 		"Partitions": func(r *topicRow) float64 { return float64(r.Announced()) },
 		"Size":       func(r *topicRow) float64 { return float64(r.bytes) },
-		"Records":    func(r *topicRow) float64 { return r.rate },
+		"Records":    func(r *topicRow) float64 { return float64(r.records) },
+		"Rate":       func(r *topicRow) float64 { return r.rate },
 		"Groups":     func(r *topicRow) float64 { return float64(r.groups) },
 		"Worst lag":  func(r *topicRow) float64 { return float64(r.lag) },
 	})
 	rows = paged(p, t, rows)
+	if !byRecords {
+		p.countRecords(rows)
+	}
+
+	p.addTopicRows(t, rows)
+	p.add(t)
+	return nil
+}
+
+func (p *page) addTopicRows(t *table, rows []*topicRow) {
 	var keys []history.Key
 	for _, r := range rows {
 		keys = append(keys, history.Key{Kind: history.Records, Topic: r.ID})
 	}
+
 	for i, series := range p.config.History.Series(p.ctx, keys...) {
 		r, lag := rows[i], none
 		if r.groups > 0 {
@@ -69,10 +91,37 @@ func topicsPage(p *page) error {
 		}
 		name := named(r.Name, p.topicHref(r.Name))
 		name.Note = topicKind(r.Topic)
-		t.add(name, health(p.partitionsOf(r.Topic)...), count(r.Announced()), size(r.bytes), rate(r.rate), sparkline(series), count(r.groups), lag)
+		state := health(p.partitionsOf(r.Topic)...)
+		t.add(name, state, count(r.Announced()), size(r.bytes), r.recordCount(), rate(r.rate), sparkline(series), count(r.groups), lag)
 	}
-	p.add(t)
-	return nil
+}
+
+// countRecords fills in the records of the rows.
+func (p *page) countRecords(rows []*topicRow) {
+	ctx, cancel := context.WithTimeout(p.ctx, 3*time.Second)
+	defer cancel()
+
+	topics := make([]*metadata.Topic, len(rows))
+	for i, r := range rows {
+		topics[i] = r.Topic
+	}
+	counts := p.Server.Gateway.CountOffsets(ctx, p.Subject, topics)
+
+	for _, r := range rows {
+		var known bool
+		r.records, known = counts[r.Name]
+		if !known {
+			r.records = -1
+		}
+	}
+}
+
+// recordCount writes the count, as an upper bound where compaction leaves offsets without a record.
+func (r *topicRow) recordCount() string {
+	if r.records > 0 && strings.Contains(r.Configs[protocol.CleanupPolicyKey], "compact") {
+		return "≤ " + count(r.records)
+	}
+	return count(r.records)
 }
 
 func (p *page) topicHref(name string) string {

@@ -127,11 +127,16 @@ func (t *Topic) StableOffsets(ctx context.Context, partitions []int32) map[int32
 }
 
 func (t *Topic) listRequest(timestamp int64, isolation int8, partitions ...int32) *kmsg.ListOffsetsRequest {
-	topic := kmsg.ListOffsetsRequestTopic{Topic: t.Name()}
+	topic := listedTopic(t.Name(), timestamp, partitions)
+	return &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: -1, IsolationLevel: isolation, Topics: []kmsg.ListOffsetsRequestTopic{topic}}
+}
+
+func listedTopic(name string, timestamp int64, partitions []int32) kmsg.ListOffsetsRequestTopic {
+	topic := kmsg.ListOffsetsRequestTopic{Topic: name}
 	for _, p := range partitions {
 		topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, CurrentLeaderEpoch: -1, Timestamp: timestamp})
 	}
-	return &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: -1, IsolationLevel: isolation, Topics: []kmsg.ListOffsetsRequestTopic{topic}}
+	return topic
 }
 
 func (t *Topic) listOffset(ctx context.Context, partition int32, timestamp int64, isolation int8) (offset int64, err error) {
