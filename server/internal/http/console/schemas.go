@@ -24,6 +24,7 @@ func typeName(schemaType string) string {
 
 func schemasPage(p *page) error {
 	p.Title = "Schemas"
+	p.Buttons = []link{{Text: "Register schema", Href: "register-schema", Class: "primary"}} // the right depends on the subject
 	all, err := p.registry().Subjects(p.ctx, "")
 	if err != nil {
 		return err
@@ -71,6 +72,7 @@ func schemaPage(p *page) error {
 		return err
 	}
 	p.Title, p.Subtitle = s.Name, fmt.Sprintf("Version %d · id %d · %s · %s · %s", v.Version, v.ID, typeName(v.Type()), s.Compatibility, s.Mode)
+	p.Buttons = p.schemaButtons(v, s)
 	if v.Deleted {
 		p.add(notice{Tone: neutral, Title: "This version is deleted", Text: "Records that name it can still be read."})
 	}

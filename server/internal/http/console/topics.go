@@ -118,10 +118,15 @@ func (p *page) countRecords(rows []*topicRow) {
 
 // recordCount writes the count, as an upper bound where compaction leaves offsets without a record.
 func (r *topicRow) recordCount() string {
-	if r.records > 0 && strings.Contains(r.Configs[protocol.CleanupPolicyKey], "compact") {
+	if r.records > 0 && isCompacted(r.Topic) {
 		return "≤ " + count(r.records)
 	}
 	return count(r.records)
+}
+
+// isCompacted reports whether a topic's own settings keep only the last record of each key.
+func isCompacted(t *metadata.Topic) bool {
+	return strings.Contains(t.Configs[protocol.CleanupPolicyKey], "compact")
 }
 
 func (p *page) topicHref(name string) string {
@@ -190,6 +195,7 @@ func (p *page) openTopicTab(operation kmsg.ACLOperation) (*gateway.Topic, error)
 	if t, exists := p.view.TopicNamed(protocol.SchedulePrefix + name); exists && t.IsSchedule() && p.may(onTopic(acl.Describe, t.Name)) {
 		p.addTab("Scheduled", to("scheduled", "topic", name))
 	}
+	p.addTab("Schema", to("topic-schema", "topic", name))
 	p.addTab("Details", to("topic", "topic", name))
 	p.addTab("Configuration", to("topic-config", "topic", name))
 	if err == nil {
