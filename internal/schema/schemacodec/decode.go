@@ -186,6 +186,9 @@ func (d *Decoder) schema(ctx context.Context, name schemas.Name) (*schemaformat.
 	return schema, l.version.ID, err
 }
 
+// Message returns the name of a decoded part's Protobuf message, or "" for other formats.
+func (d Decoded) Message(part schemas.Part) string { return d.shown[part].Message }
+
 // Searchable returns the record for a filter, to which a key that is a string has no quotes.
 func (d Decoded) Searchable() *kgo.Record {
 	var text string

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -37,29 +38,38 @@ func isEditable(r *kgo.Record) bool {
 
 func produce(p *page) (*change, error) {
 	topic, err := p.openForProduce()
-	var key, value, headers string
-	if err == nil && p.query.Has("offset") && p.R.Method != http.MethodPost {
-		err = p.withRecord(func(r *kgo.Record) error {
-			if !isEditable(r) {
-				return web.Invalid("a form would alter this record").WithHint(`use "Send again"`)
-			}
-			key, value = string(r.Key), string(r.Value)
-			for _, h := range r.Headers {
-				headers += h.Key + ": " + string(h.Value) + "\n"
-			}
-			return nil
-		})
+	if err != nil {
+		return nil, err
+	}
+	p.Buttons = []link{p.button("Start from the newest record", to("produce", "topic", topic.Name(), "template", 1), "", onTopic(acl.Read, topic.Name()))}
+
+	fields := p.produceFields(topic.Name())
+	var values url.Values
+	switch {
+	case p.R.Method == http.MethodPost:
+		// The form brings its own values.
+	case p.query.Has("offset"):
+		values, err = p.editedRecord()
+	case p.query.Has("template"):
+		values, err = p.newestAsTemplate(fields)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &change{verb: "Produce", back: p.topicHref(topic.Name()), plan: func() (*plan, error) { return p.planRecord(topic) }, fields: append([]field{
-		{Name: "key", Label: "Key", Value: key, Placeholder: "None", Help: "Records with the same key stay in order."},
-		{Name: "value", Label: "Value", Kind: "textarea", Value: value},
+
+	planRecord := func() (*plan, error) { return p.planRecord(topic) }
+	return &change{verb: "Produce", back: p.topicHref(topic.Name()), plan: planRecord, fields: filled(fields, values)}, nil
+}
+
+func (p *page) produceFields(topic string) []field {
+	fields := []field{
+		{Name: "key", Label: "Key", Placeholder: "None", Help: "Records with the same key stay in order."},
+		{Name: "value", Label: "Value", Kind: "textarea"},
 		{Name: "as", Label: "The value is", Options: options("", "Text", "json", "JSON, to be checked", "base64", "Binary, in base64", "null", "Null: a tombstone, which deletes its key")},
-		{Name: "headers", Label: "Headers", Kind: "textarea", Value: headers, Placeholder: "name: value", Help: "One on each line."},
+		{Name: "headers", Label: "Headers", Kind: "textarea", Placeholder: "name: value", Help: "One on each line."},
 		{Name: "to", Label: "Partition", Value: p.query.Get("partition"), Placeholder: "By the key"},
-	}, p.schemaFields(topic.Name(), p.query.Has("offset"))...)}, nil
+	}
+	return append(fields, p.schemaFields(topic, p.query.Has("offset"))...)
 }
 
 // area returns the text of a textarea, whose line breaks a browser sends as CRLF.
