@@ -4,6 +4,8 @@ import (
 	"html"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
 func TestConsoleOffersTheNewestRecordAsATemplate(t *testing.T) {
@@ -35,4 +37,24 @@ func TestConsoleOffersTheNewestRecordAsATemplate(t *testing.T) {
 	wantForm("plain</textarea>", `value="" selected>None`)
 	c.want("POST", recordsOfT, "\xff", 200)
 	wantForm("does not fit a form")
+}
+
+func TestConsoleProducesWithADelay(t *testing.T) {
+	t.Parallel()
+	c, kafka := openAPIBroker(t, 1)
+	const produce = "/ui/produce?topic=t"
+	if page, _ := c.want("GET", produce, "", 200); strings.Contains(page, `name="after"`) {
+		t.Error("a topic without a schedule offers a delay")
+	}
+	c.want("POST", produce, "value=v&after=1h", 400, "schedule")
+
+	_, err := kafka.Request(t.Context(), scheduleRequest("t", 1))
+	apitest.Must(t, err)
+	c.want("GET", produce, "", 200, `name="after"`)
+	c.want("POST", produce, "value=v&after=10", 400, "with a unit")
+	c.want("POST", produce, "value=v&after=-1h", 400, "between 0")
+	c.want("POST", produce, "key=k&value=reminder&after=1h", 200, "Scheduled with the id", "--after 1h")
+
+	c.want("GET", "/ui/scheduled?topic=t", "", 200, "reminder")
+	c.want("GET", "/ui/records?topic=t", "", 200, "No records here")
 }

@@ -69,6 +69,9 @@ func (p *page) produceFields(topic string) []field {
 		{Name: "headers", Label: "Headers", Kind: "textarea", Placeholder: "name: value", Help: "One on each line."},
 		{Name: "to", Label: "Partition", Value: p.query.Get("partition"), Placeholder: "By the key"},
 	}
+	if p.hasSchedule(topic) {
+		fields = append(fields, field{Name: "after", Label: "Delay", Placeholder: "None", Help: "Such as 10m or 24h. The topic's schedule delivers the record then."})
+	}
 	return append(fields, p.schemaFields(topic, p.query.Has("offset"))...)
 }
 
@@ -94,32 +97,67 @@ func (p *page) postedValue() (value []byte, err error) {
 	return value, nil
 }
 
-func (p *page) planRecord(topic *gateway.Topic) (*plan, error) {
+// postedRecord reads the form Produce, and returns the flags for the same.
+func (p *page) postedRecord() (_ *kgo.Record, flags []any, _ error) {
 	const maxHeaders = 10_000
+
 	value, badValue := p.postedValue()
 	partition, badPartition := number[int32]("partition", p.word("to"))
+	if err := cmp.Or(badValue, badPartition); err != nil {
+		return nil, nil, err
+	}
+
 	r := &kgo.Record{Value: value, Partition: partition}
 	if key := p.posted.Get("key"); key != "" {
 		r.Key = []byte(key)
 	}
-	flags := given("-k", string(r.Key), "-p", p.word("to"))
+	flags = given("-k", string(r.Key), "-p", p.word("to"))
 	if value == nil {
 		flags = append(flags, "--tombstone")
 	}
+
 	for text := range strings.SplitSeq(p.area("headers"), "\n") {
 		switch name, value, found := strings.Cut(text, ":"); {
 		case len(r.Headers) > maxHeaders:
-			return nil, web.Invalid("the form takes %s at most", plural(maxHeaders, "header"))
+			return nil, nil, web.Invalid("the form takes %s at most", plural(maxHeaders, "header"))
 		case found:
 			value = strings.TrimPrefix(value, " ")
-			r.Headers, flags = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)}), append(flags, "-H", name+":"+value)
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
+			flags = append(flags, "-H", name+":"+value)
 		case strings.TrimSpace(text) != "":
-			return nil, web.Invalid("the header %.40q has no colon: write it as name: value", text)
+			return nil, nil, web.Invalid("the header %.40q has no colon: write it as name: value", text)
 		}
 	}
+	return r, flags, nil
+}
+
+func (p *page) planRecord(topic *gateway.Topic) (*plan, error) {
+	r, flags, err := p.postedRecord()
+	if err != nil {
+		return nil, err
+	}
+
 	batch := p.NewBatch(topic)
-	more, badSchema := p.useSchemas(batch)
-	return p.planWrite(topic, batch, commandOn("produce", topic.Name(), append(flags, more...)...)), cmp.Or(badValue, badPartition, badSchema, batch.Add(r))
+	schemaFlags, err := p.useSchemas(batch)
+	if err != nil {
+		return nil, err
+	}
+
+	delay := p.word("after")
+	if delay != "" {
+		if err := scheduleAfter(batch, delay); err != nil {
+			return nil, err
+		}
+	}
+	if err := batch.Add(r); err != nil {
+		return nil, err
+	}
+
+	planned := p.planWrite(topic, batch, commandOn("produce", topic.Name(), slices.Concat(flags, schemaFlags, given("--after", delay))...))
+	if delay != "" {
+		reportAsScheduled(planned, batch, topic.Name())
+	}
+	return planned, nil
 }
 
 func (p *page) planWrite(topic *gateway.Topic, batch *web.Batch, command string) *plan {

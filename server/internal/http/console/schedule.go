@@ -79,3 +79,35 @@ func cancelScheduled(p *page) (*change, error) {
 		}, nil
 	}}, err
 }
+
+// hasSchedule reports whether a topic has a schedule that the caller may describe.
+func (p *page) hasSchedule(topic string) bool {
+	t, exists := p.view.TopicNamed(protocol.SchedulePrefix + topic)
+	return exists && t.IsSchedule() && p.may(onTopic(acl.Describe, t.Name))
+}
+
+// scheduleAfter has a batch delivered after a delay that the user has typed.
+func scheduleAfter(batch *web.Batch, text string) error {
+	delay, err := rules.ParseDuration(text)
+	if err != nil {
+		return web.Invalid("%.40q is no delay", text).WithHint("give it with a unit, such as 30s, 10m, 24h or 7d")
+	}
+	when, err := keyed.After(delay)
+	if err != nil {
+		return web.Invalid("%v", err)
+	}
+	return batch.Schedule(when, nil)
+}
+
+// reportAsScheduled makes the plan for a delayed record name its id, since it has no offset in its topic yet.
+func reportAsScheduled(planned *plan, batch *web.Batch, topic string) {
+	write := planned.apply
+	planned.next = to("scheduled", "topic", topic)
+	planned.apply = func() error {
+		if err := write(); err != nil {
+			return err
+		}
+		planned.done = "Scheduled with the id " + string(batch.Records[0].Key)
+		return nil
+	}
+}

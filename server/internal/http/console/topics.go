@@ -192,7 +192,7 @@ func (p *page) openTopicTab(operation kmsg.ACLOperation) (*gateway.Topic, error)
 		p.Subtitle = topicKind(t)
 		p.addTab("By key", to("key", "topic", name))
 	}
-	if t, exists := p.view.TopicNamed(protocol.SchedulePrefix + name); exists && t.IsSchedule() && p.may(onTopic(acl.Describe, t.Name)) {
+	if p.hasSchedule(name) {
 		p.addTab("Scheduled", to("scheduled", "topic", name))
 	}
 	p.addTab("Schema", to("topic-schema", "topic", name))
