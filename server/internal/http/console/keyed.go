@@ -64,7 +64,7 @@ func keyPage(p *page) error {
 		list, words := &records{Status: fmt.Sprint("Version ", version), Export: to("export", "topic", topic.Name())}, []any{"get"}
 		search := &gateway.Search{Decoder: p.decoder()}
 		for _, r := range found[:min(len(found), rowsOfPage)] {
-			list.Rows = append(list.Rows, recordRow{gateway.DecodedExcerpt(r, search.Decode(p.ctx, r))})
+			list.Rows = append(list.Rows, newListedRecord(gateway.DecodedExcerpt(r, search.Decode(p.ctx, r)), nil))
 		}
 		if n := len(list.Rows); n > 0 && list.Rows[n-1].Offset < version {
 			list.More = link{Text: "Newer records", Href: p.with("from", list.Rows[n-1].Offset+1)}
@@ -74,7 +74,7 @@ func keyPage(p *page) error {
 		}
 		words = append(words, given("--key-schema", schema)...)
 
-		p.offerRaw(list.Rows...)
+		p.offerRaw(list.recordRows()...)
 		p.add(list, snippet{"On the command line", command(append(words, operands(topic.Name(), key)...)...)})
 		return nil
 	})

@@ -20,8 +20,10 @@ const searchTime, browseTime = 500 * time.Millisecond, 10 * time.Second
 
 // records is a block.
 type records struct {
-	Rows  []recordRow
-	Empty empty
+	Rows []listedRecord
+	// Columns are the fields that take the value's place.
+	Columns []string
+	Empty   empty
 	// Status says how far the page has come, and Failures on how many records the filter has failed.
 	Status, Failures string
 	Done, Total      int64
@@ -29,6 +31,14 @@ type records struct {
 	More         link
 	Searching    bool
 	Tail, Export string
+}
+
+func (r *records) recordRows() []recordRow {
+	rows := make([]recordRow, len(r.Rows))
+	for i, listed := range r.Rows {
+		rows[i] = listed.recordRow
+	}
+	return rows
 }
 
 // comparison finds a part of a record with an operator after it.
@@ -79,7 +89,12 @@ func recordsPage(p *page) error {
 		field{Name: "q", Label: "Search", Kind: "search", Placeholder: "Text, a key, or value.total > 100"},
 		field{Name: "in", Label: "As", Options: options("", "Automatic", "text", "Exact text", "key", "Whole key", "filter", "Expression")},
 		field{Name: "from", Label: "From offset or time", Placeholder: "start, 1200 or -15m"},
-		field{Name: "partition", Label: "Partitions", Placeholder: "All"}))
+		field{Name: "partition", Label: "Partitions", Placeholder: "All"},
+		field{Name: "columns", Label: "Fields as columns", Placeholder: "total, customer.id"}))
+	columns, err := p.columns()
+	if err != nil {
+		return err
+	}
 	search, err := p.search()
 	if err != nil {
 		return err
@@ -88,11 +103,12 @@ func recordsPage(p *page) error {
 	if err != nil {
 		return err
 	}
-	r := &records{Done: max(p.carried("done"), 0), Export: to("export", "topic", topic.Name())}
+	r := &records{Columns: columns, Done: max(p.carried("done"), 0), Export: to("export", "topic", topic.Name())}
 	r.Total = r.Done + cursor.Left()
 	request := gateway.Page{Search: search, Backward: strings.TrimSpace(p.query.Get("from")) == "", Limit: rowsOfPage, Time: browseTime}
 	if request.Backward && !p.query.Has("cursor") {
-		r.Tail = to("tail", "topic", topic.Name(), "q", p.query.Get("q"), "in", p.query.Get("in"), "raw", p.query.Get("raw"), "cursor", topic.Growing(cursor.Following()))
+		r.Tail = to("tail", "topic", topic.Name(), "q", p.query.Get("q"), "in", p.query.Get("in"), "raw", p.query.Get("raw"),
+			"columns", p.query.Get("columns"), "cursor", topic.Growing(cursor.Following()))
 	}
 	if search.Selects() {
 		request.Time = searchTime
@@ -102,9 +118,9 @@ func recordsPage(p *page) error {
 		return err
 	}
 	for _, e := range found {
-		r.Rows = append(r.Rows, recordRow{e})
+		r.Rows = append(r.Rows, newListedRecord(e, columns))
 	}
-	p.offerRaw(r.Rows...)
+	p.offerRaw(r.recordRows()...)
 	p.describeProgress(r, request, cursor, topic.Partitions())
 	p.add(r)
 	return nil

@@ -34,6 +34,7 @@ type follower struct {
 	topic    *gateway.Topic
 	cursor   *gateway.Cursor
 	selected *gateway.Search
+	columns  []string
 	second   time.Time // in which sent counts
 	sent     int
 }
@@ -44,6 +45,9 @@ func tail(p *page) (err error) {
 		return err
 	}
 	if f.selected, err = p.search(); err != nil {
+		return err
+	}
+	if f.columns, err = p.columns(); err != nil {
 		return err
 	}
 	if f.cursor, err = f.topic.Resume(p.ctx, p.query.Get("cursor")); err != nil {
@@ -100,7 +104,7 @@ func (f *follower) Record(r *kgo.Record) error {
 	if time.Since(f.second) > time.Second {
 		f.second, f.sent = time.Now(), 0
 	}
-	if err := f.row("recordRow", recordRow{gateway.DecodedExcerpt(r, decoded)}); err != nil {
+	if err := f.row("recordRow", newListedRecord(gateway.DecodedExcerpt(r, decoded), f.columns)); err != nil {
 		return err
 	}
 	if f.sent += 1 + min(len(r.Value), gateway.ExcerptBytes)>>10; f.sent >= tailBurst { // a large one counts as several
