@@ -74,3 +74,23 @@ func (h History) loadPage(ctx context.Context, entries []pointEntry) ([]Point, e
 	}
 	return slices.DeleteFunc(page, func(p Point) bool { return p.Time.IsZero() }), nil
 }
+
+// Sample returns some points of the same cluster, oldest first, and how many there are. They are
+// evenly spaced, from the oldest to the newest. most is at least 2.
+func (p Point) Sample(ctx context.Context, most int) (points []Point, total int, err error) {
+	all, err := p.entriesToNewest(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+
+	chosen := all
+	if len(all) > most {
+		chosen = make([]pointEntry, most)
+		for i := range chosen {
+			chosen[i] = all[i*(len(all)-1)/(most-1)]
+		}
+	}
+
+	points, err = History{listed: listing{Point: p}}.loadPage(ctx, chosen)
+	return points, len(all), err
+}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/server/internal/archiver"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/auth/oauth"
 	"github.com/millrace/millrace/server/internal/http/gateway"
@@ -44,6 +45,8 @@ type Config struct {
 	Version    string
 	// Archive returns nil without an archive.
 	Archive func() *tags.ArchiveStatus
+	// Restorable is [archiver.Archiver.Restorable].
+	Restorable func(ctx context.Context, points int) (archiver.Restorable, error)
 	// SignOn is nil without single sign-on. RedirectURL overrides where the provider sends browsers back.
 	SignOn      *oauth.CodeFlow
 	RedirectURL string
@@ -86,6 +89,7 @@ func routes() []route {
 		{"GET groups", "Groups", groupsPage},
 		{"GET group", "Groups", groupPage},
 		{"GET brokers", "Brokers", brokersPage},
+		{"GET archive", "Archive", archivePage},
 		{"GET users", "Access", usersPage},
 		{"GET acls", "Access", aclsPage},
 		{"GET check", "Access", checkPage},

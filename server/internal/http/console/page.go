@@ -179,6 +179,7 @@ func (p *page) Sections() []link {
 		{Text: "Search", Href: "search"},
 		{Text: "Brokers", Href: "brokers"},
 		{Text: "Access", Href: "users"},
+		{Text: "Archive", Href: "archive"},
 		{Text: "Clients", Href: "connect"},
 	}
 }
