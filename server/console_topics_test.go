@@ -4,6 +4,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
@@ -38,5 +41,19 @@ func TestConsoleListsACountAndARate(t *testing.T) {
 
 		apitest.Must(t, cluster.brokers[2].Close())
 		c.wantCount("t", "?")
+	})
+}
+
+func TestConsoleExplainsAnEmptyLagChart(t *testing.T) {
+	onVirtualConsole(t, 1, func(t *testing.T, cluster *rpcCluster, c apiClient) {
+		const group = "/ui/group?id=g"
+		atEnd := kadm.Offsets{"t": {0: {Topic: "t", LeaderEpoch: -1}}}
+		apitest.Must(t, kadm.NewClient(cluster.client()).CommitAllOffsets(t.Context(), "g", atEnd))
+
+		c.want("GET", group, "", 200, "No lag now")
+
+		c.want("POST", recordsOfT, "v", 200)
+		apitest.Elapse(time.Second)
+		c.want("GET", group, "", 200, "for an hour after somebody has opened this page")
 	})
 }

@@ -56,6 +56,27 @@ func newChart(title string, s *history.Series, steps int, format func(float64) s
 	return c
 }
 
+// lagCharts returns a group's two charts. One that has no line to see says why.
+func lagCharts(inRecords, inSeconds *history.Series, steps int) charts {
+	explained := func(title string, s *history.Series, format func(float64) string, whyEmpty string) chart {
+		c := newChart(title, s, steps, format)
+		switch {
+		case c.Empty == "":
+		case s.Values[history.Steps-1] == 0:
+			// The brokers keep no samples of a group until it lags.
+			c.Empty = "No lag now. The chart begins once the group falls behind."
+		default:
+			c.Empty = whyEmpty
+		}
+		return c
+	}
+
+	return charts{
+		explained("Lag in records", inRecords, amount, "No history yet. Lag is sampled every 30 s, and a restart loses the samples."),
+		explained("Lag in time", inSeconds, span, "No history yet. It is sampled every 30 s, for an hour after somebody has opened this page."),
+	}
+}
+
 // axisTop returns a round number, whose half is round too, above all values.
 func axisTop(values []float64) float64 {
 	highest := slices.MaxFunc(values, cmp.Compare) // for which NaN is the lowest

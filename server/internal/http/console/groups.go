@@ -180,7 +180,7 @@ func groupPage(p *page) error {
 		p.add(stats{{"State", g.state().Text, plural(g.Members, "member") + ", " + g.Type + " protocol"},
 			{"Lag", count(g.lag.Records), cmp.Or(stable.note(g.partitions...), "records")},
 			{"Behind", span(g.lag.Seconds), "age of the next record"}, catchUp(g, inRecords)},
-			charts{newChart("Lag in records", inRecords, steps, amount), newChart("Lag in time", inSeconds, steps, span)})
+			lagCharts(inRecords, inSeconds, steps))
 	}
 	members, err := p.members(g)
 	p.addLags(g, members, stable)
