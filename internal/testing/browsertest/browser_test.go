@@ -29,14 +29,20 @@ func must(t *testing.T, err error) {
 }
 
 func startCluster(t *testing.T, nodes int, secure bool, settings ...string) (*localcluster.Cluster, *kgo.Client) {
+	var args []string
+	for _, setting := range settings {
+		args = append(args, "-c", setting)
+	}
+	return startClusterWith(t, nodes, secure, args...)
+}
+
+// startClusterWith takes any flags of the brokers.
+func startClusterWith(t *testing.T, nodes int, secure bool, args ...string) (*localcluster.Cluster, *kgo.Client) {
 	ports, err := localcluster.FreePorts(nodes)
 	must(t, err)
-	config := localcluster.Config{Dir: t.TempDir(), Ports: ports, Secure: secure}
+	config := localcluster.Config{Dir: t.TempDir(), Ports: ports, Secure: secure, Args: args}
 	config.Binary, err = filepath.Abs("../../../bin/millrace")
 	must(t, err)
-	for _, setting := range settings {
-		config.Args = append(config.Args, "-c", setting)
-	}
 	c, err := localcluster.New(config)
 	must(t, err)
 	t.Cleanup(func() {
@@ -144,7 +150,8 @@ func (b *browser) follow(text string, fields ...string) {
 	for pair := range slices.Chunk(fields, 2) {
 		b.eval(fmt.Sprintf("document.querySelector('[name=%s]').value = %q", pair[0], pair[1]))
 	}
-	target := fmt.Sprintf("[...document.querySelectorAll('a, button')].find(e => e.textContent == %q)", text)
+	// The page's own buttons come before the navigation, which may have the same word.
+	target := fmt.Sprintf("[...document.querySelectorAll('main :is(a, button)'), ...document.querySelectorAll('a, button')].find(e => e.textContent == %q)", text)
 	b.await(target)
 	// The navigation may end the script's context before it returns; the next line judges.
 	_, _ = chromedp.Run(b.ctx, chromedp.Evaluate[bool](target+".click(), window.old = true"))
