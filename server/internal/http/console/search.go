@@ -32,9 +32,9 @@ type matches struct {
 func searchPage(p *page) error {
 	p.Title, p.Subtitle = "Search", "Follow a key, a text or a trace across topics. All conditions must hold."
 	p.add(p.queryForm("Search",
-		field{Name: "key", Label: "Whole key", Kind: "search", Placeholder: "o-7"},
+		field{Name: "key", Label: "Whole key", Kind: "search", Placeholder: "Such as o-7"},
 		field{Name: "text", Label: "Exact text", Kind: "search", Placeholder: "In a key, value or header"},
-		field{Name: "filter", Label: "Expression", Kind: "search", Placeholder: "value.total > 100"},
+		field{Name: "filter", Label: "Expression", Kind: "search", Placeholder: "Such as value.total > 100"},
 		field{Name: "trace", Label: "Trace id", Kind: "search", Placeholder: "32 hex digits, or a traceparent"},
 		field{Name: "topics", Label: "Topics", Kind: "search", Placeholder: "All, or such as shop.*"},
 		field{Name: "since", Label: "Since", Placeholder: search.DefaultSince + ", a time, or all"},
