@@ -56,7 +56,8 @@ func writeMatchTable(ctx context.Context, out io.Writer, s *search.Search, match
 	const widestKey = 40
 
 	shown := make([]*client.Record, len(matches))
-	placeWidth, keyWidth := len("RECORD"), len("KEY")
+	placeWidth := len("RECORD")
+	keyWidth := len("KEY")
 	for i, r := range matches {
 		shown[i] = s.Decode(ctx, r).Searchable()
 		placeWidth = max(placeWidth, len(search.Place(r)))
