@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -23,8 +22,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
-
-var referenceFlag = regexp.MustCompile(`^(.+?)=(.+):([^:]+)$`)
 
 type registration struct {
 	commands
@@ -74,18 +71,17 @@ func (o *registration) read(subject, path string) (v schemas.Version, err error)
 		return v, app.Usagef("the type of %s is not known", app.ShellWord(path)).WithHint("name it with --type avro, protobuf or json; the subject comes before the file")
 	}
 	for _, text := range o.references {
-		parts := append(referenceFlag.FindStringSubmatch(text), make([]string, 4)...)
-		number, ok := schemas.ParseVersion(parts[3])
+		reference, ok := schemaclient.ParseReference(text)
 		if !ok {
 			return v, app.Usagef("--reference %q is not NAME=SUBJECT:VERSION", text)
 		}
-		v.References = append(v.References, schemas.Reference{Name: parts[1], Subject: parts[2], Version: number})
+		v.References = append(v.References, reference)
 	}
 	v.Schema, err = o.readText(path, schemaformat.MaxSchemaBytes)
 	if err != nil {
 		return v, err
 	}
-	if schemafile.IsWrapped(v.Schema) {
+	if schemaclient.IsWrapped(v.Schema) {
 		wrapped := fmt.Errorf(`%s: it is a request or a response of the registry's API, with the schema as text in its field "schema"`, path)
 		return v, app.Advise(wrapped, "register that text, which jq -r .schema prints; the output of schema export is for: millrace schema import")
 	}
@@ -200,7 +196,7 @@ func (o *registration) try(ctx context.Context, registry schemaclient.Client, v 
 	o.app.Notef("%s", note)
 	result.Notes = append(result.Notes, note)
 	result.Denied = schemas.Has(err, schemas.OnlyDenied)
-	return schemafile.CheckCompatible(ctx, registry, v)
+	return registry.CheckCompatible(ctx, v)
 }
 
 // reservation returns the note for an error with which a dry run still passes, or "" for any other.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/schemafile"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
+	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
@@ -67,7 +68,7 @@ func readSchemaText(entry yamlfile.Node, f fields) (schemaType, text string) {
 		entry.Faultf("the type of subject %q is not known; add type: avro, protobuf or json", entry.Key)
 	}
 
-	if schemafile.IsWrapped(text) {
+	if schemaclient.IsWrapped(text) {
 		entry.Faultf(`the schema of %q is a message of the registry's API; use the text in its field "schema"`, entry.Key)
 	}
 	return schemaType, text

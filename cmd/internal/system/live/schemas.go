@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/millrace/millrace/cmd/internal/schemafile"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
@@ -110,7 +109,7 @@ func (c *Cluster) validateSubject(ctx context.Context, op plan.UpdateSubject) er
 
 	_, err := c.Registry.DryRun().Register(ctx, *op.Schema)
 	if lacksDryRun(err) {
-		_, err = schemafile.CheckCompatible(ctx, c.Registry, *op.Schema)
+		_, err = c.Registry.CheckCompatible(ctx, *op.Schema)
 		if schemas.Has(err, schemas.SubjectNotFound) {
 			return nil
 		}
