@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 
@@ -121,4 +122,26 @@ func TestSearchPrintsItsMatchesAtCtrlC(t *testing.T) {
 	if code != app.ExitInterrupted || !strings.Contains(out.String(), "found") || !strings.Contains(errOut.String(), "incomplete in stopped") {
 		t.Errorf("exit code %d, and\n%s%s", code, &out, &errOut)
 	}
+}
+
+func TestSearchLeavesOutDeniedTopics(t *testing.T) {
+	t.Parallel()
+	cluster := millracetest.Start(t, millracetest.Secure())
+	as := func(user millracetest.User, stdin, line string) outcome {
+		environ := []string{"MILLRACE_BROKERS=" + cluster.Addrs()[0], "MILLRACE_TLS_CA=" + cluster.CAFile(),
+			"MILLRACE_USER=" + user.Name, "MILLRACE_PASSWORD=" + user.Password}
+		return runIn(t, t.Context(), environ, stdin, strings.Fields(line)...)
+	}
+	for _, topic := range []string{"readable", "writable"} {
+		as(cluster.Admin(), "", "topic create -p 1 "+topic).expect(t, 0)
+		as(cluster.Admin(), "v", "produce -k k "+topic).expect(t, 0)
+	}
+	alice := cluster.CreateUser("alice", millracetest.Consumes("readable"), millracetest.Produces("writable"))
+
+	o := as(alice, "", "search --key k --since all -f %t")
+	o.expect(t, 0, "you may not read them: writable")
+	if o.out != "readable" {
+		t.Errorf("it prints %q", o.out)
+	}
+	as(alice, "", "search writable --key k --since all").expect(t, app.ExitDenied, `lacks Read on topic "writable"`)
 }
