@@ -33,7 +33,9 @@ func Nearest(name string, candidates []string) string {
 // editDistance counts insertions, deletions, replacements and swaps of
 // neighbours (optimal string alignment).
 func editDistance(a, b string) int {
-	before, previous, current := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	before := make([]int, len(b)+1)
+	previous := make([]int, len(b)+1)
+	current := make([]int, len(b)+1)
 	for j := range previous {
 		previous[j] = j
 	}

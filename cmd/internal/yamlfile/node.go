@@ -70,6 +70,12 @@ func (n Node) Text() string {
 		return ""
 	}
 
+	isUnquoted := n.raw.Style == 0
+	if isUnquoted && strings.IndexAny(n.raw.Value, "“‘„") == 0 {
+		n.Faultf(`%.80s has typographic quotes, which would be a part of it; use "`, n.raw.Value)
+		return ""
+	}
+
 	text, err := n.from.loader.expand(n.raw.Value)
 	if err != nil {
 		n.Faultf("%w", err)

@@ -15,6 +15,16 @@ var (
 	leadingTab   = regexp.MustCompile(`^ *\t`)
 )
 
+// pasted are the traces that a copy from a web page or from another format leaves, with their remedies.
+var pasted = []struct {
+	trace  *regexp.Regexp
+	advice string
+}{
+	{regexp.MustCompile("^```"), "remove the fences of Markdown"},
+	{regexp.MustCompile(`^\s*//`), "a comment begins with #, not with //"},
+	{regexp.MustCompile(`\x{a0}`), "replace the non-breaking space with an ordinary one"},
+}
+
 // explainSyntax returns the line of a parser's error, and says what to do about the common mistakes.
 func explainSyntax(text string, err error) (line int, problem string) {
 	problem = strings.TrimPrefix(err.Error(), "yaml: ")
@@ -24,15 +34,21 @@ func explainSyntax(text string, err error) (line int, problem string) {
 		problem = problem[len(match[0]):]
 	}
 
-	// The parser names the line on which the enclosing construct begins, or the one before it.
+	// The parser names the line on which the enclosing construct begins, or one next to it.
 	lines := strings.Split(text, "\n")
 	find := func(mistake *regexp.Regexp) int {
-		for i := line - 1; i < len(lines); i++ {
+		for i := max(line-2, 0); i < len(lines); i++ {
 			if mistake.MatchString(skipped.ReplaceAllString(lines[i], "_")) {
 				return i + 1
 			}
 		}
 		return 0
+	}
+
+	for _, mistake := range pasted {
+		if number := find(mistake.trace); number > 0 && number <= line+1 {
+			return number, mistake.advice
+		}
 	}
 
 	switch {

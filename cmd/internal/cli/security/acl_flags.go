@@ -35,7 +35,8 @@ func (f *aclFlags) add(a *app.App, c *cobra.Command, withPrefixes, withOperation
 	for i, k := range aclrule.Kinds[:len(f.names)] {
 		noun := strings.ReplaceAll(k.Name, "-", " ")
 		flags.StringArrayVar(&f.names[i], k.Name, nil, "a "+noun+" by its `NAME`, or '*' for all; repeatable")
-		if added = append(added, k.Name); withPrefixes {
+		added = append(added, k.Name)
+		if withPrefixes {
 			flags.StringArrayVar(&f.prefixes[i], k.Name+"-prefix", nil, "every "+noun+" that begins with this `PREFIX`; repeatable")
 			added = append(added, k.Name+"-prefix")
 		}

@@ -105,6 +105,10 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{"topics:\n  a:\n\tpartitions: 1", ":3: indent with spaces"},
 		{"acls:\n  - principal: *\n    role: consumer", `:2: quote the star`},
 		{"topics:\n  a: *base", ":2: not valid YAML: unknown anchor"},
+		{"```yaml\ntopics: {}\n```", ":1: remove the fences"},
+		{"// the shop\ntopics: {}", ":1: a comment begins with #"},
+		{"topics:\n  a:\n    partitions:\u00a01\n    keyed: true", ":3: replace the non-breaking space"},
+		{"acls:\n  - {principal: “*”, role: consumer, topics: a}", ":2: “*” has typographic quotes"},
 		{"x-a: &a [*a]", ": with its aliases expanded, it is larger"},
 
 		{"queues:\n  q: {backoff: 1h, max_backoff: 1s}", ":2: the backoff of queue q is more than"},

@@ -22,16 +22,22 @@ import (
 
 // YAML returns the file of a system in which nothing is absent. It has no passwords.
 func (s *System) YAML() ([]byte, error) {
-	topics, subjects, queues, users := block(), block(), block(), block()
+	topics := block()
 	for _, t := range s.Topics {
 		put(topics, t.Name, t.node())
 	}
+
+	subjects := block()
 	for _, schema := range s.Schemas {
 		put(subjects, schema.Name, schema.node())
 	}
+
+	queues := block()
 	for _, q := range s.Queues {
 		put(queues, q.Name, q.node())
 	}
+
+	users := block()
 	for _, u := range s.Users {
 		put(users, u.Name, u.node())
 	}
@@ -107,7 +113,8 @@ func (s Schema) node() *yaml.Node {
 }
 
 func (q Queue) node() *yaml.Node {
-	n, config := block(), block()
+	n := block()
+	config := block()
 	for _, s := range q.Config {
 		value := text(WithUnit(s.Name, s.Value))
 		key := QueueKey(s.Name)

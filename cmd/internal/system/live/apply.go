@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
+	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -48,11 +49,11 @@ func IsDenial(err error) bool {
 func (c *Cluster) validate(ctx context.Context, batch []plan.Change) []error {
 	switch op := batch[0].Operation.(type) {
 	case plan.CreateTopic:
-		return c.createTopics(ctx, operationsOf[plan.CreateTopic](batch), validateOnly)
+		return c.createTopics(ctx, operationsOf[plan.CreateTopic](batch), resources.ValidateOnly)
 	case plan.ConfigureTopic:
-		return c.configureTopics(ctx, operationsOf[plan.ConfigureTopic](batch), validateOnly)
+		return c.configureTopics(ctx, operationsOf[plan.ConfigureTopic](batch), resources.ValidateOnly)
 	case plan.GrowTopic:
-		return []error{c.growTopic(ctx, op, validateOnly)}
+		return []error{c.growTopic(ctx, op, resources.ValidateOnly)}
 	case plan.DeleteTopic:
 		return []error{c.validateTopicDeletion(ctx, op.Topic)}
 	case plan.UpdateSubject:
@@ -60,9 +61,9 @@ func (c *Cluster) validate(ctx context.Context, batch []plan.Change) []error {
 	case plan.DeleteSubject:
 		return []error{c.validateSubjectDeletion(ctx, op)}
 	case plan.ConfigureQueue:
-		return []error{c.configureGroup(ctx, op.Group, op.Settings, validateOnly)}
+		return []error{c.configureGroup(ctx, op.Group, op.Settings, resources.ValidateOnly)}
 	case plan.DeleteQueue:
-		return []error{c.configureGroup(ctx, op.Group, op.Settings, validateOnly)}
+		return []error{c.configureGroup(ctx, op.Group, op.Settings, resources.ValidateOnly)}
 	case plan.AlterQuotas:
 		op.ValidateOnly = true
 		return []error{c.alterQuotas(ctx, op)}
@@ -124,11 +125,11 @@ func (c *Cluster) apply(ctx context.Context, batch []plan.Change, registered map
 	var err error
 	switch op := batch[0].Operation.(type) {
 	case plan.CreateTopic:
-		return c.createTopics(ctx, operationsOf[plan.CreateTopic](batch), forReal)
+		return c.createTopics(ctx, operationsOf[plan.CreateTopic](batch), resources.ForReal)
 	case plan.ConfigureTopic:
-		return c.configureTopics(ctx, operationsOf[plan.ConfigureTopic](batch), forReal)
+		return c.configureTopics(ctx, operationsOf[plan.ConfigureTopic](batch), resources.ForReal)
 	case plan.GrowTopic:
-		err = c.growTopic(ctx, op, forReal)
+		err = c.growTopic(ctx, op, resources.ForReal)
 	case plan.DeleteTopic:
 		err = c.deleteTopic(ctx, op.Topic)
 	case plan.UpdateSubject:
@@ -225,7 +226,7 @@ func (c *Cluster) configureQueue(ctx context.Context, op plan.ConfigureQueue) er
 	if err != nil {
 		return err
 	}
-	return c.configureGroup(ctx, op.Group, op.Settings, forReal)
+	return c.configureGroup(ctx, op.Group, op.Settings, resources.ForReal)
 }
 
 func (c *Cluster) deleteQueue(ctx context.Context, op plan.DeleteQueue) error {
@@ -237,7 +238,7 @@ func (c *Cluster) deleteQueue(ctx context.Context, op plan.DeleteQueue) error {
 			return err
 		}
 	}
-	return c.configureGroup(ctx, op.Group, op.Settings, forReal)
+	return c.configureGroup(ctx, op.Group, op.Settings, resources.ForReal)
 }
 
 func (c *Cluster) alterUser(ctx context.Context, operation plan.Operation) error {

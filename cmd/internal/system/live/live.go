@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/timeutil"
@@ -68,10 +69,7 @@ func (c *Cluster) try(ctx context.Context, f func(context.Context) error) error 
 
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		err := typed(f(ctx))
-
-		// A broker may hear a moment later of a topic that another one has just made.
-		mayPass := client.Retryable(err) || errors.Is(err, client.ErrUnknownTopic)
-		if !mayPass {
+		if !mayPass(err) {
 			return err
 		}
 
@@ -84,6 +82,10 @@ func (c *Cluster) try(ctx context.Context, f func(context.Context) error) error 
 		}
 	}
 }
+
+// mayPass reports whether the same request can succeed later. A broker may hear a moment later of a topic
+// that another one has just made.
+func mayPass(err error) bool { return client.Retryable(err) || errors.Is(err, client.ErrUnknownTopic) }
 
 // typed gives an error the types of the SDK, by which exit codes and hints are chosen.
 func typed(err error) error {
@@ -124,9 +126,7 @@ func (o operations) allow(operation kmsg.ACLOperation) bool { return o < 0 || o&
 // describeCluster returns the brokers, and what the caller may do on the cluster.
 func (c *Cluster) describeCluster(ctx context.Context) (brokers []int32, allowed operations, err error) {
 	err = c.try(ctx, func(ctx context.Context) error {
-		request := kmsg.NewPtrDescribeClusterRequest()
-		request.IncludeClusterAuthorizedOperations = true
-		response, err := request.RequestWith(ctx, c)
+		response, err := resources.Cluster(ctx, c)
 		if err != nil {
 			return err
 		}

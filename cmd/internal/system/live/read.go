@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/admin"
@@ -62,10 +63,7 @@ func (c *Cluster) newState(ctx context.Context) (*plan.State, error) {
 
 func (c *Cluster) apiVersions(ctx context.Context) (response *kmsg.ApiVersionsResponse, err error) {
 	err = c.try(ctx, func(ctx context.Context) (err error) {
-		request := kmsg.NewPtrApiVersionsRequest()
-		request.ClientSoftwareName = "millrace"
-		request.ClientSoftwareVersion = "apply"
-		response, err = request.RequestWith(ctx, c)
+		response, err = resources.Versions(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -160,7 +158,7 @@ func (c *Cluster) readGroup(ctx context.Context, name string) (group plan.Group,
 	}
 
 	err = c.try(ctx, func(ctx context.Context) error {
-		described, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeGroupConfig, []string{name}, allKeys)
+		described, err := resources.Configs(ctx, c, kmsg.ConfigResourceTypeGroupConfig, []string{name}, resources.AllKeys)
 		if err != nil {
 			return err
 		}
@@ -215,8 +213,7 @@ func (c *Cluster) configuredGroups(ctx context.Context) (names []string, err err
 	}
 
 	err = c.try(ctx, func(ctx context.Context) error {
-		request := kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}}
-		response, err := request.RequestWith(ctx, c)
+		response, err := resources.ConfiguredGroups(ctx, c)
 		if err != nil {
 			return err
 		}

@@ -2,7 +2,6 @@ package live
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,8 +14,8 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol"
-	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // topicsPerQuestion bounds the size of a response with configurations.
@@ -132,7 +131,7 @@ func (c *Cluster) leavingReplicas(ctx context.Context) map[partition]int {
 
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	response, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, c.Client.Kgo())
+	response, err := resources.Moves(ctx, c.Client.Kgo())
 	if err != nil {
 		return nil
 	}
@@ -146,30 +145,9 @@ func (c *Cluster) leavingReplicas(ctx context.Context) map[partition]int {
 	return leaving
 }
 
-// metadata asks about topics, and creates none.
-func (c *Cluster) metadata(ctx context.Context, names []string, withOperations bool) ([]kmsg.MetadataResponseTopic, error) {
-	request := kmsg.NewPtrMetadataRequest()
-	request.AllowAutoTopicCreation = false
-	request.IncludeTopicAuthorizedOperations = withOperations
-	for _, name := range names {
-		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-
-	response, err := request.RequestWith(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	if len(response.Topics) != len(names) {
-		return nil, errIncomplete
-	}
-	return response.Topics, nil
-}
-
-var errIncomplete = errors.New("the broker's response leaves out a part of the request")
-
 // readShapes returns those of the topics that exist, without their configurations.
 func (c *Cluster) readShapes(ctx context.Context, names []string, questions map[string]question, leaving map[partition]int) (map[string]plan.Topic, error) {
-	described, err := c.metadata(ctx, names, false)
+	described, err := resources.Topics(ctx, c, names, false)
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +177,7 @@ func (c *Cluster) readShapes(ctx context.Context, names []string, questions map[
 // addConfigs fills in the configurations of topics. A whole one is some thirty times as large as a topic's
 // own keys, so it is read only where those do not suffice.
 func (c *Cluster) addConfigs(ctx context.Context, topics map[string]plan.Topic, questions map[string]question) error {
-	if err := c.readConfigs(ctx, topics, slices.Collect(maps.Keys(topics)), ownKeys, questions); err != nil {
+	if err := c.readConfigs(ctx, topics, slices.Collect(maps.Keys(topics)), resources.OwnKeys, questions); err != nil {
 		return err
 	}
 
@@ -210,15 +188,15 @@ func (c *Cluster) addConfigs(ctx context.Context, topics map[string]plan.Topic, 
 			incomplete = append(incomplete, name)
 		}
 	}
-	return c.readConfigs(ctx, topics, incomplete, allKeys, questions)
+	return c.readConfigs(ctx, topics, incomplete, resources.AllKeys, questions)
 }
 
 // readConfigs replaces the configurations of the named topics.
-func (c *Cluster) readConfigs(ctx context.Context, topics map[string]plan.Topic, names []string, which keySet, questions map[string]question) error {
+func (c *Cluster) readConfigs(ctx context.Context, topics map[string]plan.Topic, names []string, which resources.KeySet, questions map[string]question) error {
 	if len(names) == 0 {
 		return nil
 	}
-	described, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, names, which)
+	described, err := resources.Configs(ctx, c, kmsg.ConfigResourceTypeTopic, names, which)
 	if err != nil {
 		return err
 	}
@@ -241,34 +219,6 @@ func (c *Cluster) readConfigs(ctx context.Context, topics map[string]plan.Topic,
 		}
 	}
 	return nil
-}
-
-// keySet says which configurations to describe.
-type keySet int
-
-const (
-	ownKeys keySet = iota // at least those that are set on a topic
-	allKeys               // with their synonyms
-)
-
-func (c *Cluster) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, which keySet) ([]kmsg.DescribeConfigsResponseResource, error) {
-	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: which == allKeys}
-	for _, name := range names {
-		resource := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name}
-		if which == ownKeys {
-			resource.UnknownTags.Set(tags.OwnConfigs, nil)
-		}
-		request.Resources = append(request.Resources, resource)
-	}
-
-	response, err := request.RequestWith(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	if len(response.Resources) != len(names) {
-		return nil, errIncomplete
-	}
-	return response.Resources, nil
 }
 
 func configOf(described []kmsg.DescribeConfigsResponseResourceConfig) plan.Config {

@@ -1,153 +1,102 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol/tags"
-)
-
-// mode says whether a change is made, or only checked.
-type mode bool
-
-const (
-	forReal      mode = false
-	validateOnly mode = true
 )
 
 // createTopics returns the result of each creation. A topic that exists counts as created: a response may
 // have been lost, or another apply has been faster. The comparison after the apply tells if it differs.
-func (c *Cluster) createTopics(ctx context.Context, batch []plan.CreateTopic, how mode) []error {
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.ValidateOnly = bool(how)
-	request.TimeoutMillis = int32(min((c.Timeout * 3 / 4).Milliseconds(), math.MaxInt32))
-
+func (c *Cluster) createTopics(ctx context.Context, batch []plan.CreateTopic, how resources.Mode) []error {
 	var names []string
+	var topics []resources.NewTopic
 	for _, op := range batch {
-		names = append(names, op.Spec.Name)
-		request.Topics = append(request.Topics, creation(op.Spec))
+		names = append(names, op.Topic.Name)
+		topics = append(topics, op.Topic)
 	}
 
-	return c.tryEach(ctx, names, func(ctx context.Context) (map[string]error, error) {
-		response, err := request.RequestWith(ctx, c)
-		if err != nil {
-			return nil, err
-		}
-
-		results := map[string]error{}
-		for _, t := range response.Topics {
-			results[t.Topic] = ignoring(kerr.TopicAlreadyExists, rejection(t.ErrorCode, t.ErrorMessage, ""))
-		}
-		return results, nil
+	results := c.tryEach(ctx, names, func(ctx context.Context) ([]resources.Result, error) {
+		// The response must arrive within the timeout.
+		return resources.CreateTopics(ctx, c, topics, how, c.Timeout*3/4)
 	})
-}
-
-func creation(spec client.TopicSpec) kmsg.CreateTopicsRequestTopic {
-	const brokersDefault = -1
-	t := kmsg.CreateTopicsRequestTopic{Topic: spec.Name, NumPartitions: brokersDefault, ReplicationFactor: brokersDefault}
-	if spec.Partitions != 0 {
-		t.NumPartitions = int32(spec.Partitions)
+	for i, err := range results {
+		results[i] = ignoring(kerr.TopicAlreadyExists, err)
 	}
-	if spec.Replicas != 0 {
-		t.ReplicationFactor = int16(spec.Replicas)
-	}
-
-	for _, key := range slices.Sorted(maps.Keys(spec.Configs)) {
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(spec.Configs[key])})
-	}
-	return t
+	return results
 }
 
 // configureTopics returns the result for each topic.
-func (c *Cluster) configureTopics(ctx context.Context, batch []plan.ConfigureTopic, how mode) []error {
-	request := kmsg.IncrementalAlterConfigsRequest{ValidateOnly: bool(how)}
-
-	var names []string
+func (c *Cluster) configureTopics(ctx context.Context, batch []plan.ConfigureTopic, how resources.Mode) []error {
+	var alterations []resources.Alteration
 	for _, op := range batch {
-		names = append(names, op.Topic)
-		request.Resources = append(request.Resources, alteration(kmsg.ConfigResourceTypeTopic, op.Topic, op.Settings))
+		alterations = append(alterations, alteration(kmsg.ConfigResourceTypeTopic, op.Topic, op.Settings))
 	}
-	return c.alterConfigs(ctx, names, &request)
+	return c.alterConfigs(ctx, how, alterations...)
 }
 
 // configureGroup sets and resets configurations of a group, all or none.
-func (c *Cluster) configureGroup(ctx context.Context, group string, settings []declared.Setting, how mode) error {
+func (c *Cluster) configureGroup(ctx context.Context, group string, settings []declared.Setting, how resources.Mode) error {
 	if len(settings) == 0 {
 		return nil
 	}
-
-	request := kmsg.IncrementalAlterConfigsRequest{ValidateOnly: bool(how)}
-	request.Resources = append(request.Resources, alteration(kmsg.ConfigResourceTypeGroupConfig, group, settings))
-	return c.alterConfigs(ctx, []string{group}, &request)[0]
+	return c.alterConfigs(ctx, how, alteration(kmsg.ConfigResourceTypeGroupConfig, group, settings))[0]
 }
 
-func alteration(kind kmsg.ConfigResourceType, name string, settings []declared.Setting) kmsg.IncrementalAlterConfigsRequestResource {
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
+func alteration(kind kmsg.ConfigResourceType, name string, settings []declared.Setting) resources.Alteration {
+	values := map[string]*string{}
 	for _, s := range settings {
-		edit := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: s.Name, Op: kmsg.IncrementalAlterConfigOpDelete}
-		if !s.Absent {
-			edit.Op = kmsg.IncrementalAlterConfigOpSet
-			edit.Value = &s.Value
+		if s.Absent {
+			values[s.Name] = nil
+		} else {
+			values[s.Name] = &s.Value
 		}
-		resource.Configs = append(resource.Configs, edit)
 	}
-	return resource
+	return resources.Alteration{Kind: kind, Name: name, Values: values}
 }
 
-func (c *Cluster) alterConfigs(ctx context.Context, names []string, request *kmsg.IncrementalAlterConfigsRequest) []error {
-	return c.tryEach(ctx, names, func(ctx context.Context) (map[string]error, error) {
-		response, err := request.RequestWith(ctx, c)
-		if err != nil {
-			return nil, err
-		}
+func (c *Cluster) alterConfigs(ctx context.Context, how resources.Mode, alterations ...resources.Alteration) []error {
+	var names []string
+	for _, a := range alterations {
+		names = append(names, a.Name)
+	}
 
-		results := map[string]error{}
-		for _, r := range response.Resources {
-			results[r.ResourceName] = rejection(r.ErrorCode, r.ErrorMessage, "")
-		}
-		return results, nil
+	return c.tryEach(ctx, names, func(ctx context.Context) ([]resources.Result, error) {
+		return resources.AlterConfigs(ctx, c, alterations, how)
 	})
 }
 
 // tryEach repeats a request about several names while a result may pass, and returns the results in the
 // order of the names.
-func (c *Cluster) tryEach(ctx context.Context, names []string, send func(context.Context) (map[string]error, error)) []error {
+func (c *Cluster) tryEach(ctx context.Context, names []string, send func(context.Context) ([]resources.Result, error)) []error {
 	known := map[string]error{}
 	failure := c.try(ctx, func(ctx context.Context) error {
 		results, err := send(ctx)
-		if err != nil {
-			return err
-		}
-
-		maps.Copy(known, results)
-		for _, result := range results {
-			if client.Retryable(result) {
-				return result
+		for _, r := range results {
+			known[r.Name] = rejection(r.Code, r.Message, "")
+			if mayPass(known[r.Name]) {
+				err = known[r.Name]
 			}
 		}
-		return nil
+		return err
 	})
-	if failure == nil {
-		failure = errIncomplete
-	}
 
 	results := make([]error, len(names))
 	for i, name := range names {
 		result, answered := known[name]
 		if !answered {
-			result = failure
+			result = cmp.Or(failure, resources.ErrIncomplete)
 		}
 		results[i] = result
 	}
@@ -162,9 +111,9 @@ func ignoring(harmless, err error) error {
 	return err
 }
 
-func (c *Cluster) growTopic(ctx context.Context, op plan.GrowTopic, how mode) error {
+func (c *Cluster) growTopic(ctx context.Context, op plan.GrowTopic, how resources.Mode) error {
 	grow := c.Client.Admin().Grow
-	if how == validateOnly {
+	if how == resources.ValidateOnly {
 		grow = c.Client.Admin().ValidateGrow
 	}
 
@@ -186,7 +135,7 @@ func (c *Cluster) growTopic(ctx context.Context, op plan.GrowTopic, how mode) er
 // validateTopicDeletion checks the caller's right, since the request has no dry run.
 func (c *Cluster) validateTopicDeletion(ctx context.Context, name string) error {
 	return c.try(ctx, func(ctx context.Context) error {
-		described, err := c.metadata(ctx, []string{name}, true)
+		described, err := resources.Topics(ctx, c, []string{name}, true)
 		if err != nil {
 			return err
 		}

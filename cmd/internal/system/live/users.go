@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -50,12 +51,7 @@ func (c *Cluster) readUsers(ctx context.Context, state *plan.State, want []decla
 
 func (c *Cluster) describeUsers(ctx context.Context, withVerifiers bool) (results []kmsg.DescribeUserSCRAMCredentialsResponseResult, err error) {
 	err = c.try(ctx, func(ctx context.Context) error {
-		request := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
-		if withVerifiers {
-			request.UnknownTags.Set(tags.Verifiers, nil)
-		}
-
-		response, err := request.RequestWith(ctx, c)
+		response, err := resources.Users(ctx, c, withVerifiers)
 		if err != nil {
 			return err
 		}

@@ -104,7 +104,8 @@ func (p *planner) demote(u declared.User) {
 	p.add(when, Alter, "user", u.Entry, SetSuperuser{User: u.Name}, detail)
 }
 
-func (p *planner) planACLs(want []declared.ACL) {
+// planACLs returns those that are missing.
+func (p *planner) planACLs(want []declared.ACL) (missing []declared.ACL) {
 	// A cluster can have one ACL in several spellings of its host.
 	stored := make(map[admin.ACL][]admin.ACL, len(p.actual.ACLs))
 	for _, acl := range p.actual.ACLs {
@@ -112,7 +113,7 @@ func (p *planner) planACLs(want []declared.ACL) {
 		stored[identity] = append(stored[identity], acl)
 	}
 
-	var missing, doomed []declared.ACL
+	var doomed []declared.ACL
 	for _, acl := range want {
 		spellings := stored[declared.ACLIdentity(acl.ACL)]
 		if acl.Absent {
@@ -126,6 +127,33 @@ func (p *planner) planACLs(want []declared.ACL) {
 
 	for _, group := range slices.Concat(declared.ByResource(missing), declared.ByResource(doomed)) {
 		p.changeACLs(group)
+	}
+	return missing
+}
+
+// noteUnknownUsers names the principals of new ACLs that may be mistyped.
+func (p *planner) noteUnknownUsers(created []declared.ACL, users []declared.User) {
+	if len(p.actual.Users)+len(users) == 0 {
+		// The cluster has no logins by password, or its users were not read.
+		return
+	}
+
+	unknown := map[string]bool{}
+	for _, acl := range created {
+		name, _ := principals.Name(acl.Principal)
+		_, exists := p.actual.Users[name]
+		isCertificate := strings.Contains(name, "=")
+		if !exists && !isCertificate && acl.Principal != principals.Everyone && acl.Principal != principals.Anonymous {
+			unknown[name] = true
+		}
+	}
+	for _, u := range users {
+		delete(unknown, u.Name)
+	}
+
+	if len(unknown) > 0 {
+		names := strings.Join(slices.Sorted(maps.Keys(unknown)), ", ")
+		p.notef("there is no user %.200s, which is fine for a certificate or a token", names)
 	}
 }
 

@@ -1,9 +1,9 @@
 package plan
 
 import (
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
+	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -47,7 +47,7 @@ func (operation) isOperation() {}
 // CreateTopic creates a topic or a schedule.
 type CreateTopic struct {
 	operation
-	Spec client.TopicSpec
+	Topic resources.NewTopic
 	// Settings are the declared ones, for their lines.
 	Settings []declared.Setting
 }

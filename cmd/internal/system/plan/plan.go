@@ -70,7 +70,8 @@ func Make(want *declared.System, actual *State, options Options) (*Plan, error) 
 		p.planQueue(q)
 	}
 	p.planUsers(want.Users)
-	p.planACLs(want.ACLs)
+	created := p.planACLs(want.ACLs)
+	p.noteUnknownUsers(created, want.Users)
 	p.planQuotas(want.Quotas)
 
 	if err := p.refusals.Err(); err != nil {

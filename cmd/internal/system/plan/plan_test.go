@@ -96,6 +96,7 @@ schemas: {new: {type: avro, text: x}}`,
 			"create quota each ip: connection_creation_rate 5",
 			"delete acl User:app: allow write on topic plain", "delete user same",
 			"delete queue idle: (forgets", "delete topic long: (removes records)",
+			"note: there is no user app, which is fine for a certificate or a token",
 		}},
 
 	{rule: "spellings of a value are equal",

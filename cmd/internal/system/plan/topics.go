@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/rules"
@@ -110,8 +110,8 @@ func (p *planner) createTopic(t wantedTopic) {
 		maps.Copy(values, t.Validation.Configs())
 	}
 
-	spec := client.TopicSpec{Name: t.Name, Partitions: t.Partitions, Replicas: t.Replicas, Configs: values}
-	p.add(createTopicPhase, Create, "topic", t.Entry, CreateTopic{Spec: spec, Settings: t.Config})
+	spec := resources.NewTopic{Name: t.Name, Partitions: t.Partitions, Replicas: t.Replicas, Configs: values}
+	p.add(createTopicPhase, Create, "topic", t.Entry, CreateTopic{Topic: spec, Settings: t.Config})
 	p.noteIdleRetention(t.Name, t.Config, values)
 }
 
@@ -234,9 +234,9 @@ func (p *planner) planSchedule(t declared.Topic, replicas int) {
 		p.notef("the schedule of topic %s stays, and would deliver to a new topic of that name; delete it with schedule: {absent: true}", t.Name)
 	case want == nil, !want.Wanted && !exists:
 	case !exists:
-		spec := client.TopicSpec{Name: name, Partitions: cmp.Or(want.Partitions, 1), Replicas: replicas}
+		spec := resources.NewTopic{Name: name, Partitions: cmp.Or(want.Partitions, 1), Replicas: replicas}
 		spec.Configs = map[string]string{protocol.ScheduleKey: "true"}
-		p.add(schedulePhase, Create, "schedule", t.Entry, CreateTopic{Spec: spec})
+		p.add(schedulePhase, Create, "schedule", t.Entry, CreateTopic{Topic: spec})
 	case !have.Config.isTrue(protocol.ScheduleKey):
 		p.refusals.Add(t.At, "topic %s exists, and is no schedule; if its records are not needed, first run: millrace topic delete %[1]s", name)
 	case want.Absent:

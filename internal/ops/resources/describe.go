@@ -1,0 +1,101 @@
+// Package resources describes and changes many topics, groups or users with one request.
+//
+// Each function sends its request once. Its error is the transport's, so the caller checks the error
+// codes in what it returns.
+package resources
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/protocol/tags"
+)
+
+// ErrIncomplete means that a response has no result for something that was asked.
+var ErrIncomplete = errors.New("the broker's response leaves out a part of the request")
+
+// Versions asks which requests and features a broker has.
+func Versions(ctx context.Context, broker kmsg.Requestor) (*kmsg.ApiVersionsResponse, error) {
+	request := kmsg.NewPtrApiVersionsRequest()
+	request.ClientSoftwareName = "millrace"
+	request.ClientSoftwareVersion = "admin"
+	return request.RequestWith(ctx, broker)
+}
+
+// Cluster asks for the brokers, and for what the caller may do on the cluster.
+func Cluster(ctx context.Context, broker kmsg.Requestor) (*kmsg.DescribeClusterResponse, error) {
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.IncludeClusterAuthorizedOperations = true
+	return request.RequestWith(ctx, broker)
+}
+
+// Moves asks for all partitions that are being moved.
+func Moves(ctx context.Context, controller kmsg.Requestor) (*kmsg.ListPartitionReassignmentsResponse, error) {
+	return kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, controller)
+}
+
+// Topics asks for the partitions of topics, and perhaps for what the caller may do on them. It creates none.
+func Topics(ctx context.Context, broker kmsg.Requestor, names []string, withOperations bool) ([]kmsg.MetadataResponseTopic, error) {
+	request := kmsg.NewPtrMetadataRequest()
+	request.AllowAutoTopicCreation = false
+	request.IncludeTopicAuthorizedOperations = withOperations
+	for _, name := range names {
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+
+	response, err := request.RequestWith(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	if len(response.Topics) != len(names) {
+		return nil, ErrIncomplete
+	}
+	return response.Topics, nil
+}
+
+// KeySet says which configurations to describe.
+type KeySet int
+
+// The sets of keys.
+const (
+	OwnKeys KeySet = iota // at least those that are set on a topic
+	AllKeys               // with their synonyms
+)
+
+// Configs asks for the configurations of topics or of groups.
+func Configs(ctx context.Context, broker kmsg.Requestor, kind kmsg.ConfigResourceType, names []string, which KeySet) ([]kmsg.DescribeConfigsResponseResource, error) {
+	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: which == AllKeys}
+	for _, name := range names {
+		resource := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name}
+		if which == OwnKeys {
+			resource.UnknownTags.Set(tags.OwnConfigs, nil)
+		}
+		request.Resources = append(request.Resources, resource)
+	}
+
+	response, err := request.RequestWith(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	if len(response.Resources) != len(names) {
+		return nil, ErrIncomplete
+	}
+	return response.Resources, nil
+}
+
+// ConfiguredGroups asks for the groups that have configurations.
+func ConfiguredGroups(ctx context.Context, broker kmsg.Requestor) (*kmsg.ListConfigResourcesResponse, error) {
+	request := kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}}
+	return request.RequestWith(ctx, broker)
+}
+
+// Users asks for all users, and perhaps for their [tags.Verifiers].
+func Users(ctx context.Context, broker kmsg.Requestor, withVerifiers bool) (*kmsg.DescribeUserSCRAMCredentialsResponse, error) {
+	request := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	if withVerifiers {
+		request.UnknownTags.Set(tags.Verifiers, nil)
+	}
+	return request.RequestWith(ctx, broker)
+}
