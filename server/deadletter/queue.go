@@ -73,7 +73,7 @@ func (q Queue) Check(ctx context.Context, letters []*kgo.Record, found *Check) e
 			continue
 		}
 		if result.Outcome != requeue.Gone {
-			return fmt.Errorf("%s: %w", rules.Place(letters[i]), result.Err)
+			return &SendError{Partition: letters[i].Partition, Letter: QueueLetter(letters[i], 0), Result: resultOfRequeue(result)}
 		}
 
 		if found.Missing == nil {

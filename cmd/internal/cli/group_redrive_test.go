@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
@@ -199,4 +201,42 @@ func TestAWarningBehindManyLettersOfOthersCanBeCleared(t *testing.T) {
 		t.Errorf("the warning stays: %s", got.err)
 	}
 	b.want("", "group describe noisy", app.ExitOK, "has at least 1000 dead records")
+}
+
+// TestRedriveNeedsTheRightsThatTheManualNames starts without any, and adds what each step is denied.
+func TestRedriveNeedsTheRightsThatTheManualNames(t *testing.T) {
+	t.Parallel()
+	cluster := millracetest.Start(t, millracetest.Secure())
+	as := func(user millracetest.User, stdin, line string) outcome {
+		environ := []string{"MILLRACE_BROKERS=" + cluster.String(), "MILLRACE_TIMEOUT=1m", "MILLRACE_TLS_CA=" + cluster.CAFile(),
+			"MILLRACE_USER=" + user.Name, "MILLRACE_PASSWORD=" + user.Password}
+		return runIn(t, t.Context(), environ, stdin, strings.Fields(line)...)
+	}
+	asAdmin := func(stdin, line string) { wantOutcome(t, as(cluster.Admin(), stdin, line), app.ExitOK) }
+	operator := cluster.CreateUser("op")
+	needs := func(line, success string, grants ...string) {
+		t.Helper()
+		for _, grant := range grants {
+			denied := as(operator, "", line)
+			if denied.code == app.ExitOK || !strings.Contains(denied.err, "an administrator") {
+				t.Errorf("without %s, %s: %v", grant, line, denied)
+			}
+			asAdmin("", "acl add op --operation "+grant)
+		}
+		wantOutcome(t, as(operator, "", line), app.ExitOK, success)
+	}
+
+	c := cluster.Client(client.WithLogger(slog.New(slog.DiscardHandler)))
+	asAdmin("", "topic create t")
+	asAdmin("a\n", "produce t")
+	asAdmin("", "queue config q --dead-letter dead")
+	reject := func(context.Context, *client.Record) error { return client.Permanent(errors.New("declined")) }
+	check(t, c.RunQueue(t.Context(), reject, client.Topics("t"), client.Group("q"), client.UntilEmpty()))
+	check(t, c.Run(t.Context(), reject, client.Topics("t"), client.Group("g"), client.DeadLetter("dead"), client.Until(client.End())))
+	commitMark(t, c, "g", "t", "millrace.dead-letter=dead")
+
+	needs("queue dead-letters q", "declined",
+		"describe --group q", "describe-configs --group q", "describe --topic dead", "describe --group millrace-redrive.dead", "read --topic dead")
+	needs("queue redrive q -y", "redrove 1 record", "read --topic t", "read --group q", "read --group millrace-redrive.dead")
+	needs("group redrive g -y", "redrove 1 record", "describe --group g", "write --topic t.g.retry.1", "create --topic t.g.retry.1")
 }

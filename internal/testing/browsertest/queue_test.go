@@ -75,7 +75,7 @@ func TestQueue(t *testing.T) {
 	b.check("queue-reset", "finished or dead")
 	b.follow("Reset offsets", "confirm", "mailers")
 	b.follow("Continue")
-	b.sees("1,507")
+	b.sees("1,502")
 	b.follow("Delete")
 	b.follow("Delete group", "confirm", "mailers")
 	b.sees("The group is deleted")

@@ -156,6 +156,7 @@ var ForeignWords = []Foreign{
 	{In: "group seek, group describe", Typed: "--export", Hint: "use: millrace group describe GROUP --format json"},
 	{In: "group describe", Typed: "--members --offsets --state --verbose", Hint: "leave it out: state, members and offsets are always shown"},
 	{In: "group describe", Typed: "--all-groups", Hint: "use: millrace group list"},
+	{In: "group redrive", Typed: "--to", Hint: "use: millrace topic redrive DEAD_LETTER_TOPIC --failed-group GROUP --to TOPIC"},
 	{In: "group list", Typed: "--state --states --type", Hint: "leave it out: the list shows each group's state"},
 	{In: "group seek, group describe, group delete, group offset-delete, group config *", Typed: "--group -g", Hint: "name the group as an argument"},
 

@@ -123,24 +123,30 @@ func (o *letterOptions) aboutGroup(ctx context.Context, c *client.Client, err er
 	return app.AboutGroup(ctx, c, o.group, err)
 }
 
-// openJob finds the group's dead-letter topic, and opens it. The job is nil if that is the topic which
-// a queue creates with its first letter.
+// openJob finds the group's dead-letter topic, and opens it. The job is nil if a queue's topic is
+// missing, as it is until the first letter.
 func (o *letterOptions) openJob(ctx context.Context, c *client.Client) (_ *redrive.Job, err error) {
 	o.Topic, err = o.Failed.LetterTopic(o.topic)
 	if err != nil {
 		return nil, o.explainGroup("find the dead letters of", err)
 	}
 
-	job, err := redrive.Open(ctx, c, o.Options)
-	switch {
-	case errors.Is(err, client.ErrUnknownTopic) && o.Failed.Queue && o.topic == "":
+	limited, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+	_, err = c.Admin().Describe(limited, o.Topic)
+	if errors.Is(err, client.ErrUnknownTopic) && o.Failed.Queue && o.topic == "" {
+		o.app.Notef("the queue's dead-letter topic %q does not exist", o.Topic)
 		return nil, nil
-	case errors.Is(err, redrive.ErrBadProgress):
-		return nil, app.Advise(err, "to have every letter of the topic count as not sent, delete that group")
-	case err != nil:
-		return nil, app.AboutTopic(ctx, c, o.Topic, fmt.Errorf("dead-letter topic %q: %w", o.Topic, err), app.HintListTopics)
 	}
-	return job, nil
+	if err != nil {
+		return nil, app.AboutTopic(limited, c, o.Topic, err, app.HintListTopics)
+	}
+
+	job, err := redrive.Open(ctx, c, o.Options)
+	if errors.Is(err, redrive.ErrBadProgress) {
+		return nil, app.Advise(err, "to have every letter of the topic count as not sent, delete that group")
+	}
+	return job, err
 }
 
 // codeNoRedrive names the error of a group whose letters cannot be found, or not be given to it alone.

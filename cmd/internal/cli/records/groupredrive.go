@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
@@ -209,10 +210,28 @@ func (o *groupRedriveOptions) explain(err error) error {
 		return app.Advise(err, "redrive the rest without --grep and --filter, or use a shorter filter")
 	case errors.Is(err, requeue.ErrUnsupported):
 		return app.Advise(err, "until then, this writes the records back for every group: "+toAll)
+	case errors.Is(err, requeue.ErrFull), errors.Is(err, requeue.ErrNoOffsets), errors.Is(err, requeue.ErrArchiving):
+		return app.Advise(err, "see its workers with: millrace queue describe "+app.ShellWord(o.group))
 	case errors.Is(err, requeue.ErrGone):
 		return app.Advise(err, "run this command again to see what is missing").Named(codeOriginalsGone)
 	case unroutable:
 		return app.Advise(err, "leave such letters out with --filter, or see what this can do for them: "+toAll+" --dry-run").Named(app.CodeInput)
 	}
-	return explainOtherRedrive(err)
+	return explainOtherRedrive(o.nameDenial(err))
+}
+
+// nameDenial returns the permission that a queue's redrive lacks, or any other error as it is.
+func (o *groupRedriveOptions) nameDenial(err error) error {
+	failed, ofLetter := errors.AsType[*deadletter.SendError](err)
+	_, named := errors.AsType[*client.KafkaError](err)
+
+	switch {
+	case !ofLetter || named:
+		return err
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		return o.app.Lacks(kerr.GroupAuthorizationFailed, fmt.Sprintf("Read on group %q", o.group))
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return o.app.Lacks(kerr.TopicAuthorizationFailed, fmt.Sprintf("Read on topic %q", failed.Topic))
+	}
+	return err
 }

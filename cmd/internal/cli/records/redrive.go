@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/charmbracelet/x/ansi"
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -276,8 +274,7 @@ func writeRedriveRows(w io.Writer, rows []redrive.Row) {
 	room := max(80-len("RECORDS")-topics-groups-3*2, 30)
 	t := app.NewTable("TOPIC", "GROUP", ">RECORDS", "ERROR")
 	for _, row := range shown {
-		message, _, _ := strings.Cut(strings.TrimSpace(row.Error), "\n")
-		t.Add(row.Topic, row.Group, row.Records, ansi.Truncate(app.Escape(message), room, "..."))
+		t.Add(row.Topic, row.Group, row.Records, errorLine(row.Error, room))
 	}
 	t.Write(w)
 	if more := len(rows) - len(shown); more > 0 {

@@ -131,16 +131,29 @@ func (r *redrive) read() error {
 		r.partitions[number].End = min(r.partitions[number].End, next)
 	}
 
-	if !r.failed.Queue {
-		return nil
+	if r.failed.Queue {
+		return r.checkOriginals()
 	}
+	return nil
+}
+
+// checkOriginals asks what would become of the queue's letters that were read.
+func (r *redrive) checkOriginals() error {
 	var letters []*kgo.Record
 	for _, at := range r.partitions {
 		for _, letter := range at.letters {
 			letters = append(letters, letter.Record)
 		}
 	}
-	return r.queue().Check(r.page.ctx, letters, &r.check)
+
+	err := r.queue().Check(r.page.ctx, letters, &r.check)
+	switch {
+	case errors.Is(err, kerr.GroupAuthorizationFailed), errors.Is(err, kerr.TopicAuthorizationFailed):
+		return web.Errorf(http.StatusForbidden, "nothing was sent: %v", err).WithHint("a redrive needs Read on the queue and on its topics")
+	case err != nil:
+		return web.Errorf(http.StatusConflict, "nothing was sent: %v", err)
+	}
+	return nil
 }
 
 // Gap implements gateway.Visitor.
