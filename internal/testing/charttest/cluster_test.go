@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,9 +24,11 @@ func TestInstallAndRollUnderLoad(t *testing.T) {
 	r.exec("doctor")
 	r.exec("topic list -b log.roll.svc.cluster.local:9092")
 
-	// An application has only what its ACLs allow.
-	r.exec("user create billing")
-	wantText(t, r.exec("security status"), "enforce")
+	// A new user may do nothing until an ACL allows it.
+	r.exec("user create billing --new-password-file /etc/millrace/admin/password")
+	if _, err := output(r.inPod("log-0", "topic create denied --user billing")); err == nil || !strings.Contains(err.Error(), "exit status 4") {
+		t.Fatalf("creating a topic without an ACL: got %v, want a denial", err)
+	}
 
 	producer := r.startProducer("orders")
 	r.write("values.yaml", "config: {log.retention.ms: 1209600000}")
@@ -143,13 +146,48 @@ func TestBrokerThatStaysDown(t *testing.T) {
 	r.awaitReady("log-0", "log-2")
 	r.produce("orders", "meanwhile")
 
-	// It comes back with a new, empty volume.
+	// It comes back with a new, empty volume, and copies slowly.
+	r.exec("topic create large -p 1")
+	r.produce("large", randomLines(2000))
+	r.exec("cluster config set follower.replication.throttled.rate=65536 leader.replication.throttled.rate=65536")
 	r.kubectl("delete pvc data-log-1")
 	r.kubectl("delete pod log-1")
 	node.hold("down/log-1", false)
+	r.eventually(func() error { return r.servesButLags("log-1") })
+
+	r.exec("cluster config delete follower.replication.throttled.rate leader.replication.throttled.rate")
 	r.awaitReady("log-1")
 	r.exec("cluster health --exit-when-healthy")
 	wantText(t, r.exec("consume orders -e"), "before", "meanwhile")
+}
+
+// randomLines returns lines of 8 KB that do not compress well.
+func randomLines(count int) string {
+	random := rand.NewChaCha8([32]byte{})
+	line := make([]byte, 4000)
+
+	var text strings.Builder
+	for range count {
+		random.Read(line)
+		fmt.Fprintf(&text, "%x\n", line)
+	}
+	return text.String()
+}
+
+// servesButLags fails unless a broker passes /readyz, and not its pod's readiness probe.
+func (r *release) servesButLags(name string) error {
+	w := r.worker(name)
+	broker := w.pod.Spec.Containers[0]
+	serves := *broker.ReadinessProbe
+	serves.HTTPGet.Path = "/readyz"
+
+	if !w.passes(broker, &serves) {
+		return fmt.Errorf("%s does not serve", name)
+	}
+	if w.passes(broker, broker.ReadinessProbe) {
+		r.t.Fatalf("%s is ready before it has copied its replicas", name)
+	}
+	return nil
 }
 
 // evict asks for a pod's eviction, as kubectl drain does.

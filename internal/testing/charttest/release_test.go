@@ -99,6 +99,7 @@ func (r *release) tryDeploy(flags string) (string, error) {
 // deploy is tryDeploy, and waits until all pods are of the new revision and ready.
 func (r *release) deploy(flags string) {
 	r.t.Helper()
+	r.t.Log(time.Now().Format(time.TimeOnly), "helm upgrade", flags)
 	r.must(r.tryDeploy("--wait " + flags))
 }
 
@@ -140,14 +141,15 @@ func (r *release) inPod(name, line string) *exec.Cmd {
 // exec runs a command of millrace in the first broker's pod.
 func (r *release) exec(line string) string {
 	r.t.Helper()
+	r.t.Log(time.Now().Format(time.TimeOnly), "millrace", line)
 	return r.must(output(r.inPod("log-0", line)))
 }
 
-// produce writes one record.
-func (r *release) produce(topic, value string) {
+// produce writes a record for each line of a text.
+func (r *release) produce(topic, text string) {
 	r.t.Helper()
 	cmd := r.inPod("log-0", "produce "+topic)
-	cmd.Stdin = strings.NewReader(value + "\n")
+	cmd.Stdin = strings.NewReader(text + "\n")
 	r.must(output(cmd))
 }
 

@@ -47,8 +47,8 @@ apply:
   secret: ""
   # Whether the Job may delete topics and shorten their retention.
   allowDataLoss: false
-  # How long the Job waits for a healthy cluster.
-  timeout: 10m
+  # How long the Job waits for a healthy cluster. Helm waits five minutes for the Job by default.
+  timeout: 4m
   resources:
     requests: {cpu: 100m, memory: 128Mi}
   # A mesh's sidecar would keep the Job from ending.

@@ -89,7 +89,7 @@ with the last pod whatever the state of the others, and then waits until that on
 
     {{- $last := printf "%s-%d" .name (sub $count 1) -}}
     {{- if eq (len $unready) $count -}}
-      {{- fail (printf "no broker is ready, so a rolling restart would wait at %s for the others. Stop them all with \"kubectl delete statefulset %s -n %s --cascade=foreground\", which keeps the volumes, and upgrade again" $last .name .namespace) -}}
+      {{- fail (printf "no broker is ready, so a rolling restart would wait at %s for the others. Unless they are just starting, stop them all with \"kubectl delete statefulset %s -n %s --cascade=foreground\", which keeps the volumes, and upgrade again" $last .name .namespace) -}}
     {{- end -}}
 
     {{- /* If only the last pod is not ready, as after a bad setting, replacing it is the repair. */ -}}

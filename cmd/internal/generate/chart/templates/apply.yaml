@@ -19,10 +19,13 @@
 {{- $_ := set $files "system.yaml" $apply.file -}}
 {{- $paths := keys $files | sortAlpha -}}
 
+{{- /* Under a fixed name, a rollback would hand an older file to a Job that is still waiting. */ -}}
+{{- $configMap := printf "%s-%s" $name (toJson $files | sha256sum | trunc 10) -}}
+
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ quote $name }}
+  name: {{ quote $configMap }}
   namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "millrace.labels" . | nindent 4 }}
@@ -100,7 +103,7 @@ spec:
       volumes:
         - name: files
           configMap:
-            name: {{ quote $name }}
+            name: {{ quote $configMap }}
             items:
               {{- range $index, $path := $paths }}
               - {key: file-{{ $index }}, path: {{ quote $path }}}
