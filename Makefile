@@ -119,7 +119,7 @@ lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
 	$(GO) -C internal/testing/peerbench run $(STATICCHECK) .
 
 docs: ## generate docs/reference from the code
-	$(GO) test -count=1 -run '^TestReference' ./internal/testing/differential ./server ./server/internal/api ./internal/configs ./server/internal/http/rest ./cmd/internal/cli -update
+	$(GO) test -count=1 -run '^TestReference' ./internal/testing/differential ./server ./server/internal/api ./internal/configs ./server/internal/http/rest ./cmd/internal/cli ./cmd/internal/cli/apply -update
 
 race: export CGO_ENABLED = 1
 race: ## run the tests of PACKAGES under the race detector (needs a C compiler)

@@ -25,8 +25,10 @@ func TestInstallAndRollUnderLoad(t *testing.T) {
 	r.exec("topic list -b log.roll.svc.cluster.local:9092")
 
 	// A new user may do nothing until an ACL allows it.
-	r.exec("user create billing --new-password-file /etc/millrace/admin/password")
-	if _, err := output(r.inPod("log-0", "topic create denied --user billing")); err == nil || !strings.Contains(err.Error(), "exit status 4") {
+	const passwordFile = "/etc/millrace/admin/password"
+	r.exec("user create billing --new-password-file " + passwordFile)
+	_, err := output(r.inPod("log-0", "topic create denied --user billing --password-file "+passwordFile))
+	if err == nil || !strings.Contains(err.Error(), "exit status 4") {
 		t.Fatalf("creating a topic without an ACL: got %v, want a denial", err)
 	}
 
@@ -246,6 +248,18 @@ func TestRenewAndReinstall(t *testing.T) {
 	r.wantRefusal(flags+",replicas=1", "data-log-1 is of a cluster with more brokers")
 	r.deploy(flags)
 	wantText(t, r.exec("consume orders -e"), "kept")
+
+	// A changed password counts after a restart.
+	r.write("password.yaml", `stringData: {admin.user: "user=admin\npassword=another-password\n", password: another-password}`)
+	r.kubectl("patch secret log-admin --patch-file password.yaml")
+	r.wantStartsDuring(3, func() {
+		r.kubectl("rollout restart statefulset log")
+		r.kubectl("rollout status statefulset log --timeout " + patience.String())
+	})
+	r.exec("topic list")
+
+	claims := r.kubectl("get pvc -o name -l app.kubernetes.io/name=millrace,app.kubernetes.io/instance=log")
+	wantText(t, claims, "data-log-0", "data-log-1", "data-log-2")
 }
 
 // handshake checks the certificate that a pod shows to clients.
