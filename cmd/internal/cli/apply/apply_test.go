@@ -119,6 +119,20 @@ func TestNothingChangesUnlessAllCan(t *testing.T) {
 	sh.on("apply", `schemas: {s: {type: avro, text: '"string"', compatibility: NONE}}`).exits(0)
 }
 
+func TestAQueueInUse(t *testing.T) {
+	t.Parallel()
+	cluster := millracetest.Start(t)
+	sh := newShell(t, cluster)
+	sh.on("apply", "topics: {jobs: {}}\nqueues: {q: {config: {share.auto.offset.reset: earliest}}}").exits(0)
+	cluster.Send("jobs", "a job")
+	sh.run("consume", "jobs", "--share", "-g", "q", "-n", "1").exits(0, "a job")
+
+	sh.on("apply", "queues: {q: {dead_letter: jobs}}").exits(1, "it reads topic jobs", "nothing was changed")
+
+	sh.on("apply", "queues: {q: {absent: true}}", "-y").exits(0, "delete  queue q")
+	sh.run("group", "describe", "q").exits(1)
+}
+
 func TestAFailedApplyCanBeRepeated(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t, millracetest.Start(t)).with("REPLICAS=1")

@@ -61,7 +61,7 @@ func (c *Cluster) validate(ctx context.Context, batch []plan.Change) []error {
 	case plan.DeleteSubject:
 		return []error{c.validateSubjectDeletion(ctx, op)}
 	case plan.ConfigureQueue:
-		return []error{c.configureGroup(ctx, op.Group, op.Settings, resources.ValidateOnly)}
+		return []error{c.validateQueue(ctx, op)}
 	case plan.DeleteQueue:
 		return []error{c.configureGroup(ctx, op.Group, op.Settings, resources.ValidateOnly)}
 	case plan.AlterQuotas:
@@ -218,8 +218,25 @@ func faultOf(change plan.Change, err error) yamlfile.Fault {
 	return yamlfile.Fault{At: at, Err: fmt.Errorf("%s %s: %w", change.Kind, change.Name, err)}
 }
 
+func (c *Cluster) validateQueue(ctx context.Context, op plan.ConfigureQueue) error {
+	err := c.configureGroup(ctx, op.Group, op.Settings, resources.ValidateOnly)
+	if err != nil || op.DeadLetter == "" {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+
+	// A queue that is new has no offsets, and any other failure is left to the change itself.
+	starts, _ := c.Client.Admin().Committed(ctx, op.Group)
+	if len(starts[op.DeadLetter]) > 0 {
+		return rejection(kerr.InvalidConfig.Code, new(fmt.Sprintf("it reads topic %s, so its dead_letter must be another", op.DeadLetter)), "")
+	}
+	return nil
+}
+
 func (c *Cluster) configureQueue(ctx context.Context, op plan.ConfigureQueue) error {
-	// This gives a new queue the safe defaults, and checks that it does not read its own dead letters.
+	// This gives a new queue the safe defaults.
 	err := c.try(ctx, func(ctx context.Context) error {
 		return c.Client.Admin().ConfigureQueue(ctx, op.Group, client.QueueSpec{DeadLetter: op.DeadLetter})
 	})
