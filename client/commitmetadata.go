@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/rules"
 )
@@ -20,6 +21,15 @@ func (s *Subscription) commitMetadata(topic string) *string {
 		return new(s.config.mark.AddTo(""))
 	}
 	return new(s.config.mark.AddTo(*start))
+}
+
+// setMetadata gives each offset of a transaction its commitMetadata.
+func (s *Subscription) setMetadata(request *kmsg.TxnOffsetCommitRequest) {
+	for _, t := range request.Topics {
+		for i := range t.Partitions {
+			t.Partitions[i].Metadata = s.commitMetadata(t.Topic)
+		}
+	}
 }
 
 // marksCommits reports whether commits name the dead-letter topic.

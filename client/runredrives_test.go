@@ -70,6 +70,9 @@ func TestCommitsDoWithoutAMarkThatIsTooLarge(t *testing.T) {
 		if err != nil || groupOffset(t, c, group) != 1 || !w.has("offset.metadata.max.bytes") {
 			t.Errorf("group %s has committed %d: %v; log: %s", group, groupOffset(t, c, group), err, w.text.String())
 		}
+		if w.has("a transaction failed") { // which would end a Run that is just closing
+			t.Errorf("group %s has lost a transaction to the mark: %s", group, w.text.String())
+		}
 	}
 }
 

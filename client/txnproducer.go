@@ -388,17 +388,22 @@ func (tx *transaction) commitOffsets(ctx context.Context, s *Subscription, reque
 	for topic, partitions := range offsets {
 		t := kmsg.TxnOffsetCommitRequestTopic{Topic: topic}
 		for partition, at := range partitions {
-			t.Partitions = append(t.Partitions, kmsg.TxnOffsetCommitRequestTopicPartition{
-				Partition: partition, Offset: at.Offset, LeaderEpoch: at.Epoch, Metadata: s.commitMetadata(topic),
-			})
+			t.Partitions = append(t.Partitions, kmsg.TxnOffsetCommitRequestTopicPartition{Partition: partition, Offset: at.Offset, LeaderEpoch: at.Epoch})
 		}
 		request.Topics = append(request.Topics, t)
 	}
+	s.setMetadata(request)
 	tx.mu.Lock()
 	tx.offsets = request
 	tx.mu.Unlock()
-	_, err = retry(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, sendOffsets(ctx, tx.kgo, request) })
-	s.dropMark(err) // ExactlyOnce sends the transaction again
+
+	send := func(ctx context.Context) (struct{}, error) { return struct{}{}, sendOffsets(ctx, tx.kgo, request) }
+	_, err = retry(ctx, send)
+	if s.dropMark(err) {
+		s.setMetadata(request)
+		_, err = retry(ctx, send)
+	}
+
 	if recreated := s.checkRecreated(ctx, offsets); recreated != nil {
 		return recreated
 	}
