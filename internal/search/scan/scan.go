@@ -23,8 +23,10 @@ import (
 const (
 	// maxJobs bounds the leaders that are asked at a time. Times fetchBytes, it bounds the memory.
 	maxJobs = 4
-	// maxLookups and maxReads bound the partitions in a request for offsets, and in a fetch.
-	maxLookups, maxReads = 1000, 100
+	// maxLookups bounds the partitions in a request for offsets.
+	maxLookups = 1000
+	// maxReads bounds those in a fetch, to as many as a broker's default cache of tiered records serves.
+	maxReads = 32
 	// retryPause is the time between two attempts at a partition.
 	retryPause = 200 * time.Millisecond
 )
