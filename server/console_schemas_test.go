@@ -67,3 +67,18 @@ func TestConsoleChecksASchemaWithoutTheRightToRegister(t *testing.T) {
 	alice.want("POST", "/ui/delete-schema?subject=t-value", "step=apply&confirm=t-value&pinned=1", 403)
 	root.want("GET", "/subjects/t-value/versions", "", 200, "[1]")
 }
+
+func TestConsoleAuditsChangesOfSchemas(t *testing.T) {
+	t.Parallel()
+	config := auditConfig(t)
+	config.HTTPAddr = "127.0.0.1:0"
+	b := openBroker(t, config)
+	changeUser(t, b, "admin", "a")
+	root := apiClient{TB: t, broker: b}.as("admin:a")
+
+	root.want("POST", "/ui/register-schema", schemaForm("t-value", "int")+"&step=apply", 200)
+	root.want("POST", "/ui/set-compatibility?subject=t-value", "level=NONE", 200)
+	root.want("POST", "/ui/delete-schema?subject=t-value", "step=apply&confirm=t-value&pinned=1", 200)
+	wantAudit(t, b.KafkaAddr(), "success User:admin RegisterSchema subject t-value",
+		"success User:admin AlterSchemaConfig subject t-value", "success User:admin DeleteSchema subject t-value")
+}
