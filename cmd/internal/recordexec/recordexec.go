@@ -73,6 +73,10 @@ func (c Command) Run(ctx context.Context, record *kgo.Record, delivery int, inpu
 	shell.WaitDelay = streamsWait
 
 	err = shell.Start()
+	if err != nil && ctx.Err() != nil {
+		// The record's lock was lost just before, which is no fault of the command.
+		return Result{Verdict: Release, Err: context.Cause(ctx)}
+	}
 	if err != nil {
 		return Result{Verdict: CannotRun, Err: err}
 	}

@@ -144,6 +144,14 @@ func TestKillReachesWhatTheCommandHasStarted(t *testing.T) {
 	}
 }
 
+func TestLockLostBeforeTheStartDoesNotEndTheWorker(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(errors.New("the lock was lost"))
+
+	result := Command{Line: "true", Stderr: io.Discard}.Run(ctx, &kgo.Record{}, 1, nil)
+	wantResult(t, result, Release, "the lock was lost")
+}
+
 func TestProcessLeftBehindDoesNotHoldTheRecord(t *testing.T) {
 	// The child keeps standard error open until the test's folder is removed.
 	folder := t.TempDir()

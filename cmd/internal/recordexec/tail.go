@@ -4,11 +4,13 @@ import (
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
-// tailBytes is how much of standard error is kept. With the exit status before it, that fits the
-// 1 KiB of a dead letter's error, which would otherwise lose its last line.
-const tailBytes = 900
+// tailBytes is how much of standard error is kept. With the exit status before it, that fits a
+// dead letter's error, which would otherwise lose its last line.
+const tailBytes = tags.MaxErrorText - 124
 
 // tail passes on what is written to it, and keeps the end.
 type tail struct {

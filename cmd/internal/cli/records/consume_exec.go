@@ -174,7 +174,7 @@ func (w *execWorker) input(ctx context.Context, record *client.Record) ([]byte, 
 	decoded, err := w.decoding.decode(ctx, record)
 	if err != nil {
 		// The registry has failed, not the record.
-		return nil, client.Unhandled(err)
+		return nil, workersFault(ctx, err)
 	}
 	if decoded.Failed {
 		// The command expects JSON, and might accept the raw bytes without a look.

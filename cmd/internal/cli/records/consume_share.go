@@ -75,9 +75,18 @@ func (o *consumeOptions) consumeQueue(ctx context.Context, c *client.Client, for
 
 	// Whatever keeps a record from being printed is no fault of the record.
 	handle := func(ctx context.Context, record *client.Record) error {
-		return client.Unhandled(printRecord(ctx, record))
+		return workersFault(ctx, printRecord(ctx, record))
 	}
 	return o.queueEnded(ctx, c, c.RunQueue(ctx, handle, o.queueOptions()...))
+}
+
+// workersFault makes a handler's error end the worker, unless it only says that the record's lock was
+// lost, as in a failover.
+func workersFault(handling context.Context, err error) error {
+	if handling.Err() != nil {
+		return err
+	}
+	return client.Unhandled(err)
 }
 
 // queueEnded turns the result of RunQueue into the command's.
