@@ -91,6 +91,19 @@ func ConfiguredGroups(ctx context.Context, broker kmsg.Requestor) (*kmsg.ListCon
 	return request.RequestWith(ctx, broker)
 }
 
+// ShareGroup asks for a share group, and for what the caller may do on it.
+func ShareGroup(ctx context.Context, coordinator kmsg.Requestor, name string) (*kmsg.ShareGroupDescribeResponseGroup, error) {
+	request := kmsg.ShareGroupDescribeRequest{GroupIDs: []string{name}, IncludeAuthorizedOperations: true}
+	response, err := request.RequestWith(ctx, coordinator)
+	if err != nil {
+		return nil, err
+	}
+	if len(response.Groups) != 1 {
+		return nil, ErrIncomplete
+	}
+	return &response.Groups[0], nil
+}
+
 // Users asks for all users, and perhaps for their [tags.Verifiers].
 func Users(ctx context.Context, broker kmsg.Requestor, withVerifiers bool) (*kmsg.DescribeUserSCRAMCredentialsResponse, error) {
 	request := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()

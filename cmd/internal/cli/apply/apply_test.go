@@ -133,6 +133,25 @@ func TestAQueueInUse(t *testing.T) {
 	sh.run("group", "describe", "q").exits(1)
 }
 
+func TestOnlyTheNamedSettingsChange(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, millracetest.Start(t))
+
+	// This subject only inherits its level, though the registry shows it beside the policy.
+	sh.run("schema", "config", "s", "--policy", "LENIENT").exits(0)
+	sh.on("diff", "schemas: {s: {compatibility: {absent: true}}}").isSilent()
+	sh.on("apply", "schemas: {s: {compatibility: BACKWARD}}").exits(0, "compatibility the default to BACKWARD")
+	sh.on("apply", "schemas: {s: {compatibility: {absent: true}}}").exits(1, "would also remove its compatibilityPolicy")
+
+	sh.on("apply", "schemas: {plain: {compatibility: FULL}}").exits(0)
+	sh.on("apply", "schemas: {plain: {compatibility: {absent: true}}}").exits(0, "compatibility FULL to the default")
+
+	// This queue was configured without the safe defaults.
+	sh.run("group", "config", "set", "q", "share.delivery.count.limit=3").exits(0)
+	sh.on("apply", "queues: {q: {delivery_limit: 4}}").exits(0, "delivery_limit 3 to 4")
+	sh.run("group", "config", "get", "q", "share.isolation.level", "--format", "json").exits(0, `"value": "read_uncommitted"`)
+}
+
 func TestAFailedApplyCanBeRepeated(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t, millracetest.Start(t)).with("REPLICAS=1")
@@ -167,7 +186,8 @@ func TestAppliesOfOneFileCanRunTogether(t *testing.T) {
 
 func TestRights(t *testing.T) {
 	t.Parallel()
-	sh := newShell(t, millracetest.Start(t, millracetest.Secure()))
+	cluster := millracetest.Start(t, millracetest.Secure())
+	sh := newShell(t, cluster)
 	sh.write("password", "first password")
 	const users = "users: {ops: {password_file: password}, ci: {password_file: password}}\n"
 	sh.on("apply", users+`
@@ -191,6 +211,13 @@ acls:
 	ops.on("apply", "topics: {team.b: {}}\nusers: {ci: {superuser: true}}").exits(4, "only a superuser")
 	ops.on("apply", "topics: {team.b: {}}\nusers: {ops: {absent: true}}", "-y").exits(1, "is not deleted")
 	sh.on("diff", "topics: {team.b: {absent: true}}").isSilent()
+
+	sh.on("apply", `
+queues: {q: {config: {share.auto.offset.reset: earliest}}}
+acls: [{principal: ops, operations: [describe, describe-configs, alter-configs], groups: q}]`).exits(0)
+	cluster.Send("team.a", "a job")
+	sh.run("consume", "team.a", "--share", "-g", "q", "-n", "1").exits(0)
+	ops.on("apply", "queues: {q: {absent: true}}", "--dry-run").exits(4, `lacks Delete on group "q"`)
 
 	// Only a superuser sees that a password differs.
 	sh.write("password", "second password")

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
 	"github.com/millrace/millrace/cmd/internal/helptext"
+	"github.com/millrace/millrace/cmd/internal/synonyms"
 )
 
 const listConfigs = "see the keys, their values and which are read-only with: millrace cluster config list"
@@ -137,7 +138,7 @@ func (o *clusterConfigOptions) show(ctx context.Context) error {
 	var rows []configedit.Row
 	for _, config := range configs {
 		known = append(known, config.Key)
-		s := configedit.ValueFrom(config, level)
+		s := synonyms.ValueFrom(config, level)
 		if (len(o.keys) == 0 || slices.Contains(o.keys, config.Key)) && (!o.altered || s.Source < client.SourceStatic) {
 			out.Configs = append(out.Configs, configedit.Output{Key: config.Key, Value: s.Value, Source: s.Source.String(), ReadOnly: config.ReadOnly, Doc: config.Doc})
 			rows = append(rows, configedit.Row{Config: config, Cells: []any{config.Key, s.Value, s.Source, config.ReadOnly}})

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/helptext"
+	"github.com/millrace/millrace/cmd/internal/synonyms"
 )
 
 type groupConfigOptions struct {
@@ -208,7 +209,7 @@ func inheritedByGroup(config client.Config) client.Setting {
 	if config.Source == client.SourceGroup {
 		config.Setting = client.Setting{Source: client.SourceDefault}
 	}
-	return configedit.ValueFrom(config, client.SourceBroker)
+	return synonyms.ValueFrom(config, client.SourceBroker)
 }
 
 // noteUnused says when the configurations hold for nobody now: the name may have a typing error.

@@ -60,7 +60,10 @@ func (l *loader) readACL(entry yamlfile.Node) {
 		acl := common
 		acl.ResourceType = key.kind.Type
 		acl.Prefixed = key.prefixed
-		if err := l.addACLs(acl, who, names, operationsOn(entry, key, grant)); err != nil {
+
+		operations := operationsOn(entry, key, grant)
+		explicit := operationsOn(entry, key, aclrule.Grant{Operations: grant.Operations})
+		if err := l.addACLs(acl, who, names, operations, explicit); err != nil {
 			entry.Faultf("%w", err)
 		}
 	}
@@ -69,10 +72,18 @@ func (l *loader) readACL(entry yamlfile.Node) {
 	}
 }
 
-func (l *loader) addACLs(acl ACL, who, names []string, operations []kmsg.ACLOperation) error {
-	for _, acl.Principal = range who {
-		for _, acl.Resource = range names {
-			for _, acl.Operation = range operations {
+// addACLs adds a copy of an ACL for each principal, name and operation. explicit are the operations that
+// the entry names itself.
+func (l *loader) addACLs(common ACL, who, names []string, operations, explicit []kmsg.ACLOperation) error {
+	for _, principal := range who {
+		for _, name := range names {
+			for _, operation := range operations {
+				acl := common
+				acl.Principal = principal
+				acl.Resource = name
+				acl.Operation = operation
+				acl.byRole = !slices.Contains(explicit, operation)
+
 				if err := acl.Validate(); err != nil {
 					return err
 				}
@@ -178,7 +189,9 @@ func (l *loader) mergeACLs() {
 			places[identity] = len(merged)
 			merged = append(merged, acl)
 		case merged[place].Absent == acl.Absent:
-		case acl.Operation == kmsg.ACLOperationDescribe:
+			// Two entries overlap.
+			merged[place].byRole = merged[place].byRole && acl.byRole
+		case acl.Operation == kmsg.ACLOperationDescribe && (acl.isAbsentByRole() || merged[place].isAbsentByRole()):
 			// Both roles have this operation, so it stays when one of them is taken away.
 			merged[place].Absent = false
 		default:
@@ -188,6 +201,8 @@ func (l *loader) mergeACLs() {
 	l.system.ACLs = merged
 }
 
+func (acl ACL) isAbsentByRole() bool { return acl.Absent && acl.byRole }
+
 func (l *loader) readQuota(entry yamlfile.Node) {
 	f := readFields(entry, quotaKeys)
 
@@ -195,7 +210,6 @@ func (l *loader) readQuota(entry yamlfile.Node) {
 	for key, entityType := range quotaTypes {
 		if value, given := f[key]; given {
 			entity[entityType] = readEntityName(entityType, value)
-			delete(f, key)
 		}
 	}
 	if len(entity) == 0 {
@@ -204,11 +218,13 @@ func (l *loader) readQuota(entry yamlfile.Node) {
 	}
 
 	q := Quota{Entry: l.declare("the quota of", QuotaName(entity), entry.At), Entity: entity}
-	q.Absent = f.isAbsent("quotas of " + q.Name)
-	delete(f, "absent")
+	q.Absent = f.isAbsent("quotas of "+q.Name, slices.Collect(maps.Keys(quotaTypes))...)
 
 	for _, key := range slices.Sorted(maps.Keys(f)) {
-		q.Limits = append(q.Limits, readLimit(f[key]))
+		isLimit := key != "absent" && quotaTypes[key] == ""
+		if isLimit {
+			q.Limits = append(q.Limits, readLimit(f[key]))
+		}
 	}
 	if len(q.Limits) == 0 && !q.Absent {
 		entry.Faultf("the quota has no limit; add one such as producer_byte_rate: 10MiB")

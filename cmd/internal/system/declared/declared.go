@@ -42,18 +42,27 @@ type Topic struct {
 	Entry
 	Partitions, Replicas int
 	Keyed                *bool
-	Schedule             *Schedule
+	Schedule             Schedule
 	Validation           Validation
 	Config               []Setting
 }
 
 // Schedule is what a topic declares about its schedule.
 type Schedule struct {
-	// Wanted is false for "schedule: false", which deletes nothing, and for an absent one.
-	Wanted     bool
-	Absent     bool
+	State      ScheduleState
 	Partitions int
 }
+
+// ScheduleState is what the key schedule says.
+type ScheduleState int
+
+// The states.
+const (
+	ScheduleOmitted ScheduleState = iota
+	ScheduleWanted
+	ScheduleFalse  // there must be none, but none is deleted
+	ScheduleAbsent // one that exists is deleted
+)
 
 // Validation is how the values of a topic are checked against their schema.
 type Validation string
@@ -112,6 +121,9 @@ type ACL struct {
 	admin.ACL
 	At     yamlfile.Position
 	Absent bool
+
+	// byRole is true if no entry names the operation, and only a role brings it.
+	byRole bool
 }
 
 // Quota has the declared limits of one entity. Its Name is the [QuotaName].

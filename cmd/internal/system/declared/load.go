@@ -2,6 +2,7 @@ package declared
 
 import (
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
@@ -66,7 +67,9 @@ func (l *loader) readDocument(document yamlfile.Node) {
 	for _, section := range document.Entries() {
 		switch key := section.Key; {
 		case key == "connectors", strings.HasPrefix(key, "x-"):
+			// These are for other commands, and for anchors.
 		case l.scope == WithoutAccess && (key == "users" || key == "acls" || key == "quotas"):
+			// These are outside the scope.
 		case key == "topics":
 			each(section.Entries(), l.readTopic)
 		case key == "schemas":
@@ -134,14 +137,19 @@ func (f fields) count(key string, most int) int {
 	return 0
 }
 
-// isAbsent reads the key absent. With other keys beside it, it may have been meant for one of them and
-// be indented wrongly, so it then deletes nothing.
-func (f fields) isAbsent(what string) bool {
-	absent := f.isTrue("absent")
-	if absent && len(f) > 1 {
-		f["absent"].Faultf("absent: true deletes the %s, and takes no other keys; remove those, or check the indentation", what)
+// isAbsent reads the key absent. Beside other keys than the allowed ones, it may have been meant for one
+// of them and be indented wrongly, so it is then a fault.
+func (f fields) isAbsent(what string, allowed ...string) bool {
+	if !f.isTrue("absent") {
+		return false
 	}
-	return absent
+
+	for key := range f {
+		if key != "absent" && !slices.Contains(allowed, key) {
+			f["absent"].Faultf("absent: true deletes the %s, and takes no other keys; remove those, or check the indentation", what)
+		}
+	}
+	return true
 }
 
 // declare returns the entry for a name, which no other of its kind may have in any file.

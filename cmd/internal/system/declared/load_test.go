@@ -130,6 +130,8 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{"acls:\n  - {principal: u, role: consumer, topics: shop.*}", `:2: "shop.*" would match nothing; for all that begin so write topic_prefixes: [shop.]`},
 		{"acls:\n  - {principal: u, role: consumer, topics: a, host: web}", `:2: host "web": want one IP address`},
 		{"acls:\n  - {principal: u, role: consumer, topics: a}\n  - {principal: u, operations: read, topics: a, absent: true}", `:3: allow User:u Read on topic "a" is declared both`},
+		{"acls:\n  - {principal: u, role: consumer, topics: a}\n  - {principal: u, operations: describe, topics: a, absent: true}", `:3: allow User:u Describe on topic "a" is declared both`},
+		{"queues:\n  q: {config: {millrace.share.defaults: {absent: true}}}", ":2: millrace.share.defaults cannot be absent"},
 		{"quotas:\n  - {producer_byte_rate: 1}", ":2: the quota needs a user"},
 		{"quotas:\n  - {user: u, producer_byte_rate: 0}", ":2: producer_byte_rate=0: want a number above 0, or {absent: true}"},
 	} {

@@ -82,9 +82,14 @@ func (l *loader) resolveReferences() {
 	}
 
 	for _, s := range l.system.Schemas {
-		for i := range s.References {
-			r := &s.References[i]
-			if byName[r.Subject].Text == "" && !splitVersion(r) {
+		for i, r := range s.References {
+			resolved := byName[r.Subject].Text != ""
+			if !resolved {
+				r, resolved = splitVersion(r)
+			}
+			s.References[i] = r
+
+			if !resolved {
 				l.Faultf(s.At, "%s refers to %q, whose schema is not declared; declare it, or write SUBJECT:VERSION", r.Name, r.Subject)
 			} else if byName[r.Subject].Absent {
 				l.Faultf(s.At, "%s refers to %q, which is absent", r.Name, r.Subject)
@@ -104,16 +109,16 @@ func (l *loader) resolveReferences() {
 }
 
 // splitVersion moves the number of SUBJECT:VERSION into the reference's version, if there is one.
-func splitVersion(r *schemas.Reference) bool {
+func splitVersion(r schemas.Reference) (_ schemas.Reference, hasVersion bool) {
 	colon := strings.LastIndex(r.Subject, ":")
 	number, ok := schemas.ParseVersion(r.Subject[colon+1:])
 	if colon < 1 || !ok || number == schemas.Latest {
-		return false
+		return r, false
 	}
 
 	r.Subject = r.Subject[:colon]
 	r.Version = number
-	return true
+	return r, true
 }
 
 // sortSchemas orders schemas by the references that count. Those in or behind a circle are stuck.

@@ -36,13 +36,14 @@ func (l *loader) readTopic(entry yamlfile.Node) {
 	f := readFields(entry, topicKeys)
 	if value, given := f["schedule"]; given {
 		t.Schedule = readSchedule(value)
-		if t.Schedule.Absent {
-			// A topic and its schedule can be deleted together.
-			delete(f, "schedule")
-		}
 	}
 
-	t.Absent = f.isAbsent("topic")
+	if t.Schedule.State == ScheduleAbsent {
+		// A topic and its schedule can be deleted together.
+		t.Absent = f.isAbsent("topic", "schedule")
+	} else {
+		t.Absent = f.isAbsent("topic")
+	}
 	t.Partitions = f.count("partitions", maxPartitions)
 	t.Replicas = f.count("replicas", maxReplicas)
 	t.Keyed = f.optionalBool("keyed")
@@ -62,14 +63,19 @@ func (l *loader) readTopic(entry yamlfile.Node) {
 	l.system.Topics = append(l.system.Topics, t)
 }
 
-func readSchedule(value yamlfile.Node) *Schedule {
+func readSchedule(value yamlfile.Node) Schedule {
 	if !value.IsMapping() {
-		return &Schedule{Wanted: value.Bool()}
+		if value.Bool() {
+			return Schedule{State: ScheduleWanted}
+		}
+		return Schedule{State: ScheduleFalse}
 	}
 
 	f := readFields(value, scheduleKeys)
-	absent := f.isAbsent("schedule")
-	return &Schedule{Wanted: !absent, Absent: absent, Partitions: f.count("partitions", maxPartitions)}
+	if f.isAbsent("schedule") {
+		return Schedule{State: ScheduleAbsent}
+	}
+	return Schedule{State: ScheduleWanted, Partitions: f.count("partitions", maxPartitions)}
 }
 
 func readValidation(value yamlfile.Node) Validation {
@@ -104,6 +110,9 @@ func (l *loader) readQueue(entry yamlfile.Node) {
 	for _, s := range readConfig(f) {
 		if slices.ContainsFunc(q.Config, func(other Setting) bool { return other.Name == s.Name }) {
 			l.Faultf(s.At, "%s is declared twice, since %s sets it too", s.Name, QueueKey(s.Name))
+		}
+		if s.Name == protocol.QueueDefaultsKey && s.Absent {
+			l.Faultf(s.At, "%s cannot be absent, since a new queue gets it; write safe or kafka", s.Name)
 		}
 		q.Config = append(q.Config, s)
 	}

@@ -69,7 +69,7 @@ func (t Topic) node() *yaml.Node {
 	if t.Keyed != nil {
 		put(n, "keyed", text(strconv.FormatBool(*t.Keyed)))
 	}
-	if t.Schedule != nil {
+	if t.Schedule.State == ScheduleWanted {
 		schedule := flow()
 		put(schedule, "partitions", text(strconv.Itoa(t.Schedule.Partitions)))
 		put(n, "schedule", schedule)

@@ -31,14 +31,19 @@ func (c *Cluster) Validate(ctx context.Context, changes []plan.Change) (rejected
 			}
 
 			rejected = append(rejected, faultOf(batch[i], err))
-			responded := isAnswer(err) || errors.As(err, new(*schemas.Error))
-			if !responded || client.Retryable(err) {
+			if !isFinal(err) {
 				// Every further request would wait in vain too.
 				return rejected
 			}
 		}
 	}
 	return rejected
+}
+
+// isFinal reports whether an error is a rejection by a broker or a registry, and no sign of an outage.
+func isFinal(err error) bool {
+	responded := isAnswer(err) || errors.As(err, new(*schemas.Error))
+	return responded && !client.Retryable(err)
 }
 
 // IsDenial reports whether an error says only that the caller lacks a right.
@@ -63,7 +68,7 @@ func (c *Cluster) validate(ctx context.Context, batch []plan.Change) []error {
 	case plan.ConfigureQueue:
 		return []error{c.validateQueue(ctx, op)}
 	case plan.DeleteQueue:
-		return []error{c.configureGroup(ctx, op.Group, op.Settings, resources.ValidateOnly)}
+		return []error{c.validateQueueDeletion(ctx, op)}
 	case plan.AlterQuotas:
 		op.ValidateOnly = true
 		return []error{c.alterQuotas(ctx, op)}
@@ -71,8 +76,14 @@ func (c *Cluster) validate(ctx context.Context, batch []plan.Change) []error {
 		return []error{c.validateRights(ctx, op.Superuser)}
 	case plan.SetSuperuser:
 		return []error{c.validateRights(ctx, true)}
+	case plan.SetPassword, plan.DeleteUser, plan.CreateACLs, plan.DeleteACLs:
+		return []error{c.validateRights(ctx, false)}
 	}
-	return []error{c.validateRights(ctx, false)}
+	return []error{unknownOperation(batch[0].Operation)}
+}
+
+func unknownOperation(op plan.Operation) error {
+	return fmt.Errorf("there is no request for %T", op)
 }
 
 // validateRights checks that the caller may change users and ACLs, whose requests have no dry run.
@@ -82,7 +93,7 @@ func (c *Cluster) validateRights(ctx context.Context, needsSuperuser bool) error
 		return err
 	}
 	if !allowed.allow(kmsg.ACLOperationAlter) {
-		return c.lacks(kerr.ClusterAuthorizationFailed, "Alter on the cluster")
+		return c.denial(kerr.ClusterAuthorizationFailed, "Alter on the cluster")
 	}
 	if !needsSuperuser {
 		return nil
@@ -146,8 +157,17 @@ func (c *Cluster) apply(ctx context.Context, batch []plan.Change, registered map
 		err = c.deleteACLs(ctx, operationsOf[plan.DeleteACLs](batch))
 	case plan.AlterQuotas:
 		err = c.alterQuotas(ctx, op)
+	case plan.CreateUser:
+		err = c.try(ctx, func(ctx context.Context) error { return c.createUser(ctx, op) })
+	case plan.SetPassword:
+		err = c.try(ctx, func(ctx context.Context) error { return c.service().SetPassword(ctx, op.User, op.Password()) })
+	case plan.SetSuperuser:
+		err = c.try(ctx, func(ctx context.Context) error { return c.service().SetSuperuser(ctx, op.User, op.Superuser) })
+	case plan.DeleteUser:
+		err = c.try(ctx, func(ctx context.Context) error { return c.service().DeleteUser(ctx, op.User) })
+		err = ignoring(kerr.ResourceNotFound, err)
 	default:
-		err = c.try(ctx, func(ctx context.Context) error { return c.alterUser(ctx, op) })
+		err = unknownOperation(op)
 	}
 	return slices.Repeat([]error{err}, len(batch))
 }
@@ -205,7 +225,8 @@ func faultOf(change plan.Change, err error) yamlfile.Fault {
 		settings = op.Settings
 	}
 
-	// A suggestion comes after the key that is wrong, and one key may end in another.
+	// A broker names the wrong key only in its message. That may go on to suggest another key, or have one
+	// as the end of the wrong one, so the key that appears first counts.
 	at := change.At
 	message := err.Error()
 	earliest := len(message)
@@ -216,63 +237,6 @@ func faultOf(change plan.Change, err error) yamlfile.Fault {
 		}
 	}
 	return yamlfile.Fault{At: at, Err: fmt.Errorf("%s %s: %w", change.Kind, change.Name, err)}
-}
-
-func (c *Cluster) validateQueue(ctx context.Context, op plan.ConfigureQueue) error {
-	err := c.configureGroup(ctx, op.Group, op.Settings, resources.ValidateOnly)
-	if err != nil || op.DeadLetter == "" {
-		return err
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-
-	// A queue that is new has no offsets, and any other failure is left to the change itself.
-	starts, _ := c.Client.Admin().Committed(ctx, op.Group)
-	if len(starts[op.DeadLetter]) > 0 {
-		return rejection(kerr.InvalidConfig.Code, new(fmt.Sprintf("it reads topic %s, so its dead_letter must be another", op.DeadLetter)), "")
-	}
-	return nil
-}
-
-func (c *Cluster) configureQueue(ctx context.Context, op plan.ConfigureQueue) error {
-	// This gives a new queue the safe defaults.
-	err := c.try(ctx, func(ctx context.Context) error {
-		return c.Client.Admin().ConfigureQueue(ctx, op.Group, client.QueueSpec{DeadLetter: op.DeadLetter})
-	})
-	if err != nil {
-		return err
-	}
-	return c.configureGroup(ctx, op.Group, op.Settings, resources.ForReal)
-}
-
-func (c *Cluster) deleteQueue(ctx context.Context, op plan.DeleteQueue) error {
-	if op.Exists {
-		err := c.try(ctx, func(ctx context.Context) error {
-			return ignoring(client.ErrUnknownGroup, c.Client.Admin().DeleteGroups(ctx, op.Group))
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return c.configureGroup(ctx, op.Group, op.Settings, resources.ForReal)
-}
-
-func (c *Cluster) alterUser(ctx context.Context, operation plan.Operation) error {
-	service := c.service()
-
-	switch op := operation.(type) {
-	case plan.CreateUser:
-		err := service.CreateUser(ctx, op.User, op.Password(), admin.UserOptions{Superuser: op.Superuser})
-		return ignoring(kerr.DuplicateResource, err)
-	case plan.SetPassword:
-		return service.SetPassword(ctx, op.User, op.Password())
-	case plan.SetSuperuser:
-		return service.SetSuperuser(ctx, op.User, op.Superuser)
-	case plan.DeleteUser:
-		return ignoring(kerr.ResourceNotFound, service.DeleteUser(ctx, op.User))
-	}
-	return fmt.Errorf("%T is not an operation on a user", operation)
 }
 
 func (c *Cluster) createACLs(ctx context.Context, batch []plan.CreateACLs) error {

@@ -13,58 +13,55 @@ import (
 
 // Await returns when each broker that responds describes the cluster as it is declared, so that a diff is
 // empty whichever one it asks. It disregards the changes that limit the caller, which are made after it.
-func (c *Cluster) Await(ctx context.Context, want *declared.System) error {
+// unreachable are the other brokers. Without any that responds, it fails.
+func (c *Cluster) Await(ctx context.Context, want *declared.System) (unreachable []int32, _ error) {
 	brokers, _, err := c.describeCluster(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	var silence error
-	confirmed := false
 	for _, id := range brokers {
 		one := *c
 		one.broker = &id
 
-		state, err := one.Read(ctx, want)
-		if err != nil && !isAnswer(err) {
+		var difference error
+		difference, err = one.awaitMatch(ctx, want)
+		switch {
+		case err == nil && difference != nil:
+			return nil, difference
+		case err == nil:
+			// This broker shows all changes.
+		case ctx.Err() != nil, isFinal(err):
+			return nil, err
+		default:
 			// A broker that is down reads the changes before it serves again.
-			silence = err
-			continue
+			unreachable = append(unreachable, id)
 		}
-		if err != nil {
-			return err
-		}
-
-		if err := one.awaitMatch(ctx, want, state); err != nil {
-			return err
-		}
-		confirmed = true
 	}
 
-	if !confirmed {
-		return silence
+	if len(unreachable) == len(brokers) {
+		return nil, err
 	}
-	return nil
+	return unreachable, nil
 }
 
-// awaitMatch reads the state again while it differs, for at most the timeout.
-func (c *Cluster) awaitMatch(ctx context.Context, want *declared.System, state *plan.State) error {
+// awaitMatch reads the state until it is as declared, for at most the timeout. It returns what still
+// differs, or the error of a read.
+func (c *Cluster) awaitMatch(ctx context.Context, want *declared.System) (difference, _ error) {
 	deadline := time.Now().Add(c.Timeout)
 
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		difference := firstDifference(want, state)
-		if difference == nil || time.Now().After(deadline) {
-			return difference
-		}
-
-		if !timeutil.Sleep(ctx, pause) {
-			return ctx.Err()
-		}
-
-		var err error
-		state, err = c.Read(ctx, want)
+		state, err := c.Read(ctx, want)
 		if err != nil {
-			return err
+			return nil, err
+		}
+
+		difference = firstDifference(want, state)
+		if difference == nil || time.Now().After(deadline) {
+			return difference, nil
+		}
+		if !timeutil.Sleep(ctx, pause) {
+			return nil, ctx.Err()
 		}
 	}
 }

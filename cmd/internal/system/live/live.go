@@ -109,8 +109,8 @@ func rejection(code int16, message *string, topic string) error {
 	return &client.KafkaError{Code: code, Name: known.Message, Message: reason, Topic: topic, Partition: -1}
 }
 
-// lacks returns the denial that a broker would respond with. permission is such as `Alter on the cluster`.
-func (c *Cluster) lacks(code *kerr.Error, permission string) error {
+// denial returns the error that a broker would respond with. permission is such as `Alter on the cluster`.
+func (c *Cluster) denial(code *kerr.Error, permission string) error {
 	who := "this client"
 	if c.Caller != "" {
 		who = principals.Of(c.Caller)

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
+	"github.com/millrace/millrace/cmd/internal/synonyms"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
 	"github.com/millrace/millrace/internal/ops/resources"
@@ -55,7 +55,7 @@ func namedTopics(want *declared.System) map[string]question {
 		}
 		questions[t.Name] = q
 
-		if t.Schedule != nil {
+		if t.Schedule.State != declared.ScheduleOmitted {
 			questions[protocol.SchedulePrefix+t.Name] = question{need: needOwnConfig}
 		} else if t.Absent {
 			questions[protocol.SchedulePrefix+t.Name] = question{need: needNothing}
@@ -157,21 +157,26 @@ func (c *Cluster) readShapes(ctx context.Context, names []string, questions map[
 		name := *d.Topic
 		switch {
 		case d.ErrorCode == 0:
-		case d.ErrorCode == kerr.UnknownTopicOrPartition.Code, questions[name].need == needNothing:
-			continue
+			topics[name] = shapeOf(d, leaving)
+		case d.ErrorCode == kerr.UnknownTopicOrPartition.Code:
+			// The topic does not exist.
+		case questions[name].need == needNothing:
+			// Only a note would have come of it.
 		case d.ErrorCode == kerr.TopicAuthorizationFailed.Code:
-			return nil, c.lacks(kerr.TopicAuthorizationFailed, fmt.Sprintf("Describe on topic %q", name))
+			return nil, c.denial(kerr.TopicAuthorizationFailed, fmt.Sprintf("Describe on topic %q", name))
 		default:
 			return nil, rejection(d.ErrorCode, nil, name)
 		}
-
-		t := plan.Topic{Partitions: len(d.Partitions), Internal: d.IsInternal}
-		for _, p := range d.Partitions {
-			t.Replicas = max(t.Replicas, len(p.Replicas)-leaving[partition{name, p.Partition}])
-		}
-		topics[name] = t
 	}
 	return topics, nil
+}
+
+func shapeOf(d kmsg.MetadataResponseTopic, leaving map[partition]int) plan.Topic {
+	t := plan.Topic{Partitions: len(d.Partitions), Internal: d.IsInternal}
+	for _, p := range d.Partitions {
+		t.Replicas = max(t.Replicas, len(p.Replicas)-leaving[partition{*d.Topic, p.Partition}])
+	}
+	return t
 }
 
 // addConfigs fills in the configurations of topics. A whole one is some thirty times as large as a topic's
@@ -183,8 +188,8 @@ func (c *Cluster) addConfigs(ctx context.Context, topics map[string]plan.Topic, 
 
 	var incomplete []string
 	for name, t := range topics {
-		lacks := func(s declared.Setting) bool { return !t.Config[s.Name].Own }
-		if q := questions[name]; q.need == needWholeConfig || slices.ContainsFunc(q.settings, lacks) {
+		isInherited := func(s declared.Setting) bool { return !t.Config[s.Name].Own }
+		if q := questions[name]; q.need == needWholeConfig || slices.ContainsFunc(q.settings, isInherited) {
 			incomplete = append(incomplete, name)
 		}
 	}
@@ -213,7 +218,7 @@ func (c *Cluster) readConfigs(ctx context.Context, topics map[string]plan.Topic,
 		case denied && questions[name].need < needOwnConfig:
 			// Only a note would have come of it.
 		case denied:
-			return c.lacks(kerr.TopicAuthorizationFailed, fmt.Sprintf("DescribeConfigs on topic %q", name))
+			return c.denial(kerr.TopicAuthorizationFailed, fmt.Sprintf("DescribeConfigs on topic %q", name))
 		default:
 			return rejection(d.ErrorCode, d.ErrorMessage, name)
 		}
@@ -240,7 +245,7 @@ func inherited(d kmsg.DescribeConfigsResponseResourceConfig) string {
 	for _, s := range d.ConfigSynonyms {
 		config.Synonyms = append(config.Synonyms, client.Setting{Key: s.Name, Value: textOf(s.Value), Source: client.Source(s.Source)})
 	}
-	return configedit.ValueFrom(config, client.SourceBroker).Value
+	return synonyms.ValueFrom(config, client.SourceBroker).Value
 }
 
 func textOf(text *string) string {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 
 	"github.com/millrace/millrace/cmd/internal/system/declared"
@@ -42,8 +43,38 @@ func (c *Cluster) readSubject(ctx context.Context, name string) (subject plan.Su
 	if err != nil && !isMissing(err) {
 		return subject, err
 	}
-	subject.Compatibility = config.Level
+
+	own, err := c.ownSettings(ctx, name, config)
+	if err != nil {
+		return subject, err
+	}
+
+	subject.Compatibility = own[schemas.Compatibility]
+	subject.OtherSettings = config.Unsupported()
+	for _, key := range []string{schemas.Policy, schemas.Normalize} {
+		if own[key] != "" {
+			subject.OtherSettings = append(subject.OtherSettings, key)
+		}
+	}
+	if subject.Compatibility == "" {
+		subject.InheritedLevel = config.Level
+	}
 	return subject, nil
+}
+
+// ownSettings returns what is set on a subject itself. Once it has any setting, our registry fills its
+// config up with the global ones, and only a dump tells them apart.
+func (c *Cluster) ownSettings(ctx context.Context, subject string, config schemas.Config) (schemas.Settings, error) {
+	if config.Policy == "" && config.Normalize == nil {
+		// The level is the only setting that the subject can have.
+		return config.Supported(), nil
+	}
+
+	dump, err := schemaclient.Get[schemas.Dump](ctx, c.Registry, schemas.DumpPath+"?brief=true&subjectPrefix="+url.QueryEscape(subject))
+	if lacksRoute(err) {
+		return config.Supported(), nil
+	}
+	return dump.Settings[subject], err
 }
 
 // isMissing reports whether a registry lacks what was asked for. A bare 404 is from a wrong URL instead.
@@ -99,7 +130,7 @@ func (c *Cluster) readAllSubjects(ctx context.Context, state *plan.State, select
 func (c *Cluster) validateSubject(ctx context.Context, op plan.UpdateSubject) error {
 	if op.Level != nil {
 		err := setLevel(ctx, c.Registry.DryRun(), op.Subject, op.Level.Value)
-		if err != nil && !lacksDryRun(err) {
+		if err != nil && !lacksRoute(err) {
 			return err
 		}
 	}
@@ -108,7 +139,7 @@ func (c *Cluster) validateSubject(ctx context.Context, op plan.UpdateSubject) er
 	}
 
 	_, err := c.Registry.DryRun().Register(ctx, *op.Schema)
-	if lacksDryRun(err) {
+	if lacksRoute(err) {
 		_, err = c.Registry.CheckCompatible(ctx, *op.Schema)
 		if schemas.Has(err, schemas.SubjectNotFound) {
 			return nil
@@ -122,8 +153,8 @@ func (c *Cluster) validateSubject(ctx context.Context, op plan.UpdateSubject) er
 	return err
 }
 
-// lacksDryRun reports whether an error is that of another registry than ours, or of an earlier release.
-func lacksDryRun(err error) bool {
+// lacksRoute reports whether an error is that of another registry than ours, or of an earlier release.
+func lacksRoute(err error) bool {
 	rejected, ok := errors.AsType[*schemas.Error](err)
 	noRoute := ok && (rejected.Code == http.StatusNotFound || rejected.Code == http.StatusMethodNotAllowed)
 	return noRoute || errors.Is(err, schemaclient.ErrNoDryRun)
@@ -157,8 +188,8 @@ func (c *Cluster) updateSubject(ctx context.Context, op plan.UpdateSubject, regi
 
 	err := c.register(ctx, *op.Schema, registered)
 	if err != nil && op.Level != nil {
-		// The level was meant for this schema, so a rejection leaves the subject as it was.
-		return errors.Join(err, setLevel(ctx, c.Registry, op.Subject, op.LevelBefore))
+		// The level was meant for this schema, so a rejection leaves the subject as it was, and so does Ctrl-C.
+		return errors.Join(err, setLevel(context.WithoutCancel(ctx), c.Registry, op.Subject, op.LevelBefore))
 	}
 	return err
 }
@@ -182,7 +213,7 @@ func (c *Cluster) register(ctx context.Context, v schemas.Version, registered ma
 
 func (c *Cluster) validateSubjectDeletion(ctx context.Context, op plan.DeleteSubject) error {
 	err := deleteSubject(ctx, c.Registry.DryRun(), op.Subject)
-	if lacksDryRun(err) || op.AwaitsReferrer && schemas.Has(err, schemas.ReferenceExists) {
+	if lacksRoute(err) || op.AwaitsReferrer && schemas.Has(err, schemas.ReferenceExists) {
 		return nil
 	}
 	return err

@@ -142,7 +142,7 @@ func (c *Cluster) validateTopicDeletion(ctx context.Context, name string) error 
 
 		isDenied := described[0].ErrorCode == 0 && !operations(described[0].AuthorizedOperations).allow(kmsg.ACLOperationDelete)
 		if isDenied {
-			return c.lacks(kerr.TopicAuthorizationFailed, fmt.Sprintf("Delete on topic %q", name))
+			return c.denial(kerr.TopicAuthorizationFailed, fmt.Sprintf("Delete on topic %q", name))
 		}
 		return nil
 	})
@@ -152,10 +152,10 @@ func (c *Cluster) validateTopicDeletion(ctx context.Context, name string) error 
 func (c *Cluster) deleteTopic(ctx context.Context, name string) error {
 	// The brokers may wait for the archive for all of the timeout, and their reason must still arrive.
 	const responseTime = 2 * time.Second
-	patient := *c
-	patient.Timeout += responseTime
+	extended := *c
+	extended.Timeout += responseTime
 
-	return patient.try(ctx, func(ctx context.Context) error {
+	return extended.try(ctx, func(ctx context.Context) error {
 		results, err := ops.DeleteTopics(ctx, c, []string{name}, tags.LossNever, c.Timeout)
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
@@ -19,6 +20,7 @@ import (
 	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/admin"
 )
 
 // readUsers reads all users, and compares the declared passwords if the cluster lets the caller.
@@ -59,6 +61,21 @@ func (c *Cluster) describeUsers(ctx context.Context, withVerifiers bool) (result
 		return rejection(response.ErrorCode, response.ErrorMessage, "")
 	})
 	return results, err
+}
+
+func (c *Cluster) createUser(ctx context.Context, op plan.CreateUser) error {
+	service := c.service()
+	err := service.CreateUser(ctx, op.User, op.Password(), admin.UserOptions{Superuser: op.Superuser})
+	if !errors.Is(err, kerr.DuplicateResource) {
+		return err
+	}
+
+	// Somebody has been faster, perhaps with another password, which not every caller can compare later.
+	err = service.SetPassword(ctx, op.User, op.Password())
+	if err != nil || !op.Superuser {
+		return err
+	}
+	return service.SetSuperuser(ctx, op.User, true)
 }
 
 // comparePassword checks a password against a user's field tags.Verifiers, which may be missing.

@@ -16,94 +16,6 @@ import (
 
 const lockOutWarning = "may lock you out"
 
-func (p *planner) planUsers(want []declared.User) {
-	var uncompared []string
-	var demoted []declared.User
-
-	for _, u := range want {
-		if u.Superuser != nil {
-			p.needsMillrace("user", u.Entry, "superuser")
-		}
-
-		have, exists := p.actual.Users[u.Name]
-		if u.Absent || !exists {
-			p.createOrDeleteUser(u, exists)
-			continue
-		}
-
-		switch {
-		case u.Password == nil, have.Password == PasswordSame:
-		case have.Password == PasswordUnknown && !p.ResetPasswords:
-			uncompared = append(uncompared, u.Name)
-		default:
-			setting := SetPassword{User: u.Name, Password: u.Password}
-			p.add(p.passwordPhase(u.Name), Alter, "user", u.Entry, setting, detailf("password"))
-		}
-
-		switch {
-		case u.Superuser == nil, *u.Superuser == have.Superuser:
-		case *u.Superuser:
-			p.promote(u, Alter, SetSuperuser{User: u.Name, Superuser: true}, detailf("superuser false to true"))
-		default:
-			demoted = append(demoted, u)
-		}
-	}
-
-	// The cluster keeps its last superuser, so the new ones come first.
-	for _, u := range demoted {
-		p.demote(u)
-	}
-	if len(uncompared) > 0 {
-		p.notef("only a superuser of Millrace can compare passwords, so that of %s is set only at creation or with apply --reset-passwords",
-			strings.Join(uncompared, ", "))
-	}
-}
-
-func (p *planner) createOrDeleteUser(u declared.User, exists bool) {
-	switch {
-	case u.Absent && !exists:
-	case u.Absent && u.Name == p.actual.Caller:
-		p.refusals.Add(u.At, "user %s is the one who has logged in, and is not deleted; log in as another", u.Name)
-	case u.Absent:
-		p.add(deleteUserPhase, Delete, "user", u.Entry, DeleteUser{User: u.Name})
-	case u.Password == nil:
-		p.refusals.Add(u.At, "user %s does not exist, and needs a password_file to be created", u.Name)
-	case u.Superuser != nil && *u.Superuser:
-		p.promote(u, Create, CreateUser{User: u.Name, Password: u.Password, Superuser: true}, detailf("superuser"))
-	default:
-		p.add(userPhase, Create, "user", u.Entry, CreateUser{User: u.Name, Password: u.Password})
-	}
-}
-
-// passwordPhase puts the caller's own password last, since a new connection fails after it.
-func (p *planner) passwordPhase(user string) phase {
-	if user == p.actual.Caller {
-		return ownPasswordPhase
-	}
-	return userPhase
-}
-
-// promote makes a superuser. The cluster's first one comes last, since until then it may have let anybody
-// manage users and ACLs.
-func (p *planner) promote(u declared.User, action Action, op Operation, detail Detail) {
-	when := userPhase
-	if !p.actual.hasSuperuser() && u.Name != p.actual.Caller {
-		when = ownRightsPhase
-		p.notef("once there is a superuser, users and ACLs can be read and changed only with the rights for it; then log in as %s", u.Name)
-	}
-	p.add(when, action, "user", u.Entry, op, detail)
-}
-
-func (p *planner) demote(u declared.User) {
-	when := userPhase
-	detail := detailf("superuser true to false")
-	if u.Name == p.actual.Caller {
-		when = ownRightsPhase
-		detail.Warning = lockOutWarning
-	}
-	p.add(when, Alter, "user", u.Entry, SetSuperuser{User: u.Name}, detail)
-}
-
 // planACLs returns those that are missing.
 func (p *planner) planACLs(want []declared.ACL) (missing []declared.ACL) {
 	// A cluster can have one ACL in several spellings of its host.
@@ -113,19 +25,19 @@ func (p *planner) planACLs(want []declared.ACL) (missing []declared.ACL) {
 		stored[identity] = append(stored[identity], acl)
 	}
 
-	var doomed []declared.ACL
+	var toDelete []declared.ACL
 	for _, acl := range want {
 		spellings := stored[declared.ACLIdentity(acl.ACL)]
 		if acl.Absent {
 			for _, spelling := range spellings {
-				doomed = append(doomed, declared.ACL{ACL: spelling, At: acl.At, Absent: true})
+				toDelete = append(toDelete, declared.ACL{ACL: spelling, At: acl.At, Absent: true})
 			}
 		} else if len(spellings) == 0 {
 			missing = append(missing, acl)
 		}
 	}
 
-	for _, group := range slices.Concat(declared.ByResource(missing), declared.ByResource(doomed)) {
+	for _, group := range slices.Concat(declared.ByResource(missing), declared.ByResource(toDelete)) {
 		p.changeACLs(group)
 	}
 	return missing
@@ -179,9 +91,16 @@ func (p *planner) changeACLs(group []declared.ACL) {
 
 	detail := Detail{Text: describeACLs(acls)}
 	takesRights := when == denyPhase || when == deleteAllowPhase
-	if takesRights && slices.ContainsFunc(acls, p.governsCaller) {
-		when = ownRightsPhase
-		detail.Warning = lockOutWarning
+	if takesRights && p.appliesToCaller(first.ACL) {
+		switch {
+		case first.ResourceType != kmsg.ACLResourceTypeCluster:
+			p.takesResourceRight = true
+		case slices.ContainsFunc(acls, governsACLs):
+			when = ownRightsPhase
+			detail.Warning = lockOutWarning
+		default:
+			p.takesClusterRight = true
+		}
 	}
 
 	about := declared.Entry{At: first.At, Name: first.Principal}
@@ -192,16 +111,17 @@ func (p *planner) changeACLs(group []declared.ACL) {
 	}
 }
 
-// governsCaller reports whether an ACL is about the caller's right to read and change ACLs.
-func (p *planner) governsCaller(acl admin.ACL) bool {
+// appliesToCaller reports whether an ACL is known to restrict or permit the caller.
+func (p *planner) appliesToCaller(acl admin.ACL) bool {
 	caller := p.actual.Caller
-	if p.actual.Users[caller].Superuser || acl.ResourceType != kmsg.ACLResourceTypeCluster {
-		return false
-	}
-
-	needed := []kmsg.ACLOperation{kmsg.ACLOperationAlter, kmsg.ACLOperationDescribe, kmsg.ACLOperationAll}
 	isCaller := acl.Principal == principals.Everyone || acl.Principal == principals.Of(caller)
-	return isCaller && slices.Contains(needed, acl.Operation)
+	return isCaller && !p.actual.Users[caller].Superuser
+}
+
+// governsACLs reports whether an ACL on the cluster is about the right to read and change ACLs.
+func governsACLs(acl admin.ACL) bool {
+	needed := []kmsg.ACLOperation{kmsg.ACLOperationAlter, kmsg.ACLOperationDescribe, kmsg.ACLOperationAll}
+	return slices.Contains(needed, acl.Operation)
 }
 
 // describeACLs is such as "allow read, describe on topic prefix shop.".
@@ -245,6 +165,7 @@ func (p *planner) planQuotas(want []declared.Quota) {
 		change, details := compareLimits(q, have)
 		switch {
 		case len(details) == 0:
+			// The entity is as declared.
 		case q.Absent:
 			p.add(quotaPhase, Delete, "quota", q.Entry, change)
 		case exists:
@@ -275,7 +196,10 @@ func compareLimits(q declared.Quota, have admin.Quota) (change AlterQuotas, deta
 		case limit.Absent && isSet:
 			change.Remove = append(change.Remove, limit.Name)
 			details = append(details, detailf("%s %s to none", limit.Name, before))
-		case limit.Absent, value == limit.Value:
+		case limit.Absent:
+			// There is nothing to remove.
+		case value == limit.Value:
+			// The limit is as declared.
 		case isSet:
 			change.Set[limit.Name] = limit.Value
 			details = append(details, detailf("%s %s to %s", limit.Name, before, after))

@@ -76,7 +76,7 @@ type DeleteTopic struct {
 type UpdateSubject struct {
 	operation
 	Subject string
-	// Level is nil if it stays. LevelBefore is empty if the subject had none of its own.
+	// Level is nil if it stays. LevelBefore is set again if the schema is rejected; empty resets the level.
 	Level       *declared.Setting
 	LevelBefore string
 	// Schema is nil if none is registered. A reference has the version 0 if it is to the schema that an
@@ -94,9 +94,11 @@ type DeleteSubject struct {
 	AwaitsReferrer bool
 }
 
-// ConfigureQueue sets and resets configurations of a queue. One that is new gets the safe defaults.
+// ConfigureQueue sets and resets configurations of a queue.
 type ConfigureQueue struct {
 	operation
+	// IsNew also gives it the safe defaults.
+	IsNew      bool
 	Group      string
 	DeadLetter string
 	Settings   []declared.Setting

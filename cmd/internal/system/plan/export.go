@@ -64,10 +64,10 @@ func exportTopics(actual *State) (topics []declared.Topic) {
 			t.Keyed = new(true)
 		}
 		if schedule, _ := actual.schedule(name); schedule.Config.isTrue(protocol.ScheduleKey) {
-			t.Schedule = &declared.Schedule{Wanted: true, Partitions: schedule.Partitions}
+			t.Schedule = declared.Schedule{State: declared.ScheduleWanted, Partitions: schedule.Partitions}
 		}
 
-		values := chosen(have.Config)
+		values := overrides(have.Config)
 		maps.DeleteFunc(values, func(key, _ string) bool { return have.Config[key].Secret })
 		if validation := validationOf(values); validation != declared.ValidationOff && !actual.Kafka {
 			t.Validation = validation
@@ -121,7 +121,7 @@ func exportQueues(actual *State) (queues []declared.Queue) {
 		q.Config = settingsOf(q.Entry, values)
 
 		letters := actual.Topics[values[protocol.LetterTopicKey]].Config
-		if letters.isTrue(protocol.TakesLettersKey) && !strings.Contains(letters[protocol.CleanupPolicyKey].Text, "compact") {
+		if letters.isTrue(protocol.TakesLettersKey) && !dropsLetters(letters[protocol.CleanupPolicyKey].Text) {
 			q.DeadLetter = values[protocol.LetterTopicKey]
 		}
 		queues = append(queues, q)

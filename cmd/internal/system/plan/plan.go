@@ -23,33 +23,66 @@ type Options struct {
 	ResetPasswords bool
 }
 
-// phase orders the changes. Only a schema can still be rejected after the plan was validated, so schemas
-// come first. What is denied is so before anything is allowed, and deletions wait until all else has worked.
+// phase is a part of a plan. See [planner.order].
 type phase int
 
 const (
-	schemaWithLevelPhase phase = iota
+	schemaWithLevelPhase phase = iota // a new version together with a new level
 	schemaPhase
 	createTopicPhase
 	configureTopicPhase
 	growTopicPhase
 	schedulePhase
 	queuePhase
+	ownPromotionPhase // the caller becomes the first superuser
 	userPhase
 	denyPhase
 	allowPhase
-	quotaPhase
 	deleteAllowPhase
 	deleteDenyPhase
+	quotaPhase
 	deleteUserPhase
 	deleteQueuePhase
 	deleteSchedulePhase
 	deleteTopicPhase
 	deleteSubjectPhase
-	ownPasswordPhase
-	ownRightsPhase
+	ownRightsPhase      // the caller may lose the right to manage users and ACLs
+	firstSuperuserPhase // from then on, managing users and ACLs needs rights
+	ownPasswordPhase    // from then on, the caller cannot open a connection
 	phases
 )
+
+// limitingPhases are those after which the caller may be unable to go on.
+var limitingPhases = []phase{ownRightsPhase, firstSuperuserPhase, ownPasswordPhase}
+
+// order returns the phases as they follow each other. Only a schema can still be rejected after the plan was
+// validated, so schemas come first. What is denied is so before anything is allowed, and deletions wait
+// until all else has worked.
+func (p *planner) order() []phase {
+	first := []phase{
+		schemaWithLevelPhase, schemaPhase,
+		createTopicPhase, configureTopicPhase, growTopicPhase, schedulePhase,
+		queuePhase, ownPromotionPhase, userPhase,
+	}
+	acls := []phase{denyPhase, allowPhase, deleteAllowPhase, deleteDenyPhase}
+	quotas := []phase{quotaPhase}
+	deletions := []phase{deleteUserPhase, deleteQueuePhase, deleteSchedulePhase, deleteTopicPhase, deleteSubjectPhase}
+
+	// The plan was validated with the caller's present rights, so what needs one goes before its loss.
+	switch {
+	case p.takesClusterRight:
+		return slices.Concat(first, quotas, deletions, acls, limitingPhases)
+	case p.takesResourceRight && p.deletesData():
+		return slices.Concat(first, deletions, acls, quotas, limitingPhases)
+	}
+	return slices.Concat(first, acls, quotas, deletions, limitingPhases)
+}
+
+func (p *planner) deletesData() bool {
+	return slices.ContainsFunc([]phase{deleteQueuePhase, deleteSchedulePhase, deleteTopicPhase, deleteSubjectPhase}, p.has)
+}
+
+func (p *planner) has(when phase) bool { return len(p.changes[when]) > 0 }
 
 // planner collects the parts of a plan.
 type planner struct {
@@ -59,6 +92,9 @@ type planner struct {
 	changes  [phases][]Change
 	notes    []string
 	refusals yamlfile.Faults
+
+	// These say that an ACL change takes a right from the caller: on the cluster, or on anything else.
+	takesClusterRight, takesResourceRight bool
 }
 
 // Make returns the plan. Its error is [yamlfile.Faults], with all that is declared and cannot be reached.
@@ -73,11 +109,17 @@ func Make(want *declared.System, actual *State, options Options) (*Plan, error) 
 	created := p.planACLs(want.ACLs)
 	p.noteUnknownUsers(created, want.Users)
 	p.planQuotas(want.Quotas)
+	p.checkOwnPassword()
 
 	if err := p.refusals.Err(); err != nil {
 		return nil, err
 	}
-	return &Plan{Changes: slices.Concat(p.changes[:]...), Notes: p.notes}, nil
+
+	result := &Plan{Notes: p.notes}
+	for _, when := range p.order() {
+		result.Changes = append(result.Changes, p.changes[when]...)
+	}
+	return result, nil
 }
 
 // NeedsConfirmation reports whether a change has a warning.
@@ -95,7 +137,7 @@ func (p *Plan) NeedsConfirmation() bool {
 // add appends a change of a declared thing.
 func (p *planner) add(when phase, action Action, kind string, about declared.Entry, op Operation, details ...Detail) {
 	change := Change{At: about.At, Action: action, Kind: kind, Name: about.Name, Details: details, Operation: op}
-	change.LimitsCaller = when >= ownPasswordPhase
+	change.LimitsCaller = slices.Contains(limitingPhases, when)
 	p.changes[when] = append(p.changes[when], change)
 }
 

@@ -29,7 +29,7 @@ func (p *planner) planQueue(q declared.Queue) {
 	}
 
 	settings := p.differing(q.Config, have.Config)
-	configure := ConfigureQueue{Group: q.Name, DeadLetter: q.DeadLetter, Settings: settings}
+	configure := ConfigureQueue{IsNew: !exists, Group: q.Name, DeadLetter: q.DeadLetter, Settings: settings}
 
 	switch {
 	case len(settings) == 0 && (exists || p.actual.Kafka):

@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/internal/protocol/schemas"
@@ -28,29 +29,34 @@ func Resolve(s declared.Schema, subjects map[string]Subject) (v schemas.Version,
 }
 
 func (p *planner) planSchemas(want []declared.Schema) {
-	var doomed []declared.Schema
+	var toDelete []declared.Schema
 	for _, s := range want {
 		have := p.actual.Subjects[s.Name]
 		if !s.Absent {
 			p.updateSubject(s, have)
 		} else if have.Latest.Version > 0 {
-			doomed = append(doomed, s)
+			toDelete = append(toDelete, s)
 		}
 	}
-	p.deleteSubjects(doomed)
+	p.deleteSubjects(toDelete)
 }
 
 func (p *planner) updateSubject(s declared.Schema, have Subject) {
-	update := UpdateSubject{Subject: s.Name, LevelBefore: have.Compatibility}
+	update := UpdateSubject{Subject: s.Name, LevelBefore: cmp.Or(have.Compatibility, have.InheritedLevel)}
 	var details []Detail
 
 	if level := s.Compatibility; level != nil && level.Value != have.Compatibility {
+		if level.Absent && len(have.OtherSettings) > 0 {
+			p.refusals.Add(level.At, "resetting the compatibility of %s would also remove its %s; declare a level, or run: millrace schema config %[1]s --compatibility default",
+				s.Name, strings.Join(have.OtherSettings, ", "))
+		}
 		update.Level = level
 		details = append(details, detailf("compatibility %s to %s", cmp.Or(have.Compatibility, "the default"), cmp.Or(level.Value, "the default")))
 	}
 
 	switch {
 	case s.Text == "":
+		// Only the level is declared.
 	case have.Declared == 0:
 		v, complete := Resolve(s, p.actual.Subjects)
 		update.Schema = &v
@@ -72,7 +78,7 @@ func (p *planner) updateSubject(s declared.Schema, have Subject) {
 }
 
 // deleteSubjects deletes each subject after those that refer to it, as a registry demands.
-func (p *planner) deleteSubjects(doomed []declared.Schema) {
+func (p *planner) deleteSubjects(toDelete []declared.Schema) {
 	visited := map[string]bool{}
 
 	var visit func(declared.Schema)
@@ -83,7 +89,7 @@ func (p *planner) deleteSubjects(doomed []declared.Schema) {
 		visited[s.Name] = true
 
 		deletion := DeleteSubject{Subject: s.Name}
-		for _, other := range doomed {
+		for _, other := range toDelete {
 			references := p.actual.Subjects[other.Name].Latest.References
 			if slices.ContainsFunc(references, func(r schemas.Reference) bool { return r.Subject == s.Name }) {
 				deletion.AwaitsReferrer = true
@@ -93,7 +99,7 @@ func (p *planner) deleteSubjects(doomed []declared.Schema) {
 		p.add(deleteSubjectPhase, Delete, "schema", s.Entry, deletion, Detail{Warning: "soft-deletes all versions"})
 	}
 
-	for _, s := range doomed {
+	for _, s := range toDelete {
 		visit(s)
 	}
 }

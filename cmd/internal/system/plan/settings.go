@@ -117,8 +117,8 @@ func isToolKey(key string) bool {
 	return declared.IsManaged(key) || strings.HasSuffix(key, ".throttled.replicas")
 }
 
-// chosen returns the configurations that somebody has set on a topic.
-func chosen(have Config) map[string]string {
+// overrides returns the configurations that somebody has set on a topic.
+func overrides(have Config) map[string]string {
 	own := have.own()
 	defaults := keyedDefaults(have)
 
@@ -127,6 +127,17 @@ func chosen(have Config) map[string]string {
 		return isToolKey(key) || isDefault && value == fallback
 	})
 	return own
+}
+
+// applySettings sets and deletes keys of a map.
+func applySettings(values map[string]string, settings []declared.Setting) {
+	for _, s := range settings {
+		if s.Absent {
+			delete(values, s.Name)
+		} else {
+			values[s.Name] = s.Value
+		}
+	}
 }
 
 // settingsOf returns configurations as settings, sorted by key.

@@ -74,6 +74,10 @@ type Subject struct {
 	Declared int32
 	// Compatibility is empty unless the subject has its own.
 	Compatibility string
+	// OtherSettings names what else the subject sets. A registry removes those together with its level.
+	OtherSettings []string
+	// InheritedLevel is the one in force for a subject that has only such settings.
+	InheritedLevel string
 }
 
 // Group is a group as it is. It can have configurations without existing.

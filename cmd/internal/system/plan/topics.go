@@ -50,6 +50,7 @@ func (p *planner) planTopics(want *declared.System) {
 		case t.Absent && exists:
 			p.add(deleteTopicPhase, Delete, "topic", t.Entry, DeleteTopic{Topic: t.Name}, Detail{Warning: "removes records"})
 		case t.Absent:
+			// It is gone already.
 		case exists:
 			p.compareShape(t, have)
 			p.compareConfig(t, have.Config)
@@ -65,7 +66,7 @@ func (p *planner) checkTopic(t wantedTopic, have Topic) {
 	if t.Keyed != nil {
 		p.needsMillrace("topic", t.Entry, "keyed")
 	}
-	if t.Schedule != nil {
+	if t.Schedule.State != declared.ScheduleOmitted {
 		p.needsMillrace("topic", t.Entry, "schedule")
 	}
 	if t.Validation != "" {
@@ -81,10 +82,13 @@ func (p *planner) checkTopic(t wantedTopic, have Topic) {
 			policy = s.Value
 		}
 	}
-	if t.takesLetters && strings.Contains(policy, "compact") {
+	if t.takesLetters && dropsLetters(policy) {
 		p.refusals.Add(t.At, "topic %s is compacted, and would drop dead letters; name another as dead_letter", t.Name)
 	}
 }
+
+// dropsLetters reports whether a topic with this cleanup.policy would lose dead letters.
+func dropsLetters(policy string) bool { return strings.Contains(policy, "compact") }
 
 func (p *planner) createTopic(t wantedTopic) {
 	values := map[string]string{}
@@ -98,13 +102,7 @@ func (p *planner) createTopic(t wantedTopic) {
 		values[protocol.KeyedKey] = "true"
 	}
 
-	for _, s := range t.Config {
-		if s.Absent {
-			delete(values, s.Name)
-		} else {
-			values[s.Name] = s.Value
-		}
-	}
+	applySettings(values, t.Config)
 	if t.Validation == declared.ValidationOff && validationOf(values) != declared.ValidationOff {
 		// A key under config would turn it on.
 		maps.Copy(values, t.Validation.Configs())
@@ -128,6 +126,7 @@ func (p *planner) compareShape(t wantedTopic, have Topic) {
 
 	switch {
 	case t.Partitions == 0, t.Partitions == have.Partitions:
+		// The number is not declared, or is as declared.
 	case t.Partitions < have.Partitions:
 		p.refusals.Add(t.At, "topic %s has partitions: %d, and cannot go down to %d; declare %[2]d, or another topic",
 			t.Name, have.Partitions, t.Partitions)
@@ -148,15 +147,12 @@ func (p *planner) compareConfig(t wantedTopic, have Config) {
 	}
 
 	var details []Detail
-	after := have.own()
 	for _, s := range settings {
 		details = append(details, describeSetting(s.Name, s, have))
-		if s.Absent {
-			delete(after, s.Name)
-		} else {
-			after[s.Name] = s.Value
-		}
 	}
+
+	after := have.own()
+	applySettings(after, settings)
 
 	// The validation is compared by its effect, which several combinations of keys can have.
 	if t.Validation != "" && t.Validation != validationOf(after) {
@@ -199,7 +195,7 @@ func (p *planner) noteIdleRetention(topic string, changed []declared.Setting, af
 
 // noteOmitted names the configurations of a topic that stay, since the file does not mention them.
 func (p *planner) noteOmitted(t wantedTopic, have Config) {
-	omitted := chosen(have)
+	omitted := overrides(have)
 	for _, s := range t.Config {
 		delete(omitted, s.Name)
 	}
@@ -229,23 +225,35 @@ func (p *planner) planSchedule(t declared.Topic, replicas int) {
 	have, exists := p.actual.schedule(t.Name)
 	want := t.Schedule
 
-	switch {
-	case want == nil && exists && t.Absent:
-		p.notef("the schedule of topic %s stays, and would deliver to a new topic of that name; delete it with schedule: {absent: true}", t.Name)
-	case want == nil, !want.Wanted && !exists:
-	case !exists:
-		spec := resources.NewTopic{Name: name, Partitions: cmp.Or(want.Partitions, 1), Replicas: replicas}
-		spec.Configs = map[string]string{protocol.ScheduleKey: "true"}
-		p.add(schedulePhase, Create, "schedule", t.Entry, CreateTopic{Topic: spec})
-	case !have.Config.isTrue(protocol.ScheduleKey):
+	if !exists {
+		if want.State == declared.ScheduleWanted {
+			spec := resources.NewTopic{Name: name, Partitions: cmp.Or(want.Partitions, 1), Replicas: replicas}
+			spec.Configs = map[string]string{protocol.ScheduleKey: "true"}
+			p.add(schedulePhase, Create, "schedule", t.Entry, CreateTopic{Topic: spec})
+		}
+		return
+	}
+
+	if want.State != declared.ScheduleOmitted && !have.Config.isTrue(protocol.ScheduleKey) {
 		p.refusals.Add(t.At, "topic %s exists, and is no schedule; if its records are not needed, first run: millrace topic delete %[1]s", name)
-	case want.Absent:
+		return
+	}
+
+	switch want.State {
+	case declared.ScheduleOmitted:
+		if t.Absent {
+			p.notef("the schedule of topic %s stays, and would deliver to a new topic of that name; delete it with schedule: {absent: true}", t.Name)
+		}
+	case declared.ScheduleAbsent:
 		p.add(deleteSchedulePhase, Delete, "schedule", t.Entry, DeleteTopic{Topic: name}, Detail{Warning: "removes pending records"})
-	case !want.Wanted:
+	case declared.ScheduleFalse:
 		p.refusals.Add(t.At, "topic %s has a schedule, which false does not delete; for that, write schedule: {absent: true}", t.Name)
-	case want.Partitions != 0 && want.Partitions != have.Partitions:
-		p.refusals.Add(t.At, "the schedule of topic %s has partitions: %d, which cannot change; declare that", t.Name, have.Partitions)
-	case have.Config.isTrue(protocol.SchedulePausedKey):
-		p.notef("the schedule of topic %s stays paused; resume it with: millrace schedule enable %[1]s", t.Name)
+	case declared.ScheduleWanted:
+		if want.Partitions != 0 && want.Partitions != have.Partitions {
+			p.refusals.Add(t.At, "the schedule of topic %s has partitions: %d, which cannot change; declare that", t.Name, have.Partitions)
+		}
+		if have.Config.isTrue(protocol.SchedulePausedKey) {
+			p.notef("the schedule of topic %s stays paused; resume it with: millrace schedule enable %[1]s", t.Name)
+		}
 	}
 }

@@ -160,7 +160,10 @@ func (r Run) makeChanges(ctx context.Context, changes []plan.Change) ([]bool, er
 		return done, err
 	}
 
-	err = r.Cluster.Await(ctx, r.System)
+	unreachable, err := r.Cluster.Await(ctx, r.System)
+	for _, broker := range unreachable {
+		r.App.Notef("broker %d does not respond, so the result was read back only from the others", broker)
+	}
 	if live.IsDenial(err) {
 		// The cluster has acknowledged every change, and one of them now hides something from the caller.
 		r.App.Notef("the result cannot be read back: %s", app.OneLine(err))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/synonyms"
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
@@ -53,7 +54,7 @@ func (e *Edits) Preview(ctx context.Context, c *client.Client, described client.
 	}
 	var all []Change
 	for _, config := range current {
-		after := ValueFrom(config, level+1)
+		after := synonyms.ValueFrom(config, level+1)
 		if value, ok := kept[config.Key]; ok {
 			after = client.Setting{Value: value, Source: level}
 		}
@@ -65,24 +66,9 @@ func (e *Edits) Preview(ctx context.Context, c *client.Client, described client.
 		if err := rules.CheckNotPromotion(config.Key); err != nil {
 			return nil, app.Advise(err, "see: millrace mirror promote --help")
 		}
-		all = append(all, Change{Key: config.Key, Before: ValueFrom(config, level).Value, After: after.Value, Source: after.Source.String()})
+		all = append(all, Change{Key: config.Key, Before: synonyms.ValueFrom(config, level).Value, After: after.Value, Source: after.Source.String()})
 	}
 	return all, err
-}
-
-// ValueFrom is what holds for a key without the sources that are stronger than one.
-func ValueFrom(config client.Config, strongest client.Source) client.Setting {
-	for _, s := range config.Synonyms {
-		if s.Source < strongest || strings.HasPrefix(s.Key, protocol.EffectivePrefix) {
-			continue
-		}
-		s.Value = rules.FromSynonym(config.Key, s.Key, s.Value)
-		return s
-	}
-	if config.Source >= strongest {
-		return config.Setting
-	}
-	return client.Setting{Source: client.SourceDefault}
 }
 
 // ConfirmChanges asks before changes that remove records.

@@ -1,0 +1,74 @@
+package live
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/ops/resources"
+)
+
+func (c *Cluster) validateQueue(ctx context.Context, op plan.ConfigureQueue) error {
+	err := c.configureGroup(ctx, op.Group, op.Settings, resources.ValidateOnly)
+	if err != nil || op.DeadLetter == "" {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+
+	// A queue that is new has no offsets, and any other failure is left to the change itself.
+	starts, _ := c.Client.Admin().Committed(ctx, op.Group)
+	if len(starts[op.DeadLetter]) > 0 {
+		return rejection(kerr.InvalidConfig.Code, new(fmt.Sprintf("it reads topic %s, so its dead_letter must be another", op.DeadLetter)), "")
+	}
+	return nil
+}
+
+func (c *Cluster) configureQueue(ctx context.Context, op plan.ConfigureQueue) error {
+	if op.IsNew {
+		// With an empty spec, this only sets the safe defaults.
+		err := c.try(ctx, func(ctx context.Context) error {
+			return c.Client.Admin().ConfigureQueue(ctx, op.Group, client.QueueSpec{})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return c.configureGroup(ctx, op.Group, op.Settings, resources.ForReal)
+}
+
+// validateQueueDeletion checks the caller's rights, since the request has no dry run.
+func (c *Cluster) validateQueueDeletion(ctx context.Context, op plan.DeleteQueue) error {
+	err := c.configureGroup(ctx, op.Group, op.Settings, resources.ValidateOnly)
+	if err != nil || !op.Exists {
+		return err
+	}
+
+	return c.try(ctx, func(ctx context.Context) error {
+		group, err := resources.ShareGroup(ctx, c, op.Group)
+		if err != nil {
+			return err
+		}
+		if group.ErrorCode == 0 && !operations(group.AuthorizedOperations).allow(kmsg.ACLOperationDelete) {
+			return c.denial(kerr.GroupAuthorizationFailed, fmt.Sprintf("Delete on group %q", op.Group))
+		}
+		return nil
+	})
+}
+
+func (c *Cluster) deleteQueue(ctx context.Context, op plan.DeleteQueue) error {
+	if op.Exists {
+		err := c.try(ctx, func(ctx context.Context) error {
+			return ignoring(client.ErrUnknownGroup, c.Client.Admin().DeleteGroups(ctx, op.Group))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return c.configureGroup(ctx, op.Group, op.Settings, resources.ForReal)
+}

@@ -1,0 +1,124 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/cmd/internal/system/declared"
+)
+
+func (p *planner) planUsers(want []declared.User) {
+	var promoted, demoted []declared.User
+	var uncompared []string
+
+	for _, u := range want {
+		if u.Superuser != nil {
+			p.needsMillrace("user", u.Entry, "superuser")
+		}
+
+		have, exists := p.actual.Users[u.Name]
+		becomesSuperuser := u.Superuser != nil && *u.Superuser && !have.Superuser
+		becomesOrdinary := u.Superuser != nil && !*u.Superuser && have.Superuser
+
+		switch {
+		case u.Absent:
+			p.deleteUser(u, exists)
+		case !exists && u.Password == nil:
+			p.refusals.Add(u.At, "user %s does not exist, and needs a password_file to be created", u.Name)
+		case becomesSuperuser:
+			promoted = append(promoted, u)
+		case becomesOrdinary:
+			demoted = append(demoted, u)
+		case !exists:
+			p.add(userPhase, Create, "user", u.Entry, CreateUser{User: u.Name, Password: u.Password})
+		}
+
+		if !exists || u.Password == nil || have.Password == PasswordSame {
+			continue
+		}
+		if have.Password == PasswordDiffers || p.ResetPasswords {
+			p.setPassword(u)
+		} else {
+			uncompared = append(uncompared, u.Name)
+		}
+	}
+
+	// The cluster keeps its last superuser, so the new ones come first.
+	p.promote(promoted)
+	for _, u := range demoted {
+		p.demote(u)
+	}
+
+	if len(uncompared) > 0 {
+		p.notef("only a superuser of Millrace can compare passwords, so that of %s is set only at creation or with apply --reset-passwords",
+			strings.Join(uncompared, ", "))
+	}
+}
+
+func (p *planner) deleteUser(u declared.User, exists bool) {
+	if !exists {
+		return
+	}
+	if u.Name == p.actual.Caller {
+		p.refusals.Add(u.At, "user %s is the one who has logged in, and is not deleted; log in as another", u.Name)
+		return
+	}
+	p.add(deleteUserPhase, Delete, "user", u.Entry, DeleteUser{User: u.Name})
+}
+
+func (p *planner) setPassword(u declared.User) {
+	when := userPhase
+	if u.Name == p.actual.Caller {
+		when = ownPasswordPhase
+	}
+	p.add(when, Alter, "user", u.Entry, SetPassword{User: u.Name, Password: u.Password}, detailf("password"))
+}
+
+// checkOwnPassword refuses the caller's new password beside a loss of rights. Each would have to be last.
+func (p *planner) checkOwnPassword() {
+	losesRights := p.has(ownRightsPhase) || p.has(firstSuperuserPhase)
+	if losesRights && p.has(ownPasswordPhase) {
+		change := p.changes[ownPasswordPhase][0]
+		p.refusals.Add(change.At, "user %s has logged in, and would get a new password and lose rights at once; apply the password first", change.Name)
+	}
+}
+
+// promote makes superusers. A cluster without one may let anybody manage users and ACLs, which ends with
+// its first.
+func (p *planner) promote(users []declared.User) {
+	isCaller := func(u declared.User) bool { return u.Name == p.actual.Caller }
+	callerGoesOn := p.actual.hasSuperuser() || slices.ContainsFunc(users, isCaller)
+
+	for i, u := range users {
+		switch {
+		case isCaller(u):
+			p.makeSuperuser(ownPromotionPhase, u)
+		case callerGoesOn:
+			p.makeSuperuser(userPhase, u)
+		case i == 0:
+			p.makeSuperuser(firstSuperuserPhase, u)
+			p.notef("once there is a superuser, users and ACLs can be read and changed only with the rights for it; then log in as %s", u.Name)
+		default:
+			p.refusals.Add(u.At, "only the cluster's first superuser can make %s another; apply the file without it, then log in as %s and apply it whole",
+				u.Name, users[0].Name)
+		}
+	}
+}
+
+func (p *planner) makeSuperuser(when phase, u declared.User) {
+	if _, exists := p.actual.Users[u.Name]; exists {
+		p.add(when, Alter, "user", u.Entry, SetSuperuser{User: u.Name, Superuser: true}, detailf("superuser false to true"))
+	} else {
+		p.add(when, Create, "user", u.Entry, CreateUser{User: u.Name, Password: u.Password, Superuser: true}, detailf("superuser"))
+	}
+}
+
+func (p *planner) demote(u declared.User) {
+	when := userPhase
+	detail := detailf("superuser true to false")
+	if u.Name == p.actual.Caller {
+		when = ownRightsPhase
+		detail.Warning = lockOutWarning
+	}
+	p.add(when, Alter, "user", u.Entry, SetSuperuser{User: u.Name}, detail)
+}
