@@ -110,6 +110,9 @@ func TestConsoleSearchSaysWhatItLeavesOut(t *testing.T) {
 		t.Error("an incomplete search says that no record matches")
 	}
 
+	c.want("POST", recordsOfT, "\x00\x00\x00\x00\x09", 200)
+	c.want("GET", "/ui/search?text=absent", "", 200, "schema 9, which the registry does not have")
+
 	open := apitest.NewClient(t, []string{b.KafkaAddr()}, kgo.TransactionalID("open"))
 	apitest.Must(t, open.BeginTransaction())
 	apitest.Must(t, open.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Key: []byte("k")}).FirstErr())

@@ -52,22 +52,35 @@ func (s *Search) Match(ctx context.Context, r *kgo.Record) (bool, error) {
 	if s.trace != nil && !hasTrace(r, s.trace) {
 		return false, nil
 	}
-	if len(s.key) > 0 && !s.hasKey(ctx, r) {
+	if len(s.key) > 0 && !s.matchKey(ctx, r) {
 		return false, nil
 	}
 	if s.text == nil && s.Filter == nil {
 		return true, nil
 	}
 
-	decoded := s.searchable(ctx, r, keyAndValue)
-	if !s.text.In(decoded) {
+	decoded, err := s.decode(ctx, r, keyAndValue)
+	s.reportUndecoded(decoded, err)
+	searchable := decoded.Searchable()
+
+	// Decoding can hide a text, as when it turns a field of bytes into base64.
+	wasDecoded := decoded.Record != r
+	hasText := s.text.In(searchable) || wasDecoded && s.text.In(r)
+	if !hasText {
 		return false, nil
 	}
-	return s.passesFilter(decoded)
+	return s.passesFilter(searchable)
 }
 
-func (s *Search) hasKey(ctx context.Context, r *kgo.Record) bool {
-	return bytes.Equal(r.Key, s.key) || bytes.Equal(s.searchable(ctx, r, keyOnly).Key, s.key)
+// matchKey compares the stored key, and then the decoded one.
+func (s *Search) matchKey(ctx context.Context, r *kgo.Record) bool {
+	if bytes.Equal(r.Key, s.key) {
+		return true
+	}
+
+	decoded, err := s.decode(ctx, r, keyOnly)
+	s.reportUndecoded(decoded, err)
+	return bytes.Equal(decoded.Searchable().Key, s.key)
 }
 
 func (s *Search) passesFilter(r *kgo.Record) (bool, error) {
@@ -96,35 +109,38 @@ var (
 	keyAndValue = [2]bool{schemas.Key: true, schemas.Value: true}
 )
 
-// searchable returns the record as the conditions see it.
-func (s *Search) searchable(ctx context.Context, r *kgo.Record, parts [2]bool) *kgo.Record {
+// decode decodes some parts of a record. With the registry's error it still returns the record.
+func (s *Search) decode(ctx context.Context, r *kgo.Record, parts [2]bool) (schemacodec.Decoded, error) {
 	if s.decoder == nil {
-		return r
+		return schemacodec.Decoded{Record: r}, nil
 	}
 
 	s.decoder.Parts = parts
 	decoded, err := s.decoder.Decode(ctx, r)
+
+	// The wrapper names the record, and topics are to share a reason.
+	return decoded, errors.Unwrap(err)
+}
+
+// reportUndecoded takes the results of decode for a record that a condition needs decoded.
+func (s *Search) reportUndecoded(d schemacodec.Decoded, err error) {
 	switch {
 	case err != nil:
-		// The record has a decoded form, which may match, and the registry withholds it.
-		s.MarkUnfinished(r.Topic, &SchemaError{Err: errors.Unwrap(err)})
-	case decoded.Fault != "" && parts == keyAndValue:
-		// No schema fits, so the stored bytes are all there is.
-		s.searchedRaw.add(r, decoded.Fault)
+		// The registry is down, or denies the schema.
+		s.MarkUnfinished(d.Topic, &SchemaError{Err: err})
+	case d.SchemaUnusable:
+		s.MarkUnfinished(d.Topic, &SchemaError{Err: errors.New(d.Fault)})
+	case d.Fault != "":
+		// The record is damaged, or only begins like a schema's id. Its stored bytes are all there is.
+		s.searchedRaw.add(d.Record, d.Fault)
 	}
-	return decoded.Searchable()
 }
 
 // Decode returns a match as it is shown. What cannot be decoded stays raw, and has a Fault.
 func (s *Search) Decode(ctx context.Context, r *kgo.Record) schemacodec.Decoded {
-	if s.decoder == nil {
-		return schemacodec.Decoded{Record: r}
-	}
-
-	s.decoder.Parts = keyAndValue
-	decoded, err := s.decoder.Decode(ctx, r)
+	decoded, err := s.decode(ctx, r, keyAndValue)
 	if err != nil {
-		decoded.Fault = errors.Unwrap(err).Error()
+		decoded.Fault = err.Error()
 		s.shownRaw.add(r, decoded.Fault)
 	}
 	return decoded
@@ -163,8 +179,10 @@ func failingFast(registry schemaclient.Client) schemaclient.Client {
 			return schemas.Response{}, errSchemaDenied
 		case !isAboutTheSchema(response):
 			outage = fmt.Errorf("the registry responds with status %d", response.Status)
+		default:
+			return response, nil
 		}
-		return response, outage
+		return schemas.Response{}, outage
 	}
 }
 

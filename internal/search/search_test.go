@@ -157,6 +157,8 @@ func TestRecordsWithSchemas(t *testing.T) {
 	const hello = "\x00\x00\x00\x00\x01\x0ahello" // an Avro string of schema 1
 	serving := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schema":"\"string\""}`)}
 	unknown := schemas.Response{Status: 404, Body: []byte(`{"error_code":40403,"message":"no such schema"}`)}
+	unparsable := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schema":"nonsense"}`)}
+	asBytes := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schemaType":"PROTOBUF","schema":"syntax = \"proto3\"; message M { bytes b = 1; }"}`)}
 	byValue := Request{Filter: `value == "hello"`}
 
 	for name, c := range map[string]struct {
@@ -172,6 +174,9 @@ func TestRecordsWithSchemas(t *testing.T) {
 		"bytes that look like an id":  {unknown, nil, byValue, record("", hello), false, true},
 		"a registry that is down":     {schemas.Response{}, errors.New("down"), byValue, record("", hello), false, false},
 		"a registry that fails":       {schemas.Response{Status: 503}, nil, byValue, record("", hello), false, false},
+		"text in a field of bytes":    {asBytes, nil, Request{Text: "hello"}, record("", "\x00\x00\x00\x00\x01\x00\x0a\x05hello"), true, true},
+		"a schema that is unusable":   {unparsable, nil, byValue, record("", hello), false, false},
+		"a header's unknown id":       {unknown, nil, byValue, record("", "\x0ahello", "__value_schema_id", hello[:5]), false, false},
 		"a wrong URL":                 {schemas.Response{Status: 404}, nil, byValue, record("", hello), false, false},
 		"a denied schema":             {schemas.Response{Status: 403}, nil, byValue, record("", hello), false, false},
 		"a schema that is not needed": {schemas.Response{Status: 403}, nil, Request{Key: "k"}, record("k", hello), true, true},
@@ -215,5 +220,18 @@ func TestFailuresOfTheFilter(t *testing.T) {
 	s.Evaluate = func(*kgo.Record) (bool, error) { return false, recordfilter.ErrTooSlow }
 	if _, err := s.Match(t.Context(), record("", "{}")); !errors.Is(err, recordfilter.ErrTooSlow) {
 		t.Errorf("a slow filter: got %v, want that the search stops", err)
+	}
+}
+
+func TestAKeyThatCannotBeDecodedGetsANote(t *testing.T) {
+	registry := func(context.Context, schemas.Request) (schemas.Response, error) {
+		return schemas.Response{Status: 404, Body: []byte(`{"error_code":40403,"message":"no such schema"}`)}, nil
+	}
+	s := New(parse(t, Request{Key: "o-7", Text: "x"}), &schemacodec.Decoder{Codec: schemacodec.Codec{Registry: registry}, Mixed: true})
+
+	matches, err := s.Match(t.Context(), record("\x00\x00\x00\x00\x01\x06o-7", "x"))
+	notes := s.Notes()
+	if matches || err != nil || len(notes) != 1 || !strings.Contains(notes[0], "no schema could decode 1 record") {
+		t.Errorf("got %v, %v, with the notes %q", matches, err, notes)
 	}
 }

@@ -58,6 +58,9 @@ type Decoded struct {
 	// Failed says that a part stayed raw although it has a schema. A Fault without it is about bytes
 	// that begin like an id which the registry does not have, as a binary number may.
 	Failed bool
+	// SchemaUnusable says that the schema of a Failed part is missing or cannot be parsed. Otherwise
+	// the record itself is damaged.
+	SchemaUnusable bool
 
 	shown  [2]schemas.Shown
 	inLine [2][]byte // see decodedPart
@@ -70,6 +73,8 @@ type decodedPart struct {
 	inLine []byte // text for a line, where stored JSON keeps its spaces so that it can be stored again
 	fault  error
 	failed bool // see Decoded.Failed
+
+	schemaUnusable bool // see Decoded.SchemaUnusable
 }
 
 // Decode leaves r unchanged. It fails only if the registry is unavailable. A nil Decoder decodes nothing.
@@ -119,7 +124,9 @@ func (d *Decoder) decodePart(ctx context.Context, data, header []byte) (decodedP
 		plain.fault = fmt.Errorf("it begins like the id of schema %d, which the registry does not have", name.ID)
 		return plain, nil
 	default:
-		return failure(fault), nil
+		result := failure(fault)
+		result.schemaUnusable = true
+		return result, nil
 	}
 
 	text, fault := d.convert(schema.Decode, payload, "")
@@ -150,6 +157,7 @@ func fitsInLine(stored []byte) bool {
 func (d *Decoded) add(part schemas.Part, result decodedPart) {
 	d.shown[part] = result.shown
 	d.Failed = d.Failed || result.failed
+	d.SchemaUnusable = d.SchemaUnusable || result.schemaUnusable
 
 	if result.fault != nil {
 		d.Fault = strings.TrimPrefix(fmt.Sprintf("%s; the %s: %v", d.Fault, part, result.fault), "; ")

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/internal/search"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 )
@@ -52,7 +53,9 @@ func (g *Gateway) SearchTopics(ctx context.Context, who acl.Subject, query *sear
 		return nil, errBusySearching
 	}
 
-	s := &TopicsSearch{Search: search.New(query, g.AutomaticDecoder(who)), gateway: g, who: who}
+	// Unlike AutomaticDecoder, this one tells of an id that the registry lacks.
+	decoder := &schemacodec.Decoder{Codec: g.Codec(who), Mixed: true}
+	s := &TopicsSearch{Search: search.New(query, decoder), gateway: g, who: who}
 	s.Topics = len(names)
 	s.Matches.Limit = keep
 	s.Evaluate = (&Search{ctx: ctx, filter: query.Filter, slots: g.filtering}).evaluateOrSkip
