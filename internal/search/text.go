@@ -2,9 +2,9 @@ package search
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -13,6 +13,25 @@ import (
 
 // Text is a literal text to look for, in each of its spellings. The empty Text is in every record.
 type Text [][]byte
+
+// jsonStyle is which characters an encoder escapes within a JSON string, beyond those that it must.
+type jsonStyle struct {
+	unicode  string // these become \uXXXX
+	nonASCII bool   // and so does all beyond ASCII
+	upperHex bool
+	slash    bool // / becomes \/
+}
+
+// jsonStyles are the defaults of common encoders.
+var jsonStyles = []jsonStyle{
+	{},                               // JavaScript, Jackson
+	{nonASCII: true},                 // Python
+	{nonASCII: true, upperHex: true}, // Jackson with ESCAPE_NON_ASCII
+	{nonASCII: true, slash: true},    // PHP
+	{unicode: "<>&"},                 // Go
+	{unicode: "<>&='"},               // Gson
+	{unicode: "<>&+'`\"", nonASCII: true, upperHex: true}, // .NET
+}
 
 // NewText returns a text as it is, and as common encoders write it within a JSON string. Python, for
 // one, stores Müller as M\u00fcller. Most texts have only one spelling.
@@ -26,36 +45,40 @@ func NewText(text string) Text {
 		return spellings
 	}
 
-	escaped := inJSONString(text, false)
-	others := Text{escaped, inJSONString(text, true), inASCII(escaped, `\u%04x`), inASCII(escaped, `\u%04X`)}
-	for _, other := range others {
-		known := slices.ContainsFunc(spellings, func(s []byte) bool { return bytes.Equal(s, other) })
+	for _, style := range jsonStyles {
+		spelling := style.spell(text)
+		known := slices.ContainsFunc(spellings, func(s []byte) bool { return bytes.Equal(s, spelling) })
 		if !known {
-			spellings = append(spellings, other)
+			spellings = append(spellings, spelling)
 		}
 	}
 	return spellings
 }
 
-// inJSONString returns what stands between the quotes of a JSON string.
-func inJSONString(text string, escapeHTML bool) []byte {
-	var out bytes.Buffer
-	encoder := json.NewEncoder(&out)
-	encoder.SetEscapeHTML(escapeHTML)
-	_ = encoder.Encode(text) // a string cannot fail
+var shortEscapes = map[rune]string{'"': `\"`, '\\': `\\`, '\b': `\b`, '\f': `\f`, '\n': `\n`, '\r': `\r`, '\t': `\t`}
 
-	quoted := bytes.TrimSpace(out.Bytes())
-	return quoted[1 : len(quoted)-1]
-}
+// spell returns what stands between the quotes of a JSON string.
+func (style jsonStyle) spell(text string) []byte {
+	format := `\u%04x`
+	if style.upperHex {
+		format = `\u%04X`
+	}
 
-// inASCII writes each character beyond ASCII as escapes of its UTF-16 units.
-func inASCII(text []byte, escape string) []byte {
 	var out []byte
-	for _, unit := range utf16.Encode(bytes.Runes(text)) {
-		if unit < utf8.RuneSelf {
-			out = append(out, byte(unit))
-		} else {
-			out = fmt.Appendf(out, escape, unit)
+	for _, r := range text {
+		isControl := r < ' ' && shortEscapes[r] == ""
+		isBeyondASCII := r >= utf8.RuneSelf
+		switch {
+		case isControl, isBeyondASCII && style.nonASCII, strings.ContainsRune(style.unicode, r):
+			for _, unit := range utf16.AppendRune(nil, r) {
+				out = fmt.Appendf(out, format, unit)
+			}
+		case shortEscapes[r] != "":
+			out = append(out, shortEscapes[r]...)
+		case r == '/' && style.slash:
+			out = append(out, `\/`...)
+		default:
+			out = utf8.AppendRune(out, r)
 		}
 	}
 	return out
