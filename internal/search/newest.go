@@ -5,6 +5,7 @@ import (
 	"container/heap"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -86,6 +87,13 @@ func (n *Newest[T]) Sorted() []T {
 		values[i] = m.value
 	}
 	return values
+}
+
+// NextUntil returns the Until of a search that covers all dropped matches. That search repeats the kept
+// ones of the same millisecond, so ok is false if that is all of them. Something must have been dropped.
+func (n *Newest[T]) NextUntil() (until time.Time, ok bool) {
+	isLater := func(m match[T]) bool { return m.millis > n.newestDropped.millis }
+	return time.UnixMilli(n.newestDropped.millis + 1), slices.ContainsFunc(n.kept, isLater)
 }
 
 // oldestFirst implements heap.Interface.

@@ -70,6 +70,10 @@ func (r *Report) MarkWithheld(topic string) {
 // AllDenied reports whether there were topics to search, and the user may read none of them.
 func (r *Report) AllDenied() bool { return r.Topics > 0 && len(r.denied) == r.Topics }
 
+// RulesOutOthers reports whether the search is complete and has read something that the user may read.
+// Only then may it say that nothing matches.
+func (r *Report) RulesOutOthers() bool { return len(r.unfinished) == 0 && !r.AllDenied() }
+
 // Unfinished is the topics that were not fully searched for one reason.
 type Unfinished struct {
 	Topics []string

@@ -238,3 +238,21 @@ func TestAKeyThatCannotBeDecodedGetsANote(t *testing.T) {
 		t.Errorf("got %v, %v, with the notes %q", matches, err, notes)
 	}
 }
+
+func TestNextUntilCoversACutMillisecond(t *testing.T) {
+	newest := Newest[int]{Limit: 2}
+	add := func(millis, offset int64) {
+		newest.Add(&kgo.Record{Timestamp: time.UnixMilli(millis), Offset: offset}, func() (int, int) { return 0, 1 })
+	}
+	add(5, 0)
+	add(5, 1)
+	add(5, 2)
+	if _, helps := newest.NextUntil(); helps {
+		t.Error("it offers a search that would keep the same matches")
+	}
+
+	add(9, 3)
+	if until, helps := newest.NextUntil(); !helps || until.UnixMilli() != 6 {
+		t.Errorf("got %d, %v; want 6, just after the dropped ones", until.UnixMilli(), helps)
+	}
+}

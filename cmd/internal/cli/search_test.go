@@ -44,7 +44,7 @@ func TestSearchFollowsAKey(t *testing.T) {
 		"find.* --key o-7": {table, ""},
 		`find.* --key o-7 --until 2026-11-24T09:00:02Z -f %v,`: {"placed,paid,", ""},
 		`--key o-7 --since all --until 1d -f %v,`:              {"old,", ""},
-		`find.* --text o-7 -n 1 -f %v,`:                        {"other,", "the newest 1 of 5 matches"},
+		`find.* --text o-7 -n 1 -f %v,`:                        {"other,", "the newest 1 of 5 matches; raise -n, or see the others with --until 2026-11-24T09:00:03.001Z"},
 		"find.* --key o-8":                                     {"", "no match in 5 records of 2 topics since 2026-11-23T12:00:00Z"},
 	} {
 		o := run(t, "", strings.Fields("search "+flags)...)

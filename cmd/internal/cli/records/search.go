@@ -188,7 +188,7 @@ func (o *searchOptions) run(ctx context.Context) error {
 	// After Ctrl-C the matches are still decoded, and after a closed pipe the notes are still told.
 	sorted := matches.Sorted()
 	printErr := o.print(context.WithoutCancel(ctx), s, sorted)
-	o.note(s, len(sorted), matches.Dropped)
+	o.note(s, matches, len(sorted))
 	incomplete := o.reportUnfinished(ctx, s.Unfinished())
 	if printErr != nil {
 		return printErr

@@ -90,24 +90,37 @@ func matchTime(t time.Time) string {
 	return "-"
 }
 
-// note tells what the output lacks. It says "no match" only of a complete search.
-func (o *searchOptions) note(s *search.Search, printed int, dropped int64) {
+// note tells what the output lacks.
+func (o *searchOptions) note(s *search.Search, matches *search.Newest[*client.Record], printed int) {
 	for _, note := range s.Notes() {
 		o.app.Notef("%s", note)
 	}
 
-	switch {
-	case dropped > 0 && printed == o.limit:
-		o.app.Notef("these are the newest %d of %d matches; raise -n, or see the others with --until", printed, int64(printed)+dropped)
-	case dropped > 0:
-		o.app.Notef("these are the newest %d of %d matches, as many as fit %d MiB; see the others with --until",
-			printed, int64(printed)+dropped, search.MaxBytes>>20)
-	case printed > 0 || len(s.Unfinished()) > 0:
-	case s.Since.IsZero():
-		o.app.Notef("no match in %s", s.Scope())
-	default:
-		o.app.Notef("no match in %s; for older records, give --since 7d or --since all", s.Scope())
+	if matches.Dropped > 0 {
+		o.app.Notef("these are the newest %d of %d matches; %s", printed, int64(printed)+matches.Dropped, howToSeeDropped(matches, printed))
 	}
+
+	if printed == 0 && s.RulesOutOthers() {
+		var older string
+		if !s.Since.IsZero() {
+			older = "; for older records, give --since 7d or --since all"
+		}
+		o.app.Notef("no match in %s%s", s.Scope(), older)
+	}
+}
+
+// howToSeeDropped names the flags that would print the matches which were not kept.
+func howToSeeDropped(matches *search.Newest[*client.Record], printed int) string {
+	remedy := "raise -n"
+	if printed != matches.Limit {
+		remedy = fmt.Sprintf("no more fit %d MiB, so narrow the search", search.MaxBytes>>20)
+	}
+
+	until, helps := matches.NextUntil()
+	if helps {
+		remedy += ", or see the others with --until " + matchTime(until)
+	}
+	return remedy
 }
 
 // reportUnfinished prints the error of an incomplete search, and returns its exit code as an error.

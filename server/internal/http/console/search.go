@@ -128,7 +128,7 @@ func (p *page) addMatches(s *gateway.TopicsSearch) {
 	case len(found.Rows) > 0:
 		found.Title = count(len(found.Rows)) + " found"
 		p.add(found)
-	case len(s.Unfinished()) > 0 || s.AllDenied():
+	case !s.RulesOutOthers():
 		p.add(empty{Title: "No match in what was searched", Text: "That was " + s.Scope() + "."})
 	default:
 		nothing := empty{Title: "No record matches", Text: "It has searched " + s.Scope() + ". Upper and lower case differ."}
