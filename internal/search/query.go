@@ -90,8 +90,11 @@ func Parse(r Request, now time.Time, compile Compiler) (*Query, error) {
 	return q, nil
 }
 
+// SplitGlobs returns the globs of a list with commas or spaces.
+func SplitGlobs(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
+
 func parseGlobs(lists []string) ([]string, error) {
-	globs := strings.Fields(strings.ReplaceAll(strings.Join(lists, " "), ",", " "))
+	globs := SplitGlobs(strings.Join(lists, " "))
 	for _, glob := range globs {
 		if _, err := path.Match(glob, ""); err != nil {
 			return nil, &InputError{Field: "topics", Err: fmt.Errorf("%.80q is no glob", glob), Hint: GlobHint}

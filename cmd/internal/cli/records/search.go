@@ -138,8 +138,9 @@ func (o *searchOptions) checkGiven(cmd *cobra.Command) error {
 		}
 	}
 
+	isBlank := func(list string) bool { return len(search.SplitGlobs(list)) == 0 }
 	switch {
-	case slices.Contains(o.request.Globs, ""):
+	case slices.ContainsFunc(o.request.Globs, isBlank):
 		return app.Usagef("a glob is empty").WithHint("leave it out to search all topics")
 	case !o.request.HasCondition():
 		return app.Usagef("nothing to search for").WithHint("give --key, --text, --filter or --trace; the arguments name topics")
