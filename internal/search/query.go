@@ -135,18 +135,24 @@ func parseTime(field, text string, now time.Time) (time.Time, error) {
 		return time.Time{}, &InputError{Field: field, Err: err, Hint: rules.AddZone}
 	}
 
+	hint := "give a span such as 90m or 7d, or a time such as 2026-11-01T10:00:00Z"
+	mistake := &InputError{Field: field, Err: fmt.Errorf("%.40q is no time", text), Hint: hint}
+
 	// A short number is a span without its unit, and not a Unix time in 1970.
 	const unixDigits = 10
 	bare := strings.TrimLeft(text, "@-")
-	lacksUnit := len(bare) < unixDigits && strings.Trim(bare, "0123456789") == ""
-
-	t, ok := rules.ParseTime(strings.TrimPrefix(text, "@"), now, true)
-	if !ok {
-		t, ok = rules.ParseTime("-"+text, now, false)
+	if len(bare) < unixDigits && strings.Trim(bare, "0123456789") == "" {
+		return time.Time{}, mistake
 	}
-	if !ok || lacksUnit {
-		hint := "give a span such as 90m or 7d, or a time such as 2026-11-01T10:00:00Z"
-		return time.Time{}, &InputError{Field: field, Err: fmt.Errorf("%.40q is no time", text), Hint: hint}
+
+	const takesUnixTime = true
+	t, ok := rules.ParseTime(strings.TrimPrefix(text, "@"), now, takesUnixTime)
+	if !ok {
+		// It may be a span without its sign.
+		t, ok = rules.ParseTime("-"+text, now, takesUnixTime)
+	}
+	if !ok {
+		return time.Time{}, mistake
 	}
 
 	// Records have milliseconds.
@@ -154,6 +160,14 @@ func parseTime(field, text string, now time.Time) (time.Time, error) {
 }
 
 func showTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// From returns where a search begins in each partition.
+func (q *Query) From() rules.Position {
+	if q.Since.UnixMilli() <= 0 {
+		return rules.Position{Origin: rules.AtStart}
+	}
+	return rules.Position{Origin: rules.AtTime, N: q.Since.UnixMilli()}
+}
 
 // covers reports whether a timestamp is within the query's period.
 func (q *Query) covers(t time.Time) bool {

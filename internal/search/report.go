@@ -17,8 +17,8 @@ type Report struct {
 	Topics  int
 	Records int64
 
-	unfinished       map[string]error // the first reason of each topic
-	denied, withheld map[string]bool
+	unfinished              map[string]error // the first reason of each topic
+	denied, openTransaction map[string]bool
 
 	filterFailures, searchedRaw, shownRaw tally
 }
@@ -59,12 +59,12 @@ func (r *Report) MarkDenied(topic string) {
 	r.denied[topic] = true
 }
 
-// MarkWithheld notes that a topic has records from the start of an open transaction on.
-func (r *Report) MarkWithheld(topic string) {
-	if r.withheld == nil {
-		r.withheld = map[string]bool{}
+// MarkOpenTransaction notes that a topic has records from the start of an open transaction on.
+func (r *Report) MarkOpenTransaction(topic string) {
+	if r.openTransaction == nil {
+		r.openTransaction = map[string]bool{}
 	}
-	r.withheld[topic] = true
+	r.openTransaction[topic] = true
 }
 
 // AllDenied reports whether there were topics to search, and the user may read none of them.
@@ -103,8 +103,8 @@ func (r *Report) Notes() []string {
 	if len(r.denied) > 0 {
 		notes = append(notes, "left out, since you may not read them: "+listTopics(r.denied))
 	}
-	if len(r.withheld) > 0 {
-		notes = append(notes, "an open transaction hides its own and all later records of a partition in: "+listTopics(r.withheld))
+	if len(r.openTransaction) > 0 {
+		notes = append(notes, "an open transaction hides its own and all later records of a partition in: "+listTopics(r.openTransaction))
 	}
 
 	noteTally := func(t tally, format string) {

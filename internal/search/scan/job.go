@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -57,8 +58,8 @@ type outcome struct {
 	next int64
 
 	// After needsBounds: the last stable offset, and whether there are records beyond it.
-	end      int64
-	withheld bool
+	end             int64
+	openTransaction bool
 
 	// After needsRecords: the records before next, or that those offsets no longer exist.
 	records []*kgo.Record
@@ -68,7 +69,7 @@ type outcome struct {
 // runJob sends the requests of a job. It runs beside the scanner's goroutine.
 func (scan Scan) runJob(ctx context.Context, j *job) jobResult {
 	leader := ops.RequestorFunc(func(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
-		limited, cancel := context.WithTimeout(ctx, scan.Patience)
+		limited, cancel := context.WithTimeout(ctx, scan.Timeout)
 		defer cancel()
 
 		response, err := scan.Cluster.RequestBroker(limited, j.leader, request)
@@ -84,40 +85,50 @@ func (scan Scan) runJob(ctx context.Context, j *job) jobResult {
 	})
 
 	if j.state == needsBounds {
-		return jobResult{j, findBounds(ctx, leader, j.partitions, scan.Since)}
+		return jobResult{j, findBounds(ctx, leader, j.partitions, scan.From)}
 	}
 	return jobResult{j, fetch(ctx, leader, j.partitions)}
 }
 
 // findBounds asks where to begin and to end in each partition.
-func findBounds(ctx context.Context, leader kmsg.Requestor, partitions []*partition, since time.Time) []outcome {
+func findBounds(ctx context.Context, leader kmsg.Requestor, partitions []*partition, from rules.Position) []outcome {
 	first := int64(earliest)
-	if since.UnixMilli() > 0 {
-		first = since.UnixMilli()
+	if from.Origin == rules.AtTime {
+		first = from.N
 	}
 
-	// In this order, a record that is written meanwhile neither looks withheld nor is passed over.
+	// In this order, a record that is written meanwhile neither suggests an open transaction nor is passed over.
 	outcomes := make([]outcome, len(partitions))
-	highs := listOffsets(ctx, leader, partitions, latest, readUncommitted)
-	if !slices.ContainsFunc(highs, func(l listed) bool { return l.err == nil }) {
+	highWatermarks := listOffsets(ctx, leader, partitions, latest, readUncommitted)
+	if !slices.ContainsFunc(highWatermarks, func(l listed) bool { return l.err == nil }) {
 		// A leader that does not respond is waited for once, and not three times.
 		for i := range outcomes {
-			outcomes[i].err = highs[i].err
+			outcomes[i].err = highWatermarks[i].err
 		}
 		return outcomes
 	}
-	ends := listOffsets(ctx, leader, partitions, latest, readCommitted)
+	lastStableOffsets := listOffsets(ctx, leader, partitions, latest, readCommitted)
 	starts := listOffsets(ctx, leader, partitions, first, readCommitted)
 
 	for i := range outcomes {
-		high, end, start := highs[i], ends[i], starts[i]
-		if start.offset < 0 {
-			// All records are older.
-			start.offset = end.offset
-		}
-		outcomes[i] = outcome{err: cmp.Or(high.err, end.err, start.err), next: start.offset, end: end.offset, withheld: high.offset > end.offset}
+		outcomes[i] = boundsOf(starts[i], lastStableOffsets[i], highWatermarks[i])
 	}
 	return outcomes
+}
+
+// boundsOf combines a leader's three responses about a partition.
+func boundsOf(start, lastStable, highWatermark listed) outcome {
+	if err := cmp.Or(highWatermark.err, lastStable.err, start.err); err != nil {
+		return outcome{err: err}
+	}
+
+	o := outcome{next: start.offset, end: lastStable.offset}
+	o.openTransaction = highWatermark.offset > lastStable.offset
+	if start.offset < 0 {
+		// All records are older than the search.
+		o.next = o.end
+	}
+	return o
 }
 
 // listed is a leader's response to ListOffsets about one partition.

@@ -10,13 +10,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/search"
 )
 
@@ -34,11 +34,11 @@ const (
 // Scan says what to read, and who gets it.
 type Scan struct {
 	Cluster ops.Transport
-	// Since is the time of the first record to read in each partition, or zero for its start.
-	Since time.Time
-	// Patience is how long a request may take, and how long a partition may keep failing.
-	Patience time.Duration
-	Report   *search.Report
+	// From is a time, or else stands for the start of each partition.
+	From rules.Position
+	// Timeout is how long a request may take, and how long a partition may keep failing.
+	Timeout time.Duration
+	Report  *search.Report
 	// Visit gets each record. Its error ends the scan.
 	Visit func(*kgo.Record) error
 	// Progress, unless nil, is often told how many partitions are left.
@@ -145,35 +145,49 @@ func (s *scanner) tellProgress() {
 	s.Progress(left)
 }
 
-// startJobs gives the partitions whose turn it is to their leaders, one job to a leader.
+// startJobs gives the partitions at the front of the queue to their leaders, one job to a leader.
 func (s *scanner) startJobs(ctx context.Context) {
 	now := time.Now()
 	jobs := map[int32]*job{}
 
-	s.queue = slices.DeleteFunc(s.queue, func(p *partition) (leavesQueue bool) {
+	var waiting []*partition
+	for _, p := range s.queue {
+		isDue := p.failure == nil || !now.Before(p.retryAt)
 		switch {
-		case p.failure != nil && now.Before(p.retryAt):
-			return false
+		case !isDue:
+			waiting = append(waiting, p)
 		case p.leader < 0:
 			s.fail(p, errNoLeader)
-			return p.state == finished
+			if p.state != finished {
+				waiting = append(waiting, p)
+			}
+		default:
+			assigned := s.assign(p, jobs)
+			if !assigned {
+				waiting = append(waiting, p)
+			}
 		}
-
-		if !s.busy[p.leader] && len(s.busy) < maxJobs {
-			s.busy[p.leader] = true
-			jobs[p.leader] = &job{leader: p.leader, state: p.state}
-		}
-		j := jobs[p.leader]
-		if j == nil || !j.hasRoomFor(p) {
-			return false
-		}
-		j.partitions = append(j.partitions, p)
-		return true
-	})
+	}
+	s.queue = waiting
 
 	for _, j := range jobs {
 		go func() { s.results <- s.runJob(ctx, j) }()
 	}
+}
+
+// assign adds a partition to the new job of its leader, unless that leader is busy or the job is full.
+func (s *scanner) assign(p *partition, jobs map[int32]*job) (assigned bool) {
+	if !s.busy[p.leader] && len(s.busy) < maxJobs {
+		s.busy[p.leader] = true
+		jobs[p.leader] = &job{leader: p.leader, state: p.state}
+	}
+
+	j := jobs[p.leader]
+	if j == nil || !j.hasRoomFor(p) {
+		return false
+	}
+	j.partitions = append(j.partitions, p)
+	return true
 }
 
 // finishJob applies a job's result, and visits its records.
@@ -187,6 +201,7 @@ func (s *scanner) finishJob(ctx context.Context, result jobResult) error {
 		s.apply(p, result.outcomes[i])
 		switch {
 		case p.state == finished:
+			// It leaves the queue.
 		case p.next == before:
 			s.queue = append(s.queue, p)
 		default:
@@ -212,8 +227,8 @@ func (s *scanner) apply(p *partition, o outcome) {
 		p.state = needsRecords
 		p.end = o.end
 	}
-	if o.withheld {
-		s.Report.MarkWithheld(p.topic)
+	if o.openTransaction {
+		s.Report.MarkOpenTransaction(p.topic)
 	}
 	if o.deleted {
 		s.Report.MarkDeleted(p.topic, p.number, p.next, min(o.next, p.end))
@@ -228,26 +243,36 @@ func (s *scanner) apply(p *partition, o outcome) {
 // visit passes on the records of a result. If it has to stop, the topics that it has not passed on
 // whole are unfinished.
 func (s *scanner) visit(ctx context.Context, result jobResult) error {
-	var stop error
 	for i, p := range result.partitions {
-		for _, r := range result.outcomes[i].records {
-			if r.Offset >= p.end {
-				break
-			}
+		err := s.visitPartition(ctx, p, result.outcomes[i].records)
+		if err == nil {
+			continue
+		}
 
-			if stop == nil {
-				stop = context.Cause(ctx)
-			}
-			if stop == nil {
-				stop = s.Visit(r)
-			}
-			if stop != nil {
-				s.Report.MarkUnfinished(p.topic, stop)
-				break
+		for rest := i; rest < len(result.partitions); rest++ {
+			if len(result.outcomes[rest].records) > 0 {
+				s.Report.MarkUnfinished(result.partitions[rest].topic, err)
 			}
 		}
+		return err
 	}
-	return stop
+	return nil
+}
+
+// visitPartition passes on those of the records that are before the partition's end.
+func (s *scanner) visitPartition(ctx context.Context, p *partition, records []*kgo.Record) error {
+	for _, r := range records {
+		if r.Offset >= p.end {
+			return nil
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if err := s.Visit(r); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 var errNoLeader = errors.New("it has no leader")
@@ -267,7 +292,7 @@ func (s *scanner) fail(p *partition, err error) {
 	p.failure = err
 	p.retryAt = now.Add(retryPause)
 
-	if isFinal(err) || now.Sub(p.failingSince) >= s.Patience {
+	if isFinal(err) || now.Sub(p.failingSince) >= s.Timeout {
 		s.giveUp(p, p.whyUnfinished(nil))
 	}
 }
@@ -287,7 +312,11 @@ func (s *scanner) giveUp(p *partition, reason error) {
 
 // whyUnfinished prefers the partition's own failure to the cause that has ended the scan.
 func (p *partition) whyUnfinished(cause error) error {
-	if p.failure == nil || cause != nil && errors.Is(p.failure, cause) {
+	if p.failure == nil {
+		return cause
+	}
+	if errors.Is(p.failure, cause) {
+		// The end of the scan has cut its last request short.
 		return cause
 	}
 	return fmt.Errorf("partition %d cannot be read: %w", p.number, p.failure)

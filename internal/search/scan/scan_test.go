@@ -42,11 +42,11 @@ type rig struct {
 	once        sync.Once
 	// leaderless is how many more responses to Metadata say that partition 0 has no leader.
 	leaderless int
-	patience   time.Duration
+	timeout    time.Duration
 }
 
 func newRig(t *testing.T, addrs []string, partitions int32, configs map[string]*string) *rig {
-	r := &rig{t: t, addrs: addrs, topic: strings.ReplaceAll(t.Name(), "/", "."), patience: 30 * time.Second}
+	r := &rig{t: t, addrs: addrs, topic: strings.ReplaceAll(t.Name(), "/", "."), timeout: 30 * time.Second}
 	r.kafka = r.client()
 	r.Transport = ops.KgoTransport(r.kafka)
 	r.admin = kadm.NewClient(r.kafka)
@@ -116,7 +116,7 @@ func (r *rig) scan(ctx context.Context, visit func(*kgo.Record) error) *search.R
 	must(r.t, err)
 
 	report := &search.Report{}
-	Scan{Cluster: r, Patience: r.patience, Report: report, Visit: visit}.Run(ctx, topics)
+	Scan{Cluster: r, Timeout: r.timeout, Report: report, Visit: visit}.Run(ctx, topics)
 	return report
 }
 
@@ -221,7 +221,7 @@ func waitsForALeader(r *rig) {
 func givesUpWithoutALeader(r *rig) {
 	r.produce(r.kafka, 0, "a")
 	r.leaderless = 1000
-	r.patience = time.Nanosecond
+	r.timeout = time.Nanosecond
 	r.expect("partition 0 cannot be read: it has no leader")
 }
 

@@ -77,7 +77,7 @@ func (s *scanner) startRefresh(ctx context.Context) {
 
 	s.refreshing = true
 	go func() {
-		limited, cancel := context.WithTimeout(ctx, s.Patience/2)
+		limited, cancel := context.WithTimeout(ctx, s.Timeout/2)
 		defer cancel()
 
 		// After an error the partitions keep their leaders, and the next refresh asks again.

@@ -112,7 +112,15 @@ func (o *searchOptions) check(cmd *cobra.Command) error {
 	if mistake, ok := errors.AsType[*search.InputError](err); ok {
 		return searchUsage(mistake)
 	}
-	(&selection{Selector: recordfilter.Selector{Filter: o.query.Filter}}).noteZones(o.app)
+	if err != nil {
+		return err
+	}
+
+	if o.query.Filter != nil {
+		for _, text := range o.query.Filter.ZonelessTimes() {
+			o.app.NoteZone("--filter", text)
+		}
+	}
 
 	if o.registry != "" {
 		o.registryURL, err = schemaclient.ParseURL(o.registry)
@@ -213,6 +221,9 @@ func (o *searchOptions) selectTopics(ctx context.Context, c *client.Client) ([]s
 		hint := strings.TrimSpace(app.Nearest(unmatched.Glob, names) + " " + search.GlobHint + "; " + app.HintListTopics)
 		return nil, app.Advise(err, hint).Named(kerr.UnknownTopicOrPartition.Message)
 	}
+	if err != nil {
+		return nil, err
+	}
 
 	return slices.DeleteFunc(all, func(t scan.Topic) bool {
 		_, isSelected := slices.BinarySearch(selected, t.Name)
@@ -252,7 +263,7 @@ func (o *searchOptions) read(ctx context.Context, c *client.Client, s *search.Se
 		return err
 	}
 
-	reading := scan.Scan{Cluster: ops.KgoTransport(c.Kgo()), Since: s.Since, Patience: o.app.Timeout, Report: &s.Report, Visit: visit}
+	reading := scan.Scan{Cluster: ops.KgoTransport(c.Kgo()), From: s.From(), Timeout: o.app.Timeout, Report: &s.Report, Visit: visit}
 	if o.app.ErrTerminal {
 		reading.Progress = progress.New(o.app, "searching", "left").Left
 	}

@@ -51,6 +51,9 @@ func searchPage(p *page) error {
 	if mistake, ok := errors.AsType[*search.InputError](err); ok {
 		return web.Invalid("%v", mistake).WithHint(mistake.Hint)
 	}
+	if err != nil {
+		return err
+	}
 
 	ctx, cancel := context.WithTimeoutCause(p.ctx, topicsSearchTime, errSearchTime)
 	defer cancel()

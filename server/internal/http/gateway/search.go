@@ -76,14 +76,22 @@ func (s *Search) Match(r *kgo.Record) bool {
 func (s *Search) hasText(r *kgo.Record) bool { return search.Text{s.text}.In(r) }
 
 func (s *Search) evaluate(r *kgo.Record) (bool, error) {
+	return runFilter(s.ctx, s.slots, s.filter, r)
+}
+
+var errTooLargeToFilter = fmt.Errorf("the record has more than %d MiB", maxFiltered>>20)
+
+// runFilter runs a filter on a record within a broker's bounds, in one of the slots.
+func runFilter(ctx context.Context, slots chan struct{}, filter *recordfilter.Filter, r *kgo.Record) (bool, error) {
 	if Memory(r) > maxFiltered {
-		return false, fmt.Errorf("the record has more than %d MiB", maxFiltered>>20)
+		return false, errTooLargeToFilter
 	}
+
 	select {
-	case s.slots <- struct{}{}:
-		defer func() { <-s.slots }()
-		return s.filter.Match(r)
-	case <-s.ctx.Done():
-		return false, s.ctx.Err()
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+		return filter.Match(r)
+	case <-ctx.Done():
+		return false, ctx.Err()
 	}
 }

@@ -58,21 +58,22 @@ func (g *Gateway) SearchTopics(ctx context.Context, who acl.Subject, query *sear
 	s := &TopicsSearch{Search: search.New(query, decoder), gateway: g, who: who}
 	s.Topics = len(names)
 	s.Matches.Limit = keep
-	s.Evaluate = (&Search{ctx: ctx, filter: query.Filter, slots: g.filtering}).evaluateOrSkip
+	s.Evaluate = func(r *kgo.Record) (bool, error) { return s.evaluate(ctx, r) }
 
-	s.readInTurns(ctx, s.plan(ctx, s.open(ctx, names)))
+	topics := s.open(ctx, names)
+	readings := s.plan(ctx, topics)
+	s.readInTurns(ctx, readings)
 	return s, nil
 }
 
-// evaluateOrSkip is evaluate, with an error that tells apart a record on which the filter has not run.
-func (s *Search) evaluateOrSkip(r *kgo.Record) (bool, error) {
-	if Memory(r) > maxFiltered {
-		return false, fmt.Errorf("%w on records of more than %d MiB", search.ErrNotTested, maxFiltered>>20)
-	}
-
-	matches, err := s.evaluate(r)
-	if err != nil && s.ctx.Err() != nil {
-		return false, fmt.Errorf("%w: %w", search.ErrNotTested, context.Cause(s.ctx))
+// evaluate runs the filter. Its error tells apart a record on which the filter has not run.
+func (s *TopicsSearch) evaluate(ctx context.Context, r *kgo.Record) (bool, error) {
+	matches, err := runFilter(ctx, s.gateway.filtering, s.Filter, r)
+	switch {
+	case err == errTooLargeToFilter:
+		return false, fmt.Errorf("%w: %w", search.ErrNotTested, err)
+	case err != nil && ctx.Err() != nil:
+		return false, fmt.Errorf("%w: %w", search.ErrNotTested, context.Cause(ctx))
 	}
 	return matches, err
 }
@@ -100,8 +101,8 @@ func (s *TopicsSearch) open(ctx context.Context, names []string) []*Topic {
 // searchBounds is what a search has to read of one partition.
 type searchBounds struct {
 	offsetRange
-	withheld bool // there are records beyond the last stable offset
-	err      error
+	openTransaction bool // there are records beyond the last stable offset
+	err             error
 }
 
 // reading is what is left to read of some partitions of a topic.
@@ -112,11 +113,6 @@ type reading struct {
 
 // plan finds the bounds of all partitions, before any is read.
 func (s *TopicsSearch) plan(ctx context.Context, topics []*Topic) []reading {
-	from := Start
-	if s.Since.UnixMilli() > 0 {
-		from = rules.Position{Origin: rules.AtTime, N: s.Since.UnixMilli()}
-	}
-
 	bounds := make([][]searchBounds, len(topics))
 	var lookups errgroup.Group
 	lookups.SetLimit(concurrency)
@@ -124,7 +120,7 @@ func (s *TopicsSearch) plan(ctx context.Context, topics []*Topic) []reading {
 		bounds[i] = make([]searchBounds, t.Partitions())
 		for partition := range t.Partitions() {
 			lookups.Go(func() error {
-				bounds[i][partition] = t.searchBounds(ctx, partition, from)
+				bounds[i][partition] = t.findBounds(ctx, partition, s.From())
 				return nil
 			})
 		}
@@ -140,8 +136,8 @@ func (s *TopicsSearch) plan(ctx context.Context, topics []*Topic) []reading {
 	return readings
 }
 
-// searchBounds asks a partition's leader where to begin and to end. It waits for no election.
-func (t *Topic) searchBounds(ctx context.Context, partition int32, from rules.Position) searchBounds {
+// findBounds asks a partition's leader where to begin and to end. It waits for no election.
+func (t *Topic) findBounds(ctx context.Context, partition int32, from rules.Position) searchBounds {
 	leader, led := t.leader(partition)
 	if !led || !t.gateway.config.Cluster.Alive(leader) {
 		return searchBounds{err: unreachable(partition, "it has no leader")}
@@ -150,7 +146,7 @@ func (t *Topic) searchBounds(ctx context.Context, partition int32, from rules.Po
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 
-	// In this order, a record that is written meanwhile does not look withheld.
+	// In this order, a record that is written meanwhile does not suggest an open transaction.
 	high, err := t.listOffset(ctx, partition, latest, readUncommitted)
 	if err != nil {
 		return searchBounds{err: err}
@@ -160,7 +156,7 @@ func (t *Topic) searchBounds(ctx context.Context, partition int32, from rules.Po
 		return searchBounds{err: err}
 	}
 	start, err := t.resolve(ctx, partition, from)
-	return searchBounds{offsetRange: offsetRange{partition, start, end}, withheld: high > end, err: err}
+	return searchBounds{offsetRange: offsetRange{partition, start, end}, openTransaction: high > end, err: err}
 }
 
 // readable returns the ranges that have offsets, and reports what the bounds leave out.
@@ -174,8 +170,8 @@ func (s *TopicsSearch) readable(ctx context.Context, t *Topic, bounds []searchBo
 			ranges = append(ranges, b.offsetRange)
 		}
 
-		if b.withheld {
-			s.MarkWithheld(t.Name())
+		if b.openTransaction {
+			s.MarkOpenTransaction(t.Name())
 		}
 	}
 	return ranges
