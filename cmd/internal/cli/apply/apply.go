@@ -156,7 +156,7 @@ func (o *options) apply(ctx context.Context, run applying.Run) error {
 		return o.print(p, nil, func(w io.Writer) { app.WriteOutcome(w, true, "make", "made", count) })
 	}
 
-	if err := run.Confirm(p, o.yes); err != nil {
+	if err := run.Confirm(ctx, p, o.yes); err != nil {
 		return err
 	}
 

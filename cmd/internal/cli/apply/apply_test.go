@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"sync"
@@ -23,11 +24,11 @@ import (
 
 const examplePlan = `create  schema money
 create  schema shop.orders-value
-create  topic shop.orders
-create  topic shop.accounts
+create  topic shop.orders  partitions 6, replicas 3, validation id, retention.ms 30d
+create  topic shop.accounts  partitions 3, keyed
 create  topic mailer.dead
 create  schedule shop.orders
-create  queue mailer
+create  queue mailer  backoff 10s, dead_letter mailer.dead, delivery_limit 8
 create  user billing
 create  acl User:*  deny delete on topic prefix shop.
 create  acl User:billing  allow read, describe on topic shop.orders
@@ -152,6 +153,51 @@ func TestOnlyTheNamedSettingsChange(t *testing.T) {
 	sh.run("group", "config", "get", "q", "share.isolation.level", "--format", "json").exits(0, `"value": "read_uncommitted"`)
 }
 
+func TestAnExportNamesTheVersionsThatItLacks(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, millracetest.Start(t))
+	sh.write("order.proto", orderSchema)
+	const money = "schemas:\n  money: {file: money.proto}\n"
+
+	sh.write("money.proto", moneySchema)
+	sh.on("apply", money).exits(0)
+	sh.write("money.proto", strings.Replace(moneySchema, "}", "string a = 2; }", 1))
+	sh.on("apply", money+"  order: {file: order.proto, references: {money.proto: money}}").exits(0)
+	sh.write("money.proto", strings.Replace(moneySchema, "}", "string a = 2; string b = 3; }", 1))
+	sh.on("apply", money).exits(0)
+
+	exported := sh.run("export").exits(0, "# This file lacks version 2 of subject money", "note: the file lacks version 2").out
+	sh.on("diff", exported).isSilent()
+	newShell(t, millracetest.Start(t)).on("apply", exported).exits(1, "schema order: ", "nothing was changed")
+}
+
+// slowAnswer is a terminal at which something else happens before the answer is typed.
+type slowAnswer struct {
+	meanwhile func()
+	io.Reader
+}
+
+func (s slowAnswer) Read(p []byte) (int, error) {
+	s.meanwhile()
+	return s.Reader.Read(p)
+}
+
+func TestAConfirmationIsOnlyForThePlanThatWasShown(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, millracetest.Start(t))
+	sh.run("topic", "create", "a").exits(0)
+
+	recreate := sync.OnceFunc(func() {
+		sh.run("topic", "delete", "a", "-y")
+		sh.run("topic", "create", "a")
+	})
+	asked := sh
+	asked.terminal = slowAnswer{recreate, strings.NewReader("y\n")}
+
+	asked.on("apply", "topics: {a: {absent: true}}").exits(1, "has changed since the plan was shown")
+	sh.run("topic", "describe", "a").exits(0)
+}
+
 func TestAFailedApplyCanBeRepeated(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t, millracetest.Start(t)).with("REPLICAS=1")
@@ -209,6 +255,9 @@ acls:
 	// A missing right is found before the first change.
 	ops.on("apply", "topics: {team.b: {}, team.a: {absent: true}}", "-y").exits(4, `lacks Delete on topic "team.a"`)
 	ops.on("apply", "topics: {team.b: {}}\nusers: {ci: {superuser: true}}").exits(4, "only a superuser")
+	root := cluster.Admin().Name
+	ops.on("apply", "topics: {team.b: {}}\nusers: {"+root+": {absent: true}}").exits(4, "only a superuser")
+	ops.on("apply", "topics: {team.b: {}}\nusers: {"+root+": {password_file: password}}", "--reset-passwords").exits(4, "only a superuser")
 	ops.on("apply", "topics: {team.b: {}}\nusers: {ops: {absent: true}}", "-y").exits(1, "is not deleted")
 	sh.on("diff", "topics: {team.b: {absent: true}}").isSilent()
 
@@ -218,6 +267,9 @@ acls: [{principal: ops, operations: [describe, describe-configs, alter-configs],
 	cluster.Send("team.a", "a job")
 	sh.run("consume", "team.a", "--share", "-g", "q", "-n", "1").exits(0)
 	ops.on("apply", "queues: {q: {absent: true}}", "--dry-run").exits(4, `lacks Delete on group "q"`)
+
+	sh.on("apply", "acls: [{principal: ops, operations: [describe, describe-configs], groups: new}]").exits(0)
+	ops.on("apply", "queues: {new: {}}", "--dry-run").exits(4, `lacks AlterConfigs on group "new"`)
 
 	// Only a superuser sees that a password differs.
 	sh.write("password", "second password")

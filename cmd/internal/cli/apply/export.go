@@ -60,8 +60,10 @@ func (o *exportOptions) run(ctx context.Context) error {
 	}
 
 	system, undeclarable := plan.Export(state)
+	var comments []byte
 	for _, what := range slices.Concat(unread, undeclarable) {
 		a.Notef("the file lacks %s", what)
+		comments = fmt.Appendf(comments, "# This file lacks %s.\n", app.Escape(what))
 	}
 
 	text, err := system.YAML()
@@ -69,7 +71,7 @@ func (o *exportOptions) run(ctx context.Context) error {
 		return err
 	}
 	if a.Format != "json" {
-		return a.Write(text)
+		return a.Write(append(comments, text...))
 	}
 
 	value, err := generate.File{Text: text, Syntax: generate.YAML}.Value()

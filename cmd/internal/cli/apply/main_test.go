@@ -2,6 +2,7 @@ package apply_test
 
 import (
 	"bytes"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,8 +27,8 @@ type shell struct {
 	t       testing.TB
 	dir     string
 	environ []string
-	// answer is typed at the terminal. Without one there is no terminal.
-	answer string
+	// terminal has what is typed. It is nil if there is none.
+	terminal io.Reader
 }
 
 // result is what a command did.
@@ -57,7 +58,7 @@ func (s shell) as(user millracetest.User) shell {
 }
 
 func (s shell) answering(answer string) shell {
-	s.answer = answer
+	s.terminal = strings.NewReader(answer)
 	return s
 }
 
@@ -78,7 +79,7 @@ func (s shell) run(args ...string) result {
 	var out, errOut bytes.Buffer
 	code := cli.Main(args, app.Environment{
 		Context: s.t.Context(), Environ: s.environ, Now: time.Now,
-		In: strings.NewReader(s.answer), Terminal: s.answer != "", Out: &out, Err: &errOut,
+		In: s.terminal, Terminal: s.terminal != nil, Out: &out, Err: &errOut,
 	})
 	return result{s.t, code, out.String(), errOut.String()}
 }

@@ -52,7 +52,7 @@ func (o *devOptions) applyFiles(ctx context.Context, cluster *devcluster.Cluster
 
 	applying.WriteChanges(a.Err, p.Changes)
 	applying.WriteNotes(a, p)
-	if err := run.Confirm(p, o.yes); err != nil {
+	if err := run.Confirm(ctx, p, o.yes); err != nil {
 		return err
 	}
 

@@ -76,7 +76,11 @@ func (c *Cluster) validate(ctx context.Context, batch []plan.Change) []error {
 		return []error{c.validateRights(ctx, op.Superuser)}
 	case plan.SetSuperuser:
 		return []error{c.validateRights(ctx, true)}
-	case plan.SetPassword, plan.DeleteUser, plan.CreateACLs, plan.DeleteACLs:
+	case plan.SetPassword:
+		return []error{c.validateRights(ctx, op.IsSuperuser)}
+	case plan.DeleteUser:
+		return []error{c.validateRights(ctx, op.IsSuperuser)}
+	case plan.CreateACLs, plan.DeleteACLs:
 		return []error{c.validateRights(ctx, false)}
 	}
 	return []error{unknownOperation(batch[0].Operation)}
@@ -102,7 +106,7 @@ func (c *Cluster) validateRights(ctx context.Context, needsSuperuser bool) error
 	// The verifiers go to exactly those who may make a superuser.
 	_, err = c.describeUsers(ctx, true)
 	if errors.Is(err, client.ErrDenied) {
-		return rejection(kerr.ClusterAuthorizationFailed.Code, new("only a superuser may change who is one"), "")
+		return rejection(kerr.ClusterAuthorizationFailed.Code, new("only a superuser may change or make a superuser"), "")
 	}
 	return err
 }

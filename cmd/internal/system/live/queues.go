@@ -8,12 +8,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
 	"github.com/millrace/millrace/internal/ops/resources"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 func (c *Cluster) validateQueue(ctx context.Context, op plan.ConfigureQueue) error {
-	err := c.configureGroup(ctx, op.Group, op.Settings, resources.ValidateOnly)
+	settings := op.Settings
+	if len(settings) == 0 {
+		// The queue is new, and the change sets only this.
+		settings = []declared.Setting{{Entry: declared.Entry{Name: protocol.QueueDefaultsKey}, Value: protocol.SafeDefaults}}
+	}
+
+	err := c.configureGroup(ctx, op.Group, settings, resources.ValidateOnly)
 	if err != nil || op.DeadLetter == "" {
 		return err
 	}

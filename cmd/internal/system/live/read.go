@@ -34,7 +34,7 @@ func (c *Cluster) Read(ctx context.Context, want *declared.System) (*plan.State,
 	reading.Go(func() error { return c.readSubjects(ctx, state, want.Schemas) })
 	reading.Go(func() error { return c.readQueues(ctx, state, want.Queues) })
 
-	// Whether an ACL can lock the caller out depends on the caller's being a superuser.
+	// The users tell whether an ACL can lock the caller out, and whether its principal is mistyped.
 	asksAboutCaller := len(want.ACLs) > 0 && c.Caller != "" && !state.Kafka
 	if len(want.Users) > 0 || asksAboutCaller {
 		reading.Go(func() error { return c.readUsers(ctx, state, want.Users) })

@@ -172,7 +172,7 @@ func (c *Cluster) readShapes(ctx context.Context, names []string, questions map[
 }
 
 func shapeOf(d kmsg.MetadataResponseTopic, leaving map[partition]int) plan.Topic {
-	t := plan.Topic{Partitions: len(d.Partitions), Internal: d.IsInternal}
+	t := plan.Topic{ID: d.TopicID, Partitions: len(d.Partitions), Internal: d.IsInternal}
 	for _, p := range d.Partitions {
 		t.Replicas = max(t.Replicas, len(p.Replicas)-leaving[partition{*d.Topic, p.Partition}])
 	}

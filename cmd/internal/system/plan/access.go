@@ -43,39 +43,10 @@ func (p *planner) planACLs(want []declared.ACL) (missing []declared.ACL) {
 	return missing
 }
 
-// noteUnknownUsers names the principals of new ACLs that may be mistyped.
-func (p *planner) noteUnknownUsers(created []declared.ACL, users []declared.User) {
-	if len(p.actual.Users)+len(users) == 0 {
-		// The cluster has no logins by password, or its users were not read.
-		return
-	}
-
-	unknown := map[string]bool{}
-	for _, acl := range created {
-		name, _ := principals.Name(acl.Principal)
-		_, exists := p.actual.Users[name]
-		isCertificate := strings.Contains(name, "=")
-		if !exists && !isCertificate && acl.Principal != principals.Everyone && acl.Principal != principals.Anonymous {
-			unknown[name] = true
-		}
-	}
-	for _, u := range users {
-		delete(unknown, u.Name)
-	}
-
-	if len(unknown) > 0 {
-		names := strings.Join(slices.Sorted(maps.Keys(unknown)), ", ")
-		p.notef("there is no user %.200s, which is fine for a certificate or a token", names)
-	}
-}
-
 // changeACLs creates or deletes ACLs that differ only in their operation.
 func (p *planner) changeACLs(group []declared.ACL) {
 	first := group[0]
-	var acls []admin.ACL
-	for _, acl := range group {
-		acls = append(acls, acl.ACL)
-	}
+	acls := plainACLs(group)
 
 	var when phase
 	switch {
@@ -150,7 +121,8 @@ func describeACLs(acls []admin.ACL) string {
 	return fmt.Sprintf("%s %s on %s", permission, strings.Join(operations, ", "), resource)
 }
 
-func (p *planner) planQuotas(want []declared.Quota) {
+// planQuotas returns the users who get their first quota.
+func (p *planner) planQuotas(want []declared.Quota) (users []string) {
 	stored := map[string]admin.Quota{}
 	for _, q := range p.actual.Quotas {
 		stored[declared.QuotaName(q.Entity)] = q
@@ -172,8 +144,12 @@ func (p *planner) planQuotas(want []declared.Quota) {
 			p.add(quotaPhase, Alter, "quota", q.Entry, change, details...)
 		default:
 			p.add(quotaPhase, Create, "quota", q.Entry, change, details...)
+			if user := q.Entity[admin.QuotaUser]; user != admin.QuotaDefault {
+				users = append(users, user)
+			}
 		}
 	}
+	return users
 }
 
 func compareLimits(q declared.Quota, have admin.Quota) (change AlterQuotas, details []Detail) {

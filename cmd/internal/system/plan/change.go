@@ -70,6 +70,8 @@ type ConfigureTopic struct {
 type DeleteTopic struct {
 	operation
 	Topic string
+	// ID tells the topic from a later one of its name.
+	ID [16]byte
 }
 
 // UpdateSubject sets a subject's level, and then registers a schema.
@@ -123,8 +125,9 @@ type CreateUser struct {
 // SetPassword replaces a user's password.
 type SetPassword struct {
 	operation
-	User     string
-	Password func() string
+	User        string
+	Password    func() string
+	IsSuperuser bool
 }
 
 // SetSuperuser makes a user a superuser, or an ordinary one.
@@ -137,7 +140,8 @@ type SetSuperuser struct {
 // DeleteUser deletes a user.
 type DeleteUser struct {
 	operation
-	User string
+	User        string
+	IsSuperuser bool
 }
 
 // CreateACLs creates the ACLs of one principal on one resource.

@@ -18,6 +18,7 @@ func Export(actual *State) (system *declared.System, leftOut []string) {
 		Schemas: exportSchemas(actual.Subjects),
 		Queues:  exportQueues(actual),
 	}
+	leftOut = olderVersions(system.Schemas)
 
 	for _, name := range slices.Sorted(maps.Keys(actual.Users)) {
 		u := declared.User{Entry: declared.Entry{Name: name}}
@@ -100,6 +101,19 @@ func exportSchemas(subjects map[string]Subject) (all []declared.Schema) {
 		all = append(all, s)
 	}
 	return all
+}
+
+// olderVersions names the versions that exported schemas refer to, and that are not exported themselves.
+func olderVersions(exported []declared.Schema) (leftOut []string) {
+	for _, s := range exported {
+		for _, r := range s.References {
+			if r.Version != 0 {
+				leftOut = append(leftOut, fmt.Sprintf("version %d of subject %s, to which %s refers; in another registry that number "+
+					"may be another schema, so first copy the subjects with millrace schema export and import", r.Version, r.Subject, s.Name))
+			}
+		}
+	}
+	return leftOut
 }
 
 func exportQueues(actual *State) (queues []declared.Queue) {

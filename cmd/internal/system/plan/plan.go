@@ -107,8 +107,9 @@ func Make(want *declared.System, actual *State, options Options) (*Plan, error) 
 	}
 	p.planUsers(want.Users)
 	created := p.planACLs(want.ACLs)
-	p.noteUnknownUsers(created, want.Users)
-	p.planQuotas(want.Quotas)
+	p.noteStayingACLs(want.ACLs)
+	limited := p.planQuotas(want.Quotas)
+	p.noteUnknownUsers(created, limited, want.Users)
 	p.checkOwnPassword()
 
 	if err := p.refusals.Err(); err != nil {
@@ -132,6 +133,16 @@ func (p *Plan) NeedsConfirmation() bool {
 		}
 	}
 	return false
+}
+
+// SameChanges reports whether two plans for one system do the same, and delete the same topics.
+func (p *Plan) SameChanges(other *Plan) bool {
+	return slices.EqualFunc(p.Changes, other.Changes, func(a, b Change) bool {
+		deletionA, _ := a.Operation.(DeleteTopic)
+		deletionB, _ := b.Operation.(DeleteTopic)
+		sameThing := a.Kind == b.Kind && a.Name == b.Name && deletionA.ID == deletionB.ID
+		return sameThing && a.Action == b.Action && slices.Equal(a.Details, b.Details)
+	})
 }
 
 // add appends a change of a declared thing.

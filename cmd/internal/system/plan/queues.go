@@ -35,7 +35,7 @@ func (p *planner) planQueue(q declared.Queue) {
 	case len(settings) == 0 && (exists || p.actual.Kafka):
 		// Kafka stores nothing of a queue that has neither a setting nor a worker.
 	case !exists:
-		p.add(queuePhase, Create, "queue", q.Entry, configure)
+		p.add(queuePhase, Create, "queue", q.Entry, configure, Detail{Text: strings.Join(listSettings(settings), ", ")})
 	default:
 		var details []Detail
 		for _, s := range settings {

@@ -19,7 +19,7 @@ func Resolve(s declared.Schema, subjects map[string]Subject) (v schemas.Version,
 		target, isDeclared := subjects[r.Subject]
 		r.Version = cmp.Or(r.Version, target.Declared)
 
-		isNext := isDeclared && target.Declared == 0 && r.Version > target.Latest.Version
+		isNext := isDeclared && target.Declared == 0 && r.Version == target.Latest.Version+1
 		if r.Version == 0 || isNext {
 			complete = false
 		}

@@ -105,6 +105,16 @@ func describeSetting(name string, s declared.Setting, have Config) Detail {
 	return detail
 }
 
+// listSettings returns "KEY VALUE" for each setting that a new topic or queue gets.
+func listSettings(settings []declared.Setting) (parts []string) {
+	for _, s := range settings {
+		if !s.Absent {
+			parts = append(parts, declared.QueueKey(s.Name)+" "+shown(s.Name, s.Value))
+		}
+	}
+	return parts
+}
+
 func shown(key, value string) string {
 	if value == "" {
 		return "none"

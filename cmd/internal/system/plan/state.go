@@ -25,6 +25,7 @@ type State struct {
 
 // Topic is a topic as it is.
 type Topic struct {
+	ID         [16]byte
 	Partitions int
 	// Replicas leaves out those that a move takes away.
 	Replicas int

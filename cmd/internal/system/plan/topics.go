@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -48,7 +49,7 @@ func (p *planner) planTopics(want *declared.System) {
 
 		switch {
 		case t.Absent && exists:
-			p.add(deleteTopicPhase, Delete, "topic", t.Entry, DeleteTopic{Topic: t.Name}, Detail{Warning: "removes records"})
+			p.deleteTopic(t, have)
 		case t.Absent:
 			// It is gone already.
 		case exists:
@@ -109,8 +110,35 @@ func (p *planner) createTopic(t wantedTopic) {
 	}
 
 	spec := resources.NewTopic{Name: t.Name, Partitions: t.Partitions, Replicas: t.Replicas, Configs: values}
-	p.add(createTopicPhase, Create, "topic", t.Entry, CreateTopic{Topic: spec, Settings: t.Config})
+	p.add(createTopicPhase, Create, "topic", t.Entry, CreateTopic{Topic: spec, Settings: t.Config}, describeNewTopic(t.Topic))
 	p.noteIdleRetention(t.Name, t.Config, values)
+}
+
+// describeNewTopic lists what a topic declares, so that a reader sees what units and variables have become.
+func describeNewTopic(t declared.Topic) Detail {
+	var parts []string
+	if t.Partitions != 0 {
+		parts = append(parts, fmt.Sprint("partitions ", t.Partitions))
+	}
+	if t.Replicas != 0 {
+		parts = append(parts, fmt.Sprint("replicas ", t.Replicas))
+	}
+	if t.Keyed != nil && *t.Keyed {
+		parts = append(parts, "keyed")
+	}
+	if t.Validation != "" {
+		parts = append(parts, "validation "+string(t.Validation))
+	}
+
+	parts = append(parts, listSettings(t.Config)...)
+	return Detail{Text: strings.Join(parts, ", ")}
+}
+
+func (p *planner) deleteTopic(t wantedTopic, have Topic) {
+	p.add(deleteTopicPhase, Delete, "topic", t.Entry, DeleteTopic{Topic: t.Name, ID: have.ID}, Detail{Warning: "removes records"})
+	if have.Config.isTrue(protocol.TakesLettersKey) {
+		p.notef("topic %s takes dead letters; a queue that still names it needs another dead_letter", t.Name)
+	}
 }
 
 // compareShape grows a topic, and refuses the differences for which it would have to be recreated or moved.
@@ -166,6 +194,21 @@ func (p *planner) compareConfig(t wantedTopic, have Config) {
 	}
 	if t.isDeclared {
 		p.noteOmitted(t, have)
+	}
+	if t.takesLetters {
+		p.noteExpiringLetters(t, have)
+	}
+}
+
+// noteExpiringLetters tells of a retention on a dead-letter topic that the file does not ask for.
+func (p *planner) noteExpiringLetters(t wantedTopic, have Config) {
+	for _, key := range []string{protocol.RetentionMsKey, protocol.RetentionBytesKey} {
+		isDeclared := slices.ContainsFunc(t.Config, func(s declared.Setting) bool { return s.Name == key })
+		limit := have[key].Text
+		isLimited := limit != "" && !strings.HasPrefix(limit, "-")
+		if isLimited && !isDeclared {
+			p.notef("dead letters in topic %s expire by its %s=%s; to keep them, declare -1", t.Name, key, declared.WithUnit(key, limit))
+		}
 	}
 }
 
@@ -245,7 +288,7 @@ func (p *planner) planSchedule(t declared.Topic, replicas int) {
 			p.notef("the schedule of topic %s stays, and would deliver to a new topic of that name; delete it with schedule: {absent: true}", t.Name)
 		}
 	case declared.ScheduleAbsent:
-		p.add(deleteSchedulePhase, Delete, "schedule", t.Entry, DeleteTopic{Topic: name}, Detail{Warning: "removes pending records"})
+		p.add(deleteSchedulePhase, Delete, "schedule", t.Entry, DeleteTopic{Topic: name, ID: have.ID}, Detail{Warning: "removes pending records"})
 	case declared.ScheduleFalse:
 		p.refusals.Add(t.At, "topic %s has a schedule, which false does not delete; for that, write schedule: {absent: true}", t.Name)
 	case declared.ScheduleWanted:

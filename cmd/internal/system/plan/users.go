@@ -63,7 +63,10 @@ func (p *planner) deleteUser(u declared.User, exists bool) {
 		p.refusals.Add(u.At, "user %s is the one who has logged in, and is not deleted; log in as another", u.Name)
 		return
 	}
-	p.add(deleteUserPhase, Delete, "user", u.Entry, DeleteUser{User: u.Name})
+
+	deletion := DeleteUser{User: u.Name, IsSuperuser: p.actual.Users[u.Name].Superuser}
+	p.add(deleteUserPhase, Delete, "user", u.Entry, deletion)
+	p.notef("the ACLs and quotas of %s stay unless they are absent too, and would apply to a new user of that name", u.Name)
 }
 
 func (p *planner) setPassword(u declared.User) {
@@ -71,7 +74,9 @@ func (p *planner) setPassword(u declared.User) {
 	if u.Name == p.actual.Caller {
 		when = ownPasswordPhase
 	}
-	p.add(when, Alter, "user", u.Entry, SetPassword{User: u.Name, Password: u.Password}, detailf("password"))
+
+	change := SetPassword{User: u.Name, Password: u.Password, IsSuperuser: p.actual.Users[u.Name].Superuser}
+	p.add(when, Alter, "user", u.Entry, change, detailf("password"))
 }
 
 // checkOwnPassword refuses the caller's new password beside a loss of rights. Each would have to be last.

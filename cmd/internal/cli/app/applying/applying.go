@@ -109,9 +109,24 @@ func (r Run) beforeChanges(err error) error {
 	return app.Advise(err, "nothing was changed; "+hint)
 }
 
-// Confirm asks if the plan, which has been shown, has a warning.
-func (r Run) Confirm(p *plan.Plan, yes bool) error {
-	return r.App.Confirm(yes || !p.NeedsConfirmation(), "Make these changes?")
+// Confirm asks if the plan, which has been shown, has a warning. Somebody may take long to answer, so it
+// then checks that the plan is still the same.
+func (r Run) Confirm(ctx context.Context, p *plan.Plan, yes bool) error {
+	if yes || !p.NeedsConfirmation() {
+		return nil
+	}
+	if err := r.App.Confirm(false, "Make these changes?"); err != nil {
+		return err
+	}
+
+	again, err := r.Plan(ctx)
+	if err != nil {
+		return err
+	}
+	if !again.SameChanges(p) {
+		return app.Advise(errors.New("the cluster has changed since the plan was shown"), "nothing was changed; run the command again for the new plan")
+	}
+	return nil
 }
 
 // Apply makes the changes, and waits until every broker shows them. done says of each change whether it
@@ -126,19 +141,17 @@ func (r Run) Apply(ctx context.Context, p *plan.Plan) (done []bool, err error) {
 		return done, nil
 	}
 
-	var remaining []plan.Change
-	for i, change := range p.Changes {
-		if !done[i] {
-			remaining = append(remaining, change)
-		}
+	if r.App.Format == "text" {
+		writeProgress(r.App.Err, p.Changes, done)
 	}
-	if len(remaining) > 0 && r.App.Format == "text" {
-		fmt.Fprintf(r.App.Err, "made %d of %s; these remain:\n", len(done)-len(remaining), app.Count(len(done), "change"))
-		WriteChanges(r.App.Err, remaining)
+
+	if ctx.Err() != nil {
+		r.App.Notef("interrupted; some of the remaining changes may have been made, and the same command makes the others")
+		return done, ctx.Err()
 	}
 
 	err = lastFault(r.App, err)
-	hint := "the command can be repeated, and then makes only the changes that remain"
+	hint := "once the cause is removed, the command can be repeated, and makes only what remains"
 	if live.IsDenial(err) {
 		hint = r.App.HintFor(err) + "; " + hint
 	}

@@ -29,6 +29,25 @@ func WriteChanges(w io.Writer, changes []plan.Change) {
 	}
 }
 
+// writeProgress says how far an apply has come before it failed.
+func writeProgress(w io.Writer, changes []plan.Change, done []bool) {
+	var remaining []plan.Change
+	for i, change := range changes {
+		if !done[i] {
+			remaining = append(remaining, change)
+		}
+	}
+
+	all := app.Count(len(changes), "change")
+	if len(remaining) == 0 {
+		// Only the comparison after the changes has failed.
+		fmt.Fprintf(w, "made %s\n", all)
+		return
+	}
+	fmt.Fprintf(w, "made %d of %s; these remain:\n", len(changes)-len(remaining), all)
+	WriteChanges(w, remaining)
+}
+
 // WriteNotes writes the notes of a plan to standard error.
 func WriteNotes(a *app.App, p *plan.Plan) {
 	for _, note := range p.Notes {
