@@ -61,10 +61,12 @@ func (c *Cluster) validate(ctx context.Context, batch []plan.Change) []error {
 		return []error{c.growTopic(ctx, op, resources.ValidateOnly)}
 	case plan.DeleteTopic:
 		return []error{c.validateTopicDeletion(ctx, op.Topic)}
+
 	case plan.UpdateSubject:
 		return []error{c.validateSubject(ctx, op)}
 	case plan.DeleteSubject:
 		return []error{c.validateSubjectDeletion(ctx, op)}
+
 	case plan.ConfigureQueue:
 		return []error{c.validateQueue(ctx, op)}
 	case plan.DeleteQueue:
@@ -72,6 +74,7 @@ func (c *Cluster) validate(ctx context.Context, batch []plan.Change) []error {
 	case plan.AlterQuotas:
 		op.ValidateOnly = true
 		return []error{c.alterQuotas(ctx, op)}
+
 	case plan.CreateUser:
 		return []error{c.validateRights(ctx, op.Superuser)}
 	case plan.SetSuperuser:
@@ -147,10 +150,12 @@ func (c *Cluster) apply(ctx context.Context, batch []plan.Change, registered map
 		err = c.growTopic(ctx, op, resources.ForReal)
 	case plan.DeleteTopic:
 		err = c.deleteTopic(ctx, op.Topic)
+
 	case plan.UpdateSubject:
 		err = c.updateSubject(ctx, op, registered)
 	case plan.DeleteSubject:
 		err = deleteSubject(ctx, c.Registry, op.Subject)
+
 	case plan.ConfigureQueue:
 		err = c.configureQueue(ctx, op)
 	case plan.DeleteQueue:
@@ -161,6 +166,7 @@ func (c *Cluster) apply(ctx context.Context, batch []plan.Change, registered map
 		err = c.deleteACLs(ctx, operationsOf[plan.DeleteACLs](batch))
 	case plan.AlterQuotas:
 		err = c.alterQuotas(ctx, op)
+
 	case plan.CreateUser:
 		err = c.try(ctx, func(ctx context.Context) error { return c.createUser(ctx, op) })
 	case plan.SetPassword:
