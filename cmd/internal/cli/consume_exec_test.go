@@ -92,8 +92,17 @@ func TestMistypedCommandUsesNoDelivery(t *testing.T) {
 	newTopic(t, "exec-typo", "-p", "1")
 	must(t, "a\nb\nc\n", "produce", "exec-typo")
 
-	work(t, "exec-typo", "./no-such-program", "--concurrency", "2").expect(t, app.ExitError, "cannot be run: exit status 127")
+	work(t, "exec-typo", "./no-such-program", "--concurrency", "2").expect(t, app.ExitError, "cannot be run for exec-typo/0/")
 	wantOutput(t, work(t, "exec-typo", "echo $RECORD_DELIVERY", "-n", "3"), "1\n1\n1\n")
+}
+
+func TestExecTellsOfAProcessLeftRunning(t *testing.T) {
+	t.Parallel()
+	newTopic(t, "exec-background", "-p", "1")
+	must(t, "a\n", "produce", "exec-background")
+
+	line := "while [ -d " + app.ShellWord(t.TempDir()) + " ]; do sleep 0.1; done &"
+	work(t, "exec-background", line, "-n", "1").expect(t, app.ExitOK, "exec-background/0/0 is accepted, but its command has left a process running")
 }
 
 func TestExecRunsCommandsAtOnce(t *testing.T) {

@@ -91,7 +91,10 @@ func (c Command) Run(ctx context.Context, record *kgo.Record, delivery int, inpu
 	if end.status == signaled && ctx.Err() != nil {
 		end.how = c.whyKilled(context.Cause(ctx))
 	}
-	return end.result()
+
+	result := end.result()
+	result.LeftRunning = errors.Is(err, exec.ErrWaitDelay)
+	return result
 }
 
 // whyKilled describes the end of a command whose context has ended.

@@ -159,6 +159,9 @@ func TestProcessLeftBehindDoesNotHoldTheRecord(t *testing.T) {
 
 	result, _ := run(t, line, nil, nil, "FOLDER="+folder)
 	wantResult(t, result, Accept, "")
+	if !result.LeftRunning {
+		t.Error("the result does not tell of the process")
+	}
 }
 
 func TestCheckParsesWithoutRunning(t *testing.T) {

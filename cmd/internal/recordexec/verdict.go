@@ -21,6 +21,8 @@ const (
 type Result struct {
 	Verdict Verdict
 	Err     error
+	// LeftRunning is set if the command succeeded, but a process of it still had its streams open.
+	LeftRunning bool
 }
 
 // The exit statuses that have a meaning.

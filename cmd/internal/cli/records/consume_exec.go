@@ -79,6 +79,7 @@ func (f *execFlags) check(cmd *cobra.Command, share bool) error {
 
 // execWorker handles a queue's records with a command.
 type execWorker struct {
+	app      *app.App
 	command  recordexec.Command
 	decoding *decoding
 	format   recordFormatter // nil if the command gets the value as it is
@@ -88,6 +89,8 @@ type execWorker struct {
 
 	formatting sync.Mutex   // decoding and format keep state
 	running    atomic.Int32 // commands
+
+	notedBackground atomic.Bool // a note has told of a process that was left running
 }
 
 // errGivenUp is why the commands are killed at a second signal.
@@ -98,7 +101,7 @@ func (o *consumeOptions) execQueue(ctx context.Context, c *client.Client, format
 	killing, kill := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer kill(nil)
 
-	w := &execWorker{command: o.execCommand(), decoding: &o.decoding, stopping: ctx, killing: killing}
+	w := &execWorker{app: o.app, command: o.execCommand(), decoding: &o.decoding, stopping: ctx, killing: killing}
 	if o.layoutGiven || o.jsonValues || o.decoding.decoder != nil {
 		w.format = format
 	}
@@ -135,9 +138,19 @@ func (o *consumeOptions) execCommand() recordexec.Command {
 }
 
 // cannotRunError ends the worker when its command does not start.
-type cannotRunError struct{ cause error }
+type cannotRunError struct {
+	record *client.Record
+	cause  error
+}
 
-func (e cannotRunError) Error() string { return "--exec: the command cannot be run: " + e.cause.Error() }
+func (e cannotRunError) Error() string {
+	return fmt.Sprintf("--exec: the command cannot be run for %s: %v", recordPlace(e.record), e.cause)
+}
+
+// recordPlace names a record as queue dead-letters does.
+func recordPlace(record *client.Record) string {
+	return fmt.Sprintf("%s/%d/%d", record.Topic, record.Partition, record.Offset)
+}
 
 // handle runs the command for one record.
 func (w *execWorker) handle(ctx context.Context, record *client.Record) error {
@@ -152,11 +165,16 @@ func (w *execWorker) handle(ctx context.Context, record *client.Record) error {
 	}
 
 	result := w.run(ctx, record, input)
+	if result.LeftRunning && !w.notedBackground.Swap(true) {
+		w.app.Notef("%s is accepted, but its command has left a process running, which dies if it writes to standard error; "+
+			"end the command with wait, or redirect that process's output", recordPlace(record))
+	}
+
 	switch result.Verdict {
 	case recordexec.Reject:
 		return client.Permanent(result.Err)
 	case recordexec.CannotRun:
-		return client.Unhandled(cannotRunError{result.Err})
+		return client.Unhandled(cannotRunError{record, result.Err})
 	default:
 		return result.Err
 	}
