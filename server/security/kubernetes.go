@@ -179,27 +179,34 @@ func (s *kubernetesSecret) set(data map[string][]byte) {
 	}
 }
 
-// findCertificate returns the Secret that has the brokers' certificate, and that certificate.
+// findCertificate returns the Secret that has the brokers' certificate, and that certificate. The
+// operator may have added Secrets with others.
 func findCertificate(secrets []kubernetesSecret) (*kubernetesSecret, *x509.Certificate, error) {
-	i := slices.IndexFunc(secrets, func(s kubernetesSecret) bool { return s.Type == tlsSecretType })
-	if i < 0 {
-		return nil, nil, errors.New("no Secret has the type " + tlsSecretType)
+	for i, s := range secrets {
+		certificate := s.certificate()
+		if certificate != nil && describe(certificate, "").Kind == KindBroker {
+			return &secrets[i], certificate, nil
+		}
 	}
+	return nil, nil, errors.New("no Secret has the brokers' certificate as tls.crt")
+}
 
-	text, err := base64.StdEncoding.DecodeString(secrets[i].Data["tls.crt"])
+// certificate returns the first certificate in the key tls.crt, or nil if none can be read there.
+func (s *kubernetesSecret) certificate() *x509.Certificate {
+	text, err := base64.StdEncoding.DecodeString(s.Data["tls.crt"])
 	if err != nil {
-		return nil, nil, errors.New("tls.crt is not in base64")
+		return nil
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, nil, errors.New("tls.crt has no certificate")
+		return nil
 	}
 
 	certificate, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return nil, nil, fmt.Errorf("tls.crt: %w", err)
+		return nil
 	}
-	return &secrets[i], certificate, nil
+	return certificate
 }
 
 func encodeSecrets(secrets []kubernetesSecret) ([]byte, error) {

@@ -96,12 +96,29 @@ func TestKubernetesRenewalKeepsAllElse(t *testing.T) {
 	same(t, replaced, string(decodedKey(t, oldTLS, "tls.crt")))
 }
 
+func TestKubernetesRenewalPassesOverOtherCertificates(t *testing.T) {
+	dir := initKubernetes(t)
+	oldTLS, admin := readSecrets(t, dir)
+	ingress := newSecret("ingress", "123", tlsSecretType, map[string][]byte{"tls.crt": decodedKey(t, oldTLS, "ca.crt")})
+	manifest, err := encodeSecrets([]kubernetesSecret{ingress, oldTLS, admin})
+	check(t, err)
+	check(t, os.WriteFile(dir.SecretsFile(), manifest, secret))
+
+	_, err = dir.Renew([]string{"kafka.example.com"})
+	check(t, err)
+
+	secrets, err := decodeSecrets([]byte(contents(t, string(dir))[secretsFile]))
+	check(t, err)
+	same(t, secrets[0].Data, ingress.Data)
+	wantBrokerCertificate(t, secrets[1], "kafka.example.com")
+}
+
 func TestKubernetesRenewalLeavesABadFile(t *testing.T) {
 	dir := initKubernetes(t)
 	for manifest, want := range map[string]string{
-		"":                        "no Secret has the type",
+		"":                        "no Secret has",
 		"a: [":                    "yaml",
-		"type: kubernetes.io/tls": "no certificate",
+		"type: kubernetes.io/tls": "no Secret has",
 		"type: kubernetes.io/tls\ndata: {tls.crt: 'ENC[x]'}": "decrypt it first",
 	} {
 		check(t, os.WriteFile(dir.SecretsFile(), []byte(manifest), secret))
