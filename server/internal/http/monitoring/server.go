@@ -29,7 +29,7 @@ type Server struct {
 	server  *http.Server
 	metrics *exporter
 	conns   *connLimit
-	synced  atomic.Bool // whether checkSynced has passed
+	synced  atomic.Bool // whether a probe has found all replicas in sync since the start
 }
 
 // New returns a server that does not serve yet. ctx ends with the broker: from then on a scrape

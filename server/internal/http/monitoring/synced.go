@@ -7,10 +7,10 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// checkSynced fails from the broker's start until it finds all of the broker's replicas in sync.
-// After that it always passes: a rolling restart must wait for a broker that catches up, but the
-// failure of one broker must not make the others unready.
-func (s *Server) checkSynced() Check {
+// updateSynced looks whether all of the broker's replicas are in sync, and records it once they are.
+// From then on the check that it returns always passes: a rolling restart must wait for a broker
+// that catches up, but the failure of one broker must not make the others unready.
+func (s *Server) updateSynced() Check {
 	check := Check{Name: "synced"}
 	if s.synced.Load() {
 		check.OK = true
@@ -41,7 +41,7 @@ func replicasBehind(cluster Cluster) int {
 	behind := 0
 	for topic := range cluster.View().Topics() {
 		for number, partition := range topic.Partitions {
-			if !countsOn(partition, self) {
+			if !needsReplica(partition, self) {
 				continue
 			}
 
@@ -54,8 +54,9 @@ func replicasBehind(cluster Cluster) int {
 	return behind
 }
 
-// countsOn reports whether a partition needs a node's replica to outlast the restart of another.
-func countsOn(partition metadata.Partition, node metadata.NodeID) bool {
+// needsReplica reports whether a partition needs a node's replica to keep its majority while another
+// broker restarts.
+func needsReplica(partition metadata.Partition, node metadata.NodeID) bool {
 	if _, assigned := partition.On(node); !assigned {
 		return false
 	}
@@ -67,5 +68,6 @@ func countsOn(partition metadata.Partition, node metadata.NodeID) bool {
 	}
 
 	// A partition's only replica is not affected by the restart of another broker.
-	return len(partition.Replicas)+len(removing) > 1
+	brokersWithReplica := len(partition.Replicas) + len(removing)
+	return brokersWithReplica > 1
 }

@@ -72,7 +72,7 @@ func TestSyncedWaitsForTheReplicasOnce(t *testing.T) {
 	want("/readyz?synced", http.StatusServiceUnavailable, "not ready")
 }
 
-func TestWhichReplicasAPartitionCountsOn(t *testing.T) {
+func TestWhichReplicasAPartitionNeeds(t *testing.T) {
 	old := func(node metadata.NodeID) metadata.Replica { return metadata.Replica{Node: node} }
 	joining := func(node metadata.NodeID) metadata.Replica { return metadata.Replica{Node: node, Index: 7} }
 	type replicas = []metadata.Replica
@@ -90,8 +90,8 @@ func TestWhichReplicasAPartitionCountsOn(t *testing.T) {
 		{"replacing that of a lost disk", replicas{joining(1), old(2), old(3)}, replicas{old(1)}, true},
 	} {
 		partition := metadata.Partition{Replicas: c.target, Leaving: c.leaving}
-		if got := countsOn(partition, 1); got != c.want {
-			t.Errorf("%s: counts on broker 1 is %v, want %v", c.name, got, c.want)
+		if got := needsReplica(partition, 1); got != c.want {
+			t.Errorf("%s: needing the replica of broker 1 is %v, want %v", c.name, got, c.want)
 		}
 	}
 }
