@@ -142,11 +142,14 @@ func TestBrokerThatStaysDown(t *testing.T) {
 		t.Fatalf("evicting a second broker: got %v, want the budget's refusal", err)
 	}
 	r.wantRefusal("--set config.num.partitions=2", "restarts log-2 while log-1 is not ready")
+	r.wantStartsDuring(0, func() { r.must(r.tryDeploy("--set config.num.partitions=2,updateStrategy=OnDelete")) })
 
 	// The other two become ready without it, even after both were down.
 	r.kubectl("delete pod log-0 log-2")
 	r.awaitReady("log-0", "log-2")
 	r.produce("orders", "meanwhile")
+	r.exec("topic create small")
+	wantText(t, r.exec("export --topics small"), "partitions: 2")
 
 	// It comes back with a new, empty volume, and copies slowly.
 	r.exec("topic create large -p 1")
@@ -192,9 +195,14 @@ func (r *release) servesButLags(name string) error {
 	return nil
 }
 
-// evict asks for a pod's eviction, as kubectl drain does.
-func (r *release) evict(name string) error {
-	eviction := object{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": object{"name": name}}
+// evict asks for a pod's eviction, as kubectl drain does. With dryRun "All", the pod stays.
+func (r *release) evict(name string, dryRun ...string) error {
+	eviction := object{
+		"apiVersion":    "policy/v1",
+		"kind":          "Eviction",
+		"metadata":      object{"name": name},
+		"deleteOptions": object{"dryRun": dryRun},
+	}
 	return node.api.send("POST", "/api/v1/namespaces/"+r.namespace+"/pods/"+name+"/eviction", eviction)
 }
 
@@ -292,7 +300,7 @@ func TestRefusalsNameAWayOn(t *testing.T) {
 	r.exec("topic create orders")
 	r.produce("orders", "plain")
 
-	// A bad setting stops only the last broker, and the next upgrade repairs that one.
+	// A bad setting stops only the last broker. It blocks no drain, and the next upgrade repairs it.
 	r.must(r.tryDeploy(plain + ",config.num.partitions=many"))
 	r.eventually(func() error {
 		if log := tail(r.worker("log-3").logPath()); !strings.Contains(log, "many") {
@@ -300,6 +308,7 @@ func TestRefusalsNameAWayOn(t *testing.T) {
 		}
 		return nil
 	})
+	r.eventually(func() error { return r.evict("log-3", "All") })
 	r.wantStartsDuring(1, func() {
 		r.deploy(plain)
 		r.awaitReady("log-3")

@@ -55,6 +55,8 @@ apply:
   podLabels: {sidecar.istio.io/inject: "false"}
   podAnnotations: {linkerd.io/inject: disabled}
 
+# With OnDelete, an upgrade restarts no pod: you delete them one at a time.
+updateStrategy: RollingUpdate
 # Lets an upgrade lower replicas. First run "millrace cluster decommission" for each broker that goes.
 allowScaleDown: false
 # Lets an upgrade restart pods while others are not ready, which can stop writes.

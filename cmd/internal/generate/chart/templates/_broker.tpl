@@ -100,9 +100,7 @@ spec:
 - --certs-dir=/etc/millrace/tls
 - --bootstrap-user-file=/etc/millrace/admin/admin.user
 {{- end }}
-{{- range $key, $text := include "millrace.settings" . | fromJson }}
-- {{ include "millrace.literal" (printf "--broker-config=%s=%s" $key $text) }}
-{{- end }}
+{{- include "millrace.settingArgs" . }}
 {{- range .Values.extraArgs }}
 - {{ quote . }}
 {{- end }}
@@ -116,11 +114,13 @@ spec:
   {{- end -}}
 {{- end -}}
 
-{{/* The brokers' settings as a JSON object of texts: those of security init, and then config. */}}
-{{- define "millrace.settings" -}}
+{{/* An argument for each of the brokers' settings: those of security init, unless config has them. */}}
+{{- define "millrace.settingArgs" -}}
   {{- $settings := dict -}}
   {{- if .Values.security.enabled -}}
-    {{- $settings = dict "millrace.authorizer" "enforce" "millrace.audit.enable" "true" "millrace.http.metrics.login" "true" -}}
+    {{- $_ := set $settings "millrace.authorizer" "enforce" -}}
+    {{- $_ := set $settings "millrace.audit.enable" "true" -}}
+    {{- $_ := set $settings "millrace.http.metrics.login" "true" -}}
   {{- end -}}
 
   {{- $config := dict -}}
@@ -134,7 +134,10 @@ spec:
       {{- $_ := set $settings $key (include "millrace.text" (dict "key" $key "value" $value)) -}}
     {{- end -}}
   {{- end -}}
-  {{- toJson $settings -}}
+
+  {{- range $key, $text := $settings }}
+- {{ include "millrace.literal" (printf "--broker-config=%s=%s" $key $text) }}
+  {{- end -}}
 {{- end -}}
 
 {{/* The value affinity as JSON, with a rule that keeps the brokers apart unless it has its own. */}}

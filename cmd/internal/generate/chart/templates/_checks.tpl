@@ -2,22 +2,29 @@
 ask the API server, so "helm template" passes them all. .root is the chart's context, and
 .annotations are those that the StatefulSet is about to get. */}}
 {{- define "millrace.check" -}}
-  {{- $root := .root -}}
-  {{- $name := include "millrace.name" $root -}}
-  {{- $namespace := $root.Release.Namespace -}}
+  {{- $name := include "millrace.name" .root -}}
+  {{- $namespace := .root.Release.Namespace -}}
   {{- $live := lookup "apps/v1" "StatefulSet" $namespace $name -}}
-  {{- $facts := dict "root" $root "values" $root.Values "name" $name "namespace" $namespace "live" $live -}}
+
+  {{- /* Each check gets these. live is empty before the first install, and so is before. */ -}}
+  {{- $facts := dict
+    "values" .root.Values
+    "name" $name
+    "namespace" $namespace
+    "live" $live
+    "before" (dig "metadata" "annotations" dict $live)
+    "after" .annotations
+  -}}
 
   {{- include "millrace.checkSecrets" $facts -}}
-  {{- include "millrace.checkReplicas" $facts -}}
+  {{- if not .root.Values.allowScaleDown -}}
+    {{- include "millrace.checkReplicas" $facts -}}
+  {{- end -}}
 
-  {{- $before := dig "metadata" "annotations" dict $live -}}
-  {{- if hasKey $before "millrace/pod" -}}
-    {{- $_ := set $facts "before" $before -}}
-    {{- $_ := set $facts "after" .annotations -}}
-    {{- include "millrace.checkStorage" $facts -}}
+  {{- if hasKey $facts.before "millrace/pod" -}}
     {{- include "millrace.checkSecurity" $facts -}}
     {{- include "millrace.checkRestart" $facts -}}
+    {{- include "millrace.checkStorage" $facts -}}
   {{- end -}}
 {{- end -}}
 
@@ -25,11 +32,15 @@ ask the API server, so "helm template" passes them all. .root is the chart's con
 One that the values name may come later, as from cert-manager. */}}
 {{- define "millrace.checkSecrets" -}}
   {{- /* Every namespace has this ConfigMap, so without it there is no API server to ask. */ -}}
-  {{- if and .values.security.enabled (lookup "v1" "ConfigMap" .namespace "kube-root-ca.crt") -}}
+  {{- $connected := lookup "v1" "ConfigMap" .namespace "kube-root-ca.crt" -}}
+
+  {{- if and .values.security.enabled $connected -}}
     {{- range $kind := list "tls" "admin" -}}
       {{- $value := printf "%sSecret" $kind -}}
       {{- $secret := printf "%s-%s" $.name $kind -}}
-      {{- if not (or (get $.values.security $value) (lookup "v1" "Secret" $.namespace $secret)) -}}
+      {{- $hasDefaultName := empty (get $.values.security $value) -}}
+      {{- $missing := empty (lookup "v1" "Secret" $.namespace $secret) -}}
+      {{- if and $hasDefaultName $missing -}}
         {{- fail (printf "namespace %s has no Secret %s. Run: millrace security init secure --kubernetes %s --namespace %s && kubectl apply -f secure/secrets.yaml. If something else will create it, name it in security.%s" $.namespace $secret $.name $.namespace $value) -}}
       {{- end -}}
     {{- end -}}
@@ -39,46 +50,37 @@ One that the values name may come later, as from cert-manager. */}}
 {{/* Fails if brokers that may hold replicas would be left without a pod. */}}
 {{- define "millrace.checkReplicas" -}}
   {{- $replicas := int .values.replicas -}}
-  {{- $advice := printf "Run \"millrace cluster decommission NODE\" for each broker from %d on, then set allowScaleDown=true" $replicas -}}
-  {{- $claim := printf "data-%s-%d" .name $replicas -}}
 
-  {{- if .values.allowScaleDown -}}
-  {{- else if .live -}}
-    {{- if lt $replicas (int .live.spec.replicas) -}}
-      {{- fail (printf "replicas would go from %d to %d, which stops brokers that hold data. %s" (int .live.spec.replicas) $replicas $advice) -}}
+  {{- if .live -}}
+    {{- $running := int .live.spec.replicas -}}
+    {{- if lt $replicas $running -}}
+      {{- fail (printf "replicas would go from %d to %d, which stops brokers that hold data. Run \"millrace cluster decommission NODE\" for each broker from %d on, then set allowScaleDown=true" $running $replicas $replicas) -}}
     {{- end -}}
-  {{- else if lookup "v1" "PersistentVolumeClaim" .namespace $claim -}}
-    {{- /* An earlier release has left its volumes. */ -}}
-    {{- fail (printf "replicas is %d, but the volume %s is of a cluster with more brokers. Raise replicas, or delete that claim if its broker was decommissioned" $replicas $claim) -}}
-  {{- end -}}
-{{- end -}}
-
-{{/* Fails if the volumes' template would change, which Kubernetes forbids without saying what to do. */}}
-{{- define "millrace.checkStorage" -}}
-  {{- $class := get .before "millrace/storage-class" -}}
-  {{- if ne $class (get .after "millrace/storage-class") -}}
-    {{- fail (printf "storage.class was %q, and a volume cannot change its class: set it back" $class) -}}
-  {{- end -}}
-
-  {{- $size := get .before "millrace/storage-size" -}}
-  {{- if ne $size .values.storage.size -}}
-    {{- fail (printf "storage.size was %s, and a StatefulSet cannot change it. To grow the volumes, raise the request of each claim data-%s-N, run \"kubectl delete statefulset %s -n %s --cascade=orphan\", which leaves the pods running, and upgrade again" $size .name .name .namespace) -}}
+  {{- else -}}
+    {{- /* An earlier release may have left its volumes. */ -}}
+    {{- $claim := printf "data-%s-%d" .name $replicas -}}
+    {{- if lookup "v1" "PersistentVolumeClaim" .namespace $claim -}}
+      {{- fail (printf "replicas is %d, but the volume %s is of a cluster with more brokers. Raise replicas, or delete that claim if its broker was decommissioned" $replicas $claim) -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
 
 {{/* Fails if TLS would be turned on or off, since the first restarted broker could reach no other. */}}
 {{- define "millrace.checkSecurity" -}}
-  {{- if ne (get .before "millrace/security") (get .after "millrace/security") -}}
-    {{- fail (printf "security.enabled was %s, and brokers with and without TLS cannot reach each other. Stop them all with \"kubectl delete statefulset %s -n %s --cascade=foreground\", which keeps the volumes, and upgrade again" (get .before "millrace/security") .name .namespace) -}}
+  {{- $enabled := get .before "millrace/security" -}}
+  {{- if ne $enabled (get .after "millrace/security") -}}
+    {{- fail (printf "security.enabled was %s, and brokers with and without TLS cannot reach each other. So %s" $enabled (include "millrace.stopAllAdvice" .)) -}}
   {{- end -}}
 {{- end -}}
 
 {{/* Fails if a rolling restart would never end, or take a second broker down. Kubernetes begins
 with the last pod whatever the state of the others, and then waits until that one is ready. */}}
 {{- define "millrace.checkRestart" -}}
-  {{- $restarts := ne (get .before "millrace/pod") (get .after "millrace/pod") -}}
+  {{- $changesPods := ne (get .before "millrace/pod") (get .after "millrace/pod") -}}
+  {{- $rolls := and $changesPods (ne .values.updateStrategy "OnDelete") -}}
   {{- $count := min .live.spec.replicas .values.replicas | int -}}
-  {{- if and $restarts (gt $count 1) (not .values.allowUnreadyRestart) -}}
+
+  {{- if and $rolls (gt $count 1) (not .values.allowUnreadyRestart) -}}
     {{- $unready := list -}}
     {{- range $index := until $count -}}
       {{- $pod := printf "%s-%d" $.name $index -}}
@@ -89,14 +91,33 @@ with the last pod whatever the state of the others, and then waits until that on
 
     {{- $last := printf "%s-%d" .name (sub $count 1) -}}
     {{- if eq (len $unready) $count -}}
-      {{- fail (printf "no broker is ready, so a rolling restart would wait at %s for the others. Unless they are just starting, stop them all with \"kubectl delete statefulset %s -n %s --cascade=foreground\", which keeps the volumes, and upgrade again" $last .name .namespace) -}}
+      {{- fail (printf "no broker is ready, so a rolling restart would wait at %s for the others. Unless they are just starting, %s" $last (include "millrace.stopAllAdvice" .)) -}}
     {{- end -}}
 
     {{- /* If only the last pod is not ready, as after a bad setting, replacing it is the repair. */ -}}
-    {{- with without $unready $last -}}
-      {{- fail (printf "this upgrade restarts %s while %s is not ready, so partitions could lose their majority. Wait or repair that first, or set allowUnreadyRestart=true" $last (first .)) -}}
+    {{- $othersUnready := without $unready $last -}}
+    {{- if $othersUnready -}}
+      {{- fail (printf "this upgrade restarts %s while %s is not ready, so partitions could lose their majority. Wait or repair that first, or set allowUnreadyRestart=true" $last (first $othersUnready)) -}}
     {{- end -}}
   {{- end -}}
+{{- end -}}
+
+{{/* Fails if the volumes' template would change, which Kubernetes forbids without saying what to do. */}}
+{{- define "millrace.checkStorage" -}}
+  {{- $class := get .before "millrace/storage-class" -}}
+  {{- if ne $class (get .after "millrace/storage-class") -}}
+    {{- fail (printf "storage.class was %q, and a volume cannot change its class: set it back" $class) -}}
+  {{- end -}}
+
+  {{- /* Once the StatefulSet is deleted, there is nothing to check another change against. */ -}}
+  {{- $size := get .before "millrace/storage-size" -}}
+  {{- if ne $size (get .after "millrace/storage-size") -}}
+    {{- fail (printf "storage.size was %s, and a StatefulSet cannot change it. To grow the volumes, raise the request of each claim data-%s-N, run \"kubectl delete statefulset %s -n %s --cascade=orphan\", which leaves the pods running, and upgrade again with no other change" $size .name .name .namespace) -}}
+  {{- end -}}
+{{- end -}}
+
+{{- define "millrace.stopAllAdvice" -}}
+stop them all with "kubectl delete statefulset {{ .name }} -n {{ .namespace }} --cascade=foreground", which keeps the volumes, and upgrade again
 {{- end -}}
 
 {{/* Prints "true" for a pod that is ready and not being deleted, and otherwise nothing. */}}

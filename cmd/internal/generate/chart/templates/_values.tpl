@@ -8,8 +8,9 @@
       {{- include "millrace.text" (dict "key" $.key "value" $item) -}}
     {{- end -}}
   {{- else -}}
-    {{- /* Helm reads a file's numbers as floats, which are exact only below 2^53. */ -}}
-    {{- if and (kindIs "float64" .value) (regexMatch "^-?[0-9]{16}|e\\+" (toJson .value)) -}}
+    {{- /* Helm reads a file's numbers as floats, which are exact only up to 15 digits. */ -}}
+    {{- $has16DigitsOrExponent := regexMatch "^-?[0-9]{16}|e\\+" (toJson .value) -}}
+    {{- if and (kindIs "float64" .value) $has16DigitsOrExponent -}}
       {{- fail (printf "%s: Helm rounds a number of this size: put it in quotes" .key) -}}
     {{- end -}}
     {{- /* Without toJson, 1209600000 would be printed as 1.2096e+09. */ -}}

@@ -2,6 +2,7 @@
 {{- if $apply.file -}}
 {{- $name := printf "%s-apply" (include "millrace.name" .) -}}
 
+{{- /* A file has a colon or several lines, and a path has neither. */ -}}
 {{- if not (regexMatch "[:\n]" $apply.file) -}}
   {{- fail (printf "apply.file takes the text of a file, not its name: use --set-file apply.file=%s" $apply.file) -}}
 {{- end -}}

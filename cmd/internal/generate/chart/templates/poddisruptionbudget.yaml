@@ -6,9 +6,9 @@ metadata:
   labels:
     {{- include "millrace.labels" . | nindent 4 }}
 spec:
+  # A pod that is not ready may still lead and vote, so the budget holds for it too. It can be
+  # evicted while all others are ready.
   maxUnavailable: 1
-  # Otherwise brokers that cannot start would keep their nodes from being drained.
-  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       {{- include "millrace.brokerLabels" . | nindent 6 }}

@@ -1,8 +1,9 @@
 {{- $pod := include "millrace.brokerPod" . -}}
+{{- $rollout := dict "pod" (fromYaml $pod) "strategy" .Values.updateStrategy -}}
 
 {{- /* The next upgrade's checks compare these with its own. */ -}}
 {{- $annotations := dict
-  "millrace/pod" ($pod | fromYaml | toJson | sha256sum)
+  "millrace/pod" (toJson $rollout | sha256sum)
   "millrace/security" (toString .Values.security.enabled)
   "millrace/storage-size" .Values.storage.size
   "millrace/storage-class" (.Values.storage.class | default "")
@@ -23,7 +24,7 @@ spec:
   replicas: {{ int .Values.replicas }}
   # No broker is ready without a majority, so none may wait for another to be ready.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  updateStrategy: {type: {{ .Values.updateStrategy }}}
   selector:
     matchLabels:
       {{- include "millrace.brokerLabels" . | nindent 6 }}
