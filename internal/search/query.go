@@ -52,7 +52,7 @@ type Query struct {
 	Filter *recordfilter.Filter
 
 	key   []byte
-	text  Text
+	text  []byte
 	trace []byte
 }
 
@@ -61,7 +61,7 @@ type Compiler func(source string, now func() time.Time) (*recordfilter.Filter, e
 
 // Parse checks a request. Its error is an *InputError.
 func Parse(r Request, now time.Time, compile Compiler) (*Query, error) {
-	q := &Query{key: []byte(r.Key), text: NewText(r.Text)}
+	q := &Query{key: []byte(r.Key), text: []byte(r.Text)}
 
 	var err error
 	q.Globs, err = parseGlobs(r.Globs)

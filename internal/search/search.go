@@ -27,11 +27,12 @@ type Search struct {
 	Evaluate func(*kgo.Record) (bool, error)
 
 	decoder *schemacodec.Decoder
+	finder  textFinder
 }
 
 // New returns a Search, which takes the decoder over. With a nil decoder it searches the stored bytes.
 func New(q *Query, decoder *schemacodec.Decoder) *Search {
-	s := &Search{Query: q, decoder: decoder}
+	s := &Search{Query: q, decoder: decoder, finder: textFinder{text: q.text}}
 	if q.Filter != nil {
 		s.Evaluate = q.Filter.Match
 	}
@@ -55,7 +56,7 @@ func (s *Search) Match(ctx context.Context, r *kgo.Record) (bool, error) {
 	if len(s.key) > 0 && !s.matchKey(ctx, r) {
 		return false, nil
 	}
-	if s.text == nil && s.Filter == nil {
+	if len(s.text) == 0 && s.Filter == nil {
 		return true, nil
 	}
 
@@ -65,7 +66,7 @@ func (s *Search) Match(ctx context.Context, r *kgo.Record) (bool, error) {
 
 	// Decoding can hide a text, as when it turns a field of bytes into base64.
 	wasDecoded := decoded.Record != r
-	hasText := s.text.In(searchable) || wasDecoded && s.text.In(r)
+	hasText := s.finder.in(searchable) || wasDecoded && s.finder.in(r)
 	if !hasText {
 		return false, nil
 	}

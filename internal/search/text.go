@@ -2,103 +2,100 @@ package search
 
 import (
 	"bytes"
-	"fmt"
+	"encoding/hex"
 	"slices"
-	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Text is a literal text to look for, in each of its spellings. The empty Text is in every record.
-type Text [][]byte
-
-// jsonStyle is which characters an encoder escapes within a JSON string, beyond those that it must.
-type jsonStyle struct {
-	unicode  string // these become \uXXXX
-	nonASCII bool   // and so does all beyond ASCII
-	upperHex bool
-	slash    bool // / becomes \/
+// HasText reports whether a text is, byte for byte, in a record's key or value, or in a header's name
+// or value.
+func HasText(r *kgo.Record, text []byte) bool {
+	return inAnyPart(r, func(part []byte) bool { return bytes.Contains(part, text) })
 }
 
-// jsonStyles are the defaults of common encoders.
-var jsonStyles = []jsonStyle{
-	{},                               // JavaScript, Jackson
-	{nonASCII: true},                 // Python
-	{nonASCII: true, upperHex: true}, // Jackson with ESCAPE_NON_ASCII
-	{nonASCII: true, slash: true},    // PHP
-	{unicode: "<>&"},                 // Go
-	{unicode: "<>&='"},               // Gson
-	{unicode: "<>&+'`\"", nonASCII: true, upperHex: true}, // .NET
-}
-
-// NewText returns a text as it is, and as common encoders write it within a JSON string. Python, for
-// one, stores Müller as M\u00fcller. Most texts have only one spelling.
-func NewText(text string) Text {
-	if text == "" {
-		return nil
-	}
-
-	spellings := Text{[]byte(text)}
-	if !utf8.ValidString(text) {
-		return spellings
-	}
-
-	for _, style := range jsonStyles {
-		spelling := style.spell(text)
-		known := slices.ContainsFunc(spellings, func(s []byte) bool { return bytes.Equal(s, spelling) })
-		if !known {
-			spellings = append(spellings, spelling)
-		}
-	}
-	return spellings
-}
-
-var shortEscapes = map[rune]string{'"': `\"`, '\\': `\\`, '\b': `\b`, '\f': `\f`, '\n': `\n`, '\r': `\r`, '\t': `\t`}
-
-// spell returns what stands between the quotes of a JSON string.
-func (style jsonStyle) spell(text string) []byte {
-	format := `\u%04x`
-	if style.upperHex {
-		format = `\u%04X`
-	}
-
-	var out []byte
-	for _, r := range text {
-		isControl := r < ' ' && shortEscapes[r] == ""
-		isBeyondASCII := r >= utf8.RuneSelf
-		switch {
-		case isControl, isBeyondASCII && style.nonASCII, strings.ContainsRune(style.unicode, r):
-			for _, unit := range utf16.AppendRune(nil, r) {
-				out = fmt.Appendf(out, format, unit)
-			}
-		case shortEscapes[r] != "":
-			out = append(out, shortEscapes[r]...)
-		case r == '/' && style.slash:
-			out = append(out, `\/`...)
-		default:
-			out = utf8.AppendRune(out, r)
-		}
-	}
-	return out
-}
-
-// In reports whether the text is in the record's key or value, or in a header's name or value.
-func (t Text) In(r *kgo.Record) bool {
-	for _, spelling := range t {
-		if contains(r, spelling) {
-			return true
-		}
-	}
-	return len(t) == 0
-}
-
-func contains(r *kgo.Record, text []byte) bool {
-	if bytes.Contains(r.Key, text) || bytes.Contains(r.Value, text) {
+func inAnyPart(r *kgo.Record, has func([]byte) bool) bool {
+	if has(r.Key) || has(r.Value) {
 		return true
 	}
-	return slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool {
-		return bytes.Contains(h.Value, text) || bytes.Contains([]byte(h.Key), text)
-	})
+	return slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return has(h.Value) || has([]byte(h.Key)) })
+}
+
+// maxUnescapes covers JSON within a JSON string.
+const maxUnescapes = 2
+
+// textFinder finds a text also behind JSON's escapes. Each encoder escapes other characters: Python
+// stores Müller as M\u00fcller, and PHP a/b as a\/b.
+type textFinder struct {
+	text    []byte
+	buffers [maxUnescapes][]byte // are reused for each record
+}
+
+// in reports whether a record has the text.
+func (f *textFinder) in(r *kgo.Record) bool { return inAnyPart(r, f.inPart) }
+
+func (f *textFinder) inPart(data []byte) bool {
+	for i := range f.buffers {
+		if bytes.Contains(data, f.text) {
+			return true
+		}
+		if bytes.IndexByte(data, '\\') < 0 {
+			return false
+		}
+
+		f.buffers[i] = appendUnescaped(f.buffers[i][:0], data)
+		data = f.buffers[i]
+	}
+	return bytes.Contains(data, f.text)
+}
+
+// appendUnescaped replaces each escape of JSON by its character. The data need not be JSON.
+func appendUnescaped(out, data []byte) []byte {
+	for {
+		at := bytes.IndexByte(data, '\\')
+		if at < 0 {
+			return append(out, data...)
+		}
+
+		r, length := readEscape(data[at:])
+		out = append(out, data[:at]...)
+		out = utf8.AppendRune(out, r)
+		data = data[at+length:]
+	}
+}
+
+var shortEscapes = [256]rune{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
+
+// unitLength is that of \uXXXX.
+const unitLength = 6
+
+// readEscape reads what begins with a backslash. If that is no escape, the backslash stands for itself.
+func readEscape(data []byte) (r rune, length int) {
+	if len(data) > 1 && shortEscapes[data[1]] != 0 {
+		return shortEscapes[data[1]], 2
+	}
+
+	first, ok := readUnit(data)
+	if !ok {
+		return '\\', 1
+	}
+
+	second, ok := readUnit(data[unitLength:])
+	if pair := utf16.DecodeRune(first, second); ok && pair != utf8.RuneError {
+		return pair, 2 * unitLength
+	}
+	return first, unitLength
+}
+
+// readUnit reads the UTF-16 unit of \uXXXX at the start of the data.
+func readUnit(data []byte) (unit rune, ok bool) {
+	if len(data) < unitLength || data[0] != '\\' || data[1] != 'u' {
+		return 0, false
+	}
+
+	var number [2]byte
+	_, err := hex.Decode(number[:], data[2:unitLength])
+	return rune(number[0])<<8 | rune(number[1]), err == nil
 }

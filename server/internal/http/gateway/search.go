@@ -72,8 +72,8 @@ func (s *Search) Match(r *kgo.Record) bool {
 	return matches
 }
 
-// hasText looks for the text in its one spelling, as the HTTP API promises.
-func (s *Search) hasText(r *kgo.Record) bool { return search.Text{s.text}.In(r) }
+// hasText looks for the text byte for byte, as the HTTP API promises.
+func (s *Search) hasText(r *kgo.Record) bool { return search.HasText(r, s.text) }
 
 func (s *Search) evaluate(r *kgo.Record) (bool, error) {
 	return runFilter(s.ctx, s.slots, s.filter, r)
