@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -26,13 +27,14 @@ type Search struct {
 	// Evaluate runs the query's filter. A broker replaces it, to run the filter within its own bounds.
 	Evaluate func(*kgo.Record) (bool, error)
 
-	decoder *schemacodec.Decoder
-	finder  textFinder
+	decoder   *schemacodec.Decoder
+	finder    textFinder
+	keyAsJSON any // nil unless the query's key is JSON
 }
 
 // New returns a Search, which takes the decoder over. With a nil decoder it searches the stored bytes.
 func New(q *Query, decoder *schemacodec.Decoder) *Search {
-	s := &Search{Query: q, decoder: decoder, finder: textFinder{text: q.text}}
+	s := &Search{Query: q, decoder: decoder, finder: textFinder{text: q.text}, keyAsJSON: parseJSON(q.key)}
 	if q.Filter != nil {
 		s.Evaluate = q.Filter.Match
 	}
@@ -81,7 +83,28 @@ func (s *Search) matchKey(ctx context.Context, r *kgo.Record) bool {
 
 	decoded, err := s.decode(ctx, r, keyOnly)
 	s.reportUndecoded(decoded, err)
-	return bytes.Equal(decoded.Searchable().Key, s.key)
+	if decoded.IDs[schemas.Key] == 0 {
+		return false
+	}
+
+	// A string may be typed without its quotes, and a record with its fields in any order.
+	if bytes.Equal(decoded.Searchable().Key, s.key) {
+		return true
+	}
+	return s.keyAsJSON != nil && reflect.DeepEqual(parseJSON(decoded.Key), s.keyAsJSON)
+}
+
+// parseJSON returns nil for null, and for what is not JSON. Numbers stay exact.
+func parseJSON(data []byte) any {
+	if !json.Valid(data) {
+		return nil
+	}
+
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	var value any
+	_ = decoder.Decode(&value) // it is valid
+	return value
 }
 
 func (s *Search) passesFilter(r *kgo.Record) (bool, error) {

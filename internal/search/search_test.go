@@ -166,6 +166,8 @@ func TestRecordsWithSchemas(t *testing.T) {
 	unknown := schemas.Response{Status: 404, Body: []byte(`{"error_code":40403,"message":"no such schema"}`)}
 	unparsable := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schema":"nonsense"}`)}
 	asBytes := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schemaType":"PROTOBUF","schema":"syntax = \"proto3\"; message M { bytes b = 1; }"}`)}
+	pairs := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schema":"{\"type\":\"map\",\"values\":\"int\"}"}`)}
+	const twoPairs = "\x00\x00\x00\x00\x01\x04\x02a\x02\x02b\x04\x00" // a is 1, and b is 2
 	byValue := Request{Filter: `value == "hello"`}
 
 	for name, c := range map[string]struct {
@@ -184,6 +186,9 @@ func TestRecordsWithSchemas(t *testing.T) {
 		"text in a field of bytes":    {asBytes, nil, Request{Text: "hello"}, record("", "\x00\x00\x00\x00\x01\x00\x0a\x05hello"), true, true},
 		"a schema that is unusable":   {unparsable, nil, byValue, record("", hello), false, false},
 		"a header's unknown id":       {unknown, nil, byValue, record("", "\x0ahello", "__value_schema_id", hello[:5]), false, false},
+		"a key in quotes":             {serving, nil, Request{Key: `"hello"`}, record(hello, ""), true, true},
+		"a key in another order":      {pairs, nil, Request{Key: `{"b": 2, "a": 1}`}, record(twoPairs, ""), true, true},
+		"a part of a key":             {pairs, nil, Request{Key: `{"a":1}`}, record(twoPairs, ""), false, true},
 		"a wrong URL":                 {schemas.Response{Status: 404}, nil, byValue, record("", hello), false, false},
 		"a denied schema":             {schemas.Response{Status: 403}, nil, byValue, record("", hello), false, false},
 		"a schema that is not needed": {schemas.Response{Status: 403}, nil, Request{Key: "k"}, record("k", hello), true, true},
