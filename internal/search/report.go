@@ -20,7 +20,7 @@ type Report struct {
 	unfinished              map[string]error // the first reason of each topic
 	denied, openTransaction map[string]bool
 
-	filterFailures, searchedRaw, shownRaw tally
+	filterFailures, mismatches, searchedRaw, shownRaw tally
 }
 
 // tally counts the records to which something has happened, and describes the first.
@@ -113,6 +113,7 @@ func (r *Report) Notes() []string {
 		}
 	}
 	noteTally(r.filterFailures, "the filter failed on %s, which did not match")
+	noteTally(r.mismatches, "the filter compared a number with text in %s, and those are never equal")
 	noteTally(r.searchedRaw, "no schema could decode %s, whose stored bytes were searched")
 	noteTally(r.shownRaw, "the stored bytes of %s are shown")
 	return notes

@@ -115,6 +115,9 @@ func (s *Search) passesFilter(r *kgo.Record) (bool, error) {
 	matches, err := s.Evaluate(r)
 	switch {
 	case err == nil:
+		if mismatch := s.Filter.Mismatch(); mismatch != "" {
+			s.mismatches.add(r, mismatch)
+		}
 		return matches, nil
 	case errors.Is(err, recordfilter.ErrTooSlow):
 		// The filter may still be running, and is of no more use.

@@ -265,3 +265,23 @@ func TestNextUntilCoversACutMillisecond(t *testing.T) {
 		t.Errorf("got %d, %v; want 6, just after the dropped ones", until.UnixMilli(), helps)
 	}
 }
+
+func TestANumberComparedWithTextGetsANote(t *testing.T) {
+	for filter, want := range map[string]struct {
+		matches bool
+		note    string
+	}{
+		`value.text == 7`:     {false, `write "7" in quotes`},
+		`7 != value?.text`:    {true, `write "7" in quotes`},
+		`value.number == "7"`: {false, "write 7 without quotes"},
+		`value.text == "7" && value.number == 7 && value?.absent != 7`: {true, ""},
+	} {
+		s := New(parse(t, Request{Filter: filter}), nil)
+		matches, err := s.Match(t.Context(), record("", `{"text":"7","number":7}`))
+
+		note := strings.Join(s.Notes(), "")
+		if err != nil || matches != want.matches || !strings.HasSuffix(note, want.note) || (note == "") != (want.note == "") {
+			t.Errorf("%s: got %v, %v, with the note %q", filter, matches, err, note)
+		}
+	}
+}

@@ -74,6 +74,8 @@ type Filter struct {
 	values   int
 	deadline time.Time
 
+	mismatch string // see Mismatch
+
 	abandoned bool // a goroutine that ran out of time may still be using the machine
 }
 
@@ -130,7 +132,7 @@ func Compile(source string, now func() time.Time) (*Filter, error) {
 	found := newSurvey()
 	program, err := expr.Compile(text, append(common, expr.Env(variables{}),
 		expr.Patch(found), expr.Patch(&rewriter{found, literals, map[*ast.Node]bool{}}),
-		expr.Function(patternFunc, checkPattern), expr.Function(clockFunc, f.checkClock),
+		expr.Function(patternFunc, checkPattern), expr.Function(clockFunc, f.checkClock), expr.Function(noticeFunc, f.notice),
 		expr.Function(fieldFunc, field), expr.Function(orderFunc, order), expr.Function(spendFunc, f.spend))...)
 	if err != nil {
 		return nil, located(source, err)
@@ -184,6 +186,7 @@ func (f *Filter) Match(r *kgo.Record) (bool, error) {
 
 func (f *Filter) run(v variables) (any, error) {
 	f.values, f.deadline = maxValues, time.Time{}
+	f.mismatch = ""
 	return f.machine.Run(f.program, v)
 }
 

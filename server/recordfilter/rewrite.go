@@ -96,7 +96,10 @@ func (r *rewriter) Visit(node *ast.Node) {
 		switch n.Operator {
 		case "<", "<=", ">", ">=":
 			ast.Patch(node, r.call(orderFunc, n.Left, &ast.StringNode{Value: n.Operator}, n.Right))
-		case "==", "!=", "in", "contains": // each may visit all of a value
+		case "==", "!=":
+			r.noticeMismatches(n)
+			fallthrough
+		case "in", "contains": // each may visit all of a value
 			ast.Patch(node, r.call(clockFunc, n))
 		case "matches":
 			if _, literal := n.Right.(*ast.StringNode); !literal {
