@@ -59,6 +59,7 @@ func TestSearchRejectsMistakes(t *testing.T) {
 	run(t, "", "search", "--key", "", "--text", "x").expect(t, app.ExitUsage, "--key is empty")
 	run(t, "", "search", "", "--text", "x").expect(t, app.ExitUsage, "a glob is empty")
 	run(t, "", "search", ", ", "--text", "x").expect(t, app.ExitUsage, "a glob is empty")
+	run(t, "", "search", "--key", "a", "-k", "b").expect(t, app.ExitUsage, "given twice")
 	run(t, "", "search", "--trace", "abc").expect(t, app.ExitUsage, "32 hex digits")
 	run(t, "", "search", "--filter", `key = "a"`).expect(t, app.ExitUsage, "compare with ==")
 	run(t, "", "search", "--key", "k", "--until", "2d").expect(t, app.ExitUsage, "earlier since")

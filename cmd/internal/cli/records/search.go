@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
@@ -80,6 +81,11 @@ func NewSearchCmd(a *app.App) *cobra.Command {
 	flags.BoolVar(&o.raw, "raw", false, "search and print the stored bytes, without schemas")
 	flags.StringVar(&o.registry, "registry", "", "the URL of a schema registry to use in place of the cluster's own")
 
+	for _, name := range conditionFlags {
+		flag := flags.Lookup(name)
+		flag.Value = &singleValue{Value: flag.Value}
+	}
+
 	// A condition that nobody sees on the command line would hide records.
 	app.CommandLineOnly(c, "key", "text", "filter", "trace", "since", "until", "num", "raw")
 	a.CompleteFlag(c, "layout", app.OneOf(jsonLayout))
@@ -96,6 +102,23 @@ func NewSearchCmd(a *app.App) *cobra.Command {
 		return outputClosed(ctx, o.run(ctx))
 	}
 	return c
+}
+
+var conditionFlags = []string{"key", "text", "filter", "trace", "since", "until"}
+
+// singleValue rejects a flag's second value, which would replace the first in silence.
+type singleValue struct {
+	pflag.Value
+	given bool
+}
+
+// Set implements pflag.Value.
+func (v *singleValue) Set(text string) error {
+	if v.given {
+		return errors.New("it is given twice; combine conditions in one --filter, with && or ||")
+	}
+	v.given = true
+	return v.Value.Set(text)
 }
 
 // check reads the command line into query, format and registryURL.
@@ -139,7 +162,7 @@ func (o *searchOptions) check(cmd *cobra.Command) error {
 // checkGiven rejects a command line that lacks a condition, or has an empty or negative value.
 func (o *searchOptions) checkGiven(cmd *cobra.Command) error {
 	// An empty value is likely an unset variable of the shell, and would widen the search.
-	for _, name := range []string{"key", "text", "filter", "trace", "since", "until"} {
+	for _, name := range conditionFlags {
 		flag := cmd.Flags().Lookup(name)
 		if flag.Changed && flag.Value.String() == "" {
 			return app.Usagef("--%s is empty", name)
