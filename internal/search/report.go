@@ -1,6 +1,7 @@
 package search
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -46,9 +47,12 @@ func (r *Report) MarkUnfinished(topic string, reason error) {
 	}
 }
 
+// ErrDeleted is within the reason for an unfinished topic whose records no longer exist.
+var ErrDeleted = errors.New("deleted during the search")
+
 // MarkDeleted notes that offsets from one up to another were deleted before the search came to them.
 func (r *Report) MarkDeleted(topic string, partition int32, from, until int64) {
-	r.MarkUnfinished(topic, fmt.Errorf("offsets %d to %d of partition %d were deleted during the search", from, until-1, partition))
+	r.MarkUnfinished(topic, fmt.Errorf("offsets %d to %d of partition %d were %w", from, until-1, partition, ErrDeleted))
 }
 
 // MarkDenied notes that the user may not read a topic.

@@ -72,7 +72,7 @@ func (s *Search) Match(ctx context.Context, r *kgo.Record) (bool, error) {
 	if !hasText {
 		return false, nil
 	}
-	return s.passesFilter(searchable)
+	return s.passesFilter(ctx, searchable)
 }
 
 // matchKey compares the stored key, and then the decoded one.
@@ -107,7 +107,7 @@ func parseJSON(data []byte) any {
 	return value
 }
 
-func (s *Search) passesFilter(r *kgo.Record) (bool, error) {
+func (s *Search) passesFilter(ctx context.Context, r *kgo.Record) (bool, error) {
 	if s.Filter == nil {
 		return true, nil
 	}
@@ -119,6 +119,9 @@ func (s *Search) passesFilter(r *kgo.Record) (bool, error) {
 			s.mismatches.add(r, mismatch)
 		}
 		return matches, nil
+	case ctx.Err() != nil:
+		// The search has ended while the filter waited for its turn.
+		return false, context.Cause(ctx)
 	case errors.Is(err, recordfilter.ErrTooSlow):
 		// The filter may still be running, and is of no more use.
 		return false, fmt.Errorf("the filter stops at %s: %w", Place(r), err)

@@ -233,6 +233,13 @@ func TestFailuresOfTheFilter(t *testing.T) {
 	if _, err := s.Match(t.Context(), record("", "{}")); !errors.Is(err, recordfilter.ErrTooSlow) {
 		t.Errorf("a slow filter: got %v, want that the search stops", err)
 	}
+
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	s.Evaluate = func(*kgo.Record) (bool, error) { return false, ended.Err() }
+	if _, err := s.Match(ended, record("", "{}")); err != context.Canceled || !slices.Equal(s.Notes(), want) {
+		t.Errorf("at the end of the search: got %v, with the notes %q", err, s.Notes())
+	}
 }
 
 func TestAKeyThatCannotBeDecodedGetsANote(t *testing.T) {

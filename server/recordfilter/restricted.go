@@ -23,7 +23,7 @@ func CompileRestricted(source string, now func() time.Time) (*Filter, error) {
 	}
 	var r restriction
 	if ast.Walk(&tree.Node, &r); r.rejected != "" {
-		return nil, fmt.Errorf("a broker does not run %s; millrace consume --filter does", r.rejected)
+		return nil, fmt.Errorf("a broker does not run %s; millrace consume --filter does, and so does millrace search", r.rejected)
 	}
 	return Compile(source, now)
 }

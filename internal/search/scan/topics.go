@@ -2,7 +2,7 @@ package scan
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/search"
 )
 
 // Topic is a topic as the cluster's metadata has it.
@@ -86,7 +87,7 @@ func (s *scanner) startRefresh(ctx context.Context) {
 	}()
 }
 
-var errTopicDeleted = errors.New("it was deleted during the search")
+var errTopicDeleted = fmt.Errorf("it was %w", search.ErrDeleted)
 
 // applyRefresh gives the waiting partitions their current leaders, and gives up those of deleted topics.
 func (s *scanner) applyRefresh(current []Topic) {

@@ -103,7 +103,7 @@ func (o *searchOptions) note(s *search.Search, matches *search.Newest[*client.Re
 	if printed == 0 && s.RulesOutOthers() {
 		var older string
 		if !s.Since.IsZero() {
-			older = "; for older records, give --since 7d or --since all"
+			older = "; for older records, give an earlier --since, or --since all"
 		}
 		o.app.Notef("no match in %s%s", s.Scope(), older)
 	}
@@ -160,6 +160,8 @@ func unfinishedHint(ctx context.Context, reason error) string {
 		return "to finish sooner, read less with globs or --since"
 	case errors.Is(reason, recordfilter.ErrTooSlow):
 		return "make the filter simpler, or add --key or --text, which are tested first"
+	case errors.Is(reason, search.ErrDeleted):
+		return "what was deleted is gone; another search covers what is there now"
 	case errors.Is(reason, schemas.ErrNoRegistry):
 		return "name the registry with --registry URL, or search the stored bytes with --raw"
 	case errors.As(reason, new(*search.SchemaError)):

@@ -69,11 +69,8 @@ func (g *Gateway) SearchTopics(ctx context.Context, who acl.Subject, query *sear
 // evaluate runs the filter. Its error tells apart a record on which the filter has not run.
 func (s *TopicsSearch) evaluate(ctx context.Context, r *kgo.Record) (bool, error) {
 	matches, err := runFilter(ctx, s.gateway.filtering, s.Filter, r)
-	switch {
-	case err == errTooLargeToFilter:
-		return false, fmt.Errorf("%w: %w", search.ErrNotTested, err)
-	case err != nil && ctx.Err() != nil:
-		return false, fmt.Errorf("%w: %w", search.ErrNotTested, context.Cause(ctx))
+	if err == errTooLargeToFilter {
+		return false, fmt.Errorf("%w on a record: %w", search.ErrNotTested, err)
 	}
 	return matches, err
 }
