@@ -51,6 +51,26 @@ func TestSuggestionServesTheNextTransactionalRun(t *testing.T) {
 	}
 }
 
+func TestCheckTellsOfARightOnTheCluster(t *testing.T) {
+	t.Parallel()
+	asAdmin, stranger := startWithStranger(t, "enforce")
+	asAdmin("acl add ANONYMOUS --operation all --cluster --topic t")
+	asAdmin("acl add ANONYMOUS --deny --operation delete --topic t")
+
+	const check = "acl check ANONYMOUS --operation delete --topic t"
+	stranger.want("", check, app.ExitError, `can delete topic "t" all the same`, "All on the cluster")
+
+	stranger.want("", "topic delete t -y", app.ExitOK)
+
+	asAdmin("acl delete ANONYMOUS --operation all --cluster -y")
+	asAdmin("acl add ANONYMOUS --operation describe --cluster")
+	without := stranger.run("", check)
+	wantOutcome(t, without, app.ExitError)
+	if strings.Contains(without.err, "all the same") {
+		t.Errorf("the right is gone, but it said:\n%s", without.err)
+	}
+}
+
 func TestEnforcingCountsMissingRights(t *testing.T) {
 	t.Parallel()
 	asAdmin, stranger := startWithStranger(t, "log")

@@ -2,13 +2,16 @@ package security
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/aclrule"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
@@ -68,6 +71,13 @@ func (o *aclOptions) check(ctx context.Context, args []string) error {
 			if err != nil {
 				return app.ExplainAdmin(ctx, c, err)
 			}
+			if !d.Allowed {
+				err = o.noteClusterRight(ctx, c, q)
+			}
+			if err != nil {
+				return app.ExplainAdmin(ctx, c, err)
+			}
+
 			out.Allowed, out.Mode = out.Allowed && d.Allowed, d.Mode
 			out.Checks = append(out.Checks, aclCheck{q.Principal, q.Operation, q.ResourceType, q.Resource, d.Allowed, d.Reason, d.ACL})
 		}
@@ -95,6 +105,31 @@ func (o *aclOptions) check(ctx context.Context, args []string) error {
 	if noteNotEnforced(o.app, out.Mode); !out.Allowed {
 		return &app.Silent{Code: app.ExitError}
 	}
+	return nil
+}
+
+// noteClusterRight tells if a principal can create or delete a topic although that right on the topic
+// is denied. As in Kafka, the same right on the cluster suffices.
+func (o *aclOptions) noteClusterRight(ctx context.Context, c *client.Client, denied admin.ACL) error {
+	createsOrDeletes := denied.Operation == kmsg.ACLOperationCreate || denied.Operation == kmsg.ACLOperationDelete
+	if denied.ResourceType != kmsg.ACLResourceTypeTopic || !createsOrDeletes {
+		return nil
+	}
+
+	onCluster, err := app.Service(c).CheckACL(ctx, admin.ACLQuestion{
+		Principal: denied.Principal, Host: o.host, Operation: denied.Operation,
+		ResourceType: kmsg.ACLResourceTypeCluster, Resource: aclrule.ClusterName,
+	})
+	if errors.Is(err, kerr.InvalidRequest) {
+		// A broker of release 0.3.0 takes no question about Delete on the cluster.
+		return nil
+	}
+	if err != nil || !onCluster.Allowed {
+		return err
+	}
+
+	o.app.Notef("%s can %s topic %q all the same, with its right on the cluster (%s)",
+		denied.Principal, dashed(denied.Operation), denied.Resource, onCluster.Reason)
 	return nil
 }
 

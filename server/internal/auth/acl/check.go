@@ -39,6 +39,9 @@ func (a *Authorizer) Check(question []byte) (Answer, error) {
 	switch {
 	case q.Host != "" && q.Host != Wildcard && !s.Host.IsValid():
 		return Answer{}, fmt.Errorf("host %.80q: want an IP address", q.Host)
+	case q.Type == Cluster && q.Operation == Delete:
+		// Kafka does not list it for the cluster, but All includes it, and DeleteTopics asks for it.
+		q.Name = ClusterName
 	case !slices.Contains(Operations(q.Type), q.Operation):
 		return Answer{}, fmt.Errorf("no request needs %s on a resource of type %s", OperationName(q.Operation), TypeName(q.Type))
 	case q.Type == Cluster:
