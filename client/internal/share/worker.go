@@ -125,10 +125,11 @@ type worker struct {
 	askingEmpty  bool
 	lostUntil    time.Time // when the locks of its lost sessions have timed out
 
-	stop     context.CancelFunc
-	stopping bool
-	disabled bool // a handler has returned Unhandled, so no other starts
-	err      error
+	stop           context.CancelFunc
+	stopping       bool
+	disabled       bool // a handler has returned Unhandled, so no other starts
+	errIsUnhandled bool // err is that of such a handler
+	err            error
 }
 
 // Run works until ctx ends, the Limit is reached, or the queue is Empty. It then handles the records
@@ -199,7 +200,20 @@ func (w *worker) post(event func()) {
 }
 
 func (w *worker) fail(err error) {
-	w.err = cmp.Or(w.err, err)
+	if w.err == nil || w.errIsUnhandled {
+		w.err = err
+		w.errIsUnhandled = false
+	}
+	w.stop()
+}
+
+// stopUnhandled stops the worker with a handler's Unhandled error. Any failure replaces that, since the
+// program knows of its own error, and must not miss that records were not acknowledged.
+func (w *worker) stopUnhandled(err error) {
+	if w.err == nil {
+		w.err = err
+		w.errIsUnhandled = true
+	}
 	w.stop()
 }
 
@@ -275,7 +289,7 @@ func (w *worker) handlerReturned(l *lock, result Result, took time.Duration) {
 
 	if result.Outcome == Unhandled {
 		w.disabled = true
-		w.fail(result.Err)
+		w.stopUnhandled(result.Err)
 	}
 }
 

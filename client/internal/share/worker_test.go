@@ -1,6 +1,7 @@
 package share
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -79,5 +80,22 @@ func TestARequestHasABoundedNumberOfErrors(t *testing.T) {
 	rest := s.takeFinished()[partition{}]
 	if len(rest) != 1 || rest[0].LastOffset != maxErrorTexts+1 || string(tags.Get(&rest[0].UnknownTags, tags.HandlerError)) != "error 1000" {
 		t.Errorf("the second request has %+v", rest)
+	}
+}
+
+func TestAMissingAcknowledgmentReplacesUnhandled(t *testing.T) {
+	w := &worker{stop: func() {}, stopping: true}
+	w.Warn = func(string, error) {}
+	signal, lost := errors.New("interrupted"), errors.New("the broker is away")
+
+	w.stopUnhandled(signal)
+	if w.err != signal {
+		t.Fatalf("the worker ends with %v", w.err)
+	}
+
+	w.unacknowledged(lost)
+	w.stopUnhandled(signal)
+	if !errors.Is(w.err, lost) {
+		t.Errorf("the worker ends with %v", w.err)
 	}
 }
