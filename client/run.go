@@ -69,8 +69,11 @@ type runner struct {
 	config  runConfig
 	handler BatchHandler
 	// slots bounds the handler's calls where two dispatchers may make them; otherwise it is nil.
-	slots  chan struct{}
-	outage outage
+	slots chan struct{}
+	// exclusion is nil unless it may read retry topics without having RetryTopics.
+	exclusion   *exclusion
+	outage      outage
+	wroteLetter atomic.Bool
 
 	stop context.CancelFunc
 	err  atomic.Pointer[error] // why Run ends, if not for its context
@@ -108,7 +111,7 @@ func (c *Client) runOnce(ctx context.Context, cfg runConfig, handler BatchHandle
 		}
 		return fmt.Errorf("run: %w", err)
 	}
-	errs := make([]error, len(readers)+1)
+	errs := make([]error, len(readers))
 	var reading sync.WaitGroup
 	for i, reader := range readers {
 		reading.Go(func() {
@@ -116,10 +119,13 @@ func (c *Client) runOnce(ctx context.Context, cfg runConfig, handler BatchHandle
 			errs[i] = reader.shutDown()
 		})
 	}
-	if cfg.mayFindRetryTopics() {
-		reading.Go(func() { errs[len(readers)] = r.readFoundRetryTopics(running) })
+	var redrivenErr error
+	if cfg.takesRedrives() {
+		reading.Go(func() { redrivenErr = r.readRedriven(running) })
 	}
 	reading.Wait()
+
+	errs = append(errs, redrivenErr)
 	if cause := r.err.Load(); cause != nil {
 		errs = slices.Insert(errs, 0, *cause)
 	}
@@ -137,7 +143,7 @@ func (r *runner) fail(err error) {
 	r.stop()
 }
 
-// open subscribes to the topics, and to those of RetryTopics.
+// open subscribes to the topics, and to the retry topics that it reads from its start.
 func (r *runner) open(ctx context.Context) ([]reader, error) {
 	if r.client.isClosed() {
 		return nil, ErrClosed
@@ -149,16 +155,15 @@ func (r *runner) open(ctx context.Context) ([]reader, error) {
 		return nil, err
 	}
 
-	var stages map[string]stage
-	if len(r.config.delays) > 0 {
-		var err error
-		stages, err = r.prepareRetryTopics(ctx)
-		if err != nil {
-			return nil, err
-		}
+	stages, err := r.prepareRetryTopics(ctx)
+	if err != nil {
+		return nil, err
 	}
-	if len(stages) > 0 || r.config.mayFindRetryTopics() {
+	if len(stages) > 0 || r.config.takesRedrives() {
 		r.slots = make(chan struct{}, r.config.workers)
+		if len(r.config.delays) == 0 {
+			r.exclusion = newExclusion(r.config.has("ByKey"))
+		}
 	}
 
 	main, err := r.openReader(ctx, r.config.subscribeConfig, nil)

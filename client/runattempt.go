@@ -133,8 +133,17 @@ func (r *handling) handleDelayed(task *dispatch.Task, stage stage, failed failur
 	return r.failed(task, d, failed, err)
 }
 
-// attempt calls the handler, within the hook and the limit of workers.
+// attempt calls the handler, within the hook, the exclusion and the limit of workers.
 func (r *handling) attempt(ctx context.Context, at source, records []*Record, n int) (err error) {
+	if r.exclusion != nil {
+		if key, ordered := r.exclusion.keyOf(records[0]); ordered {
+			if err := r.exclusion.enter(ctx, key); err != nil {
+				return err
+			}
+			defer r.exclusion.leave(key)
+		}
+	}
+
 	if r.slots != nil {
 		select {
 		case r.slots <- struct{}{}:

@@ -77,6 +77,7 @@ func (r *handling) forward(ctx context.Context, at source, f *forward) dispatch.
 func (r *runner) forwarded(f *forward) {
 	message := "the handler failed, and the record was moved to a retry topic"
 	if f.DeadLetter {
+		r.wroteLetter.Store(true)
 		message = "the handler failed for good, and the record was moved to the dead-letter topic"
 	}
 	r.warnFailure(message, f.Record, f.Err, "to", f.To)

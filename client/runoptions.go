@@ -50,9 +50,9 @@ type runConfig struct {
 	searchInterval time.Duration // between two looks for retry topics
 }
 
-// mayFindRetryTopics reports whether Run reads the retry topics that exist, without having any of its own.
-func (c *runConfig) mayFindRetryTopics() bool {
-	return c.group != "" && c.until == nil && len(c.delays) == 0
+// takesRedrives reports whether Run has to search for the retry topics that a redrive creates.
+func (c *runConfig) takesRedrives() bool {
+	return c.deadLetter != "" && c.group != "" && c.until == nil && len(c.delays) == 0
 }
 
 // runOption is an option that takes a value. It is noted under its name, for the checks.
@@ -64,7 +64,7 @@ func runOption(name string, value any, apply func(*runConfig)) RunOption {
 }
 
 // ByPartition runs the handler on up to this many partitions at once, each in order. The default is
-// ByPartition(1): the handler is never called concurrently.
+// ByPartition(1): the handler is never called concurrently. For redriven records see [DeadLetter].
 func ByPartition(workers int) RunOption {
 	return runOption("ByPartition", workers, func(c *runConfig) { c.workers = workers })
 }
@@ -72,7 +72,7 @@ func ByPartition(workers int) RunOption {
 // ByKey runs the handler on up to this many records at once, also of one partition. Records with
 // the same key in a partition are handled one after the other, in order; those with a null key in
 // any order. A key that is slow or being retried holds up no other, until its waiting records fill
-// the buffer (see [MaxBufferedBytes]).
+// the buffer (see [MaxBufferedBytes]). For redriven records see [DeadLetter].
 func ByKey(workers int) RunOption {
 	return runOption("ByKey", workers, func(c *runConfig) { c.workers = workers })
 }
@@ -166,7 +166,12 @@ func RetryTopics(delays ...time.Duration) RunOption {
 //
 // In a group, the metadata of each commit names the topic. So millrace group redrive finds the
 // letters, and writes them to the group's first [RetryTopic], for which Run looks every 10 seconds
-// unless it has [Until]. If it may not read that topic, it logs a warning and goes on.
+// unless it has [Until]. If it may not read that topic, it goes on, and logs a warning once it
+// has written a dead letter.
+//
+// A redriven record has its old offset, so it comes out of order. Without [RetryTopics], one Run never
+// handles it beside another record of its partition, or with [ByKey] of its key. But it may go to
+// another member than the one that has its partition.
 func DeadLetter(topic string) RunOption {
 	return runOption("DeadLetter", topic, func(c *runConfig) { c.deadLetter = topic })
 }

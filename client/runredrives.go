@@ -14,29 +14,35 @@ import (
 	"github.com/millrace/millrace/internal/timeutil"
 )
 
-// A Run without RetryTopics may have retry topics all the same: a redrive creates them at any time,
-// and an earlier version of the program may have left some. The program has not asked for them, so
-// no failure to read them ends it.
+// A Run with DeadLetter and without RetryTopics may get retry topics at any time, from a redrive. The
+// program has not asked for them, so no failure to read them ends it.
 
-// retrySearchInterval is how often a Run with DeadLetter looks for new retry topics.
+// retrySearchInterval is how often such a Run looks for new retry topics.
 const retrySearchInterval = 10 * time.Second
 
-// retrySearch finds the retry topics of a Run without RetryTopics. One goroutine at a time uses it.
+// retrySearch finds and reads the retry topics that redrives create. While it reads some, a second
+// goroutine searches for more; read returns only when that has ended.
 type retrySearch struct {
 	*runner
-	// sources are the topics whose retry topics it still looks for.
+	// sources are the topics whose retry topics it still searches for.
 	sources []string
 	// stages are the retry topics that it has found, by name.
 	stages map[string]stage
+	// denial has ended the search for a source, and is not logged yet.
+	denial error
 }
 
-// readFoundRetryTopics reads the retry topics that exist or come to exist, until running ends. The
-// error is that of the last drain and commit.
-func (r *runner) readFoundRetryTopics(running context.Context) error {
+// readRedriven reads the retry topics that exist or come to exist, until running ends. The error is that
+// of the last drain and commit.
+func (r *runner) readRedriven(running context.Context) error {
 	search := &retrySearch{runner: r, sources: slices.Clone(r.config.topics), stages: map[string]stage{}}
-	search.look(running)
+	search.find(running)
 
-	for len(search.stages) > 0 || search.awaitMore(running) {
+	for {
+		if len(search.stages) == 0 && !search.waitForNew(running) {
+			return nil
+		}
+
 		readErr, closeErr := search.read(running)
 		switch {
 		case running.Err() != nil:
@@ -47,12 +53,13 @@ func (r *runner) readFoundRetryTopics(running context.Context) error {
 			r.warnOfUnreadRetries(readErr)
 			return nil
 		case readErr != nil:
-			// A retry topic was deleted, or the cluster is away. The next look finds what is left.
+			// A retry topic was deleted, or the cluster is away. The next search finds what is left.
 			r.client.warner.warnRarely("the retry topics cannot be read now; Run goes on without them", "group", r.config.group, "err", readErr)
 			clear(search.stages)
+		case closeErr != nil:
+			r.client.warner.warn("redriven records may be handled again", "group", r.config.group, "err", closeErr)
 		}
 	}
-	return nil
 }
 
 // read handles the records of the topics found so far, until there are more or running ends.
@@ -66,7 +73,7 @@ func (s *retrySearch) read(running context.Context) (readErr, closeErr error) {
 	searched := make(chan struct{})
 	go func() {
 		defer close(searched)
-		if s.awaitMore(reading) {
+		if s.waitForNew(reading) {
 			stop()
 		}
 	}()
@@ -77,23 +84,28 @@ func (s *retrySearch) read(running context.Context) (readErr, closeErr error) {
 	return readErr, retries.shutDown()
 }
 
-// awaitMore looks again and again until it finds a new retry topic. It returns false when ctx has
-// ended, or no redrive can bring one.
-func (s *retrySearch) awaitMore(ctx context.Context) bool {
-	if s.config.deadLetter == "" {
-		return false
-	}
-
-	for len(s.sources) > 0 && timeutil.Sleep(ctx, s.config.searchInterval) {
-		if s.look(ctx) {
+// waitForNew searches until it finds a new retry topic. It returns false when ctx has ended, or nothing
+// is left to search for or to log.
+func (s *retrySearch) waitForNew(ctx context.Context) bool {
+	for len(s.sources) > 0 || s.denial != nil {
+		if !timeutil.Sleep(ctx, s.config.searchInterval) {
+			return false
+		}
+		if s.find(ctx) {
 			return true
+		}
+
+		// A program with the least rights has no use for a redrive before its first dead letter.
+		if s.denial != nil && s.wroteLetter.Load() {
+			s.warnOfUnreadRetries(s.denial)
+			s.denial = nil
 		}
 	}
 	return false
 }
 
-// look adds the retry topics that exist now, and reports whether there is a new one.
-func (s *retrySearch) look(ctx context.Context) bool {
+// find adds the retry topics that exist now, and reports whether there is a new one.
+func (s *retrySearch) find(ctx context.Context) bool {
 	var first []stage
 	for _, source := range s.sources {
 		candidate := stage{source, 1}
@@ -102,68 +114,81 @@ func (s *retrySearch) look(ctx context.Context) bool {
 		}
 	}
 
-	found, barred := s.findRetryTopics(ctx, first)
+	found, denied := s.findRetryTopics(ctx, first)
 	maps.Copy(s.stages, found)
 
-	// To ask again would only fill the brokers' log of denials.
-	s.sources = slices.DeleteFunc(s.sources, func(source string) bool { return slices.Contains(barred, source) })
+	for _, candidate := range denied {
+		if candidate.number > 1 {
+			continue // no redrive writes there
+		}
+		// To ask again would only fill the brokers' log of denials.
+		s.sources = slices.DeleteFunc(s.sources, func(source string) bool { return source == candidate.source })
+		s.denial = s.readDenial(candidate)
+	}
 	return len(found) > 0
 }
 
 // findRetryTopics returns the retry topics that exist and may be read, by name, from the given stages
-// on. barred has each source for whose first retry topic the cluster has a lasting refusal.
-func (r *runner) findRetryTopics(ctx context.Context, candidates []stage) (found map[string]stage, barred []string) {
+// on. It leaves out those among the program's own Topics, and all if the cluster does not tell now.
+// denied are the stages that the program may not see, and so may not exist.
+func (r *runner) findRetryTopics(ctx context.Context, candidates []stage) (found map[string]stage, denied []stage) {
 	found = map[string]stage{}
-	for _, s := range candidates {
-		state := r.checkRetryTopic(ctx, s)
-		if state == retryTopicBarred && s.number == 1 {
-			barred = append(barred, s.source)
-		}
+	for len(candidates) > 0 {
+		described := r.describeStages(ctx, candidates)
 
-		for state == retryTopicReadable {
-			found[r.topicOf(s)] = s
-			s.number++
-			state = r.checkRetryTopic(ctx, s)
+		var next []stage
+		for _, s := range candidates {
+			topic := described[r.topicOf(s)]
+			switch {
+			case topic.ErrorCode == kerr.TopicAuthorizationFailed.Code:
+				denied = append(denied, s)
+			case topic.ErrorCode != 0 || len(topic.Partitions) == 0:
+				// It does not exist.
+			case !topic.allow(kmsg.ACLOperationRead):
+				r.warnOfUnreadRetries(r.readDenial(s))
+			default:
+				found[r.topicOf(s)] = s
+				next = append(next, stage{s.source, s.number + 1})
+			}
 		}
+		candidates = next
 	}
-	return found, barred
+	return found, denied
 }
 
-// retryTopicState is what a look for a retry topic has found.
-type retryTopicState int
-
-const (
-	retryTopicAbsent retryTopicState = iota // or the cluster does not tell now
-	retryTopicReadable
-	retryTopicBarred // it is denied, has an invalid name, or is among the program's own Topics
-)
-
-// checkRetryTopic asks the cluster about a stage's topic, and warns of a denial that may hide records.
-func (r *runner) checkRetryTopic(ctx context.Context, s stage) retryTopicState {
-	name := r.topicOf(s)
-	if slices.Contains(r.config.topics, name) {
-		return retryTopicBarred
-	}
-
-	rights := r.client.rightsOn(ctx, name)
-	exists := rights.ErrorCode == 0 && len(rights.Partitions) > 0
-	takesRedrives := s.number == 1 && r.config.deadLetter != ""
-	switch {
-	case !rights.allow(kmsg.ACLOperationRead):
-		if exists || takesRedrives {
-			r.warnOfUnreadRetries(r.client.explain(convert(kerr.TopicAuthorizationFailed, name, -1), access{operation: "Read"}))
+// describeStages asks for the topics of some stages in one request, and returns them by name.
+func (r *runner) describeStages(ctx context.Context, stages []stage) map[string]rights {
+	request := kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true}
+	for _, s := range stages {
+		if name := r.topicOf(s); !slices.Contains(r.config.topics, name) {
+			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 		}
-		return retryTopicBarred
-	case rights.ErrorCode == kerr.InvalidTopicException.Code:
-		return retryTopicBarred
-	case exists:
-		return retryTopicReadable
 	}
-	return retryTopicAbsent
+	if len(request.Topics) == 0 {
+		return nil // the request would be for all topics
+	}
+
+	response, err := request.RequestWith(ctx, r.client.kgo)
+	if err != nil {
+		return nil
+	}
+
+	described := map[string]rights{}
+	for _, topic := range response.Topics {
+		if topic.Topic != nil {
+			described[*topic.Topic] = rights(topic)
+		}
+	}
+	return described
+}
+
+// readDenial returns the error of a program that may not read a stage's topic.
+func (r *runner) readDenial(s stage) error {
+	return r.client.explain(convert(kerr.TopicAuthorizationFailed, r.topicOf(s), -1), access{operation: "Read"})
 }
 
 // warnOfUnreadRetries logs a denial that keeps redriven records from the handler.
 func (r *runner) warnOfUnreadRetries(denial error) {
-	r.client.warner.warn("Run may not read its retry topics, and goes on without them; to get redriven records, allow it and restart",
+	r.client.warner.warnRarely("Run may not use its retry topics, and goes on without them; to get redriven records, allow it and restart",
 		"group", r.config.group, "retry_group", rules.RetryGroup(r.config.group), "err", denial, "hint", Hint(denial))
 }

@@ -129,16 +129,71 @@ func TestRunGoesOnWithoutARetryTopicThatItMayNotRead(t *testing.T) {
 	for group, lacking := range map[string]string{"a": "--topic in.a.retry.1", "b": "--group b.retry"} {
 		var w warnings
 		var tr trail
-		stop := start(t, cluster.Client(user.Login(), w.option(), quickGroups), func(_ context.Context, r *client.Record) error {
+		stop := start(t, cluster.Client(user.Login(), w.option(), quickGroups), func(ctx context.Context, r *client.Record) error {
 			tr.note("%s", r.Value)
+			if string(r.Value) == "bad for "+group {
+				return declineAll(ctx, r)
+			}
 			return nil
 		}, client.Topics("in"), client.Group(group), client.DeadLetter("dead"), quickSearch)
+		sendAndAwait := func(value string) {
+			cluster.Send("in", value)
+			waitUntil(t, value+" is handled", func() bool { return slices.Contains(tr.all(), value) })
+		}
 
-		waitUntil(t, "the warning names "+lacking, func() bool { return w.has("may not read its retry topics") && w.has(lacking) })
-		cluster.Send("in", group)
-		waitUntil(t, "the handler goes on", func() bool { return slices.Contains(tr.all(), group) })
+		// Group a has the least rights, and cannot see whether there is a retry topic.
+		sendAndAwait("good for " + group)
+		if group == "a" && w.has("retry topics") {
+			t.Error("a warning comes before the first dead letter")
+		}
+
+		sendAndAwait("bad for " + group)
+		waitUntil(t, "the warning names "+lacking, func() bool { return w.has("may not use its retry topics") && w.has(lacking) })
+		sendAndAwait("later for " + group)
 		if err := stop(); err != nil {
 			t.Errorf("group %s: %v", group, err)
 		}
 	}
+}
+
+func TestARedrivenRecordWaitsForItsKey(t *testing.T) {
+	t.Parallel()
+	c := open(t, quickGroups)
+	topic, dead := newTopic(t, c, 1), newTopic(t, c, 1)
+	retries := client.RetryTopic(topic, topic, 1)
+	if err := c.Admin().Create(limited(t), client.TopicSpec{Name: retries, Partitions: 1}); err != nil {
+		t.Fatal(err)
+	}
+
+	var tr trail
+	release := make(chan struct{})
+	start(t, c, func(ctx context.Context, r *client.Record) error {
+		tr.note("%s", r.Value)
+		if string(r.Value) == "slow" {
+			select {
+			case <-release:
+			case <-ctx.Done():
+			}
+			tr.note("done")
+		}
+		return nil
+	}, client.Topics(topic), client.Group(topic), client.DeadLetter(dead), client.ByKey(4))
+	send := func(to, key, value string) {
+		if err := c.Produce(limited(t), &client.Record{Topic: to, Key: []byte(key), Value: []byte(value)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	await := func(value string) {
+		waitUntil(t, value+" is handled", func() bool { return slices.Contains(tr.all(), value) })
+	}
+
+	send(topic, "a", "slow")
+	await("slow")
+	send(retries, "a", "same")
+	send(retries, "b", "other")
+	await("other")
+
+	close(release)
+	await("same")
+	tr.want(t, "slow other done same")
 }

@@ -144,6 +144,10 @@ func (r *runner) configs(ctx context.Context, topic string) (map[string]string, 
 // prepareRetryTopics creates the topics of RetryTopics that are missing, and returns all by name. That
 // includes those left from a run with more delays, which may still hold records.
 func (r *runner) prepareRetryTopics(ctx context.Context) (map[string]stage, error) {
+	if r.config.group == "" || r.config.until != nil || r.config.takesRedrives() {
+		return nil, nil
+	}
+
 	stages := map[string]stage{}
 	var beyond []stage
 	for _, source := range r.config.topics {
