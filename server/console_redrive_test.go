@@ -20,7 +20,7 @@ func TestConsoleRedriveRepeatsNothingAfterARejectedLetter(t *testing.T) {
 		}
 		addLetter := func(partition int, topic, value string) {
 			c.with(asLines).want("POST", fmt.Sprint("topics/dlq.t/records?header=__dlq.errors.group:q&header=__dlq.errors.topic:", topic, "&partition=", partition),
-				`{"value":`+value+`}`, 200)
+				`{"key":"k","value":`+value+`}`, 200)
 		}
 		redrive := func(status int, texts ...string) {
 			t.Helper()

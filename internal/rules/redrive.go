@@ -29,11 +29,12 @@ func (e *UnroutableError) Error() string {
 
 // The reasons of an UnroutableError.
 var (
-	ErrNoTopic   = errors.New("there is no such topic")
-	ErrNotCopied = errors.New("the dead letter has no copy of its record's key and value")
-	errSameTopic = errors.New("that is the dead-letter topic itself")
-	errInternal  = errors.New("it is the cluster's own")
-	errNoKey     = errors.New("it is compacted, and the record has no key")
+	ErrNoTopic      = errors.New("there is no such topic")
+	ErrNotCopied    = errors.New("the dead letter has no copy of its record's key and value")
+	ErrWouldReplace = errors.New("it is compacted or keyed, or you lack DescribeConfigs to tell, so the copy could replace a newer value of its key")
+	errSameTopic    = errors.New("that is the dead-letter topic itself")
+	errInternal     = errors.New("it is the cluster's own")
+	errNoKey        = errors.New("it is compacted, and the record has no key")
 )
 
 // Place names a record in a message.
@@ -77,6 +78,8 @@ type LetterTarget struct {
 	Unavailable         error // why the caller cannot write to it, such as ErrNoTopic
 	Partitions          int
 	Internal, Compacted bool
+	// KeepsAll says that it is known to be neither compacted nor keyed.
+	KeepsAll bool
 }
 
 // Route returns the record to write for a dead letter, or an *UnroutableError, or the error of
@@ -93,7 +96,7 @@ func (r Redrive) Route(letter *kgo.Record, describe func(topic string) (LetterTa
 	}
 	reason := target.Unavailable
 	switch {
-	case LetterHeader(letter, protocol.HeaderErrorCopied) == "false": // it would arrive as a tombstone
+	case !r.canCopy(letter): // it would arrive as a tombstone
 		reason = ErrNotCopied
 	case target.Internal:
 		reason = errInternal
@@ -120,6 +123,36 @@ func (r Redrive) Route(letter *kgo.Record, describe func(topic string) (LetterTa
 		out.Partition = int32(partition)
 	}
 	return out, nil
+}
+
+// HasCopy reports whether a queue's letter holds its record. Millrace marks one that does not. Kafka
+// only leaves key and value null, so a record that had neither counts as not copied.
+func HasCopy(letter *kgo.Record) bool {
+	if letter.Key == nil && letter.Value == nil {
+		return false
+	}
+	return LetterHeader(letter, protocol.HeaderErrorCopied) != "false"
+}
+
+// canCopy reports whether a letter holds the record to write.
+func (r Redrive) canCopy(letter *kgo.Record) bool {
+	if r.ToRetryTopic {
+		// It is of a client.Run, which copies every record, also an empty one.
+		return LetterHeader(letter, protocol.HeaderErrorCopied) != "false"
+	}
+	return HasCopy(letter)
+}
+
+// RouteMissing is [Redrive.Route] for a queue's letter whose original is gone. In a topic that keeps the
+// latest record of each key, a newer one has probably replaced it, and the copy would undo that.
+func RouteMissing(letter *kgo.Record, describe func(topic string) (LetterTarget, error)) (*kgo.Record, error) {
+	return Redrive{From: letter.Topic}.Route(letter, func(topic string) (LetterTarget, error) {
+		target, err := describe(topic)
+		if target.Unavailable == nil && !target.KeepsAll {
+			target.Unavailable = ErrWouldReplace
+		}
+		return target, err
+	})
 }
 
 // Destination is the name of the topic that a dead letter goes to.

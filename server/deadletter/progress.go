@@ -39,6 +39,9 @@ type Pass struct {
 // Progress is which dead letters of a partition have been sent: all before Offset, which is the
 // group's committed offset, and those of Passes and Ahead, which are the metadata of that offset.
 // Its size depends on the number of selections, not on how many records they took.
+//
+// Take letters at the offsets 0 to 4 of the groups a, b, a, a, a. A redrive of a writes 0, 2 and 4, and
+// 3 is rejected. Offset is then 1, the first letter left; Passes has a until 3; and Ahead has 4.
 type Progress struct {
 	Offset int64
 	Passes []Pass

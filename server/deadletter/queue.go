@@ -2,6 +2,7 @@ package deadletter
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,9 +29,10 @@ type Queue struct {
 	Brokers ops.Transport
 	// Patience is how long a batch may make no progress.
 	Patience time.Duration
-	// Copy returns the record to write for a letter whose original is gone, or why there is none. If
-	// Copy is nil, such a letter is rejected.
-	Copy func(ctx context.Context, letter *kgo.Record) (*kgo.Record, error)
+	// Describe looks up the topic of a letter whose original is gone.
+	Describe func(ctx context.Context, topic string) (rules.LetterTarget, error)
+	// CopyMissing has such a record written again from its letter. Otherwise the letter is rejected.
+	CopyMissing bool
 }
 
 // Missing counts, by topic, the letters whose originals are gone.
@@ -61,9 +63,28 @@ func (m Missing) Error() string {
 // Check is what a first pass over a queue's letters has found.
 type Check struct {
 	Missing Missing
-	// Uncopyable has the error of Copy for the missing records that have one.
+	// Uncopyable counts those of Missing that cannot be written again either.
 	Uncopyable      int64
 	FirstUncopyable error
+}
+
+// ErrUncopyable is a record that is gone for good.
+var ErrUncopyable = errors.New("and cannot be copied")
+
+// Refusal returns why none of the letters may be sent, or nil. If copies would help, it is the Missing.
+func (c Check) Refusal(copyMissing bool) error {
+	switch {
+	case c.Uncopyable > 0:
+		return fmt.Errorf("the original of %s is gone, %w: %w", plural.Count(c.Uncopyable, "letter"), ErrUncopyable, c.FirstUncopyable)
+	case len(c.Missing) > 0 && !copyMissing:
+		return c.Missing
+	}
+	return nil
+}
+
+// copyOf returns the record to write for a letter whose original is gone.
+func (q Queue) copyOf(ctx context.Context, letter *kgo.Record) (*kgo.Record, error) {
+	return rules.RouteMissing(letter, func(topic string) (rules.LetterTarget, error) { return q.Describe(ctx, topic) })
 }
 
 // Check adds to a result what would become of some letters, and changes nothing.
@@ -81,10 +102,7 @@ func (q Queue) Check(ctx context.Context, letters []*kgo.Record, found *Check) e
 		}
 		found.Missing[rules.LetterHeader(letters[i], protocol.HeaderErrorTopic)]++
 
-		if q.Copy == nil {
-			continue
-		}
-		if _, err := q.Copy(ctx, letters[i]); err != nil {
+		if _, err := q.copyOf(ctx, letters[i]); err != nil {
 			found.addUncopyable(err)
 		}
 	}
@@ -148,11 +166,11 @@ func (c queueCluster) Write(ctx context.Context, letters []*kgo.Record) []Result
 
 	for i, result := range c.requeue(ctx, letters) {
 		results[i] = resultOfRequeue(result)
-		if result.Outcome != requeue.Gone || c.queue.Copy == nil {
+		if result.Outcome != requeue.Gone || !c.queue.CopyMissing {
 			continue
 		}
 
-		record, err := c.queue.Copy(ctx, letters[i])
+		record, err := c.queue.copyOf(ctx, letters[i])
 		if err != nil {
 			results[i].Err = err
 			continue

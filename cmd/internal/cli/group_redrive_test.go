@@ -91,8 +91,8 @@ func TestQueueRedriveReachesOnlyItsQueue(t *testing.T) {
 
 	b.want("", `queue redrive q --start-over --filter value=="c" -y`, app.ExitOK, "redrove 1 record to queue q")
 	b.want("", "topic redrive dead -y", app.ExitOK, "nothing to redrive")
-	if all := b.deadLetters(t, "queue dead-letters q --all"); len(all) != 3 {
-		t.Errorf("--all lists %d letters, want 3", len(all))
+	if all := b.deadLetters(t, "queue dead-letters q --all"); len(all) != 3 || !all[0].Redriven {
+		t.Errorf("--all lists %+v, want 3 letters that were redriven", all)
 	}
 }
 
@@ -239,4 +239,33 @@ func TestRedriveNeedsTheRightsThatTheManualNames(t *testing.T) {
 		"describe --group q", "describe-configs --group q", "describe --topic dead", "describe --group millrace-redrive.dead", "read --topic dead")
 	needs("queue redrive q -y", "redrove 1 record", "read --topic t", "read --group q", "read --group millrace-redrive.dead")
 	needs("group redrive g -y", "redrove 1 record", "describe --group g", "write --topic t.g.retry.1", "create --topic t.g.retry.1")
+}
+
+func TestARecordThatFailedTwiceIsCopiedOnce(t *testing.T) {
+	t.Parallel()
+	b := startRedriveBroker(t)
+	b.want("", "topic create t", app.ExitOK)
+	b.want("a\n", "produce t -k k", app.ExitOK)
+	rejectAll := func() {
+		reject := func(context.Context, *client.Record) error { return client.Permanent(errors.New("declined")) }
+		check(t, b.quietClient().RunQueue(t.Context(), reject, client.Topics("t"), client.Group("q"), client.UntilEmpty()))
+		clitest.PollUntil(t, func() bool { return len(b.deadLetters(t, "queue dead-letters q")) == 1 })
+	}
+
+	rejectAll()
+	b.want("", "queue redrive q -y", app.ExitOK, "redrove 1 record", "has no workers now")
+	rejectAll()
+	b.want("", "topic trim t --offset end -y", app.ExitOK)
+
+	b.want("", "queue config q --dead-letter new.dead", app.ExitOK, "dlq.q still has 1 dead letter", "queue redrive q --dead-letter dlq.q")
+	b.want("", "queue redrive q -y", app.ExitOK, "no dead letter in topic new.dead")
+
+	b.want("", "queue redrive q --dead-letter dlq.q --start-over --copy-missing -y", app.ExitOK, "redrove 1 record")
+	b.wantExactly("consume t -e -f %v", "a", "")
+
+	b.want("", "topic delete t -y", app.ExitOK)
+	b.want("", "topic create t -c cleanup.policy=compact", app.ExitOK)
+	for _, flag := range []string{"", "--copy-missing"} {
+		b.want("", "queue redrive q --dead-letter dlq.q --start-over -y "+flag, app.ExitError, "cannot be copied", "could replace a newer value")
+	}
 }

@@ -3,6 +3,7 @@ package redrive
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/rules"
@@ -11,21 +12,21 @@ import (
 
 // List visits the letters that the job would send, in that order. The plan has only counts, and its
 // NotSelected are the letters beyond the job's Limit.
-func (j *Job) List(ctx context.Context, visit func(*client.Record)) (*Plan, error) {
+func (j *Job) List(ctx context.Context, visit func(r *client.Record, redriven bool)) (*Plan, error) {
 	selected, err := compile(j.Selection)
 	if err != nil {
 		return nil, err
 	}
 
 	plan := &Plan{}
-	err = j.scanAll(ctx, selected, func(r *client.Record, taken bool) error {
+	err = j.scanAll(ctx, selected, func(r *client.Record, state letterState) error {
 		switch {
-		case !taken:
+		case state == notSelected:
 		case j.Limit > 0 && plan.Records == j.Limit:
 			plan.NotSelected++
 		default:
 			plan.Records++
-			visit(r)
+			visit(r, state == selectedAgain)
 		}
 		return nil
 	})
@@ -76,17 +77,20 @@ func (j *Job) left() (letters int64) {
 	return letters
 }
 
-// ClearsWarnings reports whether Send is of use although the plan is empty. It then stores that the
-// group has no letter left, which a count cannot see behind many others or behind a filter.
-func (j *Job) ClearsWarnings(ctx context.Context) bool {
+// StoreEmptyProgress follows an empty plan. It stores that the group has no letter left, if a count
+// cannot see that behind many letters of others, or behind a filter.
+func (j *Job) StoreEmptyProgress(ctx context.Context) error {
 	if j.Selection != (deadletter.Selection{Group: j.Selection.Group}) {
-		return false
+		// The plan says nothing of the letters that its filter has left out.
+		return nil
 	}
 
-	for _, p := range j.partitions {
-		if _, exact := p.progress.Next(j.Selection.Group); !exact {
-			return true
-		}
+	filtered := slices.ContainsFunc(j.partitions, func(p partition) bool {
+		_, exact := p.progress.Next(j.Selection.Group)
+		return !exact
+	})
+	if !filtered && j.Count(ctx).Letters == 0 {
+		return nil
 	}
-	return j.Count(ctx).Letters > 0
+	return j.Send(ctx, &Tally{})
 }

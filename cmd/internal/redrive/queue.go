@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
 )
 
@@ -15,14 +16,14 @@ const checkLetters, checkBytes = 1000, 8 << 20
 func (j *Job) toQueue() bool { return j.Failed != nil && j.Failed.Queue }
 
 func (j *Job) queue() deadletter.Queue {
-	q := deadletter.Queue{Group: j.Failed.Name, Brokers: ops.KgoTransport(j.client.Kgo()), Patience: j.Timeout}
-	if j.CopyMissing {
-		q.Copy = func(ctx context.Context, letter *client.Record) (*client.Record, error) {
-			record, _, err := j.route(ctx, letter)
-			return record, err
-		}
+	describe := func(ctx context.Context, name string) (rules.LetterTarget, error) {
+		t, err := j.target(ctx, name)
+		return t.LetterTarget, err
 	}
-	return q
+	return deadletter.Queue{
+		Group: j.Failed.Name, Brokers: ops.KgoTransport(j.client.Kgo()), Patience: j.Timeout,
+		Describe: describe, CopyMissing: j.CopyMissing,
+	}
 }
 
 // queueCheck finds out, in batches, which of a plan's letters have lost their originals.
@@ -51,14 +52,4 @@ func (c *queueCheck) flush(ctx context.Context) error {
 		return nil
 	}
 	return c.job.queue().Check(ctx, batch, &c.found)
-}
-
-// finish checks the last batch, and adds all that was found to a plan.
-func (c *queueCheck) finish(ctx context.Context, plan *Plan) error {
-	if err := c.flush(ctx); err != nil {
-		return err
-	}
-
-	plan.Missing = c.found.Missing
-	return plan.addUnroutable(c.found.Uncopyable, c.found.FirstUncopyable)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops/requeue"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/deadletter"
 )
@@ -127,8 +128,8 @@ type Plan struct {
 	FirstFailure error
 	// OnlyInHeaders counts those of NotSelected in which Grep has a match only in a header.
 	OnlyInHeaders int
-	// Missing counts those of a queue's Records whose originals are gone.
-	Missing deadletter.Missing
+	// Check tells of those of a queue's Records whose originals are gone.
+	deadletter.Check
 }
 
 // Row counts the dead letters that have the same origin and error.
@@ -149,8 +150,12 @@ func (j *Job) Plan(ctx context.Context) (*Plan, error) {
 
 	plan, rows := &Plan{}, map[Row]int64{}
 	check := queueCheck{job: j}
-	err = j.scanAll(ctx, selected, func(r *client.Record, taken bool) error {
-		if !taken || j.Limit > 0 && plan.Records == j.Limit {
+	repeats := originSet{}
+	err = j.scanAll(ctx, selected, func(r *client.Record, state letterState) error {
+		if j.isRepeat(repeats, r, state) {
+			return nil
+		}
+		if state == notSelected || j.Limit > 0 && plan.Records == j.Limit {
 			if j.concerns(r) {
 				plan.NotSelected++
 			}
@@ -163,15 +168,16 @@ func (j *Job) Plan(ctx context.Context) (*Plan, error) {
 			return check.add(ctx, r)
 		}
 		_, _, err := j.route(ctx, r)
-		return plan.addUnroutable(1, err)
+		return plan.addUnroutable(err)
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err := check.finish(ctx, plan); err != nil {
+	if err := check.flush(ctx); err != nil {
 		return nil, err
 	}
 
+	plan.Check = check.found
 	plan.Rows = sortedRows(rows)
 	plan.Failures, plan.FirstFailure = selected.Failures, selected.FirstFailure
 	plan.OnlyInHeaders = selected.OnlyInHeaders
@@ -184,14 +190,14 @@ func (j *Job) concerns(r *client.Record) bool {
 	return j.Failed == nil || rules.LetterHeader(r, client.HeaderErrorGroup) == j.Failed.Name
 }
 
-// addUnroutable counts letters for which err says that they have nowhere to go. It returns any other error.
-func (p *Plan) addUnroutable(letters int64, err error) error {
+// addUnroutable counts a letter for which err says that it has nowhere to go. It returns any other error.
+func (p *Plan) addUnroutable(err error) error {
 	unroutable, ok := errors.AsType[*rules.UnroutableError](err)
 	if !ok {
 		return err
 	}
 
-	p.Unroutable += letters
+	p.Unroutable++
 	p.FirstUnroutable = cmp.Or(p.FirstUnroutable, unroutable)
 	return nil
 }
@@ -224,8 +230,36 @@ func sortedRows(counts map[Row]int64) (rows []Row) {
 	return rows
 }
 
+// letterState is what a job makes of a letter that it visits.
+type letterState int
+
+const (
+	notSelected letterState = iota // and not sent
+	selectedUnsent
+	selectedAgain // an earlier run has sent it
+)
+
+// originSet has the records of the letters that a run has selected.
+type originSet map[requeue.Original]bool
+
+// isRepeat notes a letter's record, and reports whether the run has selected that before. A record has a
+// letter for each time that it has failed, and a job that repeats sent letters sends it once.
+func (j *Job) isRepeat(seen originSet, r *client.Record, state letterState) bool {
+	if !j.repeatsSent() || state == notSelected {
+		return false
+	}
+	original, err := requeue.OriginalOf(r)
+	if err != nil {
+		return false
+	}
+
+	repeat := seen[original]
+	seen[original] = true
+	return repeat
+}
+
 // scanAll is scan for each partition in turn.
-func (j *Job) scanAll(ctx context.Context, selected *matcher, visit func(r *client.Record, taken bool) error) error {
+func (j *Job) scanAll(ctx context.Context, selected *matcher, visit func(*client.Record, letterState) error) error {
 	for _, p := range j.partitions {
 		if err := j.scan(ctx, p, selected, visit); err != nil {
 			return err
@@ -236,7 +270,7 @@ func (j *Job) scanAll(ctx context.Context, selected *matcher, visit func(r *clie
 
 // scan visits the dead letters of a partition that no earlier run has sent, and tells of each
 // whether it is selected. If the job repeats sent letters, it also visits the selected ones of those.
-func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit func(r *client.Record, taken bool) error) error {
+func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit func(*client.Record, letterState) error) error {
 	earlier, err := j.earlierRuns(p)
 	if err != nil {
 		return err
@@ -249,15 +283,25 @@ func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit fu
 
 	return j.read(ctx, p, from, func(r *client.Record) error {
 		sent, err := earlier.haveSent(r)
-		if err != nil || sent && !j.repeatsSent() {
+		if err != nil {
 			return err
+		}
+		if sent && !j.repeatsSent() {
+			return nil
 		}
 
 		taken, err := selected.takes(r)
-		if err != nil || sent && !taken {
+		switch {
+		case err != nil:
 			return err
+		case taken && sent:
+			return visit(r, selectedAgain)
+		case taken:
+			return visit(r, selectedUnsent)
+		case sent:
+			return nil
 		}
-		return visit(r, taken)
+		return visit(r, notSelected)
 	})
 }
 

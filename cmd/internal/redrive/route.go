@@ -40,6 +40,7 @@ func (j *Job) target(ctx context.Context, name string) (target, error) {
 	default:
 		configs, _ := j.client.Admin().Configs(ctx, name) // the broker enforces them either way
 		t.Partitions, t.Compacted = len(topic.Partitions), strings.Contains(configs[protocol.CleanupPolicyKey], "compact")
+		t.KeepsAll = len(configs) > 0 && !t.Compacted && !protocol.IsTrue(configs, protocol.KeyedKey)
 		t.maxBytes, _ = strconv.Atoi(configs[protocol.MaxMessageBytesKey])
 	}
 	j.targets[name] = t

@@ -56,8 +56,9 @@ func (j *Job) Send(ctx context.Context, tally *Tally) error {
 	if j.toQueue() {
 		run.Cluster = j.queue().Through(ctx, run.Cluster)
 	}
+	repeats := originSet{}
 	for _, p := range j.partitions {
-		err := j.sendPartition(ctx, run, p, selected)
+		err := j.sendPartition(ctx, run, p, selected, repeats)
 		if errors.Is(err, errLimit) {
 			return nil
 		}
@@ -99,12 +100,15 @@ func (j *Job) begin(ctx context.Context) error {
 
 // sendPartition sends the selected letters of a partition. It returns errLimit once the job has sent
 // as many as its Limit.
-func (j *Job) sendPartition(ctx context.Context, run deadletter.Run, p partition, selected *matcher) error {
+func (j *Job) sendPartition(ctx context.Context, run deadletter.Run, p partition, selected *matcher, repeats originSet) error {
 	sender := run.Sender(p.number, p.progress)
 	count := run.Tally.Sent.Load()
 
-	err := j.scan(ctx, p, selected, func(r *client.Record, taken bool) error {
-		if !taken {
+	err := j.scan(ctx, p, selected, func(r *client.Record, state letterState) error {
+		if j.isRepeat(repeats, r, state) {
+			return nil
+		}
+		if state == notSelected {
 			sender.Leave(r.Offset)
 			return nil
 		}

@@ -55,7 +55,7 @@ func OriginalOf(letter *kgo.Record) (Original, error) {
 	}
 
 	o := Original{Topic: topic, Partition: int32(partition), Offset: int64(offset)}
-	o.copied = rules.LetterHeader(letter, protocol.HeaderErrorCopied) != "false"
+	o.copied = rules.HasCopy(letter)
 	if o.copied {
 		o.hash = tags.ContentHash(letter.Key, letter.Value)
 	} else {

@@ -13,8 +13,10 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const queueHelp = `A group of the TYPE share is a queue. Its records are WAITING for a worker, IN-FLIGHT at one, or
@@ -47,8 +49,7 @@ back.`
 	c.PreRunE = func(_ *cobra.Command, args []string) error {
 		for i, empty := range []bool{spec.Backoff < time.Millisecond, spec.MaxBackoff < time.Millisecond, spec.DeliveryLimit < 1, spec.DeadLetter == "", spec.IsolationLevel == ""} {
 			if f := c.Flag(queueFlags[i][0]); f.Changed && empty {
-				return app.Usagef("--%s cannot be %q", f.Name, f.Value).
-					WithHint("go back to the default with: millrace group config delete " + app.ShellWord(args[0]) + " " + queueFlags[i][1])
+				return app.Usagef("--%s cannot be %q", f.Name, f.Value).WithHint(emptyFlagHint(args[0], queueFlags[i][1]))
 			}
 		}
 		return nil
@@ -56,9 +57,24 @@ back.`
 	return c
 }
 
+// emptyFlagHint says how to take back what a flag has set for a key.
+func emptyFlagHint(group, key string) string {
+	word := app.ShellWord(group)
+	hint := "go back to the default with: millrace group config delete " + word + " " + key
+	if key == protocol.LetterTopicKey {
+		hint += "; or keep no letters with: millrace group config set " + word + " " + key + "="
+	}
+	return hint
+}
+
 func (o *groupConfigOptions) configureQueue(ctx context.Context, c *client.Client, spec client.QueueSpec) error {
 	if err := o.scope.checkNamed(ctx, c, o.group, "config list"); err != nil {
 		return err
+	}
+
+	var waiting rules.LetterCount
+	if spec.DeadLetter != "" {
+		waiting = probe.QueueLetters(ctx, o.app, c, o.group)
 	}
 
 	if spec != (client.QueueSpec{}) {
@@ -70,6 +86,11 @@ func (o *groupConfigOptions) configureQueue(ctx context.Context, c *client.Clien
 	} else if _, err := c.Admin().Groups(ctx, o.group); errors.Is(err, client.ErrUnknownGroup) {
 		defer o.app.Notef("from cluster level 6 on, a queue that Millrace's own clients create gets the safe defaults; see: millrace group config get %s %s", app.ShellWord(o.group), protocol.QueueDefaultsKey)
 	}
+	if waiting.Letters > 0 && waiting.Topic != spec.DeadLetter {
+		o.app.Notef("topic %s still has %s%s of the queue, of which no warning tells any more; send them back with: millrace queue redrive %s --dead-letter %[1]s",
+			waiting.Topic, waiting.Bound, app.Count(waiting.Letters, "dead letter"), app.ShellWord(o.group))
+	}
+
 	known, err := o.describe(ctx, c, nil)
 	if err != nil {
 		return err

@@ -48,6 +48,7 @@ type LetterOutput struct {
 	KeyBase64  []byte       `json:"key_base64,omitempty"` // of a key that is no UTF-8
 	Deliveries int64        `json:"deliveries"`
 	Error      string       `json:"error"`
+	Redriven   bool         `json:"redriven"`
 }
 
 // OriginOutput is where the record of a dead letter was read.
@@ -89,7 +90,9 @@ func (o *deadLettersOptions) run(ctx context.Context, c *client.Client) error {
 
 	out := DeadLettersOutput{Group: o.group, Topic: o.Topic, Letters: []LetterOutput{}}
 	if job != nil {
-		plan, err := job.List(ctx, func(r *client.Record) { out.Letters = append(out.Letters, letterOutput(r)) })
+		plan, err := job.List(ctx, func(r *client.Record, redriven bool) {
+			out.Letters = append(out.Letters, letterOutput(r, redriven))
+		})
 		if err != nil {
 			return err
 		}
@@ -98,14 +101,14 @@ func (o *deadLettersOptions) run(ctx context.Context, c *client.Client) error {
 	}
 	slices.SortStableFunc(out.Letters, func(a, b LetterOutput) int { return a.Time.Compare(b.Time) })
 
-	err = o.app.Print(out, func(w io.Writer) { writeLetters(w, out.Letters) })
+	err = o.app.Print(out, func(w io.Writer) { writeLetters(w, out.Letters, o.StartOver) })
 	if out.More > 0 {
 		o.app.Notef("%s not shown; -n %d shows all", app.Count(out.More, "more letter")+app.Plural(out.More, " is", " are"), o.Limit+out.More)
 	}
 	return err
 }
 
-func letterOutput(r *client.Record) LetterOutput {
+func letterOutput(r *client.Record, redriven bool) LetterOutput {
 	number := func(header string) int64 {
 		n, err := strconv.ParseInt(rules.LetterHeader(r, header), 10, 64)
 		if err != nil {
@@ -115,7 +118,7 @@ func letterOutput(r *client.Record) LetterOutput {
 	}
 
 	out := LetterOutput{
-		Time: r.Timestamp.UTC(), Partition: r.Partition, Offset: r.Offset,
+		Time: r.Timestamp.UTC(), Partition: r.Partition, Offset: r.Offset, Redriven: redriven,
 		Origin: OriginOutput{
 			Topic:     rules.LetterHeader(r, client.HeaderErrorTopic),
 			Partition: number(client.HeaderErrorPartition),
@@ -135,9 +138,15 @@ func letterOutput(r *client.Record) LetterOutput {
 	return out
 }
 
-// writeLetters writes one line for each letter, whatever its key and error hold.
-func writeLetters(w io.Writer, letters []LetterOutput) {
-	t := app.NewTable("TIME", "ORIGIN", "KEY", ">DELIVERIES", "ERROR")
+// writeLetters writes one line for each letter, whatever its key and error hold. With all, it
+// tells which were redriven.
+func writeLetters(w io.Writer, letters []LetterOutput, all bool) {
+	headers := []string{"TIME", "ORIGIN", "KEY", ">DELIVERIES"}
+	if all {
+		headers = append(headers, "REDRIVEN")
+	}
+
+	t := app.NewTable(append(headers, "ERROR")...)
 	for _, l := range letters {
 		origin := fmt.Sprintf("%s/%s/%s", l.Origin.Topic, knownNumber(l.Origin.Partition), knownNumber(l.Origin.Offset))
 
@@ -148,7 +157,11 @@ func writeLetters(w io.Writer, letters []LetterOutput) {
 			key = fmt.Sprintf("0x%x", l.KeyBase64)
 		}
 
-		t.Add(l.Time.Format(time.RFC3339), origin, cutMiddle(key, keyWidth), knownNumber(l.Deliveries), errorLine(l.Error, errorWidth))
+		cells := []any{l.Time.Format(time.RFC3339), origin, cutMiddle(key, keyWidth), knownNumber(l.Deliveries)}
+		if all {
+			cells = append(cells, l.Redriven)
+		}
+		t.Add(append(cells, errorLine(l.Error, errorWidth))...)
 	}
 	t.Write(w)
 }

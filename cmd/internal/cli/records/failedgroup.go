@@ -34,6 +34,7 @@ type letterOptions struct {
 
 	group     string
 	topic     string // of --dead-letter
+	members   int    // of the group
 	selection selection
 	redrive.Options
 }
@@ -98,6 +99,7 @@ func (o *letterOptions) findGroup(ctx context.Context, c *client.Client) (rules.
 		return rules.FailedGroup{}, groups[0].Err
 	}
 
+	o.members = len(groups[0].Members)
 	if o.queuesOnly {
 		if err := app.RequireQueue(groups[0], o.verb); err != nil {
 			return rules.FailedGroup{}, err
@@ -166,9 +168,10 @@ func (o *letterOptions) explainGroup(action string, reason error) error {
 	case errors.Is(reason, rules.ErrNoLetterTopic):
 		hint = "its dead records are only counted; keep later ones with: millrace queue config " + word + " --dead-letter TOPIC"
 	case errors.Is(reason, rules.ErrUntil):
-		hint = "start the program once without Until, or write the records back for every group with: " + toAll
+		hint = "redrive while the program runs without Until, or write the records back for every group with: " + toAll
 	case errors.Is(reason, rules.ErrPlainConsumer):
-		hint = "a Kafka consumer cannot get a record that other groups do not; write the letters to a topic that only it reads with: " + toAll + " --to TOPIC"
+		hint = "a Kafka consumer cannot get a record that other groups do not; write the letters to a topic that only it reads with: " + toAll + " --to TOPIC" +
+			"; a Run with ExactlyOnce, just upgraded, is known from its next commit on"
 	}
 
 	err = fmt.Errorf("cannot %s %s %q: %w", action, o.Failed.Noun(), o.group, reason)

@@ -126,19 +126,25 @@ func (o *groupRedriveOptions) obstacle(plan *redrive.Plan) error {
 	if plan.Unroutable > 0 {
 		return o.explain(nowhereToGo(plan))
 	}
-	if len(plan.Missing) == 0 || o.CopyMissing {
+
+	refusal := plan.Refusal(o.CopyMissing)
+	hint := "nothing was redriven; leave such letters out, as with --filter 'offset > N', or trim topic " + app.ShellWord(o.Topic)
+	switch {
+	case refusal == nil:
 		return nil
+	case errors.Is(refusal, deadletter.ErrUncopyable):
+		return app.Advise(refusal, hint).Named(codeOriginalsGone)
 	}
 
 	n := plan.Missing.Total()
-	err := fmt.Errorf("%w; --copy-missing writes %s again, and every group gets %s", plan.Missing, app.Plural(n, "it", "them"), app.Plural(n, "that", "those"))
-	return app.Advise(err, "nothing was redriven; to do without them, use --filter, or trim topic "+app.ShellWord(o.Topic)).Named(codeOriginalsGone)
+	err := fmt.Errorf("%w; --copy-missing writes %s again, and every group gets %s", refusal, app.Plural(n, "it", "them"), app.Plural(n, "that", "those"))
+	return app.Advise(err, hint).Named(codeOriginalsGone)
 }
 
 // sendNothing ends a run whose plan is empty.
 func (o *groupRedriveOptions) sendNothing(ctx context.Context, job *redrive.Job, plan *redrive.Plan) error {
-	if !o.dryRun && job.ClearsWarnings(ctx) {
-		if err := job.Send(ctx, &redrive.Tally{}); err != nil {
+	if !o.dryRun {
+		if err := job.StoreEmptyProgress(ctx); err != nil {
 			return o.explain(err)
 		}
 	}
@@ -146,7 +152,7 @@ func (o *groupRedriveOptions) sendNothing(ctx context.Context, job *redrive.Job,
 }
 
 func (o *groupRedriveOptions) printNothing(plan *redrive.Plan) error {
-	reason := o.whom() + " has no dead letter that was not redriven"
+	reason := o.whom() + " has no dead letter in topic " + o.Topic + " that was not redriven"
 	switch {
 	case plan.NotSelected > 0:
 		reason = app.Count(plan.NotSelected, "record") + app.Plural(plan.NotSelected, " is", " are") + " not selected"
@@ -178,6 +184,9 @@ func (o *groupRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *
 	}
 
 	err := sendPlan(ctx, o.app, job, plan, o.describe(plan), func(sent int64) any { return o.output(plan, sent) })
+	if err != nil && o.StartOver {
+		o.app.Notef("--start-over does not remember how far it came; to go on, add --filter 'offset >= N' for the letter that is next")
+	}
 	return o.explain(err)
 }
 
@@ -194,8 +203,11 @@ func (o *groupRedriveOptions) noteEffects(job *redrive.Job, plan *redrive.Plan) 
 	if n := plan.Missing.Total(); n > 0 {
 		o.app.Notef("%v, so every group gets %s", plan.Missing, app.Plural(n, "its copy", "their copies"))
 	}
+	if o.Failed.Queue && o.members == 0 {
+		o.app.Notef("the queue has no workers now; until they finish these records, a backup or a mirror holds the queue at the oldest of them")
+	}
 	if topics := job.NewRetryTopics(); len(topics) > 0 {
-		o.app.Notef("the redrive creates %s; a running program finds %s within 10 seconds, if it may read %[2]s as group %s",
+		o.app.Notef("the redrive creates %s; a running Run with DeadLetter finds %s within 10 seconds, if it may read %[2]s as group %s",
 			strings.Join(topics, ", "), app.Plural(len(topics), "it", "them"), rules.RetryGroup(o.group))
 	}
 }

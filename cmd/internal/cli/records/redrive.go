@@ -321,7 +321,7 @@ func (o *topicRedriveOptions) explain(err error) error {
 	case lost.Header != "":
 		return app.Advise(err, fmt.Sprintf(`name a topic with --to, or leave such records out: --filter '(headers[%q] ?? "") != ""'`, lost.Header)).Named(app.CodeInput)
 	case lost.Reason == rules.ErrNotCopied:
-		return app.Advise(err, fmt.Sprintf(`its headers say where the record was; leave such letters out: --filter '(headers[%q] ?? "") != "false"'`, client.HeaderErrorCopied)).Named(app.CodeInput)
+		return app.Advise(err, fmt.Sprintf(`its headers say where the record was; leave such letters out: --filter '(headers[%q] ?? "") != "false"', or for Kafka's: --filter 'key != nil || value != nil'`, client.HeaderErrorCopied)).Named(app.CodeInput)
 	case lost.Reason != rules.ErrNoTopic:
 		return app.Advise(err, "name another topic with --to, or leave such records out with --filter").Named(app.CodeInput)
 	case o.ToRetryTopic:

@@ -192,15 +192,7 @@ func (r *redrive) plan() (*plan, error) {
 }
 
 // refusal returns why none of a queue's letters may be sent, or nil.
-func (r *redrive) refusal() error {
-	if r.check.Uncopyable > 0 {
-		return r.check.FirstUncopyable
-	}
-	if len(r.check.Missing) > 0 && !r.copyMissing {
-		return r.check.Missing
-	}
-	return nil
-}
+func (r *redrive) refusal() error { return r.check.Refusal(r.copyMissing) }
 
 func (r *redrive) preview() (blocks []any) {
 	if refusal := r.refusal(); refusal != nil {
@@ -230,7 +222,7 @@ func (r *redrive) preview() (blocks []any) {
 // refusalNotice says why nothing is sent, and offers copies if they would help.
 func (r *redrive) refusalNotice(refusal error) notice {
 	n := notice{Tone: bad, Title: sentence(refusal.Error()), Text: "So nothing is sent. On the command line, --filter can leave letters out."}
-	if !r.copyMissing {
+	if !errors.Is(refusal, deadletter.ErrUncopyable) {
 		n.Text += " Or write the missing records again from their letters: every group of the topic gets those."
 		n.Link = link{Text: "Preview with copies", Href: r.page.with("missing", "copy")}
 	}
@@ -245,7 +237,7 @@ func (r *redrive) audience() string {
 	case r.failed.Queue:
 		return "Only this queue gets their records again."
 	case len(r.newRetryTopics) > 0:
-		return "Only this group gets their records again, through a new retry topic. A running program finds it within 10 seconds."
+		return "Only this group gets their records again, through a new retry topic. A running Run with DeadLetter finds it within 10 seconds."
 	}
 	return "Only this group gets their records again, through its first retry topic."
 }

@@ -217,20 +217,8 @@ func (r *redrive) letterOf(letter *kgo.Record) (deadletter.Letter, error) {
 }
 
 func (r *redrive) queue() deadletter.Queue {
-	q := deadletter.Queue{Group: r.failed.Name, Brokers: r.page.client(), Patience: redriveTime}
-	if r.copyMissing {
-		q.Copy = r.copyOf
-	}
-	return q
-}
-
-// copyOf returns the record to write for a queue's letter whose original is gone.
-func (r *redrive) copyOf(_ context.Context, letter *kgo.Record) (*kgo.Record, error) {
-	record, err := rules.Redrive{From: r.topic.Name()}.Route(letter, r.describe)
-	if err != nil {
-		return nil, err
-	}
-	return record, r.checkFits(letter, record)
+	describe := func(_ context.Context, name string) (rules.LetterTarget, error) { return r.describe(name) }
+	return deadletter.Queue{Group: r.failed.Name, Brokers: r.page.client(), Patience: redriveTime, Describe: describe, CopyMissing: r.copyMissing}
 }
 
 // checkFits fails if a letter's record is one that its topic does not take.
@@ -258,6 +246,6 @@ func (r *redrive) openTarget(name string) *redriveTarget {
 		return &redriveTarget{LetterTarget: rules.LetterTarget{Unavailable: err}}
 	}
 
-	described := rules.LetterTarget{Partitions: int(topic.Partitions()), Internal: topic.Metadata().Internal}
+	described := rules.LetterTarget{Partitions: int(topic.Partitions()), Internal: topic.Metadata().Internal, KeepsAll: !topic.KeepsLatestOfKey()}
 	return &redriveTarget{LetterTarget: described, topic: topic, check: topic.Checker()}
 }

@@ -72,13 +72,32 @@ func countLetters(ctx context.Context, a *app.App, c *client.Client, g rules.Fai
 	return counts, true
 }
 
+// QueueLetters returns the dead-letter topic of a queue that exists, and how many of its letters there
+// wait for a redrive. It is zero if that is not known.
+func QueueLetters(ctx context.Context, a *app.App, c *client.Client, queue string) rules.LetterCount {
+	groups, err := c.Admin().Groups(ctx, queue)
+	if err != nil || !groups[0].IsQueue() {
+		return rules.LetterCount{}
+	}
+	failed, err := redrive.FindGroup(ctx, c, groups[0])
+	if err != nil {
+		return rules.LetterCount{}
+	}
+
+	counts, _ := countLetters(ctx, a, c, failed)
+	if len(counts) == 0 {
+		return rules.LetterCount{}
+	}
+	return counts[0]
+}
+
 // unreadRetries tells of the retry topics of a client.Run that have unread records and no reader.
 func unreadRetries(ctx context.Context, c *client.Client, g rules.FailedGroup) (found []doctor.Finding) {
 	readers := rules.RetryGroup(g.Name)
 	for _, retries := range redrive.UnreadRetries(ctx, c, g) {
 		found = append(found, doctor.Finding{
 			Message: fmt.Sprintf("retry topic %q of group %q has %s and no reader", retries.Topic, g.Name, plural.Count(retries.Records, "unread record")),
-			Hint: fmt.Sprintf("a running program finds a new one within 10 seconds; otherwise start it, without Until, "+
+			Hint: fmt.Sprintf("a running Run with DeadLetter finds a new one within 10 seconds; otherwise start it, without Until, "+
 				"and with Read on that topic and on group %q", readers),
 		})
 	}
