@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/internal/testing/docpage"
 )
 
 // inClone runs a script in a copy of the repository. Only GOPATH differs from a reader's shell, so
@@ -44,23 +46,23 @@ func TestCloneFollowsTheReadme(t *testing.T) {
 	}
 	check(t, port.Close())
 	readme, script, shown := readPage(t, "README.md"), "", "...\n"
-	for _, b := range readme.blocks {
-		switch b.language {
+	for _, b := range readme.Blocks {
+		switch b.Language {
 		case "text":
-			shown += "...\n" + b.text
+			shown += "...\n" + b.Text
 		case "go":
 			file := filepath.Join(t.TempDir(), "main.go")
-			check(t, os.WriteFile(file, []byte(b.text), 0o644))
-			run := readme.spans[slices.Index(readme.spans, "main.go")+1]
+			check(t, os.WriteFile(file, []byte(b.Text), 0o644))
+			run := readme.Spans[slices.Index(readme.Spans, "main.go")+1]
 			script += "cp '" + file + "' .\n" + run + " || exit\n"
 		default:
-			for _, s := range b.steps() {
-				script += typed(s.command) + "\n"
-				shown += strings.Join(s.output, "\n") + "\n"
+			for _, s := range b.Steps() {
+				script += typed(s.Command) + "\n"
+				shown += strings.Join(s.Output, "\n") + "\n"
 			}
 		}
 	}
-	if got := inClone(t, script); !matches(shown, got) {
+	if got := inClone(t, script); !docpage.Matches(shown, got) {
 		t.Errorf("the README shows:\n%s\nits commands printed:\n%s", shown, got)
 	}
 }
@@ -85,13 +87,13 @@ until grep -q 127.0.0.1:9644/ui/ "$0/dev"; do kill -0 $dev || { cat "$0/dev"; ex
 func TestCloneServesTheModules(t *testing.T) {
 	t.Parallel()
 	for name, pkg := range map[string]string{"docs/sdk/README.md": "client", "docs/sdk/observability.md": "client/millraceotel"} {
-		blocks := readPage(t, name).blocks
-		i := slices.IndexFunc(blocks, func(b block) bool { return strings.Contains(b.text, "go mod edit ") })
+		blocks := readPage(t, name).Blocks
+		i := slices.IndexFunc(blocks, func(b docpage.Block) bool { return strings.Contains(b.Text, "go mod edit ") })
 		if i < 0 {
 			t.Fatalf("%s does not say how to use the clone", name)
 		}
 		inClone(t, `clone=$PWD; mkdir ../program; cd ../program; go mod init program
 echo 'package program; import _ "github.com/millrace/millrace/`+pkg+`"' >program.go
-`+blocks[i].text+"go build .")
+`+blocks[i].Text+"go build .")
 	}
 }

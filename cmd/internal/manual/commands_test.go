@@ -123,24 +123,24 @@ func TestCommandsExist(t *testing.T) {
 	v := newVocabulary(t)
 	shortForm := regexp.MustCompile(`^(topic|group|cluster|debug|bench) [a-z-]+( |$)|^(produce|consume|server) -`)
 	eachPage(t, func(t *testing.T, p *page) {
-		for _, span := range p.spans {
+		for _, span := range p.Spans {
 			if shortForm.MatchString(span) {
 				span = "millrace " + span
 			}
 			if err := v.verify(span); err != nil {
-				t.Errorf("%s: `%s`: %v", p.path, span, err)
+				t.Errorf("%s: `%s`: %v", p.Path, span, err)
 			}
 		}
-		for _, b := range p.blocks {
-			if b.language == "" {
-				t.Errorf("%s:%d: the block names no language, so no test knows what to do with it", p.path, b.line)
+		for _, b := range p.Blocks {
+			if b.Language == "" {
+				t.Errorf("%s:%d: the block names no language, so no test knows what to do with it", p.Path, b.Line)
 			}
-			if !slices.Contains([]string{"sh", "bash", "shell"}, b.language) {
+			if !slices.Contains([]string{"sh", "bash", "shell"}, b.Language) {
 				continue
 			}
-			for _, s := range b.steps() {
-				if err := v.verify(s.command); err != nil {
-					t.Errorf("%s:%d: %v", p.path, s.line, err)
+			for _, s := range b.Steps() {
+				if err := v.verify(s.Command); err != nil {
+					t.Errorf("%s:%d: %v", p.Path, s.Line, err)
 				}
 			}
 		}

@@ -18,15 +18,15 @@ const clusterPage = "docs/operations/cluster.md"
 // the order of the machines, and the others.
 func procedure(t *testing.T, section string) (servers, others []string) {
 	t.Helper()
-	for _, b := range readPage(t, clusterPage).blocks {
-		if b.section != section || b.language != "sh" {
+	for _, b := range readPage(t, clusterPage).Blocks {
+		if b.Section != section || b.Language != "sh" {
 			continue
 		}
-		for _, s := range b.steps() {
-			if strings.HasPrefix(s.command, "millrace server") {
-				servers = append(servers, s.command)
-			} else if len(calls(s.command)) > 0 {
-				others = append(others, s.command)
+		for _, s := range b.Steps() {
+			if strings.HasPrefix(s.Command, "millrace server") {
+				servers = append(servers, s.Command)
+			} else if len(calls(s.Command)) > 0 {
+				others = append(others, s.Command)
 			}
 		}
 	}
