@@ -135,7 +135,9 @@ func TestCommandsExist(t *testing.T) {
 			if b.Language == "" {
 				t.Errorf("%s:%d: the block names no language, so no test knows what to do with it", p.Path, b.Line)
 			}
-			if !slices.Contains([]string{"sh", "bash", "shell"}, b.Language) {
+			isShell := slices.Contains([]string{"sh", "bash", "shell"}, b.Language)
+			runsElsewhere := b.Language == "console" && strings.Contains(p.Source, byInterop)
+			if !isShell && !runsElsewhere {
 				continue
 			}
 			for _, s := range b.Steps() {

@@ -23,6 +23,9 @@ const threeBrokers = "\n<!-- test: three brokers -->"
 // and "millrace server".
 const ownBroker = "\n<!-- test: own broker -->"
 
+// byInterop is the comment of a page that needs Python or Node.js. "make interop" runs its blocks.
+const byInterop = "\n<!-- test: make interop -->"
+
 var packageMain = regexp.MustCompile(`(?m)^package main$`)
 
 func isProgram(b docpage.Block) bool { return b.Language == "go" && packageMain.MatchString(b.Text) }
@@ -36,7 +39,7 @@ func TestExamples(t *testing.T) {
 	// Pages mostly wait for their brokers, so all run at once, not as many as -parallel allows.
 	var running sync.WaitGroup
 	for _, p := range readPages(t) {
-		if slices.ContainsFunc(p.Blocks, runs) {
+		if slices.ContainsFunc(p.Blocks, runs) && !strings.Contains(p.Source, byInterop) {
 			running.Go(func() { t.Run(p.Path, p.runExamples) })
 		}
 	}

@@ -25,10 +25,11 @@ type Page struct {
 
 // Block is a fenced code block.
 type Block struct {
-	Language string
-	Text     string
-	Line     int    // of its first line of text
-	Section  string // the anchor of the heading above it
+	Language   string
+	Attributes map[string]string // the words KEY=VALUE after the language
+	Text       string
+	Line       int    // of its first line of text
+	Section    string // the anchor of the heading above it
 }
 
 // Parse reads the Markdown of the file with this name.
@@ -46,6 +47,7 @@ func Parse(name string, source []byte) *Page {
 			section = p.addAnchor(plainText(n, source))
 		case *ast.FencedCodeBlock:
 			b := Block{Language: string(n.Language(source)), Text: string(n.Lines().Value(source)), Section: section}
+			b.Attributes = attributes(n, source)
 			if n.Lines().Len() > 0 {
 				b.Line = 1 + strings.Count(p.Source[:n.Lines().At(0).Start], "\n")
 			}
@@ -60,6 +62,21 @@ func Parse(name string, source []byte) *Page {
 		return ast.WalkContinue, nil
 	})
 	return p
+}
+
+// attributes returns the words KEY=VALUE in the line that opens a block.
+func attributes(block *ast.FencedCodeBlock, source []byte) map[string]string {
+	if block.Info == nil {
+		return nil
+	}
+
+	all := map[string]string{}
+	for word := range strings.FieldsSeq(plainText(block.Info, source)) {
+		if key, value, ok := strings.Cut(word, "="); ok {
+			all[key] = value
+		}
+	}
+	return all
 }
 
 // plainText returns the text of a node without its markup.

@@ -1,0 +1,206 @@
+//go:build interop
+
+package interop
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/internal/testing/docpage"
+	"github.com/millrace/millrace/internal/testing/testbinary"
+)
+
+// The first broker's addresses, as the page has them.
+const pageKafka, pageHTTP = "127.0.0.1:9092", "127.0.0.1:9644"
+
+// firstBroker is the row of the table of millrace dev that has the real ones.
+var firstBroker = regexp.MustCompile(`(?m)^ *1 +(\S+) +http://(\S+)\n`)
+
+// reader has what the tutorial's reader has: an empty directory, millrace on the PATH, and terminals.
+type reader struct {
+	dir       string
+	driver    string // runs a command with the pinned Python packages as pip's only source
+	env       []string
+	terminals map[string]*terminal
+
+	kafka, http string // the first broker's real addresses; empty until the page has started it
+}
+
+// terminal is a command that keeps running.
+type terminal struct {
+	command *exec.Cmd
+	output  string // a file
+	shown   string // all that the page has shown of it so far
+
+	ended chan struct{}
+	err   error // valid once ended
+}
+
+func newReader(t *testing.T) *reader {
+	t.Helper()
+	bin := filepath.Dir(testbinary.Build(t))
+	clone, err := filepath.Abs(repository)
+	check(t, err)
+	driver, err := filepath.Abs(filepath.Join(installed, tutorialPackages, "driver"))
+	check(t, err)
+
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MILLRACE_") })
+	env = append(env,
+		"PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"),
+		"clone="+clone,
+		"TMPDIR="+t.TempDir(), // for the data of millrace dev
+		"TZ=UTC",
+		"MILLRACE_TIMEOUT="+patience.String()) // a busy machine must not fail the page
+	return &reader{dir: t.TempDir(), driver: driver, env: env, terminals: map[string]*terminal{}}
+}
+
+// toReal puts the cluster's addresses in place of the page's.
+func (r *reader) toReal(t *testing.T, text string) string {
+	t.Helper()
+	replaced := strings.NewReplacer(pageKafka, r.kafka, pageHTTP, r.http).Replace(text)
+	if r.kafka == "" && replaced != text {
+		t.Fatalf("the page uses an address before it has started the cluster:\n%s", text)
+	}
+	return replaced
+}
+
+// toPage puts the page's addresses in place of the cluster's.
+func (r *reader) toPage(text string) string {
+	if r.kafka == "" {
+		return text
+	}
+	return strings.NewReplacer(r.kafka, pageKafka, r.http, pageHTTP).Replace(text)
+}
+
+// save writes a file into the reader's directory.
+func (r *reader) save(t *testing.T, name, text string) {
+	t.Helper()
+	check(t, os.WriteFile(filepath.Join(r.dir, name), []byte(r.toReal(t, text)), 0o644))
+}
+
+// shell prepares a line of the shell in the reader's directory.
+func (r *reader) shell(ctx context.Context, t *testing.T, line string) *exec.Cmd {
+	t.Helper()
+	command := exec.CommandContext(ctx, r.driver, "sh", "-c", r.toReal(t, line))
+	command.Dir = r.dir
+	command.Env = r.env
+	command.WaitDelay = time.Second
+	return command
+}
+
+// run runs a line that has to succeed, and returns its standard output and error.
+func (r *reader) run(t *testing.T, where, line string) string {
+	t.Helper()
+	if r.kafka == "" {
+		// A millrace command would go to the default port, and so to a broker that is not the test's.
+		t.Fatalf("%s: the page has a command before it has started the cluster", where)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), longPatience)
+	defer cancel()
+	out, err := r.shell(ctx, t, line).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %s: %v\n%s", where, line, err, out)
+	}
+	return r.toPage(string(out))
+}
+
+// open starts a command in a new terminal, until the test ends at the latest. The cluster gets free
+// ports.
+func (r *reader) open(t *testing.T, name, line string) {
+	t.Helper()
+	startsCluster := strings.HasPrefix(line, "millrace dev ")
+	if startsCluster {
+		line += " --port 0"
+	}
+
+	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	check(t, err)
+	defer output.Close()
+	command := r.shell(t.Context(), t, "exec "+line)
+	command.Stdout, command.Stderr = output, output
+	check(t, command.Start())
+
+	term := &terminal{command: command, output: output.Name(), ended: make(chan struct{})}
+	r.terminals[name] = term
+	go func() {
+		defer close(term.ended)
+		term.err = command.Wait()
+	}()
+	t.Cleanup(func() { <-term.ended })
+
+	if startsCluster {
+		r.learnAddresses(t, term)
+	}
+}
+
+// learnAddresses waits until millrace dev has printed its addresses, and points later commands there.
+func (r *reader) learnAddresses(t *testing.T, dev *terminal) {
+	t.Helper()
+	eventually(t, func() error {
+		printed := dev.printed(t)
+		row := firstBroker.FindStringSubmatch(printed)
+		if row == nil {
+			return fmt.Errorf("millrace dev has printed no address:\n%s", printed)
+		}
+		r.kafka, r.http = row[1], row[2]
+		return nil
+	})
+	r.env = append(r.env, "MILLRACE_BROKERS="+r.kafka)
+}
+
+// await waits until a terminal has printed these lines, after those that it was awaited for before.
+func (r *reader) await(t *testing.T, where, name, lines string) {
+	t.Helper()
+	term := r.terminals[name]
+	if term == nil {
+		t.Fatalf("%s: no terminal %q is open", where, name)
+	}
+
+	term.shown += lines + "\n"
+	eventually(t, func() error {
+		got := r.toPage(term.printed(t))
+		if !docpage.Matches(term.shown, got) {
+			return fmt.Errorf("%s: the terminal %q should have:\n%s\nit has:\n%s", where, name, term.shown, got)
+		}
+		return nil
+	})
+}
+
+// interrupt presses Ctrl-C in a terminal, whose command must then exit with 0.
+func (r *reader) interrupt(t *testing.T, name string) {
+	t.Helper()
+	term := r.terminals[name]
+	check(t, term.command.Process.Signal(os.Interrupt))
+
+	select {
+	case <-term.ended:
+	case <-time.After(patience):
+		t.Fatalf("the terminal %q does not end at Ctrl-C", name)
+	}
+	if term.err != nil {
+		t.Errorf("the terminal %q ended at Ctrl-C with: %v", name, term.err)
+	}
+}
+
+// printed returns the output so far of a command that must still be running.
+func (term *terminal) printed(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(term.output)
+	check(t, err)
+
+	select {
+	case <-term.ended:
+		t.Fatalf("%s ended by itself: %v\n%s", term.command, term.err, text)
+	default:
+	}
+	return string(text)
+}
