@@ -100,6 +100,8 @@ type Cluster interface {
 	View() *metadata.View
 	// Controller returns the leader of the metadata group, if one is known.
 	Controller() (metadata.NodeID, bool)
+	// Quorum asks the leader of the metadata group about its members.
+	Quorum(ctx context.Context) (replication.Quorum, error)
 	// Alive reports whether this broker reaches another.
 	Alive(metadata.NodeID) bool
 	// LowOnSpace reports whether a broker rejects records for lack of disk space.

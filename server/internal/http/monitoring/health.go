@@ -41,7 +41,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 		s.checkDisks(),
 	}
 	if r.URL.Query().Has("synced") {
-		checks = append(checks, s.updateSynced())
+		checks = append(checks, s.updateSynced(r.Context()))
 	}
 
 	status := http.StatusOK

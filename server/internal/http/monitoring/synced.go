@@ -1,16 +1,24 @@
 package monitoring
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// updateSynced looks whether all of the broker's replicas are in sync, and records it once they are.
+// quorumTimeout is how long a probe waits for the leader of the metadata group.
+const quorumTimeout = 2 * time.Second
+
+// updateSynced looks whether all of the broker's replicas are in sync and the metadata group lacks no
+// vote of it, and records it once that is so.
 // From then on the check that it returns always passes: a rolling restart must wait for a broker
 // that catches up, but the failure of one broker must not make the others unready.
-func (s *Server) updateSynced() Check {
+func (s *Server) updateSynced(ctx context.Context) Check {
 	check := Check{Name: "synced"}
 	if s.synced.Load() {
 		check.OK = true
@@ -29,9 +37,60 @@ func (s *Server) updateSynced() Check {
 		return check
 	}
 
+	if err := checkVote(ctx, s.config.Cluster); err != nil {
+		check.Detail = err.Error()
+		return check
+	}
+
 	s.synced.Store(true)
 	check.OK = true
 	return check
+}
+
+// checkVote returns an error unless the leader of the metadata group confirms that the group is not
+// waiting for this broker to become a voter.
+func checkVote(ctx context.Context, cluster Cluster) error {
+	self, registered := cluster.View().Broker(cluster.Node())
+	if !registered {
+		return errors.New("the broker is not registered")
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
+	defer cancel()
+	quorum, err := cluster.Quorum(ctx)
+	if err != nil {
+		return errors.New("the leader of the metadata group does not answer")
+	}
+
+	if awaitsVote(quorum, self) {
+		return errors.New("the broker does not vote in the metadata group yet")
+	}
+	return nil
+}
+
+// awaitsVote reports whether the metadata group is about to make a broker a voter, and until then
+// could lose its majority by the restart of another.
+func awaitsVote(quorum replication.Quorum, broker *metadata.Broker) bool {
+	voters := 0
+	lostDiskVotes := false
+	for _, member := range quorum.Members {
+		if !member.Voter {
+			continue
+		}
+		voters++
+
+		if member.Node != broker.Node {
+			continue
+		}
+		if member.Incarnation == broker.Incarnation {
+			return false
+		}
+		lostDiskVotes = true
+	}
+
+	// The lost disk leaves the group before its successor votes. Of three voters that leaves two, which
+	// need each other.
+	return lostDiskVotes || voters == 2
 }
 
 // replicasBehind counts the partitions that depend on this broker, and whose leader does not report

@@ -1,6 +1,7 @@
 package monitoring
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -60,8 +61,16 @@ func TestSyncedWaitsForTheReplicasOnce(t *testing.T) {
 	cluster.SetInSync(topic, 0, replication.NoLeader)
 	want("/readyz?synced", http.StatusServiceUnavailable, "not ready")
 
-	// Broker 3 is down for good.
+	// Broker 3 is down for good. The replica has caught up, but the broker has no vote yet.
 	cluster.SetInSync(topic, 0, 2, 1, 2)
+	cluster.QuorumErr = context.DeadlineExceeded
+	want("/readyz?synced&verbose", http.StatusServiceUnavailable, "does not answer")
+
+	cluster.QuorumErr = nil
+	cluster.QuorumState.Members = []replication.QuorumMember{voter(2), voter(3)}
+	want("/readyz?synced&verbose", http.StatusServiceUnavailable, "does not vote")
+
+	cluster.QuorumState.Members = []replication.QuorumMember{voter(1), voter(2), voter(3)}
 	want("/readyz?synced", http.StatusOK, "ok")
 
 	// Then broker 2 fails too.
@@ -70,6 +79,35 @@ func TestSyncedWaitsForTheReplicasOnce(t *testing.T) {
 
 	close(stopping)
 	want("/readyz?synced", http.StatusServiceUnavailable, "not ready")
+}
+
+// voter is a member of the metadata group with the incarnation that apitest gives its node.
+func voter(node metadata.NodeID) replication.QuorumMember {
+	return replication.QuorumMember{Node: node, Incarnation: metadata.Incarnation(node), Voter: true}
+}
+
+func TestWhenABrokerAwaitsItsVote(t *testing.T) {
+	broker := &metadata.Broker{Node: 1, Incarnation: 1}
+	learner := replication.QuorumMember{Node: 1, Incarnation: 1}
+	lostDisk := replication.QuorumMember{Node: 1, Incarnation: 7, Voter: true}
+	type members = []replication.QuorumMember
+
+	for _, c := range []struct {
+		name    string
+		members members
+		want    bool
+	}{
+		{"one of three voters", members{voter(1), voter(2), voter(3)}, false},
+		{"one of two voters", members{voter(1), voter(2)}, false},
+		{"its lost disk still votes", members{lostDisk, voter(2), voter(3), learner}, true},
+		{"its lost disk has left", members{voter(2), voter(3), learner}, true},
+		{"the second of two brokers", members{voter(2), learner}, false},
+		{"the sixth broker", members{voter(2), voter(3), voter(4), voter(5), voter(6), learner}, false},
+	} {
+		if got := awaitsVote(replication.Quorum{Members: c.members}, broker); got != c.want {
+			t.Errorf("%s: awaiting the vote is %v, want %v", c.name, got, c.want)
+		}
+	}
 }
 
 func TestWhichReplicasAPartitionNeeds(t *testing.T) {
