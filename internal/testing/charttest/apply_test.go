@@ -50,7 +50,10 @@ func TestApplyJob(t *testing.T) {
 	wantText(t, r.applyLog(), "delete  topic orders")
 	wantText(t, r.exec("consume orders -e"), "kept")
 
-	r.wantStartsDuring(0, func() { r.deploy(flags + " --set apply.allowDataLoss=true") })
+	r.wantStartsDuring(0, func() {
+		notes := r.deploy(flags + " --set apply.allowDataLoss=true")
+		wantText(t, notes, "lets every upgrade delete topics")
+	})
 	r.wantJobsDuring(0, func() { r.helm("rollback log 1 --wait") })
 	if topics := r.exec("topic list"); strings.Contains(topics, "orders") {
 		t.Errorf("the topic was not deleted, or the rollback has created it again:\n%s", topics)

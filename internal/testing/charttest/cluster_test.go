@@ -141,7 +141,7 @@ func TestBrokerThatStaysDown(t *testing.T) {
 	if err := r.evict("log-2"); err == nil || !strings.Contains(err.Error(), "disruption budget") {
 		t.Fatalf("evicting a second broker: got %v, want the budget's refusal", err)
 	}
-	r.wantRefusal("--set config.num.partitions=2", "restarts log-2 while log-1 is not ready")
+	r.wantRefusal("--set config.num.partitions=2", "restarts log-2 while log-1 is not ready", "allowUnreadyRestartAtRevision=2")
 	r.wantStartsDuring(0, func() { r.must(r.tryDeploy("--set config.num.partitions=2,updateStrategy=OnDelete")) })
 
 	// The other two become ready without it, even after both were down.
@@ -213,14 +213,14 @@ func TestGrowAndShrink(t *testing.T) {
 	r.exec("topic create orders -p 4")
 	r.produce("orders", "first")
 
-	r.deploy("--set replicas=3")
+	wantText(t, r.deploy("--set replicas=3"), "your topics still have one replica")
 	r.exec("topic alter orders -r 3")
 	r.wantStartsDuring(1, func() { r.deploy("--set replicas=4") })
 	r.exec("cluster move orders -p 0 --to 3,0,1")
 
-	r.wantRefusal("--set replicas=3", "from 4 to 3", "cluster decommission")
+	r.wantRefusal("--set replicas=3", "from 4 to 3", "cluster decommission", "allowScaleDownTo=3")
 	r.exec("cluster decommission 3")
-	r.wantStartsDuring(0, func() { r.deploy("--set replicas=3,allowScaleDown=true") })
+	r.wantStartsDuring(0, func() { r.deploy("--set replicas=3,allowScaleDownTo=3") })
 	r.kubectl("wait --for=delete pod/log-3 --timeout=2m")
 	r.exec("cluster decommission 3")
 	r.kubectl("delete pvc data-log-3")

@@ -96,11 +96,12 @@ func (r *release) tryDeploy(flags string) (string, error) {
 	return r.tryHelm(fmt.Sprintf("upgrade --install log ./chart --timeout %s --set image.repository=%s %s", patience, repository, flags))
 }
 
-// deploy is tryDeploy, and waits until all pods are of the new revision and ready.
-func (r *release) deploy(flags string) {
+// deploy is tryDeploy, and waits until all pods are of the new revision and ready. It returns
+// Helm's output.
+func (r *release) deploy(flags string) string {
 	r.t.Helper()
 	r.t.Log(time.Now().Format(time.TimeOnly), "helm upgrade", flags)
-	r.must(r.tryDeploy("--wait " + flags))
+	return r.must(r.tryDeploy("--wait " + flags))
 }
 
 // wantRefusal demands that an install or upgrade fails with these words.

@@ -125,10 +125,10 @@ podAnnotations: {prometheus.io/port: "9644"}
 serviceAccountName: archiver
 nodeSelector: {disk: ssd}
 tolerations: [{key: dedicated, operator: Exists}]
-extraArgs: [--archive=/archive]
+extraArgs: [--archive=/var/lib/millrace-archive]
 extraEnv: [{name: TZ, value: UTC}]
 extraVolumes: [{name: archive, persistentVolumeClaim: {claimName: archive}}]
-extraVolumeMounts: [{name: archive, mountPath: /archive}]
+extraVolumeMounts: [{name: archive, mountPath: /var/lib/millrace-archive}]
 global: {anything: 1}
 `
 
@@ -154,6 +154,17 @@ func TestMistakesInValues(t *testing.T) {
 			{"log", "image: {repository: 'r.example:5000/m:v1'}", "move that to image.tag"},
 			{"log", "config: {log.retention.bytes: 9223372036854775807}", "log.retention.bytes: Helm rounds"},
 			{"log", "config: {listeners: 'PLAINTEXT://:9092'}", "the chart sets listeners"},
+			{"log", "replicas: 2", "a majority of two is both"},
+			{"log", "{replicas: 1, allowScaleDownTo: 3}", "left from an earlier upgrade"},
+			{"log", "resources: {limits: {memory: 512m}}", "memory"},
+			{"log", "extraArgs: [--data-dir, /data]", "the chart sets --data-dir"},
+			{"log", "extraArgs: [--node-id=1]", "the chart sets --node-id"},
+			{"log", "extraArgs: [-c, log.dirs=/data]", "the chart sets log.dirs"},
+			{"log", "extraArgs: [--broker-config=node.id=1]", "the chart sets node.id"},
+			{"log", "extraArgs: [--archive /archive]", "a single argument"},
+			{"log", "extraEnv: [{name: MILLRACE_DATA_DIR, value: /data}]", "the chart sets MILLRACE_DATA_DIR"},
+			{"log", "extraEnv: [{name: KAFKA_CFG_NUM_PARTITIONS, value: '6'}]", "put settings under config"},
+			{"log", "extraVolumeMounts: [{name: x, mountPath: /var/lib/millrace/metadata}]", "would hide data"},
 			{"log", "apply: {file: system.yaml}", "--set-file apply.file=system.yaml"},
 			{"log", "apply: {file: 'a: b', extraFiles: {../x: y1}}", "below the file's directory"},
 			{"log", "apply: {file: 'a: b', extraFiles: {secrets/x: y1}}", "apply.secret"},

@@ -11,10 +11,10 @@ image:
 # Such as [{name: registry-login}].
 imagePullSecrets: []
 
-# The name of the StatefulSet and the Service. By default that of the release.
+# The name of the StatefulSet and the Service. By default that of the release. It cannot be changed.
 fullnameOverride: ""
 
-# The number of brokers. A broker's node id is its pod's index.
+# The number of brokers: 1, or at least 3. A broker's node id is its pod's index.
 replicas: 3
 
 # The volume of each broker. Uninstalling keeps it.
@@ -57,10 +57,12 @@ apply:
 
 # With OnDelete, an upgrade restarts no pod: you delete them one at a time.
 updateStrategy: RollingUpdate
-# Lets an upgrade lower replicas. First run "millrace cluster decommission" for each broker that goes.
-allowScaleDown: false
-# Lets an upgrade restart pods while others are not ready, which can stop writes.
-allowUnreadyRestart: false
+# Lets an upgrade lower replicas to this number. First run "millrace cluster decommission" for each
+# broker that goes.
+allowScaleDownTo: 0
+# Lets the upgrade to this revision of the release restart pods while others are not ready, which can
+# stop writes. The refusal names the revision.
+allowUnreadyRestartAtRevision: 0
 
 # There is no memory limit, because the page cache would count against it.
 resources:
@@ -82,7 +84,8 @@ tolerations: []
 # Added to the chart's own, which satisfies the restricted policy.
 podSecurityContext: {}
 
-# Further flags of "millrace server", such as --archive=s3://BUCKET/PREFIX.
+# Further flags of "millrace server", such as --archive=s3://BUCKET/PREFIX. They cannot change a
+# broker's id, addresses or data directory, and neither can the variables and the mounts.
 extraArgs: []
 extraEnv: []
 extraVolumes: []

@@ -126,7 +126,7 @@ spec:
   {{- $config := dict -}}
   {{- include "millrace.flatten" (dict "from" .Values.config "into" $config "prefix" "") -}}
   {{- range $key, $value := $config -}}
-    {{- if has $key (list "node.id" "broker.id" "log.dir" "log.dirs" "listeners" "advertised.listeners") -}}
+    {{- if has $key (include "millrace.reservedSettings" . | splitList " ") -}}
       {{- fail (printf "config: the chart sets %s for each pod: leave it out" $key) -}}
     {{- end -}}
     {{- /* A null takes back the value of an earlier file. */ -}}

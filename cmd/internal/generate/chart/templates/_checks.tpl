@@ -9,6 +9,7 @@ ask the API server, so "helm template" passes them all. .root is the chart's con
   {{- /* Each check gets these. live is empty before the first install, and so is before. */ -}}
   {{- $facts := dict
     "values" .root.Values
+    "release" .root.Release
     "name" $name
     "namespace" $namespace
     "live" $live
@@ -16,15 +17,33 @@ ask the API server, so "helm template" passes them all. .root is the chart's con
     "after" .annotations
   -}}
 
+  {{- if not $live -}}
+    {{- include "millrace.checkName" $facts -}}
+  {{- end -}}
   {{- include "millrace.checkSecrets" $facts -}}
-  {{- if not .root.Values.allowScaleDown -}}
+  {{- if not .root.Values.allowScaleDownTo -}}
     {{- include "millrace.checkReplicas" $facts -}}
   {{- end -}}
 
   {{- if hasKey $facts.before "millrace/pod" -}}
     {{- include "millrace.checkSecurity" $facts -}}
+    {{- include "millrace.checkCA" $facts -}}
     {{- include "millrace.checkRestart" $facts -}}
     {{- include "millrace.checkStorage" $facts -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Fails if the release's brokers run under another name. Helm would delete them, and start an
+empty cluster on new volumes. */}}
+{{- define "millrace.checkName" -}}
+  {{- range (lookup "apps/v1" "StatefulSet" .namespace "").items -}}
+    {{- $annotations := dig "metadata" "annotations" dict . -}}
+    {{- $sameRelease := eq (get $annotations "meta.helm.sh/release-name") $.release.Name -}}
+    {{- /* A parent chart may have several clusters, each under an alias. */ -}}
+    {{- $sameChart := eq (get $annotations "millrace/chart") (get $.after "millrace/chart") -}}
+    {{- if and $sameRelease $sameChart -}}
+      {{- fail (printf "the brokers are named %s, and as %s they would start with new, empty volumes: set fullnameOverride=%s" .metadata.name $.name .metadata.name) -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
 
@@ -54,7 +73,7 @@ One that the values name may come later, as from cert-manager. */}}
   {{- if .live -}}
     {{- $running := int .live.spec.replicas -}}
     {{- if lt $replicas $running -}}
-      {{- fail (printf "replicas would go from %d to %d, which stops brokers that hold data. Run \"millrace cluster decommission NODE\" for each broker from %d on, then set allowScaleDown=true" $running $replicas $replicas) -}}
+      {{- fail (printf "replicas would go from %d to %d, which stops brokers that hold data. Run \"millrace cluster decommission NODE\" for each broker from %d on, then set allowScaleDownTo=%d" $running $replicas $replicas $replicas) -}}
     {{- end -}}
   {{- else -}}
     {{- /* An earlier release may have left its volumes. */ -}}
@@ -73,14 +92,37 @@ One that the values name may come later, as from cert-manager. */}}
   {{- end -}}
 {{- end -}}
 
+{{/* Fails if the pods would move to a Secret with other CAs, since old and new pods must trust each
+other. A Secret that does not exist yet cannot be compared. */}}
+{{- define "millrace.checkCA" -}}
+  {{- $oldName := get .before "millrace/tls-secret" -}}
+  {{- $newName := get .after "millrace/tls-secret" -}}
+
+  {{- if and .values.security.enabled $oldName (ne $oldName $newName) -}}
+    {{- $oldCAs := include "millrace.trustedCAs" (lookup "v1" "Secret" .namespace $oldName) -}}
+    {{- $newCAs := include "millrace.trustedCAs" (lookup "v1" "Secret" .namespace $newName) -}}
+    {{- if and $oldCAs $newCAs (ne $oldCAs $newCAs) -}}
+      {{- fail (printf "the Secrets %s and %s have different CAs, so a restarted broker might reach no other. First put both CAs into ca.crt of both, or %s" $oldName $newName (include "millrace.stopAllAdvice" .)) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Prints the certificates in a Secret's ca.crt, whatever their order and line breaks. */}}
+{{- define "millrace.trustedCAs" -}}
+  {{- $text := dig "data" "ca.crt" "" . | b64dec | nospace -}}
+  {{- $certificates := regexFindAll "BEGINCERTIFICATE-----[^-]+" $text -1 -}}
+  {{- $certificates | uniq | sortAlpha | join "," -}}
+{{- end -}}
+
 {{/* Fails if a rolling restart would never end, or take a second broker down. Kubernetes begins
 with the last pod whatever the state of the others, and then waits until that one is ready. */}}
 {{- define "millrace.checkRestart" -}}
   {{- $changesPods := ne (get .before "millrace/pod") (get .after "millrace/pod") -}}
   {{- $rolls := and $changesPods (ne .values.updateStrategy "OnDelete") -}}
   {{- $count := min .live.spec.replicas .values.replicas | int -}}
+  {{- $allowed := eq (int .values.allowUnreadyRestartAtRevision) (int .release.Revision) -}}
 
-  {{- if and $rolls (gt $count 1) (not .values.allowUnreadyRestart) -}}
+  {{- if and $rolls (gt $count 1) (not $allowed) -}}
     {{- $unready := list -}}
     {{- range $index := until $count -}}
       {{- $pod := printf "%s-%d" $.name $index -}}
@@ -97,7 +139,7 @@ with the last pod whatever the state of the others, and then waits until that on
     {{- /* If only the last pod is not ready, as after a bad setting, replacing it is the repair. */ -}}
     {{- $othersUnready := without $unready $last -}}
     {{- if $othersUnready -}}
-      {{- fail (printf "this upgrade restarts %s while %s is not ready, so partitions could lose their majority. Wait or repair that first, or set allowUnreadyRestart=true" $last (first $othersUnready)) -}}
+      {{- fail (printf "this upgrade restarts %s while %s is not ready, so partitions could lose their majority. Wait or repair that first, or set allowUnreadyRestartAtRevision=%d" $last (first $othersUnready) .release.Revision) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}

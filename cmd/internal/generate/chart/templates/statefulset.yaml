@@ -1,10 +1,14 @@
+{{- include "millrace.checkValues" .Values -}}
+
 {{- $pod := include "millrace.brokerPod" . -}}
 {{- $rollout := dict "pod" (fromYaml $pod) "strategy" .Values.updateStrategy -}}
 
 {{- /* The next upgrade's checks compare these with its own. */ -}}
 {{- $annotations := dict
+  "millrace/chart" .Chart.Name
   "millrace/pod" (toJson $rollout | sha256sum)
   "millrace/security" (toString .Values.security.enabled)
+  "millrace/tls-secret" (include "millrace.tlsSecret" .)
   "millrace/storage-size" .Values.storage.size
   "millrace/storage-class" (.Values.storage.class | default "")
 -}}
