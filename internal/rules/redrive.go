@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -126,9 +127,12 @@ func (r Redrive) Route(letter *kgo.Record, describe func(topic string) (LetterTa
 }
 
 // HasCopy reports whether a queue's letter holds its record. Millrace marks one that does not. Kafka
-// only leaves key and value null, so a record that had neither counts as not copied.
+// only leaves the record's parts out, so a record that had no key, value or header counts as not copied.
 func HasCopy(letter *kgo.Record) bool {
-	if letter.Key == nil && letter.Value == nil {
+	hasOwnHeader := slices.ContainsFunc(letter.Headers, func(h kgo.RecordHeader) bool {
+		return !strings.HasPrefix(h.Key, protocol.HeaderPrefix)
+	})
+	if letter.Key == nil && letter.Value == nil && !hasOwnHeader {
 		return false
 	}
 	return LetterHeader(letter, protocol.HeaderErrorCopied) != "false"

@@ -64,3 +64,19 @@ func TestRoute(t *testing.T) {
 		}
 	}
 }
+
+func TestALetterWithAnyPartOfItsRecordHasACopy(t *testing.T) {
+	origin := kgo.RecordHeader{Key: "__dlq.errors.topic", Value: []byte("orders")}
+	for name, c := range map[string]struct {
+		letter kgo.Record
+		want   bool
+	}{
+		"nothing, as from Kafka": {kgo.Record{Headers: []kgo.RecordHeader{origin}}, false},
+		"a tombstone":            {kgo.Record{Key: []byte("o-7"), Headers: []kgo.RecordHeader{origin}}, true},
+		"only a header":          {kgo.Record{Headers: []kgo.RecordHeader{{Key: "event"}, origin}}, true},
+	} {
+		if got := HasCopy(&c.letter); got != c.want {
+			t.Errorf("%s: HasCopy is %t", name, got)
+		}
+	}
+}
