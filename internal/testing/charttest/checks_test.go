@@ -14,13 +14,18 @@ import (
 // checks that only read Kubernetes' objects.
 func newHeldRelease(t *testing.T, namespace string) *release {
 	r := newRelease(t, namespace)
-	for _, name := range []string{"log-0", "log-1", "log-2"} {
-		node.hold(namespace+"/"+name, true)
-	}
+	r.holdBrokers(3)
 
 	r.createSecrets("secure")
 	r.must(r.tryDeploy(""))
 	return r
+}
+
+// holdBrokers keeps the pods of the first count brokers from starting.
+func (r *release) holdBrokers(count int) {
+	for index := range count {
+		node.hold(fmt.Sprintf("%s/log-%d", r.namespace, index), true)
+	}
 }
 
 func TestRenamingIsRefused(t *testing.T) {
@@ -37,9 +42,35 @@ func TestPermissionsDoNotCarryOver(t *testing.T) {
 	r.must(r.tryDeploy("--set config.num.partitions=2,allowUnreadyRestartAtRevision=2"))
 	r.wantRefusal("--reuse-values --set config.num.partitions=3", "no broker is ready")
 
-	r.must(r.tryDeploy("--reuse-values --set allowScaleDownTo=3"))
-	r.wantRefusal("--reuse-values --set replicas=1", "allowScaleDownTo is 3")
-	r.wantRefusal("--reuse-values --set replicas=1,allowScaleDownTo=0", "from 3 to 1")
+	r.must(r.tryDeploy("--reuse-values --set allowScaleDown=3"))
+	r.wantRefusal("--reuse-values --set replicas=1", "allowScaleDown is 3")
+	r.wantRefusal("--reuse-values --set replicas=1,allowScaleDown=false", "from 3 to 1")
+}
+
+func TestAllowScaleDown(t *testing.T) {
+	withEachHelm(t, "lower", func(t *testing.T, r *release) {
+		r.holdBrokers(7)
+		r.must(r.tryDeploy("--set replicas=7,security.enabled=false,updateStrategy=OnDelete"))
+		r.kubectl("wait --for=create pvc/data-log-6 --timeout=2m")
+		r.wantRefusal("--reuse-values --set replicas=6", "from 7 to 6", "cluster decommission")
+
+		// True allows one broker in an upgrade, also when it is left from an earlier one.
+		r.wantRefusal("--reuse-values --set replicas=5,allowScaleDown=true", "from 7 to 5", "allowScaleDown=5")
+		notes := r.must(r.tryDeploy("--reuse-values --set replicas=6,allowScaleDown=true"))
+		wantText(t, notes, "lets every upgrade remove a broker")
+		r.wantRefusal("--reuse-values --set replicas=1", "from 6 to 1")
+
+		// A number allows exactly that many. Helm reads a file's number as a float.
+		r.write("four.yaml", "allowScaleDown: 4")
+		r.wantRefusal("--reuse-values -f four.yaml --set replicas=3", "allowScaleDown is 4")
+		r.wantRefusal("--reuse-values -f four.yaml --set replicas=5", "allowScaleDown is 4")
+		r.must(r.tryDeploy("--reuse-values -f four.yaml --set replicas=4"))
+
+		// Without a StatefulSet, the seven claims tell how many brokers there were.
+		r.kubectl("delete statefulset log --cascade=foreground")
+		r.wantRefusal("--reuse-values --set replicas=5,allowScaleDown=true", "data-log-6")
+		r.must(r.tryDeploy("--reuse-values --set replicas=6,allowScaleDown=true"))
+	})
 }
 
 func TestAnotherSecretNeedsTheSameCAs(t *testing.T) {

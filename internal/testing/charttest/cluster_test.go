@@ -218,9 +218,9 @@ func TestGrowAndShrink(t *testing.T) {
 	r.wantStartsDuring(1, func() { r.deploy("--set replicas=4") })
 	r.exec("cluster move orders -p 0 --to 3,0,1")
 
-	r.wantRefusal("--set replicas=3", "from 4 to 3", "cluster decommission", "allowScaleDownTo=3")
+	r.wantRefusal("--set replicas=3", "from 4 to 3", "cluster decommission", "allowScaleDown=3")
 	r.exec("cluster decommission 3")
-	r.wantStartsDuring(0, func() { r.deploy("--set replicas=3,allowScaleDownTo=3") })
+	r.wantStartsDuring(0, func() { r.deploy("--set replicas=3,allowScaleDown=true") })
 	r.kubectl("wait --for=delete pod/log-3 --timeout=2m")
 	r.exec("cluster decommission 3")
 	r.kubectl("delete pvc data-log-3")

@@ -57,9 +57,9 @@ apply:
 
 # With OnDelete, an upgrade restarts no pod: you delete them one at a time.
 updateStrategy: RollingUpdate
-# Lets an upgrade lower replicas to this number. First run "millrace cluster decommission" for each
-# broker that goes.
-allowScaleDownTo: 0
+# With true, an upgrade may remove one broker. With a number, it may lower replicas to exactly that.
+# First run "millrace cluster decommission" for each broker that goes.
+allowScaleDown: false
 # Lets the upgrade to this revision of the release restart pods while others are not ready, which can
 # stop writes. The refusal names the revision.
 allowUnreadyRestartAtRevision: 0

@@ -21,9 +21,7 @@ ask the API server, so "helm template" passes them all. .root is the chart's con
     {{- include "millrace.checkName" $facts -}}
   {{- end -}}
   {{- include "millrace.checkSecrets" $facts -}}
-  {{- if not .root.Values.allowScaleDownTo -}}
-    {{- include "millrace.checkReplicas" $facts -}}
-  {{- end -}}
+  {{- include "millrace.checkReplicas" $facts -}}
 
   {{- if hasKey $facts.before "millrace/pod" -}}
     {{- include "millrace.checkSecurity" $facts -}}
@@ -66,18 +64,27 @@ One that the values name may come later, as from cert-manager. */}}
   {{- end -}}
 {{- end -}}
 
-{{/* Fails if brokers that may hold replicas would be left without a pod. */}}
+{{/* Fails if more brokers would be left without a pod than allowScaleDown permits. */}}
 {{- define "millrace.checkReplicas" -}}
   {{- $replicas := int .values.replicas -}}
+  {{- $permission := toJson .values.allowScaleDown -}}
 
-  {{- if .live -}}
+  {{- /* The most brokers that the cluster may have had so far. */ -}}
+  {{- $mostBefore := $replicas -}}
+  {{- if eq $permission "true" -}}
+    {{- $mostBefore = add1 $replicas | int -}}
+  {{- end -}}
+
+  {{- if eq $permission (toString $replicas) -}}
+    {{- /* The permission names this number of brokers, so any number may go. */ -}}
+  {{- else if .live -}}
     {{- $running := int .live.spec.replicas -}}
-    {{- if lt $replicas $running -}}
-      {{- fail (printf "replicas would go from %d to %d, which stops brokers that hold data. Run \"millrace cluster decommission NODE\" for each broker from %d on, then set allowScaleDownTo=%d" $running $replicas $replicas $replicas) -}}
+    {{- if gt $running $mostBefore -}}
+      {{- fail (printf "replicas would go from %d to %d, which stops brokers that hold data. Run \"millrace cluster decommission NODE\" for each broker from %d on, then set allowScaleDown=%d (true allows removing only one broker)" $running $replicas $replicas $replicas) -}}
     {{- end -}}
   {{- else -}}
     {{- /* An earlier release may have left its volumes. */ -}}
-    {{- $claim := printf "data-%s-%d" .name $replicas -}}
+    {{- $claim := printf "data-%s-%d" .name $mostBefore -}}
     {{- if lookup "v1" "PersistentVolumeClaim" .namespace $claim -}}
       {{- fail (printf "replicas is %d, but the volume %s is of a cluster with more brokers. Raise replicas, or delete that claim if its broker was decommissioned" $replicas $claim) -}}
     {{- end -}}

@@ -29,9 +29,9 @@ node.id broker.id log.dir log.dirs listeners advertised.listeners
     {{- fail "replicas is 2, but a majority of two is both, so writes would stop whenever either broker restarts: use 3, or 1 for a trial" -}}
   {{- end -}}
 
-  {{- $allowed := int .allowScaleDownTo -}}
-  {{- if and $allowed (ne $allowed $replicas) -}}
-    {{- fail (printf "allowScaleDownTo is %d, but replicas is %d: if it is left from an earlier upgrade, set it to 0" $allowed $replicas) -}}
+  {{- $namesANumber := and .allowScaleDown (not (kindIs "bool" .allowScaleDown)) -}}
+  {{- if and $namesANumber (ne (int .allowScaleDown) $replicas) -}}
+    {{- fail (printf "allowScaleDown is %d, but replicas is %d: if it is left from an earlier upgrade, set it to false" (int .allowScaleDown) $replicas) -}}
   {{- end -}}
 {{- end -}}
 
