@@ -73,6 +73,21 @@ func TestAllowScaleDown(t *testing.T) {
 	})
 }
 
+func TestSecretsNeedTheirKeys(t *testing.T) {
+	withEachHelm(t, "keys", func(t *testing.T, r *release) {
+		r.createSecrets("secure")
+		r.kubectl("create secret generic partial --from-literal=tls.crt=a --from-literal=tls.key=b --from-literal=password=c")
+		r.kubectl("create secret generic empty")
+
+		r.wantRefusal("--set security.tlsSecret=partial", "partial has no ca.crt")
+		r.wantRefusal("--set security.adminSecret=partial", "partial has no admin.user")
+		r.wantRefusal("--set security.tlsSecret=empty", "empty has no tls.crt")
+
+		// Something else may create a Secret later.
+		r.must(r.tryDeploy("--dry-run=server --set security.tlsSecret=later"))
+	})
+}
+
 func TestAnotherSecretNeedsTheSameCAs(t *testing.T) {
 	r := newHeldRelease(t, "ca")
 	r.millrace("security init other --kubernetes other --namespace ca")

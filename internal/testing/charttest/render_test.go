@@ -4,6 +4,7 @@ package charttest
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -110,6 +111,31 @@ func TestPodSettings(t *testing.T) {
 	})
 }
 
+func TestOwnAntiAffinityKeepsBrokersApart(t *testing.T) {
+	const required = "requiredDuringSchedulingIgnoredDuringExecution"
+	const values = "affinity: {podAntiAffinity: {" + required + ": [{topologyKey: rack}]}}"
+
+	withEachHelm(t, "apart", func(t *testing.T, r *release) {
+		rules := r.renderBroker(values, "").Affinity["podAntiAffinity"][required]
+		wantText(t, fmt.Sprint(rules), "topologyKey:rack", "topologyKey:kubernetes.io/hostname")
+	})
+}
+
+func TestUnusualValuesPassTheChecks(t *testing.T) {
+	withEachHelm(t, "unusual", func(t *testing.T, r *release) {
+		for _, values := range []string{
+			"image: {repository: millrace}",
+			"image: {repository: 'Registry.example:5000/a__b/c--d.e'}",
+			"image: {repository: '[fd00::1]:5000/millrace'}",
+			"podSecurityContext: {runAsUser: 0, runAsNonRoot: false}",
+			"config: {default.replication.factor: 3, offsets.topic.replication.factor: null}",
+			"{allowScaleDown: null, affinity: null, podSecurityContext: null, config: null}",
+		} {
+			r.must(r.tryRender("log", values, ""))
+		}
+	})
+}
+
 // everyValue sets each value that goes into a pod as it is.
 const everyValue = `
 image: {digest: "sha256:0000000000000000000000000000000000000000000000000000000000000000"}
@@ -166,6 +192,13 @@ func TestMistakesInValues(t *testing.T) {
 			{"log", "extraEnv: [{name: MILLRACE_DATA_DIR, value: /data}]", "the chart sets MILLRACE_DATA_DIR"},
 			{"log", "extraEnv: [{name: KAFKA_CFG_NUM_PARTITIONS, value: '6'}]", "put settings under config"},
 			{"log", "extraVolumeMounts: [{name: x, mountPath: /var/lib/millrace/metadata}]", "would hide data"},
+			{"log", "extraVolumes: [{name: data, emptyDir: {}}]", "the broker's own volume"},
+			{"log", "podSecurityContext: {runAsUser: 0}", "runAsNonRoot=false"},
+			{"log", "image: {repository: 'https://r.example/m'}", "cannot name an image"},
+			{"log", "image: {repository: r.example/Team/m}", "cannot name an image"},
+			{"log", "{replicas: 1, config: {offsets.topic.replication.factor: 3}}", "offsets.topic.replication.factor is 3"},
+			{"log", "config: {default: {replication: {factor: '4'}}}", "default.replication.factor is 4"},
+			{"log", "extraArgs: [-c, transaction.state.log.replication.factor=4]", "factor is 4, but replicas is 3"},
 			{"log", "apply: {file: system.yaml}", "--set-file apply.file=system.yaml"},
 			{"log", "apply: {file: 'a: b', extraFiles: {../x: y1}}", "below the file's directory"},
 			{"log", "apply: {file: 'a: b', extraFiles: {secrets/x: y1}}", "apply.secret"},

@@ -70,6 +70,7 @@ resources:
 
 # With false, brokers only prefer nodes of their own, as a cluster of one node needs.
 oneBrokerPerNode: true
+# Added to the rule of oneBrokerPerNode.
 affinity: {}
 # One without a labelSelector selects the brokers.
 topologySpreadConstraints: []

@@ -140,18 +140,20 @@ spec:
   {{- end -}}
 {{- end -}}
 
-{{/* The value affinity as JSON, with a rule that keeps the brokers apart unless it has its own. */}}
+{{/* The value affinity as JSON, with one more rule, which keeps the brokers apart. */}}
 {{- define "millrace.affinity" -}}
   {{- $brokers := dict "matchLabels" (include "millrace.brokerLabels" . | fromYaml) -}}
-  {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $brokers -}}
-  {{- $apart := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) -}}
-  {{- if .Values.oneBrokerPerNode -}}
-    {{- $apart = dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term) -}}
+  {{- $rule := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $brokers -}}
+  {{- $strength := "requiredDuringSchedulingIgnoredDuringExecution" -}}
+  {{- if not .Values.oneBrokerPerNode -}}
+    {{- $rule = dict "weight" 100 "podAffinityTerm" $rule -}}
+    {{- $strength = "preferredDuringSchedulingIgnoredDuringExecution" -}}
   {{- end -}}
 
-  {{- $affinity := dict "podAntiAffinity" $apart -}}
-  {{- range $kind, $rules := .Values.affinity -}}
-    {{- $_ := set $affinity $kind $rules -}}
-  {{- end -}}
+  {{- $affinity := .Values.affinity | default dict | deepCopy -}}
+  {{- $antiAffinity := $affinity.podAntiAffinity | default dict -}}
+  {{- $rules := get $antiAffinity $strength | default list -}}
+  {{- $_ := set $antiAffinity $strength (append $rules $rule) -}}
+  {{- $_ := set $affinity "podAntiAffinity" $antiAffinity -}}
   {{- toJson $affinity -}}
 {{- end -}}

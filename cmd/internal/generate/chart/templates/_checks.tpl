@@ -21,6 +21,9 @@ ask the API server, so "helm template" passes them all. .root is the chart's con
     {{- include "millrace.checkName" $facts -}}
   {{- end -}}
   {{- include "millrace.checkSecrets" $facts -}}
+  {{- if .root.Values.security.enabled -}}
+    {{- include "millrace.checkSecretKeys" .root -}}
+  {{- end -}}
   {{- include "millrace.checkReplicas" $facts -}}
 
   {{- if hasKey $facts.before "millrace/pod" -}}
@@ -59,6 +62,24 @@ One that the values name may come later, as from cert-manager. */}}
       {{- $missing := empty (lookup "v1" "Secret" $.namespace $secret) -}}
       {{- if and $hasDefaultName $missing -}}
         {{- fail (printf "namespace %s has no Secret %s. Run: millrace security init secure --kubernetes %s --namespace %s && kubectl apply -f secure/secrets.yaml. If something else will create it, name it in security.%s" $.namespace $secret $.name $.namespace $value) -}}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Fails if a Secret exists, but lacks a key that the pods mount. They would wait without end. */}}
+{{- define "millrace.checkSecretKeys" -}}
+  {{- $needed := dict
+    "tlsSecret" (list "tls.crt" "tls.key" "ca.crt")
+    "adminSecret" (list "admin.user" "password")
+  -}}
+
+  {{- range $value, $keys := $needed -}}
+    {{- $name := include (print "millrace." $value) $ -}}
+    {{- $secret := lookup "v1" "Secret" $.Release.Namespace $name -}}
+    {{- range $key := $keys -}}
+      {{- if and $secret (not (dig "data" $key "" $secret)) -}}
+        {{- fail (printf "the Secret %s has no %s, so no pod would start: security.%s needs the keys %s" $name $key $value (join ", " $keys)) -}}
       {{- end -}}
     {{- end -}}
   {{- end -}}

@@ -28,6 +28,14 @@ which may have 63. It is not shortened, since the certificate has it too. */}}
     {{- fail (printf "image.repository %q has a tag or digest: move that to image.tag or image.digest" $repository) -}}
   {{- end -}}
 
+  {{- /* Only the node would notice such a name. "helm lint" gets here without a repository. */ -}}
+  {{- $registry := `([A-Za-z0-9.-]+|\[[0-9A-Fa-f:]+\])(:[0-9]+)?` -}}
+  {{- $word := `[a-z0-9]+([._-]+[a-z0-9]+)*` -}}
+  {{- $wellFormed := regexMatch (printf "^(%s/)?%s(/%s)*$" $registry $word $word) $repository -}}
+  {{- if and $repository (not $wellFormed) -}}
+    {{- fail (printf "image.repository %q cannot name an image: write it like registry.example.com/team/millrace, in lower case and without https:// or oci://" $repository) -}}
+  {{- end -}}
+
   {{- if $image.digest -}}
     {{- $repository }}@{{ $image.digest -}}
   {{- else -}}

@@ -2,12 +2,17 @@
 checks need no API server. */}}
 {{- define "millrace.checkValues" -}}
   {{- include "millrace.checkBrokerCount" . -}}
+  {{- include "millrace.checkReplicationFactors" . -}}
+  {{- include "millrace.checkUser" (.podSecurityContext | default dict) -}}
 
   {{- range .extraArgs -}}
     {{- include "millrace.checkExtraArg" . -}}
   {{- end -}}
   {{- range .extraEnv -}}
     {{- include "millrace.checkExtraVariable" (toString .name) -}}
+  {{- end -}}
+  {{- range .extraVolumes -}}
+    {{- include "millrace.checkExtraVolume" (toString .name) -}}
   {{- end -}}
   {{- range .extraVolumeMounts -}}
     {{- include "millrace.checkExtraMount" (toString .mountPath) -}}
@@ -35,6 +40,49 @@ node.id broker.id log.dir log.dirs listeners advertised.listeners
   {{- end -}}
 {{- end -}}
 
+{{/* Fails for a replication factor above the number of brokers. The pods would be ready, but the
+topics that use it, such as that of the consumer groups, could not be created. */}}
+{{- define "millrace.checkReplicationFactors" -}}
+  {{- $settings := dict -}}
+  {{- include "millrace.flatten" (dict "from" .config "into" $settings "prefix" "") -}}
+  {{- range .extraArgs -}}
+    {{- $setting := include "millrace.settingInArg" . | splitn "=" 2 -}}
+    {{- $_ := set $settings $setting._0 $setting._1 -}}
+  {{- end -}}
+
+  {{- $replicas := int .replicas -}}
+  {{- range $key := list "default.replication.factor" "offsets.topic.replication.factor" "transaction.state.log.replication.factor" -}}
+    {{- $factor := get $settings $key | int -}}
+    {{- if gt $factor $replicas -}}
+      {{- fail (printf "%s is %d, but replicas is %d, so topics could not be created: leave the setting out, and it follows the number of brokers" $key $factor $replicas) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Fails for a volume with the name of the claims' template. Kubernetes would silently mount the
+broker's own volume in its place. The API server refuses other names that are taken. */}}
+{{- define "millrace.checkExtraVolume" -}}
+  {{- if eq . "data" -}}
+    {{- fail "extraVolumes: data is the name of the broker's own volume, which storage describes: choose another name" -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Fails for a podSecurityContext that asks for root while the chart's runAsNonRoot holds. Only
+the node would notice, and not start the container. */}}
+{{- define "millrace.checkUser" -}}
+  {{- $asksForRoot := eq (toJson .runAsUser) "0" -}}
+  {{- $allowsRoot := eq (toJson .runAsNonRoot) "false" -}}
+  {{- if and $asksForRoot (not $allowsRoot) -}}
+    {{- fail "podSecurityContext.runAsUser is 0, but the chart sets runAsNonRoot, so no container would start: choose another user, or set podSecurityContext.runAsNonRoot=false" -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Prints an argument without the flag for settings. A setting follows its flag in the same
+argument, or is the next one. */}}
+{{- define "millrace.settingInArg" -}}
+  {{- regexReplaceAll "^(--broker-config=|-c=?)" . "" -}}
+{{- end -}}
+
 {{/* Fails for an argument that overrides one of the chart's, or that is really two. */}}
 {{- define "millrace.checkExtraArg" -}}
   {{- if regexMatch "^-[a-z-]+ " . -}}
@@ -48,9 +96,7 @@ node.id broker.id log.dir log.dirs listeners advertised.listeners
     {{- end -}}
   {{- end -}}
 
-  {{- /* A setting follows its flag in the same argument, or is the next one. */ -}}
-  {{- $setting := regexReplaceAll "^(--broker-config=|-c=?)" . "" -}}
-  {{- $key := splitList "=" $setting | first -}}
+  {{- $key := include "millrace.settingInArg" . | splitList "=" | first -}}
   {{- if has $key (include "millrace.reservedSettings" . | splitList " ") -}}
     {{- fail (printf "extraArgs: the chart sets %s for each pod: leave it out" $key) -}}
   {{- end -}}
