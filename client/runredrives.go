@@ -18,7 +18,7 @@ import (
 // program has not asked for them, so no failure to read them ends it.
 
 // retrySearchInterval is how often such a Run looks for new retry topics.
-const retrySearchInterval = 10 * time.Second
+const retrySearchInterval = rules.RetrySearchSeconds * time.Second
 
 // retrySearch finds and reads the retry topics that redrives create. While it reads some, a second
 // goroutine searches for more; read returns only when that has ended.

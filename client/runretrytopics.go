@@ -179,12 +179,15 @@ func (r *runner) ensureRetryTopic(ctx context.Context, name, source string, dela
 	if err != nil {
 		return err
 	}
-	spec := TopicSpec{Name: name, Partitions: len(like.Partitions), Replicas: like.Replicas(), Configs: rules.RetryTopicConfigs(configs, delay)}
+
+	shape := rules.RetryTopicShape(rules.TopicShape{Partitions: len(like.Partitions), Replicas: like.Replicas(), Configs: configs}, delay)
+	spec := TopicSpec{Name: name, Partitions: shape.Partitions, Replicas: shape.Replicas, Configs: shape.Configs}
 	_, err = retry(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, admin.Create(ctx, spec) })
 	err = r.client.explain(err, access{operation: "Create"})
 	if err == nil {
 		return nil
 	}
+
 	// Another member may have created it, or someone with the right to.
 	if _, missing := admin.Describe(ctx, name); missing != nil {
 		return fmt.Errorf("retry topic %q: %w", name, err)

@@ -3,11 +3,10 @@ package rules
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/millrace/millrace/internal/protocol"
 )
 
 // FailedGroup is a queue or a consumer group whose dead letters an operator wants to see or redrive.
@@ -18,11 +17,31 @@ import (
 type FailedGroup struct {
 	Name  string
 	Queue bool
-	// RunMarks are those of a consumer group's offsets. Of a queue they have only its dead-letter topic.
-	RunMarks
+	// LetterTopics are its dead-letter topics, sorted. A queue has at most one.
+	LetterTopics []string
+	// Marks are those of a consumer group's offsets. A queue has none.
+	Marks RunMarks
 	// HasRetryTopic says that a topic of the group has a first retry topic. That shows a Run too old
 	// to mark its commits.
 	HasRetryTopic bool
+}
+
+// FailedQueue describes a queue. letterTopic is its setting, and is empty if it has none.
+func FailedQueue(name, letterTopic string) FailedGroup {
+	queue := FailedGroup{Name: name, Queue: true}
+	if letterTopic != "" {
+		queue.LetterTopics = []string{letterTopic}
+	}
+	return queue
+}
+
+// FailedConsumerGroup describes a consumer group that has offsets in the given topics.
+func FailedConsumerGroup(name string, marks RunMarks, topics []string, topicExists func(name string) bool) FailedGroup {
+	group := FailedGroup{Name: name, LetterTopics: marks.LetterTopics, Marks: marks}
+	group.HasRetryTopic = slices.ContainsFunc(topics, func(topic string) bool {
+		return topicExists(RetryTopic(topic, name, 1))
+	})
+	return group
 }
 
 // The reasons why a group's letters cannot be found or redriven.
@@ -71,7 +90,7 @@ func (g FailedGroup) CheckRedrive() error {
 	switch {
 	case g.Queue:
 		return nil
-	case g.OnlyUntil():
+	case g.Marks.OnlyUntil():
 		return ErrUntil
 	case len(g.LetterTopics) == 0 && !g.HasRetryTopic:
 		return ErrPlainConsumer
@@ -82,23 +101,37 @@ func (g FailedGroup) CheckRedrive() error {
 // Route is [Redrive.Route] for a letter of a client.Run, which goes to the group's first retry topic.
 // If that topic is missing and the Run will find it, the caller has to create it.
 func (g FailedGroup) Route(letter *kgo.Record, describe func(topic string) (LetterTarget, error)) (_ *kgo.Record, create bool, _ error) {
-	readsRetries, marked := g.ReadsRetries[LetterHeader(letter, protocol.HeaderErrorTopic)]
+	rule := Redrive{From: letter.Topic, ToRetryTopic: true}
+	topic, err := rule.Destination(letter)
+	if err != nil {
+		return nil, false, err
+	}
 
-	record, err := Redrive{From: letter.Topic, ToRetryTopic: true}.Route(letter, func(topic string) (LetterTarget, error) {
-		if marked && !readsRetries {
-			return LetterTarget{Unavailable: ErrUntil}, nil
-		}
+	readsRetries, marked := g.Marks.ReadsRetries[OriginOf(letter).Topic]
+	if marked && !readsRetries {
+		// Only a Run with Until reads the record's topic, so it does not matter what exists.
+		_, err := rule.recordFor(letter, topic, LetterTarget{Unavailable: ErrUntil})
+		return nil, false, err
+	}
 
-		target, err := describe(topic)
-		if err != nil || target.Unavailable != ErrNoTopic {
-			return target, err
-		}
-		if !marked {
-			return LetterTarget{Unavailable: errNoRetries}, nil
-		}
+	found, err := describe(topic)
+	if err != nil {
+		return nil, false, err
+	}
 
-		create = true
-		return LetterTarget{}, nil
-	})
+	target, create := retryTarget(found, marked)
+	record, err := rule.recordFor(letter, topic, target)
 	return record, create, err
+}
+
+// retryTarget returns a retry topic as it will be when letters are sent, and whether it has to be created
+// for that. searched says that a Run looks for it.
+func retryTarget(found LetterTarget, searched bool) (_ LetterTarget, create bool) {
+	switch {
+	case found.Unavailable != ErrNoTopic:
+		return found, false
+	case searched:
+		return LetterTarget{}, true
+	}
+	return LetterTarget{Unavailable: errNoRetries}, false
 }

@@ -89,7 +89,7 @@ func (l Loss) letterAdvice(word, topic string) string {
 	noun := l.Group.Noun()
 
 	see := "see why with: millrace " + noun + " dead-letters " + operands
-	if l.Group.OnlyUntil() {
+	if l.Group.Marks.OnlyUntil() {
 		return see + "; its Run has Until, so only this sends them back, to every group: " + l.Group.TopicRedrive(word, topic)
 	}
 	return see + "; fix the cause, and send them back with: millrace " + noun + " redrive " + operands

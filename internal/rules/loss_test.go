@@ -8,9 +8,9 @@ import (
 
 func TestLossNotices(t *testing.T) {
 	queue := FailedGroup{Queue: true}
-	run := FailedGroup{RunMarks: RunMarks{LetterTopics: []string{"dead"}}}
-	twoRuns := FailedGroup{RunMarks: RunMarks{LetterTopics: []string{"dead", "other"}}}
-	until := FailedGroup{RunMarks: RunMarks{ReadsRetries: map[string]bool{"t": false}}}
+	run := FailedGroup{LetterTopics: []string{"dead"}}
+	twoRuns := FailedGroup{LetterTopics: []string{"dead", "other"}}
+	until := FailedGroup{Marks: RunMarks{ReadsRetries: map[string]bool{"t": false}}}
 	letters := func(n int64, bound Bound) []LetterCount { return []LetterCount{{"dead", n, bound}} }
 
 	for _, c := range []struct {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -95,6 +94,11 @@ func (r Redrive) Route(letter *kgo.Record, describe func(topic string) (LetterTa
 	if err != nil {
 		return nil, err
 	}
+	return r.recordFor(letter, topic, target)
+}
+
+// recordFor is Route once the letter's destination has been looked up.
+func (r Redrive) recordFor(letter *kgo.Record, topic string, target LetterTarget) (*kgo.Record, error) {
 	reason := target.Unavailable
 	switch {
 	case !r.canCopy(letter): // it would arrive as a tombstone
@@ -109,6 +113,7 @@ func (r Redrive) Route(letter *kgo.Record, describe func(topic string) (LetterTa
 	if reason != nil {
 		return nil, &UnroutableError{Place: Place(letter), Topic: topic, Reason: reason}
 	}
+
 	out := &kgo.Record{Topic: topic, Partition: -1, Key: letter.Key, Value: letter.Value, Headers: slices.Clone(letter.Headers)}
 	added := []string{protocol.HeaderErrorGroup, protocol.HeaderErrorDeliveryCount, protocol.HeaderErrorMessage, protocol.HeaderErrorEarlierTopics}
 	if !r.ToRetryTopic { // from there client.Run gives its handler the record's first place
@@ -119,9 +124,11 @@ func (r Redrive) Route(letter *kgo.Record, describe func(topic string) (LetterTa
 			out.Headers = slices.Delete(out.Headers, i, i+1)
 		}
 	}
-	partition, err := strconv.ParseUint(LetterHeader(letter, protocol.HeaderErrorPartition), 10, 31)
-	if err == nil && r.To == "" && !r.ToRetryTopic && int(partition) < target.Partitions {
-		out.Partition = int32(partition)
+
+	origin := OriginOf(letter)
+	toOrigin := r.To == "" && !r.ToRetryTopic
+	if toOrigin && origin.Partition >= 0 && int(origin.Partition) < target.Partitions {
+		out.Partition = origin.Partition
 	}
 	return out, nil
 }

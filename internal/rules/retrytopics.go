@@ -15,12 +15,26 @@ const (
 	forwardOverhead = 4 << 10
 )
 
+// RetrySearchSeconds is how often a client.Run with DeadLetter looks for the retry topics that redrives create.
+const RetrySearchSeconds = 10
+
 // RetryGroup is the group as which a client.Run reads its retry topics.
 func RetryGroup(group string) string { return group + ".retry" }
 
-// RetryTopicConfigs returns the configuration of a new retry topic. source is that of the topic whose
-// records it delays, and is empty if it is not known.
-func RetryTopicConfigs(source map[string]string, delay time.Duration) map[string]string {
+// TopicShape is what a topic is created with.
+type TopicShape struct {
+	Partitions, Replicas int
+	Configs              map[string]string
+}
+
+// RetryTopicShape returns the shape of a new retry topic. source is that of the topic whose records it
+// delays, without Configs if the caller may not see them. A redrive has no delay.
+func RetryTopicShape(source TopicShape, delay time.Duration) TopicShape {
+	return TopicShape{Partitions: source.Partitions, Replicas: source.Replicas, Configs: retryTopicConfigs(source.Configs, delay)}
+}
+
+// retryTopicConfigs returns a configuration that takes every record of the source, and keeps it until it is handled.
+func retryTopicConfigs(source map[string]string, delay time.Duration) map[string]string {
 	configs := map[string]string{
 		protocol.CleanupPolicyKey:  "delete",
 		protocol.RetentionBytesKey: "-1",

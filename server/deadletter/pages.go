@@ -99,6 +99,18 @@ type Span struct {
 	End      int64
 }
 
+// NewSpan fits the stored progress of a partition to the offsets that it has now. The caller reads the
+// progress before the end, so that no other run can have taken it beyond that.
+func NewSpan(topic string, partition int32, stored Progress, start, end int64) (Span, error) {
+	if stored.Offset > end {
+		return Span{}, BadProgress(Group(topic), partition)
+	}
+
+	// Letters that were trimmed are not left to send.
+	stored.Offset = max(stored.Offset, start)
+	return Span{Progress: stored, End: end}, nil
+}
+
 // Begin commits where each partition starts, with metadata as long as a run can make it. So a group
 // that takes no such commit stops the run before it has sent anything. If there is no room, Begin moves
 // passes to pages, and updates the spans.

@@ -14,7 +14,6 @@ import (
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/requeue"
 	"github.com/millrace/millrace/internal/plural"
-	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/timeutil"
 )
@@ -100,7 +99,7 @@ func (q Queue) Check(ctx context.Context, letters []*kgo.Record, found *Check) e
 		if found.Missing == nil {
 			found.Missing = Missing{}
 		}
-		found.Missing[rules.LetterHeader(letters[i], protocol.HeaderErrorTopic)]++
+		found.Missing[rules.OriginOf(letters[i]).Topic]++
 
 		if _, err := q.copyOf(ctx, letters[i]); err != nil {
 			found.addUncopyable(err)
@@ -143,7 +142,7 @@ func (q Queue) request(ctx context.Context, letters []*kgo.Record, checkOnly boo
 
 // QueueLetter returns what to give the [Sender] of a queue's run for a dead letter.
 func QueueLetter(letter *kgo.Record, bytes int) Letter {
-	return Letter{Offset: letter.Offset, Record: letter, Topic: rules.LetterHeader(letter, protocol.HeaderErrorTopic), Bytes: bytes}
+	return Letter{Offset: letter.Offset, Record: letter, Topic: rules.OriginOf(letter).Topic, Bytes: bytes}
 }
 
 // Through returns the Cluster of a queue's run. Its Write takes the dead letters themselves, and gives

@@ -20,32 +20,35 @@ func FindGroup(ctx context.Context, c *client.Client, g client.GroupInfo) (rules
 		return findQueue(ctx, c, g.Name)
 	}
 
-	failed := rules.FailedGroup{Name: g.Name}
 	committed, err := c.Admin().Kadm().FetchOffsets(ctx, g.Name)
 	if err != nil {
-		return failed, fmt.Errorf("fetch the offsets of group %q: %w", g.Name, client.Typed(err))
+		return rules.FailedGroup{}, fmt.Errorf("fetch the offsets of group %q: %w", g.Name, client.Typed(err))
 	}
-	committed.Each(func(o kadm.OffsetResponse) { failed.Add(o.Topic, o.Metadata) })
 
-	for topic := range committed {
-		_, err := c.Admin().Describe(ctx, rules.RetryTopic(topic, g.Name, 1))
-		if err == nil {
-			failed.HasRetryTopic = true
-			break
-		}
+	var marks rules.RunMarks
+	committed.Each(func(o kadm.OffsetResponse) { marks.Add(o.Topic, o.Metadata) })
+
+	exists := func(topic string) bool {
+		_, err := c.Admin().Describe(ctx, topic)
+		return err == nil
 	}
-	return failed, nil
+	topics := slices.Sorted(maps.Keys(committed))
+	return rules.FailedConsumerGroup(g.Name, marks, topics, exists), nil
 }
 
 func findQueue(ctx context.Context, c *client.Client, name string) (rules.FailedGroup, error) {
-	failed := rules.FailedGroup{Name: name, Queue: true}
 	configs, err := c.Admin().DescribeConfigs(ctx, client.GroupResource(name))
+	if err != nil {
+		return rules.FailedGroup{}, err
+	}
+
+	var letterTopic string
 	for _, config := range configs {
-		if config.Key == protocol.LetterTopicKey && config.Value != "" {
-			failed.LetterTopics = []string{config.Value}
+		if config.Key == protocol.LetterTopicKey {
+			letterTopic = config.Value
 		}
 	}
-	return failed, err
+	return rules.FailedQueue(name, letterTopic), nil
 }
 
 // toRun reports whether the job gives its records to a client.Run alone.
@@ -59,7 +62,7 @@ func (j *Job) routeToRun(r *client.Record, describe func(string) (rules.LetterTa
 	}
 
 	if create {
-		j.newRetryTopics[out.Topic] = rules.LetterHeader(r, client.HeaderErrorTopic)
+		j.newRetryTopics[out.Topic] = rules.OriginOf(r).Topic
 	}
 	return out, nil
 }
@@ -77,7 +80,7 @@ func (j *Job) createRetryTopics(ctx context.Context) error {
 	return nil
 }
 
-// createRetryTopic creates a topic like its source, as client.RetryTopics would.
+// createRetryTopic creates the retry topic of a source, unless it exists.
 func (j *Job) createRetryTopic(ctx context.Context, name, source string) error {
 	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
 	defer cancel()
@@ -92,9 +95,10 @@ func (j *Job) createRetryTopic(ctx context.Context, name, source string) error {
 		return err
 	}
 
-	spec := client.TopicSpec{Name: name, Partitions: len(like.Partitions), Replicas: like.Replicas(), Configs: rules.RetryTopicConfigs(configs, 0)}
-	err = admin.Create(ctx, spec)
+	shape := rules.RetryTopicShape(rules.TopicShape{Partitions: len(like.Partitions), Replicas: like.Replicas(), Configs: configs}, 0)
+	err = admin.Create(ctx, client.TopicSpec{Name: name, Partitions: shape.Partitions, Replicas: shape.Replicas, Configs: shape.Configs})
 	if errors.Is(err, client.ErrTopicExists) {
+		// A Run with RetryTopics, or another redrive, has created it since the plan.
 		return nil
 	}
 	return err
@@ -120,7 +124,7 @@ func UnreadRetries(ctx context.Context, c *client.Client, g rules.FailedGroup) (
 		readers = lags[0]
 	}
 
-	for _, source := range slices.Sorted(maps.Keys(g.ReadsRetries)) {
+	for _, source := range slices.Sorted(maps.Keys(g.Marks.ReadsRetries)) {
 		for number := 1; ; number++ {
 			topic := rules.RetryTopic(source, g.Name, number)
 			records, err := withoutReader(ctx, c, topic, readers)

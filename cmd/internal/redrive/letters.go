@@ -22,7 +22,7 @@ func (j *Job) List(ctx context.Context, visit func(r *client.Record, redriven bo
 	err = j.scanAll(ctx, selected, func(r *client.Record, state letterState) error {
 		switch {
 		case state == notSelected:
-		case j.Limit > 0 && plan.Records == j.Limit:
+		case j.atLimit(plan.Records):
 			plan.NotSelected++
 		default:
 			plan.Records++
@@ -31,8 +31,7 @@ func (j *Job) List(ctx context.Context, visit func(r *client.Record, redriven bo
 		return nil
 	})
 
-	plan.Failures, plan.FirstFailure = selected.Failures, selected.FirstFailure
-	plan.OnlyInHeaders = selected.OnlyInHeaders
+	plan.noteFilter(selected)
 	return plan, err
 }
 

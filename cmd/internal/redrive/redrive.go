@@ -34,8 +34,10 @@ type Options struct {
 	Selection    deadletter.Selection
 	Limit        int64 // of the records to send; 0 is none
 	StartOver    bool  // forget what has been sent
-	// Failed, if set, is the only group that gets the records. Selection.Group is its name. StartOver
-	// then forgets nothing, since other groups share the progress: it sends those letters again.
+	// IncludeSent also takes the letters that have been sent. It forgets nothing, since other groups
+	// share the progress.
+	IncludeSent bool
+	// Failed, if set, is the only group that gets the records. Selection.Group is its name.
 	Failed *rules.FailedGroup
 	// CopyMissing writes a queue's record to its topic if the original is gone.
 	CopyMissing bool
@@ -88,12 +90,11 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Job, error) {
 	}
 
 	for _, number := range slices.Sorted(maps.Keys(ends)) {
-		p := partition{number: number, start: starts[number], end: ends[number], progress: progress[number]}
-		if p.progress.Offset > p.end {
-			return nil, deadletter.BadProgress(deadletter.Group(o.Topic), number)
+		span, err := deadletter.NewSpan(o.Topic, number, progress[number], starts[number], ends[number])
+		if err != nil {
+			return nil, err
 		}
-		p.progress.Offset = max(p.progress.Offset, p.start)
-		j.partitions = append(j.partitions, p)
+		j.partitions = append(j.partitions, partition{number: number, start: starts[number], end: span.End, progress: span.Progress})
 	}
 	return j, nil
 }
@@ -104,16 +105,13 @@ func (j *Job) loadProgress(ctx context.Context) (_ map[int32]deadletter.Progress
 	if err != nil {
 		return nil, err
 	}
-	if j.StartOver && j.Failed == nil {
+	if j.StartOver {
 		return nil, nil
 	}
 
 	fetch := func(group string) (map[int32]deadletter.Offset, error) { return j.fetch(ctx, group) }
 	return deadletter.Load(j.Topic, j.stored, fetch)
 }
-
-// repeatsSent reports whether the job also takes the letters that its progress has as sent.
-func (j *Job) repeatsSent() bool { return j.StartOver && j.Failed != nil }
 
 // Plan is what a job would do.
 type Plan struct {
@@ -155,7 +153,7 @@ func (j *Job) Plan(ctx context.Context) (*Plan, error) {
 		if j.isRepeat(repeats, r, state) {
 			return nil
 		}
-		if state == notSelected || j.Limit > 0 && plan.Records == j.Limit {
+		if state == notSelected || j.atLimit(plan.Records) {
 			if j.concerns(r) {
 				plan.NotSelected++
 			}
@@ -179,9 +177,18 @@ func (j *Job) Plan(ctx context.Context) (*Plan, error) {
 
 	plan.Check = check.found
 	plan.Rows = sortedRows(rows)
-	plan.Failures, plan.FirstFailure = selected.Failures, selected.FirstFailure
-	plan.OnlyInHeaders = selected.OnlyInHeaders
+	plan.noteFilter(selected)
 	return plan, nil
+}
+
+// atLimit reports whether a job that has taken so many letters takes no more.
+func (j *Job) atLimit(taken int64) bool { return j.Limit > 0 && taken == j.Limit }
+
+// noteFilter records what a finished scan has seen of the letters that its selection left out.
+func (p *Plan) noteFilter(selected *matcher) {
+	p.Failures = selected.Failures
+	p.FirstFailure = selected.FirstFailure
+	p.OnlyInHeaders = selected.OnlyInHeaders
 }
 
 // concerns reports whether a letter is among those of which the job chooses. A group's job has nothing
@@ -205,7 +212,7 @@ func (p *Plan) addUnroutable(err error) error {
 // addToRows counts a letter in the row of its origin and error.
 func (j *Job) addToRows(rows map[Row]int64, r *client.Record) {
 	row := Row{
-		Topic: rules.LetterHeader(r, client.HeaderErrorTopic),
+		Topic: rules.OriginOf(r).Topic,
 		Group: rules.LetterHeader(r, client.HeaderErrorGroup),
 		Error: rules.LetterHeader(r, client.HeaderErrorMessage),
 	}
@@ -243,9 +250,9 @@ const (
 type originSet map[requeue.Original]bool
 
 // isRepeat notes a letter's record, and reports whether the run has selected that before. A record has a
-// letter for each time that it has failed, and a job that repeats sent letters sends it once.
+// letter for each time that it has failed, and a job with IncludeSent sends it once.
 func (j *Job) isRepeat(seen originSet, r *client.Record, state letterState) bool {
-	if !j.repeatsSent() || state == notSelected {
+	if !j.IncludeSent || state == notSelected {
 		return false
 	}
 	original, err := requeue.OriginalOf(r)
@@ -269,7 +276,7 @@ func (j *Job) scanAll(ctx context.Context, selected *matcher, visit func(*client
 }
 
 // scan visits the dead letters of a partition that no earlier run has sent, and tells of each
-// whether it is selected. If the job repeats sent letters, it also visits the selected ones of those.
+// whether it is selected. With IncludeSent it also visits the selected ones of those.
 func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit func(*client.Record, letterState) error) error {
 	earlier, err := j.earlierRuns(p)
 	if err != nil {
@@ -277,7 +284,7 @@ func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit fu
 	}
 
 	from := p.progress.Offset
-	if j.repeatsSent() {
+	if j.IncludeSent {
 		from = p.start
 	}
 
@@ -286,7 +293,7 @@ func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit fu
 		if err != nil {
 			return err
 		}
-		if sent && !j.repeatsSent() {
+		if sent && !j.IncludeSent {
 			return nil
 		}
 

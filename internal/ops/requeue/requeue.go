@@ -12,7 +12,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -37,24 +36,12 @@ type Original struct {
 
 // OriginalOf reads the headers of a dead letter. Its error is a *rules.UnroutableError.
 func OriginalOf(letter *kgo.Record) (Original, error) {
-	lacks := func(header string) error {
-		return &rules.UnroutableError{Place: rules.Place(letter), Header: header}
+	origin := rules.OriginOf(letter)
+	if header := origin.MissingHeader(); header != "" {
+		return Original{}, &rules.UnroutableError{Place: rules.Place(letter), Header: header}
 	}
 
-	topic := rules.LetterHeader(letter, protocol.HeaderErrorTopic)
-	if topic == "" {
-		return Original{}, lacks(protocol.HeaderErrorTopic)
-	}
-	partition, err := strconv.ParseUint(rules.LetterHeader(letter, protocol.HeaderErrorPartition), 10, 31)
-	if err != nil {
-		return Original{}, lacks(protocol.HeaderErrorPartition)
-	}
-	offset, err := strconv.ParseUint(rules.LetterHeader(letter, protocol.HeaderErrorOffset), 10, 63)
-	if err != nil {
-		return Original{}, lacks(protocol.HeaderErrorOffset)
-	}
-
-	o := Original{Topic: topic, Partition: int32(partition), Offset: int64(offset)}
+	o := Original{Topic: origin.Topic, Partition: origin.Partition, Offset: origin.Offset}
 	o.copied = rules.HasCopy(letter)
 	if o.copied {
 		o.hash = tags.ContentHash(letter.Key, letter.Value)

@@ -76,7 +76,7 @@ func newDeadLettersCmd(shared letterOptions) *cobra.Command {
 		},
 	}
 	c.Flags().Int64VarP(&o.Limit, "num", "n", listedLetters, "at most this many letters")
-	c.Flags().BoolVar(&o.StartOver, "all", false, "also those that were redriven")
+	c.Flags().BoolVar(&o.IncludeSent, "all", false, "also those that were redriven")
 	app.CommandLineOnly(c, "all")
 	o.addFlags(c)
 	return c
@@ -101,7 +101,7 @@ func (o *deadLettersOptions) run(ctx context.Context, c *client.Client) error {
 	}
 	slices.SortStableFunc(out.Letters, func(a, b LetterOutput) int { return a.Time.Compare(b.Time) })
 
-	err = o.app.Print(out, func(w io.Writer) { writeLetters(w, out.Letters, o.StartOver) })
+	err = o.app.Print(out, func(w io.Writer) { writeLetters(w, out.Letters, o.IncludeSent) })
 	if out.More > 0 {
 		o.app.Notef("%s not shown; -n %d shows all", app.Count(out.More, "more letter")+app.Plural(out.More, " is", " are"), o.Limit+out.More)
 	}
@@ -109,22 +109,11 @@ func (o *deadLettersOptions) run(ctx context.Context, c *client.Client) error {
 }
 
 func letterOutput(r *client.Record, redriven bool) LetterOutput {
-	number := func(header string) int64 {
-		n, err := strconv.ParseInt(rules.LetterHeader(r, header), 10, 64)
-		if err != nil {
-			return -1
-		}
-		return n
-	}
-
+	origin := rules.OriginOf(r)
 	out := LetterOutput{
 		Time: r.Timestamp.UTC(), Partition: r.Partition, Offset: r.Offset, Redriven: redriven,
-		Origin: OriginOutput{
-			Topic:     rules.LetterHeader(r, client.HeaderErrorTopic),
-			Partition: number(client.HeaderErrorPartition),
-			Offset:    number(client.HeaderErrorOffset),
-		},
-		Deliveries: number(client.HeaderErrorDeliveryCount),
+		Origin:     OriginOutput{Topic: origin.Topic, Partition: int64(origin.Partition), Offset: origin.Offset},
+		Deliveries: rules.DeliveriesOf(r),
 		Error:      rules.LetterHeader(r, client.HeaderErrorMessage),
 	}
 

@@ -107,7 +107,7 @@ func (o *letterOptions) findGroup(ctx context.Context, c *client.Client) (rules.
 	}
 	if groups[0].IsQueue() && o.topic != "" {
 		// Nothing is left to look up, which spares the permission to see its configuration.
-		return rules.FailedGroup{Name: o.group, Queue: true}, nil
+		return rules.FailedQueue(o.group, ""), nil
 	}
 	return redrive.FindGroup(ctx, c, groups[0])
 }

@@ -75,7 +75,7 @@ func newGroupRedriveCmd(shared letterOptions) *cobra.Command {
 	flags := c.Flags()
 	flags.Int64VarP(&o.Limit, "num", "n", 0, "at most this many records")
 	flags.BoolVar(&o.CopyMissing, "copy-missing", false, "write a queue's record to its topic, for every group, if the original is gone")
-	flags.BoolVar(&o.StartOver, "start-over", false, "also send the letters that were redriven before")
+	flags.BoolVar(&o.IncludeSent, "start-over", false, "also send the letters that were redriven before")
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would be redriven")
 	app.CommandLineOnly(c, "copy-missing", "start-over")
@@ -156,7 +156,7 @@ func (o *groupRedriveOptions) printNothing(plan *redrive.Plan) error {
 	switch {
 	case plan.NotSelected > 0:
 		reason = app.Count(plan.NotSelected, "record") + app.Plural(plan.NotSelected, " is", " are") + " not selected"
-	case o.StartOver:
+	case o.IncludeSent:
 		reason = "no dead letter of " + o.whom() + " is selected"
 	}
 	return o.app.Print(o.output(plan, 0), func(w io.Writer) { fmt.Fprintf(w, "nothing to redrive: %s\n", reason) })
@@ -184,7 +184,7 @@ func (o *groupRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *
 	}
 
 	err := sendPlan(ctx, o.app, job, plan, o.describe(plan), func(sent int64) any { return o.output(plan, sent) })
-	if err != nil && o.StartOver {
+	if err != nil && o.IncludeSent {
 		o.app.Notef("--start-over does not remember how far it came; to go on, add --filter 'offset >= N' for the letter that is next")
 	}
 	return o.explain(err)
@@ -207,8 +207,8 @@ func (o *groupRedriveOptions) noteEffects(job *redrive.Job, plan *redrive.Plan) 
 		o.app.Notef("the queue has no workers now; until they finish these records, a backup or a mirror holds the queue at the oldest of them")
 	}
 	if topics := job.NewRetryTopics(); len(topics) > 0 {
-		o.app.Notef("the redrive creates %s; a running Run with DeadLetter finds %s within 10 seconds, if it may read %[2]s as group %s",
-			strings.Join(topics, ", "), app.Plural(len(topics), "it", "them"), rules.RetryGroup(o.group))
+		o.app.Notef("the redrive creates %s; a running Run with DeadLetter finds %s within %d seconds, if it may read %[2]s as group %[4]s",
+			strings.Join(topics, ", "), app.Plural(len(topics), "it", "them"), rules.RetrySearchSeconds, rules.RetryGroup(o.group))
 	}
 }
 

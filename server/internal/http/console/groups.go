@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
@@ -170,7 +169,7 @@ func groupPage(p *page) error {
 	if g.IsQueue() {
 		return p.showQueue(g)
 	}
-	p.addLetterButtons(rules.FailedGroup{Name: g.ID, RunMarks: g.Marks})
+	p.addLetterButtons(p.failedConsumerGroup(g))
 	if g.stuck() {
 		p.add(g.stuckNotice())
 	}

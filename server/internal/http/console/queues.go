@@ -151,7 +151,7 @@ func (p *page) addQueueSettings(g *group) error {
 	p.add(t)
 
 	if name := values[protocol.LetterTopicKey]; name != "" {
-		p.addLetterButtons(rules.FailedGroup{Name: g.ID, Queue: true, RunMarks: rules.RunMarks{LetterTopics: []string{name}}})
+		p.addLetterButtons(rules.FailedQueue(g.ID, name))
 	}
 	return nil
 }

@@ -22,22 +22,21 @@ func (p *page) addFailure(letter *kgo.Record) {
 		p.add(snippet{"Error", shorten(message, maxShownError)})
 	}
 
-	topic := header(protocol.HeaderErrorTopic)
-	if topic == "" {
+	origin := rules.OriginOf(letter)
+	if origin.Topic == "" {
 		return
 	}
 
-	n := notice{Tone: neutral, Title: "A record of " + shorten(topic, 250) + " has failed"}
+	n := notice{Tone: neutral, Title: "A record of " + shorten(origin.Topic, 250) + " has failed"}
 	if group := header(protocol.HeaderErrorGroup); group != "" {
 		n.Title += " in group " + shorten(group, 100)
 	}
 
-	at, err := parsePlace(header(protocol.HeaderErrorPartition), header(protocol.HeaderErrorOffset))
-	if err == nil {
+	if origin.MissingHeader() == "" {
 		deliveries := shorten(cmp.Or(header(protocol.HeaderErrorDeliveryCount), unknown), 20)
-		n.Text = fmt.Sprintf("Partition %d, offset %d. Deliveries: %s.", at.partition, at.offset, deliveries)
-		original := to("record", "topic", topic, "partition", at.partition, "offset", at.offset)
-		n.Link = p.button("Show the original", original, "", onTopic(acl.Read, topic))
+		n.Text = fmt.Sprintf("Partition %d, offset %d. Deliveries: %s.", origin.Partition, origin.Offset, deliveries)
+		original := to("record", "topic", origin.Topic, "partition", origin.Partition, "offset", origin.Offset)
+		n.Link = p.button("Show the original", original, "", onTopic(acl.Read, origin.Topic))
 	}
 	p.add(n)
 }

@@ -55,21 +55,26 @@ type redriveTarget struct {
 
 // failedGroup looks up where a group has its dead letters, and how it can get them back.
 func (p *page) failedGroup(g *group) (rules.FailedGroup, error) {
-	failed := rules.FailedGroup{Name: g.ID, Queue: g.IsQueue(), RunMarks: g.Marks}
-	if g.IsQueue() {
-		settings, err := p.queueSettings(g)
-		if name := settings[protocol.LetterTopicKey]; name != "" {
-			failed.LetterTopics = []string{name}
-		}
-		return failed, err
+	if !g.IsQueue() {
+		return p.failedConsumerGroup(g), nil
 	}
 
-	for _, l := range g.Lags {
-		if _, exists := p.view.TopicNamed(rules.RetryTopic(l.Topic, g.ID, 1)); exists {
-			failed.HasRetryTopic = true
-		}
+	settings, err := p.queueSettings(g)
+	return rules.FailedQueue(g.ID, settings[protocol.LetterTopicKey]), err
+}
+
+// failedConsumerGroup is failedGroup for a group that is no queue.
+func (p *page) failedConsumerGroup(g *group) rules.FailedGroup {
+	var topics []string
+	for _, lag := range g.Lags {
+		topics = append(topics, lag.Topic)
 	}
-	return failed, nil
+
+	exists := func(topic string) bool {
+		_, found := p.view.TopicNamed(topic)
+		return found
+	}
+	return rules.FailedConsumerGroup(g.ID, g.Marks, topics, exists)
 }
 
 // addLetterButtons adds the buttons for those of a group's dead-letter topics that exist.
@@ -237,7 +242,8 @@ func (r *redrive) audience() string {
 	case r.failed.Queue:
 		return "Only this queue gets their records again."
 	case len(r.newRetryTopics) > 0:
-		return "Only this group gets their records again, through a new retry topic. A running Run with DeadLetter finds it within 10 seconds."
+		return fmt.Sprintf("Only this group gets their records again, through a new retry topic. "+
+			"A running Run with DeadLetter finds it within %d seconds.", rules.RetrySearchSeconds)
 	}
 	return "Only this group gets their records again, through its first retry topic."
 }

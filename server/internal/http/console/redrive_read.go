@@ -62,11 +62,10 @@ func (p *page) letterSpans(topic *gateway.Topic) (map[int32]deadletter.Span, err
 	spans := map[int32]deadletter.Span{}
 	starts := whole.Offsets()
 	for number, end := range whole.Following().Offsets() {
-		span := deadletter.Span{Progress: progress[number], End: end}
-		if span.Progress.Offset > end {
+		span, err := deadletter.NewSpan(name, number, progress[number], starts[number], end)
+		if err != nil {
 			return nil, notProgress
 		}
-		span.Progress.Offset = max(span.Progress.Offset, starts[number])
 		spans[number] = span
 	}
 	return spans, nil
@@ -178,7 +177,7 @@ func (r *redrive) Record(record *kgo.Record) error {
 	}
 
 	at.letters = append(at.letters, letter)
-	r.origins[rules.LetterHeader(record, protocol.HeaderErrorTopic)]++
+	r.origins[rules.OriginOf(record).Topic]++
 	r.count++
 	r.bytes += letter.Bytes
 
@@ -209,7 +208,7 @@ func (r *redrive) letterOf(letter *kgo.Record) (deadletter.Letter, error) {
 	}
 
 	if create {
-		r.newRetryTopics[record.Topic] = rules.LetterHeader(letter, protocol.HeaderErrorTopic)
+		r.newRetryTopics[record.Topic] = rules.OriginOf(letter).Topic
 	} else if err := r.checkFits(letter, record); err != nil {
 		return deadletter.Letter{}, err
 	}

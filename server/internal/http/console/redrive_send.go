@@ -68,24 +68,35 @@ func (r *redrive) apply() error {
 	return r.send(context.WithoutCancel(p.ctx), redriveCluster{r, lock})
 }
 
-// createRetryTopic creates a topic like its source, as client.RetryTopics would, and opens it.
+// topicShape looks up the shape of a topic, without its configuration if the user may not see that.
+func (p *page) topicShape(name string) (rules.TopicShape, error) {
+	topic, err := p.Open(acl.Describe, name)
+	if err != nil {
+		return rules.TopicShape{}, err
+	}
+
+	shape := rules.TopicShape{Partitions: int(topic.Partitions()), Replicas: len(topic.Metadata().Partitions[0].Replicas)}
+	if !p.may(onTopic(acl.DescribeConfigs, name)) {
+		return shape, nil
+	}
+
+	described, err := p.client().TopicConfigs(p.ctx, name)
+	if err != nil {
+		return rules.TopicShape{}, err
+	}
+	shape.Configs = configValues(described)
+	return shape, nil
+}
+
+// createRetryTopic creates the retry topic of a source, unless it exists, and opens it.
 func (r *redrive) createRetryTopic(name, source string) error {
 	p := r.page
-	like, err := p.Open(acl.Describe, source)
+	like, err := p.topicShape(source)
 	if err != nil {
 		return err
 	}
 
-	sourceConfigs := map[string]string{}
-	if p.may(onTopic(acl.DescribeConfigs, source)) {
-		described, err := p.client().TopicConfigs(p.ctx, source)
-		if err != nil {
-			return err
-		}
-		sourceConfigs = configValues(described)
-	}
-
-	err = p.client().CreateTopicLike(p.ctx, name, like, rules.RetryTopicConfigs(sourceConfigs, 0))
+	err = p.client().CreateShapedTopic(p.ctx, name, rules.RetryTopicShape(like, 0))
 	if err != nil && !gateway.HasCode(err, kerr.TopicAlreadyExists) {
 		return err
 	}

@@ -4,13 +4,14 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
-// CreateTopicLike creates a topic with as many partitions and replicas as another has.
-func (c Client) CreateTopicLike(ctx context.Context, name string, like *Topic, configs map[string]string) error {
-	replicas := len(like.meta.Partitions[0].Replicas)
-	topic := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: like.Partitions(), ReplicationFactor: int16(replicas)}
-	for key, value := range configs {
+// CreateShapedTopic creates a topic with the given partitions, replicas and configuration.
+func (c Client) CreateShapedTopic(ctx context.Context, name string, shape rules.TopicShape) error {
+	topic := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: int32(shape.Partitions), ReplicationFactor: int16(shape.Replicas)}
+	for key, value := range shape.Configs {
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
 	}
 

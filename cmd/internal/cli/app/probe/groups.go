@@ -97,8 +97,8 @@ func unreadRetries(ctx context.Context, c *client.Client, g rules.FailedGroup) (
 	for _, retries := range redrive.UnreadRetries(ctx, c, g) {
 		found = append(found, doctor.Finding{
 			Message: fmt.Sprintf("retry topic %q of group %q has %s and no reader", retries.Topic, g.Name, plural.Count(retries.Records, "unread record")),
-			Hint: fmt.Sprintf("a running Run with DeadLetter finds a new one within 10 seconds; otherwise start it, without Until, "+
-				"and with Read on that topic and on group %q", readers),
+			Hint: fmt.Sprintf("a running Run with DeadLetter finds a new one within %d seconds; otherwise start it, without Until, "+
+				"and with Read on that topic and on group %q", rules.RetrySearchSeconds, readers),
 		})
 	}
 	return found
