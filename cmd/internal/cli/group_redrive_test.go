@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -19,10 +21,15 @@ import (
 	"github.com/millrace/millrace/internal/testing/testbroker"
 )
 
-// startRedriveBroker starts a broker at which a redrive gets its lock at once.
+// redriveSettings are those of a broker at which a redrive gets its lock at once.
+func redriveSettings() map[string]string {
+	return map[string]string{"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0"}
+}
+
+// startRedriveBroker starts a broker with the redriveSettings.
 func startRedriveBroker(t *testing.T) ownBroker {
 	t.Helper()
-	broker := testbroker.Start(t, map[string]string{"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0"})
+	broker := testbroker.Start(t, redriveSettings())
 	return ownBroker{t, broker.KafkaAddr(), func() { check(t, broker.Close()) }}
 }
 
@@ -241,6 +248,38 @@ func TestRedriveNeedsTheRightsThatTheManualNames(t *testing.T) {
 	needs("group redrive g -y", "redrove 1 record", "describe --group g", "write --topic t.g.retry.1", "create --topic t.g.retry.1")
 }
 
+func TestQueueRedriveDoesNotDenyItsHTTPWorkers(t *testing.T) {
+	t.Parallel()
+	broker := testbroker.Start(t, redriveSettings(), testbroker.WithHTTP)
+	b := ownBroker{t, broker.KafkaAddr(), func() { check(t, broker.Close()) }}
+	b.want("", "topic create t", app.ExitOK)
+	b.want("a\n", "produce t", app.ExitOK)
+	b.want("", "queue seek q --topics t --to start -y", app.ExitOK)
+
+	defer http.DefaultClient.CloseIdleConnections()
+	post := func(action, body string) []byte {
+		response, err := http.Post("http://"+broker.Info().HTTP+"/api/v1/topics/t/queues/q/"+action, "text/plain", strings.NewReader(body))
+		check(t, err)
+		defer response.Body.Close()
+		content, err := io.ReadAll(response.Body)
+		check(t, err)
+		return content
+	}
+	receive := func() string {
+		var job struct{ Receipt string }
+		clitest.PollUntil(t, func() bool { return json.Unmarshal(post("receive?wait=1s", ""), &job) == nil && job.Receipt != "" })
+		return job.Receipt
+	}
+	post("reject", receive())
+	clitest.PollUntil(t, func() bool { return len(b.deadLetters(t, "queue dead-letters q")) == 1 })
+
+	got := b.run("", "queue redrive q -y")
+	if strings.Contains(got.err, "no workers") || !strings.Contains(got.err, "no members now, not counting HTTP workers") {
+		t.Errorf("want a note that leaves room for the HTTP worker: %v", got)
+	}
+	receive()
+}
+
 func TestARecordThatFailedTwiceIsCopiedOnce(t *testing.T) {
 	t.Parallel()
 	b := startRedriveBroker(t)
@@ -253,7 +292,7 @@ func TestARecordThatFailedTwiceIsCopiedOnce(t *testing.T) {
 	}
 
 	rejectAll()
-	b.want("", "queue redrive q -y", app.ExitOK, "redrove 1 record", "has no workers now")
+	b.want("", "queue redrive q -y", app.ExitOK, "redrove 1 record", "has no members now")
 	rejectAll()
 	b.want("", "topic trim t --offset end -y", app.ExitOK)
 

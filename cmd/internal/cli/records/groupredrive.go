@@ -204,7 +204,9 @@ func (o *groupRedriveOptions) noteEffects(job *redrive.Job, plan *redrive.Plan) 
 		o.app.Notef("%v, so every group gets %s", plan.Missing, app.Plural(n, "its copy", "their copies"))
 	}
 	if o.Failed.Queue && o.members == 0 {
-		o.app.Notef("the queue has no workers now; until they finish these records, a backup or a mirror holds the queue at the oldest of them")
+		// A worker that polls over HTTP is no member, so the queue may still have workers.
+		o.app.Notef("the queue has no members now, not counting HTTP workers; " +
+			"until these records are done, a backup or a mirror holds the queue at the oldest of them")
 	}
 	if topics := job.NewRetryTopics(); len(topics) > 0 {
 		o.app.Notef("the redrive creates %s; a running Run with DeadLetter finds %s within %d seconds, if it may read %[2]s as group %[4]s",
