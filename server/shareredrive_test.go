@@ -152,7 +152,7 @@ func TestARedriveOfLettersWithoutACopy(t *testing.T) {
 	w := s.join("third")
 	w.take("x1y1z1")
 	w.ack(0, "+++", nil)
-	wantResults(t, s.redrive(letters[1]), originalsGone)
+	wantResults(t, s.redrive(letters[1]), requeue.Result{Outcome: requeue.Gone, Err: requeue.ErrOtherTopic})
 }
 
 func TestARedriveFindsNoAbortedRecord(t *testing.T) {

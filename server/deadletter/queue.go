@@ -65,16 +65,31 @@ type Check struct {
 	// Uncopyable counts those of Missing that cannot be written again either.
 	Uncopyable      int64
 	FirstUncopyable error
+	// Unidentified counts the letters with requeue.ErrOtherTopic. They are not among Missing, since a
+	// restored or mirrored topic still has their originals.
+	Unidentified      int64
+	FirstUnidentified error
 }
 
 // ErrUncopyable is a record that is gone for good.
 var ErrUncopyable = errors.New("and cannot be copied")
+
+// ErrUnidentified is a record that may be in its topic, but that its letter does not identify.
+var ErrUnidentified = errors.New("cannot be identified")
+
+// CopiesHelp reports whether CopyMissing would lift a refusal.
+func CopiesHelp(refusal error) bool {
+	_, onlyMissing := errors.AsType[Missing](refusal)
+	return onlyMissing
+}
 
 // Refusal returns why none of the letters may be sent, or nil. If copies would help, it is the Missing.
 func (c Check) Refusal(copyMissing bool) error {
 	switch {
 	case c.Uncopyable > 0:
 		return fmt.Errorf("the original of %s is gone, %w: %w", plural.Count(c.Uncopyable, "letter"), ErrUncopyable, c.FirstUncopyable)
+	case c.Unidentified > 0:
+		return fmt.Errorf("the original of %s %w: %w", plural.Count(c.Unidentified, "letter"), ErrUnidentified, c.FirstUnidentified)
 	case len(c.Missing) > 0 && !copyMissing:
 		return c.Missing
 	}
@@ -96,6 +111,11 @@ func (q Queue) Check(ctx context.Context, letters []*kgo.Record, found *Check) e
 			return &SendError{Partition: letters[i].Partition, Letter: QueueLetter(letters[i], 0), Result: resultOfRequeue(result)}
 		}
 
+		if errors.Is(result.Err, requeue.ErrOtherTopic) {
+			found.addUnidentified(letters[i])
+			continue
+		}
+
 		if found.Missing == nil {
 			found.Missing = Missing{}
 		}
@@ -106,6 +126,14 @@ func (q Queue) Check(ctx context.Context, letters []*kgo.Record, found *Check) e
 		}
 	}
 	return nil
+}
+
+func (c *Check) addUnidentified(letter *kgo.Record) {
+	if c.Unidentified == 0 {
+		o := rules.OriginOf(letter)
+		c.FirstUnidentified = fmt.Errorf("topic %q partition %d offset %d: %w", o.Topic, o.Partition, o.Offset, requeue.ErrOtherTopic)
+	}
+	c.Unidentified++
 }
 
 func (c *Check) addUncopyable(err error) {

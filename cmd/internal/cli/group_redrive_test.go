@@ -280,6 +280,24 @@ func TestQueueRedriveDoesNotDenyItsHTTPWorkers(t *testing.T) {
 	receive()
 }
 
+func TestAnOriginalInACopyOfItsTopicIsNotCalledGone(t *testing.T) {
+	t.Parallel()
+	b := startRedriveBroker(t)
+	b.want("", "topic create t", app.ExitOK)
+	b.want("", "topic create dead", app.ExitOK)
+	b.want("a\n", "produce t", app.ExitOK)
+	b.want("", "queue seek q --topics t --to end -y", app.ExitOK)
+
+	// A restore leaves such a letter: it names the id that the topic had in the other cluster.
+	origin := " -H __dlq.errors.group:q -H __dlq.errors.topic:t -H __dlq.errors.partition:0 -H __dlq.errors.offset:0"
+	b.want("-\n", "produce dead -H __dlq.errors.copied:false -H __dlq.errors.topic.id:earlier"+origin, app.ExitOK)
+
+	for _, flags := range []string{"-y", "-y --copy-missing"} {
+		b.want("", "queue redrive q --dead-letter dead "+flags, app.ExitError,
+			`the original of 1 letter cannot be identified: topic "t" partition 0 offset 0`, "after a restore")
+	}
+}
+
 func TestARecordThatFailedTwiceIsCopiedOnce(t *testing.T) {
 	t.Parallel()
 	b := startRedriveBroker(t)

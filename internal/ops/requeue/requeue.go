@@ -86,7 +86,8 @@ const (
 	Requeued
 	// Pending is a record that was left alone, since the group has yet to finish it.
 	Pending
-	// Gone is a record that was deleted, compacted or aborted, or whose topic was deleted.
+	// Gone is a record that was deleted, compacted or aborted, or whose topic was deleted. With
+	// ErrOtherTopic it may still be there, but nothing shows that it is the letter's.
 	Gone
 	// Unknown is a record that may have been requeued.
 	Unknown
@@ -103,7 +104,9 @@ func (r Result) Done() bool { return r.Outcome == Requeued || r.Outcome == Pendi
 
 // The errors of a Result, beside those of the transport and the brokers' *kerr.Error.
 var (
-	ErrGone        = errors.New("the record is no longer in its topic")
+	ErrGone       = errors.New("the record is no longer in its topic")
+	ErrOtherTopic = errors.New("the letter has no copy of its record, and its topic has another id now, " +
+		"as after a restore, a mirror or a deletion")
 	ErrUnsupported = errors.New("the partition's leader cannot redrive a queue; that needs Millrace after 0.3.0 on every broker")
 	ErrUnreadable  = errors.New("the partition's leader cannot read the record; see: millrace cluster health")
 	ErrNoOffsets   = errors.New("the queue has no offsets in the record's partition; start a worker for that topic, and try again")

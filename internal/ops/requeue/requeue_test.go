@@ -159,7 +159,7 @@ func TestEachOriginalGetsItsOwnResult(t *testing.T) {
 		{"a deleted topic", Original{Topic: "deleted"}, Result{Gone, ErrGone}},
 		{"the record again", Original{Topic: "jobs"}, Result{Pending, nil}},
 		{"a partition that is no more", Original{Topic: "jobs", Partition: 2}, Result{Gone, ErrGone}},
-		{"an earlier topic of the name", Original{Topic: "jobs", topicID: "other"}, Result{Gone, ErrGone}},
+		{"an earlier topic of the name", Original{Topic: "jobs", topicID: "other"}, Result{Gone, ErrOtherTopic}},
 	}
 	request := Request{Group: "q"}
 	for _, c := range cases {

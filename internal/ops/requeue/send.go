@@ -165,7 +165,7 @@ func route(items []*item, topics map[string]kmsg.MetadataResponseTopic) map[int3
 
 		leader, err := leaderOf(it.Original, topic)
 		switch {
-		case errors.Is(err, ErrGone):
+		case errors.Is(err, ErrGone), errors.Is(err, ErrOtherTopic):
 			it.settle(Gone, err)
 		case err != nil:
 			noteError([]*item{it}, fmt.Errorf("topic %q partition %d: %w", it.Topic, it.Partition, err))
@@ -177,7 +177,7 @@ func route(items []*item, topics map[string]kmsg.MetadataResponseTopic) map[int3
 	return byLeader
 }
 
-// leaderOf returns the broker to ask for an Original, or ErrGone if the metadata shows that none has it.
+// leaderOf returns the broker to ask for an Original, or why the metadata shows that none can be asked.
 func leaderOf(o Original, topic kmsg.MetadataResponseTopic) (int32, error) {
 	err := kerr.ErrorForCode(topic.ErrorCode)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
@@ -188,9 +188,13 @@ func leaderOf(o Original, topic kmsg.MetadataResponseTopic) (int32, error) {
 	}
 
 	i := slices.IndexFunc(topic.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Partition == o.Partition })
-	if i < 0 || !o.mayBeIn(topic.TopicID) {
-		// The topic was deleted and created again.
+	if i < 0 {
+		// The topic was deleted, and created again with fewer partitions.
 		return 0, ErrGone
+	}
+	if !o.mayBeIn(topic.TopicID) {
+		// A copy of the topic has the record at this offset, and a new topic has a different one.
+		return 0, ErrOtherTopic
 	}
 
 	leader := topic.Partitions[i].Leader

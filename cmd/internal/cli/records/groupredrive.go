@@ -132,7 +132,9 @@ func (o *groupRedriveOptions) obstacle(plan *redrive.Plan) error {
 	switch {
 	case refusal == nil:
 		return nil
-	case errors.Is(refusal, deadletter.ErrUncopyable):
+	case errors.Is(refusal, deadletter.ErrUnidentified):
+		return app.Advise(refusal, hint+"; after a restore or a mirror, millrace consume still reads the record at that offset").Named(codeOriginalsGone)
+	case !deadletter.CopiesHelp(refusal):
 		return app.Advise(refusal, hint).Named(codeOriginalsGone)
 	}
 
@@ -226,7 +228,7 @@ func (o *groupRedriveOptions) explain(err error) error {
 		return app.Advise(err, "until then, this writes the records back for every group: "+toAll)
 	case errors.Is(err, requeue.ErrFull), errors.Is(err, requeue.ErrNoOffsets), errors.Is(err, requeue.ErrArchiving):
 		return app.Advise(err, "see its workers with: millrace queue describe "+app.ShellWord(o.group))
-	case errors.Is(err, requeue.ErrGone):
+	case errors.Is(err, requeue.ErrGone), errors.Is(err, requeue.ErrOtherTopic):
 		return app.Advise(err, "run this command again to see what is missing").Named(codeOriginalsGone)
 	case unroutable:
 		return app.Advise(err, "leave such letters out with --filter, or see what this can do for them: "+toAll+" --dry-run").Named(app.CodeInput)

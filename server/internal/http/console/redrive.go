@@ -227,7 +227,7 @@ func (r *redrive) preview() (blocks []any) {
 // refusalNotice says why nothing is sent, and offers copies if they would help.
 func (r *redrive) refusalNotice(refusal error) notice {
 	n := notice{Tone: bad, Title: sentence(refusal.Error()), Text: "So nothing is sent. On the command line, --filter can leave letters out."}
-	if !errors.Is(refusal, deadletter.ErrUncopyable) {
+	if deadletter.CopiesHelp(refusal) {
 		n.Text += " Or write the missing records again from their letters: every group of the topic gets those."
 		n.Link = link{Text: "Preview with copies", Href: r.page.with("missing", "copy")}
 	}
