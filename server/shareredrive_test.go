@@ -29,7 +29,7 @@ import (
 
 var (
 	requeued      = requeue.Result{Outcome: requeue.Requeued}
-	stillQueued   = requeue.Result{Outcome: requeue.Pending}
+	stillQueued   = requeue.Result{Outcome: requeue.AlreadyQueued}
 	originalsGone = requeue.Result{Outcome: requeue.Gone, Err: requeue.ErrGone}
 )
 

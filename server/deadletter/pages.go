@@ -16,6 +16,19 @@ import (
 // When many groups share a dead-letter topic, their passes outgrow the metadata of one offset. They
 // then move to pages: the metadata of further groups' offsets. A pass stays true for good, so a page
 // that is old or lost can have letters repeated, but never skipped.
+//
+// Say that the groups a, b and c share a topic, that c's first letter is at offset 5, and that the
+// metadata has room for two passes. The redrives of a and b have left
+//
+//	millrace-redrive.TOPIC    offset 5, Passes: a until 90, b until 95
+//
+// Now c is redriven, and the partition ends at 100; that End and the progress are its Span. Begin commits
+// the metadata Padded to the length that c's pass will need. That is too large, so it commits
+//
+//	millrace-redrive.TOPIC/1  a until 90, b until 95
+//	millrace-redrive.TOPIC    offset 5, Pages: 1, and room for the pass of c
+//
+// A later Load sees Pages, fetches that page, and returns the passes of a and b in Paged.
 
 const (
 	// A page has the largest size that the brokers take, found by halving.
@@ -151,30 +164,52 @@ func commitPadded(ctx context.Context, store Store, s Selection, spans map[int32
 	return store.Commit(ctx, offsets)
 }
 
-// withPaged moves the passes of single groups to Paged, but for that of the running selection. Those
-// that are there already keep their order, and those that say nothing any more are dropped.
+// withPaged returns the progress with as many passes as possible moved to Paged.
 func (p Progress) withPaged(running Selection) Progress {
 	next := p
 	next.Passes = nil
 	next.Paged = slices.Clone(p.Paged)
 
 	for _, pass := range p.Passes {
-		if pass.Group == "" || pass.Selection == running || len(p.Ahead[pass.Selection]) > 0 {
-			next.Passes = append(next.Passes, pass)
-			continue
-		}
-
-		next.Paged = slices.DeleteFunc(next.Paged, pass.includes)
-		i := slices.IndexFunc(next.Paged, func(paged Pass) bool { return paged.Selection == pass.Selection })
-		if i < 0 {
-			next.Paged = append(next.Paged, pass)
+		if p.mayPage(pass, running) {
+			next.Paged = addPass(next.Paged, pass)
 		} else {
-			next.Paged[i].Until = max(next.Paged[i].Until, pass.Until)
+			next.Passes = append(next.Passes, pass)
 		}
 	}
 
+	// A pass that the committed offset has reached says nothing any more.
 	next.Paged = slices.DeleteFunc(next.Paged, func(pass Pass) bool { return pass.Until <= p.Offset })
 	return next
+}
+
+// mayPage reports whether a pass can move to a page.
+func (p Progress) mayPage(pass Pass, running Selection) bool {
+	switch {
+	case pass.Group == "":
+		// Pages are for the passes of single groups.
+		return false
+	case pass.Selection == running:
+		// Each commit of this run changes it.
+		return false
+	case len(p.Ahead[pass.Selection]) > 0:
+		// A page has no Ahead.
+		return false
+	}
+	return true
+}
+
+// addPass merges a pass into paged ones, and drops those that it includes. The others keep their order,
+// on which commitPages relies.
+func addPass(paged []Pass, pass Pass) []Pass {
+	paged = slices.DeleteFunc(paged, pass.includes)
+
+	i := slices.IndexFunc(paged, func(earlier Pass) bool { return earlier.Selection == pass.Selection })
+	if i < 0 {
+		return append(paged, pass)
+	}
+	paged[i].Until = max(paged[i].Until, pass.Until)
+	return paged
 }
 
 // commitPages stores Paged in pages of a size, and sets Pages. It goes from the first page to the last.

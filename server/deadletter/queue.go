@@ -228,9 +228,11 @@ func (c queueCluster) requeue(ctx context.Context, letters []*kgo.Record) []requ
 	return c.queue.request(ctx, letters, false)
 }
 
+// resultOfRequeue puts a result into the terms of a [Sender], for which Written is any letter whose
+// record the group now gets.
 func resultOfRequeue(r requeue.Result) Result {
 	switch r.Outcome {
-	case requeue.Requeued, requeue.Pending:
+	case requeue.Requeued, requeue.AlreadyQueued:
 		return Result{Outcome: Written}
 	case requeue.Gone:
 		return Result{Outcome: Rejected, Err: r.Err}

@@ -84,8 +84,8 @@ const (
 	Failed Outcome = iota
 	// Requeued says that the group gets the record again, and counts its deliveries anew. That is durable.
 	Requeued
-	// Pending is a record that was left alone, since the group has yet to finish it.
-	Pending
+	// AlreadyQueued is a record that was left alone, since the group has yet to finish it.
+	AlreadyQueued
 	// Gone is a record that was deleted, compacted or aborted, or whose topic was deleted. With
 	// ErrOtherTopic it may still be there, but nothing shows that it is the letter's.
 	Gone
@@ -100,7 +100,7 @@ type Result struct {
 }
 
 // Done reports whether the group gets the record, so that its letter need not be sent again.
-func (r Result) Done() bool { return r.Outcome == Requeued || r.Outcome == Pending }
+func (r Result) Done() bool { return r.Outcome == Requeued || r.Outcome == AlreadyQueued }
 
 // The errors of a Result, beside those of the transport and the brokers' *kerr.Error.
 var (

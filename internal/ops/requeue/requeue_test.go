@@ -100,7 +100,7 @@ func TestWhatIsRetriedAndWhatIsReported(t *testing.T) {
 		"a new leader":         {replies: []reply{{code: kerr.NotLeaderForPartition}, requeued}, want: Result{Requeued, nil}},
 		"archiving for a time": {replies: []reply{{outcome: tags.StillArchiving}, requeued}, want: Result{Requeued, nil}},
 		"in the archive":       {replies: []reply{{outcome: tags.NotReadYet}, requeued}, want: Result{Requeued, nil}},
-		"a lost response":      {replies: []reply{{lost: true}, {outcome: tags.AlreadyQueued}}, want: Result{Pending, nil}},
+		"a lost response":      {replies: []reply{{lost: true}, {outcome: tags.AlreadyQueued}}, want: Result{AlreadyQueued, nil}},
 
 		"always full":        {replies: []reply{{outcome: tags.QueueFull}}, want: Result{Failed, ErrFull}, waits: true},
 		"never a response":   {replies: []reply{{lost: true}}, want: Result{Unknown, io.ErrUnexpectedEOF}, waits: true},
@@ -157,7 +157,7 @@ func TestEachOriginalGetsItsOwnResult(t *testing.T) {
 		{"a denied topic", Original{Topic: "secret"}, Result{Failed, kerr.TopicAuthorizationFailed}},
 		{"a record", Original{Topic: "jobs"}, Result{Requeued, nil}},
 		{"a deleted topic", Original{Topic: "deleted"}, Result{Gone, ErrGone}},
-		{"the record again", Original{Topic: "jobs"}, Result{Pending, nil}},
+		{"the record again", Original{Topic: "jobs"}, Result{AlreadyQueued, nil}},
 		{"a partition that is no more", Original{Topic: "jobs", Partition: 2}, Result{Gone, ErrGone}},
 		{"an earlier topic of the name", Original{Topic: "jobs", topicID: "other"}, Result{Gone, ErrOtherTopic}},
 	}

@@ -25,24 +25,35 @@ const (
 	minPause, maxPause = 20 * time.Millisecond, 500 * time.Millisecond
 )
 
-// item is an Original on its way. Until it is settled, its result is that of the last attempt.
+// item is an Original on its way. It is open, and attempted in each round, until it is settled.
 type item struct {
 	Original
-	topic   [16]byte // as last looked up
-	result  Result
-	settled bool
+	topic  [16]byte // as last looked up
+	result Result   // of the last attempt
+	// unconfirmed says that an attempt got no answer, and so may have requeued it.
+	unconfirmed bool
+	settled     bool
 }
 
+// settle ends the item with an outcome that holds whatever earlier attempts have done.
 func (it *item) settle(outcome Outcome, err error) {
 	it.result = Result{outcome, err}
 	it.settled = true
 }
 
-// postpone notes an attempt that has changed nothing. An earlier one may still have.
-func (it *item) postpone(err error) { it.result.Err = err }
+// retryLater notes a failed attempt, and leaves the item open.
+func (it *item) retryLater(err error) { it.result = Result{it.outcomeOfFailure(), err} }
 
-// fail is postpone for an error that no retry can change.
-func (it *item) fail(err error) { it.settle(it.result.Outcome, err) }
+// giveUp ends the item with an error that no retry can change.
+func (it *item) giveUp(err error) { it.settle(it.outcomeOfFailure(), err) }
+
+// outcomeOfFailure is what has become of an item whose last attempt has failed.
+func (it *item) outcomeOfFailure() Outcome {
+	if it.unconfirmed {
+		return Unknown
+	}
+	return Failed
+}
 
 // Send returns a Result for each Original, in their order. It looks up the leaders, and asks them again
 // until each Original is settled, ctx ends, or the Patience is over.
@@ -69,7 +80,7 @@ func (r Request) Send(ctx context.Context, t ops.Transport) []Result {
 		results[i] = items[o].result
 		if results[i].Outcome == Requeued {
 			// A later letter of the same record finds it in the queue.
-			items[o].result.Outcome = Pending
+			items[o].result.Outcome = AlreadyQueued
 		}
 	}
 	return results
@@ -159,7 +170,7 @@ func route(items []*item, topics map[string]kmsg.MetadataResponseTopic) map[int3
 	for _, it := range items {
 		topic, listed := topics[it.Topic]
 		if !listed {
-			it.postpone(fmt.Errorf("topic %q is missing from the metadata", it.Topic))
+			it.retryLater(fmt.Errorf("topic %q is missing from the metadata", it.Topic))
 			continue
 		}
 
@@ -232,11 +243,11 @@ func (s sender) noteUnconfirmed(items []*item) {
 		return
 	}
 	for _, it := range items {
-		it.result.Outcome = Unknown
+		it.unconfirmed = true
 	}
 }
 
-// noteError postpones the items, or fails them if a broker has rejected them for good.
+// noteError has the items retried, or gives them up if a broker has rejected them for good.
 func noteError(items []*item, err error) {
 	code, fromBroker := errors.AsType[*kerr.Error](err)
 	final := fromBroker && !code.Retriable || errors.Is(err, ErrUnsupported)
@@ -247,9 +258,9 @@ func noteError(items []*item, err error) {
 			// Whatever an earlier attempt has requeued is gone with the group.
 			it.settle(Failed, err)
 		case final:
-			it.fail(err)
+			it.giveUp(err)
 		default:
-			it.postpone(err)
+			it.retryLater(err)
 		}
 	}
 }

@@ -119,21 +119,21 @@ func (it *item) take(outcome tags.RedriveOutcome) {
 	case tags.Requeued:
 		it.settle(Requeued, nil)
 	case tags.AlreadyQueued:
-		it.settle(Pending, nil)
+		it.settle(AlreadyQueued, nil)
 	case tags.OriginalGone:
 		it.settle(Gone, ErrGone)
 	case tags.OriginalUnreadable:
-		it.fail(ErrUnreadable)
+		it.giveUp(ErrUnreadable)
 	case tags.NoGroupOffsets:
 		it.settle(Failed, ErrNoOffsets)
 	case tags.StillArchiving:
-		it.postpone(ErrArchiving)
+		it.retryLater(ErrArchiving)
 	case tags.QueueFull:
-		it.postpone(ErrFull)
+		it.retryLater(ErrFull)
 	case tags.NotReadYet:
-		it.postpone(errNotRead)
+		it.retryLater(errNotRead)
 	default:
-		it.fail(fmt.Errorf("the partition's leader has responded with %q, which this version does not know", outcome))
+		it.giveUp(fmt.Errorf("the partition's leader has responded with %q, which this version does not know", outcome))
 	}
 }
 

@@ -39,12 +39,15 @@ type redrive struct {
 	check          deadletter.Check // of a queue's letters
 }
 
-// letterPartition is a partition of the dead-letter topic.
+// letterPartition is a partition of the dead-letter topic. Its End is where this redrive ends.
 type letterPartition struct {
 	deadletter.Span
 	left    int64               // the first letter that may be another group's to send
 	letters []deadletter.Letter // to send
 }
+
+// endBefore leaves the letters from an offset on to a later redrive.
+func (at *letterPartition) endBefore(offset int64) { at.End = min(at.End, offset) }
 
 // redriveTarget is a topic that records are written to. If it is Unavailable, it has nothing else.
 type redriveTarget struct {

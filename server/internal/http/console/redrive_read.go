@@ -104,9 +104,13 @@ func (r *redrive) begin() (*gateway.Cursor, error) {
 			at.left = span.Progress.Offset
 		}
 		if r.previewed != nil {
-			at.End = min(at.End, r.previewed[number])
+			// The user has confirmed only the letters of the preview.
+			at.endBefore(r.previewed[number])
 		}
-		at.End = max(at.End, next)
+		if at.End < next {
+			// Another redrive has sent all that was previewed, and more. Nothing is left to read.
+			at.End = next
+		}
 
 		r.partitions[number] = at
 		from[number], ends[number] = next, at.End
@@ -126,8 +130,10 @@ func (r *redrive) read() error {
 		return err
 	}
 	r.more = !complete
+
+	// If the redrive is full or out of time, it ends where the reading has.
 	for number, next := range cursor.Offsets() {
-		r.partitions[number].End = min(r.partitions[number].End, next)
+		r.partitions[number].endBefore(next)
 	}
 
 	if r.failed.Queue {
@@ -171,7 +177,8 @@ func (r *redrive) Record(record *kgo.Record) error {
 
 	letter, err := r.letterOf(detached(record))
 	if err != nil {
-		at.End = record.Offset
+		// This letter cannot be sent, and holds up the later ones of its partition.
+		at.endBefore(record.Offset)
 		r.obstacle = cmp.Or(r.obstacle, err)
 		return nil
 	}

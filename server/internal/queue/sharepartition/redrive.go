@@ -30,22 +30,32 @@ type Redrive struct {
 }
 
 // intact stands in a list of outcomes for a record that the log has, and that the state has yet to judge.
-const intact tags.RedriveOutcome = ""
+// It is never sent: requeue and redriveWithoutState replace it.
+const intact tags.RedriveOutcome = "intact"
 
-var (
-	errNoState = apierror.New(kerr.FencedStateEpoch, "the group has no offsets in the partition")
-	errNotOpen = apierror.New(kerr.CoordinatorLoadInProgress, "the group's coordinator does not respond; see: millrace cluster health")
+var errNotOpen = apierror.New(kerr.CoordinatorLoadInProgress, "the group's coordinator does not respond; see: millrace cluster health")
+
+// foundState is what a group's coordinator says of a Partition.
+type foundState int
+
+const (
+	// stateOpen is a Partition that the coordinator has confirmed as the writer of the group's state.
+	stateOpen foundState = iota + 1
+	// stateMissing is one in which the group has no offsets. It has ended, but its log can be read.
+	stateMissing
+	// stateStale is one that was left from before a reset or a deletion, and has ended now.
+	stateStale
 )
 
 // Redrive returns an outcome for each Original, once the state is durable. It creates neither a group
 // nor a state. Only after REQUEST_TIMED_OUT may a failure have changed something.
 func (m *Manager) Redrive(ctx context.Context, r Redrive) ([]tags.RedriveOutcome, *apierror.Error) {
-	p, failure := m.openExisting(ctx, r)
-	if failure == errNoState {
-		return p.redriveWithoutState(ctx, r)
-	}
+	p, found, failure := m.openExisting(ctx, r)
 	if failure != nil {
 		return nil, failure
+	}
+	if found == stateMissing {
+		return p.redriveWithoutState(ctx, r)
 	}
 
 	outcomes, failure := p.compareOriginals(ctx, p.groupReader(), r)
@@ -63,44 +73,51 @@ func (m *Manager) Redrive(ctx context.Context, r Redrive) ([]tags.RedriveOutcome
 	return outcomes, nil
 }
 
-// openExisting returns the Partition once the coordinator has confirmed it as the writer. With
-// errNoState it returns one that has ended, whose log can still be read.
-func (m *Manager) openExisting(ctx context.Context, r Redrive) (*Partition, *apierror.Error) {
+// openExisting returns the group's Partition, with stateOpen or stateMissing.
+func (m *Manager) openExisting(ctx context.Context, r Redrive) (*Partition, foundState, *apierror.Error) {
+	p, found, failure := m.getVerified(ctx, r)
+	if found == stateStale {
+		// That one has ended, so a second attempt opens a new one.
+		p, found, failure = m.getVerified(ctx, r)
+	}
+	if found == stateStale {
+		return nil, 0, errNotLeader // after which the client asks again
+	}
+	return p, found, failure
+}
+
+// getVerified gets the group's Partition, and asks the coordinator about it. It fails if there is no such group.
+func (m *Manager) getVerified(ctx context.Context, r Redrive) (*Partition, foundState, *apierror.Error) {
+	p, failure := m.get(r.Group, r.Partition, byResume)
+	if failure != nil {
+		return nil, 0, failure
+	}
+
 	// A redrive is confirmed again by its write, and a check is not.
 	maxAge := tick
 	if r.CheckOnly {
 		maxAge = 0
 	}
+	unconfirmed := p.Verify(maxAge).Wait(ctx)
 
-	// The first Partition may be left from before a reset or a deletion, which only the coordinator knows.
-	for range 2 {
-		p, failure := m.get(r.Group, r.Partition, byResume)
-		if failure != nil {
-			return nil, failure
-		}
-
-		unconfirmed := p.Verify(maxAge).Wait(ctx)
-		ended := p.Ended()
-		switch {
-		case ended == nil && unconfirmed == nil:
-			return p, nil
-		case ended == nil:
-			return nil, errNotOpen
-		case ended != ErrDropped:
-			return nil, ended
-		}
-
-		missing := p.missing.Load()
-		if missing == nil {
-			// It was the one that was left.
-			continue
-		}
-		if missing.Code == kerr.GroupIDNotFound.Code {
-			return nil, missing
-		}
-		return p, errNoState
+	ended := p.Ended()
+	switch {
+	case ended == nil && unconfirmed == nil:
+		return p, stateOpen, nil
+	case ended == nil:
+		return nil, 0, errNotOpen
+	case ended != ErrDropped:
+		return nil, 0, ended
 	}
-	return nil, errNotLeader
+
+	missing := p.missing.Load()
+	switch {
+	case missing == nil:
+		return nil, stateStale, nil
+	case missing.Code == kerr.GroupIDNotFound.Code:
+		return nil, 0, missing
+	}
+	return p, stateMissing, nil
 }
 
 // redriveWithoutState only tells which records are gone, as all are in a topic that was created again.
