@@ -161,7 +161,8 @@ func (s *Subscription) commit(ctx context.Context, records ...*Record) error {
 		defer func() { s.observeCommit(err) }()
 	}
 	err = s.sendCommit(ctx, records)
-	if s.dropMark(err) {
+	if s.deadLetterTooLong(err) {
+		s.stopNamingDeadLetter()
 		err = s.sendCommit(ctx, records)
 	}
 	err = s.explainRead(convertCommit(err, "", -1))
@@ -186,7 +187,10 @@ func (s *Subscription) noteCommit(err error) {
 // autoCommitted notes the outcome of a commit that no call waits for. It logs a failure unless a
 // later commit is likely to make up for it.
 func (s *Subscription) autoCommitted(err error) {
-	s.dropMark(err)
+	if s.deadLetterTooLong(err) {
+		s.stopNamingDeadLetter()
+	}
+
 	if err = s.explainRead(err); !s.isClosing() { // Close cancels this commit, and makes its own
 		s.noteCommit(err)
 	}

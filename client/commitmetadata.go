@@ -14,13 +14,13 @@ import (
 // commitMetadata returns what the member commits beside a topic's offsets, or nil.
 func (s *Subscription) commitMetadata(topic string) *string {
 	start := s.start.metadataOf(topic)
-	if !s.marksCommits() {
+	if !s.namesDeadLetter() {
 		return start
 	}
 	if start == nil {
-		return new(s.config.mark.AddTo(""))
+		return new(s.config.runMark.AddTo(""))
 	}
-	return new(s.config.mark.AddTo(*start))
+	return new(s.config.runMark.AddTo(*start))
 }
 
 // setMetadata gives each offset of a transaction its commitMetadata.
@@ -32,30 +32,31 @@ func (s *Subscription) setMetadata(request *kmsg.TxnOffsetCommitRequest) {
 	}
 }
 
-// marksCommits reports whether commits name the dead-letter topic.
-func (s *Subscription) marksCommits() bool {
-	return s.config.mark != (rules.RunMark{}) && !s.markTooLarge.Load()
+// namesDeadLetter reports whether commits name the dead-letter topic in their metadata.
+func (s *Subscription) namesDeadLetter() bool {
+	return s.config.runMark != (rules.RunMark{}) && !s.omitsRunMark.Load()
 }
 
-// dropMark has later commits leave the mark out, if a commit has failed for its size: the offsets
-// matter more. It reports whether the commit is worth repeating.
-func (s *Subscription) dropMark(commitErr error) bool {
-	if s.config.mark == (rules.RunMark{}) || !errors.Is(commitErr, kerr.OffsetMetadataTooLarge) {
-		return false
-	}
-
-	if !s.markTooLarge.Swap(true) {
-		s.client.warner.warn("the name of the dead-letter topic does not fit into the brokers' offset.metadata.max.bytes, "+
-			"so commits leave it out, and millrace group redrive does not find it", "group", s.config.group)
-	}
-	return true
+// deadLetterTooLong reports whether a commit may have failed because it named the dead-letter topic.
+func (s *Subscription) deadLetterTooLong(commitErr error) bool {
+	return s.config.runMark != (rules.RunMark{}) && errors.Is(commitErr, kerr.OffsetMetadataTooLarge)
 }
 
-// renewMark commits the offsets of newly assigned partitions once more. Otherwise one without new
-// records would keep the mark of an earlier version of the program, or none.
-func (s *Subscription) renewMark(ctx context.Context, assigned map[string]map[int32]kgo.Offset) {
+// stopNamingDeadLetter has later commits leave the dead-letter topic out, since the offsets matter more.
+func (s *Subscription) stopNamingDeadLetter() {
+	stoppedBefore := s.omitsRunMark.Swap(true)
+	if stoppedBefore {
+		return
+	}
+	s.client.warner.warn("the name of the dead-letter topic does not fit into the brokers' offset.metadata.max.bytes, "+
+		"so commits leave it out, and millrace group redrive does not find it", "group", s.config.group)
+}
+
+// renewMetadata commits the offsets of newly assigned partitions once more. Otherwise one without new
+// records would keep the dead-letter topic of an earlier version of the program, or none.
+func (s *Subscription) renewMetadata(ctx context.Context, assigned map[string]map[int32]kgo.Offset) {
 	// Under ExactlyOnce, a commit that arrives late must not set back that of a transaction.
-	if !s.marksCommits() || s.exact != nil {
+	if !s.namesDeadLetter() || s.exact != nil {
 		return
 	}
 
@@ -75,5 +76,10 @@ func (s *Subscription) renewMark(ctx context.Context, assigned map[string]map[in
 	<-s.opened
 	ctx, cancel := context.WithTimeout(ctx, coordinatorWait)
 	defer cancel()
-	s.dropMark(s.kgo.CommitRecords(s.committing(ctx), positions...)) // the next commit makes up for any failure
+
+	// The next commit makes up for any failure of this one.
+	err := s.kgo.CommitRecords(s.committing(ctx), positions...)
+	if s.deadLetterTooLong(err) {
+		s.stopNamingDeadLetter()
+	}
 }

@@ -314,7 +314,7 @@ func (q *queue) deliver(ctx context.Context, record *Record, delivery int, polic
 	case err == nil:
 		return share.Result{Outcome: kgo.AckAccept}
 	case errors.As(err, new(unhandledError)):
-		return share.Result{Outcome: share.Unhandled, Err: err}
+		return share.Result{Outcome: share.Unhandled, Stop: err}
 	case IsPermanent(err) && !cutShort():
 		warnDead("the handler failed for good, and the record is rejected", err)
 		return share.Result{Outcome: kgo.AckReject, Err: err}

@@ -200,7 +200,7 @@ func newRunConfig(batches, hasHandler bool, options []RunOption) (runConfig, err
 	c.backoff.Max = cmp.Or(c.backoff.Max, max(defaultMaxBackoff, c.backoff.First))
 	if c.deadLetter != "" {
 		c.backoff.Attempts = cmp.Or(c.backoff.Attempts, defaultAttempts)
-		c.mark = rules.RunMark{DeadLetter: c.deadLetter, Until: c.until != nil}
+		c.runMark = rules.RunMark{DeadLetter: c.deadLetter, Until: c.until != nil}
 	}
 	if c.has("ExactlyOnce") && !c.has(commitOption) {
 		c.commitEvery = exactInterval

@@ -88,8 +88,8 @@ func (r *runner) openRetryReader(ctx context.Context, stages map[string]stage) (
 	cfg.topics = slices.Sorted(maps.Keys(stages))
 	cfg.group = rules.RetryGroup(cfg.group)
 	cfg.from = Start()
-	cfg.mark = rules.RunMark{} // the letters name the other group
-	cfg.warnings = nil         // the other subscription logs them
+	cfg.runMark = rules.RunMark{} // the letters name the other group
+	cfg.warnings = nil            // the other subscription logs them
 	return r.openReader(ctx, cfg, stages)
 }
 

@@ -251,7 +251,7 @@ func (c *subscribeConfig) groupOptions(s *Subscription, within map[topicPartitio
 			<-s.opened
 			s.start.resume(ctx, kadm.NewClient(s.kgo), c.group, false)
 		}
-		s.renewMark(ctx, assigned)
+		s.renewMetadata(ctx, assigned)
 		if s.start != nil {
 			if starts := s.start.apply(assigned); len(starts) > 0 && c.commitEvery > 0 {
 				<-s.opened

@@ -32,7 +32,7 @@ type subscribeConfig struct {
 	commitEvery time.Duration // 0: only by Commit
 	committed   bool
 	extra       []kgo.Opt
-	mark        rules.RunMark // of a Run with DeadLetter
+	runMark     rules.RunMark // of a Run with DeadLetter
 
 	session      time.Duration
 	drainTimeout time.Duration

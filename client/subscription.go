@@ -70,7 +70,7 @@ type Subscription struct {
 	ranged       atomic.Bool
 	lockout      atomic.Pointer[SecurityError] // set once the cluster no longer accepts the client
 	joins        atomic.Int64                  // how often the member has joined or lost its group: odd while it is in it
-	markTooLarge atomic.Bool                   // the coordinator has rejected a commit with config.mark
+	omitsRunMark atomic.Bool                   // the coordinator has rejected a commit with config.runMark
 
 	mu        sync.Mutex
 	owned     map[topicPartition]struct{} // what the member has, or what is read

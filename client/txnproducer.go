@@ -399,7 +399,8 @@ func (tx *transaction) commitOffsets(ctx context.Context, s *Subscription, reque
 
 	send := func(ctx context.Context) (struct{}, error) { return struct{}{}, sendOffsets(ctx, tx.kgo, request) }
 	_, err = retry(ctx, send)
-	if s.dropMark(err) {
+	if s.deadLetterTooLong(err) {
+		s.stopNamingDeadLetter()
 		s.setMetadata(request)
 		_, err = retry(ctx, send)
 	}

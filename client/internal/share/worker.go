@@ -74,9 +74,10 @@ type Config struct {
 // Result is what a handler has made of a record.
 type Result struct {
 	Outcome kgo.AckStatus
-	// Err says why the record has failed, and is sent to the broker. With the outcome [Unhandled] it
-	// says why the worker cannot go on, and Run returns it.
+	// Err says why the record has failed, and is sent to the broker.
 	Err error
+	// Stop, if set, says why the worker cannot go on. It starts no other handler, and Run returns this.
+	Stop error
 }
 
 type partition struct {
@@ -127,7 +128,7 @@ type worker struct {
 
 	stop           context.CancelFunc
 	stopping       bool
-	disabled       bool // a handler has returned Unhandled, so no other starts
+	disabled       bool // a handler has returned a Stop, so no other starts
 	errIsUnhandled bool // err is that of such a handler
 	err            error
 }
@@ -207,7 +208,7 @@ func (w *worker) fail(err error) {
 	w.stop()
 }
 
-// stopUnhandled stops the worker with a handler's Unhandled error. Any failure replaces that, since the
+// stopUnhandled stops the worker with a handler's Stop. Any failure replaces that, since the
 // program knows of its own error, and must not miss that records were not acknowledged.
 func (w *worker) stopUnhandled(err error) {
 	if w.err == nil {
@@ -275,7 +276,7 @@ func (w *worker) startHandler(ctx context.Context, l *lock) {
 
 // errorText returns what the broker is told of a failure. It is empty if there was none.
 func (r Result) errorText() string {
-	if r.Err == nil || r.Outcome == Unhandled {
+	if r.Err == nil {
 		return ""
 	}
 	return tags.ErrorText(fmt.Sprint(r.Err)) // which contains a panic of the error's method
@@ -287,9 +288,9 @@ func (w *worker) handlerReturned(l *lock, result Result, took time.Duration) {
 	w.meanTime = (7*cmp.Or(w.meanTime, took)+took)/8 + 1
 	l.finish(result.Outcome)
 
-	if result.Outcome == Unhandled {
+	if result.Stop != nil {
 		w.disabled = true
-		w.stopUnhandled(result.Err)
+		w.stopUnhandled(result.Stop)
 	}
 }
 
