@@ -157,7 +157,7 @@ func (r *reader) learnAddresses(t *testing.T, dev *terminal) {
 	r.env = append(r.env, "MILLRACE_BROKERS="+r.kafka)
 }
 
-// await waits until a terminal has printed these lines, after those that it was awaited for before.
+// await waits until a terminal has printed these lines as its next ones.
 func (r *reader) await(t *testing.T, where, name, lines string) {
 	t.Helper()
 	term := r.terminals[name]
