@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/recordexec"
+	"github.com/millrace/millrace/internal/search"
 )
 
 const execHelp = `--exec runs a shell command for each record of a queue. Its standard input is the value, or
@@ -144,12 +145,7 @@ type cannotRunError struct {
 }
 
 func (e cannotRunError) Error() string {
-	return fmt.Sprintf("--exec: the command cannot be run for %s: %v", recordPlace(e.record), e.cause)
-}
-
-// recordPlace names a record as queue dead-letters does.
-func recordPlace(record *client.Record) string {
-	return fmt.Sprintf("%s/%d/%d", record.Topic, record.Partition, record.Offset)
+	return fmt.Sprintf("--exec: the command cannot be run for %s: %v", search.Place(e.record), e.cause)
 }
 
 // handle runs the command for one record.
@@ -167,7 +163,7 @@ func (w *execWorker) handle(ctx context.Context, record *client.Record) error {
 	result := w.run(ctx, record, input)
 	if result.LeftRunning && !w.notedBackground.Swap(true) {
 		w.app.Notef("%s is accepted, but its command has left a process running, which dies if it writes to standard error; "+
-			"end the command with wait, or redirect that process's output", recordPlace(record))
+			"end the command with wait, or redirect that process's output", search.Place(record))
 	}
 
 	switch result.Verdict {
