@@ -71,9 +71,6 @@ type Check struct {
 	FirstUnidentified error
 }
 
-// ErrUncopyable is a record that is gone for good.
-var ErrUncopyable = errors.New("and cannot be copied")
-
 // ErrUnidentified is a record that may be in its topic, but that its letter does not identify.
 var ErrUnidentified = errors.New("cannot be identified")
 
@@ -87,7 +84,7 @@ func CopiesHelp(refusal error) bool {
 func (c Check) Refusal(copyMissing bool) error {
 	switch {
 	case c.Uncopyable > 0:
-		return fmt.Errorf("the original of %s is gone, %w: %w", plural.Count(c.Uncopyable, "letter"), ErrUncopyable, c.FirstUncopyable)
+		return fmt.Errorf("the original of %s is gone, and cannot be copied: %w", plural.Count(c.Uncopyable, "letter"), c.FirstUncopyable)
 	case c.Unidentified > 0:
 		return fmt.Errorf("the original of %s %w: %w", plural.Count(c.Unidentified, "letter"), ErrUnidentified, c.FirstUnidentified)
 	case len(c.Missing) > 0 && !copyMissing:
