@@ -73,10 +73,7 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 	out := groupListOutput{Groups: []groupOutput{}}
 	t := app.NewTable("GROUP", "STATE", "PROTOCOL", ">COORDINATOR", ">MEMBERS", ">LAG", ">LAG-TIME", "TYPE")
 	for _, g := range groups {
-		members := len(g.Members)
-		if members == 0 && g.Err != nil && g.State != "Empty" { // it is listed, and could not be described
-			members = -1
-		}
+		members := memberCount(g)
 		out.Groups = append(out.Groups, groupOutput{
 			Group: g.Name, State: g.State, Protocol: g.Protocol, Coordinator: g.Coordinator,
 			Members: members, Lag: g.Records, LagSeconds: grouptext.Seconds(g.Time),
@@ -111,4 +108,12 @@ func noteUnknownLag(w io.Writer, groups []client.GroupLag) {
 		others = " and of " + app.Count(len(groups)-1, "other")
 	}
 	fmt.Fprintf(w, "note: the lag of group %q%s is not fully known: %s\n", groups[0].Name, others, app.OneLine(groups[0].Err))
+}
+
+// memberCount returns how many members a group has, or -1 if it is listed and could not be described.
+func memberCount(g client.GroupLag) int {
+	if len(g.Members) == 0 && g.Err != nil && g.State != "Empty" {
+		return -1
+	}
+	return len(g.Members)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -35,5 +36,17 @@ h      Empty  -                   1        0    ?         ?  -
 	out.Reset()
 	if err := o.show(nil, silent); err == nil || out.Len() > 0 {
 		t.Errorf("nobody answered: %v, printed %q", err, out.String())
+	}
+}
+
+func TestWorkersOfAnUndescribedQueueAreUnknown(t *testing.T) {
+	var queue client.GroupLag
+	queue.Name, queue.State, queue.Err = "mailer", "Stable", errors.New("no answer")
+
+	var out bytes.Buffer
+	writeQueueList(&out, []client.GroupLag{queue})
+	row := strings.Fields(strings.Split(out.String(), "\n")[1])
+	if workers := row[2]; workers != "?" {
+		t.Errorf("the queue has %q workers:\n%s", workers, &out)
 	}
 }

@@ -150,7 +150,7 @@ func writeQueues(w io.Writer, groups []client.GroupLag) {
 func writeQueueList(w io.Writer, queues []client.GroupLag) {
 	var rows []queueRow
 	for _, q := range queues {
-		rows = append(rows, queueRow{[]any{q.Name, q.State, len(q.Members)}, q.Queue})
+		rows = append(rows, queueRow{[]any{q.Name, q.State, grouptext.Number(int64(memberCount(q)))}, q.Queue})
 	}
 	writeQueueTable(w, rows, "QUEUE", "STATE", ">WORKERS")
 }
