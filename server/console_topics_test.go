@@ -39,6 +39,11 @@ func TestConsoleListsACountAndARate(t *testing.T) {
 			t.Error("the topic with the most records is not first")
 		}
 
+		if failure := cluster.mark("log.cleanup.policy", "compact"); failure != "" {
+			t.Fatal(failure)
+		}
+		c.wantCount("t", "≤ 4")
+
 		apitest.Must(t, cluster.brokers[2].Close())
 		c.wantCount("t", "?")
 	})

@@ -181,7 +181,7 @@ func (p *page) describeCandidate(v schemas.Version, unchecked []string) ([]any, 
 	}
 
 	topic, exists := p.view.TopicNamed(schemas.TopicOf(v.Subject))
-	comparesKeys := exists && (topic.Keyed() || isCompacted(topic))
+	comparesKeys := exists && (topic.Keyed() || p.Server.Gateway.IsCompacted(topic))
 	if comparesKeys && v.Subject == schemas.Key.Subject(topic.Name) {
 		blocks = append(blocks, warning("A key that is written with the new version is another key",
 			"The topic compares keys as bytes, which contain the schema's id.")...)

@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/log"
@@ -92,7 +90,7 @@ func (p *page) addTopicRows(t *table, rows []*topicRow) {
 		name := named(r.Name, p.topicHref(r.Name))
 		name.Note = topicKind(r.Topic)
 		state := health(p.partitionsOf(r.Topic)...)
-		t.add(name, state, count(r.Announced()), size(r.bytes), r.recordCount(), rate(r.rate), sparkline(series), count(r.groups), lag)
+		t.add(name, state, count(r.Announced()), size(r.bytes), p.recordCount(r), rate(r.rate), sparkline(series), count(r.groups), lag)
 	}
 }
 
@@ -117,16 +115,11 @@ func (p *page) countRecords(rows []*topicRow) {
 }
 
 // recordCount writes the count, as an upper bound where compaction leaves offsets without a record.
-func (r *topicRow) recordCount() string {
-	if r.records > 0 && isCompacted(r.Topic) {
+func (p *page) recordCount(r *topicRow) string {
+	if r.records > 0 && p.Server.Gateway.IsCompacted(r.Topic) {
 		return "≤ " + count(r.records)
 	}
 	return count(r.records)
-}
-
-// isCompacted reports whether a topic's own settings keep only the last record of each key.
-func isCompacted(t *metadata.Topic) bool {
-	return strings.Contains(t.Configs[protocol.CleanupPolicyKey], "compact")
 }
 
 func (p *page) topicHref(name string) string {
