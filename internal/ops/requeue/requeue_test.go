@@ -100,9 +100,11 @@ func TestWhatIsRetriedAndWhatIsReported(t *testing.T) {
 		"a new leader":         {replies: []reply{{code: kerr.NotLeaderForPartition}, requeued}, want: Result{Requeued, nil}},
 		"archiving for a time": {replies: []reply{{outcome: tags.StillArchiving}, requeued}, want: Result{Requeued, nil}},
 		"in the archive":       {replies: []reply{{outcome: tags.NotReadYet}, requeued}, want: Result{Requeued, nil}},
+		"a store that fails":   {replies: []reply{{outcome: tags.OriginalUnreadable}, requeued}, want: Result{Requeued, nil}},
 		"a lost response":      {replies: []reply{{lost: true}, {outcome: tags.AlreadyQueued}}, want: Result{AlreadyQueued, nil}},
 
 		"always full":        {replies: []reply{{outcome: tags.QueueFull}}, want: Result{Failed, ErrFull}, waits: true},
+		"never readable":     {replies: []reply{{outcome: tags.OriginalUnreadable}}, want: Result{Failed, ErrUnreadable}, waits: true},
 		"never a response":   {replies: []reply{{lost: true}}, want: Result{Unknown, io.ErrUnexpectedEOF}, waits: true},
 		"a check without it": {replies: []reply{{lost: true}}, checkOnly: true, want: Result{Failed, io.ErrUnexpectedEOF}, waits: true},
 

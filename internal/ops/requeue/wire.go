@@ -123,7 +123,8 @@ func (it *item) take(outcome tags.RedriveOutcome) {
 	case tags.OriginalGone:
 		it.settle(Gone, ErrGone)
 	case tags.OriginalUnreadable:
-		it.giveUp(ErrUnreadable)
+		// The archive's store may fail for a moment, and a corrupt file is repaired from another replica.
+		it.retryLater(ErrUnreadable)
 	case tags.NoGroupOffsets:
 		it.settle(Failed, ErrNoOffsets)
 	case tags.StillArchiving:
