@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server/admin"
-	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/relay"

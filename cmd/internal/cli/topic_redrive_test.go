@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/redrive"
-	"github.com/millrace/millrace/server/deadletter"
+	"github.com/millrace/millrace/internal/deadletter"
 )
 
 // newDeadLetters creates a topic of two partitions, and its dead-letter topic NAME.dlq of one.

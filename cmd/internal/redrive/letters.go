@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/deadletter"
 )
 
 // List visits the letters that the job would send, in that order. The plan has only counts, and its

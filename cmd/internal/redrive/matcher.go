@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/recordfilter"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/deadletter"
 )
 
 // A plan asks the brokers about so many letters or bytes at a time.

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/ops/requeue"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/deadletter"
 )
 
 // maxErrors bounds the different error messages in a plan. They may hold an ID of each record.

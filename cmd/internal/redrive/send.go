@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/server/admin"
-	"github.com/millrace/millrace/server/deadletter"
 )
 
 const coordinatorPause = 100 * time.Millisecond

@@ -13,9 +13,9 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/ops/requeue"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/deadletter"
 )
 
 const queueRedriveHelp = `Give a queue the records of its dead letters again. No other group gets them.

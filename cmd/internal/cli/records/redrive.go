@@ -16,8 +16,8 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/deadletter"
 )
 
 const redriveHelp = `Write the records of a dead-letter topic back to the topic and partition in their

@@ -9,9 +9,9 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/doctor"
 	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/plural"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/deadletter"
 )
 
 // Losses tells of a group's dead and missed records.
