@@ -27,7 +27,7 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	{"server/internal/rawjson", "internal/configs"},
+	{"server/internal/rawjson", "internal/configs", "internal/deadletter"},
 	{"server/recordtext", "server/recordfilter", "server/deadletter"},
 	{"internal/search"},
 	{"internal/search/scan"},
@@ -106,7 +106,7 @@ func withinAny(pkg string, dirs ...string) bool {
 }
 
 func isBroker(pkg string) bool {
-	return withinAny(pkg, "server", "replication", "log", "segment", "internal/configs", "internal/search", "internal/inprocess")
+	return withinAny(pkg, "server", "replication", "log", "segment", "internal/configs", "internal/deadletter", "internal/search", "internal/inprocess")
 }
 
 const cli = "cmd/internal/cli"
