@@ -198,6 +198,7 @@ func newRunConfig(batches, hasHandler bool, options []RunOption) (runConfig, err
 	}
 	c.backoff.First = cmp.Or(c.backoff.First, min(defaultFirstBackoff, cmp.Or(c.backoff.Max, defaultFirstBackoff)))
 	c.backoff.Max = cmp.Or(c.backoff.Max, max(defaultMaxBackoff, c.backoff.First))
+	c.ofRun = true
 	if c.deadLetter != "" {
 		c.backoff.Attempts = cmp.Or(c.backoff.Attempts, defaultAttempts)
 		c.runMark = rules.RunMark{DeadLetter: c.deadLetter, Until: c.until != nil}

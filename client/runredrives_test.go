@@ -7,8 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 var quickSearch = client.SearchEvery(20 * time.Millisecond)
@@ -53,6 +56,43 @@ func TestCommitsNameTheDeadLetterTopic(t *testing.T) {
 	// The service that follows has no record to commit.
 	start(t, c, declineAll, options(topic)...)
 	awaitMetadata(topic, mark)
+}
+
+func TestAnIdlePartitionGetsTheMarkOfTheProgramThatRuns(t *testing.T) {
+	t.Parallel()
+	admin := open(t)
+	topic, dead := newTopic(t, admin, 1), newTopic(t, admin, 1)
+	numbers(t, admin, topic, 1)
+
+	for name, c := range map[string]struct {
+		options []client.RunOption
+		want    rules.RunMark
+	}{
+		"changed":       {[]client.RunOption{client.DeadLetter(dead)}, rules.RunMark{DeadLetter: dead}},
+		"changed-exact": {[]client.RunOption{client.DeadLetter(dead), client.ExactlyOnce()}, rules.RunMark{DeadLetter: dead}},
+		"dropped":       {},
+		"dropped-exact": {options: []client.RunOption{client.ExactlyOnce()}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			group := topic + "-" + name
+			earlier := kadm.OffsetsList{{Topic: topic, At: 1, LeaderEpoch: -1, Metadata: "millrace.dead-letter=earlier"}}.Offsets()
+			waitUntil(t, "the earlier mark is committed", func() bool {
+				return admin.Admin().Kadm().CommitAllOffsets(limited(t), group, earlier) == nil
+			})
+
+			var w warnings
+			start(t, open(t, w.option(), quickGroups), declineAll, append(c.options, client.Topics(topic), client.Group(group))...)
+			waitUntil(t, "the mark is renewed", func() bool { return rules.ParseRunMark(metadataOf(t, admin, group, topic)) == c.want })
+
+			if offset := groupOffset(t, admin, group); offset != 1 {
+				t.Errorf("the offset has moved from 1 to %d", offset)
+			}
+			if !w.has("--dead-letter earlier") {
+				t.Error("the log does not name the earlier topic")
+			}
+		})
+	}
 }
 
 func TestCommitsDoWithoutAMarkThatIsTooLarge(t *testing.T) {

@@ -246,12 +246,19 @@ func (c *subscribeConfig) groupOptions(s *Subscription, within map[topicPartitio
 	if c.from == End() {
 		opts = append(opts, kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd()))
 	}
+	if c.ofRun {
+		// Other members leave the marks alone: one may be an operator's, who only looks at a record.
+		opts = append(opts, kgo.OnOffsetsFetched(func(_ context.Context, _ *kgo.Client, fetched *kmsg.OffsetFetchResponse) error {
+			s.compareRunMarks(fetched)
+			return nil
+		}))
+	}
 	return append(opts, kgo.AdjustFetchOffsetsFn(func(ctx context.Context, assigned map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 		if s.start != nil && s.start.metadata.Load() == nil { // the coordinator was away during Subscribe
 			<-s.opened
 			s.start.resume(ctx, kadm.NewClient(s.kgo), c.group, false)
 		}
-		s.renewMetadata(ctx, assigned)
+		s.renewRunMarks(ctx, assigned)
 		if s.start != nil {
 			if starts := s.start.apply(assigned); len(starts) > 0 && c.commitEvery > 0 {
 				<-s.opened

@@ -32,6 +32,7 @@ type subscribeConfig struct {
 	commitEvery time.Duration // 0: only by Commit
 	committed   bool
 	extra       []kgo.Opt
+	ofRun       bool          // the subscription is that of a Run
 	runMark     rules.RunMark // of a Run with DeadLetter
 
 	session      time.Duration

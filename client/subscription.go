@@ -72,6 +72,8 @@ type Subscription struct {
 	joins        atomic.Int64                  // how often the member has joined or lost its group: odd while it is in it
 	omitsRunMark atomic.Bool                   // the coordinator has rejected a commit with config.runMark
 
+	staleRunMarks atomic.Bool // the offsets that were fetched last have another mark than config.runMark
+
 	mu        sync.Mutex
 	owned     map[topicPartition]struct{} // what the member has, or what is read
 	next      map[topicPartition]int64    // the offset that the next poll should begin with
