@@ -51,6 +51,15 @@ func TestDrainAndUndrain(t *testing.T) {
 		t.Fatalf("exit %d\n%s", o.code, o.err)
 	}
 	healthy()
+	if o := do("cluster", "pre-stop", "--node-id", "3"); o.code != 0 {
+		t.Errorf("pre-stop in a healthy cluster: exit %d\n%s", o.code, o.err)
+	}
+	if o := do("cluster", "pre-scale", "4"); o.code != 0 {
+		t.Errorf("pre-scale that removes no broker: exit %d\n%s", o.code, o.err)
+	}
+	if o := do("cluster", "pre-scale", "3", "--if-reachable"); o.code != app.ExitError || !strings.Contains(o.err, "decommission 3") {
+		t.Errorf("pre-scale that removes a broker with replicas: exit %d\n%s", o.code, o.err)
+	}
 	if out, o := drain("2", "--dry-run"); o.code != 0 || !out.DryRun || !out.SafeToStop || brokers()[1].Drained {
 		t.Errorf("the dry run: exit %d\n%s%s", o.code, o.out, o.err)
 	}
@@ -66,6 +75,13 @@ func TestDrainAndUndrain(t *testing.T) {
 	}
 	cluster.Stop(2)
 	clitest.PollUntil(t, func() bool { return !brokers()[1].Up })
+	clitest.PollUntil(t, func() bool { // until then broker 2 may be taken for the controller
+		o := do("cluster", "pre-stop", "--node-id", "3", "--timeout", "1s")
+		if o.code == 0 {
+			t.Fatalf("pre-stop lets the second of three stop:\n%s", o.out)
+		}
+		return strings.Contains(o.err, "no majority without broker 3")
+	})
 	out, o := drain("3")
 	if o.code != app.ExitError || out.SafeToStop || out.MetadataQuorum || len(out.NoQuorum) != 6 || out.Leaders != 0 {
 		t.Errorf("the second of three: exit %d\n%s%s", o.code, o.out, o.err)

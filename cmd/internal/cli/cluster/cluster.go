@@ -17,6 +17,6 @@ func NewCmd(a *app.App) *cobra.Command {
 	})
 	c.AddCommand(newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterBrokersCmd(a), newClusterPartitionsCmd(a), newClusterLeadersCmd(a),
 		newClusterDrainCmd(a), newClusterUndrainCmd(a), newClusterMoveCmd(a), newClusterBalanceCmd(a), newClusterDecommissionCmd(a),
-		newClusterConfigCmd(a), newClusterQuotasCmd(a), newClusterUpgradeCmd(a))
+		newClusterPreStopCmd(a), newClusterPreScaleCmd(a), newClusterConfigCmd(a), newClusterQuotasCmd(a), newClusterUpgradeCmd(a))
 	return c
 }

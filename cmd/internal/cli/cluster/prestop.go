@@ -1,0 +1,125 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/timeutil"
+	"github.com/millrace/millrace/server/admin"
+)
+
+const (
+	// preStopInterval is the pause between two checks of cluster pre-stop.
+	preStopInterval = time.Second
+	// preStopCheckTimeout bounds one check.
+	preStopCheckTimeout = 10 * time.Second
+	// preStopSilence is how long the checks may fail. It outlasts the election of a controller.
+	preStopSilence = 15 * time.Second
+)
+
+// preStopOutput is the JSON of cluster pre-stop.
+type preStopOutput struct {
+	Broker int32 `json:"broker"`
+}
+
+func newClusterPreStopCmd(a *app.App) *cobra.Command {
+	var nodeID string
+	c := a.Declare(app.Traits{Needs: app.Needs{Cluster: "Alter"}}, &cobra.Command{
+		Use:   "pre-stop --node-id NODE",
+		Short: "Wait until the other brokers have a majority without one",
+		Long: `Wait until the other brokers have a majority without one.
+
+The Helm chart runs this before a broker stops. It changes nothing, and does not wait for
+partitions with fewer than three replicas, which never have such a majority. It gives up
+after --timeout, or once the cluster has not answered for 15 seconds.`,
+		Example: `  millrace cluster pre-stop --node-id 2
+  millrace cluster pre-stop --node-id 2 --timeout 5m`,
+		Args: app.Exactly(0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if nodeID == "" {
+				return app.Usagef("--node-id is missing").WithHint("see: millrace cluster brokers")
+			}
+			broker, err := brokerID(nodeID)
+			if err != nil {
+				return err
+			}
+			return runPreStop(cmd.Context(), a, broker)
+		},
+	})
+
+	// A hook of Kubernetes cannot have a variable in its arguments, but a flag can come from one.
+	c.Flags().StringVar(&nodeID, "node-id", "", "the id of the broker that is about to stop")
+	return c
+}
+
+func runPreStop(ctx context.Context, a *app.App, broker int32) error {
+	begun := time.Now()
+	lastAnswer := begun
+	for {
+		dependent, err := askWhatNeeds(ctx, a, broker)
+		outOfTime := time.Since(begun) >= a.Timeout
+
+		switch {
+		case err != nil && (outOfTime || time.Since(lastAnswer) >= preStopSilence):
+			// All brokers are stopping, or the majority is lost already.
+			return err
+		case err != nil:
+			// The broker that has failed may have been the controller.
+		case dependent == "":
+			return a.Print(preStopOutput{broker}, func(w io.Writer) { fmt.Fprintf(w, "broker %d can stop\n", broker) })
+		case outOfTime:
+			late := app.Late(fmt.Errorf("after %s, %s still has no majority without broker %d", a.Timeout, dependent, broker))
+			return app.Advise(late, "see what is down or behind: millrace cluster health")
+		default:
+			lastAnswer = time.Now()
+		}
+
+		if !timeutil.Sleep(ctx, preStopInterval) {
+			return ctx.Err()
+		}
+	}
+}
+
+// askWhatNeeds returns the result of whatNeeds for the cluster as it is now. It connects anew each
+// time, so it fails once the cluster's name is gone, as when a release is uninstalled.
+func askWhatNeeds(ctx context.Context, a *app.App, broker int32) (dependent string, err error) {
+	a.Left = preStopCheckTimeout
+	err = a.Request(ctx, func(ctx context.Context, c *client.Client) error {
+		brokers, err := app.Service(c).Brokers(ctx)
+		if err != nil {
+			return app.ExplainAdmin(ctx, c, err)
+		}
+		status, err := app.Service(c).Drain(ctx, broker, admin.DrainOptions{DryRun: true})
+		if err != nil {
+			return app.ExplainAdmin(ctx, c, err)
+		}
+
+		dependent = whatNeeds(status, len(brokers))
+		return nil
+	})
+	return dependent, err
+}
+
+// whatNeeds names something that needs a broker for its majority only until the others are back or
+// have caught up. It returns "" if there is nothing to wait for.
+func whatNeeds(broker admin.DrainStatus, registeredBrokers int) string {
+	if broker.Down {
+		return ""
+	}
+	if !broker.MetadataQuorum && registeredBrokers >= usualReplicas {
+		return "the metadata"
+	}
+
+	for _, p := range broker.NoQuorum {
+		if len(p.Replicas) >= usualReplicas {
+			return fmt.Sprintf("partition %d of %s", p.Partition, p.Topic)
+		}
+	}
+	return ""
+}
