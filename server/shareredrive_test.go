@@ -148,11 +148,13 @@ func TestARedriveOfLettersWithoutACopy(t *testing.T) {
 	wantResults(t, s.redrive(letters[1]), requeued)
 	s.join("second").take("b1")
 
-	s.recreateTopic("xyz")
+	// The topic gets another id, as in a restore, and has the same record only at offset 1.
+	s.recreateTopic("xbz")
 	w := s.join("third")
-	w.take("x1y1z1")
+	w.take("x1b1z1")
 	w.ack(0, "+++", nil)
-	wantResults(t, s.redrive(letters[1]), requeue.Result{Outcome: requeue.Gone, Err: requeue.ErrOtherTopic})
+	wantResults(t, s.redrive(letters...), originalsGone, requeued, originalsGone)
+	w.take("b1")
 }
 
 func TestARedriveFindsNoAbortedRecord(t *testing.T) {

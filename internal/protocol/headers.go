@@ -18,6 +18,12 @@ const (
 // topics before the one in HeaderErrorTopic, with commas between them.
 const HeaderErrorEarlierTopics = "__dlq.errors.earlier.topics"
 
-// HeaderErrorTopicID is on a queue's letter that has no copy of its record. It holds the id of the
-// record's topic in unpadded base64url, by which a redrive notices that the topic was created again.
-const HeaderErrorTopicID = "__dlq.errors.topic.id"
+// A queue's letter that has no copy of its record has one of these, by which a redrive tells that
+// record from another at its offset. Both are in unpadded base64url.
+const (
+	// HeaderErrorHash holds the record's tags.ContentHash.
+	HeaderErrorHash = "__dlq.errors.hash"
+	// HeaderErrorTopicID holds the id of the record's topic, if the leader could not read the record.
+	// A restore or a mirror changes that id.
+	HeaderErrorTopicID = "__dlq.errors.topic.id"
+)

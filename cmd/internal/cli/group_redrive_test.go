@@ -288,7 +288,7 @@ func TestAnOriginalInACopyOfItsTopicIsNotCalledGone(t *testing.T) {
 	b.want("a\n", "produce t", app.ExitOK)
 	b.want("", "queue seek q --topics t --to end -y", app.ExitOK)
 
-	// A restore leaves such a letter: it names the id that the topic had in the other cluster.
+	// The letter of a record that its leader could not read names the topic's id, which a restore changes.
 	origin := " -H __dlq.errors.group:q -H __dlq.errors.topic:t -H __dlq.errors.partition:0 -H __dlq.errors.offset:0"
 	b.want("-\n", "produce dead -H __dlq.errors.copied:false -H __dlq.errors.topic.id:earlier"+origin, app.ExitOK)
 

@@ -27,9 +27,9 @@ type Original struct {
 	Partition int32
 	Offset    int64
 
-	// A letter with a copy of its record gives the hash. One without gives the id of the topic,
-	// unless a broker of 0.3.0 or earlier has written it.
-	copied  bool
+	// A letter gives the hash of its record. If the leader could not read that, it gives the id of the
+	// topic. One without a copy that Kafka or a broker of 0.3.0 or earlier has written gives neither.
+	hashed  bool
 	hash    [sha256.Size]byte
 	topicID string
 }
@@ -42,12 +42,24 @@ func OriginalOf(letter *kgo.Record) (Original, error) {
 	}
 
 	o := Original{Topic: origin.Topic, Partition: origin.Partition, Offset: origin.Offset}
-	o.copied = rules.HasCopy(letter)
-	if o.copied {
+	if rules.HasCopy(letter) {
+		o.hashed = true
 		o.hash = tags.ContentHash(letter.Key, letter.Value)
-	} else {
-		o.topicID = rules.LetterHeader(letter, protocol.HeaderErrorTopicID)
+		return o, nil
 	}
+
+	text := rules.LetterHeader(letter, protocol.HeaderErrorHash)
+	if text == "" {
+		o.topicID = rules.LetterHeader(letter, protocol.HeaderErrorTopicID)
+		return o, nil
+	}
+
+	hash, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || len(hash) != sha256.Size {
+		return Original{}, &rules.UnroutableError{Place: rules.Place(letter), Header: protocol.HeaderErrorHash}
+	}
+	o.hashed = true
+	o.hash = [sha256.Size]byte(hash)
 	return o, nil
 }
 
@@ -58,7 +70,7 @@ func (o Original) mayBeIn(topicID [16]byte) bool {
 
 // encoded returns the Original as a request names it.
 func (o Original) encoded() tags.Original {
-	if !o.copied {
+	if !o.hashed {
 		return tags.Original{Offset: o.Offset}
 	}
 	return tags.Original{Offset: o.Offset, Hash: o.hash[:]}
@@ -105,7 +117,7 @@ func (r Result) Done() bool { return r.Outcome == Requeued || r.Outcome == Alrea
 // The errors of a Result, beside those of the transport and the brokers' *kerr.Error.
 var (
 	ErrGone       = errors.New("the record is no longer in its topic")
-	ErrOtherTopic = errors.New("the letter has no copy of its record, and its topic has another id now, " +
+	ErrOtherTopic = errors.New("the letter has neither a copy nor a hash of its record, and its topic has another id now, " +
 		"as after a restore, a mirror or a deletion")
 	ErrUnsupported = errors.New("the partition's leader cannot redrive a queue; that needs Millrace after 0.3.0 on every broker")
 	ErrUnreadable  = errors.New("the partition's leader cannot read the record; see: millrace cluster health")

@@ -175,8 +175,14 @@ func TestEachOriginalGetsItsOwnResult(t *testing.T) {
 	}
 }
 
-func TestALetterMustSayWhereItsRecordIs(t *testing.T) {
-	for header, bad := range map[string]string{protocol.HeaderErrorTopic: "", protocol.HeaderErrorPartition: "-1", protocol.HeaderErrorOffset: "x"} {
+func TestALetterMustSayWhichRecordItIsOf(t *testing.T) {
+	badHeaders := map[string]string{
+		protocol.HeaderErrorTopic:     "",
+		protocol.HeaderErrorPartition: "-1",
+		protocol.HeaderErrorOffset:    "x",
+		protocol.HeaderErrorHash:      "c2hvcnQ",
+	}
+	for header, bad := range badHeaders {
 		letter := &kgo.Record{Headers: []kgo.RecordHeader{
 			{Key: protocol.HeaderErrorTopic, Value: []byte("jobs")},
 			{Key: protocol.HeaderErrorPartition, Value: fmt.Append(nil, 1)},

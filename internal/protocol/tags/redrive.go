@@ -23,7 +23,7 @@ const MaxOriginals = 1000
 // Original names the record from which a dead letter was made.
 type Original struct {
 	Offset int64 `json:"offset"`
-	// Hash is the ContentHash of the letter. It is empty if that has no copy of the record.
+	// Hash is the ContentHash of the record. It is empty if the letter does not tell it.
 	Hash []byte `json:"hash,omitempty"`
 }
 

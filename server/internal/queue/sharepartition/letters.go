@@ -3,6 +3,7 @@ package sharepartition
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -86,28 +88,48 @@ func (p *Partition) buildLetters(dead deadRecords, copyRecords bool) (letters []
 	originals := reader{log: p.reader.log, memory: p.manager.memory}
 	for size := 0; c.records < len(dead.records) && size < letterBytes && originals.work < maxRead; c.records++ {
 		r := dead.records[c.records]
-		var original []byte
-		var readErr error
-		if copyRecords {
-			original, readErr = originals.record(r.Offset)
-			for errors.Is(readErr, routing.ErrLoading) && await(p, time.After(minRetry)) {
-				original, readErr = originals.record(r.Offset)
-			}
-		}
-
-		message := errorMessage(r.Cause, dead.errors[r.Offset])
-		letter, err := p.letter(r, original, message)
-		err = cmp.Or(readErr, err)
-		if err != nil {
+		original, err := p.readOriginal(&originals, r.Offset, copyRecords)
+		if err != nil && copyRecords {
+			// Only a copy is worth holding the letter back for.
 			c.unreadable = append(c.unreadable, r)
 			firstErr = cmp.Or(firstErr, fmt.Errorf("read offset %d: %w; if no repair mends that, set errors.deadletterqueue.copy.record.enable=false", r.Offset, err))
 			continue
 		}
 
-		letters = append(letters, letter)
-		size += len(original) + len(p.group) + len(message)
+		message := errorMessage(r.Cause, dead.errors[r.Offset])
+		size += len(p.group) + len(message)
+
+		copied := copyRecords && original != nil && original.size <= maxCopy
+		if copied {
+			size += original.size
+		}
+		letters = append(letters, p.letter(r, original, copied, message))
 	}
 	return letters, c, firstErr
+}
+
+// originalRecord is a dead record as the log has it.
+type originalRecord struct {
+	segment.Record
+	size int // of a batch with only this record
+}
+
+// readOriginal returns the record at an offset, or nil if that was deleted or compacted. With
+// awaitArchive it waits for one that is being downloaded.
+func (p *Partition) readOriginal(originals *reader, offset int64, awaitArchive bool) (*originalRecord, error) {
+	frame, err := originals.record(offset)
+	for awaitArchive && errors.Is(err, routing.ErrLoading) && await(p, time.After(minRetry)) {
+		frame, err = originals.record(offset)
+	}
+	if err != nil || frame == nil {
+		return nil, err
+	}
+
+	records, err := segment.Records(frame, maxCopy)
+	if err != nil {
+		return nil, err
+	}
+	return &originalRecord{Record: records[0], size: len(frame)}, nil
 }
 
 // sendLetters appends one batch. What it returns is covered also if there is an error.
@@ -184,21 +206,19 @@ func (p *Partition) letterTopic(name string) (*metadata.Topic, error) {
 	return target, nil
 }
 
-// letter returns the dead letter of a record. original is its batch, or nil.
-func (p *Partition) letter(r sharestate.Returned, original []byte, message string) (letter segment.Record, err error) {
+// letter returns the dead letter of a record. original is nil if that is gone or unreadable, and then
+// copied is false.
+func (p *Partition) letter(r sharestate.Returned, original *originalRecord, copied bool, message string) (letter segment.Record) {
 	var earlier []string
-	copied := original != nil && len(original) <= maxCopy
 	if copied {
-		records, err := segment.Records(original, maxCopy)
-		if err != nil {
-			return letter, err
-		}
-		letter = records[0]
+		letter = original.Record
 		if protocol.IsTrue(p.topic.Configs, protocol.TakesLettersKey) {
 			earlier = topicsPassed(letter.Headers)
 		}
 		letter.Headers = slices.DeleteFunc(letter.Headers, func(h segment.RecordHeader) bool { return strings.HasPrefix(h.Key, protocol.HeaderPrefix) })
 	}
+	// Such a letter looks like one of Kafka's without a copy, even if it is the copy of an empty record.
+	empty := letter.Key == nil && letter.Value == nil && len(letter.Headers) == 0
 
 	add := func(name string, value any) {
 		letter.Headers = append(letter.Headers, segment.RecordHeader{Key: name, Value: fmt.Append(nil, value)})
@@ -214,11 +234,23 @@ func (p *Partition) letter(r sharestate.Returned, original []byte, message strin
 	}
 	if !copied { // otherwise the letter would pass for the copy of a tombstone
 		add(protocol.HeaderErrorCopied, false)
-		add(protocol.HeaderErrorTopicID, p.topic.ID.Kafka())
+	}
+	if empty {
+		add(p.identify(original))
 	}
 
 	letter.Timestamp = time.Now().UnixMilli() // retention must not count the time before it
-	return letter, nil
+	return letter
+}
+
+// identify returns the header by which a redrive recognizes a record that its letter does not hold.
+func (p *Partition) identify(original *originalRecord) (name, value string) {
+	if original == nil {
+		return protocol.HeaderErrorTopicID, p.topic.ID.Kafka()
+	}
+
+	hash := tags.ContentHash(original.Key, original.Value)
+	return protocol.HeaderErrorHash, base64.RawURLEncoding.EncodeToString(hash[:])
 }
 
 // topicsPassed returns all topics in which the record of a dead letter has failed, in order.
