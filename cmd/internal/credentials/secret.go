@@ -6,12 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"strings"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/millrace/millrace/cmd/internal/textfile"
 )
 
 // maxSecretBytes is the most that a broker reads of a login by default.
@@ -21,17 +22,10 @@ const maxSecretBytes = 64 << 10
 func ReadFile(path string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return "", withoutPath(err)
+		return "", textfile.WithoutPath(err)
 	}
 	defer file.Close()
 	return Read(file)
-}
-
-func withoutPath(err error) error {
-	if named, ok := errors.AsType[*fs.PathError](err); ok {
-		return named.Err
-	}
-	return err
 }
 
 // Read returns the only line of a text, however it was saved. It keeps spaces, which a password may
@@ -39,7 +33,7 @@ func withoutPath(err error) error {
 func Read(r io.Reader) (string, error) {
 	saved, err := io.ReadAll(io.LimitReader(r, maxSecretBytes+1))
 	if err != nil {
-		return "", withoutPath(err)
+		return "", textfile.WithoutPath(err)
 	}
 	if len(saved) > maxSecretBytes {
 		return "", fmt.Errorf("it is larger than %d KiB", maxSecretBytes>>10)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"strings"
 	"unicode/utf8"
 
@@ -94,4 +95,12 @@ func UnmarkedUTF16(text []byte) string {
 		return "UTF-16BE"
 	}
 	return ""
+}
+
+// WithoutPath returns the reason in an error of the file system, for a message that names the file itself.
+func WithoutPath(err error) error {
+	if named, ok := errors.AsType[*fs.PathError](err); ok {
+		return named.Err
+	}
+	return err
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -134,19 +133,12 @@ func (l *Loader) Open(path string) []Node {
 func ReadText(path string, limit int) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return "", withoutPath(err)
+		return "", textfile.WithoutPath(err)
 	}
 	defer file.Close()
 
 	text, err := textfile.Read(file, limit)
-	return text, withoutPath(err)
-}
-
-func withoutPath(err error) error {
-	if named, ok := errors.AsType[*fs.PathError](err); ok {
-		return named.Err
-	}
-	return err
+	return text, textfile.WithoutPath(err)
 }
 
 func (s *source) parse(text string) (documents []Node) {

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"slices"
 
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/textfile"
 )
 
 // standardInput is the name of standard input among files.
@@ -57,20 +57,11 @@ func findFiles(names []string) ([]inputFile, error) {
 			}
 		}
 		if err != nil {
-			faults = append(faults, app.Usagef("cannot read file %q: %s", name, withoutPath(err)).
+			faults = append(faults, app.Usagef("cannot read file %q: %s", name, textfile.WithoutPath(err)).
 				WithHint("the arguments after the topic are files; give a record itself on standard input: echo TEXT | millrace produce TOPIC"))
 		}
 	}
 	return files, errors.Join(faults...)
-}
-
-// withoutPath is the reason in an error of the file system, for a message that names the file.
-func withoutPath(err error) error {
-	var failed *fs.PathError
-	if errors.As(err, &failed) {
-		return failed.Err
-	}
-	return err
 }
 
 // fileReader reads files one after the other. Each has a reader of its own, so no record reaches
@@ -126,7 +117,7 @@ func (f *fileReader) open(name string) (err error) {
 	if name != standardInput {
 		file, err := os.Open(name)
 		if err != nil {
-			return app.Advise(fmt.Errorf("cannot read file %q: %w", name, withoutPath(err)), "it was there when produce began").Named(app.CodeInput)
+			return app.Advise(fmt.Errorf("cannot read file %q: %w", name, textfile.WithoutPath(err)), "it was there when produce began").Named(app.CodeInput)
 		}
 		f.file, in.from, in.name = file, file, name
 		if isTextLayout(f.layout) {
