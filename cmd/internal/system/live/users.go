@@ -3,9 +3,6 @@ package live
 import (
 	"context"
 	"crypto/hmac"
-	"crypto/pbkdf2"
-	"crypto/sha256"
-	"crypto/sha512"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +15,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
 	"github.com/millrace/millrace/internal/ops/resources"
+	"github.com/millrace/millrace/internal/protocol/scramkeys"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
@@ -95,17 +93,14 @@ func comparePassword(password string, field []byte) plan.PasswordState {
 
 // verifies derives the ServerKey of RFC 5802 from a password, and compares it with the stored one.
 func verifies(v tags.Verifier, password string) bool {
-	hash := sha256.New
+	hash := scramkeys.SHA256
 	if metadata.Mechanism(v.Mechanism) == metadata.ScramSHA512 {
-		hash = sha512.New
+		hash = scramkeys.SHA512
 	}
 
-	salted, err := pbkdf2.Key(hash, password, v.Salt, int(v.Iterations), hash().Size())
+	salted, err := hash.Salted(password, v.Salt, v.Iterations)
 	if err != nil {
 		return false
 	}
-
-	mac := hmac.New(hash, salted)
-	mac.Write([]byte("Server Key"))
-	return hmac.Equal(mac.Sum(nil), v.ServerKey)
+	return hmac.Equal(hash.ServerKey(salted), v.ServerKey)
 }

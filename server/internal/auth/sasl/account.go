@@ -28,9 +28,9 @@ func findAccount(view *metadata.View, name string, kinds []scramKind) account {
 	}
 	// The false salt is the same at every attempt and on every broker, as a real one is. It is
 	// computed for users too, so that they take as long.
-	salt := kind.mac(secret, "false salt\x00"+name)[:SaltBytes]
+	salt := kind.MAC(secret, "false salt\x00"+name)[:SaltBytes]
 	a := account{kind: kind, credential: metadata.Credential{Mechanism: kind.id, Iterations: DefaultIterations,
-		Salt: salt, StoredKey: make([]byte, kind.size)}}
+		Salt: salt, StoredKey: make([]byte, kind.Size)}}
 	user, ok := view.User(name)
 	if !ok {
 		return a

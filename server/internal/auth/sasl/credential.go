@@ -2,17 +2,13 @@ package sasl
 
 import (
 	"bytes"
-	"crypto/hmac"
-	"crypto/pbkdf2"
 	"crypto/rand"
-	"crypto/sha256"
-	"crypto/sha512"
 	"errors"
 	"fmt"
-	"hash"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/millrace/millrace/internal/protocol/scramkeys"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -27,14 +23,13 @@ const (
 type scramKind struct {
 	id   metadata.Mechanism
 	name string
-	hash func() hash.Hash
-	size int // of the hash, and so of keys and proofs
+	scramkeys.Hash
 }
 
 // scramKinds has the cheaper one first.
 var scramKinds = [...]scramKind{
-	{metadata.ScramSHA256, ScramSHA256, sha256.New, sha256.Size},
-	{metadata.ScramSHA512, ScramSHA512, sha512.New, sha512.Size},
+	{metadata.ScramSHA256, ScramSHA256, scramkeys.SHA256},
+	{metadata.ScramSHA512, ScramSHA512, scramkeys.SHA512},
 }
 
 // checkedKind returns the kind of a credential that has a known mechanism and allowed iterations.
@@ -73,7 +68,7 @@ func SaltPassword(m metadata.Mechanism, password string, iterations int32) (salt
 	}
 	salt = make([]byte, SaltBytes)
 	rand.Read(salt)
-	salted, err = kind.salted(password, salt, iterations)
+	salted, err = kind.Salted(password, salt, iterations)
 	return salt, salted, err
 }
 
@@ -86,29 +81,9 @@ func FromSaltedPassword(m metadata.Mechanism, salt, salted []byte, iterations in
 		return metadata.Credential{}, err
 	case len(salt) == 0 || len(salt) > metadata.MaxSalt:
 		return metadata.Credential{}, fmt.Errorf("the salt has %d bytes: want 1 to %d", len(salt), metadata.MaxSalt)
-	case len(salted) != kind.size:
-		return metadata.Credential{}, fmt.Errorf("the salted password has %d bytes: %s needs %d", len(salted), kind.name, kind.size)
+	case len(salted) != kind.Size:
+		return metadata.Credential{}, fmt.Errorf("the salted password has %d bytes: %s needs %d", len(salted), kind.name, kind.Size)
 	}
 	return metadata.Credential{Mechanism: m, Iterations: iterations, Salt: bytes.Clone(salt),
-		StoredKey: kind.storedKey(salted), ServerKey: kind.mac(salted, "Server Key")}, nil
-}
-
-// salted returns RFC 5802's SaltedPassword.
-func (k *scramKind) salted(password string, salt []byte, iterations int32) ([]byte, error) {
-	return pbkdf2.Key(k.hash, password, salt, int(iterations), k.size)
-}
-
-// storedKey returns RFC 5802's StoredKey.
-func (k *scramKind) storedKey(salted []byte) []byte { return k.sum(k.mac(salted, "Client Key")) }
-
-func (k *scramKind) mac(key []byte, message string) []byte {
-	h := hmac.New(k.hash, key)
-	h.Write([]byte(message))
-	return h.Sum(nil)
-}
-
-func (k *scramKind) sum(b []byte) []byte {
-	h := k.hash()
-	h.Write(b)
-	return h.Sum(nil)
+		StoredKey: kind.StoredKey(salted), ServerKey: kind.ServerKey(salted)}, nil
 }

@@ -48,11 +48,11 @@ func (p *Passwords) Check(ctx context.Context, name, password string) (*Identity
 	if p.remembers(name, hash) && a.genuine {
 		return a.identity(), nil
 	}
-	salted, err := a.kind.salted(password, a.credential.Salt, a.credential.Iterations)
+	salted, err := a.kind.Salted(password, a.credential.Salt, a.credential.Iterations)
 	if err != nil {
 		return nil, &Failure{Reason: Unavailable, Message: "the broker cannot check the password", Detail: err.Error()}
 	}
-	identity, err := a.verify(view, a.kind.storedKey(salted))
+	identity, err := a.verify(view, a.kind.StoredKey(salted))
 	if err == nil {
 		p.remember(identity.Name, hash)
 	}
@@ -61,7 +61,7 @@ func (p *Passwords) Check(ctx context.Context, name, password string) (*Identity
 
 // hash covers the credential too, so what is remembered no longer matches once that changes.
 func (p *Passwords) hash(a account, password string) []byte {
-	return scramKinds[0].mac(p.key, string(a.credential.StoredKey)+password)
+	return scramKinds[0].MAC(p.key, string(a.credential.StoredKey)+password)
 }
 
 func (p *Passwords) remembers(name string, hash []byte) bool {

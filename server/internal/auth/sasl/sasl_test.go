@@ -78,7 +78,7 @@ func wantFailure(t *testing.T, err error, reason Reason, text string) *Failure {
 // The exchange of RFC 7677, section 3.
 func TestScramVector(t *testing.T) {
 	salt, _ := base64.StdEncoding.DecodeString("W22ZaJ0SNY7soEsUEjb6gQ==")
-	salted, _ := scramKinds[0].salted("pencil", salt, 4096)
+	salted, _ := scramKinds[0].Salted("pencil", salt, 4096)
 	c, _ := FromSaltedPassword(metadata.ScramSHA256, salt, salted, 4096)
 	users := newUsers(t)
 	users.change(&metadata.AlterUsers{Changes: []metadata.UserChange{{Name: "user", Set: []metadata.Credential{c}}}})
@@ -130,13 +130,13 @@ func TestScramTampering(t *testing.T) {
 	users.set("alice", "secret", metadata.ScramSHA256)
 	m, kind := NewScram(metadata.ScramSHA256, users.View), &scramKinds[0]
 	stored := findAccount(users.View(), "alice", scramKinds[:]).credential
-	salted, _ := kind.salted("secret", stored.Salt, stored.Iterations)
+	salted, _ := kind.Salted("secret", stored.Salt, stored.Iterations)
 	begin := func(header, final string) (Exchange, []byte) {
 		e := m.Start()
 		reply, _, _ := e.Step(t.Context(), []byte(header+"n=alice,r=mine"))
 		final = strings.ReplaceAll(final, "YOURS", e.(*scramExchange).serverNonce)
-		proof := kind.mac(salted, "Client Key")
-		for i, b := range kind.mac(stored.StoredKey, "n=alice,r=mine,"+string(reply)+","+final) {
+		proof := kind.MAC(salted, "Client Key")
+		for i, b := range kind.MAC(stored.StoredKey, "n=alice,r=mine,"+string(reply)+","+final) {
 			proof[i] ^= b
 		}
 		return e, base64.StdEncoding.AppendEncode([]byte(final+",p="), proof)
@@ -219,7 +219,7 @@ func TestUnknownUsersLookLikeUsers(t *testing.T) {
 		}
 		return string(challenge.FindSubmatch(reply)[1])
 	}
-	seen := map[string]bool{salt("alice"): true, base64.StdEncoding.EncodeToString(scramKinds[0].mac(nil, "false salt\x00nobody")): true}
+	seen := map[string]bool{salt("alice"): true, base64.StdEncoding.EncodeToString(scramKinds[0].MAC(nil, "false salt\x00nobody")): true}
 	for range 2 { // without a cluster secret, and with one
 		for _, name := range []string{"bob", "nobody", "nobody2"} {
 			first := salt(name)

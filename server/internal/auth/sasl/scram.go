@@ -93,19 +93,19 @@ func (e *scramExchange) finish(message string) ([]byte, *Identity, error) {
 	// librdkafka before 2.6.1 puts its own nonce in front of the combined one.
 	case final.nonce != nonce && final.nonce != e.first.nonce+nonce:
 		return nil, nil, Malformed(e.Name(), "its nonce is not the one of this exchange")
-	case len(final.proof) != kind.size:
-		return nil, nil, Malformed(e.Name(), fmt.Sprintf("its proof has %d bytes, want %d", len(final.proof), kind.size))
+	case len(final.proof) != kind.Size:
+		return nil, nil, Malformed(e.Name(), fmt.Sprintf("its proof has %d bytes, want %d", len(final.proof), kind.Size))
 	}
 	view := e.view()
 	account := findAccount(view, e.first.name, e.kind)
 	signed := e.first.bare + "," + e.serverFirst + "," + final.withoutProof
-	clientKey := kind.mac(account.credential.StoredKey, signed)
+	clientKey := kind.MAC(account.credential.StoredKey, signed)
 	subtle.XORBytes(clientKey, clientKey, final.proof)
-	identity, err := account.verify(view, kind.sum(clientKey))
+	identity, err := account.verify(view, kind.Sum(clientKey))
 	if err != nil {
 		return nil, nil, err
 	}
-	return base64.StdEncoding.AppendEncode([]byte("v="), kind.mac(account.credential.ServerKey, signed)), identity, nil
+	return base64.StdEncoding.AppendEncode([]byte("v="), kind.MAC(account.credential.ServerKey, signed)), identity, nil
 }
 
 // clientFirst is a parsed client-first-message.
