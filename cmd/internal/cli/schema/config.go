@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -54,25 +53,29 @@ LENIENT lets a JSON Schema add and drop optional properties, and close an object
 	return c
 }
 
-type configStep struct {
-	method, root string
-	body         any
-}
+// configStep is one change of the settings of a subject, or of the registry if that is empty.
+type configStep func(ctx context.Context, registry schemaclient.Client, subject string) error
 
 // configSteps sets a mode that forbids changes last, and any other first.
 func configSteps(asked schemas.Config) ([]configStep, error) {
 	var config, mode []configStep
+
 	if strings.EqualFold(asked.Mode, inherit) {
-		asked.Mode, mode = "", []configStep{{http.MethodDelete, "mode", nil}}
-	} else if asked.Mode != "" {
-		mode = []configStep{{http.MethodPut, "mode", schemas.Config{Mode: asked.Mode}}}
+		asked.Mode = ""
+		mode = append(mode, resetMode)
 	}
+	if asked.Mode != "" {
+		mode = append(mode, setMode(asked.Mode))
+	}
+
 	if strings.EqualFold(asked.Compatibility, inherit) {
-		asked.Compatibility, config = "", []configStep{{http.MethodDelete, "config", nil}}
+		asked.Compatibility = ""
+		config = append(config, resetLevel)
 	}
-	if asked.Compatibility+asked.Policy != "" {
-		config = append(config, configStep{http.MethodPut, "config", schemas.Config{Compatibility: asked.Compatibility, Policy: asked.Policy}})
+	if asked.Compatibility != "" || asked.Policy != "" {
+		config = append(config, setLevelAndPolicy(asked.Compatibility, asked.Policy))
 	}
+
 	settings, err := asked.Settings()
 	if strings.HasPrefix(settings[schemas.Mode], schemas.ReadOnly) {
 		return append(config, mode...), err
@@ -80,16 +83,51 @@ func configSteps(asked schemas.Config) ([]configStep, error) {
 	return append(mode, config...), err
 }
 
+func resetLevel(ctx context.Context, registry schemaclient.Client, subject string) error {
+	return registry.SetLevel(ctx, subject, schemaclient.InheritLevel)
+}
+
+func setLevelAndPolicy(level, policy string) configStep {
+	return func(ctx context.Context, registry schemaclient.Client, subject string) error {
+		return registry.Configure(ctx, subject, schemas.Config{Compatibility: level, Policy: policy})
+	}
+}
+
+func resetMode(ctx context.Context, registry schemaclient.Client, subject string) error {
+	return registry.SetMode(ctx, subject, schemaclient.InheritMode)
+}
+
+func setMode(mode string) configStep {
+	return func(ctx context.Context, registry schemaclient.Client, subject string) error {
+		return registry.SetMode(ctx, subject, mode)
+	}
+}
+
+// settingsInForce returns the level, policy and mode that hold for a subject.
+func settingsInForce(ctx context.Context, registry schemaclient.Client, subject string) (schemas.Settings, error) {
+	all := schemas.Settings{}
+	for _, root := range []string{"config", "mode"} {
+		config, err := schemaclient.Get[schemas.Config](ctx, registry, schemaclient.Path(root, subject)+"?defaultToGlobal=true")
+		if err != nil {
+			return nil, err
+		}
+		all = all.With(config.Supported())
+	}
+	return all, nil
+}
+
 func (s commands) configure(ctx context.Context, registry schemaclient.Client, subject string, steps []configStep, askedMode string) error {
-	now := schemas.Settings{}
-	for _, step := range append(steps, configStep{http.MethodGet, "config", nil}, configStep{http.MethodGet, "mode", nil}) {
-		response, err := schemaclient.Call[schemas.Config](ctx, registry, step.method, schemaclient.Path(step.root, subject)+"?defaultToGlobal=true&force=true", step.body)
-		if err != nil && !schemas.Has(err, schemas.SubjectNotFound) { // there was nothing to remove
+	for _, step := range steps {
+		if err := step(ctx, registry, subject); err != nil {
 			return err
-		} else if part, _ := response.Settings(); step.method == http.MethodGet {
-			now = now.With(part)
 		}
 	}
+
+	now, err := settingsInForce(ctx, registry, subject)
+	if err != nil {
+		return err
+	}
+
 	if subject != "" {
 		if _, err := registry.Version(ctx, subject, schemas.Latest); schemas.Has(err, schemas.SubjectNotFound) {
 			s.app.Notef("subject %q has no version yet", subject)

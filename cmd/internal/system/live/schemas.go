@@ -129,7 +129,7 @@ func (c *Cluster) readAllSubjects(ctx context.Context, state *plan.State, select
 
 func (c *Cluster) validateSubject(ctx context.Context, op plan.UpdateSubject) error {
 	if op.Level != nil {
-		err := setLevel(ctx, c.Registry.DryRun(), op.Subject, op.Level.Value)
+		err := c.Registry.DryRun().SetLevel(ctx, op.Subject, op.Level.Value)
 		if err != nil && !lacksRoute(err) {
 			return err
 		}
@@ -160,25 +160,10 @@ func lacksRoute(err error) bool {
 	return noRoute || errors.Is(err, schemaclient.ErrNoDryRun)
 }
 
-// setLevel gives a subject its own compatibility, or with "" takes that away.
-func setLevel(ctx context.Context, registry schemaclient.Client, subject, level string) error {
-	path := schemaclient.Path("config", subject)
-	if level != "" {
-		_, err := schemaclient.Call[any](ctx, registry, http.MethodPut, path, schemas.Config{Compatibility: level})
-		return err
-	}
-
-	_, err := schemaclient.Call[any](ctx, registry, http.MethodDelete, path, nil)
-	if isMissing(err) {
-		return nil
-	}
-	return err
-}
-
 // updateSubject makes the change. registered has the versions that earlier changes have made, by subject.
 func (c *Cluster) updateSubject(ctx context.Context, op plan.UpdateSubject, registered map[string]int32) error {
 	if op.Level != nil {
-		if err := setLevel(ctx, c.Registry, op.Subject, op.Level.Value); err != nil {
+		if err := c.Registry.SetLevel(ctx, op.Subject, op.Level.Value); err != nil {
 			return err
 		}
 	}
@@ -189,7 +174,7 @@ func (c *Cluster) updateSubject(ctx context.Context, op plan.UpdateSubject, regi
 	err := c.register(ctx, *op.Schema, registered)
 	if err != nil && op.Level != nil {
 		// The level was meant for this schema, so a rejection leaves the subject as it was, and so does Ctrl-C.
-		return errors.Join(err, setLevel(context.WithoutCancel(ctx), c.Registry, op.Subject, op.LevelBefore))
+		return errors.Join(err, c.Registry.SetLevel(context.WithoutCancel(ctx), op.Subject, op.LevelBefore))
 	}
 	return err
 }

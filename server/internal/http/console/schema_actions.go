@@ -217,8 +217,7 @@ func setCompatibility(p *page) (*change, error) {
 		return nil, cmp.Or[error](err, errNoSubject)
 	}
 
-	path := schemaclient.Path("config", subject)
-	own, err := schemaclient.Get[schemas.Config](p.ctx, p.registry(), path)
+	own, err := schemaclient.Get[schemas.Config](p.ctx, p.registry(), schemaclient.Path("config", subject))
 	if err != nil && !schemas.Has(err, http.StatusNotFound) {
 		return nil, err
 	}
@@ -240,26 +239,14 @@ func setCompatibility(p *page) (*change, error) {
 		}
 
 		planned := &plan{command: commandOn("schema config", subject, "--compatibility", level), done: "The level is now " + level}
-		planned.apply = func() error {
-			_, err := schemaclient.Call[any](p.ctx, p.registry(), http.MethodPut, path, schemas.Config{Compatibility: level})
-			return err
-		}
 		if level == inherit {
+			level = schemaclient.InheritLevel
 			planned.done = "The subject now has the registry's level and policy"
-			planned.apply = func() error { return p.removeSubjectConfig(path) }
 		}
+		planned.apply = func() error { return p.registry().SetLevel(p.ctx, subject, level) }
 		return planned, nil
 	}
 	return c, nil
-}
-
-func (p *page) removeSubjectConfig(path string) error {
-	_, err := schemaclient.Call[any](p.ctx, p.registry(), http.MethodDelete, path, nil)
-	if schemas.Has(err, schemas.SubjectNotFound) {
-		// There was nothing to remove.
-		return nil
-	}
-	return err
 }
 
 // deleteSchema soft-deletes the version that the query names, or else all versions of its subject.
