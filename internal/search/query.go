@@ -6,8 +6,6 @@ package search
 import (
 	"cmp"
 	"fmt"
-	"path"
-	"slices"
 	"strings"
 	"time"
 
@@ -45,7 +43,7 @@ func (e *InputError) Error() string { return e.Field + ": " + e.Err.Error() }
 
 // Query is a checked Request. A record must meet all of its conditions.
 type Query struct {
-	Globs []string
+	Globs rules.TopicGlobs
 	// Since is the first time that is covered, and Until the first that is not. Each is zero for no bound.
 	Since, Until time.Time
 	// Filter may be nil.
@@ -64,9 +62,9 @@ func Parse(r Request, now time.Time, compile Compiler) (*Query, error) {
 	q := &Query{key: []byte(r.Key), text: []byte(r.Text)}
 
 	var err error
-	q.Globs, err = parseGlobs(r.Globs)
+	q.Globs, err = rules.ParseTopicGlobs(r.Globs)
 	if err != nil {
-		return nil, err
+		return nil, &InputError{Field: "topics", Err: err, Hint: rules.GlobHint}
 	}
 
 	q.Since, q.Until, err = parsePeriod(cmp.Or(r.Since, DefaultSince), r.Until, now)
@@ -89,22 +87,6 @@ func Parse(r Request, now time.Time, compile Compiler) (*Query, error) {
 	}
 	return q, nil
 }
-
-// SplitGlobs returns the globs of a list with commas or spaces.
-func SplitGlobs(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
-
-func parseGlobs(lists []string) ([]string, error) {
-	globs := SplitGlobs(strings.Join(lists, " "))
-	for _, glob := range globs {
-		if _, err := path.Match(glob, ""); err != nil {
-			return nil, &InputError{Field: "topics", Err: fmt.Errorf("%.80q is no glob", glob), Hint: GlobHint}
-		}
-	}
-	return globs, nil
-}
-
-// GlobHint explains globs.
-const GlobHint = "a glob matches whole names: * stands for anything, ? for one character, [a-c] for one of some"
 
 // parsePeriod reads both bounds of the timestamps. until may be empty.
 func parsePeriod(sinceText, untilText string, now time.Time) (since, until time.Time, err error) {
@@ -174,48 +156,4 @@ func (q *Query) covers(t time.Time) bool {
 	tooEarly := !q.Since.IsZero() && t.Before(q.Since)
 	tooLate := !q.Until.IsZero() && !t.Before(q.Until)
 	return !tooEarly && !tooLate
-}
-
-// SelectTopics returns those of the topics that the query names, sorted. It fails for a glob that
-// matches none, since that is more likely a mistake than a topic without matches.
-func (q *Query) SelectTopics(topics []string) ([]string, error) {
-	var selected []string
-	selectBy := func(glob string) {
-		for _, topic := range topics {
-			if globSelects(glob, topic) {
-				selected = append(selected, topic)
-			}
-		}
-	}
-
-	if len(q.Globs) == 0 {
-		selectBy("*")
-	}
-	for _, glob := range q.Globs {
-		before := len(selected)
-		selectBy(glob)
-		if len(selected) == before {
-			return nil, &UnmatchedError{Glob: glob}
-		}
-	}
-
-	slices.Sort(selected)
-	return slices.Compact(selected), nil
-}
-
-// globSelects matches a name. A glob for the cluster's own topics must begin as they do.
-func globSelects(glob, topic string) bool {
-	if strings.HasPrefix(topic, "__") && !strings.HasPrefix(glob, "__") {
-		return false
-	}
-	matches, _ := path.Match(glob, topic) // Parse has checked the glob
-	return matches
-}
-
-// UnmatchedError is a glob that selects no topic.
-type UnmatchedError struct{ Glob string }
-
-// Error names the glob.
-func (e *UnmatchedError) Error() string {
-	return fmt.Sprintf("no topic that you may describe matches %.80q", e.Glob)
 }

@@ -110,26 +110,6 @@ func TestMistakesNameTheirField(t *testing.T) {
 	}
 }
 
-func TestGlobs(t *testing.T) {
-	topics := []string{"shop.b", "shop.a", "_own", "__internal"}
-	for globs, want := range map[string][]string{
-		"":              {"_own", "shop.a", "shop.b"},
-		"*":             {"_own", "shop.a", "shop.b"},
-		"shop.*,shop.a": {"shop.a", "shop.b"},
-		"__* shop.[b]":  {"__internal", "shop.b"},
-	} {
-		got, err := parse(t, Request{Globs: []string{globs}}).SelectTopics(topics)
-		if err != nil || !slices.Equal(got, want) {
-			t.Errorf("%q selects %v, %v; want %v", globs, got, err, want)
-		}
-	}
-
-	_, err := parse(t, Request{Globs: []string{"shop.*", "shop"}}).SelectTopics(topics)
-	if unmatched, ok := errors.AsType[*UnmatchedError](err); !ok || unmatched.Glob != "shop" {
-		t.Errorf("got %v, want that shop matches nothing", err)
-	}
-}
-
 func TestNewestKeepsTheSameInAnyOrder(t *testing.T) {
 	at := func(second int, topic string, partition int32, offset int64) *kgo.Record {
 		return &kgo.Record{Timestamp: time.Unix(int64(second), 0), Topic: topic, Partition: partition, Offset: offset}

@@ -22,6 +22,20 @@ func (a *App) Registry(c *client.Client) schemaclient.Client {
 	return schemaclient.Client(typed).Waiting(client.Retryable).Within(a.Timeout)
 }
 
+// OtherRegistry returns the registry at the URL of --registry, or nil if that is empty. Each request has
+// --timeout.
+func (a *App) OtherRegistry(address string) (schemaclient.Client, error) {
+	if address == "" {
+		return nil, nil
+	}
+
+	base, err := schemaclient.ParseURL(address)
+	if err != nil {
+		return nil, Usagef("--registry: %v", err)
+	}
+	return schemaclient.OverHTTP(http.DefaultClient, base).Within(a.Timeout), nil
+}
+
 // registryExit is Classify for a registry's rejection.
 func registryExit(e *schemas.Error) (code int, name string) {
 	name = fmt.Sprint("SCHEMA_REGISTRY_", e.Code)

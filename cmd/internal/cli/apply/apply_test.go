@@ -61,7 +61,9 @@ func TestTheManualsFile(t *testing.T) {
 	sh.on("diff", exported).isSilent()
 	sh.on("diff", sh.run("export", "--format", "json").out).isSilent()
 	sh.run("export", "--topics", "shop.o*").exits(0, "shop.orders:", "schedule:", "shop.orders-value:", "money:")
-	sh.run("export", "--topics", "shop.o*,none*").exits(1, `no topic matches "none*"`)
+	sh.run("export", "--topics", "shop.o*,none*").exits(1, `matches "none*"`)
+	sh.run("export", "--topics", "shop.[a-c]*").exits(0, "shop.accounts:")
+	sh.run("export", "--topics", "shop.[").exits(2, "is no glob")
 
 	// The export fits a cluster whose subjects have another history.
 	second := newShell(t, millracetest.Start(t))

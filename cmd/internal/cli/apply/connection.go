@@ -2,7 +2,6 @@ package apply
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -10,7 +9,6 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/system/live"
-	"github.com/millrace/millrace/internal/ops/schemaclient"
 )
 
 // connection says where the cluster and its schemas are.
@@ -26,21 +24,16 @@ func (o *connection) addFlags(c *cobra.Command) {
 // open connects. The caller closes the client.
 func (o *connection) open(ctx context.Context) (*live.Cluster, error) {
 	a := o.app
-	cluster := &live.Cluster{Timeout: a.Timeout}
-
-	if o.registry != "" {
-		base, err := schemaclient.ParseURL(o.registry)
-		if err != nil {
-			return nil, app.Usagef("--registry: %v", err)
-		}
-		cluster.Registry = schemaclient.OverHTTP(http.DefaultClient, base).Within(a.Timeout)
+	registry, err := a.OtherRegistry(o.registry)
+	if err != nil {
+		return nil, err
 	}
 
 	login, err := a.Credentials()
 	if err != nil {
 		return nil, err
 	}
-	cluster.Caller = login.User
+	cluster := &live.Cluster{Registry: registry, Caller: login.User, Timeout: a.Timeout}
 
 	limited, done := a.Limit(ctx)
 	defer done()

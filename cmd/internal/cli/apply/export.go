@@ -3,8 +3,6 @@ package apply
 import (
 	"context"
 	"fmt"
-	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -44,7 +42,11 @@ With --topics it has only those topics, with their schedules and schemas.`,
 
 func (o *exportOptions) run(ctx context.Context) error {
 	a := o.app
-	if a.Typed("topics") && len(o.topics) == 0 {
+	globs, err := rules.ParseTopicGlobs(o.topics)
+	if err != nil {
+		return app.Usagef("--topics: %v", err).WithHint(rules.GlobHint)
+	}
+	if a.Typed("topics") && len(globs) == 0 {
 		return app.Usagef("--topics is empty").WithHint("leave it out to export everything")
 	}
 
@@ -54,7 +56,7 @@ func (o *exportOptions) run(ctx context.Context) error {
 	}
 	defer cluster.Client.Close()
 
-	state, unread, err := o.read(ctx, cluster)
+	state, unread, err := readSelected(ctx, cluster, globs)
 	if err != nil {
 		return err
 	}
@@ -81,27 +83,18 @@ func (o *exportOptions) run(ctx context.Context) error {
 	return a.Print(value, nil)
 }
 
-func (o *exportOptions) read(ctx context.Context, cluster *live.Cluster) (_ *plan.State, leftOut []string, _ error) {
-	if len(o.topics) == 0 {
+// readSelected reads the topics that the globs select, or without any the whole cluster.
+func readSelected(ctx context.Context, cluster *live.Cluster, globs rules.TopicGlobs) (_ *plan.State, leftOut []string, _ error) {
+	if len(globs) == 0 {
 		return cluster.ReadAll(ctx)
 	}
 
-	var globs []*regexp.Regexp
-	for _, glob := range o.topics {
-		globs = append(globs, rules.Wildcard(glob))
-	}
-	state, leftOut, err := cluster.ReadSome(ctx, func(topic string) bool {
-		return slices.ContainsFunc(globs, func(glob *regexp.Regexp) bool { return glob.MatchString(topic) })
-	})
+	names, err := cluster.UserTopics(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-
-	names := slices.Collect(maps.Keys(state.Topics))
-	for i, glob := range globs {
-		if !slices.ContainsFunc(names, glob.MatchString) {
-			return nil, nil, app.Advise(fmt.Errorf("no topic matches %q", o.topics[i]), app.HintListTopics)
-		}
+	if _, err := app.SelectTopics(globs, names); err != nil {
+		return nil, nil, err
 	}
-	return state, leftOut, nil
+	return cluster.ReadSome(ctx, globs.Match)
 }

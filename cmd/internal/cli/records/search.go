@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +17,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/progress"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/internal/search"
 	"github.com/millrace/millrace/internal/search/scan"
@@ -48,9 +47,9 @@ type searchOptions struct {
 	registry string
 
 	// The results of check.
-	query       *search.Query
-	format      recordFormatter // nil for the table
-	registryURL *url.URL        // nil for the cluster's own registry
+	query         *search.Query
+	format        recordFormatter     // nil for the table
+	otherRegistry schemaclient.Client // nil for the cluster's own
 }
 
 // NewSearchCmd returns millrace search.
@@ -121,7 +120,7 @@ func (v *singleValue) Set(text string) error {
 	return v.Value.Set(text)
 }
 
-// check reads the command line into query, format and registryURL.
+// check reads the command line into query, format and otherRegistry.
 func (o *searchOptions) check(cmd *cobra.Command) error {
 	if err := o.checkGiven(cmd); err != nil {
 		return err
@@ -145,11 +144,9 @@ func (o *searchOptions) check(cmd *cobra.Command) error {
 		}
 	}
 
-	if o.registry != "" {
-		o.registryURL, err = schemaclient.ParseURL(o.registry)
-		if err != nil {
-			return app.Usagef("--registry: %s", err)
-		}
+	o.otherRegistry, err = o.app.OtherRegistry(o.registry)
+	if err != nil {
+		return err
 	}
 
 	if o.layout != "" || o.app.Format != "text" {
@@ -169,7 +166,7 @@ func (o *searchOptions) checkGiven(cmd *cobra.Command) error {
 		}
 	}
 
-	isBlank := func(list string) bool { return len(search.SplitGlobs(list)) == 0 }
+	isBlank := func(list string) bool { return len(rules.SplitGlobs(list)) == 0 }
 	switch {
 	case slices.ContainsFunc(o.request.Globs, isBlank):
 		return app.Usagef("a glob is empty").WithHint("leave it out to search all topics")
@@ -239,11 +236,7 @@ func (o *searchOptions) selectTopics(ctx context.Context, c *client.Client) ([]s
 		names[i] = t.Name
 	}
 
-	selected, err := o.query.SelectTopics(names)
-	if unmatched, ok := errors.AsType[*search.UnmatchedError](err); ok {
-		hint := strings.TrimSpace(app.Nearest(unmatched.Glob, names) + " " + search.GlobHint + "; " + app.HintListTopics)
-		return nil, app.Advise(err, hint).Named(kerr.UnknownTopicOrPartition.Message)
-	}
+	selected, err := app.SelectTopics(o.query.Globs, names)
 	if err != nil {
 		return nil, err
 	}
@@ -261,8 +254,8 @@ func (o *searchOptions) decoder(c *client.Client) *schemacodec.Decoder {
 	}
 
 	codec := codecOf(o.app, c, false)
-	if o.registryURL != nil {
-		codec.Registry = schemaclient.OverHTTP(http.DefaultClient, o.registryURL).Within(o.app.Timeout)
+	if o.otherRegistry != nil {
+		codec.Registry = o.otherRegistry
 	}
 	return &schemacodec.Decoder{Codec: codec, Mixed: true}
 }

@@ -70,20 +70,45 @@ func namedTopics(want *declared.System) map[string]question {
 	return questions
 }
 
+// UserTopics lists the topics that the caller may describe, without the cluster's own.
+func (c *Cluster) UserTopics(ctx context.Context) ([]string, error) {
+	names, err := c.listTopics(ctx)
+	return slices.DeleteFunc(names, isClustersOwn), err
+}
+
+func isClustersOwn(topic string) bool { return strings.HasPrefix(topic, "__") }
+
+// listTopics lists all topics that the caller may describe.
+func (c *Cluster) listTopics(ctx context.Context) (names []string, err error) {
+	err = c.try(ctx, func(ctx context.Context) error {
+		topics, err := c.Client.Admin().List(ctx, true)
+		if err != nil {
+			return err
+		}
+
+		for _, t := range topics {
+			names = append(names, t.Name)
+		}
+		return nil
+	})
+	return names, err
+}
+
 // visibleTopics lists the selected topics that are not the cluster's own, and their schedules.
 func (c *Cluster) visibleTopics(ctx context.Context, selects func(string) bool) (map[string]question, error) {
+	names, err := c.listTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	questions := map[string]question{}
-	err := c.try(ctx, func(ctx context.Context) error {
-		topics, err := c.Client.Admin().List(ctx, true)
-		for _, t := range topics {
-			target, _ := protocol.ScheduleTarget(t.Name)
-			if selects(target) && !strings.HasPrefix(target, "__") {
-				questions[t.Name] = question{need: needOwnConfig}
-			}
+	for _, name := range names {
+		target, _ := protocol.ScheduleTarget(name)
+		if selects(target) && !isClustersOwn(target) {
+			questions[name] = question{need: needOwnConfig}
 		}
-		return err
-	})
-	return questions, err
+	}
+	return questions, nil
 }
 
 // readTopics reads topics by name. A list would leave out those that the caller may not describe, and

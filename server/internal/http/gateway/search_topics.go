@@ -41,7 +41,7 @@ func (g *Gateway) SearchTopics(ctx context.Context, who acl.Subject, query *sear
 	for _, t := range g.Topics(who) {
 		described = append(described, t.Name)
 	}
-	names, err := query.SelectTopics(described)
+	names, err := query.Globs.Select(described)
 	if err != nil {
 		return nil, errorf(kerr.UnknownTopicOrPartition, "%v", err)
 	}
