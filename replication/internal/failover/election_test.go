@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/millrace/millrace/replication/internal/hosttest"
 	"github.com/millrace/millrace/replication/internal/raftutil"
@@ -11,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -140,5 +142,33 @@ func TestLeaderThatWasNeverReady(t *testing.T) {
 			return elected > before && c.Leader(topic, 0).Leadership().Term > elected
 		})
 		release()
+	})
+}
+
+// The followers still hear their leader, but it hears nothing, so they suspect it only after it
+// has stepped down. docs/guarantees.md gives the time.
+func TestLeaderThatHearsNothingIsReplaced(t *testing.T) {
+	const limit = 5 * time.Second
+
+	synctest.Test(t, func(t *testing.T) {
+		c := hosttest.NewWithTimings(t, 3, raftutil.Timings{})
+		topic := c.Create("events", 1)
+		c.AwaitInSync(topic, 0)
+		old := c.LedBy(topic, 0)
+
+		for _, n := range c.Nodes {
+			if n.ID != old {
+				c.Network.Drop(transporttest.Host(hosttest.Address(n.ID)), transporttest.Host(hosttest.Address(old)))
+			}
+		}
+		since := time.Now()
+
+		testutil.Eventually(t, "another leader", func() bool {
+			by := c.LedBy(topic, 0)
+			return by != raftutil.NoLeader && by != old
+		})
+		if took := time.Since(since); took > limit {
+			t.Errorf("the next leader took %v, want at most %v", took, limit)
+		}
 	})
 }
