@@ -51,6 +51,8 @@ type Progress struct {
 	// Pages is how many pages hold further passes, and Paged has those (see pages.go).
 	Pages int
 	Paged []Pass
+	// Resend is that of a --start-over that has not ended.
+	Resend Resend
 }
 
 // AllPasses returns Paged and Passes.
@@ -64,6 +66,8 @@ type storedPass struct {
 	Ahead []int64 `json:"ahead,omitempty"`
 	// Pages is set in an entry of its own, which older versions take for a pass that has sent nothing.
 	Pages int `json:"pages,omitempty"`
+	// Resend has an entry of its own too.
+	Resend Resend `json:"resend,omitzero"`
 }
 
 // metadataPrefix tells passes from the metadata that others commit, such as a member's ID.
@@ -84,28 +88,33 @@ func ParseProgress(offset int64, metadata string) (Progress, error) {
 
 	p.Ahead = map[Selection][]int64{}
 	for _, pass := range stored {
-		if pass.Pages > 0 {
+		switch {
+		case pass.Pages > 0:
 			p.Pages = pass.Pages
-			continue
+		case pass.Resend != Resend{}:
+			p.Resend = pass.Resend
+		default:
+			p.Passes = append(p.Passes, pass.Pass)
+			p.Ahead[pass.Selection] = fromDistances(pass.Ahead)
 		}
-		p.Passes = append(p.Passes, pass.Pass)
-		p.Ahead[pass.Selection] = fromDistances(pass.Ahead)
 	}
 	return p, nil
 }
 
 // Metadata returns what to commit with Offset.
 func (p Progress) Metadata() string {
-	if len(p.Passes) == 0 && p.Pages == 0 {
-		return ""
-	}
-
 	var stored []storedPass
 	for _, pass := range p.Passes {
 		stored = append(stored, storedPass{Pass: pass, Ahead: toDistances(p.Ahead[pass.Selection])})
 	}
 	if p.Pages > 0 {
 		stored = append(stored, storedPass{Pages: p.Pages})
+	}
+	if p.Resend != (Resend{}) {
+		stored = append(stored, storedPass{Resend: p.Resend})
+	}
+	if len(stored) == 0 {
+		return ""
 	}
 
 	var text strings.Builder
@@ -148,7 +157,7 @@ func (p Progress) After(s Selection, until, left int64) Progress {
 	passes = append(passes, own)
 
 	// Only what says more than the committed offset and the run's own pass is kept.
-	next := Progress{Offset: max(p.Offset, min(until, left)), Ahead: map[Selection][]int64{}}
+	next := Progress{Offset: max(p.Offset, min(until, left)), Ahead: map[Selection][]int64{}, Resend: p.Resend}
 	for _, pass := range passes {
 		ahead := atOrAfter(p.Ahead[pass.Selection], max(pass.Until, next.Offset))
 		saysMore := pass.Until > next.Offset && !own.includes(pass)
@@ -218,10 +227,15 @@ func (p Progress) Left(group string, end int64) int64 {
 // group which takes no such commit stops it before it has sent anything.
 func (p Progress) Padded(s Selection, end int64) string {
 	metadata := p.Metadata()
-	if s == (Selection{}) || p.Offset >= end {
+	if s == (Selection{}) {
 		return metadata
 	}
-	return metadata + strings.Repeat(" ", max(len(p.After(s, end, p.Offset).Metadata())-len(metadata), 0))
+
+	longest := p.After(s, end, p.Offset)
+	if p.resends(s) {
+		longest.Resend.Next = end
+	}
+	return metadata + strings.Repeat(" ", max(len(longest.Metadata())-len(metadata), 0))
 }
 
 // Next returns the offset before which all letters of a group have been sent. exact is false if a

@@ -88,6 +88,8 @@ type Run struct {
 	Cluster   Cluster
 	Selection Selection
 	Tally     *Tally
+	// Resends says that the run moves the Resend of each partition, which it has begun.
+	Resends bool
 }
 
 // Sender sends the letters of one partition in batches, and commits the progress after each. It is
@@ -96,6 +98,7 @@ type Sender struct {
 	run       Run
 	partition int32
 	progress  Progress // as it was before the run
+	committed Progress // as it is now
 	left      int64    // the first letter that the run leaves to another selection
 	sent      int      // the letters that were acknowledged
 
@@ -105,8 +108,11 @@ type Sender struct {
 
 // Sender begins a partition.
 func (r Run) Sender(partition int32, progress Progress) *Sender {
-	return &Sender{run: r, partition: partition, progress: progress, left: math.MaxInt64}
+	return &Sender{run: r, partition: partition, progress: progress, committed: progress, left: math.MaxInt64}
 }
+
+// Committed returns the partition's progress as it was last stored.
+func (s *Sender) Committed() Progress { return s.committed }
 
 // Leave notes a letter that is not selected and may not have been sent.
 func (s *Sender) Leave(offset int64) { s.left = min(s.left, offset) }
@@ -216,6 +222,9 @@ func summarize(partition int32, batch []Letter, results []Result) (done batchSum
 // ahead. What it cannot commit counts as repeats.
 func (s *Sender) store(ctx context.Context, until int64, done batchSummary) error {
 	next := s.progress.After(s.run.Selection, until, s.left)
+	if s.run.Resends {
+		next.Resend.Next = max(next.Resend.Next, until)
+	}
 
 	var repeats int
 	var err error
@@ -225,8 +234,12 @@ func (s *Sender) store(ctx context.Context, until int64, done batchSummary) erro
 		repeats, err = s.commitWithAhead(ctx, next, done.ahead)
 	}
 
-	if err != nil {
+	switch {
+	case err != nil:
 		repeats = done.written
+	case s.run.Resends:
+		// The same command goes on at until, whatever was sent beyond that.
+		repeats = len(done.ahead)
 	}
 	s.run.Tally.Repeats += int64(repeats)
 	return err
@@ -243,5 +256,11 @@ func (s *Sender) commitWithAhead(ctx context.Context, next Progress, ahead []int
 }
 
 func (s *Sender) commit(ctx context.Context, p Progress) error {
-	return s.run.Cluster.Commit(ctx, map[int32]Offset{s.partition: {At: p.Offset, Metadata: p.Metadata()}})
+	err := s.run.Cluster.Commit(ctx, map[int32]Offset{s.partition: {At: p.Offset, Metadata: p.Metadata()}})
+	if err != nil {
+		return err
+	}
+
+	s.committed = p
+	return nil
 }

@@ -10,14 +10,18 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
+	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/testing/testbroker"
 )
 
@@ -168,6 +172,60 @@ func TestGroupRedriveGoesThroughTheRetryTopic(t *testing.T) {
 	b.want("", "group redrive plain -y", app.ExitError, "--dead-letter")
 	b.want("", "group redrive plain --dead-letter dead -y", app.ExitOK, "redrove 1 record")
 	b.wantExactly("consume t.plain.retry.1 -e -f %v", "y", "")
+}
+
+func TestAnInterruptedStartOverGoesOn(t *testing.T) {
+	t.Parallel()
+	b := startRedriveBroker(t)
+	b.want("", "topic create t -p 1", app.ExitOK)
+	b.want("", "topic create dead -p 2", app.ExitOK)
+	for partition, values := range []string{"abc", "de"} {
+		var letters string
+		for _, value := range strings.Split(values, "") {
+			letters += deadLetter("t", 0, "bank", value) + deadLetter("t", 0, "other", value)
+		}
+		b.want(letters, fmt.Sprint("produce dead -f json -p ", partition), app.ExitOK)
+	}
+	commitMark(t, b.quietClient(), "bank", "t", "millrace.dead-letter=dead")
+	commitMark(t, b.quietClient(), "other", "t", "millrace.dead-letter=dead")
+	b.want("", "group redrive bank -y", app.ExitOK, "redrove 5 records")
+
+	// startOverUntil runs bank's --start-over, and interrupts it as it writes its nth record.
+	startOverUntil := func(n int) {
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		countDown := func() {
+			n--
+			if n == 0 {
+				interrupt()
+			}
+		}
+		c, err := client.Open(ctx, []string{b.address}, client.WithKgo(kgo.WithHooks(onBuffered(countDown))))
+		check(t, err)
+		defer c.Close()
+
+		options := redrive.Options{Topic: "dead", Selection: deadletter.Selection{Group: "bank"}, ToRetryTopic: true, Resend: true, Timeout: time.Minute}
+		job, err := redrive.Open(ctx, c, options)
+		check(t, err)
+		if err := job.Send(ctx, &redrive.Tally{}); !errors.Is(err, context.Canceled) {
+			t.Fatalf("the run has ended with %v", err)
+		}
+	}
+
+	startOverUntil(4)
+	b.want("", "group redrive bank -y", app.ExitOK, "nothing to redrive")
+	b.want("", "group redrive other -y", app.ExitOK, "redrove 5 records")
+	b.want("", `group redrive bank --start-over --filter value!="a" --dry-run`, app.ExitOK, "would redrive 4 records")
+	b.want("", "group redrive bank --start-over -y", app.ExitOK, "redrove 1 record", "goes on where")
+	b.wantExactly("consume t.bank.retry.1 -e -f %v", "abcde"+"abcde", "")
+
+	// This one has sent its last record, and has not ended.
+	startOverUntil(5)
+	b.want("", "group redrive bank --start-over -y", app.ExitOK, "the earlier --start-over has sent all")
+
+	b.want("", "group redrive bank --start-over -n 2 -y", app.ExitOK, "redrove 2 records")
+	b.want("", "group redrive bank --start-over -y", app.ExitOK, "redrove 5 records")
+	b.want("", "topic redrive dead -y", app.ExitOK, "nothing to redrive")
 }
 
 func TestManyGroupsShareADeadLetterTopic(t *testing.T) {

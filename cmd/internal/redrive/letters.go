@@ -77,8 +77,11 @@ func (j *Job) left() (letters int64) {
 }
 
 // StoreEmptyProgress follows an empty plan. It stores that the group has no letter left, if a count
-// cannot see that behind many letters of others, or behind a filter.
+// cannot see that behind many letters of others, or behind a filter. It also ends an interrupted Resend.
 func (j *Job) StoreEmptyProgress(ctx context.Context) error {
+	if j.Resumes() {
+		return j.Send(ctx, &Tally{})
+	}
 	if j.Selection != (deadletter.Selection{Group: j.Selection.Group}) {
 		// The plan says nothing of the letters that its filter has left out.
 		return nil

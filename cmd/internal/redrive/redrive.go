@@ -34,9 +34,11 @@ type Options struct {
 	Selection    deadletter.Selection
 	Limit        int64 // of the records to send; 0 is none
 	StartOver    bool  // forget what has been sent
-	// IncludeSent also takes the letters that have been sent. It forgets nothing, since other groups
-	// share the progress.
+	// IncludeSent has List also take the letters that have been sent.
 	IncludeSent bool
+	// Resend also sends the letters that have been sent. It forgets nothing, since other groups share
+	// the progress. It goes on where an interrupted job with the same Selection has stopped.
+	Resend bool
 	// Failed, if set, is the only group that gets the records. Selection.Group is its name.
 	Failed *rules.FailedGroup
 	// CopyMissing writes a queue's record to its topic if the original is gone.
@@ -94,9 +96,17 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Job, error) {
 		if err != nil {
 			return nil, err
 		}
+		if o.Resend {
+			span.Progress = span.Progress.BeginResend(o.Selection)
+		}
 		j.partitions = append(j.partitions, partition{number: number, start: starts[number], end: span.End, progress: span.Progress})
 	}
 	return j, nil
+}
+
+// Resumes reports whether the job leaves out letters that an interrupted Resend has sent.
+func (j *Job) Resumes() bool {
+	return j.Resend && slices.ContainsFunc(j.partitions, func(p partition) bool { return p.progress.Resend.Next > 0 })
 }
 
 // loadProgress sets stored, and returns the progress on which the job builds.
@@ -250,9 +260,9 @@ const (
 type originSet map[requeue.Original]bool
 
 // isRepeat notes a letter's record, and reports whether the run has selected that before. A record has a
-// letter for each time that it has failed, and a job with IncludeSent sends it once.
+// letter for each time that it has failed, and a job with Resend sends it once.
 func (j *Job) isRepeat(seen originSet, r *client.Record, state letterState) bool {
-	if !j.IncludeSent || state == notSelected {
+	if !j.Resend || state == notSelected {
 		return false
 	}
 	original, err := requeue.OriginalOf(r)
@@ -276,24 +286,22 @@ func (j *Job) scanAll(ctx context.Context, selected *matcher, visit func(*client
 }
 
 // scan visits the dead letters of a partition that no earlier run has sent, and tells of each
-// whether it is selected. With IncludeSent it also visits the selected ones of those.
+// whether it is selected. From takesSentFrom on it also visits the selected ones that were sent.
 func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit func(*client.Record, letterState) error) error {
 	earlier, err := j.earlierRuns(p)
 	if err != nil {
 		return err
 	}
 
-	from := p.progress.Offset
-	if j.IncludeSent {
-		from = p.start
-	}
+	sentFrom := j.takesSentFrom(p)
+	from := min(p.progress.Offset, sentFrom)
 
 	return j.read(ctx, p, from, func(r *client.Record) error {
 		sent, err := earlier.haveSent(r)
 		if err != nil {
 			return err
 		}
-		if sent && !j.IncludeSent {
+		if sent && r.Offset < sentFrom {
 			return nil
 		}
 
@@ -310,6 +318,17 @@ func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit fu
 		}
 		return visit(r, notSelected)
 	})
+}
+
+// takesSentFrom returns the offset from which the job also takes letters that have been sent.
+func (j *Job) takesSentFrom(p partition) int64 {
+	switch {
+	case j.Resend:
+		return max(p.start, p.progress.Resend.Next)
+	case j.IncludeSent:
+		return p.start
+	}
+	return p.end
 }
 
 // read visits the records of a partition from an offset to the end that Open saw.

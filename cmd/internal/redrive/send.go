@@ -52,13 +52,28 @@ func (j *Job) Send(ctx context.Context, tally *Tally) error {
 		return err
 	}
 
-	run := deadletter.Run{Cluster: cluster{j}, Selection: j.Selection, Tally: tally}
+	run := deadletter.Run{Cluster: cluster{j}, Selection: j.Selection, Tally: tally, Resends: j.Resend}
 	if j.toQueue() {
 		run.Cluster = j.queue().Through(ctx, run.Cluster)
 	}
+	if err := j.sendAll(ctx, run, selected); err != nil {
+		return err
+	}
+
+	if j.Resend {
+		return j.endResend(context.WithoutCancel(ctx))
+	}
+	return nil
+}
+
+// sendAll sends the selected letters of each partition in turn, up to the job's Limit.
+func (j *Job) sendAll(ctx context.Context, run deadletter.Run, selected *matcher) error {
 	repeats := originSet{}
-	for _, p := range j.partitions {
-		err := j.sendPartition(ctx, run, p, selected, repeats)
+	for i, p := range j.partitions {
+		sender := run.Sender(p.number, p.progress)
+		err := j.sendPartition(ctx, sender, p, selected, repeats, run.Tally.Sent.Load())
+		j.partitions[i].progress = sender.Committed()
+
 		if errors.Is(err, errLimit) {
 			return nil
 		}
@@ -67,6 +82,15 @@ func (j *Job) Send(ctx context.Context, tally *Tally) error {
 		}
 	}
 	return nil
+}
+
+// endResend stores that the job was not interrupted.
+func (j *Job) endResend(ctx context.Context) error {
+	offsets := map[int32]deadletter.Offset{}
+	for _, p := range j.partitions {
+		offsets[p.number] = deadletter.Offset{At: p.progress.Offset, Metadata: p.progress.EndResend().Metadata()}
+	}
+	return cluster{j}.Commit(ctx, offsets)
 }
 
 // begin checks that the plan is up to date, and that the progress can be stored.
@@ -98,12 +122,9 @@ func (j *Job) begin(ctx context.Context) error {
 	return nil
 }
 
-// sendPartition sends the selected letters of a partition. It returns errLimit once the job has sent
-// as many as its Limit.
-func (j *Job) sendPartition(ctx context.Context, run deadletter.Run, p partition, selected *matcher, repeats originSet) error {
-	sender := run.Sender(p.number, p.progress)
-	count := run.Tally.Sent.Load()
-
+// sendPartition sends the selected letters of a partition, after count of earlier ones. It returns
+// errLimit once the job has sent as many as its Limit.
+func (j *Job) sendPartition(ctx context.Context, sender *deadletter.Sender, p partition, selected *matcher, repeats originSet, count int64) error {
 	err := j.scan(ctx, p, selected, func(r *client.Record, state letterState) error {
 		if j.isRepeat(repeats, r, state) {
 			return nil

@@ -32,7 +32,7 @@ record alone: use topic redrive for those.`
 
 const sharedProgressHelp = `It reads up to the end that it sees when it starts, so a record that fails again waits for the
 next run. The letters stay. A letter that this command, topic redrive or the console has sent is
-not sent again, unless you give --start-over.`
+not sent again, unless you give --start-over. If that is interrupted, the same command sends the rest.`
 
 // codeOriginalsGone names the error of a queue's redrive that would have to copy records.
 const codeOriginalsGone = "ORIGINALS_GONE"
@@ -75,7 +75,7 @@ func newGroupRedriveCmd(shared letterOptions) *cobra.Command {
 	flags := c.Flags()
 	flags.Int64VarP(&o.Limit, "num", "n", 0, "at most this many records")
 	flags.BoolVar(&o.CopyMissing, "copy-missing", false, "write a queue's record to its topic, for every group, if the original is gone")
-	flags.BoolVar(&o.IncludeSent, "start-over", false, "also send the letters that were redriven before")
+	flags.BoolVar(&o.Resend, "start-over", false, "also send the letters that were redriven before")
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would be redriven")
 	app.CommandLineOnly(c, "copy-missing", "start-over")
@@ -93,7 +93,11 @@ func (o *groupRedriveOptions) run(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	if job == nil {
-		return o.printNothing(&redrive.Plan{})
+		return o.printNothing(&redrive.Plan{}, false)
+	}
+
+	if job.Resumes() {
+		o.app.Notef("this goes on where an earlier --start-over has stopped; once it has ended, the next one sends all letters again")
 	}
 
 	plan, err := job.Plan(ctx)
@@ -150,15 +154,17 @@ func (o *groupRedriveOptions) sendNothing(ctx context.Context, job *redrive.Job,
 			return o.explain(err)
 		}
 	}
-	return o.printNothing(plan)
+	return o.printNothing(plan, job.Resumes())
 }
 
-func (o *groupRedriveOptions) printNothing(plan *redrive.Plan) error {
+func (o *groupRedriveOptions) printNothing(plan *redrive.Plan, resumes bool) error {
 	reason := o.whom() + " has no dead letter in topic " + o.Topic + " that was not redriven"
 	switch {
 	case plan.NotSelected > 0:
 		reason = app.Count(plan.NotSelected, "record") + app.Plural(plan.NotSelected, " is", " are") + " not selected"
-	case o.IncludeSent:
+	case resumes:
+		reason = "the earlier --start-over has sent all"
+	case o.Resend:
 		reason = "no dead letter of " + o.whom() + " is selected"
 	}
 	return o.app.Print(o.output(plan, 0), func(w io.Writer) { fmt.Fprintf(w, "nothing to redrive: %s\n", reason) })
@@ -186,9 +192,6 @@ func (o *groupRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *
 	}
 
 	err := sendPlan(ctx, o.app, job, plan, o.describe(plan), func(sent int64) any { return o.output(plan, sent) })
-	if err != nil && o.IncludeSent {
-		o.app.Notef("--start-over does not remember how far it came; to go on, add --filter 'offset >= N' for the letter that is next")
-	}
 	return o.explain(err)
 }
 
