@@ -13,42 +13,80 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/plural"
 )
 
-var searchMegabytes = flag.Int("search-mb", 100, "the size of the topic in BenchmarkSearchAgainstConsume")
+var searchSizes = flag.String("search-mb", "100", "the topic's ascending sizes in BenchmarkSearchAgainstConsume, such as 1000,10000")
 
-// BenchmarkSearchAgainstConsume searches a topic of 1 kB events and consumes it, in turn, each in a
-// process of its own. It reports the ratio of their rates, and on Linux each one's peak memory, which
-// must not grow with -search-mb.
+const (
+	searchedTopic = "searched"
+	eventsPerMB   = 1000
+)
+
+// BenchmarkSearchAgainstConsume grows a topic of 1 kB events to each size. There it consumes the topic
+// once, and searches it in three ways. Each command is a process of its own, apart from the broker.
 func BenchmarkSearchAgainstConsume(b *testing.B) {
-	const topic = "searched"
-	fillWithEvents(b, topic, *searchMegabytes*1000)
+	topic := newEventTopic(b)
 
-	for _, c := range []struct{ name, condition string }{{"key", "--key=o-7"}, {"text", "--text=refunded"}, {"everything", "--text=item"}} {
-		b.Run(c.name, func(b *testing.B) {
-			var searching, consuming cost
-			for b.Loop() {
-				searching.run(b, "search", topic, c.condition, "--max-time=0")
-				consuming.run(b, "consume", topic, "-e")
-			}
+	for size := range strings.SplitSeq(*searchSizes, ",") {
+		megabytes, err := strconv.Atoi(size)
+		if err != nil || megabytes*eventsPerMB <= topic.events {
+			b.Fatalf("-search-mb %s: want ascending numbers", *searchSizes)
+		}
 
-			b.ReportMetric(consuming.time.Seconds()/searching.time.Seconds(), "search/consume")
-			b.ReportMetric(searching.peakMB, "search-MB")
-			b.ReportMetric(consuming.peakMB, "consume-MB")
-		})
+		topic.growTo(b, megabytes*eventsPerMB)
+		consuming := measureCommand(b, "consume", searchedTopic, "-e")
+
+		// The note of each search shows that it has read every event.
+		noMatch := "no match in " + plural.Count(topic.events, "record")
+		for _, c := range []struct{ name, condition, note string }{
+			{"key", "--key=absent", noMatch},
+			{"text", "--text=refunded", noMatch},
+			{"everything", "--text=item", fmt.Sprintf("of %d matches", topic.events)},
+		} {
+			b.Run(size+"MB/"+c.name, func(b *testing.B) { benchmarkSearch(b, c.condition, c.note, consuming) })
+		}
 	}
 }
 
-func fillWithEvents(b *testing.B, topic string, count int) {
-	kafka, err := kgo.NewClient(kgo.SeedBrokers(brokerAddress), kgo.DefaultProduceTopic(topic))
+// benchmarkSearch reports a search's rate as a share of consume's, and on Linux the peak memory of both.
+func benchmarkSearch(b *testing.B, condition, wantNote string, consuming cost) {
+	var peakMB float64
+	for b.Loop() {
+		searching := measureCommand(b, "search", searchedTopic, condition, "--max-time=0")
+		if !strings.Contains(searching.notes, wantNote) {
+			b.Fatalf("the search notes %q, want %q", searching.notes, wantNote)
+		}
+		peakMB = max(peakMB, searching.peakMB)
+	}
+
+	secondsPerSearch := b.Elapsed().Seconds() / float64(b.N)
+	b.ReportMetric(consuming.time.Seconds()/secondsPerSearch, "search/consume")
+	b.ReportMetric(peakMB, "search-MB")
+	b.ReportMetric(consuming.peakMB, "consume-MB")
+}
+
+// eventTopic writes to searchedTopic.
+type eventTopic struct {
+	kafka  *kgo.Client
+	values [][]byte // are used in turn
+	events int      // were written so far
+}
+
+func newEventTopic(b *testing.B) *eventTopic {
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(brokerAddress), kgo.DefaultProduceTopic(searchedTopic))
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer kafka.Close()
-	if _, err := kadm.NewClient(kafka).CreateTopic(b.Context(), 6, 1, nil, topic); err != nil {
+	b.Cleanup(kafka.Close)
+
+	if _, err := kadm.NewClient(kafka).CreateTopic(b.Context(), 6, 1, nil, searchedTopic); err != nil {
 		b.Fatal(err)
 	}
-	b.Cleanup(func() { Main([]string{"topic", "delete", topic, "-y", "-b", brokerAddress}, backgroundEnvironment()) })
+	b.Cleanup(func() {
+		Main([]string{"topic", "delete", searchedTopic, "-y", "-b", brokerAddress}, backgroundEnvironment())
+	})
 
 	random := rand.New(rand.NewPCG(1, 2))
 	values := make([][]byte, 5000)
@@ -57,26 +95,35 @@ func fillWithEvents(b *testing.B, topic string, count int) {
 			values[i] = fmt.Appendf(values[i], `{"article":"item-%x","state":"ordered","price":%d}`, random.Uint32(), random.IntN(10_000))
 		}
 	}
+	return &eventTopic{kafka: kafka, values: values}
+}
 
+// growTo writes events until the topic has so many.
+func (t *eventTopic) growTo(b *testing.B, events int) {
 	var produced kgo.FirstErrPromise
-	for i := range count {
-		kafka.Produce(b.Context(), &kgo.Record{Key: fmt.Append(nil, "o-", i), Value: values[i%len(values)]}, produced.Promise())
+	for ; t.events < events; t.events++ {
+		event := &kgo.Record{Key: fmt.Append(nil, "o-", t.events), Value: t.values[t.events%len(t.values)]}
+		t.kafka.Produce(b.Context(), event, produced.Promise())
 	}
+
 	if err := produced.Err(); err != nil {
 		b.Fatal(err)
 	}
 }
 
-// cost is what the runs of a command have taken.
+// cost is what a command has taken, and what it has written to standard error.
 type cost struct {
 	time   time.Duration
 	peakMB float64
+	notes  string
 }
 
-// run runs a command line in a process whose output is thrown away.
-func (c *cost) run(b *testing.B, args ...string) {
+// measureCommand runs a command line in a process whose output is thrown away.
+func measureCommand(b *testing.B, args ...string) cost {
+	var notes strings.Builder
 	command := exec.Command(os.Args[0], append(args, "-b", brokerAddress)...)
 	command.Env = append(os.Environ(), "MILLRACE_TEST_MAIN=1")
+	command.Stderr = &notes
 
 	began := time.Now()
 	if err := command.Start(); err != nil {
@@ -85,18 +132,19 @@ func (c *cost) run(b *testing.B, args ...string) {
 	ended := make(chan error)
 	go func() { ended <- command.Wait() }()
 
+	// The peak that Wait reports would include that of this process, with its broker.
+	var peakMB float64
 	samples := time.NewTicker(10 * time.Millisecond)
 	defer samples.Stop()
 	for {
 		select {
 		case <-samples.C:
-			c.peakMB = max(c.peakMB, peakMegabytes(command.Process.Pid))
+			peakMB = max(peakMB, peakMegabytes(command.Process.Pid))
 		case err := <-ended:
 			if err != nil {
-				b.Fatalf("millrace %s: %v", args[0], err)
+				b.Fatalf("millrace %s: %v\n%s", args[0], err, &notes)
 			}
-			c.time += time.Since(began)
-			return
+			return cost{time: time.Since(began), peakMB: peakMB, notes: notes.String()}
 		}
 	}
 }
