@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"html"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -75,6 +76,32 @@ func TestConsoleSearchesAcrossTopics(t *testing.T) {
 
 	c.with(asLines).want("POST", recordsOfT, strings.Repeat(`{"value":"many"}`+"\n", 201), 200)
 	c.want("GET", "/ui/search?text=many", "", 200, "The newest 200 of 201 found", "t/0/202")
+}
+
+func TestEverySearchFindsTheSameRecords(t *testing.T) {
+	t.Parallel()
+	c, kafka := openAPIBroker(t, 1)
+	c.asks("POST /subjects/other-key/versions", `{"schema":"\"string\""}`, 200)
+
+	// The key is the number 17064247. With schema 1 it would be the string "a7".
+	record := &kgo.Record{Topic: "t", Key: []byte("\x00\x00\x00\x00\x01\x04a7"), Value: []byte(`{"name":"Ren\u00e9 \"R\""}`)}
+	apitest.Must(t, kafka.ProduceSync(t.Context(), record).FirstErr())
+
+	for _, text := range []string{`René "R"`, `Ren\u00e9 \"R\"`} {
+		escaped := url.QueryEscape(text)
+		c.wantMatches("search?text="+escaped, "t/0/0")
+		c.want("GET", "/ui/records?topic=t&in=text&q="+escaped, "", 200, "1 found")
+		c.wantValues("contains="+escaped, string(record.Value))
+	}
+
+	c.wantMatches("search?key=a7")
+	c.want("GET", "/ui/records?topic=t&in=key&q=a7", "", 200, "No record matches")
+
+	page, _ := c.want("GET", "/ui/records?topic=t&in=key&q=17064247", "", 200, "1 found", "taken for a binary number")
+	page = c.wantMatches(c.linkTo(page, "This key in all topics"), "t/0/0")
+	if !strings.Contains(page, "millrace search --key 17064247") {
+		t.Errorf("the command does not name the number:\n%s", page)
+	}
 }
 
 func TestConsoleSearchesOnlyWhatTheUserMayRead(t *testing.T) {

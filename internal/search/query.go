@@ -143,14 +143,6 @@ func parseTime(field, text string, now time.Time) (time.Time, error) {
 
 func showTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// From returns where a search begins in each partition.
-func (q *Query) From() rules.Position {
-	if q.Since.UnixMilli() <= 0 {
-		return rules.Position{Origin: rules.AtStart}
-	}
-	return rules.Position{Origin: rules.AtTime, N: q.Since.UnixMilli()}
-}
-
 // covers reports whether a timestamp is within the query's period.
 func (q *Query) covers(t time.Time) bool {
 	tooEarly := !q.Since.IsZero() && t.Before(q.Since)

@@ -1,13 +1,11 @@
 package search
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -27,19 +25,20 @@ type Search struct {
 	// Evaluate runs the query's filter. A broker replaces it, to run the filter within its own bounds.
 	Evaluate func(*kgo.Record) (bool, error)
 
-	decoder   *schemacodec.Decoder
-	finder    textFinder
-	keyAsJSON any // nil unless the query's key is JSON
+	decoder    *schemacodec.Decoder
+	keyFinder  *KeyFinder
+	textFinder *TextFinder
 }
 
-// New returns a Search, which takes the decoder over. With a nil decoder it searches the stored bytes.
-func New(q *Query, decoder *schemacodec.Decoder) *Search {
-	s := &Search{Query: q, decoder: decoder, finder: textFinder{text: q.text}, keyAsJSON: parseJSON(q.key)}
+// New returns a Search that decodes records with a codec. With nil it searches the stored bytes.
+func New(q *Query, codec *schemacodec.Codec) *Search {
+	s := &Search{Query: q, keyFinder: NewKeyFinder(q.key), textFinder: NewTextFinder(q.text)}
 	if q.Filter != nil {
 		s.Evaluate = q.Filter.Match
 	}
-	if decoder != nil {
-		decoder.Registry = failingFast(decoder.Registry)
+	if codec != nil {
+		s.decoder = &schemacodec.Decoder{Codec: *codec, Mixed: true, Automatic: true}
+		s.decoder.Registry = failingFast(codec.Registry)
 	}
 	return s
 }
@@ -64,47 +63,21 @@ func (s *Search) Match(ctx context.Context, r *kgo.Record) (bool, error) {
 
 	decoded, err := s.decode(ctx, r, keyAndValue)
 	s.reportUndecoded(decoded, err)
-	searchable := decoded.Searchable()
-
-	// Decoding can hide a text, as when it turns a field of bytes into base64.
-	wasDecoded := decoded.Record != r
-	hasText := s.finder.in(searchable) || wasDecoded && s.finder.in(r)
-	if !hasText {
+	if !s.textFinder.In(r, decoded) {
 		return false, nil
 	}
-	return s.passesFilter(ctx, searchable)
+	return s.passesFilter(ctx, decoded.Searchable())
 }
 
 // matchKey compares the stored key, and then the decoded one.
 func (s *Search) matchKey(ctx context.Context, r *kgo.Record) bool {
-	if bytes.Equal(r.Key, s.key) {
+	if s.keyFinder.IsStored(r.Key) {
 		return true
 	}
 
 	decoded, err := s.decode(ctx, r, keyOnly)
 	s.reportUndecoded(decoded, err)
-	if decoded.IDs[schemas.Key] == 0 {
-		return false
-	}
-
-	// A string may be typed without its quotes, and a record with its fields in any order.
-	if bytes.Equal(decoded.Searchable().Key, s.key) {
-		return true
-	}
-	return s.keyAsJSON != nil && reflect.DeepEqual(parseJSON(decoded.Key), s.keyAsJSON)
-}
-
-// parseJSON returns nil for null, and for what is not JSON. Numbers stay exact.
-func parseJSON(data []byte) any {
-	if !json.Valid(data) {
-		return nil
-	}
-
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
-	var value any
-	_ = decoder.Decode(&value) // it is valid
-	return value
+	return s.keyFinder.IsDecoded(decoded)
 }
 
 func (s *Search) passesFilter(ctx context.Context, r *kgo.Record) (bool, error) {
@@ -156,9 +129,10 @@ func (s *Search) decode(ctx context.Context, r *kgo.Record, parts [2]bool) (sche
 func (s *Search) reportUndecoded(d schemacodec.Decoded, err error) {
 	switch {
 	case err != nil:
-		// The registry is down, or denies the schema.
+		// The registry is down.
 		s.MarkUnfinished(d.Topic, &SchemaError{Err: err})
 	case d.SchemaUnusable:
+		// The registry denies the schema, or has none that can be parsed.
 		s.MarkUnfinished(d.Topic, &SchemaError{Err: errors.New(d.Fault)})
 	case d.Fault != "":
 		// The record is damaged, or only begins like a schema's id. Its stored bytes are all there is.
@@ -171,6 +145,8 @@ func (s *Search) Decode(ctx context.Context, r *kgo.Record) schemacodec.Decoded 
 	decoded, err := s.decode(ctx, r, keyAndValue)
 	if err != nil {
 		decoded.Fault = err.Error()
+	}
+	if err != nil || decoded.SchemaUnusable {
 		s.shownRaw.add(r, decoded.Fault)
 	}
 	return decoded
@@ -187,10 +163,7 @@ func (e *SchemaError) Error() string {
 // Unwrap returns the registry's error.
 func (e *SchemaError) Unwrap() error { return e.Err }
 
-var errSchemaDenied = errors.New("the registry denies access to the schema")
-
-// failingFast returns a client that waits only once for a registry that is down. It also turns a
-// denial into an error of the transport, which a Decoder tells apart from a damaged record.
+// failingFast returns a client that waits only once for a registry that is down, or rejects the login.
 func failingFast(registry schemaclient.Client) schemaclient.Client {
 	var outage error
 	return func(ctx context.Context, request schemas.Request) (schemas.Response, error) {
@@ -205,8 +178,8 @@ func failingFast(registry schemaclient.Client) schemaclient.Client {
 			return response, err
 		case err != nil:
 			outage = err
-		case response.Status == http.StatusForbidden, response.Status == http.StatusUnauthorized:
-			return schemas.Response{}, errSchemaDenied
+		case response.Status == http.StatusUnauthorized:
+			outage = errors.New("the registry rejects the login")
 		case !isAboutTheSchema(response):
 			outage = fmt.Errorf("the registry responds with status %d", response.Status)
 		default:
@@ -219,7 +192,7 @@ func failingFast(registry schemaclient.Client) schemaclient.Client {
 // isAboutTheSchema reports whether a response has a schema, or says what is wrong with it. The bare
 // 404 of a wrong URL does not.
 func isAboutTheSchema(response schemas.Response) bool {
-	if response.Status == http.StatusOK {
+	if response.Status == http.StatusOK || response.Status == http.StatusForbidden {
 		return true
 	}
 

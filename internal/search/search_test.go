@@ -11,8 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/server/recordfilter"
 )
 
@@ -53,6 +51,10 @@ func TestConditions(t *testing.T) {
 	}{
 		{"the whole key", Request{Key: "o-7"}, record("o-7", ""), true},
 		{"a longer key", Request{Key: "o-7"}, record("o-77", "o-7"), false},
+		{"a binary number", Request{Key: "258"}, record("\x00\x00\x00\x00\x00\x00\x01\x02", ""), true},
+		{"a negative one", Request{Key: "-1"}, record(strings.Repeat("\xff", 8), ""), true},
+		{"a number as text", Request{Key: "258"}, record("258", ""), true},
+		{"a leading zero is text", Request{Key: "0258"}, record("\x00\x00\x00\x00\x00\x00\x01\x02", ""), false},
 		{"text in the key", Request{Text: "o-7"}, record("o-77", ""), true},
 		{"text in a header's name", Request{Text: "id"}, record("", "", "order-id", ""), true},
 		{"text in a header's value", Request{Text: "o-7"}, record("", "", "h", "o-7"), true},
@@ -140,67 +142,6 @@ func TestNewestKeepsTheSameInAnyOrder(t *testing.T) {
 	}
 }
 
-func TestRecordsWithSchemas(t *testing.T) {
-	const hello = "\x00\x00\x00\x00\x01\x0ahello" // an Avro string of schema 1
-	serving := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schema":"\"string\""}`)}
-	unknown := schemas.Response{Status: 404, Body: []byte(`{"error_code":40403,"message":"no such schema"}`)}
-	unparsable := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schema":"nonsense"}`)}
-	asBytes := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schemaType":"PROTOBUF","schema":"syntax = \"proto3\"; message M { bytes b = 1; }"}`)}
-	pairs := schemas.Response{Status: 200, Body: []byte(`{"id":1,"schema":"{\"type\":\"map\",\"values\":\"int\"}"}`)}
-	const twoPairs = "\x00\x00\x00\x00\x01\x04\x02a\x02\x02b\x04\x00" // a is 1, and b is 2
-	byValue := Request{Filter: `value == "hello"`}
-
-	for name, c := range map[string]struct {
-		response          schemas.Response
-		err               error
-		request           Request
-		record            *kgo.Record
-		matches, complete bool
-	}{
-		"a value":                     {serving, nil, byValue, record("", hello), true, true},
-		"a key":                       {serving, nil, Request{Key: "hello"}, record(hello, ""), true, true},
-		"a damaged value":             {serving, nil, Request{Text: "hel"}, record("", hello[:9]), true, true},
-		"bytes that look like an id":  {unknown, nil, byValue, record("", hello), false, true},
-		"a registry that is down":     {schemas.Response{}, errors.New("down"), byValue, record("", hello), false, false},
-		"a registry that fails":       {schemas.Response{Status: 503}, nil, byValue, record("", hello), false, false},
-		"text in a field of bytes":    {asBytes, nil, Request{Text: "hello"}, record("", "\x00\x00\x00\x00\x01\x00\x0a\x05hello"), true, true},
-		"a schema that is unusable":   {unparsable, nil, byValue, record("", hello), false, false},
-		"a header's unknown id":       {unknown, nil, byValue, record("", "\x0ahello", "__value_schema_id", hello[:5]), false, false},
-		"a key in quotes":             {serving, nil, Request{Key: `"hello"`}, record(hello, ""), true, true},
-		"a key in another order":      {pairs, nil, Request{Key: `{"b": 2, "a": 1}`}, record(twoPairs, ""), true, true},
-		"a part of a key":             {pairs, nil, Request{Key: `{"a":1}`}, record(twoPairs, ""), false, true},
-		"a wrong URL":                 {schemas.Response{Status: 404}, nil, byValue, record("", hello), false, false},
-		"a denied schema":             {schemas.Response{Status: 403}, nil, byValue, record("", hello), false, false},
-		"a schema that is not needed": {schemas.Response{Status: 403}, nil, Request{Key: "k"}, record("k", hello), true, true},
-	} {
-		registry := func(context.Context, schemas.Request) (schemas.Response, error) { return c.response, c.err }
-		s := New(parse(t, c.request), &schemacodec.Decoder{Codec: schemacodec.Codec{Registry: registry, Cache: new(schemacodec.Cache)}, Mixed: true})
-
-		matches, err := s.Match(t.Context(), c.record)
-		if err != nil || matches != c.matches || (len(s.Unfinished()) == 0) != c.complete {
-			t.Errorf("%s: matches is %v, the error %v, and unfinished are %v", name, matches, err, s.Unfinished())
-		}
-	}
-}
-
-func TestARegistryThatIsDownIsAskedOnce(t *testing.T) {
-	calls := 0
-	registry := func(context.Context, schemas.Request) (schemas.Response, error) {
-		calls++
-		return schemas.Response{}, errors.New("down")
-	}
-	s := New(parse(t, Request{Text: "x"}), &schemacodec.Decoder{Codec: schemacodec.Codec{Registry: registry}, Mixed: true})
-
-	for _, value := range []string{"\x00\x00\x00\x00\x01", "\x00\x00\x00\x00\x02"} {
-		if _, err := s.Match(t.Context(), record("", value)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if calls != 1 {
-		t.Errorf("it was asked %d times", calls)
-	}
-}
-
 func TestFailuresOfTheFilter(t *testing.T) {
 	s := New(parse(t, Request{Filter: "value.total > 1"}), nil)
 	matches, err := s.Match(t.Context(), record("", "{}"))
@@ -219,19 +160,6 @@ func TestFailuresOfTheFilter(t *testing.T) {
 	s.Evaluate = func(*kgo.Record) (bool, error) { return false, ended.Err() }
 	if _, err := s.Match(ended, record("", "{}")); err != context.Canceled || !slices.Equal(s.Notes(), want) {
 		t.Errorf("at the end of the search: got %v, with the notes %q", err, s.Notes())
-	}
-}
-
-func TestAKeyThatCannotBeDecodedGetsANote(t *testing.T) {
-	registry := func(context.Context, schemas.Request) (schemas.Response, error) {
-		return schemas.Response{Status: 404, Body: []byte(`{"error_code":40403,"message":"no such schema"}`)}, nil
-	}
-	s := New(parse(t, Request{Key: "o-7", Text: "x"}), &schemacodec.Decoder{Codec: schemacodec.Codec{Registry: registry}, Mixed: true})
-
-	matches, err := s.Match(t.Context(), record("\x00\x00\x00\x00\x01\x06o-7", "x"))
-	notes := s.Notes()
-	if matches || err != nil || len(notes) != 1 || !strings.Contains(notes[0], "no schema could decode 1 record") {
-		t.Errorf("got %v, %v, with the notes %q", matches, err, notes)
 	}
 }
 

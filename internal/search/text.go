@@ -8,35 +8,40 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/schema/schemacodec"
 )
-
-// HasText reports whether a text is, byte for byte, in a record's key or value, or in a header's name
-// or value.
-func HasText(r *kgo.Record, text []byte) bool {
-	return inAnyPart(r, func(part []byte) bool { return bytes.Contains(part, text) })
-}
-
-func inAnyPart(r *kgo.Record, has func([]byte) bool) bool {
-	if has(r.Key) || has(r.Value) {
-		return true
-	}
-	return slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return has(h.Value) || has([]byte(h.Key)) })
-}
 
 // maxUnescapes covers JSON within a JSON string.
 const maxUnescapes = 2
 
-// textFinder finds a text also behind JSON's escapes. Each encoder escapes other characters: Python
-// stores Müller as M\u00fcller, and PHP a/b as a\/b.
-type textFinder struct {
+// TextFinder finds a text also behind JSON's escapes. Each encoder escapes other characters: Python
+// stores Müller as M\u00fcller, and PHP a/b as a\/b. One goroutine at a time may use it.
+type TextFinder struct {
 	text    []byte
 	buffers [maxUnescapes][]byte // are reused for each record
 }
 
-// in reports whether a record has the text.
-func (f *textFinder) in(r *kgo.Record) bool { return inAnyPart(r, f.inPart) }
+// NewTextFinder returns a TextFinder. Every record has the empty text.
+func NewTextFinder(text []byte) *TextFinder { return &TextFinder{text: text} }
 
-func (f *textFinder) inPart(data []byte) bool {
+// In reports whether the text is in a record's key or value, or in a header's name or value.
+func (f *TextFinder) In(stored *kgo.Record, decoded schemacodec.Decoded) bool {
+	if f.inRecord(decoded.Searchable()) {
+		return true
+	}
+
+	// Decoding can hide a text, as when it turns a field of bytes into base64.
+	wasDecoded := decoded.Record != stored
+	return wasDecoded && f.inRecord(stored)
+}
+
+func (f *TextFinder) inRecord(r *kgo.Record) bool {
+	inHeader := func(h kgo.RecordHeader) bool { return f.inPart(h.Value) || f.inPart([]byte(h.Key)) }
+	return f.inPart(r.Key) || f.inPart(r.Value) || slices.ContainsFunc(r.Headers, inHeader)
+}
+
+func (f *TextFinder) inPart(data []byte) bool {
 	for i := range f.buffers {
 		if bytes.Contains(data, f.text) {
 			return true

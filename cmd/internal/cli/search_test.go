@@ -43,14 +43,35 @@ func TestSearchFollowsAKey(t *testing.T) {
 	for flags, want := range map[string]struct{ out, note string }{
 		"find.* --key o-7": {table, ""},
 		`find.* --key o-7 --until 2026-11-24T09:00:02Z -f %v,`: {"placed,paid,", ""},
-		`--key o-7 --since all --until 1d -f %v,`:              {"old,", ""},
+		`find.* --key o-7 --since all --until 1d -f %v,`:       {"old,", ""},
 		`find.* --text o-7 -n 1 -f %v,`:                        {"other,", "the newest 1 of 5 matches; raise -n, or see the others with --until 2026-11-24T09:00:03.001Z"},
 		"find.* --key o-8":                                     {"", "no match in 5 records of 2 topics since 2026-11-23T12:00:00Z"},
 	} {
 		o := run(t, "", strings.Fields("search "+flags)...)
-		if o.code != 0 || o.out != want.out || !strings.Contains(o.err, want.note) {
+		unwantedNote := want.note == "" && o.err != ""
+		if o.code != 0 || o.out != want.out || !strings.Contains(o.err, want.note) || unwantedNote {
 			t.Errorf("%s: exit code %d, and\n%s%s\nwant\n%s%s", flags, o.code, o.out, o.err, want.out, want.note)
 		}
+	}
+}
+
+func TestNumbersThatBeginLikeASchemasID(t *testing.T) {
+	newTopic(t, "counted", "-p", "1")
+	id := int64(registerSchema(t, "uncounted-key", "key.avsc", `"string"`))
+	fitting := id<<24 | 0x046137 // the last three bytes are the Avro string "a7"
+	misfitting := id<<24 | 1
+	words(t, fmt.Sprintf("%016x,fitting\n%016x,misfitting\n", fitting, misfitting), `produce counted -f %k{hex},%v\n`)
+
+	got := words(t, "", fmt.Sprintf("search counted --since all --key %d -f %%k{hex}", fitting))
+	if want := fmt.Sprintf("%016x", fitting); got != want {
+		t.Errorf("a search for the number prints the key %s, want %s", got, want)
+	}
+	run(t, "", "search", "counted", "--since", "all", "--key", "a7").expect(t, 0, "no match", "taken for a binary number")
+
+	// Whoever asks for decoded keys gets what fits, and the rest is not damaged.
+	got = words(t, "", `consume counted -e --decode=key -f %k{hex},`)
+	if want := fmt.Sprintf("%x,%016x,", `"a7"`, misfitting); got != want {
+		t.Errorf("consume prints the keys %s, want %s", got, want)
 	}
 }
 
@@ -119,7 +140,7 @@ func TestSearchPrintsItsMatchesAtCtrlC(t *testing.T) {
 			signals <- to
 		}
 	}
-	code := Main([]string{"search", "stopped", "--text", "found", "--registry", slow.URL, "-b", brokerAddress}, env)
+	code := Main([]string{"search", "stopped", "--text", "found", "--since", "all", "--registry", slow.URL, "-b", brokerAddress}, env)
 
 	if code != app.ExitInterrupted || !strings.Contains(out.String(), "found") || !strings.Contains(errOut.String(), "incomplete in stopped") {
 		t.Errorf("exit code %d, and\n%s%s", code, &out, &errOut)

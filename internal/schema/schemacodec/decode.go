@@ -38,8 +38,12 @@ type Decoder struct {
 	Mixed bool
 	// Only, unless nil, chooses the schemas to decode with. Other bytes then stay raw without a fault.
 	Only func(schemas.Name) bool
+	// Automatic says that the user has not named the Parts. What may be a binary number is then decoded
+	// only with a schema of its own topic.
+	Automatic bool
 
-	known map[schemas.Name]lookup
+	known    map[schemas.Name]lookup
+	subjects map[int32][]string // by the schema's id
 }
 
 type lookup struct {
@@ -56,7 +60,7 @@ type Decoded struct {
 	// Fault says why a part could not be decoded.
 	Fault string
 	// Failed says that a part stayed raw although it has a schema. A Fault without it is about bytes
-	// that begin like an id which the registry does not have, as a binary number may.
+	// that may only begin like an id, as a binary number does.
 	Failed bool
 	// SchemaUnusable says that the schema of a Failed part is missing or cannot be parsed. Otherwise
 	// the record itself is damaged.
@@ -85,12 +89,12 @@ func (d *Decoder) Decode(ctx context.Context, r *kgo.Record) (Decoded, error) {
 	}
 
 	for _, part := range schemas.Parts {
-		data, header := part.In(r)
+		data, _ := part.In(r)
 		if !d.Parts[part] || data == nil {
 			continue
 		}
 
-		result, err := d.decodePart(ctx, data, header)
+		result, err := d.decodePart(ctx, r, part)
 		if err != nil {
 			return out, fmt.Errorf("read the schema of topic %q partition %d offset %d: %w", r.Topic, r.Partition, r.Offset, err)
 		}
@@ -99,39 +103,62 @@ func (d *Decoder) Decode(ctx context.Context, r *kgo.Record) (Decoded, error) {
 	return out, nil
 }
 
-// decodePart decodes a key or a value that is not null. header may be nil.
-func (d *Decoder) decodePart(ctx context.Context, data, header []byte) (decodedPart, error) {
-	plain := decodedPart{shown: schemas.Shown{Form: schemas.AsStored}}
-	failure := func(fault error) decodedPart { return decodedPart{shown: plain.shown, fault: fault, failed: true} }
+// plainPart is a part that stays as it is stored. fault may be nil.
+func plainPart(fault error) decodedPart {
+	return decodedPart{shown: schemas.Shown{Form: schemas.AsStored}, fault: fault}
+}
 
+// failedPart is a part that stays as it is stored although it has a schema.
+func failedPart(fault error) decodedPart {
+	result := plainPart(fault)
+	result.failed = true
+	return result
+}
+
+// decodePart decodes a key or a value that is not null.
+func (d *Decoder) decodePart(ctx context.Context, r *kgo.Record, part schemas.Part) (decodedPart, error) {
+	data, header := part.In(r)
 	name, payload, fault := schemas.Split(data, header)
 	switch {
 	case d.Only != nil && (fault != nil || !d.Only(name)):
-		return plain, nil
+		return plainPart(nil), nil
 	case fault != nil && d.Mixed && header == nil:
-		return plain, nil
+		return plainPart(nil), nil
 	case fault != nil:
-		return failure(fault), nil
+		return failedPart(fault), nil
 	}
 
+	var result decodedPart
 	schema, id, fault := d.schema(ctx, name)
 	switch {
 	case fault == nil:
+		result = d.decodePayload(schema, id, payload)
 	case !isFinal(fault):
 		return decodedPart{}, fault
 	case header == nil && schemas.Has(fault, schemas.SchemaNotFound):
 		// Other bytes can begin like an id.
-		plain.fault = fmt.Errorf("it begins like the id of schema %d, which the registry does not have", name.ID)
-		return plain, nil
+		return plainPart(fmt.Errorf("it begins like the id of schema %d, which the registry does not have", name.ID)), nil
 	default:
-		result := failure(fault)
+		result = failedPart(fault)
 		result.schemaUnusable = true
+	}
+
+	if !d.mayBeNumber(data, header) {
 		return result, nil
 	}
 
+	var recordName string
+	if schema != nil {
+		recordName, _ = schema.RecordName(payload) // bytes that do not fit may have none
+	}
+	return d.ruleOutNumber(ctx, r, part, name.ID, recordName, result)
+}
+
+// decodePayload decodes what follows a schema's id.
+func (d *Decoder) decodePayload(schema *schemaformat.Schema, id int32, payload []byte) decodedPart {
 	text, fault := d.convert(schema.Decode, payload, "")
 	if fault != nil {
-		return failure(fault), nil
+		return failedPart(fault)
 	}
 
 	result := decodedPart{shown: schemas.Shown{Form: schemas.AsJSON, ID: id}, text: text, inLine: text}
@@ -145,7 +172,7 @@ func (d *Decoder) decodePart(ctx context.Context, data, header []byte) (decodedP
 			result.inLine = payload
 		}
 	}
-	return result, nil
+	return result
 }
 
 // fitsInLine reports whether stored bytes can be the value of a field in a line of JSON as they are.

@@ -1,7 +1,6 @@
 package scan
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/ops"
-	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/search"
 )
 
 const (
@@ -21,12 +20,6 @@ const (
 	fetchBytes = 2 << 20
 	// fetchWait lets a leader load records from its archive. One that has them responds at once.
 	fetchWait = 500 * time.Millisecond
-)
-
-// The special timestamps of ListOffsets, and its isolation levels.
-const (
-	latest, earliest               = -1, -2
-	readUncommitted, readCommitted = 0, 1
 )
 
 // job is the next step for some partitions of one leader, which are all in the same state. While it
@@ -85,62 +78,26 @@ func (scan Scan) runJob(ctx context.Context, j *job) jobResult {
 	})
 
 	if j.state == needsBounds {
-		return jobResult{j, findBounds(ctx, leader, j.partitions, scan.From)}
+		return jobResult{j, findBounds(ctx, leader, j.partitions, scan.Since)}
 	}
 	return jobResult{j, fetch(ctx, leader, j.partitions)}
 }
 
 // findBounds asks where to begin and to end in each partition.
-func findBounds(ctx context.Context, leader kmsg.Requestor, partitions []*partition, from rules.Position) []outcome {
-	first := int64(earliest)
-	if from.Origin == rules.AtTime {
-		first = from.N
-	}
+func findBounds(ctx context.Context, leader kmsg.Requestor, partitions []*partition, since time.Time) []outcome {
+	list := func(lookup search.Lookup) []search.Listed { return listOffsets(ctx, leader, partitions, lookup) }
 
-	// In this order, a record that is written meanwhile neither suggests an open transaction nor is passed over.
 	outcomes := make([]outcome, len(partitions))
-	highWatermarks := listOffsets(ctx, leader, partitions, latest, readUncommitted)
-	if !slices.ContainsFunc(highWatermarks, func(l listed) bool { return l.err == nil }) {
-		// A leader that does not respond is waited for once, and not three times.
-		for i := range outcomes {
-			outcomes[i].err = highWatermarks[i].err
-		}
-		return outcomes
-	}
-	lastStableOffsets := listOffsets(ctx, leader, partitions, latest, readCommitted)
-	starts := listOffsets(ctx, leader, partitions, first, readCommitted)
-
-	for i := range outcomes {
-		outcomes[i] = boundsOf(starts[i], lastStableOffsets[i], highWatermarks[i])
+	for i, b := range search.FindBounds(since, list) {
+		outcomes[i] = outcome{err: b.Err, next: b.Start, end: b.End, openTransaction: b.OpenTransaction}
 	}
 	return outcomes
 }
 
-// boundsOf combines a leader's three responses about a partition.
-func boundsOf(start, lastStable, highWatermark listed) outcome {
-	if err := cmp.Or(highWatermark.err, lastStable.err, start.err); err != nil {
-		return outcome{err: err}
-	}
-
-	o := outcome{next: start.offset, end: lastStable.offset}
-	o.openTransaction = highWatermark.offset > lastStable.offset
-	if start.offset < 0 {
-		// All records are older than the search.
-		o.next = o.end
-	}
-	return o
-}
-
-// listed is a leader's response to ListOffsets about one partition.
-type listed struct {
-	offset int64
-	err    error
-}
-
-// listOffsets returns the offset of a timestamp in each of the partitions, in their order.
-func listOffsets(ctx context.Context, leader kmsg.Requestor, partitions []*partition, timestamp int64, isolation int8) []listed {
+// listOffsets returns the result of a lookup in each of the partitions, in their order.
+func listOffsets(ctx context.Context, leader kmsg.Requestor, partitions []*partition, lookup search.Lookup) []search.Listed {
 	request := kmsg.NewPtrListOffsetsRequest()
-	request.IsolationLevel = isolation
+	request.IsolationLevel = lookup.Isolation
 	entryOf := map[string]int{}
 	for _, p := range partitions {
 		if _, has := entryOf[p.topic]; !has {
@@ -148,30 +105,30 @@ func listOffsets(ctx context.Context, leader kmsg.Requestor, partitions []*parti
 			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.topic})
 		}
 		entry := &request.Topics[entryOf[p.topic]]
-		entry.Partitions = append(entry.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.number, CurrentLeaderEpoch: -1, Timestamp: timestamp})
+		entry.Partitions = append(entry.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.number, CurrentLeaderEpoch: -1, Timestamp: lookup.Timestamp})
 	}
 
 	response, err := request.RequestWith(ctx, leader)
 	if err != nil {
-		return slices.Repeat([]listed{{err: err}}, len(partitions))
+		return slices.Repeat([]search.Listed{{Err: err}}, len(partitions))
 	}
 
 	type name struct {
 		topic  string
 		number int32
 	}
-	found := map[name]listed{}
+	found := map[name]search.Listed{}
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
-			found[name{t.Topic, p.Partition}] = listed{p.Offset, kerr.ErrorForCode(p.ErrorCode)}
+			found[name{t.Topic, p.Partition}] = search.Listed{Offset: p.Offset, Err: kerr.ErrorForCode(p.ErrorCode)}
 		}
 	}
 
-	offsets := make([]listed, len(partitions))
+	offsets := make([]search.Listed, len(partitions))
 	for i, p := range partitions {
 		l, has := found[name{p.topic, p.number}]
 		if !has {
-			l.err = ops.ErrOmitted
+			l.Err = ops.ErrOmitted
 		}
 		offsets[i] = l
 	}
@@ -230,13 +187,13 @@ func decodePage(page ops.Page, mayBeEmpty bool) outcome {
 
 // skipDeleted moves a partition whose offset is out of range to the start of its log.
 func skipDeleted(ctx context.Context, leader kmsg.Requestor, p *partition) outcome {
-	start := listOffsets(ctx, leader, []*partition{p}, earliest, readCommitted)[0]
-	if start.err != nil {
-		return outcome{err: start.err}
+	start := listOffsets(ctx, leader, []*partition{p}, search.LogStart)[0]
+	if start.Err != nil {
+		return outcome{err: start.Err}
 	}
-	if start.offset <= p.next {
+	if start.Offset <= p.next {
 		// The log has become shorter, as after an unclean election.
 		return outcome{err: fmt.Errorf("its log now ends before offset %d", p.next)}
 	}
-	return outcome{next: start.offset, deleted: true}
+	return outcome{next: start.Offset, deleted: true}
 }

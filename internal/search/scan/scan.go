@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/ops"
-	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/search"
 )
 
@@ -34,8 +33,8 @@ const (
 // Scan says what to read, and who gets it.
 type Scan struct {
 	Cluster ops.Transport
-	// From is a time, or else stands for the start of each partition.
-	From rules.Position
+	// Since is zero for the start of each partition.
+	Since time.Time
 	// Timeout is how long a request may take, and how long a partition may keep failing.
 	Timeout time.Duration
 	Report  *search.Report

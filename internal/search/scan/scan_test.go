@@ -37,7 +37,8 @@ type rig struct {
 	topic string
 
 	// beforeFetch runs before the first fetch, and editFetch on the response to each. Both may be nil.
-	beforeFetch func()
+	// They run on the scan's goroutines, and so must not call t.Fatal.
+	beforeFetch func() error
 	editFetch   func(*kmsg.FetchResponseTopicPartition)
 	once        sync.Once
 	// leaderless is how many more responses to Metadata say that partition 0 has no leader.
@@ -68,8 +69,12 @@ func (r *rig) client(options ...kgo.Opt) *kgo.Client {
 // produce writes a record for each key, each in a batch of its own.
 func (r *rig) produce(c *kgo.Client, partition int32, keys ...string) {
 	for _, key := range keys {
-		must(r.t, c.ProduceSync(r.t.Context(), &kgo.Record{Partition: partition, Key: []byte(key), Value: []byte("v")}).FirstErr())
+		must(r.t, r.produceOne(c, partition, key))
 	}
+}
+
+func (r *rig) produceOne(c *kgo.Client, partition int32, key string) error {
+	return c.ProduceSync(r.t.Context(), &kgo.Record{Partition: partition, Key: []byte(key), Value: []byte("v")}).FirstErr()
 }
 
 func (r *rig) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, int32, error) {
@@ -83,7 +88,11 @@ func (r *rig) Request(ctx context.Context, request kmsg.Request) (kmsg.Response,
 
 func (r *rig) RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error) {
 	if request.Key() == kmsg.Fetch.Int16() && r.beforeFetch != nil {
-		r.once.Do(r.beforeFetch)
+		r.once.Do(func() {
+			if err := r.beforeFetch(); err != nil {
+				r.t.Errorf("before the fetch: %v", err)
+			}
+		})
 	}
 
 	response, err := r.Transport.RequestBroker(ctx, broker, request)
@@ -138,6 +147,7 @@ func TestScan(t *testing.T) {
 		"reports trimmed records":         reportsTrimmedRecords,
 		"reports a recreated topic":       reportsARecreatedTopic,
 		"waits for a leader":              waitsForALeader,
+		"goes on after an election":       goesOnAfterAnElection,
 		"gives up without a leader":       givesUpWithoutALeader,
 		"gives up at a damaged batch":     givesUpAtADamagedBatch,
 		"notes a denied topic":            notesADeniedTopic,
@@ -152,7 +162,7 @@ func TestScan(t *testing.T) {
 
 func endsWhereItSawTheEnd(r *rig) {
 	r.produce(r.kafka, 0, "a")
-	r.beforeFetch = func() { r.produce(r.kafka, 0, "later") }
+	r.beforeFetch = func() error { return r.produceOne(r.kafka, 0, "later") }
 	r.expect("", "a")
 }
 
@@ -193,21 +203,24 @@ func notesAnOpenTransaction(r *rig) {
 
 func reportsTrimmedRecords(r *rig) {
 	r.produce(r.kafka, 0, "a", "b", "c")
-	r.beforeFetch = func() {
+	r.beforeFetch = func() error {
 		_, err := r.admin.DeleteRecords(r.t.Context(), kadm.Offsets{r.topic: {0: {Topic: r.topic, At: 2}}})
-		must(r.t, err)
+		return err
 	}
 	r.expect("offsets 0 to 1 of partition 0 were deleted", "c")
 }
 
 func reportsARecreatedTopic(r *rig) {
 	r.produce(r.kafka, 0, "old")
-	r.beforeFetch = func() {
-		_, err := r.admin.DeleteTopic(r.t.Context(), r.topic)
-		must(r.t, err)
-		_, err = r.admin.CreateTopic(r.t.Context(), 2, 1, nil, r.topic)
-		must(r.t, err)
-		r.produce(r.client(), 0, "new")
+	ofNewTopic := r.client()
+	r.beforeFetch = func() error {
+		if _, err := r.admin.DeleteTopic(r.t.Context(), r.topic); err != nil {
+			return err
+		}
+		if _, err := r.admin.CreateTopic(r.t.Context(), 2, 1, nil, r.topic); err != nil {
+			return err
+		}
+		return r.produceOne(ofNewTopic, 0, "new")
 	}
 	r.expect(errTopicDeleted.Error())
 }
@@ -218,10 +231,20 @@ func waitsForALeader(r *rig) {
 	r.expect("", "a")
 }
 
+func goesOnAfterAnElection(r *rig) {
+	r.produce(r.kafka, 0, "a", "b")
+
+	var once sync.Once
+	r.editFetch = func(p *kmsg.FetchResponseTopicPartition) {
+		once.Do(func() { p.ErrorCode = kerr.NotLeaderForPartition.Code })
+	}
+	r.expect("", "a", "b")
+}
+
 func givesUpWithoutALeader(r *rig) {
 	r.produce(r.kafka, 0, "a")
 	r.leaderless = 1000
-	r.timeout = time.Nanosecond
+	r.timeout = 0 // the first failure is the last, before any request is sent
 	r.expect("partition 0 cannot be read: it has no leader")
 }
 
@@ -261,17 +284,31 @@ func TestScanPassesCompactedGaps(t *testing.T) {
 	r.produce(r.kafka, 0, "kept", "gone", "gone")
 	must(t, r.kafka.ProduceSync(t.Context(), &kgo.Record{Key: []byte("gone")}).FirstErr())
 
-	// Each scan has to end complete, also once the cleaner has left only the first record and the tombstone.
-	poll := time.NewTicker(20 * time.Millisecond)
-	defer poll.Stop()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline) && !t.Failed(); <-poll.C {
-		records := 0
-		r.expectUnfinished(r.scan(t.Context(), func(*kgo.Record) error { records++; return nil }), "")
-		if records <= 2 {
+	// Each scan has to end complete, also once the cleaner has removed what lies between these two.
+	const firstOffset, tombstoneOffset = 0, 3
+	deadline := time.After(time.Minute)
+	for {
+		var offsets []int64
+		report := r.scan(t.Context(), func(record *kgo.Record) error {
+			offsets = append(offsets, record.Offset)
+			return nil
+		})
+		r.expectUnfinished(report, "")
+		if !slices.Contains(offsets, firstOffset) {
+			t.Fatalf("it has read the offsets %v, without the first", offsets)
+		}
+
+		isCompacted := len(offsets) == 1 || offsets[1] == tombstoneOffset
+		if isCompacted || t.Failed() {
 			return
 		}
+
+		select {
+		case <-deadline:
+			t.Fatal("the topic was not compacted")
+		case <-time.After(20 * time.Millisecond):
+		}
 	}
-	t.Error("the topic was not compacted")
 }
 
 func TestAnEmptyPageIsNoEnd(t *testing.T) {

@@ -206,7 +206,7 @@ func (o *searchOptions) run(ctx context.Context) error {
 		return err
 	}
 
-	s := search.New(o.query, o.decoder(c))
+	s := search.New(o.query, o.codec(c))
 	s.Topics = len(topics)
 	matches := o.read(ctx, c, s, topics)
 	if s.AllDenied() {
@@ -247,8 +247,8 @@ func (o *searchOptions) selectTopics(ctx context.Context, c *client.Client) ([]s
 	}), nil
 }
 
-// decoder returns nil with --raw.
-func (o *searchOptions) decoder(c *client.Client) *schemacodec.Decoder {
+// codec returns nil with --raw.
+func (o *searchOptions) codec(c *client.Client) *schemacodec.Codec {
 	if o.raw {
 		return nil
 	}
@@ -257,7 +257,7 @@ func (o *searchOptions) decoder(c *client.Client) *schemacodec.Decoder {
 	if o.otherRegistry != nil {
 		codec.Registry = o.otherRegistry
 	}
-	return &schemacodec.Decoder{Codec: codec, Mixed: true}
+	return &codec
 }
 
 var errMaxTime = errors.New("--max-time was reached")
@@ -279,7 +279,7 @@ func (o *searchOptions) read(ctx context.Context, c *client.Client, s *search.Se
 		return err
 	}
 
-	reading := scan.Scan{Cluster: ops.KgoTransport(c.Kgo()), From: s.From(), Timeout: o.app.Timeout, Report: &s.Report, Visit: visit}
+	reading := scan.Scan{Cluster: ops.KgoTransport(c.Kgo()), Since: s.Since, Timeout: o.app.Timeout, Report: &s.Report, Visit: visit}
 	if o.app.ErrTerminal {
 		reading.Progress = progress.New(o.app, "searching", "left").Left
 	}

@@ -64,7 +64,7 @@ func (p *page) parseSearch() (*gateway.Search, error) {
 	case kind == "filter":
 		return p.Server.Gateway.NewSearch(p.R.Context(), "", strings.TrimSpace(text))
 	case kind == "key" && text != "":
-		return &gateway.Search{Key: []byte(text)}, nil
+		return gateway.NewKeySearch([]byte(text)), nil
 	case kind == "" && comparison.MatchString(text):
 		search, err := p.Server.Gateway.NewSearch(p.R.Context(), "", text)
 		if err == nil {

@@ -150,9 +150,9 @@ func (r recordRow) Searches() []link {
 	const maxKey = 1000 // a longer one may be cut, and makes a long URL
 
 	var links []link
-	key := schemacodec.Decoded{Record: &r.Record, IDs: r.SchemaIDs}.Searchable().Key
+	key := search.KeyOf(schemacodec.Decoded{Record: &r.Record, IDs: r.SchemaIDs})
 	if len(key) > 0 && len(key) <= maxKey {
-		links = append(links, link{Text: "This key in all topics", Href: r.searchLink("key", string(key))})
+		links = append(links, link{Text: "This key in all topics", Href: r.searchLink("key", key)})
 	}
 	if trace := search.TraceOf(&r.Record); trace != "" {
 		links = append(links, link{Text: "This trace in all topics", Href: r.searchLink("trace", trace)})

@@ -95,7 +95,7 @@ func (f *follower) follow(ctx context.Context) (err error) {
 // Record implements gateway.Visitor.
 func (f *follower) Record(r *kgo.Record) error {
 	decoded := f.selected.Decode(f.R.Context(), r)
-	if failures := f.selected.Failures; !f.selected.Match(decoded.Searchable()) {
+	if failures := f.selected.Failures; !f.selected.Match(r, decoded) {
 		if failures == 0 && f.selected.Failures > 0 {
 			return f.row("gap", "Records on which the expression fails are left out. At "+f.selected.FirstFailure)
 		}

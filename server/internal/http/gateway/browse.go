@@ -114,7 +114,7 @@ func (t *Topic) Browse(ctx context.Context, c *Cursor, p Page) (page []*Excerpt,
 	}
 	for i, r := range c.ranges {
 		scans[i] = &scan{left: &c.ranges[i], unread: r, window: window, reached: math.MinInt64,
-			ownsKey: p.Search.Key != nil && int(r.partition) == byKey.Partition(&kgo.Record{Key: p.Search.Key}, int(t.Partitions()))}
+			ownsKey: p.Search.key != nil && int(r.partition) == byKey.Partition(&kgo.Record{Key: p.Search.key}, int(t.Partitions()))}
 	}
 	for began, reads := time.Now(), true; len(page) < p.Limit; {
 		s := p.first(scans, reads)
@@ -173,7 +173,7 @@ func (t *Topic) readWindow(ctx context.Context, s *scan, p Page, keep int) error
 		if size += int64(Memory(r)); p.Backward && size > 8*windowBytes && s.window > 1 {
 			return errEnough
 		}
-		if d := p.Search.Decode(ctx, r); p.Search.Match(d.Searchable()) {
+		if d := p.Search.Decode(ctx, r); p.Search.Match(r, d) {
 			s.found = append(s.found, DecodedExcerpt(r, d))
 		}
 		if len(s.found) > keep {

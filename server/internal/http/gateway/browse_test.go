@@ -98,7 +98,7 @@ func TestASearchEndsWithItsRequest(t *testing.T) {
 		search.slots = nil // as if others held them all
 		err = read(ctx, func(r *kgo.Record) error {
 			leave()
-			search.Match(r)
+			search.Match(r, search.Decode(ctx, r))
 			return nil
 		})
 		if err == nil || search.Failures != 1 {

@@ -26,7 +26,7 @@ func (g *Gateway) Codec(who acl.Subject) schemacodec.Codec {
 // AutomaticDecoder decodes what names a schema that this broker knows. Other bytes can look like an
 // id, so it asks nobody about them.
 func (g *Gateway) AutomaticDecoder(who acl.Subject) *schemacodec.Decoder {
-	return &schemacodec.Decoder{Codec: g.Codec(who), Parts: [2]bool{true, true}, Only: func(name schemas.Name) bool {
+	return &schemacodec.Decoder{Codec: g.Codec(who), Parts: [2]bool{true, true}, Automatic: true, Only: func(name schemas.Name) bool {
 		registry := g.config.Cluster.View().Registry()
 		return registry.Schema(name.ID) != nil || name.ID == 0 && len(registry.WithGUID(name.GUID)) > 0
 	}}

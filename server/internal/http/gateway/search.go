@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -19,23 +18,28 @@ const maxFiltered = 2 << 20
 
 // Search selects records. One goroutine at a time may use it.
 type Search struct {
-	// Key, unless nil, is the whole key.
-	Key []byte
 	// Decoder may be nil. Browse searches and returns the records as it decodes them.
 	Decoder *schemacodec.Decoder
 	// Failures counts the records that were left out because the filter failed on them.
 	Failures     int
 	FirstFailure string
 
-	ctx    context.Context // of the request
-	text   []byte
-	filter *recordfilter.Filter
-	slots  chan struct{}
+	// Each condition is nil if it was not given.
+	key        []byte
+	keyFinder  *search.KeyFinder
+	textFinder *search.TextFinder
+	filter     *recordfilter.Filter
+
+	ctx   context.Context // of the request
+	slots chan struct{}
 }
 
 // NewSearch returns a Search for a text and an expression, either of which may be empty.
 func (g *Gateway) NewSearch(ctx context.Context, text, expression string) (s *Search, err error) {
-	s = &Search{ctx: ctx, text: []byte(text), slots: g.filtering}
+	s = &Search{ctx: ctx, slots: g.filtering}
+	if text != "" {
+		s.textFinder = search.NewTextFinder([]byte(text))
+	}
 	if expression != "" {
 		if s.filter, err = recordfilter.CompileRestricted(expression, time.Now); err != nil {
 			return nil, invalidFilter(err)
@@ -43,6 +47,9 @@ func (g *Gateway) NewSearch(ctx context.Context, text, expression string) (s *Se
 	}
 	return s, nil
 }
+
+// NewKeySearch returns a Search for a whole key, which is not empty.
+func NewKeySearch(key []byte) *Search { return &Search{key: key, keyFinder: search.NewKeyFinder(key)} }
 
 // invalidFilter is the error for an expression that does not compile, with a hint if there is one.
 func invalidFilter(err error) error {
@@ -53,30 +60,27 @@ func invalidFilter(err error) error {
 }
 
 // Selects reports whether the Search leaves anything out.
-func (s *Search) Selects() bool { return s.Key != nil || len(s.text) > 0 || s.filter != nil }
+func (s *Search) Selects() bool { return s.key != nil || s.textFinder != nil || s.filter != nil }
 
-// Match reports whether a record is selected.
-func (s *Search) Match(r *kgo.Record) bool {
-	if s.Key != nil && !bytes.Equal(r.Key, s.Key) || !s.hasText(r) {
+// Match reports whether a record is selected. Key and text count as in a search across topics.
+func (s *Search) Match(r *kgo.Record, decoded schemacodec.Decoded) bool {
+	if s.key != nil && !s.keyFinder.IsStored(r.Key) && !s.keyFinder.IsDecoded(decoded) {
+		return false
+	}
+	if s.textFinder != nil && !s.textFinder.In(r, decoded) {
 		return false
 	}
 	if s.filter == nil {
 		return true
 	}
-	matches, err := s.evaluate(r)
+
+	matches, err := runFilter(s.ctx, s.slots, s.filter, decoded.Searchable())
 	if err != nil {
 		if s.Failures++; s.Failures == 1 {
 			s.FirstFailure = fmt.Sprintf("offset %d of partition %d: %v", r.Offset, r.Partition, err)
 		}
 	}
 	return matches
-}
-
-// hasText looks for the text byte for byte, as the HTTP API promises.
-func (s *Search) hasText(r *kgo.Record) bool { return search.HasText(r, s.text) }
-
-func (s *Search) evaluate(r *kgo.Record) (bool, error) {
-	return runFilter(s.ctx, s.slots, s.filter, r)
 }
 
 var errTooLargeToFilter = fmt.Errorf("the record has more than %d MiB", maxFiltered>>20)

@@ -10,8 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/internal/search"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 )
@@ -53,9 +51,8 @@ func (g *Gateway) SearchTopics(ctx context.Context, who acl.Subject, query *sear
 		return nil, errBusySearching
 	}
 
-	// Unlike AutomaticDecoder, this one tells of an id that the registry lacks.
-	decoder := &schemacodec.Decoder{Codec: g.Codec(who), Mixed: true}
-	s := &TopicsSearch{Search: search.New(query, decoder), gateway: g, who: who}
+	codec := g.Codec(who)
+	s := &TopicsSearch{Search: search.New(query, &codec), gateway: g, who: who}
 	s.Topics = len(names)
 	s.Matches.Limit = keep
 	s.Evaluate = func(r *kgo.Record) (bool, error) { return s.evaluate(ctx, r) }
@@ -95,13 +92,6 @@ func (s *TopicsSearch) open(ctx context.Context, names []string) []*Topic {
 	return topics
 }
 
-// searchBounds is what a search has to read of one partition.
-type searchBounds struct {
-	offsetRange
-	openTransaction bool // there are records beyond the last stable offset
-	err             error
-}
-
 // reading is what is left to read of some partitions of a topic.
 type reading struct {
 	topic  *Topic
@@ -110,14 +100,14 @@ type reading struct {
 
 // plan finds the bounds of all partitions, before any is read.
 func (s *TopicsSearch) plan(ctx context.Context, topics []*Topic) []reading {
-	bounds := make([][]searchBounds, len(topics))
+	bounds := make([][]search.Bounds, len(topics))
 	var lookups errgroup.Group
 	lookups.SetLimit(concurrency)
 	for i, t := range topics {
-		bounds[i] = make([]searchBounds, t.Partitions())
+		bounds[i] = make([]search.Bounds, t.Partitions())
 		for partition := range t.Partitions() {
 			lookups.Go(func() error {
-				bounds[i][partition] = t.findBounds(ctx, partition, s.From())
+				bounds[i][partition] = t.findBounds(ctx, partition, s.Since)
 				return nil
 			})
 		}
@@ -134,40 +124,34 @@ func (s *TopicsSearch) plan(ctx context.Context, topics []*Topic) []reading {
 }
 
 // findBounds asks a partition's leader where to begin and to end. It waits for no election.
-func (t *Topic) findBounds(ctx context.Context, partition int32, from rules.Position) searchBounds {
+func (t *Topic) findBounds(ctx context.Context, partition int32, since time.Time) search.Bounds {
 	leader, led := t.leader(partition)
 	if !led || !t.gateway.config.Cluster.Alive(leader) {
-		return searchBounds{err: unreachable(partition, "it has no leader")}
+		return search.Bounds{Err: unreachable(partition, "it has no leader")}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 
-	// In this order, a record that is written meanwhile does not suggest an open transaction.
-	high, err := t.listOffset(ctx, partition, latest, readUncommitted)
-	if err != nil {
-		return searchBounds{err: err}
+	list := func(lookup search.Lookup) []search.Listed {
+		offset, err := t.listOffset(ctx, partition, lookup.Timestamp, lookup.Isolation)
+		return []search.Listed{{Offset: offset, Err: err}}
 	}
-	end, err := t.resolve(ctx, partition, End)
-	if err != nil {
-		return searchBounds{err: err}
-	}
-	start, err := t.resolve(ctx, partition, from)
-	return searchBounds{offsetRange: offsetRange{partition, start, end}, openTransaction: high > end, err: err}
+	return search.FindBounds(since, list)[0]
 }
 
 // readable returns the ranges that have offsets, and reports what the bounds leave out.
-func (s *TopicsSearch) readable(ctx context.Context, t *Topic, bounds []searchBounds) []offsetRange {
+func (s *TopicsSearch) readable(ctx context.Context, t *Topic, bounds []search.Bounds) []offsetRange {
 	var ranges []offsetRange
-	for _, b := range bounds {
+	for partition, b := range bounds {
 		switch {
-		case b.err != nil:
-			s.giveUp(ctx, t, b.err)
-		case b.next < b.until:
-			ranges = append(ranges, b.offsetRange)
+		case b.Err != nil:
+			s.giveUp(ctx, t, b.Err)
+		case b.Start < b.End:
+			ranges = append(ranges, offsetRange{int32(partition), b.Start, b.End})
 		}
 
-		if b.openTransaction {
+		if b.OpenTransaction {
 			s.MarkOpenTransaction(t.Name())
 		}
 	}

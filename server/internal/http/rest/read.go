@@ -214,9 +214,14 @@ type page struct {
 // Record implements gateway.Visitor.
 func (p *page) Record(record *kgo.Record) error {
 	decoded, err := p.decoder.Decode(p.R.Context(), record)
-	if p.undecoded = err; err != nil || !p.search.Match(decoded.Searchable()) {
+	if err != nil {
+		p.undecoded = err
 		return err
 	}
+	if !p.search.Match(record, decoded) {
+		return nil
+	}
+
 	err = p.appendLine(decoded)
 	if err == nil && (p.count == cmp.Or(p.limit, defaultLimit) || p.out.Len() >= pageBytes) {
 		return errFull

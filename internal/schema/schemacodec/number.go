@@ -1,0 +1,96 @@
+package schemacodec
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/ops/schemaclient"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rules"
+)
+
+// numberBytes is the size of a big-endian number, as Kafka's LongSerializer writes it. Those from 2^24
+// on begin like the ids 1, 2 and so on, and their other three bytes often fit a schema by chance. Longer
+// data seldom does both.
+const numberBytes = 8
+
+// mayBeNumber reports whether a part that begins like a schema's id could as well be a binary number.
+func (d *Decoder) mayBeNumber(data, header []byte) bool {
+	allowsPlain := d.Mixed || d.Only != nil
+	return allowsPlain && header == nil && len(data) == numberBytes
+}
+
+// ruleOutNumber takes the result for a part that may be a number. That result stands if the schema is
+// registered for this part of the record's topic. Otherwise the part stays as it is stored.
+func (d *Decoder) ruleOutNumber(ctx context.Context, r *kgo.Record, part schemas.Part, id int32, recordName string, result decodedPart) (decodedPart, error) {
+	misfits := result.failed && !result.schemaUnusable
+	if !d.Automatic && !misfits {
+		// The user has said that this part has schemas, and they may be those of another topic.
+		return result, nil
+	}
+
+	subjects, err := d.subjectsOf(ctx, id)
+	if err != nil {
+		return decodedPart{}, err
+	}
+	isOwn := func(subject string) bool { return slices.Contains(subjects, subject) }
+	if slices.ContainsFunc(ownSubjects(r, part, recordName), isOwn) {
+		return result, nil
+	}
+
+	if misfits {
+		// Neither the subject nor the bytes speak for the schema.
+		return plainPart(nil), nil
+	}
+
+	// It could also be a copy of another topic's record, so the user is told.
+	return plainPart(fmt.Errorf("it is taken for a binary number, since schema %d is not in subject %s", id, part.Subject(r.Topic))), nil
+}
+
+// ownSubjects returns the subjects under which a serializer registers the schema of a record's part,
+// by any of the three name strategies. recordName is empty if it is unknown.
+func ownSubjects(r *kgo.Record, part schemas.Part, recordName string) []string {
+	// A scheduled record was encoded for its target, and a dead letter or a retry for its origin.
+	topics := []string{strings.TrimPrefix(r.Topic, protocol.SchedulePrefix)}
+	if origin := rules.OriginOf(r).Topic; origin != "" {
+		topics = append(topics, origin)
+	}
+
+	var subjects []string
+	for _, topic := range topics {
+		subjects = append(subjects, part.Subject(topic))
+		if recordName != "" {
+			subjects = append(subjects, recordName, topic+"-"+recordName)
+		}
+	}
+	return subjects
+}
+
+// subjectsOf returns those subjects of a schema that the caller may describe. It asks once for each.
+func (d *Decoder) subjectsOf(ctx context.Context, id int32) ([]string, error) {
+	if subjects, known := d.subjects[id]; known {
+		return subjects, nil
+	}
+
+	target := schemaclient.Path("schemas", "ids", id, "versions") + "?deleted=true"
+	places, err := schemaclient.Get[[]schemas.Place](ctx, d.Registry, target)
+	if err != nil && !isFinal(err) {
+		return nil, err
+	}
+
+	var subjects []string
+	for _, place := range places {
+		subjects = append(subjects, place.Subject)
+	}
+
+	if d.subjects == nil {
+		d.subjects = map[int32][]string{}
+	}
+	d.subjects[id] = subjects
+	return subjects, nil
+}
