@@ -1,8 +1,10 @@
 package ops
 
 import (
+	"bytes"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -19,6 +21,19 @@ func Overflowed(r *kgo.Record) bool { return r.Timestamp.Nanosecond()%int(time.M
 func MayHaveOverflowed(r *kgo.Record) bool {
 	millis := r.Timestamp.UnixMilli()
 	return millis == -1 || millis == 0 || Overflowed(r)
+}
+
+// CloneRecord returns a copy of a record that does not keep its fetch response in memory.
+func CloneRecord(r *kgo.Record) *kgo.Record {
+	clone := *r
+	clone.Key = bytes.Clone(r.Key)
+	clone.Value = bytes.Clone(r.Value)
+
+	clone.Headers = slices.Clone(r.Headers)
+	for i, h := range r.Headers {
+		clone.Headers[i] = kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)}
+	}
+	return &clone
 }
 
 // DecodeRecords is kgo.ProcessFetchPartition with the timestamps that are stored.

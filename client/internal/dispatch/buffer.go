@@ -1,15 +1,14 @@
 package dispatch
 
 import (
-	"bytes"
 	"context"
 	"math"
-	"slices"
-	"strings"
 	"time"
 	"unsafe"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/ops"
 )
 
 const (
@@ -134,19 +133,10 @@ func (d *Dispatcher) sweep() {
 			for i := first; i < len(l.queue); i++ {
 				if e := &l.queue[i]; e.sweeps < copiedAt {
 					if e.sweeps++; e.sweeps == copiedAt {
-						e.record = deepCopy(e.record)
+						e.record = ops.CloneRecord(e.record)
 					}
 				}
 			}
 		}
 	}
-}
-
-func deepCopy(r *kgo.Record) *kgo.Record {
-	c := *r
-	c.Key, c.Value, c.Headers = bytes.Clone(r.Key), bytes.Clone(r.Value), slices.Clone(r.Headers)
-	for i, h := range c.Headers {
-		c.Headers[i] = kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)}
-	}
-	return &c
 }

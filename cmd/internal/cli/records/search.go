@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -291,16 +290,9 @@ func (o *searchOptions) read(ctx context.Context, c *client.Client, s *search.Se
 func copyOfRecord(r *client.Record) (_ *client.Record, bytes int) {
 	const recordOverhead, headerOverhead = 320, 80
 
-	own := *r
-	own.Key = slices.Clone(r.Key)
-	own.Value = slices.Clone(r.Value)
-	own.Headers = slices.Clone(r.Headers)
 	bytes = recordOverhead + len(r.Key) + len(r.Value)
-
-	for i, h := range own.Headers {
-		own.Headers[i].Key = strings.Clone(h.Key)
-		own.Headers[i].Value = slices.Clone(h.Value)
+	for _, h := range r.Headers {
 		bytes += headerOverhead + len(h.Key) + len(h.Value)
 	}
-	return &own, bytes
+	return ops.CloneRecord(r), bytes
 }

@@ -1,18 +1,17 @@
 package console
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/deadletter"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -175,7 +174,7 @@ func (r *redrive) Record(record *kgo.Record) error {
 		return nil
 	}
 
-	letter, err := r.letterOf(detached(record))
+	letter, err := r.letterOf(ops.CloneRecord(record))
 	if err != nil {
 		// This letter cannot be sent, and holds up the later ones of its partition.
 		at.endBefore(record.Offset)
@@ -192,15 +191,6 @@ func (r *redrive) Record(record *kgo.Record) error {
 		return errRedriveFull
 	}
 	return nil
-}
-
-// detached returns a copy of a record that does not keep the whole response in memory.
-func detached(r *kgo.Record) *kgo.Record {
-	out := &kgo.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
-	for _, h := range r.Headers {
-		out.Headers = append(out.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
-	}
-	return out
 }
 
 // letterOf returns what to send for a dead letter, or why nothing can be.
