@@ -252,10 +252,14 @@ func TestRestoreOfAQueuesTopic(t *testing.T) {
 	r.Must(r.Source.Admin().AlterConfigs(ctx, jobs, client.SetConfig(protocol.DeliveryLimitKey, "7")))
 	r.Create(r.Source, "t")
 	r.Create(r.Source, "u")
+	r.Produce(r.Source, "t", "a=1 b=2 c=3")
 	r.Produce(r.Source, "u", "a=1")
-	r.StartQueue("jobs", "t", 0)
+	r.StartQueue("jobs", "t", 1)
 	s := r.backup(func(c *Options) { c.Topics = []string{"*"} })
-	got(r.restore(s, RestoreOptions{}, "t"))
+	done := got(r.restore(s, RestoreOptions{}, "t"))
+	if notes := strings.Join(done.Notes, "\n"); !strings.Contains(notes, "delivers up to 2 records") {
+		t.Errorf("the plan is silent about the queue:\n%s", notes)
+	}
 	if set := got(r.on(r.Target).ownSettings(ctx, jobs)); set[protocol.DeliveryLimitKey] != "7" {
 		t.Error(set)
 	}

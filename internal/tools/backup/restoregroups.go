@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/plural"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
@@ -37,7 +38,7 @@ func (p *planner) planGroups(ctx context.Context) error {
 func (p *planner) planOffsets(saved archive.Group) {
 	shortened := p.raised || !p.options.Since.IsZero()
 	commits := map[partition]transfer.Commit{}
-	var unread int64
+	var unread, ahead int64
 	for _, o := range saved.Offsets {
 		at := partition{Topic: o.Topic, Index: o.Partition}
 		start, restored := p.plan.starts[at]
@@ -51,6 +52,7 @@ func (p *planner) planOffsets(saved archive.Group) {
 			o.Offset = start
 		}
 		commits[at] = transfer.Commit{Offset: o.Offset, Metadata: string(o.Metadata)}
+		ahead += max(p.plan.ends[at]-max(o.Offset, start), 0)
 	}
 
 	name := string(saved.Name)
@@ -60,6 +62,11 @@ func (p *planner) planOffsets(saved archive.Group) {
 	}
 	if unread > 0 {
 		p.addNote("the restore leaves out %d offsets that group %q has not read", unread, name)
+	}
+	if saved.Share && ahead > 0 {
+		// The backup has only the start, which one waiting or redriven record can hold far back.
+		p.addNote("queue %q goes on at its oldest unfinished record and delivers up to %s, also those that it had finished",
+			name, plural.Count(ahead, "record"))
 	}
 }
 

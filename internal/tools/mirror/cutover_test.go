@@ -54,7 +54,7 @@ func TestPromoteRefusesAGroupThatCannotGetItsOffsets(t *testing.T) {
 
 func TestDrainedShareGroupStartsAtTheEnd(t *testing.T) {
 	done, busy, other := partition{Topic: "done"}, partition{Topic: "busy"}, partition{Topic: "not selected"}
-	g := &transfer.GroupOffsets{Commits: map[partition]transfer.Commit{done: {Offset: 4}, busy: {Offset: 4}}, Drained: []partition{done, other}}
+	g := &transfer.GroupOffsets{Commits: map[partition]transfer.Commit{done: {Offset: 4}, busy: {Offset: 4}}, Lags: map[partition]int64{done: 0, other: 0}}
 	rest{map[partition]int64{done: 9, busy: 9}, map[string]*transfer.GroupOffsets{"q": g}}.skipAcknowledged()
 	if len(g.Commits) != 2 || g.Commits[done].Offset != 9 || g.Commits[busy].Offset != 4 {
 		t.Errorf("the starts are %v", g.Commits)

@@ -133,7 +133,7 @@ func (g *followedGroup) decide(p partition, hasRun bool) action {
 	want := g.wanted(p)
 
 	// A share group without lag skips nothing. Kafka reports its start too low, and promote corrects that.
-	isAhead := have.Offset > source.Offset && !slices.Contains(g.source.Drained, p)
+	isAhead := have.Offset > source.Offset && !g.source.Drained(p)
 
 	switch {
 	case !onSource && onTarget && !hasRun:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/millrace/millrace/internal/plural"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/timeutil"
@@ -54,9 +55,21 @@ func (m *Mirror) PlanPromotion(ctx context.Context) (*Promotion, error) {
 
 	m.source.NoteHiddenSchedules(ctx, m.selection, s.source, m.config.Note)
 	m.noteTargetOnlyGroups(ctx, p.Topics, p.Groups)
+	m.noteRepeatedDeliveries(p)
 	m.noteUnknownAccess(ctx, s)
 	m.noteDeniedWrites(ctx, p.Topics)
 	return p, nil
+}
+
+// noteRepeatedDeliveries tells of the queues that will deliver finished records again.
+func (m *Mirror) noteRepeatedDeliveries(p *Promotion) {
+	for _, name := range sortedKeys(p.rest.groups) {
+		finished := p.rest.finishedBeyondStart(p.rest.groups[name])
+		if finished > 0 {
+			m.notef("queue %q will deliver up to %s again, since it goes on at its oldest unfinished record; "+
+				"to avoid that, let its workers finish on the source first", name, plural.Count(finished, "finished record"))
+		}
+	}
 }
 
 // listGaps sets p.Gaps. The source lacks those records too, so they are no reason to stay there.

@@ -48,12 +48,24 @@ func (m *Mirror) readRest(ctx context.Context, topics []*Topic) (r rest, err err
 // run leaves the start alone, since it would seem to fall with the source's next record.
 func (r rest) skipAcknowledged() {
 	for _, g := range r.groups {
-		for _, p := range g.Drained {
-			if _, copied := g.Commits[p]; copied {
+		for p := range g.Commits {
+			if g.Drained(p) {
 				g.Commits[p] = transfer.Commit{Offset: r.ends[p]}
 			}
 		}
 	}
+}
+
+// finishedBeyondStart counts the offsets that a share group has finished after its oldest unfinished
+// record. The target gets only the start, and delivers those again.
+func (r rest) finishedBeyondStart(g *transfer.GroupOffsets) (finished int64) {
+	for p, start := range g.Commits {
+		lag, known := g.Lags[p]
+		if known {
+			finished += max(r.ends[p]-start.Offset-lag, 0)
+		}
+	}
+	return finished
 }
 
 func (r rest) checkGroups(reads func(string, *transfer.GroupOffsets) bool) error {

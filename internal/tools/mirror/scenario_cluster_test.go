@@ -107,7 +107,7 @@ func (tc *testCluster) commands() map[string]command {
 		"reports topic-ids":     {0, tc.reportTopicIDs(true)},
 		"reports no-topic-ids":  {0, tc.reportTopicIDs(false)},
 		"reports settings":      {1, tc.reportSettings},
-		"reports no-share-lag":  {1, tc.reportNoShareLag},
+		"reports share-lag":     {2, tc.reportShareLag},
 		"reports replicas":      {1, tc.reportReplicas},
 		"reports no-leader":     {1, tc.reportNoLeader},
 		"reports no-api":        {1, tc.reportNoAPI},
@@ -599,13 +599,18 @@ func (tc *testCluster) reportSettings(c call) error {
 	return nil
 }
 
-// reportNoShareLag gives the share groups no lag in a topic, wherever they start.
-func (tc *testCluster) reportNoShareLag(c call) error {
+// reportShareLag gives every share group a lag in the first partition of a topic, wherever it starts.
+func (tc *testCluster) reportShareLag(c call) error {
+	var lag int64
+	if _, err := fmt.Sscan(c.args[1], &lag); err != nil {
+		return err
+	}
+
 	tc.rewrites = append(tc.rewrites, rewrite{kmsg.DescribeShareGroupOffsets, func(response kmsg.Response) {
 		for _, g := range response.(*kmsg.DescribeShareGroupOffsetsResponse).Groups {
 			for _, t := range g.Topics {
 				if t.Topic == c.args[0] && len(t.Partitions) > 0 {
-					t.Partitions[0].Lag = 0
+					t.Partitions[0].Lag = lag
 				}
 			}
 		}

@@ -27,10 +27,16 @@ type GroupOffsets struct {
 	Share   bool
 	Active  bool                 // it has members; on the source, members that may read the topics
 	Commits map[partition]Commit // nil until they are read
-	Drained []partition          // where a share group has no lag
+	Lags    map[partition]int64  // the unfinished records of a share group, where the cluster tells them
 	// HadConsumers is true if the cluster shows that a consumer has ever used the group. One that
 	// assigns partitions to itself, and commits no leader epoch, leaves no such sign.
 	HadConsumers bool
+}
+
+// Drained reports whether a share group is known to have no lag in a partition.
+func (g *GroupOffsets) Drained(p partition) bool {
+	lag, known := g.Lags[p]
+	return known && lag == 0
 }
 
 // CheckGroupsVisible fails if the cluster may hide some groups, whose consumers would then begin
@@ -201,7 +207,7 @@ func (c *Cluster) readMissingCommits(ctx context.Context, groups map[string]*Gro
 
 		if err == nil || errors.Is(err, kerr.GroupIDNotFound) {
 			g.Commits = read.Commits
-			g.Drained = read.Drained
+			g.Lags = read.Lags
 			g.HadConsumers = g.HadConsumers || read.HadConsumers
 		} else if first == nil {
 			first = fmt.Errorf("group %q: %w", name, client.Typed(err))
@@ -231,7 +237,7 @@ func committedOffsets(response kadm.FetchOffsetsResponse, topics []string) (Grou
 
 // readShareStarts returns a share group's start offsets, and the first error in the response.
 func (c *Cluster) readShareStarts(ctx context.Context, name string) (GroupOffsets, error) {
-	g := GroupOffsets{Commits: map[partition]Commit{}}
+	g := GroupOffsets{Commits: map[partition]Commit{}, Lags: map[partition]int64{}}
 	responses, err := c.kadm().DescribeShareGroupOffsets(ctx, name)
 	if _, answered := responses[name]; err == nil && !answered {
 		return g, errOmitted
@@ -244,8 +250,8 @@ func (c *Cluster) readShareStarts(ctx context.Context, name string) (GroupOffset
 		if o.StartOffset >= 0 {
 			g.Commits[p] = Commit{Offset: o.StartOffset}
 		}
-		if o.Lag == 0 {
-			g.Drained = append(g.Drained, p)
+		if o.Lag >= 0 {
+			g.Lags[p] = o.Lag
 		}
 	})
 	return g, err
