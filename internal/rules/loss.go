@@ -23,7 +23,8 @@ type Loss struct {
 	Group FailedGroup
 	// Missed records were deleted before the group had finished them.
 	Missed int64
-	// Dead records of a queue were rejected or ran out of deliveries.
+	// Dead records of a queue were rejected or ran out of deliveries. A seek, a restore and the deletion
+	// of their topic forget them, but leave their letters.
 	Dead int64
 	// LettersKnown says that the caller could look up the group's dead-letter topics, and Letters has
 	// a count for each.
@@ -68,8 +69,8 @@ func (l Loss) Notices(word string) (all []LossNotice) {
 	}
 
 	for _, count := range l.Letters {
-		if l.Group.Queue {
-			// A seek delivers the earlier dead records again, and starts Dead anew.
+		if l.Group.Queue && count.Bound == AtMost {
+			// The letters were not all read, and may be those of other groups.
 			count.Letters = min(count.Letters, l.Dead)
 		}
 		add("has "+string(count.Bound), count.Letters, "dead record", l.letterAdvice(word, count.Topic))

@@ -26,6 +26,8 @@ func TestLossNotices(t *testing.T) {
 		{Loss{Group: queue, Dead: 3, LettersKnown: true, Letters: letters(2, Exactly)}, "has 2 dead records see why with: millrace queue dead-letters g"},
 		{Loss{Group: queue, Dead: 3, LettersKnown: true, Letters: letters(9, AtMost)}, "has up to 3 dead records"},
 		{Loss{Group: queue, Dead: 3, LettersKnown: true, Letters: letters(0, Exactly)}, "[]"},
+		{Loss{Group: queue, LettersKnown: true, Letters: letters(2, Exactly)}, "has 2 dead records"},
+		{Loss{Group: queue, LettersKnown: true, Letters: letters(9, AtMost)}, "[]"},
 		{Loss{Group: run, LettersKnown: true, Letters: letters(1000, AtLeast)}, "has at least 1000 dead records"},
 		{Loss{Group: run, LettersKnown: true, Letters: letters(1, Exactly)}, "millrace group redrive g}"},
 		{Loss{Group: twoRuns, LettersKnown: true, Letters: letters(1, Exactly)}, "millrace group redrive g --dead-letter dead"},

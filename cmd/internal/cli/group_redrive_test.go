@@ -372,6 +372,12 @@ func TestARecordThatFailedTwiceIsCopiedOnce(t *testing.T) {
 	rejectAll()
 	b.want("", "topic trim t --offset end -y", app.ExitOK)
 
+	// Nothing ends the warning silently.
+	b.want("", "queue seek q --to end -y", app.ExitOK)
+	b.want("", "queue describe q", app.ExitOK, `queue "q" has 1 dead record`)
+	b.want("", "queue delete q --dry-run", app.ExitOK, "dlq.q still has 1 dead letter", "topic redrive dlq.q --failed-group q")
+	b.want("", "group config set q errors.deadletterqueue.topic.name=", app.ExitOK, "dlq.q still has 1 dead letter")
+	b.want("", "group config delete q errors.deadletterqueue.topic.name", app.ExitOK)
 	b.want("", "queue config q --dead-letter new.dead", app.ExitOK, "dlq.q still has 1 dead letter", "queue redrive q --dead-letter dlq.q")
 	b.want("", "queue redrive q -y", app.ExitOK, "no dead letter in topic new.dead")
 

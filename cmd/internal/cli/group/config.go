@@ -18,6 +18,8 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/helptext"
 	"github.com/millrace/millrace/cmd/internal/synonyms"
+	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 type groupConfigOptions struct {
@@ -179,6 +181,12 @@ func (o *groupConfigOptions) alter(ctx context.Context, c *client.Client, keys [
 	if err != nil {
 		return err
 	}
+
+	var waiting []rules.LetterCount
+	if !o.dryRun && slices.ContainsFunc(keys, decidesLetterTopic) {
+		waiting = probe.QueueLetters(ctx, o.app, c, o.group)
+	}
+
 	apply := c.Admin().AlterConfigs
 	if o.dryRun {
 		apply = c.Admin().ValidateConfigs
@@ -188,6 +196,8 @@ func (o *groupConfigOptions) alter(ctx context.Context, c *client.Client, keys [
 	} else if err != nil {
 		return err
 	}
+	o.noteLettersLeft(ctx, c, waiting)
+
 	out := groupConfigChangeOutput{DryRun: o.dryRun, Group: o.group}
 	for _, config := range configs {
 		after := inheritedByGroup(config)
@@ -201,6 +211,24 @@ func (o *groupConfigOptions) alter(ctx context.Context, c *client.Client, keys [
 		configedit.WriteChanges(w, out.Changes, o.dryRun)
 		app.WriteOutcome(w, o.dryRun, "alter", "altered", app.Count(len(keys), "configuration")+" of group "+app.Escape(o.group))
 	})
+}
+
+// decidesLetterTopic reports whether a key can change a queue's dead-letter topic.
+func decidesLetterTopic(key string) bool {
+	return key == protocol.LetterTopicKey || key == protocol.QueueDefaultsKey
+}
+
+// noteLettersLeft tells of the letters that waited before a change, unless their topic is still the queue's.
+func (o *groupConfigOptions) noteLettersLeft(ctx context.Context, c *client.Client, waiting []rules.LetterCount) {
+	if len(waiting) == 0 {
+		return
+	}
+
+	now, err := o.describe(ctx, c, []string{protocol.LetterTopicKey})
+	if err != nil {
+		return
+	}
+	probe.NoteLettersLeft(o.app, o.group, waiting, now[0].Value)
 }
 
 // inheritedByGroup is what holds for a key that is not set on the group.

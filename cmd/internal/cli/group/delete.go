@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 )
 
 type groupDeleteOptions struct {
@@ -66,6 +67,7 @@ func (o *groupDeleteOptions) run(ctx context.Context) error {
 				return err
 			}
 			out.Groups = append(out.Groups, groupDeleteResult{Group: name, State: g.State})
+			probe.NoteLettersBeforeDeletion(o.app, name, probe.WaitingLetters(ctx, o.app, c, g))
 		}
 		return nil
 	})

@@ -72,7 +72,7 @@ func (o *groupConfigOptions) configureQueue(ctx context.Context, c *client.Clien
 		return err
 	}
 
-	var waiting rules.LetterCount
+	var waiting []rules.LetterCount
 	if spec.DeadLetter != "" {
 		waiting = probe.QueueLetters(ctx, o.app, c, o.group)
 	}
@@ -86,10 +86,7 @@ func (o *groupConfigOptions) configureQueue(ctx context.Context, c *client.Clien
 	} else if _, err := c.Admin().Groups(ctx, o.group); errors.Is(err, client.ErrUnknownGroup) {
 		defer o.app.Notef("from cluster level 6 on, a queue that Millrace's own clients create gets the safe defaults; see: millrace group config get %s %s", app.ShellWord(o.group), protocol.QueueDefaultsKey)
 	}
-	if waiting.Letters > 0 && waiting.Topic != spec.DeadLetter {
-		o.app.Notef("topic %s still has %s%s of the queue, of which no warning tells any more; send them back with: millrace queue redrive %s --dead-letter %[1]s",
-			waiting.Topic, waiting.Bound, app.Count(waiting.Letters, "dead letter"), app.ShellWord(o.group))
-	}
+	probe.NoteLettersLeft(o.app, o.group, waiting, spec.DeadLetter)
 
 	known, err := o.describe(ctx, c, nil)
 	if err != nil {

@@ -39,7 +39,10 @@ func (p *page) lossNotices(g *group, deadline time.Time) (all []notice) {
 	if g.IsQueue() {
 		kind, loss = "Queue ", rules.Loss{Missed: g.lag.Queue.Missed, Dead: g.lag.Queue.Dead}
 	}
-	if loss.Dead > 0 || len(g.Marks.LetterTopics) > 0 {
+
+	// A queue without dead records may have letters from before a seek, so it is looked at while there is time.
+	hasTime := time.Now().Before(deadline)
+	if loss.Dead > 0 || len(g.Marks.LetterTopics) > 0 || g.IsQueue() && hasTime {
 		p.addLetterCounts(&loss, g, deadline)
 	}
 

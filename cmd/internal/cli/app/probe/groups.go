@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
@@ -31,7 +32,7 @@ func FailedWork(ctx context.Context, a *app.App, c *client.Client, g client.Grou
 	for _, p := range g.Partitions {
 		loss.Dead += max(p.Queue.Dead, 0)
 	}
-	if loss.Dead == 0 && len(g.DeadLetters) == 0 {
+	if !g.IsQueue() && len(g.DeadLetters) == 0 {
 		return nil
 	}
 
@@ -72,23 +73,48 @@ func countLetters(ctx context.Context, a *app.App, c *client.Client, g rules.Fai
 	return counts, true
 }
 
-// QueueLetters returns the dead-letter topic of a queue that exists, and how many of its letters there
-// wait for a redrive. It is zero if that is not known.
-func QueueLetters(ctx context.Context, a *app.App, c *client.Client, queue string) rules.LetterCount {
-	groups, err := c.Admin().Groups(ctx, queue)
-	if err != nil || !groups[0].IsQueue() {
-		return rules.LetterCount{}
-	}
-	failed, err := redrive.FindGroup(ctx, c, groups[0])
+// WaitingLetters counts a group's letters that wait for a redrive, in each dead-letter topic that has some.
+// It leaves out what it cannot find out.
+func WaitingLetters(ctx context.Context, a *app.App, c *client.Client, g client.GroupInfo) []rules.LetterCount {
+	failed, err := redrive.FindGroup(ctx, c, g)
 	if err != nil {
-		return rules.LetterCount{}
+		return nil
 	}
 
 	counts, _ := countLetters(ctx, a, c, failed)
-	if len(counts) == 0 {
-		return rules.LetterCount{}
+	return slices.DeleteFunc(counts, func(count rules.LetterCount) bool { return count.Letters == 0 })
+}
+
+// QueueLetters is [WaitingLetters] for a name, which has none unless it is that of a queue.
+func QueueLetters(ctx context.Context, a *app.App, c *client.Client, queue string) []rules.LetterCount {
+	groups, err := c.Admin().Groups(ctx, queue)
+	if err != nil || !groups[0].IsQueue() {
+		return nil
 	}
-	return counts[0]
+	return WaitingLetters(ctx, a, c, groups[0])
+}
+
+// NoteLettersLeft tells of a queue's letters in another topic than its present dead-letter topic. waiting
+// is what [QueueLetters] has returned before the change.
+func NoteLettersLeft(a *app.App, group string, waiting []rules.LetterCount, letterTopic string) {
+	for _, count := range waiting {
+		if count.Topic != letterTopic {
+			a.Notef("%s, of which no warning tells any more; send them back with: millrace queue redrive %s --dead-letter %s",
+				describeLetters(group, count), app.ShellWord(group), app.ShellWord(count.Topic))
+		}
+	}
+}
+
+// NoteLettersBeforeDeletion tells of the letters of a group that is about to be deleted.
+func NoteLettersBeforeDeletion(a *app.App, group string, waiting []rules.LetterCount) {
+	for _, count := range waiting {
+		a.Notef("%s; once the group is deleted, no warning tells of them, and only this sends them back, to every group: %s",
+			describeLetters(group, count), rules.FailedGroup{}.TopicRedrive(app.ShellWord(group), count.Topic))
+	}
+}
+
+func describeLetters(group string, count rules.LetterCount) string {
+	return fmt.Sprintf("topic %s still has %s%s of %q", app.Escape(count.Topic), count.Bound, app.Count(count.Letters, "dead letter"), group)
 }
 
 // unreadRetries tells of the retry topics of a client.Run that have unread records and no reader.
