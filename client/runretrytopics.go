@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol"
@@ -120,12 +119,12 @@ func (r *runner) checkKeeps(ctx context.Context, topic string, delay time.Durati
 	if err != nil {
 		return err
 	}
-	if protocol.IsTrue(configs, protocol.KeyedKey) {
-		return fmt.Errorf("topic %q is keyed, so it cannot take failed records; use an ordinary topic", topic)
+
+	keyed := protocol.IsTrue(configs, protocol.KeyedKey)
+	if err := rules.CheckKeepsFailed(keyed, rules.IsCompacted(configs)); err != nil {
+		return fmt.Errorf("topic %q %w", topic, err)
 	}
-	if strings.Contains(configs[protocol.CleanupPolicyKey], "compact") {
-		return fmt.Errorf("topic %q is compacted, so it would keep only the last failed record of each key; set its cleanup.policy to delete", topic)
-	}
+
 	if ms, err := strconv.ParseInt(configs[protocol.RetentionMsKey], 10, 64); err == nil && ms >= 0 && ms <= delay.Milliseconds() {
 		return fmt.Errorf("topic %q has retention.ms=%d, so it would delete records before they are handled; raise that", topic, ms)
 	}

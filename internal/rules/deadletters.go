@@ -1,6 +1,33 @@
 package rules
 
-import "github.com/millrace/millrace/internal/protocol"
+import (
+	"errors"
+	"strings"
+
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+// The reasons why a topic cannot be a dead-letter or retry topic. Each follows the topic's name in a sentence.
+var (
+	errKeyed     = errors.New("is keyed, so it cannot take failed records; use an ordinary topic")
+	errCompacted = errors.New("is compacted, so it would keep only the last failed record of each key; set its cleanup.policy to delete")
+)
+
+// CheckKeepsFailed fails if a dead-letter or retry topic would replace a record with a later one of its key.
+func CheckKeepsFailed(keyed, compacted bool) error {
+	switch {
+	case keyed:
+		return errKeyed
+	case compacted:
+		return errCompacted
+	}
+	return nil
+}
+
+// IsCompacted reports whether a topic's configuration has compaction in its cleanup.policy.
+func IsCompacted(configs map[string]string) bool {
+	return strings.Contains(configs[protocol.CleanupPolicyKey], "compact")
+}
 
 // LetterTopicConfigs returns the configuration of a new dead-letter topic of a queue. It keeps the
 // letters until somebody trims them, whatever the brokers' defaults are.

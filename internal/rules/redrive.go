@@ -78,6 +78,7 @@ type LetterTarget struct {
 	Unavailable         error // why the caller cannot write to it, such as ErrNoTopic
 	Partitions          int
 	Internal, Compacted bool
+	Keyed               bool
 	// KeepsAll says that it is known to be neither compacted nor keyed.
 	KeepsAll bool
 }
@@ -100,6 +101,7 @@ func (r Redrive) Route(letter *kgo.Record, describe func(topic string) (LetterTa
 // recordFor is Route once the letter's destination has been looked up.
 func (r Redrive) recordFor(letter *kgo.Record, topic string, target LetterTarget) (*kgo.Record, error) {
 	reason := target.Unavailable
+	dropsFailed := CheckKeepsFailed(target.Keyed, target.Compacted)
 	switch {
 	case !r.canCopy(letter): // it would arrive as a tombstone
 		reason = ErrNotCopied
@@ -107,6 +109,8 @@ func (r Redrive) recordFor(letter *kgo.Record, topic string, target LetterTarget
 		reason = errInternal
 	case topic == r.From:
 		reason = errSameTopic
+	case r.ToRetryTopic && dropsFailed != nil:
+		reason = fmt.Errorf("it %w", dropsFailed)
 	case target.Compacted && letter.Key == nil:
 		reason = errNoKey
 	}

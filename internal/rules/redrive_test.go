@@ -17,6 +17,10 @@ func TestRoute(t *testing.T) {
 		switch topic {
 		case "gone":
 			return LetterTarget{Unavailable: ErrNoTopic}, nil
+		case "t.compacted.retry.1":
+			return LetterTarget{Compacted: true}, nil
+		case "t.keyed.retry.1":
+			return LetterTarget{Keyed: true, Compacted: true}, nil
 		case "silent":
 			return LetterTarget{}, errors.New("no response")
 		}
@@ -43,6 +47,8 @@ func TestRoute(t *testing.T) {
 		{back, "topic=dead", errSameTopic.Error()},
 		{back, "topic=own", errInternal.Error()},
 		{back, "topic=keyed", errNoKey.Error()},
+		{retry, "topic=t group=compacted", errCompacted.Error()},
+		{retry, "topic=t group=keyed", errKeyed.Error()},
 		{back, "topic=silent", "no response"},
 	} {
 		letter := &kgo.Record{Partition: 3, Offset: 9, Value: []byte("v"), Timestamp: time.Unix(1, 0)}

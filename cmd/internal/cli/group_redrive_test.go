@@ -168,8 +168,10 @@ func TestGroupRedriveGoesThroughTheRetryTopic(t *testing.T) {
 	}
 
 	// A Run of an older release has a retry topic, and no mark.
-	b.want("", "topic create t.plain.retry.1", app.ExitOK)
+	b.want("", "topic create t.plain.retry.1 -c cleanup.policy=compact", app.ExitOK)
 	b.want("", "group redrive plain -y", app.ExitError, "--dead-letter")
+	b.want("", "group redrive plain --dead-letter dead -y", app.ExitError, "it is compacted", "set its cleanup.policy to delete")
+	b.want("", "topic config set t.plain.retry.1 cleanup.policy=delete -y", app.ExitOK)
 	b.want("", "group redrive plain --dead-letter dead -y", app.ExitOK, "redrove 1 record")
 	b.wantExactly("consume t.plain.retry.1 -e -f %v", "y", "")
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strconv"
-	"strings"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/protocol"
@@ -39,8 +38,9 @@ func (j *Job) target(ctx context.Context, name string) (target, error) {
 		t.Internal = true
 	default:
 		configs, _ := j.client.Admin().Configs(ctx, name) // the broker enforces them either way
-		t.Partitions, t.Compacted = len(topic.Partitions), strings.Contains(configs[protocol.CleanupPolicyKey], "compact")
-		t.KeepsAll = len(configs) > 0 && !t.Compacted && !protocol.IsTrue(configs, protocol.KeyedKey)
+		t.Partitions, t.Compacted = len(topic.Partitions), rules.IsCompacted(configs)
+		t.Keyed = protocol.IsTrue(configs, protocol.KeyedKey)
+		t.KeepsAll = len(configs) > 0 && !t.Compacted && !t.Keyed
 		t.maxBytes, _ = strconv.Atoi(configs[protocol.MaxMessageBytesKey])
 	}
 	j.targets[name] = t

@@ -225,7 +225,7 @@ func (r *redrive) checkFits(letter, record *kgo.Record) error {
 	return nil
 }
 
-// describe opens a target, once. Its check knows whether it is compacted.
+// describe opens a target, once.
 func (r *redrive) describe(name string) (rules.LetterTarget, error) {
 	if r.targets[name] == nil {
 		r.targets[name] = r.openTarget(name)
@@ -243,5 +243,7 @@ func (r *redrive) openTarget(name string) *redriveTarget {
 	}
 
 	described := rules.LetterTarget{Partitions: int(topic.Partitions()), Internal: topic.Metadata().Internal, KeepsAll: !topic.KeepsLatestOfKey()}
+	described.Keyed = topic.Metadata().Keyed()
+	described.Compacted = r.page.Server.Gateway.IsCompacted(topic.Metadata())
 	return &redriveTarget{LetterTarget: described, topic: topic, check: topic.Checker()}
 }
