@@ -56,6 +56,13 @@ func TestDoctorExitCodes(t *testing.T) {
 func TestDoctorWithABrokerDown(t *testing.T) {
 	cluster := millracetest.Start(t, millracetest.Nodes(3))
 	seed := cluster.Addrs()[0]
+
+	wantOutcome(t, run(t, "", "topic", "create", "single", "-r", "1", "-b", seed, "--timeout=1m"), app.ExitOK)
+	clitest.PollUntil(t, func() bool { // a warning leaves the exit code alone
+		o := run(t, "", "doctor", "-b", seed, "--timeout=1m")
+		return o.code == app.ExitOK && strings.Contains(o.out, "millrace topic alter NAME... -r 3")
+	})
+
 	cluster.Kill(3)
 	var o outcome
 	clitest.PollUntil(t, func() bool { // the cluster may have to elect a controller first

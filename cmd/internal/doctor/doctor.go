@@ -71,6 +71,14 @@ func (c Check) hint(format string, args ...any) Check {
 	return c
 }
 
+// warnings returns a check of this name for each finding.
+func (c Check) warnings(findings []Finding) (checks []Check) {
+	for _, f := range findings {
+		checks = append(checks, c.is(Warning, "%s", f.Message).hint("%s", f.Hint))
+	}
+	return checks
+}
+
 // Report is the result of [Run], and the JSON of "millrace doctor".
 type Report struct {
 	// OK says that no check failed.
@@ -124,7 +132,7 @@ type Options struct {
 	// Timeout bounds the run. An address gets a quarter of it.
 	Timeout time.Duration
 	// Health returns what is wrong with the cluster, as "millrace cluster health" finds it.
-	Health func(context.Context, Route) (problems []string, err error)
+	Health func(context.Context, Route) (Health, error)
 	// Transactions returns those that keep consumers waiting, or [errors.ErrUnsupported] if the
 	// cluster has none. It may be nil.
 	Transactions func(context.Context, Route) ([]Finding, error)
@@ -134,6 +142,13 @@ type Options struct {
 
 // Finding is something to warn of, and what to do about it.
 type Finding struct{ Message, Hint string }
+
+// Health is what is wrong with a cluster.
+type Health struct {
+	Problems []string
+	// FewReplicas tells of topics that work now, and would not after the loss of one broker.
+	FewReplicas []Finding
+}
 
 // Run makes all checks.
 func Run(ctx context.Context, o Options) Report {
@@ -158,8 +173,11 @@ func Run(ctx context.Context, o Options) Report {
 				transactions <- o.search(ctx, r.Route, o.Transactions, "transactions", "no transaction hangs or has been open for long")
 			}()
 			go func() { groups <- o.search(ctx, r.Route, o.Groups, "groups", "no group has dead or missed records") }()
-			health := checkHealth(o.Health(ctx, r.Route))
-			r.Checks = slices.Concat(r.Checks, []Check{health}, <-transactions, <-groups, s.checkBrokers(o.Version))
+
+			health, err := o.Health(ctx, r.Route)
+			r.Checks = append(r.Checks, checkHealth(health.Problems, err))
+			r.Checks = append(r.Checks, checkReplicas(health, len(r.Brokers))...)
+			r.Checks = slices.Concat(r.Checks, <-transactions, <-groups, s.checkBrokers(o.Version))
 		}
 	}
 	if len(r.Route.Seeds) == 0 || o.DataDir != "" { // the user may be about to start a broker here
@@ -198,6 +216,14 @@ func checkHealth(problems []string, err error) Check {
 	return c.is(OK, "every partition has a leader and all its replicas")
 }
 
+// checkReplicas warns of topics with too few replicas. With under three brokers no number would outlive one.
+func checkReplicas(health Health, brokers int) []Check {
+	if brokers < 3 {
+		return nil
+	}
+	return newCheck(areaHealth, "replicas").warnings(health.FewReplicas)
+}
+
 // search warns of each of the things that find returns, or else says that they are fine.
 func (o Options) search(ctx context.Context, route Route, find func(context.Context, Route) ([]Finding, error), things, fine string) (checks []Check) {
 	if find == nil {
@@ -207,9 +233,7 @@ func (o Options) search(ctx context.Context, route Route, find func(context.Cont
 	defer cancel()
 	c := newCheck(areaHealth, things)
 	findings, err := find(ctx, route)
-	for _, f := range findings {
-		checks = append(checks, c.is(Warning, "%s", f.Message).hint("%s", f.Hint))
-	}
+	checks = c.warnings(findings)
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 	case err != nil:

@@ -33,7 +33,7 @@ func must(t *testing.T, err error) {
 }
 
 func examine(t *testing.T, bootstrap ...string) Report {
-	healthy := func(context.Context, Route) ([]string, error) { return nil, nil }
+	healthy := func(context.Context, Route) (Health, error) { return Health{}, nil }
 	return Run(t.Context(), Options{Bootstrap: bootstrap, Version: "v1", Timeout: patient, Health: healthy})
 }
 

@@ -15,12 +15,8 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 )
 
-const (
-	// healthInterval is the pause between two looks of --exit-when-healthy.
-	healthInterval = 200 * time.Millisecond
-	// usualReplicas is how many replicas a partition has that outlives a broker.
-	usualReplicas = 3
-)
+// healthInterval is the pause between two looks of --exit-when-healthy.
+const healthInterval = 200 * time.Millisecond
 
 type clusterHealthOptions struct {
 	app   *app.App
@@ -175,17 +171,11 @@ func (o *clusterHealthOptions) print(out probe.HealthOutput) error {
 		for _, permission := range out.Denied {
 			o.app.NoteDenied("disks, moves and hidden topics were not checked", permission)
 		}
-		if out.FewReplicas > 0 {
-			fmt.Fprintf(o.app.Err, "note: topics with fewer replicas than there are brokers for: %d; give them more with: millrace topic alter NAME... -r %d\n", out.FewReplicas, usualReplicas)
+		for _, few := range out.TooFewReplicas() {
+			fmt.Fprintf(o.app.Err, "note: %s; %s\n", few.Message, few.Hint)
 		}
 		if out.Throttle > 0 {
 			fmt.Fprintf(o.app.Err, "note: nothing moves, but copies of replicas are still throttled to %s/s; take that back with: millrace cluster move --cancel --throttle none\n", app.ShowBytes(out.Throttle))
-		}
-		switch {
-		case out.SystemGrows:
-			fmt.Fprintln(o.app.Err, "note: the system's topics are getting more replicas; until then some consumer groups depend on one broker")
-		case out.SystemFew:
-			fmt.Fprintf(o.app.Err, "note: some consumer groups depend on one broker, since the system's topics have too few replicas; unless you switched that off they get more when all is quiet, or now with: millrace topic alter '__*' -r %d\n", usualReplicas)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -112,12 +113,12 @@ func whatNeeds(broker admin.DrainStatus, registeredBrokers int) string {
 	if broker.Down {
 		return ""
 	}
-	if !broker.MetadataQuorum && registeredBrokers >= usualReplicas {
+	if !broker.MetadataQuorum && registeredBrokers >= probe.UsualReplicas {
 		return "the metadata"
 	}
 
 	for _, p := range broker.NoQuorum {
-		if len(p.Replicas) >= usualReplicas {
+		if len(p.Replicas) >= probe.UsualReplicas {
 			return fmt.Sprintf("partition %d of %s", p.Partition, p.Topic)
 		}
 	}

@@ -117,12 +117,14 @@ func requestVia(ctx context.Context, a *app.App, route doctor.Route, f func(cont
 	return probe.RetryOnDialError(ctx, func() error { return f(ctx, c) })
 }
 
-func (o *doctorOptions) health(ctx context.Context, route doctor.Route) (problems []string, err error) {
+func (o *doctorOptions) health(ctx context.Context, route doctor.Route) (_ doctor.Health, err error) {
 	var h probe.HealthOutput
 	err = requestVia(ctx, o.app, route, func(ctx context.Context, c *client.Client) (err error) {
 		h, err = probe.Health(ctx, c)
 		return err
 	})
+
+	var problems []string
 	if n := len(h.BrokersDown); n > 0 {
 		problems = append(problems, fmt.Sprintf("%s %s down or out of reach", app.Plural(n, "broker", "brokers"), app.Join(h.BrokersDown)))
 	}
@@ -146,7 +148,7 @@ func (o *doctorOptions) health(ctx context.Context, route doctor.Route) (problem
 	if err == nil && len(h.Denied) > 0 {
 		err = fmt.Errorf("only the topics that may be described were checked: %w", o.app.Lacks(kerr.ClusterAuthorizationFailed, h.Denied[0]))
 	}
-	return problems, err
+	return doctor.Health{Problems: problems, FewReplicas: h.TooFewReplicas()}, err
 }
 
 func writeDoctorReport(w io.Writer, r doctor.Report, width int) {

@@ -3,12 +3,17 @@ package probe
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/doctor"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
+
+// UsualReplicas is how many replicas a partition has that outlives a broker.
+const UsualReplicas = 3
 
 // HealthOutput is the JSON of cluster health.
 type HealthOutput struct {
@@ -20,7 +25,7 @@ type HealthOutput struct {
 	DisksFull       []LowDisk        `json:"disks_full,omitempty"`
 	Damaged         []DamagedReplica `json:"damaged,omitempty"`
 	Warnings        []HealthWarning  `json:"warnings,omitempty"`
-	FewReplicas     int              `json:"few_replicas"`     // topics with fewer than usualReplicas, though there are brokers for more
+	FewReplicas     int              `json:"few_replicas"`     // topics with fewer than UsualReplicas, though there are brokers for more
 	Denied          []string         `json:"denied,omitempty"` // the permissions for lack of which something is left out
 	Settled         bool             `json:"-"`                // healthy, or only a limit is reached
 	SystemFew       bool             `json:"-"`                // the system's own topics have fewer, too
@@ -44,6 +49,30 @@ func (h HealthOutput) Loading() *HealthWarning {
 		}
 	}
 	return nil
+}
+
+// TooFewReplicas tells of the topics that would not outlive a broker, although there are brokers enough.
+func (h HealthOutput) TooFewReplicas() (found []doctor.Finding) {
+	if h.FewReplicas > 0 {
+		found = append(found, doctor.Finding{
+			Message: fmt.Sprintf("topics with fewer replicas than there are brokers for: %d", h.FewReplicas),
+			Hint:    fmt.Sprintf("give them more with: millrace topic alter NAME... -r %d; millrace topic list shows which", UsualReplicas),
+		})
+	}
+
+	switch {
+	case h.SystemGrows:
+		found = append(found, doctor.Finding{
+			Message: "the system's topics are getting more replicas",
+			Hint:    "until then some consumer groups depend on one broker",
+		})
+	case h.SystemFew:
+		found = append(found, doctor.Finding{
+			Message: "some consumer groups depend on one broker, since the system's topics have too few replicas",
+			Hint:    fmt.Sprintf("unless you switched that off they get more when all is quiet, or now with: millrace topic alter '__*' -r %d", UsualReplicas),
+		})
+	}
+	return found
 }
 
 // RetryOnDialError repeats a read that failed because a broker could not be dialed. franz-go
