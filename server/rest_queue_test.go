@@ -241,6 +241,12 @@ func TestWhichQueuesGetTheSafeDefaults(t *testing.T) {
 		apitest.Elapse(2 * time.Second)
 		c.acknowledge("reject", c.receive(1, 1), 200)
 		c.want("GET", "/ui/group?id=q", "", 200, "has given up 1 dead record", "read_uncommitted")
+
+		// The letters outlast the topic of their records, and so does the warning.
+		_, err := kadm.NewClient(s.client).DeleteTopic(t.Context(), "t")
+		apitest.Must(t, err)
+		apitest.Elapse(10 * time.Second)
+		c.want("GET", "/ui/group?id=not_ours", "", 200, "has 1 dead record")
 	})
 }
 
