@@ -1,6 +1,7 @@
 package schemaclient
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"regexp"
@@ -35,7 +36,8 @@ func IsWrapped(text string) bool {
 func (c Client) CheckCompatible(ctx context.Context, v schemas.Version) (schemas.Version, error) {
 	verdict, err := c.Test(ctx, v)
 	if err == nil && !verdict.Compatible {
-		err = schemas.Errorf(schemas.Incompatible, "the schema is incompatible with subject %q: %s", v.Subject, strings.Join(verdict.Messages, ". "))
+		reasons := cmp.Or(strings.Join(verdict.Messages, ". "), "the registry gives no reason")
+		err = schemas.Errorf(schemas.Incompatible, "the schema is incompatible with subject %q: %s", v.Subject, reasons)
 	}
 	return schemas.Version{Unchecked: verdict.Unchecked}, err
 }

@@ -133,14 +133,32 @@ func Call[T any](ctx context.Context, c Client, method, target string, in any) (
 	if err != nil {
 		return out, err
 	}
-	var rejection schemas.Error
-	if response.Status == http.StatusOK && json.Unmarshal(response.Body, &out) == nil {
-		return out, nil
-	} else if json.Unmarshal(response.Body, &rejection) == nil && rejection.Code != 0 {
-		return out, &rejection
+
+	if response.Status != http.StatusOK || json.Unmarshal(response.Body, &out) != nil {
+		return out, rejectionIn(request, response)
 	}
-	return out, schemas.Errorf(response.Status, "%s %s: the response is %d %s, and not that of a schema registry; check the URL and the login",
-		method, target, response.Status, http.StatusText(response.Status))
+	return out, nil
+}
+
+// rejectionIn returns the error of a response that is not the expected result.
+func rejectionIn(request schemas.Request, response schemas.Response) *schemas.Error {
+	var body struct {
+		Code    *int   `json:"error_code"`
+		Message string `json:"message"`
+	}
+	if json.Unmarshal(response.Body, &body) != nil || body.Code == nil {
+		return schemas.Errorf(response.Status, "%s %s: the response is %d %s, and not that of a schema registry; check the URL and the login",
+			request.Method, request.Target, response.Status, http.StatusText(response.Status))
+	}
+
+	// Apicurio's registry gives many errors the code 0.
+	return &schemas.Error{Code: cmp.Or(*body.Code, response.Status), Message: body.Message}
+}
+
+// LacksRoute reports whether a registry has rejected a request because it has no such path or method.
+func LacksRoute(err error) bool {
+	rejected, ok := errors.AsType[*schemas.Error](err)
+	return ok && (rejected.Code == http.StatusNotFound || rejected.Code == http.StatusMethodNotAllowed)
 }
 
 // Get is Call for GET.
@@ -187,7 +205,13 @@ func (c Client) LookUp(ctx context.Context, v schemas.Version) (schemas.Version,
 
 // Test tells whether v is compatible with its subject.
 func (c Client) Test(ctx context.Context, v schemas.Version) (schemas.Verdict, error) {
-	return Call[schemas.Verdict](ctx, c, http.MethodPost, Path("compatibility", "subjects", v.Subject, "versions")+"?verbose=true", content(v))
+	versions := Path("compatibility", "subjects", v.Subject, "versions")
+	verdict, err := Call[schemas.Verdict](ctx, c, http.MethodPost, versions+"?verbose=true", content(v))
+	if LacksRoute(err) {
+		// Some registries can only test against one version.
+		return Call[schemas.Verdict](ctx, c, http.MethodPost, versions+"/latest?verbose=true", content(v))
+	}
+	return verdict, err
 }
 
 func content(v schemas.Version) schemas.Version {

@@ -42,6 +42,9 @@ func (v Version) HasMetadata() bool {
 	return !holdsNothing(versionPart.ReplaceAllString(string(v.Metadata), ""))
 }
 
+// HasRulesOrMetadata reports whether the version has a part that our registry does not store.
+func (v Version) HasRulesOrMetadata() bool { return v.RuleSet != "" || v.HasMetadata() }
+
 // AskedVersion returns the number that a request asks for, as its version or as confluent:version.
 // It returns 0 if any number will do.
 func (v Version) AskedVersion() int32 {

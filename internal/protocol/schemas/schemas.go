@@ -72,7 +72,7 @@ func (v Version) String() string {
 
 // Check rejects the features that the registry lacks.
 func (v Version) Check() error {
-	if v.HasMetadata() || v.RuleSet != "" {
+	if v.HasRulesOrMetadata() {
 		return Errorf(InvalidRuleSet, "a schema with a ruleSet or metadata is not supported; leave them out")
 	}
 	if _, ok := ParseGUID(v.GUID); !ok && v.GUID != "" {

@@ -155,22 +155,30 @@ func TestOnlyTheNamedSettingsChange(t *testing.T) {
 	sh.run("group", "config", "get", "q", "share.isolation.level", "--format", "json").exits(0, `"value": "read_uncommitted"`)
 }
 
-func TestAnExportNamesTheVersionsThatItLacks(t *testing.T) {
+func TestAnExportKeepsReferencesToOlderVersions(t *testing.T) {
 	t.Parallel()
-	sh := newShell(t, millracetest.Start(t))
-	sh.write("order.proto", orderSchema)
-	const money = "schemas:\n  money: {file: money.proto}\n"
+	source := newShell(t, millracetest.Start(t))
+	source.write("order.proto", orderSchema)
+	applyWithMoney := func(fields, more string) {
+		source.write("money.proto", strings.Replace(moneySchema, "}", fields+"}", 1))
+		source.on("apply", "schemas:\n  money: {file: money.proto}\n"+more).exits(0)
+	}
 
-	sh.write("money.proto", moneySchema)
-	sh.on("apply", money).exits(0)
-	sh.write("money.proto", strings.Replace(moneySchema, "}", "string a = 2; }", 1))
-	sh.on("apply", money+"  order: {file: order.proto, references: {money.proto: money}}").exits(0)
-	sh.write("money.proto", strings.Replace(moneySchema, "}", "string a = 2; string b = 3; }", 1))
-	sh.on("apply", money).exits(0)
+	// order refers to the second of three versions.
+	applyWithMoney("", "")
+	applyWithMoney("string second = 2; ", "  order: {file: order.proto, references: {money.proto: money}}")
+	applyWithMoney("string second = 2; string third = 3; ", "")
 
-	exported := sh.run("export").exits(0, "# This file lacks version 2 of subject money", "note: the file lacks version 2").out
-	sh.on("diff", exported).isSilent()
-	newShell(t, millracetest.Start(t)).on("apply", exported).exits(1, "schema order: ", "nothing was changed")
+	exported := source.run("export").exits(0, "older:", `money.proto: "money:2"`).out
+	source.on("diff", exported).isSilent()
+	source.on("diff", source.run("export", "--format", "json").out).isSilent()
+
+	// In an empty registry that schema gets the number 1, and all else is the same.
+	target := newShell(t, millracetest.Start(t))
+	target.on("apply", exported).exits(0, "create  schema money  older version 2", "made 3 changes")
+	target.on("diff", exported).isSilent()
+	renumbered := strings.NewReplacer("money:2", "money:1", `"2":`, `"1":`).Replace(exported)
+	target.run("export").exits(0, renumbered)
 }
 
 // slowAnswer is a terminal at which something else happens before the answer is typed.

@@ -14,7 +14,7 @@ import (
 // System is all that some files declare. Whatever it does not name is nobody's business.
 type System struct {
 	Topics []Topic
-	// Schemas each come after those that they refer to.
+	// Schemas each come after those that they refer to, and after the older ones of their subject.
 	Schemas []Schema
 	Queues  []Queue
 	Users   []User
@@ -90,14 +90,32 @@ func (v Validation) Configs() map[string]string {
 	return nil
 }
 
-// Schema is a declared subject.
+// Schema is a declared subject with its latest schema, or one of the subject's older versions.
 type Schema struct {
 	Entry
+	// Number is [Latest], or what the file calls an older version. In a registry that may have another.
+	Number int32
 	// Type and Text are empty if only the compatibility is declared.
 	Type, Text string
-	// References have the version 0 for whichever version the declared schema of that subject is.
-	References    []schemas.Reference
+	References []Reference
+	// Compatibility is nil for an older version.
 	Compatibility *Setting
+}
+
+// Latest is the [Schema.Number] of a subject's own entry.
+const Latest = 0
+
+// IsOlder reports whether the schema is declared under the key older.
+func (s Schema) IsOlder() bool { return s.Number != Latest }
+
+// Place returns what a declared [Reference] to the schema leads to.
+func (s Schema) Place() schemas.Place { return schemas.Place{Subject: s.Name, Version: s.Number} }
+
+// Reference is an import of a schema.
+type Reference struct {
+	schemas.Reference
+	// IsDeclared is true if Version is a [Schema.Number], and false if it is a number in the registry.
+	IsDeclared bool
 }
 
 // Queue is a declared share group.

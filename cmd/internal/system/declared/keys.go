@@ -20,6 +20,12 @@ type keys map[string]shape
 
 func (k keys) names() []string { return slices.Sorted(maps.Keys(k)) }
 
+func (k keys) with(more keys) keys {
+	all := maps.Clone(k)
+	maps.Copy(all, more)
+	return all
+}
+
 var (
 	variable = shape{"type": "string", "pattern": `\$\{`}
 	scalar   = shape{"type": []string{"string", "number", "boolean"}}
@@ -48,14 +54,18 @@ var (
 		"absent":     boolean.says("Delete the topic with all its records."),
 	}
 
-	schemaKeys = keys{
-		"file":          scalar.says("The file with the schema, relative to this one."),
-		"text":          scalar.says("The schema itself."),
-		"type":          choice(schemaTypes...).says("The format; by default that of the file's extension."),
-		"references":    named(scalar).says("For each imported name, a declared subject or SUBJECT:VERSION."),
+	versionKeys = keys{
+		"file":       scalar.says("The file with the schema, relative to this one."),
+		"text":       scalar.says("The schema itself."),
+		"type":       choice(schemaTypes...).says("The format; by default that of the file's extension."),
+		"references": named(scalar).says("For each imported name, a declared subject or SUBJECT:VERSION."),
+	}
+
+	schemaKeys = versionKeys.with(keys{
+		"older":         named(object(versionKeys)).says("Earlier versions that other schemas refer to, by number."),
 		"compatibility": either(choice(schemas.Choices[schemas.Compatibility]...), object(absentKeys)).says("The subject's own level."),
 		"absent":        boolean.says("Soft-delete the subject."),
-	}
+	})
 
 	queueKeys = keys{
 		"delivery_limit":  setting.says("How often a record is delivered before it is dead."),

@@ -119,6 +119,9 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{"schemas:\n  s:\n    file: none.avsc", ":3: none.avsc: no such file"},
 		{"schemas:\n  s: {type: avro, text: x, references: {n: o}}", `:2: n refers to "o", whose schema is not declared`},
 		{"schemas:\n  s: {type: avro, text: x, references: {n: s}}", `:2: the references of subject "s" lead into a circle`},
+		{"schemas:\n  s: {type: avro, text: x, older: {latest: {type: avro, text: y}}}", `:2: "latest" is no version`},
+		{"schemas:\n  s: {type: avro, text: x, older: {1: &v {type: avro, text: y}, 01: *v}}", `:2: version "s:1" is declared twice`},
+		{"schemas:\n  s: {type: avro, text: x, older: {1: {type: avro, text: y, references: {n: s}}}}", `:2: the references of subject "s" lead into a circle`},
 
 		{"users:\n  u:\n    password: hunter2", `:3: "password" is not allowed; use password_file`},
 		{"users:\n  u:\n    password_file: hunter2", ":3: the password_file of u, which is relative to this file: no such file"},

@@ -1,6 +1,7 @@
 package declared
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -27,27 +28,55 @@ func (l *loader) readSchema(entry yamlfile.Node) {
 		}
 	}
 
-	if references, given := f["references"]; given {
-		for _, r := range references.Entries() {
-			s.References = append(s.References, schemas.Reference{Name: r.Key, Subject: r.Text()})
+	if older, given := f["older"]; given {
+		for _, version := range older.Entries() {
+			l.readOlderVersion(s.Name, version)
 		}
 	}
 
 	onlyLevel := s.Compatibility != nil && len(f) == 1
 	if !s.Absent && !onlyLevel {
-		s.Type, s.Text = readSchemaText(entry, f)
+		s.Type, s.Text = readSchemaText(s.Name, entry, f)
+		s.References = readReferences(f)
 	}
 	l.system.Schemas = append(l.system.Schemas, s)
 }
 
+func (l *loader) readOlderVersion(subject string, entry yamlfile.Node) {
+	number, ok := schemas.ParseVersion(entry.Key)
+	if !ok || number == schemas.Latest {
+		entry.Faultf("%.80q is no version; the keys under older are numbers from 1", entry.Key)
+		return
+	}
+	l.declare("version", fmt.Sprintf("%s:%d", subject, number), entry.At)
+
+	f := readFields(entry, versionKeys)
+	s := Schema{Entry: Entry{At: entry.At, Name: subject}, Number: number, References: readReferences(f)}
+	s.Type, s.Text = readSchemaText(subject, entry, f)
+	l.system.Schemas = append(l.system.Schemas, s)
+}
+
+// readReferences reads the key references. Each Subject may still end in a version.
+func readReferences(f fields) (all []Reference) {
+	references, given := f["references"]
+	if !given {
+		return nil
+	}
+
+	for _, r := range references.Entries() {
+		all = append(all, Reference{Reference: schemas.Reference{Name: r.Key, Subject: r.Text()}})
+	}
+	return all
+}
+
 // readSchemaText returns the schema of an entry, from its file or its text.
-func readSchemaText(entry yamlfile.Node, f fields) (schemaType, text string) {
+func readSchemaText(subject string, entry yamlfile.Node, f fields) (schemaType, text string) {
 	file, hasFile := f["file"]
 	inline, hasText := f["text"]
 
 	switch {
 	case hasFile == hasText:
-		entry.Faultf("subject %q needs either file, or type and text", entry.Key)
+		entry.Faultf("subject %q needs either file, or type and text", subject)
 	case hasText:
 		text = inline.Text()
 	default:
@@ -65,47 +94,50 @@ func readSchemaText(entry yamlfile.Node, f fields) (schemaType, text string) {
 	if value, given := f["type"]; given {
 		schemaType = value.OneOf(schemaTypes...)
 	} else if schemaType == "" {
-		entry.Faultf("the type of subject %q is not known; add type: avro, protobuf or json", entry.Key)
+		entry.Faultf("the type of subject %q is not known; add type: avro, protobuf or json", subject)
 	}
 
 	if schemaclient.IsWrapped(text) {
-		entry.Faultf(`the schema of %q is a message of the registry's API; use the text in its field "schema"`, entry.Key)
+		entry.Faultf(`the schema of %q is a message of the registry's API; use the text in its field "schema"`, subject)
 	}
 	return schemaType, text
 }
 
-// resolveReferences splits SUBJECT:VERSION, and puts each schema after those that it refers to.
+// resolveReferences finds what each reference leads to, and puts the schemas into the order of registration.
 func (l *loader) resolveReferences() {
-	byName := map[string]Schema{}
+	byPlace := map[schemas.Place]Schema{}
 	for _, s := range l.system.Schemas {
-		byName[s.Name] = s
+		byPlace[s.Place()] = s
 	}
 
 	for _, s := range l.system.Schemas {
 		for i, r := range s.References {
-			resolved := byName[r.Subject].Text != ""
-			if !resolved {
-				r, resolved = splitVersion(r)
-			}
-			s.References[i] = r
-
-			if !resolved {
-				l.Faultf(s.At, "%s refers to %q, whose schema is not declared; declare it, or write SUBJECT:VERSION", r.Name, r.Subject)
-			} else if byName[r.Subject].Absent {
-				l.Faultf(s.At, "%s refers to %q, which is absent", r.Name, r.Subject)
-			}
+			s.References[i] = l.resolve(r.Reference, s, byPlace)
 		}
 	}
 
-	sorted, stuck := sortSchemas(l.system.Schemas, func(schemas.Reference) bool { return true })
-	if len(stuck) > 0 {
-		// Subjects may refer to earlier versions of each other, which then exist already.
-		sorted, stuck = sortSchemas(l.system.Schemas, func(r schemas.Reference) bool { return r.Version == 0 })
-	}
+	sorted, stuck := sortSchemas(l.system.Schemas)
 	if len(stuck) > 0 {
 		l.Faultf(stuck[0].At, "the references of subject %q lead into a circle", stuck[0].Name)
 	}
 	l.system.Schemas = sorted
+}
+
+// resolve reads the target of a reference: a declared subject, or SUBJECT:VERSION.
+func (l *loader) resolve(r schemas.Reference, referrer Schema, byPlace map[schemas.Place]Schema) Reference {
+	isDeclared := func(r schemas.Reference) bool { return byPlace[r.Place()].Text != "" }
+	if isDeclared(r) {
+		return Reference{Reference: r, IsDeclared: true}
+	}
+
+	r, hasVersion := splitVersion(r)
+	subject := byPlace[schemas.Place{Subject: r.Subject, Version: Latest}]
+	if !hasVersion {
+		l.Faultf(referrer.At, "%s refers to %q, whose schema is not declared; declare it, or write SUBJECT:VERSION", r.Name, r.Subject)
+	} else if subject.Absent {
+		l.Faultf(referrer.At, "%s refers to %q, which is absent", r.Name, r.Subject)
+	}
+	return Reference{Reference: r, IsDeclared: isDeclared(r)}
 }
 
 // splitVersion moves the number of SUBJECT:VERSION into the reference's version, if there is one.
@@ -121,22 +153,20 @@ func splitVersion(r schemas.Reference) (_ schemas.Reference, hasVersion bool) {
 	return r, true
 }
 
-// sortSchemas orders schemas by the references that count. Those in or behind a circle are stuck.
-func sortSchemas(all []Schema, counts func(schemas.Reference) bool) (sorted, stuck []Schema) {
-	waiting := map[string]bool{}
-	for _, s := range all {
-		waiting[s.Name] = true
-	}
-	blocks := func(r schemas.Reference) bool { return counts(r) && waiting[r.Subject] }
+// sortSchemas puts each schema after its prerequisites. Those in or behind a circle are stuck.
+func sortSchemas(all []Schema) (sorted, stuck []Schema) {
+	needs := prerequisites(all)
+	isSorted := map[schemas.Place]bool{}
+	isWaiting := func(p schemas.Place) bool { return !isSorted[p] }
 
 	for len(all) > 0 {
 		stuck = nil
 		for _, s := range all {
-			if slices.ContainsFunc(s.References, blocks) {
+			if slices.ContainsFunc(needs[s.Place()], isWaiting) {
 				stuck = append(stuck, s)
 			} else {
 				sorted = append(sorted, s)
-				delete(waiting, s.Name)
+				isSorted[s.Place()] = true
 			}
 		}
 
@@ -146,4 +176,31 @@ func sortSchemas(all []Schema, counts func(schemas.Reference) bool) (sorted, stu
 		all = stuck
 	}
 	return sorted, stuck
+}
+
+// prerequisites returns for each schema the declared ones that it refers to, and the older ones of its subject.
+func prerequisites(all []Schema) map[schemas.Place][]schemas.Place {
+	older := map[string][]schemas.Place{}
+	for _, s := range all {
+		if s.IsOlder() {
+			older[s.Name] = append(older[s.Name], s.Place())
+		}
+	}
+
+	needs := map[schemas.Place][]schemas.Place{}
+	for _, s := range all {
+		var before []schemas.Place
+		for _, r := range s.References {
+			if r.IsDeclared {
+				before = append(before, r.Place())
+			}
+		}
+		for _, version := range older[s.Name] {
+			if !s.IsOlder() || version.Version < s.Number {
+				before = append(before, version)
+			}
+		}
+		needs[s.Place()] = before
+	}
+	return needs
 }

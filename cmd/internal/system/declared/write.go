@@ -27,11 +27,6 @@ func (s *System) YAML() ([]byte, error) {
 		put(topics, t.Name, t.node())
 	}
 
-	subjects := block()
-	for _, schema := range s.Schemas {
-		put(subjects, schema.Name, schema.node())
-	}
-
 	queues := block()
 	for _, q := range s.Queues {
 		put(queues, q.Name, q.node())
@@ -49,7 +44,7 @@ func (s *System) YAML() ([]byte, error) {
 
 	file := block()
 	put(file, "topics", topics) // also without any, since an empty file is a mistake
-	putUnlessEmpty(file, "schemas", subjects)
+	putUnlessEmpty(file, "schemas", subjectNodes(s.Schemas))
 	putUnlessEmpty(file, "queues", queues)
 	putUnlessEmpty(file, "users", users)
 	putUnlessEmpty(file, "acls", aclNodes(s.ACLs))
@@ -86,6 +81,33 @@ func (t Topic) node() *yaml.Node {
 	return n
 }
 
+// subjectNodes returns an entry for each subject, which holds its older versions too.
+func subjectNodes(all []Schema) *yaml.Node {
+	older := map[string][]Schema{}
+	for _, s := range all {
+		if s.IsOlder() {
+			older[s.Name] = append(older[s.Name], s)
+		}
+	}
+
+	subjects := block()
+	for _, s := range all {
+		if s.IsOlder() {
+			continue
+		}
+
+		versions := block()
+		for _, version := range older[s.Name] {
+			put(versions, fmt.Sprint(version.Number), version.node())
+		}
+
+		n := s.node()
+		putUnlessEmpty(n, "older", versions)
+		put(subjects, s.Name, n)
+	}
+	return subjects
+}
+
 func (s Schema) node() *yaml.Node {
 	n := block()
 	put(n, "type", text(strings.ToLower(s.Type)))
@@ -96,7 +118,7 @@ func (s Schema) node() *yaml.Node {
 	references := block()
 	for _, r := range s.References {
 		target := r.Subject
-		if r.Version != 0 {
+		if r.Version != Latest {
 			target = fmt.Sprintf("%s:%d", r.Subject, r.Version)
 		}
 		put(references, r.Name, text(target))

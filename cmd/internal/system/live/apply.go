@@ -118,7 +118,7 @@ func (c *Cluster) validateRights(ctx context.Context, needsSuperuser bool) error
 // change whether it is known to be made. The error is [yamlfile.Faults].
 func (c *Cluster) Apply(ctx context.Context, changes []plan.Change) (done []bool, _ error) {
 	done = make([]bool, len(changes))
-	registered := map[string]int32{}
+	registered := newVersions{}
 
 	next := 0
 	for batch := range batches(changes) {
@@ -139,7 +139,7 @@ func (c *Cluster) Apply(ctx context.Context, changes []plan.Change) (done []bool
 }
 
 // apply returns the result of each change of a batch.
-func (c *Cluster) apply(ctx context.Context, batch []plan.Change, registered map[string]int32) []error {
+func (c *Cluster) apply(ctx context.Context, batch []plan.Change, registered newVersions) []error {
 	var err error
 	switch op := batch[0].Operation.(type) {
 	case plan.CreateTopic:

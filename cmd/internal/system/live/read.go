@@ -117,9 +117,12 @@ func (c *Cluster) ReadSome(ctx context.Context, selects func(topic string) bool)
 		return nil, nil, err
 	}
 
-	err = c.readAllSubjects(ctx, state, func(subject string) bool { return selects(schemas.TopicOf(subject)) })
-	if errors.Is(err, schemas.ErrNoRegistry) {
+	state.Subjects, err = c.readAllSubjects(ctx, func(subject string) bool { return selects(schemas.TopicOf(subject)) })
+	switch {
+	case errors.Is(err, schemas.ErrNoRegistry):
 		return state, []string{"the schemas: the cluster has no registry; name one with --registry"}, nil
+	case IsDenial(err):
+		return state, []string{fmt.Sprintf("the schemas: %v", err)}, nil
 	}
 	return state, nil, err
 }

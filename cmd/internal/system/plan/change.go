@@ -77,15 +77,18 @@ type DeleteTopic struct {
 // UpdateSubject sets a subject's level, and then registers a schema.
 type UpdateSubject struct {
 	operation
-	Subject string
+	// Declared has the subject, and the [declared.Schema.Number].
+	Declared schemas.Place
 	// Level is nil if it stays. LevelBefore is set again if the schema is rejected; empty resets the level.
 	Level       *declared.Setting
 	LevelBefore string
-	// Schema is nil if none is registered. A reference has the version 0 if it is to the schema that an
-	// earlier change registers.
+	// Schema is nil if none is registered.
 	Schema *schemas.Version
-	// AwaitsReference is true if the schema refers to a new one, so that it cannot be checked before.
-	AwaitsReference bool
+	// Awaited has the references to schemas that earlier changes register, by name. With any, the schema
+	// lacks their versions, and cannot be checked before.
+	Awaited map[string]schemas.Place
+	// FollowsNewVersion is true if an earlier change gives the subject another latest version.
+	FollowsNewVersion bool
 }
 
 // DeleteSubject soft-deletes all versions.

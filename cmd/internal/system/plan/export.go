@@ -13,12 +13,14 @@ import (
 
 // Export returns a system for which the plan has no changes. leftOut names what no file can declare.
 func Export(actual *State) (system *declared.System, leftOut []string) {
-	system = &declared.System{
-		Topics:  exportTopics(actual),
-		Schemas: exportSchemas(actual.Subjects),
-		Queues:  exportQueues(actual),
+	system = &declared.System{Topics: exportTopics(actual), Queues: exportQueues(actual)}
+	system.Schemas, leftOut = exportSchemas(actual.Subjects)
+
+	for _, t := range system.Topics {
+		for _, key := range secretKeys(actual.Topics[t.Name].Config) {
+			leftOut = append(leftOut, fmt.Sprintf("the %s of topic %s, which the cluster keeps secret", key, t.Name))
+		}
 	}
-	leftOut = olderVersions(system.Schemas)
 
 	for _, name := range slices.Sorted(maps.Keys(actual.Users)) {
 		u := declared.User{Entry: declared.Entry{Name: name}}
@@ -83,37 +85,10 @@ func exportTopics(actual *State) (topics []declared.Topic) {
 	return topics
 }
 
-func exportSchemas(subjects map[string]Subject) (all []declared.Schema) {
-	for _, name := range slices.Sorted(maps.Keys(subjects)) {
-		have := subjects[name]
-		s := declared.Schema{Entry: declared.Entry{Name: name}, Type: have.Latest.Type(), Text: have.Latest.Schema}
-		if have.Compatibility != "" {
-			s.Compatibility = &declared.Setting{Value: have.Compatibility}
-		}
-
-		for _, r := range have.Latest.References {
-			if r.Version == subjects[r.Subject].Latest.Version {
-				// Without the number, the file also fits a registry whose history is another.
-				r.Version = 0
-			}
-			s.References = append(s.References, r)
-		}
-		all = append(all, s)
-	}
-	return all
-}
-
-// olderVersions names the versions that exported schemas refer to, and that are not exported themselves.
-func olderVersions(exported []declared.Schema) (leftOut []string) {
-	for _, s := range exported {
-		for _, r := range s.References {
-			if r.Version != 0 {
-				leftOut = append(leftOut, fmt.Sprintf("version %d of subject %s, to which %s refers; in another registry that number "+
-					"may be another schema, so first copy the subjects with millrace schema export and import", r.Version, r.Subject, s.Name))
-			}
-		}
-	}
-	return leftOut
+// secretKeys returns the keys that are set on a topic, and whose values the cluster does not tell.
+func secretKeys(have Config) []string {
+	keys := slices.Sorted(maps.Keys(have.own()))
+	return slices.DeleteFunc(keys, func(key string) bool { return !have[key].Secret })
 }
 
 func exportQueues(actual *State) (queues []declared.Queue) {
@@ -121,7 +96,8 @@ func exportQueues(actual *State) (queues []declared.Queue) {
 		have := actual.Groups[name]
 		values := have.Config.own()
 
-		willBeQueue := have.Type == NoGroup && slices.ContainsFunc(slices.Collect(maps.Keys(values)), isQueueKey)
+		keys := slices.Collect(maps.Keys(values))
+		willBeQueue := have.Type == NoGroup && slices.ContainsFunc(keys, isQueueKey)
 		if have.Type != ShareGroup && !willBeQueue {
 			continue
 		}

@@ -42,8 +42,8 @@ func cluster() *State {
 			"__consumer_offsets": {Partitions: 50, Replicas: 3, Internal: true},
 		},
 		Subjects: map[string]Subject{
-			"money": {Latest: schemas.Version{Version: 2, Schema: "m2"}, Declared: 1},
-			"order": {Latest: schemas.Version{Version: 1, Schema: "o1", References: moneyV2}, Compatibility: "FULL"},
+			"money": {Latest: schemas.Version{Version: 2, Schema: "m2"}, Declared: map[int32]int32{declared.Latest: 1}, IDs: []int32{1, 2}, ReferencedBy: []int32{3}},
+			"order": {Latest: schemas.Version{Version: 1, Schema: "o1", References: moneyV2}, Compatibility: "FULL", IDs: []int32{3}},
 		},
 		Groups: map[string]Group{
 			"busy":    {Type: ShareGroup, Members: 2, Config: Config{"share.delivery.count.limit": own("8"), "errors.deadletterqueue.topic.name": {Text: "dlq.busy"}}},
@@ -132,8 +132,21 @@ schemas: {new: {type: avro, text: x}}`,
 	{rule: "an older version is a note", file: "schemas: {money: {type: avro, text: m1}}", want: []string{"note: schema money is version 1, and version 2 stays"}},
 	{rule: "a schema with a new level goes first", file: "schemas: {new: {type: avro, text: x}, order: {type: avro, text: o2, compatibility: none}}",
 		want: []string{"change schema order: compatibility FULL to NONE; a new version after 1", "create schema new"}},
-	{rule: "a reference is registered first", file: "schemas: {a: {type: avro, text: x, references: {n: 'b:1'}}, b: {type: avro, text: x}}",
+	{rule: "a reference is registered first", file: "schemas: {a: {type: avro, text: x, references: {n: b}}, b: {type: avro, text: x}}",
 		want: []string{"create schema b", "create schema a"}},
+	{rule: "a number is not bound to whichever schema gets it", file: "schemas: {a: {type: avro, text: x, references: {n: 'b:1'}}, b: {type: avro, text: x}}",
+		want: []string{"refused: schema a refers to b:1, which neither the registry nor the file has"}},
+	{rule: "older versions come first, in their order", file: `
+schemas:
+  a: {type: avro, text: x, references: {n: 'b:9'}}
+  b: {type: avro, text: x, older: {10: {type: avro, text: y}, 9: {type: avro, text: z}}}`,
+		want: []string{"create schema b: older version 9", "create schema a", "create schema b: older version 10", "create schema b"}},
+	{rule: "a level holds for an older version too", file: "schemas: {order: {type: avro, text: o3, compatibility: none, older: {2: {type: avro, text: o2}}}}",
+		want: []string{"change schema order: compatibility FULL to NONE; older version 2;", "change schema order: a new version;"}},
+	{rule: "an older version does not become the latest", file: "schemas: {money: {type: avro, text: m1, older: {1: {type: avro, text: m0}}}}",
+		want: []string{"refused: subject money lacks older version 1, and has a later schema"}},
+	{rule: "a subject stays while another refers to it", file: "schemas: {money: {absent: true}}",
+		want: []string{"refused: subject money cannot be deleted while the schema with id 3 refers to it"}},
 	{rule: "a reference is deleted last", file: "schemas: {money: {absent: true}, order: {absent: true}}",
 		want: []string{"delete schema order: (soft-deletes", "delete schema money: (soft-deletes"}},
 
@@ -261,7 +274,7 @@ func TestExportNeedsNoChange(t *testing.T) {
 	state := cluster()
 	state.ACLs = append(state.ACLs, topicACL("app", "shop.*", kmsg.ACLOperationRead))
 	for name, subject := range state.Subjects {
-		subject.Declared = subject.Latest.Version
+		subject.Declared = map[int32]int32{declared.Latest: subject.Latest.Version}
 		state.Subjects[name] = subject
 	}
 
@@ -290,5 +303,37 @@ func TestExportNeedsNoChange(t *testing.T) {
 	const topics, subjects, queues, users, acls, quotas = 5, 2, 2, 4, 4, 1
 	if diff := cmp.Diff([]int{topics, subjects, queues, users, acls, quotas}, counts); diff != "" {
 		t.Errorf("entries (-want +got):\n%s", diff)
+	}
+}
+
+func TestExportNamesWhatItCannotDeclare(t *testing.T) {
+	referringTo := func(subject string, version int32) Subject {
+		references := []schemas.Reference{{Name: "n", Subject: subject, Version: version}}
+		return Subject{Latest: schemas.Version{Version: 1, Schema: "x", References: references}}
+	}
+	state := &State{
+		Topics: map[string]Topic{"t": {Config: Config{"plugin.password": {Own: true, Secret: true}}}},
+		Subjects: map[string]Subject{
+			":.eu:money": {Latest: schemas.Version{Version: 1, Schema: "x"}},
+			"encrypted":  {Latest: schemas.Version{Version: 2, Schema: "x", RuleSet: `{"domainRules":[1]}`}, OtherSettings: []string{"normalize"}},
+			"orphan":     referringTo("encrypted", 1),
+			"indirect":   referringTo("orphan", 1),
+		},
+	}
+
+	system, leftOut := Export(state)
+	want := []string{
+		"subject :.eu:money, whose name or context a file cannot declare",
+		"subject orphan, since it refers to encrypted:1, which is deleted or left out",
+		"subject indirect, since it refers to orphan:1, which is deleted or left out",
+		"the rules and metadata of version 2 of subject encrypted, which a file cannot declare",
+		"the normalize of subject encrypted, which a file cannot declare",
+		"the plugin.password of topic t, which the cluster keeps secret",
+	}
+	if diff := cmp.Diff(want, leftOut); diff != "" {
+		t.Errorf("left out (-want +got):\n%s", diff)
+	}
+	if len(system.Schemas) != 1 || system.Schemas[0].Name != "encrypted" {
+		t.Errorf("the schemas are %+v, want only encrypted", system.Schemas)
 	}
 }

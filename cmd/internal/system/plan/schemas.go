@@ -9,76 +9,176 @@ import (
 	"github.com/millrace/millrace/internal/protocol/schemas"
 )
 
-// Resolve returns a declared schema as a registry takes it. subjects must have those that it refers to,
-// if they are declared. It is complete unless it refers to a version that is not registered yet.
-func Resolve(s declared.Schema, subjects map[string]Subject) (v schemas.Version, complete bool) {
+// Resolve returns a declared schema as a registry takes it. subjects must have the declared ones that it
+// refers to. awaited has those of them that are not registered yet, by the reference's name.
+func Resolve(s declared.Schema, subjects map[string]Subject) (v schemas.Version, awaited map[string]schemas.Place) {
 	v = schemas.Version{Subject: s.Name, SchemaType: s.Type, Schema: s.Text}
-	complete = true
+	awaited = map[string]schemas.Place{}
 
 	for _, r := range s.References {
-		target, isDeclared := subjects[r.Subject]
-		r.Version = cmp.Or(r.Version, target.Declared)
-
-		isNext := isDeclared && target.Declared == 0 && r.Version == target.Latest.Version+1
-		if r.Version == 0 || isNext {
-			complete = false
+		resolved := r.Reference
+		if r.IsDeclared {
+			resolved.Version = subjects[r.Subject].Declared[r.Version]
 		}
-		v.References = append(v.References, r)
+		if resolved.Version == 0 {
+			awaited[r.Name] = r.Place()
+		}
+		v.References = append(v.References, resolved)
 	}
-	return v, complete
+	return v, awaited
 }
 
 func (p *planner) planSchemas(want []declared.Schema) {
+	inFile := map[string]bool{}
+	for _, s := range want {
+		inFile[s.Name] = true
+	}
+
+	levels := p.differingLevels(want)
+	changed := map[string]bool{}
 	var toDelete []declared.Schema
+
 	for _, s := range want {
 		have := p.actual.Subjects[s.Name]
-		if !s.Absent {
-			p.updateSubject(s, have)
-		} else if have.Latest.Version > 0 {
-			toDelete = append(toDelete, s)
+		if s.Absent {
+			if have.Latest.Version > 0 {
+				toDelete = append(toDelete, s)
+			}
+			continue
+		}
+
+		update := UpdateSubject{Declared: s.Place(), FollowsNewVersion: changed[s.Name]}
+		if p.needsRegistration(s, have) {
+			p.checkPinnedReferences(s, inFile)
+			v, awaited := Resolve(s, p.actual.Subjects)
+			update.Schema = &v
+			update.Awaited = awaited
+		} else if s.IsOlder() {
+			continue
+		}
+
+		// The level goes with the subject's first change, so that it holds for all new versions.
+		if !changed[s.Name] {
+			update.Level = levels[s.Name]
+			update.LevelBefore = cmp.Or(have.Compatibility, have.InheritedLevel)
+		}
+
+		if update.Schema != nil || update.Level != nil {
+			p.updateSubject(s, have, update)
+			changed[s.Name] = true
 		}
 	}
+
 	p.deleteSubjects(toDelete)
 }
 
-func (p *planner) updateSubject(s declared.Schema, have Subject) {
-	update := UpdateSubject{Subject: s.Name, LevelBefore: cmp.Or(have.Compatibility, have.InheritedLevel)}
-	var details []Detail
+// differingLevels returns the declared levels that their subjects do not have yet.
+func (p *planner) differingLevels(want []declared.Schema) map[string]*declared.Setting {
+	levels := map[string]*declared.Setting{}
+	for _, s := range want {
+		level := s.Compatibility
+		have := p.actual.Subjects[s.Name]
+		if level == nil || level.Value == have.Compatibility {
+			continue
+		}
 
-	if level := s.Compatibility; level != nil && level.Value != have.Compatibility {
 		if level.Absent && len(have.OtherSettings) > 0 {
 			p.refusals.Add(level.At, "resetting the compatibility of %s would also remove its %s; declare a level, or run: millrace schema config %[1]s --compatibility default",
 				s.Name, strings.Join(have.OtherSettings, ", "))
 		}
-		update.Level = level
-		details = append(details, detailf("compatibility %s to %s", cmp.Or(have.Compatibility, "the default"), cmp.Or(level.Value, "the default")))
+		levels[s.Name] = level
 	}
+	return levels
+}
+
+// needsRegistration reports whether a subject lacks a declared schema, and can get it. It adds the note or
+// the refusal for one that is out of order.
+func (p *planner) needsRegistration(s declared.Schema, have Subject) bool {
+	registered := have.Declared[s.Number]
 
 	switch {
 	case s.Text == "":
 		// Only the level is declared.
-	case have.Declared == 0:
-		v, complete := Resolve(s, p.actual.Subjects)
-		update.Schema = &v
-		update.AwaitsReference = !complete
-		details = append(details, detailf("a new version after %d", have.Latest.Version))
-	case have.Declared != have.Latest.Version:
-		p.notef("schema %s is version %d, and version %d stays the latest", s.Name, have.Declared, have.Latest.Version)
+		return false
+	case registered == 0 && s.IsOlder() && have.hasDeclaredAfter(s.Number):
+		p.refusals.Add(s.At, "subject %s lacks older version %d, and has a later schema of the file, before which none can be registered; "+
+			"refer to a version that it has, or delete the subject first", s.Name, s.Number)
+		return false
+	case registered == 0:
+		return true
+	case registered != have.Latest.Version && !s.IsOlder():
+		p.notef("schema %s is version %d, and version %d stays the latest", s.Name, registered, have.Latest.Version)
+	}
+	return false
+}
+
+// hasDeclaredAfter reports whether the subject has a schema that the file puts after an older version.
+func (s Subject) hasDeclaredAfter(older int32) bool {
+	for number, registered := range s.Declared {
+		isLater := number == declared.Latest || number > older
+		if isLater && registered != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// checkPinnedReferences refuses the number of a version that a declared subject does not have yet. This
+// apply might give that number to another schema than the one that was meant.
+func (p *planner) checkPinnedReferences(s declared.Schema, inFile map[string]bool) {
+	for _, r := range s.References {
+		isFuture := inFile[r.Subject] && r.Version > p.actual.Subjects[r.Subject].Latest.Version
+		if isFuture && !r.IsDeclared {
+			p.refusals.Add(s.At, "schema %s refers to %s:%d, which neither the registry nor the file has; declare it under older, or leave the number out",
+				s.Name, r.Subject, r.Version)
+		}
+	}
+}
+
+// updateSubject adds a change that has a level, a schema or both.
+func (p *planner) updateSubject(s declared.Schema, have Subject, update UpdateSubject) {
+	var version []Detail
+	if s.IsOlder() {
+		version = append(version, detailf("older version %d", s.Number))
 	}
 
-	switch {
-	case update.Schema != nil && have.Latest.Version == 0:
-		p.add(schemaPhase, Create, "schema", s.Entry, update)
-	case update.Schema != nil && update.Level != nil && !update.AwaitsReference:
-		// A registry cannot try a schema under a level that is not set yet, so this may still be rejected.
-		p.add(schemaWithLevelPhase, Alter, "schema", s.Entry, update, details...)
-	case len(details) > 0:
-		p.add(schemaPhase, Alter, "schema", s.Entry, update, details...)
+	if update.Schema != nil && have.Latest.Version == 0 {
+		p.add(schemaPhase, Create, "schema", s.Entry, update, version...)
+		return
 	}
+
+	var details []Detail
+	if update.Level != nil {
+		details = append(details, detailf("compatibility %s to %s", cmp.Or(have.Compatibility, "the default"), cmp.Or(update.Level.Value, "the default")))
+	}
+	switch {
+	case update.Schema == nil:
+		// Only the level changes.
+	case s.IsOlder():
+		details = append(details, version...)
+	case update.FollowsNewVersion:
+		details = append(details, detailf("a new version"))
+	default:
+		details = append(details, detailf("a new version after %d", have.Latest.Version))
+	}
+
+	when := schemaPhase
+	if update.Schema != nil && update.Level != nil && len(update.Awaited) == 0 {
+		// A registry cannot try a schema under a level that is not set yet, so this may still be rejected.
+		when = schemaWithLevelPhase
+	}
+	p.add(when, Alter, "schema", s.Entry, update, details...)
 }
 
 // deleteSubjects deletes each subject after those that refer to it, as a registry demands.
 func (p *planner) deleteSubjects(toDelete []declared.Schema) {
+	holders := map[int32][]declared.Schema{} // the subjects to delete, by the ids of their versions
+	for _, s := range toDelete {
+		for _, id := range p.actual.Subjects[s.Name].IDs {
+			holders[id] = append(holders[id], s)
+		}
+	}
+	stays := func(id int32) bool { return len(holders[id]) == 0 }
 	visited := map[string]bool{}
 
 	var visit func(declared.Schema)
@@ -88,12 +188,16 @@ func (p *planner) deleteSubjects(toDelete []declared.Schema) {
 		}
 		visited[s.Name] = true
 
+		referrers := p.actual.Subjects[s.Name].ReferencedBy
+		if i := slices.IndexFunc(referrers, stays); i >= 0 {
+			p.refusals.Add(s.At, "subject %s cannot be deleted while the schema with id %d refers to it; delete the subject of that too", s.Name, referrers[i])
+		}
+
 		deletion := DeleteSubject{Subject: s.Name}
-		for _, other := range toDelete {
-			references := p.actual.Subjects[other.Name].Latest.References
-			if slices.ContainsFunc(references, func(r schemas.Reference) bool { return r.Subject == s.Name }) {
-				deletion.AwaitsReferrer = true
-				visit(other)
+		for _, id := range referrers {
+			for _, referrer := range holders[id] {
+				deletion.AwaitsReferrer = deletion.AwaitsReferrer || referrer.Name != s.Name
+				visit(referrer)
 			}
 		}
 		p.add(deleteSubjectPhase, Delete, "schema", s.Entry, deletion, Detail{Warning: "soft-deletes all versions"})

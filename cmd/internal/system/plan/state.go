@@ -71,14 +71,26 @@ func (s *State) schedule(target string) (_ Topic, exists bool) {
 type Subject struct {
 	// Latest has the version 0 if all are deleted, or there is none.
 	Latest schemas.Version
-	// Declared is the number of the version that equals the declared schema, or 0.
-	Declared int32
+	// Older has the earlier versions that others refer to, by number. Only an export reads them.
+	Older map[int32]schemas.Version
+	// Declared has, by [declared.Schema.Number], the number of the version that equals that schema, or 0.
+	Declared map[int32]int32
+	// IDs are those of its versions, and ReferencedBy those of the schemas that refer to one. They are read
+	// only for a subject that is declared absent.
+	IDs, ReferencedBy []int32
+
 	// Compatibility is empty unless the subject has its own.
 	Compatibility string
 	// OtherSettings names what else the subject sets. A registry removes those together with its level.
 	OtherSettings []string
 	// InheritedLevel is the one in force for a subject that has only such settings.
 	InheritedLevel string
+}
+
+// Has reports whether a version was read.
+func (s Subject) Has(version int32) bool {
+	_, isOlder := s.Older[version]
+	return isOlder || version == s.Latest.Version
 }
 
 // Group is a group as it is. It can have configurations without existing.
