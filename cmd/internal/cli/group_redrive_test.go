@@ -171,7 +171,7 @@ func TestGroupRedriveGoesThroughTheRetryTopic(t *testing.T) {
 	b.want("", "topic create t.plain.retry.1 -c cleanup.policy=compact", app.ExitOK)
 	b.want("", "group redrive plain -y", app.ExitError, "--dead-letter")
 	b.want("", "group redrive plain --dead-letter dead -y", app.ExitError, "it is compacted", "set its cleanup.policy to delete")
-	b.want("", "topic config set t.plain.retry.1 cleanup.policy=delete -y", app.ExitOK)
+	b.want("", "topic alter t.plain.retry.1 --set cleanup.policy=delete -y", app.ExitOK)
 	b.want("", "group redrive plain --dead-letter dead -y", app.ExitOK, "redrove 1 record")
 	b.wantExactly("consume t.plain.retry.1 -e -f %v", "y", "")
 }
