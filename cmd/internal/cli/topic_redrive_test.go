@@ -134,6 +134,11 @@ func TestRedriveRepeatsNothingAfterARejectedLetter(t *testing.T) {
 
 	must(t, "", "topic", "redrive", dlq, "-y", "--filter", "offset != 1")
 	expectValues(t, "strict-not", "ac")
+
+	got := run(t, "", "topic", "redrive", dlq, "-y", "--start-over")
+	if want := "redrove 1 of 3 records; run the command without --start-over for the rest\n"; got.out != want {
+		t.Errorf("a --start-over that stops says %q, want %q", got.out, want)
+	}
 }
 
 func TestRedriveRemembersLettersWrittenAfterARejectedOne(t *testing.T) {

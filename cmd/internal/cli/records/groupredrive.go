@@ -210,8 +210,7 @@ func (o *groupRedriveOptions) noteEffects(job *redrive.Job, plan *redrive.Plan) 
 	}
 	if o.Failed.Queue && o.members == 0 {
 		// A worker that polls over HTTP is no member, so the queue may still have workers.
-		o.app.Notef("the queue has no members now, not counting HTTP workers; " +
-			"until these records are done, a backup or a mirror holds the queue at the oldest of them")
+		o.app.Notef("the queue has no members now, not counting HTTP workers; the records wait for a worker")
 	}
 	if topics := job.NewRetryTopics(); len(topics) > 0 {
 		o.app.Notef("the redrive creates %s; a running Run with DeadLetter finds %s within %d seconds, if it may read %[2]s as group %[4]s",

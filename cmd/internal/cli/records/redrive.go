@@ -204,7 +204,7 @@ func sendPlan(ctx context.Context, a *app.App, job *redrive.Job, plan *redrive.P
 	printErr := a.Print(output(sent), func(w io.Writer) {
 		switch {
 		case err != nil:
-			fmt.Fprintf(w, "redrove %d of %s; run the command again for the rest\n", sent, app.Count(plan.Records, "record"))
+			fmt.Fprintf(w, "redrove %d of %s; %s\n", sent, app.Count(plan.Records, "record"), howToGoOn(job.StartOver, sent))
 		case sent != plan.Records:
 			// Retention or a trim has removed letters since the plan.
 			fmt.Fprintf(w, "redrove %d of %s\n", sent, whole)
@@ -220,6 +220,15 @@ func sendPlan(ctx context.Context, a *app.App, job *redrive.Job, plan *redrive.P
 		return errors.Join(err, printErr)
 	}
 	return err
+}
+
+// howToGoOn tells how to send the rest after a run that has ended early.
+func howToGoOn(startOver bool, sent int64) string {
+	if startOver && sent > 0 {
+		// The run has forgotten the earlier progress, and the flag would also forget its own.
+		return "run the command without --start-over for the rest"
+	}
+	return "run the command again for the rest"
 }
 
 // describeRedrive is "3 records to topic orders", and what is left.
