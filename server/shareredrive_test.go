@@ -211,7 +211,14 @@ func TestARedriveWaitsForRoom(t *testing.T) {
 func TestMalformedRedrivesChangeNothing(t *testing.T) {
 	s, _ := newRedriveScene(t)
 	tooMany, _ := json.Marshal(make([]tags.Original, tags.MaxOriginals+1))
-	for _, originals := range []string{"", "[]", "{", `[{"offset":-1}]`, `[{"offset":0,"hash":"AA=="}]`, string(tooMany)} {
+	for name, originals := range map[string]string{
+		"no list":           "",
+		"an empty list":     "[]",
+		"no JSON":           "{",
+		"a negative offset": `[{"offset":-1}]`,
+		"a short hash":      `[{"offset":0,"hash":"AA=="}]`,
+		"too many":          string(tooMany),
+	} {
 		partitions := make([]kmsg.ShareAcknowledgeRequestTopicPartition, 1)
 		partitions[0].UnknownTags.Set(tags.Originals, []byte(originals))
 		request := &kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: new("q"), MemberID: new("m"),
@@ -219,7 +226,9 @@ func TestMalformedRedrivesChangeNothing(t *testing.T) {
 		request.UnknownTags.Set(tags.Sessionless, nil)
 		request.UnknownTags.Set(tags.Redrive, nil)
 
-		wantCode(t, apitest.Dial(t, s.broker.KafkaAddr()), request, kerr.InvalidRequest)
+		t.Run(name, func(t *testing.T) {
+			wantCode(t, apitest.Dial(t, s.broker.KafkaAddr()), request, kerr.InvalidRequest)
+		})
 	}
 	s.await(tags.QueueFigures{Start: 3, End: 3, Dead: 3})
 }
@@ -373,16 +382,19 @@ func TestARedriveWakesAWaitingFetch(t *testing.T) {
 			request := &kmsg.ShareFetchRequest{GroupID: new("q"), MemberID: new("m"), MaxWaitMillis: 5000, MaxBytes: 1 << 20, MaxRecords: 1,
 				Topics: []kmsg.ShareFetchRequestTopic{{TopicID: topic.ID, Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1)}}}
 			response, err := request.RequestWith(t.Context(), q.cluster.client().Broker(int(leader.Node)))
-			if err == nil && len(response.Topics[0].Partitions[0].AcquiredRecords) == 1 {
-				woken = time.Now()
+			if err != nil || len(response.Topics) == 0 || len(response.Topics[0].Partitions[0].AcquiredRecords) != 1 {
+				t.Errorf("the fetch has not got the record: %+v, %v", response, err)
 			}
+			woken = time.Now()
 		})
+
+		// By now the fetch waits. The clock is virtual, so the limit below does not depend on the machine.
 		apitest.Elapse(1300 * time.Millisecond)
 		wantResults(t, q.redrive(letters...), requeued)
 		confirmed := time.Now()
 
 		fetching.Wait()
-		if woken.IsZero() || woken.Sub(confirmed) > 100*time.Millisecond {
+		if woken.Sub(confirmed) > 100*time.Millisecond {
 			t.Errorf("confirmed at %v, and delivered at %v", confirmed, woken)
 		}
 	})

@@ -14,27 +14,40 @@ func TestProgressIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 1, 30).Draw(t, "dead letters")
 		takes := func(s Selection, offset int64) bool { return s.Group == "" || s.Group == groups[offset] }
-		sent := make([]bool, len(groups))
+		end := int64(len(groups))
+		sent := make([]bool, end)
 		var p Progress
+
 		for range 8 {
 			s := Selection{Group: rapid.SampledFrom([]string{"", "a", "b", "c"}).Draw(t, "selection")}
-			until, left := rapid.Int64Range(p.Offset, int64(len(groups))).Draw(t, "until"), int64(math.MaxInt64)
+			until := rapid.Int64Range(p.Offset, end).Draw(t, "until")
+
+			left := int64(math.MaxInt64)
 			for offset := p.Offset; offset < until; offset++ {
-				if sent[offset] = sent[offset] || takes(s, offset); !sent[offset] {
+				sent[offset] = sent[offset] || takes(s, offset)
+				if !sent[offset] {
 					left = min(left, offset)
 				}
 			}
-			next := p.After(s, until, left)
+
+			// The progress goes through its stored form, with padding.
+			after := p.After(s, until, left)
 			var err error
-			if p, err = ParseProgress(next.Offset, next.Metadata()+"  "); err != nil {
+			p, err = ParseProgress(after.Offset, after.Metadata()+"  ")
+			if err != nil {
 				t.Fatal(err)
 			}
-			for offset := range int64(len(groups)) {
-				if next, exact := p.Next(groups[offset]); !exact || offset < next != sent[offset] {
+
+			for offset := range end {
+				next, exact := p.Next(groups[offset])
+				beforeNext := offset < next
+				if !exact || beforeNext != sent[offset] {
 					t.Fatalf("offset %d: sent %v, but its group goes on at %d", offset, sent[offset], next)
 				}
-				passed := slices.ContainsFunc(p.Passes, func(pass Pass) bool { return offset < pass.Until && takes(pass.Selection, offset) })
-				if remembered := offset < p.Offset || passed; remembered != sent[offset] {
+
+				inPass := slices.ContainsFunc(p.Passes, func(pass Pass) bool { return offset < pass.Until && takes(pass.Selection, offset) })
+				remembered := offset < p.Offset || inPass
+				if remembered != sent[offset] {
 					t.Fatalf("offset %d: sent %v, but the progress is %+v", offset, sent[offset], p)
 				}
 			}

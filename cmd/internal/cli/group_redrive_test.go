@@ -84,6 +84,7 @@ func TestQueueRedriveReachesOnlyItsQueue(t *testing.T) {
 	b.want("", "queue redrive q --dry-run", app.ExitOK, "would redrive 3 records to queue q")
 	b.want("", "queue redrive q -n 1 -y", app.ExitOK, "redrove 1 record to queue q; 2 are not selected")
 	b.wantExactly("consume mails --share -g q -e -f %o:%v", "0:a", "")
+	b.wantExactly("consume mails --share -g other -e", "", "")
 	b.want("", "queue describe q", app.ExitOK, `queue "q" has 2 dead records`, "millrace queue redrive q")
 	b.wantExactly("consume mails -e -f %v", "abc", "")
 
@@ -152,7 +153,7 @@ func TestGroupRedriveGoesThroughTheRetryTopic(t *testing.T) {
 		t.Errorf("doctor says:\n%s", report)
 	}
 
-	ctx, stop := context.WithCancel(t.Context())
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
 	var handled string
 	check(t, c.Run(ctx, func(_ context.Context, r *client.Record) error {
@@ -301,6 +302,7 @@ func TestRedriveNeedsTheRightsThatTheManualNames(t *testing.T) {
 	check(t, c.RunQueue(t.Context(), reject, client.Topics("t"), client.Group("q"), client.UntilEmpty()))
 	check(t, c.Run(t.Context(), reject, client.Topics("t"), client.Group("g"), client.DeadLetter("dead"), client.Until(client.End())))
 	commitMark(t, c, "g", "t", "millrace.dead-letter=dead")
+	clitest.PollUntil(t, func() bool { return strings.Contains(as(cluster.Admin(), "", "queue dead-letters q").out, "declined") })
 
 	needs("queue dead-letters q", "declined",
 		"describe --group q", "describe-configs --group q", "describe --topic dead", "describe --group millrace-redrive.dead", "read --topic dead")
@@ -323,6 +325,9 @@ func TestQueueRedriveDoesNotDenyItsHTTPWorkers(t *testing.T) {
 		defer response.Body.Close()
 		content, err := io.ReadAll(response.Body)
 		check(t, err)
+		if response.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s: %s", action, response.Status, content)
+		}
 		return content
 	}
 	receive := func() string {

@@ -1,6 +1,7 @@
 package sharestate
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -53,8 +54,10 @@ func TestARedrivenRecordIsDueAtOnceWithAllItsDeliveries(t *testing.T) {
 		t.Fatal(err)
 	}
 	loaded.Policy = s.Policy
-	wantAcquired(t, s, 0, 1, "[{1 1 1}]")
-	wantAcquired(t, loaded, 0, 1, "[{1 1 1}]")
+
+	firstDeliveryOfDead := fmt.Sprintf("[{%d %[1]d 1}]", deadAt)
+	wantAcquired(t, s, 0, 1, firstDeliveryOfDead)
+	wantAcquired(t, loaded, 0, 1, firstDeliveryOfDead)
 }
 
 func TestARedriveStopsAtTheLimitOfReturnedRecords(t *testing.T) {
