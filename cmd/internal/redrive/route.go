@@ -38,7 +38,8 @@ func (j *Job) target(ctx context.Context, name string) (target, error) {
 		t.Internal = true
 	default:
 		configs, _ := j.client.Admin().Configs(ctx, name) // the broker enforces them either way
-		t.Partitions, t.Compacted = len(topic.Partitions), rules.IsCompacted(configs)
+		t.Partitions = len(topic.Partitions)
+		t.Compacted = rules.IsCompacted(configs)
 		t.Keyed = protocol.IsTrue(configs, protocol.KeyedKey)
 		t.KeepsAll = len(configs) > 0 && !t.Compacted && !t.Keyed
 		t.maxBytes, _ = strconv.Atoi(configs[protocol.MaxMessageBytesKey])
