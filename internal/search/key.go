@@ -3,9 +3,12 @@ package search
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
 	"reflect"
 	"strconv"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
@@ -14,18 +17,18 @@ import (
 // KeyFinder compares keys with one that a user has typed.
 type KeyFinder struct {
 	typed    []byte
-	asNumber []byte // nil unless it is a whole number
+	asBinary []byte // nil unless it is a whole number, or hex
 	asJSON   any    // nil unless it is JSON
 }
 
 // NewKeyFinder returns a KeyFinder for a key that is not empty.
 func NewKeyFinder(typed []byte) *KeyFinder {
-	return &KeyFinder{typed: typed, asNumber: binaryNumber(string(typed)), asJSON: parseJSON(typed)}
+	return &KeyFinder{typed: typed, asBinary: binaryKey(string(typed)), asJSON: parseJSON(typed)}
 }
 
-// IsStored reports whether a stored key is the typed one, as text or as a binary number.
+// IsStored reports whether a stored key is the typed one, as text or in its binary form.
 func (f *KeyFinder) IsStored(key []byte) bool {
-	return bytes.Equal(key, f.typed) || f.asNumber != nil && bytes.Equal(key, f.asNumber)
+	return bytes.Equal(key, f.typed) || f.asBinary != nil && bytes.Equal(key, f.asBinary)
 }
 
 // IsDecoded reports whether a schema has decoded a record's key to the typed one.
@@ -43,12 +46,33 @@ func (f *KeyFinder) IsDecoded(d schemacodec.Decoded) bool {
 
 // KeyOf returns what to type for a search to find the record by its key.
 func KeyOf(d schemacodec.Decoded) string {
+	key := d.Searchable().Key
+
 	// Neither a form nor a command line can hold a zero byte.
-	isNumber := len(d.Key) == 8 && d.Key[0] == 0
-	if isNumber {
-		return strconv.FormatUint(binary.BigEndian.Uint64(d.Key), 10)
+	isText := utf8.Valid(key) && bytes.IndexByte(key, 0) < 0
+	switch {
+	case isText, d.IDs[schemas.Key] != 0:
+		return string(key)
+	case len(key) == 8 && key[0] == 0:
+		return strconv.FormatUint(binary.BigEndian.Uint64(key), 10)
 	}
-	return string(d.Searchable().Key)
+	return hexPrefix + hex.EncodeToString(key)
+}
+
+const hexPrefix = "0x"
+
+// binaryKey returns the bytes that a typed key can also stand for, or nil.
+func binaryKey(text string) []byte {
+	digits, isHex := strings.CutPrefix(text, hexPrefix)
+	if !isHex {
+		return binaryNumber(text)
+	}
+
+	key, err := hex.DecodeString(digits)
+	if err != nil || len(key) == 0 {
+		return nil
+	}
+	return key
 }
 
 // binaryNumber returns the eight bytes that Kafka's LongSerializer writes for a number. It returns nil

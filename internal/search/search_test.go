@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/server/recordfilter"
 )
 
@@ -55,6 +56,9 @@ func TestConditions(t *testing.T) {
 		{"a negative one", Request{Key: "-1"}, record(strings.Repeat("\xff", 8), ""), true},
 		{"a number as text", Request{Key: "258"}, record("258", ""), true},
 		{"a leading zero is text", Request{Key: "0258"}, record("\x00\x00\x00\x00\x00\x00\x01\x02", ""), false},
+		{"bytes in hex", Request{Key: "0x00fF"}, record("\x00\xff", ""), true},
+		{"hex as text", Request{Key: "0x00ff"}, record("0x00ff", ""), true},
+		{"no digits are no empty key", Request{Key: "0x"}, record("", ""), false},
 		{"text in the key", Request{Text: "o-7"}, record("o-77", ""), true},
 		{"text in a header's name", Request{Text: "id"}, record("", "", "order-id", ""), true},
 		{"text in a header's value", Request{Text: "o-7"}, record("", "", "h", "o-7"), true},
@@ -86,6 +90,20 @@ func TestConditions(t *testing.T) {
 		got, err := New(parse(t, c.request), nil).Match(t.Context(), c.record)
 		if got != c.want || err != nil {
 			t.Errorf("%s: matches is %v, with the error %v", c.name, got, err)
+		}
+	}
+}
+
+func TestKeyOfCanBeTypedAndFindsItsRecord(t *testing.T) {
+	for stored, want := range map[string]string{
+		"Müller":                           "Müller",
+		"\x00\x00\x00\x00\x00\x00\x01\x02": "258",
+		"\x00\x01":                         "0x0001",
+		"\xff":                             "0xff",
+	} {
+		got := KeyOf(schemacodec.Decoded{Record: record(stored, "")})
+		if got != want || !NewKeyFinder([]byte(got)).IsStored([]byte(stored)) {
+			t.Errorf("%q is typed as %q, want %q and that it finds the key", stored, got, want)
 		}
 	}
 }
