@@ -2,6 +2,7 @@ package search
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -156,6 +157,34 @@ func TestEightBytesNeedASchemaOfTheirTopic(t *testing.T) {
 		if got := verdictOn(t, searchWith(t, c.registry, c.request), c.record); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
+	}
+}
+
+func TestRandomNumbersCostFewRequests(t *testing.T) {
+	requests := 0
+	registry := func(ctx context.Context, r schemas.Request) (schemas.Response, error) {
+		requests++
+		switch {
+		case strings.HasPrefix(r.Target, "/schemas?"):
+			return responding(http.StatusOK, `[{"subject":"t-key","id":1}]`)(ctx, r)
+		case r.Target == "/schemas/ids/1", strings.HasPrefix(r.Target, "/schemas/ids/1/"):
+			return registryWith("t-key", "AVRO", `"string"`)(ctx, r)
+		}
+		return emptyRegistry(ctx, r)
+	}
+	s := searchWith(t, registry, Request{Key: "a7"})
+
+	const numbers = 1000
+	for i := range uint64(numbers) {
+		key := binary.BigEndian.AppendUint64(nil, (i+2)<<24)
+		verdictOn(t, s, record(string(key), ""))
+	}
+	if requests > numbers/5 {
+		t.Errorf("%d numbers have cost %d requests", numbers, requests)
+	}
+
+	if got := verdictOn(t, s, record(firstID+"\x04a7", "")); got != found {
+		t.Errorf("a later key with the topic's schema: got %s, want %s", got, found)
 	}
 }
 

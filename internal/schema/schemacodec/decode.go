@@ -44,6 +44,7 @@ type Decoder struct {
 
 	known    map[schemas.Name]lookup
 	subjects map[int32][]string // by the schema's id
+	topics   map[string]*topicIDs
 }
 
 type lookup struct {
@@ -128,6 +129,12 @@ func (d *Decoder) decodePart(ctx context.Context, r *kgo.Record, part schemas.Pa
 		return failedPart(fault), nil
 	}
 
+	mayBeNumber := d.mayBeNumber(data, header)
+	limitsLookups := mayBeNumber && d.Automatic
+	if limitsLookups && !d.isWorthAsking(ctx, encodedFor(r), name.ID) {
+		return takenForNumber(r, part, name.ID), nil
+	}
+
 	var result decodedPart
 	schema, id, fault := d.schema(ctx, name)
 	switch {
@@ -137,13 +144,16 @@ func (d *Decoder) decodePart(ctx context.Context, r *kgo.Record, part schemas.Pa
 		return decodedPart{}, fault
 	case header == nil && schemas.Has(fault, schemas.SchemaNotFound):
 		// Other bytes can begin like an id.
+		if limitsLookups {
+			d.noteUnknown(encodedFor(r), name.ID)
+		}
 		return plainPart(fmt.Errorf("it begins like the id of schema %d, which the registry does not have", name.ID)), nil
 	default:
 		result = failedPart(fault)
 		result.schemaUnusable = true
 	}
 
-	if !d.mayBeNumber(data, header) {
+	if !mayBeNumber {
 		return result, nil
 	}
 

@@ -1,6 +1,7 @@
 package schemacodec
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -47,22 +48,26 @@ func (d *Decoder) ruleOutNumber(ctx context.Context, r *kgo.Record, part schemas
 		// Neither the subject nor the bytes speak for the schema.
 		return plainPart(nil), nil
 	}
+	return takenForNumber(r, part, id), nil
+}
 
-	// It could also be a copy of another topic's record, so the user is told.
-	return plainPart(fmt.Errorf("it is taken for a binary number, since schema %d is not in subject %s", id, part.Subject(r.Topic))), nil
+// takenForNumber is a part that stays as it is stored. It could also be a copy of another topic's
+// record, so the user is told.
+func takenForNumber(r *kgo.Record, part schemas.Part, id int32) decodedPart {
+	return plainPart(fmt.Errorf("it is taken for a binary number, since schema %d is not in subject %s", id, part.Subject(encodedFor(r))))
+}
+
+// encodedFor returns the topic whose schemas a record has: the origin of a dead letter or a retry, the
+// target of a scheduled record, and otherwise its own.
+func encodedFor(r *kgo.Record) string {
+	return cmp.Or(rules.OriginOf(r).Topic, strings.TrimPrefix(r.Topic, protocol.SchedulePrefix))
 }
 
 // ownSubjects returns the subjects under which a serializer registers the schema of a record's part,
 // by any of the three name strategies. recordName is empty if it is unknown.
 func ownSubjects(r *kgo.Record, part schemas.Part, recordName string) []string {
-	// A scheduled record was encoded for its target, and a dead letter or a retry for its origin.
-	topics := []string{strings.TrimPrefix(r.Topic, protocol.SchedulePrefix)}
-	if origin := rules.OriginOf(r).Topic; origin != "" {
-		topics = append(topics, origin)
-	}
-
 	var subjects []string
-	for _, topic := range topics {
+	for _, topic := range []string{r.Topic, encodedFor(r)} {
 		subjects = append(subjects, part.Subject(topic))
 		if recordName != "" {
 			subjects = append(subjects, recordName, topic+"-"+recordName)
