@@ -165,6 +165,8 @@ func (o *letterOptions) explainGroup(action string, reason error) error {
 
 	hint := "name the topic with --dead-letter"
 	switch {
+	case errors.Is(reason, rules.ErrUnnamedLetterTopic):
+		hint += "; you see no commits in topics on which you lack Describe"
 	case errors.Is(reason, rules.ErrNoLetterTopic):
 		hint = "its dead records are only counted; keep later ones with: millrace queue config " + word + " --dead-letter TOPIC"
 	case errors.Is(reason, rules.ErrUntil):
