@@ -5,6 +5,7 @@ package cli
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"io"
 	"os"
 	"os/exec"
@@ -63,6 +64,22 @@ func TestExecGetsTheValueOrTheLayout(t *testing.T) {
 
 	wantOutput(t, work(t, "exec-input", `cat; echo "|$RECORD_KEY $RECORD_OFFSET"`, "-n", "1"), "a|o-7 0\n")
 	wantOutput(t, work(t, "exec-input", "cat", "-n", "1", "-f", "%k=%v;"), "o-7=b;")
+}
+
+func TestExecRejectsWhatItCannotDecode(t *testing.T) {
+	t.Parallel()
+	newTopic(t, "exec-decode", "-p", "1")
+	id := registerSchema(t, "exec-decode-value", "v.avsc", `{"type": "record", "name": "Mail", "fields": [{"name": "to", "type": "string"}]}`)
+
+	truncated := string(binary.BigEndian.AppendUint32([]byte{0}, uint32(id))) + "\x7e"
+	const unknownSchema = "\x00\x00\x01\x27\x0f\x06bob"
+	must(t, truncated+"|"+unknownSchema+"|", "produce", "exec-decode", "-f", "%v|")
+	must(t, `{"to": "ann"}`, "produce", "exec-decode", "--schema", "latest")
+
+	wantOutput(t, work(t, "exec-decode", "cat", "--decode", "-e"), `{"to":"ann"}`+"\n")
+	clitest.PollUntil(t, func() bool {
+		return strings.Count(must(t, "", "queue", "dead-letters", "exec-decode"), "not decoded") == 2
+	})
 }
 
 func TestExecFailuresBecomeDeadLettersThatSayWhy(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/recordexec"
+	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/internal/search"
 )
 
@@ -80,10 +81,10 @@ func (f *execFlags) check(cmd *cobra.Command, share bool) error {
 
 // execWorker handles a queue's records with a command.
 type execWorker struct {
-	app      *app.App
-	command  recordexec.Command
-	decoding *decoding
-	format   recordFormatter // nil if the command gets the value as it is
+	app     *app.App
+	command recordexec.Command
+	decoder *schemacodec.Decoder // nil without --decode
+	format  recordFormatter      // nil if the command gets the value as it is
 
 	stopping context.Context // ends at the first signal
 	killing  context.Context // ends at the second
@@ -102,7 +103,7 @@ func (o *consumeOptions) execQueue(ctx context.Context, c *client.Client, format
 	killing, kill := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer kill(nil)
 
-	w := &execWorker{app: o.app, command: o.execCommand(), decoding: &o.decoding, stopping: ctx, killing: killing}
+	w := &execWorker{app: o.app, command: o.execCommand(), decoder: o.decoding.decoder, stopping: ctx, killing: killing}
 	if o.layoutGiven || o.jsonValues || o.decoding.decoder != nil {
 		w.format = format
 	}
@@ -185,13 +186,14 @@ func (w *execWorker) input(ctx context.Context, record *client.Record) ([]byte, 
 	w.formatting.Lock()
 	defer w.formatting.Unlock()
 
-	decoded, err := w.decoding.decode(ctx, record)
+	decoded, err := w.decoder.Decode(ctx, record)
 	if err != nil {
 		// The registry has failed, not the record.
 		return nil, workersFault(ctx, err)
 	}
-	if decoded.Failed {
-		// The command expects JSON, and might accept the raw bytes without a look.
+	if decoded.Fault != "" {
+		// Its schema does not fit, or the registry lacks it. The command expects JSON, and might accept
+		// the raw bytes without a look.
 		return nil, client.Permanent(fmt.Errorf("not decoded: %s", decoded.Fault))
 	}
 	return w.format(nil, decoded)
