@@ -163,17 +163,17 @@ func (o *letterOptions) explainGroup(action string, reason error) error {
 	}
 	toAll := o.Failed.TopicRedrive(word, letterTopic)
 
+	const hiddenCommits = "; you see no commits in topics on which you lack Describe"
 	hint := "name the topic with --dead-letter"
 	switch {
 	case errors.Is(reason, rules.ErrUnnamedLetterTopic):
-		hint += "; you see no commits in topics on which you lack Describe"
+		hint += hiddenCommits
 	case errors.Is(reason, rules.ErrNoLetterTopic):
 		hint = "its dead records are only counted; keep later ones with: millrace queue config " + word + " --dead-letter TOPIC"
 	case errors.Is(reason, rules.ErrUntil):
 		hint = "redrive while the program runs without Until, or write the records back for every group with: " + toAll
 	case errors.Is(reason, rules.ErrPlainConsumer):
-		hint = "a Kafka consumer cannot get a record that other groups do not; write the letters to a topic that only it reads with: " + toAll + " --to TOPIC" +
-			"; a Run with ExactlyOnce, just upgraded, is known from its next commit on"
+		hint = "a Kafka consumer cannot get a record that other groups do not; write the letters to a topic that only it reads with: " + toAll + " --to TOPIC" + hiddenCommits
 	}
 
 	err = fmt.Errorf("cannot %s %s %q: %w", action, o.Failed.Noun(), o.group, reason)
