@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/auth/oauth"
@@ -27,7 +28,6 @@ import (
 	"github.com/millrace/millrace/server/internal/http/web"
 	"github.com/millrace/millrace/server/internal/lag"
 	"github.com/millrace/millrace/server/internal/queue/sharestate"
-	"github.com/millrace/millrace/server/recordtext"
 )
 
 // addRoutes puts the console, the HTTP API and the REST Proxy into the configuration of the HTTP address.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/recordfilter"
 )
 
 // DefaultSince is how far a search goes back unless it is told otherwise.

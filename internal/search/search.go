@@ -11,8 +11,8 @@ import (
 
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
-	"github.com/millrace/millrace/server/recordfilter"
 )
 
 // ErrNotTested is wrapped by an Evaluate that has not run the filter on a record, which may thus match.

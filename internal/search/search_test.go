@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
-	"github.com/millrace/millrace/server/recordfilter"
 )
 
 var now = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)

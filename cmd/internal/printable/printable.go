@@ -3,7 +3,7 @@
 package printable
 
 import (
-	"github.com/millrace/millrace/server/recordtext"
+	"github.com/millrace/millrace/internal/recordtext"
 )
 
 // Escape makes text safe to print within one line.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/deadletter"
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/recordfilter"
 )
 
 // matcher is a compiled Selection.

@@ -27,8 +27,8 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	{"server/internal/rawjson", "internal/configs", "internal/deadletter"},
-	{"server/recordtext", "server/recordfilter", "server/deadletter"},
+	{"internal/rawjson", "internal/configs", "internal/deadletter"},
+	{"internal/recordtext", "internal/recordfilter", "server/deadletter"},
 	{"internal/search"},
 	{"internal/search/scan"},
 	under("server/internal", "auth/certs", "auth/sasl", "queue/sharestate", "logging", "wire", "admission", "metrics", "coordinator", "assignor", "namepattern", "apierror"),
@@ -106,7 +106,8 @@ func withinAny(pkg string, dirs ...string) bool {
 }
 
 func isBroker(pkg string) bool {
-	return withinAny(pkg, "server", "replication", "log", "segment", "internal/configs", "internal/deadletter", "internal/search", "internal/inprocess")
+	return withinAny(pkg, "server", "replication", "log", "segment", "internal/configs", "internal/deadletter", "internal/search", "internal/inprocess",
+		"internal/rawjson", "internal/recordfilter", "internal/recordtext")
 }
 
 const cli = "cmd/internal/cli"

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rawjson"
 	"github.com/millrace/millrace/server/internal/auth/acl"
-	"github.com/millrace/millrace/server/internal/rawjson"
 )
 
 // freshness says from which view of the metadata a route may respond with success.

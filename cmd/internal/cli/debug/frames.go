@@ -14,9 +14,9 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/recordtext"
 )
 
 // maxInflated bounds the bytes of one batch whose records are shown.

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
-	"github.com/millrace/millrace/server/recordtext"
 )
 
 // recordFormatter appends to line what consume prints for a record.

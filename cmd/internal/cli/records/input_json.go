@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"cmp"
 
-	"github.com/millrace/millrace/server/recordtext"
+	"github.com/millrace/millrace/internal/recordtext"
 )
 
 // lineHint is the advice about a line that is no record.

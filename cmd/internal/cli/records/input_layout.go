@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/server/recordtext"
+	"github.com/millrace/millrace/internal/recordtext"
 )
 
 var (

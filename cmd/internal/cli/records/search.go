@@ -16,11 +16,11 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/progress"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/internal/search"
 	"github.com/millrace/millrace/internal/search/scan"
-	"github.com/millrace/millrace/server/recordfilter"
 )
 
 const searchHelp = `Find records in many topics, and print them oldest first. A GLOB such as 'shop.*' selects

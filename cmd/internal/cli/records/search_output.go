@@ -15,9 +15,9 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/search"
-	"github.com/millrace/millrace/server/recordfilter"
 )
 
 // codeIncomplete is the name of the error for scripts.

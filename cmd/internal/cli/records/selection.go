@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/recordfilter"
 )
 
 const filterHelp = `--filter is an expression (see expr-lang.org) over topic, partition, offset, timestamp,

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/server/recordfilter"
+	"github.com/millrace/millrace/internal/recordfilter"
 )
 
 func TestSlowFilterStopsConsume(t *testing.T) {

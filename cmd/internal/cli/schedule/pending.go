@@ -18,8 +18,8 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/recordtext"
 )
 
 type listOptions struct {

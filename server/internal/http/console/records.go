@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
-	"github.com/millrace/millrace/server/recordfilter"
 )
 
 // A search reads for searchTime, shows what it has, and leaves it to the script or the user to go on.

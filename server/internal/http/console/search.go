@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/internal/search"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
-	"github.com/millrace/millrace/server/recordfilter"
 )
 
 // The bounds of a search across topics.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/recordtext"
 )
 
 // none stands for a figure that does not exist, and unknown for one that could not be found out.

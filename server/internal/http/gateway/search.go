@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/internal/search"
-	"github.com/millrace/millrace/server/recordfilter"
 )
 
 // maxFiltered is the largest value that a filter gets. Decoded JSON can take twenty times its size.

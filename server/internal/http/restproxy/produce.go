@@ -14,11 +14,11 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol/jsonkey"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rawjson"
+	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
-	"github.com/millrace/millrace/server/internal/rawjson"
-	"github.com/millrace/millrace/server/recordtext"
 )
 
 // format is how keys and values are embedded in JSON.

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/server/internal/http/gateway"
-	"github.com/millrace/millrace/server/recordtext"
 )
 
 // Batch collects the records of a request. None is sent before all are checked.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/rawjson"
 	"github.com/millrace/millrace/server/internal/http/gateway"
-	"github.com/millrace/millrace/server/internal/rawjson"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rawjson"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/server/internal/rawjson"
 )
 
 const (
