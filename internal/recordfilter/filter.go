@@ -5,7 +5,7 @@
 // unless the expression asks for nil. Integers of any size compare exactly. And what an expression
 // may take for one record is limited.
 //
-// The command line and the broker share it, as they do package recordtext. It is not for programs.
+// The command line and the broker share it, as they do package recordtext.
 package recordfilter
 
 import (

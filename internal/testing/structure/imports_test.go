@@ -29,6 +29,7 @@ var layers = [][]string{
 
 	{"internal/rawjson", "internal/configs", "internal/deadletter"},
 	{"internal/recordtext", "internal/recordfilter", "server/deadletter"},
+	{"server/recordtext", "server/recordfilter"},
 	{"internal/search"},
 	{"internal/search/scan"},
 	under("server/internal", "auth/certs", "auth/sasl", "queue/sharestate", "logging", "wire", "admission", "metrics", "coordinator", "assignor", "namepattern", "apierror"),

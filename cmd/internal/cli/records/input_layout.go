@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/internal/recordtext"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 var (
@@ -295,7 +295,7 @@ func (l *layoutReader) next() (*inputRecord, error) {
 	r.Partition, r.hasPartition = int32(read.Offset), l.parts.has("p") && read.Offset != anyPartition
 	if l.parts.has("d") {
 		r.Timestamp = read.Timestamp
-		return r, recordtext.CheckTimestamp(r.Timestamp)
+		return r, rules.CheckTimestamp(r.Timestamp)
 	}
 	return r, nil
 }
