@@ -151,8 +151,11 @@ func rejectionIn(request schemas.Request, response schemas.Response) *schemas.Er
 			request.Method, request.Target, response.Status, http.StatusText(response.Status))
 	}
 
-	// Apicurio's registry gives many errors the code 0.
-	return &schemas.Error{Code: cmp.Or(*body.Code, response.Status), Message: body.Message}
+	if *body.Code == 0 {
+		// Apicurio's registry has no code for many errors, and its message may not say which request failed.
+		return schemas.Errorf(response.Status, "%s %s: %s", request.Method, request.Target, body.Message)
+	}
+	return &schemas.Error{Code: *body.Code, Message: body.Message}
 }
 
 // LacksRoute reports whether a registry has rejected a request because it has no such path or method.

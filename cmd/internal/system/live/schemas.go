@@ -58,22 +58,50 @@ func lacksRoute(err error) bool {
 
 // updateSubject makes the change, and adds its version to registered.
 func (c *Cluster) updateSubject(ctx context.Context, op plan.UpdateSubject, registered newVersions) error {
-	subject := op.Declared.Subject
-	if op.Level != nil {
-		if err := c.Registry.SetLevel(ctx, subject, op.Level.Value); err != nil {
-			return err
-		}
-	}
-	if op.Schema == nil {
-		return nil
+	if op.Level == nil {
+		return c.register(ctx, op, registered)
 	}
 
-	v := registered.complete(op)
-	stored, err := c.Registry.Register(ctx, v)
-	if err != nil && op.Level != nil {
+	err := c.Registry.SetLevel(ctx, op.Declared.Subject, op.Level.Value)
+	if op.Schema == nil {
+		return err
+	}
+
+	if isMissing(err) {
+		// Apicurio's registry refuses the level NONE for a subject that does not exist.
+		return c.registerThenSetLevel(ctx, op, registered)
+	}
+	if err != nil {
+		return err
+	}
+
+	err = c.register(ctx, op, registered)
+	if err != nil && !errors.Is(err, errUnknownNumber) {
 		// The level was meant for this schema, so a rejection leaves the subject as it was, and so does Ctrl-C.
 		return errors.Join(err, c.restoreLevel(context.WithoutCancel(ctx), op))
 	}
+	return err
+}
+
+// registerThenSetLevel creates a subject, and sets its level unless it has that from the start.
+func (c *Cluster) registerThenSetLevel(ctx context.Context, op plan.UpdateSubject, registered newVersions) error {
+	if err := c.register(ctx, op, registered); err != nil {
+		return err
+	}
+
+	subject, err := c.readSubject(ctx, op.Declared.Subject)
+	if err != nil || subject.Compatibility == op.Level.Value {
+		return err
+	}
+	return c.Registry.SetLevel(ctx, op.Declared.Subject, op.Level.Value)
+}
+
+var errUnknownNumber = errors.New("it is registered, and its version cannot be read")
+
+// register registers the schema of a change, and adds its version to registered.
+func (c *Cluster) register(ctx context.Context, op plan.UpdateSubject, registered newVersions) error {
+	v := registered.complete(op)
+	stored, err := c.Registry.Register(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -82,7 +110,7 @@ func (c *Cluster) updateSubject(ctx context.Context, op plan.UpdateSubject, regi
 		// Older registries respond with only the id.
 		stored, err = c.awaitVersion(ctx, v)
 		if err != nil {
-			return fmt.Errorf("it is registered, and its version cannot be read: %w", err)
+			return fmt.Errorf("%w: %w", errUnknownNumber, err)
 		}
 	}
 	registered[op.Declared] = stored.Version

@@ -106,7 +106,7 @@ func TestARejectionWithoutACodeKeepsItsMessage(t *testing.T) {
 	}}
 
 	err := registry.cluster().updateSubject(t.Context(), newVersion, newVersions{})
-	if !schemas.Has(err, schemas.Incompatible) || err.Error() != "the reason" {
+	if !schemas.Has(err, schemas.Incompatible) || !strings.HasSuffix(err.Error(), ": the reason") {
 		t.Errorf("got %v, want the registry's reason for an incompatible schema", err)
 	}
 }
@@ -129,5 +129,27 @@ func TestARegistrationThatShowsLateKeepsItsLevel(t *testing.T) {
 	}
 	if slices.ContainsFunc(registry.requests, func(r schemas.Request) bool { return r.Method == http.MethodDelete }) {
 		t.Error("the level was reset")
+	}
+}
+
+func TestARegistryThatRefusesALevelForANewSubject(t *testing.T) {
+	const stored = `{"subject":"s","version":1}`
+	registry := &otherRegistry{responses: map[string][]schemas.Response{
+		"PUT /config/s":                   {missing},
+		"POST /subjects/s/versions":       {ok(stored)},
+		"GET /subjects/s/versions/latest": {ok(stored)},
+		"GET /config/s":                   {ok(`{"compatibilityLevel":"NONE"}`)},
+	}}
+	update := func(level string) error {
+		withLevel := newVersion
+		withLevel.Level = &declared.Setting{Value: level}
+		return registry.cluster().updateSubject(t.Context(), withLevel, newVersions{})
+	}
+
+	if err := update("NONE"); err != nil {
+		t.Errorf("the new subject has the declared level, and the change fails: %v", err)
+	}
+	if err := update("FULL"); err == nil {
+		t.Error("the new subject lacks the declared level, and the change succeeds")
 	}
 }
