@@ -22,7 +22,7 @@ const fileHelp = `  topics:
       schedule: true           # also keyed, validation
       config: {retention.ms: 30d}
     legacy: {absent: true}
-  schemas:                     # also type, text, references
+  schemas:                     # also type, text, references, older
     orders-value: {file: order.avsc, compatibility: FULL}
   queues:                      # also max_backoff, isolation_level, config
     mailer: {delivery_limit: 8, backoff: 10s, dead_letter: mailer.dead}

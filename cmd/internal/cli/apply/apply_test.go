@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -49,7 +48,7 @@ func TestTheManualsFile(t *testing.T) {
 	sh.run("apply", "-f", file).exits(0, "the cluster matches")
 
 	// Other commands see what was declared.
-	sh.run("topic", "describe", "mailer.dead").exits(0, "retention.ms", "-1")
+	sh.run("topic", "describe", "mailer.dead").prints(`(?m)^retention\.ms +-1 +topic`)
 	sh.run("group", "config", "get", "mailer", "share.isolation.level").exits(0, "read_committed")
 	sh.run("schema", "config", "shop.orders-value").exits(0, "FULL")
 
@@ -59,7 +58,7 @@ func TestTheManualsFile(t *testing.T) {
 
 	exported := sh.run("export").exits(0).out
 	sh.on("diff", exported).isSilent()
-	sh.on("diff", sh.run("export", "--format", "json").out).isSilent()
+	sh.on("diff", sh.run("export", "--format", "json").exits(0).out).isSilent()
 	sh.run("export", "--topics", "shop.o*").exits(0, "shop.orders:", "schedule:", "shop.orders-value:", "money:")
 	sh.run("export", "--topics", "shop.o*,none*").exits(1, `matches "none*"`)
 	sh.run("export", "--topics", "shop.[a-c]*").exits(0, "shop.accounts:")
@@ -119,7 +118,9 @@ func TestNothingChangesUnlessAllCan(t *testing.T) {
 	}
 
 	sh.answering("y\n").on("apply", shorter, "--format", "json").exits(0, `"removes records"`, `"line": 3`, `"done": true`)
-	sh.on("apply", `schemas: {s: {type: avro, text: '"string"', compatibility: NONE}}`).exits(0)
+
+	// The schema that was incompatible above passes together with a level that allows it.
+	sh.on("apply", `schemas: {s: {type: avro, text: '"string"', compatibility: NONE}}`).exits(0, "a new version after 1")
 }
 
 func TestAQueueInUse(t *testing.T) {
@@ -133,7 +134,7 @@ func TestAQueueInUse(t *testing.T) {
 	sh.on("apply", "queues: {q: {dead_letter: jobs}}").exits(1, "it reads topic jobs", "nothing was changed")
 
 	sh.on("apply", "queues: {q: {absent: true}}", "-y").exits(0, "delete  queue q")
-	sh.run("group", "describe", "q").exits(1)
+	sh.on("diff", "queues: {q: {}}").exits(6, "create  queue q")
 }
 
 func TestOnlyTheNamedSettingsChange(t *testing.T) {
@@ -171,7 +172,7 @@ func TestAnExportKeepsReferencesToOlderVersions(t *testing.T) {
 
 	exported := source.run("export").exits(0, "older:", `money.proto: "money:2"`).out
 	source.on("diff", exported).isSilent()
-	source.on("diff", source.run("export", "--format", "json").out).isSilent()
+	source.on("diff", source.run("export", "--format", "json").exits(0).out).isSilent()
 
 	// In an empty registry that schema gets the number 1, and all else is the same.
 	target := newShell(t, millracetest.Start(t))
@@ -198,8 +199,8 @@ func TestAConfirmationIsOnlyForThePlanThatWasShown(t *testing.T) {
 	sh.run("topic", "create", "a").exits(0)
 
 	recreate := sync.OnceFunc(func() {
-		sh.run("topic", "delete", "a", "-y")
-		sh.run("topic", "create", "a")
+		sh.run("topic", "delete", "a", "-y").exits(0)
+		sh.run("topic", "create", "a").exits(0)
 	})
 	asked := sh
 	asked.terminal = slowAnswer{recreate, strings.NewReader("y\n")}
@@ -225,7 +226,9 @@ func TestAppliesOfOneFileCanRunTogether(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t, millracetest.Start(t)).with("REPLICAS=1")
 	file := sh.writeExample()
-	sh.run("topic", "create", "shop.orders").exits(0)
+
+	// With one partition, this topic has all three add the same ones.
+	sh.run("topic", "create", "shop.orders", "-p", "1").exits(0)
 
 	results := make([]result, 3)
 	var running sync.WaitGroup
@@ -240,73 +243,6 @@ func TestAppliesOfOneFileCanRunTogether(t *testing.T) {
 	sh.run("diff", "-f", file).isSilent()
 }
 
-func TestRights(t *testing.T) {
-	t.Parallel()
-	cluster := millracetest.Start(t, millracetest.Secure())
-	sh := newShell(t, cluster)
-	sh.write("password", "first password")
-	const users = "users: {ops: {password_file: password}, ci: {password_file: password}}\n"
-	sh.on("apply", users+`
-topics: {team.a: {}, hidden: {}}
-acls:
-  - {principal: ops, operations: [alter, describe], cluster: true}
-  - {principal: ops, operations: [create, describe, describe-configs], topic_prefixes: team.}
-  - {principal: ci, operations: [describe, describe-configs], topic_prefixes: team.}`).exits(0)
-	ops := sh.as(millracetest.User{Name: "ops", Password: "first password"})
-	ci := sh.as(millracetest.User{Name: "ci", Password: "first password"})
-
-	// A hidden topic is neither absent nor to be created.
-	ci.on("diff", "topics: {hidden: {absent: true}}").exits(4, `lacks Describe on topic "hidden"`)
-	ci.on("diff", "topics: {team.b: {}}").exits(6, "create  topic team.b")
-	ci.on("apply", "topics: {team.b: {}}", "--dry-run").exits(4, "nothing was changed")
-	partial := ci.run("export").exits(0, "team.a:", "note: the file lacks the ACLs")
-	ci.on("diff", partial.out).isSilent()
-
-	// A missing right is found before the first change.
-	ops.on("apply", "topics: {team.b: {}, team.a: {absent: true}}", "-y").exits(4, `lacks Delete on topic "team.a"`)
-	ops.on("apply", "topics: {team.b: {}}\nusers: {ci: {superuser: true}}").exits(4, "only a superuser")
-	root := cluster.Admin().Name
-	ops.on("apply", "topics: {team.b: {}}\nusers: {"+root+": {absent: true}}").exits(4, "only a superuser")
-	ops.on("apply", "topics: {team.b: {}}\nusers: {"+root+": {password_file: password}}", "--reset-passwords").exits(4, "only a superuser")
-	ops.on("apply", "topics: {team.b: {}}\nusers: {ops: {absent: true}}", "-y").exits(1, "is not deleted")
-	sh.on("diff", "topics: {team.b: {absent: true}}").isSilent()
-
-	sh.on("apply", `
-queues: {q: {config: {share.auto.offset.reset: earliest}}}
-acls: [{principal: ops, operations: [describe, describe-configs, alter-configs], groups: q}]`).exits(0)
-	cluster.Send("team.a", "a job")
-	sh.run("consume", "team.a", "--share", "-g", "q", "-n", "1").exits(0)
-	ops.on("apply", "queues: {q: {absent: true}}", "--dry-run").exits(4, `lacks Delete on group "q"`)
-
-	sh.on("apply", "acls: [{principal: ops, operations: [describe, describe-configs], groups: new}]").exits(0)
-	ops.on("apply", "queues: {new: {}}", "--dry-run").exits(4, `lacks AlterConfigs on group "new"`)
-
-	// Only a superuser sees that a password differs.
-	sh.write("password", "second password")
-	ops.on("diff", users).exits(0, "--reset-passwords")
-	sh.on("diff", users).exits(6, "change  user ops  password")
-	reset := ops.on("apply", users, "--reset-passwords", "--format", "json").exits(0)
-	if strings.Contains(reset.out+reset.err, "second") {
-		t.Errorf("the password was printed:\n%s%s", reset.out, reset.err)
-	}
-	sh.on("diff", users).isSilent()
-
-	ops = sh.as(millracetest.User{Name: "ops", Password: "second password"})
-	const lockOut = "acls: [{principal: ops, operations: [alter, describe], cluster: true, absent: true}, {principal: ci, role: consumer, topics: x}]"
-	ops.on("apply", lockOut).exits(2, "(may lock you out)")
-	ops.on("apply", lockOut, "-y").exits(0, "made 2 changes")
-	sh.on("diff", lockOut).isSilent()
-}
-
-func TestTheFirstSuperuserDoesNotStopTheApply(t *testing.T) {
-	t.Parallel()
-	sh := newShell(t, millracetest.Start(t))
-	sh.write("password", "a password")
-
-	sh.on("apply", "users: {root: {password_file: password, superuser: true}}\nacls: [{principal: app, role: consumer, topics: a}]").
-		exits(0, "made 2 changes", "log in as root")
-}
-
 func TestRegistryByURL(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t, millracetest.Start(t))
@@ -315,7 +251,9 @@ func TestRegistryByURL(t *testing.T) {
 
 	sh.on("apply", file, "--registry", registry).exits(0, "create  schema s")
 	sh.on("diff", file, "--registry", registry).isSilent()
-	sh.on("diff", file).exits(6)
+
+	// The cluster's own registry has got nothing, and a wrong URL is not taken for an empty registry.
+	sh.on("diff", file).exits(6, "create  schema s")
 	sh.on("diff", "schemas: {s: {absent: true}}", "--registry", registry+"/elsewhere").exits(1, "other.yaml:1: schema s: ")
 }
 
@@ -401,37 +339,5 @@ func TestReferenceApplySchema(t *testing.T) {
 	}
 	if validate(bytes.Replace(example, []byte("partitions"), []byte("partitons"), 1)) == nil {
 		t.Error("a misspelled key is accepted")
-	}
-}
-
-// BenchmarkDiff reports how many times as long a diff takes as topic list and acl list together.
-func BenchmarkDiff(b *testing.B) {
-	for _, topics := range []int{250, 1000, 4000} {
-		b.Run(fmt.Sprintf("topics=%d", topics), func(b *testing.B) {
-			var declaredTopics, acls strings.Builder
-			for i := range topics {
-				fmt.Fprintf(&declaredTopics, "  t%d: {partitions: 1, config: {retention.ms: 30d}}\n", i)
-				fmt.Fprintf(&acls, "  - {principal: u%d, role: consumer, topics: [t%[1]d]}\n", i)
-			}
-
-			sh := newShell(b, millracetest.Start(b))
-			file := sh.write("system.yaml", "topics:\n"+declaredTopics.String()+"acls:\n"+acls.String())
-			sh.run("apply", "-f", file).exits(0)
-
-			var lists, diffs time.Duration
-			for b.Loop() {
-				begin := time.Now()
-				sh.run("topic", "list").exits(0)
-				sh.run("acl", "list").exits(0)
-				lists += time.Since(begin)
-
-				begin = time.Now()
-				sh.run("diff", "-f", file).isSilent()
-				diffs += time.Since(begin)
-			}
-
-			b.ReportMetric(float64(diffs)/float64(lists), "diff/lists")
-			b.ReportMetric(float64(diffs.Microseconds())/float64(b.N*topics), "µs/topic")
-		})
 	}
 }

@@ -25,7 +25,7 @@ func NewExportCmd(a *app.App) *cobra.Command {
 	c := a.Declare(app.Traits{Heading: app.OperateCluster}, &cobra.Command{
 		Use:   "export [--topics GLOB,...]",
 		Short: "Print the cluster as a file for apply",
-		Long: `Print the cluster's topics, schemas, queues, users, ACLs and quotas as a file for "millrace apply". It has no records, passwords or defaults, and only the latest version of each schema.
+		Long: `Print the cluster's topics, schemas, queues, users, ACLs and quotas as a file for "millrace apply". It has no records, passwords or defaults, and of a schema's older versions only those that others refer to.
 
 With --topics it has only those topics, with their schedules and schemas.`,
 		Example: `  millrace export > system.yaml

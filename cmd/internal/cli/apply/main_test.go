@@ -101,6 +101,15 @@ func (r result) exits(code int, texts ...string) result {
 	return r
 }
 
+// prints ends the test unless the command has succeeded with an output that matches a pattern.
+func (r result) prints(pattern string) {
+	r.t.Helper()
+	r.exits(0)
+	if !regexp.MustCompile(pattern).MatchString(r.out) {
+		r.t.Fatalf("want an output that matches %s; got:\n%s", pattern, r.out)
+	}
+}
+
 // isSilent ends the test unless the command has succeeded without a word.
 func (r result) isSilent() {
 	r.t.Helper()

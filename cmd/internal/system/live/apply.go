@@ -184,8 +184,11 @@ func (c *Cluster) apply(ctx context.Context, batch []plan.Change, registered new
 
 // batchSize returns how many changes of one type go into one request.
 func batchSize(op plan.Operation) int {
-	switch op.(type) {
+	switch op := op.(type) {
 	case plan.CreateTopic:
+		if op.Topic.Partitions > 500 {
+			return 1 // a request may create 10,000 partitions
+		}
 		return 20 // each takes an election for each partition
 	case plan.ConfigureTopic:
 		return 50
@@ -200,10 +203,9 @@ func batches(changes []plan.Change) iter.Seq[[]plan.Change] {
 	return func(yield func([]plan.Change) bool) {
 		for len(changes) > 0 {
 			first := changes[0].Operation
-			most := min(batchSize(first), len(changes))
 
 			size := 1
-			for size < most && reflect.TypeOf(changes[size].Operation) == reflect.TypeOf(first) {
+			for size < len(changes) && joins(first, changes[size].Operation, size) {
 				size++
 			}
 
@@ -213,6 +215,12 @@ func batches(changes []plan.Change) iter.Seq[[]plan.Change] {
 			changes = changes[size:]
 		}
 	}
+}
+
+// joins reports whether an operation fits into a batch that begins with first, and has size changes.
+func joins(first, next plan.Operation, size int) bool {
+	sameType := reflect.TypeOf(next) == reflect.TypeOf(first)
+	return sameType && size < min(batchSize(first), batchSize(next))
 }
 
 func operationsOf[T plan.Operation](batch []plan.Change) []T {

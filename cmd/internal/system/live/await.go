@@ -2,6 +2,7 @@ package live
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +11,11 @@ import (
 	"github.com/millrace/millrace/cmd/internal/system/plan"
 	"github.com/millrace/millrace/internal/timeutil"
 )
+
+// difference is the error for a broker that responds, and does not show what is declared.
+type difference struct{ error }
+
+func (d difference) Unwrap() error { return d.error }
 
 // Await returns when each broker that responds describes the cluster as it is declared, so that a diff is
 // empty whichever one it asks. It disregards the changes that limit the caller, which are made after it.
@@ -20,48 +26,50 @@ func (c *Cluster) Await(ctx context.Context, want *declared.System) (unreachable
 		return nil, err
 	}
 
+	var lastOutage error
 	for _, id := range brokers {
 		one := *c
 		one.broker = &id
 
-		var difference error
-		difference, err = one.awaitMatch(ctx, want)
-		switch {
-		case err == nil && difference != nil:
-			return nil, difference
-		case err == nil:
-			// This broker shows all changes.
-		case ctx.Err() != nil, isFinal(err):
-			return nil, err
-		default:
-			// A broker that is down reads the changes before it serves again.
-			unreachable = append(unreachable, id)
+		err := one.awaitMatch(ctx, want)
+		if err == nil {
+			continue
 		}
+		if errors.As(err, new(difference)) || isFinal(err) || ctx.Err() != nil {
+			return nil, err
+		}
+
+		// A broker that is down reads the changes before it serves again.
+		unreachable = append(unreachable, id)
+		lastOutage = err
 	}
 
 	if len(unreachable) == len(brokers) {
-		return nil, err
+		return nil, lastOutage
 	}
 	return unreachable, nil
 }
 
-// awaitMatch reads the state until it is as declared, for at most the timeout. It returns what still
-// differs, or the error of a read.
-func (c *Cluster) awaitMatch(ctx context.Context, want *declared.System) (difference, _ error) {
+// awaitMatch reads the state until it is as declared. After the timeout it returns a [difference].
+func (c *Cluster) awaitMatch(ctx context.Context, want *declared.System) error {
 	deadline := time.Now().Add(c.Timeout)
 
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		state, err := c.Read(ctx, want)
 		if err != nil {
-			return nil, err
+			return err
 		}
 
-		difference = firstDifference(want, state)
-		if difference == nil || time.Now().After(deadline) {
-			return difference, nil
+		first := firstDifference(want, state)
+		if first == nil {
+			return nil
 		}
+		if time.Now().After(deadline) {
+			return difference{first}
+		}
+
 		if !timeutil.Sleep(ctx, pause) {
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
 	}
 }

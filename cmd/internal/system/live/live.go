@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -69,7 +70,7 @@ func (c *Cluster) try(ctx context.Context, f func(context.Context) error) error 
 
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		err := typed(f(ctx))
-		if !mayPass(err) {
+		if !isRetriable(err) {
 			return err
 		}
 
@@ -83,9 +84,11 @@ func (c *Cluster) try(ctx context.Context, f func(context.Context) error) error 
 	}
 }
 
-// mayPass reports whether the same request can succeed later. A broker may hear a moment later of a topic
+// isRetriable reports whether the same request can succeed later. A broker may hear a moment later of a topic
 // that another one has just made.
-func mayPass(err error) bool { return client.Retryable(err) || errors.Is(err, client.ErrUnknownTopic) }
+func isRetriable(err error) bool {
+	return client.Retryable(err) || errors.Is(err, client.ErrUnknownTopic)
+}
 
 // typed gives an error the types of the SDK, by which exit codes and hints are chosen.
 func typed(err error) error {
@@ -122,6 +125,16 @@ func (c *Cluster) denial(code *kerr.Error, permission string) error {
 type operations int32
 
 func (o operations) allow(operation kmsg.ACLOperation) bool { return o < 0 || o&(1<<operation) != 0 }
+
+// mayBeAll reports whether the operations on the cluster are those that an ACL for all would give.
+func (o operations) mayBeAll() bool {
+	all := []kmsg.ACLOperation{
+		kmsg.ACLOperationCreate, kmsg.ACLOperationAlter, kmsg.ACLOperationAlterConfigs,
+		kmsg.ACLOperationClusterAction, kmsg.ACLOperationIdempotentWrite,
+	}
+	isDenied := func(operation kmsg.ACLOperation) bool { return !o.allow(operation) }
+	return !slices.ContainsFunc(all, isDenied)
+}
 
 // describeCluster returns the brokers, and what the caller may do on the cluster.
 func (c *Cluster) describeCluster(ctx context.Context) (brokers []int32, allowed operations, err error) {

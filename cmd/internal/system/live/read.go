@@ -40,7 +40,7 @@ func (c *Cluster) Read(ctx context.Context, want *declared.System) (*plan.State,
 		reading.Go(func() error { return c.readUsers(ctx, state, want.Users) })
 	}
 	if len(want.ACLs) > 0 {
-		reading.Go(func() error { return c.readACLs(ctx, state) })
+		reading.Go(func() error { return c.readACLsFor(ctx, state, want.ACLs) })
 	}
 	if len(want.Quotas) > 0 {
 		reading.Go(func() error { return c.readQuotas(ctx, state) })
@@ -237,6 +237,22 @@ func (c *Cluster) readACLs(ctx context.Context, state *plan.State) error {
 		return fmt.Errorf("read the ACLs: %w", err)
 	}
 	return nil
+}
+
+// readACLsFor reads the ACLs, and whether the first one on the cluster would end everybody's rights.
+func (c *Cluster) readACLsFor(ctx context.Context, state *plan.State, want []declared.ACL) error {
+	if err := c.readACLs(ctx, state); err != nil {
+		return err
+	}
+	if !state.GetsFirstClusterACL(want) {
+		return nil
+	}
+
+	// Kafka tells only that the key is set, and hides its value.
+	config, err := c.brokerConfig(ctx)
+	value := config[allowIfNoACLKey]
+	state.AllowsIfNoACL = value.Text == "true" || value.Secret
+	return err
 }
 
 func (c *Cluster) readQuotas(ctx context.Context, state *plan.State) error {

@@ -77,19 +77,24 @@ func (c *Cluster) alterConfigs(ctx context.Context, how resources.Mode, alterati
 	})
 }
 
-// tryEach repeats a request about several names while a result may pass, and returns the results in the
-// order of the names.
+// tryEach sends a request about several names again, whole, while one result is retriable. It returns the
+// results in the order of the names.
 func (c *Cluster) tryEach(ctx context.Context, names []string, send func(context.Context) ([]resources.Result, error)) []error {
 	known := map[string]error{}
 	failure := c.try(ctx, func(ctx context.Context) error {
 		results, err := send(ctx)
+		if err != nil {
+			return err
+		}
+
+		var retriable error
 		for _, r := range results {
 			known[r.Name] = rejection(r.Code, r.Message, "")
-			if mayPass(known[r.Name]) {
-				err = known[r.Name]
+			if isRetriable(known[r.Name]) {
+				retriable = known[r.Name]
 			}
 		}
-		return err
+		return retriable
 	})
 
 	results := make([]error, len(names))
@@ -134,6 +139,15 @@ func (c *Cluster) growTopic(ctx context.Context, op plan.GrowTopic, how resource
 
 // validateTopicDeletion checks the caller's right, since the request has no dry run.
 func (c *Cluster) validateTopicDeletion(ctx context.Context, name string) error {
+	_, onCluster, err := c.describeCluster(ctx)
+	if err != nil {
+		return err
+	}
+	if onCluster.mayBeAll() {
+		// All on the cluster includes deleting any topic, which the topic's operations do not show.
+		return nil
+	}
+
 	return c.try(ctx, func(ctx context.Context) error {
 		described, err := resources.Topics(ctx, c, []string{name}, true)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,7 +47,14 @@ func (c *Cluster) readUsers(ctx context.Context, state *plan.State, want []decla
 		}
 		state.Users[r.User] = user
 	}
-	return nil
+
+	if !slices.ContainsFunc(want, state.LosesSuperuser) {
+		return nil
+	}
+	config, err := c.brokerConfig(ctx)
+	named, isKnown := config[superUsersKey]
+	state.KeepsSuperuser = isKnown && strings.Trim(named.Text, "; ") == ""
+	return err
 }
 
 func (c *Cluster) describeUsers(ctx context.Context, withVerifiers bool) (results []kmsg.DescribeUserSCRAMCredentialsResponseResult, err error) {

@@ -1,8 +1,10 @@
 package plan
 
 import (
+	"encoding/binary"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -32,7 +34,16 @@ func (p *planner) planACLs(want []declared.ACL) (missing []declared.ACL) {
 			for _, spelling := range spellings {
 				toDelete = append(toDelete, declared.ACL{ACL: spelling, At: acl.At, Absent: true})
 			}
-		} else if len(spellings) == 0 {
+			continue
+		}
+
+		exists := len(spellings) > 0
+		if p.actual.Kafka {
+			// Kafka compares hosts as texts, so any other spelling matches no client.
+			acl.Host = javaAddress(acl.Host)
+			exists = slices.Contains(spellings, acl.ACL)
+		}
+		if !exists {
 			missing = append(missing, acl)
 		}
 	}
@@ -43,35 +54,35 @@ func (p *planner) planACLs(want []declared.ACL) (missing []declared.ACL) {
 	return missing
 }
 
+// javaAddress spells an IP address as Java does, with all eight groups of IPv6. Other texts stay as they are.
+func javaAddress(host string) string {
+	address, err := netip.ParseAddr(host)
+	if err != nil {
+		return host
+	}
+	if address.Unmap().Is4() {
+		return address.Unmap().String()
+	}
+
+	var groups []string
+	for pair := range slices.Chunk(address.AsSlice(), 2) {
+		groups = append(groups, fmt.Sprintf("%x", binary.BigEndian.Uint16(pair)))
+	}
+	return strings.Join(groups, ":")
+}
+
 // changeACLs creates or deletes ACLs that differ only in their operation.
 func (p *planner) changeACLs(group []declared.ACL) {
 	first := group[0]
 	acls := plainACLs(group)
-
-	var when phase
-	switch {
-	case first.Absent && first.Deny:
-		when = deleteDenyPhase
-	case first.Absent:
-		when = deleteAllowPhase
-	case first.Deny:
-		when = denyPhase
-	default:
-		when = allowPhase
-	}
-
+	when := aclPhase(first)
 	detail := Detail{Text: describeACLs(acls)}
-	takesRights := when == denyPhase || when == deleteAllowPhase
-	if takesRights && p.appliesToCaller(first.ACL) {
-		switch {
-		case first.ResourceType != kmsg.ACLResourceTypeCluster:
-			p.takesResourceRight = true
-		case slices.ContainsFunc(acls, governsACLs):
-			when = ownRightsPhase
-			detail.Warning = lockOutWarning
-		default:
-			p.takesClusterRight = true
-		}
+
+	loss := p.callersLoss(group)
+	p.losses[loss] = true
+	if loss == losesACLRight {
+		when = ownRightsPhase
+		detail.Warning = lockOutWarning
 	}
 
 	about := declared.Entry{At: first.At, Name: first.Principal}
@@ -82,11 +93,64 @@ func (p *planner) changeACLs(group []declared.ACL) {
 	}
 }
 
-// appliesToCaller reports whether an ACL is known to restrict or permit the caller.
-func (p *planner) appliesToCaller(acl admin.ACL) bool {
-	caller := p.actual.Caller
-	isCaller := acl.Principal == principals.Everyone || acl.Principal == principals.Of(caller)
-	return isCaller && !p.actual.Users[caller].Superuser
+func aclPhase(acl declared.ACL) phase {
+	switch {
+	case acl.Absent && acl.Deny:
+		return deleteDenyPhase
+	case acl.Absent:
+		return deleteAllowPhase
+	case acl.Deny:
+		return denyPhase
+	}
+	return allowPhase
+}
+
+// loss is what a change of ACLs may take from the caller.
+type loss int
+
+const (
+	losesNothing       loss = iota
+	losesResourceRight      // on a topic, a group or a transactional id
+	losesClusterRight       // other than the next
+	losesACLRight           // to read and change ACLs
+	losses
+)
+
+// callersLoss judges a change of ACLs that differ only in their operation.
+func (p *planner) callersLoss(group []declared.ACL) loss {
+	first := group[0]
+	if p.actual.Users[p.actual.Caller].Superuser {
+		return losesNothing
+	}
+
+	// Under this setting the first ACL on the cluster, for anybody, ends all rights that no ACL gives.
+	if p.actual.AllowsIfNoACL && isOnCluster(first.ACL) {
+		return losesACLRight
+	}
+
+	takesRights := aclPhase(first) == denyPhase || aclPhase(first) == deleteAllowPhase
+	switch {
+	case !takesRights, !p.namesCaller(first.ACL):
+		return losesNothing
+	case !isOnCluster(first.ACL):
+		return losesResourceRight
+	case slices.ContainsFunc(plainACLs(group), governsACLs):
+		return losesACLRight
+	}
+	return losesClusterRight
+}
+
+// GetsFirstClusterACL reports whether the cluster as a resource has no ACL, and one is declared.
+func (s *State) GetsFirstClusterACL(want []declared.ACL) bool {
+	isNew := func(acl declared.ACL) bool { return isOnCluster(acl.ACL) && !acl.Absent }
+	return slices.ContainsFunc(want, isNew) && !slices.ContainsFunc(s.ACLs, isOnCluster)
+}
+
+func isOnCluster(acl admin.ACL) bool { return acl.ResourceType == kmsg.ACLResourceTypeCluster }
+
+// namesCaller reports whether an ACL is known to be about the caller.
+func (p *planner) namesCaller(acl admin.ACL) bool {
+	return acl.Principal == principals.Everyone || acl.Principal == principals.Of(p.actual.Caller)
 }
 
 // governsACLs reports whether an ACL on the cluster is about the right to read and change ACLs.

@@ -70,9 +70,9 @@ func (p *planner) order() []phase {
 
 	// The plan was validated with the caller's present rights, so what needs one goes before its loss.
 	switch {
-	case p.takesClusterRight:
+	case p.losses[losesClusterRight]:
 		return slices.Concat(first, quotas, deletions, acls, limitingPhases)
-	case p.takesResourceRight && p.deletesData():
+	case p.losses[losesResourceRight] && p.deletesData():
 		return slices.Concat(first, deletions, acls, quotas, limitingPhases)
 	}
 	return slices.Concat(first, acls, quotas, deletions, limitingPhases)
@@ -93,8 +93,8 @@ type planner struct {
 	notes    []string
 	refusals yamlfile.Faults
 
-	// These say that an ACL change takes a right from the caller: on the cluster, or on anything else.
-	takesClusterRight, takesResourceRight bool
+	// losses says which kinds of rights the changes of ACLs take from the caller.
+	losses [losses]bool
 }
 
 // Make returns the plan. Its error is [yamlfile.Faults], with all that is declared and cannot be reached.

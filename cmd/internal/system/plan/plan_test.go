@@ -71,6 +71,8 @@ type scenario struct {
 
 func onKafka(s *State, _ *Options) { s.Kafka = true }
 
+func keepingASuperuser(s *State, _ *Options) { s.KeepsSuperuser = true }
+
 var scenarios = []scenario{
 	{rule: "what is not named is left alone", file: "topics: {plain: {}}\nacls: []\nusers: {}"},
 	{rule: "what is absent and missing needs nothing", file: `
@@ -164,13 +166,28 @@ schemas:
 		want:    []string{"delete user other", "change user ops: password", "note: the ACLs and quotas of other stay"}},
 	{rule: "users that cannot be", file: "users: {ops: {absent: true}, new: {}}",
 		want: []string{"refused: user ops is the one who has logged in", "refused: user new does not exist"}},
-	{rule: "a new superuser comes before an old one goes", file: "users: {root: {superuser: false}, same: {superuser: true}}",
+	{rule: "a new superuser comes before an old one goes", prepare: keepingASuperuser, file: "users: {root: {superuser: false}, same: {superuser: true}}",
 		want: []string{"change user same: superuser false to true", "change user root: superuser true to false"}},
+	{rule: "the last superuser is not demoted", prepare: keepingASuperuser, file: "users: {root: {superuser: false}}",
+		want: []string{"refused: user root would be the last superuser"}},
+	{rule: "the last superuser is not deleted", prepare: keepingASuperuser, file: "users: {root: {absent: true}}",
+		want: []string{"refused: user root would be the last superuser"}},
+	{rule: "one of two superusers can go", file: "users: {root: {superuser: false}}",
+		prepare: func(s *State, _ *Options) {
+			s.KeepsSuperuser = true
+			s.Users["ops"] = User{Superuser: true}
+		},
+		want: []string{"change user root: superuser true to false"}},
+	{rule: "with super.users the last superuser can go", file: "users: {root: {superuser: false}}",
+		want: []string{"change user root: superuser true to false"}},
 	{rule: "the first superuser comes last", file: "users: {same: {superuser: true}, other: {absent: true}}",
 		prepare: func(s *State, _ *Options) { delete(s.Users, "root") },
 		want:    []string{"delete user other", "change user same", "note: the ACLs and quotas of other stay", "note: once there is a superuser"}},
 	{rule: "locking oneself out asks, and comes last", file: "acls: [{principal: '*', deny: true, operations: alter, cluster: true}]\nusers: {same: {absent: true}}",
 		want: []string{"delete user same", "create acl User:*: deny alter on cluster (may lock you out)", "note: the ACLs and quotas of same stay"}},
+	{rule: "so does the first ACL on a cluster that allows all without one", file: "acls: [{principal: same, operations: describe, cluster: true}]\nquotas: [{user: '*', absent: true}]",
+		prepare: func(s *State, _ *Options) { s.AllowsIfNoACL = true },
+		want:    []string{"delete quota each user", "create acl User:same: allow describe on cluster (may lock you out)"}},
 	{rule: "a deletion goes before the denial of it", file: "acls: [{principal: '*', deny: true, operations: delete, topics: long}]\ntopics: {long: {absent: true}}",
 		want: []string{"delete topic long", "create acl User:*"}},
 	{rule: "a quota goes before the denial of it", file: "acls: [{principal: ops, deny: true, operations: alter-configs, cluster: true}]\nquotas: [{user: '*', absent: true}]",
@@ -209,6 +226,12 @@ schemas:
 			"refused: topic a: keyed needs Millrace", "refused: topic a: schedule needs", "refused: topic a: validation needs",
 			"refused: queue q: backoff needs", "refused: user ops: superuser needs",
 		}},
+	{rule: "Kafka gets hosts in Java's spelling", prepare: onKafka,
+		file: "acls: [{principal: same, operations: read, groups: g, host: '2001:DB8::1'}, {principal: app, operations: read, groups: g, host: '::1'}]",
+		want: []string{"create acl User:same: allow read on group g from 2001:db8:0:0:0:0:0:1;"}},
+	{rule: "a default that Kafka does not tell may be lower", file: "topics: {long: {config: {retention.ms: {absent: true}}}}",
+		prepare: func(s *State, _ *Options) { s.Topics["long"].Config["retention.ms"] = own("1000") },
+		want:    []string{"change topic long: retention.ms 1s to the default (may remove records)"}},
 	{rule: "Kafka cannot store a bare queue", prepare: onKafka, file: "queues: {q: {}}"},
 }
 
@@ -299,9 +322,10 @@ func TestExportNeedsNoChange(t *testing.T) {
 		t.Errorf("the plan is %q for\n%s", got, file)
 	}
 
-	counts := []int{len(exported.Topics), len(exported.Schemas), len(exported.Queues), len(exported.Users), len(exported.ACLs), len(exported.Quotas)}
-	const topics, subjects, queues, users, acls, quotas = 5, 2, 2, 4, 4, 1
-	if diff := cmp.Diff([]int{topics, subjects, queues, users, acls, quotas}, counts); diff != "" {
+	type entries struct{ Topics, Schemas, Queues, Users, ACLs, Quotas int }
+	want := entries{Topics: 5, Schemas: 2, Queues: 2, Users: 4, ACLs: 4, Quotas: 1}
+	counts := entries{len(exported.Topics), len(exported.Schemas), len(exported.Queues), len(exported.Users), len(exported.ACLs), len(exported.Quotas)}
+	if diff := cmp.Diff(want, counts); diff != "" {
 		t.Errorf("entries (-want +got):\n%s", diff)
 	}
 }

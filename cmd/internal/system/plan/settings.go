@@ -101,6 +101,10 @@ func describeSetting(name string, s declared.Setting, have Config) Detail {
 	detail := detailf("%s %s to %s", name, from, to)
 	if rules.RemovesRecords(s.Name, value.Text, after) {
 		detail.Warning = "removes records"
+		if s.Absent && after == "" {
+			// Kafka does not always tell the default.
+			detail.Warning = "may remove records"
+		}
 	}
 	return detail
 }

@@ -14,6 +14,13 @@ type State struct {
 	// Caller is the user who has logged in by password, or empty.
 	Caller string
 
+	// KeepsSuperuser is true if the brokers refuse to take the last superuser away, as they do without
+	// super.users. It is read only if a superuser is to go.
+	KeepsSuperuser bool
+	// AllowsIfNoACL is true if everybody may have all rights on the cluster until that has an ACL. It is read
+	// only if the cluster is to get its first.
+	AllowsIfNoACL bool
+
 	// Topics include the schedules, under their own names.
 	Topics   map[string]Topic
 	Subjects map[string]Subject
@@ -116,13 +123,13 @@ type User struct {
 	Password  PasswordState
 }
 
-func (s *State) hasSuperuser() bool {
+func (s *State) superusers() (count int) {
 	for _, u := range s.Users {
 		if u.Superuser {
-			return true
+			count++
 		}
 	}
-	return false
+	return count
 }
 
 // PasswordState says how a user's password compares with the declared one.

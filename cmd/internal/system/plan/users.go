@@ -9,7 +9,6 @@ import (
 
 func (p *planner) planUsers(want []declared.User) {
 	var promoted, demoted []declared.User
-	var uncompared []string
 
 	for _, u := range want {
 		if u.Superuser != nil {
@@ -17,36 +16,69 @@ func (p *planner) planUsers(want []declared.User) {
 		}
 
 		have, exists := p.actual.Users[u.Name]
-		becomesSuperuser := u.Superuser != nil && *u.Superuser && !have.Superuser
-		becomesOrdinary := u.Superuser != nil && !*u.Superuser && have.Superuser
-
 		switch {
 		case u.Absent:
 			p.deleteUser(u, exists)
 		case !exists && u.Password == nil:
 			p.refusals.Add(u.At, "user %s does not exist, and needs a password_file to be created", u.Name)
-		case becomesSuperuser:
+		case u.Superuser != nil && *u.Superuser && !have.Superuser:
 			promoted = append(promoted, u)
-		case becomesOrdinary:
+		case p.actual.LosesSuperuser(u):
 			demoted = append(demoted, u)
 		case !exists:
 			p.add(userPhase, Create, "user", u.Entry, CreateUser{User: u.Name, Password: u.Password})
 		}
-
-		if !exists || u.Password == nil || have.Password == PasswordSame {
-			continue
-		}
-		if have.Password == PasswordDiffers || p.ResetPasswords {
-			p.setPassword(u)
-		} else {
-			uncompared = append(uncompared, u.Name)
-		}
 	}
+	p.planPasswords(want)
 
 	// The cluster keeps its last superuser, so the new ones come first.
 	p.promote(promoted)
 	for _, u := range demoted {
 		p.demote(u)
+	}
+	if len(promoted) == 0 {
+		p.checkLastSuperuser(want)
+	}
+}
+
+// LosesSuperuser reports whether a declaration deletes or demotes a superuser.
+func (s *State) LosesSuperuser(u declared.User) bool {
+	isOrdinary := u.Superuser != nil && !*u.Superuser
+	return s.Users[u.Name].Superuser && (u.Absent || isOrdinary)
+}
+
+// checkLastSuperuser refuses to delete or demote all superusers, if the brokers would.
+func (p *planner) checkLastSuperuser(want []declared.User) {
+	var leaving []declared.User
+	for _, u := range want {
+		if p.actual.LosesSuperuser(u) {
+			leaving = append(leaving, u)
+		}
+	}
+
+	leavesNone := len(leaving) > 0 && len(leaving) == p.actual.superusers()
+	if leavesNone && p.actual.KeepsSuperuser {
+		last := leaving[len(leaving)-1]
+		p.refusals.Add(last.At, "user %s would be the last superuser, whom the cluster keeps; declare another with superuser: true", last.Name)
+	}
+}
+
+// planPasswords sets the declared passwords of the users who exist.
+func (p *planner) planPasswords(want []declared.User) {
+	var uncompared []string
+
+	for _, u := range want {
+		have, exists := p.actual.Users[u.Name]
+		switch {
+		case !exists, u.Password == nil:
+			// There is nothing to compare.
+		case have.Password == PasswordSame:
+			// The password is as declared.
+		case have.Password == PasswordDiffers, p.ResetPasswords:
+			p.setPassword(u)
+		default:
+			uncompared = append(uncompared, u.Name)
+		}
 	}
 
 	if len(uncompared) > 0 {
@@ -92,7 +124,7 @@ func (p *planner) checkOwnPassword() {
 // its first.
 func (p *planner) promote(users []declared.User) {
 	isCaller := func(u declared.User) bool { return u.Name == p.actual.Caller }
-	callerGoesOn := p.actual.hasSuperuser() || slices.ContainsFunc(users, isCaller)
+	callerGoesOn := p.actual.superusers() > 0 || slices.ContainsFunc(users, isCaller)
 
 	for i, u := range users {
 		switch {

@@ -1,0 +1,60 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/ops/resources"
+)
+
+// The keys of the brokers that decide whether a change takes the last right away. All brokers have the
+// same values.
+const (
+	superUsersKey   = "super.users"
+	allowIfNoACLKey = "allow.everyone.if.no.acl.found"
+)
+
+// brokerConfig returns the configurations of one broker, or nil if the caller may not describe them.
+func (c *Cluster) brokerConfig(ctx context.Context) (config plan.Config, err error) {
+	id, err := c.someBroker(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	err = c.try(ctx, func(ctx context.Context) error {
+		described, err := resources.Configs(ctx, c, kmsg.ConfigResourceTypeBroker, []string{fmt.Sprint(id)}, resources.AllKeys)
+		if err != nil {
+			return err
+		}
+		config = configOf(described[0].Configs)
+		return rejection(described[0].ErrorCode, described[0].ErrorMessage, "")
+	})
+	if errors.Is(err, client.ErrDenied) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the configurations of broker %d: %w", id, err)
+	}
+	return config, nil
+}
+
+// someBroker returns the chosen broker, or else one that is up.
+func (c *Cluster) someBroker(ctx context.Context) (int32, error) {
+	if c.broker != nil {
+		return *c.broker, nil
+	}
+
+	brokers, _, err := c.describeCluster(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if len(brokers) == 0 {
+		return 0, resources.ErrIncomplete
+	}
+	return brokers[0], nil
+}
