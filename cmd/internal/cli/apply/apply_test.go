@@ -127,11 +127,17 @@ func TestAQueueInUse(t *testing.T) {
 	t.Parallel()
 	cluster := millracetest.Start(t)
 	sh := newShell(t, cluster)
-	sh.on("apply", "topics: {jobs: {}}\nqueues: {q: {config: {share.auto.offset.reset: earliest}}}").exits(0)
+	sh.on("apply", "topics: {jobs: {}}\nqueues: {q: {dead_letter: dead, config: {share.auto.offset.reset: earliest}}}").exits(0)
 	cluster.Send("jobs", "a job")
-	sh.run("consume", "jobs", "--share", "-g", "q", "-n", "1").exits(0, "a job")
+	sh.run("consume", "jobs", "--share", "-g", "q", "-n", "1", "--exec", "exit 65").exits(0)
+	cluster.Read("dead", 1)
 
 	sh.on("apply", "queues: {q: {dead_letter: jobs}}").exits(1, "it reads topic jobs", "nothing was changed")
+
+	// The dead letter is mentioned when it would drop out of the queue's warnings.
+	const waiting = `topic dead still has 1 dead letter of "q"`
+	sh.on("apply", "queues: {q: {absent: true}}").exits(2, waiting)
+	sh.on("apply", "queues: {q: {dead_letter: other}}").exits(0, waiting)
 
 	sh.on("apply", "queues: {q: {absent: true}}", "-y").exits(0, "delete  queue q")
 	sh.on("diff", "queues: {q: {}}").exits(6, "create  queue q")

@@ -80,3 +80,9 @@ func (c *Cluster) deleteQueue(ctx context.Context, op plan.DeleteQueue) error {
 	}
 	return c.configureGroup(ctx, op.Group, op.Settings, resources.ForReal)
 }
+
+// DeadLetterTopic returns the topic that a queue's dead letters go to, or "" if there is none.
+func (c *Cluster) DeadLetterTopic(ctx context.Context, queue string) (string, error) {
+	group, err := c.readGroup(ctx, queue)
+	return group.Config[protocol.LetterTopicKey].Text, err
+}

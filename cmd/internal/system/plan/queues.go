@@ -1,10 +1,12 @@
 package plan
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/internal/plural"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 func (p *planner) planQueue(q declared.Queue) {
@@ -58,4 +60,11 @@ func (p *planner) deleteQueue(q declared.Queue, have Group) {
 
 	deletion := DeleteQueue{Group: q.Name, Exists: have.Type == ShareGroup, Settings: resets}
 	p.add(deleteQueuePhase, Delete, "queue", q.Entry, deletion, Detail{Warning: "forgets which records are done"})
+}
+
+// MayChangeDeadLetter reports whether the change sets a key that the queue's dead-letter topic follows from.
+func (c ConfigureQueue) MayChangeDeadLetter() bool {
+	return slices.ContainsFunc(c.Settings, func(s declared.Setting) bool {
+		return s.Name == protocol.LetterTopicKey || s.Name == protocol.QueueDefaultsKey
+	})
 }

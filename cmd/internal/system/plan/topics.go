@@ -89,7 +89,9 @@ func (p *planner) checkTopic(t wantedTopic, have Topic) {
 }
 
 // dropsLetters reports whether a topic with this cleanup.policy would lose dead letters.
-func dropsLetters(policy string) bool { return strings.Contains(policy, "compact") }
+func dropsLetters(policy string) bool {
+	return rules.IsCompacted(map[string]string{protocol.CleanupPolicyKey: policy})
+}
 
 func (p *planner) createTopic(t wantedTopic) {
 	values := map[string]string{}

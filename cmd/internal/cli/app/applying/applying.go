@@ -112,6 +112,7 @@ func (r Run) beforeChanges(err error) error {
 // Confirm asks if the plan, which has been shown, has a warning. Somebody may take long to answer, so it
 // then checks that the plan is still the same.
 func (r Run) Confirm(ctx context.Context, p *plan.Plan, yes bool) error {
+	r.noteLettersOfDeletions(ctx, p)
 	if yes || !p.NeedsConfirmation() {
 		return nil
 	}
@@ -136,7 +137,9 @@ func (r Run) Apply(ctx context.Context, p *plan.Plan) (done []bool, err error) {
 		return nil, nil
 	}
 
+	letters := r.lettersOfChangedQueues(ctx, p)
 	done, err = r.makeChanges(ctx, p.Changes)
+	r.noteLettersLeft(ctx, letters)
 	if err == nil {
 		return done, nil
 	}
