@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,21 +14,23 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
+	"github.com/millrace/millrace/server/admin"
 )
 
 // healthInterval is the pause between two looks of --exit-when-healthy.
 const healthInterval = 200 * time.Millisecond
 
 type clusterHealthOptions struct {
-	app   *app.App
-	wait  bool
-	watch *watch.Watcher
+	app     *app.App
+	wait    bool
+	untilUp bool
+	watch   *watch.Watcher
 }
 
 func newClusterHealthCmd(a *app.App) *cobra.Command {
 	o := clusterHealthOptions{app: a}
 	c := &cobra.Command{
-		Use:   "health [--watch | --exit-when-healthy]",
+		Use:   "health [--watch | --exit-when-healthy | --exit-when-up]",
 		Short: "Tell whether every partition has a leader and all its replicas; exit 1 if not",
 		Long: `Tell whether every partition has a leader and all its replicas; exit 1 if not.
 
@@ -37,7 +40,10 @@ are brokers for, as after a cluster has grown: millrace topic alter gives them m
 
 A broker at its limit of topics, groups or the like is not healthy either, nor is one that cannot
 read tiered records. --exit-when-healthy reports that, but does not wait for it, so that a rolling
-restart can go on. It does wait until the indexes of keyed topics have loaded.`,
+restart can go on. It does wait until the indexes of keyed topics have loaded.
+
+--exit-when-up waits only until every partition has a leader, and every broker is up that is not
+drained. Topics can then be changed, as to shorten retention on a full disk.`,
 		Example: `  millrace cluster health
   millrace cluster health --watch
   millrace cluster health --exit-when-healthy --timeout 1m`,
@@ -47,13 +53,17 @@ restart can go on. It does wait until the indexes of keyed topics have loaded.`,
 			case o.wait && o.watch.On:
 				return app.Usagef("--watch and --exit-when-healthy contradict each other").
 					WithHint("--watch goes on until Ctrl-C, --exit-when-healthy ends when all is well: give one")
-			case o.wait:
+			case o.untilUp && (o.wait || o.watch.On):
+				return app.Usagef("--exit-when-up goes with neither --watch nor --exit-when-healthy: give one")
+			case o.wait || o.untilUp:
 				return o.runWait(cmd.Context(), cmd.Flags().Changed("timeout"))
 			}
 			return o.watch.Request(cmd.Context(), o.run)
 		},
 	}
 	c.Flags().BoolVar(&o.wait, "exit-when-healthy", false, "wait until all is well (for ever, unless --timeout is given)")
+	c.Flags().BoolVar(&o.untilUp, "exit-when-up", false, "like --exit-when-healthy, but wait only for brokers and leaders")
+	app.CommandLineOnly(c, "exit-when-up")
 	o.watch = watch.AddFlags(a, c)
 	return c
 }
@@ -87,14 +97,15 @@ func (o *clusterHealthOptions) runWait(ctx context.Context, limited bool) error 
 	for {
 		o.app.Left = o.app.Timeout // each look has its own; ctx bounds all
 		var out probe.HealthOutput
+		var done bool
 		err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) (err error) {
-			out, err = probe.Health(ctx, c)
+			out, done, err = o.look(ctx, c)
 			return err
 		})
 		if code, _ := app.Classify(err); err != nil && code == app.ExitDenied || errors.As(err, new(*app.UsageError)) {
 			return err
 		}
-		if err == nil && out.Settled {
+		if err == nil && done {
 			return o.print(out)
 		}
 		select {
@@ -103,6 +114,26 @@ func (o *clusterHealthOptions) runWait(ctx context.Context, limited bool) error 
 		case <-time.After(healthInterval):
 		}
 	}
+}
+
+// look returns the cluster's health, and whether that ends the wait.
+func (o *clusterHealthOptions) look(ctx context.Context, c *client.Client) (out probe.HealthOutput, done bool, err error) {
+	out, err = probe.Health(ctx, c)
+	if err != nil || !o.untilUp {
+		return out, out.Settled, err
+	}
+
+	brokers, err := app.Service(c).Brokers(ctx)
+	if err != nil {
+		return out, false, app.ExplainAdmin(ctx, c, err)
+	}
+	return out, isUp(out, brokers), nil
+}
+
+// isUp reports whether every partition has a leader, and every broker is up that is not drained.
+func isUp(health probe.HealthOutput, brokers []admin.Broker) bool {
+	isMissed := func(b admin.Broker) bool { return !b.Up && !b.Drained }
+	return health.Leaderless == 0 && !slices.ContainsFunc(brokers, isMissed)
 }
 
 // notInTime is the error when the waiting has ended without a healthy cluster; out is

@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/server/admin"
 )
 
 func TestHealthTellsIdsFromCounts(t *testing.T) {
@@ -27,6 +28,25 @@ func TestHintWhenNotHealthy(t *testing.T) {
 	} {
 		if hint := o.app.HintFor(o.notInTime(t.Context(), out, nil)); !strings.Contains(hint, want) {
 			t.Errorf("%+v: %q", out, hint)
+		}
+	}
+}
+
+func TestUpAsksLessThanHealthy(t *testing.T) {
+	up := admin.Broker{ID: 0, Up: true}
+	for _, c := range []struct {
+		name    string
+		health  probe.HealthOutput
+		brokers []admin.Broker
+		want    bool
+	}{
+		{"a full disk", probe.HealthOutput{DisksFull: []probe.LowDisk{{}}}, []admin.Broker{up}, true},
+		{"a decommissioned broker", probe.HealthOutput{BrokersDown: []int32{1}}, []admin.Broker{up, {ID: 1, Drained: true}}, true},
+		{"a broker that is down", probe.HealthOutput{BrokersDown: []int32{1}}, []admin.Broker{up, {ID: 1}}, false},
+		{"a partition without a leader", probe.HealthOutput{Leaderless: 1}, []admin.Broker{up}, false},
+	} {
+		if got := isUp(c.health, c.brokers); got != c.want {
+			t.Errorf("%s: up is %t, want %t", c.name, got, c.want)
 		}
 	}
 }
