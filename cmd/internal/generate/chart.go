@@ -55,8 +55,13 @@ func (c Chart) Files() (map[string][]byte, error) {
 		if err != nil || entry.IsDir() {
 			return err
 		}
-		files[strings.TrimPrefix(name, "chart/")], err = chartFiles.ReadFile(name)
-		return err
+
+		content, err := chartFiles.ReadFile(name)
+		if err != nil {
+			return err
+		}
+		files[strings.TrimPrefix(name, "chart/")] = content
+		return nil
 	})
 	return files, err
 }

@@ -46,14 +46,11 @@ func newOCILayout(created time.Time) *ociLayout {
 
 // addImage adds the image of a platform, whose file system is the tar file layer.
 func (l *ociLayout) addImage(p platform, layer []byte, run runConfig) error {
-	var compressed bytes.Buffer
-	compressor := gzip.NewWriter(&compressed)
-	if _, err := compressor.Write(layer); err != nil {
+	compressed, err := gzipLayer(layer)
+	if err != nil {
 		return err
 	}
-	if err := compressor.Close(); err != nil {
-		return err
-	}
+	layerBlob := l.addBlob(layerType, compressed)
 
 	config, err := l.addJSON(configType, map[string]any{
 		"created":      l.created,
@@ -70,7 +67,7 @@ func (l *ociLayout) addImage(p platform, layer []byte, run runConfig) error {
 		"schemaVersion": 2,
 		"mediaType":     manifestType,
 		"config":        config,
-		"layers":        []descriptor{l.addBlob(layerType, compressed.Bytes())},
+		"layers":        []descriptor{layerBlob},
 	})
 	if err != nil {
 		return err
@@ -79,6 +76,18 @@ func (l *ociLayout) addImage(p platform, layer []byte, run runConfig) error {
 	manifest.Platform = map[string]string{"os": p.os, "architecture": p.arch}
 	l.manifests = append(l.manifests, manifest)
 	return nil
+}
+
+func gzipLayer(layer []byte) ([]byte, error) {
+	var compressed bytes.Buffer
+	compressor := gzip.NewWriter(&compressed)
+	if _, err := compressor.Write(layer); err != nil {
+		return nil, err
+	}
+	if err := compressor.Close(); err != nil {
+		return nil, err
+	}
+	return compressed.Bytes(), nil
 }
 
 // pack returns the layout as a tar file. Its index.json has a single entry, the index of all
@@ -92,10 +101,12 @@ func (l *ociLayout) pack(tag string) ([]byte, error) {
 		"org.opencontainers.image.ref.name": tag,
 		"io.containerd.image.name":          "docker.io/library/millrace:" + tag, // the local name millrace:TAG
 	}
-	l.files["index.json"], err = json.Marshal(imageIndex(platforms))
+
+	index, err := json.Marshal(imageIndex(platforms))
 	if err != nil {
 		return nil, err
 	}
+	l.files["index.json"] = index
 
 	var entries []file
 	for _, name := range slices.Sorted(maps.Keys(l.files)) {
