@@ -3,6 +3,7 @@
 package charttest
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -35,7 +36,7 @@ func TestApplyJob(t *testing.T) {
 
 	// Without --wait, the Job starts before the brokers.
 	r.must(r.tryDeploy(flags))
-	wantText(t, r.applyLog(), "create  topic orders", "money", "billing")
+	wantText(t, r.logOf("log-apply"), "create  topic orders", "money", "billing")
 	wantText(t, r.exec("export --topics orders"), "partitions: 4", "retention.ms: 14d")
 	r.produce("orders", "kept")
 
@@ -46,31 +47,28 @@ func TestApplyJob(t *testing.T) {
 
 	// What removes records fails the release, at the first attempt.
 	r.write("system.yaml", "topics: {orders: {absent: true}}")
-	r.wantJobsDuring(1, func() { r.wantRefusal(flags, "log-apply") })
-	wantText(t, r.applyLog(), "delete  topic orders")
+	r.wantPodsDuring("apply", 1, func() { r.wantRefusal(flags, "log-apply") })
+	wantText(t, r.logOf("log-apply"), "delete  topic orders")
 	wantText(t, r.exec("consume orders -e"), "kept")
 
-	r.wantStartsDuring(0, func() {
-		notes := r.deploy(flags + " --set apply.allowDataLoss=true")
-		wantText(t, notes, "lets every upgrade delete topics")
-	})
-	r.wantJobsDuring(0, func() { r.helm("rollback log 1 --wait") })
+	r.exec("topic create second")
+	r.wantStartsDuring(0, func() { r.deploy(flags + " --set apply.allowDataLoss=true") })
+
+	// The permission does not carry over to another file.
+	r.write("system.yaml", "topics: {second: {absent: true}}")
+	const nextFile = "--reuse-values --set-file apply.file=system.yaml"
+	refusal := r.wantRefusal(nextFile, "allowDataLoss is still true")
+	r.deploy(nextFile + " --set apply.allowDataLoss=" + regexp.MustCompile(`file-\w+`).FindString(refusal))
+	wantText(t, r.logOf("log-apply"), "delete  topic second")
+
+	// Neither does a file's id.
+	r.exec("topic create third")
+	r.write("system.yaml", "topics: {third: {absent: true}}")
+	r.wantRefusal(nextFile, "log-apply")
+	wantText(t, r.exec("topic list"), "third")
+
+	r.wantPodsDuring("apply", 0, func() { r.helm("rollback log 1 --wait") })
 	if topics := r.exec("topic list"); strings.Contains(topics, "orders") {
 		t.Errorf("the topic was not deleted, or the rollback has created it again:\n%s", topics)
-	}
-}
-
-// applyLog returns the output of the last Job.
-func (r *release) applyLog() string { return tail(r.worker("log-apply").logPath()) }
-
-// wantJobsDuring demands that action starts this many pods of the Job.
-func (r *release) wantJobsDuring(want int, action func()) {
-	r.t.Helper()
-	jobs := func() int { return len(node.history(r.namespace)) - r.brokerStarts() }
-
-	before := jobs()
-	action()
-	if got := jobs() - before; got != want {
-		r.t.Fatalf("%d pods of the Job were started, want %d", got, want)
 	}
 }

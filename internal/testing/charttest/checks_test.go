@@ -36,40 +36,115 @@ func TestRenamingIsRefused(t *testing.T) {
 	r.helm("install second ./chart --dry-run=server --set security.enabled=false,image.repository=" + repository)
 }
 
-func TestPermissionsDoNotCarryOver(t *testing.T) {
-	r := newHeldRelease(t, "permissions")
+func TestScalingDownNeedsPermissionAndAnAnswer(t *testing.T) {
+	withEachHelm(t, "lower", func(t *testing.T, r *release) {
+		r.holdBrokers(4)
+		r.must(r.tryDeploy("--set replicas=4,security.enabled=false"))
+		r.kubectl("wait --for=create pvc/data-log-3 --timeout=2m")
+		r.wantRefusal("--reuse-values --set replicas=3", "from 4 to 3", "cluster decommission 3")
 
-	r.must(r.tryDeploy("--set config.num.partitions=2,allowUnreadyRestartAtRevision=2"))
-	r.wantRefusal("--reuse-values --set config.num.partitions=3", "no broker is ready")
+		// No broker is there to confirm the decommissioning.
+		r.wantRefusal("--reuse-values --set replicas=3,allowScaleDown=true", "log-preflight")
 
-	r.must(r.tryDeploy("--reuse-values --set allowScaleDown=3"))
-	r.wantRefusal("--reuse-values --set replicas=1", "allowScaleDown is 3")
-	r.wantRefusal("--reuse-values --set replicas=1,allowScaleDown=false", "from 3 to 1")
+		// Without a StatefulSet, the claims tell how many brokers there were.
+		r.kubectl("delete statefulset log --cascade=foreground")
+		r.wantRefusal("--reuse-values --set replicas=3,allowScaleDown=true", "data-log-3")
+	})
 }
 
-func TestAllowScaleDown(t *testing.T) {
-	withEachHelm(t, "lower", func(t *testing.T, r *release) {
-		r.holdBrokers(7)
-		r.must(r.tryDeploy("--set replicas=7,security.enabled=false,updateStrategy=OnDelete"))
-		r.kubectl("wait --for=create pvc/data-log-6 --timeout=2m")
-		r.wantRefusal("--reuse-values --set replicas=6", "from 7 to 6", "cluster decommission")
+// deployerRole has the rights that the manual names.
+const deployerRole = `create role deployer --verb=get,list,watch,create,update,patch,delete
+	--resource=statefulsets,services,poddisruptionbudgets,jobs,pods,secrets,configmaps,persistentvolumeclaims`
 
-		// True allows one broker in an upgrade, also when it is left from an earlier one.
-		r.wantRefusal("--reuse-values --set replicas=5,allowScaleDown=true", "from 7 to 5", "allowScaleDown=5")
-		notes := r.must(r.tryDeploy("--reuse-values --set replicas=6,allowScaleDown=true"))
-		wantText(t, notes, "lets every upgrade remove a broker")
-		r.wantRefusal("--reuse-values --set replicas=1", "from 6 to 1")
+func TestMissingObjectsAreNamed(t *testing.T) {
+	withEachHelm(t, "missing", func(t *testing.T, r *release) {
+		r.holdBrokers(3)
+		r.createSecrets("secure")
+		r.kubectl(deployerRole)
+		r.kubectl("create rolebinding deployer --role=deployer --user=deployer")
+		const flags = "--kube-as-user=deployer --set updateStrategy=OnDelete -f values.yaml"
 
-		// A number allows exactly that many. Helm reads a file's number as a float.
-		r.write("four.yaml", "allowScaleDown: 4")
-		r.wantRefusal("--reuse-values -f four.yaml --set replicas=3", "allowScaleDown is 4")
-		r.wantRefusal("--reuse-values -f four.yaml --set replicas=5", "allowScaleDown is 4")
-		r.must(r.tryDeploy("--reuse-values -f four.yaml --set replicas=4"))
+		wantRefusals := func() {
+			for _, c := range []struct{ values, want string }{
+				{"serviceAccountName: typo", `serviceaccount "typo" not found`},
+				{"priorityClassName: typo", "no PriorityClass with name typo"},
+				{"imagePullSecrets: [{name: typo}]", "has no Secret typo"},
+				{"apply: {file: 'a: b', secret: typo}", "has no Secret typo"},
+				{"extraEnv: [{name: A, valueFrom: {configMapKeyRef: {name: typo, key: a}}}]", "has no ConfigMap typo"},
+				{"extraEnv: [{name: A, valueFrom: {secretKeyRef: {name: log-tls, key: typo}}}]", "log-tls has no typo"},
+				{"extraVolumes: [{name: a, persistentVolumeClaim: {claimName: typo}}]", "has no PersistentVolumeClaim typo"},
+			} {
+				r.write("values.yaml", c.values)
+				r.wantRefusal(flags, c.want)
+			}
+		}
+		wantRefusals()
+		r.write("values.yaml", "extraVolumes: [{name: a, secret: {secretName: later, optional: true}}]")
+		r.must(r.tryDeploy(flags))
 
-		// Without a StatefulSet, the seven claims tell how many brokers there were.
-		r.kubectl("delete statefulset log --cascade=foreground")
-		r.wantRefusal("--reuse-values --set replicas=5,allowScaleDown=true", "data-log-6")
-		r.must(r.tryDeploy("--reuse-values --set replicas=6,allowScaleDown=true"))
+		const generation = "get statefulset log -o jsonpath={.metadata.generation}"
+		installed := r.kubectl(generation)
+		wantRefusals()
+		r.write("values.yaml", "security: {tlsSecret: typo}")
+		r.wantRefusal(flags, "has no Secret typo")
+		r.write("values.yaml", "image: {tag: typo}")
+		r.wantRefusal(flags + " --timeout=3s")
+		if r.kubectl(generation) != installed {
+			t.Error("a refused upgrade has changed the StatefulSet")
+		}
+	})
+}
+
+func TestNewNamespaceHasNoSecrets(t *testing.T) {
+	withEachHelm(t, "first", func(t *testing.T, r *release) {
+		elsewhere := *r
+		elsewhere.namespace += "-new"
+		elsewhere.wantRefusal("--create-namespace", "has no Secret log-tls")
+	})
+}
+
+func TestMistypedStorageClass(t *testing.T) {
+	r := newRelease(t, "class")
+	r.holdBrokers(1)
+	const flags = "--set replicas=1,security.enabled=false,storage.class="
+	r.must(r.tryDeploy(flags + "typo"))
+	r.kubectl("wait --for=create pod/log-0 --timeout=2m")
+
+	const orphan = "delete statefulset log -n class --cascade=orphan"
+	r.wantRefusal(flags+"fast", `storage.class was "typo"`, orphan)
+	r.kubectl(orphan)
+	r.wantRefusal(flags+"fast", "data-log-0 still waits", "and its pod")
+	r.kubectl("delete pod/log-0 pvc/data-log-0")
+	r.must(r.tryDeploy(flags + "fast"))
+}
+
+// parentObjects are those of a parent chart, which its values give to the subchart.
+const parentObjects = `
+{apiVersion: v1, kind: ServiceAccount, metadata: {name: archiver}}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: login}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: shop}, spec: {clusterIP: None}}
+`
+
+func TestAsASubchart(t *testing.T) {
+	withEachHelm(t, "parent", func(t *testing.T, r *release) {
+		node.hold(r.namespace+"/shop-millrace-0", true)
+		r.millrace("generate helm shop/charts/millrace")
+		r.must("", os.Mkdir(filepath.Join(r.dir, "shop", "templates"), 0o755))
+		r.write("shop/Chart.yaml", "{apiVersion: v2, name: shop, version: 1.0.0}")
+		r.write("shop/templates/objects.yaml", parentObjects)
+		r.write("shop/values.yaml", `millrace:
+  image: {repository: `+repository+`}
+  replicas: 1
+  security: {tlsSecret: later, adminSecret: later}
+  serviceAccountName: archiver
+  imagePullSecrets: [{name: login}]
+`)
+
+		r.helm("install shop ./shop")
+		r.helm("upgrade shop ./shop")
+		r.kubectl("get service shop shop-millrace")
 	})
 }
 
@@ -84,7 +159,8 @@ func TestSecretsNeedTheirKeys(t *testing.T) {
 		r.wantRefusal("--set security.tlsSecret=empty", "empty has no tls.crt")
 
 		// Something else may create a Secret later.
-		r.must(r.tryDeploy("--dry-run=server --set security.tlsSecret=later"))
+		r.holdBrokers(3)
+		r.must(r.tryDeploy("--set security.tlsSecret=later"))
 	})
 }
 

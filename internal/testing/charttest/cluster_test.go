@@ -33,12 +33,16 @@ func TestInstallAndRollUnderLoad(t *testing.T) {
 	}
 
 	producer := r.startProducer("orders")
-	r.write("values.yaml", "config: {log.retention.ms: 1209600000}")
+	r.write("values.yaml", `
+config: {log.retention.ms: 1209600000}
+podLabels: {topology.kubernetes.io/zone: east} # as Kubernetes 1.35 copies it from the node
+`)
 	r.wantStartsDuring(3, func() { r.deploy("-f values.yaml") })
 	written := producer.stop()
 
 	r.wantOneAtATime()
 	wantText(t, r.exec("cluster config get log.retention.ms"), "1209600000")
+	wantText(t, r.exec("cluster brokers"), "east")
 	if read := strings.Count(r.exec("consume orders -e"), "\n"); read != written {
 		t.Errorf("read %d records, want the %d that were written", read, written)
 	}
@@ -141,11 +145,11 @@ func TestBrokerThatStaysDown(t *testing.T) {
 	if err := r.evict("log-2"); err == nil || !strings.Contains(err.Error(), "disruption budget") {
 		t.Fatalf("evicting a second broker: got %v, want the budget's refusal", err)
 	}
-	r.wantRefusal("--set config.num.partitions=2", "restarts log-2 while log-1 is not ready", "allowUnreadyRestartAtRevision=2")
+	r.wantRefusal("--set config.num.partitions=2", "restarts log-2 while log-1 is not ready", "updateStrategy=OnDelete")
 	r.wantStartsDuring(0, func() { r.must(r.tryDeploy("--set config.num.partitions=2,updateStrategy=OnDelete")) })
 
 	// The other two become ready without it, even after both were down.
-	r.kubectl("delete pod log-0 log-2")
+	r.kubectl("delete pod log-0 log-2 --now")
 	r.awaitReady("log-0", "log-2")
 	r.produce("orders", "meanwhile")
 	r.exec("topic create small")
@@ -160,8 +164,16 @@ func TestBrokerThatStaysDown(t *testing.T) {
 	node.hold("down/log-1", false)
 	r.eventually(func() error { return r.servesButLags("log-1") })
 
+	// A pod that is deleted meanwhile goes on serving until the copy is done.
+	r.wantStartsDuring(0, func() {
+		r.kubectl("delete pod log-2 --wait=false")
+		time.Sleep(5 * time.Second) // longer than a stop takes
+		r.produce("large", "during the wait")
+	})
+	deleted := r.worker("log-2")
 	r.exec("cluster config delete follower.replication.throttled.rate leader.replication.throttled.rate")
-	r.awaitReady("log-1")
+	r.awaitReady("log-1", "log-2")
+	wantText(t, tail(deleted.logPath()), "broker 2 can stop")
 	r.exec("cluster health --exit-when-healthy")
 	wantText(t, r.exec("consume orders -e"), "before", "meanwhile")
 }
@@ -218,10 +230,25 @@ func TestGrowAndShrink(t *testing.T) {
 	r.wantStartsDuring(1, func() { r.deploy("--set replicas=4") })
 	r.exec("cluster move orders -p 0 --to 3,0,1")
 
-	r.wantRefusal("--set replicas=3", "from 4 to 3", "cluster decommission", "allowScaleDown=3")
+	// Neither an upgrade nor a rollback stops a broker that has data.
+	r.wantRefusal("--set replicas=3,allowScaleDown=true", "log-preflight")
+	wantText(t, r.logOf("log-preflight"), "cluster decommission 3")
+	if _, err := r.tryHelm("rollback log 2"); err == nil {
+		t.Fatal("Helm has rolled back to three brokers")
+	}
+	wantText(t, r.logOf("log-preflight"), "cluster decommission 3")
+
+	// Helm takes a refused rollback for one in progress, until another has succeeded.
+	r.wantRefusal("--set replicas=4", "in progress")
+	r.wantStartsDuring(0, func() { r.helm("rollback log 3 --wait") })
+
+	// The Job does not wait for the broker that has gone.
+	const three = "--set replicas=3,allowScaleDown=true --set-file apply.file=system.yaml"
+	r.write("system.yaml", "topics: {later: {partitions: 1}}")
 	r.exec("cluster decommission 3")
-	r.wantStartsDuring(0, func() { r.deploy("--set replicas=3,allowScaleDown=true") })
+	r.wantStartsDuring(0, func() { r.deploy(three) })
 	r.kubectl("wait --for=delete pod/log-3 --timeout=2m")
+	r.deploy(three)
 	r.exec("cluster decommission 3")
 	r.kubectl("delete pvc data-log-3")
 	r.exec("cluster health --exit-when-healthy")
@@ -230,6 +257,27 @@ func TestGrowAndShrink(t *testing.T) {
 	r.deploy("--set replicas=4")
 	wantText(t, r.exec("cluster brokers"), "log-3.log.scale.svc:9092")
 	wantText(t, r.exec("consume orders -e"), "first")
+}
+
+func TestShrinkToOneBroker(t *testing.T) {
+	r := newRelease(t, "shrink")
+	const flags = "--set security.enabled=false,allowScaleDown=true,replicas="
+	r.deploy(flags + "3")
+	r.exec("topic create orders -p 3 -r 1")
+	r.produce("orders", "kept")
+
+	r.exec("cluster decommission 2")
+	r.wantRefusal(flags+"1", "log-preflight")
+	r.deploy(flags + "2")
+	r.kubectl("wait --for=delete pod/log-2 --timeout=2m")
+	r.exec("cluster decommission 2")
+
+	r.exec("cluster decommission 1")
+	r.deploy(flags + "1")
+	r.kubectl("wait --for=delete pod/log-1 --timeout=2m")
+	r.exec("cluster decommission 1")
+	r.exec("cluster health --exit-when-healthy")
+	wantText(t, r.exec("consume orders -e"), "kept")
 }
 
 func TestRenewAndReinstall(t *testing.T) {
@@ -290,20 +338,23 @@ func (r *release) handshake(pod, caFile, host string) error {
 func TestRefusalsNameAWayOn(t *testing.T) {
 	r := newRelease(t, "advice")
 	r.helmDir = oldHelm
-	const stopAll = "delete statefulset log -n advice --cascade=foreground"
+	const stopAll = "delete service,statefulset log -n advice --cascade=foreground"
 	const plain = "--set security.enabled=false,replicas=4"
 
-	r.must(r.tryDeploy(plain + ",image.tag=mistyped"))
-	r.wantRefusal(plain, "no broker is ready", stopAll)
-	r.kubectl(stopAll)
-	r.deploy(plain)
+	// No broker starts with this setting.
+	r.must(r.tryDeploy(plain + ",config.num.partitions=many"))
+	r.wantRefusal(plain, "log-0 is not ready", "updateStrategy=OnDelete")
+	r.must(r.tryDeploy(plain + ",updateStrategy=OnDelete"))
+	r.kubectl("delete pod log-0 log-1 log-2 log-3")
+	r.awaitReady("log-0", "log-1", "log-2", "log-3")
+	r.wantStartsDuring(0, func() { r.deploy(plain) })
 	r.exec("topic create orders")
 	r.produce("orders", "plain")
 
 	// A bad setting stops only the last broker. It blocks no drain, and the next upgrade repairs it.
 	r.must(r.tryDeploy(plain + ",config.num.partitions=many"))
 	r.eventually(func() error {
-		if log := tail(r.worker("log-3").logPath()); !strings.Contains(log, "many") {
+		if log := r.logOf("log-3"); !strings.Contains(log, "many") {
 			return fmt.Errorf("log-3 has not rejected the setting: %s", log)
 		}
 		return nil
@@ -315,8 +366,7 @@ func TestRefusalsNameAWayOn(t *testing.T) {
 	})
 
 	const orphan = "delete statefulset log -n advice --cascade=orphan"
-	r.wantRefusal(plain+",storage.class=fast", "cannot change its class")
-	r.wantRefusal(plain+",storage.size=200Gi", "storage.size was 100Gi", orphan)
+	r.wantRefusal(plain+",storage.size=200Gi", `storage.size was "100Gi"`, orphan)
 	r.wantStartsDuring(0, func() {
 		r.kubectl(orphan)
 		r.deploy(plain + ",storage.size=200Gi")

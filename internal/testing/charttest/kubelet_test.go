@@ -54,11 +54,17 @@ func (k *kubelet) syncPods() error {
 
 	for _, w := range k.workers {
 		i := slices.IndexFunc(pods.Items, func(p pod) bool { return p.Metadata.UID == w.pod.Metadata.UID })
-		if !w.stopped && (i < 0 || pods.Items[i].isDeleted()) {
-			w.stopped = true
-			w.unreadyAtStop = unreadyPeers(w.pod, pods.Items)
-			w.stop()
+		gone := i < 0
+		if w.stopped || !gone && !pods.Items[i].isDeleted() {
+			continue
 		}
+
+		w.stopped = true
+		w.unreadyAtStop = unreadyPeers(w.pod, pods.Items)
+		if !gone {
+			w.gracePeriod = time.Duration(pods.Items[i].Metadata.DeletionGracePeriodSeconds) * time.Second
+		}
+		w.stop()
 	}
 
 	for _, p := range pods.Items {

@@ -10,9 +10,10 @@ import "slices"
 type object = map[string]any
 
 type objectMeta struct {
-	Name, Namespace, UID string
-	Labels               map[string]string
-	DeletionTimestamp    string
+	Name, Namespace, UID       string
+	Labels                     map[string]string
+	DeletionTimestamp          string
+	DeletionGracePeriodSeconds int
 }
 
 type pod struct {
@@ -36,7 +37,9 @@ func (p pod) isReady() bool {
 	return !p.isDeleted() && slices.Contains(p.Status.Conditions, condition{"Ready", "True"})
 }
 
-func (p pod) isBroker() bool { return p.Metadata.Labels["app.kubernetes.io/component"] == "broker" }
+func (p pod) component() string { return p.Metadata.Labels["app.kubernetes.io/component"] }
+
+func (p pod) isBroker() bool { return p.component() == "broker" }
 
 type podSpec struct {
 	NodeName                      string
@@ -58,6 +61,11 @@ type container struct {
 
 	SecurityContext              struct{ ReadOnlyRootFilesystem bool }
 	StartupProbe, ReadinessProbe *probe
+	Lifecycle                    struct{ PreStop *handler }
+}
+
+type handler struct {
+	Exec struct{ Command []string }
 }
 
 type variable struct {
@@ -89,6 +97,7 @@ type volume struct {
 type projection struct {
 	Name, SecretName string
 	Items            []struct{ Key, Path string }
+	Optional         bool
 }
 
 type endpointSlice struct {

@@ -24,6 +24,9 @@ type podWorker struct {
 	volumes map[string]string // the directories by the volumes' names
 	stop    context.CancelFunc
 
+	// gracePeriod is set before stop is called.
+	gracePeriod time.Duration
+
 	// The kubelet's lock guards these.
 	stopped       bool
 	unreadyAtStop []string // the other brokers that were not ready when the pod was deleted
@@ -75,7 +78,7 @@ func (w *podWorker) runContainers(ctx context.Context) error {
 		}
 	}
 
-	// A Job's pod ends with its container.
+	// A hook's pod ends with its container.
 	if w.pod.Spec.RestartPolicy == "Never" {
 		if w.runContainer(ctx, main) != nil {
 			return w.report("Failed", false)
@@ -83,12 +86,32 @@ func (w *podWorker) runContainers(ctx context.Context) error {
 		return w.report("Succeeded", false)
 	}
 
+	running, terminate := context.WithCancel(context.Background())
+	go func() {
+		<-ctx.Done()
+		w.runPreStop(main)
+		terminate()
+	}()
+
 	go w.watch(ctx, main)
 	for ctx.Err() == nil {
-		_ = w.runContainer(ctx, main) // its log says why it has ended
+		_ = w.runContainer(running, main) // its log says why it has ended
 		pause(ctx, 2*time.Second)
 	}
+	<-running.Done()
 	return nil
+}
+
+// runPreStop runs a container's preStop command, for the grace period at most.
+func (w *podWorker) runPreStop(c container) {
+	if c.Lifecycle.PreStop == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), w.gracePeriod)
+	defer cancel()
+
+	c.Args = c.Lifecycle.PreStop.Exec.Command[1:] // the image has only one program
+	_ = w.runContainer(ctx, c)                    // the container stops either way
 }
 
 // runContainer runs a container until it exits, with its output in the pod's log.

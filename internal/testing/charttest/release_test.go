@@ -36,7 +36,8 @@ func newRelease(t *testing.T, namespace string) *release {
 		if t.Failed() {
 			r.showLogs()
 		}
-		r.kubectl("delete statefulsets,jobs,pods --all")
+		r.kubectl("delete statefulsets,jobs --all --cascade=orphan")
+		r.kubectl("delete pods --all --now")
 	})
 	return r
 }
@@ -104,14 +105,15 @@ func (r *release) deploy(flags string) string {
 	return r.must(r.tryDeploy("--wait " + flags))
 }
 
-// wantRefusal demands that an install or upgrade fails with these words.
-func (r *release) wantRefusal(flags string, words ...string) {
+// wantRefusal demands that an install or upgrade fails with these words, and returns the error.
+func (r *release) wantRefusal(flags string, words ...string) string {
 	r.t.Helper()
 	_, err := r.tryDeploy(flags)
 	if err == nil {
 		r.t.Fatalf("Helm has accepted %s", flags)
 	}
 	wantText(r.t, err.Error(), words...)
+	return err.Error()
 }
 
 // createSecrets runs security init into a directory, and applies its Secrets.
@@ -176,25 +178,33 @@ func (r *release) eventually(try func() error) {
 	r.must("", retry(patience, try))
 }
 
-// brokerStarts counts the brokers' pods that have been started so far.
-func (r *release) brokerStarts() int {
-	starts := 0
-	for _, w := range node.history(r.namespace) {
-		if w.pod.isBroker() {
-			starts++
-		}
-	}
-	return starts
-}
-
 // wantStartsDuring demands that action starts this many pods of brokers.
 func (r *release) wantStartsDuring(want int, action func()) {
 	r.t.Helper()
-	before := r.brokerStarts()
+	r.wantPodsDuring("broker", want, action)
+}
+
+// wantPodsDuring demands that action starts this many pods of a component.
+func (r *release) wantPodsDuring(component string, want int, action func()) {
+	r.t.Helper()
+	before := len(node.history(r.namespace))
 	action()
-	if got := r.brokerStarts() - before; got != want {
-		r.t.Fatalf("%d pods of brokers were started, want %d", got, want)
+
+	started := 0
+	for _, w := range node.history(r.namespace)[before:] {
+		if w.pod.component() == component {
+			started++
+		}
 	}
+	if started != want {
+		r.t.Fatalf("%d pods of the component %s were started, want %d", started, component, want)
+	}
+}
+
+// logOf returns the end of the log of the newest pod whose name begins with a prefix.
+func (r *release) logOf(prefix string) string {
+	r.t.Helper()
+	return tail(r.worker(prefix).logPath())
 }
 
 func wantText(t *testing.T, text string, parts ...string) {

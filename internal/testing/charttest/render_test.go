@@ -56,10 +56,11 @@ func TestSettingsArriveAsWritten(t *testing.T) {
   num.partitions: 2
   message.max.bytes: null
   millrace.audit.enable: false
+  millrace.http.api: off
 `
 	withEachHelm(t, "settings", func(t *testing.T, r *release) {
 		var got []string
-		for _, arg := range r.renderBroker(values, "--set config.num.partitions=6").Containers[0].Args {
+		for _, arg := range r.renderBroker(values, `--set config.num\.partitions=6,config.num.io.threads=2`).Containers[0].Args {
 			if setting, found := strings.CutPrefix(arg, "--broker-config="); found {
 				got = append(got, expand(setting, map[string]string{"POD": "log-0"}))
 			}
@@ -72,7 +73,9 @@ func TestSettingsArriveAsWritten(t *testing.T) {
 			"log.retention.ms=1209600000",
 			"millrace.audit.enable=false",
 			"millrace.authorizer=enforce",
+			"millrace.http.api=off",
 			"millrace.http.metrics.login=true",
+			"num.io.threads=2",
 			"num.partitions=6",
 			"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512",
 			`ssl.principal.mapping.rules=RULE:^CN=(.*)$$(POD)/$1/ # "x"`,
@@ -181,7 +184,13 @@ func TestMistakesInValues(t *testing.T) {
 			{"log", "config: {log.retention.bytes: 9223372036854775807}", "log.retention.bytes: Helm rounds"},
 			{"log", "config: {listeners: 'PLAINTEXT://:9092'}", "the chart sets listeners"},
 			{"log", "replicas: 2", "a majority of two is both"},
-			{"log", "{replicas: 1, allowScaleDown: 3}", "left from an earlier upgrade"},
+			{"log", "config: {num.partitions: 2, num: {partitions: 6}}", `write the key as 'num\.partitions'`},
+			{"log", "config: {broker.rack: a}", "the chart sets broker.rack"},
+			{"log", "extraEnv: [{name: MILLRACE_USER, value: other}]", "the chart sets MILLRACE_USER"},
+			{"log", "apply: {env: {MILLRACE_USER: other}}", "the chart sets MILLRACE_USER"},
+			{"log", "apply: {env: {COUNTRY: NO}}", "COUNTRY"},
+			{"log", "apply: {env: {VERSION: 1.10}}", "VERSION"},
+			{"log", "apply: {allowDataLoss: 'false'}", "allowDataLoss"},
 			{"log", "allowScaleDown: 'true'", "allowScaleDown"},
 			{"log", "resources: {limits: {memory: 512m}}", "memory"},
 			{"log", "extraArgs: [--data-dir, /data]", "the chart sets --data-dir"},

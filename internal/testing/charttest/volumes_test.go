@@ -59,7 +59,11 @@ func (w *podWorker) prepareClaim(name string) (string, error) {
 
 func (w *podWorker) prepareSecret(dir string, p *projection) error {
 	var secret struct{ Data map[string][]byte }
-	if err := w.get("secrets", p.SecretName, &secret); err != nil {
+	err := w.get("secrets", p.SecretName, &secret)
+	if err != nil && p.Optional {
+		return os.MkdirAll(dir, 0o755)
+	}
+	if err != nil {
 		return err
 	}
 	return p.write(dir, secret.Data)

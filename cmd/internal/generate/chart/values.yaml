@@ -11,7 +11,8 @@ image:
 # Such as [{name: registry-login}].
 imagePullSecrets: []
 
-# The name of the StatefulSet and the Service. By default that of the release. It cannot be changed.
+# The name of the StatefulSet and the Service. By default that of the release, and in a subchart
+# RELEASE-millrace. It cannot be changed.
 fullnameOverride: ""
 
 # The number of brokers: 1, or at least 3. A broker's node id is its pod's index.
@@ -39,16 +40,18 @@ security:
 apply:
   # The text of the file: --set-file apply.file=system.yaml. Without it there is no Job.
   file: ""
-  # The variables that the file uses.
+  # The variables that the file uses. Put all but whole numbers in quotes.
   env: {}
   # The texts of the files that it refers to, by their relative paths.
   extraFiles: {}
   # A Secret whose keys appear in secrets/ beside the file.
   secret: ""
-  # Whether the Job may delete topics and shorten their retention.
+  # With true, the Job may delete topics and shorten their retention. Helm then refuses another file
+  # until this changes. A file's id, which is the Job's annotation millrace/file, allows only that file.
   allowDataLoss: false
-  # How long the Job waits for a healthy cluster. Helm waits five minutes for the Job by default.
+  # How long the Job waits for the brokers. Helm waits five minutes for the Job by default.
   timeout: 4m
+  # These three hold for the preflight pod too.
   resources:
     requests: {cpu: 100m, memory: 128Mi}
   # A mesh's sidecar would keep the Job from ending.
@@ -57,12 +60,11 @@ apply:
 
 # With OnDelete, an upgrade restarts no pod: you delete them one at a time.
 updateStrategy: RollingUpdate
-# With true, an upgrade may remove one broker. With a number, it may lower replicas to exactly that.
-# First run "millrace cluster decommission" for each broker that goes.
+# Whether an upgrade may lower replicas. First run "millrace cluster decommission" for the last broker.
 allowScaleDown: false
-# Lets the upgrade to this revision of the release restart pods while others are not ready, which can
-# stop writes. The refusal names the revision.
-allowUnreadyRestartAtRevision: 0
+# Before an upgrade or a rollback, check that what these values name exists, that a pod can start, and
+# that a broker which would go has been decommissioned.
+preflight: true
 
 # There is no memory limit, because the page cache would count against it.
 resources:
@@ -73,13 +75,14 @@ oneBrokerPerNode: true
 # Added to the rule of oneBrokerPerNode.
 affinity: {}
 # One without a labelSelector selects the brokers.
-topologySpreadConstraints: []
-priorityClassName: ""
+topologySpreadConstraints:
+  - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
 podLabels: {}
 podAnnotations: {}
-serviceAccountName: ""
 
-# These three hold for the Job too.
+# These five hold for all pods, and not only the brokers'.
+serviceAccountName: ""
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 # Added to the chart's own, which satisfies the restricted policy.

@@ -1,28 +1,29 @@
 {{/* The template of a broker's pod. */}}
 {{- define "millrace.brokerPod" -}}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.security.enabled -}}
+{{- $brokerLabels := include "millrace.brokerLabels" . | fromYaml -}}
+{{- $addedLabels := .Values.podLabels | default dict -}}
 metadata:
-  labels: {{ merge (include "millrace.brokerLabels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
+  labels: {{ merge dict $brokerLabels $addedLabels | toJson }}
   {{- with .Values.podAnnotations }}
   annotations: {{ toJson . }}
   {{- end }}
 spec:
   {{- include "millrace.podSettings" . | nindent 2 }}
-  terminationGracePeriodSeconds: 60
+  {{- include "millrace.podAccountAndPriority" . | nindent 2 }}
+  # Five minutes and one last check for preStop, and a minute for the broker.
+  terminationGracePeriodSeconds: 370
   affinity: {{ include "millrace.affinity" . }}
   {{- with .Values.topologySpreadConstraints }}
   topologySpreadConstraints:
     {{- range . }}
     {{- /* Without a selector, a constraint would count no pod. */}}
-    {{- $selector := .labelSelector | default (dict "matchLabels" (include "millrace.brokerLabels" $ | fromYaml)) }}
-    - {{ set (deepCopy .) "labelSelector" $selector | toJson }}
+    {{- $constraint := deepCopy . }}
+    {{- if not .labelSelector }}
+      {{- $_ := set $constraint "labelSelector" (dict "matchLabels" $brokerLabels) }}
     {{- end }}
-  {{- end }}
-  {{- with .Values.priorityClassName }}
-  priorityClassName: {{ quote . }}
-  {{- end }}
-  {{- with .Values.serviceAccountName }}
-  serviceAccountName: {{ quote . }}
+    - {{ toJson $constraint }}
+    {{- end }}
   {{- end }}
   containers:
     - name: millrace
@@ -32,8 +33,11 @@ spec:
       env:
         - name: POD
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
-        - name: INDEX
+        - name: MILLRACE_NODE_ID
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+        # Kubernetes copies this label from the node since 1.35. Without it the broker has no rack.
+        - name: MILLRACE_RACK
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
         {{- include "millrace.clientEnv" . | nindent 8 }}
         {{- range .Values.extraEnv }}
         - {{ toJson . }}
@@ -51,11 +55,16 @@ spec:
         httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
         timeoutSeconds: 5
         failureThreshold: 6
+        terminationGracePeriodSeconds: 60
       # The next pod may restart once this one is ready, so its replicas must have caught up.
       readinessProbe:
         httpGet: {path: "/readyz?synced", port: http, scheme: {{ $scheme }}}
         periodSeconds: 5
         timeoutSeconds: 5
+      # Kubernetes goes on with a rolling restart when a pod fails that it has not reached yet.
+      lifecycle:
+        preStop:
+          exec: {command: [millrace, cluster, pre-stop, --timeout=5m]}
       resources: {{ .Values.resources | default dict | toJson }}
       volumeMounts:
         - {name: data, mountPath: /var/lib/millrace}
@@ -92,7 +101,6 @@ spec:
 {{- define "millrace.brokerArgs" -}}
 {{- $host := include "millrace.host" . -}}
 - server
-- --node-id=$(INDEX)
 - --advertise=$(POD).{{ $host }}:9092
 - --rpc-advertise=$(POD).{{ $host }}:33145
 - --join={{ include "millrace.join" . }}
@@ -126,12 +134,17 @@ spec:
   {{- $config := dict -}}
   {{- include "millrace.flatten" (dict "from" .Values.config "into" $config "prefix" "") -}}
   {{- range $key, $value := $config -}}
-    {{- if has $key (include "millrace.reservedSettings" . | splitList " ") -}}
-      {{- fail (printf "config: the chart sets %s for each pod: leave it out" $key) -}}
-    {{- end -}}
     {{- /* A null takes back the value of an earlier file. */ -}}
     {{- if not (kindIs "invalid" $value) -}}
-      {{- $_ := set $settings $key (include "millrace.text" (dict "key" $key "value" $value)) -}}
+      {{- $text := include "millrace.text" (dict "key" $key "value" $value) -}}
+      {{- $_ := set $settings $key $text -}}
+    {{- end -}}
+  {{- end -}}
+
+  {{- /* These take the word off, which Helm reads as false. */ -}}
+  {{- range $key := list "millrace.authorizer" "millrace.http.api" -}}
+    {{- if eq (get $settings $key) "false" -}}
+      {{- $_ := set $settings $key "off" -}}
     {{- end -}}
   {{- end -}}
 

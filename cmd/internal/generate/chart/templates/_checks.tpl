@@ -1,6 +1,6 @@
 {{/* Stops an install or upgrade that would hang or do harm, before it changes anything. The checks
-ask the API server, so "helm template" passes them all. .root is the chart's context, and
-.annotations are those that the StatefulSet is about to get. */}}
+ask the API server, so "helm template" skips them. They read nothing outside the namespace.
+.root is the chart's context, and .annotations are those that the StatefulSet is about to get. */}}
 {{- define "millrace.check" -}}
   {{- $name := include "millrace.name" .root -}}
   {{- $namespace := .root.Release.Namespace -}}
@@ -8,8 +8,8 @@ ask the API server, so "helm template" passes them all. .root is the chart's con
 
   {{- /* Each check gets these. live is empty before the first install, and so is before. */ -}}
   {{- $facts := dict
+    "root" .root
     "values" .root.Values
-    "release" .root.Release
     "name" $name
     "namespace" $namespace
     "live" $live
@@ -17,21 +17,37 @@ ask the API server, so "helm template" passes them all. .root is the chart's con
     "after" .annotations
   -}}
 
-  {{- if not $live -}}
-    {{- include "millrace.checkName" $facts -}}
-  {{- end -}}
-  {{- include "millrace.checkSecrets" $facts -}}
-  {{- if .root.Values.security.enabled -}}
-    {{- include "millrace.checkSecretKeys" .root -}}
-  {{- end -}}
-  {{- include "millrace.checkReplicas" $facts -}}
-
   {{- if hasKey $facts.before "millrace/pod" -}}
+    {{- include "millrace.checkScaleDown" $facts -}}
     {{- include "millrace.checkSecurity" $facts -}}
+    {{- include "millrace.checkReferences" $facts -}}
     {{- include "millrace.checkCA" $facts -}}
-    {{- include "millrace.checkRestart" $facts -}}
     {{- include "millrace.checkStorage" $facts -}}
+    {{- include "millrace.checkDataLoss" $facts -}}
+    {{- include "millrace.checkRestart" $facts -}}
+  {{- else if include "millrace.isConnected" .root -}}
+    {{- include "millrace.checkName" $facts -}}
+    {{- include "millrace.checkReferences" $facts -}}
+    {{- include "millrace.checkKeptClaims" $facts -}}
   {{- end -}}
+{{- end -}}
+
+{{/* Prints "true" if there is an API server to ask. It returns a list even for a namespace that does
+not exist yet. */}}
+{{- define "millrace.isConnected" -}}
+  {{- if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}true{{ end -}}
+{{- end -}}
+
+{{/* Prints the number of brokers before this upgrade, or 0 if there are none or nobody can be asked. */}}
+{{- define "millrace.liveReplicas" -}}
+  {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "millrace.name" .) -}}
+  {{- dig "spec" "replicas" 0 $live -}}
+{{- end -}}
+
+{{/* Prints "true" if this upgrade is known to lower the number of brokers. */}}
+{{- define "millrace.scalesDown" -}}
+  {{- $before := include "millrace.liveReplicas" . | int -}}
+  {{- if gt $before (int .Values.replicas) }}true{{ end -}}
 {{- end -}}
 
 {{/* Fails if the release's brokers run under another name. Helm would delete them, and start an
@@ -39,7 +55,7 @@ empty cluster on new volumes. */}}
 {{- define "millrace.checkName" -}}
   {{- range (lookup "apps/v1" "StatefulSet" .namespace "").items -}}
     {{- $annotations := dig "metadata" "annotations" dict . -}}
-    {{- $sameRelease := eq (get $annotations "meta.helm.sh/release-name") $.release.Name -}}
+    {{- $sameRelease := eq (get $annotations "meta.helm.sh/release-name") $.root.Release.Name -}}
     {{- /* A parent chart may have several clusters, each under an alias. */ -}}
     {{- $sameChart := eq (get $annotations "millrace/chart") (get $.after "millrace/chart") -}}
     {{- if and $sameRelease $sameChart -}}
@@ -48,67 +64,30 @@ empty cluster on new volumes. */}}
   {{- end -}}
 {{- end -}}
 
-{{/* Fails if a Secret with a default name is missing, for which the pods would wait without end.
-One that the values name may come later, as from cert-manager. */}}
-{{- define "millrace.checkSecrets" -}}
-  {{- /* Every namespace has this ConfigMap, so without it there is no API server to ask. */ -}}
-  {{- $connected := lookup "v1" "ConfigMap" .namespace "kube-root-ca.crt" -}}
-
-  {{- if and .values.security.enabled $connected -}}
-    {{- range $kind := list "tls" "admin" -}}
-      {{- $value := printf "%sSecret" $kind -}}
-      {{- $secret := printf "%s-%s" $.name $kind -}}
-      {{- $hasDefaultName := empty (get $.values.security $value) -}}
-      {{- $missing := empty (lookup "v1" "Secret" $.namespace $secret) -}}
-      {{- if and $hasDefaultName $missing -}}
-        {{- fail (printf "namespace %s has no Secret %s. Run: millrace security init secure --kubernetes %s --namespace %s && kubectl apply -f secure/secrets.yaml. If something else will create it, name it in security.%s" $.namespace $secret $.name $.namespace $value) -}}
-      {{- end -}}
-    {{- end -}}
-  {{- end -}}
-{{- end -}}
-
-{{/* Fails if a Secret exists, but lacks a key that the pods mount. They would wait without end. */}}
-{{- define "millrace.checkSecretKeys" -}}
-  {{- $needed := dict
-    "tlsSecret" (list "tls.crt" "tls.key" "ca.crt")
-    "adminSecret" (list "admin.user" "password")
-  -}}
-
-  {{- range $value, $keys := $needed -}}
-    {{- $name := include (print "millrace." $value) $ -}}
-    {{- $secret := lookup "v1" "Secret" $.Release.Namespace $name -}}
-    {{- range $key := $keys -}}
-      {{- if and $secret (not (dig "data" $key "" $secret)) -}}
-        {{- fail (printf "the Secret %s has no %s, so no pod would start: security.%s needs the keys %s" $name $key $value (join ", " $keys)) -}}
-      {{- end -}}
-    {{- end -}}
-  {{- end -}}
-{{- end -}}
-
-{{/* Fails if more brokers would be left without a pod than allowScaleDown permits. */}}
-{{- define "millrace.checkReplicas" -}}
+{{/* Fails if the claims of an earlier release do not fit this one. Kubernetes reuses them as they are. */}}
+{{- define "millrace.checkKeptClaims" -}}
   {{- $replicas := int .values.replicas -}}
-  {{- $permission := toJson .values.allowScaleDown -}}
-
-  {{- /* The most brokers that the cluster may have had so far. */ -}}
-  {{- $mostBefore := $replicas -}}
-  {{- if eq $permission "true" -}}
-    {{- $mostBefore = add1 $replicas | int -}}
+  {{- $surplus := printf "data-%s-%d" .name $replicas -}}
+  {{- if lookup "v1" "PersistentVolumeClaim" .namespace $surplus -}}
+    {{- fail (printf "replicas is %d, but the volume %s is of a cluster with more brokers. Raise replicas, or delete that claim if its broker was decommissioned" $replicas $surplus) -}}
   {{- end -}}
 
-  {{- if eq $permission (toString $replicas) -}}
-    {{- /* The permission names this number of brokers, so any number may go. */ -}}
-  {{- else if .live -}}
-    {{- $running := int .live.spec.replicas -}}
-    {{- if gt $running $mostBefore -}}
-      {{- fail (printf "replicas would go from %d to %d, which stops brokers that hold data. Run \"millrace cluster decommission NODE\" for each broker from %d on, then set allowScaleDown=%d (true allows removing only one broker)" $running $replicas $replicas $replicas) -}}
+  {{- /* After a mistyped class, the pods would go on waiting for the same claims. */ -}}
+  {{- range $index := until $replicas -}}
+    {{- $claim := lookup "v1" "PersistentVolumeClaim" $.namespace (printf "data-%s-%d" $.name $index) -}}
+    {{- $class := dig "spec" "storageClassName" "" $claim -}}
+    {{- $unbound := eq (dig "status" "phase" "" $claim) "Pending" -}}
+    {{- if and $unbound (ne $class (get $.after "millrace/storage-class")) -}}
+      {{- fail (printf "the claim %s still waits for a volume of the class %q: delete each such claim, which has no data, and its pod" $claim.metadata.name $class) -}}
     {{- end -}}
-  {{- else -}}
-    {{- /* An earlier release may have left its volumes. */ -}}
-    {{- $claim := printf "data-%s-%d" .name $mostBefore -}}
-    {{- if lookup "v1" "PersistentVolumeClaim" .namespace $claim -}}
-      {{- fail (printf "replicas is %d, but the volume %s is of a cluster with more brokers. Raise replicas, or delete that claim if its broker was decommissioned" $replicas $claim) -}}
-    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Fails if brokers would go without the permission. The preflight pod asks whether they can. */}}
+{{- define "millrace.checkScaleDown" -}}
+  {{- if and (include "millrace.scalesDown" .root) (not .values.allowScaleDown) -}}
+    {{- $before := int .live.spec.replicas -}}
+    {{- fail (printf "replicas would go from %d to %d. Remove one broker at a time: run \"millrace cluster decommission %d\", then set allowScaleDown=true" $before (int .values.replicas) (sub $before 1)) -}}
   {{- end -}}
 {{- end -}}
 
@@ -126,7 +105,7 @@ other. A Secret that does not exist yet cannot be compared. */}}
   {{- $oldName := get .before "millrace/tls-secret" -}}
   {{- $newName := get .after "millrace/tls-secret" -}}
 
-  {{- if and .values.security.enabled $oldName (ne $oldName $newName) -}}
+  {{- if and .values.security.enabled (ne $oldName $newName) -}}
     {{- $oldCAs := include "millrace.trustedCAs" (lookup "v1" "Secret" .namespace $oldName) -}}
     {{- $newCAs := include "millrace.trustedCAs" (lookup "v1" "Secret" .namespace $newName) -}}
     {{- if and $oldCAs $newCAs (ne $oldCAs $newCAs) -}}
@@ -142,55 +121,51 @@ other. A Secret that does not exist yet cannot be compared. */}}
   {{- $certificates | uniq | sortAlpha | join "," -}}
 {{- end -}}
 
-{{/* Fails if a rolling restart would never end, or take a second broker down. Kubernetes begins
-with the last pod whatever the state of the others, and then waits until that one is ready. */}}
-{{- define "millrace.checkRestart" -}}
-  {{- $changesPods := ne (get .before "millrace/pod") (get .after "millrace/pod") -}}
-  {{- $rolls := and $changesPods (ne .values.updateStrategy "OnDelete") -}}
-  {{- $count := min .live.spec.replicas .values.replicas | int -}}
-  {{- $allowed := eq (int .values.allowUnreadyRestartAtRevision) (int .release.Revision) -}}
+{{/* Prints how to restart all brokers at once. Without the Service, none waits for the others. */}}
+{{- define "millrace.stopAllAdvice" -}}
+stop them all with "kubectl delete service,statefulset {{ .name }} -n {{ .namespace }} --cascade=foreground", which keeps the volumes, and upgrade again
+{{- end -}}
 
-  {{- if and $rolls (gt $count 1) (not $allowed) -}}
-    {{- $unready := list -}}
-    {{- range $index := until $count -}}
-      {{- $pod := printf "%s-%d" $.name $index -}}
-      {{- if not (include "millrace.isReady" (lookup "v1" "Pod" $.namespace $pod)) -}}
-        {{- $unready = append $unready $pod -}}
+{{/* Fails if the claims' template would change, which Kubernetes forbids without saying what to do. */}}
+{{- define "millrace.checkStorage" -}}
+  {{- range $key := list "size" "class" -}}
+    {{- $annotation := print "millrace/storage-" $key -}}
+    {{- $before := get $.before $annotation -}}
+    {{- if ne $before (get $.after $annotation) -}}
+      {{- fail (printf "storage.%s was %q, and a StatefulSet cannot change it. Run \"kubectl delete statefulset %s -n %s --cascade=orphan\", which leaves the pods running, and upgrade again with no other change. The claims data-%s-N stay as they are until you change or replace them" $key $before $.name $.namespace $.name) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Fails if "allowDataLoss: true" is left from the upgrade that applied another file. */}}
+{{- define "millrace.checkDataLoss" -}}
+  {{- $oldFile := get .before "millrace/data-loss-allowed-for" -}}
+  {{- $newFile := get .after "millrace/data-loss-allowed-for" -}}
+  {{- if and $oldFile $newFile (ne $oldFile $newFile) -}}
+    {{- fail (printf "apply.allowDataLoss is still true, as it was for another file: set it to false, or to %s if this file may delete data too" $newFile) -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Fails if a rolling restart would take a second broker down. Kubernetes begins with the last pod
+whatever the state of the others, and that pod waits for them only for a while. If the last alone is
+not ready, as after a bad setting, replacing it is the repair. */}}
+{{- define "millrace.checkRestart" -}}
+  {{- $changed := ne (get .before "millrace/pod") (get .after "millrace/pod") -}}
+  {{- $rolls := and $changed (eq .values.updateStrategy "RollingUpdate") -}}
+  {{- $last := sub (min .live.spec.replicas .values.replicas) 1 | int -}}
+
+  {{- if $rolls -}}
+    {{- range $index := until $last -}}
+      {{- $name := printf "%s-%d" $.name $index -}}
+      {{- $pod := lookup "v1" "Pod" $.namespace $name -}}
+      {{- if not (include "millrace.isReady" $pod) -}}
+        {{- fail (printf "this upgrade restarts %s-%d while %s is not ready. Wait or repair that first. If this upgrade is the repair, set updateStrategy=OnDelete for it, and delete the pods yourself, the broken ones first" $.name $last $name) -}}
       {{- end -}}
     {{- end -}}
-
-    {{- $last := printf "%s-%d" .name (sub $count 1) -}}
-    {{- if eq (len $unready) $count -}}
-      {{- fail (printf "no broker is ready, so a rolling restart would wait at %s for the others. Unless they are just starting, %s" $last (include "millrace.stopAllAdvice" .)) -}}
-    {{- end -}}
-
-    {{- /* If only the last pod is not ready, as after a bad setting, replacing it is the repair. */ -}}
-    {{- $othersUnready := without $unready $last -}}
-    {{- if $othersUnready -}}
-      {{- fail (printf "this upgrade restarts %s while %s is not ready, so partitions could lose their majority. Wait or repair that first, or set allowUnreadyRestartAtRevision=%d" $last (first $othersUnready) .release.Revision) -}}
-    {{- end -}}
   {{- end -}}
 {{- end -}}
 
-{{/* Fails if the volumes' template would change, which Kubernetes forbids without saying what to do. */}}
-{{- define "millrace.checkStorage" -}}
-  {{- $class := get .before "millrace/storage-class" -}}
-  {{- if ne $class (get .after "millrace/storage-class") -}}
-    {{- fail (printf "storage.class was %q, and a volume cannot change its class: set it back" $class) -}}
-  {{- end -}}
-
-  {{- /* Once the StatefulSet is deleted, there is nothing to check another change against. */ -}}
-  {{- $size := get .before "millrace/storage-size" -}}
-  {{- if ne $size (get .after "millrace/storage-size") -}}
-    {{- fail (printf "storage.size was %s, and a StatefulSet cannot change it. To grow the volumes, raise the request of each claim data-%s-N, run \"kubectl delete statefulset %s -n %s --cascade=orphan\", which leaves the pods running, and upgrade again with no other change" $size .name .name .namespace) -}}
-  {{- end -}}
-{{- end -}}
-
-{{- define "millrace.stopAllAdvice" -}}
-stop them all with "kubectl delete statefulset {{ .name }} -n {{ .namespace }} --cascade=foreground", which keeps the volumes, and upgrade again
-{{- end -}}
-
-{{/* Prints "true" for a pod that is ready and not being deleted, and otherwise nothing. */}}
+{{/* Prints "true" for a pod that is ready and not being deleted. */}}
 {{- define "millrace.isReady" -}}
   {{- if not (dig "metadata" "deletionTimestamp" "" .) -}}
     {{- range dig "status" "conditions" list . -}}

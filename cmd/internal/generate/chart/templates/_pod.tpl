@@ -1,4 +1,4 @@
-{{/* The settings that the brokers' pods and the Job's pod share. */}}
+{{/* The settings that all pods share. */}}
 {{- define "millrace.podSettings" -}}
 # The links would be variables that begin with MILLRACE_, as the program's own settings do.
 enableServiceLinks: false
@@ -21,6 +21,16 @@ nodeSelector: {{ toJson . }}
 {{- end }}
 {{- with .Values.tolerations }}
 tolerations: {{ toJson . }}
+{{- end }}
+{{- end -}}
+
+{{/* The service account, which may bring pull secrets, and the priority class. */}}
+{{- define "millrace.podAccountAndPriority" -}}
+{{- with .Values.serviceAccountName }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
 {{- end }}
 {{- end -}}
 
@@ -49,4 +59,19 @@ securityContext:
 {{- define "millrace.secretMounts" -}}
 - {name: tls, mountPath: /etc/millrace/tls, readOnly: true}
 - {name: admin, mountPath: /etc/millrace/admin, readOnly: true}
+{{- end -}}
+
+{{/* The volumes for those mounts in a pod that is only a client, and so does not get the brokers' key.
+With .optional, the pod does not wait for the Secrets. */}}
+{{- define "millrace.clientVolumes" -}}
+- name: tls
+  secret:
+    secretName: {{ include "millrace.tlsSecret" .root | quote }}
+    items: [{key: ca.crt, path: ca.crt}]
+    optional: {{ .optional }}
+- name: admin
+  secret:
+    secretName: {{ include "millrace.adminSecret" .root | quote }}
+    items: [{key: password, path: password}]
+    optional: {{ .optional }}
 {{- end -}}

@@ -1,8 +1,10 @@
 {{/* Stops values that the schema admits, but that would break the cluster or have no effect. These
 checks need no API server. */}}
 {{- define "millrace.checkValues" -}}
+  {{- include "millrace.checkRepository" .image.repository -}}
   {{- include "millrace.checkBrokerCount" . -}}
-  {{- include "millrace.checkReplicationFactors" . -}}
+  {{- include "millrace.checkSettings" . -}}
+  {{- include "millrace.checkApply" .apply -}}
   {{- include "millrace.checkUser" (.podSecurityContext | default dict) -}}
 
   {{- range .extraArgs -}}
@@ -24,30 +26,54 @@ checks need no API server. */}}
 node-id data-dir join advertise rpc-advertise kafka-addr rpc-addr http-addr http-tls
 {{- end -}}
 {{- define "millrace.reservedSettings" -}}
-node.id broker.id log.dir log.dirs listeners advertised.listeners
+node.id broker.id log.dir log.dirs broker.rack listeners advertised.listeners
 {{- end -}}
 
-{{/* Fails for two brokers, and for a permission to scale down that is left from an earlier upgrade. */}}
+{{/* The variables that the chart gives a container, besides those of the reserved flags. */}}
+{{- define "millrace.reservedVariables" -}}
+POD MILLRACE_RACK MILLRACE_BROKERS MILLRACE_TLS_CA MILLRACE_USER MILLRACE_PASSWORD_FILE
+{{- end -}}
+
+{{/* Fails for a repository that cannot name an image. Only the node would notice. */}}
+{{- define "millrace.checkRepository" -}}
+  {{- /* Unlike fail, required lets "helm lint" go on. */ -}}
+  {{- $_ := required "image.repository is not set: no image is published, so push the one that \"make dist\" writes to your registry, and name it" . -}}
+
+  {{- $registry := `([A-Za-z0-9.-]+|\[[0-9A-Fa-f:]+\])(:[0-9]+)?` -}}
+  {{- $word := `[a-z0-9]+([._-]+[a-z0-9]+)*` -}}
+  {{- $wellFormed := printf "^(%s/)?%s(/%s)*$" $registry $word $word -}}
+  {{- with . -}}
+    {{- if regexMatch "[:@][^/]*$" . -}}
+      {{- fail (printf "image.repository %q has a tag or digest: move that to image.tag or image.digest" .) -}}
+    {{- end -}}
+    {{- if not (regexMatch $wellFormed .) -}}
+      {{- fail (printf "image.repository %q cannot name an image: write it like registry.example.com/team/millrace, in lower case and without https:// or oci://" .) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Fails for two brokers, except on the way from three to one. */}}
 {{- define "millrace.checkBrokerCount" -}}
-  {{- $replicas := int .replicas -}}
-  {{- if eq $replicas 2 -}}
+  {{- if and (eq (int .replicas) 2) (not .allowScaleDown) -}}
     {{- fail "replicas is 2, but a majority of two is both, so writes would stop whenever either broker restarts: use 3, or 1 for a trial" -}}
   {{- end -}}
-
-  {{- $namesANumber := and .allowScaleDown (not (kindIs "bool" .allowScaleDown)) -}}
-  {{- if and $namesANumber (ne (int .allowScaleDown) $replicas) -}}
-    {{- fail (printf "allowScaleDown is %d, but replicas is %d: if it is left from an earlier upgrade, set it to false" (int .allowScaleDown) $replicas) -}}
-  {{- end -}}
 {{- end -}}
 
-{{/* Fails for a replication factor above the number of brokers. The pods would be ready, but the
-topics that use it, such as that of the consumer groups, could not be created. */}}
-{{- define "millrace.checkReplicationFactors" -}}
+{{/* Fails for a reserved setting, and for a replication factor above the number of brokers. With that
+the pods would be ready, but topics such as that of the consumer groups could not be created. */}}
+{{- define "millrace.checkSettings" -}}
   {{- $settings := dict -}}
   {{- include "millrace.flatten" (dict "from" .config "into" $settings "prefix" "") -}}
   {{- range .extraArgs -}}
-    {{- $setting := include "millrace.settingInArg" . | splitn "=" 2 -}}
+    {{- /* A setting follows its flag in the same argument, or is the next one. */ -}}
+    {{- $setting := regexReplaceAll "^(--broker-config=|-c=?)" . "" | splitn "=" 2 -}}
     {{- $_ := set $settings $setting._0 $setting._1 -}}
+  {{- end -}}
+
+  {{- range $key := include "millrace.reservedSettings" . | splitList " " -}}
+    {{- if hasKey $settings $key -}}
+      {{- fail (printf "the chart sets %s for each pod: leave it out of config and extraArgs" $key) -}}
+    {{- end -}}
   {{- end -}}
 
   {{- $replicas := int .replicas -}}
@@ -77,10 +103,30 @@ the node would notice, and not start the container. */}}
   {{- end -}}
 {{- end -}}
 
-{{/* Prints an argument without the flag for settings. A setting follows its flag in the same
-argument, or is the next one. */}}
-{{- define "millrace.settingInArg" -}}
-  {{- regexReplaceAll "^(--broker-config=|-c=?)" . "" -}}
+{{/* Fails for files and variables that the Job cannot be given. */}}
+{{- define "millrace.checkApply" -}}
+  {{- /* A file has a colon or several lines, and a path has neither. */ -}}
+  {{- if and .file (not (regexMatch "[:\n]" .file)) -}}
+    {{- fail (printf "apply.file takes the text of a file, not its name: use --set-file apply.file=%s" .file) -}}
+  {{- end -}}
+
+  {{- $files := dict -}}
+  {{- include "millrace.flatten" (dict "from" .extraFiles "into" $files "prefix" "") -}}
+  {{- range $path, $_ := $files -}}
+    {{- if or (isAbs $path) (hasPrefix ".." $path) (ne $path (clean $path)) -}}
+      {{- fail (printf "apply.extraFiles: %q must be a plain path below the file's directory, such as schemas/money.proto" $path) -}}
+    {{- end -}}
+    {{- if or (eq $path "system.yaml") (hasPrefix "secrets/" $path) -}}
+      {{- fail (printf "apply.extraFiles: %q is taken: system.yaml is apply.file, and secrets/ has the keys of apply.secret" $path) -}}
+    {{- end -}}
+  {{- end -}}
+
+  {{- $reserved := include "millrace.reservedVariables" . | splitList " " -}}
+  {{- range $name, $_ := .env -}}
+    {{- if has $name $reserved -}}
+      {{- fail (printf "apply.env: the chart sets %s: leave it out" $name) -}}
+    {{- end -}}
+  {{- end -}}
 {{- end -}}
 
 {{/* Fails for an argument that overrides one of the chart's, or that is really two. */}}
@@ -95,16 +141,11 @@ argument, or is the next one. */}}
       {{- fail (printf "extraArgs: the chart sets %s for each pod: leave it out" $flag) -}}
     {{- end -}}
   {{- end -}}
-
-  {{- $key := include "millrace.settingInArg" . | splitList "=" | first -}}
-  {{- if has $key (include "millrace.reservedSettings" . | splitList " ") -}}
-    {{- fail (printf "extraArgs: the chart sets %s for each pod: leave it out" $key) -}}
-  {{- end -}}
 {{- end -}}
 
 {{/* Fails for the name of a variable that overrides one of the chart's, or that only Kafka's images read. */}}
 {{- define "millrace.checkExtraVariable" -}}
-  {{- $reserved := list "POD" "INDEX" -}}
+  {{- $reserved := include "millrace.reservedVariables" . | splitList " " -}}
   {{- range include "millrace.reservedFlags" . | splitList " " -}}
     {{- $reserved = append $reserved (print "MILLRACE_" . | replace "-" "_" | upper) -}}
   {{- end -}}

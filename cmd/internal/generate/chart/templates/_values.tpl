@@ -1,4 +1,4 @@
-{{/* Prints .value as the user wrote it, and a list with commas. .key names it in an error. */}}
+{{/* Prints .value: a number without an exponent, and a list with commas. .key names it in an error. */}}
 {{- define "millrace.text" -}}
   {{- if kindIs "string" .value -}}
     {{- .value -}}
@@ -24,17 +24,17 @@
 {{- end -}}
 
 {{/* Copies the map .from into the map .into, and joins the keys of nested maps with dots. That
-undoes what --set does to a key such as log.retention.ms, so the nested keys win. */}}
+undoes what --set does to a key such as log.retention.ms. */}}
 {{- define "millrace.flatten" -}}
   {{- range $key, $value := .from -}}
-    {{- if not (kindIs "map" $value) -}}
-      {{- $_ := set $.into (print $.prefix $key) $value -}}
-    {{- end -}}
-  {{- end -}}
-
-  {{- range $key, $value := .from -}}
+    {{- $joined := print $.prefix $key -}}
     {{- if kindIs "map" $value -}}
-      {{- include "millrace.flatten" (dict "from" $value "into" $.into "prefix" (print $.prefix $key ".")) -}}
+      {{- include "millrace.flatten" (dict "from" $value "into" $.into "prefix" (print $joined ".")) -}}
+    {{- else if and (hasKey $.into $joined) (ne (toJson $value) (get $.into $joined | toJson)) -}}
+      {{- /* With --reuse-values either may be the newer one. */ -}}
+      {{- fail (printf "%s has two values, since --set splits a key at its dots: to override a file's value, write the key as '%s'" $joined (replace "." `\.` $joined)) -}}
+    {{- else -}}
+      {{- $_ := set $.into $joined $value -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}

@@ -1,35 +1,23 @@
 {{- $apply := .Values.apply -}}
 {{- if $apply.file -}}
 {{- $name := printf "%s-apply" (include "millrace.name" .) -}}
-
-{{- /* A file has a colon or several lines, and a path has neither. */ -}}
-{{- if not (regexMatch "[:\n]" $apply.file) -}}
-  {{- fail (printf "apply.file takes the text of a file, not its name: use --set-file apply.file=%s" $apply.file) -}}
-{{- end -}}
-
-{{- $files := dict -}}
-{{- include "millrace.flatten" (dict "from" $apply.extraFiles "into" $files "prefix" "") -}}
-{{- range $path, $_ := $files -}}
-  {{- if or (isAbs $path) (hasPrefix ".." $path) (ne $path (clean $path)) -}}
-    {{- fail (printf "apply.extraFiles: %q must be a plain path below the file's directory, such as schemas/money.proto" $path) -}}
-  {{- end -}}
-  {{- if or (eq $path "system.yaml") (hasPrefix "secrets/" $path) -}}
-    {{- fail (printf "apply.extraFiles: %q is taken: system.yaml is apply.file, and secrets/ has the keys of apply.secret" $path) -}}
-  {{- end -}}
-{{- end -}}
-{{- $_ := set $files "system.yaml" $apply.file -}}
+{{- $files := include "millrace.applyFiles" $apply | fromJson -}}
 {{- $paths := keys $files | sortAlpha -}}
-
-{{- /* Under a fixed name, a rollback would hand an older file to a Job that is still waiting. */ -}}
-{{- $configMap := printf "%s-%s" $name (toJson $files | sha256sum | trunc 10) -}}
+{{- $id := include "millrace.applyID" $apply -}}
+{{- $allowsDataLoss := has (toString $apply.allowDataLoss) (list "true" $id) -}}
 
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ quote $configMap }}
+  name: {{ quote $name }}
   namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "millrace.labels" . | nindent 4 }}
+  annotations:
+    # As a hook it changes only together with the Job, and not by a rollback while that still waits.
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation
 # A key cannot have a slash, so the Job's volume gives the files their paths.
 data:
   {{- range $index, $path := $paths }}
@@ -48,25 +36,29 @@ metadata:
     helm.sh/hook: post-install,post-upgrade
     # The Job stays for its log, which has the plan.
     helm.sh/hook-delete-policy: before-hook-creation
+    helm.sh/hook-output-log-policy: hook-failed
+    millrace/file: {{ $id }}
 spec:
+  # Helm leaves a Job for which it has waited in vain. It must not apply the file days later.
+  activeDeadlineSeconds: {{ include "millrace.applyDeadline" $apply }}
   # What apply has refused once, it would refuse again.
   backoffLimit: 0
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      {{- $labels := include "millrace.labels" . | fromYaml }}
-      {{- $_ := set $labels "app.kubernetes.io/component" "apply" }}
-      labels: {{ merge $labels ($apply.podLabels | default dict) | toJson }}
+      labels: {{ include "millrace.hookLabels" (dict "root" . "component" "apply") }}
       {{- with $apply.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}
     spec:
       {{- include "millrace.podSettings" . | nindent 6 }}
+      {{- include "millrace.podAccountAndPriority" . | nindent 6 }}
       restartPolicy: Never
       initContainers:
         - name: wait
           {{- include "millrace.containerSettings" . | nindent 10 }}
-          args: [cluster, health, --exit-when-healthy, --timeout={{ $apply.timeout }}]
+          # The file may be what frees a full disk, and the upgrade may have removed a broker.
+          args: [cluster, health, --exit-when-up, --timeout={{ $apply.timeout }}]
           env:
             {{- include "millrace.clientEnv" . | nindent 12 }}
           resources: {{ $apply.resources | default dict | toJson }}
@@ -83,7 +75,7 @@ spec:
             - /etc/millrace/apply/system.yaml
             # Without "helm --wait", brokers restart meanwhile.
             - --timeout=2m
-            {{- if $apply.allowDataLoss }}
+            {{- if $allowsDataLoss }}
             - -y
             {{- end }}
           env:
@@ -104,7 +96,7 @@ spec:
       volumes:
         - name: files
           configMap:
-            name: {{ quote $configMap }}
+            name: {{ quote $name }}
             items:
               {{- range $index, $path := $paths }}
               - {key: file-{{ $index }}, path: {{ quote $path }}}
@@ -114,14 +106,6 @@ spec:
           secret: {secretName: {{ quote . }}}
         {{- end }}
         {{- if .Values.security.enabled }}
-        # The Job does not get the brokers' key.
-        - name: tls
-          secret:
-            secretName: {{ include "millrace.tlsSecret" . | quote }}
-            items: [{key: ca.crt, path: ca.crt}]
-        - name: admin
-          secret:
-            secretName: {{ include "millrace.adminSecret" . | quote }}
-            items: [{key: password, path: password}]
+        {{- include "millrace.clientVolumes" (dict "root" . "optional" false) | nindent 8 }}
         {{- end }}
 {{- end }}

@@ -11,7 +11,8 @@ spec:
   publishNotReadyAddresses: true
   selector:
     {{- include "millrace.brokerLabels" . | nindent 4 }}
+  # Without appProtocol, a mesh would take the port named http for one without TLS.
   ports:
-    - {name: kafka, port: 9092}
-    - {name: rpc, port: 33145}
-    - {name: http, port: 9644}
+    - {name: kafka, port: 9092, appProtocol: tcp}
+    - {name: rpc, port: 33145, appProtocol: tcp}
+    - {name: http, port: 9644, appProtocol: {{ ternary "https" "http" .Values.security.enabled }}}

@@ -1,7 +1,13 @@
 {{- include "millrace.checkValues" .Values -}}
 
 {{- $pod := include "millrace.brokerPod" . -}}
+{{- /* Going back from OnDelete restarts the pods that are still old, so it counts as a change too. */ -}}
 {{- $rollout := dict "pod" (fromYaml $pod) "strategy" .Values.updateStrategy -}}
+
+{{- $dataLossAllowedFor := "" -}}
+{{- if and .Values.apply.file (eq (toString .Values.apply.allowDataLoss) "true") -}}
+  {{- $dataLossAllowedFor = include "millrace.applyID" .Values.apply -}}
+{{- end -}}
 
 {{- /* The next upgrade's checks compare these with its own. */ -}}
 {{- $annotations := dict
@@ -9,6 +15,7 @@
   "millrace/pod" (toJson $rollout | sha256sum)
   "millrace/security" (toString .Values.security.enabled)
   "millrace/tls-secret" (include "millrace.tlsSecret" .)
+  "millrace/data-loss-allowed-for" $dataLossAllowedFor
   "millrace/storage-size" .Values.storage.size
   "millrace/storage-class" (.Values.storage.class | default "")
 -}}
