@@ -156,7 +156,7 @@ func TestBrokerThatStaysDown(t *testing.T) {
 	wantText(t, r.exec("export --topics small"), "partitions: 2")
 
 	// It comes back with a new, empty volume, and copies slowly.
-	r.exec("topic create large -p 1")
+	r.exec("topic create large -p 1 -c segment.bytes=1048576") // only whole segments are throttled
 	r.produce("large", randomLines(2000))
 	r.exec("cluster config set follower.replication.throttled.rate=65536 leader.replication.throttled.rate=65536")
 	r.kubectl("delete pvc data-log-1")
@@ -268,7 +268,7 @@ func TestShrinkToOneBroker(t *testing.T) {
 
 	r.exec("cluster decommission 2")
 	r.wantRefusal(flags+"1", "log-preflight")
-	r.deploy(flags + "2")
+	r.wantStartsDuring(0, func() { r.deploy(flags + "2") })
 	r.kubectl("wait --for=delete pod/log-2 --timeout=2m")
 	r.exec("cluster decommission 2")
 

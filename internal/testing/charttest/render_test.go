@@ -183,7 +183,7 @@ func TestMistakesInValues(t *testing.T) {
 			{"log", "image: {repository: 'r.example:5000/m:v1'}", "move that to image.tag"},
 			{"log", "config: {log.retention.bytes: 9223372036854775807}", "log.retention.bytes: Helm rounds"},
 			{"log", "config: {listeners: 'PLAINTEXT://:9092'}", "the chart sets listeners"},
-			{"log", "replicas: 2", "a majority of two is both"},
+			{"log", "{replicas: 2, allowScaleDown: true}", "a majority of two is both"},
 			{"log", "config: {num.partitions: 2, num: {partitions: 6}}", `write the key as 'num\.partitions'`},
 			{"log", "config: {broker.rack: a}", "the chart sets broker.rack"},
 			{"log", "extraEnv: [{name: MILLRACE_USER, value: other}]", "the chart sets MILLRACE_USER"},

@@ -114,9 +114,15 @@ spec:
 {{- end }}
 {{- end -}}
 
-{{/* The addresses of the first three pods at most, so that adding a fourth changes no pod. */}}
+{{/* The addresses of the first three pods, or of the only one. No other change of replicas changes a
+pod, which would restart just when another broker goes. */}}
 {{- define "millrace.join" -}}
-  {{- range $index := until (min .Values.replicas 3 | int) -}}
+  {{- $count := 3 -}}
+  {{- if eq (int .Values.replicas) 1 -}}
+    {{- $count = 1 -}}
+  {{- end -}}
+
+  {{- range $index := until $count -}}
     {{- if $index }},{{ end -}}
     {{- include "millrace.name" $ }}-{{ $index }}.{{ include "millrace.host" $ }}:33145
   {{- end -}}

@@ -1,5 +1,5 @@
 {{/* Stops an install or upgrade that would hang or do harm, before it changes anything. The checks
-ask the API server, so "helm template" skips them. They read nothing outside the namespace.
+ask the API server, so "helm template" skips most. They read nothing outside the namespace.
 .root is the chart's context, and .annotations are those that the StatefulSet is about to get. */}}
 {{- define "millrace.check" -}}
   {{- $name := include "millrace.name" .root -}}
@@ -17,6 +17,7 @@ ask the API server, so "helm template" skips them. They read nothing outside the
     "after" .annotations
   -}}
 
+  {{- include "millrace.checkBrokerCount" $facts -}}
   {{- if hasKey $facts.before "millrace/pod" -}}
     {{- include "millrace.checkScaleDown" $facts -}}
     {{- include "millrace.checkSecurity" $facts -}}
@@ -48,6 +49,15 @@ not exist yet. */}}
 {{- define "millrace.scalesDown" -}}
   {{- $before := include "millrace.liveReplicas" . | int -}}
   {{- if gt $before (int .Values.replicas) }}true{{ end -}}
+{{- end -}}
+
+{{/* Fails for two brokers, except on the way from three to one. */}}
+{{- define "millrace.checkBrokerCount" -}}
+  {{- $before := include "millrace.liveReplicas" .root | int -}}
+  {{- $onTheWayDown := and .values.allowScaleDown (ge $before 2) -}}
+  {{- if and (eq (int .values.replicas) 2) (not $onTheWayDown) -}}
+    {{- fail "replicas is 2, but a majority of two is both, so writes would stop whenever either broker restarts: use 3, or 1 for a trial. To pass through 2 on the way down, set allowScaleDown=true" -}}
+  {{- end -}}
 {{- end -}}
 
 {{/* Fails if the release's brokers run under another name. Helm would delete them, and start an

@@ -2,7 +2,6 @@
 checks need no API server. */}}
 {{- define "millrace.checkValues" -}}
   {{- include "millrace.checkRepository" .image.repository -}}
-  {{- include "millrace.checkBrokerCount" . -}}
   {{- include "millrace.checkSettings" . -}}
   {{- include "millrace.checkApply" .apply -}}
   {{- include "millrace.checkUser" (.podSecurityContext | default dict) -}}
@@ -49,13 +48,6 @@ POD MILLRACE_RACK MILLRACE_BROKERS MILLRACE_TLS_CA MILLRACE_USER MILLRACE_PASSWO
     {{- if not (regexMatch $wellFormed .) -}}
       {{- fail (printf "image.repository %q cannot name an image: write it like registry.example.com/team/millrace, in lower case and without https:// or oci://" .) -}}
     {{- end -}}
-  {{- end -}}
-{{- end -}}
-
-{{/* Fails for two brokers, except on the way from three to one. */}}
-{{- define "millrace.checkBrokerCount" -}}
-  {{- if and (eq (int .replicas) 2) (not .allowScaleDown) -}}
-    {{- fail "replicas is 2, but a majority of two is both, so writes would stop whenever either broker restarts: use 3, or 1 for a trial" -}}
   {{- end -}}
 {{- end -}}
 
