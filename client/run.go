@@ -68,10 +68,14 @@ type runner struct {
 	client  *Client
 	config  runConfig
 	handler BatchHandler
-	// slots bounds the handler's calls where two dispatchers may make them; otherwise it is nil.
+	// sharesHandler is true once a second dispatcher, that of the retry topics, may call the handler.
+	// Only then do calls pass slots and exclusion.
+	sharesHandler atomic.Bool
+	// slots bounds the calls of both dispatchers together.
 	slots chan struct{}
-	// exclusion is nil unless it may read retry topics without having RetryTopics.
-	exclusion   *exclusion
+	// exclusion is nil with RetryTopics.
+	exclusion *exclusion
+
 	outage      outage
 	wroteLetter atomic.Bool
 
@@ -111,17 +115,20 @@ func (c *Client) runOnce(ctx context.Context, cfg runConfig, handler BatchHandle
 		}
 		return fmt.Errorf("run: %w", err)
 	}
-	errs := make([]error, len(readers))
+
 	var reading sync.WaitGroup
+	var redrivenErr error
+	if cfg.takesRedrives() {
+		search := r.beginRetrySearch(running, readers[0].dispatcher)
+		reading.Go(func() { redrivenErr = search.readRedriven(running) })
+	}
+
+	errs := make([]error, len(readers))
 	for i, reader := range readers {
 		reading.Go(func() {
 			r.fail(reader.read(running))
 			errs[i] = reader.shutDown()
 		})
-	}
-	var redrivenErr error
-	if cfg.takesRedrives() {
-		reading.Go(func() { redrivenErr = r.readRedriven(running) })
 	}
 	reading.Wait()
 
@@ -159,6 +166,7 @@ func (r *runner) open(ctx context.Context) ([]reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.sharesHandler.Store(len(stages) > 0)
 	if len(stages) > 0 || r.config.takesRedrives() {
 		r.slots = make(chan struct{}, r.config.workers)
 		if len(r.config.delays) == 0 {

@@ -135,7 +135,8 @@ func (r *handling) handleDelayed(task *dispatch.Task, stage stage, failed failur
 
 // attempt calls the handler, within the hook, the exclusion and the limit of workers.
 func (r *handling) attempt(ctx context.Context, at source, records []*Record, n int) (err error) {
-	if r.exclusion != nil {
+	shared := r.sharesHandler.Load()
+	if shared && r.exclusion != nil {
 		if key, ordered := r.exclusion.keyOf(records[0]); ordered {
 			if err := r.exclusion.enter(ctx, key); err != nil {
 				return err
@@ -144,7 +145,7 @@ func (r *handling) attempt(ctx context.Context, at source, records []*Record, n 
 		}
 	}
 
-	if r.slots != nil {
+	if shared {
 		select {
 		case r.slots <- struct{}{}:
 			defer func() { <-r.slots }()

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/client/internal/dispatch"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/timeutil"
 )
@@ -20,10 +21,15 @@ import (
 // retrySearchInterval is how often such a Run looks for new retry topics.
 const retrySearchInterval = rules.RetrySearchSeconds * time.Second
 
+// earlierCallsPause is the pause between two looks at the calls that a first redrive waits for.
+const earlierCallsPause = 100 * time.Millisecond
+
 // retrySearch finds and reads the retry topics that redrives create. While it reads some, a second
 // goroutine searches for more; read returns only when that has ended.
 type retrySearch struct {
 	*runner
+	// main is the dispatcher of the program's own topics.
+	main *dispatch.Dispatcher
 	// sources are the topics whose retry topics it still searches for.
 	sources []string
 	// stages are the retry topics that it has found, by name.
@@ -32,34 +38,60 @@ type retrySearch struct {
 	denial error
 }
 
+// beginRetrySearch finds the retry topics that exist at the start, before main gets its first record.
+func (r *runner) beginRetrySearch(ctx context.Context, main *dispatch.Dispatcher) *retrySearch {
+	s := &retrySearch{runner: r, main: main, sources: slices.Clone(r.config.topics), stages: map[string]stage{}}
+	found := s.find(ctx)
+	r.sharesHandler.Store(found)
+	return s
+}
+
 // readRedriven reads the retry topics that exist or come to exist, until running ends. The error is that
 // of the last drain and commit.
-func (r *runner) readRedriven(running context.Context) error {
-	search := &retrySearch{runner: r, sources: slices.Clone(r.config.topics), stages: map[string]stage{}}
-	search.find(running)
-
+func (s *retrySearch) readRedriven(running context.Context) error {
 	for {
-		if len(search.stages) == 0 && !search.waitForNew(running) {
+		if len(s.stages) == 0 && !s.waitForNew(running) {
+			return nil
+		}
+		if !s.shareHandler(running) {
 			return nil
 		}
 
-		readErr, closeErr := search.read(running)
+		readErr, closeErr := s.read(running)
 		switch {
 		case running.Err() != nil:
 			return closeErr
-		case r.client.isClosed():
+		case s.client.isClosed():
 			return nil
 		case errors.Is(readErr, ErrDenied):
-			r.warnOfUnreadRetries(readErr)
+			s.warnOfUnreadRetries(readErr)
 			return nil
 		case readErr != nil:
 			// A retry topic was deleted, or the cluster is away. The next search finds what is left.
-			r.client.warner.warnRarely("the retry topics cannot be read now; Run goes on without them", "group", r.config.group, "err", readErr)
-			clear(search.stages)
+			s.client.warner.warnRarely("the retry topics cannot be read now; Run goes on without them", "group", s.config.group, "err", readErr)
+			clear(s.stages)
 		case closeErr != nil:
-			r.client.warner.warn("redriven records may be handled again", "group", r.config.group, "err", closeErr)
+			s.client.warner.warn("redriven records may be handled again", "group", s.config.group, "err", closeErr)
 		}
 	}
+}
+
+// shareHandler makes all later calls of the handler pass the slots and the exclusion. It waits for the
+// calls that have begun without those, and returns false if ctx ends first.
+func (s *retrySearch) shareHandler(ctx context.Context) bool {
+	if s.sharesHandler.Load() {
+		return true
+	}
+	s.sharesHandler.Store(true)
+
+	sharedSince := time.Now()
+	isEarlier := func(call dispatch.Unfinished) bool { return !call.Since.After(sharedSince) }
+	for slices.ContainsFunc(s.main.Unfinished(), isEarlier) {
+		if !timeutil.Sleep(ctx, earlierCallsPause) {
+			return false
+		}
+	}
+	return true
 }
 
 // read handles the records of the topics found so far, until there are more or running ends.

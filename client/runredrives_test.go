@@ -237,3 +237,44 @@ func TestARedrivenRecordWaitsForItsKey(t *testing.T) {
 	await("same")
 	tr.want(t, "slow other done same")
 }
+
+func TestAFirstRedriveWaitsForTheCallsUnderWay(t *testing.T) {
+	t.Parallel()
+	c := open(t, quickGroups)
+	topic, dead := newTopic(t, c, 1), newTopic(t, c, 1)
+
+	var tr trail
+	release := make(chan struct{})
+	start(t, c, func(ctx context.Context, r *client.Record) error {
+		tr.note("%s", r.Value)
+		if string(r.Value) == "slow" {
+			select {
+			case <-release:
+			case <-ctx.Done():
+			}
+			tr.note("done")
+		}
+		return nil
+	}, client.Topics(topic), client.Group(topic), client.DeadLetter(dead), quickSearch)
+	send := func(to, value string) {
+		if err := c.Produce(limited(t), &client.Record{Topic: to, Value: []byte(value)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	await := func(value string) {
+		waitUntil(t, value+" is handled", func() bool { return slices.Contains(tr.all(), value) })
+	}
+
+	send(topic, "slow")
+	await("slow")
+	retries := client.RetryTopic(topic, topic, 1)
+	if err := c.Admin().Create(limited(t), client.TopicSpec{Name: retries, Partitions: 1}); err != nil {
+		t.Fatal(err)
+	}
+	send(retries, "redriven")
+
+	time.Sleep(500 * time.Millisecond) // in which a Run that did not wait would call the handler
+	close(release)
+	await("redriven")
+	tr.want(t, "slow done redriven")
+}
