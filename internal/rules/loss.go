@@ -69,10 +69,6 @@ func (l Loss) Notices(word string) (all []LossNotice) {
 	}
 
 	for _, count := range l.Letters {
-		if l.Group.Queue && count.Bound == AtMost {
-			// The letters were not all read, and may be those of other groups.
-			count.Letters = min(count.Letters, l.Dead)
-		}
 		add("has "+string(count.Bound), count.Letters, "dead record", l.letterAdvice(word, count.Topic))
 	}
 
