@@ -308,6 +308,14 @@ func TestRedriveNeedsTheRightsThatTheManualNames(t *testing.T) {
 		"describe --group q", "describe-configs --group q", "describe --topic dead", "describe --group millrace-redrive.dead", "read --topic dead")
 	needs("queue redrive q -y", "redrove 1 record", "read --topic t", "read --group q", "read --group millrace-redrive.dead")
 	needs("group redrive g -y", "redrove 1 record", "describe --group g", "write --topic t.g.retry.1", "create --topic t.g.retry.1")
+
+	// The retry topic exists now, and somebody might have made it compacted.
+	const again, unchecked = "group redrive g --start-over --dry-run", "topic t.g.retry.1 cannot be read"
+	wantOutcome(t, as(operator, "", again), app.ExitOK, unchecked)
+	asAdmin("", "acl add op --operation describe-configs --topic t.g.retry.1")
+	if got := as(operator, "", again); got.code != app.ExitOK || strings.Contains(got.err, unchecked) {
+		t.Errorf("with DescribeConfigs on the retry topic: %v", got)
+	}
 }
 
 func TestQueueRedriveDoesNotDenyItsHTTPWorkers(t *testing.T) {

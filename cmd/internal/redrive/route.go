@@ -3,6 +3,7 @@ package redrive
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/millrace/millrace/client"
@@ -16,7 +17,8 @@ const batchOverhead = 1 << 10
 // target is a topic that dead letters go to.
 type target struct {
 	rules.LetterTarget
-	maxBytes int // 0 if not known
+	maxBytes  int  // 0 if not known
+	unchecked bool // it exists, and its configuration could not be read
 }
 
 // target looks a topic up, once.
@@ -37,7 +39,9 @@ func (j *Job) target(ctx context.Context, name string) (target, error) {
 	case topic.Internal:
 		t.Internal = true
 	default:
-		configs, _ := j.client.Admin().Configs(ctx, name) // the broker enforces them either way
+		// Writing needs no right to read the configuration.
+		configs, err := j.client.Admin().Configs(ctx, name)
+		t.unchecked = err != nil
 		t.Partitions = len(topic.Partitions)
 		t.Compacted = rules.IsCompacted(configs)
 		t.Keyed = protocol.IsTrue(configs, protocol.KeyedKey)
@@ -46,6 +50,21 @@ func (j *Job) target(ctx context.Context, name string) (target, error) {
 	}
 	j.targets[name] = t
 	return t, nil
+}
+
+// UncheckedRetryTopics returns the retry topics of a plan that may be compacted or keyed, for all that it knows.
+func (j *Job) UncheckedRetryTopics() (names []string) {
+	if !j.rule().ToRetryTopic {
+		return nil
+	}
+
+	for name, t := range j.targets {
+		if t.unchecked {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 func (j *Job) rule() rules.Redrive {

@@ -216,6 +216,7 @@ func (o *groupRedriveOptions) noteEffects(job *redrive.Job, plan *redrive.Plan) 
 		o.app.Notef("the redrive creates %s; a running Run with DeadLetter finds %s within %d seconds, if it may read %[2]s as group %[4]s",
 			strings.Join(topics, ", "), app.Plural(len(topics), "it", "them"), rules.RetrySearchSeconds, rules.RetryGroup(o.group))
 	}
+	noteUncheckedRetryTopics(o.app, job)
 }
 
 // explain adds what to do to an error of package redrive.

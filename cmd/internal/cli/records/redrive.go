@@ -147,6 +147,8 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 		return o.explain(err)
 	}
 	o.selection.notePlan(o.app, plan)
+	noteUncheckedRetryTopics(o.app, job)
+
 	out := RedriveOutput{
 		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: deadletter.Group(o.Topic),
 		Selected: plan.Records, NotSelected: plan.NotSelected, Summary: app.OrEmpty(plan.Rows),
@@ -164,6 +166,14 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 		return o.unroutable(plan)
 	}
 	return o.send(ctx, job, plan, out)
+}
+
+// noteUncheckedRetryTopics tells of the retry topics of a plan that might drop redriven records.
+func noteUncheckedRetryTopics(a *app.App, job *redrive.Job) {
+	for _, topic := range job.UncheckedRetryTopics() {
+		a.Notef("the configuration of topic %s cannot be read, which needs DescribeConfigs; "+
+			"if it is compacted or keyed, the handler may get only the last record of each key", app.Escape(topic))
+	}
 }
 
 // openForRedrive connects with the partitioner that redrive.Open asks for.
