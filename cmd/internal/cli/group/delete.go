@@ -55,6 +55,7 @@ func newGroupDeleteCmd(a *app.App, s scope) *cobra.Command {
 func (o *groupDeleteOptions) run(ctx context.Context) error {
 	out := groupDeleteOutput{DryRun: o.dryRun, Groups: []groupDeleteResult{}}
 	err := o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
+		var found []client.GroupInfo
 		for _, name := range o.groups {
 			if slices.ContainsFunc(out.Groups, func(g groupDeleteResult) bool { return g.Group == name }) {
 				continue // a group that is named twice is deleted once
@@ -67,7 +68,12 @@ func (o *groupDeleteOptions) run(ctx context.Context) error {
 				return err
 			}
 			out.Groups = append(out.Groups, groupDeleteResult{Group: name, State: g.State})
-			probe.NoteLettersBeforeDeletion(o.app, name, probe.WaitingLetters(ctx, o.app, c, g))
+			found = append(found, g)
+		}
+
+		// The counts come last, since they may use up the timeout.
+		for _, g := range found {
+			probe.NoteLettersBeforeDeletion(o.app, g.Name, probe.WaitingLetters(ctx, o.app, c, g))
 		}
 		return nil
 	})

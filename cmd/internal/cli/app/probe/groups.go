@@ -76,6 +76,10 @@ func countLetters(ctx context.Context, a *app.App, c *client.Client, g rules.Fai
 // WaitingLetters counts a group's letters that wait for a redrive, in each dead-letter topic that has some.
 // It leaves out what it cannot find out.
 func WaitingLetters(ctx context.Context, a *app.App, c *client.Client, g client.GroupInfo) []rules.LetterCount {
+	// A dead-letter topic without a leader must leave the command time for its change.
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout/4)
+	defer cancel()
+
 	failed, err := redrive.FindGroup(ctx, c, g)
 	if err != nil {
 		return nil
