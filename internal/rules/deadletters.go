@@ -29,6 +29,11 @@ func IsCompacted(configs map[string]string) bool {
 	return strings.Contains(configs[protocol.CleanupPolicyKey], "compact")
 }
 
+// DecidesLetterTopic reports whether a key of a group can change a queue's dead-letter topic.
+func DecidesLetterTopic(key string) bool {
+	return key == protocol.LetterTopicKey || key == protocol.QueueDefaultsKey
+}
+
 // LetterTopicConfigs returns the configuration of a new dead-letter topic of a queue. It keeps the
 // letters until somebody trims them, whatever the brokers' defaults are.
 func LetterTopicConfigs() map[string]string {

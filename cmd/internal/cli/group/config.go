@@ -183,7 +183,7 @@ func (o *groupConfigOptions) alter(ctx context.Context, c *client.Client, keys [
 	}
 
 	var waiting []rules.LetterCount
-	if !o.dryRun && slices.ContainsFunc(keys, decidesLetterTopic) {
+	if !o.dryRun && slices.ContainsFunc(keys, rules.DecidesLetterTopic) {
 		waiting = probe.QueueLetters(ctx, o.app, c, o.group)
 	}
 
@@ -211,11 +211,6 @@ func (o *groupConfigOptions) alter(ctx context.Context, c *client.Client, keys [
 		configedit.WriteChanges(w, out.Changes, o.dryRun)
 		app.WriteOutcome(w, o.dryRun, "alter", "altered", app.Count(len(keys), "configuration")+" of group "+app.Escape(o.group))
 	})
-}
-
-// decidesLetterTopic reports whether a key can change a queue's dead-letter topic.
-func decidesLetterTopic(key string) bool {
-	return key == protocol.LetterTopicKey || key == protocol.QueueDefaultsKey
 }
 
 // noteLettersLeft tells of the letters that waited before a change, unless their topic is still the queue's.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/internal/plural"
-	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 func (p *planner) planQueue(q declared.Queue) {
@@ -64,7 +64,5 @@ func (p *planner) deleteQueue(q declared.Queue, have Group) {
 
 // MayChangeDeadLetter reports whether the change sets a key that the queue's dead-letter topic follows from.
 func (c ConfigureQueue) MayChangeDeadLetter() bool {
-	return slices.ContainsFunc(c.Settings, func(s declared.Setting) bool {
-		return s.Name == protocol.LetterTopicKey || s.Name == protocol.QueueDefaultsKey
-	})
+	return slices.ContainsFunc(c.Settings, func(s declared.Setting) bool { return rules.DecidesLetterTopic(s.Name) })
 }
