@@ -41,7 +41,7 @@ func (c *Cluster) readUsers(ctx context.Context, state *plan.State, want []decla
 
 	state.Users = map[string]plan.User{}
 	for _, r := range results {
-		user := plan.User{Superuser: tags.Has(&r.UnknownTags, tags.Superuser)}
+		user := plan.User{Superuser: tags.Has(&r.UnknownTags, tags.Superuser), HasOneMechanism: len(r.CredentialInfos) == 1}
 		if password := passwords[r.User]; password != nil {
 			user.Password = comparePassword(password(), tags.Get(&r.UnknownTags, tags.Verifiers))
 		}

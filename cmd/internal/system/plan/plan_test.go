@@ -161,6 +161,14 @@ schemas:
 
 	{rule: "passwords are compared where they can be", file: "users: {same: &u {password_file: PASSWORD}, other: *u, ops: *u}",
 		want: []string{"change user other: password", "note: only a superuser of Millrace can compare passwords, so that of ops"}},
+	{rule: "a declared password is for both mechanisms", file: "users: {same: &u {password_file: PASSWORD}, unknown: *u, undeclared: {}}",
+		prepare: func(s *State, _ *Options) {
+			s.Users["same"] = User{Password: PasswordSame, HasOneMechanism: true}
+			s.Users["unknown"] = User{HasOneMechanism: true}
+			s.Users["undeclared"] = User{HasOneMechanism: true}
+		},
+		want: []string{"change user same: password, for both SCRAM mechanisms instead of one;",
+			"change user unknown: password, for both SCRAM mechanisms instead of one (replaces a password"}},
 	{rule: "the caller's password is reset last", file: "users: {ops: &u {password_file: PASSWORD}, same: *u, other: {absent: true}}",
 		prepare: func(_ *State, o *Options) { o.ResetPasswords = true },
 		want:    []string{"delete user other", "change user ops: password", "note: the ACLs and quotas of other stay"}},

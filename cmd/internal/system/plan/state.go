@@ -121,6 +121,8 @@ const (
 type User struct {
 	Superuser bool
 	Password  PasswordState
+	// HasOneMechanism is true if the user can log in with only one of the two SCRAM mechanisms.
+	HasOneMechanism bool
 }
 
 func (s *State) superusers() (count int) {

@@ -72,10 +72,13 @@ func (p *planner) planPasswords(want []declared.User) {
 		switch {
 		case !exists, u.Password == nil:
 			// There is nothing to compare.
+		case have.HasOneMechanism:
+			// Another tool has made the user, or an apply was interrupted: Kafka takes one mechanism at a time.
+			p.setPassword(u, p.describeMissingMechanism(have))
 		case have.Password == PasswordSame:
 			// The password is as declared.
 		case have.Password == PasswordDiffers, p.ResetPasswords:
-			p.setPassword(u)
+			p.setPassword(u, detailf("password"))
 		default:
 			uncompared = append(uncompared, u.Name)
 		}
@@ -101,14 +104,23 @@ func (p *planner) deleteUser(u declared.User, exists bool) {
 	p.notef("the ACLs and quotas of %s stay unless they are absent too, and would apply to a new user of that name", u.Name)
 }
 
-func (p *planner) setPassword(u declared.User) {
+// describeMissingMechanism has a warning if the change may replace a password that clients use.
+func (p *planner) describeMissingMechanism(have User) Detail {
+	detail := detailf("password, for both SCRAM mechanisms instead of one")
+	if have.Password == PasswordUnknown && !p.ResetPasswords {
+		detail.Warning = "replaces a password that may be another"
+	}
+	return detail
+}
+
+func (p *planner) setPassword(u declared.User, detail Detail) {
 	when := userPhase
 	if u.Name == p.actual.Caller {
 		when = ownPasswordPhase
 	}
 
 	change := SetPassword{User: u.Name, Password: u.Password, IsSuperuser: p.actual.Users[u.Name].Superuser}
-	p.add(when, Alter, "user", u.Entry, change, detailf("password"))
+	p.add(when, Alter, "user", u.Entry, change, detail)
 }
 
 // checkOwnPassword refuses the caller's new password beside a loss of rights. Each would have to be last.
