@@ -16,7 +16,8 @@ import (
 type ACL struct {
 	// Principal is such as "User:alice", or "User:*" for everybody.
 	Principal string `json:"principal"`
-	// Host is the client's IP address. Empty and "*" stand for all.
+	// Host is the client's IP address. Empty and "*" stand for all. Apache Kafka matches an IPv6 address
+	// only if it has all eight groups, as in 2001:db8:0:0:0:0:0:1.
 	Host string `json:"host"`
 	// Deny makes the ACL deny the operation, which wins over every allow.
 	Deny bool `json:"deny"`

@@ -16,7 +16,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/benchreport"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
-	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 // benchSetup says what measures, and asks what is measured. Beside an error it has the first.
@@ -39,7 +39,7 @@ func brokerSoftware(ctx context.Context, c *client.Client) string {
 	if err != nil || apis.ErrorCode != 0 {
 		return ""
 	}
-	if !slices.ContainsFunc(apis.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == protocol.LevelFeature }) {
+	if !ops.IsMillrace(apis) {
 		return "Kafka protocol " + kversion.FromApiVersionsResponse(apis).VersionGuess()
 	}
 	reports, _ := probe.AskEach(ctx, c) // a user who may not describe the cluster can still measure it

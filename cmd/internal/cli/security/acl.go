@@ -92,6 +92,9 @@ func (o *aclOptions) create(ctx context.Context, args []string) error {
 		return o.printChange(out, "add", "added")
 	}
 	return o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
+		if err := spellHostsFor(ctx, c.Kgo(), out.ACLs); err != nil {
+			return err
+		}
 		if err := app.Service(c).CreateACLs(ctx, out.ACLs...); err != nil {
 			return app.ExplainAdmin(ctx, c, err)
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/resources"
-	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -55,10 +55,7 @@ func (c *Cluster) newState(ctx context.Context) (*plan.State, error) {
 		return nil, err
 	}
 
-	isMillrace := slices.ContainsFunc(versions.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool {
-		return f.Name == protocol.LevelFeature
-	})
-	return &plan.State{Kafka: !isMillrace, Caller: c.Caller}, nil
+	return &plan.State{Kafka: !ops.IsMillrace(versions), Caller: c.Caller}, nil
 }
 
 func (c *Cluster) apiVersions(ctx context.Context) (response *kmsg.ApiVersionsResponse, err error) {

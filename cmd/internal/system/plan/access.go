@@ -1,10 +1,8 @@
 package plan
 
 import (
-	"encoding/binary"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -39,8 +37,8 @@ func (p *planner) planACLs(want []declared.ACL) (missing []declared.ACL) {
 
 		exists := len(spellings) > 0
 		if p.actual.Kafka {
-			// Kafka compares hosts as texts, so any other spelling matches no client.
-			acl.Host = javaAddress(acl.Host)
+			// No other spelling matches a client there.
+			acl.Host = aclrule.KafkaHost(acl.Host)
 			exists = slices.Contains(spellings, acl.ACL)
 		}
 		if !exists {
@@ -52,23 +50,6 @@ func (p *planner) planACLs(want []declared.ACL) (missing []declared.ACL) {
 		p.changeACLs(group)
 	}
 	return missing
-}
-
-// javaAddress spells an IP address as Java does, with all eight groups of IPv6. Other texts stay as they are.
-func javaAddress(host string) string {
-	address, err := netip.ParseAddr(host)
-	if err != nil {
-		return host
-	}
-	if address.Unmap().Is4() {
-		return address.Unmap().String()
-	}
-
-	var groups []string
-	for pair := range slices.Chunk(address.AsSlice(), 2) {
-		groups = append(groups, fmt.Sprintf("%x", binary.BigEndian.Uint16(pair)))
-	}
-	return strings.Join(groups, ":")
 }
 
 // changeACLs creates or deletes ACLs that differ only in their operation.
