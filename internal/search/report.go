@@ -18,10 +18,21 @@ type Report struct {
 	Topics  int
 	Records int64
 
-	unfinished              map[string]error // the first reason of each topic
+	unfinished              map[string]reasons // by topic
 	denied, openTransaction map[string]bool
 
 	filterFailures, mismatches, searchedRaw, shownRaw tally
+}
+
+// reasons says why a topic is unfinished. The first may be about one record, while the last has ended the search.
+type reasons struct{ first, last error }
+
+// distinct returns both reasons, or one if they read alike.
+func (r reasons) distinct() []error {
+	if r.first.Error() == r.last.Error() {
+		return []error{r.first}
+	}
+	return []error{r.first, r.last}
 }
 
 // tally counts the records to which something has happened, and describes the first.
@@ -40,11 +51,15 @@ func (t *tally) add(r *kgo.Record, why string) {
 // MarkUnfinished notes that a topic may have matches which the search has not found.
 func (r *Report) MarkUnfinished(topic string, reason error) {
 	if r.unfinished == nil {
-		r.unfinished = map[string]error{}
+		r.unfinished = map[string]reasons{}
 	}
-	if r.unfinished[topic] == nil {
-		r.unfinished[topic] = reason
+
+	known := r.unfinished[topic]
+	if known.first == nil {
+		known.first = reason
 	}
+	known.last = reason
+	r.unfinished[topic] = known
 }
 
 // ErrDeleted is within the reason for an unfinished topic whose records no longer exist.
@@ -84,19 +99,21 @@ type Unfinished struct {
 	Reason error
 }
 
-// Unfinished returns nothing if the search is complete. The topics are sorted.
+// Unfinished returns nothing if the search is complete. The topics are sorted, and each is under its first
+// and its last reason.
 func (r *Report) Unfinished() []Unfinished {
 	var groups []Unfinished
 	indexOf := map[string]int{}
 	for _, topic := range slices.Sorted(maps.Keys(r.unfinished)) {
-		reason := r.unfinished[topic]
-		i, known := indexOf[reason.Error()]
-		if !known {
-			i = len(groups)
-			indexOf[reason.Error()] = i
-			groups = append(groups, Unfinished{Reason: reason})
+		for _, reason := range r.unfinished[topic].distinct() {
+			i, known := indexOf[reason.Error()]
+			if !known {
+				i = len(groups)
+				indexOf[reason.Error()] = i
+				groups = append(groups, Unfinished{Reason: reason})
+			}
+			groups[i].Topics = append(groups[i].Topics, topic)
 		}
-		groups[i].Topics = append(groups[i].Topics, topic)
 	}
 	return groups
 }
