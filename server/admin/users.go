@@ -141,15 +141,10 @@ func (s *Service) lacksUserTags(ctx context.Context) bool {
 // alterKafkaUser checks what Millrace reads from its tag, and sends each operation by itself, since
 // Kafka allows a request only one for each user.
 func (s *Service) alterKafkaUser(ctx context.Context, op string, request *kmsg.AlterUserSCRAMCredentialsRequest, options tags.UserOptions) error {
-	create := options.Exists != nil && !*options.Exists
-	switch _, err := s.Users(ctx, options.Name); {
-	case create && err == nil:
-		return &Error{Op: op, Code: kerr.DuplicateResource, Message: "the user exists already"}
-	case err != nil && (!create || !errors.Is(err, kerr.ResourceNotFound)):
+	if err := s.checkKafkaUser(ctx, op, options); err != nil {
 		return err
-	case options.Superuser != nil && (*options.Superuser || !create):
-		return &Error{Op: op, Code: kerr.InvalidRequest, Message: "only Millrace stores who is a superuser; this cluster goes by super.users of its brokers"}
 	}
+
 	var steps []*kmsg.AlterUserSCRAMCredentialsRequest
 	for one := range slices.Chunk(request.Upsertions, 1) {
 		steps = append(steps, &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: one})
@@ -157,13 +152,38 @@ func (s *Service) alterKafkaUser(ctx context.Context, op string, request *kmsg.A
 	for one := range slices.Chunk(request.Deletions, 1) {
 		steps = append(steps, &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: one})
 	}
+
 	for i, step := range steps {
-		if err := s.sendAlteration(ctx, op, step); err != nil && i > 0 {
+		err := s.sendAlteration(ctx, op, step)
+		if err != nil && i > 0 {
 			// An *Error would tell the caller that nothing has changed.
 			return fmt.Errorf("%v; only one of the two SCRAM mechanisms has changed, so set the password again or delete the user", err)
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkKafkaUser rejects a user that exists against the options or is missing, and a change of its role.
+func (s *Service) checkKafkaUser(ctx context.Context, op string, options tags.UserOptions) error {
+	creates := options.Exists != nil && !*options.Exists
+
+	_, err := s.Users(ctx, options.Name)
+	switch {
+	case creates && err == nil:
+		return &Error{Op: op, Code: kerr.DuplicateResource, Message: "the user exists already"}
+	case creates && errors.Is(err, kerr.ResourceNotFound):
+		// The name is free.
+	case err != nil:
+		return err
+	}
+
+	// A new user is an ordinary one on Kafka too.
+	changesRole := options.Superuser != nil && (*options.Superuser || !creates)
+	if changesRole {
+		return &Error{Op: op, Code: kerr.InvalidRequest, Message: "only Millrace stores who is a superuser; this cluster goes by super.users of its brokers"}
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (c *Cluster) Validate(ctx context.Context, changes []plan.Change) (rejected
 			}
 
 			rejected = append(rejected, faultOf(batch[i], err))
-			if !isFinal(err) {
+			if !isFinalRejection(err) {
 				// Every further request would wait in vain too.
 				return rejected
 			}
@@ -40,9 +40,9 @@ func (c *Cluster) Validate(ctx context.Context, changes []plan.Change) (rejected
 	return rejected
 }
 
-// isFinal reports whether an error is a rejection by a broker or a registry, and no sign of an outage.
-func isFinal(err error) bool {
-	responded := isAnswer(err) || errors.As(err, new(*schemas.Error))
+// isFinalRejection reports whether an error is a rejection by a broker or a registry, and no sign of an outage.
+func isFinalRejection(err error) bool {
+	responded := isBrokerResponse(err) || errors.As(err, new(*schemas.Error))
 	return responded && !client.Retryable(err)
 }
 

@@ -35,7 +35,7 @@ func (c *Cluster) Await(ctx context.Context, want *declared.System) (unreachable
 		if err == nil {
 			continue
 		}
-		if errors.As(err, new(difference)) || isFinal(err) || ctx.Err() != nil {
+		if errors.As(err, new(difference)) || isFinalRejection(err) || ctx.Err() != nil {
 			return nil, err
 		}
 

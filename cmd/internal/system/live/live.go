@@ -69,12 +69,12 @@ func (c *Cluster) try(ctx context.Context, f func(context.Context) error) error 
 	defer cancel()
 
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		err := typed(f(ctx))
+		err := asClientError(f(ctx))
 		if !isRetriable(err) {
 			return err
 		}
 
-		if c.broker != nil && !isAnswer(err) {
+		if c.broker != nil && !isBrokerResponse(err) {
 			// The chosen broker may be down, and another cannot stand in for it.
 			return err
 		}
@@ -90,16 +90,16 @@ func isRetriable(err error) bool {
 	return client.Retryable(err) || errors.Is(err, client.ErrUnknownTopic)
 }
 
-// typed gives an error the types of the SDK, by which exit codes and hints are chosen.
-func typed(err error) error {
+// asClientError gives an error the types of the SDK, by which exit codes and hints are chosen.
+func asClientError(err error) error {
 	if rejected, ok := errors.AsType[*admin.Error](err); ok {
 		return rejection(rejected.Code.Code, &rejected.Message, "")
 	}
 	return client.Typed(err)
 }
 
-// isAnswer reports whether an error is a broker's response.
-func isAnswer(err error) bool { return errors.As(err, new(*client.KafkaError)) }
+// isBrokerResponse reports whether an error is a broker's response.
+func isBrokerResponse(err error) bool { return errors.As(err, new(*client.KafkaError)) }
 
 // rejection returns the error of a part of a response, or nil. topic may be empty.
 func rejection(code int16, message *string, topic string) error {

@@ -18,56 +18,56 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 )
 
-// topicsPerQuestion bounds the size of a response with configurations.
-const topicsPerQuestion = 500
+// topicsPerRequest bounds the size of a response with configurations.
+const topicsPerRequest = 500
 
-// need is how much must be known of a topic. Each includes those before it.
-type need int
+// depth is how much is read of a topic. Each includes those before it.
+type depth int
 
 const (
-	// needNothing is for a topic that only a note is about, so the caller may be denied everything.
-	needNothing need = iota
-	// needShape is whether it exists, and its partitions.
-	needShape
-	// needOwnConfig adds the configurations that are set on the topic.
-	needOwnConfig
-	// needWholeConfig adds the others, and what would hold without the topic's own.
-	needWholeConfig
+	// readIfAllowed is for a topic that only a note is about, so the caller may be denied everything.
+	readIfAllowed depth = iota
+	// readMetadata is whether it exists, and its partitions.
+	readMetadata
+	// readOwnConfig adds the configurations that are set on the topic.
+	readOwnConfig
+	// readWholeConfig adds the others, and what would hold without the topic's own.
+	readWholeConfig
 )
 
-// question is what to find out about one topic.
-type question struct {
-	need need
+// topicQuery says what to read of one topic.
+type topicQuery struct {
+	depth depth
 	// settings are the declared ones. For one that the topic lacks, the plan needs the whole configuration.
 	settings []declared.Setting
 }
 
 // namedTopics returns the topics and schedules that a system is about.
-func namedTopics(want *declared.System) map[string]question {
-	questions := map[string]question{}
+func namedTopics(want *declared.System) map[string]topicQuery {
+	queries := map[string]topicQuery{}
 	for _, t := range want.Topics {
-		q := question{need: needShape, settings: t.Config}
+		q := topicQuery{depth: readMetadata, settings: t.Config}
 		switch {
 		case slices.ContainsFunc(t.Config, func(s declared.Setting) bool { return s.Absent }):
-			q.need = needWholeConfig
+			q.depth = readWholeConfig
 		case len(t.Config) > 0, t.Keyed != nil, t.Validation != "":
-			q.need = needOwnConfig
+			q.depth = readOwnConfig
 		}
-		questions[t.Name] = q
+		queries[t.Name] = q
 
 		if t.Schedule.State != declared.ScheduleOmitted {
-			questions[protocol.SchedulePrefix+t.Name] = question{need: needOwnConfig}
+			queries[protocol.SchedulePrefix+t.Name] = topicQuery{depth: readOwnConfig}
 		} else if t.Absent {
-			questions[protocol.SchedulePrefix+t.Name] = question{need: needNothing}
+			queries[protocol.SchedulePrefix+t.Name] = topicQuery{depth: readIfAllowed}
 		}
 	}
 
 	for _, q := range want.Queues {
 		if q.DeadLetter != "" {
-			questions[q.DeadLetter] = question{need: needWholeConfig}
+			queries[q.DeadLetter] = topicQuery{depth: readWholeConfig}
 		}
 	}
-	return questions
+	return queries
 }
 
 // UserTopics lists the topics that the caller may describe, without the cluster's own.
@@ -95,38 +95,38 @@ func (c *Cluster) listTopics(ctx context.Context) (names []string, err error) {
 }
 
 // visibleTopics lists the selected topics that are not the cluster's own, and their schedules.
-func (c *Cluster) visibleTopics(ctx context.Context, selects func(string) bool) (map[string]question, error) {
+func (c *Cluster) visibleTopics(ctx context.Context, selects func(string) bool) (map[string]topicQuery, error) {
 	names, err := c.listTopics(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	questions := map[string]question{}
+	queries := map[string]topicQuery{}
 	for _, name := range names {
 		target, _ := protocol.ScheduleTarget(name)
 		if selects(target) && !isClustersOwn(target) {
-			questions[name] = question{need: needOwnConfig}
+			queries[name] = topicQuery{depth: readOwnConfig}
 		}
 	}
-	return questions, nil
+	return queries, nil
 }
 
 // readTopics reads topics by name. A list would leave out those that the caller may not describe, and
 // they would look absent.
-func (c *Cluster) readTopics(ctx context.Context, state *plan.State, questions map[string]question) error {
-	state.Topics = make(map[string]plan.Topic, len(questions))
-	if len(questions) == 0 {
+func (c *Cluster) readTopics(ctx context.Context, state *plan.State, queries map[string]topicQuery) error {
+	state.Topics = make(map[string]plan.Topic, len(queries))
+	if len(queries) == 0 {
 		return nil
 	}
 
 	leaving := c.leavingReplicas(ctx)
-	for names := range slices.Chunk(slices.Sorted(maps.Keys(questions)), topicsPerQuestion) {
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(queries)), topicsPerRequest) {
 		err := c.try(ctx, func(ctx context.Context) error {
-			topics, err := c.readShapes(ctx, names, questions, leaving)
+			topics, err := c.describeTopics(ctx, names, queries, leaving)
 			if err != nil {
 				return err
 			}
-			if err := c.addConfigs(ctx, topics, questions); err != nil {
+			if err := c.addConfigs(ctx, topics, queries); err != nil {
 				return err
 			}
 
@@ -170,8 +170,8 @@ func (c *Cluster) leavingReplicas(ctx context.Context) map[partition]int {
 	return leaving
 }
 
-// readShapes returns those of the topics that exist, without their configurations.
-func (c *Cluster) readShapes(ctx context.Context, names []string, questions map[string]question, leaving map[partition]int) (map[string]plan.Topic, error) {
+// describeTopics returns those of the topics that exist, without their configurations.
+func (c *Cluster) describeTopics(ctx context.Context, names []string, queries map[string]topicQuery, leaving map[partition]int) (map[string]plan.Topic, error) {
 	described, err := resources.Topics(ctx, c, names, false)
 	if err != nil {
 		return nil, err
@@ -182,10 +182,10 @@ func (c *Cluster) readShapes(ctx context.Context, names []string, questions map[
 		name := *d.Topic
 		switch {
 		case d.ErrorCode == 0:
-			topics[name] = shapeOf(d, leaving)
+			topics[name] = topicOf(d, leaving)
 		case d.ErrorCode == kerr.UnknownTopicOrPartition.Code:
 			// The topic does not exist.
-		case questions[name].need == needNothing:
+		case queries[name].depth == readIfAllowed:
 			// Only a note would have come of it.
 		case d.ErrorCode == kerr.TopicAuthorizationFailed.Code:
 			return nil, c.denial(kerr.TopicAuthorizationFailed, fmt.Sprintf("Describe on topic %q", name))
@@ -196,7 +196,7 @@ func (c *Cluster) readShapes(ctx context.Context, names []string, questions map[
 	return topics, nil
 }
 
-func shapeOf(d kmsg.MetadataResponseTopic, leaving map[partition]int) plan.Topic {
+func topicOf(d kmsg.MetadataResponseTopic, leaving map[partition]int) plan.Topic {
 	t := plan.Topic{ID: d.TopicID, Partitions: len(d.Partitions), Internal: d.IsInternal}
 	for _, p := range d.Partitions {
 		t.Replicas = max(t.Replicas, len(p.Replicas)-leaving[partition{*d.Topic, p.Partition}])
@@ -206,23 +206,23 @@ func shapeOf(d kmsg.MetadataResponseTopic, leaving map[partition]int) plan.Topic
 
 // addConfigs fills in the configurations of topics. A whole one is some thirty times as large as a topic's
 // own keys, so it is read only where those do not suffice.
-func (c *Cluster) addConfigs(ctx context.Context, topics map[string]plan.Topic, questions map[string]question) error {
-	if err := c.readConfigs(ctx, topics, slices.Collect(maps.Keys(topics)), resources.OwnKeys, questions); err != nil {
+func (c *Cluster) addConfigs(ctx context.Context, topics map[string]plan.Topic, queries map[string]topicQuery) error {
+	if err := c.readConfigs(ctx, topics, slices.Collect(maps.Keys(topics)), resources.OwnKeys, queries); err != nil {
 		return err
 	}
 
 	var incomplete []string
 	for name, t := range topics {
 		isInherited := func(s declared.Setting) bool { return !t.Config[s.Name].Own }
-		if q := questions[name]; q.need == needWholeConfig || slices.ContainsFunc(q.settings, isInherited) {
+		if q := queries[name]; q.depth == readWholeConfig || slices.ContainsFunc(q.settings, isInherited) {
 			incomplete = append(incomplete, name)
 		}
 	}
-	return c.readConfigs(ctx, topics, incomplete, resources.AllKeys, questions)
+	return c.readConfigs(ctx, topics, incomplete, resources.AllKeys, queries)
 }
 
 // readConfigs replaces the configurations of the named topics.
-func (c *Cluster) readConfigs(ctx context.Context, topics map[string]plan.Topic, names []string, which resources.KeySet, questions map[string]question) error {
+func (c *Cluster) readConfigs(ctx context.Context, topics map[string]plan.Topic, names []string, which resources.KeySet, queries map[string]topicQuery) error {
 	if len(names) == 0 {
 		return nil
 	}
@@ -240,7 +240,7 @@ func (c *Cluster) readConfigs(ctx context.Context, topics map[string]plan.Topic,
 			t := topics[name]
 			t.Config = configOf(d.Configs)
 			topics[name] = t
-		case denied && questions[name].need < needOwnConfig:
+		case denied && queries[name].depth < readOwnConfig:
 			// Only a note would have come of it.
 		case denied:
 			return c.denial(kerr.TopicAuthorizationFailed, fmt.Sprintf("DescribeConfigs on topic %q", name))

@@ -94,7 +94,7 @@ const (
 	losesResourceRight      // on a topic, a group or a transactional id
 	losesClusterRight       // other than the next
 	losesACLRight           // to read and change ACLs
-	losses
+	lossKinds
 )
 
 // callersLoss judges a change of ACLs that differ only in their operation.

@@ -94,7 +94,7 @@ type planner struct {
 	refusals yamlfile.Faults
 
 	// losses says which kinds of rights the changes of ACLs take from the caller.
-	losses [losses]bool
+	losses [lossKinds]bool
 }
 
 // Make returns the plan. Its error is [yamlfile.Faults], with all that is declared and cannot be reached.

@@ -18,7 +18,7 @@ import (
 // wantedTopic is a topic that the file declares, or names as a queue's dead_letter, or both.
 type wantedTopic struct {
 	declared.Topic
-	isDeclared, takesLetters bool
+	isDeclared, isDeadLetterTopic bool
 }
 
 func wantedTopics(want *declared.System) []wantedTopic {
@@ -37,7 +37,7 @@ func wantedTopics(want *declared.System) []wantedTopic {
 			places[q.DeadLetter] = len(all)
 			all = append(all, wantedTopic{Topic: declared.Topic{Entry: declared.Entry{At: q.At, Name: q.DeadLetter}}})
 		}
-		all[places[q.DeadLetter]].takesLetters = true
+		all[places[q.DeadLetter]].isDeadLetterTopic = true
 	}
 	return all
 }
@@ -77,15 +77,20 @@ func (p *planner) checkTopic(t wantedTopic, have Topic) {
 		p.refusals.Add(t.At, "topic %s is the cluster's own; leave it out", t.Name)
 	}
 
+	if t.isDeadLetterTopic && dropsLetters(futurePolicy(t, have)) {
+		p.refusals.Add(t.At, "topic %s is compacted, and would drop dead letters; name another as dead_letter", t.Name)
+	}
+}
+
+// futurePolicy returns the declared cleanup.policy, or else the one that the topic has.
+func futurePolicy(t wantedTopic, have Topic) string {
 	policy := have.Config[protocol.CleanupPolicyKey].Text
 	for _, s := range t.Config {
 		if s.Name == protocol.CleanupPolicyKey {
 			policy = s.Value
 		}
 	}
-	if t.takesLetters && dropsLetters(policy) {
-		p.refusals.Add(t.At, "topic %s is compacted, and would drop dead letters; name another as dead_letter", t.Name)
-	}
+	return policy
 }
 
 // dropsLetters reports whether a topic with this cleanup.policy would lose dead letters.
@@ -95,7 +100,7 @@ func dropsLetters(policy string) bool {
 
 func (p *planner) createTopic(t wantedTopic) {
 	values := map[string]string{}
-	if t.takesLetters {
+	if t.isDeadLetterTopic {
 		values = rules.LetterTopicConfigs()
 	}
 	if t.Validation != declared.ValidationOff {
@@ -169,12 +174,33 @@ func (p *planner) compareShape(t wantedTopic, have Topic) {
 	}
 }
 
+// compareConfig plans the settings of a topic that exists, and notes those that may surprise.
 func (p *planner) compareConfig(t wantedTopic, have Config) {
+	p.changeConfig(t, have)
+
+	if t.isDeclared {
+		p.noteOmitted(t, have)
+	}
+	if t.isDeadLetterTopic {
+		p.noteExpiringLetters(t, have)
+	}
+}
+
+// differingSettings returns the declared settings that a topic lacks, and the one that a dead-letter topic needs.
+func (p *planner) differingSettings(t wantedTopic, have Config) []declared.Setting {
 	settings := p.differing(t.Config, have)
-	setsLetters := slices.ContainsFunc(settings, func(s declared.Setting) bool { return s.Name == protocol.TakesLettersKey })
-	if t.takesLetters && !have.isTrue(protocol.TakesLettersKey) && !setsLetters {
+
+	lacksKey := t.isDeadLetterTopic && !have.isTrue(protocol.TakesLettersKey)
+	declaresKey := slices.ContainsFunc(settings, func(s declared.Setting) bool { return s.Name == protocol.TakesLettersKey })
+	if lacksKey && !declaresKey {
 		settings = append(settings, settingsOf(t.Entry, map[string]string{protocol.TakesLettersKey: "true"})...)
 	}
+	return settings
+}
+
+// changeConfig adds one change for all settings that differ, and for the validation.
+func (p *planner) changeConfig(t wantedTopic, have Config) {
+	settings := p.differingSettings(t, have)
 
 	var details []Detail
 	for _, s := range settings {
@@ -193,12 +219,6 @@ func (p *planner) compareConfig(t wantedTopic, have Config) {
 	if len(settings) > 0 {
 		p.add(configureTopicPhase, Alter, "topic", t.Entry, ConfigureTopic{Topic: t.Name, Settings: settings}, details...)
 		p.noteIdleRetention(t.Name, settings, after)
-	}
-	if t.isDeclared {
-		p.noteOmitted(t, have)
-	}
-	if t.takesLetters {
-		p.noteExpiringLetters(t, have)
 	}
 }
 
@@ -249,7 +269,7 @@ func (p *planner) noteOmitted(t wantedTopic, have Config) {
 			delete(omitted, key)
 		}
 	}
-	if t.takesLetters {
+	if t.isDeadLetterTopic {
 		letterConfigs := rules.LetterTopicConfigs()
 		maps.DeleteFunc(omitted, func(key, value string) bool { return letterConfigs[key] == value })
 	}
