@@ -1,0 +1,96 @@
+// Package connector runs the connectors that a file declares. They are clients of a cluster, and use only
+// Kafka's APIs.
+//
+// A [Type] reads its keys and gives a [Connector], which does the work and tells its [Env] how that goes.
+// The rest is the same for all types: checks of rights, attempts, reports, metrics, and keeping secrets
+// out of every text.
+package connector
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// StopWithin is how long [Connector.Run] may take to return once its context has ended. With the last
+// report it stays below the 30 seconds that Kubernetes gives a pod.
+const StopWithin = 20 * time.Second
+
+// Type is a kind of connector.
+type Type struct {
+	// Name is the value of the key type.
+	Name string
+	// Keys are those that an entry may have beside type. The loader and the JSON Schema go by them.
+	Keys []Key
+	// Counters are those that [Env.Counter] knows.
+	Counters []Counter
+	// Read returns the connector of an entry, and does no I/O. It records faults at the entry's nodes,
+	// and its result is dropped if there is one. It is not called while a required key is missing.
+	Read func(Entry) Connector
+}
+
+// Key is a key of an entry.
+type Key struct {
+	Name, Description string
+	Kind              Kind
+	// Choices are the values of a [Choice].
+	Choices  []string
+	Required bool
+}
+
+// Kind is what a key takes.
+type Kind int
+
+// The kinds.
+const (
+	Text Kind = iota
+	// URL is a text that no message may show, as a whole or in parts.
+	URL
+	Count
+	Bool
+	Choice
+)
+
+// Counter is the metric millrace_connector_NAME_total, and a figure in the reports.
+type Counter struct{ Name, Help string }
+
+// Connector is the work that one entry declares. Its methods are not called at the same time. Their errors
+// do not name the connector, and say what to do.
+type Connector interface {
+	// Identity is equal for two entries that move the same data to the same place, however they are tuned.
+	// Copies that differ in it do not run at the same time. Only a short hash of it is shown.
+	Identity() string
+
+	// Rights returns all that Check and Run need in the cluster.
+	Rights() []Right
+
+	// Check tests what Run needs beside its rights, and changes nothing. It joins the errors of several
+	// problems, and gives advice with [Env.Warn]. It precedes each Run.
+	Check(ctx context.Context, env *Env) error
+
+	// Run creates what is missing, calls [Env.Running], and works until ctx ends. It then finishes within
+	// [StopWithin], and returns nil. After an error it is called again, so it leaves nothing running.
+	Run(ctx context.Context, env *Env) error
+
+	// Delete removes what a stopped connector has stored beside its group and its reports, which are gone
+	// or about to go, and returns a phrase for each thing, such as "topic x". What is absent is no error.
+	Delete(ctx context.Context, env *Env) (deleted []string, err error)
+}
+
+// Right is some operations on a topic or a group. Create counts only while the topic is missing.
+type Right struct {
+	Resource   kmsg.ACLResourceType
+	Name       string
+	Operations []kmsg.ACLOperation
+}
+
+// OnTopic returns a right on a topic.
+func OnTopic(name string, operations ...kmsg.ACLOperation) Right {
+	return Right{Resource: kmsg.ACLResourceTypeTopic, Name: name, Operations: operations}
+}
+
+// OnGroup returns a right on a group.
+func OnGroup(name string, operations ...kmsg.ACLOperation) Right {
+	return Right{Resource: kmsg.ACLResourceTypeGroup, Name: name, Operations: operations}
+}

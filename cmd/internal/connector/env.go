@@ -1,0 +1,194 @@
+package connector
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+	"github.com/millrace/millrace/internal/ops/schemaclient"
+)
+
+// maxTextBytes bounds an error or a warning, and with that a report.
+const maxTextBytes = 1000
+
+// Cluster says how to reach the cluster.
+type Cluster struct {
+	// Open connects with the command's login and further options.
+	Open func(ctx context.Context, options ...client.Option) (*client.Client, error)
+	// Registry returns the schema registry, which a Millrace cluster serves through a client.
+	Registry func(*client.Client) schemaclient.Client
+}
+
+// Env is what a connector has from the runner, and where it tells how it fares. It outlives the connector's
+// attempts, and is safe for concurrent use. Every text that it takes is redacted.
+type Env struct {
+	// Name is the connector's, and Group its consumer group.
+	Name, Group string
+	// Log names the connector in each line. Changes of state and warnings are logged for it.
+	Log *slog.Logger
+
+	declared Declared
+	cluster  Cluster
+	redactor *Redactor
+	counters map[string]*atomic.Int64
+	changed  func() // is called after a change of state, and does not block
+
+	mu          sync.Mutex
+	state       connectorstatus.State
+	active      bool
+	lagSeconds  *float64
+	lastError   string
+	lastErrorAt time.Time
+	warnings    map[string]string // by subject
+}
+
+// NewEnv returns the environment of a connector that is starting.
+func NewEnv(d Declared, cluster Cluster, log *slog.Logger) *Env {
+	e := &Env{
+		Name:     d.Name,
+		Group:    connectorstatus.Group(d.Name),
+		declared: d,
+		cluster:  cluster,
+		redactor: &Redactor{},
+		counters: map[string]*atomic.Int64{},
+		changed:  func() {},
+		state:    connectorstatus.Starting,
+		warnings: map[string]string{},
+	}
+	e.Log = slog.New(redactingHandler{log.Handler(), e.redactor}).With("connector", d.Name)
+
+	for _, address := range d.urls {
+		e.redactor.hideURL(address)
+	}
+	for _, counter := range d.Type.Counters {
+		e.counters[counter.Name] = new(atomic.Int64)
+	}
+	return e
+}
+
+// Connect returns a new client that logs to Log. The caller closes it.
+func (e *Env) Connect(ctx context.Context, options ...client.Option) (*client.Client, error) {
+	own := []client.Option{client.WithClientID(e.Group), client.WithLogger(e.Log)}
+	return e.cluster.Open(ctx, append(own, options...)...)
+}
+
+// Registry returns the schema registry that goes with a client.
+func (e *Env) Registry(c *client.Client) schemaclient.Client { return e.cluster.Registry(c) }
+
+// Redact returns an error without secrets and URLs, for a text that leaves by another way than this Env,
+// such as the header of a dead letter.
+func (e *Env) Redact(err error) error { return e.redactor.Error(err) }
+
+// Counter returns one of the type's counters.
+func (e *Env) Counter(name string) *atomic.Int64 { return e.counters[name] }
+
+// Running says that the connector works, or has nothing to do.
+func (e *Env) Running() {
+	if e.enter(connectorstatus.Running) {
+		e.Log.Info("the connector is running")
+	}
+}
+
+// Retrying says that the connector waits for the other side, until it calls Running.
+func (e *Env) Retrying(cause error) {
+	e.NoteError(cause)
+	if e.enter(connectorstatus.Retrying) {
+		e.Log.Warn("the connector is retrying", "err", cause)
+	}
+}
+
+// NoteError sets the last error, and leaves the state as it is.
+func (e *Env) NoteError(err error) {
+	text := e.shown(err.Error())
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.lastError = text
+	e.lastErrorAt = time.Now()
+}
+
+// SetLag sets the age of the oldest work that waits. It is negative if that is not known.
+func (e *Env) SetLag(lag time.Duration) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	e.lagSeconds = nil
+	if lag >= 0 {
+		e.lagSeconds = new(lag.Round(time.Millisecond).Seconds())
+	}
+}
+
+// Warn sets the warning about a subject, of which there are few. It stays until it is cleared.
+func (e *Env) Warn(subject, text string) {
+	text = e.shown(text)
+
+	e.mu.Lock()
+	isNew := e.warnings[subject] != text
+	e.warnings[subject] = text
+	e.mu.Unlock()
+
+	if isNew {
+		e.Log.Warn(text)
+	}
+}
+
+// ClearWarning removes the warning about a subject, if there is one.
+func (e *Env) ClearWarning(subject string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	delete(e.warnings, subject)
+}
+
+// Report returns how the connector fares. It does not name the copy.
+func (e *Env) Report() connectorstatus.Report {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	report := connectorstatus.Report{
+		Connector:  e.Name,
+		Type:       e.declared.Type.Name,
+		Definition: e.declared.definition(),
+		Active:     e.active,
+		State:      e.state,
+		LagSeconds: e.lagSeconds,
+		LastError:  e.lastError,
+		Warnings:   slices.Sorted(maps.Values(e.warnings)),
+		Counters:   map[string]int64{},
+	}
+	if e.lastError != "" {
+		report.LastErrorAgeSeconds = time.Since(e.lastErrorAt).Round(time.Millisecond).Seconds()
+	}
+	for name, counter := range e.counters {
+		report.Counters[name] = counter.Load()
+	}
+	return report
+}
+
+// enter sets the state, and reports whether that is a change. Stopped is final.
+func (e *Env) enter(state connectorstatus.State) (isChange bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	if e.state == state || e.state == connectorstatus.Stopped {
+		return false
+	}
+	e.state = state
+	e.changed()
+	return true
+}
+
+// shown returns a text as others may see it: redacted, on one line, and not too long.
+func (e *Env) shown(text string) string {
+	text = strings.ReplaceAll(e.redactor.Text(text), "\n", "; ")
+	if len(text) > maxTextBytes {
+		text = text[:maxTextBytes] + "..."
+	}
+	return strings.ToValidUTF8(text, "")
+}

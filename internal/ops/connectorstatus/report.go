@@ -1,0 +1,117 @@
+// Package connectorstatus has the reports that running connectors write, and the rule that turns them
+// into a state. The command line, the console and the doctor all go by it:
+//
+//	log, err := connectorstatus.Read(ctx, transport)
+//	connectors := log.Connectors(time.Now())
+//
+// Each process that runs a connector is a copy of it, and has its own key in the compacted [Topic].
+package connectorstatus
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/protocol"
+)
+
+const (
+	// Topic has the reports, in its first partition.
+	Topic = "__connectors"
+	// Interval is the longest time between two reports of a copy.
+	Interval = 5 * time.Second
+	// Expiry is the age from which a report no longer shows that its copy is alive.
+	Expiry = 30 * time.Second
+)
+
+// TopicConfigs returns the configuration of a new [Topic].
+func TopicConfigs() map[string]string {
+	return map[string]string{
+		protocol.CleanupPolicyKey: "compact",
+		// The broker dates each report, so the clocks of the copies do not matter.
+		protocol.TimestampTypeKey: "LogAppendTime",
+		// Readers read all of the topic, and compaction leaves out the newest segment.
+		"segment.ms":                "600000",
+		protocol.DeleteRetentionKey: "600000",
+	}
+}
+
+// Group returns the consumer group that the copies of a connector share.
+func Group(connector string) string { return "millrace-connector." + connector }
+
+// State is what a copy or a connector does.
+type State string
+
+// The states.
+const (
+	// Failed has given up an attempt, and waits for the next.
+	Failed State = "failed"
+	// Retrying waits for the other side, and loses nothing meanwhile.
+	Retrying State = "retrying"
+	Running  State = "running"
+	// Starting makes its first checks.
+	Starting State = "starting"
+	// Stopped was told to stop, and has said so in its last report.
+	Stopped State = "stopped"
+	// Lost has ceased to report without a last word. No copy reports this state.
+	Lost State = "lost"
+)
+
+// Report is what one copy says about one connector. Its texts hold no secret and no URL.
+type Report struct {
+	Connector string `json:"connector"`
+	Type      string `json:"type"`
+	// Copy names the process. No other has had that name.
+	Copy string `json:"copy"`
+	// Version is that of the copy's program.
+	Version string `json:"version"`
+
+	// Definition is a short hash of the connector's source and target.
+	Definition string `json:"definition"`
+	// Active says that the copy works by its Definition, or is about to.
+	Active bool `json:"active"`
+
+	State State `json:"state"`
+	// LagSeconds is the age of the oldest work that waits, or nil if that is not known.
+	LagSeconds *float64 `json:"lag_seconds"`
+	// LastError stays after a recovery. It is as old as LastErrorAgeSeconds says.
+	LastError           string   `json:"last_error"`
+	LastErrorAgeSeconds float64  `json:"last_error_age_seconds"`
+	Warnings            []string `json:"warnings"`
+	// Counters count from the start of the copy.
+	Counters map[string]int64 `json:"counters"`
+
+	// Time and Offset are those of the record, and are set when it is read.
+	Time   time.Time `json:"-"`
+	Offset int64     `json:"-"`
+}
+
+// Record returns the record that replaces the copy's previous report.
+func (r Report) Record() *kgo.Record {
+	record := r.Tombstone()
+	record.Value, _ = json.Marshal(r) // texts and finite numbers cannot fail
+	return record
+}
+
+// Tombstone returns the record that removes the copy's report.
+func (r Report) Tombstone() *kgo.Record {
+	return &kgo.Record{Topic: Topic, Key: []byte(r.Connector + "/" + r.Copy)}
+}
+
+// decode returns the report in a record, if that is one.
+func decode(record *kgo.Record) (report Report, ok bool) {
+	if json.Unmarshal(record.Value, &report) != nil {
+		return Report{}, false
+	}
+
+	connector, copyName, _ := strings.Cut(string(record.Key), "/")
+	if connector == "" || connector != report.Connector || copyName != report.Copy || report.State == "" {
+		return Report{}, false
+	}
+
+	report.Time = record.Timestamp
+	report.Offset = record.Offset
+	return report, true
+}

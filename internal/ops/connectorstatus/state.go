@@ -1,0 +1,148 @@
+package connectorstatus
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// differentDefinitions is the warning about copies that were out of touch when one of them started.
+const differentDefinitions = "its copies run different definitions, and so each misses records; stop those whose file is wrong"
+
+// Connector is what the reports of all copies say together.
+type Connector struct {
+	Name, Type string
+	// State is the worst of the live copies. Without one it is [Stopped] or [Lost].
+	State State
+	// Copies are the reports of the live copies, by name.
+	Copies []Report
+	// Dead are the reports of the copies that have stopped or fallen silent, by name.
+	Dead []Report
+
+	// LagSeconds is the largest of the live copies, or nil if none knows its own.
+	LagSeconds *float64
+	// LastError is the latest among the copies in the worst state, or else among all live ones. It
+	// stays after a recovery, and LastErrorAge tells how long ago it was.
+	LastError    string
+	LastErrorAge time.Duration
+	// Warnings has each once, sorted.
+	Warnings []string
+	// Counters are the sums over the live copies.
+	Counters map[string]int64
+	// ReportAge is the age of the newest report.
+	ReportAge time.Duration
+}
+
+// Connectors returns every connector that has a report, by name. now is the reader's time, which
+// [Log.Now] corrects.
+func (l *Log) Connectors(now time.Time) []Connector {
+	now = l.Now(now)
+
+	reports := map[string][]Report{}
+	for _, key := range slices.Sorted(maps.Keys(l.reports)) {
+		report := l.reports[key]
+		reports[report.Connector] = append(reports[report.Connector], report)
+	}
+
+	var connectors []Connector
+	for _, name := range slices.Sorted(maps.Keys(reports)) {
+		connectors = append(connectors, summarize(reports[name], now))
+	}
+	return connectors
+}
+
+// summarize turns the last reports of a connector's copies into its state.
+func summarize(reports []Report, now time.Time) Connector {
+	newest := slices.MaxFunc(reports, func(a, b Report) int { return cmp.Compare(a.Offset, b.Offset) })
+	c := Connector{Name: newest.Connector, Type: newest.Type, ReportAge: now.Sub(newest.Time), Counters: map[string]int64{}}
+
+	for _, report := range reports {
+		if report.isLive(now) {
+			c.Copies = append(c.Copies, report)
+		} else {
+			c.Dead = append(c.Dead, report)
+		}
+	}
+
+	if len(c.Copies) == 0 {
+		// The last copy to go decides. One that crashed before it was replaced is of no interest.
+		c.State = Lost
+		if newest.State == Stopped {
+			c.State = Stopped
+		}
+		c.LastError, c.LastErrorAge = latestError([]Report{newest}, c.State, now)
+		return c
+	}
+
+	worst := slices.MaxFunc(c.Copies, func(a, b Report) int { return cmp.Compare(severity(a.State), severity(b.State)) })
+	c.State = worst.State
+	c.LastError, c.LastErrorAge = latestError(c.Copies, c.State, now)
+	c.addFigures()
+	return c
+}
+
+func (r Report) isLive(now time.Time) bool { return r.State != Stopped && now.Sub(r.Time) < Expiry }
+
+// severity orders the states of live copies.
+func severity(s State) int {
+	switch s {
+	case Failed:
+		return 4
+	case Retrying:
+		return 3
+	case Running:
+		return 1
+	case Starting:
+		return 0
+	}
+
+	// A later release has added this state, and it is worth showing.
+	return 2
+}
+
+// latestError returns the error that best explains a state.
+func latestError(reports []Report, state State, now time.Time) (text string, age time.Duration) {
+	explains := false
+	for _, report := range reports {
+		if report.LastError == "" {
+			continue
+		}
+
+		inState := report.State == state
+		ownAge := now.Sub(report.Time) + time.Duration(report.LastErrorAgeSeconds*float64(time.Second))
+		isFirst := text == ""
+		isCloser := inState && !explains
+		isLater := inState == explains && ownAge < age
+		if isFirst || isCloser || isLater {
+			text = report.LastError
+			age = ownAge
+			explains = inState
+		}
+	}
+	return text, age
+}
+
+// addFigures takes the lag, the counters and the warnings from the live copies.
+func (c *Connector) addFigures() {
+	definitions := map[string]bool{}
+	for _, report := range c.Copies {
+		if report.LagSeconds != nil && (c.LagSeconds == nil || *report.LagSeconds > *c.LagSeconds) {
+			c.LagSeconds = report.LagSeconds
+		}
+		for name, count := range report.Counters {
+			c.Counters[name] += count
+		}
+		c.Warnings = append(c.Warnings, report.Warnings...)
+
+		if report.Active && report.State != Starting && report.State != Failed {
+			definitions[report.Definition] = true
+		}
+	}
+
+	if len(definitions) > 1 {
+		c.Warnings = append(c.Warnings, differentDefinitions)
+	}
+	slices.Sort(c.Warnings)
+	c.Warnings = slices.Compact(c.Warnings)
+}
