@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
@@ -24,6 +26,8 @@ type Cluster struct {
 	Open func(ctx context.Context, options ...client.Option) (*client.Client, error)
 	// Registry returns the schema registry, which a Millrace cluster serves through a client.
 	Registry func(*client.Client) schemaclient.Client
+	// Lacks returns the denial of a permission to the command's user, such as `Read on topic "orders"`.
+	Lacks func(code *kerr.Error, permission string) *client.KafkaError
 }
 
 // Env is what a connector has from the runner, and where it tells how it fares. It outlives the connector's
@@ -169,6 +173,32 @@ func (e *Env) Report() connectorstatus.Report {
 		report.Counters[name] = counter.Load()
 	}
 	return report
+}
+
+// fail ends an attempt. A failure that repeats is logged once.
+func (e *Env) fail(cause error) {
+	before := e.Report()
+	e.NoteError(cause)
+	e.SetLag(-1)
+	e.setActive(false)
+	e.enter(connectorstatus.Failed)
+
+	if before.State != connectorstatus.Failed || before.LastError != e.Report().LastError {
+		e.Log.Error("the connector has failed, and will try again", "err", cause)
+	}
+}
+
+// stop ends the last attempt.
+func (e *Env) stop() {
+	e.SetLag(-1)
+	e.setActive(false)
+	e.enter(connectorstatus.Stopped)
+}
+
+func (e *Env) setActive(active bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.active = active
 }
 
 // enter sets the state, and reports whether that is a change. Stopped is final.

@@ -72,7 +72,8 @@ func (n Node) Text() string {
 
 	isUnquoted := n.raw.Style == 0
 	if isUnquoted && strings.IndexAny(n.raw.Value, "“‘„") == 0 {
-		n.Faultf(`%.80s has typographic quotes, which would be a part of it; use "`, n.raw.Value)
+		// The message leaves out the value, which may be a URL or a secret.
+		n.Faultf(`%s has typographic quotes, which would be a part of it; use "`, n.Key)
 		return ""
 	}
 

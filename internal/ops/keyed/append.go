@@ -3,10 +3,8 @@ package keyed
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"net"
 	"strconv"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 )
 
@@ -99,8 +98,7 @@ func conditionalBatch(expected int64, records []*kgo.Record) ([]byte, error) {
 	if len(records) == 0 {
 		return nil, &Error{kerr.InvalidRecord, "a conditional append needs at least one record"}
 	}
-	batch := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
-		NumRecords: int32(len(records)), LastOffsetDelta: int32(len(records) - 1)}
+	batch := ops.NewBatch()
 	now := time.Now().Truncate(time.Millisecond)
 	for i, r := range records {
 		if r.Key == nil || !bytes.Equal(r.Key, records[0].Key) {
@@ -108,7 +106,7 @@ func conditionalBatch(expected int64, records []*kgo.Record) ([]byte, error) {
 		} else if r.Timestamp.IsZero() {
 			r.Timestamp = now
 		}
-		encoded := kmsg.Record{OffsetDelta: int32(i), Key: r.Key, Value: r.Value}
+		encoded := kmsg.Record{Key: r.Key, Value: r.Value}
 		if i == 0 {
 			batch.FirstTimestamp = r.Timestamp.UnixMilli()
 			encoded.Headers = []kmsg.Header{{Key: protocol.HeaderExpect, Value: strconv.AppendInt(nil, expected, 10)}}
@@ -117,14 +115,10 @@ func conditionalBatch(expected int64, records []*kgo.Record) ([]byte, error) {
 			encoded.Headers = append(encoded.Headers, kmsg.Header(h))
 		}
 		encoded.TimestampDelta64, batch.MaxTimestamp = r.Timestamp.UnixMilli()-batch.FirstTimestamp, max(batch.MaxTimestamp, r.Timestamp.UnixMilli())
-		body := encoded.AppendTo(nil)[1:] // without the length, which is not known before
-		if batch.Records = append(binary.AppendVarint(batch.Records, int64(len(body))), body...); len(batch.Records) > MaxAppendBytes {
+		ops.AddRecord(&batch, encoded)
+		if len(batch.Records) > MaxAppendBytes {
 			return nil, ErrAppendTooLarge
 		}
 	}
-	const lengthAt, checksumAt = 8, 17 // each covers what follows it
-	frame := batch.AppendTo(nil)
-	binary.BigEndian.PutUint32(frame[lengthAt:], uint32(len(frame[lengthAt+4:])))
-	binary.BigEndian.PutUint32(frame[checksumAt:], crc32.Checksum(frame[checksumAt+4:], crc32.MakeTable(crc32.Castagnoli)))
-	return frame, nil
+	return ops.EncodeBatch(&batch), nil
 }

@@ -105,7 +105,7 @@ func (o *options) command(run func(context.Context, applying.Run) error, c *cobr
 			// A shell makes arguments of the further files of -f *.yaml.
 			o.files = append(o.files, args...)
 		}
-		system, err := o.files.Load(a, declared.Everything)
+		system, err := o.files.Load(a, declared.WithoutConnectors)
 		if err != nil {
 			return err
 		}

@@ -64,7 +64,7 @@ func NewDevCmd(a *app.App) *cobra.Command {
 
 The first broker listens on --port, and on that port plus 552 for HTTP (9092 and 9644); each further broker 1000 higher. The addresses are printed once the cluster serves.
 
-With -f it has no samples, and first applies the files as "millrace apply" does. It passes over their users, ACLs and quotas, and gives no topic more replicas than it has brokers.
+With -f it has no samples, and first applies the files as "millrace apply" does. It passes over their users, ACLs and quotas, and gives no topic more replicas than it has brokers. It then runs their connectors.
 
 Ctrl-C, SIGTERM and SIGHUP stop it and remove its data. With --keep or --data-dir the data stays, and the same command starts on it again.`,
 		Example: `  millrace dev
@@ -194,6 +194,12 @@ func (o *devOptions) serve(ctx context.Context, cluster *devcluster.Cluster, han
 		if err != nil {
 			return err
 		}
+
+		stop, err := o.startConnectors(ctx, cluster)
+		if err != nil {
+			return err
+		}
+		defer stop()
 	}
 
 	if err := o.announce(cluster); err != nil {
@@ -311,6 +317,9 @@ func (o *devOptions) writeReport(w io.Writer, r DevReport) {
 	}
 	if o.system != nil {
 		commands = []string{"millrace topic list", "millrace top"}
+	}
+	if o.system != nil && len(o.system.Connectors) > 0 {
+		commands = append(commands, "millrace connector list")
 	}
 	// A profile or a variable may point the other commands elsewhere, even with the default port.
 	if first := r.Nodes[0].Kafka; len(o.app.Brokers) == 0 || o.app.Brokers[0] != first {

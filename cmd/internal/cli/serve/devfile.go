@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/applying"
+	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/devcluster"
 	"github.com/millrace/millrace/cmd/internal/generate"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
@@ -58,6 +59,39 @@ func (o *devOptions) applyFiles(ctx context.Context, cluster *devcluster.Cluster
 
 	_, err = run.Apply(ctx, p)
 	return err
+}
+
+// startConnectors runs the connectors of the files. The caller stops them before it stops the brokers.
+func (o *devOptions) startConnectors(ctx context.Context, cluster *devcluster.Cluster) (stop func(), err error) {
+	if len(o.system.Connectors) == 0 {
+		return func() {}, nil
+	}
+
+	a := o.app
+	open := func(ctx context.Context, options ...client.Option) (*client.Client, error) {
+		return client.Open(ctx, []string{cluster.Nodes()[0].Kafka}, options...)
+	}
+	// The session outlives a Ctrl-C, and the brokers are in this process.
+	session, err := connector.Cluster{Open: open, Registry: a.Registry, Lacks: a.Lacks}.Connect(context.WithoutCancel(ctx))
+	if err != nil {
+		return nil, err
+	}
+
+	runner := connector.NewRunner(session, o.system.Connectors, a.Version, o.config.Logger)
+	running, cancel := context.WithCancel(ctx)
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		if err := runner.Run(running); err != nil {
+			o.config.Logger.Warn(err.Error())
+		}
+	}()
+
+	return func() {
+		cancel()
+		<-stopped
+		session.Close()
+	}, nil
 }
 
 func newGenerateApplySchemaCmd(a *app.App) *cobra.Command {

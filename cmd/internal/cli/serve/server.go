@@ -97,7 +97,7 @@ files again.`,
 
 // run serves until ctx is cancelled or the disk fails.
 func (o *serverOptions) run(ctx context.Context) error {
-	logger, err := o.logger()
+	logger, err := o.app.Logger(o.logLevel, o.logFormat)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 
+	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/admin"
@@ -21,6 +22,8 @@ type System struct {
 	// ACLs has each one once.
 	ACLs   []ACL
 	Quotas []Quota
+
+	Connectors []connector.Declared
 }
 
 // Entry is what all declarations have.

@@ -118,7 +118,7 @@ var (
 		"users":      named(object(userKeys)),
 		"acls":       shape{"type": "array", "items": object(aclKeys)},
 		"quotas":     shape{"type": "array", "items": object(quotaKeys)},
-		"connectors": shape{}.says("Passed over."),
+		"connectors": connectorsShape(),
 	}
 )
 

@@ -23,9 +23,21 @@ type Scope int
 
 // The scopes.
 const (
-	Everything    Scope = iota
-	WithoutAccess       // passes over users, ACLs and quotas
+	WithoutConnectors Scope = iota
+	WithoutAccess           // passes over users, ACLs and quotas
+	OnlyConnectors
 )
+
+// reads reports whether a section is in the scope.
+func (s Scope) reads(section string) bool {
+	switch s {
+	case WithoutAccess:
+		return section != "users" && section != "acls" && section != "quotas"
+	case OnlyConnectors:
+		return section == "connectors"
+	}
+	return section != "connectors"
+}
 
 // Load reads files as one system. Its error is [yamlfile.Faults].
 func Load(in Input) (*System, error) {
@@ -40,7 +52,7 @@ func Load(in Input) (*System, error) {
 		}
 	}
 	if err := l.Err(); err != nil {
-		return nil, err
+		return nil, l.redact(err)
 	}
 
 	// These rules are about several entries, and would mislead while one of them is faulty.
@@ -66,10 +78,12 @@ type loader struct {
 func (l *loader) readDocument(document yamlfile.Node) {
 	for _, section := range document.Entries() {
 		switch key := section.Key; {
-		case key == "connectors", strings.HasPrefix(key, "x-"):
-			// These are for other commands, and for anchors.
-		case l.scope == WithoutAccess && (key == "users" || key == "acls" || key == "quotas"):
-			// These are outside the scope.
+		case strings.HasPrefix(key, "x-"):
+			// These are for anchors.
+		case sectionKeys[key] == nil:
+			section.Unknown(sectionKeys.names())
+		case !l.scope.reads(key):
+			// This is for another command.
 		case key == "topics":
 			each(section.Entries(), l.readTopic)
 		case key == "schemas":
@@ -82,8 +96,8 @@ func (l *loader) readDocument(document yamlfile.Node) {
 			each(section.List(), l.readACL)
 		case key == "quotas":
 			each(section.List(), l.readQuota)
-		default:
-			section.Unknown(sectionKeys.names())
+		case key == "connectors":
+			each(section.Entries(), l.readConnector)
 		}
 	}
 }

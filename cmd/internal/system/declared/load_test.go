@@ -108,7 +108,7 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{"```yaml\ntopics: {}\n```", ":1: remove the fences"},
 		{"// the shop\ntopics: {}", ":1: a comment begins with #"},
 		{"topics:\n  a:\n    partitions:\u00a01\n    keyed: true", ":3: replace the non-breaking space"},
-		{"acls:\n  - {principal: “*”, role: consumer, topics: a}", ":2: “*” has typographic quotes"},
+		{"acls:\n  - {principal: “*”, role: consumer, topics: a}", ":2: principal has typographic quotes"},
 		{"x-a: &a [*a]", ": with its aliases expanded, it is larger"},
 
 		{"queues:\n  q: {backoff: 1h, max_backoff: 1s}", ":2: the backoff of queue q is more than"},

@@ -35,7 +35,11 @@ func (f Files) Load(a *app.App, scope declared.Scope) (*declared.System, error) 
 
 	system, err := declared.Load(declared.Input{Files: f, Stdin: a.In, Environ: a.Environ, Scope: scope})
 	if err != nil {
-		return nil, app.Usagef("%s", lastFault(a, err)).WithHint("nothing was changed; the keys are in: millrace apply --help")
+		help := "millrace apply --help"
+		if scope == declared.OnlyConnectors {
+			help = "millrace connector --help"
+		}
+		return nil, app.Usagef("%s", lastFault(a, err)).WithHint("nothing was changed; the keys are in: " + help)
 	}
 	return system, nil
 }

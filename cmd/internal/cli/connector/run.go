@@ -1,0 +1,88 @@
+package connector
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
+	"github.com/millrace/millrace/cmd/internal/connector"
+)
+
+type runOptions struct {
+	source
+	metricsAddr         string
+	logLevel, logFormat string
+}
+
+func newRunCmd(a *app.App) *cobra.Command {
+	o := &runOptions{source: source{app: a}}
+	c := o.command(o.run, &cobra.Command{
+		Use:   "run -f FILE... [--metrics-addr HOST:PORT]",
+		Short: "Run the connectors of a file",
+		Long: `Run the connectors of a file until the command is stopped. Further copies of the command share the work, and take over from each other. A connector that fails tries again every 30 seconds, while the others go on.
+
+Ctrl-C and SIGTERM let the work under way finish, for at most 20 seconds. Secret files are read again when they change, and the file itself only at a start.`,
+		Example: `  millrace connector run -f system.yaml
+  millrace connector run -f system.yaml --metrics-addr :9645`,
+	})
+
+	c.Flags().StringVar(&o.metricsAddr, "metrics-addr", "", "serve /metrics, /livez and /readyz at this HOST:PORT, without TLS or a login")
+	c.Flags().StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error")
+	c.Flags().StringVar(&o.logFormat, "log-format", "auto", "text or json; auto: text if standard error is a terminal")
+	return c
+}
+
+func (o *runOptions) run(ctx context.Context, connectors []connector.Declared) error {
+	a := o.app
+	log, err := a.Logger(o.logLevel, o.logFormat)
+	if err != nil {
+		return err
+	}
+	a.OutliveTerminal()
+
+	session, err := o.connect(ctx)
+	if ctx.Err() != nil {
+		return watch.End(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	defer session.Close()
+
+	runner := connector.NewRunner(session, connectors, a.Version, log)
+	if o.metricsAddr != "" {
+		server, err := serve(o.metricsAddr, runner.Handler(), log)
+		if err != nil {
+			return err
+		}
+		defer server.Close()
+	}
+
+	if err := runner.Run(ctx); err != nil {
+		// Not returned: after Ctrl-C an error would count as an interruption and go unsaid.
+		log.Error(err.Error())
+		return &app.Silent{Code: app.ExitError}
+	}
+	return watch.End(ctx)
+}
+
+// serve serves HTTP until the result is closed.
+func serve(address string, routes http.Handler, log *slog.Logger) (io.Closer, error) {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, app.Advise(fmt.Errorf("--metrics-addr: %w", err), "name a free port of this machine, such as 127.0.0.1:9645").Named(app.CodeListen)
+	}
+
+	server := &http.Server{Handler: routes, ReadTimeout: time.Minute, WriteTimeout: time.Minute}
+	go server.Serve(listener)
+	log.Info("serving /metrics, /livez and /readyz", "address", listener.Addr().String())
+	return server, nil
+}

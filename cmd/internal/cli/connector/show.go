@@ -1,0 +1,222 @@
+package connector
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/grouptext"
+	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+)
+
+const statesHelp = `The state is the worst among the copies that have reported within 30 seconds: failed, retrying, running or starting. Without such a copy it is stopped, or lost if the last one ended without a word.`
+
+// listOutput is the JSON of connector list.
+type listOutput struct {
+	Connectors []described `json:"connectors"`
+}
+
+// described is the JSON of connector describe.
+type described struct {
+	Name  string                `json:"name"`
+	Type  string                `json:"type"`
+	State connectorstatus.State `json:"state"`
+	Group string                `json:"group"`
+	// LagSeconds is null if it is not known.
+	LagSeconds          *float64         `json:"lag_seconds"`
+	LastError           string           `json:"last_error"`
+	LastErrorAgeSeconds float64          `json:"last_error_age_seconds"`
+	ReportAgeSeconds    float64          `json:"report_age_seconds"`
+	Warnings            []string         `json:"warnings"`
+	Counters            map[string]int64 `json:"counters"`
+	Copies              []describedCopy  `json:"copies"`
+}
+
+type describedCopy struct {
+	Name       string                `json:"name"`
+	Version    string                `json:"version"`
+	State      connectorstatus.State `json:"state"`
+	LagSeconds *float64              `json:"lag_seconds"`
+	LastError  string                `json:"last_error"`
+}
+
+func newListCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the connectors with their states",
+		Long:  "List the connectors that have run against this cluster. " + statesHelp,
+		Example: `  millrace connector list
+  millrace connector list --format json`,
+		Args: app.Exactly(0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			all, err := describeAll(cmd.Context(), a)
+			if err != nil {
+				return err
+			}
+
+			out := listOutput{Connectors: app.OrEmpty(all)}
+			return a.Print(out, out.write)
+		},
+	}
+}
+
+func newDescribeCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "describe NAME",
+		Short: "Show a connector's state, warnings and copies",
+		Long:  "Show a connector's state, lag, last error, warnings, counters and copies. " + statesHelp,
+		Example: `  millrace connector describe billing
+  millrace connector describe billing --format json`,
+		Args:              app.Exactly(1, "the name of a connector"),
+		ValidArgsFunction: app.ByPosition(completeNames(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			all, err := describeAll(cmd.Context(), a)
+			if err != nil {
+				return err
+			}
+
+			var known []string
+			for _, d := range all {
+				if d.Name == args[0] {
+					return a.Print(d, d.write)
+				}
+				known = append(known, d.Name)
+			}
+			return unknown(args[0], "among those that have run against this cluster", known, hintList)
+		},
+	}
+}
+
+// completeNames completes the names of the connectors that have reported.
+func completeNames(a *app.App) cobra.CompletionFunc {
+	ask := func(ctx context.Context, c *client.Client) (names []string) {
+		log, err := connectorstatus.Read(ctx, ops.KgoTransport(c.Kgo()))
+		if err != nil {
+			return nil
+		}
+
+		for _, connector := range log.Connectors(a.Now()) {
+			names = append(names, connector.Name)
+		}
+		return names
+	}
+
+	return func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		return app.Offer(a.AskCluster(cmd, ask), nil, typed)
+	}
+}
+
+func describeAll(ctx context.Context, a *app.App) (all []described, err error) {
+	s := source{app: a}
+	session, err := s.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer session.Close()
+
+	limited, done := a.Limit(ctx)
+	defer done()
+	connectors, err := session.Connectors(limited, a.Now)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, c := range connectors {
+		all = append(all, describe(c))
+	}
+	return all, nil
+}
+
+func describe(c connectorstatus.Connector) described {
+	d := described{
+		Name:                c.Name,
+		Type:                c.Type,
+		State:               c.State,
+		Group:               connectorstatus.Group(c.Name),
+		LagSeconds:          c.LagSeconds,
+		LastError:           c.LastError,
+		LastErrorAgeSeconds: grouptext.Seconds(c.LastErrorAge),
+		ReportAgeSeconds:    grouptext.Seconds(c.ReportAge),
+		Warnings:            app.OrEmpty(c.Warnings),
+		Counters:            c.Counters,
+		Copies:              []describedCopy{},
+	}
+	for _, r := range c.Copies {
+		d.Copies = append(d.Copies, describedCopy{Name: r.Copy, Version: r.Version, State: r.State, LagSeconds: r.LagSeconds, LastError: r.LastError})
+	}
+	return d
+}
+
+func (out listOutput) write(w io.Writer) {
+	if len(out.Connectors) == 0 {
+		fmt.Fprintln(w, "no connector has run against this cluster; start some with: millrace connector run -f FILE")
+		return
+	}
+
+	table := app.NewTable("NAME", "TYPE", "STATE", ">COPIES", ">LAG", ">WARNINGS", "LAST-ERROR")
+	for _, d := range out.Connectors {
+		table.Add(d.Name, d.Type, d.State, len(d.Copies), age(d.LagSeconds), len(d.Warnings), d.errorWithAge())
+	}
+	table.Write(w)
+}
+
+func (d described) write(w io.Writer) {
+	line := func(label string, value any) { fmt.Fprintf(w, "%-12s %s\n", label+":", app.Escape(fmt.Sprint(value))) }
+
+	line("Connector", d.Name)
+	line("Type", d.Type)
+	line("State", d.State)
+	line("Reported", age(&d.ReportAgeSeconds)+" ago")
+	line("Group", d.Group)
+	if d.LagSeconds != nil {
+		line("Lag", age(d.LagSeconds))
+	}
+	if d.LastError != "" {
+		line("Last error", d.errorWithAge())
+	}
+	for _, warning := range d.Warnings {
+		line("Warning", warning)
+	}
+	if len(d.Copies) == 0 {
+		return
+	}
+
+	fmt.Fprintln(w)
+	copies := app.NewTable("COPY", "VERSION", "STATE", ">LAG", "LAST-ERROR")
+	for _, c := range d.Copies {
+		copies.Add(c.Name, c.Version, c.State, age(c.LagSeconds), c.LastError)
+	}
+	copies.Write(w)
+
+	fmt.Fprintln(w)
+	counters := app.NewTable("COUNTER", ">SINCE-START")
+	for _, name := range slices.Sorted(maps.Keys(d.Counters)) {
+		counters.Add(name, d.Counters[name])
+	}
+	counters.Write(w)
+}
+
+// errorWithAge returns the last error. One that is not the cause of the state says how long ago it was.
+func (d described) errorWithAge() string {
+	isCause := d.State == connectorstatus.Failed || d.State == connectorstatus.Retrying
+	if d.LastError == "" || isCause {
+		return d.LastError
+	}
+	return age(&d.LastErrorAgeSeconds) + " ago: " + d.LastError
+}
+
+// age returns a time for people, or "" if it is not known.
+func age(seconds *float64) string {
+	if seconds == nil {
+		return ""
+	}
+	return grouptext.Age(time.Duration(*seconds * float64(time.Second)))
+}

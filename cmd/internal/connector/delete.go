@@ -1,0 +1,153 @@
+package connector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+	"github.com/millrace/millrace/internal/plural"
+)
+
+// Why a connector is not deleted.
+var (
+	ErrNotStopped      = errors.New("is not stopped")
+	ErrOtherDefinition = errors.New("last ran with another source or target")
+	ErrUnknown         = errors.New("has stored nothing in this cluster")
+)
+
+// Deletion is what deleting a stopped connector removes.
+type Deletion struct {
+	Name string
+	// Groups hold its position.
+	Groups []string
+
+	reports  []connectorstatus.Report
+	declared *Declared
+}
+
+// PlanDeletion finds what a connector has stored, and checks that it may be deleted. declared is nil if the
+// connector is in no file any more.
+func (s *Session) PlanDeletion(ctx context.Context, name string, declared *Declared, now func() time.Time) (*Deletion, error) {
+	connectors, err := s.Connectors(ctx, now)
+	if err != nil {
+		return nil, err
+	}
+
+	plan := &Deletion{Name: name, declared: declared}
+	for _, c := range connectors {
+		if c.Name != name {
+			continue
+		}
+		if err := checkDeletable(c, declared); err != nil {
+			return nil, err
+		}
+		plan.reports = c.Dead
+	}
+
+	// Without the right on its group, the connector would seem to have none.
+	denied, err := s.denials(ctx, []Right{
+		OnGroup(connectorstatus.Group(name), kmsg.ACLOperationDelete),
+		OnTopic(connectorstatus.Topic, kmsg.ACLOperationWrite),
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(denied) > 0 {
+		return nil, denied[0]
+	}
+
+	plan.Groups, err = s.emptyGroups(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if len(plan.reports) == 0 && len(plan.Groups) == 0 {
+		return nil, fmt.Errorf("the connector %s %w", name, ErrUnknown)
+	}
+	return plan, nil
+}
+
+// checkDeletable says why the reports of a connector forbid its deletion.
+func checkDeletable(c connectorstatus.Connector, declared *Declared) error {
+	if len(c.Copies) > 0 {
+		var names []string
+		for _, report := range c.Copies {
+			names = append(names, report.Copy)
+		}
+		return fmt.Errorf("the connector %s %w: it is %s in %s", c.Name, ErrNotStopped, c.State, strings.Join(names, ", "))
+	}
+
+	if declared == nil {
+		return nil
+	}
+	ranAsDeclared := func(report connectorstatus.Report) bool { return report.Definition == declared.definition() }
+	if !slices.ContainsFunc(c.Dead, ranAsDeclared) {
+		return fmt.Errorf("the connector %s %w than %s declares", c.Name, ErrOtherDefinition, declared.At)
+	}
+	return nil
+}
+
+// emptyGroups returns the groups of a connector, none of which may have a member. A copy that cannot
+// report still shows there.
+func (s *Session) emptyGroups(ctx context.Context, name string) ([]string, error) {
+	all, err := s.client.Admin().Groups(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	var names []string
+	own := connectorstatus.Group(name)
+	for _, group := range all {
+		if group.Name != own && !strings.HasPrefix(group.Name, own+".") {
+			continue
+		}
+		if len(group.Members) > 0 {
+			return nil, fmt.Errorf("the connector %s %w: its group %s has %s", name, ErrNotStopped, group.Name, plural.Count(len(group.Members), "member"))
+		}
+		names = append(names, group.Name)
+	}
+	return names, nil
+}
+
+// Delete carries out a plan, and returns a phrase for each thing that it has deleted, also with an error.
+// The reports go last, so a connector that is half deleted still shows, and can be deleted again.
+func (s *Session) Delete(ctx context.Context, plan *Deletion) (deleted []string, err error) {
+	// A broker deletes no group that has a member, which stops this if a copy has started meanwhile.
+	for _, group := range plan.Groups {
+		err := s.client.Admin().DeleteGroups(ctx, group)
+		if err != nil && !errors.Is(err, client.ErrUnknownGroup) {
+			return deleted, err
+		}
+		deleted = append(deleted, "group "+group)
+	}
+
+	if plan.declared != nil {
+		env := NewEnv(*plan.declared, s.cluster, slog.New(slog.DiscardHandler))
+		own, err := plan.declared.Delete(ctx, env)
+		deleted = append(deleted, own...)
+		if err != nil {
+			return deleted, env.Redact(err)
+		}
+	}
+
+	if len(plan.reports) == 0 {
+		return deleted, nil
+	}
+
+	var tombstones []*kgo.Record
+	for _, report := range plan.reports {
+		tombstones = append(tombstones, report.Tombstone())
+	}
+	if _, err := s.write(ctx, tombstones); err != nil {
+		return deleted, err
+	}
+	return append(deleted, "its reports"), nil
+}

@@ -1,0 +1,180 @@
+package connector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+	"github.com/millrace/millrace/internal/timeutil"
+)
+
+const (
+	// retryAfter is the pause between the attempts of a failed connector.
+	retryAfter = 30 * time.Second
+	// conflictPause is the least pause while another definition runs. It is short because that is how a
+	// rolling update goes, and up to as much is added at random so that two copies stop colliding.
+	conflictPause = 2 * time.Second
+	// prepareWithin bounds the checks and the claim before a run.
+	prepareWithin = 30 * time.Second
+)
+
+// backend is what the runner needs of a [Session].
+type backend interface {
+	reportReader
+	write(ctx context.Context, records []*kgo.Record) (datedByBroker bool, err error)
+	denials(ctx context.Context, rights []Right) ([]error, error)
+}
+
+// Runner is one copy of some connectors.
+type Runner struct {
+	backend  backend
+	tasks    []*task
+	reporter *reporter
+	log      *slog.Logger
+}
+
+// task is one connector in a runner.
+type task struct {
+	*Env
+	failures atomic.Int64
+	checked  atomic.Bool // it has once passed its checks
+}
+
+// NewRunner returns a runner that has not started. version is the program's.
+func NewRunner(session *Session, connectors []Declared, version string, log *slog.Logger) *Runner {
+	return newRunner(session, session.cluster, connectors, version, log)
+}
+
+func newRunner(backend backend, cluster Cluster, connectors []Declared, version string, log *slog.Logger) *Runner {
+	r := &Runner{backend: backend, log: slog.New(redactingHandler{log.Handler(), &Redactor{}})}
+	r.reporter = newReporter(backend, version, r.log)
+
+	for _, d := range connectors {
+		env := NewEnv(d, cluster, log)
+		r.reporter.watch(env)
+		r.tasks = append(r.tasks, &task{Env: env})
+	}
+	return r
+}
+
+// Run runs the connectors until ctx ends, and then lets them finish. The failure of one is in its reports,
+// and does not end Run. The error names those that did not finish within [StopWithin].
+func (r *Runner) Run(ctx context.Context) error {
+	r.log.Info("starting", "copy", r.reporter.copyName, "connectors", len(r.tasks))
+
+	// Reports go on while the connectors finish.
+	reporting, endReports := context.WithCancel(context.WithoutCancel(ctx))
+	var reporter sync.WaitGroup
+	reporter.Go(func() { r.reporter.run(reporting) })
+
+	var tasks sync.WaitGroup
+	for _, t := range r.tasks {
+		tasks.Go(func() { r.keepRunning(ctx, t) })
+	}
+
+	<-ctx.Done()
+	r.log.Info("stopping")
+	err := r.awaitStop(&tasks)
+
+	endReports()
+	reporter.Wait()
+	r.reporter.reportLast(context.WithoutCancel(ctx))
+	return err
+}
+
+// awaitStop leaves all tasks stopped, and names those that it had to give up on.
+func (r *Runner) awaitStop(tasks *sync.WaitGroup) error {
+	finished := make(chan struct{})
+	go func() {
+		tasks.Wait()
+		close(finished)
+	}()
+
+	select {
+	case <-finished:
+		return nil
+	case <-time.After(StopWithin):
+	}
+
+	var late []string
+	for _, t := range r.tasks {
+		if t.Report().State != connectorstatus.Stopped {
+			late = append(late, t.Name)
+			t.stop()
+		}
+	}
+	if len(late) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s did not finish within %s; the next run repeats what was under way", strings.Join(late, ", "), StopWithin)
+}
+
+// keepRunning makes attempts until ctx ends.
+func (r *Runner) keepRunning(ctx context.Context, t *task) {
+	defer t.stop()
+
+	for {
+		err := r.attempt(ctx, t)
+		if ctx.Err() != nil {
+			if err != nil && !errors.Is(err, context.Canceled) {
+				t.Log.Warn("the connector has stopped with an error", "err", err)
+				t.NoteError(err)
+			}
+			return
+		}
+
+		if err == nil {
+			err = errors.New("it has ended without being told to")
+		}
+		t.failures.Add(1)
+		t.fail(err)
+
+		if !timeutil.Sleep(ctx, pauseAfter(err)) {
+			return
+		}
+	}
+}
+
+func pauseAfter(failure error) time.Duration {
+	if errors.As(failure, new(*conflictError)) {
+		return conflictPause + rand.N(conflictPause)
+	}
+	return retryAfter
+}
+
+// attempt checks a connector, and runs it until it fails or ctx ends.
+func (r *Runner) attempt(ctx context.Context, t *task) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			t.Log.Error("the connector has panicked", "stack", debug.Stack())
+			err = fmt.Errorf("a bug in Millrace: %v", cause)
+		}
+	}()
+
+	if err := r.prepare(ctx, t); err != nil {
+		return err
+	}
+	return t.declared.Run(ctx, t.Env)
+}
+
+func (r *Runner) prepare(ctx context.Context, t *task) error {
+	ctx, cancel := context.WithTimeout(ctx, prepareWithin)
+	defer cancel()
+
+	if err := errors.Join(problems(ctx, r.backend, t.Env)...); err != nil {
+		return err
+	}
+	t.checked.Store(true)
+
+	return r.claim(ctx, t)
+}

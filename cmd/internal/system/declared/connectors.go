@@ -1,0 +1,70 @@
+package declared
+
+import (
+	"errors"
+
+	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/cmd/internal/yamlfile"
+)
+
+// connectorTypes returns the types that a file can name.
+func connectorTypes() []connector.Type { return []connector.Type{} }
+
+func (l *loader) readConnector(entry yamlfile.Node) {
+	l.declare("connector", entry.Key, entry.At)
+	l.system.Connectors = append(l.system.Connectors, connector.Read(entry, connectorTypes()))
+}
+
+// redact takes URLs and secrets out of the faults of a file whose connectors were read. A line that is
+// indented or spelled wrongly makes one of them the value of another key, or a key.
+func (l *loader) redact(err error) error {
+	faults, ok := errors.AsType[yamlfile.Faults](err)
+	if !ok || !l.scope.reads("connectors") {
+		return err
+	}
+
+	var redactor connector.Redactor
+	for i := range faults {
+		faults[i].Err = redactor.Error(faults[i].Err)
+	}
+	return faults
+}
+
+// connectorsShape returns the JSON Schema of the section connectors.
+func connectorsShape() shape {
+	var types []shape
+	for _, t := range connectorTypes() {
+		types = append(types, typeShape(t))
+	}
+
+	section := named(either(types...)).says("What millrace connector run runs; apply passes over it.")
+	section["propertyNames"] = either(shape{"pattern": connector.NamePattern}, variable)
+	return section
+}
+
+func typeShape(t connector.Type) shape {
+	known := keys{"type": choice(t.Name)}
+	required := []string{"type"}
+	for _, key := range t.Keys {
+		known[key.Name] = keyShape(key).says(key.Description)
+		if key.Required {
+			required = append(required, key.Name)
+		}
+	}
+
+	entry := object(known)
+	entry["required"] = required
+	return entry
+}
+
+func keyShape(key connector.Key) shape {
+	switch key.Kind {
+	case connector.Count:
+		return count
+	case connector.Bool:
+		return boolean
+	case connector.Choice:
+		return choice(key.Choices...)
+	}
+	return scalar
+}
