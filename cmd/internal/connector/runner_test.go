@@ -1,0 +1,235 @@
+package connector
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+)
+
+const (
+	running = connectorstatus.Running
+	failed  = connectorstatus.Failed
+	stopped = connectorstatus.Stopped
+	lost    = connectorstatus.Lost
+)
+
+func TestAFailedConnectorTriesAgainWhileOthersGoOn(t *testing.T) {
+	for name, failure := range map[string]func() error{
+		"error":     func() error { return errors.New("no luck") },
+		"panic":     func() error { panic("no luck") },
+		"early end": func() error { return nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var attempts int
+				flaky := fake{run: func(ctx context.Context, env *Env) error {
+					attempts++
+					if attempts <= 2 {
+						return failure()
+					}
+					return work(ctx, env)
+				}}
+				topic := &fakeTopic{}
+				c := topic.start(t, flaky.named("flaky"), fake{}.named("steady"))
+
+				time.Sleep(2*retryAfter - time.Second)
+				topic.expect(t, "flaky", failed)
+				topic.expect(t, "steady", running)
+
+				time.Sleep(2 * time.Second)
+				if got := topic.expect(t, "flaky", running); got.LastError == "" {
+					t.Error("the last error is forgotten")
+				}
+				c.expectMetrics(t,
+					`millrace_connector_failures_total{connector="flaky",type="fake"} 2`,
+					`millrace_connector_state{connector="flaky",state="running",type="fake"} 1`,
+					`millrace_connector_state{connector="flaky",state="failed",type="fake"} 0`,
+					`millrace_connector_sent_total{connector="steady",type="fake"} 0`)
+
+				c.stop()
+				if n := strings.Count(c.log.String(), "has failed"); n != 1 {
+					t.Errorf("the same failure is logged %d times", n)
+				}
+			})
+		})
+	}
+}
+
+func TestAStopWaitsForWorkButNotForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		taking := func(d time.Duration) fake {
+			return fake{run: func(ctx context.Context, env *Env) error {
+				work(ctx, env)
+				time.Sleep(d)
+				return nil
+			}}
+		}
+		topic := &fakeTopic{}
+		c := topic.start(t, taking(10*time.Second).named("slow"), taking(time.Minute).named("stuck"))
+		time.Sleep(time.Second)
+
+		begin := time.Now()
+		err := c.stop()
+		if err == nil || !strings.HasPrefix(err.Error(), "stuck did not finish") || time.Since(begin) != StopWithin {
+			t.Errorf("after %s the error is %v", time.Since(begin), err)
+		}
+
+		time.Sleep(time.Hour)
+		topic.expect(t, "slow", stopped)
+		topic.expect(t, "stuck", stopped)
+	})
+}
+
+func TestConnectorsGoOnWhileNoReportCanBeWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		topic := &fakeTopic{}
+		c := topic.start(t, fake{}.named("billing"))
+		time.Sleep(time.Second)
+
+		c.backend.setDown(errors.New("no leader"))
+		time.Sleep(time.Minute)
+		topic.expect(t, "billing", lost)
+		c.expectMetrics(t,
+			`millrace_connector_state{connector="billing",state="running",type="fake"} 1`,
+			`millrace_connector_report_failures_total 12`)
+
+		c.backend.setDown(nil)
+		time.Sleep(connectorstatus.Interval)
+		topic.expect(t, "billing", running)
+
+		c.stop()
+		if n := strings.Count(c.log.String(), "no report can be written"); n != 1 {
+			t.Errorf("the outage is logged %d times", n)
+		}
+	})
+}
+
+func TestReportsOfDeadCopiesDoNotPileUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		topic := &fakeTopic{ahead: -time.Hour}
+		crashAfterASecond := func(name string) {
+			c := topic.start(t, fake{}.named(name))
+			time.Sleep(time.Second)
+			c.backend.setDown(errors.New("killed"))
+			c.stop()
+		}
+
+		crashAfterASecond("other")
+		for range 20 {
+			crashAfterASecond("billing")
+			time.Sleep(time.Minute)
+		}
+
+		if got := topic.expect(t, "billing", lost); len(got.Dead) != 1 {
+			t.Errorf("%d dead copies have a report; want only the last", len(got.Dead))
+		}
+		topic.expect(t, "other", lost)
+	})
+}
+
+func TestTwoDefinitionsOfANameNeverRunTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var toOld, toNew atomic.Int32
+		sendingTo := func(target string, own, other *atomic.Int32) Declared {
+			return fake{identity: target, run: func(ctx context.Context, env *Env) error {
+				own.Add(1)
+				defer own.Add(-1)
+				if other.Load() > 0 {
+					t.Errorf("%s starts while the other definition runs", target)
+				}
+				return work(ctx, env)
+			}}.named("billing")
+		}
+		previous, next := sendingTo("old", &toOld, &toNew), sendingTo("new", &toNew, &toOld)
+
+		topic := &fakeTopic{}
+		first, second := topic.start(t, previous), topic.start(t, previous)
+		time.Sleep(time.Second)
+		waiting := topic.start(t, next)
+		time.Sleep(time.Minute)
+
+		if got := topic.expect(t, "billing", failed); !strings.Contains(got.LastError, "another source or target") {
+			t.Errorf("the error is %q", got.LastError)
+		}
+		if status, _ := waiting.get("/readyz"); status != http.StatusOK {
+			t.Error("the waiting copy is not ready, so a rolling update would never stop the others")
+		}
+
+		first.stop()
+		time.Sleep(time.Minute)
+		second.stop()
+		time.Sleep(2*conflictPause + time.Second)
+		topic.expect(t, "billing", running)
+		waiting.stop()
+
+		// Of two that start at the same moment, one wins.
+		topic.start(t, previous)
+		topic.start(t, next)
+		time.Sleep(time.Minute)
+		if n := toOld.Load() + toNew.Load(); n != 1 {
+			t.Errorf("%d copies run", n)
+		}
+	})
+}
+
+func TestACopyIsReadyOnceItsChecksHavePassed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var repaired atomic.Bool
+		broken := fake{
+			check: func(context.Context, *Env) error {
+				if !repaired.Load() {
+					return errors.New("a wrong secret")
+				}
+				return nil
+			},
+			run: func(context.Context, *Env) error { return errors.New("an outage") },
+		}
+		c := (&fakeTopic{}).start(t, broken.named("billing"), fake{}.named("other"))
+
+		time.Sleep(time.Second)
+		if status, body := c.get("/readyz"); status != http.StatusServiceUnavailable || body != "not ready: billing\n" {
+			t.Errorf("/readyz gives %d %q", status, body)
+		}
+		if status, _ := c.get("/livez"); status != http.StatusOK {
+			t.Errorf("/livez gives %d", status)
+		}
+
+		repaired.Store(true)
+		time.Sleep(retryAfter)
+		if status, _ := c.get("/readyz"); status != http.StatusOK {
+			t.Errorf("after the repair /readyz gives %d", status)
+		}
+	})
+}
+
+func TestAReaderWhoseClockIsAheadSeesLiveCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		topic := &fakeTopic{ahead: -time.Hour}
+		expect := func(want connectorstatus.State, within time.Duration) {
+			t.Helper()
+			begin := time.Now()
+			got, err := currentState(t.Context(), topic.connect(), time.Now)
+			if err != nil || got[0].State != want || time.Since(begin) > within {
+				t.Errorf("after %s: %+v, %v; want %s within %s", time.Since(begin), got, err, want, within)
+			}
+		}
+
+		c := topic.start(t, fake{}.named("billing"))
+		time.Sleep(time.Second)
+		expect(running, connectorstatus.Interval)
+
+		c.backend.setDown(errors.New("cut off"))
+		expect(lost, connectorstatus.Interval+time.Second)
+
+		c.backend.setDown(nil)
+		c.stop()
+		expect(stopped, 0)
+	})
+}
