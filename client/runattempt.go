@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client/internal/dispatch"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // HandlerError is a record that has failed for good and has no dead-letter topic to go to. It ends
@@ -67,6 +68,9 @@ type failures struct {
 	first    int64 // the number that outage gave the first of them; 0 if none
 	survived int64 // that of outage when the last began
 	ahead    int   // how many later records were tried in their place
+
+	beforeSuccess int // the part of count before another record succeeded
+	postponed     int // calls that tried the records and returned a rules.Postponed
 }
 
 // own reports whether another record has succeeded between two of the failures.
@@ -205,6 +209,9 @@ func (r *handling) failed(task *dispatch.Task, d delayed, failed failures, err e
 	if task.Context.Err() != nil || r.client.isClosed() {
 		return halt // probably not the record's fault; whoever reads it next starts over
 	}
+	if postponed, ok := errors.AsType[*rules.Postponed](err); ok {
+		return r.postpone(postponed, failed)
+	}
 	if codecTimedOut(err) {
 		r.warnFailure(codecWaits, d.record, err)
 		return dispatch.Result{Again: true, Wait: codecPause, State: failed}
@@ -212,13 +219,18 @@ func (r *handling) failed(task *dispatch.Task, d delayed, failed failures, err e
 		r.fail(err)
 		return halt
 	}
-	if failed.count++; mayBeOutage(err) && !failed.own() {
+
+	failed.count++
+	if mayBeOutage(err) && !failed.own() {
 		failed.first = cmp.Or(failed.first, r.outage.noteFailure(d.record, false))
+		failed.beforeSuccess = failed.count
 	}
+
 	attempts, permanent := d.attempts+failed.count, IsPermanent(err)
+	used := r.usedAttempts(failed)
 	switch limit := r.config.backoff.Attempts; {
-	case !permanent && (limit == 0 || failed.count < limit):
-		wait := r.config.backoff.pause(failed.count)
+	case !permanent && (limit == 0 || used < limit):
+		wait := r.config.backoff.pause(used)
 		r.warnFailure("the handler failed, and will be called again", d.record, err, "attempt", attempts, "in", wait.Round(time.Millisecond))
 		return dispatch.Result{Again: true, Wait: wait, State: failed}
 	case len(task.Records) > 1:
@@ -234,6 +246,16 @@ func (r *handling) failed(task *dispatch.Task, d delayed, failed failures, err e
 		return halt
 	}
 	return r.forward(task.Context, sourceOf(task), r.newForward(d, attempts, permanent, err))
+}
+
+// postpone has the records wait, without counting an attempt.
+func (r *runner) postpone(postponed *rules.Postponed, failed failures) dispatch.Result {
+	wait := max(postponed.Wait, time.Millisecond) // a drain gives up only on records that wait
+	if postponed.Tried {
+		failed.postponed++
+		wait = max(wait+r.config.backoff.First, r.config.backoff.pause(failed.postponed))
+	}
+	return dispatch.Result{Again: true, Wait: wait, State: failed}
 }
 
 // exited ends the run for a handler that has ended its goroutine.

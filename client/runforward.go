@@ -44,8 +44,10 @@ func (r *runner) newForward(d delayed, attempts int, permanent bool, err error) 
 		f.To, f.DeadLetter = RetryTopic(d.record.Topic, r.config.group, d.stage+1), false
 		due := time.Now().Add(r.config.delays[d.stage])
 		f.headers = append(f.headers,
-			Header{Key: headerRetryDue, Value: number(due.UnixMilli() + 1)}, // rounded up
-			Header{Key: headerRetryTimestamp, Value: number(d.record.Timestamp.UnixMilli())})
+			Header{Key: headerRetryDue, Value: number(due.UnixMilli() + 1)}) // rounded up
+	}
+	if !f.DeadLetter || errors.As(err, new(*rules.KeepTimestamp)) {
+		f.headers = append(f.headers, Header{Key: headerRetryTimestamp, Value: number(d.record.Timestamp.UnixMilli())})
 	}
 	return f
 }
