@@ -128,9 +128,9 @@ race: ## run the tests of PACKAGES under the race detector (needs a C compiler)
 race-recent: ## the same for the packages that recent commits changed, and a sample of the others
 	@$(GO) run ./internal/testing/suite race $(RACETIME) $(GOTESTFLAGS)
 
-test-external: ## the outbox on PostgreSQL, top in tmux, alerts in promtool, files in OpenSSL and zstd (needs those)
+test-external: ## the outbox on PostgreSQL, top in tmux, alerts in promtool, files in OpenSSL and zstd, webhooks in Python (needs those, and pip)
 	$(GO) test -count=1 -vet=off -tags external -run '^TestExternal' $(GOTESTFLAGS) \
-	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./server/internal/auth/certs ./segment
+	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./cmd/internal/connector/webhook ./server/internal/auth/certs ./segment
 
 test-archive: ## the store's contract, a backup and a restore on a real S3 server (needs micromamba)
 	$(GO) test -count=1 -vet=off -tags s3 -run '^TestS3' $(GOTESTFLAGS) ./internal/archive/store
@@ -243,7 +243,7 @@ shaken: ## fuzz the scheduler: run PACKAGES while goroutines are delayed at rand
 
 ##@ Measure
 
-.PHONY: idle starts catchup ratios sdk-ratios bench-peers bench-mirror bench-copies
+.PHONY: idle starts catchup ratios sdk-ratios webhook-ratio bench-peers bench-mirror bench-copies
 
 idle: build lab ## what PARTITIONS (1000) idle partitions cost three brokers (Linux)
 	@bin/lab idle -millrace bin/millrace -partitions $(PARTITIONS)
@@ -261,6 +261,9 @@ ratios: ## the speed of the storage beside the bare disk, sendfile, CRC and code
 sdk-ratios: ## the speed of typed sends and of Run beside bare franz-go, and of 64 workers beside one
 	$(GO) test -run '^$$' -bench 'TypedSend|RunRatio' -benchtime 10x ./client
 	$(GO) test -run '^$$' -bench ByKeyRatio -benchtime 2x ./client
+
+webhook-ratio: ## the speed of a webhook connector beside a bare HTTP loop
+	$(GO) test -run '^$$' -bench WebhookRatio -benchtime 5x ./cmd/internal/connector/webhook
 
 bench-peers: build ## the same loads on Kafka, JetStream and Millrace, for hours; ARGS=-h (Linux, Java, Maven)
 	@$(GO) -C internal/testing/peerbench build -buildvcs=false -o '$(CURDIR)/bin/peerbench' .

@@ -288,7 +288,7 @@ func TestSecretsRotate(t *testing.T) {
 	r.receiver.expect("1")
 }
 
-func TestSchemas(t *testing.T) {
+func TestARegistryOutageMakesNoDeadLetters(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
 

@@ -221,6 +221,7 @@ type rig struct {
 	receiver *receiver
 
 	topic    string
+	url      string
 	backoff  backoff
 	login    []client.Option
 	registry func(*client.Client) schemaclient.Client
@@ -237,6 +238,7 @@ func newRig(t testing.TB, partitions int, options ...millracetest.Option) *rig {
 		backoff:  quickBackoff,
 		registry: func(c *client.Client) schemaclient.Client { return schemaclient.OverKafka(c.Kgo()) },
 	}
+	r.url = r.receiver.url()
 	r.client = r.Client()
 	r.write("secret", secretA)
 
@@ -279,7 +281,7 @@ func (withoutCleanup) Cleanup(func()) {}
 // prepare returns a copy that does not run yet. lines are further keys of its entry.
 func (r *rig) prepare(lines ...string) *runningCopy {
 	r.t.Helper()
-	declared, err := declare(r.t, r.dir, append(lines, "topic: "+r.topic, "url: "+r.receiver.url())...)
+	declared, err := declare(r.t, r.dir, append(lines, "topic: "+r.topic, "url: "+r.url)...)
 	must(r.t, err)
 	declared.Connector.(*webhook).backoff = r.backoff
 

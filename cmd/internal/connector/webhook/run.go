@@ -133,17 +133,17 @@ func (r *running) begin(ctx context.Context) (client.Position, error) {
 		return client.End(), err
 	}
 
-	first, word := client.End(), "end"
+	first := client.End()
 	if r.topicIsNew {
 		// All its records are younger than the connector.
-		first, word = client.Start(), "start"
+		first = client.Start()
 	}
 
 	offsets, err := r.client.Offsets(ctx, r.topic, first)
 	if err != nil {
 		return first, err
 	}
-	r.env.Log.Info("the connector has no position in its topic, and begins at its "+word, "topic", r.topic)
+	r.env.Log.Info("the connector has no position in its topic, and takes one", "topic", r.topic, "from", first)
 
 	if !storePosition(ctx, r.client.Admin(), r.config, offsets) {
 		// Another copy is in the group, so each commits the partitions that it gets.
