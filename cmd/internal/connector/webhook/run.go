@@ -143,7 +143,7 @@ func (r *running) begin(ctx context.Context) (client.Position, error) {
 	if err != nil {
 		return first, err
 	}
-	r.env.Log.Info("the connector has no position in its topic, and takes one", "topic", r.topic, "from", first)
+	r.env.Log.Info("the connector has no position in its topic, and takes one", "topic", r.topic, "skips_earlier_records", !r.topicIsNew)
 
 	if !storePosition(ctx, r.client.Admin(), r.config, offsets) {
 		// Another copy is in the group, so each commits the partitions that it gets.
