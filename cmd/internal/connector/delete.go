@@ -120,21 +120,26 @@ func (s *Session) emptyGroups(ctx context.Context, name string) ([]string, error
 // Delete carries out a plan, and returns a phrase for each thing that it has deleted, also with an error.
 // The reports go last, so a connector that is half deleted still shows, and can be deleted again.
 func (s *Session) Delete(ctx context.Context, plan *Deletion) (deleted []string, err error) {
-	// A broker deletes no group that has a member, which stops this if a copy has started meanwhile.
-	for _, group := range plan.Groups {
-		err := s.client.Admin().DeleteGroups(ctx, group)
-		if err != nil && !errors.Is(err, client.ErrUnknownGroup) {
-			return deleted, err
-		}
-		deleted = append(deleted, "group "+group)
+	// A copy may have started while somebody read the question.
+	groups, err := s.emptyGroups(ctx, plan.Name)
+	if err != nil {
+		return nil, err
 	}
 
 	if plan.declared != nil {
 		env := NewEnv(*plan.declared, s.cluster, slog.New(slog.DiscardHandler))
-		own, err := plan.declared.Delete(ctx, env)
-		deleted = append(deleted, own...)
+		deleted, err = plan.declared.Delete(ctx, env)
 		if err != nil {
 			return deleted, env.Redact(err)
+		}
+	}
+
+	for _, group := range groups {
+		err := s.client.Admin().DeleteGroups(ctx, group)
+		if err == nil {
+			deleted = append(deleted, "group "+group)
+		} else if !errors.Is(err, client.ErrUnknownGroup) {
+			return deleted, err
 		}
 	}
 

@@ -84,7 +84,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 			add("lag_seconds", "The age of the oldest record that waits; absent while it is not known.", gauge, *report.LagSeconds, labels)
 		}
 		add("warnings", "The warnings that the connector has.", gauge, float64(len(report.Warnings)), labels)
-		add("failures_total", "Attempts to run the connector that have failed.", counter, float64(t.failures.Load()), labels)
+		add("restarts_total", "How often the connector has failed, and was started again.", counter, float64(t.restarts.Load()), labels)
 
 		for _, own := range t.declared.Type.Counters {
 			add(own.Name+"_total", own.Help, counter, float64(report.Counters[own.Name]), labels)

@@ -46,7 +46,7 @@ type Runner struct {
 // task is one connector in a runner.
 type task struct {
 	*Env
-	failures atomic.Int64
+	restarts atomic.Int64
 	checked  atomic.Bool // it has once passed its checks
 }
 
@@ -136,12 +136,12 @@ func (r *Runner) keepRunning(ctx context.Context, t *task) {
 		if err == nil {
 			err = errors.New("it has ended without being told to")
 		}
-		t.failures.Add(1)
 		t.fail(err)
 
 		if !timeutil.Sleep(ctx, pauseAfter(err)) {
 			return
 		}
+		t.restarts.Add(1)
 	}
 }
 

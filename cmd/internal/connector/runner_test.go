@@ -48,7 +48,7 @@ func TestAFailedConnectorTriesAgainWhileOthersGoOn(t *testing.T) {
 					t.Error("the last error is forgotten")
 				}
 				c.expectMetrics(t,
-					`millrace_connector_failures_total{connector="flaky",type="fake"} 2`,
+					`millrace_connector_restarts_total{connector="flaky",type="fake"} 2`,
 					`millrace_connector_state{connector="flaky",state="running",type="fake"} 1`,
 					`millrace_connector_state{connector="flaky",state="failed",type="fake"} 0`,
 					`millrace_connector_sent_total{connector="steady",type="fake"} 0`)
