@@ -18,7 +18,7 @@ const (
 	drainTimeout = 8 * time.Second
 	// commitInterval bounds what a crash repeats, and what the lag overstates.
 	commitInterval = time.Second
-	// bufferBytes bounds the records that wait. Each key among them wakes at the end of every pause.
+	// bufferBytes bounds the records that wait. A process may run many connectors, all in an outage.
 	bufferBytes = 16 << 20
 	// longestOutage is no practical limit.
 	longestOutage = 1_000_000 * time.Hour

@@ -7,7 +7,12 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/timeutil"
 )
+
+// longestHandlerWait is how much of a pause a worker waits out before it postpones its record. A long wait
+// would hold up a rebalance or a shutdown. With none, each short pause would go through all buffered records.
+const longestHandlerWait = 250 * time.Millisecond
 
 // sender is the handler of client.Run.
 type sender struct {
@@ -18,14 +23,13 @@ type sender struct {
 	backoff  backoff
 }
 
-// handle sends a record once, unless requests are paused. It never waits out a pause itself: that would hold
-// up a rebalance or a shutdown, and with all workers taken no other record could end the pause.
+// handle sends a record once, unless requests are paused.
 func (s *sender) handle(ctx context.Context, r *client.Record) error {
-	began := time.Now()
-	if wait := s.pause.left(began); wait > 0 {
-		return &rules.Postponed{Wait: wait}
+	if left := s.waitBriefly(ctx); left > 0 {
+		return &rules.Postponed{Wait: left}
 	}
 
+	began := time.Now()
 	o := s.send(ctx, r)
 	if o.result == delivered {
 		s.pause.noteDelivery()
@@ -51,6 +55,17 @@ func (s *sender) handle(ctx context.Context, r *client.Record) error {
 		return client.Permanent(err)
 	}
 	return err
+}
+
+// waitBriefly waits for the end of a pause, but not for long, and returns what is left of it.
+func (s *sender) waitBriefly(ctx context.Context) time.Duration {
+	left := s.pause.left(time.Now())
+	if left == 0 {
+		return 0
+	}
+
+	timeutil.Sleep(ctx, min(left, longestHandlerWait))
+	return s.pause.left(time.Now())
 }
 
 // send decodes a record and posts it.

@@ -10,7 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
+	"github.com/millrace/millrace/server/admin"
 )
 
 func TestFromEnd(t *testing.T) {
@@ -160,6 +162,30 @@ func TestADeletedLetterTopicIsCreatedAgain(t *testing.T) {
 	r.produce("a=1")
 	waitUntil(t, "the letter", func() bool { return c.env.Report().Counters[lettersCounter] == 1 })
 	r.expectLetter(1, "1", "status 422")
+}
+
+func TestItsRightsAreEnough(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, millracetest.Secure())
+
+	var acls millracetest.Right
+	for _, right := range r.prepare().declared.Rights() {
+		for _, operation := range right.Operations {
+			acls = append(acls, admin.ACL{Operation: operation, ResourceType: right.Resource, Resource: right.Name})
+		}
+	}
+	r.login = []client.Option{r.CreateUser("hooks", acls).Login()}
+
+	r.receiver.use(always(http.StatusUnprocessableEntity))
+	c := r.start("from: end")
+	c.await(connectorstatus.Running, "")
+	r.produce("a=1")
+	letter := r.expectLetter(1, "1", "status 422")
+
+	r.receiver.use(always(http.StatusOK))
+	r.redrive(letter)
+	r.receiver.expect("1")
+	waitUntil(t, "the lag", func() bool { return c.env.Report().LagSeconds != nil })
 }
 
 func TestCheckAndDelete(t *testing.T) {
