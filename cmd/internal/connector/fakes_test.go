@@ -29,6 +29,7 @@ type fakeTopic struct {
 type fakeBackend struct {
 	*fakeTopic
 	down error
+	hung chan struct{} // unless it is nil, a write waits for it to be closed
 	read map[*connectorstatus.Log]int
 }
 
@@ -42,7 +43,29 @@ func (b *fakeBackend) setDown(err error) {
 	b.down = err
 }
 
-func (b *fakeBackend) write(_ context.Context, records []*kgo.Record) (bool, error) {
+// hang makes writes wait until resume, as they do for a cluster that is away.
+func (b *fakeBackend) hang() (resume func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	hung := make(chan struct{})
+	b.hung = hung
+	return func() { close(hung) }
+}
+
+func (b *fakeBackend) write(ctx context.Context, records []*kgo.Record) (bool, error) {
+	b.mu.Lock()
+	hung := b.hung
+	b.mu.Unlock()
+
+	if hung != nil {
+		select {
+		case <-hung:
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 

@@ -3,6 +3,7 @@ package connector
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -24,6 +25,8 @@ const (
 	lastReportWithin = 3 * time.Second
 	// removeDeadEvery is how often a copy looks for the reports of dead ones.
 	removeDeadEvery = time.Minute
+	// othersResumeWithin is how long other copies get to report again after an outage of the cluster.
+	othersResumeWithin = 2 * connectorstatus.Interval
 )
 
 const undatedWarning = "the clocks of the copies date their reports; run: millrace topic alter " + connectorstatus.Topic +
@@ -39,9 +42,11 @@ type reporter struct {
 	changed  chan struct{}
 	failures atomic.Int64
 
-	// turn is held to write, so that reports arrive in their order, and to use seen.
-	turn chan struct{}
-	seen connectorstatus.Log
+	// turn is held to write, so that reports arrive in their order, and to use the fields below it.
+	turn      chan struct{}
+	seen      connectorstatus.Log
+	writtenAt time.Time
+	resumedAt time.Time // of the first report after the last outage
 }
 
 func newReporter(backend backend, version string, log *slog.Logger) *reporter {
@@ -151,6 +156,11 @@ func (r *reporter) report(ctx context.Context) error {
 		return err
 	}
 
+	if !r.writtenAt.IsZero() && time.Since(r.writtenAt) > connectorstatus.Expiry/2 {
+		r.resumedAt = time.Now()
+	}
+	r.writtenAt = time.Now()
+
 	for _, env := range r.envs {
 		if datedByBroker {
 			env.ClearWarning(connectorstatus.Topic)
@@ -161,6 +171,9 @@ func (r *reporter) report(ctx context.Context) error {
 	return nil
 }
 
+// errJustResumed says that the reports cannot be trusted yet: after an outage, live copies look dead.
+var errJustResumed = errors.New("the cluster has just come back, and other copies may not have reported yet")
+
 // read returns all connectors as of the newest report. The caller has just written one, so this copy's
 // clock does not matter.
 func (r *reporter) read(ctx context.Context) ([]connectorstatus.Connector, error) {
@@ -168,6 +181,10 @@ func (r *reporter) read(ctx context.Context) ([]connectorstatus.Connector, error
 		return nil, err
 	}
 	defer r.endTurn()
+
+	if time.Since(r.resumedAt) < othersResumeWithin {
+		return nil, errJustResumed
+	}
 
 	if _, err := r.backend.update(ctx, &r.seen); err != nil {
 		return nil, err

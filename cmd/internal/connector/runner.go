@@ -146,7 +146,7 @@ func (r *Runner) keepRunning(ctx context.Context, t *task) {
 }
 
 func pauseAfter(failure error) time.Duration {
-	if errors.As(failure, new(*conflictError)) {
+	if errors.As(failure, new(*conflictError)) || errors.Is(failure, errJustResumed) {
 		return conflictPause + rand.N(conflictPause)
 	}
 	return retryAfter

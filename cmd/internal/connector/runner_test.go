@@ -162,6 +162,14 @@ func TestTwoDefinitionsOfANameNeverRunTogether(t *testing.T) {
 			t.Error("the waiting copy is not ready, so a rolling update would never stop the others")
 		}
 
+		// After an outage of the cluster, the waiting copy is the first to report.
+		resumes := []func(){waiting.backend.hang(), first.backend.hang(), second.backend.hang()}
+		time.Sleep(connectorstatus.Expiry + 45*time.Second)
+		for _, resume := range resumes {
+			resume()
+			time.Sleep(4 * time.Second)
+		}
+
 		first.stop()
 		time.Sleep(time.Minute)
 		second.stop()

@@ -54,6 +54,7 @@ type Secret[T any] struct {
 	mu     sync.Mutex
 	value  T
 	readAt time.Time
+	retry  *time.Timer // nil until the file has been unusable
 }
 
 // OpenSecret reads a file, and hides its text from then on. The error of parse follows the key's name, as
@@ -78,8 +79,18 @@ func (s *Secret[T]) Value() T {
 
 	if err := s.read(); err != nil {
 		s.env.Warn(s.file.key, fmt.Sprintf("%v; its last good value is still in use", err))
+		s.readAgainSoon()
 	}
 	return s.value
+}
+
+// readAgainSoon lets the repair of the file end the warning, also while the connector has nothing to do.
+func (s *Secret[T]) readAgainSoon() {
+	if s.retry == nil {
+		s.retry = time.AfterFunc(rereadAfter, func() { s.Value() })
+	} else {
+		s.retry.Reset(rereadAfter)
+	}
 }
 
 func (s *Secret[T]) read() error {

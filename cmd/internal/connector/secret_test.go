@@ -100,6 +100,10 @@ func TestASecretFollowsItsFile(t *testing.T) {
 		}{{"2", 2, 0}, {"", 2, 1}, {"half written", 2, 1}, {"3", 3, 0}} {
 			writeSecret(t, path, step.saved)
 			time.Sleep(rereadAfter)
+			synctest.Wait()
+			if step.warnings == 0 && len(env.Report().Warnings) > 0 {
+				t.Error("the warning outlasts the repair of a secret that is not in use")
+			}
 
 			value := secret.Value()
 			if warnings := env.Report().Warnings; value != step.value || len(warnings) != step.warnings {

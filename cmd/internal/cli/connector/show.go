@@ -90,7 +90,7 @@ func newDescribeCmd(a *app.App) *cobra.Command {
 				}
 				known = append(known, d.Name)
 			}
-			return unknown(args[0], "among those that have run against this cluster", known, hintList)
+			return unknown(args[0], "in this cluster", known, hintList)
 		},
 	}
 }
@@ -157,7 +157,7 @@ func describe(c connectorstatus.Connector) described {
 
 func (out listOutput) write(w io.Writer) {
 	if len(out.Connectors) == 0 {
-		fmt.Fprintln(w, "no connector has run against this cluster; start some with: millrace connector run -f FILE")
+		fmt.Fprintln(w, "this cluster has no connector; start some with: millrace connector run -f FILE")
 		return
 	}
 
