@@ -73,9 +73,9 @@ type Connector interface {
 	// [StopWithin], and returns nil. After an error it is called again, so it leaves nothing running.
 	Run(ctx context.Context, env *Env) error
 
-	// Delete removes what a stopped connector has stored beside its reports and its groups, which are
-	// [Env.Group] and those with a dot after that. It returns a phrase for each thing, such as "topic x".
-	// What is absent is no error.
+	// Delete removes what a stopped connector has stored beside its reports, its retry topics and its
+	// groups, which are [Env.Group] and those with a dot after that. It returns a phrase for each thing,
+	// such as "topic x". What is absent is no error.
 	Delete(ctx context.Context, env *Env) (deleted []string, err error)
 }
 

@@ -134,6 +134,13 @@ func (s *Session) Delete(ctx context.Context, plan *Deletion) (deleted []string,
 		}
 	}
 
+	// These go first: without the groups' offsets, a later connector of this name would read them again.
+	topics, err := s.deleteRetryTopics(ctx, plan.Name)
+	deleted = append(deleted, topics...)
+	if err != nil {
+		return deleted, err
+	}
+
 	for _, group := range groups {
 		err := s.client.Admin().DeleteGroups(ctx, group)
 		if err == nil {
@@ -155,4 +162,27 @@ func (s *Session) Delete(ctx context.Context, plan *Deletion) (deleted []string,
 		return deleted, err
 	}
 	return append(deleted, "its reports"), nil
+}
+
+// deleteRetryTopics deletes those of a connector's group, whichever topics it has read.
+func (s *Session) deleteRetryTopics(ctx context.Context, name string) (deleted []string, err error) {
+	topics, err := s.client.Admin().List(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+
+	ending := client.RetryTopic("", connectorstatus.Group(name), 1)
+	for _, topic := range topics {
+		if !strings.HasSuffix(topic.Name, ending) {
+			continue
+		}
+
+		err := s.client.Admin().Delete(ctx, topic.Name)
+		if err == nil {
+			deleted = append(deleted, "topic "+topic.Name)
+		} else if !errors.Is(err, client.ErrUnknownTopic) {
+			return deleted, err
+		}
+	}
+	return deleted, nil
 }

@@ -46,6 +46,7 @@ type Env struct {
 
 	mu          sync.Mutex
 	state       connectorstatus.State
+	enteredAt   time.Time
 	active      bool
 	lagSeconds  *float64
 	lastError   string
@@ -56,15 +57,16 @@ type Env struct {
 // NewEnv returns the environment of a connector that is starting.
 func NewEnv(d Declared, cluster Cluster, log *slog.Logger) *Env {
 	e := &Env{
-		Name:     d.Name,
-		Group:    connectorstatus.Group(d.Name),
-		declared: d,
-		cluster:  cluster,
-		redactor: &Redactor{},
-		counters: map[string]*atomic.Int64{},
-		changed:  func() {},
-		state:    connectorstatus.Starting,
-		warnings: map[string]string{},
+		Name:      d.Name,
+		Group:     connectorstatus.Group(d.Name),
+		declared:  d,
+		cluster:   cluster,
+		redactor:  &Redactor{},
+		counters:  map[string]*atomic.Int64{},
+		changed:   func() {},
+		state:     connectorstatus.Starting,
+		enteredAt: time.Now(),
+		warnings:  map[string]string{},
 	}
 	e.Log = slog.New(redactingHandler{log.Handler(), e.redactor}).With("connector", d.Name)
 
@@ -125,7 +127,7 @@ func (e *Env) SetLag(lag time.Duration) {
 
 	e.lagSeconds = nil
 	if lag >= 0 {
-		e.lagSeconds = new(lag.Round(time.Millisecond).Seconds())
+		e.lagSeconds = new(seconds(lag))
 	}
 }
 
@@ -156,18 +158,19 @@ func (e *Env) Report() connectorstatus.Report {
 	defer e.mu.Unlock()
 
 	report := connectorstatus.Report{
-		Connector:  e.Name,
-		Type:       e.declared.Type.Name,
-		Definition: e.declared.definition(),
-		Active:     e.active,
-		State:      e.state,
-		LagSeconds: e.lagSeconds,
-		LastError:  e.lastError,
-		Warnings:   slices.Sorted(maps.Values(e.warnings)),
-		Counters:   map[string]int64{},
+		Connector:       e.Name,
+		Type:            e.declared.Type.Name,
+		Definition:      e.declared.definition(),
+		Active:          e.active,
+		State:           e.state,
+		StateAgeSeconds: seconds(time.Since(e.enteredAt)),
+		LagSeconds:      e.lagSeconds,
+		LastError:       e.lastError,
+		Warnings:        slices.Sorted(maps.Values(e.warnings)),
+		Counters:        map[string]int64{},
 	}
 	if e.lastError != "" {
-		report.LastErrorAgeSeconds = time.Since(e.lastErrorAt).Round(time.Millisecond).Seconds()
+		report.LastErrorAgeSeconds = seconds(time.Since(e.lastErrorAt))
 	}
 	for name, counter := range e.counters {
 		report.Counters[name] = counter.Load()
@@ -210,6 +213,7 @@ func (e *Env) enter(state connectorstatus.State) (isChange bool) {
 		return false
 	}
 	e.state = state
+	e.enteredAt = time.Now()
 	e.changed()
 	return true
 }
@@ -222,3 +226,5 @@ func (e *Env) shown(text string) string {
 	}
 	return strings.ToValidUTF8(text, "")
 }
+
+func seconds(d time.Duration) float64 { return d.Round(time.Millisecond).Seconds() }

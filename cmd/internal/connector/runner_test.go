@@ -40,7 +40,9 @@ func TestAFailedConnectorTriesAgainWhileOthersGoOn(t *testing.T) {
 				c := topic.start(t, flaky.named("flaky"), fake{}.named("steady"))
 
 				time.Sleep(2*retryAfter - time.Second)
-				topic.expect(t, "flaky", failed)
+				if got := topic.expect(t, "flaky", failed); got.StateAge != 2*retryAfter-time.Second {
+					t.Errorf("it is said to have been failing for %s", got.StateAge)
+				}
 				topic.expect(t, "steady", running)
 
 				time.Sleep(2 * time.Second)

@@ -74,6 +74,8 @@ type Report struct {
 	Active bool `json:"active"`
 
 	State State `json:"state"`
+	// StateAgeSeconds is how long the copy has been in that state.
+	StateAgeSeconds float64 `json:"state_age_seconds"`
 	// LagSeconds is the age of the oldest work that waits, or nil if that is not known.
 	LagSeconds *float64 `json:"lag_seconds"`
 	// LastError stays after a recovery. It is as old as LastErrorAgeSeconds says.

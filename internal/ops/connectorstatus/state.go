@@ -15,6 +15,8 @@ type Connector struct {
 	Name, Type string
 	// State is the worst of the live copies. Without one it is [Stopped] or [Lost].
 	State State
+	// StateAge is the longest that a live copy has been in that state. Without one it is ReportAge.
+	StateAge time.Duration
 	// Copies are the reports of the live copies, by name.
 	Copies []Report
 	// Dead are the reports of the copies that have stopped or fallen silent, by name.
@@ -71,18 +73,30 @@ func summarize(reports []Report, now time.Time) Connector {
 		if newest.State == Stopped {
 			c.State = Stopped
 		}
+		c.StateAge = c.ReportAge
 		c.LastError, c.LastErrorAge = latestError([]Report{newest}, c.State, now)
 		return c
 	}
 
 	worst := slices.MaxFunc(c.Copies, func(a, b Report) int { return cmp.Compare(severity(a.State), severity(b.State)) })
 	c.State = worst.State
+	for _, report := range c.Copies {
+		if report.State == c.State {
+			c.StateAge = max(c.StateAge, report.ageAt(now, report.StateAgeSeconds))
+		}
+	}
+
 	c.LastError, c.LastErrorAge = latestError(c.Copies, c.State, now)
 	c.addFigures()
 	return c
 }
 
 func (r Report) isLive(now time.Time) bool { return r.State != Stopped && now.Sub(r.Time) < Expiry }
+
+// ageAt returns what an age in the report has grown to.
+func (r Report) ageAt(now time.Time, seconds float64) time.Duration {
+	return now.Sub(r.Time) + time.Duration(seconds*float64(time.Second))
+}
 
 // severity orders the states of live copies.
 func severity(s State) int {
@@ -110,7 +124,7 @@ func latestError(reports []Report, state State, now time.Time) (text string, age
 		}
 
 		inState := report.State == state
-		ownAge := now.Sub(report.Time) + time.Duration(report.LastErrorAgeSeconds*float64(time.Second))
+		ownAge := report.ageAt(now, report.LastErrorAgeSeconds)
 		isFirst := text == ""
 		isCloser := inState && !explains
 		isLater := inState == explains && ownAge < age

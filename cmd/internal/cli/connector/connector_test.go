@@ -197,7 +197,7 @@ func TestAConnectorsLifeWithTheManualsRights(t *testing.T) {
 	admin.expect(connector("delete", "-f", other, "billing", "-y"), 1, "another source or target")
 	admin.expect(connector("delete", "-f", file, "billing"), 2, "needs a confirmation")
 	admin.expect(connector("delete", "-f", file, "billing", "--dry-run"), 0, "would delete")
-	admin.expect(connector("delete", "-f", file, "billing", "-y"), 0, "deleted group millrace-connector.billing\n", "deleted topic shop.events.")
+	admin.expect(connector("delete", "billing", "-y"), 0, "deleted group millrace-connector.billing\n", "deleted topic shop.events.")
 
 	admin.expect(connector("list"), 0, "no connector")
 	admin.expect(connector("delete", "billing", "-y"), 1, "has stored nothing")
@@ -230,6 +230,37 @@ func TestDevRunsTheConnectors(t *testing.T) {
 	produce(t, c)
 	awaitRequest()
 	sh.with("MILLRACE_BROKERS=" + report.Brokers).awaitState("running")
+}
+
+func TestRunCanWaitForTheCluster(t *testing.T) {
+	t.Parallel()
+	hangingUp := httptest.NewServer(http.NotFoundHandler())
+	defer hangingUp.Close()
+	reserved := httptest.NewServer(http.NotFoundHandler())
+	reserved.Close()
+
+	sh := newShell(t).with("MILLRACE_BROKERS="+hangingUp.Listener.Addr().String(), "MILLRACE_TIMEOUT=100ms")
+	connectors, _ := manualFiles(t, hangingUp.URL)
+	run := connector("run", "-f", sh.write("system.yaml", connectors))
+	sh.expect(run, 3)
+
+	sh.start(io.Discard, append(run, "--wait", "--metrics-addr", reserved.Listener.Addr().String())...)
+	status := func(route string) int {
+		response, err := http.Get(reserved.URL + route)
+		if err != nil {
+			return 0
+		}
+		defer response.Body.Close()
+		return response.StatusCode
+	}
+
+	for end := time.Now().Add(time.Minute); status("/livez") != http.StatusOK && time.Now().Before(end); {
+		time.Sleep(20 * time.Millisecond)
+	}
+	time.Sleep(300 * time.Millisecond)
+	if live, ready := status("/livez"), status("/readyz"); live != http.StatusOK || ready != http.StatusServiceUnavailable {
+		t.Errorf("/livez gives %d, and /readyz %d", live, ready)
+	}
 }
 
 func TestMistakesInTheFile(t *testing.T) {

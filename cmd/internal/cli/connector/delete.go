@@ -31,9 +31,9 @@ func newDeleteCmd(a *app.App) *cobra.Command {
 	c := a.Declare(app.Traits{ChangesMetadata: true}, &cobra.Command{
 		Use:   "delete [-f FILE] NAME [-y] [--dry-run]",
 		Short: "Delete a stopped connector's position and state",
-		Long: `Delete the position and the state of a connector of which no copy runs. The records of its topic and its dead letters stay. Run again, it starts anew, as its key "from" says.
+		Long: `Delete the position, the retry topic and the state of a connector of which no copy runs. The records of its topic and its dead letters stay. Run again, it starts anew, as its key "from" says.
 
-Without -f, for a connector that is in no file any more, it deletes the groups and the reports, but no topic that the connector made for its own use.`,
+With -f it makes sure that the name means the connector of that file. Leave it out for one that is in no file any more.`,
 		Example: `  millrace connector delete -f system.yaml billing
   millrace connector delete billing -y`,
 		Args:              app.Exactly(1, "the name of a connector"),

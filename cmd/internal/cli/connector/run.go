@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,18 +15,23 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/internal/timeutil"
 )
+
+// connectPause is the time between the tries of --wait.
+const connectPause = 2 * time.Second
 
 type runOptions struct {
 	source
 	metricsAddr         string
 	logLevel, logFormat string
+	wait                bool
 }
 
 func newRunCmd(a *app.App) *cobra.Command {
 	o := &runOptions{source: source{app: a}}
 	c := o.command(o.run, &cobra.Command{
-		Use:   "run -f FILE... [--metrics-addr HOST:PORT]",
+		Use:   "run -f FILE... [--metrics-addr HOST:PORT] [--wait]",
 		Short: "Run the connectors of a file",
 		Long: `Run the connectors of a file until the command is stopped. Further copies of the command share the work, and take over from each other. A connector that fails tries again every 30 seconds, while the others go on.
 
@@ -35,6 +41,7 @@ Ctrl-C and SIGTERM let the work under way finish, for at most 20 seconds. Secret
 	})
 
 	c.Flags().StringVar(&o.metricsAddr, "metrics-addr", "", "serve /metrics, /livez and /readyz at this HOST:PORT, without TLS or a login")
+	c.Flags().BoolVar(&o.wait, "wait", false, "at the start, wait until a broker answers and accepts the login")
 	c.Flags().StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error")
 	c.Flags().StringVar(&o.logFormat, "log-format", "auto", "text or json; auto: text if standard error is a terminal")
 	return c
@@ -48,8 +55,17 @@ func (o *runOptions) run(ctx context.Context, connectors []connector.Declared) e
 	}
 	a.OutliveTerminal()
 
-	session, err := o.connect(ctx)
-	if ctx.Err() != nil {
+	var routes routes
+	if o.metricsAddr != "" {
+		server, err := serve(o.metricsAddr, &routes, log)
+		if err != nil {
+			return err
+		}
+		defer server.Close()
+	}
+
+	session, err := o.awaitCluster(ctx, log)
+	if err != nil && ctx.Err() != nil {
 		return watch.End(ctx)
 	}
 	if err != nil {
@@ -58,13 +74,7 @@ func (o *runOptions) run(ctx context.Context, connectors []connector.Declared) e
 	defer session.Close()
 
 	runner := connector.NewRunner(session, connectors, a.Version, log)
-	if o.metricsAddr != "" {
-		server, err := serve(o.metricsAddr, runner.Handler(), log)
-		if err != nil {
-			return err
-		}
-		defer server.Close()
-	}
+	routes.ofRunner.Store(new(runner.Handler()))
 
 	if err := runner.Run(ctx); err != nil {
 		// Not returned: after Ctrl-C an error would count as an interruption and go unsaid.
@@ -72,6 +82,46 @@ func (o *runOptions) run(ctx context.Context, connectors []connector.Declared) e
 		return &app.Silent{Code: app.ExitError}
 	}
 	return watch.End(ctx)
+}
+
+// awaitCluster connects. With --wait it tries until the cluster is there and knows the user.
+func (o *runOptions) awaitCluster(ctx context.Context, log *slog.Logger) (*connector.Session, error) {
+	a := o.app
+	var logged string
+	for {
+		a.Left = a.Timeout
+		session, err := o.connect(ctx)
+		if err == nil || !o.wait {
+			return session, err
+		}
+
+		if code, _ := app.Classify(err); code != app.ExitUnreachable && code != app.ExitDenied {
+			return nil, err
+		}
+		if err.Error() != logged {
+			logged = err.Error()
+			log.Warn("waiting for the cluster", "err", logged)
+		}
+
+		if !timeutil.Sleep(ctx, connectPause) {
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// routes serves those of the runner. Until there is one, the process is alive but not ready.
+type routes struct{ ofRunner atomic.Pointer[http.Handler] }
+
+// ServeHTTP implements [http.Handler].
+func (r *routes) ServeHTTP(w http.ResponseWriter, request *http.Request) {
+	switch handler := r.ofRunner.Load(); {
+	case handler != nil:
+		(*handler).ServeHTTP(w, request)
+	case request.URL.Path == "/livez":
+		fmt.Fprintln(w, "ok")
+	default:
+		http.Error(w, "not connected to the cluster yet", http.StatusServiceUnavailable)
+	}
 }
 
 // serve serves HTTP until the result is closed.
