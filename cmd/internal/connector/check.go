@@ -21,19 +21,21 @@ type Findings struct {
 func (s *Session) Check(ctx context.Context, d Declared) Findings {
 	env := NewEnv(d, s.cluster, slog.New(slog.DiscardHandler))
 
+	// The error is left out: the tests below name the missing right, or the cluster that does not answer.
+	var log connectorstatus.Log
+	_, _ = s.update(ctx, &log)
+	connectors := log.Connectors(time.Now())
+	env.inheritPosition(connectors)
+
+	// A file is often checked while its previous version still runs, so that is no problem.
+	if conflict := checkDefinition(env.Report(), connectors); conflict != nil {
+		env.Warn("definition", conflict.Error())
+	}
+
 	var found Findings
 	for _, problem := range problems(ctx, s, env) {
 		found.Problems = append(found.Problems, env.Redact(problem))
 	}
-
-	// A file is often checked while its previous version still runs, so that is no problem.
-	var log connectorstatus.Log
-	if _, err := s.update(ctx, &log); err == nil {
-		if other, runs := otherDefinition(env.Report(), log.Connectors(time.Now())); runs {
-			env.Warn("definition", (&conflictError{other}).Error())
-		}
-	}
-
 	found.Warnings = env.Report().Warnings
 	return found
 }
@@ -46,29 +48,11 @@ func problems(ctx context.Context, in backend, env *Env) []error {
 	}
 	lacksRights := len(found) > 0
 
-	for _, problem := range separate(env.declared.Check(ctx, env)) {
+	for _, problem := range env.declared.Check(ctx, env) {
 		isRepeat := lacksRights && errors.Is(problem, client.ErrDenied)
 		if !isRepeat {
 			found = append(found, problem)
 		}
 	}
 	return found
-}
-
-// separate undoes [errors.Join].
-func separate(err error) (all []error) {
-	if err == nil {
-		return nil
-	}
-
-	// Other errors have several causes too, but a text of their own.
-	joined, hasCauses := err.(interface{ Unwrap() []error })
-	if !hasCauses || err.Error() != errors.Join(joined.Unwrap()...).Error() {
-		return []error{err}
-	}
-
-	for _, part := range joined.Unwrap() {
-		all = append(all, separate(part)...)
-	}
-	return all
 }

@@ -30,29 +30,29 @@ func (r *Runner) claim(ctx context.Context, t *task) error {
 
 // reportAndCompare writes a report, and fails if a copy with another definition was active by then.
 func (r *Runner) reportAndCompare(ctx context.Context, t *task) error {
-	if err := r.reporter.report(ctx); err != nil {
-		return err
-	}
-
-	connectors, err := r.reporter.read(ctx)
+	connectors, err := r.reporter.reportAndRead(ctx)
 	if err != nil {
 		return err
 	}
+	return checkDefinition(t.Report(), connectors)
+}
 
-	if other, runs := otherDefinition(t.Report(), connectors); runs {
-		return &conflictError{other}
+// checkDefinition returns a [*conflictError] if a live copy runs something else under the connector's name.
+func checkDefinition(own connectorstatus.Report, connectors []connectorstatus.Connector) error {
+	for _, other := range named(own.Connector, connectors).Copies {
+		if other.Active && other.Definition != own.Definition {
+			return &conflictError{other}
+		}
 	}
 	return nil
 }
 
-// otherDefinition returns a live copy that runs something else under the connector's name.
-func otherDefinition(own connectorstatus.Report, connectors []connectorstatus.Connector) (other connectorstatus.Report, runs bool) {
+// named returns the connector with a name. One that has not reported has no copies.
+func named(name string, connectors []connectorstatus.Connector) connectorstatus.Connector {
 	for _, c := range connectors {
-		for _, report := range c.Copies {
-			if c.Name == own.Connector && report.Active && report.Definition != own.Definition {
-				return report, true
-			}
+		if c.Name == name {
+			return c
 		}
 	}
-	return connectorstatus.Report{}, false
+	return connectorstatus.Connector{Name: name}
 }

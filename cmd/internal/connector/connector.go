@@ -59,24 +59,20 @@ type Counter struct{ Name, Help string }
 // do not name the connector, and say what to do.
 type Connector interface {
 	// Identity is equal for two entries that move the same data to the same place, however they are tuned.
-	// Copies that differ in it do not run at the same time. Only a short hash of it is shown.
+	// Copies that differ in it do not run at the same time. It has no password: the reports show a hash
+	// of it, by which a reader could test guesses.
 	Identity() string
 
 	// Rights returns all that Check and Run need in the cluster.
 	Rights() []Right
 
-	// Check tests what Run needs beside its rights, and changes nothing. It joins the errors of several
-	// problems, and gives advice with [Env.Warn]. It precedes each Run.
-	Check(ctx context.Context, env *Env) error
+	// Check tests what Run needs beside its rights, and changes nothing. It returns an error for each
+	// problem, and gives advice with [Env.Warn]. It precedes each Run.
+	Check(ctx context.Context, env *Env) []error
 
 	// Run creates what is missing, calls [Env.Running], and works until ctx ends. It then finishes within
 	// [StopWithin], and returns nil. After an error it is called again, so it leaves nothing running.
 	Run(ctx context.Context, env *Env) error
-
-	// Delete removes what a stopped connector has stored beside its reports, its retry topics and its
-	// groups, which are [Env.Group] and those with a dot after that. It returns a phrase for each thing,
-	// such as "topic x". What is absent is no error.
-	Delete(ctx context.Context, env *Env) (deleted []string, err error)
 }
 
 // Right is some operations on a topic or a group. Create counts only while the topic is missing.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -30,8 +29,7 @@ type Deletion struct {
 	// Groups hold its position.
 	Groups []string
 
-	reports  []connectorstatus.Report
-	declared *Declared
+	reports []connectorstatus.Report
 }
 
 // PlanDeletion finds what a connector has stored, and checks that it may be deleted. declared is nil if the
@@ -42,16 +40,11 @@ func (s *Session) PlanDeletion(ctx context.Context, name string, declared *Decla
 		return nil, err
 	}
 
-	plan := &Deletion{Name: name, declared: declared}
-	for _, c := range connectors {
-		if c.Name != name {
-			continue
-		}
-		if err := checkDeletable(c, declared); err != nil {
-			return nil, err
-		}
-		plan.reports = c.Dead
+	found := named(name, connectors)
+	if err := checkDeletable(found, declared); err != nil {
+		return nil, err
 	}
+	plan := &Deletion{Name: name, reports: found.Dead}
 
 	// Without the right on its group, the connector would seem to have none.
 	denied, err := s.denials(ctx, []Right{
@@ -85,7 +78,7 @@ func checkDeletable(c connectorstatus.Connector, declared *Declared) error {
 		return fmt.Errorf("the connector %s %w: it is %s in %s", c.Name, ErrNotStopped, c.State, strings.Join(names, ", "))
 	}
 
-	if declared == nil {
+	if declared == nil || len(c.Dead) == 0 {
 		return nil
 	}
 	ranAsDeclared := func(report connectorstatus.Report) bool { return report.Definition == declared.definition() }
@@ -126,17 +119,8 @@ func (s *Session) Delete(ctx context.Context, plan *Deletion) (deleted []string,
 		return nil, err
 	}
 
-	if plan.declared != nil {
-		env := NewEnv(*plan.declared, s.cluster, slog.New(slog.DiscardHandler))
-		deleted, err = plan.declared.Delete(ctx, env)
-		if err != nil {
-			return deleted, env.Redact(err)
-		}
-	}
-
 	// These go first: without the groups' offsets, a later connector of this name would read them again.
-	topics, err := s.deleteRetryTopics(ctx, plan.Name)
-	deleted = append(deleted, topics...)
+	deleted, err = s.deleteRetryTopics(ctx, plan.Name)
 	if err != nil {
 		return deleted, err
 	}

@@ -131,7 +131,7 @@ func readKeys(node yamlfile.Node, values []yamlfile.Node, t Type) (entry Entry, 
 	return entry, len(missing) == 0
 }
 
-// definition returns the hash of the connector's identity. It is too short to confirm a guess at a URL.
+// definition returns a short hash of the connector's identity, by which copies compare theirs.
 func (d Declared) definition() string {
 	sum := sha256.Sum256([]byte(d.Name + "\x00" + d.Type.Name + "\x00" + d.Identity()))
 	return hex.EncodeToString(sum[:3])

@@ -30,7 +30,7 @@ type Cluster struct {
 	Lacks func(code *kerr.Error, permission string) *client.KafkaError
 }
 
-// Env is what a connector has from the runner, and where it tells how it fares. It outlives the connector's
+// Env is what a connector has from the runner, and where it sets its status. It outlives the connector's
 // attempts, and is safe for concurrent use. Every text that it takes is redacted.
 type Env struct {
 	// Name is the connector's, and Group its consumer group.
@@ -48,6 +48,7 @@ type Env struct {
 	state       connectorstatus.State
 	enteredAt   time.Time
 	active      bool
+	positionIn  string
 	lagSeconds  *float64
 	lastError   string
 	lastErrorAt time.Time
@@ -102,8 +103,13 @@ func (e *Env) Running() {
 	}
 }
 
-// Retrying says that the connector waits for the other side, until it calls Running.
+// Retrying says that the connector waits for the other side, until it calls Running. To say that again
+// with the same cause changes nothing; [Env.NoteError] tells of an error that has happened again.
 func (e *Env) Retrying(cause error) {
+	if e.isAlready(connectorstatus.Retrying, cause) {
+		return
+	}
+
 	e.NoteError(cause)
 	if e.enter(connectorstatus.Retrying) {
 		e.Log.Warn("the connector is retrying", "err", cause)
@@ -131,6 +137,32 @@ func (e *Env) SetLag(lag time.Duration) {
 	}
 }
 
+// NotePosition says that the connector has stored a position in a source, which the type names as it likes.
+// The reports keep that until the connector is deleted, and so outlive offsets that expire.
+func (e *Env) NotePosition(source string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.positionIn = source
+}
+
+// HadPosition reports whether source is the last one that this copy or an earlier one has given to
+// [Env.NotePosition]. If so, and the position is not there, it has been lost.
+func (e *Env) HadPosition(source string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.positionIn != "" && e.positionIn == source
+}
+
+// inheritPosition takes over what other copies know of a position, unless this one knows of one itself.
+func (e *Env) inheritPosition(connectors []connectorstatus.Connector) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	if e.positionIn == "" {
+		e.positionIn = named(e.Name, connectors).PositionIn
+	}
+}
+
 // Warn sets the warning about a subject, of which there are few. It stays until it is cleared.
 func (e *Env) Warn(subject, text string) {
 	text = e.shown(text)
@@ -152,7 +184,7 @@ func (e *Env) ClearWarning(subject string) {
 	delete(e.warnings, subject)
 }
 
-// Report returns how the connector fares. It does not name the copy.
+// Report returns the connector's status. It does not name the copy.
 func (e *Env) Report() connectorstatus.Report {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -162,6 +194,7 @@ func (e *Env) Report() connectorstatus.Report {
 		Type:            e.declared.Type.Name,
 		Definition:      e.declared.definition(),
 		Active:          e.active,
+		PositionIn:      e.positionIn,
 		State:           e.state,
 		StateAgeSeconds: seconds(time.Since(e.enteredAt)),
 		LagSeconds:      e.lagSeconds,
@@ -180,13 +213,14 @@ func (e *Env) Report() connectorstatus.Report {
 
 // fail ends an attempt. A failure that repeats is logged once.
 func (e *Env) fail(cause error) {
-	before := e.Report()
+	isRepeat := e.isAlready(connectorstatus.Failed, cause)
+
 	e.NoteError(cause)
 	e.SetLag(-1)
 	e.setActive(false)
 	e.enter(connectorstatus.Failed)
 
-	if before.State != connectorstatus.Failed || before.LastError != e.Report().LastError {
+	if !isRepeat {
 		e.Log.Error("the connector has failed, and will try again", "err", cause)
 	}
 }
@@ -202,6 +236,15 @@ func (e *Env) setActive(active bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.active = active
+}
+
+// isAlready reports whether the connector is in a state, and has cause as its last error.
+func (e *Env) isAlready(state connectorstatus.State, cause error) bool {
+	text := e.shown(cause.Error())
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.state == state && e.lastError == text
 }
 
 // enter sets the state, and reports whether that is a change. Stopped is final.

@@ -121,15 +121,15 @@ func (topic *fakeTopic) expect(t *testing.T, name string, want connectorstatus.S
 
 // fake is a connector that does what a test says. By default it passes its check, and runs until its end.
 type fake struct {
-	identity   string
-	check, run func(context.Context, *Env) error
+	identity string
+	check    func(context.Context, *Env) []error
+	run      func(context.Context, *Env) error
 }
 
-func (f fake) Identity() string                             { return f.identity }
-func (fake) Rights() []Right                                { return nil }
-func (fake) Delete(context.Context, *Env) ([]string, error) { return nil, nil }
+func (f fake) Identity() string { return f.identity }
+func (fake) Rights() []Right    { return nil }
 
-func (f fake) Check(ctx context.Context, env *Env) error {
+func (f fake) Check(ctx context.Context, env *Env) []error {
 	if f.check == nil {
 		return nil
 	}

@@ -14,9 +14,10 @@ import (
 
 const metricPrefix = "millrace_connector_"
 
-// ownStates are those that a copy can be in.
-var ownStates = []connectorstatus.State{
-	connectorstatus.Starting, connectorstatus.Running, connectorstatus.Retrying, connectorstatus.Failed, connectorstatus.Stopped,
+// states are the values of the label state.
+var states = []connectorstatus.State{
+	connectorstatus.Starting, connectorstatus.Running, connectorstatus.Retrying,
+	connectorstatus.Failed, connectorstatus.Stopped, connectorstatus.Lost,
 }
 
 // Handler serves /metrics, and the probes /livez and /readyz.
@@ -28,7 +29,7 @@ func (r *Runner) Handler() http.Handler {
 	routes.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	routes.HandleFunc("GET /readyz", r.readyz)
 	routes.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
-		// A restart cures no failed connector, and would interrupt the others.
+		// A failed connector tries again by itself, and a restart would interrupt the others.
 		fmt.Fprintln(w, "ok")
 	})
 	return routes
@@ -69,9 +70,13 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 
 	for _, t := range c.runner.tasks {
 		report := t.Report()
+		if report.State == connectorstatus.Running && c.runner.reporter.writes.hasExpired() {
+			// The copy is cut off from the brokers, which to a consumer looks like having nothing to do.
+			report.State = connectorstatus.Lost
+		}
 		labels := prometheus.Labels{"connector": t.Name, "type": report.Type}
 
-		for _, state := range ownStates {
+		for _, state := range states {
 			var isIn float64
 			if state == report.State {
 				isIn = 1

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +27,8 @@ const (
 	removeDeadEvery = time.Minute
 	// othersResumeWithin is how long other copies get to report again after an outage of the cluster.
 	othersResumeWithin = 2 * connectorstatus.Interval
+	// shortestOutage is the gap between two reports from which on other copies may look dead as well.
+	shortestOutage = connectorstatus.Expiry / 2
 )
 
 const undatedWarning = "the clocks of the copies date their reports; run: millrace topic alter " + connectorstatus.Topic +
@@ -41,12 +43,43 @@ type reporter struct {
 
 	changed  chan struct{}
 	failures atomic.Int64
+	writes   writeTimes
 
-	// turn is held to write, so that reports arrive in their order, and to use the fields below it.
-	turn      chan struct{}
-	seen      connectorstatus.Log
-	writtenAt time.Time
-	resumedAt time.Time // of the first report after the last outage
+	// locked is a lock for which the wait can be cancelled. It keeps reports in their order, and guards seen.
+	locked chan struct{}
+	seen   connectorstatus.Log
+}
+
+// writeTimes tells outages of the cluster by the gaps between a copy's reports.
+type writeTimes struct {
+	mu          sync.Mutex
+	last        time.Time // zero before the first report
+	afterOutage time.Time // of the first report after the last outage
+}
+
+// note records that a report has just been written.
+func (w *writeTimes) note() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if !w.last.IsZero() && time.Since(w.last) > shortestOutage {
+		w.afterOutage = time.Now()
+	}
+	w.last = time.Now()
+}
+
+// isJustAfterOutage reports whether other copies may still be about to report again.
+func (w *writeTimes) isJustAfterOutage() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Since(w.afterOutage) < othersResumeWithin
+}
+
+// hasExpired reports whether the last report is so old that readers take the copy for lost.
+func (w *writeTimes) hasExpired() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.last.IsZero() && time.Since(w.last) >= connectorstatus.Expiry
 }
 
 func newReporter(backend backend, version string, log *slog.Logger) *reporter {
@@ -56,7 +89,7 @@ func newReporter(backend backend, version string, log *slog.Logger) *reporter {
 		version:  version,
 		log:      log,
 		changed:  make(chan struct{}, 1),
-		turn:     make(chan struct{}, 1),
+		locked:   make(chan struct{}, 1),
 	}
 }
 
@@ -136,12 +169,12 @@ func (r *reporter) reportLast(ctx context.Context) {
 	}
 }
 
-// report writes how each connector fares now.
-func (r *reporter) report(ctx context.Context) error {
-	if err := r.takeTurn(ctx); err != nil {
+// report writes the status of each connector, and then the tombstones, in one batch.
+func (r *reporter) report(ctx context.Context, tombstones ...*kgo.Record) error {
+	if err := r.lock(ctx); err != nil {
 		return err
 	}
-	defer r.endTurn()
+	defer r.unlock()
 
 	var records []*kgo.Record
 	for _, env := range r.envs {
@@ -151,15 +184,11 @@ func (r *reporter) report(ctx context.Context) error {
 		records = append(records, report.Record())
 	}
 
-	datedByBroker, err := r.backend.write(ctx, records)
+	datedByBroker, err := r.backend.write(ctx, append(records, tombstones...))
 	if err != nil {
 		return err
 	}
-
-	if !r.writtenAt.IsZero() && time.Since(r.writtenAt) > connectorstatus.Expiry/2 {
-		r.resumedAt = time.Now()
-	}
-	r.writtenAt = time.Now()
+	r.writes.note()
 
 	for _, env := range r.envs {
 		if datedByBroker {
@@ -174,38 +203,46 @@ func (r *reporter) report(ctx context.Context) error {
 // errJustResumed says that the reports cannot be trusted yet: after an outage, live copies look dead.
 var errJustResumed = errors.New("the cluster has just come back, and other copies may not have reported yet")
 
-// read returns all connectors as of the newest report. The caller has just written one, so this copy's
-// clock does not matter.
-func (r *reporter) read(ctx context.Context) ([]connectorstatus.Connector, error) {
-	if err := r.takeTurn(ctx); err != nil {
+// reportAndRead returns all connectors, and lets this copy's own inherit their positions. It first writes a
+// report, whose time is then the broker's present, so this copy's clock does not matter.
+func (r *reporter) reportAndRead(ctx context.Context) ([]connectorstatus.Connector, error) {
+	if err := r.report(ctx); err != nil {
 		return nil, err
 	}
-	defer r.endTurn()
-
-	if time.Since(r.resumedAt) < othersResumeWithin {
+	if r.writes.isJustAfterOutage() {
 		return nil, errJustResumed
 	}
+
+	if err := r.lock(ctx); err != nil {
+		return nil, err
+	}
+	defer r.unlock()
 
 	if _, err := r.backend.update(ctx, &r.seen); err != nil {
 		return nil, err
 	}
-	return r.seen.Connectors(r.seen.Newest()), nil
+
+	connectors := r.seen.Connectors(r.seen.Newest())
+	for _, env := range r.envs {
+		env.inheritPosition(connectors)
+	}
+	return connectors, nil
 }
 
 // removeDead removes the reports of dead copies of this copy's connectors, which compaction would keep for
 // ever. A copy that was only silent reports again. What fails is left for the next time.
 func (r *reporter) removeDead(ctx context.Context) {
-	connectors, err := r.read(ctx)
+	connectors, err := r.reportAndRead(ctx)
 	if err != nil {
 		r.log.Debug("the reports of dead copies were not read", "err", err)
 		return
 	}
 
 	var tombstones []*kgo.Record
-	for _, c := range connectors {
-		isOwn := slices.ContainsFunc(r.envs, func(env *Env) bool { return env.Name == c.Name })
-		if !isOwn || len(c.Copies) == 0 {
-			// Without a live copy, the dead ones tell the state.
+	for _, env := range r.envs {
+		c := named(env.Name, connectors)
+		if len(c.Copies) == 0 {
+			// This copy has just stopped it, so the dead ones tell the state.
 			continue
 		}
 		for _, report := range c.Dead {
@@ -216,18 +253,19 @@ func (r *reporter) removeDead(ctx context.Context) {
 		return
 	}
 
-	if _, err := r.backend.write(ctx, tombstones); err != nil {
+	// This copy's reports go along, since they carry on what it has inherited from the dead ones.
+	if err := r.report(ctx, tombstones...); err != nil {
 		r.log.Debug("the reports of dead copies were not removed", "err", err)
 	}
 }
 
-func (r *reporter) takeTurn(ctx context.Context) error {
+func (r *reporter) lock(ctx context.Context) error {
 	select {
-	case r.turn <- struct{}{}:
+	case r.locked <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("wait for %s: %w", connectorstatus.Topic, ctx.Err())
 	}
 }
 
-func (r *reporter) endTurn() { <-r.turn }
+func (r *reporter) unlock() { <-r.locked }

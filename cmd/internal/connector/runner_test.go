@@ -3,6 +3,7 @@ package connector
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -99,12 +100,14 @@ func TestConnectorsGoOnWhileNoReportCanBeWritten(t *testing.T) {
 		time.Sleep(time.Minute)
 		topic.expect(t, "billing", lost)
 		c.expectMetrics(t,
-			`millrace_connector_state{connector="billing",state="running",type="fake"} 1`,
+			`millrace_connector_state{connector="billing",state="running",type="fake"} 0`,
+			`millrace_connector_state{connector="billing",state="lost",type="fake"} 1`,
 			`millrace_connector_report_failures_total 12`)
 
 		c.backend.setDown(nil)
 		time.Sleep(connectorstatus.Interval)
 		topic.expect(t, "billing", running)
+		c.expectMetrics(t, `millrace_connector_state{connector="billing",state="running",type="fake"} 1`)
 
 		c.stop()
 		if n := strings.Count(c.log.String(), "no report can be written"); n != 1 {
@@ -133,6 +136,67 @@ func TestReportsOfDeadCopiesDoNotPileUp(t *testing.T) {
 			t.Errorf("%d dead copies have a report; want only the last", len(got.Dead))
 		}
 		topic.expect(t, "other", lost)
+	})
+}
+
+func TestLaterCopiesKnowThatThereWasAPosition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		topic := &fakeTopic{}
+		runAndCrash := func(f fake) {
+			c := topic.start(t, f.named("billing"))
+			time.Sleep(time.Second)
+			c.backend.setDown(errors.New("killed"))
+			c.stop()
+			time.Sleep(time.Hour)
+		}
+
+		runAndCrash(fake{identity: "old target", run: func(ctx context.Context, env *Env) error {
+			if env.HadPosition("orders") {
+				t.Error("the first copy knows of a position")
+			}
+			env.NotePosition("orders")
+			return work(ctx, env)
+		}})
+
+		// This copy never runs, and removes the report of the first.
+		runAndCrash(fake{check: func(context.Context, *Env) []error { return []error{errors.New("a wrong secret")} }})
+		if got := topic.status(t, "billing"); len(got.Dead) != 1 {
+			t.Errorf("%d copies have a report; want only the last", len(got.Dead))
+		}
+
+		var inOrders, inPayments bool
+		runAndCrash(fake{identity: "new target", run: func(ctx context.Context, env *Env) error {
+			inOrders = env.HadPosition("orders")
+			inPayments = env.HadPosition("payments")
+			return work(ctx, env)
+		}})
+		if !inOrders || inPayments {
+			t.Errorf("a position in orders: %t, and in payments: %t; want only the first", inOrders, inPayments)
+		}
+	})
+}
+
+func TestAnErrorAgesWhileTheConnectorWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := NewEnv(fake{}.named("billing"), Cluster{}, slog.New(slog.DiscardHandler))
+		expectAge := func(want float64) {
+			t.Helper()
+			if got := env.Report().LastErrorAgeSeconds; got != want {
+				t.Errorf("the error is %v seconds old; want %v", got, want)
+			}
+		}
+
+		env.Retrying(errors.New("status 429"))
+		time.Sleep(time.Minute)
+		env.Retrying(errors.New("status 429"))
+		expectAge(60)
+
+		env.Retrying(errors.New("status 503"))
+		expectAge(0)
+
+		time.Sleep(time.Minute)
+		env.NoteError(errors.New("status 503"))
+		expectAge(0)
 	})
 }
 
@@ -193,9 +257,9 @@ func TestACopyIsReadyOnceItsChecksHavePassed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var repaired atomic.Bool
 		broken := fake{
-			check: func(context.Context, *Env) error {
+			check: func(context.Context, *Env) []error {
 				if !repaired.Load() {
-					return errors.New("a wrong secret")
+					return []error{errors.New("a wrong secret")}
 				}
 				return nil
 			},

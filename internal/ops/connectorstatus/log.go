@@ -16,6 +16,12 @@ import (
 const pageBytes = 1 << 20
 
 // Log is the last report of each copy, as far as the topic has been read. The zero value has read nothing.
+//
+// The broker dates the reports, and [Log.Connectors] needs the present by the broker's clock:
+//   - A reader that has just seen a report arrive passes [Log.Newest], which is exact.
+//   - Any other passes its own time. If that is behind the newest report, [Log.Now] moves it up.
+//   - If it is far ahead, live copies look dead. [Log.IsQuiet] says when that may be so, and a reader that
+//     can wait then looks for one more report.
 type Log struct {
 	reports map[string]Report // by the record's key
 	newest  time.Time         // of the last report

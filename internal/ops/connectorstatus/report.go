@@ -72,6 +72,8 @@ type Report struct {
 	Definition string `json:"definition"`
 	// Active says that the copy works by its Definition, or is about to.
 	Active bool `json:"active"`
+	// PositionIn names the source in which this copy or an earlier one has stored a position, if any has.
+	PositionIn string `json:"position_in"`
 
 	State State `json:"state"`
 	// StateAgeSeconds is how long the copy has been in that state.

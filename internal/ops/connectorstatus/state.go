@@ -21,6 +21,8 @@ type Connector struct {
 	Copies []Report
 	// Dead are the reports of the copies that have stopped or fallen silent, by name.
 	Dead []Report
+	// PositionIn is that of the newest report that has one.
+	PositionIn string
 
 	// LagSeconds is the largest of the live copies, or nil if none knows its own.
 	LagSeconds *float64
@@ -56,8 +58,9 @@ func (l *Log) Connectors(now time.Time) []Connector {
 
 // summarize turns the last reports of a connector's copies into its state.
 func summarize(reports []Report, now time.Time) Connector {
-	newest := slices.MaxFunc(reports, func(a, b Report) int { return cmp.Compare(a.Offset, b.Offset) })
+	newest := slices.MaxFunc(reports, byOffset)
 	c := Connector{Name: newest.Connector, Type: newest.Type, ReportAge: now.Sub(newest.Time), Counters: map[string]int64{}}
+	c.PositionIn = lastPosition(reports)
 
 	for _, report := range reports {
 		if report.isLive(now) {
@@ -91,6 +94,26 @@ func summarize(reports []Report, now time.Time) Connector {
 	return c
 }
 
+func byOffset(a, b Report) int { return cmp.Compare(a.Offset, b.Offset) }
+
+// lastPosition returns the PositionIn of the newest report that has one.
+func lastPosition(reports []Report) string {
+	positioned := filter(reports, func(r Report) bool { return r.PositionIn != "" })
+	if len(positioned) == 0 {
+		return ""
+	}
+	return slices.MaxFunc(positioned, byOffset).PositionIn
+}
+
+func filter(reports []Report, keep func(Report) bool) (kept []Report) {
+	for _, report := range reports {
+		if keep(report) {
+			kept = append(kept, report)
+		}
+	}
+	return kept
+}
+
 func (r Report) isLive(now time.Time) bool { return r.State != Stopped && now.Sub(r.Time) < Expiry }
 
 // ageAt returns what an age in the report has grown to.
@@ -115,26 +138,21 @@ func severity(s State) int {
 	return 2
 }
 
-// latestError returns the error that best explains a state.
+// latestError returns the youngest error among the copies in a state, or else among all.
 func latestError(reports []Report, state State, now time.Time) (text string, age time.Duration) {
-	explains := false
-	for _, report := range reports {
-		if report.LastError == "" {
-			continue
-		}
-
-		inState := report.State == state
-		ownAge := report.ageAt(now, report.LastErrorAgeSeconds)
-		isFirst := text == ""
-		isCloser := inState && !explains
-		isLater := inState == explains && ownAge < age
-		if isFirst || isCloser || isLater {
-			text = report.LastError
-			age = ownAge
-			explains = inState
-		}
+	candidates := filter(reports, func(r Report) bool { return r.LastError != "" })
+	if len(candidates) == 0 {
+		return "", 0
 	}
-	return text, age
+
+	inState := filter(candidates, func(r Report) bool { return r.State == state })
+	if len(inState) > 0 {
+		candidates = inState
+	}
+
+	errorAge := func(r Report) time.Duration { return r.ageAt(now, r.LastErrorAgeSeconds) }
+	latest := slices.MinFunc(candidates, func(a, b Report) int { return cmp.Compare(errorAge(a), errorAge(b)) })
+	return latest.LastError, errorAge(latest)
 }
 
 // addFigures takes the lag, the counters and the warnings from the live copies.

@@ -188,28 +188,20 @@ func TestItsRightsAreEnough(t *testing.T) {
 	waitUntil(t, "the lag", func() bool { return c.env.Report().LagSeconds != nil })
 }
 
-func TestCheckAndDelete(t *testing.T) {
+func TestCheck(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0)
 	r.CreateTopic(letterTopic, 1, "cleanup.policy=compact")
 	r.write("secret", private)
 
 	c := r.prepare()
-	err := c.declared.Check(t.Context(), c.env)
+	err := errors.Join(c.declared.Check(t.Context(), c.env)...)
 	for _, want := range []string{"secret_file must hold whsec_ and base64", "the dead-letter topic billing.dead is compacted"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
 	c.awaitWarning("topic orders does not exist")
-
-	r.CreateTopic("orders."+group+".retry.1", 1)
-	for _, want := range []int{1, 0} {
-		deleted, err := c.declared.Delete(t.Context(), c.env)
-		if err != nil || len(deleted) != want {
-			t.Errorf("it deleted %q: %v", deleted, err)
-		}
-	}
 
 	topics, err := r.client.Admin().List(t.Context(), false)
 	if err != nil || len(topics) != 1 || len(r.receiver.all()) > 0 {

@@ -54,9 +54,14 @@ func (w *webhook) Rights() []connector.Right {
 }
 
 // Check implements [connector.Connector]. It sends nothing to the endpoint.
-func (w *webhook) Check(ctx context.Context, env *connector.Env) error {
-	_, secretsErr := openEndpoint(w.config, env)
-	return errors.Join(secretsErr, w.checkTopics(ctx, env))
+func (w *webhook) Check(ctx context.Context, env *connector.Env) (problems []error) {
+	if _, err := openEndpoint(w.config, env); err != nil {
+		problems = append(problems, err)
+	}
+	if err := w.checkTopics(ctx, env); err != nil {
+		problems = append(problems, err)
+	}
+	return problems
 }
 
 func (w *webhook) checkTopics(ctx context.Context, env *connector.Env) error {
@@ -93,23 +98,4 @@ func (w *webhook) describeTopic(ctx context.Context, admin *client.Admin) (clien
 	}
 	w.topicID = topic.ID
 	return topic, nil
-}
-
-// Delete implements [connector.Connector]. The dead letters stay.
-func (w *webhook) Delete(ctx context.Context, env *connector.Env) (deleted []string, _ error) {
-	c, err := env.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-
-	// Without its group's offsets, a later connector of this name would send the redriven records again.
-	err = c.Admin().Delete(ctx, w.retryTopic())
-	if errors.Is(err, client.ErrUnknownTopic) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return []string{"topic " + w.retryTopic()}, nil
 }
