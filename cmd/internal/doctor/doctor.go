@@ -138,6 +138,9 @@ type Options struct {
 	Transactions func(context.Context, Route) ([]Finding, error)
 	// Groups returns those that have dead or missed records, or are held up. It may be nil.
 	Groups func(context.Context, Route) ([]Finding, error)
+	// Connectors returns those that are in trouble, or [errors.ErrUnsupported] if the caller sees
+	// none. It may be nil.
+	Connectors func(context.Context, Route) ([]Finding, error)
 }
 
 // Finding is something to warn of, and what to do about it.
@@ -168,16 +171,14 @@ func Run(ctx context.Context, o Options) Report {
 				r.Checks = append(r.Checks, newCheck(area, "brokers").is(NotChecked, "no broker answered"))
 			}
 		} else {
-			transactions, groups := make(chan []Check, 1), make(chan []Check, 1)
-			go func() {
-				transactions <- o.search(ctx, r.Route, o.Transactions, "transactions", "no transaction hangs or has been open for long")
-			}()
-			go func() { groups <- o.search(ctx, r.Route, o.Groups, "groups", "no group has dead or missed records") }()
+			transactions := o.startSearch(ctx, r.Route, o.Transactions, "transactions", "no transaction hangs or has been open for long")
+			groups := o.startSearch(ctx, r.Route, o.Groups, "groups", "no group has dead or missed records")
+			connectors := o.startSearch(ctx, r.Route, o.Connectors, "connectors", "no connector is in trouble")
 
 			health, err := o.Health(ctx, r.Route)
 			r.Checks = append(r.Checks, checkHealth(health.Problems, err))
 			r.Checks = append(r.Checks, checkReplicas(health, len(r.Brokers))...)
-			r.Checks = slices.Concat(r.Checks, <-transactions, <-groups, s.checkBrokers(o.Version))
+			r.Checks = slices.Concat(r.Checks, <-transactions, <-groups, <-connectors, s.checkBrokers(o.Version))
 		}
 	}
 	if len(r.Route.Seeds) == 0 || o.DataDir != "" { // the user may be about to start a broker here
@@ -222,6 +223,13 @@ func checkReplicas(health Health, brokers int) []Check {
 		return nil
 	}
 	return newCheck(areaHealth, "replicas").warnings(health.FewReplicas)
+}
+
+// startSearch runs search beside the other checks.
+func (o Options) startSearch(ctx context.Context, route Route, find func(context.Context, Route) ([]Finding, error), things, fine string) <-chan []Check {
+	checks := make(chan []Check, 1)
+	go func() { checks <- o.search(ctx, route, find, things, fine) }()
+	return checks
 }
 
 // search warns of each of the things that find returns, or else says that they are fine.

@@ -31,7 +31,7 @@ func NewDoctorCmd(a *app.App) *cobra.Command {
 	c := a.Declare(app.Traits{Heading: app.OperateCluster}, &cobra.Command{
 		Use:   "doctor [--data-dir DIR] [--local]",
 		Short: "Check addresses, limits, disks, clocks and versions",
-		Long: `Check addresses, limits, disks, clocks and versions, look for transactions that keep consumers waiting and for groups with dead or missed records, and say what to do about each problem.
+		Long: `Check addresses, limits, disks, clocks and versions, look for transactions that keep consumers waiting, for groups with dead or missed records and for connectors in trouble, and say what to do about each problem.
 
 It contacts the addresses in --brokers and those that their cluster advertises, and changes nothing there. With --data-dir it also checks a directory on this machine, in which it writes and removes one small file.
 
@@ -73,7 +73,10 @@ func (o *doctorOptions) run(ctx context.Context) error {
 const unwrapped = 1 << 20
 
 func (o *doctorOptions) examine(ctx context.Context) (report doctor.Report, err error) {
-	options := doctor.Options{DataDir: o.dataDir, Version: o.app.Version, Timeout: o.app.Timeout, Health: o.health, Transactions: o.transactions, Groups: o.groups}
+	options := doctor.Options{
+		DataDir: o.dataDir, Version: o.app.Version, Timeout: o.app.Timeout,
+		Health: o.health, Transactions: o.transactions, Groups: o.groups, Connectors: o.connectors,
+	}
 	if !o.local {
 		if options.Bootstrap, err = profile.ParseBrokers(o.app.Brokers); err != nil {
 			return report, app.Usagef("%s", err)
@@ -102,19 +105,24 @@ func (o *doctorOptions) rejection(ctx context.Context, address string) *doctor.F
 
 // requestVia is request for a cluster that the doctor has seen. It may be called concurrently.
 func requestVia(ctx context.Context, a *app.App, route doctor.Route, f func(context.Context, *client.Client) error) error {
-	routed := *a
-	routed.Brokers = route.Seeds
-	as, err := a.Credentials()
-	if err != nil {
-		return err
-	}
-	as.TLS = nil // the route adds it
-	c, err := routed.OpenAs(ctx, as, client.WithKgo(kgo.RetryBackoffFn(app.QuestionPause), kgo.Dialer(route.Dial)))
+	c, err := openVia(ctx, a, route)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	return probe.RetryOnDialError(ctx, func() error { return f(ctx, c) })
+}
+
+// openVia connects to a cluster that the doctor has seen.
+func openVia(ctx context.Context, a *app.App, route doctor.Route) (*client.Client, error) {
+	routed := *a
+	routed.Brokers = route.Seeds
+	as, err := a.Credentials()
+	if err != nil {
+		return nil, err
+	}
+	as.TLS = nil // the route adds it
+	return routed.OpenAs(ctx, as, client.WithKgo(kgo.RetryBackoffFn(app.QuestionPause), kgo.Dialer(route.Dial)))
 }
 
 func (o *doctorOptions) health(ctx context.Context, route doctor.Route) (_ doctor.Health, err error) {

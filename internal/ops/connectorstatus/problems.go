@@ -1,0 +1,53 @@
+package connectorstatus
+
+import "time"
+
+// LongRetry is how long a connector retries before that is a problem. Shorter outages are routine.
+const LongRetry = 5 * time.Minute
+
+// Problem is something about a connector that needs a person.
+type Problem struct {
+	// What follows the connector's name in a sentence. It may quote a report, so the caller escapes it.
+	What string
+	// Advice says how to go on.
+	Advice string
+}
+
+// Problems returns what the doctor and the console warn of. nameInShell is the connector's name as one word
+// of a command, and age words a duration.
+func (c Connector) Problems(nameInShell string, age func(time.Duration) string) (problems []Problem) {
+	see := "see: millrace connector describe " + nameInShell
+
+	switch {
+	case c.State == Failed:
+		problems = append(problems, Problem{
+			What:   c.withLastError("has failed"),
+			Advice: "it tries again by itself, so remove the cause; " + see,
+		})
+
+	case c.State == Retrying && c.StateAge >= LongRetry:
+		problems = append(problems, Problem{
+			What:   c.withLastError("has been retrying for " + age(c.StateAge)),
+			Advice: "its records wait for as long as their topic keeps them; " + see,
+		})
+
+	case c.State == Lost:
+		problems = append(problems, Problem{
+			What: "is lost: no copy has reported for " + age(c.ReportAge),
+			Advice: "if a copy still runs, its log says why; otherwise start one with: millrace connector run -f FILE; " +
+				"or, if it is no longer needed: millrace connector delete " + nameInShell,
+		})
+	}
+
+	for _, warning := range c.Warnings {
+		problems = append(problems, Problem{What: "warns: " + warning, Advice: see})
+	}
+	return problems
+}
+
+func (c Connector) withLastError(text string) string {
+	if c.LastError == "" {
+		return text
+	}
+	return text + ": " + c.LastError
+}
