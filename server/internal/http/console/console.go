@@ -97,6 +97,7 @@ func routes() []route {
 		{"GET quotas", "Access", quotasPage},
 		{"GET audit", "Access", auditPage},
 		{"GET connect", "Clients", connectPage},
+		{"GET connectors", "Connectors", connectorsPage},
 		{"POST logout", "", logOut},
 	}
 	for section, actions := range map[string]map[string]action{

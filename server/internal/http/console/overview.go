@@ -85,6 +85,7 @@ func overviewPage(p *page) error {
 	}
 	p.addStuckGroups(all)
 	p.addQueueProblems(all)
+	p.addConnectorProblems()
 	p.addLosses(all)
 	if len(p.Blocks) == 0 {
 		p.add(notice{Tone: good, Title: "No problems found", Text: "All brokers are up, and every partition that you can see has a leader and all its replicas."})

@@ -171,7 +171,7 @@ func (p *page) render() {
 
 // Sections returns the entries of the navigation.
 func (p *page) Sections() []link {
-	return []link{
+	sections := []link{
 		{Text: "Overview", Href: "./"},
 		{Text: "Topics", Href: "topics"},
 		{Text: "Groups", Href: "groups"},
@@ -182,6 +182,11 @@ func (p *page) Sections() []link {
 		{Text: "Archive", Href: "archive"},
 		{Text: "Clients", Href: "connect"},
 	}
+	if p.seesConnectors() {
+		// It comes last, so that the keys g c still lead to Clients.
+		sections = append(sections, link{Text: "Connectors", Href: "connectors"})
+	}
+	return sections
 }
 
 // Theme returns what the user has chosen, or "" to follow the system.

@@ -93,13 +93,18 @@ func (p *page) addLetterButtons(failed rules.FailedGroup) {
 			suffix, named = " in "+name, name
 		}
 
-		own := to("records", "topic", name, "in", "filter", "q", fmt.Sprintf("headers[%q] == %q", protocol.HeaderErrorGroup, failed.Name))
-		buttons = append(buttons, p.button("Dead letters"+suffix, own, "", onTopic(acl.Read, name)))
+		buttons = append(buttons, p.button("Dead letters"+suffix, lettersHref(name, failed.Name), "", onTopic(acl.Read, name)))
 		if failed.CheckRedrive() == nil {
 			buttons = append(buttons, p.button("Redrive"+suffix, to("redrive", "id", failed.Name, "topic", named), "", onGroup(acl.Read, deadletter.Group(name))))
 		}
 	}
 	p.Buttons = slices.Insert(p.Buttons, 0, buttons...)
+}
+
+// lettersHref returns the link to a group's letters in a dead-letter topic, which others may share.
+func lettersHref(topic, group string) string {
+	filter := fmt.Sprintf("headers[%q] == %q", protocol.HeaderErrorGroup, group)
+	return to("records", "topic", topic, "in", "filter", "q", filter)
 }
 
 func redriveGroup(p *page) (*change, error) {

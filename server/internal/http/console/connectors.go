@@ -1,0 +1,192 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+	"github.com/millrace/millrace/internal/timeutil"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+)
+
+const (
+	// reportsTime is how long a page may read the reports of connectors, and reportsPause the wait
+	// for their topic's leader.
+	reportsTime, reportsPause = 3 * time.Second, 100 * time.Millisecond
+	// shownConnectorProblems bounds the notices about connectors on the overview.
+	shownConnectorProblems = 3
+)
+
+// seesConnectors reports whether a connector has ever run, and the caller may know how it fares.
+func (p *page) seesConnectors() bool {
+	_, exists := p.view.TopicNamed(connectorstatus.Topic)
+	return exists && p.may(onTopic(acl.Read, connectorstatus.Topic))
+}
+
+// connectors reads the reports in the caller's name.
+func (p *page) connectors() ([]connectorstatus.Connector, error) {
+	ctx, cancel := context.WithTimeout(p.ctx, reportsTime)
+	defer cancel()
+
+	var log connectorstatus.Log
+	for {
+		_, err := log.Update(ctx, p.client())
+		if err == nil {
+			return log.Connectors(time.Now()), nil
+		}
+
+		mayPass := kerr.IsRetriable(err) || errors.Is(err, ops.ErrOmitted)
+		if !mayPass || !timeutil.Sleep(ctx, reportsPause) {
+			return nil, err
+		}
+	}
+}
+
+func connectorsPage(p *page) error {
+	p.Title = "Connectors"
+	if err := p.require(onTopic(acl.Read, connectorstatus.Topic)); err != nil {
+		return err
+	}
+	p.Live = true
+
+	all, err := p.connectors()
+	if err != nil {
+		return err
+	}
+
+	list := newTable("", "Name", "State", ">Copies", ">Lag", "Last error", ">")
+	list.Empty = empty{Title: "No connectors yet", Text: "A connector sends a topic to a webhook. Start with: millrace connector --help"}
+	shown := paged(p, list, all)
+	groups := p.groupsOfConnectors(shown)
+
+	warnings := newTable("Warnings", "Connector", "Warning")
+	for _, c := range shown {
+		name := cell{Text: shorten(c.Name, 100), Note: shorten(c.Type, 100), Class: "name"}
+		links := p.connectorLinks(groups[connectorstatus.Group(c.Name)])
+		list.add(name, connectorState(c), copiesOf(c), lagOf(c), lastErrorOf(c), links)
+
+		for _, warning := range c.Warnings {
+			warnings.add(cell{Text: name.Text, Class: "name"}, cell{Text: warning, Class: "code"})
+		}
+	}
+
+	p.add(list)
+	if len(warnings.Rows) > 0 {
+		p.add(warnings)
+	}
+	return nil
+}
+
+// groupsOfConnectors returns those that exist and that the caller may describe, by id.
+func (p *page) groupsOfConnectors(connectors []connectorstatus.Connector) map[string]*group {
+	if len(connectors) == 0 {
+		// Without an id, all groups would be read.
+		return nil
+	}
+
+	var ids []string
+	for _, c := range connectors {
+		ids = append(ids, connectorstatus.Group(c.Name))
+	}
+
+	found, _ := p.groups(ids...) // one that is missing only costs its links
+	byID := map[string]*group{}
+	for _, g := range found {
+		byID[g.ID] = g
+	}
+	return byID
+}
+
+// connectorLinks leads to a connector's group, which may be nil, and to its dead letters.
+func (p *page) connectorLinks(g *group) cell {
+	if g == nil {
+		return cell{}
+	}
+
+	var links []link
+	for _, topic := range g.Marks.LetterTopics {
+		_, exists := p.view.TopicNamed(topic)
+		if exists && p.may(onTopic(acl.Read, topic)) {
+			links = append(links, link{Text: "Dead letters", Href: lettersHref(topic, g.ID)})
+		}
+	}
+
+	links = append(links, link{Text: "Group", Href: g.href()})
+	return buttons(links...)
+}
+
+func connectorState(c connectorstatus.Connector) cell {
+	state := badge(sentence(shorten(string(c.State), 20)), neutral)
+
+	switch c.State {
+	case connectorstatus.Running:
+		state.Tone = good
+	case connectorstatus.Retrying:
+		state.Tone = warn
+		state.Note = "for " + roundSpan(c.StateAge)
+	case connectorstatus.Failed:
+		state.Tone = bad
+	case connectorstatus.Lost:
+		state.Tone = bad
+		state.Note = "silent for " + roundSpan(c.ReportAge)
+	}
+	return state
+}
+
+// copiesOf names its unit, as lagOf does, since a phone shows the list without its heading.
+func copiesOf(c connectorstatus.Connector) string {
+	if len(c.Copies) == 1 {
+		return "1 copy"
+	}
+	return count(len(c.Copies)) + " copies"
+}
+
+func lagOf(c connectorstatus.Connector) string {
+	if c.LagSeconds == nil {
+		return ""
+	}
+	return span(math.Round(*c.LagSeconds)) + " behind"
+}
+
+// lastErrorOf tells the error's age too, since it stays after a recovery.
+func lastErrorOf(c connectorstatus.Connector) cell {
+	if c.LastError == "" {
+		return cell{}
+	}
+	return cell{Text: c.LastError, Note: roundSpan(c.LastErrorAge) + " ago", Class: "code"}
+}
+
+func roundSpan(d time.Duration) string { return span(d.Round(time.Second).Seconds()) }
+
+// addConnectorProblems tells on the overview of the first connectors that need a person.
+func (p *page) addConnectorProblems() {
+	if !p.seesConnectors() {
+		return
+	}
+
+	show := link{Text: "Show the connectors", Href: "connectors"}
+	all, err := p.connectors()
+	if err != nil {
+		p.add(notice{Tone: warn, Title: "The state of the connectors is not known", Text: sentence(err.Error()), Link: show})
+		return
+	}
+
+	var notices []notice
+	for _, c := range all {
+		for _, problem := range c.Problems(quoted(c.Name), roundSpan) {
+			title := "Connector " + shorten(c.Name, 100) + " " + shorten(problem.What, 200)
+			advice := strings.ToUpper(problem.Advice[:1]) + problem.Advice[1:]
+			notices = append(notices, notice{Tone: warn, Title: title, Text: advice, Link: show})
+		}
+	}
+
+	for _, n := range notices[:min(len(notices), shownConnectorProblems)] {
+		p.add(n)
+	}
+}
