@@ -8,11 +8,20 @@ type Alerts struct {
 // DefaultJob is the job's name in the manual's scrape configuration.
 const DefaultJob = "millrace"
 
+// connectorsSuffix turns the name of the brokers' job into that of the job for their connectors.
+const connectorsSuffix = "-connectors"
+
 // Generate makes the rule file.
 func (a Alerts) Generate() (File, error) {
 	var f faults
 	f.job(a.Job)
-	return f.render("alerts.yaml", YAML, map[string]string{"Name": a.Job, "Job": `job="` + a.Job + `"`, "Mirror": `job="` + a.Job + `-mirror"`})
+	return f.render("alerts.yaml", YAML, map[string]string{
+		"Name":           a.Job,
+		"Job":            `job="` + a.Job + `"`,
+		"Mirror":         `job="` + a.Job + `-mirror"`,
+		"Connectors":     `job="` + a.Job + connectorsSuffix + `"`,
+		"ConnectorsName": a.Job + connectorsSuffix,
+	})
 }
 
 func (f *faults) job(value string) {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 	"github.com/millrace/millrace/server/security"
@@ -43,6 +44,7 @@ func scrape(t *testing.T) string {
 	must(t, err)
 	_, err = kadm.NewClient(producer).CreateTopic(t.Context(), 1, 1, map[string]*string{"millrace.schedule": new("true")}, "__scheduled.events")
 	must(t, err)
+	must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: connectorstatus.Topic}).FirstErr())
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		response, err := http.Get("http://" + broker.Info().HTTP + "/metrics")
 		must(t, err)
@@ -102,7 +104,7 @@ func (e exported) lacks(expr, text string) (unknown []string) {
 		labels = append(labels, e[s[1]]...)
 		for _, m := range matcher.FindAllStringSubmatch(s[2], -1) {
 			want := m[1] + "=" + m[3]
-			if m[1] == "job" || strings.HasPrefix(m[3], "$") {
+			if m[1] == "job" || m[2] == "=~" || strings.HasPrefix(m[3], "$") {
 				want = m[1]
 			}
 			if !slices.Contains(e[s[1]], want) {
@@ -124,7 +126,7 @@ func (e exported) lacks(expr, text string) (unknown []string) {
 }
 
 func TestBrokersExportWhatIsQueried(t *testing.T) {
-	metrics := parseMetrics(scrape(t))
+	metrics := parseMetrics(scrape(t) + scrapeConnector(t))
 	var queries [][2]string
 	for _, r := range readRules(t) {
 		if strings.HasPrefix(r.Alert, "MillraceMirror") { // TestMirror of package cli scrapes a mirror for those

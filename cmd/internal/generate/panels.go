@@ -74,7 +74,7 @@ func percentiles(buckets string) (queries []query) {
 }
 
 func rows() []row {
-	return []row{clusterRow(), topicsRow(), lagRow(), queuesRow(), lossRow(), storageRow(), runtimeRow()}
+	return []row{clusterRow(), topicsRow(), lagRow(), queuesRow(), lossRow(), connectorsRow(), storageRow(), runtimeRow()}
 }
 
 func clusterRow() row {
@@ -144,6 +144,22 @@ func lossRow() row {
 		newPanel("Dead in queues", number, "Since the last seek, redriven or not.", byGroup("millrace_share_group_dead_records_total")),
 		newPanel("Missed by queues", number, "Deleted before they were done.", byGroup("millrace_share_group_missed_records")),
 		newPanel("Missed by consumer groups", number, "Deleted before they were read.", byGroup("millrace_consumer_group_missed_records")),
+	}}
+}
+
+func connectorsRow() row {
+	const ofConnectors = `{job="$job` + connectorsSuffix + `"}`
+	byConnector := func(counter string) query { return top(sumBy("connector", rate(counter+ofConnectors))) }
+
+	return row{title: "Connectors", graphs: []panel{
+		newPanel("Copies by state", number, "From the job that has the cluster's name with "+connectorsSuffix+".",
+			top(query{"sum by (connector, state) (millrace_connector_state" + ofConnectors + ") > 0", "{{connector}} {{state}}"})),
+		newPanel("Connector lag", seconds, "The age of the oldest record that waits.",
+			top(query{"max by (connector) (millrace_connector_lag_seconds" + ofConnectors + ")", "{{connector}}"})),
+		newPanel("Deliveries", perSecond, "A failure is one try to send a record.",
+			byConnector("millrace_connector_delivered_total").suffixed("delivered"),
+			byConnector("millrace_connector_failures_total").suffixed("failures"),
+			byConnector("millrace_connector_dead_letters_total").suffixed("dead letters")),
 	}}
 }
 

@@ -32,6 +32,10 @@ func promtool(t *testing.T, input any, stdin string, args ...string) {
 
 func TestExternalMetricsAreWellFormed(t *testing.T) { promtool(t, nil, scrape(t), "check", "metrics") }
 
+func TestExternalMetricsOfConnectorsAreWellFormed(t *testing.T) {
+	promtool(t, nil, scrapeConnector(t), "check", "metrics")
+}
+
 func TestExternalRulesAreWellFormed(t *testing.T) {
 	promtool(t, nil, "", "check", "rules", "--lint-fatal", "rules.yaml")
 }
@@ -78,6 +82,21 @@ func gauge(name string, minutes int) []series {
 	return []series{{"1 " + name: "1x60"}, {"1 " + name: fmt.Sprintf("0x10 1x%d 0x50", minutes-1)}}
 }
 
+const (
+	connectorMembers = `1 millrace_consumer_group_members group="millrace-connector.x"`
+	reportsTopic     = `1 millrace_topic_size_bytes topic="__connectors"`
+	connectorLetters = `c millrace_connector_dead_letters_total connector="x"`
+)
+
+// otherCauses has, for the alerts with two causes, series that make them fire by the second.
+func otherCauses() map[string]series {
+	return map[string]series{
+		"MetricsMissing":          gauge("millrace_metrics_dropped_series", 1)[0],
+		"ConnectorVanished":       {connectorMembers: "0x60", reportsTopic: "9x60"},
+		"ConnectorHasDeadLetters": {connectorLetters: "0x40 3x20"},
+	}
+}
+
 // alertCases has for each alert series that make it fire, and then series that must not.
 func alertCases() map[string][]series {
 	const (
@@ -92,6 +111,13 @@ func alertCases() map[string][]series {
 		openFor   = "1 millrace_partition_oldest_transaction_age_seconds"
 		syncs     = "millrace_storage_fsync_duration_seconds"
 		durations = "millrace_kafka_request_duration_seconds"
+
+		running      = ` millrace_connector_state connector="x",state="running"`
+		failed       = `c millrace_connector_state connector="x",state="failed"`
+		retrying     = `c millrace_connector_state connector="x",state="retrying"`
+		connectorLag = `c millrace_connector_lag_seconds connector="x"`
+		unreported   = "c millrace_connector_report_failures_total"
+		warnings     = `c millrace_connector_warnings connector="x"`
 	)
 	return map[string][]series{
 		"NotScraped":                {{}, {"1 up": "0x60"}},
@@ -141,11 +167,30 @@ func alertCases() map[string][]series {
 		"TransactionHanging":       {{openFor: "0+60x60"}, {openFor: "0+60x15 0x45"}},
 		"CertificateExpiring":      {{`1 millrace_tls_expiry_seconds file="node.crt"`: "1000000-60x60"}, {`1 millrace_tls_expiry_seconds file="node.crt"`: "2000000-60x60"}},
 		"CertificateNotReloaded":   gauge("millrace_tls_reload_failing", 5),
-		"MirrorDown":               {{"m up": "1x10 0x50", mirrorLag: "0x10 stale"}, {"m up": "1x60", mirrorLag: "0x60"}, {"1 up": "0x60"}},
-		"MirrorBehind":             {{mirrorLag: "0+60x60"}, {mirrorLag: "0x10 60+60x3 0x46"}},
-		"MirrorLostRecords":        {{`m millrace_mirror_lost_records topic="t"`: "50x60"}, {`m millrace_mirror_lost_records topic="t"`: "0x60"}},
-		"MirrorIncomplete":         {{"m millrace_mirror_stopped_partitions": "1x60"}, {"m millrace_mirror_failing": "0x10 1 1 0x48"}},
-		"MetricsMissing":           append(gauge(`millrace_metrics_source_late source="disk"`, 10), gauge("millrace_metrics_dropped_series", 10)[1]),
+		"ConnectorCopyDown":        {{"c up": "1x10 0x50"}, {"c up": "1x10 0 0 1x48"}, {"1 up": "0x60"}},
+		"ConnectorVanished": {
+			{"c" + running: "1x10 stale"},
+			{"c" + running: "1x10 stale", "c2" + running: "_x13 1x47"}, // another pod has taken over
+			{connectorMembers: "0x60", reportsTopic: "9x60", failed: "1x60"},
+			{connectorMembers: "0x60"},                       // on a standby
+			{connectorMembers: "1x60", reportsTopic: "9x60"}, // it runs, and is not scraped
+			{`1 millrace_consumer_group_members group="millrace-connector.x.retry"`: "0x60", reportsTopic: "9x60", "c" + running: "1x60"},
+		},
+		"ConnectorCannotReport": {{unreported: "0+12x60"}, {unreported: "0x10 6x50"}},
+		"ConnectorFailed":       {{failed: strings.Repeat("1 1 1 0 ", 15)}, {failed: "0x10 1 1 0x48"}},
+		"ConnectorRetrying":     {{retrying: "1x60"}, {retrying: "0x10 1x8 0x42"}},
+		"ConnectorFallsBehind": {
+			{connectorLag: "0+60x60", retrying: strings.Repeat("0 1 ", 30)},
+			{connectorLag: "0+60x60", retrying: "1x60"},
+			{connectorLag: "9000-60x60"},
+		},
+		"ConnectorHasWarnings":    {{warnings: "1x60"}, {warnings: "0x10 1 1 0x48"}},
+		"ConnectorHasDeadLetters": {{connectorLetters: "_x10 3x50"}, {connectorLetters: "0x60"}},
+		"MirrorDown":              {{"m up": "1x10 0x50", mirrorLag: "0x10 stale"}, {"m up": "1x60", mirrorLag: "0x60"}, {"1 up": "0x60"}},
+		"MirrorBehind":            {{mirrorLag: "0+60x60"}, {mirrorLag: "0x10 60+60x3 0x46"}},
+		"MirrorLostRecords":       {{`m millrace_mirror_lost_records topic="t"`: "50x60"}, {`m millrace_mirror_lost_records topic="t"`: "0x60"}},
+		"MirrorIncomplete":        {{"m millrace_mirror_stopped_partitions": "1x60"}, {"m millrace_mirror_failing": "0x10 1 1 0x48"}},
+		"MetricsMissing":          append(gauge(`millrace_metrics_source_late source="disk"`, 10), gauge("millrace_metrics_dropped_series", 10)[1]),
 	}
 }
 
@@ -154,6 +199,9 @@ func (s series) input(job string) (all []object) {
 		words, job := append(strings.Fields(key), ""), job
 		if words[0] == "m" { // a mirror, and no broker
 			job += "-mirror"
+		}
+		if strings.HasPrefix(words[0], "c") { // a copy of connectors
+			job += connectorsSuffix
 		}
 		all = append(all, object{"values": values, "series": fmt.Sprintf(`%s{job=%q,instance="b%s",%s}`, words[1], job, words[0], words[2])})
 	}
@@ -190,8 +238,8 @@ func TestExternalAlertsFireAndStayQuiet(t *testing.T) {
 		for i, s := range all[name] {
 			try(index, fmt.Sprint(name, "_case", i), s, i == 0)
 		}
-		if name == "MetricsMissing" {
-			try(index, name+"_dropped", gauge("millrace_metrics_dropped_series", 1)[0], true)
+		if s, exists := otherCauses()[name]; exists {
+			try(index, name+"_other", s, true)
 		}
 	}
 	expect("Millrace.+", false) // the rules of the default job ignore all other jobs

@@ -286,6 +286,90 @@ groups:
           summary: The broker {{ $labels.instance }} leaves series out, so other alerts may stay quiet.
           description: Look for a disk that hangs or a leader that is away, or raise millrace.metrics.max.names.
 
+      # These are for "millrace connector run --metrics-addr", scraped by the job [[.ConnectorsName]].
+      - alert: MillraceConnectorCopyDown
+        expr: up{[[.Connectors]]} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The copy of connectors at {{ $labels.instance }} does not answer scrapes.
+          description: Start "millrace connector run" again, or check that Prometheus reaches its --metrics-addr.
+
+      # A pod takes its target and its series with it. Prometheus remembers a connector for an hour,
+      # and the brokers have its empty group until it is deleted. A standby has that group too, but no reports.
+      - alert: MillraceConnectorVanished
+        expr: |-
+          (max by (connector) (last_over_time(millrace_connector_state{[[.Connectors]]}[1h]))
+            or max by (connector) (label_replace(
+              millrace_consumer_group_members{[[.Job]], group=~"millrace-connector[.][^.]+"} == 0
+                and on () millrace_topic_size_bytes{[[.Job]], topic="__connectors"},
+              "connector", "$1", "group", "millrace-connector[.](.+)")))
+            unless max by (connector) (millrace_connector_state{[[.Connectors]]})
+        for: 5m
+        labels: {severity: warning, job: [[quote .ConnectorsName]]}
+        annotations:
+          summary: No copy runs the connector {{ $labels.connector }}.
+          description: Start "millrace connector run" again. After "millrace connector delete", this ends within an hour.
+
+      # The commands and the console show its connectors as lost, unless they have another copy.
+      - alert: MillraceConnectorCannotReport
+        expr: increase(millrace_connector_report_failures_total{[[.Connectors]]}[3m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The copy of connectors at {{ $labels.instance }} cannot write its reports.
+          description: It does not reach the brokers, or lacks a right. Its log says why.
+
+      # A failed connector may run for a moment at each attempt.
+      - alert: MillraceConnectorFailed
+        expr: max by (job, connector) (max_over_time(millrace_connector_state{[[.Connectors]], state="failed"}[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The connector {{ $labels.connector }} has failed.
+          description: It tries again by itself. "millrace connector list" has the error.
+
+      - alert: MillraceConnectorRetrying
+        expr: max by (job, connector) (millrace_connector_state{[[.Connectors]], state="retrying"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The connector {{ $labels.connector }} keeps retrying.
+          description: Its records wait for as long as their topic keeps them. "millrace connector list" has the error.
+
+      # While it retries throughout, the alert above reports the cause.
+      - alert: MillraceConnectorFallsBehind
+        expr: |-
+          max by (job, connector) (millrace_connector_lag_seconds{[[.Connectors]]}) > 300
+            and max by (job, connector) (deriv(millrace_connector_lag_seconds{[[.Connectors]]}[10m])) > 0
+            unless max by (job, connector) (min_over_time(millrace_connector_state{[[.Connectors]], state="retrying"}[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The connector {{ $labels.connector }} is {{ $value | humanizeDuration }} behind.
+          description: It is not catching up. See "millrace connector describe", and raise its concurrency or add copies.
+
+      - alert: MillraceConnectorHasWarnings
+        expr: max by (job, connector) (millrace_connector_warnings{[[.Connectors]]}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The connector {{ $labels.connector }} has a warning, such as of records that it has missed.
+          description: See "millrace doctor".
+
+      # The second part is for a new copy, which may have written letters before its first scrape.
+      - alert: MillraceConnectorHasDeadLetters
+        expr: |-
+          max by (job, connector) (
+            increase(millrace_connector_dead_letters_total{[[.Connectors]]}[30m]) > 0
+              or (millrace_connector_dead_letters_total{[[.Connectors]]} > 0
+                unless last_over_time(millrace_connector_dead_letters_total{[[.Connectors]]}[1d] offset 30m)))
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The connector {{ $labels.connector }} has given up on some records.
+          description: They are dead letters now. "millrace doctor" says how to send them again.
+
       # The rest is for "millrace mirror run --metrics-addr", scraped by the job [[.Name]]-mirror.
       - alert: MillraceMirrorDown
         expr: up{[[.Mirror]]} unless on (job, instance) millrace_mirror_lag_seconds{[[.Mirror]]}

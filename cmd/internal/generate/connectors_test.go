@@ -1,0 +1,74 @@
+package generate
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
+	"github.com/millrace/millrace/internal/ops/schemaclient"
+	"github.com/millrace/millrace/internal/testing/testbroker"
+)
+
+// declareWebhook returns a connector that sends the topic events to an endpoint that accepts all.
+func declareWebhook(t *testing.T) []connector.Declared {
+	endpoint := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(endpoint.Close)
+
+	dir := t.TempDir()
+	file := filepath.Join(dir, "system.yaml")
+	text := "connectors: {hook: {type: webhook, topic: events, secret_file: secret, url: '" + endpoint.URL + "'}}"
+	must(t, os.WriteFile(file, []byte(text), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, "secret"), []byte("whsec_"+strings.Repeat("A", 32)), 0o600))
+
+	system, err := declared.Load(declared.Input{Files: []string{file}, Scope: declared.OnlyConnectors})
+	must(t, err)
+	return system.Connectors
+}
+
+// scrapeConnector returns the metrics of a webhook that runs, and knows its lag.
+func scrapeConnector(t *testing.T) string {
+	broker := testbroker.Start(t, map[string]string{"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0"})
+	producer, err := kgo.NewClient(kgo.SeedBrokers(broker.KafkaAddr()), kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(10*time.Millisecond))
+	must(t, err)
+	defer producer.Close()
+	must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "events"}).FirstErr())
+
+	cluster := connector.Cluster{
+		Open: func(ctx context.Context, options ...client.Option) (*client.Client, error) {
+			return client.Open(ctx, []string{broker.KafkaAddr()}, options...)
+		},
+		Registry: func(*client.Client) schemaclient.Client { return nil }, // the record has no schema
+	}
+	session, err := cluster.Connect(t.Context())
+	must(t, err)
+	defer session.Close()
+
+	runner := connector.NewRunner(session, declareWebhook(t), "test", slog.New(slog.DiscardHandler))
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	running.Go(func() { _ = runner.Run(ctx) }) // only a late stop is an error
+
+	for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+		response := httptest.NewRecorder()
+		runner.Handler().ServeHTTP(response, httptest.NewRequest("GET", "/metrics", nil))
+		if page := response.Body.String(); strings.Contains(page, "lag_seconds{") {
+			return page
+		}
+	}
+	t.Fatal("the connector exports no lag")
+	return ""
+}
