@@ -60,7 +60,7 @@ func TestSchemaAcceptsTheDefaultsAndNoUnknownValue(t *testing.T) {
 
 	must(t, schema.Validate(defaultValues(t)))
 
-	for _, section := range []string{"", "image", "storage", "security", "apply", "resources"} {
+	for _, section := range []string{"", "image", "storage", "security", "apply", "connectors", "resources"} {
 		values := defaultValues(t)
 		target := values
 		if section != "" {

@@ -60,7 +60,7 @@ func startControlPlane() (*apiClient, error) {
 }
 
 var controllers = []string{
-	"statefulset", "job", "endpointslice", "disruption",
+	"statefulset", "deployment", "replicaset", "job", "endpointslice", "disruption",
 	"garbagecollector", "serviceaccount", "root-ca-cert-publisher", "pvc-protection",
 }
 

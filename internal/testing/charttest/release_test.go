@@ -36,7 +36,7 @@ func newRelease(t *testing.T, namespace string) *release {
 		if t.Failed() {
 			r.showLogs()
 		}
-		r.kubectl("delete statefulsets,jobs --all --cascade=orphan")
+		r.kubectl("delete statefulsets,deployments,replicasets,jobs --all --cascade=orphan")
 		r.kubectl("delete pods --all --now")
 	})
 	return r

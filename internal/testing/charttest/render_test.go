@@ -145,7 +145,8 @@ image: {digest: "sha256:00000000000000000000000000000000000000000000000000000000
 imagePullSecrets: [{name: login}]
 storage: {size: 1.5Ti, class: "123"}
 security: {tlsSecret: "1", adminSecret: "2"}
-apply: {file: "\uFEFFtopics: {}\r\n", env: {N: 3}, extraFiles: {a/b.proto: "x"}, secret: "3", allowDataLoss: true}
+connectors: {replicas: 2, user: "4", secret: "5", podLabels: {team: "1"}, podAnnotations: {prometheus.io/port: "9645"}}
+apply: {file: "\uFEFFconnectors: {}\r\n", env: {N: 3}, extraFiles: {a/b.proto: "x"}, secret: "3", allowDataLoss: true}
 resources: {limits: {memory: 4294967296}}
 topologySpreadConstraints: [{maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule}]
 priorityClassName: high
@@ -211,6 +212,9 @@ func TestMistakesInValues(t *testing.T) {
 			{"log", "apply: {file: system.yaml}", "--set-file apply.file=system.yaml"},
 			{"log", "apply: {file: 'a: b', extraFiles: {../x: y1}}", "below the file's directory"},
 			{"log", "apply: {file: 'a: b', extraFiles: {secrets/x: y1}}", "apply.secret"},
+			{"log", "connectors: {replicas: 1}", "apply.file declares no connectors"},
+			{"log", "{connectors: {replicas: 1, user: u}, apply: {file: 'connectors: {}'}}", "a Secret with the key u"},
+			{"log", "{connectors: {replicas: 1, user: u}, apply: {file: 'connectors: {}'}, security: {enabled: false}}", "no effect"},
 			{"1log", "", "with a letter first"},
 			{"my.log", "", "fullnameOverride"},
 			{strings.Repeat("n", 53), "", "at most 52"},

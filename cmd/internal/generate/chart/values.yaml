@@ -51,12 +51,25 @@ apply:
   allowDataLoss: false
   # How long the Job waits for the brokers. Helm waits five minutes for the Job by default.
   timeout: 4m
-  # These three hold for the preflight pod too.
+  # These three hold for the pods that check an upgrade too.
   resources:
     requests: {cpu: 100m, memory: 128Mi}
   # A mesh's sidecar would keep the Job from ending.
   podLabels: {sidecar.istio.io/inject: "false"}
   podAnnotations: {linkerd.io/inject: disabled}
+
+# A Deployment that runs the connectors of apply.file, with apply.env and apply.extraFiles.
+connectors:
+  # The number of copies. With 0 there is no Deployment.
+  replicas: 0
+  # The user as whom they log in, by default the superuser. Its password is the Secret's key of that name.
+  user: ""
+  # The Secret whose keys appear in secrets/ beside the file. By default apply.secret.
+  secret: ""
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  podLabels: {}
+  podAnnotations: {}
 
 # With OnDelete, an upgrade restarts no pod: you delete them one at a time.
 updateStrategy: RollingUpdate

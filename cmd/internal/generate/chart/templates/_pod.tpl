@@ -45,11 +45,18 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end -}}
 
-{{/* The variables with which commands in a container reach the cluster, as the superuser. */}}
-{{- define "millrace.clientEnv" -}}
+{{/* The variables with which commands in a container reach the cluster, without a login. */}}
+{{- define "millrace.clusterEnv" -}}
 - {name: MILLRACE_BROKERS, value: "{{ include "millrace.host" . }}:9092"}
 {{- if .Values.security.enabled }}
 - {name: MILLRACE_TLS_CA, value: /etc/millrace/tls/ca.crt}
+{{- end }}
+{{- end -}}
+
+{{/* Those variables, and the superuser's login. */}}
+{{- define "millrace.clientEnv" -}}
+{{ include "millrace.clusterEnv" . }}
+{{- if .Values.security.enabled }}
 - {name: MILLRACE_USER, value: admin}
 - {name: MILLRACE_PASSWORD_FILE, value: /etc/millrace/admin/password}
 {{- end }}
@@ -57,21 +64,29 @@ securityContext:
 
 {{/* The mounts of the two Secrets. They have no subPath, which would keep a renewed certificate out. */}}
 {{- define "millrace.secretMounts" -}}
-- {name: tls, mountPath: /etc/millrace/tls, readOnly: true}
+{{ include "millrace.tlsMount" . }}
 - {name: admin, mountPath: /etc/millrace/admin, readOnly: true}
+{{- end -}}
+
+{{- define "millrace.tlsMount" -}}
+- {name: tls, mountPath: /etc/millrace/tls, readOnly: true}
 {{- end -}}
 
 {{/* The volumes for those mounts in a pod that is only a client, and so does not get the brokers' key.
 With .optional, the pod does not wait for the Secrets. */}}
 {{- define "millrace.clientVolumes" -}}
-- name: tls
-  secret:
-    secretName: {{ include "millrace.tlsSecret" .root | quote }}
-    items: [{key: ca.crt, path: ca.crt}]
-    optional: {{ .optional }}
+{{ include "millrace.caVolume" . }}
 - name: admin
   secret:
     secretName: {{ include "millrace.adminSecret" .root | quote }}
     items: [{key: password, path: password}]
+    optional: {{ .optional }}
+{{- end -}}
+
+{{- define "millrace.caVolume" -}}
+- name: tls
+  secret:
+    secretName: {{ include "millrace.tlsSecret" .root | quote }}
+    items: [{key: ca.crt, path: ca.crt}]
     optional: {{ .optional }}
 {{- end -}}

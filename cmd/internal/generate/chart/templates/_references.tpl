@@ -44,6 +44,12 @@ account or a priority class, which a user may not be allowed to look up. */}}
 {{- if and .apply.file .apply.secret }}
 - {where: apply.secret, kind: Secret, name: {{ quote .apply.secret }}}
 {{- end }}
+{{- if and .connectors.replicas (or .connectors.secret .apply.secret) }}
+- where: {{ if .connectors.secret }}connectors.secret{{ else }}apply.secret{{ end }}
+  kind: Secret
+  name: {{ .connectors.secret | default .apply.secret | quote }}
+  keys: {{ list .connectors.user | compact | toJson }}
+{{- end }}
 {{- range .imagePullSecrets }}
 - {where: imagePullSecrets, kind: Secret, name: {{ quote .name }}}
 {{- end }}

@@ -4,6 +4,7 @@ checks need no API server. */}}
   {{- include "millrace.checkRepository" .image.repository -}}
   {{- include "millrace.checkSettings" . -}}
   {{- include "millrace.checkApply" .apply -}}
+  {{- include "millrace.checkConnectors" . -}}
   {{- include "millrace.checkUser" (.podSecurityContext | default dict) -}}
 
   {{- range .extraArgs -}}
@@ -117,6 +118,21 @@ the node would notice, and not start the container. */}}
   {{- range $name, $_ := .env -}}
     {{- if has $name $reserved -}}
       {{- fail (printf "apply.env: the chart sets %s: leave it out" $name) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{/* Fails for connectors that would have nothing to run, or no password. */}}
+{{- define "millrace.checkConnectors" -}}
+  {{- if .connectors.replicas -}}
+    {{- if not (contains "connectors" (.apply.file | default "")) -}}
+      {{- fail "connectors.replicas is set, but apply.file declares no connectors: add them, or set connectors.replicas=0" -}}
+    {{- end -}}
+    {{- if and .connectors.user (not .security.enabled) -}}
+      {{- fail "connectors.user would have no effect, since security.enabled is false: leave it out" -}}
+    {{- end -}}
+    {{- if and .connectors.user (not .connectors.secret) (not .apply.secret) -}}
+      {{- fail (printf "connectors.user needs a password: name a Secret with the key %s in apply.secret" .connectors.user) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}

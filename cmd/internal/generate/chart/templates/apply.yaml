@@ -1,8 +1,6 @@
 {{- $apply := .Values.apply -}}
 {{- if $apply.file -}}
 {{- $name := printf "%s-apply" (include "millrace.name" .) -}}
-{{- $files := include "millrace.applyFiles" $apply | fromJson -}}
-{{- $paths := keys $files | sortAlpha -}}
 {{- $id := include "millrace.applyID" $apply -}}
 {{- $allowsDataLoss := has (toString $apply.allowDataLoss) (list "true" $id) -}}
 
@@ -18,11 +16,8 @@ metadata:
     helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-weight: "-1"
     helm.sh/hook-delete-policy: before-hook-creation
-# A key cannot have a slash, so the Job's volume gives the files their paths.
 data:
-  {{- range $index, $path := $paths }}
-  file-{{ $index }}: {{ get $files $path | quote }}
-  {{- end }}
+  {{- include "millrace.applyData" $apply | nindent 2 }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -80,10 +75,7 @@ spec:
             {{- end }}
           env:
             {{- include "millrace.clientEnv" . | nindent 12 }}
-            {{- range $key, $value := $apply.env }}
-            - name: {{ quote $key }}
-              value: {{ include "millrace.literal" (include "millrace.text" (dict "key" $key "value" $value)) }}
-            {{- end }}
+            {{- include "millrace.applyEnv" $apply | nindent 12 }}
           resources: {{ $apply.resources | default dict | toJson }}
           volumeMounts:
             - {name: files, mountPath: /etc/millrace/apply, readOnly: true}
@@ -94,13 +86,7 @@ spec:
             {{- include "millrace.secretMounts" . | nindent 12 }}
             {{- end }}
       volumes:
-        - name: files
-          configMap:
-            name: {{ quote $name }}
-            items:
-              {{- range $index, $path := $paths }}
-              - {key: file-{{ $index }}, path: {{ quote $path }}}
-              {{- end }}
+        {{- include "millrace.applyVolume" (dict "apply" $apply "configMap" $name) | nindent 8 }}
         {{- with $apply.secret }}
         - name: secrets
           secret: {secretName: {{ quote . }}}

@@ -1,0 +1,153 @@
+//go:build chart && linux
+
+package charttest
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+)
+
+const connectorsFile = `topics:
+  orders: {partitions: 2}
+users:
+  hooks: {password_file: secrets/hooks}
+acls:
+  - {principal: hooks, operations: [create, read, write], topics: __connectors}
+  - {principal: hooks, operations: read, topics: orders, group_prefixes: millrace-connector.billing}
+  - {principal: hooks, operations: [create, write], topics: billing.dead}
+  - {principal: hooks, operations: [create, read], topic_prefixes: orders.millrace-connector.billing.}
+connectors:
+  billing:
+    type: webhook
+    topic: orders
+    url: http://${RECEIVER}/first
+    allow_http: true
+    secret_file: secrets/billing
+    authorization_file: tokens/billing
+`
+
+const connectorsValues = `replicas: 1
+apply:
+  env: {RECEIVER: %q}
+  extraFiles: {tokens/billing: Bearer token}
+  secret: passwords
+connectors: {replicas: 2, user: hooks}
+`
+
+// receiver is an endpoint of webhooks on the node.
+type receiver struct {
+	address string
+
+	mu       sync.Mutex
+	requests []string // the path, the authorization, the signature and the body of each
+}
+
+func startReceiver(r *release) *receiver {
+	listener, err := net.Listen("tcp", nodeAddress+":0")
+	r.must("", err)
+
+	endpoint := &receiver{address: listener.Addr().String()}
+	server := &http.Server{Handler: endpoint}
+	go server.Serve(listener)
+	r.t.Cleanup(func() { server.Close() })
+	return endpoint
+}
+
+func (e *receiver) ServeHTTP(_ http.ResponseWriter, request *http.Request) {
+	body, _ := io.ReadAll(request.Body) // a part of one matches no test
+	parts := []string{request.URL.Path, request.Header.Get("Authorization"), request.Header.Get("Webhook-Signature"), string(body)}
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.requests = append(e.requests, strings.Join(parts, " "))
+}
+
+// has fails unless a request with all of the texts has arrived.
+func (e *receiver) has(texts ...string) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	for _, request := range e.requests {
+		lacks := func(text string) bool { return !strings.Contains(request, text) }
+		if !slices.ContainsFunc(texts, lacks) {
+			return nil
+		}
+	}
+	return fmt.Errorf("no request has %q: %q", texts, e.requests)
+}
+
+func TestConnectors(t *testing.T) {
+	r := newRelease(t, "connectors")
+	endpoint := startReceiver(r)
+	r.createSecrets("secure")
+	r.kubectl("create secret generic passwords --from-literal=hooks=a-long-password --from-literal=billing=whsec_" + strings.Repeat("A", 32))
+	r.write("system.yaml", connectorsFile)
+	r.write("values.yaml", fmt.Sprintf(connectorsValues, endpoint.address))
+	const flags = "-f values.yaml --set-file apply.file=system.yaml"
+
+	r.wantRefusal(flags+" --set connectors.user=other", "the Secret passwords has no other")
+
+	// Helm waits for the pods before the Job creates their user.
+	r.deploy(flags)
+	r.produce("orders", `{"n":1}`)
+	r.eventually(func() error { return endpoint.has("/first Bearer token v1,", `{"n":1}`) })
+
+	copyOfConnectors := r.worker("log-connectors")
+	r.eventually(func() error { return exports(copyOfConnectors, `millrace_connector_state{connector="billing"`) })
+	if slices.ContainsFunc(copyOfConnectors.pod.Spec.Volumes, func(v volume) bool { return v.Name == "admin" }) {
+		t.Error("the connectors' pod has the superuser's password")
+	}
+	r.wantOnlyBrokerSelected()
+
+	// Only a changed file replaces the pods, and it restarts no broker.
+	r.wantPodsDuring("connectors", 0, func() { r.deploy(flags) })
+	changed := strings.Replace(connectorsFile, "/first", "/second", 1)
+	r.write("system.yaml", changed)
+	r.wantStartsDuring(0, func() {
+		r.wantPodsDuring("connectors", 2, func() { r.deploy(flags) })
+	})
+	r.eventually(func() error {
+		r.produce("orders", `{"n":2}`) // an old copy may still take some
+		return endpoint.has("/second")
+	})
+
+	// As the superuser, a connector fails the release for a secret that is missing.
+	r.write("system.yaml", strings.Replace(changed, "secrets/billing", "secrets/missing", 1))
+	r.wantRefusal(flags+" --set connectors.user=", "log-check")
+	wantText(t, r.logOf("log-check"), "secret_file")
+}
+
+// exports fails unless the metrics of a pod of connectors have a text.
+func exports(w *podWorker, text string) error {
+	response, err := prober.Get("http://" + w.network.address() + ":9645/metrics")
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+
+	page, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(string(page), text) {
+		return fmt.Errorf("want %s in:\n%s", text, page)
+	}
+	return nil
+}
+
+// wantOnlyBrokerSelected demands that the Service and the disruption budget have the one broker, and no other pod.
+func (r *release) wantOnlyBrokerSelected() {
+	r.t.Helper()
+	if selected := r.kubectl("get endpointslices -o jsonpath={..targetRef.name}"); selected != "log-0" {
+		r.t.Errorf("the Service selects %s", selected)
+	}
+	if healthy := r.kubectl("get poddisruptionbudget log -o jsonpath={.status.currentHealthy}"); healthy != "1" {
+		r.t.Errorf("the brokers' budget counts %s pods", healthy)
+	}
+}
