@@ -5,6 +5,7 @@ package interop
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +22,9 @@ import (
 // The first broker's addresses, as the page has them.
 const pageKafka, pageHTTP = "127.0.0.1:9092", "127.0.0.1:9644"
 
+// pageReceiver is the port of the webhooks' receiver, as the page has it in a URL and in Python.
+var pageReceiver = regexp.MustCompile(`(127\.0\.0\.1(:|", ))8000\b`)
+
 // firstBroker is the row of the table of millrace dev that has the real ones.
 var firstBroker = regexp.MustCompile(`(?m)^ *1 +(\S+) +http://(\S+)\n`)
 
@@ -32,6 +36,7 @@ type reader struct {
 	terminals map[string]*terminal
 
 	kafka, http string // the first broker's real addresses; empty until the page has started it
+	receiver    string // the real port of the webhooks' receiver
 }
 
 // terminal is a command that keeps running.
@@ -59,17 +64,28 @@ func newReader(t *testing.T) *reader {
 		"TMPDIR="+t.TempDir(), // for the data of millrace dev
 		"TZ=UTC",
 		"MILLRACE_TIMEOUT="+patience.String()) // a busy machine must not fail the page
-	return &reader{dir: t.TempDir(), driver: driver, env: env, terminals: map[string]*terminal{}}
+	return &reader{dir: t.TempDir(), driver: driver, env: env, terminals: map[string]*terminal{}, receiver: freeReceiverPort(t)}
 }
 
-// toReal puts the cluster's addresses in place of the page's.
+func freeReceiverPort(t *testing.T) string {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	defer listener.Close()
+
+	_, port, err := net.SplitHostPort(listener.Addr().String())
+	check(t, err)
+	return port
+}
+
+// toReal puts the real addresses in place of the page's.
 func (r *reader) toReal(t *testing.T, text string) string {
 	t.Helper()
 	replaced := strings.NewReplacer(pageKafka, r.kafka, pageHTTP, r.http).Replace(text)
 	if r.kafka == "" && replaced != text {
 		t.Fatalf("the page uses an address before it has started the cluster:\n%s", text)
 	}
-	return replaced
+	return pageReceiver.ReplaceAllString(replaced, "${1}"+r.receiver)
 }
 
 // toPage puts the page's addresses in place of the cluster's.
@@ -84,6 +100,14 @@ func (r *reader) toPage(text string) string {
 func (r *reader) save(t *testing.T, name, text string) {
 	t.Helper()
 	check(t, os.WriteFile(filepath.Join(r.dir, name), []byte(r.toReal(t, text)), 0o644))
+}
+
+// appendTo adds a text to the end of a file in the reader's directory.
+func (r *reader) appendTo(t *testing.T, name, text string) {
+	t.Helper()
+	before, err := os.ReadFile(filepath.Join(r.dir, name))
+	check(t, err)
+	r.save(t, name, string(before)+"\n"+text)
 }
 
 // shell prepares a line of the shell in the reader's directory.

@@ -30,6 +30,7 @@ func init() { programNames = append(programNames, tutorial) }
 // reader does with it:
 //
 //	LANGUAGE file=NAME     saves it as that file, which the text must name too
+//	LANGUAGE append=NAME   adds it to the end of that file
 //	console                types each command, and sees the output below it
 //	console terminal=NAME  starts the command in a new terminal, and leaves it running
 //	text terminal=NAME     waits until that terminal has printed these further lines
@@ -72,6 +73,9 @@ func follow(t *testing.T, r *reader, page *docpage.Page, block docpage.Block) {
 			t.Errorf("%s: the text does not tell the reader the name %s", at(block.Line), file)
 		}
 		r.save(t, file, block.Text)
+
+	case block.Attributes["append"] != "":
+		r.appendTo(t, block.Attributes["append"], block.Text)
 
 	case block.Language == "console" && terminal == "":
 		for _, step := range block.Steps() {
