@@ -99,7 +99,7 @@ func (c *Cluster) validateRights(ctx context.Context, needsSuperuser bool) error
 	if err != nil {
 		return err
 	}
-	if !allowed.allow(kmsg.ACLOperationAlter) {
+	if !allowed.Allow(kmsg.ACLOperationAlter) {
 		return c.denial(kerr.ClusterAuthorizationFailed, "Alter on the cluster")
 	}
 	if !needsSuperuser {

@@ -121,23 +121,18 @@ func (c *Cluster) denial(code *kerr.Error, permission string) error {
 	return rejection(code.Code, new(who+" lacks "+permission), "")
 }
 
-// operations has a bit for each that the caller may do on a resource. It is negative if that is not told.
-type operations int32
-
-func (o operations) allow(operation kmsg.ACLOperation) bool { return o < 0 || o&(1<<operation) != 0 }
-
 // mayBeAll reports whether the operations on the cluster are those that an ACL for all would give.
-func (o operations) mayBeAll() bool {
+func mayBeAll(allowed ops.Operations) bool {
 	all := []kmsg.ACLOperation{
 		kmsg.ACLOperationCreate, kmsg.ACLOperationAlter, kmsg.ACLOperationAlterConfigs,
 		kmsg.ACLOperationClusterAction, kmsg.ACLOperationIdempotentWrite,
 	}
-	isDenied := func(operation kmsg.ACLOperation) bool { return !o.allow(operation) }
+	isDenied := func(operation kmsg.ACLOperation) bool { return !allowed.Allow(operation) }
 	return !slices.ContainsFunc(all, isDenied)
 }
 
 // describeCluster returns the brokers, and what the caller may do on the cluster.
-func (c *Cluster) describeCluster(ctx context.Context) (brokers []int32, allowed operations, err error) {
+func (c *Cluster) describeCluster(ctx context.Context) (brokers []int32, allowed ops.Operations, err error) {
 	err = c.try(ctx, func(ctx context.Context) error {
 		response, err := resources.Cluster(ctx, c)
 		if err != nil {
@@ -148,7 +143,7 @@ func (c *Cluster) describeCluster(ctx context.Context) (brokers []int32, allowed
 		for _, b := range response.Brokers {
 			brokers = append(brokers, b.NodeID)
 		}
-		allowed = operations(response.ClusterAuthorizedOperations)
+		allowed = ops.Operations(response.ClusterAuthorizedOperations)
 		return rejection(response.ErrorCode, response.ErrorMessage, "")
 	})
 	return brokers, allowed, err

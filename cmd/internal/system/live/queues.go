@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol"
 )
@@ -62,7 +63,7 @@ func (c *Cluster) validateQueueDeletion(ctx context.Context, op plan.DeleteQueue
 		if err != nil {
 			return err
 		}
-		if group.ErrorCode == 0 && !operations(group.AuthorizedOperations).allow(kmsg.ACLOperationDelete) {
+		if group.ErrorCode == 0 && !ops.Operations(group.AuthorizedOperations).Allow(kmsg.ACLOperationDelete) {
 			return c.denial(kerr.GroupAuthorizationFailed, fmt.Sprintf("Delete on group %q", op.Group))
 		}
 		return nil

@@ -150,7 +150,7 @@ type partition struct {
 // as staying.
 func (c *Cluster) leavingReplicas(ctx context.Context) map[partition]int {
 	_, allowed, err := c.describeCluster(ctx)
-	if err != nil || !allowed.allow(kmsg.ACLOperationDescribe) {
+	if err != nil || !allowed.Allow(kmsg.ACLOperationDescribe) {
 		return nil
 	}
 

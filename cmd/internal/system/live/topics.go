@@ -143,7 +143,7 @@ func (c *Cluster) validateTopicDeletion(ctx context.Context, name string) error 
 	if err != nil {
 		return err
 	}
-	if onCluster.mayBeAll() {
+	if mayBeAll(onCluster) {
 		// All on the cluster includes deleting any topic, which the topic's operations do not show.
 		return nil
 	}
@@ -154,7 +154,7 @@ func (c *Cluster) validateTopicDeletion(ctx context.Context, name string) error 
 			return err
 		}
 
-		isDenied := described[0].ErrorCode == 0 && !operations(described[0].AuthorizedOperations).allow(kmsg.ACLOperationDelete)
+		isDenied := described[0].ErrorCode == 0 && !ops.Operations(described[0].AuthorizedOperations).Allow(kmsg.ACLOperationDelete)
 		if isDenied {
 			return c.denial(kerr.TopicAuthorizationFailed, fmt.Sprintf("Delete on topic %q", name))
 		}
