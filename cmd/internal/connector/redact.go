@@ -16,6 +16,9 @@ const (
 	hidden = "[hidden]"
 	// minHiddenLength keeps short words, such as "Bearer" and "/hooks", from being cut out of every message.
 	minHiddenLength = 8
+	// keptValues is how many values of a secret stay hidden. A request may still be under way with an earlier
+	// one, but a token that is renewed every few minutes must not fill the memory.
+	keptValues = 4
 )
 
 // sensitive matches what is a URL or a secret by its looks, with or without quotes around it.
@@ -27,37 +30,59 @@ var sensitive = sync.OnceValue(func() *regexp.Regexp {
 // Redactor takes secrets and URLs out of texts. Every log line, report, problem and error of a connector
 // passes through one. The zero value hides what it can tell by its looks.
 type Redactor struct {
-	mu    sync.RWMutex
-	known []string // longest first, so that a whole is replaced before its parts
+	mu     sync.RWMutex
+	values map[string][]string // the last ones of each secret by its name, oldest first
+	known  []string            // their forms, longest first, so that a whole is replaced before its parts
 }
 
-// Hide adds a secret and each of its words. A secret that has been replaced stays hidden.
-func (r *Redactor) Hide(secret string) {
+// hide adds the present value of a secret. Its last few values stay hidden too.
+func (r *Redactor) hide(name, value string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	for _, text := range append(strings.Fields(secret), secret) {
-		for _, form := range []string{text, strings.TrimPrefix(text, "whsec_")} {
-			if len(form) >= minHiddenLength && !slices.Contains(r.known, form) {
-				r.known = append(r.known, form)
+	values := r.values[name]
+	if len(values) > 0 && values[len(values)-1] == value {
+		return
+	}
+
+	values = append(values, value)
+	if len(values) > keptValues {
+		values = slices.Delete(values, 0, 1)
+	}
+
+	if r.values == nil {
+		r.values = map[string][]string{}
+	}
+	r.values[name] = values
+	r.known = formsOf(r.values)
+}
+
+// formsOf returns the texts by which secrets could show: each as a whole and by its words, longest first.
+func formsOf(secrets map[string][]string) (forms []string) {
+	for _, values := range secrets {
+		for _, value := range values {
+			for _, text := range append(strings.Fields(value), value) {
+				forms = append(forms, text, strings.TrimPrefix(text, "whsec_"))
 			}
 		}
 	}
-	slices.SortStableFunc(r.known, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+
+	forms = slices.DeleteFunc(forms, func(form string) bool { return len(form) < minHiddenLength })
+	slices.SortFunc(forms, func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a, b)) })
+	return slices.Compact(forms)
 }
 
 // hideURL adds a URL, and the parts of it in which services put their tokens.
 func (r *Redactor) hideURL(text string) {
-	r.Hide(text)
-
-	parsed, err := url.Parse(text)
-	if err != nil {
-		return
+	parts := []string{text}
+	if parsed, err := url.Parse(text); err == nil {
+		password, _ := parsed.User.Password()
+		parts = append(parts, parsed.User.String(), password, parsed.Path, parsed.EscapedPath(), parsed.RawQuery)
 	}
 
-	password, _ := parsed.User.Password()
-	for _, part := range []string{parsed.User.String(), password, parsed.Path, parsed.EscapedPath(), parsed.RawQuery} {
-		r.Hide(part)
+	for _, part := range parts {
+		// These never change, so each is its own name.
+		r.hide(part, part)
 	}
 }
 

@@ -100,13 +100,15 @@ func (s *Secret[T]) read() error {
 	if err != nil {
 		return err
 	}
-	s.env.redactor.Hide(text)
 
 	value, err := s.parse(text)
 	if err != nil {
+		// Under a name of their own, bad values cannot displace the good one that is still in use.
+		s.env.redactor.hide("invalid "+s.file.key, text)
 		return fmt.Errorf("%s %w", s.file.key, err)
 	}
 
+	s.env.redactor.hide(s.file.key, text)
 	s.value = value
 	s.env.ClearWarning(s.file.key)
 	return nil

@@ -73,6 +73,41 @@ func TestNoTextShowsASecretOrAURL(t *testing.T) {
 	})
 }
 
+func TestRotatedSecretsDoNotPileUp(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "secret")
+	writeSecret(t, path, "10000000")
+
+	synctest.Test(t, func(t *testing.T) {
+		env := NewEnv(fake{}.named("billing"), Cluster{}, slog.New(slog.DiscardHandler))
+		secret, err := OpenSecret(env, &SecretFile{key: "secret_file", path: path}, strconv.Atoi)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		rotate := func(text string) {
+			writeSecret(t, path, text)
+			time.Sleep(rereadAfter)
+			synctest.Wait()
+			secret.Value()
+		}
+		for i := range 30 {
+			rotate(strconv.Itoa(20000000 + i))
+		}
+		for i := range 30 {
+			rotate(fmt.Sprint("malformed", i))
+		}
+
+		if n := len(env.redactor.known); n > 2*keptValues {
+			t.Errorf("the redactor looks for %d texts", n)
+		}
+		for name, text := range map[string]string{"previous": "20000028", "last good": "20000029", "bad": "malformed29"} {
+			if got := env.redactor.Text(text); got != hidden {
+				t.Errorf("the %s value shows as %s", name, got)
+			}
+		}
+	})
+}
+
 func TestASecretFollowsItsFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 
