@@ -91,7 +91,7 @@ func checkDeletable(c connectorstatus.Connector, declared *Declared) error {
 // emptyGroups returns the groups of a connector, none of which may have a member. A copy that cannot
 // report still shows there.
 func (s *Session) emptyGroups(ctx context.Context, name string) ([]string, error) {
-	all, err := s.client.Admin().Groups(ctx)
+	all, err := s.admin().Groups(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (s *Session) Delete(ctx context.Context, plan *Deletion) (deleted []string,
 	}
 
 	for _, group := range groups {
-		err := s.client.Admin().DeleteGroups(ctx, group)
+		err := s.admin().DeleteGroups(ctx, group)
 		if err == nil {
 			deleted = append(deleted, "group "+group)
 		} else if !errors.Is(err, client.ErrUnknownGroup) {
@@ -150,7 +150,7 @@ func (s *Session) Delete(ctx context.Context, plan *Deletion) (deleted []string,
 
 // deleteRetryTopics deletes those of a connector's group, whichever topics it has read.
 func (s *Session) deleteRetryTopics(ctx context.Context, name string) (deleted []string, err error) {
-	topics, err := s.client.Admin().List(ctx, true)
+	topics, err := s.admin().List(ctx, true)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +161,7 @@ func (s *Session) deleteRetryTopics(ctx context.Context, name string) (deleted [
 			continue
 		}
 
-		err := s.client.Admin().Delete(ctx, topic.Name)
+		err := s.admin().Delete(ctx, topic.Name)
 		if err == nil {
 			deleted = append(deleted, "topic "+topic.Name)
 		} else if !errors.Is(err, client.ErrUnknownTopic) {

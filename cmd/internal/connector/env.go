@@ -22,7 +22,7 @@ const maxTextBytes = 1000
 
 // Cluster says how to reach the cluster.
 type Cluster struct {
-	// Open connects with the command's login and further options.
+	// Open connects with further options, and with the command's login as its files have it then.
 	Open func(ctx context.Context, options ...client.Option) (*client.Client, error)
 	// Registry returns the schema registry, which a Millrace cluster serves through a client.
 	Registry func(*client.Client) schemaclient.Client

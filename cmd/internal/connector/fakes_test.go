@@ -28,9 +28,10 @@ type fakeTopic struct {
 // fakeBackend is one copy's way to a fakeTopic.
 type fakeBackend struct {
 	*fakeTopic
-	down error
-	hung chan struct{} // unless it is nil, a write waits for it to be closed
-	read map[*connectorstatus.Log]int
+	down        error
+	hasOldLogin bool          // writes time out until it reconnects
+	hung        chan struct{} // unless it is nil, a write waits for it to be closed
+	read        map[*connectorstatus.Log]int
 }
 
 func (topic *fakeTopic) connect() *fakeBackend {
@@ -69,6 +70,9 @@ func (b *fakeBackend) write(ctx context.Context, records []*kgo.Record) (bool, e
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
+	if b.hasOldLogin {
+		return false, context.DeadlineExceeded
+	}
 	if b.down != nil {
 		return false, b.down
 	}
@@ -93,6 +97,17 @@ func (b *fakeBackend) update(_ context.Context, log *connectorstatus.Log) (bool,
 }
 
 func (*fakeBackend) denials(context.Context, []Right) ([]error, error) { return nil, nil }
+
+func (b *fakeBackend) setOldLogin(isOld bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.hasOldLogin = isOld
+}
+
+func (b *fakeBackend) reconnect(context.Context) error {
+	b.setOldLogin(false)
+	return nil
+}
 
 // status returns what a reader with the broker's clock makes of a connector.
 func (topic *fakeTopic) status(t *testing.T, name string) connectorstatus.Connector {

@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -41,9 +42,10 @@ type reporter struct {
 	log               *slog.Logger
 	envs              []*Env
 
-	changed  chan struct{}
-	failures atomic.Int64
-	writes   writeTimes
+	changed   chan struct{}
+	failures  atomic.Int64
+	writes    writeTimes
+	removedAt time.Time // when run has last looked for dead copies
 
 	// locked is a lock for which the wait can be cancelled. It keeps reports in their order, and guards seen.
 	locked chan struct{}
@@ -119,15 +121,14 @@ func (r *reporter) run(ctx context.Context) {
 	defer ticker.Stop()
 
 	var failing bool
-	var removedAt time.Time
 	for {
-		round, cancel := context.WithTimeout(ctx, connectorstatus.Interval)
-		err := r.report(round)
-		if err == nil && time.Since(removedAt) >= removeDeadEvery {
-			removedAt = time.Now()
-			r.removeDead(round)
+		err := r.round(ctx)
+		if errors.Is(err, context.DeadlineExceeded) || isRejectedLogin(err) {
+			// The password or a certificate may have been renewed. A client repeats a rejected login for
+			// longer than a round, so that mostly shows as a timeout, and the new client's error says more.
+			loginErr := reconnect(ctx, r.backend)
+			err = cmp.Or(loginErr, err)
 		}
-		cancel()
 
 		if ctx.Err() != nil {
 			return
@@ -143,6 +144,22 @@ func (r *reporter) run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// round writes a report, and now and then removes those of dead copies.
+func (r *reporter) round(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, connectorstatus.Interval)
+	defer cancel()
+
+	if err := r.report(ctx); err != nil {
+		return err
+	}
+
+	if time.Since(r.removedAt) >= removeDeadEvery {
+		r.removedAt = time.Now()
+		r.removeDead(ctx)
+	}
+	return nil
 }
 
 // noteOutcome counts a failed report, and logs the beginning and the end of a series.

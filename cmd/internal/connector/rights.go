@@ -31,7 +31,7 @@ func (s *Session) denials(ctx context.Context, rights []Right) (denied []error, 
 		}
 
 		var allowed ops.Operations
-		err := patiently(ctx, func() (err error) {
+		err := s.retry(ctx, func() (err error) {
 			allowed, err = s.allowed(ctx, right)
 			return client.Typed(err)
 		})
@@ -53,10 +53,10 @@ func (s *Session) allowed(ctx context.Context, right Right) (ops.Operations, err
 	const create = kmsg.ACLOperationCreate
 
 	if right.Resource == kmsg.ACLResourceTypeGroup {
-		return ops.GroupOperations(ctx, s.transport, right.Name)
+		return ops.GroupOperations(ctx, s.transport(), right.Name)
 	}
 
-	allowed, exists, err := ops.TopicOperations(ctx, s.transport, right.Name)
+	allowed, exists, err := ops.TopicOperations(ctx, s.transport(), right.Name)
 	if err != nil || !slices.Contains(right.Operations, create) {
 		return allowed, err
 	}
@@ -65,7 +65,7 @@ func (s *Session) allowed(ctx context.Context, right Right) (ops.Operations, err
 	}
 
 	// Create on the cluster does as well as Create on the topic.
-	mayCreate, err := ops.MayCreateTopic(ctx, s.transport, right.Name)
+	mayCreate, err := ops.MayCreateTopic(ctx, s.transport(), right.Name)
 	if mayCreate {
 		allowed = allowed.With(create)
 	}

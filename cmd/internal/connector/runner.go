@@ -21,9 +21,8 @@ import (
 const (
 	// retryAfter is the pause between the attempts of a failed connector.
 	retryAfter = 30 * time.Second
-	// conflictPause is the least pause while another definition runs. It is short because that is how a
-	// rolling update goes, and up to as much is added at random so that two copies stop colliding.
-	conflictPause = 2 * time.Second
+	// shortPause follows a failure that is part of a planned change, such as a rolling update.
+	shortPause = 2 * time.Second
 	// prepareWithin bounds the checks and the claim before a run.
 	prepareWithin = 30 * time.Second
 )
@@ -33,6 +32,14 @@ type backend interface {
 	reportReader
 	write(ctx context.Context, records []*kgo.Record) (datedByBroker bool, err error)
 	denials(ctx context.Context, rights []Right) ([]error, error)
+	reconnect(ctx context.Context) error
+}
+
+// reconnect gives a backend a new client, or gives up within the interval of the reports.
+func reconnect(ctx context.Context, b backend) error {
+	ctx, cancel := context.WithTimeout(ctx, connectorstatus.Interval)
+	defer cancel()
+	return b.reconnect(ctx)
 }
 
 // Runner is one copy of some connectors.
@@ -138,16 +145,27 @@ func (r *Runner) keepRunning(ctx context.Context, t *task) {
 		}
 		t.fail(err)
 
-		if !timeutil.Sleep(ctx, pauseAfter(err)) {
+		pause := pauseAfter(err)
+		if isRejectedLogin(err) {
+			loginErr := reconnect(ctx, r.backend)
+			if loginErr == nil {
+				// The password or a certificate has been renewed, and the cluster accepts the new one.
+				pause = shortPause
+			}
+		}
+
+		if !timeutil.Sleep(ctx, pause) {
 			return
 		}
 		t.restarts.Add(1)
 	}
 }
 
+// pauseAfter returns the wait for the next attempt.
 func pauseAfter(failure error) time.Duration {
 	if errors.As(failure, new(*conflictError)) || errors.Is(failure, errJustResumed) {
-		return conflictPause + rand.N(conflictPause)
+		// The random part keeps two copies from colliding again.
+		return shortPause + rand.N(shortPause)
 	}
 	return retryAfter
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 )
 
@@ -63,6 +64,36 @@ func TestAFailedConnectorTriesAgainWhileOthersGoOn(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAConnectorSoonGoesOnWithARenewedLogin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var wasRejected bool
+		rejectedOnce := fake{run: func(ctx context.Context, env *Env) error {
+			if wasRejected {
+				return work(ctx, env)
+			}
+			wasRejected = true
+			return &client.SecurityError{Kind: client.ErrCredentials}
+		}}
+
+		topic := &fakeTopic{}
+		topic.start(t, rejectedOnce.named("billing"))
+		time.Sleep(shortPause + time.Second)
+		topic.expect(t, "billing", running)
+	})
+}
+
+func TestReportsGoOnWithARenewedLogin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		topic := &fakeTopic{}
+		c := topic.start(t, fake{}.named("billing"))
+		time.Sleep(time.Second)
+
+		c.backend.setOldLogin(true)
+		time.Sleep(time.Minute)
+		topic.expect(t, "billing", running)
+	})
 }
 
 func TestAStopWaitsForWorkButNotForEver(t *testing.T) {
@@ -239,7 +270,7 @@ func TestTwoDefinitionsOfANameNeverRunTogether(t *testing.T) {
 		first.stop()
 		time.Sleep(time.Minute)
 		second.stop()
-		time.Sleep(2*conflictPause + time.Second)
+		time.Sleep(2*shortPause + time.Second)
 		topic.expect(t, "billing", running)
 		waiting.stop()
 

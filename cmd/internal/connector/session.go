@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -21,24 +22,40 @@ const requestPause = 200 * time.Millisecond
 
 // Session is the connection for what all connectors have in common: reports, rights and groups.
 type Session struct {
-	cluster   Cluster
-	client    *client.Client
-	transport ops.Transport
+	cluster Cluster
+	client  atomic.Pointer[client.Client] // is replaced by reconnect
 }
 
 // Connect opens a session, which the caller closes.
 func (cluster Cluster) Connect(ctx context.Context) (*Session, error) {
-	c, err := cluster.Open(ctx, client.WithClientID("millrace-connector"), client.WithLogger(slog.New(slog.DiscardHandler)))
-	if err != nil {
+	s := &Session{cluster: cluster}
+	if err := s.reconnect(ctx); err != nil {
 		return nil, err
 	}
-	return &Session{cluster: cluster, client: c, transport: ops.KgoTransport(c.Kgo())}, nil
+	return s, nil
+}
+
+// reconnect opens a client with the login as it is now. Only if that succeeds does it close the previous one.
+func (s *Session) reconnect(ctx context.Context) error {
+	opened, err := s.cluster.Open(ctx, client.WithClientID("millrace-connector"), client.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return err
+	}
+
+	if previous := s.client.Swap(opened); previous != nil {
+		previous.Close()
+	}
+	return nil
 }
 
 // Close closes the connection.
 func (s *Session) Close() {
-	s.client.Close() // it has nothing buffered, and so no error
+	s.client.Load().Close() // it has nothing buffered, and so no error
 }
+
+func (s *Session) admin() *client.Admin { return s.client.Load().Admin() }
+
+func (s *Session) transport() ops.Transport { return ops.KgoTransport(s.client.Load().Kgo()) }
 
 // Connectors returns the state of every connector that has reported. now is this machine's clock. If by
 // that all copies have fallen silent, it waits for up to a report's interval to see whether it is right.
@@ -85,8 +102,8 @@ func currentState(ctx context.Context, from reportReader, now func() time.Time) 
 
 // update reads the reports that are new to a log.
 func (s *Session) update(ctx context.Context, log *connectorstatus.Log) (grew bool, err error) {
-	err = patiently(ctx, func() error {
-		grew, err = log.Update(ctx, s.transport)
+	err = s.retry(ctx, func() error {
+		grew, err = log.Update(ctx, s.transport())
 		return s.explain(err, "Read")
 	})
 	return grew, err
@@ -94,14 +111,14 @@ func (s *Session) update(ctx context.Context, log *connectorstatus.Log) (grew bo
 
 // write writes reports and tombstones, and creates their topic if it is missing.
 func (s *Session) write(ctx context.Context, records []*kgo.Record) (datedByBroker bool, err error) {
-	err = patiently(ctx, func() error {
-		datedByBroker, err = connectorstatus.Write(ctx, s.transport, records)
+	err = s.retry(ctx, func() error {
+		datedByBroker, err = connectorstatus.Write(ctx, s.transport(), records)
 		if !errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return s.explain(err, "Write")
 		}
 
 		spec := client.TopicSpec{Name: connectorstatus.Topic, Partitions: 1, Configs: connectorstatus.TopicConfigs()}
-		err := s.client.Admin().Create(ctx, spec)
+		err := s.admin().Create(ctx, spec)
 		if err != nil && !errors.Is(err, client.ErrTopicExists) {
 			return s.explain(err, "Create")
 		}
@@ -120,13 +137,25 @@ func (s *Session) explain(err error, operation string) error {
 	return client.Typed(err)
 }
 
-// patiently calls request until it succeeds, fails for good, or ctx ends.
-func patiently(ctx context.Context, request func() error) error {
+// retry calls request until it succeeds, fails for good, or ctx ends.
+func (s *Session) retry(ctx context.Context, request func() error) error {
 	for {
+		used := s.client.Load()
 		err := request()
-		mayPass := client.Retryable(err) || kerr.IsRetriable(err) || errors.Is(err, ops.ErrOmitted)
-		if !mayPass || !timeutil.Sleep(ctx, requestPause) {
+		if err == nil {
+			return nil
+		}
+
+		isRetryable := client.Retryable(err) || kerr.IsRetriable(err) || errors.Is(err, ops.ErrOmitted)
+		wasCutByReconnect := s.client.Load() != used
+		if !isRetryable && !wasCutByReconnect {
+			return err
+		}
+		if !timeutil.Sleep(ctx, requestPause) {
 			return err
 		}
 	}
 }
+
+// isRejectedLogin reports whether TLS or the login has failed.
+func isRejectedLogin(err error) bool { return errors.As(err, new(*client.SecurityError)) }

@@ -98,7 +98,7 @@ func (s *source) connect(ctx context.Context) (*connector.Session, error) {
 		return nil, err
 	}
 
-	cluster := connector.Cluster{Open: a.Open, Registry: a.Registry, Lacks: a.Lacks}
+	cluster := connector.Cluster{Open: a.OpenWithCurrentLogin, Registry: a.Registry, Lacks: a.Lacks}
 	if other != nil {
 		cluster.Registry = func(*client.Client) schemaclient.Client { return other }
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"encoding/pem"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -160,11 +161,33 @@ func produce(t *testing.T, c *client.Client) {
 	}
 }
 
+// startWithLateLogin starts connector run with a wrong password and CA, and corrects their files only then.
+func startWithLateLogin(sh shell, cluster *millracetest.Cluster, user millracetest.User, file string) (stop func()) {
+	ca, err := os.ReadFile(cluster.CAFile())
+	if err != nil {
+		sh.t.Fatal(err)
+	}
+
+	stranger := httptest.NewTLSServer(http.NotFoundHandler())
+	stranger.Close()
+	wrongCA := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: stranger.Certificate().Raw})
+
+	caFile := sh.write("ca.crt", string(wrongCA))
+	passwordFile := sh.write("password", "an earlier password")
+	stop = sh.start(io.Discard, connector("run", "-f", file, "--wait", "--tls-ca", caFile, "--user", user.Name, "--password-file", passwordFile)...)
+	time.Sleep(200 * time.Millisecond) // for the command to read them
+
+	sh.write("password", user.Password)
+	sh.write("ca.crt", string(ca))
+	return stop
+}
+
 func TestAConnectorsLifeWithTheManualsRights(t *testing.T) {
 	t.Parallel()
 	cluster := millracetest.Start(t, millracetest.Secure())
 	sh := newShell(t).with("MILLRACE_BROKERS="+cluster.String(), "MILLRACE_TLS_CA="+cluster.CAFile())
-	admin, hooks := sh.as(cluster.Admin()), sh.as(cluster.CreateUser("hooks"))
+	user := cluster.CreateUser("hooks")
+	admin, hooks := sh.as(cluster.Admin()), sh.as(user)
 
 	url, awaitRequest := receive(t)
 	connectors, acls := manualFiles(t, url)
@@ -183,7 +206,7 @@ func TestAConnectorsLifeWithTheManualsRights(t *testing.T) {
 	hooks.expect(connector("list", "--format", "json"), 0, `"connectors": []`)
 	admin.expect([]string{"topic", "describe", "__connectors"}, 1)
 
-	stop := hooks.start(io.Discard, connector("run", "-f", file)...)
+	stop := startWithLateLogin(sh, cluster, user, file)
 	produce(t, cluster.Client())
 	awaitRequest()
 	hooks.awaitState("running")
