@@ -173,15 +173,15 @@ func TestReportsOfDeadCopiesDoNotPileUp(t *testing.T) {
 func TestLaterCopiesKnowThatThereWasAPosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		topic := &fakeTopic{}
-		runAndCrash := func(f fake) {
+		runAndCrash := func(after time.Duration, f fake) {
 			c := topic.start(t, f.named("billing"))
-			time.Sleep(time.Second)
+			time.Sleep(after)
 			c.backend.setDown(errors.New("killed"))
 			c.stop()
 			time.Sleep(time.Hour)
 		}
 
-		runAndCrash(fake{identity: "old target", run: func(ctx context.Context, env *Env) error {
+		runAndCrash(time.Second, fake{identity: "old target", run: func(ctx context.Context, env *Env) error {
 			if env.HadPosition("orders") {
 				t.Error("the first copy knows of a position")
 			}
@@ -189,14 +189,14 @@ func TestLaterCopiesKnowThatThereWasAPosition(t *testing.T) {
 			return work(ctx, env)
 		}})
 
-		// This copy never runs, and removes the report of the first.
-		runAndCrash(fake{check: func(context.Context, *Env) []error { return []error{errors.New("a wrong secret")} }})
+		// This copy never runs, and dies right after it has removed the report of the first.
+		runAndCrash(minReportGap/2, fake{check: func(context.Context, *Env) []error { return []error{errors.New("a wrong secret")} }})
 		if got := topic.status(t, "billing"); len(got.Dead) != 1 {
 			t.Errorf("%d copies have a report; want only the last", len(got.Dead))
 		}
 
 		var inOrders, inPayments bool
-		runAndCrash(fake{identity: "new target", run: func(ctx context.Context, env *Env) error {
+		runAndCrash(time.Second, fake{identity: "new target", run: func(ctx context.Context, env *Env) error {
 			inOrders = env.HadPosition("orders")
 			inPayments = env.HadPosition("payments")
 			return work(ctx, env)
