@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"sync"
@@ -34,6 +35,10 @@ func (f *SecretFile) read() (string, error) {
 	}
 
 	text, err := credentials.ReadFile(f.path)
+	if errors.Is(err, credentials.ErrSeveralLines) {
+		// Somebody has probably appended a new secret to rotate it.
+		return "", fmt.Errorf("%s, named at %s: %w; where several secrets are allowed, a space separates them", f.key, f.at, err)
+	}
 	if err != nil {
 		return "", fmt.Errorf("%s, named at %s and relative to that file: %w", f.key, f.at, err)
 	}

@@ -123,6 +123,11 @@ func TestASecretFollowsItsFile(t *testing.T) {
 			t.Errorf("the error is %v; want one that leaves out the path", err)
 		}
 
+		writeSecret(t, path, "1\n2\n")
+		if _, err := OpenSecret(env, file, strconv.Atoi); !strings.Contains(fmt.Sprint(err), "a space separates them") {
+			t.Errorf("the error is %v; want one that says how to give two secrets", err)
+		}
+
 		writeSecret(t, path, "\ufeff1\r\n")
 		secret, err := OpenSecret(env, file, strconv.Atoi)
 		if err != nil {

@@ -18,6 +18,9 @@ import (
 // maxSecretBytes is the most that a broker reads of a login by default.
 const maxSecretBytes = 64 << 10
 
+// ErrSeveralLines is in the error about a text with more than one line.
+var ErrSeveralLines = errors.New("must have one with nothing else on it")
+
 // ReadFile returns the password or token in a file, which may be a pipe. No error quotes it.
 func ReadFile(path string) (string, error) {
 	file, err := os.Open(path)
@@ -52,7 +55,7 @@ func Read(r io.Reader) (string, error) {
 	case !utf8.ValidString(lines[0]):
 		return "", errors.New("it is not UTF-8: save it as UTF-8")
 	case len(lines) > 1:
-		return "", fmt.Errorf("it has %d lines, and must have one with nothing else on it", len(lines))
+		return "", fmt.Errorf("it has %d lines, and %w", len(lines), ErrSeveralLines)
 	case strings.ContainsFunc(lines[0], func(r rune) bool { return unicode.IsControl(r) && r != '\t' }):
 		return "", errors.New("it has a control character")
 	}
