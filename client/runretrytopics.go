@@ -47,7 +47,8 @@ func (s stage) unwrap(r *Record) delayed {
 			if h.Key == name {
 				record.Headers = slices.Delete(record.Headers, i, i+1)
 				n, err := strconv.ParseInt(string(h.Value), 10, 64)
-				return n, err == nil && n >= 0
+				mayBeNegative := name == headerRetryTimestamp // a record without a timestamp has -1
+				return n, err == nil && (n >= 0 || mayBeNegative)
 			}
 		}
 		return 0, false

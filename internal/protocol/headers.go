@@ -18,6 +18,10 @@ const (
 // topics before the one in HeaderErrorTopic, with commas between them.
 const HeaderErrorEarlierTopics = "__dlq.errors.earlier.topics"
 
+// HeaderRetryTimestamp is on a record in a retry topic, and on a webhook's dead letter. It holds the
+// record's own timestamp, in milliseconds since 1970.
+const HeaderRetryTimestamp = "__retry.timestamp"
+
 // A queue's letter that has no copy of its record has one of these, by which a redrive tells that
 // record from another at its offset. Both are in unpadded base64url.
 const (

@@ -121,7 +121,7 @@ func (r Redrive) recordFor(letter *kgo.Record, topic string, target LetterTarget
 	out := &kgo.Record{Topic: topic, Partition: -1, Key: letter.Key, Value: letter.Value, Headers: slices.Clone(letter.Headers)}
 	added := []string{protocol.HeaderErrorGroup, protocol.HeaderErrorDeliveryCount, protocol.HeaderErrorMessage, protocol.HeaderErrorEarlierTopics}
 	if !r.ToRetryTopic { // from there client.Run gives its handler the record's first place
-		added = append(added, protocol.HeaderErrorTopic, protocol.HeaderErrorPartition, protocol.HeaderErrorOffset)
+		added = append(added, protocol.HeaderErrorTopic, protocol.HeaderErrorPartition, protocol.HeaderErrorOffset, protocol.HeaderRetryTimestamp)
 	}
 	for _, name := range added {
 		if i := lastHeader(out.Headers, name); i >= 0 {

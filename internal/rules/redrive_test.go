@@ -71,6 +71,26 @@ func TestRoute(t *testing.T) {
 	}
 }
 
+func TestOnlyARetryTopicGetsALettersFirstTimestamp(t *testing.T) {
+	letter := &kgo.Record{Value: []byte("v"), Headers: []kgo.RecordHeader{
+		{Key: protocol.HeaderErrorTopic, Value: []byte("t")},
+		{Key: protocol.HeaderErrorGroup, Value: []byte("g")},
+		{Key: protocol.HeaderRetryTimestamp, Value: []byte("7")},
+	}}
+	anyTopic := func(string) (LetterTarget, error) { return LetterTarget{}, nil }
+
+	for _, toRetryTopic := range []bool{false, true} {
+		out, err := Redrive{From: "dead", ToRetryTopic: toRetryTopic}.Route(letter, anyTopic)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if isKept := lastHeader(out.Headers, protocol.HeaderRetryTimestamp) >= 0; isKept != toRetryTopic {
+			t.Errorf("topic %s gets %s", out.Topic, out.Headers)
+		}
+	}
+}
+
 func TestALetterWithAnyPartOfItsRecordHasACopy(t *testing.T) {
 	origin := kgo.RecordHeader{Key: "__dlq.errors.topic", Value: []byte("orders")}
 	for name, c := range map[string]struct {
