@@ -68,9 +68,6 @@ type failures struct {
 	first    int64 // the number that outage gave the first of them; 0 if none
 	survived int64 // that of outage when the last began
 	ahead    int   // how many later records were tried in their place
-
-	beforeSuccess int // the part of count before another record succeeded
-	postponed     int // calls that tried the records and returned a rules.Postponed
 }
 
 // own reports whether another record has succeeded between two of the failures.
@@ -210,7 +207,8 @@ func (r *handling) failed(task *dispatch.Task, d delayed, failed failures, err e
 		return halt // probably not the record's fault; whoever reads it next starts over
 	}
 	if postponed, ok := errors.AsType[*rules.Postponed](err); ok {
-		return r.postpone(postponed, failed)
+		wait := max(postponed.Wait, time.Millisecond) // a drain gives up only on records that wait
+		return dispatch.Result{Again: true, Wait: wait, State: failed}
 	}
 	if codecTimedOut(err) {
 		r.warnFailure(codecWaits, d.record, err)
@@ -223,14 +221,11 @@ func (r *handling) failed(task *dispatch.Task, d delayed, failed failures, err e
 	failed.count++
 	if mayBeOutage(err) && !failed.own() {
 		failed.first = cmp.Or(failed.first, r.outage.noteFailure(d.record, false))
-		failed.beforeSuccess = failed.count
 	}
-
 	attempts, permanent := d.attempts+failed.count, IsPermanent(err)
-	used := r.usedAttempts(failed)
 	switch limit := r.config.backoff.Attempts; {
-	case !permanent && (limit == 0 || used < limit):
-		wait := r.config.backoff.pause(used)
+	case !permanent && (limit == 0 || failed.count < limit):
+		wait := r.config.backoff.pause(failed.count)
 		r.warnFailure("the handler failed, and will be called again", d.record, err, "attempt", attempts, "in", wait.Round(time.Millisecond))
 		return dispatch.Result{Again: true, Wait: wait, State: failed}
 	case len(task.Records) > 1:
@@ -246,16 +241,6 @@ func (r *handling) failed(task *dispatch.Task, d delayed, failed failures, err e
 		return halt
 	}
 	return r.forward(task.Context, sourceOf(task), r.newForward(d, attempts, permanent, err))
-}
-
-// postpone has the records wait, without counting an attempt.
-func (r *runner) postpone(postponed *rules.Postponed, failed failures) dispatch.Result {
-	wait := max(postponed.Wait, time.Millisecond) // a drain gives up only on records that wait
-	if postponed.Tried {
-		failed.postponed++
-		wait = max(wait+r.config.backoff.First, r.config.backoff.pause(failed.postponed))
-	}
-	return dispatch.Result{Again: true, Wait: wait, State: failed}
 }
 
 // exited ends the run for a handler that has ended its goroutine.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client/internal/dispatch"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
 )
@@ -16,7 +17,7 @@ const (
 	// headerRetryDue and headerRetryTimestamp follow the error headers in a retry topic: when the
 	// record is to be handled, and its own timestamp, in milliseconds since 1970.
 	headerRetryDue       = "__retry.due"
-	headerRetryTimestamp = "__retry.timestamp"
+	headerRetryTimestamp = protocol.HeaderRetryTimestamp
 )
 
 // forwardBackoff paces the writes to a retry or dead-letter topic that rejects them.
@@ -30,6 +31,11 @@ type forward struct {
 }
 
 func (r *runner) newForward(d delayed, attempts int, permanent bool, err error) *forward {
+	givenUp, isGivenUp := errors.AsType[*rules.GivenUp](err)
+	if isGivenUp {
+		attempts = d.attempts + givenUp.Attempts
+	}
+
 	f := &forward{Forward: Forward{Group: r.config.group, Record: d.record, To: r.config.deadLetter, DeadLetter: true, Err: err}}
 	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 	f.headers = slices.Concat(d.record.Headers, []Header{
@@ -43,10 +49,9 @@ func (r *runner) newForward(d delayed, attempts int, permanent bool, err error) 
 	if !permanent && d.stage < len(r.config.delays) {
 		f.To, f.DeadLetter = RetryTopic(d.record.Topic, r.config.group, d.stage+1), false
 		due := time.Now().Add(r.config.delays[d.stage])
-		f.headers = append(f.headers,
-			Header{Key: headerRetryDue, Value: number(due.UnixMilli() + 1)}) // rounded up
+		f.headers = append(f.headers, Header{Key: headerRetryDue, Value: number(due.UnixMilli() + 1)}) // rounded up
 	}
-	if !f.DeadLetter || errors.As(err, new(*rules.KeepTimestamp)) {
+	if !f.DeadLetter || isGivenUp {
 		f.headers = append(f.headers, Header{Key: headerRetryTimestamp, Value: number(d.record.Timestamp.UnixMilli())})
 	}
 	return f

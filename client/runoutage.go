@@ -1,7 +1,6 @@
 package client
 
 import (
-	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client/internal/dispatch"
-	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -27,7 +25,7 @@ const (
 // PauseOnOutage keeps records out of the retry and dead-letter topics while every record fails, as
 // when a database is down. Run then makes a few attempts a second, and goes on when one succeeds.
 // If none has after longest, records are given up as without this option. A [Permanent] error is
-// never taken for an outage. The attempts that a record has failed during an outage count as one.
+// never taken for an outage.
 //
 // To tell an outage from a bad record that has used up its attempts, Run tries a later record
 // before it; each key keeps its order. A record that fails alone waits for another to succeed, or
@@ -45,7 +43,6 @@ type outage struct {
 	paused   atomic.Bool
 	worked   atomic.Bool  // any attempt has succeeded
 	givenUp  atomic.Int64 // records since the last success
-	ended    atomic.Int64 // survived when a success last followed the failures of several records
 
 	mu      sync.Mutex
 	failing []source         // the first few records that have failed since the last success
@@ -69,22 +66,9 @@ func (r *runner) noteSuccess(failed int64) {
 	defer o.mu.Unlock()
 	o.survived.Store(max(failed, o.survived.Load()))
 	o.givenUp.Store(0)
-	if len(o.failing) >= outageRecords {
-		o.ended.Store(o.survived.Load())
-	}
 	if o.failing = nil; o.paused.Swap(false) {
 		r.client.warner.warnRarely("a record has succeeded, so the pause is over", "group", r.config.group, "after", sinceRounded(o.since))
 	}
-}
-
-// usedAttempts returns how many of a record's attempts are used up. Those during an outage count as
-// one, since what has just recovered often fails a few more times.
-func (r *runner) usedAttempts(failed failures) int {
-	outlastedOutage := failed.own() && failed.first <= r.outage.ended.Load()
-	if r.config.longestOutage == 0 || !outlastedOutage {
-		return failed.count
-	}
-	return failed.count - failed.beforeSuccess + 1
 }
 
 // mayBeOutage reports whether the error leaves open that the record is good.
@@ -148,11 +132,8 @@ func (o *outage) pauseIf(records int) bool {
 func (r *handling) spares(task *dispatch.Task, d delayed, failed *failures, err error) bool {
 	o := &r.outage
 	switch {
-	case !mayBeOutage(err):
+	case !mayBeOutage(err) || failed.own():
 		return false
-	case failed.own():
-		// Its first failure may have been chance, and an outage may have taken the other attempts.
-		return r.config.longestOutage > 0 && !r.pauseExpired() && o.pauseIf(outageRecords)
 	case r.config.longestOutage == 0:
 		if o.givenUp.Add(1) > outageRecords {
 			r.warnFailure("every record fails and is moved away; if that is an outage, the option PauseOnOutage would wait for its end", d.record, err)
@@ -207,8 +188,7 @@ func (r *handling) attemptAhead(task *dispatch.Task, later *Record) (succeeded b
 	}
 	record := *d.record
 	err := r.attempt(task.Context, sourceOfRecord(later), []*Record{&record}, d.attempts+1)
-	postponed := errors.As(err, new(*rules.Postponed))
-	if err != nil && !postponed && mayBeOutage(err) {
+	if err != nil && mayBeOutage(err) {
 		r.outage.noteFailure(d.record, true)
 	}
 	return err == nil

@@ -3,7 +3,6 @@ package client_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -77,53 +76,6 @@ func TestPauseOnOutage(t *testing.T) {
 			}
 			if got := strings.Join(moved.all(), ""); err != nil || got != test.dead || !w.has(test.log) || groupOffset(t, c, topic) != int64(len(test.keys)) {
 				t.Errorf("moved %q, committed %d: %v; log: %s", got, groupOffset(t, c, topic), err, w.text.String())
-			}
-		})
-	}
-}
-
-// TestAnOutageUsesUpNoAttempts has the record a fail in an outage, and once more before or after it.
-func TestAnOutageUsesUpNoAttempts(t *testing.T) {
-	t.Parallel()
-	for _, failsBefore := range []bool{false, true} {
-		t.Run(fmt.Sprint("before-", failsBefore), func(t *testing.T) {
-			t.Parallel()
-			var moved, handled trail
-			c := open(t, new(warnings).option(), client.WithHooks(client.Hooks{Forwarded: func(f client.Forward) { moved.note("%s", f.Record.Key) }}))
-			topic := newTopic(t, c, 1)
-
-			// With one worker, the first calls are for the records in their order.
-			keys := "abc"
-			if failsBefore {
-				keys = "aSbc"
-			}
-			keyed(t, c, topic, keys)
-
-			outageCalls := 40
-			failsAfter := !failsBefore
-			handler := func(_ context.Context, r *client.Record) error {
-				key := string(r.Key)
-				outageCalls--
-				switch {
-				case key == "S":
-					// It succeeds just before the outage.
-				case outageCalls >= 0:
-					return errors.New("outage")
-				case key == "a" && failsAfter:
-					failsAfter = len(handled.all()) == 0
-					return errors.New("chance")
-				}
-				handled.note("%s", key)
-				return nil
-			}
-
-			retry := client.Retry(client.Backoff{Attempts: 4, First: 4 * time.Millisecond, Max: 4 * time.Millisecond})
-			start(t, c, handler, client.Topics(topic), client.Group(topic), client.ByKey(1), retry,
-				client.DeadLetter(newTopic(t, c, 1)), client.PauseOnOutage(time.Hour))
-
-			waitUntil(t, "all are finished", func() bool { return len(moved.all())+len(handled.all()) == len(keys) })
-			if len(moved.all()) > 0 {
-				t.Errorf("dead letters: %s", moved.all())
 			}
 		})
 	}

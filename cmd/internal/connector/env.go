@@ -145,12 +145,12 @@ func (e *Env) NotePosition(source string) {
 	e.positionIn = source
 }
 
-// HadPosition reports whether source is the last one that this copy or an earlier one has given to
-// [Env.NotePosition]. If so, and the position is not there, it has been lost.
-func (e *Env) HadPosition(source string) bool {
+// PositionIn returns the last source that this copy or an earlier one has given to [Env.NotePosition], or "".
+// If the connector has no position there, it has lost it.
+func (e *Env) PositionIn() string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.positionIn != "" && e.positionIn == source
+	return e.positionIn
 }
 
 // inheritPosition takes over what other copies know of a position, unless this one knows of one itself.

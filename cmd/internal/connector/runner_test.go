@@ -182,7 +182,7 @@ func TestLaterCopiesKnowThatThereWasAPosition(t *testing.T) {
 		}
 
 		runAndCrash(time.Second, fake{identity: "old target", run: func(ctx context.Context, env *Env) error {
-			if env.HadPosition("orders") {
+			if env.PositionIn() == "orders" {
 				t.Error("the first copy knows of a position")
 			}
 			env.NotePosition("orders")
@@ -197,8 +197,8 @@ func TestLaterCopiesKnowThatThereWasAPosition(t *testing.T) {
 
 		var inOrders, inPayments bool
 		runAndCrash(time.Second, fake{identity: "new target", run: func(ctx context.Context, env *Env) error {
-			inOrders = env.HadPosition("orders")
-			inPayments = env.HadPosition("payments")
+			inOrders = env.PositionIn() == "orders"
+			inPayments = env.PositionIn() == "payments"
 			return work(ctx, env)
 		}})
 		if !inOrders || inPayments {

@@ -32,6 +32,10 @@ const (
 	campaignKeys    = 40
 	// Each record with a number that this divides is rejected, until the end.
 	rejectEvery = 500
+	// Each with a number that this divides fails once.
+	failEvery = 47
+	// campaignAttempts are used up within a second, so that a short outage stands for a long one.
+	campaignAttempts = 3
 )
 
 // campaign is brokers and copies of a connector as processes, a producer and a receiver.
@@ -41,6 +45,8 @@ type campaign struct {
 	binary string
 	file   string
 
+	outageLength time.Duration
+
 	cluster  *localcluster.Cluster
 	client   *client.Client
 	receiver *receiver
@@ -48,6 +54,8 @@ type campaign struct {
 	log      syncBuffer // of all copies
 
 	outageStatus atomic.Int32 // what every request gets; 0 outside an outage
+	letThrough   atomic.Bool  // the next request succeeds in spite of an outage
+	failedOnce   sync.Map     // by number
 	isFixed      atomic.Bool  // no record is rejected any more
 }
 
@@ -57,10 +65,11 @@ func TestWebhookCampaign(t *testing.T) {
 	t.Logf("-seed %d", *campaignSeed)
 	c := startCampaign(t)
 
-	faults := []func(){c.killCopy, c.stopCopy, c.killBroker, c.failEndpoint}
+	faults := []func(){c.killCopy, c.stopCopy, c.killBroker, c.failEndpoint, c.flapEndpoint}
 	rounds := 1
 	if os.Getenv("MILLRACE_TEST_LONG") != "" {
 		faults = append(faults, c.freezeCopy)
+		c.outageLength = 2 * defaultTiming.window
 		rounds = 8
 	}
 
@@ -102,6 +111,8 @@ func startCampaign(t *testing.T) *campaign {
 		binary:   testbinary.Build(t),
 		file:     filepath.Join(dir, "app.yaml"),
 		receiver: newReceiver(t),
+
+		outageLength: 2 * time.Second,
 	}
 	c.receiver.use(c.respond)
 
@@ -117,7 +128,8 @@ func startCampaign(t *testing.T) *campaign {
 	t.Cleanup(func() { c.client.Close() })
 	must(t, c.client.Admin().Create(t.Context(), client.TopicSpec{Name: "orders", Partitions: 6, Replicas: campaignBrokers}))
 
-	entry := fmt.Sprintf("connectors: {billing: {type: webhook, topic: orders, secret_file: secret, url: %q}}", c.receiver.url())
+	entry := fmt.Sprintf("connectors: {billing: {type: webhook, topic: orders, secret_file: secret, attempts: %d, url: %q}}",
+		campaignAttempts, c.receiver.url())
 	must(t, os.WriteFile(c.file, []byte(entry), 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, "secret"), []byte(secretA), 0o600))
 
@@ -132,17 +144,21 @@ func startCampaign(t *testing.T) *campaign {
 	return c
 }
 
-// respond takes its time, so that faults find requests under way, and fails one in fifty.
+// respond takes its time, so that faults find requests under way.
 func (c *campaign) respond(r request, _ http.Header) int {
 	time.Sleep(rand.N(10 * time.Millisecond))
 	number, _ := strconv.Atoi(r.data())
 
 	switch outage := c.outageStatus.Load(); {
-	case outage != 0:
+	case outage != 0 && !c.letThrough.Swap(false):
 		return int(outage)
 	case number%rejectEvery == 0 && !c.isFixed.Load():
 		return http.StatusUnprocessableEntity
-	case rand.N(50) == 0:
+	case number%failEvery != 0:
+		return http.StatusOK
+	}
+
+	if _, hasFailed := c.failedOnce.LoadOrStore(number, true); !hasFailed {
 		return http.StatusInternalServerError
 	}
 	return http.StatusOK
@@ -250,7 +266,22 @@ func (c *campaign) failEndpoint() {
 	c.t.Logf("respond with %d", status)
 
 	c.outageStatus.Store(status)
-	c.sleepUpTo(3 * time.Second)
+	c.sleepUpTo(c.outageLength)
+	c.outageStatus.Store(0)
+}
+
+// flapEndpoint has an outage in which a few requests succeed.
+func (c *campaign) flapEndpoint() {
+	const successes = 3
+	c.t.Logf("respond with 502, but for %d requests", successes)
+
+	c.outageStatus.Store(http.StatusBadGateway)
+	for range successes {
+		c.sleepUpTo(c.outageLength / successes)
+		c.letThrough.Store(true)
+	}
+
+	time.Sleep(c.outageLength)
 	c.outageStatus.Store(0)
 }
 

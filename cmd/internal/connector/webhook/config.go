@@ -136,7 +136,8 @@ func parseURL(text string, allowHTTP bool) (*url.URL, error) {
 	}
 
 	isPlain := parsed.Scheme == "http"
-	if !isPlain && parsed.Scheme != "https" || parsed.Hostname() == "" {
+	isHTTP := isPlain || parsed.Scheme == "https"
+	if !isHTTP || parsed.Hostname() == "" {
 		return nil, errors.New("url must begin with https or http, a colon, two slashes and a host")
 	}
 

@@ -144,11 +144,11 @@ func TestPause(t *testing.T) {
 	now := someTime
 
 	// fail waits out the pause, has 16 requests fail together, and returns the next pause.
-	fail := func(retryAfter time.Duration) time.Duration {
+	fail := func() time.Duration {
 		sent := now.Add(p.left(now) + time.Millisecond)
 		now = sent.Add(time.Millisecond)
 		for range 16 {
-			p.extend(sent, now, retryAfter, defaultBackoff)
+			p.backOff(sent, now, defaultTiming)
 		}
 		return p.left(now)
 	}
@@ -159,18 +159,56 @@ func TestPause(t *testing.T) {
 		}
 	}
 
-	expect("the first pause", fail(0), 50*time.Millisecond, 100*time.Millisecond)
-	expect("the second pause", fail(0), 100*time.Millisecond, 200*time.Millisecond)
+	expect("the first pause", fail(), 50*time.Millisecond, 100*time.Millisecond)
+	expect("the second pause", fail(), 100*time.Millisecond, 200*time.Millisecond)
 	for range 10_000 {
-		fail(0)
+		fail()
 	}
-	expect("after days", fail(0), 15*time.Second, 30*time.Second)
-	expect("with Retry-After", fail(time.Hour), time.Hour, time.Hour)
+	expect("after days", fail(), 15*time.Second, 30*time.Second)
 
-	p.noteDelivery()
-	p.extend(now.Add(-time.Second), now, time.Minute, defaultBackoff)
-	expect("after the responses to earlier requests", p.left(now), time.Hour, time.Hour)
-	expect("after a delivery", fail(0), 50*time.Millisecond, 100*time.Millisecond)
+	p.extendTo(now.Add(time.Hour))
+	p.extendTo(now.Add(time.Minute))
+	p.resetBackoff()
+	expect("with Retry-After", p.left(now), time.Hour, time.Hour)
+	expect("after a delivery", fail(), 50*time.Millisecond, 100*time.Millisecond)
+}
+
+func TestIdentityHasNoPassword(t *testing.T) {
+	declared, err := declare(t, t.TempDir(), "topic: orders", "url: https://ann:"+private+"@billing.invalid/a?b")
+	must(t, err)
+
+	if got := declared.Connector.Identity(); got != "orders https://billing.invalid/a?b" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestAuthorizationWithTheHeadersName(t *testing.T) {
+	if _, err := parseAuthorization("Authorization: Bearer x"); err == nil {
+		t.Error("it is accepted")
+	}
+}
+
+func TestWhereAConnectorWithoutOffsetsBegins(t *testing.T) {
+	topic := client.Topic{Name: "orders", ID: "new"}
+
+	for name, test := range map[string]struct {
+		fromEnd, awaitedTopic bool
+		lastSource            string
+		want                  beginning
+	}{
+		"first run":             {false, false, "", atStart},
+		"first run from end":    {true, false, "", atEnd},
+		"the topic came later":  {true, true, "", atStart},
+		"offsets have expired":  {false, false, "orders new", positionLost},
+		"the same from end":     {true, false, "orders new", positionLost},
+		"a recreated topic":     {true, false, "orders old", atStart},
+		"the file names others": {true, false, "refunds old", atEnd},
+	} {
+		w := webhook{config: config{fromEnd: test.fromEnd}, awaitedTopic: test.awaitedTopic}
+		if got := w.beginningIn(topic, test.lastSource); got != test.want {
+			t.Errorf("%s: got %d, want %d", name, got, test.want)
+		}
+	}
 }
 
 // TestBadEntries only reads files, and so connects to nothing.
@@ -208,28 +246,6 @@ func TestBadEntries(t *testing.T) {
 		showsURL := strings.Contains(got, private) || strings.Contains(got, ".invalid")
 		if !strings.Contains(got, want) || want == "" && err != nil || showsURL {
 			t.Errorf("%q: got %q, want %q", entry, got, want)
-		}
-	}
-}
-
-func TestLag(t *testing.T) {
-	c := config{name: "billing", topic: "orders"}
-	in := func(topic string, lag time.Duration) client.PartitionLag {
-		return client.PartitionLag{Topic: topic, Time: lag}
-	}
-
-	for name, test := range map[string]struct {
-		partitions []client.PartitionLag
-		want       time.Duration
-	}{
-		"the oldest":       {[]client.PartitionLag{in("orders", 1), in("orders", 3), in(c.retryTopic(), 2)}, 3},
-		"a redrive":        {[]client.PartitionLag{in("orders", 0), in(c.retryTopic(), 2)}, 2},
-		"an earlier topic": {[]client.PartitionLag{in("orders", 1), in("old", 9)}, 1},
-		"one is unknown":   {[]client.PartitionLag{in("orders", 1), in("orders", -1)}, -1},
-		"no position":      {[]client.PartitionLag{in(c.retryTopic(), 0)}, -1},
-	} {
-		if got := lagOf([]client.GroupLag{{Partitions: test.partitions}}, c); got != test.want {
-			t.Errorf("%s: got %d, want %d", name, got, test.want)
 		}
 	}
 }

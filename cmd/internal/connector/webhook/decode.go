@@ -2,10 +2,13 @@ package webhook
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
+	"net/http"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
@@ -13,80 +16,120 @@ import (
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 )
 
+const (
+	// noRegistryLife is how long a broker's word holds that the cluster has no registry.
+	noRegistryLife = 5 * time.Second
+	// numberBytes is the size of a binary number, which often begins like a schema's id.
+	numberBytes = 8
+)
+
 // errSchemaUnusable is about a schema that exists, but is forbidden or cannot be parsed.
 var errSchemaUnusable = errors.New("the record's schema cannot be used")
 
 // decoder turns the keys and values that have a schema into JSON. It is safe for concurrent use.
 type decoder struct {
-	log *slog.Logger
+	// noteUndecoded gets each record that seems to have a schema, and stays as it is.
+	noteUndecoded func(r *client.Record, reason string)
 
-	mu          sync.Mutex
-	codec       schemacodec.Decoder
-	hasRegistry bool // until the cluster says that it has none
-	loggedRaw   bool
+	mu              sync.Mutex
+	codec           schemacodec.Decoder
+	noRegistryUntil time.Time
 }
 
-func newDecoder(registry schemaclient.Client, log *slog.Logger) *decoder {
+func newDecoder(registry schemaclient.Client, noteUndecoded func(*client.Record, string)) *decoder {
 	codec := schemacodec.Decoder{
-		Codec:     schemacodec.Codec{Registry: registry, Cache: new(schemacodec.Cache)},
+		Codec:     schemacodec.Codec{Registry: withoutProxyErrors(registry), Cache: new(schemacodec.Cache)},
 		Parts:     [2]bool{true, true},
 		Mixed:     true,
 		Automatic: true,
 	}
-	return &decoder{log: log, codec: codec, hasRegistry: true}
+	return &decoder{noteUndecoded: noteUndecoded, codec: codec}
+}
+
+// withoutProxyErrors returns a client for which an error response that is not a registry's is an outage. The
+// codec would take a proxy's 403 or 404 for the registry's last word on a schema.
+func withoutProxyErrors(registry schemaclient.Client) schemaclient.Client {
+	return func(ctx context.Context, request schemas.Request) (schemas.Response, error) {
+		response, err := registry(ctx, request)
+
+		// Some registries lack the route for a schema's subjects, and the codec does without.
+		isOptional := strings.HasPrefix(request.Target, "/schemas/ids/") && strings.Contains(request.Target, "/versions")
+		if err != nil || response.Status == http.StatusOK || isOptional {
+			return response, err
+		}
+
+		var body struct {
+			Code *int `json:"error_code"`
+		}
+		if json.Unmarshal(response.Body, &body) != nil || body.Code == nil {
+			return response, fmt.Errorf("status %d, and the response is not a registry's", response.Status)
+		}
+		return response, nil
+	}
 }
 
 // decode leaves as it is what only looks like a schema's framing. Any error but errSchemaUnusable says that
 // the registry is unavailable.
 func (d *decoder) decode(ctx context.Context, r *client.Record) (*client.Record, error) {
-	if !namesSchema(r) {
+	if framingOf(r) == unframed {
 		return r, nil
 	}
 
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	if !d.hasRegistry {
-		return r, nil
-	}
-
-	decoded, err := d.codec.Decode(ctx, r)
-	switch {
-	case errors.Is(err, schemas.ErrNoRegistry):
-		d.hasRegistry = false
-		d.logRaw(r, "the cluster has no schema registry; name one with --registry")
-		return r, nil
-	case err != nil:
+	decoded, err := d.decodeWithRegistry(ctx, r)
+	if err != nil {
 		return nil, fmt.Errorf("the schema registry is unavailable: %w", err)
-	case decoded.SchemaUnusable:
+	}
+	if decoded.SchemaUnusable {
 		// Somebody can fix that, and the receiver would have no use for the raw bytes.
 		return nil, fmt.Errorf("%w: %s", errSchemaUnusable, decoded.Fault)
-	case decoded.Fault != "":
-		d.logRaw(r, decoded.Fault)
 	}
 
 	// There a key that is a string has no quotes, as it has none without a schema.
-	return decoded.Searchable(), nil
+	result := decoded.Searchable()
+	if decoded.Fault != "" && framingOf(result) == framed {
+		d.noteUndecoded(r, decoded.Fault)
+	}
+	return result, nil
 }
 
-// namesSchema reports whether the key or the value begins like a schema's id, or has one in a header.
-func namesSchema(r *client.Record) bool {
-	for _, part := range schemas.Parts {
-		_, _, err := schemas.Split(part.In(r))
-		if err == nil {
-			return true
+// decodeWithRegistry gives a fault, and no error, if the cluster has no registry.
+func (d *decoder) decodeWithRegistry(ctx context.Context, r *client.Record) (schemacodec.Decoded, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	if time.Now().After(d.noRegistryUntil) {
+		decoded, err := d.codec.Decode(ctx, r)
+		if !errors.Is(err, schemas.ErrNoRegistry) {
+			return decoded, err
 		}
+		d.noRegistryUntil = time.Now().Add(noRegistryLife)
 	}
-	return false
+	return schemacodec.Decoded{Record: r, Fault: "the cluster has no schema registry; name one with --registry"}, nil
 }
 
-// logRaw tells of the first record that is not decoded. In a topic of binary numbers, all might be.
-func (d *decoder) logRaw(r *client.Record, reason string) {
-	if d.loggedRaw {
-		return
-	}
+// framing is what the key or the value looks like. Of the two, the higher counts for the record.
+type framing int
 
-	d.loggedRaw = true
-	d.log.Warn("a record that seems to name a schema is sent as it is stored; further ones are not logged",
-		"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "reason", reason)
+const (
+	unframed framing = iota
+	// likeNumber begins like a schema's id, and has the size of a binary number.
+	likeNumber
+	// framed begins like a schema's id, or has one in a header.
+	framed
+)
+
+func framingOf(r *client.Record) framing {
+	found := unframed
+	for _, part := range schemas.Parts {
+		data, header := part.In(r)
+		if _, _, err := schemas.Split(data, header); err != nil {
+			continue
+		}
+
+		if header != nil || len(data) != numberBytes {
+			return framed
+		}
+		found = likeNumber
+	}
+	return found
 }

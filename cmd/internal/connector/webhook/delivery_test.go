@@ -91,6 +91,32 @@ func TestAnOutageMakesNoDeadLetters(t *testing.T) {
 	}
 }
 
+func TestAFlappingOutageMakesNoDeadLetters(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	records, values := numbered(20, 20)
+	r.produce(records...)
+
+	var letThrough atomic.Bool
+	r.receiver.use(func(request, http.Header) int {
+		if letThrough.Swap(false) {
+			return http.StatusOK
+		}
+		return http.StatusBadGateway
+	})
+
+	r.start("attempts: 2")
+	r.receiver.awaitRequests(len(records))
+	for range 2 {
+		letThrough.Store(true)
+		time.Sleep(quickTiming.window * 3 / 2)
+	}
+
+	r.receiver.use(always(http.StatusOK))
+	r.receiver.expect(values...)
+	r.Expect(letterTopic)
+}
+
 func TestKeyOrderOutlastsAClosedPort(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 2)
@@ -174,25 +200,63 @@ func TestARecordThatAlwaysGets503HoldsUpNoOtherKey(t *testing.T) {
 	r.Expect(letterTopic)
 }
 
-func TestALoneBadRecordWaitsForAnotherToSucceed(t *testing.T) {
+func TestALoneBadRecordWaitsForAnotherKeyToSucceed(t *testing.T) {
 	t.Parallel()
-	for name, next := range map[string]string{"another key": "b=2", "its own key": "a=2"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := newRig(t, 1)
-			r.receiver.use(failing("1", http.StatusInternalServerError))
-			r.produce("a=1")
+	r := newRig(t, 1)
+	r.receiver.use(failing("1", http.StatusInternalServerError))
+	r.produce("a=1", "a=2")
 
-			c := r.start("attempts: 2")
-			c.await(connectorstatus.Retrying, "status 500")
-			r.receiver.awaitRequests(6)
-			r.Expect(letterTopic)
+	c := r.start("attempts: 2")
+	c.await(connectorstatus.Retrying, "status 500")
+	c.awaitWarning("the record at topic orders partition 0 offset 0 keeps failing")
+	r.receiver.awaitRequests(20)
+	r.receiver.expect()
+	r.Expect(letterTopic)
 
-			r.produce(next)
-			r.receiver.expect("2")
-			r.expectLetter(1, "1", "status 500")
-			c.await(connectorstatus.Running, "status 500")
-		})
+	r.produce("b=3")
+	r.receiver.expect("2", "3")
+	letter := r.expectLetter(1, "1", "status 500")
+	c.await(connectorstatus.Running, "status 500")
+
+	want := strconv.Itoa(len(r.receiver.all()) - 2)
+	if got := rules.LetterHeader(letter, client.HeaderErrorDeliveryCount); got != want {
+		t.Errorf("the letter counts %s requests, want %s", got, want)
+	}
+}
+
+func TestTheDeliveriesOfAnotherCopyCount(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 2)
+	r.receiver.use(failing("0", http.StatusInternalServerError))
+
+	r.start("attempts: 2").awaitLog("orders[0 1]")
+	r.start("attempts: 2").awaitLog("partitions=orders[")
+
+	producer := r.Client(manualPartitions)
+	must(t, producer.Produce(t.Context(), &client.Record{Topic: r.topic, Partition: 0, Value: []byte("0")}))
+	waitUntil(t, "the dead letter", func() bool {
+		must(t, producer.Produce(t.Context(), &client.Record{Topic: r.topic, Partition: 1, Value: []byte("1")}))
+		time.Sleep(100 * time.Millisecond)
+
+		ends, err := r.client.Offsets(t.Context(), letterTopic, client.End())
+		return err == nil && ends[0] > 0
+	})
+	r.expectLetter(1, "0", "status 500")
+}
+
+func TestARedriveKeepsTheIDOfARecordFromBefore1970(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	r.SendRecords(&client.Record{Topic: r.topic, Value: []byte("1"), Timestamp: time.UnixMilli(-1)})
+	r.receiver.use(always(http.StatusUnprocessableEntity))
+
+	r.start()
+	r.receiver.awaitRequests(1)
+	r.redrive(r.expectLetter(1, "1", "status 422"))
+
+	requests := r.receiver.awaitRequests(2)
+	if requests[0].id() != requests[1].id() {
+		t.Errorf("%s is redriven as %s", requests[0].body, requests[1].body)
 	}
 }
 
@@ -222,7 +286,7 @@ func TestARedriveRepeatsTheRequest(t *testing.T) {
 	if len(requests) != 4 || first.id() != last.id() || !bytes.Equal(first.body, last.body) {
 		t.Errorf("%d requests, from %s %.90s to %s %.90s", len(requests), first.id(), first.body, last.id(), last.body)
 	}
-	if got := c.env.Report().Counters[lettersCounter]; got != 2 {
+	if got := c.env.Report().Counters[deadLettersCounter]; got != 2 {
 		t.Errorf("it has counted %d dead letters", got)
 	}
 }
@@ -333,24 +397,44 @@ func TestARegistryOutageMakesNoDeadLetters(t *testing.T) {
 			t.Errorf("got %s, want the bytes %q", got.body, lookAlikes[i])
 		}
 	}
+	c.awaitWarning("are sent as base64, first at topic orders partition 0 offset 1")
 	r.Expect(letterTopic)
 }
 
 func TestRegistriesThatGiveNoSchema(t *testing.T) {
 	t.Parallel()
-	record := &client.Record{Topic: "orders", Value: append(schemas.AppendID(nil, 1), "some bytes"...)}
-	decode := func(response schemas.Response, err error) (*client.Record, error) {
-		registry := func(context.Context, schemas.Request) (schemas.Response, error) { return response, err }
-		return newDecoder(registry, quietLog).decode(t.Context(), record)
+	respond := func(status int, body string) schemas.Response {
+		return schemas.Response{Status: status, Body: []byte(body)}
 	}
 
-	got, err := decode(schemas.Response{}, schemas.ErrNoRegistry)
-	if err != nil || got != record {
-		t.Errorf("on Kafka: %v, %v", got, err)
-	}
+	for name, test := range map[string]struct {
+		payload     string
+		response    schemas.Response
+		err         error
+		wantErr     string
+		wantWarning string
+	}{
+		"on Kafka":      {payload: "some bytes", err: schemas.ErrNoRegistry, wantWarning: "--registry"},
+		"a number":      {payload: "678", err: schemas.ErrNoRegistry},
+		"an unknown id": {payload: "some bytes", response: respond(404, `{"error_code":40403}`), wantWarning: "the registry does not have"},
+		"forbidden":     {payload: "some bytes", response: respond(403, `{"error_code":40301}`), wantErr: errSchemaUnusable.Error()},
+		"a proxy's 403": {payload: "some bytes", response: respond(403, `<html>`), wantErr: "the schema registry is unavailable"},
+		"a proxy's 404": {payload: "some bytes", response: respond(404, `{"message":"no route"}`), wantErr: "the schema registry is unavailable"},
+	} {
+		registry := func(context.Context, schemas.Request) (schemas.Response, error) { return test.response, test.err }
+		warning := ""
+		d := newDecoder(registry, func(_ *client.Record, reason string) { warning = reason })
 
-	_, err = decode(schemas.Response{Status: http.StatusForbidden, Body: []byte(`{"error_code":40301,"message":"denied"}`)}, nil)
-	if !errors.Is(err, errSchemaUnusable) {
-		t.Errorf("with a forbidden schema: %v", err)
+		record := &client.Record{Topic: "orders", Value: append(schemas.AppendID(nil, 1), test.payload...)}
+		got, err := d.decode(t.Context(), record)
+
+		switch {
+		case test.wantErr != "" && !strings.HasPrefix(fmt.Sprint(err), test.wantErr):
+			t.Errorf("%s: got %v, want %s", name, err, test.wantErr)
+		case test.wantErr == "" && got != record:
+			t.Errorf("%s: got %v, %v", name, got, err)
+		case !saysJust(warning, test.wantWarning):
+			t.Errorf("%s: the warning is %q, want %q", name, warning, test.wantWarning)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"errors"
 	"io"
 	"log"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -53,7 +55,6 @@ func openEndpoint(c config, env *connector.Env) (*endpoint, error) {
 		return nil, err
 	}
 
-	hideUnsolicitedResponses()
 	e := &endpoint{
 		url:           c.url,
 		timeout:       c.timeout,
@@ -73,12 +74,19 @@ func openAuthorization(c config, env *connector.Env) (func() string, error) {
 		return func() string { return fromURL }, nil
 	}
 
-	asItIs := func(text string) (string, error) { return text, nil }
-	secret, err := connector.OpenSecret(env, c.authorizationFile, asItIs)
+	secret, err := connector.OpenSecret(env, c.authorizationFile, parseAuthorization)
 	if err != nil {
 		return nil, err
 	}
 	return secret.Value, nil
+}
+
+// parseAuthorization takes a header's value. Its error follows the name of the file's key.
+func parseAuthorization(text string) (string, error) {
+	if strings.HasPrefix(strings.ToLower(text), "authorization:") {
+		return "", errors.New("must hold only the header's value, without its name and the colon")
+	}
+	return text, nil
 }
 
 func basicAuthorization(user *url.Userinfo) string {
@@ -119,7 +127,13 @@ func (e *endpoint) send(ctx context.Context, m message) outcome {
 	response, connection, err := e.post(ctx, e.pooled, m)
 	if err != nil && connection.Reused && ctx.Err() == nil {
 		// The other side has probably closed the connection while it was idle, and the others in the pool too.
+		firstErr := err
 		response, connection, err = e.post(ctx, e.unpooled, m)
+
+		if err != nil && connection.Conn == nil {
+			// The receiver is gone, and may have died of this record.
+			return outcomeOfError(firstErr, true)
+		}
 	}
 	if err != nil {
 		return outcomeOfError(err, connection.Conn != nil)
@@ -178,9 +192,9 @@ func discardBody(response *http.Response, abort context.CancelFunc) {
 	_, _ = io.CopyN(io.Discard, response.Body, maxBodyBytes) // the status has decided
 }
 
-// hideUnsolicitedResponses filters the standard logger. There net/http quotes what arrives after the end of
+// filterStandardLogger changes the process's log output. There net/http quotes what arrives after the end of
 // a response, such as the body of a 204, and a transport has no logger of its own.
-var hideUnsolicitedResponses = sync.OnceFunc(func() {
+var filterStandardLogger = sync.OnceFunc(func() {
 	log.SetOutput(withoutUnsolicited{log.Writer()})
 })
 

@@ -146,6 +146,24 @@ func TestAClosedKeepAliveConnectionUsesNoAttempt(t *testing.T) {
 	}
 }
 
+func TestARecordThatEndsTheReceiverHasFailed(t *testing.T) {
+	t.Parallel()
+	var server *httptest.Server
+	var requests atomic.Int32
+	server = httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		if requests.Add(1) == 2 {
+			server.Listener.Close()
+			panic(http.ErrAbortHandler)
+		}
+	}))
+	defer server.Close()
+
+	e := endpointAt(t, server.URL)
+	expectOutcome(t, e, delivered, "")
+	expectOutcome(t, e, failed, "no response: the connection was closed")
+	expectOutcome(t, e, unavailable, "no connection: connection refused")
+}
+
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
@@ -195,6 +213,7 @@ func TestBytesAfterAResponseAreNotLogged(t *testing.T) {
 	})
 	e := endpointAt(t, "http://"+address)
 
+	filterStandardLogger()
 	filter, isFiltered := log.Writer().(withoutUnsolicited)
 	if !isFiltered {
 		t.Fatal("the standard logger has no filter")

@@ -24,9 +24,9 @@ type result int
 const (
 	// delivered finishes the record.
 	delivered result = iota
-	// unavailable says nothing about the record. All requests pause, and no attempt is used.
+	// unavailable says nothing about the record, and never uses an attempt.
 	unavailable
-	// failed uses an attempt.
+	// failed may be the record's fault or the endpoint's. The policy decides.
 	failed
 	// rejected makes a dead letter at once.
 	rejected
@@ -40,6 +40,7 @@ type outcome struct {
 	cause error
 	// retryAfter is the pause that the endpoint has asked for, or 0.
 	retryAfter time.Duration
+	timedOut   bool
 }
 
 // outcomeOfResponse goes by the status and the headers alone.
@@ -109,9 +110,9 @@ func isSeconds(text string) bool {
 // may have reached the endpoint.
 func outcomeOfError(err error, connected bool) outcome {
 	if !connected {
-		return outcome{result: unavailable, cause: errors.New("no connection: " + whyNoConnection(err))}
+		return outcome{result: unavailable, cause: errors.New("no connection: " + whyNoConnection(err)), timedOut: isTimeout(err)}
 	}
-	return outcome{result: failed, cause: errors.New("no response: " + whyNoResponse(err))}
+	return outcome{result: failed, cause: errors.New("no response: " + whyNoResponse(err)), timedOut: isTimeout(err)}
 }
 
 func whyNoConnection(err error) string {

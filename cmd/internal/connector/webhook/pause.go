@@ -2,55 +2,55 @@ package webhook
 
 import (
 	"math/rand/v2"
-	"sync"
 	"time"
 )
 
-// backoff bounds the waits between a record's attempts, and the pauses in an outage.
-type backoff struct{ first, longest time.Duration }
+// timing has the durations of retries. Tests shorten them.
+type timing struct {
+	// first and longest bound a backoff.
+	first, longest time.Duration
+	// window is how long a delivery is recent, and the least time from a record's first attempt to its last.
+	window time.Duration
+}
 
-var defaultBackoff = backoff{first: 100 * time.Millisecond, longest: 30 * time.Second}
+var defaultTiming = timing{first: 100 * time.Millisecond, longest: 30 * time.Second, window: 10 * time.Second}
 
-// pause holds back all requests of a copy while the endpoint or the registry is unavailable. Once it is
-// over, the workers try again, and the first that fails begins the next.
+// backoff returns the wait after so many failures. It doubles with each, and is shortened at random by up to half.
+func (t timing) backoff(failures int) time.Duration {
+	wait := t.first
+	for ; failures > 1 && wait < t.longest; failures-- {
+		wait = min(2*wait, t.longest)
+	}
+	return wait - rand.N(wait/2)
+}
+
+// pause holds back requests. Once it is over, the workers try again, and the first that fails begins the next.
 type pause struct {
-	mu    sync.Mutex
-	began time.Time
-	until time.Time
-	step  time.Duration // the last pause before its jitter; 0 after a delivery
+	began    time.Time
+	until    time.Time
+	failures int // the pauses since the last delivery
 }
 
 // left returns how long requests must still wait, or 0.
-func (p *pause) left(now time.Time) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return max(p.until.Sub(now), 0)
-}
+func (p *pause) left(now time.Time) time.Duration { return max(p.until.Sub(now), 0) }
 
-// extend pauses for a request that was sent and has found the other side unavailable. retryAfter may be 0.
-func (p *pause) extend(sent, now time.Time, retryAfter time.Duration, b backoff) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-
-	wait := retryAfter
-	if sent.After(p.began) {
-		// The requests that were under way when a pause began do not double it again.
-		p.began = now
-		p.step = min(max(2*p.step, b.first), b.longest)
-		if wait == 0 {
-			wait = p.step - rand.N(p.step/2)
-		}
-	}
-
-	if until := now.Add(wait); until.After(p.until) {
+func (p *pause) extendTo(until time.Time) {
+	if until.After(p.until) {
 		p.until = until
 	}
 }
 
-// noteDelivery makes the next pause short again. One that has begun goes on, since the endpoint may have
-// asked for it after it took this record.
-func (p *pause) noteDelivery() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.step = 0
+// backOff begins the next pause, for a request that has failed.
+func (p *pause) backOff(sent, now time.Time, t timing) {
+	if !sent.After(p.began) {
+		// The request was under way when the last pause began.
+		return
+	}
+
+	p.began = now
+	p.failures++
+	p.extendTo(now.Add(t.backoff(p.failures)))
 }
+
+// resetBackoff makes the next pause short again. One that has begun goes on.
+func (p *pause) resetBackoff() { p.failures = 0 }

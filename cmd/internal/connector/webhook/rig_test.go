@@ -44,7 +44,7 @@ const (
 )
 
 var (
-	quickBackoff     = backoff{first: 2 * time.Millisecond, longest: 20 * time.Millisecond}
+	quickTiming      = timing{first: 2 * time.Millisecond, longest: 20 * time.Millisecond, window: 500 * time.Millisecond}
 	quietLog         = slog.New(slog.DiscardHandler)
 	manualPartitions = client.WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 )
@@ -56,6 +56,14 @@ func waitUntil(t testing.TB, what string, holds func() bool) {
 			t.Fatalf("never: %s", what)
 		}
 	}
+}
+
+// saysJust reports whether a text has a part, and is empty if that is.
+func saysJust(text, part string) bool {
+	if part == "" {
+		return text == ""
+	}
+	return strings.Contains(text, part)
 }
 
 func must(t testing.TB, err error) {
@@ -222,7 +230,6 @@ type rig struct {
 
 	topic    string
 	url      string
-	backoff  backoff
 	login    []client.Option
 	registry func(*client.Client) schemaclient.Client
 }
@@ -235,7 +242,6 @@ func newRig(t testing.TB, partitions int, options ...millracetest.Option) *rig {
 		dir:      t.TempDir(),
 		receiver: newReceiver(t),
 		topic:    "orders",
-		backoff:  quickBackoff,
 		registry: func(c *client.Client) schemaclient.Client { return schemaclient.OverKafka(c.Kgo()) },
 	}
 	r.url = r.receiver.url()
@@ -283,7 +289,7 @@ func (r *rig) prepare(lines ...string) *runningCopy {
 	r.t.Helper()
 	declared, err := declare(r.t, r.dir, append(lines, "topic: "+r.topic, "url: "+r.url)...)
 	must(r.t, err)
-	declared.Connector.(*webhook).backoff = r.backoff
+	declared.Connector.(*webhook).timing = quickTiming
 
 	c := &runningCopy{t: r.t, declared: declared}
 	open := func(_ context.Context, options ...client.Option) (*client.Client, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/client"
@@ -16,29 +17,33 @@ const (
 	// drainTimeout is how long open requests hold up a rebalance or a shutdown. The rest of
 	// connector.StopWithin is for the last commit.
 	drainTimeout = 8 * time.Second
-	// commitInterval bounds what a crash repeats, and what the lag overstates.
+	// commitInterval is how often each partition is committed, up to its first unfinished record.
 	commitInterval = time.Second
 	// bufferBytes bounds the records that wait. A process may run many connectors, all in an outage.
 	bufferBytes = 16 << 20
-	// longestOutage is no practical limit.
-	longestOutage = 1_000_000 * time.Hour
 
 	// setUpInterval is the wait for a topic that is missing, or a cluster that does not answer.
 	setUpInterval = time.Second
 	stateInterval = 250 * time.Millisecond
 	lagInterval   = 3 * time.Second
+	lagTimeout    = 10 * time.Second
 )
 
-// running is one call of Run.
-type running struct {
+// delivery is one call of Run.
+type delivery struct {
 	*webhook
 	env    *connector.Env
 	client *client.Client
 	sender *sender
+
+	// lacksLetterTopic says that the write of a dead letter has found its topic deleted.
+	lacksLetterTopic atomic.Bool
 }
 
 // Run implements [connector.Connector].
 func (w *webhook) Run(ctx context.Context, env *connector.Env) error {
+	filterStandardLogger()
+
 	endpoint, err := openEndpoint(w.config, env)
 	if err != nil {
 		return err
@@ -46,70 +51,85 @@ func (w *webhook) Run(ctx context.Context, env *connector.Env) error {
 	defer endpoint.close()
 
 	if w.status == nil {
+		w.policy = newPolicy(w.attempts, w.timing)
 		w.status = newStatus(env)
 	}
-	c, err := env.Connect(ctx, client.WithHooks(w.status.hooks()))
+
+	d := &delivery{webhook: w, env: env}
+	hooks := client.Hooks{Produced: d.noteWrite, Rebalanced: d.noteRebalance}
+	d.client, err = env.Connect(ctx, client.WithHooks(hooks), client.WithHooks(w.status.hooks()))
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	defer d.client.Close()
 
-	sender := &sender{
+	d.sender = &sender{
 		endpoint: endpoint,
-		decoder:  newDecoder(env.Registry(c), env.Log),
+		decoder:  newDecoder(env.Registry(d.client), w.status.noteUndecoded),
+		policy:   w.policy,
+		throttle: newThrottle(w.concurrency),
 		status:   w.status,
-		pause:    &w.pause,
-		backoff:  w.backoff,
+		redact:   env.Redact,
 	}
-	r := &running{webhook: w, env: env, client: c, sender: sender}
-	return r.run(ctx)
+	return d.run(ctx)
 }
 
-// run delivers until ctx ends, and begins again after an error that time may heal.
-func (r *running) run(ctx context.Context) error {
+func (d *delivery) noteWrite(_ context.Context, event client.ProduceEvent) {
+	if errors.Is(event.Err, client.ErrUnknownTopic) {
+		d.lacksLetterTopic.Store(true)
+	}
+}
+
+func (d *delivery) noteRebalance(event client.RebalanceEvent) {
+	if len(event.Revoked) > 0 || len(event.Lost) > 0 {
+		d.policy.forgetFailing()
+	}
+}
+
+// run delivers until ctx ends, and begins again after a retryable error.
+func (d *delivery) run(ctx context.Context) error {
 	for {
-		err := r.setUpAndDeliver(ctx)
+		err := d.setUpAndDeliver(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 
-		mayHeal := errors.Is(err, client.ErrUnknownTopic) || client.Retryable(err) || errors.Is(err, context.DeadlineExceeded)
-		if !mayHeal {
+		isRetryable := errors.Is(err, client.ErrUnknownTopic) || client.Retryable(err) || errors.Is(err, context.DeadlineExceeded)
+		if !isRetryable {
 			return err
 		}
 
-		r.env.Retrying(err)
+		d.env.Retrying(err)
 		if !timeutil.Sleep(ctx, setUpInterval) {
 			return nil
 		}
 	}
 }
 
-func (r *running) setUpAndDeliver(ctx context.Context) error {
-	admin := r.client.Admin()
+func (d *delivery) setUpAndDeliver(ctx context.Context) error {
+	admin := d.client.Admin()
 
-	source, err := r.describeTopic(ctx, admin)
+	source, err := admin.Describe(ctx, d.topic)
 	if errors.Is(err, client.ErrUnknownTopic) {
-		return missingTopicError{r.topic}
+		d.awaitedTopic = true
+		return missingTopicError{d.topic}
 	}
 	if err != nil {
 		return err
 	}
-	r.env.ClearWarning(missingTopicWarning)
+	d.env.ClearWarning(missingTopicWarning)
 
-	from, err := r.begin(ctx)
-	if err != nil {
+	if err := d.ensurePosition(ctx, source); err != nil {
+		return err
+	}
+	if err := createLetterTopic(ctx, admin, d.config, source); err != nil {
+		return err
+	}
+	if err := createRetryTopic(ctx, admin, d.config, source); err != nil {
 		return err
 	}
 
-	if err := createLetterTopic(ctx, admin, r.config, source); err != nil {
-		return err
-	}
-	if err := createRetryTopic(ctx, admin, r.config, source); err != nil {
-		return err
-	}
-
-	return r.deliver(ctx, source, from)
+	return d.deliver(ctx, source)
 }
 
 // missingTopicError says that the connector waits for its topic. Creating it would hide a typing error.
@@ -121,86 +141,76 @@ func (e missingTopicError) Error() string {
 
 func (missingTopicError) Unwrap() error { return client.ErrUnknownTopic }
 
-// begin returns where to read the partitions that have no position. With from: end it stores a first
-// position, so that whatever is produced once the connector is running is sent, also after a restart.
-func (r *running) begin(ctx context.Context) (client.Position, error) {
-	if !r.fromEnd {
-		return client.Start(), nil
-	}
-
-	resumes, err := hasPosition(ctx, r.client.Admin(), r.config)
-	if err != nil || resumes {
-		return client.End(), err
-	}
-
-	first := client.End()
-	if r.topicIsNew {
-		// All its records are younger than the connector.
-		first = client.Start()
-	}
-
-	offsets, err := r.client.Offsets(ctx, r.topic, first)
-	if err != nil {
-		return first, err
-	}
-	r.env.Log.Info("the connector has no position in its topic, and takes one", "topic", r.topic, "skips_earlier_records", !r.topicIsNew)
-
-	if !storePosition(ctx, r.client.Admin(), r.config, offsets) {
-		// Another copy is in the group, so each commits the partitions that it gets.
-		return first, nil
-	}
-	return client.End(), nil
-}
-
 // deliver sends records until ctx ends, or the client cannot go on.
-func (r *running) deliver(ctx context.Context, source client.Topic, from client.Position) error {
+func (d *delivery) deliver(ctx context.Context, source client.Topic) error {
+	defer d.policy.forgetFailing()
+	defer d.status.noteLeft()
+
 	watching, stopWatching := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	defer stopWatching()
 
-	watchers.Go(func() { r.watchState(watching) })
-	watchers.Go(func() { r.watchCluster(watching, source) })
+	watchers.Go(func() { d.watchState(watching) })
+	watchers.Go(func() { d.watchCluster(watching, source) })
 
-	err := r.client.Run(ctx, r.sender.handle,
-		client.Topics(r.topic),
-		client.Group(r.group()),
-		client.From(from),
-		client.ByKey(r.concurrency),
-		client.Retry(client.Backoff{Attempts: r.attempts, First: r.backoff.first, Max: r.backoff.longest}),
-		client.DeadLetter(r.letterTopic()),
-		client.PauseOnOutage(longestOutage),
+	err := d.client.Run(ctx, d.sender.handle,
+		client.Topics(d.topic),
+		client.Group(d.group()),
+		client.From(client.Start()), // a partition without an offset is newer than the first position
+		client.ByKey(d.concurrency),
+		client.DeadLetter(d.letterTopic()),
 		client.MaxBufferedBytes(bufferBytes),
 		client.CommitEvery(commitInterval),
 		client.DrainTimeout(drainTimeout),
 	)
 	if err != nil && ctx.Err() != nil {
-		r.env.Log.Warn("the connector did not stop cleanly, so some records may be sent again", "err", err)
+		d.env.Log.Warn("the connector did not stop cleanly, so some records may be sent again", "err", err)
 	}
 	return err
 }
 
-func (r *running) watchState(ctx context.Context) {
-	for {
-		r.status.publish(r.pause.left(time.Now()) > 0)
-		if !timeutil.Sleep(ctx, stateInterval) {
-			return
+// watchState publishes the state, and the warning of a stuck record.
+func (d *delivery) watchState(ctx context.Context) {
+	for timeutil.Sleep(ctx, stateInterval) {
+		now := time.Now()
+		d.status.publish(d.policy.isRetrying(now))
+
+		warning := ""
+		if record, found := d.policy.oldestStuck(now); found {
+			warning = fmt.Sprintf("the record at %s keeps failing, and that may be an outage; if the record is bad, "+
+				"have the endpoint respond with 422, or produce good records with other keys", record)
 		}
+		d.status.setWarning(stuckWarning, warning)
 	}
 }
 
 // watchCluster measures the lag, and replaces a dead-letter topic that somebody has deleted.
-func (r *running) watchCluster(ctx context.Context, source client.Topic) {
-	defer r.env.SetLag(-1)
-	admin := r.client.Admin()
+func (d *delivery) watchCluster(ctx context.Context, source client.Topic) {
+	tracker := &lagTracker{config: d.config}
 
-	// The first wait is short, but lets the group form.
-	for wait := commitInterval; timeutil.Sleep(ctx, wait); wait = lagInterval {
-		r.status.publishLag(ctx, admin, r.config)
+	wait := commitInterval // lets the group form
+	for timeutil.Sleep(ctx, wait) {
+		wait = lagInterval
+		d.publishLag(ctx, tracker)
 
-		if r.status.lacksLetterTopic.Swap(false) {
+		if d.lacksLetterTopic.Swap(false) {
 			// If this fails, so does the next write, and the status shows that.
-			_ = createLetterTopic(ctx, admin, r.config, source)
+			_ = createLetterTopic(ctx, d.client.Admin(), d.config, source)
 		}
 	}
+}
+
+func (d *delivery) publishLag(ctx context.Context, tracker *lagTracker) {
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	defer cancel()
+
+	groups, err := d.client.Admin().Lag(ctx, d.group(), d.retryGroup())
+	report := tracker.observe(groups, err, time.Now())
+
+	d.policy.noteProgress(report.progress)
+	d.env.SetLag(report.lag)
+	d.status.noteCluster(report.isRead, report.err)
+	d.status.setWarning(transactionWarning, report.transactionWarning)
+	d.status.setWarning(earlierTopicWarning, report.earlierTopicWarning)
 }

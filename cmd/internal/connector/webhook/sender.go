@@ -10,30 +10,39 @@ import (
 	"github.com/millrace/millrace/internal/timeutil"
 )
 
-// longestHandlerWait is how much of a pause a worker waits out before it postpones its record. A long wait
-// would hold up a rebalance or a shutdown. With none, each short pause would go through all buffered records.
+// longestHandlerWait is the longest pause that a worker sleeps through. In a longer one it postpones its
+// record, since a rebalance or a shutdown waits for workers. That costs more: the worker then takes each
+// other record in the buffer, only to postpone it too.
 const longestHandlerWait = 250 * time.Millisecond
 
 // sender is the handler of client.Run.
 type sender struct {
 	endpoint *endpoint
 	decoder  *decoder
+	policy   *policy
+	throttle *throttle
 	status   *status
-	pause    *pause
-	backoff  backoff
+	redact   func(error) error
 }
 
-// handle sends a record once, unless requests are paused.
+// handle sends a record once, unless requests are paused, and tells Run what the policy has decided.
 func (s *sender) handle(ctx context.Context, r *client.Record) error {
-	if left := s.waitBriefly(ctx); left > 0 {
+	if err := s.throttle.acquire(ctx); err != nil {
+		return err
+	}
+	defer s.throttle.release()
+
+	at := placeOf(r)
+	if left := s.awaitShortPause(ctx, at); left > 0 {
 		return &rules.Postponed{Wait: left}
 	}
 
-	began := time.Now()
+	sent := time.Now()
 	o := s.send(ctx, r)
 	if o.result == delivered {
-		s.pause.noteDelivery()
-		s.status.noteDelivery()
+		s.policy.noteDelivery(at, sent, time.Now())
+		s.throttle.noteDelivery()
+		s.status.delivered.Add(1)
 		return nil
 	}
 
@@ -43,29 +52,28 @@ func (s *sender) handle(ctx context.Context, r *client.Record) error {
 	}
 	s.status.noteFailure(o.cause)
 
-	if o.result == unavailable {
-		now := time.Now()
-		s.pause.extend(began, now, o.retryAfter, s.backoff)
-		return &rules.Postponed{Wait: s.pause.left(now), Tried: true}
+	next := s.policy.decide(at, o, sent, time.Now())
+	if next.slowDown {
+		s.throttle.halve(sent, time.Now())
 	}
 
-	// The timestamp is part of the id and the body, which a redrive must not change.
-	var err error = &rules.KeepTimestamp{Err: o.cause}
-	if o.result == rejected {
-		return client.Permanent(err)
+	if next.giveUp {
+		return client.Permanent(&rules.GivenUp{Err: s.redact(o.cause), Attempts: next.failures})
 	}
-	return err
+	return &rules.Postponed{Wait: next.wait}
 }
 
-// waitBriefly waits for the end of a pause, but not for long, and returns what is left of it.
-func (s *sender) waitBriefly(ctx context.Context) time.Duration {
-	left := s.pause.left(time.Now())
-	if left == 0 {
-		return 0
+func placeOf(r *client.Record) place { return place{r.Topic, r.Partition, r.Offset} }
+
+// awaitShortPause returns how long a record must still wait, after a sleep if that is short.
+func (s *sender) awaitShortPause(ctx context.Context, at place) time.Duration {
+	left := s.policy.delay(at, time.Now())
+	if left == 0 || left > longestHandlerWait {
+		return left
 	}
 
-	timeutil.Sleep(ctx, min(left, longestHandlerWait))
-	return s.pause.left(time.Now())
+	timeutil.Sleep(ctx, left)
+	return s.policy.delay(at, time.Now())
 }
 
 // send decodes a record and posts it.
@@ -73,7 +81,7 @@ func (s *sender) send(ctx context.Context, r *client.Record) outcome {
 	decoded, err := s.decoder.decode(ctx, r)
 	switch {
 	case errors.Is(err, errSchemaUnusable):
-		return outcome{result: failed, cause: s.status.env.Redact(err)}
+		return outcome{result: failed, cause: err}
 	case err != nil:
 		return outcome{result: unavailable, cause: err}
 	}

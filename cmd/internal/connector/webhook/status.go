@@ -2,10 +2,8 @@ package webhook
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,87 +13,116 @@ import (
 
 // The counters.
 const (
-	deliveredCounter = "delivered"
-	failuresCounter  = "failures"
-	lettersCounter   = "dead_letters"
-	skippedCounter   = "skipped"
+	deliveredCounter   = "delivered"
+	failuresCounter    = "failures"
+	deadLettersCounter = "dead_letters"
+	skippedCounter     = "skipped"
+	undecodedCounter   = "undecoded"
 )
 
 // The subjects of warnings.
 const (
 	gapWarning          = "gap"
+	undecodedWarning    = "undecoded"
+	stuckWarning        = "stuck"
+	transactionWarning  = "open transaction"
 	missingTopicWarning = "missing topic"
 	earlierTopicWarning = "earlier topic"
 )
 
-// gapWarningLife is how long the warning of a gap stays. Nothing can fix a gap, and so end the warning.
-const gapWarningLife = 24 * time.Hour
+// eventWarningLife is how long the warning of a past event stays, since no fix can end it.
+const eventWarningLife = 24 * time.Hour
 
 func counters() []connector.Counter {
 	return []connector.Counter{
 		{Name: deliveredCounter, Help: "Requests that the endpoint answered with 2xx."},
 		{Name: failuresCounter, Help: "Tries to send a record that did not deliver it."},
-		{Name: lettersCounter, Help: "Records that became dead letters."},
+		{Name: deadLettersCounter, Help: "Records that became dead letters."},
 		{Name: skippedCounter, Help: "Offsets that were deleted before the connector read them."},
+		{Name: undecodedCounter, Help: "Tries that sent as base64 what seems to have a schema."},
 	}
 }
 
 // status collects what workers and hooks notice, and tells the runner at intervals. If each request changed
 // the state, an endpoint that fails now and then would flood the log and the reports.
 type status struct {
-	env *connector.Env
-
+	env       *connector.Env
 	delivered *atomic.Int64
-	failing   atomic.Bool // no record has been finished since the last failure
-	lastError atomic.Pointer[error]
-	lastGap   atomic.Pointer[time.Time]
 
-	lacksLetterTopic atomic.Bool
-	published        *error // the last error that the runner has; only publish uses it
+	mu          sync.Mutex
+	hasJoined   bool
+	lastFailure error
+	isUnnoted   bool                 // the runner does not have lastFailure yet
+	writeErr    error                // why a dead letter cannot be written now
+	clusterErr  error                // why the topic cannot be read now
+	eventTimes  map[string]time.Time // by the subject of their warning
 }
 
 func newStatus(env *connector.Env) *status {
-	return &status{env: env, delivered: env.Counter(deliveredCounter)}
+	return &status{env: env, delivered: env.Counter(deliveredCounter), eventTimes: map[string]time.Time{}}
 }
 
 // hooks returns those of the connector's client.
 func (s *status) hooks() client.Hooks {
-	return client.Hooks{Gap: s.noteGap, Produced: s.noteWrite, Forwarded: s.noteLetter, Rebalanced: s.noteRebalance}
-}
-
-func (s *status) noteDelivery() {
-	s.delivered.Add(1)
-	s.failing.Store(false)
+	return client.Hooks{Gap: s.noteGap, Produced: s.noteWrite, Forwarded: s.noteDeadLetter, Rebalanced: s.noteRebalance}
 }
 
 func (s *status) noteFailure(cause error) {
 	s.env.Counter(failuresCounter).Add(1)
-	s.lastError.Store(&cause)
-	s.failing.Store(true)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastFailure = cause
+	s.isUnnoted = true
 }
 
-func (s *status) noteLetter(client.Forward) {
-	s.env.Counter(lettersCounter).Add(1)
-	s.failing.Store(false)
-}
+func (s *status) noteDeadLetter(client.Forward) { s.env.Counter(deadLettersCounter).Add(1) }
 
 // noteWrite looks at the write of a dead letter, which Run repeats until it succeeds.
 func (s *status) noteWrite(ctx context.Context, event client.ProduceEvent) {
-	if event.Err == nil || ctx.Err() != nil {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.writeErr = nil
+	if event.Err != nil && ctx.Err() == nil {
+		s.writeErr = fmt.Errorf("a dead letter cannot be written: %w", event.Err)
+	}
+}
+
+func (s *status) noteRebalance(event client.RebalanceEvent) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if len(event.Assigned) > 0 {
+		s.hasJoined = true
 		return
 	}
 
-	if errors.Is(event.Err, client.ErrUnknownTopic) {
-		s.lacksLetterTopic.Store(true)
-	}
-	s.noteFailure(fmt.Errorf("a dead letter cannot be written: %w", event.Err))
+	// The record whose dead letter cannot be written may have gone with its partition.
+	s.writeErr = nil
 }
 
-// noteRebalance forgets a failure when partitions go, since the record that fails may go with them.
-func (s *status) noteRebalance(event client.RebalanceEvent) {
-	if len(event.Revoked) > 0 || len(event.Lost) > 0 {
-		s.failing.Store(false)
-	}
+// noteCluster takes what the measurements of the lag have shown.
+func (s *status) noteCluster(isRead bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	// A copy that gets no partition hears of no rebalance.
+	s.hasJoined = s.hasJoined || isRead
+	s.clusterErr = err
+}
+
+// noteLeft is for the end of a client.Run.
+func (s *status) noteLeft() {
+	s.env.SetLag(-1)
+	s.env.ClearWarning(stuckWarning)
+	s.env.ClearWarning(transactionWarning)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hasJoined = false
+	s.writeErr = nil
+	s.clusterErr = nil
 }
 
 func (s *status) noteGap(gap client.GapEvent) {
@@ -105,82 +132,65 @@ func (s *status) noteGap(gap client.GapEvent) {
 	}
 
 	total := s.env.Counter(skippedCounter).Add(gap.To - gap.From)
-	s.lastGap.Store(new(time.Now()))
+	s.noteEvent(gapWarning)
 	s.env.Warn(gapWarning, fmt.Sprintf("offsets %d to %d of topic %s partition %d were deleted before they were sent; this copy has skipped %d in all",
 		gap.From, gap.To-1, gap.Topic, gap.Partition, total))
 }
 
-// publish sets the connector's state and its last error.
-func (s *status) publish(isPaused bool) {
-	isRetrying := isPaused || s.failing.Load()
-	lastError := s.lastError.Load()
+// noteUndecoded warns of the first record that is sent as it is stored, and counts all.
+func (s *status) noteUndecoded(r *client.Record, reason string) {
+	s.env.Counter(undecodedCounter).Add(1)
 
-	if lastError != s.published {
-		s.published = lastError
-		s.env.NoteError(*lastError)
+	isFirst := s.noteEvent(undecodedWarning)
+	if isFirst {
+		s.env.Warn(undecodedWarning, fmt.Sprintf("records that seem to have a schema are sent as base64, first at %s: %s", placeOf(r), reason))
+	}
+}
+
+// noteEvent renews the life of a warning, and reports whether there was none.
+func (s *status) noteEvent(subject string) (isFirst bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	_, wasWarned := s.eventTimes[subject]
+	s.eventTimes[subject] = time.Now()
+	return !wasWarned
+}
+
+// publish sets the connector's state and its last error, and ends old warnings.
+func (s *status) publish(requestsFail bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if s.isUnnoted {
+		s.isUnnoted = false
+		s.env.NoteError(s.lastFailure)
 	}
 
-	if isRetrying && lastError != nil {
-		s.env.Retrying(*lastError)
-	} else {
+	switch {
+	case s.clusterErr != nil:
+		s.env.Retrying(s.clusterErr)
+	case s.writeErr != nil:
+		s.env.Retrying(s.writeErr)
+	case requestsFail:
+		s.env.Retrying(s.lastFailure)
+	case s.hasJoined:
 		s.env.Running()
 	}
 
-	if at := s.lastGap.Load(); at != nil && time.Since(*at) > gapWarningLife {
-		s.env.ClearWarning(gapWarning)
+	for subject, at := range s.eventTimes {
+		if time.Since(at) > eventWarningLife {
+			delete(s.eventTimes, subject)
+			s.env.ClearWarning(subject)
+		}
 	}
 }
 
-// publishLag asks the cluster how far the connector's groups are behind.
-func (s *status) publishLag(ctx context.Context, admin *client.Admin, c config) {
-	// A group that is missing or fails is not in the result.
-	groups, _ := admin.Lag(ctx, c.group(), c.retryGroup())
-	s.env.SetLag(lagOf(groups, c))
-
-	earlier := earlierTopics(groups, c)
-	if len(earlier) == 0 {
-		s.env.ClearWarning(earlierTopicWarning)
+// setWarning sets the warning about a subject, or clears it if text is empty.
+func (s *status) setWarning(subject, text string) {
+	if text == "" {
+		s.env.ClearWarning(subject)
 		return
 	}
-
-	s.env.Warn(earlierTopicWarning, fmt.Sprintf("the connector no longer reads %s, so neither its records nor its redriven dead letters are sent; "+
-		"if that is meant, run: millrace group offset-delete %s %s", strings.Join(earlier, ", "), c.group(), strings.Join(earlier, " ")))
-}
-
-// lagOf returns the age of the oldest record that waits, or -1 if that is not known.
-func lagOf(groups []client.GroupLag, c config) time.Duration {
-	const unknown = -1
-
-	var lag time.Duration
-	readsTopic := false
-	for _, group := range groups {
-		for _, p := range group.Partitions {
-			if p.Topic != c.topic && p.Topic != c.retryTopic() {
-				continue
-			}
-			if p.Time < 0 {
-				return unknown
-			}
-
-			lag = max(lag, p.Time)
-			readsTopic = readsTopic || p.Topic == c.topic
-		}
-	}
-
-	if !readsTopic {
-		return unknown
-	}
-	return lag
-}
-
-// earlierTopics returns those in which the connector has a position because the file once named them.
-func earlierTopics(groups []client.GroupLag, c config) (topics []string) {
-	for _, group := range groups {
-		for _, p := range group.Partitions {
-			if group.Name == c.group() && p.Topic != c.topic && !slices.Contains(topics, p.Topic) {
-				topics = append(topics, p.Topic)
-			}
-		}
-	}
-	return topics
+	s.env.Warn(subject, text)
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
@@ -75,30 +73,4 @@ func checkLetterTopic(ctx context.Context, admin *client.Admin, name string) err
 		return fmt.Errorf("the dead-letter topic %s %w", name, err)
 	}
 	return nil
-}
-
-// hasPosition reports whether the connector's group has an offset in its topic.
-func hasPosition(ctx context.Context, admin *client.Admin, c config) (bool, error) {
-	committed, err := admin.Kadm().FetchOffsets(ctx, c.group())
-	if err == nil {
-		err = committed.Error()
-	}
-
-	err = client.Typed(err)
-	if err != nil && !errors.Is(err, client.ErrUnknownGroup) {
-		return false, fmt.Errorf("fetch the offsets of group %s: %w", c.group(), err)
-	}
-	return len(committed[c.topic]) > 0, nil
-}
-
-// storePosition commits where the connector begins. The coordinator refuses that while the group has members.
-func storePosition(ctx context.Context, admin *client.Admin, c config, offsets map[int32]int64) (stored bool) {
-	// By this the client knows that a partition was added later, and reads it from its start.
-	partitionCount := rules.FirstPartitionsMetadata(int32(len(offsets)))
-
-	var position kadm.Offsets
-	for partition, offset := range offsets {
-		position.Add(kadm.Offset{Topic: c.topic, Partition: partition, At: offset, LeaderEpoch: -1, Metadata: partitionCount})
-	}
-	return admin.Kadm().CommitAllOffsets(ctx, c.group(), position) == nil
 }

@@ -33,6 +33,30 @@ func TestFromEnd(t *testing.T) {
 	r.receiver.expect("1", "2")
 }
 
+func TestALostPositionSkipsNothing(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	first := r.start("from: end")
+	first.await(connectorstatus.Running, "")
+	first.stop()
+
+	r.produce("a=1")
+	_, err := r.client.Admin().Kadm().DeleteGroup(t.Context(), group)
+	must(t, err)
+
+	second := r.prepare("from: end")
+	second.env.NotePosition(first.env.Report().PositionIn)
+	checked := errors.Join(second.declared.Check(t.Context(), second.env)...)
+
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	for _, err := range []error{checked, second.declared.Run(ctx, second.env)} {
+		if err == nil || !strings.Contains(err.Error(), "its position in topic orders has expired or was deleted") {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
 func TestATopicThatDoesNotExistYet(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0)
@@ -160,7 +184,7 @@ func TestADeletedLetterTopicIsCreatedAgain(t *testing.T) {
 
 	must(t, r.client.Admin().Delete(t.Context(), letterTopic))
 	r.produce("a=1")
-	waitUntil(t, "the letter", func() bool { return c.env.Report().Counters[lettersCounter] == 1 })
+	waitUntil(t, "the letter", func() bool { return c.env.Report().Counters[deadLettersCounter] == 1 })
 	r.expectLetter(1, "1", "status 422")
 }
 

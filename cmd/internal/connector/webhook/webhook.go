@@ -1,9 +1,9 @@
 // Package webhook is the connector that posts each record of a topic to a URL, signed as Standard Webhooks
 // specifies.
 //
-// client.Run keeps each key's order, counts attempts and writes dead letters. This package adds the request
-// (body.go, signature.go, endpoint.go), what a response means (outcome.go), and the pause of all requests in
-// an outage (pause.go); sender.go joins them. docs/internals/connectors.md has the rules.
+// client.Run keeps each key's order, commits, and writes dead letters. This package adds the request (body.go,
+// signature.go, endpoint.go), what a response means (outcome.go), and when a record is sent again or given
+// up (policy.go); sender.go joins them. docs/internals/connectors.md has the rules.
 package webhook
 
 import (
@@ -23,7 +23,7 @@ func Type() connector.Type {
 		Keys:     keys(),
 		Counters: counters(),
 		Read: func(entry connector.Entry) connector.Connector {
-			return &webhook{config: readConfig(entry), backoff: defaultBackoff}
+			return &webhook{config: readConfig(entry), timing: defaultTiming}
 		},
 	}
 }
@@ -31,16 +31,22 @@ func Type() connector.Type {
 // webhook is a connector, with what it must remember from one call of Run to the next.
 type webhook struct {
 	config
-	backoff backoff
-	pause   pause
-	status  *status // nil before the first Run
+	timing timing
 
-	topicID    string // as last seen; empty before that
-	topicIsNew bool   // the topic was created after this process had first looked for it
+	// These are nil before the first Run.
+	policy *policy
+	status *status
+
+	// awaitedTopic says that Run has found the topic missing, and has had no position since.
+	awaitedTopic bool
 }
 
 // Identity implements [connector.Connector].
-func (w *webhook) Identity() string { return w.topic + " " + w.url.String() }
+func (w *webhook) Identity() string {
+	withoutUser := *w.url
+	withoutUser.User = nil
+	return w.topic + " " + withoutUser.String()
+}
 
 // Rights implements [connector.Connector].
 func (w *webhook) Rights() []connector.Right {
@@ -71,31 +77,24 @@ func (w *webhook) checkTopics(ctx context.Context, env *connector.Env) error {
 	}
 	defer c.Close()
 
-	_, err = w.describeTopic(ctx, c.Admin())
-	switch {
-	case errors.Is(err, client.ErrUnknownTopic):
-		env.Warn(missingTopicWarning, missingTopicError{w.topic}.Error())
-	case errors.Is(err, client.ErrDenied):
-		// The runner names each right that is missing.
-	case err != nil:
+	err = w.checkSource(ctx, c.Admin(), env)
+	if err != nil && !errors.Is(err, client.ErrDenied) { // the runner names each right that is missing
 		return err
 	}
 	return checkLetterTopic(ctx, c.Admin(), w.letterTopic())
 }
 
-// describeTopic looks up the connector's topic, and notes if it is missing or is not the one seen before.
-func (w *webhook) describeTopic(ctx context.Context, admin *client.Admin) (client.Topic, error) {
+// checkSource warns if the topic is missing, and fails if the connector has lost its position in it.
+func (w *webhook) checkSource(ctx context.Context, admin *client.Admin, env *connector.Env) error {
 	topic, err := admin.Describe(ctx, w.topic)
 	if errors.Is(err, client.ErrUnknownTopic) {
-		w.topicIsNew = true
+		env.Warn(missingTopicWarning, missingTopicError{w.topic}.Error())
+		return nil
 	}
 	if err != nil {
-		return client.Topic{}, err
+		return err
 	}
 
-	if w.topicID != "" && w.topicID != topic.ID {
-		w.topicIsNew = true
-	}
-	w.topicID = topic.ID
-	return topic, nil
+	_, err = w.findBeginning(ctx, admin, topic, env.PositionIn())
+	return err
 }
