@@ -282,6 +282,7 @@ func (c *campaign) flapEndpoint() {
 	}
 
 	time.Sleep(c.outageLength)
+	c.checkLetters()
 	c.outageStatus.Store(0)
 }
 
