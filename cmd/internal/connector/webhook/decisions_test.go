@@ -72,8 +72,10 @@ func TestSignature(t *testing.T) {
 
 	// These are from the Standard Webhooks library for Python.
 	const want = "v1,vREaztQwmWj/HXrPqMiEMtOIQ3xrSYSiDUDuJufTft8= v1,VpJwtgVq1KqkzxnGlf5hynzlndw+S+a0PMMm3KD00l4="
-	if got := both.sign(message{id: "7", body: []byte(`{"n":1}`)}, "1767323045"); got != want {
-		t.Errorf("got %s, want %s", got, want)
+	for range 2 {
+		if got := both.sign(message{id: "7", body: []byte(`{"n":1}`)}, "1767323045"); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
 

@@ -6,7 +6,9 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"hash"
 	"strings"
+	"sync"
 )
 
 const (
@@ -16,7 +18,27 @@ const (
 )
 
 // secrets are the keys that sign each request. There are several during a rotation.
-type secrets [][]byte
+type secrets []*signer
+
+// signer has HMACs with one key. It reuses them, since a new one costs more than the signature of a small body.
+type signer struct{ macs sync.Pool }
+
+func newSigner(key []byte) *signer {
+	return &signer{macs: sync.Pool{New: func() any { return hmac.New(sha256.New, key) }}}
+}
+
+// appendSignature adds that of prefix and body to out.
+func (s *signer) appendSignature(out, prefix, body []byte) []byte {
+	mac := s.macs.Get().(hash.Hash)
+	defer s.macs.Put(mac)
+
+	mac.Reset()
+	mac.Write(prefix)
+	mac.Write(body)
+
+	out = append(out, "v1,"...)
+	return base64.StdEncoding.AppendEncode(out, mac.Sum(nil))
+}
 
 // parseSecrets reads secrets that are separated by spaces. Its errors follow the name of the file's key.
 func parseSecrets(text string) (secrets, error) {
@@ -31,7 +53,7 @@ func parseSecrets(text string) (secrets, error) {
 		if len(key) < minSecretBytes {
 			return nil, fmt.Errorf("has a secret of %d bytes, and needs %d or more; make one with: echo whsec_$(openssl rand -base64 32)", len(key), minSecretBytes)
 		}
-		all = append(all, key)
+		all = append(all, newSigner(key))
 	}
 	return all, nil
 }
@@ -40,12 +62,12 @@ func parseSecrets(text string) (secrets, error) {
 func (s secrets) sign(m message, timestamp string) string {
 	prefix := []byte(m.id + "." + timestamp + ".")
 
-	signatures := make([]string, len(s))
-	for i, key := range s {
-		mac := hmac.New(sha256.New, key)
-		mac.Write(prefix)
-		mac.Write(m.body)
-		signatures[i] = "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
+	header := make([]byte, 0, 128)
+	for i, signer := range s {
+		if i > 0 {
+			header = append(header, ' ')
+		}
+		header = signer.appendSignature(header, prefix, m.body)
 	}
-	return strings.Join(signatures, " ")
+	return string(header)
 }
