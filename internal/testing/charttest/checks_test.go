@@ -36,6 +36,19 @@ func TestRenamingIsRefused(t *testing.T) {
 	r.helm("install second ./chart --dry-run=server --set security.enabled=false,image.repository=" + repository)
 }
 
+func TestAStatefulSetThatIsBeingDeletedIsRefused(t *testing.T) {
+	r := newHeldRelease(t, "deleting")
+
+	// The finalizer stands in for pods that take their time to stop.
+	r.kubectl(`patch statefulset log --patch {"metadata":{"finalizers":["millrace.test/held"]}}`)
+	r.kubectl("delete statefulset log --wait=false")
+	r.wantRefusal("--reuse-values", "is being deleted", "kubectl wait --for=delete statefulset/log")
+
+	r.kubectl(`patch statefulset log --type=merge --patch {"metadata":{"finalizers":null}}`)
+	r.kubectl("wait --for=delete statefulset/log --timeout " + patience.String())
+	r.must(r.tryDeploy("--reuse-values"))
+}
+
 func TestScalingDownNeedsPermissionAndAnAnswer(t *testing.T) {
 	withEachHelm(t, "lower", func(t *testing.T, r *release) {
 		r.holdBrokers(4)

@@ -300,6 +300,7 @@ func TestRenewAndReinstall(t *testing.T) {
 
 	// A new CA and a new password serve for the volumes that were kept.
 	r.helm("uninstall log --wait --cascade=foreground")
+	r.kubectl("wait --for=delete statefulset/log --timeout " + patience.String()) // Helm 4 can return before that
 	r.createSecrets("other")
 	r.wantRefusal(flags+",replicas=1", "data-log-1 is of a cluster with more brokers")
 	r.deploy(flags)

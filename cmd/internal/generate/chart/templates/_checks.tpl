@@ -17,6 +17,7 @@ ask the API server, so "helm template" skips most. They read nothing outside the
     "after" .annotations
   -}}
 
+  {{- include "millrace.checkNotBeingDeleted" $facts -}}
   {{- include "millrace.checkBrokerCount" $facts -}}
   {{- if hasKey $facts.before "millrace/pod" -}}
     {{- include "millrace.checkScaleDown" $facts -}}
@@ -49,6 +50,14 @@ not exist yet. */}}
 {{- define "millrace.scalesDown" -}}
   {{- $before := include "millrace.liveReplicas" . | int -}}
   {{- if gt $before (int .Values.replicas) }}true{{ end -}}
+{{- end -}}
+
+{{/* Fails while the StatefulSet waits for its pods to end. Helm would update it and report success, and
+then it would be gone. */}}
+{{- define "millrace.checkNotBeingDeleted" -}}
+  {{- if dig "metadata" "deletionTimestamp" "" .live -}}
+    {{- fail (printf "the StatefulSet %s is being deleted. Try again after: kubectl wait --for=delete statefulset/%s -n %s --timeout=10m" .name .name .namespace) -}}
+  {{- end -}}
 {{- end -}}
 
 {{/* Fails for two brokers, except on the way from three to one. */}}
