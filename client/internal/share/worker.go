@@ -261,12 +261,8 @@ func (w *worker) startHandler(ctx context.Context, l *lock) {
 		result := Result{Outcome: kgo.AckRelease}
 		var errorText string
 		defer func() { // also after runtime.Goexit
-			took := time.Since(begin)
 			l.cancel(nil)
-			w.post(func() {
-				l.errorText = errorText
-				w.handlerReturned(l, result, took)
-			})
+			w.postResult(l, result, errorText, time.Since(begin))
 		}()
 
 		result = w.Handle(ctx, l.record, l.delivery, policy)
@@ -280,6 +276,14 @@ func (r Result) errorText() string {
 		return ""
 	}
 	return tags.ErrorText(fmt.Sprint(r.Err)) // which contains a panic of the error's method
+}
+
+// postResult hands a result to the worker's goroutine. As arguments, its parts need no allocations of their own.
+func (w *worker) postResult(l *lock, result Result, errorText string, took time.Duration) {
+	w.post(func() {
+		l.errorText = errorText
+		w.handlerReturned(l, result, took)
+	})
 }
 
 func (w *worker) handlerReturned(l *lock, result Result, took time.Duration) {
