@@ -66,7 +66,7 @@ func (r *handling) forward(ctx context.Context, at source, f *forward) dispatch.
 		record := &Record{Topic: f.To, Key: f.Record.Key, Value: f.Record.Value, Headers: f.headers}
 		if r.exact != nil {
 			err = r.exact.collect(ctx, at, func() { r.forwarded(f) }, func(tx *transaction) error { return r.client.Produce(tx.into(ctx), record) })
-		} else if err = r.client.Produce(ctx, record); err == nil {
+		} else if err = r.client.Produce(rules.WithForwarded(ctx, f.Record), record); err == nil {
 			r.forwarded(f)
 		}
 		if err == nil {

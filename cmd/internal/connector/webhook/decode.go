@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/client"
@@ -30,6 +31,8 @@ var errSchemaUnusable = errors.New("the record's schema cannot be used")
 type decoder struct {
 	// noteUndecoded gets each record that seems to have a schema, and stays as it is.
 	noteUndecoded func(r *client.Record, reason string)
+	// hasSchemas says, by schemas.Part, that an earlier key or value was decoded or clearly framed.
+	hasSchemas [2]atomic.Bool
 
 	mu              sync.Mutex
 	codec           schemacodec.Decoder
@@ -86,10 +89,30 @@ func (d *decoder) decode(ctx context.Context, r *client.Record) (*client.Record,
 
 	// There a key that is a string has no quotes, as it has none without a schema.
 	result := decoded.Searchable()
-	if decoded.Fault != "" && framingOf(result) == framed {
+	d.noteSchemas(r, decoded)
+	if decoded.Fault != "" && d.seemsToHaveSchema(result) {
 		d.noteUndecoded(r, decoded.Fault)
 	}
 	return result, nil
+}
+
+// noteSchemas remembers whether the topic's keys and values have schemas.
+func (d *decoder) noteSchemas(r *client.Record, decoded schemacodec.Decoded) {
+	for _, part := range schemas.Parts {
+		if decoded.IDs[part] != 0 || framingOfPart(r, part) == framed {
+			d.hasSchemas[part].Store(true)
+		}
+	}
+}
+
+// seemsToHaveSchema takes what could be a binary number for framed only where other records have schemas.
+func (d *decoder) seemsToHaveSchema(r *client.Record) bool {
+	for _, part := range schemas.Parts {
+		if framingOfPart(r, part) != unframed && d.hasSchemas[part].Load() {
+			return true
+		}
+	}
+	return false
 }
 
 // decodeWithRegistry gives a fault, and no error, if the cluster has no registry.
@@ -119,17 +142,17 @@ const (
 )
 
 func framingOf(r *client.Record) framing {
-	found := unframed
-	for _, part := range schemas.Parts {
-		data, header := part.In(r)
-		if _, _, err := schemas.Split(data, header); err != nil {
-			continue
-		}
+	return max(framingOfPart(r, schemas.Key), framingOfPart(r, schemas.Value))
+}
 
-		if header != nil || len(data) != numberBytes {
-			return framed
-		}
-		found = likeNumber
+func framingOfPart(r *client.Record, part schemas.Part) framing {
+	data, header := part.In(r)
+	if _, _, err := schemas.Split(data, header); err != nil {
+		return unframed
 	}
-	return found
+
+	if header == nil && len(data) == numberBytes {
+		return likeNumber
+	}
+	return framed
 }

@@ -204,7 +204,7 @@ func TestALoneBadRecordWaitsForAnotherKeyToSucceed(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
 	r.receiver.use(failing("1", http.StatusInternalServerError))
-	r.produce("a=1", "a=2")
+	r.produce("a=1")
 
 	c := r.start("attempts: 2")
 	c.await(connectorstatus.Retrying, "status 500")
@@ -214,34 +214,67 @@ func TestALoneBadRecordWaitsForAnotherKeyToSucceed(t *testing.T) {
 	r.Expect(letterTopic)
 
 	r.produce("b=3")
-	r.receiver.expect("2", "3")
+	r.receiver.expect("3")
 	letter := r.expectLetter(1, "1", "status 500")
 	c.await(connectorstatus.Running, "status 500")
 
-	want := strconv.Itoa(len(r.receiver.all()) - 2)
+	want := strconv.Itoa(len(r.receiver.all()) - 1)
 	if got := rules.LetterHeader(letter, client.HeaderErrorDeliveryCount); got != want {
 		t.Errorf("the letter counts %s requests, want %s", got, want)
 	}
 }
 
-func TestTheDeliveriesOfAnotherCopyCount(t *testing.T) {
+func TestAGoodRecordIsSentAheadOfBadOnes(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 2)
-	r.receiver.use(failing("0", http.StatusInternalServerError))
-
-	r.start("attempts: 2").awaitLog("orders[0 1]")
-	r.start("attempts: 2").awaitLog("partitions=orders[")
-
-	producer := r.Client(manualPartitions)
-	must(t, producer.Produce(t.Context(), &client.Record{Topic: r.topic, Partition: 0, Value: []byte("0")}))
-	waitUntil(t, "the dead letter", func() bool {
-		must(t, producer.Produce(t.Context(), &client.Record{Topic: r.topic, Partition: 1, Value: []byte("1")}))
-		time.Sleep(100 * time.Millisecond)
-
-		ends, err := r.client.Offsets(t.Context(), letterTopic, client.End())
-		return err == nil && ends[0] > 0
+	r := newRig(t, 1)
+	r.receiver.use(func(got request, _ http.Header) int {
+		if got.data() < "3" {
+			return http.StatusInternalServerError
+		}
+		return http.StatusOK
 	})
-	r.expectLetter(1, "0", "status 500")
+	r.produce("a=1", "a=2", "a=3", "a=4")
+
+	c := r.start("attempts: 2")
+	r.receiver.expect("3", "4")
+	r.expectLetter(2, "2", "status 500")
+	c.await(connectorstatus.Running, "status 500")
+
+	checkKeyOrder(t, r.receiver.all())
+	if got := len(r.receiver.accepted()); got != 2 {
+		t.Errorf("%d deliveries, want 2", got)
+	}
+}
+
+func TestALetterThatIsTooLargeIsNamed(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	r.CreateTopic(letterTopic, 1, "max.message.bytes=100")
+	r.receiver.use(always(http.StatusUnprocessableEntity))
+	r.produce("a=1")
+
+	c := r.start()
+	c.await(connectorstatus.Retrying, "the dead letter of the record at topic orders partition 0 offset 0")
+}
+
+func TestAnUnknownIDOfANumbersSizeCountsAmongSchemas(t *testing.T) {
+	registry := func(context.Context, schemas.Request) (schemas.Response, error) {
+		return schemas.Response{Status: 404, Body: []byte(`{"error_code":40403}`)}, nil
+	}
+	likeNumber := append(schemas.AppendID(nil, 99), "abc"...)
+	framed := append(schemas.AppendID(nil, 99), "some bytes"...)
+
+	var undecoded []int64
+	d := newDecoder(registry, func(r *client.Record, _ string) { undecoded = append(undecoded, r.Offset) })
+	for offset, r := range []*client.Record{{Value: likeNumber}, {Value: framed}, {Value: likeNumber}, {Key: likeNumber}} {
+		r.Offset = int64(offset)
+		_, err := d.decode(t.Context(), r)
+		must(t, err)
+	}
+
+	if !slices.Equal(undecoded, []int64{1, 2}) {
+		t.Errorf("the offsets %d are counted, want 1 and 2", undecoded)
+	}
 }
 
 func TestARedriveKeepsTheIDOfARecordFromBefore1970(t *testing.T) {

@@ -17,15 +17,6 @@ const (
 	transactionPatience = time.Minute
 )
 
-// progress is how the group's offset in a partition has moved.
-type progress struct {
-	committed  int64
-	hasLag     bool
-	advancedAt time.Time // when it was last found higher
-	// isStalled says that records have waited at the same offset in two measurements.
-	isStalled bool
-}
-
 // lagReport is what the measurements of the lag say about the connector.
 type lagReport struct {
 	// lag is the age of the oldest record that is known to wait. It is -1 if others may, and none is known to.
@@ -34,8 +25,6 @@ type lagReport struct {
 	isRead bool
 	// err says why that has not been so for unreadPatience.
 	err error
-	// progress is by the partitions of the topic.
-	progress map[int32]progress
 
 	// The warnings are empty if there is no cause.
 	transactionWarning  string
@@ -46,7 +35,6 @@ type lagReport struct {
 type lagTracker struct {
 	config
 
-	progress    map[int32]progress
 	unreadSince time.Time           // zero while the topic is read
 	openSince   map[place]time.Time // by the start of each open transaction
 }
@@ -74,7 +62,6 @@ func (t *lagTracker) observe(groups []client.GroupLag, lagErr error, now time.Ti
 		lag:                 longestLag(partitions),
 		isRead:              unread == nil,
 		err:                 t.ifLasting(unread, now),
-		progress:            t.trackProgress(partitions, now),
 		earlierTopicWarning: t.warningOfEarlier(slices.Compact(earlierTopics)),
 	}
 
@@ -95,27 +82,6 @@ func longestLag(partitions []client.PartitionLag) (longest time.Duration) {
 		longest = max(longest, p.Time)
 	}
 	return longest
-}
-
-// trackProgress compares the offsets with those of the last measurement, and returns a new map.
-func (t *lagTracker) trackProgress(partitions []client.PartitionLag, now time.Time) map[int32]progress {
-	all := map[int32]progress{}
-	for _, p := range partitions {
-		if p.Topic != t.topic || p.Err != nil {
-			continue
-		}
-
-		last, wasMeasured := t.progress[p.Partition]
-		next := progress{committed: p.Committed, hasLag: p.Records > 0, advancedAt: last.advancedAt}
-		next.isStalled = last.hasLag && p.Committed == last.committed
-		if wasMeasured && p.Committed > max(last.committed, 0) {
-			next.advancedAt = now
-		}
-		all[p.Partition] = next
-	}
-
-	t.progress = all
-	return all
 }
 
 // whyUnread returns nil if all partitions of the topic are being read.

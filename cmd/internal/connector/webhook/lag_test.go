@@ -55,35 +55,6 @@ func TestLag(t *testing.T) {
 	}
 }
 
-func TestOtherPartitionsAsEvidence(t *testing.T) {
-	at := func(partition int32, committed, records int64) client.PartitionLag {
-		return client.PartitionLag{Topic: "orders", Partition: partition, Committed: committed, Records: records}
-	}
-	type partitions = []client.PartitionLag
-
-	for name, test := range map[string]struct {
-		before, after partitions
-		want          diagnosis
-	}{
-		"another advances": {partitions{at(0, 0, 1), at(1, 0, 0)}, partitions{at(0, 0, 1), at(1, 5, 0)}, badRecord},
-		"the rest is idle": {partitions{at(0, 0, 1), at(1, 5, 0)}, partitions{at(0, 0, 1), at(1, 5, 0)}, noEvidence},
-		"its own advances": {partitions{at(0, 0, 1)}, partitions{at(0, 5, 1)}, noEvidence},
-		"a third stalls":   {partitions{at(1, 0, 0), at(2, 3, 1)}, partitions{at(1, 5, 0), at(2, 3, 2)}, noEvidence},
-	} {
-		p := newPolicy(defaultAttempts, defaultTiming)
-		record := p.addFailing(place{topic: "orders"}, someTime)
-
-		tracker := lagTracker{config: config{topic: "orders"}}
-		tracker.observe([]client.GroupLag{{Partitions: test.before}}, nil, someTime)
-		report := tracker.observe([]client.GroupLag{{Partitions: test.after}}, nil, someTime.Add(lagInterval))
-		p.noteProgress(report.progress)
-
-		if got := p.diagnose(record); got != test.want {
-			t.Errorf("%s: got %d, want %d", name, got, test.want)
-		}
-	}
-}
-
 func TestTheState(t *testing.T) {
 	declared, err := declare(t, t.TempDir(), "topic: orders", "url: https://billing.invalid")
 	must(t, err)

@@ -45,10 +45,13 @@ const (
 
 // failingRecord has failed, and is neither delivered nor given up.
 type failingRecord struct {
-	partition  int32
 	firstSent  time.Time
 	lastFailed time.Time
 	failures   int
+	last       outcome
+	// revoked is closed once the record's partition has gone. A redriven record's place would not tell.
+	revoked <-chan struct{}
+
 	// overtaken counts the failures that followed the delivery of another record.
 	overtaken int
 	// followsQuietDelivery says that a quiet topic had a delivery just before firstSent.
@@ -58,14 +61,21 @@ type failingRecord struct {
 	firstAttempt time.Time
 	// isStuck says that its last failure may be its own, and yet has not counted.
 	isStuck bool
+
+	// unexplained counts the failures in a row that may be its own, with no delivery since unexplainedSince.
+	unexplained      int
+	unexplainedSince time.Time
+	// isSuperseded says that a later record of its key has been delivered.
+	isSuperseded bool
 }
 
 // decision is what follows a failure.
 type decision struct {
-	giveUp   bool
-	failures int           // of the record so far
-	wait     time.Duration // until its next request
-	slowDown bool          // fewer requests should be open
+	giveUp    bool
+	failures  int           // of the record so far
+	wait      time.Duration // until its next request
+	slowDown  bool          // fewer requests should be open
+	sendAhead bool          // the next record of its key should be tried now
 }
 
 // policy decides when a record is sent, and when it is given up. It does no I/O, reads no clock, and is
@@ -87,7 +97,7 @@ type policy struct {
 	lastRecovery      time.Time // the delivery of a record that had failed
 	deliveriesInRow   int       // with no gap as long as timing.window
 
-	progress map[int32]progress // as last measured; it includes the work of other copies
+	ahead aheadState
 
 	pauseAll     pause
 	pauseRetries pause // holds back only the failing records
@@ -143,6 +153,7 @@ func (p *policy) noteDelivery(at place, sent, now time.Time) {
 
 	p.pauseAll.resetBackoff()
 	p.pauseRetries.resetBackoff()
+	p.ahead.nextRound = time.Time{}
 }
 
 func (p *policy) lowerExcess() {
@@ -150,7 +161,7 @@ func (p *policy) lowerExcess() {
 }
 
 // decide takes a request that has not succeeded.
-func (p *policy) decide(at place, o outcome, sent, now time.Time) decision {
+func (p *policy) decide(at place, o outcome, sent, now time.Time, revoked <-chan struct{}) decision {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -162,6 +173,7 @@ func (p *policy) decide(at place, o outcome, sent, now time.Time) decision {
 		record = p.addFailing(at, sent)
 	}
 
+	record.revoked = revoked
 	record.failures++
 	if record.failures > 1 && p.lastDelivery.After(record.lastFailed) {
 		record.overtaken++
@@ -175,11 +187,14 @@ func (p *policy) decide(at place, o outcome, sent, now time.Time) decision {
 	case unavailable:
 		record.isStuck = record.overtaken > 0
 	}
+	p.countUnexplained(record, o, now)
+	record.last = o
 	record.lastFailed = now
 	p.lastFailure = now
 
 	isExhausted := isAttempt && record.attempts >= p.attempts && now.Sub(record.firstAttempt) >= p.timing.window
-	if isExhausted || o.result == rejected {
+	hasFailedLastTry := record.isSuperseded && o.result == failed
+	if isExhausted || hasFailedLastTry || o.result == rejected {
 		delete(p.failing, at)
 		p.lowerExcess()
 		return decision{giveUp: true, failures: record.failures}
@@ -188,7 +203,7 @@ func (p *policy) decide(at place, o outcome, sent, now time.Time) decision {
 	p.pauseFor(record, o, sent, now)
 	wait := p.retryDelay(now) + p.ownWait(record, isAttempt, o.retryAfter, now)
 	slowDown := o.timedOut && p.excess >= outageRecords
-	return decision{failures: record.failures, wait: wait, slowDown: slowDown}
+	return decision{failures: record.failures, wait: wait, slowDown: slowDown, sendAhead: p.needsEvidence(record, now)}
 }
 
 // addFailing takes a record whose first request has failed.
@@ -203,7 +218,7 @@ func (p *policy) addFailing(at place, sent time.Time) *failingRecord {
 	followsDelivery := sent.Sub(p.lastDelivery) < p.timing.window
 	followsRecovery := p.lastDelivery.Sub(p.lastRecovery) < p.timing.window
 
-	record := &failingRecord{partition: at.partition, firstSent: sent, followsQuietDelivery: isQuiet && followsDelivery && !followsRecovery}
+	record := &failingRecord{firstSent: sent, followsQuietDelivery: isQuiet && followsDelivery && !followsRecovery}
 	p.failing[at] = record
 	return record
 }
@@ -218,37 +233,13 @@ func (p *policy) diagnose(record *failingRecord) diagnosis {
 	switch {
 	case p.excess >= outageRecords:
 		return outage
-	case isAlone && (hasEvidence || p.otherPartitionsAdvance(record)):
-		return badRecord
 	case !hasEvidence:
 		return noEvidence
-	case othersRecovered && !worksNow:
+	case othersRecovered && !worksNow && !isAlone:
 		// Good records fail too, so each attempt needs evidence of its own.
 		return flapping
 	}
 	return badRecord
-}
-
-// otherPartitionsAdvance reports whether one has since a record began to fail, and none is stalled.
-func (p *policy) otherPartitionsAdvance(record *failingRecord) bool {
-	advanced := false
-	for partition, progress := range p.progress {
-		if partition == record.partition {
-			continue
-		}
-		if progress.isStalled {
-			return false
-		}
-		advanced = advanced || progress.advancedAt.After(record.firstSent)
-	}
-	return advanced
-}
-
-// noteProgress takes that of the topic's partitions, which the caller no longer changes.
-func (p *policy) noteProgress(progress map[int32]progress) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.progress = progress
 }
 
 // countAttempt brings a record's attempts up to date, and reports whether its failure has used one.
@@ -293,6 +284,10 @@ func (p *policy) pauseFor(record *failingRecord, o outcome, sent, now time.Time)
 
 // ownWait returns how long a record waits beyond any pause.
 func (p *policy) ownWait(record *failingRecord, isAttempt bool, retryAfter time.Duration, now time.Time) time.Duration {
+	if !isAttempt && record.unexplained > 1 {
+		// Deliveries have stopped. The backoff begins anew, or sending ahead would be minutes away.
+		return p.timing.backoff(record.unexplained)
+	}
 	if !isAttempt {
 		// If only this record gets Retry-After, the others have more and more time between its pauses.
 		doubled := retryAfter << min(record.overtaken, maxDoublings)
@@ -308,13 +303,19 @@ func (p *policy) ownWait(record *failingRecord, isAttempt bool, retryAfter time.
 	return max(wait, p.timing.window-now.Sub(record.firstAttempt))
 }
 
-// forgetFailing is for when partitions go. The records that stay begin their attempts anew.
-func (p *policy) forgetFailing() {
+// forgetRevoked drops the records whose partitions have gone. The others keep their attempts and evidence.
+func (p *policy) forgetRevoked() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	clear(p.failing)
-	p.excess = 0
+	for at, record := range p.failing {
+		select {
+		case <-record.revoked:
+			delete(p.failing, at)
+		default:
+		}
+	}
+	p.excess = min(p.excess, len(p.failing))
 }
 
 // isRetrying reports whether requests are paused, or the last one has failed and its record still waits.

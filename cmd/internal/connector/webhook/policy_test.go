@@ -23,11 +23,13 @@ type traffic struct {
 type response struct {
 	status     int
 	retryAfter string
+	timesOut   bool
 }
 
 var (
 	accepted   = response{status: http.StatusOK}
 	badGateway = response{status: http.StatusBadGateway}
+	noResponse = response{timesOut: true}
 )
 
 // behavior responds to the request for a record, at a time since the start.
@@ -97,7 +99,8 @@ type simulation struct {
 	events []event // sorted by time
 
 	finished    int
-	requests    map[int]int // by record
+	requests    map[int]int  // by record
+	sentAhead   map[int]bool // the records that were delivered so
 	deadLetters []int
 	delays      []time.Duration // from each delivered record's arrival
 }
@@ -108,7 +111,7 @@ type event struct {
 }
 
 func simulate(load traffic, attempts int, endpoint behavior) *simulation {
-	s := &simulation{traffic: load, policy: newPolicy(attempts, defaultTiming), endpoint: endpoint, requests: map[int]int{}}
+	s := &simulation{traffic: load, policy: newPolicy(attempts, defaultTiming), endpoint: endpoint, requests: map[int]int{}, sentAhead: map[int]bool{}}
 	for record := range s.records {
 		if s.keys == 0 || record < s.keys {
 			s.begin(record)
@@ -142,42 +145,110 @@ func (s *simulation) begin(record int) {
 
 func (s *simulation) send(record int) {
 	at := place{offset: int64(record)}
+	if s.policy.takeSuperseded(at) != nil {
+		s.giveUp(record)
+		return
+	}
 	if wait := s.policy.delay(at, s.clock()); wait > 0 {
 		s.after(wait, func() { s.send(record) })
 		return
 	}
 
-	s.requests[record]++
 	sent := s.clock()
-	got := s.endpoint(record, s.now)
-	o := outcomeOfResponse(got.status, http.Header{"Retry-After": {got.retryAfter}}, sent)
-
-	if o.result == delivered {
-		// Successes take longer than failures, so some arrive after an outage has begun.
-		s.after(20*time.Millisecond, func() {
-			s.policy.noteDelivery(at, sent, s.clock())
-			s.delays = append(s.delays, s.now-s.arrival(record))
+	s.request(record, func(o outcome) {
+		if o.result == delivered {
+			s.noteDelivery(record, sent)
 			s.finish(record)
-		})
+			return
+		}
+
+		next := s.policy.decide(at, o, sent, s.clock(), nil)
+		switch {
+		case next.giveUp:
+			s.giveUp(record)
+		case next.sendAhead:
+			s.sendAhead([]place{at}, next.wait)
+		default:
+			s.after(next.wait, func() { s.send(record) })
+		}
+	})
+}
+
+// sendAhead sends the record behind the earlier ones. Unless one is delivered, the first then waits.
+func (s *simulation) sendAhead(earlier []place, wait time.Duration) {
+	sendFirst := func() { s.send(int(earlier[0].offset)) }
+	record := s.nextOfKey(int(earlier[len(earlier)-1].offset))
+	at := place{offset: int64(record)}
+	sent := s.clock()
+
+	isBehind := record < s.records && s.arrival(record) <= s.now
+	if !isBehind || !s.policy.beginAhead(earlier, sent) {
+		s.after(wait, sendFirst)
 		return
 	}
 
-	s.after(time.Millisecond, func() {
-		next := s.policy.decide(at, o, sent, s.clock())
-		if !next.giveUp {
-			s.after(next.wait, func() { s.send(record) })
-			return
+	s.request(record, func(o outcome) {
+		goesOn := s.policy.endAhead(at, earlier, o, sent, s.clock())
+		switch {
+		case o.result == delivered:
+			s.noteDelivery(record, sent)
+			s.sentAhead[record] = true
+			s.finished++
+			s.after(0, sendFirst)
+		case goesOn:
+			s.sendAhead(append(earlier, at), wait)
+		default:
+			s.after(wait, sendFirst)
 		}
-		s.deadLetters = append(s.deadLetters, record)
-		s.finish(record)
 	})
+}
+
+// request asks the endpoint, and calls done when the outcome is known.
+func (s *simulation) request(record int, done func(outcome)) {
+	s.requests[record]++
+	got := s.endpoint(record, s.now)
+	o := outcomeOfResponse(got.status, http.Header{"Retry-After": {got.retryAfter}}, s.clock())
+
+	takes := time.Millisecond
+	switch {
+	case got.timesOut:
+		o = outcome{result: failed, timedOut: true}
+		takes = defaultTimeout
+	case o.result == delivered:
+		// Successes take longer than failures, so some arrive after an outage has begun.
+		takes = 20 * time.Millisecond
+	}
+	s.after(takes, func() { done(o) })
+}
+
+func (s *simulation) noteDelivery(record int, sent time.Time) {
+	s.policy.noteDelivery(place{offset: int64(record)}, sent, s.clock())
+	s.delays = append(s.delays, s.now-s.arrival(record))
+}
+
+func (s *simulation) giveUp(record int) {
+	s.deadLetters = append(s.deadLetters, record)
+	s.finish(record)
 }
 
 func (s *simulation) finish(record int) {
 	s.finished++
-	if s.keys > 0 && record+s.keys < s.records {
-		s.begin(record + s.keys)
+	if next := s.nextOfKey(record); next < s.records {
+		s.begin(next)
 	}
+}
+
+// nextOfKey returns the unfinished record behind one, or a number beyond the last.
+func (s *simulation) nextOfKey(record int) int {
+	if s.keys == 0 {
+		return s.records
+	}
+
+	next := record + s.keys
+	for s.sentAhead[next] {
+		next += s.keys
+	}
+	return next
 }
 
 func TestPolicy(t *testing.T) {
@@ -195,6 +266,7 @@ func TestPolicy(t *testing.T) {
 		deadLetters []int
 		waiting     int           // the records that are not finished after an hour
 		within      time.Duration // by when all are, if that matters
+		isUnnamed   bool          // no warning names a record that waits
 	}{
 		"an outage from the start":     {traffic: batch(20, 0), attempts: 1, endpoint: down},
 		"an outage of one record":      {traffic: batch(1, 0), attempts: 1, endpoint: down},
@@ -212,16 +284,25 @@ func TestPolicy(t *testing.T) {
 		"flapping without keys":        {traffic: steady(0), attempts: 10, endpoint: up.flappingBetween(minute, 10*minute, 2*second, 20*second)},
 		"nine in ten fail":             {traffic: steady(40), attempts: 10, endpoint: up.failingUntil(10*minute, 90)},
 
-		"a bad record in steady traffic": {traffic: steady(40), attempts: 10, endpoint: up.refusing(bad, 7), deadLetters: []int{7}},
-		"the first of a handful":         {traffic: batch(4, 0), attempts: 10, endpoint: up.refusing(bad, 0), deadLetters: []int{0}, within: minute},
-		"the last of a handful":          {traffic: traffic{4, 0, 2 * second}, attempts: 10, endpoint: up.refusing(bad, 3), deadLetters: []int{3}, within: minute},
-		"one of a handful with one key":  {traffic: batch(4, 1), attempts: 3, endpoint: up.refusing(bad, 1), deadLetters: []int{1}, within: 11 * second},
-		"two of a handful":               {traffic: batch(10, 0), attempts: 10, endpoint: up.refusing(bad, 2, 6), deadLetters: []int{2, 6}, within: minute},
-		"one for each key":               {traffic: batch(300, 3), attempts: 10, endpoint: up.refusing(bad, 30, 61, 92), deadLetters: []int{30, 61, 92}},
-		"a bad record in an outage":      {traffic: batch(20, 0), attempts: 10, endpoint: down.refusing(bad, 7), deadLetters: []int{7}, within: 33 * minute},
-		"two among chance failures":      {traffic: steady(0), attempts: 10, endpoint: up.failingUntil(time.Hour, 5).refusing(bad, 7, 8), deadLetters: []int{7, 8}},
-		"a rejected record":              {traffic: batch(1, 0), attempts: 10, endpoint: up.refusing(response{status: 422}, 0), deadLetters: []int{0}, within: second},
-		"a bad record and no evidence":   {traffic: batch(3, 1), attempts: 1, endpoint: up.refusing(bad, 0), waiting: 3},
+		"a bad record in steady traffic":      {traffic: steady(40), attempts: 10, endpoint: up.refusing(bad, 7), deadLetters: []int{7}},
+		"the first of a handful":              {traffic: batch(4, 0), attempts: 10, endpoint: up.refusing(bad, 0), deadLetters: []int{0}, within: minute},
+		"the last of a handful":               {traffic: traffic{4, 0, 2 * second}, attempts: 10, endpoint: up.refusing(bad, 3), deadLetters: []int{3}, within: minute},
+		"one of a handful with one key":       {traffic: batch(4, 1), attempts: 3, endpoint: up.refusing(bad, 1), deadLetters: []int{1}, within: 11 * second},
+		"two of a handful":                    {traffic: batch(10, 0), attempts: 10, endpoint: up.refusing(bad, 2, 6), deadLetters: []int{2, 6}, within: minute},
+		"one for each key":                    {traffic: batch(300, 3), attempts: 10, endpoint: up.refusing(bad, 30, 61, 92), deadLetters: []int{30, 61, 92}},
+		"a bad record in an outage":           {traffic: batch(20, 0), attempts: 10, endpoint: down.refusing(bad, 7), deadLetters: []int{7}, within: 33 * minute},
+		"two among chance failures":           {traffic: steady(0), attempts: 10, endpoint: up.failingUntil(time.Hour, 5).refusing(bad, 7, 8), deadLetters: []int{7, 8}},
+		"a rejected record":                   {traffic: batch(1, 0), attempts: 10, endpoint: up.refusing(response{status: 422}, 0), deadLetters: []int{0}, within: second},
+		"a bad record with nothing behind it": {traffic: batch(1, 1), attempts: 1, endpoint: up.refusing(bad, 0), waiting: 1},
+
+		"the first of a key is bad":       {traffic: batch(3, 1), attempts: 10, endpoint: up.refusing(bad, 0), deadLetters: []int{0}, within: minute},
+		"four bad in a row":               {traffic: batch(9, 1), attempts: 10, endpoint: up.refusing(bad, 0, 1, 2, 3), deadLetters: []int{0, 1, 2, 3}, within: minute},
+		"five bad in a row":               {traffic: batch(9, 1), attempts: 10, endpoint: up.refusing(bad, 0, 1, 2, 3, 4), waiting: 9},
+		"each key begins badly":           {traffic: batch(8, 4), attempts: 10, endpoint: up.refusing(bad, 0, 1, 2, 3), deadLetters: []int{0, 1, 2, 3}, within: 6 * minute},
+		"two bad after an outage":         {traffic: batch(40, 10), attempts: 10, endpoint: down.refusing(bad, 5, 20), deadLetters: []int{5, 20}, within: 35 * minute},
+		"the first of a key times out":    {traffic: batch(3, 1), attempts: 3, endpoint: up.refusing(noResponse, 0), deadLetters: []int{0}, within: 2 * minute},
+		"an outage ends during a timeout": {traffic: batch(3, 1), attempts: 2, endpoint: up.downBetween(0, 25*second, noResponse)},
+		"the first of a key gets 503":     {traffic: batch(3, 1), attempts: 1, endpoint: up.refusing(response{status: 503}, 0), waiting: 3, isUnnamed: true},
 	} {
 		s := simulate(test.traffic, test.attempts, test.endpoint)
 
@@ -234,7 +315,7 @@ func TestPolicy(t *testing.T) {
 		if test.within > 0 && s.now > test.within {
 			t.Errorf("%s: it took %s, want at most %s", name, s.now, test.within)
 		}
-		if _, isNamed := s.policy.oldestStuck(s.clock()); isNamed != (test.waiting > 0) {
+		if _, isNamed := s.policy.oldestStuck(s.clock()); isNamed != (test.waiting > 0 && !test.isUnnamed) {
 			t.Errorf("%s: is a stuck record named? %t", name, isNamed)
 		}
 	}
@@ -272,5 +353,31 @@ func TestALargeOutageGetsFewRequests(t *testing.T) {
 	}
 	if total > 3600*5 {
 		t.Errorf("%d requests in an hour", total)
+	}
+}
+
+func TestALongOutageSendsAheadSeldom(t *testing.T) {
+	s := simulate(traffic{20, 10, time.Millisecond}, 10, behavior(healthy).downBetween(0, 2*time.Hour, badGateway))
+
+	rounds := 0
+	for record := 10; record < 20; record++ {
+		rounds += s.requests[record]
+	}
+	if rounds == 0 || rounds > 16 {
+		t.Errorf("%d records were sent ahead in an hour", rounds)
+	}
+}
+
+func TestARebalanceForgetsOnlyRevokedRecords(t *testing.T) {
+	p := newPolicy(defaultAttempts, defaultTiming)
+	stays, goes := place{partition: 0}, place{partition: 1}
+	revoked := make(chan struct{})
+	p.decide(stays, outcome{result: failed}, someTime, someTime, nil)
+	p.decide(goes, outcome{result: failed}, someTime, someTime, revoked)
+
+	close(revoked)
+	p.forgetRevoked()
+	if len(p.failing) != 1 || p.failing[stays] == nil || p.excess != 1 {
+		t.Errorf("%v are failing, with an excess of %d", p.failing, p.excess)
 	}
 }

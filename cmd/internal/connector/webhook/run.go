@@ -56,7 +56,7 @@ func (w *webhook) Run(ctx context.Context, env *connector.Env) error {
 	}
 
 	d := &delivery{webhook: w, env: env}
-	hooks := client.Hooks{Produced: d.noteWrite, Rebalanced: d.noteRebalance}
+	hooks := client.Hooks{Produced: d.noteWrite}
 	d.client, err = env.Connect(ctx, client.WithHooks(hooks), client.WithHooks(w.status.hooks()))
 	if err != nil {
 		return err
@@ -77,12 +77,6 @@ func (w *webhook) Run(ctx context.Context, env *connector.Env) error {
 func (d *delivery) noteWrite(_ context.Context, event client.ProduceEvent) {
 	if errors.Is(event.Err, client.ErrUnknownTopic) {
 		d.lacksLetterTopic.Store(true)
-	}
-}
-
-func (d *delivery) noteRebalance(event client.RebalanceEvent) {
-	if len(event.Revoked) > 0 || len(event.Lost) > 0 {
-		d.policy.forgetFailing()
 	}
 }
 
@@ -143,7 +137,7 @@ func (missingTopicError) Unwrap() error { return client.ErrUnknownTopic }
 
 // deliver sends records until ctx ends, or the client cannot go on.
 func (d *delivery) deliver(ctx context.Context, source client.Topic) error {
-	defer d.policy.forgetFailing()
+	defer d.policy.forgetRevoked()
 	defer d.status.noteLeft()
 
 	watching, stopWatching := context.WithCancel(ctx)
@@ -170,16 +164,18 @@ func (d *delivery) deliver(ctx context.Context, source client.Topic) error {
 	return err
 }
 
-// watchState publishes the state, and the warning of a stuck record.
+// watchState publishes the state and the warning of a stuck record, for the partitions that this copy still has.
 func (d *delivery) watchState(ctx context.Context) {
 	for timeutil.Sleep(ctx, stateInterval) {
+		d.policy.forgetRevoked()
+
 		now := time.Now()
 		d.status.publish(d.policy.isRetrying(now))
 
 		warning := ""
 		if record, found := d.policy.oldestStuck(now); found {
 			warning = fmt.Sprintf("the record at %s keeps failing, and that may be an outage; if the record is bad, "+
-				"have the endpoint respond with 422, or produce good records with other keys", record)
+				"have the endpoint respond with 422, or produce good records", record)
 		}
 		d.status.setWarning(stuckWarning, warning)
 	}
@@ -208,7 +204,6 @@ func (d *delivery) publishLag(ctx context.Context, tracker *lagTracker) {
 	groups, err := d.client.Admin().Lag(ctx, d.group(), d.retryGroup())
 	report := tracker.observe(groups, err, time.Now())
 
-	d.policy.noteProgress(report.progress)
 	d.env.SetLag(report.lag)
 	d.status.noteCluster(report.isRead, report.err)
 	d.status.setWarning(transactionWarning, report.transactionWarning)

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // The counters.
@@ -85,8 +87,17 @@ func (s *status) noteWrite(ctx context.Context, event client.ProduceEvent) {
 
 	s.writeErr = nil
 	if event.Err != nil && ctx.Err() == nil {
-		s.writeErr = fmt.Errorf("a dead letter cannot be written: %w", event.Err)
+		s.writeErr = letterError(rules.Forwarded(ctx), event)
 	}
+}
+
+// letterError says why the dead letter of a record is not written. The record may be nil.
+func letterError(r *client.Record, event client.ProduceEvent) error {
+	if r == nil || !errors.Is(event.Err, client.ErrRecordTooLarge) {
+		return fmt.Errorf("a dead letter cannot be written: %w", event.Err)
+	}
+	return fmt.Errorf("the dead letter of the record at %s has %d bytes, too many for topic %s; "+
+		"raise its limit with: millrace topic alter %s --set max.message.bytes=%s", placeOf(r), event.Bytes, event.Topic, event.Topic, letterBytes)
 }
 
 func (s *status) noteRebalance(event client.RebalanceEvent) {
