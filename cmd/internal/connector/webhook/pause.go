@@ -11,9 +11,11 @@ type timing struct {
 	first, longest time.Duration
 	// window is how long a delivery is recent, and the least time from a record's first attempt to its last.
 	window time.Duration
+	// jitter returns a random duration below its argument.
+	jitter func(time.Duration) time.Duration
 }
 
-var defaultTiming = timing{first: 100 * time.Millisecond, longest: 30 * time.Second, window: 10 * time.Second}
+var defaultTiming = timing{first: 100 * time.Millisecond, longest: 30 * time.Second, window: 10 * time.Second, jitter: rand.N[time.Duration]}
 
 // backoff returns the wait after so many failures. It doubles with each, and is shortened at random by up to half.
 func (t timing) backoff(failures int) time.Duration {
@@ -21,7 +23,7 @@ func (t timing) backoff(failures int) time.Duration {
 	for ; failures > 1 && wait < t.longest; failures-- {
 		wait = min(2*wait, t.longest)
 	}
-	return wait - rand.N(wait/2)
+	return wait - t.jitter(wait/2)
 }
 
 // pause holds back requests. Once it is over, the workers try again, and the first that fails begins the next.

@@ -2,7 +2,6 @@ package webhook
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 )
@@ -125,7 +124,7 @@ func (p *policy) retryDelay(now time.Time) time.Duration {
 	if left == 0 {
 		return 0
 	}
-	return left + rand.N(p.timing.first/4)
+	return left + p.timing.jitter(p.timing.first/4)
 }
 
 // noteDelivery takes a request that has succeeded.

@@ -111,7 +111,11 @@ type event struct {
 }
 
 func simulate(load traffic, attempts int, endpoint behavior) *simulation {
-	s := &simulation{traffic: load, policy: newPolicy(attempts, defaultTiming), endpoint: endpoint, requests: map[int]int{}, sentAhead: map[int]bool{}}
+	random := rand.New(rand.NewPCG(3, 4))
+	seeded := defaultTiming
+	seeded.jitter = func(below time.Duration) time.Duration { return time.Duration(random.Int64N(int64(below))) }
+
+	s := &simulation{traffic: load, policy: newPolicy(attempts, seeded), endpoint: endpoint, requests: map[int]int{}, sentAhead: map[int]bool{}}
 	for record := range s.records {
 		if s.keys == 0 || record < s.keys {
 			s.begin(record)
