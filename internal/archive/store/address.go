@@ -19,6 +19,8 @@ var parameters = []string{"region", "endpoint", "ca", "addressing", "sse", "kms-
 
 // address is what a bucket's URL says.
 type address struct {
+	purpose *purpose
+
 	name, prefix string
 	endpoint     url.URL
 	region       string
@@ -28,18 +30,21 @@ type address struct {
 }
 
 // parseAddress reads an s3:// URL. The environment counts where the URL is silent.
-func parseAddress(location string, getenv func(string) string) (address, error) {
-	u, query, err := splitURL(location)
+func parseAddress(location string, o Options) (address, error) {
+	w := o.purpose().words
+
+	u, query, err := w.splitURL(location)
 	if err != nil {
 		return address{}, err
 	}
 	a := address{
-		name:   u.Host,
-		prefix: strings.TrimLeft(path.Clean("/"+u.Path)+"/", "/"),
-		caFile: query.Get("ca"),
+		purpose: o.purpose(),
+		name:    u.Host,
+		prefix:  strings.TrimLeft(path.Clean("/"+u.Path)+"/", "/"),
+		caFile:  query.Get("ca"),
 	}
 
-	a.endpoint, err = parseEndpoint(cmp.Or(query.Get("endpoint"), getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
+	a.endpoint, err = w.parseEndpoint(cmp.Or(query.Get("endpoint"), o.Getenv("AWS_ENDPOINT_URL_S3"), o.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
 	if err != nil {
 		return address{}, err
 	}
@@ -47,49 +52,49 @@ func parseAddress(location string, getenv func(string) string) (address, error) 
 	// Without a region the library would ask for the bucket's, which needs another right.
 	regionOfEndpoint := s3utils.GetRegionFromURL(a.endpoint)
 	if query.Has("endpoint") {
-		a.region = cmp.Or(query.Get("region"), regionOfEndpoint, getenv("AWS_REGION"), "us-east-1")
+		a.region = cmp.Or(query.Get("region"), regionOfEndpoint, o.Getenv("AWS_REGION"), "us-east-1")
 	} else {
-		a.region = cmp.Or(query.Get("region"), getenv("AWS_REGION"), regionOfEndpoint, "us-east-1")
+		a.region = cmp.Or(query.Get("region"), o.Getenv("AWS_REGION"), regionOfEndpoint, "us-east-1")
 	}
 
-	a.lookup, err = parseAddressing(query.Get("addressing"))
+	a.lookup, err = w.parseAddressing(query.Get("addressing"))
 	if err != nil {
 		return address{}, err
 	}
 	if a.lookup == minio.BucketLookupPath && a.isAmazonDirectoryBucket() {
-		return address{}, errors.New("the archive's URL has addressing=path, which Amazon does not serve for a directory bucket; leave it out")
+		return address{}, errors.New(w.url + " has addressing=path, which Amazon does not serve for a directory bucket; leave it out")
 	}
 
-	a.encryption, err = parseEncryption(query.Get("sse"), query.Get("kms-key"))
+	a.encryption, err = w.parseEncryption(query.Get("sse"), query.Get("kms-key"))
 	if err != nil {
 		return address{}, err
 	}
 	if a.encryption != nil && a.atGoogle() {
-		return address{}, errors.New("the archive's URL has sse or kms-key, which Google Cloud Storage ignores; leave them out, and give the bucket a default key")
+		return address{}, errors.New(w.url + " has sse or kms-key, which Google Cloud Storage ignores; leave them out, and give the bucket a default key")
 	}
 	return a, nil
 }
 
 // splitURL checks the form of an s3:// URL.
-func splitURL(location string) (*url.URL, url.Values, error) {
+func (w words) splitURL(location string) (*url.URL, url.Values, error) {
 	if strings.Contains(location, "@") {
-		return nil, nil, errors.New("the archive's URL has an @: keys come from --archive-credentials, and an @ in a name is %40")
+		return nil, nil, fmt.Errorf("%s has an @: keys come from %s, and an @ in a name is %%40", w.url, w.credentials)
 	}
 
 	u, err := url.Parse(location)
 	if err != nil || !namesBucket(u) {
-		return nil, nil, errors.New("the archive's URL is malformed, or names no valid bucket: " + urlForms)
+		return nil, nil, errors.New(w.url + " is malformed, or names no valid bucket: " + w.urlForms)
 	}
 
 	query, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
-		return nil, nil, errors.New("the parameters of the archive's URL are malformed: " + urlForms)
+		return nil, nil, errors.New("the parameters of " + w.url + " are malformed: " + w.urlForms)
 	}
 	for key, values := range query {
 		// A variable that is empty by mistake must not send the data to Amazon.
 		if !slices.Contains(parameters, key) || len(values) != 1 || values[0] == "" || strings.Contains(values[0], "?") {
-			return nil, nil, fmt.Errorf("the parameter %.20q of the archive's URL is unknown, empty, repeated or not followed by &: want any of %s",
-				key, strings.Join(parameters, ", "))
+			return nil, nil, fmt.Errorf("the parameter %.20q of %s is unknown, empty, repeated or not followed by &: want any of %s",
+				key, w.url, strings.Join(parameters, ", "))
 		}
 	}
 	return u, query, nil
@@ -103,8 +108,8 @@ func namesBucket(u *url.URL) bool {
 	return u.Port() == "" && s3utils.CheckValidBucketName(u.Host) == nil
 }
 
-func parseEndpoint(text string) (url.URL, error) {
-	malformed := errors.New("the archive's endpoint is malformed: want https://HOST:PORT or http://HOST:PORT")
+func (w words) parseEndpoint(text string) (url.URL, error) {
+	malformed := errors.New(w.owner + "'s endpoint is malformed: " + w.endpointForm)
 	u, err := url.Parse(text)
 	if err != nil {
 		return url.URL{}, malformed
@@ -117,7 +122,7 @@ func parseEndpoint(text string) (url.URL, error) {
 	return *u, nil
 }
 
-func parseAddressing(text string) (minio.BucketLookupType, error) {
+func (w words) parseAddressing(text string) (minio.BucketLookupType, error) {
 	switch text {
 	case "":
 		return minio.BucketLookupAuto, nil
@@ -126,10 +131,10 @@ func parseAddressing(text string) (minio.BucketLookupType, error) {
 	case "path":
 		return minio.BucketLookupPath, nil
 	}
-	return 0, errors.New("addressing in the archive's URL: want virtual, for the bucket in the host name, or path")
+	return 0, errors.New("addressing in " + w.url + ": want virtual, for the bucket in the host name, or path")
 }
 
-func parseEncryption(kind, key string) (encrypt.ServerSide, error) {
+func (w words) parseEncryption(kind, key string) (encrypt.ServerSide, error) {
 	switch {
 	case kind == "" && key == "":
 		return nil, nil
@@ -138,8 +143,10 @@ func parseEncryption(kind, key string) (encrypt.ServerSide, error) {
 	case strings.EqualFold(kind, "aws:kms"), kind == "":
 		return encrypt.NewSSEKMS(key, nil)
 	}
-	return nil, errors.New("sse in the archive's URL: want sse=AES256, sse=aws:kms, or kms-key=ARN for a key of your own")
+	return nil, errors.New("sse in " + w.url + ": want sse=AES256, sse=aws:kms, or kms-key=ARN for a key of your own")
 }
+
+func (a address) String() string { return "s3://" + path.Join(a.name, a.prefix) }
 
 func (a address) atGoogle() bool { return strings.HasSuffix(a.endpoint.Hostname(), ".googleapis.com") }
 

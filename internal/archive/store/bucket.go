@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"path"
 	"strings"
 	"sync/atomic"
 
@@ -29,7 +28,7 @@ type bucket struct {
 }
 
 func newBucket(location string, o Options) (Store, error) {
-	a, err := parseAddress(location, o.Getenv)
+	a, err := parseAddress(location, o)
 	if err != nil {
 		return nil, err
 	}
@@ -80,10 +79,8 @@ func URL(s Store) string {
 	return s.String()
 }
 
-func (b *bucket) String() string { return "s3://" + path.Join(b.name, b.prefix) }
-
 func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
-	return b.do(ctx, "write", name, func(ctx context.Context) error {
+	return b.do(ctx, "write", name, int64(len(data)), func(ctx context.Context) error {
 		return b.upload(ctx, name, data, minio.PutObjectOptions{})
 	})
 }
@@ -92,7 +89,7 @@ func (b *bucket) PutNew(ctx context.Context, name string, data []byte) error {
 	var o minio.PutObjectOptions
 	o.SetMatchETagExcept("*")
 
-	return b.do(ctx, "write", name, func(ctx context.Context) error {
+	return b.do(ctx, "write", name, int64(len(data)), func(ctx context.Context) error {
 		err := b.upload(ctx, name, data, o)
 		if minio.ToErrorResponse(err).StatusCode == http.StatusPreconditionFailed {
 			return b.confirmTaken(ctx, name, err)
@@ -148,7 +145,7 @@ func (b *bucket) upload(ctx context.Context, name string, data []byte, o minio.P
 }
 
 func (b *bucket) GetRange(ctx context.Context, name string, position, size int64) (data []byte, err error) {
-	err = b.do(ctx, "read", name, func(ctx context.Context) (err error) {
+	err = b.do(ctx, "read", name, size, func(ctx context.Context) (err error) {
 		data, err = b.download(ctx, name, position, size)
 		return err
 	})
@@ -186,7 +183,7 @@ func (b *bucket) download(ctx context.Context, name string, position, size int64
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
-	return b.do(ctx, "delete", name, func(ctx context.Context) error {
+	return b.do(ctx, "delete", name, 0, func(ctx context.Context) error {
 		err := b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
 		if storeCode(err) == minio.NoSuchKey {
 			// Google responds so to the deletion of a missing object.
@@ -208,7 +205,7 @@ func (b *bucket) ListPages(ctx context.Context, dir string, visit func([]Entry) 
 
 	for token := ""; ; {
 		var page minio.ListBucketV2Result
-		err := b.do(ctx, "list", dir, func(ctx context.Context) (err error) {
+		err := b.do(ctx, "list", dir, 0, func(ctx context.Context) (err error) {
 			transport.ctx = ctx
 			page, err = client.ListObjectsV2(b.name, b.prefix+dir, "", token, "/", 0)
 			return err

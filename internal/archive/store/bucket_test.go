@@ -32,7 +32,7 @@ func staticKeys(name string) string {
 
 func (m mock) open(t *testing.T, credentials string) Store {
 	t.Helper()
-	s, err := Open("s3://bucket/p?endpoint=http://store.invalid", Options{credentials, staticKeys, m, "http://role.invalid"})
+	s, err := Open("s3://bucket/p?endpoint=http://store.invalid", Options{Credentials: credentials, Getenv: staticKeys, Transport: m, roleEndpoint: "http://role.invalid"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +198,7 @@ func TestOnlyARuleForAllVersionsFreesABucket(t *testing.T) {
 
 func TestTheURLsEndpointNamesTheRegionBeforeTheEnvironment(t *testing.T) {
 	getenv := func(name string) string { return map[string]string{"AWS_REGION": "us-east-2"}[name] }
-	a, err := parseAddress("s3://bucket?endpoint=https://s3.dualstack.eu-west-1.amazonaws.com", getenv)
+	a, err := parseAddress("s3://bucket?endpoint=https://s3.dualstack.eu-west-1.amazonaws.com", Options{Getenv: getenv})
 	if err != nil || a.region != "eu-west-1" {
 		t.Errorf("got %q and %v, want eu-west-1", a.region, err)
 	}

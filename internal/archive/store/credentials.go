@@ -21,19 +21,34 @@ import (
 // keys returns the one source of keys that the user has chosen. It never falls back on another: the
 // usual chain ends with a request to the cloud's metadata address.
 func (o Options) keys() (*credentials.Credentials, error) {
-	switch path, isFile := strings.CutPrefix(o.Credentials, "file:"); {
-	case o.Credentials == "" || o.Credentials == "env":
+	if err := o.checkCredentials(); err != nil {
+		return nil, err
+	}
+
+	switch o.Credentials {
+	case "", "env":
 		value, err := keysIn("the environment", o.Getenv)
 		if err != nil {
-			return nil, fmt.Errorf("%w; set it, or use --archive-credentials file:PATH or role", err)
+			return nil, fmt.Errorf("%w; set it, or %s", err, o.purpose().otherKeys)
 		}
 		return credentials.New(&credentials.Static{Value: value}), nil
-	case o.Credentials == "role":
+	case "role":
 		return credentials.New(&credentials.IAM{Endpoint: o.roleEndpoint, Client: &http.Client{Transport: o.Transport, Timeout: firstTimeout / 4}}), nil
-	case isFile:
-		return openKeyFile(path, o.Getenv("AWS_PROFILE"))
 	}
-	return nil, errors.New("--archive-credentials: want env, file:PATH or role")
+
+	keys, err := openKeyFile(strings.TrimPrefix(o.Credentials, "file:"), o.Getenv("AWS_PROFILE"))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", o.purpose().credentials, err)
+	}
+	return keys, nil
+}
+
+// checkCredentials fails unless the options name a source of keys.
+func (o Options) checkCredentials() error {
+	if slices.Contains([]string{"", "env", "role"}, o.Credentials) || strings.HasPrefix(o.Credentials, "file:") {
+		return nil
+	}
+	return fmt.Errorf("%s: want env, file:PATH or role", o.purpose().credentials)
 }
 
 func keysIn(where string, lookup func(string) string) (credentials.Value, error) {
@@ -111,7 +126,7 @@ func openKeyFile(path, profile string) (*credentials.Credentials, error) {
 		return readKeys(path, profile)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("--archive-credentials: %w", err)
+		return nil, err
 	}
 	return credentials.New(f), nil
 }

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -17,8 +18,6 @@ import (
 )
 
 const (
-	// partialPrefix begins the name of a file that is being written.
-	partialPrefix = ".partial-"
 	// maxCalls bounds the threads that wait for a directory.
 	maxCalls = 64
 	// filesPerPage is so low that a slow network file system can look at each in the time for a page.
@@ -30,11 +29,12 @@ func timeFor(bytes int64) time.Duration {
 	return 20*time.Second + time.Duration(bytes)*4*time.Microsecond
 }
 
-// directory keeps each object in a file that only its owner may read.
+// directory keeps each object in a file.
 type directory struct {
-	root  string
-	calls blockingCalls
-	link  func(from, to string) error // os.Link, except in tests
+	root    string
+	purpose *purpose
+	calls   blockingCalls
+	link    func(from, to string) error // os.Link, except in tests
 
 	making sync.Mutex // a writer must not use a new directory before its maker has synced it
 	// written has the top directories that have got an object. If one is missing later, the file system
@@ -42,19 +42,19 @@ type directory struct {
 	written sync.Map
 }
 
-func newDirectory(path string) (Store, error) {
+func newDirectory(path string, p *purpose) (Store, error) {
 	root, err := filepath.Abs(path)
 	if err != nil {
 		return nil, err
 	}
-	d := &directory{root: root, calls: make(blockingCalls, maxCalls), link: os.Link}
+	d := &directory{root: root, purpose: p, calls: make(blockingCalls, maxCalls), link: os.Link}
 
 	// A start does not wait for a mount that hangs. The first request reports that.
 	info, err := await(context.Background(), d.calls, time.Second, root, func(context.Context) (fs.FileInfo, error) {
 		return os.Stat(root)
 	})
 	if err == nil && !info.IsDir() {
-		return nil, fmt.Errorf("%s is a file: %s", path, urlForms)
+		return nil, fmt.Errorf("%s is a file: %s", path, p.urlForms)
 	}
 	return d, nil
 }
@@ -89,7 +89,7 @@ func (d *directory) change(ctx context.Context, verb, name string, bytes int, ca
 		return struct{}{}, err
 	})
 	if errors.Is(err, syscall.EROFS) {
-		return fmt.Errorf("%w; mount it for writing, or under systemd run \"systemctl edit millrace\" and add ReadWritePaths=%s to [Service]", err, d.root)
+		return fmt.Errorf("%w; mount it for writing, or under systemd %s ReadWritePaths=%s to [Service]", err, d.purpose.writablePath, d.root)
 	}
 	return err
 }
@@ -128,7 +128,8 @@ func (d *directory) write(ctx context.Context, name string, data []byte, publish
 		return err
 	}
 
-	file, err := os.CreateTemp(parent, partialPrefix)
+	partial := filepath.Join(parent, d.purpose.partialPrefix+rand.Text())
+	file, err := os.OpenFile(partial, os.O_WRONLY|os.O_CREATE|os.O_EXCL, d.purpose.fileMode)
 	if err != nil {
 		return err
 	}
@@ -168,21 +169,21 @@ func (d *directory) makeParent(name string) error {
 	if _, written := d.written.Load(d.top(name)); written {
 		mustExist = d.top(name)
 	}
-	return makeDir(filepath.Dir(d.path(name)), mustExist)
+	return d.makeDir(filepath.Dir(d.path(name)), mustExist)
 }
 
 // makeDir is os.MkdirAll with the syncs that make it durable. It fails rather than make mustExist.
-func makeDir(path, mustExist string) error {
+func (d *directory) makeDir(path, mustExist string) error {
 	parent := filepath.Dir(path)
 	_, err := os.Stat(path)
 	if !errors.Is(err, fs.ErrNotExist) || parent == path || path == mustExist {
 		return err
 	}
 
-	if err := makeDir(parent, mustExist); err != nil {
+	if err := d.makeDir(parent, mustExist); err != nil {
 		return err
 	}
-	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Mkdir(path, d.purpose.dirMode); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return syncDir(parent)
@@ -260,10 +261,7 @@ func (d *directory) ListPages(ctx context.Context, dir string, visit func([]Entr
 	what := "list " + d.path(dir)
 	opened, err := await(ctx, d.calls, timeFor(0), what, func(context.Context) (*os.File, error) { return openDir(d.path(dir)) })
 	if errors.Is(err, fs.ErrNotExist) {
-		// An adoption that sees no points begins anew, and must be able to make the directory again.
-		// Brokers are safe without this guard, as they check their point before they write.
-		d.written.Delete(d.top(dir))
-		return nil
+		return d.listMissing(dir)
 	}
 	if err != nil {
 		return err
@@ -271,7 +269,7 @@ func (d *directory) ListPages(ctx context.Context, dir string, visit func([]Entr
 
 	for err == nil {
 		var page []Entry
-		page, err = await(ctx, d.calls, timeFor(0), what, func(context.Context) ([]Entry, error) { return readPage(opened) })
+		page, err = await(ctx, d.calls, timeFor(0), what, func(context.Context) ([]Entry, error) { return d.readPage(opened) })
 		if err == nil {
 			err = visit(page)
 		}
@@ -287,6 +285,22 @@ func (d *directory) ListPages(ctx context.Context, dir string, visit func([]Entr
 	return err
 }
 
+// listMissing returns nil if a directory that does not exist counts as empty.
+func (d *directory) listMissing(dir string) error {
+	if d.purpose == forArchive {
+		// An adoption that sees no points begins anew, and must be able to make the directory again.
+		// Brokers are safe without this guard, as they check their point before they write.
+		d.written.Delete(d.top(dir))
+		return nil
+	}
+
+	if _, written := d.written.Load(d.path(dir)); written {
+		// The writer would begin a second table below the mount point.
+		return fmt.Errorf("list %s: %w", d.path(dir), ErrNoLocation)
+	}
+	return nil
+}
+
 func openDir(path string) (*os.File, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -299,7 +313,7 @@ func openDir(path string) (*os.File, error) {
 }
 
 // readPage returns the next entries of a directory, and io.EOF after the last.
-func readPage(dir *os.File) ([]Entry, error) {
+func (d *directory) readPage(dir *os.File) ([]Entry, error) {
 	names, err := dir.Readdirnames(filesPerPage)
 	if err != nil {
 		return nil, err
@@ -308,7 +322,7 @@ func readPage(dir *os.File) ([]Entry, error) {
 	var page []Entry
 	for _, name := range names {
 		path := filepath.Join(dir.Name(), name)
-		if strings.HasPrefix(name, partialPrefix) {
+		if strings.HasPrefix(name, d.purpose.partialPrefix) {
 			removeIfAbandoned(path)
 		}
 		if strings.HasPrefix(name, ".") || name == "lost+found" {

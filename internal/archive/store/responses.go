@@ -161,10 +161,10 @@ func (a address) remedy(verb string, err error) string {
 	case code == minio.AccessDenied && verb == "write":
 		return a.remedyForDeniedWrite()
 	case code == minio.AccessDenied && verb == "read":
-		return "check the keys of --archive-credentials, and their rights on the bucket: they must read, and list the whole bucket, " +
+		return "check the keys of " + a.purpose.credentials + ", and their rights on the bucket: they must read, and list the whole bucket, " +
 			"or a store such as Ceph gives this response for a missing object too"
 	case response.StatusCode == http.StatusForbidden, response.StatusCode == http.StatusUnauthorized, code == "ExpiredToken":
-		return "check the keys of --archive-credentials, and their rights on the bucket"
+		return "check the keys of " + a.purpose.credentials + ", and their rights on the bucket"
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return "check the endpoint's name, or name its CA in the URL with ca=FILE"
 	case errors.As(err, new(*net.DNSError)):

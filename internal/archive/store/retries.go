@@ -14,17 +14,15 @@ const (
 	requestTimeout = 5 * time.Minute
 	// firstTimeout bounds the requests before the first success, as the address may be wrong.
 	firstTimeout = 20 * time.Second
-	// outageTimeout is how long a request is repeated once the store is known to work.
-	outageTimeout = 2 * time.Minute
 )
 
 // shouldRepeat decides on a request that has failed several times, and for some time.
-func shouldRepeat(f failure, worked bool, attempts int, failing time.Duration) bool {
+func (p *purpose) shouldRepeat(f failure, worked bool, attempts int, failing time.Duration) bool {
 	switch {
 	case f == refused:
 		return false
 	case worked:
-		return failing <= outageTimeout
+		return failing <= p.outageTimeout
 	case f == busy:
 		// Something is at the address.
 		return attempts < 5 && failing < firstTimeout
@@ -40,13 +38,13 @@ func isResult(err error) bool {
 }
 
 // do sends a request, each time with a time limit, until it has a result or is given up.
-func (b *bucket) do(ctx context.Context, verb, name string, request func(context.Context) error) error {
+func (b *bucket) do(ctx context.Context, verb, name string, bytes int64, request func(context.Context) error) error {
 	var failingSince time.Time
 	var problem string // of the last attempt that has ended by itself
 	pause := 50 * time.Millisecond
 
 	for attempts := 1; ; attempts++ {
-		timedOut, err := b.attempt(ctx, request)
+		timedOut, err := b.attempt(ctx, bytes, request)
 		if err == nil || isResult(err) {
 			b.worked.Store(true)
 			return err
@@ -65,7 +63,11 @@ func (b *bucket) do(ctx context.Context, verb, name string, request func(context
 		}
 
 		worked := b.worked.Load()
-		if timedOut && !worked || !shouldRepeat(classify(err), worked, attempts, time.Since(failingSince)) {
+		waitedEnough := timedOut && (!worked || b.purpose == forTable)
+		if waitedEnough || !b.purpose.shouldRepeat(classify(err), worked, attempts, time.Since(failingSince)) {
+			if mayPass(err, worked) {
+				return &outageError{problem}
+			}
 			return errors.New(problem)
 		}
 
@@ -79,14 +81,21 @@ func (b *bucket) do(ctx context.Context, verb, name string, request func(context
 }
 
 // attempt sends a request once, and reports whether that has used up its own time limit.
-func (b *bucket) attempt(ctx context.Context, request func(context.Context) error) (timedOut bool, err error) {
-	timeout := firstTimeout
-	if b.worked.Load() {
-		timeout = requestTimeout
-	}
-	limited, cancel := context.WithTimeout(ctx, timeout)
+func (b *bucket) attempt(ctx context.Context, bytes int64, request func(context.Context) error) (timedOut bool, err error) {
+	limited, cancel := context.WithTimeout(ctx, b.timeLimit(bytes))
 	defer cancel()
 
 	err = request(limited)
 	return limited.Err() != nil && ctx.Err() == nil, err
+}
+
+// timeLimit returns that of one attempt, which moves so many bytes.
+func (b *bucket) timeLimit(bytes int64) time.Duration {
+	switch {
+	case b.purpose == forTable:
+		return timeFor(bytes)
+	case b.worked.Load():
+		return requestTimeout
+	}
+	return firstTimeout
 }

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,7 +34,7 @@ var (
 
 // Store is safe for concurrent use. A write is durable when it returns.
 type Store interface {
-	// Put writes an object whose name no other writer uses.
+	// Put writes an object, or replaces it in one step. Of two writers, the later one wins.
 	Put(ctx context.Context, name string, data []byte) error
 	// PutNew returns ErrExists if the name is taken, which may be by its own first attempt.
 	PutNew(ctx context.Context, name string, data []byte) error
@@ -74,18 +75,19 @@ func collect(ctx context.Context, s Store, dir string) ([]Entry, error) {
 	return all, nil
 }
 
-// Options are what a bucket needs beside its URL.
+// Options are what a store needs beside its location.
 type Options struct {
 	// Credentials is env, which is the default, file:PATH or role.
 	Credentials string
 	Getenv      func(string) string
 	// Transport, unless nil, carries all requests, those for a role's keys too.
 	Transport http.RoundTripper
+	// Table is for a connector's table instead of an archive: file modes follow the umask, messages
+	// name the connector's keys, and an outage is an error within seconds.
+	Table bool
 
 	roleEndpoint string // tests set it to their mock
 }
-
-const urlForms = "want a directory, or s3://BUCKET/PREFIX?region=REGION&endpoint=https://HOST:PORT&ca=FILE"
 
 // scheme has two letters or more, since one is a drive on Windows.
 var scheme = regexp.MustCompile(`^([a-zA-Z][a-zA-Z0-9+]+):`)
@@ -96,21 +98,53 @@ var mistyped = regexp.MustCompile(`^[\s~"']|^(?i:s3);?//|..://|\?\w+=`)
 // Open returns the store at a directory or an s3:// URL. It sends no request and creates nothing.
 // Its errors do not quote the URL, into which a user may have put a key.
 func Open(location string, o Options) (Store, error) {
+	dir, isBucket, err := o.purpose().parseLocation(location)
+	if err != nil {
+		return nil, err
+	}
+
+	if isBucket {
+		return newBucket(location, o)
+	}
+	return newDirectory(dir, o.purpose())
+}
+
+// Canonical checks the form of a location and of the credentials, and returns what the store's String
+// would. It reads no file, no key and no variable.
+func Canonical(location string, o Options) (string, error) {
+	dir, isBucket, err := o.purpose().parseLocation(location)
+	if err != nil {
+		return "", err
+	}
+	if !isBucket {
+		return filepath.Abs(dir)
+	}
+
+	o.Getenv = func(string) string { return "" }
+	a, err := parseAddress(location, o)
+	if err != nil {
+		return "", err
+	}
+	return a.String(), o.checkCredentials()
+}
+
+// parseLocation returns the directory that a location names, unless that is a bucket.
+func (w words) parseLocation(location string) (dir string, isBucket bool, err error) {
 	switch m := scheme.FindStringSubmatch(location); {
 	case strings.TrimSpace(location) == "":
-		return nil, errors.New("the archive's URL is empty: " + urlForms)
+		return "", false, fmt.Errorf("%s is empty: %s", w.url, w.urlForms)
 	case m == nil && mistyped.MatchString(location):
-		return nil, errors.New("the archive's URL looks mistyped, or has a ~ that the shell has not replaced: " + urlForms)
+		return "", false, fmt.Errorf("%s looks mistyped, or has a ~ that the shell has not replaced: %s", w.url, w.urlForms)
 	case m == nil:
-		return newDirectory(location)
+		return location, false, nil
 	case strings.HasPrefix(location, "file:///"):
-		return newDirectory(strings.TrimPrefix(location, "file://"))
+		return strings.TrimPrefix(location, "file://"), false, nil
 	case strings.EqualFold(m[1], "s3"):
-		return newBucket(location, o)
+		return "", true, nil
 	case strings.EqualFold(m[1], "gs"):
-		return nil, fmt.Errorf("the archive's URL begins with %q: want s3://BUCKET/PREFIX?endpoint=https://storage.googleapis.com, with an HMAC key", m[0])
+		return "", false, fmt.Errorf("%s begins with %q: want %s, with an HMAC key", w.url, m[0], w.googleURL)
 	default:
-		return nil, fmt.Errorf("the archive's URL begins with %q: %s", m[0], urlForms)
+		return "", false, fmt.Errorf("%s begins with %q: %s", w.url, m[0], w.urlForms)
 	}
 }
 
@@ -158,10 +192,9 @@ func CheckWritable(ctx context.Context, s Store, name string) error {
 	case errors.Is(err, ErrExists):
 		return nil
 	case errors.Is(err, ErrNoConditionalWrites):
-		return fmt.Errorf("%s: %w; a continuous archive needs conditional writes, or a copy of the cluster could overwrite its points; "+
-			"use another store for --archive, or make single backups here with: millrace backup", s, err)
+		return fmt.Errorf("%s: %w; %s", s, err, purposeOf(s).withoutThem)
 	}
-	return fmt.Errorf("try a conditional write (If-None-Match), which an archive needs: %w", err)
+	return fmt.Errorf("try a conditional write (If-None-Match), which %s needs: %w", purposeOf(s).needsConditions, err)
 }
 
 type substituteKey struct{}

@@ -31,7 +31,7 @@ type bucketTransport struct {
 // newBucketTransport sends the requests through next, which may be nil.
 func newBucketTransport(a address, keys *credentials.Credentials, next http.RoundTripper) (*bucketTransport, error) {
 	if next == nil {
-		network, err := newNetworkTransport(a.caFile)
+		network, err := newNetworkTransport(a)
 		if err != nil {
 			return nil, err
 		}
@@ -43,20 +43,20 @@ func newBucketTransport(a address, keys *credentials.Credentials, next http.Roun
 	return t, nil
 }
 
-func newNetworkTransport(caFile string) (*http.Transport, error) {
+func newNetworkTransport(a address) (*http.Transport, error) {
 	transport, err := minio.DefaultTransport(true)
-	if err != nil || caFile == "" {
+	if err != nil || a.caFile == "" {
 		return transport, err
 	}
 
-	text, err := readAtStart(caFile)
+	text, err := readAtStart(a.caFile)
 	if err != nil {
-		return nil, fmt.Errorf("the archive's ca: %w", err)
+		return nil, fmt.Errorf("%s's ca: %w", a.purpose.owner, err)
 	}
 
 	authorities := x509.NewCertPool()
 	if !authorities.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("the archive's ca, %s, has no certificate in PEM form", caFile)
+		return nil, fmt.Errorf("%s's ca, %s, has no certificate in PEM form", a.purpose.owner, a.caFile)
 	}
 	transport.TLSClientConfig.RootCAs = authorities
 	return transport, nil

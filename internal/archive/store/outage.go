@@ -1,0 +1,47 @@
+package store
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"slices"
+	"syscall"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// outageError is a request to a bucket that was given up, and may succeed later.
+type outageError struct{ problem string }
+
+func (e *outageError) Error() string { return e.problem }
+
+// IsOutage reports whether a store's error passes without a change of the settings: the network, a
+// busy store, a mount that hangs or is missing, or a full disk. A denial or a missing bucket is none.
+func IsOutage(err error) bool {
+	if errors.As(err, new(*outageError)) {
+		return true
+	}
+
+	causes := []error{
+		errHung, ErrNoLocation, context.DeadlineExceeded, syscall.ENOSPC, syscall.EDQUOT,
+		// A network file system gives these while its server is away.
+		syscall.EIO, syscall.ESTALE, syscall.ETIMEDOUT, syscall.ENOTCONN, syscall.EHOSTDOWN, syscall.EHOSTUNREACH,
+	}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}
+
+// mayPass reports whether the last failure of a request to a bucket is an outage.
+func mayPass(err error, worked bool) bool {
+	if storeCode(err) == "ExpiredToken" || errors.As(err, new(*tls.CertificateVerificationError)) {
+		// Somebody has to renew the token or the certificate.
+		return false
+	}
+
+	f := classify(err)
+	hasResponse := minio.ToErrorResponse(err).StatusCode != 0 || errors.Is(err, errNotTheStore)
+	if f == unreachable && hasResponse {
+		// It is a proxy in place of a store that is away, or else the endpoint is wrong.
+		return worked
+	}
+	return f != refused
+}
