@@ -15,7 +15,14 @@ type Findings struct {
 	Problems []error
 	Warnings []string
 	// Advice has recommendations, without which the connector works too.
-	Advice []string
+	Advice  []string
+	Details []Detail
+}
+
+// Detail is something that a check shows of a connector, such as the columns of its table.
+type Detail struct {
+	Title string   `json:"title"`
+	Lines []string `json:"lines"`
 }
 
 // Check makes the tests that precede a run of a connector, and changes nothing.
@@ -39,6 +46,7 @@ func (s *Session) Check(ctx context.Context, d Declared) Findings {
 	}
 	found.Warnings = env.Report().Warnings
 	found.Advice = env.Advice()
+	found.Details = env.Details()
 	return found
 }
 

@@ -54,6 +54,8 @@ const (
 	Choice
 	// List is one text, or a list of them.
 	List
+	// Mapping has names, each with a text.
+	Mapping
 )
 
 // Counter is the metric millrace_connector_NAME_total, and a figure in the reports.
@@ -102,6 +104,12 @@ type SourceCleaner interface {
 	// also with an error. It can be repeated. It tells by the position topic whether the source is the
 	// right one, so that topic is deleted afterwards. It tells of what it has to leave with [Env.Advise].
 	CleanSource(ctx context.Context, env *Env) (deleted []string, err error)
+}
+
+// TableWriter is a [Connector] that writes a table. The table has its position, and outlives it.
+type TableWriter interface {
+	// Location returns the table's absolute directory or s3://BUCKET/PREFIX, without a slash at its end.
+	Location() string
 }
 
 // Right is some operations on a topic, a group or a transactional id. Create counts only while the topic

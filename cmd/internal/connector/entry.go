@@ -41,6 +41,9 @@ func (e Entry) SecretFile(key string) (file *SecretFile, given bool) {
 	return &SecretFile{key: key, at: value.At, path: value.Path()}, true
 }
 
+// Path resolves a path that is written relative to the entry's file.
+func (e Entry) Path(text string) string { return e.Node.Resolve(text) }
+
 // Read reads an entry of the section connectors. The result is of no use if it has recorded a fault.
 func Read(node yamlfile.Node, types []Type) Declared {
 	d := Declared{Name: node.Key, At: node.At}

@@ -56,6 +56,7 @@ type Env struct {
 	lastErrorAt time.Time
 	warnings    map[string]string // by subject
 	advice      []string
+	details     []Detail
 }
 
 // NewEnv returns the environment of a connector that is starting.
@@ -241,6 +242,26 @@ func (e *Env) Advice() []string {
 	return slices.Clone(e.advice)
 }
 
+// Show gives lines for a check to print, in place of earlier ones with that title. A run does not log them.
+func (e *Env) Show(title string, lines []string) {
+	detail := Detail{Title: e.shown(title), Lines: make([]string, len(lines))}
+	for i, line := range lines {
+		detail.Lines[i] = e.shown(line)
+	}
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.details = slices.DeleteFunc(e.details, func(d Detail) bool { return d.Title == detail.Title })
+	e.details = append(e.details, detail)
+}
+
+// Details returns what [Env.Show] was given.
+func (e *Env) Details() []Detail {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Clone(e.details)
+}
+
 // Report returns the connector's status. It does not name the copy.
 func (e *Env) Report() connectorstatus.Report {
 	e.mu.Lock()
@@ -285,12 +306,16 @@ func (e *Env) fail(cause error) {
 
 // stop ends the last attempt.
 func (e *Env) stop() {
-	e.mu.Lock()
-	clear(e.gauges)
-	e.mu.Unlock()
-
+	e.clearGauges()
 	e.endAttempt()
 	e.enter(connectorstatus.Stopped)
+}
+
+// clearGauges makes all gauges unknown, so that those of the copy that works count.
+func (e *Env) clearGauges() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	clear(e.gauges)
 }
 
 // endAttempt forgets what only a running attempt keeps up to date.

@@ -101,11 +101,20 @@ func (r *Redactor) Text(text string) string {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 
-	text = sensitive().ReplaceAllLiteralString(text, hidden)
+	text = sensitive().ReplaceAllStringFunc(text, hideUnlessBucket)
 	for _, secret := range r.known {
 		text = strings.ReplaceAll(text, secret, hidden)
 	}
 	return text
+}
+
+// hideUnlessBucket replaces a sensitive text, but for s3://BUCKET/PREFIX, which has no place for a key.
+func hideUnlessBucket(text string) string {
+	rest, isBucket := strings.CutPrefix(text, "s3://")
+	if isBucket && !strings.ContainsAny(rest, ":@?&#") {
+		return text
+	}
+	return hidden
 }
 
 // Error returns an error whose text is redacted, and that [errors.Is] and [errors.As] see through.

@@ -126,8 +126,10 @@ func (n Node) OneOf(choices ...string) string {
 }
 
 // Path returns the path of another file, which is written relative to this one.
-func (n Node) Path() string {
-	path := n.Text()
+func (n Node) Path() string { return n.Resolve(n.Text()) }
+
+// Resolve is [Node.Path] for a path that is only a part of a value.
+func (n Node) Resolve(path string) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path
 	}

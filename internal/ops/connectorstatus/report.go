@@ -62,6 +62,16 @@ func SlotName(connector string) string { return "millrace_" + strings.ReplaceAll
 // RetainedBytes is the gauge of the WAL that PostgreSQL keeps for a connector's slot.
 const RetainedBytes = "slot_retained_bytes"
 
+// IcebergType is the type of the connectors that write a table, which has their position.
+const IcebergType = "iceberg"
+
+// The gauges of a connector's table.
+const (
+	TableRows    = "table_rows"
+	TableFiles   = "table_files"
+	TableBadRows = "table_bad_rows"
+)
+
 // State is what a copy or a connector does.
 type State string
 

@@ -72,6 +72,20 @@ const (
 	toolsTest = "internal/tools/toolstest"
 )
 
+const (
+	iceberg = "cmd/internal/connector/iceberg"
+	parquet = "github.com/parquet-go/parquet-go"
+)
+
+// icebergParts lists the folders of the iceberg connector, lowest first. One imports only from itself, and
+// from the rows above its own.
+var icebergParts = [][]string{
+	under(iceberg, "columns"),
+	under(iceberg, "datafile"),
+	under(iceberg, "table", "rows"),
+	{iceberg},
+}
+
 // forbidden is what a package may not link, directly or through others, although the layers would
 // allow it. A library is named by its import path.
 var forbidden = []struct{ from, to, except, why string }{
@@ -85,6 +99,9 @@ var forbidden = []struct{ from, to, except, why string }{
 	{from: "internal/schema/schemaformat", to: "internal/schema/schemacodec", why: "the formats know no registry"},
 	{from: "internal/schema/schemaformat", to: "internal/ops", why: "the formats do no I/O"},
 	{from: "internal/schema/schemacodec", to: "internal/schema/schemacopy", why: "a copy uses the codec, and not the other way round"},
+	{from: iceberg + "/columns", to: parquet, why: "a table's schema knows no file format"},
+	{from: "cmd/internal/connector", to: parquet, why: "the runner knows no type of connector"},
+	{from: "cmd/millrace", to: iceberg + "/datafile/datafiletest", why: "that package is for tests"},
 	{from: "cmd/millrace", to: "internal/testing", why: "the binary links nothing of the test rig"},
 	{from: "cmd/millrace", to: "client/millracetest", why: "the binary links nothing of the test rig"},
 }
@@ -134,6 +151,10 @@ func objection(from, to string) string {
 		return ""
 	case withinAny(from, shared...):
 		return "what the SDK and the broker share imports only the standard library and franz-go"
+	case within(to, parquet) && !withinAny(from, "cmd", "internal/testing"):
+		return "neither the broker nor the SDK links Parquet"
+	case within(from, iceberg) && within(to, iceberg):
+		return icebergObjection(from, to)
 	case isLibrary(to):
 		return ""
 	case within(to, "testdata"):
@@ -176,6 +197,28 @@ func objection(from, to string) string {
 		return "a package imports only from lower layers: define an interface, and wire it from above"
 	}
 	return ""
+}
+
+// icebergObjection returns why one package of the iceberg connector may not link another, or "".
+func icebergObjection(from, to string) string {
+	fromPart, fromRow := icebergPartOf(from)
+	toPart, toRow := icebergPartOf(to)
+	if fromPart != toPart && toRow >= fromRow {
+		return "a part of the iceberg connector imports only lower ones"
+	}
+	return ""
+}
+
+// icebergPartOf returns the entry of icebergParts that holds a package, and its row.
+func icebergPartOf(pkg string) (string, int) {
+	for row, parts := range icebergParts {
+		for _, part := range parts {
+			if within(pkg, part) {
+				return part, row
+			}
+		}
+	}
+	return "", -1
 }
 
 // toolObjection returns why a package in internal/tools may not link another of ours, or "".
@@ -247,6 +290,11 @@ func TestIndirectImportsCount(t *testing.T) {
 func TestImportRulesObject(t *testing.T) {
 	for _, c := range [][2]string{
 		{"segment", "log"},
+		{"server", parquet},
+		{iceberg + "/columns", iceberg + "/datafile"},
+		{iceberg + "/datafile", iceberg + "/rows"},
+		{iceberg + "/rows", iceberg + "/table"},
+		{iceberg + "/table", iceberg},
 		{"replication/internal/repair", "replication/internal/manager"},
 		{"replication/internal/replica", "replication/internal/host"},
 		{"replication/internal/replica", "replication/internal/testutil"},

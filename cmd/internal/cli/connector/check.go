@@ -19,12 +19,13 @@ type checkOutput struct {
 }
 
 type checked struct {
-	Name     string    `json:"name"`
-	Type     string    `json:"type"`
-	OK       bool      `json:"ok"`
-	Problems []problem `json:"problems"`
-	Warnings []string  `json:"warnings"`
-	Advice   []string  `json:"advice"`
+	Name     string             `json:"name"`
+	Type     string             `json:"type"`
+	OK       bool               `json:"ok"`
+	Problems []problem          `json:"problems"`
+	Warnings []string           `json:"warnings"`
+	Advice   []string           `json:"advice"`
+	Details  []connector.Detail `json:"details"`
 }
 
 type problem struct {
@@ -82,6 +83,7 @@ func newChecked(d connector.Declared, found connector.Findings) checked {
 		Problems: []problem{},
 		Warnings: app.OrEmpty(found.Warnings),
 		Advice:   app.OrEmpty(found.Advice),
+		Details:  app.OrEmpty(found.Details),
 	}
 	for _, err := range found.Problems {
 		result.Problems = append(result.Problems, problem{Message: app.OneLine(err), Hint: client.Hint(err)})
@@ -106,6 +108,13 @@ func (out checkOutput) write(w io.Writer) {
 		}
 		for _, advice := range c.Advice {
 			fmt.Fprintf(w, "%s: advice: %s\n", c.Name, advice)
+		}
+
+		for _, detail := range c.Details {
+			fmt.Fprintf(w, "%s: %s:\n", c.Name, detail.Title)
+			for _, line := range detail.Lines {
+				fmt.Fprintf(w, "  %s\n", line)
+			}
 		}
 	}
 }

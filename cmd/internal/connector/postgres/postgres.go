@@ -1,7 +1,7 @@
 // Package postgres is the connector that writes the rows of PostgreSQL tables to topics: a snapshot and
 // every change, exactly once. docs/internals/postgres.md has the rules and their reasons.
 //
-// The copy that wins the election (election.go) opens the position and the slot (setup.go). One goroutine
+// The copy that wins the election opens the position and the slot (setup.go). One goroutine
 // then works in rounds, each a Kafka transaction (capture.go, round.go). A round turns the stream's
 // changes into records (changes.go, output.go). Between rounds it compares the catalog (tables.go), and
 // reads the chunks of snapshots (snapshot.go).
@@ -60,11 +60,10 @@ func (s *source) Identity() string {
 func (s *source) Rights() []connector.Right {
 	const create, read, write = kmsg.ACLOperationCreate, kmsg.ACLOperationRead, kmsg.ACLOperationWrite
 
-	rights := []connector.Right{
-		connector.OnGroup(s.group(), read),
+	rights := append(connector.ElectionRights(s.name),
 		connector.OnTransactionalID(s.group(), write),
 		connector.OnTopic(s.positionTopic(), create, read, write),
-	}
+	)
 	for _, topic := range s.topics() {
 		rights = append(rights, connector.OnTopic(topic, create, write, kmsg.ACLOperationDescribeConfigs))
 	}
@@ -74,7 +73,7 @@ func (s *source) Rights() []connector.Right {
 // Run implements [connector.Connector]. Any error ends it, so that the next call begins with a new
 // election, and knows only what is stored.
 func (s *source) Run(ctx context.Context, env *connector.Env) error {
-	err := whileElected(ctx, env, func(ctx context.Context) error { return s.capture(ctx, env) })
+	err := connector.WhileElected(ctx, env, func(ctx context.Context) error { return s.capture(ctx, env) })
 	if ctx.Err() != nil {
 		return nil
 	}

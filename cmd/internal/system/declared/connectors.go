@@ -69,6 +69,8 @@ func keyShape(key connector.Key) shape {
 		return choice(key.Choices...)
 	case connector.List:
 		return texts
+	case connector.Mapping:
+		return named(scalar)
 	}
 	return scalar
 }

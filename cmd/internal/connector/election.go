@@ -1,4 +1,4 @@
-package postgres
+package connector
 
 import (
 	"context"
@@ -7,8 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 )
 
@@ -17,9 +18,14 @@ const groupInterval = 500 * time.Millisecond
 
 var errDeposed = errors.New("the copy has lost its place in the group, and joins it again")
 
-// whileElected joins the connector's group, and calls work once the group gives this copy the partition of
+// ElectionRights returns what [WhileElected] needs beside the rights of every connector.
+func ElectionRights(name string) []Right {
+	return []Right{OnGroup(connectorstatus.Group(name), kmsg.ACLOperationRead)}
+}
+
+// WhileElected joins the connector's group, and calls work once the group gives this copy the partition of
 // the reports. The context of work ends when that is taken away.
-func whileElected(ctx context.Context, env *connector.Env, work func(context.Context) error) error {
+func WhileElected(ctx context.Context, env *Env, work func(context.Context) error) error {
 	term, endTerm := context.WithCancelCause(ctx)
 	defer endTerm(nil)
 
@@ -30,7 +36,7 @@ func whileElected(ctx context.Context, env *connector.Env, work func(context.Con
 			win()
 		}
 		if hasReports(event.Revoked) || hasReports(event.Lost) {
-			endTerm(connector.Transient(errDeposed))
+			endTerm(Transient(errDeposed))
 		}
 	}
 
@@ -81,7 +87,7 @@ func firstError(ctx context.Context, member *client.Subscription) error {
 
 // standBy waits for the election, and reports false if ctx ends first. The copy counts as running only once
 // the group has elected another.
-func standBy(ctx context.Context, env *connector.Env, admin *client.Admin, won <-chan struct{}) bool {
+func standBy(ctx context.Context, env *Env, admin *client.Admin, won <-chan struct{}) bool {
 	ticker := time.NewTicker(groupInterval)
 	defer ticker.Stop()
 
@@ -97,7 +103,7 @@ func standBy(ctx context.Context, env *connector.Env, admin *client.Admin, won <
 		groups, err := admin.Groups(ctx, env.Group)
 		if err == nil && groups[0].State == "Stable" && len(groups[0].Members) > 1 {
 			ticker.Stop()
-			env.SetGauge(connectorstatus.RetainedBytes, -1)
+			env.clearGauges()
 			env.SetActivity("stands by")
 			env.Running()
 		}
