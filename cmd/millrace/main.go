@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	_ "github.com/millrace/millrace/cmd/internal/firstgc"
 )
 
 func main() {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol"
@@ -47,13 +48,13 @@ func measureOf(key string) (measure, bool) {
 
 var (
 	// withUnit is what may be meant as a number with a unit.
-	withUnit = regexp.MustCompile(`^[-+]?[\d.,]+ *\pL[\pL\d., /]*$`)
+	withUnit = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[-+]?[\d.,]+ *\pL[\pL\d., /]*$`) })
 	// javaDouble has letters and is a plain number all the same, for a key of that type.
 	javaDouble = regexp.MustCompile(`^[-+]?[\d.]+(?:[eE][-+]?\d+)?[dDfF]?$`)
 )
 
 // HasUnit reports whether a value may be meant as a number with a unit.
-func HasUnit(value string) bool { return withUnit.MatchString(strings.TrimSpace(value)) }
+func HasUnit(value string) bool { return withUnit().MatchString(strings.TrimSpace(value)) }
 
 // PlainSetting turns a value with a unit, such as 7d or 512MiB, into the number that the key takes.
 // A fraction of a byte is dropped. Any other value stays as it is, for the broker to judge.

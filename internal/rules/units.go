@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 )
@@ -56,13 +57,13 @@ func readSize(text string) *big.Rat {
 	return nil
 }
 
-var timeTerm = regexp.MustCompile(`^(\d+\.?\d*|\.\d+) *(\pL+) *`)
+var timeTerm = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\d+\.?\d*|\.\d+) *(\pL+) *`) })
 
 // readTime returns nanoseconds, or nil. Case matters, since M could be a month.
 func readTime(text string) *big.Rat {
 	sum, units := new(big.Rat), slices.Concat(times, otherTimes)
 	for rest := strings.TrimPrefix(text, "+"); len(text) <= maxAmountText; {
-		match := timeTerm.FindStringSubmatch(rest)
+		match := timeTerm().FindStringSubmatch(rest)
 		i := slices.IndexFunc(units, func(u unit) bool { return match != nil && u.name == match[2] })
 		if i < 0 {
 			break

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
@@ -138,13 +139,13 @@ func (d Dir) AddNode(b Broker) (Certificate, error) {
 }
 
 // clientName matches the names that need no escaping in a subject, a principal or a path.
-var clientName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
+var clientName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`) })
 
 func checkClientName(name string) error {
 	if _, ofBroker := nodeID(name); ofBroker {
 		return fmt.Errorf("%s is the name of a broker's directory: give the client another", name)
 	}
-	if !clientName.MatchString(name) {
+	if !clientName().MatchString(name) {
 		return fmt.Errorf(`%.80q cannot name a client: use up to 64 letters, digits, '.', '_', '@' and '-', without "User:" or "CN="`, name)
 	}
 	return nil

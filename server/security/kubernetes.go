@@ -11,6 +11,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"sync"
 
 	"go.yaml.in/yaml/v3"
 
@@ -36,16 +37,16 @@ type Release struct {
 
 var (
 	// releaseName leaves room for the 11 characters that Kubernetes adds to a StatefulSet's name.
-	releaseName   = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$`)
-	namespaceName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+	releaseName   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$`) })
+	namespaceName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`) })
 )
 
 // Check returns an error for a name, namespace or host that cannot be used.
 func (r Release) Check() error {
-	if !releaseName.MatchString(r.Name) {
+	if !releaseName().MatchString(r.Name) {
 		return fmt.Errorf("release %.80q: want at most 52 lower-case letters, digits and -, with a letter first and no - last", r.Name)
 	}
-	if !namespaceName.MatchString(r.Namespace) {
+	if !namespaceName().MatchString(r.Namespace) {
 		return fmt.Errorf("namespace %.80q: want at most 63 lower-case letters, digits and -, with no - at the ends", r.Namespace)
 	}
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 const (
@@ -155,7 +156,7 @@ func parseNamedHost(text string) (string, error) {
 }
 
 // label is one part of a host's name. Compose allows underscores.
-var label = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$`)
+var label = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$`) })
 
 func parseHost(text string) (string, error) {
 	bare := text
@@ -187,7 +188,7 @@ func parseHost(text string) (string, error) {
 		return "", errors.New("it is a number: give a host for each broker, such as localhost localhost localhost")
 	case strings.Trim(labels[len(labels)-1], "0123456789") == "" && labels[len(labels)-1] != "":
 		return "", errors.New("it is no valid IP address")
-	case len(name) > 253 || slices.ContainsFunc(labels, func(l string) bool { return !label.MatchString(l) }):
+	case len(name) > 253 || slices.ContainsFunc(labels, func(l string) bool { return !label().MatchString(l) }):
 		return "", errors.New("want an IP address, or a name of ASCII letters, digits, hyphens and dots")
 	}
 	return name, nil

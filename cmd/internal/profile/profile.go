@@ -24,6 +24,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -71,12 +72,11 @@ func Path(getenv func(string) string) string {
 	return ""
 }
 
-// validName leaves out the length, since every command would take milliseconds to compile that.
-var validName = regexp.MustCompile(`^[\pL\pN][\pL\pN._-]*$`)
+var validName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[\pL\pN][\pL\pN._-]*$`) })
 
 // CheckName rejects a name that would need quotes in a shell, or look like a flag.
 func CheckName(name string) error {
-	if !validName.MatchString(name) || utf8.RuneCountInString(name) > 64 {
+	if !validName().MatchString(name) || utf8.RuneCountInString(name) > 64 {
 		return fmt.Errorf("%.80q cannot name a profile: use up to 64 letters, digits, '.', '_' and '-', and begin with a letter or digit", name)
 	}
 	return nil
