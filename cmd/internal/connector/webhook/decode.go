@@ -2,11 +2,8 @@ package webhook
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,7 +35,7 @@ type decoder struct {
 
 func newDecoder(registry schemaclient.Client, noteUndecoded func(*client.Record, string)) *decoder {
 	d := &decoder{noteUndecoded: noteUndecoded}
-	registry = d.withoutLock(withoutProxyErrors(registry))
+	registry = d.withoutLock(registry.WithoutProxyErrors())
 
 	d.codec = schemacodec.Decoder{
 		Codec:     schemacodec.Codec{Registry: registry, Cache: new(schemacodec.Cache)},
@@ -57,28 +54,6 @@ func (d *decoder) withoutLock(registry schemaclient.Client) schemaclient.Client 
 		defer d.mu.Lock()
 
 		return registry(ctx, request)
-	}
-}
-
-// withoutProxyErrors returns a client for which an error response that is not a registry's is an outage. The
-// codec would take a proxy's 403 or 404 for the registry's last word on a schema.
-func withoutProxyErrors(registry schemaclient.Client) schemaclient.Client {
-	return func(ctx context.Context, request schemas.Request) (schemas.Response, error) {
-		response, err := registry(ctx, request)
-
-		// Some registries lack the route for a schema's subjects, and the codec does without.
-		isOptional := strings.HasPrefix(request.Target, "/schemas/ids/") && strings.Contains(request.Target, "/versions")
-		if err != nil || response.Status == http.StatusOK || isOptional {
-			return response, err
-		}
-
-		var body struct {
-			Code *int `json:"error_code"`
-		}
-		if json.Unmarshal(response.Body, &body) != nil || body.Code == nil {
-			return response, fmt.Errorf("status %d, and the response is not a registry's", response.Status)
-		}
-		return response, nil
 	}
 }
 
