@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/schema/schemaformat/core"
 	"github.com/millrace/millrace/internal/schema/schemaformat/jsonschema"
 	"github.com/millrace/millrace/internal/schema/schemaformat/protobuf"
+	"github.com/millrace/millrace/internal/schema/schemaformat/typed"
 )
 
 type (
@@ -59,6 +60,7 @@ type format interface {
 	Validate(payload []byte, b *Budget) error
 	Decode(payload []byte, o Options) ([]byte, error)
 	Encode(json []byte, o Options) ([]byte, error)
+	NewReader() (typed.Reader, error)
 }
 
 // Schema is a parsed schema with its references resolved. It is safe for concurrent use.

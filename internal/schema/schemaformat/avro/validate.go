@@ -78,10 +78,10 @@ func (s *Schema) walk(payload []byte, b *core.Budget, c checks) error {
 
 	err := r.skip(s.root, 0)
 	*b = r.budget
-	if err == nil && r.at < len(payload) {
-		return fmt.Errorf("%d bytes are left over after the last field", len(payload)-r.at)
+	if err != nil {
+		return err
 	}
-	return err
+	return r.checkEnd()
 }
 
 // reader reads Avro's binary encoding.
@@ -90,6 +90,14 @@ type reader struct {
 	at     int
 	budget core.Budget
 	checks checks
+}
+
+// checkEnd fails unless all data has been read.
+func (r *reader) checkEnd() error {
+	if r.at < len(r.data) {
+		return fmt.Errorf("%d bytes are left over after the last field", len(r.data)-r.at)
+	}
+	return nil
 }
 
 func (r *reader) long() (int64, error) {
@@ -179,9 +187,7 @@ func (r *reader) skipInteger(n *node) error {
 	switch {
 	case err != nil:
 		return err
-	case n.kind == kindInt && v != int64(int32(v)):
-		return errRange
-	case n.kind == kindEnum && uint64(v) >= uint64(len(n.symbols)):
+	case !n.takesInteger(v):
 		return errRange
 	case n.time == nil:
 		return nil
@@ -191,6 +197,17 @@ func (r *reader) skipInteger(n *node) error {
 		return n.time.checkYear(v)
 	}
 	return nil
+}
+
+// takesInteger reports whether v is in the range of an int, a long or an enum.
+func (n *node) takesInteger(v int64) bool {
+	switch n.kind {
+	case kindInt:
+		return v == int64(int32(v))
+	case kindEnum:
+		return uint64(v) < uint64(len(n.symbols))
+	}
+	return true
 }
 
 func (r *reader) skipBytes(n *node) error {

@@ -20,17 +20,24 @@ type message struct {
 	declared []*message // the same without those entries
 	low      []*field   // by number, for the numbers below 64
 	fields   map[protowire.Number]*field
+	own      []*field // as declared, without extensions
 	required []*field // the first maxRequired
 	implicit []*field // those that are zero or empty when they are absent
 }
 
+// isExtension is the position of a field that is declared outside its message.
+const isExtension = -1
+
 type field struct {
 	desc     protoreflect.FieldDescriptor
 	name     string
+	kind     protoreflect.Kind
+	position int // among the message's own fields, or isExtension
 	message  *message
 	oneof    protoreflect.OneofDescriptor // nil also for the one that "optional" implies
 	wire     protowire.Type
 	repeated bool
+	isMap    bool
 	utf8     bool
 	bit      uint64 // among the required fields, or 0
 }
@@ -79,6 +86,9 @@ func (s *Schema) addField(desc protoreflect.FieldDescriptor) {
 	f := &field{
 		desc:     desc,
 		name:     string(desc.Name()),
+		kind:     desc.Kind(),
+		position: isExtension,
+		isMap:    desc.IsMap(),
 		wire:     wireType(desc.Kind()),
 		repeated: desc.IsList(),
 		utf8:     desc.Kind() == protoreflect.StringKind && desc.Syntax() != protoreflect.Proto2,
@@ -92,6 +102,10 @@ func (s *Schema) addField(desc protoreflect.FieldDescriptor) {
 
 	m := s.messages[desc.ContainingMessage().FullName()]
 	m.fields[desc.Number()] = f
+	if !desc.IsExtension() {
+		f.position = len(m.own)
+		m.own = append(m.own, f)
+	}
 	if number := int(desc.Number()); number < 64 {
 		m.low = append(m.low, make([]*field, max(number+1-len(m.low), 0))...)
 		m.low[number] = f

@@ -23,28 +23,12 @@ import (
 
 // readScalar returns the value of a scalar field. Empty data is zero.
 func readScalar(f *field, data []byte) any {
-	var bits uint64
-	switch f.wire {
-	case protowire.VarintType:
-		bits, _ = protowire.ConsumeVarint(data)
-	case protowire.Fixed64Type:
-		bits, _ = protowire.ConsumeFixed64(data)
-	case protowire.Fixed32Type:
-		low, _ := protowire.ConsumeFixed32(data)
-		bits = uint64(low)
-	}
-
+	bits := readBits(f, data)
 	switch f.desc.Kind() {
 	case protoreflect.BoolKind:
 		return bits != 0
-	case protoreflect.Int32Kind, protoreflect.Sfixed32Kind, protoreflect.EnumKind:
-		return int64(int32(bits))
-	case protoreflect.Int64Kind, protoreflect.Sfixed64Kind:
-		return int64(bits)
-	case protoreflect.Sint32Kind:
-		return protowire.DecodeZigZag(bits & math.MaxUint32)
-	case protoreflect.Sint64Kind:
-		return protowire.DecodeZigZag(bits)
+	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
+		return bits
 	case protoreflect.Uint32Kind, protoreflect.Fixed32Kind:
 		return bits & math.MaxUint32
 	case protoreflect.FloatKind:
@@ -56,7 +40,36 @@ func readScalar(f *field, data []byte) any {
 	case protoreflect.BytesKind:
 		return data
 	}
+	return integerOf(f, bits)
+}
+
+// readBits returns the number that is on the wire, or 0 for a field that is no number.
+func readBits(f *field, data []byte) (bits uint64) {
+	switch f.wire {
+	case protowire.VarintType:
+		bits, _ = protowire.ConsumeVarint(data)
+	case protowire.Fixed64Type:
+		bits, _ = protowire.ConsumeFixed64(data)
+	case protowire.Fixed32Type:
+		low, _ := protowire.ConsumeFixed32(data)
+		bits = uint64(low)
+	}
 	return bits
+}
+
+// integerOf returns the value of an enum, or of any integer field that an int64 can hold.
+func integerOf(f *field, bits uint64) int64 {
+	switch f.kind {
+	case protoreflect.Int32Kind, protoreflect.Sfixed32Kind, protoreflect.EnumKind:
+		return int64(int32(bits))
+	case protoreflect.Sint32Kind:
+		return protowire.DecodeZigZag(bits & math.MaxUint32)
+	case protoreflect.Sint64Kind:
+		return protowire.DecodeZigZag(bits)
+	case protoreflect.Uint32Kind, protoreflect.Fixed32Kind:
+		return int64(uint32(bits))
+	}
+	return int64(bits)
 }
 
 // writeScalar is the inverse of readScalar.

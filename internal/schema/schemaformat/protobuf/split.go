@@ -56,15 +56,7 @@ func occurrenceOf(f *field, wire protowire.Type, whole []byte, b *core.Budget) (
 		return occurrence{}, false
 	}
 
-	number, _, tagSize := protowire.ConsumeTag(whole)
-	value := occurrence{field: f, data: whole[tagSize:], packed: wire != f.wire}
-	switch wire {
-	case protowire.BytesType:
-		value.data, _ = protowire.ConsumeBytes(value.data)
-	case protowire.StartGroupType:
-		value.data, _ = protowire.ConsumeGroup(number, value.data)
-	}
-
+	value := occurrence{field: f, data: contentOfField(whole), packed: wire != f.wire}
 	switch {
 	case value.packed:
 		w := walker{budget: b}
@@ -75,6 +67,19 @@ func occurrenceOf(f *field, wire protowire.Type, whole []byte, b *core.Budget) (
 		return value, err == nil && len(entry.unknown) == 0
 	}
 	return value, true
+}
+
+// contentOfField returns a well-formed field without its tags and length.
+func contentOfField(whole []byte) []byte {
+	number, wire, tagSize := protowire.ConsumeTag(whole)
+	data := whole[tagSize:]
+	switch wire {
+	case protowire.BytesType:
+		data, _ = protowire.ConsumeBytes(data)
+	case protowire.StartGroupType:
+		data, _ = protowire.ConsumeGroup(number, data)
+	}
+	return data
 }
 
 // withoutReplaced drops the members of a oneof that a later member replaces.

@@ -1,0 +1,299 @@
+package typed
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/millrace/millrace/internal/schema/schemaformat/core"
+)
+
+const byteOrderMark = "\uFEFF"
+
+// NewJSONReader returns a reader of JSON for a tree that has no Int, Float, Binary or Map.
+func NewJSONReader(tree *Type) Reader {
+	r := &jsonReader{root: tree, positions: map[*Type]map[string]int{}}
+	r.addPositions(tree)
+	return r
+}
+
+type jsonReader struct {
+	root      *Type
+	positions map[*Type]map[string]int // of each struct's fields, by name
+
+	scanner
+	record *Record
+}
+
+func (r *jsonReader) addPositions(t *Type) {
+	if !t.IsNested() {
+		return
+	}
+
+	r.positions[t] = map[string]int{}
+	for i, field := range t.Fields {
+		r.positions[t][field.Name] = i
+		r.addPositions(field.Type)
+	}
+}
+
+// Type implements Reader.
+func (r *jsonReader) Type() (*Type, error) { return r.root, nil }
+
+// Read implements Reader.
+func (r *jsonReader) Read(payload []byte, into *Record) (*Type, error) {
+	into.Reset()
+	r.record = into
+	r.scanner = scanner{data: payload, unescaped: into.unescaped[:0]}
+
+	err := r.document()
+
+	// An idle reader keeps nothing of a payload in memory.
+	into.unescaped = r.unescaped
+	r.scanner = scanner{}
+	return r.root, err
+}
+
+func (r *jsonReader) document() error {
+	if len(r.data) == 0 {
+		return errors.New("invalid JSON: it is empty")
+	}
+	if !utf8.Valid(r.data) {
+		return errors.New("invalid JSON: it is not valid UTF-8")
+	}
+	if bytes.HasPrefix(r.data, []byte(byteOrderMark)) {
+		r.at = len(byteOrderMark)
+	}
+
+	if err := r.value(r.root, Root); err != nil {
+		return err
+	}
+
+	r.peek()
+	if r.at < len(r.data) {
+		return r.syntaxError()
+	}
+	return nil
+}
+
+func (r *jsonReader) value(t *Type, at Index) error {
+	first := r.peek()
+	switch {
+	case first == 'n':
+		return r.word("null")
+	case t.Kind == JSON:
+		return r.verbatim(at)
+	case first == '"':
+		return r.fromString(t, at)
+	case first == '-' || '0' <= first && first <= '9':
+		return r.fromNumber(t, at)
+	case first == '{' && t.Kind == Struct:
+		return r.object(t, at)
+	case first == '[' && t.Kind == List:
+		return r.array(t, at)
+	case first == 't' && t.Kind == Boolean:
+		r.record.SetNumber(at, 1)
+		return r.word("true")
+	case first == 'f' && t.Kind == Boolean:
+		r.record.SetNumber(at, 0)
+		return r.word("false")
+	}
+
+	if err := r.skip(0); err != nil {
+		return err
+	}
+	return mismatch(t)
+}
+
+// verbatim takes any value as its text.
+func (r *jsonReader) verbatim(at Index) error {
+	start := r.at
+	err := r.skip(0)
+	r.record.SetBytes(at, r.data[start:r.at])
+	return err
+}
+
+func (r *jsonReader) object(t *Type, at Index) error {
+	entry, err := r.record.AddEntry(at, len(t.Fields))
+	if err != nil {
+		return err
+	}
+
+	likely := 0
+	for count := 0; ; count++ {
+		found, err := r.nextItem(count, '}')
+		if !found {
+			return err
+		}
+		name, err := r.name()
+		if err != nil {
+			return err
+		}
+
+		if position, isKnown := r.position(t, name, likely); isKnown {
+			likely = position + 1
+			member := entry + Index(position)
+			r.record.Discard(member) // the name may occur twice
+			err = r.value(t.Fields[position].Type, member)
+		} else {
+			r.record.Incomplete = true
+			err = r.skip(0)
+		}
+		if err != nil {
+			return core.InField(string(name), err)
+		}
+	}
+}
+
+// position finds a field of a struct. Members often come in the fields' order, which saves the lookup.
+func (r *jsonReader) position(t *Type, name []byte, likely int) (position int, isKnown bool) {
+	if likely < len(t.Fields) && t.Fields[likely].Name == string(name) {
+		return likely, true
+	}
+	position, isKnown = r.positions[t][string(name)]
+	return position, isKnown
+}
+
+func (r *jsonReader) array(t *Type, at Index) error {
+	r.record.SetPresent(at)
+	for count := 0; ; count++ {
+		found, err := r.nextItem(count, ']')
+		if !found {
+			return err
+		}
+
+		element, err := r.record.AddEntry(at, 1)
+		if err != nil {
+			return err
+		}
+		if err := r.value(t.Fields[0].Type, element); err != nil {
+			return err
+		}
+	}
+}
+
+func (r *jsonReader) fromString(t *Type, at Index) error {
+	text, err := r.text()
+	if err != nil {
+		return err
+	}
+
+	switch t.Kind {
+	case String:
+		r.record.SetBytes(at, text)
+		return nil
+
+	case Decimal:
+		var n number
+		if len(text) > 0 && n.parse(text) == len(text) {
+			return r.setDecimal(t, at, &n)
+		}
+
+	case Double:
+		switch string(text) {
+		case "NaN", "Infinity", "-Infinity":
+			value, _ := strconv.ParseFloat(string(text), 64) // it knows these words
+			r.record.SetFloat(at, value)
+			return nil
+		}
+
+	case Date:
+		if midnight, ok := parseTime(text, "T00:00:00Z"); ok {
+			return r.record.SetDate(at, midnight.Unix()/secondsPerDay)
+		}
+
+	case Timestamp:
+		if instant, ok := parseTime(text, ""); ok {
+			return r.record.SetTime(at, instant)
+		}
+
+	case LocalTimestamp:
+		if instant, ok := parseTime(text, "Z"); ok {
+			return r.record.SetTime(at, instant)
+		}
+	}
+	return mismatch(t)
+}
+
+func (r *jsonReader) fromNumber(t *Type, at Index) error {
+	start := r.at
+	var n number
+	if err := r.number(&n); err != nil {
+		return err
+	}
+
+	switch t.Kind {
+	case Decimal:
+		return r.setDecimal(t, at, &n)
+	case Double:
+		return r.setDouble(at, &n, r.data[start:r.at])
+	}
+
+	integer, isInteger := n.long()
+	switch {
+	case !isInteger:
+		return mismatch(t)
+	case t.Kind == Long:
+		r.record.SetNumber(at, integer)
+		return nil
+	case t.Kind == Date:
+		return r.record.SetDate(at, integer)
+	case t.Unit == time.Millisecond:
+		return r.record.SetTime(at, time.UnixMilli(integer))
+	case t.Unit == time.Microsecond:
+		return r.record.SetTime(at, time.UnixMicro(integer))
+	}
+	return mismatch(t)
+}
+
+func (r *jsonReader) setDecimal(t *Type, at Index, n *number) error {
+	high, low, fits := n.unscaled(t.Precision, t.Scale)
+	if !fits {
+		return mismatch(t)
+	}
+	r.record.SetDecimal(at, high, low)
+	return nil
+}
+
+func (r *jsonReader) setDouble(at Index, n *number, text []byte) error {
+	value, err := strconv.ParseFloat(string(text), 64)
+	if err != nil {
+		return errors.New("the number is too large for a double")
+	}
+	r.record.SetFloat(at, value)
+
+	if n.isPlainInteger() && math.Abs(value) >= 1<<53 {
+		// Doubles of this size skip integers, and it may be an id.
+		r.record.Incomplete = true
+	}
+	return nil
+}
+
+// mismatch returns the error for a value that a type does not take.
+func mismatch(t *Type) error {
+	switch t.Kind {
+	case Boolean:
+		return errors.New("want true or false")
+	case Long:
+		return errors.New("want a long: a whole number of 64 bits, without quotes")
+	case Double:
+		return errors.New("want a double: a number without quotes")
+	case Decimal:
+		return fmt.Errorf("want a decimal with at most %d digits before the point and %d after it", t.Precision-t.Scale, t.Scale)
+	case Date:
+		return errors.New(`want a date such as "2026-01-31", or days since 1970`)
+	case Timestamp:
+		return errors.New(`want a time with a zone, such as "2026-01-31T12:00:00Z"`)
+	case LocalTimestamp:
+		return errors.New(`want a time without a zone, such as "2026-01-31T12:00:00", or a whole number`)
+	case Struct:
+		return errors.New("want a JSON object")
+	case List:
+		return errors.New("want an array")
+	}
+	return errors.New("want a string")
+}

@@ -1,0 +1,68 @@
+package typed
+
+import (
+	"errors"
+	"time"
+)
+
+const (
+	secondsPerDay = 24 * 60 * 60
+
+	// The years 1 to 9999 are those that SQL and Python can hold. These are days since 1970.
+	firstDay = -719_162
+	lastDay  = 2_932_896
+)
+
+// ErrYear is the error for a date or a timestamp that is out of range.
+var ErrYear = errors.New("the time is outside the years 1 to 9999")
+
+// IsInYears reports whether a number of seconds since 1970 lies in the years 1 to 9999.
+func IsInYears(seconds int64) bool {
+	return firstDay*secondsPerDay <= seconds && seconds < (lastDay+1)*secondsPerDay
+}
+
+// DayOf returns the UTC day since 1970 of a time in the years 1 to 9999.
+func DayOf(t time.Time) int32 {
+	// Division rounds towards zero, so it must not see a negative number.
+	sinceFirstDay := t.Unix() - firstDay*secondsPerDay
+	return int32(sinceFirstDay/secondsPerDay + firstDay)
+}
+
+// SetDate sets a Date, if it is in range.
+func (r *Record) SetDate(at Index, days int64) error {
+	if days < firstDay || days > lastDay {
+		return ErrYear
+	}
+	r.SetNumber(at, days)
+	return nil
+}
+
+// SetTime sets a Timestamp or a LocalTimestamp, if it is in range. It cuts off nanoseconds.
+func (r *Record) SetTime(at Index, t time.Time) error {
+	if !IsInYears(t.Unix()) {
+		return ErrYear
+	}
+	r.SetNumber(at, t.UnixMicro())
+	return nil
+}
+
+// parseTime reads text and suffix together as RFC 3339, which also allows a space and small letters.
+func parseTime(text []byte, suffix string) (t time.Time, ok bool) {
+	whole := make([]byte, 0, 64)
+	whole = append(whole, text...)
+	whole = append(whole, suffix...)
+
+	const separator = len(time.DateOnly)
+	if len(whole) <= separator {
+		return t, false
+	}
+	if whole[separator] == ' ' || whole[separator] == 't' {
+		whole[separator] = 'T'
+	}
+	if last := len(whole) - 1; whole[last] == 'z' {
+		whole[last] = 'Z'
+	}
+
+	err := t.UnmarshalText(whole)
+	return t, err == nil
+}
