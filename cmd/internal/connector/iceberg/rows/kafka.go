@@ -1,0 +1,118 @@
+package rows
+
+import (
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
+	"github.com/millrace/millrace/internal/schema/schemaformat/core"
+	"github.com/millrace/millrace/internal/schema/schemaformat/typed"
+)
+
+// kafkaFields returns the columns with which every table ends. addKafkaColumns has the same order.
+func kafkaFields() []columns.Field {
+	header := columns.Type{Kind: columns.Struct, Fields: []columns.Field{
+		{ID: 10, Name: "key", Type: columns.Type{Kind: columns.String}, Required: true},
+		{ID: 11, Name: "value", Type: columns.Type{Kind: columns.Binary}},
+	}}
+	headers := columns.Type{Kind: columns.List, Fields: []columns.Field{
+		{ID: 9, Name: columns.ElementName, Type: header, Required: true},
+	}}
+
+	return []columns.Field{
+		{ID: 1, Name: "kafka_partition", Type: columns.Type{Kind: columns.Int}, Required: true},
+		{ID: 2, Name: "kafka_offset", Type: columns.Type{Kind: columns.Long}, Required: true},
+		{ID: 3, Name: columns.TimestampName, Type: columns.Type{Kind: columns.TimestampTZ}, Required: true},
+		{ID: 4, Name: "kafka_key", Type: columns.Type{Kind: columns.Binary}},
+		{ID: 5, Name: "kafka_headers", Type: headers, Required: true},
+		{ID: 6, Name: "kafka_tombstone", Type: columns.Type{Kind: columns.Boolean}, Required: true},
+		{ID: 7, Name: "kafka_value", Type: columns.Type{Kind: columns.Binary}},
+		{ID: 8, Name: "kafka_error", Type: columns.Type{Kind: columns.String}},
+	}
+}
+
+func endsWithKafkaFields(s *columns.Schema) bool {
+	want := &columns.Schema{Fields: kafkaFields()}
+	start := len(s.Fields) - len(want.Fields)
+	return start >= 0 && want.Equal(&columns.Schema{Fields: s.Fields[start:]})
+}
+
+// valueFields returns the columns before the kafka_ ones.
+func valueFields(s *columns.Schema) []columns.Field {
+	return s.Fields[:len(s.Fields)-len(kafkaFields())]
+}
+
+// Day returns the UTC day since 1970 of a record's kafka_timestamp.
+func Day(r *kgo.Record) int32 { return typed.DayOf(timestampOf(r)) }
+
+// timestampOf returns a record's kafka_timestamp.
+func timestampOf(r *kgo.Record) time.Time {
+	if !hasUsableTimestamp(r) {
+		return time.Unix(0, 0)
+	}
+	return r.Timestamp
+}
+
+// hasUsableTimestamp reports false if a producer has sent microseconds or nanoseconds, for example.
+// After the year 2262 franz-go's time overflows into an arbitrary day, which shows in a fraction of a
+// millisecond. Such days would each get a file.
+func hasUsableTimestamp(r *kgo.Record) bool {
+	hasOverflowed := r.Timestamp.Nanosecond()%int(time.Millisecond) != 0
+	return !hasOverflowed && typed.IsInYears(r.Timestamp.Unix())
+}
+
+// addKafkaColumns ends a row.
+func (b *rowBuilder) addKafkaColumns(r *kgo.Record, keepsValue bool, fault string) {
+	b.addColumn(parquet.Int32Value(r.Partition), 0)
+	b.addColumn(parquet.Int64Value(r.Offset), 0)
+	b.addColumn(parquet.Int64Value(timestampOf(r).UnixMicro()), 0)
+	b.addOptionalColumn(r.Key, r.Key != nil)
+	b.addHeaderColumns(r.Headers)
+	b.addColumn(parquet.BooleanValue(r.Value == nil), 0)
+	b.addOptionalColumn(r.Value, keepsValue)
+	b.addOptionalColumn(b.bytesOf(fault), fault != "")
+}
+
+func (b *rowBuilder) addOptionalColumn(data []byte, isSet bool) {
+	if isSet {
+		b.addColumn(parquet.ByteArrayValue(data), 1)
+	} else {
+		b.addColumn(parquet.NullValue(), 0)
+	}
+}
+
+// addHeaderColumns adds the column of the keys, and that of the values.
+func (b *rowBuilder) addHeaderColumns(headers []kgo.RecordHeader) {
+	// The definition levels.
+	const noHeader, hasHeader, hasValue = 0, 1, 2
+
+	if len(headers) == 0 {
+		b.addColumn(parquet.NullValue(), noHeader)
+		b.addColumn(parquet.NullValue(), noHeader)
+		return
+	}
+
+	for i, header := range headers {
+		key := b.bytesOf(core.EscapeText(header.Key))
+		b.add(parquet.ByteArrayValue(key), min(i, 1), hasHeader)
+	}
+	b.column++
+
+	for i, header := range headers {
+		if header.Value == nil {
+			b.add(parquet.NullValue(), min(i, 1), hasHeader)
+		} else {
+			b.add(parquet.ByteArrayValue(header.Value), min(i, 1), hasValue)
+		}
+	}
+	b.column++
+}
+
+// bytesOf returns a copy of text that lasts as long as the row.
+func (b *rowBuilder) bytesOf(text string) []byte {
+	start := len(b.text)
+	b.text = append(b.text, text...)
+	return b.text[start:]
+}

@@ -1,0 +1,126 @@
+package rows
+
+import (
+	"encoding/binary"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/millrace/millrace/internal/schema/schemaformat/typed"
+)
+
+// rowBuilder makes a row column by column.
+//
+// Parquet gives each value two levels. The definition level counts the optional and repeated fields on
+// its path that are there. The repetition level says in which list it begins a further entry.
+type rowBuilder struct {
+	values parquet.Row
+	// column is the index of the column that is being added.
+	column int
+	// text holds the bytes of the headers' keys and of kafka_error.
+	text []byte
+}
+
+func (b *rowBuilder) reset() {
+	clear(b.values) // or they would keep earlier records in memory
+	b.values = b.values[:0]
+	b.text = b.text[:0]
+	b.column = 0
+}
+
+// add adds a value to the current column.
+func (b *rowBuilder) add(value parquet.Value, repetition, definition int) {
+	b.values = append(b.values, value.Level(repetition, definition, b.column))
+}
+
+// addColumn adds a column that has one value.
+func (b *rowBuilder) addColumn(value parquet.Value, definition int) {
+	b.values = append(b.values, value.Level(0, definition, b.column))
+	b.column++
+}
+
+func (b *rowBuilder) addNullColumns(count int) {
+	for range count {
+		b.addColumn(parquet.NullValue(), 0)
+	}
+}
+
+// addValueColumns adds all columns but the kafka_ ones.
+func (b *rowBuilder) addValueColumns(p *plan, record *typed.Record) error {
+	entry := typed.Root
+	if p.isRecord {
+		entry = record.Values[typed.Root].First
+		if entry == typed.NoEntry {
+			b.addNullColumns(len(p.leaves))
+			return nil
+		}
+	}
+
+	for i := range p.leaves {
+		l := &p.leaves[i]
+		b.addLeaf(l, l.path, record, entry, 0, 0)
+		b.column++
+
+		// A row can have far more values than its record: a null struct has one in each of its columns.
+		if len(b.values) > typed.MaxValues {
+			return typed.ErrTooManyValues
+		}
+	}
+	return nil
+}
+
+// addLeaf adds the values to which the rest of a leaf's path leads from an entry.
+func (b *rowBuilder) addLeaf(l *leaf, path []step, record *typed.Record, entry typed.Index, repetition, definition int) {
+	next := path[0]
+	if next.position == noField || !record.Values[entry+next.position].IsSet {
+		b.add(parquet.NullValue(), repetition, definition)
+		return
+	}
+
+	value := &record.Values[entry+next.position]
+	if next.isOptional {
+		definition++
+	}
+
+	switch {
+	case len(path) == 1:
+		b.add(l.physicalValue(value), repetition, definition)
+
+	case next.repetition == 0:
+		// It is a struct.
+		b.addLeaf(l, path[1:], record, value.First, repetition, definition)
+
+	case value.First == typed.NoEntry:
+		// The list or map is empty.
+		b.add(parquet.NullValue(), repetition, definition)
+
+	default:
+		for inner := value.First; inner != typed.NoEntry; inner = record.Values[inner].Next {
+			b.addLeaf(l, path[1:], record, inner, repetition, definition+1)
+			repetition = int(next.repetition)
+		}
+	}
+}
+
+// physicalValue returns a value as the column stores it, which may be wider than the value's type.
+func (l *leaf) physicalValue(value *typed.Value) parquet.Value {
+	number := value.Number
+	if l.isDecimal {
+		number = int64(binary.BigEndian.Uint64(value.Bytes[typed.DecimalBytes-8:]))
+	}
+
+	switch l.physical {
+	case parquet.Boolean:
+		return parquet.BooleanValue(number != 0)
+	case parquet.Int32:
+		return parquet.Int32Value(int32(number))
+	case parquet.Int64:
+		return parquet.Int64Value(number)
+	case parquet.Float:
+		return parquet.FloatValue(float32(value.Float()))
+	case parquet.Double:
+		return parquet.DoubleValue(value.Float())
+	case parquet.FixedLenByteArray:
+		return parquet.FixedLenByteArrayValue(value.Bytes[typed.DecimalBytes-l.size:])
+	}
+	return parquet.ByteArrayValue(value.Bytes)
+}
