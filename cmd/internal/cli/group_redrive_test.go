@@ -128,6 +128,15 @@ func TestQueueCommandsTakeOnlyQueues(t *testing.T) {
 	b.want("", "queue delete workers -y", app.ExitOK, "deleted queue workers")
 }
 
+func TestGroupRedriveSuggestsNoOtherConnector(t *testing.T) {
+	t.Parallel()
+	b := startRedriveBroker(t)
+	b.want("", "topic create t", app.ExitOK)
+	b.want("", "group seek millrace-connector.billing2 --topics t --to start -y", app.ExitOK)
+
+	b.want("", "group redrive millrace-connector.billing", app.ExitError, `the connector "billing" was deleted`)
+}
+
 func TestGroupRedriveGoesThroughTheRetryTopic(t *testing.T) {
 	t.Parallel()
 	b := startRedriveBroker(t)

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -116,6 +117,12 @@ func (o *letterOptions) findGroup(ctx context.Context, c *client.Client) (rules.
 func (o *letterOptions) aboutGroup(ctx context.Context, c *client.Client, err error) error {
 	if !errors.Is(err, client.ErrUnknownGroup) {
 		return err
+	}
+
+	if name, isOfConnector := strings.CutPrefix(o.group, connectorstatus.Group("")); isOfConnector {
+		// The nearest name would be that of another connector, with other letters.
+		return app.Advise(err, fmt.Sprintf("the connector %q was deleted, has never run, or has lost its position; "+
+			"its dead letters can be sent once it runs again; list connectors with: millrace connector list", name))
 	}
 
 	_, noTopic := c.Admin().Describe(ctx, o.group)
