@@ -35,6 +35,9 @@ type Deletion struct {
 	PositionTopic string
 	Slot          SlotAction
 
+	// Advice is the part of [Outcome.Advice] that is known beforehand.
+	Advice []string
+
 	declared *Declared
 	reports  []connectorstatus.Report
 }
@@ -89,6 +92,8 @@ func (s *Session) PlanDeletion(ctx context.Context, request DeleteRequest, now f
 	if len(plan.reports) == 0 && len(plan.Groups) == 0 && plan.PositionTopic == "" {
 		return nil, fmt.Errorf("the connector %s %w", name, ErrUnknown)
 	}
+
+	plan.Advice = s.redriveAdvice(ctx, name)
 	return plan, nil
 }
 
@@ -153,10 +158,7 @@ func (s *Session) Delete(ctx context.Context, plan *Deletion) (Outcome, error) {
 		return outcome, err
 	}
 
-	if s.hasRedrivenRecords(ctx, plan.Name) {
-		outcome.Advice = append(outcome.Advice, "any redriven records that were not sent yet go with the retry topic; once the connector runs again, "+
-			"this sends all its dead letters: millrace group redrive "+connectorstatus.Group(plan.Name)+" --start-over")
-	}
+	outcome.Advice = append(outcome.Advice, s.redriveAdvice(ctx, plan.Name)...)
 
 	rest, err := s.deleteGroupsAndReports(ctx, plan, groups)
 	outcome.Deleted = append(outcome.Deleted, rest...)
@@ -202,6 +204,15 @@ func (s *Session) retryTopics(ctx context.Context, name string) ([]client.Topic,
 
 	ending := client.RetryTopic("", connectorstatus.Group(name), 1)
 	return slices.DeleteFunc(topics, func(t client.Topic) bool { return !strings.HasSuffix(t.Name, ending) }), nil
+}
+
+// redriveAdvice says how to get back the records that may be deleted with a connector's retry topics.
+func (s *Session) redriveAdvice(ctx context.Context, name string) []string {
+	if !s.hasRedrivenRecords(ctx, name) {
+		return nil
+	}
+	return []string{"any redriven records that were not sent yet go with the retry topic; once the connector runs again, " +
+		"this sends all its dead letters: millrace group redrive " + connectorstatus.Group(name) + " --start-over"}
 }
 
 // hasRedrivenRecords reports whether a retry topic of a connector has ever had a record, or may have.

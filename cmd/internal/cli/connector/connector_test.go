@@ -222,7 +222,12 @@ func TestAConnectorsLifeWithTheManualsRights(t *testing.T) {
 	hooks.expect(connector("delete", "billing", "-y"), 4, `lacks Delete on group "millrace-connector.billing"`)
 	admin.expect(connector("delete", "-f", other, "billing", "-y"), 1, "another source or target")
 	admin.expect(connector("delete", "-f", file, "billing"), 2, "needs a confirmation")
-	admin.expect(connector("delete", "-f", file, "billing", "--dry-run"), 0, "would delete")
+
+	redriven := &client.Record{Topic: client.RetryTopic("shop.events", "millrace-connector.billing", 1)}
+	if err := cluster.Client().Produce(t.Context(), redriven); err != nil {
+		t.Fatal(err)
+	}
+	admin.expect(connector("delete", "-f", file, "billing", "--dry-run"), 0, "would delete", "any redriven records")
 	admin.expect(connector("delete", "billing", "-y"), 0, "deleted group millrace-connector.billing\n", "deleted topic shop.events.")
 
 	admin.expect(connector("list"), 0, "no connector")

@@ -82,6 +82,9 @@ func (o *deleteOptions) delete(ctx context.Context, name string) error {
 
 	out := newDeleteOutput(plan, o.dryRun)
 	if o.dryRun {
+		for _, advice := range plan.Advice {
+			a.Notef("%s", advice)
+		}
 		return a.Print(out, out.write)
 	}
 	if err := a.Confirm(o.yes, question(plan)); err != nil {
