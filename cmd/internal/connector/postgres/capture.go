@@ -112,7 +112,11 @@ func (c *capture) run(ctx context.Context) error {
 
 // watch looks for what others have changed on either side, if that is due.
 func (c *capture) watch(ctx context.Context) error {
-	if time.Since(c.watchedAt) < c.tuning.catalogInterval {
+	isSwapped, err := c.hasSwappedTable(ctx)
+	if err != nil {
+		return err
+	}
+	if !isSwapped && time.Since(c.watchedAt) < c.tuning.catalogInterval {
 		return nil
 	}
 

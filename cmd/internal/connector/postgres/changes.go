@@ -132,7 +132,7 @@ func (r rowChange) changesKey(l *layout) bool {
 
 // handleRow sends the records of a change, if that is new and of a listed table.
 func (c *capture) handleRow(ctx context.Context, r pgdb.Received, oid uint32, change rowChange) error {
-	of := c.relations[oid]
+	of := c.relationOfChange(oid)
 
 	isNew, err := c.takeChange(r, of.isSteady())
 	if err != nil || !isNew {
@@ -157,6 +157,9 @@ func (c *capture) handleRow(ctx context.Context, r pgdb.Received, oid uint32, ch
 		return err
 	}
 
+	if of.table.found.Kind == pgdb.PartitionedTable {
+		c.round.changedPartitioned[of.table] = true
+	}
 	c.round.counts.changes++
 	return c.tuning.reached(changeSent)
 }
@@ -204,7 +207,7 @@ func (c *capture) event(op pgjson.Op, before, after pgjson.Row) pgjson.Event {
 
 // handleTruncate warns of the listed tables that were emptied.
 func (c *capture) handleTruncate(r pgdb.Received, m *pglogrepl.TruncateMessage) error {
-	isSteady := slices.ContainsFunc(m.RelationIDs, func(oid uint32) bool { return c.relations[oid].isSteady() })
+	isSteady := slices.ContainsFunc(m.RelationIDs, func(oid uint32) bool { return c.relationOfChange(oid).isSteady() })
 
 	isNew, err := c.takeChange(r, isSteady)
 	if err != nil || !isNew {
@@ -212,10 +215,10 @@ func (c *capture) handleTruncate(r pgdb.Received, m *pglogrepl.TruncateMessage) 
 	}
 
 	for _, oid := range m.RelationIDs {
-		if t := c.relations[oid].renamedFrom; t != nil {
+		if t := c.relationOfChange(oid).renamedFrom; t != nil {
 			c.noteChangeUnderOtherName(t)
 		}
-		if t := c.relations[oid].table; t != nil {
+		if t := c.relationOfChange(oid).table; t != nil {
 			c.snapshot.discardChunkOf(t)
 			c.warn(t, tableTruncated, "was truncated, which sends no deletes, so clear what consumers have of it"+suggestBackfill)
 		}

@@ -24,6 +24,8 @@ type relation struct {
 	table *table
 	// renamedFrom is the listed table that it is under another name, if any.
 	renamedFrom *table
+	// sentBefore is its entry in the SwappedOut of its table, or 0.
+	sentBefore pgdb.LSN
 	// layouts has one for each key that it may have had, the likeliest first. It is nil before a change.
 	layouts []*layout
 }
@@ -44,6 +46,9 @@ func (c *capture) noteRelation(m *pglogrepl.RelationMessage) {
 	}
 
 	switch {
+	case byOID == nil && byName != nil && byName.state.SwappedOut[m.RelationID] != 0:
+		// The stream may still have changes from the time when the name was its own.
+		c.relations[m.RelationID] = &relation{message: m, table: byName, sentBefore: byName.state.SwappedOut[m.RelationID]}
 	case byOID == nil && c.publication.Members[m.RelationID].IsPartitioned:
 		// It is still published, though not listed. The stream may keep a listed name that it once had.
 		c.relations[m.RelationID] = &relation{message: m}

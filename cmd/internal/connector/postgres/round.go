@@ -20,6 +20,8 @@ type round struct {
 	hasChanges bool
 	// owesReply says that the server waits for a confirmation.
 	owesReply bool
+	// changedPartitioned has the partitioned tables of which it has sent changes.
+	changedPartitioned map[*table]bool
 
 	// lag is the age that its last change had when the server sent it.
 	lag    time.Duration
@@ -32,7 +34,7 @@ func (r round) next(now time.Time, t tuning) round {
 	if r.lag > 2*t.backlogRound {
 		length = t.backlogRound
 	}
-	return round{endAt: now.Add(length), splitAt: now.Add(length + t.splitAfter)}
+	return round{endAt: now.Add(length), splitAt: now.Add(length + t.splitAfter), changedPartitioned: map[*table]bool{}}
 }
 
 func (r *round) isOver(now time.Time, inTransaction bool) bool {

@@ -233,6 +233,7 @@ func (c *capture) handleMarker(ctx context.Context, marker string) error {
 
 	if held == nil {
 		// The stream has caught up.
+		c.forgetSwaps()
 		c.adoptKeys()
 		return nil
 	}

@@ -120,6 +120,10 @@ func (c *capture) reviseTables(ctx context.Context, found catalog) error {
 			return err
 		}
 
+		if err := c.noteSwap(ctx, t); err != nil {
+			return err
+		}
+
 		t.state.revise(facts, time.Now())
 		c.unstored[t] = true
 		hasChanged = true

@@ -36,6 +36,10 @@ type tableState struct {
 	NeedsSnapshot bool     `json:"needs_snapshot"`
 	Cursor        pgdb.Key `json:"cursor"`
 
+	// SwappedOut has the partitioned tables that had its name, by their OIDs, each with the place in the log
+	// from which its commits are not sent.
+	SwappedOut map[uint32]pgdb.LSN `json:"swapped_out,omitempty"`
+
 	// Warnings has the latest of each kind.
 	Warnings map[difference]warning `json:"warnings,omitempty"`
 }
@@ -46,6 +50,7 @@ type difference string
 const (
 	tableTruncated   difference = "truncated"
 	tableInterrupted difference = "interrupted" // it was recreated, renamed or unpublished
+	tableSwapped     difference = "swapped"
 	otherKey         difference = "key"
 	otherColumns     difference = "columns"
 	otherLabels      difference = "labels"
@@ -101,6 +106,9 @@ func definitionOf(t pgdb.Table) definition {
 }
 
 func shortHash(data []byte) string { return fmt.Sprintf("%.8x", sha256.Sum256(data)) }
+
+// isPartitioned reports whether the table has no storage of its own.
+func (d definition) isPartitioned() bool { return d.OID != 0 && d.Parts[d.OID].Filenode == 0 }
 
 func (d definition) equal(other definition) bool {
 	hasSameColumns := d.Columns == other.Columns && d.ColumnsVersion == other.ColumnsVersion && maps.Equal(d.Labels, other.Labels)

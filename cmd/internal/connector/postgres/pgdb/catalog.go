@@ -198,6 +198,30 @@ func (db *DB) Tables(ctx context.Context, names ...Name) ([]Table, error) {
 	return found, nil
 }
 
+const replacedQuery = `
+SELECT EXISTS (
+  SELECT FROM unnest($1::name[], $2::name[], $3::oid[]) AS known(nspname, relname, oid)
+  JOIN pg_namespace n USING (nspname)
+  JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = known.relname
+  WHERE c.oid <> known.oid)`
+
+// IsAnyReplaced reports whether another table has taken the name of one of these.
+func (db *DB) IsAnyReplaced(ctx context.Context, known []Table) (bool, error) {
+	var schemas, tables []string
+	var oids []uint32
+	for _, t := range known {
+		schemas = append(schemas, t.Name.Schema)
+		tables = append(tables, t.Name.Table)
+		oids = append(oids, t.OID)
+	}
+
+	isReplaced, err := queryValue[bool](ctx, db, replacedQuery, schemas, tables, oids)
+	if err != nil {
+		return false, fmt.Errorf("read the database's catalog: %w", err)
+	}
+	return isReplaced, nil
+}
+
 const primaryKeyQuery = `
 SELECT array_agg(attname::text ORDER BY i)
 FROM pg_index, generate_series(0, indnkeyatts - 1) i, pg_attribute

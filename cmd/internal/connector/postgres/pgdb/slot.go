@@ -46,6 +46,15 @@ func (db *DB) Slot(ctx context.Context, name string) (Slot, error) {
 	return slot, nil
 }
 
+// LogEnd returns a place that follows every commit so far, also one that is not flushed yet.
+func (db *DB) LogEnd(ctx context.Context) (LSN, error) {
+	end, err := queryValue[int64](ctx, db, "SELECT (pg_current_wal_insert_lsn() - '0/0')::int8")
+	if err != nil {
+		return 0, fmt.Errorf("read the end of the log: %w", err)
+	}
+	return LSN(end), nil
+}
+
 // CreateSlot creates a slot, for which the server waits until all open transactions have ended. It uses a
 // connection of its own, so db can be used meanwhile.
 func (db *DB) CreateSlot(ctx context.Context, name string) error {
