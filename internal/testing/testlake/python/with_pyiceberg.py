@@ -1,0 +1,70 @@
+"""Reads tables with PyIceberg."""
+
+from collections.abc import Callable
+from decimal import Decimal
+
+from pyiceberg import expressions
+from pyiceberg.table import StaticTable
+
+import canonical
+from protocol import S3, Filter, Request, serve
+
+OPERATORS: dict[str, Callable[..., expressions.BooleanExpression]] = {
+    "=": expressions.EqualTo,
+    "<=": expressions.LessThanOrEqual,
+    ">=": expressions.GreaterThanOrEqual,
+    "is null": expressions.IsNull,
+    "is not null": expressions.NotNull,
+}
+
+
+def properties(s3: S3) -> dict[str, str]:
+    return {
+        "s3.endpoint": "http://" + s3["address"],
+        "s3.region": s3["region"],  # without it, PyIceberg would ask Amazon for the bucket's
+        "s3.access-key-id": s3["key_id"],
+        "s3.secret-access-key": s3["secret"],
+    }
+
+
+def literal(kind: str, text: str) -> object:
+    match kind.partition("(")[0]:
+        case "boolean":
+            return text == "true"
+        case "int" | "long":
+            return int(text)
+        case "float" | "double":
+            return float(text)
+        case "decimal":
+            return Decimal(text)
+        case "binary":
+            return bytes.fromhex(text)
+        case "timestamptz":
+            return text.replace("Z", "+00:00")
+    return text
+
+
+def condition(where: Filter) -> expressions.BooleanExpression:
+    operator = OPERATORS[where["operator"]]
+    if where["value"] == "NaN":
+        operator = expressions.IsNaN
+
+    if where["value"] in ("", "NaN"):
+        return operator(where["column"])
+    return operator(where["column"], literal(where["type"], canonical.bare(where["value"])))
+
+
+def read(request: Request) -> object:
+    settings = properties(request["s3"]) if "s3" in request else {}
+    table = StaticTable.from_metadata(request["location"], settings)
+
+    columns = tuple(request.get("columns", ["*"]))
+    scan = table.scan(selected_fields=columns, snapshot_id=request.get("snapshot"))
+    if "filter" in request:
+        scan = scan.filter(condition(request["filter"]))
+
+    return canonical.result(scan.to_arrow())
+
+
+if __name__ == "__main__":
+    serve(read)
