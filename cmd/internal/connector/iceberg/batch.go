@@ -1,0 +1,145 @@
+package iceberg
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/rows"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/source"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
+	"github.com/millrace/millrace/internal/ops"
+)
+
+const (
+	// maxWaitingBytes bounds the records of other days than the open file's.
+	maxWaitingBytes = 32 << 20
+	// maxFiles is how many files a batch has before it is full.
+	maxFiles = 100
+)
+
+// batch is what the next commit appends. After an error it is discarded.
+//
+// A file has the rows of one day, and an open file takes much memory. So only one is open, and the records of
+// other days wait until the commit.
+type batch struct {
+	converter *rows.Converter
+	draft     *table.Draft
+	position  table.Position
+	gaps      []table.Gap
+
+	open         *openFile // nil before the first row
+	waiting      map[int32][]*kgo.Record
+	waitingBytes int64
+
+	rows, badRows int64
+	// firstFault names a bad record, for the log.
+	firstFault string
+}
+
+type openFile struct {
+	*datafile.Writer
+	day    int32
+	schema *columns.Schema
+}
+
+// newBatch returns an empty batch that begins at a position.
+func newBatch(t *table.Table, converter *rows.Converter, from table.Position) *batch {
+	return &batch{converter: converter, draft: t.Begin(), position: from.Clone(), waiting: map[int32][]*kgo.Record{}}
+}
+
+// add takes a page's records, and moves the position past them.
+func (b *batch) add(ctx context.Context, page source.Page) error {
+	for _, record := range page.Records {
+		day := rows.Day(record)
+
+		if b.open != nil && b.open.day != day {
+			b.waiting[day] = append(b.waiting[day], ops.CloneRecord(record))
+			b.waitingBytes += source.MemoryOf(record)
+			continue
+		}
+
+		if err := b.write(ctx, day, record); err != nil {
+			return err
+		}
+	}
+
+	if page.Gap != nil {
+		b.gaps = append(b.gaps, *page.Gap)
+	}
+	page.Advance(b.position)
+	return nil
+}
+
+// isFull reports whether the batch must be committed before its time.
+func (b *batch) isFull() bool {
+	if b.open == nil {
+		return false
+	}
+
+	isLarge := b.open.Size()+b.waitingBytes >= table.FullFileBytes || b.waitingBytes >= maxWaitingBytes
+	return isLarge || b.draft.Files()+len(b.waiting) >= maxFiles
+}
+
+// write adds a record's row to the open file, or to a new one if its day or its schema is another.
+func (b *batch) write(ctx context.Context, day int32, record *kgo.Record) error {
+	row, fault, err := b.converter.Convert(ctx, record)
+	if err != nil {
+		return fmt.Errorf("partition %d, offset %d: %w", record.Partition, record.Offset, err)
+	}
+	b.count(record, fault)
+
+	schema := b.converter.Schema()
+	if b.open == nil || b.open.day != day || b.open.schema != schema {
+		if err := b.storeOpenFile(ctx); err != nil {
+			return err
+		}
+		b.open = &openFile{Writer: datafile.NewWriter(schema), day: day, schema: schema}
+	}
+
+	return b.open.Write(row)
+}
+
+func (b *batch) count(record *kgo.Record, fault string) {
+	b.rows++
+	if fault == "" {
+		return
+	}
+
+	b.badRows++
+	if b.firstFault == "" {
+		b.firstFault = fmt.Sprintf("partition %d, offset %d: %s", record.Partition, record.Offset, fault)
+	}
+}
+
+func (b *batch) storeOpenFile(ctx context.Context) error {
+	if b.open == nil {
+		return nil
+	}
+
+	file := b.open
+	b.open = nil
+	return b.draft.Add(ctx, file.day, file.Writer)
+}
+
+// commit stores the files of all days, and appends them to the table.
+func (b *batch) commit(ctx context.Context) error {
+	for _, day := range slices.Sorted(maps.Keys(b.waiting)) {
+		for _, record := range b.waiting[day] {
+			if err := b.write(ctx, day, record); err != nil {
+				return err
+			}
+		}
+		delete(b.waiting, day)
+	}
+
+	if err := b.storeOpenFile(ctx); err != nil {
+		return err
+	}
+	return b.draft.Commit(ctx, table.Append{Schema: b.converter.Schema(), Position: b.position, Gaps: b.gaps, BadRows: b.badRows})
+}

@@ -1,0 +1,117 @@
+// Package iceberg is the connector that keeps a topic as an Iceberg table, with one row for each committed
+// record.
+//
+// Package source reads the records, rows converts them, datafile writes Parquet, and table commits. This
+// package joins them: open.go finds the table, batch.go collects the rows of a commit, and writer.go says when
+// to commit and to clean up. docs/internals/tables.md has the rules.
+package iceberg
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/rows"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/source"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
+	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+)
+
+// Type returns the type iceberg.
+func Type() connector.Type {
+	return connector.Type{
+		Name:     connectorstatus.IcebergType,
+		Keys:     keys(),
+		Counters: counters(),
+		Gauges:   gauges(),
+		Read:     func(entry connector.Entry) connector.Connector { return &iceberg{config: readConfig(entry)} },
+	}
+}
+
+// iceberg is a connector, with what it must remember from one call of Run to the next.
+type iceberg struct {
+	config
+
+	// store is nil until it has been opened.
+	store      store.Store
+	isWritable bool
+	// hasFailed says that an attempt has ended with an error, which the next may meet only at its commit.
+	hasFailed bool
+}
+
+// Identity implements [connector.Connector].
+func (c *iceberg) Identity() string { return c.topic + " " + c.canonicalLocation }
+
+// Location implements [connector.TableWriter].
+func (c *iceberg) Location() string { return c.canonicalLocation }
+
+// Rights implements [connector.Connector].
+func (c *iceberg) Rights() []connector.Right {
+	return append(connector.ElectionRights(c.name), connector.OnTopic(c.topic, kmsg.ACLOperationRead))
+}
+
+// Check implements [connector.Connector].
+func (c *iceberg) Check(ctx context.Context, env *connector.Env) []error {
+	cluster, err := env.Connect(ctx)
+	if err != nil {
+		return []error{classify(err)}
+	}
+	defer cluster.Close()
+
+	found, err := c.inspect(ctx, env, cluster)
+	if errors.As(err, new(source.MissingTopicError)) {
+		// A file is often checked before it is applied.
+		env.Warn(missingTopicWarning, err.Error())
+	} else if err != nil {
+		return []error{classify(err)}
+	}
+
+	env.Show("columns", rows.Describe(found.converter.Schema()))
+	if c.format == formatJSON && len(c.columns) == 0 {
+		env.Advise("without the key columns, each value is stored only as bytes, in kafka_value")
+	}
+	return nil
+}
+
+// Run implements [connector.Connector].
+func (c *iceberg) Run(ctx context.Context, env *connector.Env) error {
+	err := connector.WhileElected(ctx, env, func(ctx context.Context) error { return c.write(ctx, env) })
+	if ctx.Err() != nil {
+		return nil
+	}
+
+	c.hasFailed = true
+	return classify(err)
+}
+
+// write is the work of the elected copy.
+func (c *iceberg) write(ctx context.Context, env *connector.Env) error {
+	cluster, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+
+	found, err := c.openForWriting(ctx, env, cluster)
+	if err != nil {
+		return err
+	}
+
+	if !c.hasFailed {
+		env.Running()
+	}
+	return newWriter(env, found, c.commitInterval).run(ctx, cluster)
+}
+
+// classify marks the errors that pass by waiting.
+func classify(err error) error {
+	isOutage := store.IsOutage(err) || source.IsOutage(err) || errors.Is(err, rows.ErrRegistryUnavailable)
+
+	if isOutage || errors.Is(err, table.ErrSuperseded) || errors.As(err, new(source.MissingTopicError)) {
+		return connector.Transient(err)
+	}
+	return err
+}

@@ -1,0 +1,148 @@
+package iceberg
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/rows"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/source"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
+	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/ops/schemaclient"
+	"github.com/millrace/millrace/internal/protocol/schemas"
+)
+
+const registryTimeout = 10 * time.Second
+
+// opened is all that a writer begins with.
+type opened struct {
+	// table is nil while the location is empty.
+	table     *table.Table
+	converter *rows.Converter
+	position  table.Position
+}
+
+// inspect checks that the location, the schemas and the topic go together, and changes nothing. If only the
+// topic is missing, the result has a converter.
+func (c *iceberg) inspect(ctx context.Context, env *connector.Env, cluster *client.Client) (found opened, err error) {
+	found.table, err = c.findTable(ctx, env)
+	if err != nil {
+		return found, err
+	}
+
+	found.converter, err = c.newConverter(ctx, env, cluster, found.table)
+	if err != nil {
+		return found, err
+	}
+
+	topic, err := source.Describe(ctx, cluster, c.topic)
+	if err != nil {
+		return found, err
+	}
+	env.ClearWarning(missingTopicWarning)
+
+	if found.table == nil {
+		found.position, err = source.Start(ctx, cluster, topic)
+	} else {
+		found.position, err = source.Resume(ctx, cluster, topic, found.table.Position(), c.topicID)
+	}
+	return found, err
+}
+
+// openForWriting is inspect, after which it tests the store, and creates the table or repairs its hint.
+func (c *iceberg) openForWriting(ctx context.Context, env *connector.Env, cluster *client.Client) (opened, error) {
+	found, err := c.inspect(ctx, env, cluster)
+	if err != nil {
+		return found, err
+	}
+
+	if !c.isWritable {
+		if err := table.CheckWritable(ctx, c.store); err != nil {
+			return found, err
+		}
+		c.isWritable = true
+	}
+
+	if found.table == nil {
+		found.table, err = table.Create(ctx, c.tableOptions(), found.converter.Schema(), found.position)
+	} else {
+		err = found.table.RepairHint(ctx)
+	}
+	if err != nil {
+		return found, err
+	}
+
+	env.NotePosition(c.canonicalLocation)
+	return found, nil
+}
+
+func (c *iceberg) tableOptions() table.Options {
+	return table.Options{Store: c.store, Retention: c.retention, Now: time.Now}
+}
+
+// findTable returns nil if the location is empty, and may get a new table.
+func (c *iceberg) findTable(ctx context.Context, env *connector.Env) (*table.Table, error) {
+	if c.store == nil {
+		s, err := store.Open(c.location, c.storeOptions())
+		if err != nil {
+			return nil, err
+		}
+		c.store = s
+	}
+
+	found, err := table.Open(ctx, c.tableOptions())
+	if !errors.Is(err, table.ErrNoTable) {
+		return found, err
+	}
+
+	if env.PositionIn() == c.canonicalLocation {
+		// A new table would lack what the topic has deleted since, and might lie on the wrong disk.
+		return nil, fmt.Errorf("the connector has had a table at %s, and this copy finds none; mount it on each machine that runs a copy, "+
+			"or, for a new table, stop them all and run: millrace connector delete %s", c.canonicalLocation, c.name)
+	}
+	return nil, nil
+}
+
+// newConverter returns a converter for a table, which is nil if it is yet to be created.
+func (c *iceberg) newConverter(ctx context.Context, env *connector.Env, cluster *client.Client, t *table.Table) (*rows.Converter, error) {
+	registry, err := c.registry(env, cluster)
+	if err != nil {
+		return nil, err
+	}
+
+	var current *columns.Schema
+	if t != nil {
+		current = t.Schema()
+	}
+	return rows.NewConverter(ctx, current, rows.Options{Topic: c.topic, Registry: registry, Columns: c.columns, Warn: env.Warn})
+}
+
+// registry returns nil for plain JSON.
+func (c *iceberg) registry(env *connector.Env, cluster *client.Client) (schemaclient.Client, error) {
+	switch {
+	case c.format == formatJSON:
+		return nil, nil
+	case c.registryURL == nil:
+		return env.Registry(cluster).Within(registryTimeout), nil
+	case c.registryPasswordFile == nil:
+		return schemaclient.OverHTTP(http.DefaultClient, c.registryURL).Within(registryTimeout), nil
+	}
+
+	password, err := connector.OpenSecret(env, c.registryPasswordFile, func(text string) (string, error) { return text, nil })
+	if err != nil {
+		return nil, err
+	}
+
+	return func(ctx context.Context, request schemas.Request) (schemas.Response, error) {
+		withLogin := *c.registryURL
+		withLogin.User = url.UserPassword(withLogin.User.Username(), password.Value())
+		return schemaclient.OverHTTP(http.DefaultClient, &withLogin).Within(registryTimeout)(ctx, request)
+	}, nil
+}

@@ -1,0 +1,62 @@
+package iceberg
+
+import (
+	"fmt"
+
+	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+)
+
+const (
+	recordsCounter        = "records"
+	badRecordsCounter     = "bad_records"
+	commitsCounter        = "commits"
+	skippedOffsetsCounter = "skipped_offsets"
+)
+
+// The subjects of warnings.
+const (
+	missingTopicWarning = "missing topic"
+	gapWarning          = "gap"
+)
+
+func counters() []connector.Counter {
+	return []connector.Counter{
+		{Name: recordsCounter, Help: "Records that were committed to the table, bad ones too."},
+		{Name: badRecordsCounter, Help: "Records that became a row with kafka_error."},
+		{Name: commitsCounter, Help: "Appends to the table."},
+		{Name: skippedOffsetsCounter, Help: "Offsets that the topic had deleted before they were read."},
+	}
+}
+
+func gauges() []connector.Gauge {
+	return []connector.Gauge{
+		{Name: connectorstatus.TableRows, Help: "Rows of the table."},
+		{Name: connectorstatus.TableFiles, Help: "Data files of the table's current snapshot."},
+		{Name: connectorstatus.TableBadRows, Help: "Rows of the table that have a kafka_error."},
+	}
+}
+
+func showTotals(env *connector.Env, totals table.Totals) {
+	env.SetGauge(connectorstatus.TableRows, totals.Rows)
+	env.SetGauge(connectorstatus.TableFiles, totals.Files)
+	env.SetGauge(connectorstatus.TableBadRows, totals.BadRows)
+}
+
+// showCommit counts a batch that the table has taken, and tells of its bad records and gaps.
+func showCommit(env *connector.Env, b *batch) {
+	env.Counter(commitsCounter).Add(1)
+	env.Counter(recordsCounter).Add(b.rows)
+	env.Counter(badRecordsCounter).Add(b.badRows)
+
+	if b.badRows > 0 {
+		env.Log.Warn("bad records became rows with kafka_error", "count", b.badRows, "first", b.firstFault)
+	}
+
+	for _, gap := range b.gaps {
+		env.Counter(skippedOffsetsCounter).Add(gap.To - gap.From)
+		env.Warn(gapWarning, fmt.Sprintf("the table lacks the offsets %d to %d of partition %d, which the topic had deleted before they were read; "+
+			"give the topic a longer retention", gap.From, gap.To-1, gap.Partition))
+	}
+}

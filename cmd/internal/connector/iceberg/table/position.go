@@ -1,0 +1,74 @@
+package table
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+)
+
+// The properties that hold a position, but for its offsets, which are in each snapshot.
+const (
+	topicProperty       = "millrace.topic"
+	topicIDProperty     = "millrace.topic-id"
+	lastRecordsProperty = "millrace.last-records"
+	// startProperty has the offsets at which the table began. They count until it has a snapshot.
+	startProperty = "millrace.start-offsets"
+)
+
+// Position is how far a table holds its topic. The table has the only copy of it.
+type Position struct {
+	Topic, TopicID string
+	// Offsets has the next offset of each partition. It is 0 for a partition that is not in it.
+	Offsets map[int32]int64
+	// LastRecords has the last record that became a row, for each partition that has had one.
+	LastRecords map[int32]LastRecord
+}
+
+// LastRecord identifies a record, so that a topic which has another one at its offset is noticed.
+type LastRecord struct {
+	Offset   int64  `json:"offset"`
+	Checksum uint32 `json:"crc"`
+}
+
+// Gap is the offsets from From to before To, which the topic had deleted before they were read.
+type Gap struct {
+	Partition int32 `json:"partition"`
+	From      int64 `json:"from"`
+	To        int64 `json:"to"`
+}
+
+// Clone returns a copy with maps of its own, which are not nil.
+func (p Position) Clone() Position {
+	clone := Position{Topic: p.Topic, TopicID: p.TopicID, Offsets: map[int32]int64{}, LastRecords: map[int32]LastRecord{}}
+	maps.Copy(clone.Offsets, p.Offsets)
+	maps.Copy(clone.LastRecords, p.LastRecords)
+	return clone
+}
+
+// properties returns the part of a position that only the newest version needs.
+func (p Position) properties() map[string]string {
+	return map[string]string{topicProperty: p.Topic, topicIDProperty: p.TopicID, lastRecordsProperty: asJSON(p.LastRecords)}
+}
+
+func (m *metadata) position() (Position, error) {
+	p := Position{Topic: m.Properties[topicProperty], TopicID: m.Properties[topicIDProperty]}
+
+	offsets := m.Properties[startProperty]
+	if current := m.current(); current != nil {
+		offsets = current.Summary.Offsets
+	}
+
+	if err := json.Unmarshal([]byte(offsets), &p.Offsets); err != nil {
+		return Position{}, fmt.Errorf("its offsets: %w", err)
+	}
+	if err := json.Unmarshal([]byte(m.Properties[lastRecordsProperty]), &p.LastRecords); err != nil {
+		return Position{}, fmt.Errorf("%s: %w", lastRecordsProperty, err)
+	}
+	return p, nil
+}
+
+// asJSON encodes a value of strings and integers, which cannot fail.
+func asJSON(value any) string {
+	data, _ := json.Marshal(value)
+	return string(data)
+}

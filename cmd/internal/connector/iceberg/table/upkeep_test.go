@@ -1,0 +1,189 @@
+package table
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestUpkeepBoundsFilesManifestsAndSnapshots(t *testing.T) {
+	r := newRig(t)
+	table := r.create()
+
+	const days, commits = 4, 120
+	for i := range int32(commits) {
+		r.now = r.now.Add(retention / 5)
+		must(t, r.tryAppend(table, firstSchema, 1, i%days))
+		must(t, table.Compact(r.ctx))
+		must(t, table.DeleteExpired(r.ctx))
+
+		files, manifests, snapshots := table.Totals().Files, len(table.manifests), len(table.metadata.Snapshots)
+		if files > days*(filesToMerge-1) || manifests >= maxSmallManifests || snapshots > 7+days {
+			t.Fatalf("after commit %d: %d files, %d manifests, %d snapshots", i, files, manifests, snapshots)
+		}
+	}
+
+	// No sweep has run.
+	r.expectClean(commits)
+}
+
+func TestRetentionCountsFromTheReplacement(t *testing.T) {
+	r := newRig(t)
+	table := r.create()
+	r.appendRows(table, 1)
+
+	r.now = r.now.Add(100 * retention)
+	must(t, r.tryAppend(table, laterSchema, 1, 0))
+	if len(table.metadata.Snapshots) != 2 || len(table.metadata.Schemas) != 2 {
+		t.Fatal("the snapshot that a query may just be reading is gone")
+	}
+
+	r.now = r.now.Add(retention + time.Second)
+	r.appendRows(table, 1)
+	if table.metadata.Snapshots[0].SequenceNumber != 2 || len(table.metadata.Schemas) != 1 {
+		t.Fatal("the first snapshot or its schema is still there")
+	}
+}
+
+func TestWrongClocksLeaveTheLogInOrder(t *testing.T) {
+	r := newRig(t)
+	table := r.create()
+
+	const year = 365 * 24 * time.Hour
+	for _, jump := range []time.Duration{0, -10 * time.Minute, year, -year, 2 * retention} {
+		r.now = r.now.Add(jump)
+		r.appendRows(table, 1)
+
+		if !slices.IsSortedFunc(table.metadata.SnapshotLog, func(a, b logEntry) int { return int(a.Timestamp - b.Timestamp) }) {
+			t.Fatalf("after a jump of %s: %v", jump, table.metadata.SnapshotLog)
+		}
+	}
+
+	if len(table.metadata.Snapshots) != 2 {
+		t.Errorf("snapshots do not expire: %v", table.metadata.SnapshotLog)
+	}
+}
+
+func TestMergesGoByDayAndSizeClass(t *testing.T) {
+	const MiB = 1 << 20
+	files := func(n int, day int32, size int64) []smallFile {
+		return slices.Repeat([]smallFile{{day: day, size: size}}, n)
+	}
+
+	for name, c := range map[string]struct {
+		files  []smallFile
+		inputs []int
+	}{
+		"nine of each":        {slices.Concat(files(9, 0, 100), files(9, 1, 100), files(9, 0, MiB), files(9, 0, 8*MiB)), nil},
+		"two days at once":    {slices.Concat(files(10, 0, 100), files(12, 1, 100)), []int{10, 12}},
+		"up to a full file":   {files(10, 0, 7*MiB), []int{6}},
+		"the largest":         {files(10, 0, 32*MiB-1), []int{2}},
+		"one large at a time": {slices.Concat(files(10, 0, 20*MiB), files(10, 1, 20*MiB)), []int{2}},
+	} {
+		var inputs []int
+		for _, merge := range planMerges(c.files) {
+			inputs = append(inputs, len(merge))
+		}
+		if !slices.Equal(inputs, c.inputs) {
+			t.Errorf("%s: merges of %v files, want %v", name, inputs, c.inputs)
+		}
+	}
+}
+
+func TestLargeManifestsAreRewrittenAlone(t *testing.T) {
+	current := []manifestFile{
+		{Path: "large", Size: smallManifestBytes, ExistingFiles: 1},
+		{Path: "large, loses", Size: smallManifestBytes, ExistingFiles: 1},
+		{Path: "small, loses", AddedFiles: 1},
+		{Path: "without files", DeletedFiles: 1},
+	}
+
+	plan := planManifests(current, []smallFile{{manifest: "large, loses"}, {manifest: "small, loses"}})
+	for want, got := range map[string][]manifestFile{"large": plan.kept, "large, loses": plan.rewritten, "small, loses": plan.merged} {
+		if len(got) != 1 || got[0].Path != want {
+			t.Errorf("got %v, want only %q", got, want)
+		}
+	}
+}
+
+func flipBit(content string) string {
+	data := []byte(content)
+	data[len(data)/2] ^= 1
+	return string(data)
+}
+
+func TestDamagedFileIsNamedAndTheOthersAreMerged(t *testing.T) {
+	r := newRig(t)
+	table := r.create()
+	r.appendRows(table, 11)
+
+	name := r.named(dataKind.suffix)[0]
+	intact := r.get(name)
+	r.put(name, flipBit(intact))
+
+	expectError(t, table.Compact(r.ctx), name+": its checksum is wrong")
+	if table.Totals().Files != 2 {
+		t.Errorf("the table has %d files, want the damaged and the merged one", table.Totals().Files)
+	}
+
+	r.put(name, intact)
+	must(t, table.Sweep(r.ctx))
+	must(t, table.Compact(r.ctx))
+	r.expectClean(11)
+}
+
+func TestSweepDeletesNothingInADamagedTable(t *testing.T) {
+	base := newRig(t)
+	table := base.create()
+	_, _, err := base.prepare(table, firstSchema, 1, 0)
+	must(t, err)
+	base.appendRows(table, 2)
+
+	for name := range base.readSnapshots() {
+		r := base.clone()
+		table := r.open()
+		if strings.HasPrefix(name, dataDir) {
+			must(t, r.store.Delete(r.ctx, name))
+		} else {
+			r.put(name, flipBit(r.get(name)))
+		}
+
+		before := r.objects()
+		expectError(t, table.Sweep(r.ctx), "the table is damaged: "+name)
+		if !maps.Equal(before, r.objects()) {
+			t.Errorf("with %s damaged, files were deleted", name)
+		}
+	}
+}
+
+func TestOtherFilesAreNeverDeleted(t *testing.T) {
+	r := dueForAllUpkeep(t)
+	others := []string{
+		"README", "data/v1-export.parquet", "metadata/v01.metadata.json", "metadata/v1.metadata.json.bak", "metadata/manifests/snap-1.avro",
+		r.named(dataKind.suffix)[0] + ".bak",
+		dataKind.newName("00000000-of-another-table", 1, nil),
+	}
+	for _, name := range others {
+		r.put(name, "theirs")
+	}
+
+	table := r.open()
+	r.appendRows(table, 5)
+	expectError(t, r.keepUp(table), `another program has written "metadata/v01.metadata.json"`)
+
+	for _, name := range others {
+		r.get(name)
+	}
+}
+
+func TestFailedAttemptLeavesNoFiles(t *testing.T) {
+	r := newRig(t)
+	table := r.create()
+
+	r.at("put", listKind.suffix, func(func() error) error { return errors.New("disk full") })
+	expectError(t, r.tryAppend(table, firstSchema, 1, 0), "disk full")
+	r.expectClean(0)
+}

@@ -1,0 +1,164 @@
+package iceberg
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+)
+
+func TestOnlyCommittedRecordsBecomeRows(t *testing.T) {
+	r := newRig(t, 2)
+	r.start()
+
+	producer, err := kgo.NewClient(kgo.SeedBrokers(r.Addrs()...), kgo.TransactionalID("p"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	must(t, err)
+	defer producer.Close()
+
+	must(t, producer.BeginTransaction())
+	must(t, producer.ProduceSync(t.Context(), numbered(0, -1)...).FirstErr())
+	r.produce(0, 2)
+	r.produce(1, 1)
+	r.expect(1)
+	r.await("a lag behind the open transaction", func() bool {
+		lag := r.env.Report().LagSeconds
+		return lag != nil && *lag >= 1
+	})
+
+	must(t, producer.EndTransaction(t.Context(), kgo.TryAbort))
+	r.expect(1, 2)
+
+	r.stop()
+	must(t, producer.BeginTransaction())
+	must(t, producer.ProduceSync(t.Context(), numbered(0, 3)...).FirstErr())
+	must(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+
+	r.start()
+	r.expect(1, 2, 3)
+}
+
+func TestAddedPartitionIsReadFromItsStart(t *testing.T) {
+	r := newRig(t, 1)
+	r.produce(0, 1)
+	r.start()
+	r.expect(1)
+
+	_, err := r.client.Admin().Kadm().UpdatePartitions(t.Context(), 2, topic)
+	must(t, err)
+	r.client = r.Client(manualPartitions)
+	r.produce(1, 2, 3)
+	r.expect(1, 2, 3)
+}
+
+func (r *rig) deleteBefore(offset int64) {
+	var offsets kadm.Offsets
+	offsets.AddOffset(topic, 0, offset, -1)
+
+	deleted, err := r.client.Admin().Kadm().DeleteRecords(r.t.Context(), offsets)
+	must(r.t, errors.Join(err, deleted.Error()))
+}
+
+func TestRetentionOvertakesTheConnector(t *testing.T) {
+	r := newRig(t, 1)
+
+	// Neither what is deleted before the table begins is a gap, nor what the table has.
+	r.produce(0, 0, 1)
+	r.deleteBefore(1)
+	r.start()
+	r.expect(1)
+	r.stop()
+
+	r.produce(0, 2)
+	r.deleteBefore(2)
+	r.start()
+	r.expect(1, 2)
+	r.stop()
+	if r.warnings() != "" {
+		t.Fatal(r.warnings())
+	}
+
+	r.produce(0, 3, 4, 5)
+	r.deleteBefore(5)
+	r.start()
+	r.expect(1, 2, 5)
+	r.awaitWarning("lacks the offsets 3 to 4 of partition 0")
+	if skipped := r.env.Counter(skippedOffsetsCounter).Load(); skipped != 2 {
+		t.Errorf("it has counted %d skipped offsets", skipped)
+	}
+}
+
+// replaceTopic creates the topic again, and declares it to be a copy.
+func (r *rig) replaceTopic(numbers ...int64) {
+	must(r.t, r.client.Admin().Delete(r.t.Context(), topic))
+	r.CreateTopic(topic, 1)
+	r.client = r.Client(manualPartitions)
+	r.produce(0, numbers...)
+
+	described, err := r.client.Admin().Describe(r.t.Context(), topic)
+	must(r.t, err)
+
+	expectError(r.t, r.check(), "the topic was created again; choose a new location, or set topic_id: "+described.ID)
+	r.connector.topicID = described.ID
+}
+
+func (r *rig) check() error { return errors.Join(r.connector.Check(r.t.Context(), r.env)...) }
+
+func TestTopicIDAcceptsOnlyATrueCopy(t *testing.T) {
+	r := newRig(t, 1)
+	r.produce(0, 1, 2)
+	r.start()
+	r.expect(1, 2)
+	r.stop()
+
+	r.replaceTopic(1)
+	expectError(t, r.check(), "partition 0 ends at offset 1, and the table has it up to 2")
+
+	// The topic has grown past the table's offset, as a restored one soon does.
+	r.produce(0, 20, 30)
+	r.start()
+	r.awaitFailure("partition 0 has another record at offset 1 than the table")
+	r.expect(1, 2)
+
+	r.replaceTopic(1, 2, 3)
+	r.start()
+	r.expect(1, 2, 3)
+	r.stop()
+
+	r.connector.topicID = ""
+	must(t, r.check())
+}
+
+func TestDeletedTopicEndsTheAttempt(t *testing.T) {
+	r := newRig(t, 1)
+	r.produce(0, 1)
+	r.start()
+	r.expect(1)
+
+	must(t, r.client.Admin().Delete(t.Context(), topic))
+	r.awaitFailure("the topic clicks does not exist")
+
+	must(t, r.check())
+	if !strings.Contains(r.warnings(), "does not exist") {
+		t.Errorf("the check warns %q", r.warnings())
+	}
+}
+
+func TestBrokerAwayIsRetried(t *testing.T) {
+	r := newRig(t, 2, millracetest.Nodes(1))
+	r.produce(0, 1)
+	r.start()
+	r.expect(1)
+
+	r.Kill(1)
+	r.await("retrying", func() bool { return r.env.Report().State == connectorstatus.Retrying })
+
+	r.StartNode(1)
+	r.produce(0, 2)
+	r.expect(1, 2)
+	r.await("running", func() bool { return r.env.Report().State == connectorstatus.Running })
+}
