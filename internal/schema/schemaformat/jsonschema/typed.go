@@ -43,7 +43,7 @@ type typeKey struct {
 // typeOf returns the type of the values that match all of some subschemas.
 func (f *typeFinder) typeOf(subschemas []*js.Schema) *typed.Type {
 	parts := f.partsOf(subschemas)
-	classes := f.classesOf(parts, 0) &^ (1 << classNull)
+	classes := f.classesOf(parts) &^ (1 << classNull)
 
 	switch classes {
 	case 1 << classBoolean:
@@ -102,25 +102,27 @@ type classSet uint
 
 const allClasses classSet = 1<<classCount - 1
 
-// classesOf returns the classes that all parts allow. depth counts the unions around them, of which
-// it enters only the outermost.
-func (f *typeFinder) classesOf(parts []*js.Schema, depth int) classSet {
+// classesOf returns the classes that all parts allow.
+func (f *typeFinder) classesOf(parts []*js.Schema) classSet {
 	classes := allClasses
 	for _, s := range parts {
-		classes &= ownClasses(s)
-		if depth == 0 {
-			classes &= f.classesOfUnion(s.OneOf) & f.classesOfUnion(s.AnyOf)
-		}
+		classes &= ownClasses(s) & f.classesOfUnion(s.OneOf) & f.classesOfUnion(s.AnyOf)
 	}
 	return classes
 }
 
+// classesOfUnion returns the classes that some branch allows. It does not enter further unions.
 func (f *typeFinder) classesOfUnion(union []*js.Schema) (classes classSet) {
 	if len(union) == 0 {
 		return allClasses
 	}
+
 	for _, branch := range union {
-		classes |= f.classesOf(f.partsOf([]*js.Schema{branch}), 1)
+		allowed := allClasses
+		for _, part := range f.partsOf([]*js.Schema{branch}) {
+			allowed &= ownClasses(part)
+		}
+		classes |= allowed
 	}
 	return classes
 }

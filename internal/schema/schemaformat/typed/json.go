@@ -14,7 +14,7 @@ import (
 
 const byteOrderMark = "\uFEFF"
 
-// NewJSONReader returns a reader of JSON for a tree that has no Int, Float, Binary or Map.
+// NewJSONReader returns a reader of JSON for a tree that has no Int, Float, Binary, Map or empty Struct.
 func NewJSONReader(tree *Type) Reader {
 	r := &jsonReader{root: tree, positions: map[*Type]map[string]int{}}
 	r.addPositions(tree)

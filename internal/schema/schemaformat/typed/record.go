@@ -67,7 +67,7 @@ func (r *Record) Reset() {
 	r.Incomplete = false
 }
 
-// AddEntry adds an entry of nulls to a nested value.
+// AddEntry adds an entry of one or more nulls to a nested value.
 func (r *Record) AddEntry(to Index, fields int) (Index, error) {
 	size := len(r.Values) + fields
 	if size > MaxValues {
@@ -77,9 +77,7 @@ func (r *Record) AddEntry(to Index, fields int) (Index, error) {
 	r.Values = slices.Grow(r.Values, fields)[:size] // Reset has cleared them
 
 	r.Values[to].IsSet = true
-	if fields > 0 {
-		r.link(to, entry)
-	}
+	r.link(to, entry)
 	return entry, nil
 }
 

@@ -31,13 +31,14 @@ func (s *scanner) syntaxError() error {
 // peek skips white space and returns the following byte, or 0 at the end.
 func (s *scanner) peek() byte {
 	for ; s.at < len(s.data); s.at++ {
-		c := s.data[s.at]
-		if c > ' ' || c != ' ' && c != '\n' && c != '\t' && c != '\r' {
+		if c := s.data[s.at]; !isSpace(c) {
 			return c
 		}
 	}
 	return 0
 }
+
+func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\t' || c == '\r' }
 
 // expect reads one byte of punctuation.
 func (s *scanner) expect(c byte) error {
