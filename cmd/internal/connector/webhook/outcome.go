@@ -41,6 +41,8 @@ type outcome struct {
 	// retryAfter is the pause that the endpoint has asked for, or 0.
 	retryAfter time.Duration
 	timedOut   bool
+	// isRateLimit says that the status is 429.
+	isRateLimit bool
 }
 
 // outcomeOfResponse goes by the status and the headers alone.
@@ -66,6 +68,7 @@ func outcomeOfResponse(status int, header http.Header, now time.Time) outcome {
 	}
 
 	o.retryAfter = retryAfter
+	o.isRateLimit = status == http.StatusTooManyRequests
 	return o
 }
 

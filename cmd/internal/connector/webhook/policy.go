@@ -59,6 +59,10 @@ type failingRecord struct {
 
 	// lastWasOvertaken says that its last failure counts in overtaken.
 	lastWasOvertaken bool
+	// isQueued says that it is in the limitedQueue.
+	isQueued bool
+	// dueAt is the end of a queued record's own wait, which counts only while it does not go first.
+	dueAt time.Time
 }
 
 // decision is what follows a failure.
@@ -85,6 +89,7 @@ type policy struct {
 
 	pauseAll     pause
 	pauseRetries pause // holds back only the failing records
+	limited      limitedQueue
 }
 
 func newPolicy(attempts int, timing timing) *policy {
@@ -96,10 +101,35 @@ func (p *policy) delay(at place, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if p.failing[at] == nil {
+	record := p.failing[at]
+	isOrdering := p.limited.isOrdering(now)
+
+	switch {
+	case record == nil && isOrdering:
+		return p.rankedDelay(p.limited.rankOfNew(), now)
+	case record == nil:
 		return p.pauseAll.left(now)
+	case p.goesFirst(record, now):
+		return p.rankedDelay(p.limited.rank(at), now)
+	case record.isQueued:
+		usual := max(record.dueAt.Sub(now), p.retryDelay(now))
+		return min(usual, p.pauseAll.left(now)+p.timing.recheck())
 	}
 	return p.retryDelay(now)
+}
+
+// isOrdering reports whether delay puts the records into an order, as it does under a rate limit.
+func (p *policy) isOrdering(now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	return p.limited.isOrdering(now)
+}
+
+// rankedDelay is delay under a rate limit, where the pause ends a little later for each rank.
+func (p *policy) rankedDelay(rank int, now time.Time) time.Duration {
+	sendAt := p.pauseAll.until.Add(time.Duration(rank) * p.timing.spacing())
+	return max(sendAt.Sub(now), 0)
 }
 
 // retryDelay is delay for a failing record. It is partly random, or the lowest offsets would always be the
@@ -139,13 +169,28 @@ func (p *policy) noteDelivery(a attempt) {
 		*a.progress = recovered
 		*p.around.advance() = recovered
 	}
-	delete(p.failing, a.at)
+	p.forget(a.at)
 
 	p.deliveries++
 	p.newFailures = 0
 	p.lastHasFailed = false
 	p.pauseAll.resetBackoff()
 	p.pauseRetries.resetBackoff()
+	p.limited.noteDelivery()
+}
+
+// forget drops a record that is finished or revoked.
+func (p *policy) forget(at place) {
+	p.dequeue(at)
+	delete(p.failing, at)
+}
+
+// dequeue takes a record out of the limitedQueue, if it is there.
+func (p *policy) dequeue(at place) {
+	if record := p.failing[at]; record != nil && record.isQueued {
+		record.isQueued = false
+		p.limited.remove(at)
+	}
 }
 
 // decide takes a request that has not succeeded.
@@ -164,14 +209,23 @@ func (p *policy) decide(a attempt, o outcome, now time.Time, revoked <-chan stru
 	isExhausted := record.attempts >= p.attempts && now.Sub(record.firstSent) >= p.timing.window
 	isBad := o.result == failed && isExhausted && p.isShownBad(record)
 	if isBad || o.result == rejected {
-		delete(p.failing, a.at)
+		p.forget(a.at)
 		return decision{giveUp: true, failures: record.failures}
 	}
 
+	p.updateQueue(a, o, now)
 	p.pauseFor(record, o, a.sent, now)
+
+	wait := p.retryDelay(now) + p.ownWait(record, o.retryAfter)
+	if record.isQueued {
+		// It may come to go first, so delay decides anew after the pause.
+		record.dueAt = now.Add(wait)
+		wait = max(p.pauseAll.left(now), p.timing.spacing())
+	}
+
 	return decision{
 		failures: record.failures,
-		wait:     p.retryDelay(now) + p.ownWait(record, o.retryAfter),
+		wait:     wait,
 		slowDown: o.timedOut && p.newFailures >= outageRecords,
 	}
 }
@@ -209,6 +263,34 @@ func (p *policy) noteFailure(a attempt, o outcome) *failingRecord {
 	return record
 }
 
+// updateQueue keeps a failing record in the limitedQueue while it has met nothing but a rate limit.
+func (p *policy) updateQueue(a attempt, o outcome, now time.Time) {
+	if !o.isRateLimit {
+		p.dequeue(a.at)
+		return
+	}
+
+	record := p.failing[a.at]
+	if record.failures == 1 {
+		record.isQueued = true
+		p.limited.add(a.at)
+	}
+	if record.isQueued {
+		p.limited.noteRefusal(a.sent, now, p.timing)
+	}
+
+	if p.limited.isRefusedForItself(a.at) {
+		// There may be many like it, and each would hold back the others for a turn.
+		p.dequeue(a.at)
+		p.limited.suspendedUntil = now.Add(p.timing.suspension())
+	}
+}
+
+// goesFirst reports whether a failing record precedes the new ones after a pause.
+func (p *policy) goesFirst(record *failingRecord, now time.Time) bool {
+	return record.isQueued && p.limited.isOrdering(now)
+}
+
 // pauseFor holds back other requests, if a failure calls for that.
 func (p *policy) pauseFor(record *failingRecord, o outcome, sent, now time.Time) {
 	isFirst := record.failures == 1
@@ -217,6 +299,11 @@ func (p *policy) pauseFor(record *failingRecord, o outcome, sent, now time.Time)
 	switch {
 	case o.retryAfter > 0:
 		p.pauseAll.extendTo(now.Add(o.retryAfter))
+	case p.goesFirst(record, now):
+		// Pauses that kept doubling would leave few tries in a turn, and the limit to other copies.
+		p.pauseAll.extendTo(now.Add(p.timing.backoff(min(record.failures, maxTurnBackoffs))))
+		p.pauseAll.resetBackoff()
+		p.pauseRetries.resetBackoff()
 	case isFirst && (o.result == unavailable || isLargeOutage):
 		p.pauseAll.backOff(sent, now, p.timing)
 	case isLargeOutage:
@@ -240,7 +327,7 @@ func (p *policy) forgetRevoked() {
 	for at, record := range p.failing {
 		select {
 		case <-record.revoked:
-			delete(p.failing, at)
+			p.forget(at)
 		default:
 		}
 	}

@@ -80,6 +80,10 @@ func (s *sender) awaitShortPause(ctx context.Context, at place) time.Duration {
 	if left == 0 || left > longestHandlerWait {
 		return left
 	}
+	if s.policy.isOrdering(time.Now()) {
+		// The record that goes first needs an idle worker.
+		return left
+	}
 
 	timeutil.Sleep(ctx, left)
 	return s.policy.delay(at, time.Now())

@@ -117,6 +117,8 @@ type simulation struct {
 	finished    int
 	requests    map[int]int // by record
 	deadLetters []int
+	firstSent   []int           // the records in the order of their first requests
+	delivered   []int           // and in that of their deliveries
 	delays      []time.Duration // from each delivered record's arrival
 }
 
@@ -190,6 +192,7 @@ func (s *simulation) send(record int) {
 	s.request(record, func(o outcome) {
 		if o.result == delivered {
 			s.policy.noteDelivery(a)
+			s.delivered = append(s.delivered, record)
 			s.delays = append(s.delays, s.now-s.arrival[record])
 			s.finish(record)
 			return
@@ -209,6 +212,9 @@ func (s *simulation) send(record int) {
 // their way there and back, so successes and failures mix at the edges of an outage.
 func (s *simulation) request(record int, done func(outcome)) {
 	const longestWay = 20 * time.Millisecond
+	if s.requests[record] == 0 {
+		s.firstSent = append(s.firstSent, record)
+	}
 	s.requests[record]++
 	s.open++
 
