@@ -66,6 +66,11 @@ connectors:
   user: ""
   # The Secret whose keys appear in secrets/ beside the file. By default apply.secret.
   secret: ""
+  # Their own account, such as one with a role for a table's bucket. By default serviceAccountName.
+  serviceAccountName: ""
+  # Such as for a table's directory. All copies and the Job that checks them mount it at once.
+  extraVolumes: []
+  extraVolumeMounts: []
   resources:
     requests: {cpu: 100m, memory: 128Mi}
   podLabels: {}

@@ -21,6 +21,9 @@ volumeMounts:
   {{- else if .Values.security.enabled }}
   {{- include "millrace.secretMounts" . | nindent 2 }}
   {{- end }}
+  {{- range $connectors.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
 {{- end -}}
 
 {{/* The volumes of that container. With a user of its own, the pod does not get the superuser's password. */}}
@@ -37,4 +40,14 @@ volumeMounts:
 {{- else if .Values.security.enabled }}
 {{ include "millrace.clientVolumes" $required }}
 {{- end }}
+{{- range .Values.connectors.extraVolumes }}
+- {{ toJson . }}
+{{- end }}
+{{- end -}}
+
+{{/* The service account and the priority class of a pod with that container. */}}
+{{- define "millrace.connectorAccountAndPriority" -}}
+{{- $account := .Values.connectors.serviceAccountName | default .Values.serviceAccountName -}}
+{{- $values := dict "serviceAccountName" $account "priorityClassName" .Values.priorityClassName -}}
+{{- include "millrace.podAccountAndPriority" (dict "Values" $values) -}}
 {{- end -}}

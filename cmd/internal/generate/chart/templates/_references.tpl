@@ -62,15 +62,23 @@ account or a priority class, which a user may not be allowed to look up. */}}
 - {where: extraEnv, kind: ConfigMap, name: {{ quote .name }}, keys: [{{ quote .key }}], optional: {{ toJson .optional }}}
   {{- end }}
 {{- end }}
-{{- range .extraVolumes }}
+{{- include "millrace.volumeReferences" (dict "where" "extraVolumes" "volumes" .extraVolumes) }}
+{{- if .connectors.replicas }}
+{{- include "millrace.volumeReferences" (dict "where" "connectors.extraVolumes" "volumes" .connectors.extraVolumes) }}
+{{- end }}
+{{- end -}}
+
+{{/* Prints the items of that list for .volumes, which are the value .where. */}}
+{{- define "millrace.volumeReferences" -}}
+{{- range .volumes }}
   {{- with .secret }}
-- {where: extraVolumes, kind: Secret, name: {{ quote .secretName }}, optional: {{ toJson .optional }}}
+- {where: {{ $.where }}, kind: Secret, name: {{ quote .secretName }}, optional: {{ toJson .optional }}}
   {{- end }}
   {{- with .configMap }}
-- {where: extraVolumes, kind: ConfigMap, name: {{ quote .name }}, optional: {{ toJson .optional }}}
+- {where: {{ $.where }}, kind: ConfigMap, name: {{ quote .name }}, optional: {{ toJson .optional }}}
   {{- end }}
   {{- with .persistentVolumeClaim }}
-- {where: extraVolumes, kind: PersistentVolumeClaim, name: {{ quote .claimName }}}
+- {where: {{ $.where }}, kind: PersistentVolumeClaim, name: {{ quote .claimName }}}
   {{- end }}
 {{- end }}
 {{- end -}}

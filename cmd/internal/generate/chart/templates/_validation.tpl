@@ -128,6 +128,11 @@ the node would notice, and not start the container. */}}
     {{- if not (contains "connectors" (.apply.file | default "")) -}}
       {{- fail "connectors.replicas is set, but apply.file declares no connectors: add them, or set connectors.replicas=0" -}}
     {{- end -}}
+    {{- range .connectors.extraVolumes -}}
+      {{- if has .name (list "files" "secrets" "tls" "admin") -}}
+        {{- fail (printf "connectors.extraVolumes: the chart has a volume %s of its own: choose another name" .name) -}}
+      {{- end -}}
+    {{- end -}}
     {{- if and .connectors.user (not .security.enabled) -}}
       {{- fail "connectors.user would have no effect, since security.enabled is false: leave it out" -}}
     {{- end -}}

@@ -33,7 +33,7 @@ spec:
       annotations: {{ merge $annotations ($connectors.podAnnotations | default dict) | toJson }}
     spec:
       {{- include "millrace.podSettings" . | nindent 6 }}
-      {{- include "millrace.podAccountAndPriority" . | nindent 6 }}
+      {{- include "millrace.connectorAccountAndPriority" . | nindent 6 }}
       containers:
         - name: connectors
           {{- include "millrace.connectorContainer" . | nindent 10 }}
@@ -75,7 +75,7 @@ spec:
       annotations: {{ .Values.apply.podAnnotations | default dict | toJson }}
     spec:
       {{- include "millrace.podSettings" . | nindent 6 }}
-      {{- include "millrace.podAccountAndPriority" . | nindent 6 }}
+      {{- include "millrace.connectorAccountAndPriority" . | nindent 6 }}
       restartPolicy: Never
       containers:
         - name: check
