@@ -28,8 +28,10 @@ var (
 // Deletion is what deleting a stopped connector removes.
 type Deletion struct {
 	Name string
-	// Groups hold its position.
+	// Groups hold its position, unless it has a table or a position topic.
 	Groups []string
+	// KeepsTable says that it has a table, which stays with the position in it.
+	KeepsTable bool
 
 	// PositionTopic is "" if it has none.
 	PositionTopic string
@@ -40,6 +42,14 @@ type Deletion struct {
 
 	declared *Declared
 	reports  []connectorstatus.Report
+}
+
+// TableLocation returns where the connector's table lies, or "" if no file says so.
+func (d *Deletion) TableLocation() string {
+	if d.declared == nil {
+		return ""
+	}
+	return d.declared.TableLocation()
 }
 
 // DeleteRequest says what to delete.
@@ -93,6 +103,7 @@ func (s *Session) PlanDeletion(ctx context.Context, request DeleteRequest, now f
 		return nil, fmt.Errorf("the connector %s %w", name, ErrUnknown)
 	}
 
+	plan.KeepsTable = found.Type == connectorstatus.IcebergType || plan.TableLocation() != ""
 	plan.Advice = s.redriveAdvice(ctx, name)
 	return plan, nil
 }

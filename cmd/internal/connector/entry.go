@@ -24,6 +24,14 @@ type Declared struct {
 	urls []string // the values of its keys of the kind URL
 }
 
+// TableLocation returns where the connector writes its table, or "" if it has none.
+func (d Declared) TableLocation() string {
+	if writer, ok := d.Connector.(TableWriter); ok {
+		return writer.Location()
+	}
+	return ""
+}
+
 // Entry is what a file says about one connector.
 type Entry struct {
 	// Node is the whole entry. Its Key is the connector's name.

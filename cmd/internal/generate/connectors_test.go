@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg"
 	"github.com/millrace/millrace/cmd/internal/connector/postgres"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
@@ -39,15 +40,18 @@ func declareWebhook(t *testing.T) []connector.Declared {
 	return system.Connectors
 }
 
-// idleCapture has the metrics of a PostgreSQL connector, and needs no database.
-type idleCapture struct{}
+// idle has the metrics of a PostgreSQL or Iceberg connector, and needs no database or store.
+type idle struct{}
 
-func (idleCapture) Identity() string                              { return "" }
-func (idleCapture) Rights() []connector.Right                     { return nil }
-func (idleCapture) Check(context.Context, *connector.Env) []error { return nil }
+func (idle) Identity() string                              { return "" }
+func (idle) Rights() []connector.Right                     { return nil }
+func (idle) Check(context.Context, *connector.Env) []error { return nil }
 
-func (idleCapture) Run(ctx context.Context, env *connector.Env) error {
+func (idle) Run(ctx context.Context, env *connector.Env) error {
 	env.SetGauge(connectorstatus.RetainedBytes, 0)
+	env.SetGauge(connectorstatus.TableFiles, 0)
+	env.SetGauge(connectorstatus.TableBadRows, 0)
+	env.SetGauge(connectorstatus.TableRows, 0)
 	<-ctx.Done()
 	return nil
 }
@@ -70,8 +74,9 @@ func scrapeConnector(t *testing.T) string {
 	must(t, err)
 	defer session.Close()
 
-	capture := connector.Declared{Name: "shop", Type: postgres.Type(), Connector: idleCapture{}}
-	runner := connector.NewRunner(session, append(declareWebhook(t), capture), "test", slog.New(slog.DiscardHandler))
+	capture := connector.Declared{Name: "shop", Type: postgres.Type(), Connector: idle{}}
+	table := connector.Declared{Name: "lake", Type: iceberg.Type(), Connector: idle{}}
+	runner := connector.NewRunner(session, append(declareWebhook(t), capture, table), "test", slog.New(slog.DiscardHandler))
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -82,10 +87,10 @@ func scrapeConnector(t *testing.T) string {
 		response := httptest.NewRecorder()
 		runner.Handler().ServeHTTP(response, httptest.NewRequest("GET", "/metrics", nil))
 		page := response.Body.String()
-		if strings.Contains(page, "lag_seconds{") && strings.Contains(page, connectorstatus.RetainedBytes) {
+		if strings.Contains(page, "lag_seconds{") && strings.Contains(page, connectorstatus.RetainedBytes) && strings.Contains(page, connectorstatus.TableRows) {
 			return page
 		}
 	}
-	t.Fatal("the connectors export no lag, or no retained bytes")
+	t.Fatal("the connectors export no lag, no retained bytes, or no rows")
 	return ""
 }

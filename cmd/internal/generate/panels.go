@@ -169,6 +169,14 @@ func connectorsRow() row {
 			byConnector("millrace_connector_ignored_messages_total").suffixed("ignored messages")),
 		newPanel("Retained WAL", size, "What PostgreSQL keeps for a slot. While no copy runs, it grows unseen.",
 			top(query{"max by (connector) (millrace_connector_slot_retained_bytes" + ofConnectors + ")", "{{connector}}"})),
+		newPanel("Written to tables", perSecond, "A bad record is a row too. Skipped offsets were deleted before they were read.",
+			byConnector("millrace_connector_records_total").suffixed("records"),
+			byConnector("millrace_connector_bad_records_total").suffixed("bad records"),
+			byConnector("millrace_connector_skipped_offsets_total").suffixed("skipped offsets")),
+		newPanel("Rows of tables", number, "Those of the newest snapshot.",
+			top(query{"max by (connector) (millrace_connector_table_rows" + ofConnectors + ")", "{{connector}}"})),
+		newPanel("Files of tables", number, "The data files of the newest snapshot. Small ones are merged.",
+			top(query{"max by (connector) (millrace_connector_table_files" + ofConnectors + ")", "{{connector}}"})),
 	}}
 }
 

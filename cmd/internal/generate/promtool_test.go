@@ -87,6 +87,8 @@ const (
 	reportsTopic     = `1 millrace_topic_size_bytes topic="__connectors"`
 	positionTopic    = `1 millrace_topic_size_bytes topic="__connectors.x"`
 	connectorLetters = `c millrace_connector_dead_letters_total connector="x"`
+	badRecords       = `c millrace_connector_bad_records_total connector="x"`
+	skippedOffsets   = `c millrace_connector_skipped_offsets_total connector="x"`
 )
 
 // otherCauses has, for the alerts with several causes, series that make them fire by each further one.
@@ -95,6 +97,8 @@ func otherCauses() map[string][]series {
 		"MetricsMissing":          gauge("millrace_metrics_dropped_series", 1)[:1],
 		"ConnectorVanished":       {{connectorMembers: "0x60", reportsTopic: "9x60"}, {positionTopic: "9x60"}},
 		"ConnectorHasDeadLetters": {{connectorLetters: "0x40 3x20"}},
+		"ConnectorHasBadRecords":  {{badRecords: "0x40 3x20"}},
+		"ConnectorSkippedOffsets": {{skippedOffsets: "0x40 3x20"}},
 	}
 }
 
@@ -198,6 +202,8 @@ func alertCases() map[string][]series {
 		},
 		"ConnectorHasWarnings":    {{warnings: "1x60"}, {warnings: "0x10 1 1 0x48"}},
 		"ConnectorHasDeadLetters": {{connectorLetters: "_x10 3x50"}, {connectorLetters: "0x60"}},
+		"ConnectorHasBadRecords":  {{badRecords: "_x10 3x50"}, {badRecords: "0x60"}},
+		"ConnectorSkippedOffsets": {{skippedOffsets: "_x10 3x50"}, {skippedOffsets: "0x60"}},
 		"MirrorDown":              {{"m up": "1x10 0x50", mirrorLag: "0x10 stale"}, {"m up": "1x60", mirrorLag: "0x60"}, {"1 up": "0x60"}},
 		"MirrorBehind":            {{mirrorLag: "0+60x60"}, {mirrorLag: "0x10 60+60x3 0x46"}},
 		"MirrorLostRecords":       {{`m millrace_mirror_lost_records topic="t"`: "50x60"}, {`m millrace_mirror_lost_records topic="t"`: "0x60"}},

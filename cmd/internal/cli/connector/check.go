@@ -38,7 +38,7 @@ func newCheckCmd(a *app.App) *cobra.Command {
 	return s.command(s.check, &cobra.Command{
 		Use:   "check -f FILE...",
 		Short: "Test a file's connectors without running them",
-		Long:  `Test the file, its secret files, its topics, its databases and the rights of this login, as "millrace connector run" does before it starts a connector. It writes nothing, and sends no request to a webhook. It exits with 2 for a mistake in the file, and with 1 if a test fails; warnings and advice do not count. --timeout is for each connector.`,
+		Long:  `Test the file, its secret files, its topics, its databases, its tables' locations and the rights of this login, as "millrace connector run" does before it starts a connector. It prints the columns of each Iceberg table. It writes nothing, and sends no request to a webhook. It exits with 2 for a mistake in the file, and with 1 if a test fails; warnings and advice do not count. --timeout is for each connector.`,
 		Example: `  millrace connector check -f system.yaml
   millrace connector check -f system.yaml --format json`,
 	})

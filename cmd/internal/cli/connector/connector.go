@@ -22,7 +22,7 @@ const hintList = "see the connectors with: millrace connector list"
 func NewCmd(a *app.App) *cobra.Command {
 	c := a.Declare(app.Traits{Heading: app.WorkWithData}, &cobra.Command{
 		Use:   "connector",
-		Short: "Capture changes from PostgreSQL, and send webhooks",
+		Short: "Capture PostgreSQL, send webhooks, write Iceberg tables",
 		Long: `Run the connectors in the file of "millrace apply", against Millrace or Kafka. These commands read only its section connectors.
 
   connectors:
@@ -44,7 +44,16 @@ func NewCmd(a *app.App) *cobra.Command {
       concurrency: 16
       attempts: 10
       timeout: 15s
-      allow_http: false`,
+      allow_http: false
+    clicks:
+      type: iceberg
+      topic: clicks
+      location: s3://lake/clicks           # or a directory
+      format: json                         # or registry
+      columns: {user: long, page: string}  # optional, as are:
+      credentials: env                     # or role, or file:PATH
+      commit_interval: 1m
+      snapshot_retention: 6h`,
 		Args: cobra.ArbitraryArgs,
 		RunE: app.RunGroup,
 	})

@@ -31,6 +31,9 @@ type deleteOutput struct {
 	Deleted []string `json:"deleted"`
 	// RemainingSQL has the statements that --keep-slot leaves to the user.
 	RemainingSQL []string `json:"remaining_sql"`
+	// KeepsTable says that an Iceberg table stays. Its TableLocation is "" without -f.
+	KeepsTable    bool   `json:"keeps_table"`
+	TableLocation string `json:"table_location"`
 
 	slot connector.SlotAction
 }
@@ -44,7 +47,9 @@ func newDeleteCmd(a *app.App) *cobra.Command {
 
 A PostgreSQL connector needs -f, since its slot and its publication are dropped first. If that fails, the connector stays, because a forgotten slot fills the database's disk. For a database that is gone, use --keep-slot.
 
-For a webhook, -f makes sure that the name means the connector of that file. Leave it out for one that is in no file any more.`,
+An Iceberg table is the exception: it stays, and holds the position, so its connector would go on where it stopped.
+
+For a webhook or a table, -f makes sure that the name means the connector of that file. Leave it out for one that is in no file any more.`,
 		Example: `  millrace connector delete -f system.yaml shop
   millrace connector delete shop --keep-slot
   millrace connector delete billing -y`,
@@ -122,6 +127,10 @@ func (o *deleteOptions) request(name string) (request connector.DeleteRequest, e
 }
 
 func question(plan *connector.Deletion) string {
+	if plan.KeepsTable && plan.Slot == connector.NoSlot {
+		return fmt.Sprintf("Delete the connector %s, and leave its table?", plan.Name)
+	}
+
 	switch plan.Slot {
 	case connector.DropSlot:
 		return fmt.Sprintf("Delete the connector %s with its position, its slot and its publication?", plan.Name)
@@ -139,6 +148,8 @@ func newDeleteOutput(plan *connector.Deletion, dryRun bool) deleteOutput {
 		PositionTopic: plan.PositionTopic,
 		Deleted:       []string{},
 		RemainingSQL:  []string{},
+		KeepsTable:    plan.KeepsTable,
+		TableLocation: plan.TableLocation(),
 		slot:          plan.Slot,
 	}
 
@@ -170,6 +181,14 @@ func (out deleteOutput) write(w io.Writer) {
 		fmt.Fprintf(w, "deleted %s\n", thing)
 	}
 	app.WriteOutcome(w, out.DryRun, "delete", "deleted", "connector "+out.Name)
+
+	if out.KeepsTable {
+		table := "its table"
+		if out.TableLocation != "" {
+			table += " at " + app.Escape(out.TableLocation)
+		}
+		fmt.Fprintf(w, "%s stays, and holds the position; to start anew, remove the table or choose another location\n", table)
+	}
 
 	slot := connectorstatus.SlotName(out.Name)
 	switch {

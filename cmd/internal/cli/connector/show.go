@@ -75,7 +75,7 @@ func newDescribeCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe NAME",
 		Short: "Show a connector's state, warnings and copies",
-		Long:  "Show a connector's state, lag, last error, warnings, counters, retained WAL, and what each copy does. " + statesHelp,
+		Long:  "Show a connector's state, lag, last error, warnings, counters, retained WAL, its table's rows and files, and what each copy does. " + statesHelp,
 		Example: `  millrace connector describe billing
   millrace connector describe billing --format json`,
 		Args:              app.Exactly(1, "the name of a connector"),
@@ -193,6 +193,11 @@ func (d described) write(w io.Writer) {
 	if d.Type == connectorstatus.PostgresType {
 		line("Slot", d.slot())
 	}
+	if rows, known := d.Gauges[connectorstatus.TableRows]; known {
+		line("Rows", rows)
+		line("Bad rows", d.badRows())
+		line("Data files", d.Gauges[connectorstatus.TableFiles])
+	}
 	if d.LastError != "" {
 		line("Last error", d.errorWithAge())
 	}
@@ -228,6 +233,15 @@ func (d described) slot() string {
 		return name + ", which retains all new WAL while no copy runs"
 	}
 	return name
+}
+
+// badRows returns the number of bad records in the connector's table, and how to find them.
+func (d described) badRows() string {
+	bad := d.Gauges[connectorstatus.TableBadRows]
+	if bad == 0 {
+		return "0"
+	}
+	return fmt.Sprintf("%d; select them with: kafka_error IS NOT NULL", bad)
 }
 
 // errorWithAge returns the last error. One that is not the cause of the state says how long ago it was.

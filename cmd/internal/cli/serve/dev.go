@@ -64,7 +64,7 @@ func NewDevCmd(a *app.App) *cobra.Command {
 
 The first broker listens on --port, and on that port plus 552 for HTTP (9092 and 9644); each further broker 1000 higher. The addresses are printed once the cluster serves.
 
-With -f it has no samples, and first applies the files as "millrace apply" does. It passes over their users, ACLs and quotas, and gives no topic more replicas than it has brokers. It then runs their connectors. When it removes its data, it drops their slots and publications in PostgreSQL.
+With -f it has no samples, and first applies the files as "millrace apply" does. It passes over their users, ACLs and quotas, and gives no topic more replicas than it has brokers. It then runs their connectors. When it removes its data, it drops their slots and publications in PostgreSQL. Iceberg tables stay, and the next start needs an empty location.
 
 Ctrl-C, SIGTERM and SIGHUP stop it and remove its data. With --keep or --data-dir the data stays, and the same command starts on it again.`,
 		Example: `  millrace dev

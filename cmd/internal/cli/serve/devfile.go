@@ -93,6 +93,7 @@ func (o *devOptions) startConnectors(ctx context.Context, cluster *devcluster.Cl
 		<-stopped
 		if o.config.Dir == "" {
 			o.dropSlots(context.WithoutCancel(ctx), session)
+			o.noteTables()
 		}
 		session.Close()
 	}, nil
@@ -116,6 +117,17 @@ func (o *devOptions) dropSlots(ctx context.Context, session *connector.Session) 
 		if err != nil {
 			statements := strings.Join(connector.CleanupSQL(d.Name), " ")
 			a.Notef("%s: %s; its slot may fill the database's disk, so run there: %s", d.Name, app.OneLine(err), statements)
+		}
+	}
+}
+
+// noteTables tells of the tables that outlive a cluster which is about to be removed. The next cluster's
+// topics begin at offset 0 again, so its connectors refuse them.
+func (o *devOptions) noteTables() {
+	for _, d := range o.system.Connectors {
+		if location := d.TableLocation(); location != "" {
+			o.app.Notef("%s: its topic is removed, but a table at %s stays; before the next start, remove that table or choose another location; "+
+				"with --keep, both would go on", d.Name, location)
 		}
 	}
 }

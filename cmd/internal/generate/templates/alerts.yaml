@@ -383,7 +383,7 @@ groups:
           summary: The connector {{ $labels.connector }} has a warning, such as of records that it has missed.
           description: See "millrace doctor".
 
-      # The second part is for a new copy, which may have written letters before its first scrape.
+      # The second part of these three is for a new copy, which may have counted before its first scrape.
       - alert: MillraceConnectorHasDeadLetters
         expr: |-
           max by (job, connector) (
@@ -395,6 +395,30 @@ groups:
         annotations:
           summary: The connector {{ $labels.connector }} has given up on some records.
           description: They are dead letters now. "millrace doctor" says how to send them again.
+
+      - alert: MillraceConnectorHasBadRecords
+        expr: |-
+          max by (job, connector) (
+            increase(millrace_connector_bad_records_total{[[.Connectors]]}[30m]) > 0
+              or (millrace_connector_bad_records_total{[[.Connectors]]} > 0
+                unless last_over_time(millrace_connector_bad_records_total{[[.Connectors]]}[1d] offset 30m)))
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Some records do not fit the table of the connector {{ $labels.connector }}.
+          description: Their rows have the reason in kafka_error, and the original bytes in kafka_value.
+
+      - alert: MillraceConnectorSkippedOffsets
+        expr: |-
+          max by (job, connector) (
+            increase(millrace_connector_skipped_offsets_total{[[.Connectors]]}[30m]) > 0
+              or (millrace_connector_skipped_offsets_total{[[.Connectors]]} > 0
+                unless last_over_time(millrace_connector_skipped_offsets_total{[[.Connectors]]}[1d] offset 30m)))
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The table of the connector {{ $labels.connector }} lacks records that were deleted before it read them.
+          description: Its log names the offsets. Raise the topic's retention, or keep the connector running.
 
       # The rest is for "millrace mirror run --metrics-addr", scraped by the job [[.Name]]-mirror.
       - alert: MillraceMirrorDown

@@ -2,19 +2,44 @@ package declared
 
 import (
 	"errors"
+	"path/filepath"
+	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg"
 	"github.com/millrace/millrace/cmd/internal/connector/postgres"
 	"github.com/millrace/millrace/cmd/internal/connector/webhook"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
 )
 
 // connectorTypes returns the types that a file can name.
-func connectorTypes() []connector.Type { return []connector.Type{postgres.Type(), webhook.Type()} }
+func connectorTypes() []connector.Type {
+	return []connector.Type{iceberg.Type(), postgres.Type(), webhook.Type()}
+}
 
 func (l *loader) readConnector(entry yamlfile.Node) {
 	l.declare("connector", entry.Key, entry.At)
-	l.system.Connectors = append(l.system.Connectors, connector.Read(entry, connectorTypes()))
+	d := connector.Read(entry, connectorTypes())
+
+	for _, earlier := range l.system.Connectors {
+		if earlier.Name != d.Name && overlap(earlier.TableLocation(), d.TableLocation()) {
+			entry.Faultf("the location of %s, %s, overlaps that of %s at %s; give each table its own, and put none inside another",
+				d.Name, d.TableLocation(), earlier.Name, earlier.At)
+			break
+		}
+	}
+	l.system.Connectors = append(l.system.Connectors, d)
+}
+
+// overlap reports whether two locations of tables are the same, or one lies within the other.
+func overlap(a, b string) bool {
+	if a == "" || b == "" {
+		return false
+	}
+
+	a = strings.TrimSuffix(filepath.ToSlash(a), "/") + "/"
+	b = strings.TrimSuffix(filepath.ToSlash(b), "/") + "/"
+	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
 }
 
 // redact takes URLs and secrets out of the faults of a file whose connectors were read. A line that is

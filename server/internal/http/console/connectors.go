@@ -43,7 +43,7 @@ func connectorsPage(p *page) error {
 	}
 
 	list := newTable("", "Name", "State", ">Copies", ">Lag", "Last error", ">")
-	list.Empty = empty{Title: "No connectors yet", Text: "A connector captures changes from PostgreSQL, or sends a topic to a webhook. Start with: millrace connector --help"}
+	list.Empty = empty{Title: "No connectors yet", Text: "A connector captures changes from PostgreSQL, sends a topic to a webhook, or keeps it as an Iceberg table. Start with: millrace connector --help"}
 	shown := paged(p, list, all)
 	groups := p.groupsOfConnectors(shown)
 
@@ -68,10 +68,29 @@ func connectorsPage(p *page) error {
 	if len(warnings.Rows) > 0 {
 		p.add(warnings)
 	}
+	p.addIcebergTables(shown)
 	if len(activities.Rows) > 0 {
 		p.add(activities)
 	}
 	return nil
+}
+
+// addIcebergTables lists the tables whose size a live copy knows.
+func (p *page) addIcebergTables(connectors []connectorstatus.Connector) {
+	tables := newTable("Iceberg tables", "Connector", ">Rows", ">Bad rows", ">Data files")
+	for _, c := range connectors {
+		rows, known := c.Gauges[connectorstatus.TableRows]
+		if !known {
+			continue
+		}
+
+		name := cell{Text: shorten(c.Name, 100), Class: "name"}
+		tables.add(name, count(rows), count(c.Gauges[connectorstatus.TableBadRows]), count(c.Gauges[connectorstatus.TableFiles]))
+	}
+
+	if len(tables.Rows) > 0 {
+		p.add(tables)
+	}
 }
 
 // groupsOfConnectors returns those that exist and that the caller may describe, by id.
