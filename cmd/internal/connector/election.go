@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 )
 
@@ -63,12 +64,36 @@ func WhileElected(ctx context.Context, env *Env, work func(context.Context) erro
 	})
 
 	if standBy(term, env, cluster.Admin(), won) {
-		err = work(term)
+		err = recallTable(term, env, cluster)
+		if err == nil {
+			err = work(term)
+		}
 	}
 	if term.Err() != nil {
 		return context.Cause(term)
 	}
 	return err
+}
+
+// recallTable notes the position of a connector whose table another copy has made while this one stood by.
+// Otherwise a machine that lacks the table's mount would begin a second table.
+func recallTable(ctx context.Context, env *Env, cluster *client.Client) error {
+	location := env.declared.TableLocation()
+	if location == "" || env.PositionIn() == location {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, prepareWithin)
+	defer cancel()
+
+	log, err := connectorstatus.Read(ctx, ops.KgoTransport(cluster.Kgo()))
+	if err != nil {
+		// The checks of the next attempt tell an outage from a denial.
+		return Transient(err)
+	}
+
+	env.inheritPosition(log.Connectors(time.Now()))
+	return nil
 }
 
 func hasReports(partitions map[string][]int32) bool {

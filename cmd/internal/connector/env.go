@@ -187,13 +187,21 @@ func (e *Env) PositionIn() string {
 	return e.positionIn
 }
 
-// inheritPosition takes over what other copies know of a position, unless this one knows of one itself.
+// inheritPosition takes over what other copies know of a position.
 func (e *Env) inheritPosition(connectors []connectorstatus.Connector) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
+	found := named(e.Name, connectors)
 	if e.positionIn == "" {
-		e.positionIn = named(e.Name, connectors).PositionIn
+		e.positionIn = found.PositionIn
+	}
+
+	// A copy that has stood by since the table's location was changed knows only the earlier one.
+	location := e.declared.TableLocation()
+	hasTable := func(r connectorstatus.Report) bool { return r.PositionIn == location }
+	if location != "" && slices.ContainsFunc(slices.Concat(found.Copies, found.Dead), hasTable) {
+		e.positionIn = location
 	}
 }
 

@@ -1,0 +1,35 @@
+package connector
+
+import (
+	"context"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+)
+
+type fakeTable struct{ fake }
+
+func (*fakeTable) Location() string { return "/lake/new" }
+
+func TestAnElectedCopyKnowsOfTheTableThatAnotherHasMade(t *testing.T) {
+	t.Parallel()
+	session, _ := startSession(t)
+	env := session.commandEnv(Declared{Name: "clicks", Connector: &fakeTable{}})
+	env.NotePosition("/lake/old")
+
+	maker := connectorstatus.Report{Connector: "clicks", Copy: "a", State: connectorstatus.Stopped, PositionIn: "/lake/new"}
+	standby := connectorstatus.Report{Connector: "clicks", Copy: "b", State: connectorstatus.Running, PositionIn: "/lake/old"}
+	_, err := session.write(t.Context(), []*kgo.Record{maker.Record(), standby.Record()})
+	must(t, err)
+
+	var got string
+	must(t, WhileElected(t.Context(), env, func(context.Context) error {
+		got = env.PositionIn()
+		return nil
+	}))
+	if got != "/lake/new" {
+		t.Errorf("the work begins with a position in %q, want /lake/new", got)
+	}
+}
