@@ -4,7 +4,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERSION)
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # The build tags of the tests that make test leaves to other targets.
-TEST_TAGS := chart,compat,deb,debezium,differential,external,failover,install,interop,mounts,movein,s3
+TEST_TAGS := chart,compat,deb,debezium,differential,external,failover,install,interop,mounts,movein,s3,tablebench
 # The outbox and the examples have no code for one system, and their SQLite driver takes a minute to
 # check for each.
 WITHOUT_SQLITE = $$($(GO) list ./... | grep -vE '/client/(outbox|examples)')
@@ -264,7 +264,7 @@ shaken: ## fuzz the scheduler: run PACKAGES while goroutines are delayed at rand
 
 ##@ Measure
 
-.PHONY: idle starts catchup ratios sdk-ratios webhook-ratio bench-peers bench-mirror bench-postgres bench-copies
+.PHONY: idle starts catchup ratios sdk-ratios webhook-ratio bench-peers bench-mirror bench-postgres bench-tables bench-copies
 
 idle: build lab ## what PARTITIONS (1000) idle partitions cost three brokers (Linux)
 	@bin/lab idle -millrace bin/millrace -partitions $(PARTITIONS)
@@ -295,6 +295,9 @@ bench-mirror: build ## the mirror beside MirrorMaker 2; ARGS='-megabytes 1000' (
 
 bench-postgres: build ## the PostgreSQL connector beside Debezium and pg_recvlogical; ARGS='-rows 1000000' (Linux, Java, Maven, PostgreSQL)
 	$(GO) test -count=1 -vet=off -tags debezium -timeout 1h -v -run TestSpeed ./internal/testing/debezium -millrace '$(CURDIR)/bin/millrace' $(ARGS)
+
+bench-tables: build ## the iceberg connector's rate and memory beside consume; ARGS='-scale 0.1' (Linux, Python, 25 GB of disk)
+	$(GO) test -count=1 -vet=off -tags tablebench -timeout 1h -v ./cmd/internal/connector/iceberg/tablebench -millrace '$(CURDIR)/bin/millrace' $(ARGS)
 
 bench-copies: build ## mirror, backup, restore and tiered reads beside another build; BASE=its executable (Linux)
 	$(GO) test -count=1 -vet=off -tags movein -timeout 1h -v -run TestCompareBuilds ./internal/testing/movein -millrace '$(CURDIR)/bin/millrace' -base '$(abspath $(BASE))' $(ARGS)
