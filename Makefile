@@ -140,7 +140,7 @@ test-external: ## the outbox and change capture on PostgreSQL, top in tmux, aler
 test-archive: ## the store's contract, a backup and a restore on a real S3 server (needs micromamba)
 	$(GO) test -count=1 -vet=off -tags s3 -run '^TestS3' $(GOTESTFLAGS) ./internal/archive/store
 
-test-chart: ## the Helm chart and the image on a Kubernetes API server (Linux, root, iproute2, micromamba)
+test-chart: ## the Helm chart and the image on a Kubernetes API server (Linux, root, iproute2, micromamba, PostgreSQL)
 	$(GO) test -count=1 -vet=off -tags chart -timeout 30m -v $(GOTESTFLAGS) ./internal/testing/charttest
 
 browser-test: build ## the console in Chromium, and the lint and types of its scripts (needs chromium and npm)

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/millrace/millrace/internal/testing/testpostgres"
 )
 
 const connectorsFile = `topics:
@@ -121,6 +123,78 @@ func TestConnectors(t *testing.T) {
 	r.write("system.yaml", strings.Replace(changed, "secrets/billing", "secrets/missing", 1))
 	r.wantRefusal(flags+" --set connectors.user=", "log-check")
 	wantText(t, r.logOf("log-check"), "secret_file")
+}
+
+const captureFile = `users:
+  capture: {password_file: secrets/capture}
+acls:
+  - {principal: capture, operations: [create, read, write], topics: [__connectors, __connectors.shop]}
+  - {principal: capture, operations: read, groups: millrace-connector.shop}
+  - {principal: capture, operations: write, transactional_ids: millrace-connector.shop}
+  - {principal: capture, operations: [create, write, describe-configs], topic_prefixes: shop.}
+connectors:
+  shop:
+    type: postgres
+    url: postgres://capture@${DATABASE}/postgres
+    password_file: secrets/database
+    tables: [public.orders]
+    format: row
+`
+
+const captureValues = `replicas: 1
+apply:
+  env: {DATABASE: "%s:%d"}
+  secret: passwords
+connectors: {replicas: 2, user: capture}
+`
+
+const captureSchema = `CREATE ROLE capture LOGIN REPLICATION PASSWORD 'of-the-database';
+GRANT CREATE ON DATABASE postgres TO capture;
+CREATE TABLE orders (id int PRIMARY KEY);
+ALTER TABLE orders OWNER TO capture;
+INSERT INTO orders VALUES (1)`
+
+func TestConnectorsCapturePostgreSQL(t *testing.T) {
+	r := newRelease(t, "capture")
+	database := testpostgres.Start(t, "wal_level=logical", "listen_addresses=127.0.0.1,"+nodeAddress)
+	r.must("", database.Exec("postgres", captureSchema))
+
+	r.createSecrets("secure")
+	r.kubectl("create secret generic passwords --from-literal=capture=a-long-password --from-literal=database=of-the-database")
+	r.write("system.yaml", captureFile)
+	r.write("values.yaml", fmt.Sprintf(captureValues, nodeAddress, database.Port()))
+
+	r.deploy("-f values.yaml --set-file apply.file=system.yaml")
+	r.awaitOrders(`{"id":1}`)
+
+	r.must("", database.Exec("postgres", "INSERT INTO orders VALUES (2)"))
+	r.awaitOrders(`{"id":1}`, `{"id":2}`)
+
+	// New pods go on from the stored position.
+	r.wantPodsDuring("connectors", 2, func() {
+		r.kubectl("delete pods -l app.kubernetes.io/component=connectors")
+		r.kubectl("rollout status deployment/log-connectors --timeout=2m")
+	})
+	r.must("", database.Exec("postgres", "INSERT INTO orders VALUES (3)"))
+	r.awaitOrders(`{"id":1}`, `{"id":2}`, `{"id":3}`)
+}
+
+// awaitOrders waits until the captured table's topic has each of these sorted values once, and no other.
+func (r *release) awaitOrders(want ...string) {
+	r.t.Helper()
+	r.eventually(func() error {
+		text, err := output(r.inPod("log-0", "consume shop.public.orders -e"))
+		if err != nil {
+			return err
+		}
+
+		got := strings.Fields(text)
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
+			return fmt.Errorf("the topic has %s, want %s", got, want)
+		}
+		return nil
+	})
 }
 
 // exports fails unless the metrics of a pod of connectors have a text.

@@ -9,7 +9,7 @@ import (
 
 // loginRules is the servers' pg_hba.conf.
 const loginRules = "host all,replication " + Superuser + " 127.0.0.1/32 trust\n" +
-	"host all,replication all 127.0.0.1/32 scram-sha-256\n"
+	"host all,replication all samenet scram-sha-256\n"
 
 // template is the first data directory that initdb has made for this process. Writing it again
 // takes a small part of initdb's time.
