@@ -26,7 +26,7 @@ const (
 // batch is what the next commit appends. After an error it is discarded.
 //
 // A file has the rows of one day, and an open file takes much memory. So only one is open, and the records of
-// other days wait until the commit.
+// other days wait.
 type batch struct {
 	converter *rows.Converter
 	draft     *table.Draft
@@ -73,6 +73,26 @@ func (b *batch) add(ctx context.Context, page source.Page) error {
 		b.gaps = append(b.gaps, *page.Gap)
 	}
 	page.Advance(b.position)
+
+	if b.waitingBytes < maxWaitingBytes {
+		return nil
+	}
+
+	// Most records are now of another day than the first was, so that day gets the open file.
+	byRecords := func(one, other int32) int { return len(b.waiting[one]) - len(b.waiting[other]) }
+	return b.writeWaiting(ctx, slices.MaxFunc(slices.Sorted(maps.Keys(b.waiting)), byRecords))
+}
+
+// writeWaiting writes the waiting records of a day.
+func (b *batch) writeWaiting(ctx context.Context, day int32) error {
+	for _, record := range b.waiting[day] {
+		if err := b.write(ctx, day, record); err != nil {
+			return err
+		}
+		b.waitingBytes -= source.MemoryOf(record)
+	}
+
+	delete(b.waiting, day)
 	return nil
 }
 
@@ -82,7 +102,7 @@ func (b *batch) isFull() bool {
 		return false
 	}
 
-	isLarge := b.open.Size()+b.waitingBytes >= table.FullFileBytes || b.waitingBytes >= maxWaitingBytes
+	isLarge := b.open.Size()+b.waitingBytes >= table.FullFileBytes
 	return isLarge || b.draft.Files()+len(b.waiting) >= maxFiles
 }
 
@@ -130,12 +150,9 @@ func (b *batch) storeOpenFile(ctx context.Context) error {
 // commit stores the files of all days, and appends them to the table.
 func (b *batch) commit(ctx context.Context) error {
 	for _, day := range slices.Sorted(maps.Keys(b.waiting)) {
-		for _, record := range b.waiting[day] {
-			if err := b.write(ctx, day, record); err != nil {
-				return err
-			}
+		if err := b.writeWaiting(ctx, day); err != nil {
+			return err
 		}
-		delete(b.waiting, day)
 	}
 
 	if err := b.storeOpenFile(ctx); err != nil {

@@ -2,8 +2,8 @@
 // record.
 //
 // Package source reads the records, rows converts them, datafile writes Parquet, and table commits. This
-// package joins them: open.go finds the table, batch.go collects the rows of a commit, and writer.go says when
-// to commit and to clean up. docs/internals/tables.md has the rules.
+// package joins them: open.go finds the table, batch.go collects the rows of a commit, and writer.go does what
+// schedule.go says. docs/internals/tables.md has the rules.
 package iceberg
 
 import (

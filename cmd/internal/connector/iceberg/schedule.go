@@ -5,36 +5,67 @@ import "time"
 const (
 	// sweepInterval is how often a writer looks for files that others have left.
 	sweepInterval = time.Hour
+	// sweepAfterTrouble is how soon it looks after upkeep has failed.
+	sweepAfterTrouble = 5 * time.Minute
 	// linger lets records that were sent together, to several partitions, get into one commit.
 	linger = 500 * time.Millisecond
 )
 
-// schedule says what a writer has to do. Each of its times is zero before the first such event.
+// task is what a writer does after an update.
+type task int
+
+const (
+	readOn task = iota
+	// commitFull is within a backlog, whose rest does not then wait for an interval.
+	commitFull
+	commitOnTime
+	// keepUpOnly is for an idle table. Upkeep also follows each commit.
+	keepUpOnly
+)
+
+// situation is what a task depends on, beside the time.
+type situation struct {
+	hasBatch, isFull bool
+	// isBehind says that more records can be read at once.
+	isBehind bool
+}
+
+// schedule says what a writer has to do. Each of its times is zero at first.
 type schedule struct {
 	interval time.Duration
 
-	batchBegan            time.Time
-	lastCommit            time.Time
-	lastUpkeep, lastSweep time.Time
+	batchBegan       time.Time
+	lastCommitOnTime time.Time
+	lastUpkeep       time.Time
+	nextSweep        time.Time
 }
 
-// isCommitDue decides for a batch that is not full. behind says that more records can be read at once.
-func (s schedule) isCommitDue(now time.Time, behind bool) bool {
-	age := now.Sub(s.batchBegan)
-	if age >= s.interval {
-		return true
+func (s schedule) next(now time.Time, is situation) task {
+	if !is.hasBatch {
+		if !is.isBehind && now.Sub(s.lastUpkeep) >= s.interval {
+			return keepUpOnly
+		}
+		return readOn
 	}
 
-	// After a start or a quiet time, the first rows need not wait.
-	return !behind && age >= linger && now.Sub(s.lastCommit) >= s.interval
+	age := now.Sub(s.batchBegan)
+	switch {
+	case is.isFull:
+		return commitFull
+	case age >= s.interval:
+		return commitOnTime
+	case !is.isBehind && age >= linger && now.Sub(s.lastCommitOnTime) >= s.interval:
+		// After a start or a quiet time, the first rows need not wait.
+		return commitOnTime
+	}
+	return readOn
 }
 
-// isUpkeepDue decides for a writer without a batch. Each commit is followed by upkeep anyway.
-func (s schedule) isUpkeepDue(now time.Time, behind bool) bool {
-	return !behind && now.Sub(s.lastUpkeep) >= s.interval
+func (s *schedule) sweepBy(latest time.Time) {
+	if latest.Before(s.nextSweep) {
+		s.nextSweep = latest
+	}
 }
-
-func (s schedule) isSweepDue(now time.Time) bool { return now.Sub(s.lastSweep) >= sweepInterval }
 
 // lag returns by how much more than the commit interval a table is older than its topic.
 func (s schedule) lag(now, completeAt time.Time) time.Duration {

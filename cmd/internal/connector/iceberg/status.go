@@ -2,6 +2,7 @@ package iceberg
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
@@ -21,6 +22,9 @@ const (
 	gapWarning          = "gap"
 )
 
+// gapWarningLife lasts over a weekend.
+const gapWarningLife = 3 * 24 * time.Hour
+
 func counters() []connector.Counter {
 	return []connector.Counter{
 		{Name: recordsCounter, Help: "Records that were committed to the table, bad ones too."},
@@ -38,10 +42,19 @@ func gauges() []connector.Gauge {
 	}
 }
 
+// showTotals sets the gauges, and warns of gaps, also of those that another copy has met.
 func showTotals(env *connector.Env, totals table.Totals) {
 	env.SetGauge(connectorstatus.TableRows, totals.Rows)
 	env.SetGauge(connectorstatus.TableFiles, totals.Files)
 	env.SetGauge(connectorstatus.TableBadRows, totals.BadRows)
+
+	lastGap := time.UnixMilli(totals.LastGapAt).UTC()
+	if time.Since(lastGap) > gapWarningLife {
+		env.ClearWarning(gapWarning)
+		return
+	}
+	env.Warn(gapWarning, fmt.Sprintf("the table lacks %d offsets that the topic had deleted before they were read, last at %s; "+
+		"give the topic a longer retention", totals.SkippedOffsets, lastGap.Format(time.RFC3339)))
 }
 
 // showCommit counts a batch that the table has taken, and tells of its bad records and gaps.
@@ -56,7 +69,6 @@ func showCommit(env *connector.Env, b *batch) {
 
 	for _, gap := range b.gaps {
 		env.Counter(skippedOffsetsCounter).Add(gap.To - gap.From)
-		env.Warn(gapWarning, fmt.Sprintf("the table lacks the offsets %d to %d of partition %d, which the topic had deleted before they were read; "+
-			"give the topic a longer retention", gap.From, gap.To-1, gap.Partition))
+		env.Log.Warn("the topic had deleted offsets before they were read", "partition", gap.Partition, "first", gap.From, "last", gap.To-1)
 	}
 }

@@ -86,10 +86,15 @@ func TestRetentionOvertakesTheConnector(t *testing.T) {
 	r.deleteBefore(5)
 	r.start()
 	r.expect(1, 2, 5)
-	r.awaitWarning("lacks the offsets 3 to 4 of partition 0")
+	r.awaitWarning("lacks 2 offsets")
 	if skipped := r.env.Counter(skippedOffsetsCounter).Load(); skipped != 2 {
 		t.Errorf("it has counted %d skipped offsets", skipped)
 	}
+
+	r.stop()
+	r.declare("format: json")
+	r.start()
+	r.awaitWarning("lacks 2 offsets")
 }
 
 // replaceTopic creates the topic again, and declares it to be a copy.

@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/source"
-	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
-	"github.com/millrace/millrace/internal/archive/store"
 )
 
 // lastCommitWithin is how long a writer that is told to stop may take to commit what it has read.
@@ -29,6 +26,9 @@ type writer struct {
 	batch *batch
 	// completeAt is a time at which the topic had no record that the table lacks.
 	completeAt time.Time
+	// isKnownToWork says that it has committed, or has had nothing to commit. Until then, what has ended an
+	// earlier attempt may still last.
+	isKnownToWork bool
 }
 
 func newWriter(env *connector.Env, found opened, commitInterval time.Duration) *writer {
@@ -56,52 +56,66 @@ func (w *writer) run(ctx context.Context, cluster *client.Client) error {
 	return cmp.Or(context.Cause(working), err)
 }
 
-// handleAll handles updates until ctx ends, and then commits the last batch.
-func (w *writer) handleAll(ctx context.Context, updates <-chan source.Update) error {
-	// Appends go on for a while after ctx has ended. Upkeep does not.
-	appending, cancel := context.WithCancel(context.WithoutCancel(ctx))
+// handleAll handles updates until working ends, and then commits the last batch.
+func (w *writer) handleAll(working context.Context, updates <-chan source.Update) error {
+	// Appends go on for a while after that. Upkeep does not.
+	appending, cancel := context.WithCancel(context.WithoutCancel(working))
 	defer cancel()
-	context.AfterFunc(ctx, func() { time.AfterFunc(lastCommitWithin, cancel) })
+	context.AfterFunc(working, func() { time.AfterFunc(lastCommitWithin, cancel) })
 
-	defer w.discardBatch(ctx)
+	defer w.discardBatch(working)
 
 	for {
 		select {
 		case update := <-updates:
-			if err := w.handle(ctx, appending, update); err != nil {
+			if err := w.handle(working, appending, update); err != nil {
 				return err
 			}
 
-		case <-ctx.Done():
-			w.commitLast(appending, context.Cause(ctx))
-			return ctx.Err()
+		case <-working.Done():
+			w.commitLast(appending, context.Cause(working))
+			return working.Err()
 		}
 	}
 }
 
 // handle adds an update to the batch, and does what is due.
-func (w *writer) handle(ctx, appending context.Context, update source.Update) error {
+func (w *writer) handle(working, appending context.Context, update source.Update) error {
 	if err := w.add(appending, update.Pages); err != nil {
 		return err
 	}
 
-	commits := w.batch != nil && (w.batch.isFull() || w.schedule.isCommitDue(time.Now(), update.Behind))
-	if commits {
-		if err := w.commit(appending); err != nil {
-			return err
-		}
-	}
-
-	if commits || w.batch == nil && w.schedule.isUpkeepDue(time.Now(), update.Behind) {
-		if err := w.keepUp(ctx); err != nil {
-			return err
-		}
+	hasBatch := w.batch != nil
+	due := w.schedule.next(time.Now(), situation{hasBatch: hasBatch, isFull: hasBatch && w.batch.isFull(), isBehind: update.Behind})
+	if err := w.do(working, appending, due); err != nil {
+		return err
 	}
 
 	if w.batch == nil {
 		w.completeAt = update.CompleteAt
 	}
 	w.showState(update)
+	return nil
+}
+
+func (w *writer) do(working, appending context.Context, due task) error {
+	if due == readOn {
+		return nil
+	}
+
+	if due == commitOnTime {
+		w.schedule.lastCommitOnTime = time.Now()
+	}
+	if due != keepUpOnly {
+		if err := w.commit(appending); err != nil {
+			return err
+		}
+	}
+
+	if err := w.keepUp(working); err != nil {
+		return err
+	}
+	w.isKnownToWork = true
 	return nil
 }
 
@@ -120,17 +134,14 @@ func (w *writer) add(ctx context.Context, pages []source.Page) error {
 }
 
 func (w *writer) commit(ctx context.Context) error {
-	if !w.batch.isFull() {
-		// The rest of a backlog does not wait for an interval after its last full batch.
-		w.schedule.lastCommit = time.Now()
+	err := w.batch.commit(ctx)
+	if w.batch.draft.IsCommitted() {
+		showCommit(w.env, w.batch)
+		showTotals(w.env, w.table.Totals())
 	}
-
-	if err := w.batch.commit(ctx); err != nil {
+	if err != nil {
 		return err
 	}
-
-	showCommit(w.env, w.batch)
-	showTotals(w.env, w.table.Totals())
 
 	w.position = w.batch.position
 	w.batch = nil
@@ -155,55 +166,13 @@ func (w *writer) discardBatch(ctx context.Context) {
 	}
 }
 
-// upkeepStep is one part of a table's upkeep.
-type upkeepStep struct {
-	// failure begins the step's warning, and is its subject.
-	failure string
-	run     func(context.Context) error
-}
-
-// keepUp does the table's upkeep, for which there must be no batch. A step that fails for good, as without
-// the right to delete, gives a warning and stops no append.
-func (w *writer) keepUp(ctx context.Context) error {
-	if err := w.table.RepairHint(ctx); err != nil {
-		return err
-	}
-
-	steps := []upkeepStep{
-		{"small files are not merged", w.table.Compact},
-		{"expired files are not deleted", w.table.DeleteExpired},
-	}
-	if w.schedule.isSweepDue(time.Now()) {
-		w.schedule.lastSweep = time.Now()
-		steps = append(steps, upkeepStep{"the hourly check of the table has failed", w.table.Sweep})
-	}
-
-	for _, step := range steps {
-		err := step.run(ctx)
-
-		switch {
-		case err == nil:
-			w.env.ClearWarning(step.failure)
-		case ctx.Err() != nil, store.IsOutage(err), errors.Is(err, table.ErrSuperseded):
-			return err
-		default:
-			w.env.Warn(step.failure, fmt.Sprintf("%s: %v", step.failure, err))
-		}
-	}
-
-	w.schedule.lastUpkeep = time.Now()
-	showTotals(w.env, w.table.Totals())
-	return nil
-}
-
 func (w *writer) showState(update source.Update) {
 	w.env.SetLag(w.schedule.lag(time.Now(), w.completeAt))
 
 	switch {
 	case update.Outage != nil:
 		w.env.Retrying(update.Outage)
-	case !w.schedule.lastUpkeep.IsZero():
-		// Only now is it known that what has ended an earlier attempt is over.
+	case w.isKnownToWork:
 		w.env.Running()
 	}
 }

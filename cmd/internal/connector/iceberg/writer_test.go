@@ -59,14 +59,14 @@ func TestStopCommitsAFileForEachDay(t *testing.T) {
 	r := newRig(t, 1)
 	w := r.hourlyWriter()
 
-	must(t, w.handle(t.Context(), t.Context(), pageOfDays(5, 3, 5, -2, 3)))
+	must(t, w.handle(t.Context(), t.Context(), pageOfDays(5, 3, 5, 2, 3)))
 	r.expect()
 
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	expectError(t, w.handleAll(stopped, nil), "canceled")
 
-	r.expect(-2, 3, 3, 5, 5)
+	r.expect(2, 3, 3, 5, 5)
 	if files := w.table.Totals().Files; files != 3 {
 		t.Errorf("three days have %d files", files)
 	}
@@ -86,7 +86,7 @@ func TestFullBatchIsCommittedBeforeItsTime(t *testing.T) {
 	large := pageOfDays(1, 2)
 	large.Pages[0].Records[1].Key = make([]byte, maxWaitingBytes)
 	must(t, w.handle(t.Context(), t.Context(), large))
-	if w.batch != nil {
+	if w.batch.waitingBytes != 0 || w.batch.open.day != 2 {
 		t.Error("the records of another day wait without bound")
 	}
 }
@@ -103,8 +103,9 @@ func TestSchedule(t *testing.T) {
 		"at the start of a backlog": {time.Second, time.Hour, true, false},
 		"within a long backlog":     {time.Minute, time.Minute, true, true},
 	} {
-		s := schedule{interval: time.Minute, batchBegan: now.Add(-c.batchAge), lastCommit: now.Add(-c.commitAge)}
-		if s.isCommitDue(now, c.behind) != c.isDue {
+		s := schedule{interval: time.Minute, batchBegan: now.Add(-c.batchAge), lastCommitOnTime: now.Add(-c.commitAge)}
+		due := s.next(now, situation{hasBatch: true, isBehind: c.behind})
+		if (due == commitOnTime) != c.isDue {
 			t.Errorf("%s: want due = %v", name, c.isDue)
 		}
 	}
@@ -168,6 +169,24 @@ func TestAppendsGoOnWithoutTheRightToDelete(t *testing.T) {
 
 	r.produce(0, 1)
 	r.expect(1)
+}
+
+func TestAppendsAndDeletionsGoOnWhileMergesFail(t *testing.T) {
+	r := newRig(t, 1)
+	w := r.hourlyWriter()
+	r.failRequests("get", ".parquet", syscall.EIO)
+
+	for range 25 {
+		must(t, w.add(t.Context(), pageOfDays(1).Pages))
+		must(t, w.do(t.Context(), t.Context(), commitOnTime))
+	}
+
+	if !strings.Contains(r.warnings(), "small files are not merged") {
+		t.Errorf("the warnings are %q", r.warnings())
+	}
+	if r.get("metadata/v1.metadata.json") != nil {
+		t.Error("old versions stay")
+	}
 }
 
 func TestRegistryAwayIsNoBadRecord(t *testing.T) {

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ const (
 	minFetchBytes = 32 << 10
 	maxFetchBytes = 2 << 20
 	decodedBytes  = 4 << 20
+	// maxDecompressedBytes ends the decoding of a response that grows far more than the one before it.
+	maxDecompressedBytes = 2 * decodedBytes
 )
 
 // response is the result of one fetch.
@@ -57,10 +60,10 @@ func (r *reader) startFetch(ctx context.Context, leader int32, partitions []*par
 
 	request := ops.Fetch{Committed: true, PartitionBytes: r.fetchBytes, MaxBytes: r.fetchBytes, Wait: fetchWait}
 	for _, p := range partitions {
-		p.isFetching = true
-		request.Reads = append(request.Reads, ops.Read{Topic: r.from.Topic, TopicID: r.topicID, Partition: p.id, Offset: p.fetchOffset()})
+		offset := p.beginFetch()
+		request.Reads = append(request.Reads, ops.Read{Topic: r.from.Topic, TopicID: r.topicID, Partition: p.id, Offset: offset})
 
-		if p.state == behind && p.goal > p.fetchOffset() {
+		if !p.isAtEnd && p.goal > offset {
 			request.Wait = storedWait
 		}
 	}
@@ -78,47 +81,66 @@ func (r *reader) startFetch(ctx context.Context, leader int32, partitions []*par
 // receive decodes a response, and returns the pages that bring something new.
 func (r *reader) receive(ctx context.Context, response response) (pages []Page, err error) {
 	r.isBusy[response.leader] = false
+	budget := ops.NewBudget(maxDecompressedBytes)
+	var outOfRange []*partition
 
 	for i, p := range response.partitions {
 		p.isFetching = false
-		if response.err != nil {
-			p.fail(response.err, time.Now())
-			continue
-		}
 
-		before := p.next
-		page, err := r.receivePage(ctx, p, response.pages[i])
-		if err != nil {
-			return nil, err
-		}
-		if p.next > before {
-			pages = append(pages, page)
+		switch {
+		case response.err != nil:
+			p.fail(response.err, time.Now())
+
+		case isOutOfRange(p, response.pages[i]):
+			outOfRange = append(outOfRange, p)
+
+		default:
+			before := p.next
+			page, err := decodePage(p, response.pages[i], budget, time.Now())
+			if err != nil {
+				return nil, err
+			}
+			if p.next > before {
+				pages = append(pages, page)
+			}
 		}
 	}
 
 	r.fetchBytes = nextFetchBytes(r.fetchBytes, response.pages, pages)
-	return pages, nil
+	if budget.IsSpent() {
+		r.fetchBytes = minFetchBytes
+	}
+
+	gaps, err := r.explainRanges(ctx, outOfRange)
+	return append(pages, gaps...), err
 }
 
-// receivePage returns an error only if waiting does not help.
-func (r *reader) receivePage(ctx context.Context, p *partition, raw ops.Page) (Page, error) {
+func isOutOfRange(p *partition, raw ops.Page) bool {
+	if raw.Err != nil {
+		return errors.Is(raw.Err, kerr.OffsetOutOfRange)
+	}
+
+	// A fetch that begins at the last record succeeds also if the partition now ends before next.
+	return raw.Raw.HighWatermark < p.next
+}
+
+// decodePage returns an error only if waiting does not help.
+func decodePage(p *partition, raw ops.Page, budget *ops.Budget, now time.Time) (Page, error) {
 	switch {
 	case errors.Is(raw.Err, ops.ErrOmitted):
 		// The client waits as long as the quota demands.
 		return Page{}, nil
-	case errors.Is(raw.Err, kerr.OffsetOutOfRange), raw.Err == nil && raw.Raw.HighWatermark < p.next:
-		return r.explainRange(ctx, p)
 	case errors.Is(raw.Err, kerr.TopicAuthorizationFailed):
 		return Page{}, fmt.Errorf("read %s: %w", raw.Topic, client.Typed(raw.Err))
 	case raw.Err != nil:
-		p.fail(raw.Err, time.Now())
+		p.fail(raw.Err, now)
 		return Page{}, nil
 	}
 
-	records, next, err := raw.Records()
+	records, next, err := raw.RecordsWithin(budget)
 	if err != nil && len(records) == 0 {
 		// A batch is damaged. Another replica may have it whole.
-		p.fail(fmt.Errorf("offset %d: %w", raw.Offset, err), time.Now())
+		p.fail(fmt.Errorf("offset %d: %w", raw.Offset, err), now)
 		return Page{}, nil
 	}
 	if err != nil {
@@ -126,27 +148,42 @@ func (r *reader) receivePage(ctx context.Context, p *partition, raw ops.Page) (P
 		next = records[len(records)-1].Offset + 1
 	}
 
-	return p.accept(fetched{from: raw.Offset, to: next, records: records, stable: raw.Raw.LastStableOffset, end: raw.Raw.HighWatermark}, time.Now())
+	return p.accept(fetched{from: raw.Offset, to: next, records: records, stable: raw.Raw.LastStableOffset, end: raw.Raw.HighWatermark}, now)
 }
 
-// explainRange finds out why a leader lacks a partition's offset.
-func (r *reader) explainRange(ctx context.Context, p *partition) (Page, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-
-	starts, err := r.cluster.Offsets(ctx, r.from.Topic, client.Start(), p.id)
-	if err == nil && starts[p.id] > p.fetchOffset() {
-		return p.skipTo(starts[p.id]), nil
+// explainRanges finds out why a leader lacks the offsets of some partitions, and returns a page for each gap.
+func (r *reader) explainRanges(ctx context.Context, partitions []*partition) (gaps []Page, err error) {
+	if len(partitions) == 0 {
+		return nil, nil
 	}
 
-	ends, err := r.cluster.Offsets(ctx, r.from.Topic, client.End(), p.id)
-	if err == nil && ends[p.id] < p.next {
-		return Page{}, beyondEndError(p.id, p.next, ends[p.id])
+	var ids []int32
+	for _, p := range partitions {
+		ids = append(ids, p.id)
 	}
+	starts, startsErr := offsetsAt(ctx, r.cluster, r.from.Topic, client.Start(), ids)
+	ends, endsErr := offsetsAt(ctx, r.cluster, r.from.Topic, client.End(), ids)
 
-	// A new leader has not caught up, or cannot read its remote storage.
-	p.fail(kerr.OffsetOutOfRange, time.Now())
-	return Page{}, nil
+	for _, p := range partitions {
+		switch {
+		case startsErr != nil || endsErr != nil:
+			p.fail(cmp.Or(startsErr, endsErr), time.Now())
+
+		case ends[p.id] < p.next:
+			return nil, beyondEndError(p.id, p.next, ends[p.id])
+
+		case starts[p.id] > p.fetchOffset():
+			page := p.skipTo(starts[p.id])
+			if page.Gap != nil {
+				gaps = append(gaps, page)
+			}
+
+		default:
+			// A new leader has not caught up, or cannot read its remote storage.
+			p.fail(kerr.OffsetOutOfRange, time.Now())
+		}
+	}
+	return gaps, nil
 }
 
 // nextFetchBytes returns the size of the next fetches, by how the last response has grown when decoded.

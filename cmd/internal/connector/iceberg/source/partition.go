@@ -10,41 +10,39 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
 )
 
-// state is what a partition's last fetch has shown.
-type state int
-
-const (
-	// behind is also the state before the first fetch.
-	behind state = iota
-	atEnd
-	failing
-)
+// failure is a series of fetches that have not got a partition any further.
+type failure struct {
+	cause       error
+	first, last time.Time
+}
 
 // partition is the progress in one partition. Its methods do no I/O.
 type partition struct {
 	id     int32
 	leader int32
-	state  state
+
+	// isAtEnd says that the last fetch has brought all that can be read.
+	isAtEnd bool
+	// failure is nil unless it lasts.
+	failure *failure
 
 	// next is the first offset that no page has had.
 	next int64
 	// last is the last record of a page or of the table, and nil if there is none.
 	last *table.LastRecord
-	// mustCompare makes the next fetch begin at last. It is set at the start and after each failure, when the
-	// topic may have been restored, and have grown again past next.
+	// mustCompare makes the next fetch begin at last. It is set at the start, after a failure and for a new
+	// leader, when the partition may have lost records, and have grown again past next.
 	mustCompare bool
 
 	isFetching bool
+	// lastAsked is the leader that got the last fetch.
+	lastAsked int32
 	// servedAt is when a fetch last brought something.
 	servedAt time.Time
 
 	// The partition ended at goal at the time goalSeen. Once that offset is read, the time becomes completeAt.
 	goal                 int64
 	goalSeen, completeAt time.Time
-
-	// These are valid while it is failing.
-	cause                     error
-	firstFailure, lastFailure time.Time
 }
 
 func newPartition(id int32, from table.Position, now time.Time) *partition {
@@ -63,7 +61,7 @@ func identify(r *kgo.Record) table.LastRecord {
 }
 
 func (p *partition) isReady(now time.Time) bool {
-	isPausing := p.state == failing && now.Sub(p.lastFailure) < tickInterval
+	isPausing := p.failure != nil && now.Sub(p.failure.last) < tickInterval
 	return p.leader >= 0 && !p.isFetching && !isPausing
 }
 
@@ -83,15 +81,11 @@ type fetched struct {
 	stable, end int64
 }
 
-// accept returns the records of a fetch that are new. It fails if the others show another history.
+// accept returns the records of a fetch that are new, and moves past them.
 func (p *partition) accept(f fetched, now time.Time) (Page, error) {
-	records := f.records
-	for len(records) > 0 && records[0].Offset < p.next {
-		// From the last record up to next there was no other. That one may be compacted away by now.
-		if identify(records[0]) != *p.last {
-			return Page{}, fmt.Errorf("partition %d has another record at offset %d than the table: %w", p.id, records[0].Offset, ErrOtherHistory)
-		}
-		records = records[1:]
+	records, err := p.withoutKnown(f.records)
+	if err != nil {
+		return Page{}, err
 	}
 
 	if f.to > f.from {
@@ -99,18 +93,31 @@ func (p *partition) accept(f fetched, now time.Time) (Page, error) {
 		p.mustCompare = false
 	}
 
+	// To read the last record again does not show that the next one can be read.
+	p.isAtEnd = f.to >= f.stable
+	if p.isAtEnd || f.to > p.next {
+		p.failure = nil
+	}
+
 	p.next = max(p.next, f.to)
 	if len(records) > 0 {
 		p.last = new(identify(records[len(records)-1]))
 	}
 
-	p.state = behind
-	if f.to >= f.stable {
-		p.state = atEnd
-	}
-
 	p.noteEnd(f.end, now)
 	return Page{Partition: p.id, Records: records, Next: p.next}, nil
+}
+
+// withoutKnown drops the records before next. From the last record on, which may be compacted away by now,
+// there was no other, so any other shows another history.
+func (p *partition) withoutKnown(records []*kgo.Record) ([]*kgo.Record, error) {
+	for len(records) > 0 && records[0].Offset < p.next {
+		if identify(records[0]) != *p.last {
+			return nil, fmt.Errorf("partition %d has another record at offset %d than the table: %w", p.id, records[0].Offset, ErrOtherHistory)
+		}
+		records = records[1:]
+	}
+	return records, nil
 }
 
 // noteEnd moves completeAt. It goes by an earlier end, since under load a read may never reach the present one.
@@ -127,7 +134,7 @@ func (p *partition) noteEnd(end int64, now time.Time) {
 
 // skipTo goes on at the partition's start, which retention has moved past fetchOffset.
 func (p *partition) skipTo(start int64) Page {
-	p.state = behind
+	p.isAtEnd = false
 	p.mustCompare = false
 	page := Page{Partition: p.id, Next: max(p.next, start)}
 
@@ -138,13 +145,28 @@ func (p *partition) skipTo(start int64) Page {
 	return page
 }
 
-func (p *partition) fail(cause error, now time.Time) {
-	if p.state != failing {
-		p.firstFailure = now
+// beginFetch returns the offset from which to ask the leader.
+func (p *partition) beginFetch() int64 {
+	if p.leader != p.lastAsked {
+		p.lastAsked = p.leader
+		p.mustCompare = p.last != nil
 	}
 
-	p.state = failing
-	p.cause = cause
-	p.lastFailure = now
+	p.isFetching = true
+	return p.fetchOffset()
+}
+
+func (p *partition) fail(cause error, now time.Time) {
+	if p.failure == nil {
+		p.failure = &failure{first: now}
+	}
+	p.failure.cause = cause
+	p.failure.last = now
+
+	p.isAtEnd = false
 	p.mustCompare = p.last != nil
+}
+
+func (p *partition) hasOutage() bool {
+	return p.failure != nil && p.failure.last.Sub(p.failure.first) >= outageAfter
 }

@@ -91,50 +91,47 @@ func Read(ctx context.Context, cluster *client.Client, from table.Position, upda
 	if err := r.describe(ctx); err != nil {
 		return err
 	}
-	r.startFetches(ctx)
 
 	for {
-		pages, err := r.step(ctx)
+		r.startFetches(ctx)
+		pages, err := r.awaitResponse(ctx)
 		if err != nil {
 			return err
 		}
 
+		// The next response is then on its way while the caller is busy.
+		r.startFetches(ctx)
 		select {
 		case updates <- newUpdate(pages, r.partitions):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+
+		if r.needsDescription() {
+			// If the cluster is away, the fetches tell of that.
+			err := r.describe(ctx)
+			if err != nil && !IsOutage(err) {
+				return err
+			}
+		}
 	}
 }
 
-// step takes one response, if one comes soon, and starts the next fetches.
-func (r *reader) step(ctx context.Context) (pages []Page, err error) {
+// awaitResponse returns the pages of one response, if one comes soon.
+func (r *reader) awaitResponse(ctx context.Context) ([]Page, error) {
 	select {
 	case response := <-r.responses:
-		pages, err = r.receive(ctx, response)
+		return r.receive(ctx, response)
 	case <-time.After(tickInterval):
+		return nil, nil
 	case <-ctx.Done():
-		err = ctx.Err()
+		return nil, ctx.Err()
 	}
-	if err != nil {
-		return nil, err
-	}
-
-	if r.needsDescription() {
-		// If the cluster is away, the fetches tell of that.
-		err := r.describe(ctx)
-		if err != nil && !IsOutage(err) {
-			return nil, err
-		}
-	}
-
-	r.startFetches(ctx)
-	return pages, nil
 }
 
 func (r *reader) needsDescription() bool {
 	for _, p := range r.partitions {
-		if p.state == failing {
+		if p.failure != nil {
 			return time.Since(r.describedAt) >= tickInterval
 		}
 	}
@@ -176,9 +173,9 @@ func newUpdate(pages []Page, partitions []*partition) Update {
 		}
 
 		switch {
-		case p.state == failing && p.lastFailure.Sub(p.firstFailure) >= outageAfter:
-			update.Outage = fmt.Errorf("partition %d cannot be read: %w", p.id, p.cause)
-		case p.state != atEnd:
+		case p.hasOutage():
+			update.Outage = fmt.Errorf("partition %d cannot be read: %w", p.id, p.failure.cause)
+		case !p.isAtEnd:
 			update.Behind = true
 		}
 	}

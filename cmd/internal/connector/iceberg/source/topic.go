@@ -38,12 +38,17 @@ func Describe(ctx context.Context, cluster *client.Client, name string) (client.
 	return topic, err
 }
 
-// Start returns the position of a new table, which begins with the topic's oldest records.
-func Start(ctx context.Context, cluster *client.Client, topic client.Topic) (table.Position, error) {
+// offsetsAt resolves a position in some partitions, or in all if none is named.
+func offsetsAt(ctx context.Context, cluster *client.Client, topic string, at client.Position, partitions []int32) (map[int32]int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 
-	starts, err := cluster.Offsets(ctx, topic.Name, client.Start())
+	return cluster.Offsets(ctx, topic, at, partitions...)
+}
+
+// Start returns the position of a new table, which begins with the topic's oldest records.
+func Start(ctx context.Context, cluster *client.Client, topic client.Topic) (table.Position, error) {
+	starts, err := offsetsAt(ctx, cluster, topic.Name, client.Start(), nil)
 	return table.Position{Topic: topic.Name, TopicID: topic.ID, Offsets: starts}.Clone(), err
 }
 
@@ -54,23 +59,38 @@ func Resume(ctx context.Context, cluster *client.Client, topic client.Topic, sto
 		return stored, otherTopicError(stored, topic)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-
-	ends, err := cluster.Offsets(ctx, topic.Name, client.End())
-	if err != nil {
+	if err := checkEnds(ctx, cluster, topic, stored.Offsets); err != nil {
 		return stored, err
-	}
-	for _, partition := range slices.Sorted(maps.Keys(stored.Offsets)) {
-		if stored.Offsets[partition] > ends[partition] {
-			return stored, beyondEndError(partition, stored.Offsets[partition], ends[partition])
-		}
 	}
 
 	resumed := stored.Clone()
 	resumed.Topic = topic.Name
 	resumed.TopicID = topic.ID
 	return resumed, nil
+}
+
+// checkEnds fails if an offset lies beyond its partition's end. A partition without a leader holds up no
+// other: its first fetch makes the same check.
+func checkEnds(ctx context.Context, cluster *client.Client, topic client.Topic, offsets map[int32]int64) error {
+	toCheck := maps.Clone(offsets)
+	for _, p := range topic.Partitions {
+		if p.Leader < 0 {
+			delete(toCheck, p.ID)
+		}
+	}
+
+	ids := slices.Sorted(maps.Keys(toCheck))
+	ends, err := offsetsAt(ctx, cluster, topic.Name, client.End(), ids)
+	if err != nil {
+		return err
+	}
+
+	for _, id := range ids {
+		if offsets[id] > ends[id] {
+			return beyondEndError(id, offsets[id], ends[id])
+		}
+	}
+	return nil
 }
 
 func otherTopicError(stored table.Position, topic client.Topic) error {

@@ -20,8 +20,9 @@ type Draft struct {
 
 	added   []dataFile
 	removed []smallFile
-	// unpublished has the names of the files that it has written, while no version can have them.
-	unpublished []string
+	// written has the names of all its files.
+	written []string
+	outcome outcome
 }
 
 // Append says what the files of a draft hold.
@@ -39,6 +40,9 @@ func (t *Table) Begin() *Draft { return &Draft{table: t, base: t.version} }
 
 // Files returns how many data files were added.
 func (d *Draft) Files() int { return len(d.added) }
+
+// IsCommitted reports whether the table is known to have the draft's files, also if the hint then failed.
+func (d *Draft) IsCommitted() bool { return d.outcome == published }
 
 // Add finishes and stores a file whose rows are all of one day.
 func (d *Draft) Add(ctx context.Context, day int32, file *datafile.Writer) error {
@@ -60,7 +64,7 @@ func (d *Draft) Add(ctx context.Context, day int32, file *datafile.Writer) error
 func (d *Draft) put(ctx context.Context, kind fileKind, data []byte) (string, error) {
 	t := d.table
 
-	if len(d.unpublished) == 0 {
+	if len(d.written) == 0 {
 		// A location that somebody has emptied or unmounted must stay empty.
 		if _, err := t.confirmNewest(ctx, d.base); err != nil {
 			return "", err
@@ -68,7 +72,7 @@ func (d *Draft) put(ctx context.Context, kind fileKind, data []byte) (string, er
 	}
 
 	name := kind.newName(t.metadata.UUID, d.base+1, data)
-	d.unpublished = append(d.unpublished, name)
+	d.written = append(d.written, name)
 	return t.pathOf(name), t.Store.Put(ctx, name, data)
 }
 
@@ -83,6 +87,7 @@ func (d *Draft) Commit(ctx context.Context, a Append) error {
 	}
 	if len(a.Gaps) > 0 {
 		done.Gaps = asJSON(a.Gaps)
+		done.LastGapAt = d.table.Now().UnixMilli()
 	}
 
 	return d.commit(ctx, a.Schema, a.Position, done)
@@ -104,11 +109,13 @@ func (d *Draft) commit(ctx context.Context, schema *columns.Schema, position Pos
 	if writeErr != nil {
 		return writeErr
 	}
-	expired := next.retainSince(now.Add(-t.Retention))
 
-	// From here on only a sweep can tell whether the files are in use.
-	d.unpublished = nil
-	if err := t.publish(ctx, d.base+1, next); err != nil {
+	expired := next.retainSince(now.Add(-t.Retention))
+	next.SnapshotLog = logOf(next.Snapshots)
+
+	var err error
+	d.outcome, err = t.publish(ctx, d.base+1, next)
+	if err != nil {
 		return err
 	}
 
@@ -121,9 +128,12 @@ func (d *Draft) commit(ctx context.Context, schema *columns.Schema, position Pos
 // Discard deletes the draft's files, unless a version may have them. A sweep could do that only after the next
 // commit, and until then each failed attempt would take more space.
 func (d *Draft) Discard(ctx context.Context) {
+	if d.outcome != unpublished {
+		return
+	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardWithin)
 	defer cancel()
 
-	_ = d.table.deleteFiles(ctx, d.unpublished)
-	d.unpublished = nil
+	_ = d.table.deleteFiles(ctx, d.written)
 }

@@ -108,14 +108,16 @@ func (d *Draft) merge(ctx context.Context, inputs []smallFile) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		if err == nil {
+			continue
+		}
+
+		// It may be damaged, forbidden or in cold storage. The day's other files can still be merged.
+		t.unreadable[input.path] = err
 		if store.IsOutage(err) {
 			return err
 		}
-		if err != nil {
-			// It is damaged, forbidden or in cold storage. The day's other files can still be merged.
-			t.unreadable[input.path] = err
-			return nil
-		}
+		return nil
 	}
 
 	d.removed = append(d.removed, inputs...)

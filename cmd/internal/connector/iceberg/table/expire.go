@@ -22,7 +22,7 @@ func (t *Table) DeleteExpired(ctx context.Context) error {
 	expired := t.expired
 	t.expired = nil
 
-	listed, err := t.confirmVisible(ctx)
+	listed, err := t.listAndRepairHint(ctx)
 	if err != nil {
 		return err
 	}

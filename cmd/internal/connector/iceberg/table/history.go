@@ -23,6 +23,12 @@ const (
 
 	// maxClockLead is how far a snapshot's time may lie ahead before it counts as wrong.
 	maxClockLead = time.Hour
+
+	// maxSnapshots bounds a version file also when a long backlog commits far more often than the interval.
+	maxSnapshots = 30_000
+	// maxOldOffsetsBytes is the size up to which a replaced snapshot keeps its offsets: about 60 partitions.
+	// With 1,000, each commit would otherwise write megabytes, and each query read them.
+	maxOldOffsetsBytes = 1 << 10
 )
 
 // firstMetadata returns the version 1 of a table.
@@ -97,6 +103,10 @@ func (m *metadata) setTime(now time.Time) {
 }
 
 func (m *metadata) addSnapshot(done summary) {
+	if replaced := m.current(); replaced != nil && len(replaced.Summary.Offsets) > maxOldOffsetsBytes {
+		replaced.Summary.Offsets = ""
+	}
+
 	m.LastSequenceNumber++
 	added := snapshot{
 		ID:             1 + rand.Int64N(math.MaxInt64),
@@ -115,22 +125,29 @@ func (m *metadata) addSnapshot(done summary) {
 // expiry is a snapshot that was dropped, and the one that had replaced it.
 type expiry struct{ dropped, successor snapshot }
 
-// retainSince drops the snapshots that were replaced before a time, with the schemas that only they had, and
-// writes the log of the others.
+// retainSince drops the snapshots that were replaced before a time, with the schemas that only they had.
 func (m *metadata) retainSince(limit time.Time) (expired []expiry) {
-	for len(m.Snapshots) > 1 && m.Snapshots[1].Timestamp < limit.UnixMilli() {
+	for len(m.Snapshots) > 1 {
+		replacedAt := m.Snapshots[1].Timestamp
+		if replacedAt >= limit.UnixMilli() && len(m.Snapshots) <= maxSnapshots {
+			break
+		}
+
 		expired = append(expired, expiry{dropped: m.Snapshots[0], successor: m.Snapshots[1]})
 		m.Snapshots = m.Snapshots[1:]
 	}
 
 	oldestUsed := m.Snapshots[0].SchemaID
 	m.Schemas = slices.DeleteFunc(m.Schemas, func(s numberedSchema) bool { return s.ID < oldestUsed })
-
-	m.SnapshotLog = make([]logEntry, len(m.Snapshots))
-	for i, s := range m.Snapshots {
-		m.SnapshotLog[i] = logEntry{SnapshotID: s.ID, Timestamp: s.Timestamp}
-	}
 	return expired
+}
+
+func logOf(snapshots []snapshot) []logEntry {
+	log := make([]logEntry, len(snapshots))
+	for i, s := range snapshots {
+		log[i] = logEntry{SnapshotID: s.ID, Timestamp: s.Timestamp}
+	}
+	return log
 }
 
 // summarize returns what a snapshot does to a table that has the given totals.

@@ -108,7 +108,7 @@ type summary struct {
 	EqualityDeletes int64 `json:"total-equality-deletes,string"`
 
 	// Offsets is Position.Offsets, and Gaps a list of Gap, both as JSON.
-	Offsets string `json:"millrace.offsets"`
+	Offsets string `json:"millrace.offsets,omitempty"`
 	Gaps    string `json:"millrace.gaps,omitempty"`
 	// ListBytes is the size of the manifest list, without which a store cannot read it.
 	ListBytes int64 `json:"millrace.list-bytes,string"`
@@ -123,6 +123,8 @@ type Totals struct {
 	BadRows int64 `json:"millrace.total-bad-records,string,omitempty"`
 	// SkippedOffsets is the sum of all gaps. It outlives the snapshots that list them.
 	SkippedOffsets int64 `json:"millrace.total-skipped-offsets,string,omitempty"`
+	// LastGapAt is the time of the last commit with a gap, in milliseconds since 1970.
+	LastGapAt int64 `json:"millrace.last-gap-ms,string,omitempty"`
 }
 
 // current returns nil for a table that has had no commit of rows.

@@ -25,13 +25,13 @@ func (t *Table) Sweep(ctx context.Context) error {
 		return err
 	}
 
-	listed, err := t.confirmVisible(ctx)
+	listed, err := t.listAndRepairHint(ctx)
 	if err != nil {
 		return err
 	}
 	if len(missing) > 0 {
 		// What looks like garbage may then be the last copy of some rows.
-		return damaged(missing[0], fmt.Errorf("it is missing or in cold storage (%d in all); exempt the location from lifecycle rules and clean-up jobs", len(missing)))
+		return damaged(missing[0], fmt.Errorf("it is missing or in cold storage (%d in all); no lifecycle rule or clean-up job may touch the location", len(missing)))
 	}
 
 	if err := t.deleteFiles(ctx, garbage); err != nil {

@@ -146,7 +146,7 @@ func (t *Table) explainMissingVersion(ctx context.Context, listed metadataListin
 func Create(ctx context.Context, o Options, schema *columns.Schema, start Position) (*Table, error) {
 	t := &Table{Options: o, position: start.Clone(), unreadable: map[string]error{}}
 
-	if err := t.publish(ctx, 1, firstMetadata(o.Store.String(), schema, start, o.Now())); err != nil {
+	if _, err := t.publish(ctx, 1, firstMetadata(o.Store.String(), schema, start, o.Now())); err != nil {
 		return nil, err
 	}
 	return t, t.writeHint(ctx)

@@ -1,10 +1,10 @@
 package table
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -183,7 +183,29 @@ func TestFailedAttemptLeavesNoFiles(t *testing.T) {
 	r := newRig(t)
 	table := r.create()
 
-	r.at("put", listKind.suffix, func(func() error) error { return errors.New("disk full") })
-	expectError(t, r.tryAppend(table, firstSchema, 1, 0), "disk full")
-	r.expectClean(0)
+	for _, file := range []string{listKind.suffix, versionName(2)} {
+		r.at("put", file, func(func() error) error { return syscall.ENOSPC })
+		expectError(t, r.tryAppend(table, firstSchema, 1, 0), "no space")
+		r.expectClean(0)
+	}
+}
+
+func TestOnlyTheCurrentSnapshotHasTheOffsetsOfManyPartitions(t *testing.T) {
+	r := newRig(t)
+	table := r.create()
+
+	position := table.Position()
+	for partition := range int32(1000) {
+		position.Offsets[partition] = 1 << 30
+	}
+	for range 3 {
+		must(t, table.Begin().Commit(r.ctx, Append{Schema: firstSchema, Position: position}))
+	}
+
+	if n := strings.Count(r.get(versionName(table.version)), "millrace.offsets"); n != 1 {
+		t.Errorf("%d snapshots have offsets", n)
+	}
+	if !maps.Equal(r.open().Position().Offsets, position.Offsets) {
+		t.Error("the position has changed")
+	}
 }

@@ -5,8 +5,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/millrace/millrace/internal/archive/store"
 )
@@ -61,32 +63,55 @@ func (t *Table) confirmNewest(ctx context.Context, version int64) (metadataListi
 	return listed, err
 }
 
-// publish makes next the table's next version. After an error it may have become that all the same.
+// outcome is what has become of a new version.
+type outcome int
+
+const (
+	// unpublished means that it was not written, and will not be.
+	unpublished outcome = iota
+	// uncertain means that only a later sweep can tell whether the table has its files.
+	uncertain
+	published
+)
+
+// publish makes next the table's next version. It returns an error with each outcome but published.
 //
 // The result of the write says little. An error can hide a success, and a writer that has slept can succeed
 // in creating a version that upkeep has deleted long ago. So what the store shows afterwards decides.
-func (t *Table) publish(ctx context.Context, version int64, next *metadata) error {
+func (t *Table) publish(ctx context.Context, version int64, next *metadata) (outcome, error) {
 	data, err := next.encode()
 	if err != nil {
-		return err
+		return unpublished, err
 	}
 
 	putErr := t.Store.PutNew(ctx, versionName(version), data)
-	if errors.Is(putErr, store.ErrExists) {
-		putErr = ErrSuperseded
+	isOwn, readErr := t.beginsWith(ctx, versionName(version), data)
+	listed, listErr := t.listMetadata(ctx)
+
+	switch {
+	case readErr != nil || listErr != nil:
+		return uncertain, cmp.Or(readErr, listErr)
+
+	case isOwn && listed.newest == version:
+		t.version = version
+		t.metadata = next
+		return published, nil
+
+	case listed.newest != version-1, putErr == nil, errors.Is(putErr, store.ErrExists):
+		// Another writer has this version or a later one, which may build on this writer's.
+		return uncertain, ErrSuperseded
+
+	case isRefusal(putErr):
+		return unpublished, putErr
 	}
 
-	isOwn, err := t.beginsWith(ctx, versionName(version), data)
-	if !isOwn {
-		return cmp.Or(putErr, err, ErrSuperseded)
-	}
-	if _, err := t.confirmNewest(ctx, version); err != nil {
-		return err
-	}
+	// The write may still arrive.
+	return uncertain, putErr
+}
 
-	t.version = version
-	t.metadata = next
-	return nil
+// isRefusal reports whether a file system has given a write its final answer.
+func isRefusal(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, fs.ErrPermission)
 }
 
 // beginsWith reports whether an object exists, and begins with the given bytes.
@@ -107,13 +132,13 @@ func (t *Table) writeHint(ctx context.Context) error { return t.Store.Put(ctx, h
 // RepairHint checks that the table's version is still the newest, and that readers find it. They do not if a
 // writer was killed after its commit, or has written the hint after a long sleep.
 func (t *Table) RepairHint(ctx context.Context) error {
-	_, err := t.confirmVisible(ctx)
+	_, err := t.listAndRepairHint(ctx)
 	return err
 }
 
-// confirmVisible is RepairHint with the listing that it has made. It precedes deletions, or a hint could lead
+// listAndRepairHint is RepairHint with the listing that it has made. It precedes deletions, or a hint could lead
 // to files that are gone.
-func (t *Table) confirmVisible(ctx context.Context) (metadataListing, error) {
+func (t *Table) listAndRepairHint(ctx context.Context) (metadataListing, error) {
 	listed, err := t.confirmNewest(ctx, t.version)
 	if err != nil {
 		return listed, err
