@@ -223,6 +223,11 @@ func (v *valueReader) fromInteger(n *node, t *typed.Type, at typed.Index) error 
 		return errRange
 	}
 
+	if n.time != nil && n.time.layout == clockLayout {
+		// A column keeps its meaning when a schema changes from time-millis to time-micros.
+		number *= n.time.unit.Microseconds()
+	}
+
 	switch t.Kind {
 	case typed.Date:
 		return v.record.SetDate(at, number)

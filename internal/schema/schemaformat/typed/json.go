@@ -289,7 +289,8 @@ func mismatch(t *Type) error {
 	case Timestamp:
 		return errors.New(`want a time with a zone, such as "2026-01-31T12:00:00Z"`)
 	case LocalTimestamp:
-		return errors.New(`want a time without a zone, such as "2026-01-31T12:00:00", or a whole number`)
+		return errors.New(`want a time without a zone, such as "2026-01-31T12:00:00"; ` +
+			"timestamp(3) also takes whole milliseconds since 1970, and timestamp(6) microseconds")
 	case Struct:
 		return errors.New("want a JSON object")
 	case List:

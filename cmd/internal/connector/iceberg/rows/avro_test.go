@@ -39,7 +39,7 @@ func TestAvroTypes(t *testing.T) {
 		{avroDecimal(38, 2), "decimal(38,2)", `1.28`, "1.28"},
 		{avroDecimal(39, 2), "string", `-1.5`, "-1.50"},
 		{avroLogical("int", "date"), "date", `-1`, "1969-12-31"},
-		{avroLogical("int", "time-millis"), "long", `5`, "5"},
+		{avroLogical("int", "time-millis"), "long", `5`, "5000"},
 		{avroLogical("long", "timestamp-millis"), "timestamptz", `-1`, "1969-12-31T23:59:59.999"},
 		{avroLogical("long", "local-timestamp-micros"), "timestamp", `1`, "1970-01-01T00:00:00.000001"},
 		{avroLogical("long", "timestamp-nanos"), "long", `1`, "1"},

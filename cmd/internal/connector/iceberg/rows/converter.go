@@ -263,6 +263,6 @@ func (c *Converter) warnOfTimestamp(r *kgo.Record) {
 	}
 
 	c.hasWarnedOfTimestamp = true
-	c.options.Warn(columns.TimestampName, fmt.Sprintf("partition %d offset %d has a timestamp outside the years "+
-		"1678 to 2262; such rows get 1970-01-01, so let the producer send milliseconds", r.Partition, r.Offset))
+	c.options.Warn(columns.TimestampName, fmt.Sprintf("partition %d offset %d has no timestamp within the years "+
+		"1970 to 2261; such rows get 1970-01-01, so let the producer send milliseconds", r.Partition, r.Offset))
 }

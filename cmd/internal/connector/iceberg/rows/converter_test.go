@@ -39,12 +39,13 @@ func TestRecordTimestamps(t *testing.T) {
 		day          int32
 	}{
 		{"milliseconds", 1767323045123, 1767323045123, 20455},
-		{"none", -1, -1, -1},
+		{"none", -1, 0, 0},
+		{"nanoseconds since a boot", 86400e9, 0, 0},
 		{"seconds", 1767323045, 1767323045, 20},
 		{"microseconds", 1767323045123456, 0, 0},
 		{"nanoseconds", 1767323045123456789, 0, 0},
 	} {
-		record := &kgo.Record{Timestamp: time.Unix(0, c.sent*1e6)} // as franz-go reads it
+		record := &kgo.Record{Timestamp: time.UnixMilli(c.sent)}
 		if got := r.store(record)["kafka_timestamp"]; got != 1000*c.millis || Day(record) != c.day {
 			t.Errorf("%+v: got %v microseconds on day %d", c, got, Day(record))
 		}

@@ -55,6 +55,9 @@ func parseType(name string) (typed.Type, error) {
 	case "timestamptz":
 		return typed.Type{Kind: typed.Timestamp}, nil
 	case "timestamp":
+		// It takes no number, since a wrong guess of the unit would give 1970 without a word.
+		return typed.Type{Kind: typed.LocalTimestamp}, nil
+	case "timestamp(6)":
 		return typed.Type{Kind: typed.LocalTimestamp, Unit: time.Microsecond}, nil
 	case "timestamp(3)":
 		return typed.Type{Kind: typed.LocalTimestamp, Unit: time.Millisecond}, nil
@@ -63,7 +66,7 @@ func parseType(name string) (typed.Type, error) {
 	if strings.HasPrefix(name, "decimal") {
 		return parseDecimalType(name)
 	}
-	return typed.Type{}, fmt.Errorf("unknown type %.40q; want timestamptz, date, timestamp, timestamp(3), "+
+	return typed.Type{}, fmt.Errorf("unknown type %.40q; want timestamptz, date, timestamp, timestamp(3), timestamp(6), "+
 		"boolean, long, double, decimal(P,S), string or json", name)
 }
 

@@ -55,12 +55,13 @@ func timestampOf(r *kgo.Record) time.Time {
 	return r.Timestamp
 }
 
-// hasUsableTimestamp reports false if a producer has sent microseconds or nanoseconds, for example.
-// After the year 2262 franz-go's time overflows into an arbitrary day, which shows in a fraction of a
-// millisecond. Such days would each get a file.
+// hasUsableTimestamp reports whether a record's time is of the years 1970 to 2261. DuckDB's filters miss rows
+// of earlier days. A later time is one in microseconds or nanoseconds, whose "days" would each get a file.
 func hasUsableTimestamp(r *kgo.Record) bool {
-	hasOverflowed := r.Timestamp.Nanosecond()%int(time.Millisecond) != 0
-	return !hasOverflowed && typed.IsInYears(r.Timestamp.Unix())
+	const year2262 = 9_214_646_400
+
+	seconds := r.Timestamp.Unix()
+	return 0 <= seconds && seconds < year2262
 }
 
 // addKafkaColumns ends a row.
