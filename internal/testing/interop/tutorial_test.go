@@ -41,7 +41,7 @@ func init() { programNames = append(programNames, tutorial) }
 //	text terminal=NAME     waits until that terminal has printed these further lines
 //
 // No command is repeated, so the page itself must wait for whatever its next command needs. Only the
-// ports differ from a reader's, and pip installs the versions in drivers/install.
+// ports differ from a reader's, and drivers/install provides pip's packages and DuckDB's extensions.
 func TestTutorial(t *testing.T) {
 	pattern, err := regexp.Compile(*only)
 	check(t, err)
