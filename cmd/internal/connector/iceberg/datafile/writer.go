@@ -7,9 +7,13 @@
 // The files use only what every reader knows: version 1 data pages, PLAIN values, RLE levels and
 // zstd. Their types and field ids follow appendix A of Iceberg's specification.
 //
-// parquet-go encodes the levels and the metadata, but this package assembles the pages. A connector
-// may have 100 files of 1,000 columns open, so a column must take no more memory than its rows
-// need, and the footer must have no bounds that are huge or that hide a NaN.
+// parquet-go encodes the levels and the metadata, but this package assembles the pages, because
+// parquet.Writer (v0.32.1) does three things that a table cannot afford:
+//   - It holds several copies of each column's largest value. 200 rows of 1 MiB, each in another
+//     column, take 1 GiB although they compress to nearly nothing.
+//   - It puts whole values into the footer as bounds, also those of 1 MiB.
+//   - It gives a chunk with a NaN the bounds of the other values, so a reader for which NaN is the
+//     greatest number may skip a matching row.
 package datafile
 
 import (
