@@ -218,7 +218,7 @@ func (r *reporter) report(ctx context.Context, tombstones ...*kgo.Record) error 
 }
 
 // errJustResumed says that the reports cannot be trusted yet: after an outage, live copies look dead.
-var errJustResumed = Transient(errors.New("the cluster has just come back, and other copies may not have reported yet"))
+var errJustResumed = Transient(errors.New("this copy has just reached the cluster again, and other copies may not have reported yet"))
 
 // reportAndRead returns all connectors, and lets this copy's own inherit their positions. It first writes a
 // report, whose time is then the broker's present, so this copy's clock does not matter.

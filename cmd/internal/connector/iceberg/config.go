@@ -117,7 +117,12 @@ func (c *config) readLocation(entry connector.Entry) {
 	if err != nil {
 		value.Faultf("%v", err)
 	}
+	if c.isInS3() && strings.ContainsAny(c.canonicalLocation, "#?") {
+		value.Faultf("the location's prefix has a # or a ?, at which readers cut the table's paths; choose another")
+	}
 }
+
+func (c *config) isInS3() bool { return strings.HasPrefix(c.canonicalLocation, "s3://") }
 
 func (c *config) readCredentials(entry connector.Entry) {
 	value, given := entry.Values["credentials"]
@@ -136,7 +141,7 @@ func (c *config) readCredentials(entry connector.Entry) {
 		value.Faultf("credentials must be env, role or file:PATH")
 	}
 
-	if c.canonicalLocation != "" && !strings.HasPrefix(c.canonicalLocation, "s3://") {
+	if c.canonicalLocation != "" && !c.isInS3() {
 		value.Faultf("credentials are for S3, and the location is a directory; write it as s3://BUCKET/PREFIX, or remove this key")
 	}
 }
@@ -152,7 +157,14 @@ func (c *config) readColumns(entry connector.Entry) {
 	}
 
 	for _, declared := range value.Entries() {
-		column, err := rows.ParseColumn(declared.Key, declared.Text(), c.columns)
+		typeName := declared.Text()
+		if strings.HasPrefix(typeName, "decimal(") && !strings.ContainsAny(typeName, ",)") {
+			// The next entry is the rest of this type.
+			declared.Faultf(`within { } a comma ends the type; put it in quotes, as in "decimal(12,2)"`)
+			return
+		}
+
+		column, err := rows.ParseColumn(declared.Key, typeName, c.columns)
 		if err != nil {
 			declared.Faultf("%v", err)
 			continue

@@ -13,10 +13,12 @@ func TestFaultsOfAnEntry(t *testing.T) {
 	for entry, want := range map[string]string{
 		"location: t":                                        "format",
 		"location: ~/lake; format: json":                     "app.yaml:4: ",
+		"location: s3://lake/a%231; format: json":            "has a # or a ?",
 		"location: s3//lake; format: json":                   "mistyped",
 		"location: s3://lake; format: json; credentials: AK": "credentials must be env, role or file:PATH",
 
 		json + "columns: {at: datetime}":                     `app.yaml:6: unknown type "datetime"`,
+		json + "columns: {n: decimal(9,2)}":                  "put it in quotes",
 		json + "credentials: env":                            "the location is a directory",
 		json + "commit_interval: 60":                         "with its unit",
 		json + "commit_interval: 999ms":                      "from 1s to 24h",

@@ -9,6 +9,8 @@ package iceberg
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -70,6 +72,10 @@ func (c *iceberg) Check(ctx context.Context, env *connector.Env) []error {
 	}
 
 	env.Show("columns", rows.Describe(found.converter.Schema()))
+	if c.isInS3() && !strings.HasPrefix(c.location, c.canonicalLocation) {
+		// The URL has an escape such as %20, which readers do not decode.
+		env.Advise(fmt.Sprintf("readers must open the table as %q", c.canonicalLocation))
+	}
 	if c.format == formatJSON && len(c.columns) == 0 {
 		env.Advise("without the key columns, each value is stored only as bytes, in kafka_value")
 	}

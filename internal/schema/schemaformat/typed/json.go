@@ -287,7 +287,7 @@ func mismatch(t *Type) error {
 	case Date:
 		return errors.New(`want a date such as "2026-01-31", or days since 1970`)
 	case Timestamp:
-		return errors.New(`want a time with a zone, such as "2026-01-31T12:00:00Z"`)
+		return errors.New(`want a valid time with seconds and a zone, in the form "2026-01-31T12:00:00Z"`)
 	case LocalTimestamp:
 		return errors.New(`want a time without a zone, such as "2026-01-31T12:00:00"; ` +
 			"timestamp(3) also takes whole milliseconds since 1970, and timestamp(6) microseconds")

@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"bytes"
 	"errors"
 	"time"
 )
@@ -63,6 +64,31 @@ func parseTime(text []byte, suffix string) (t time.Time, ok bool) {
 		whole[last] = 'Z'
 	}
 
-	err := t.UnmarshalText(whole)
-	return t, err == nil
+	// Go has no leap second. As in PostgreSQL, it is the first of the next minute.
+	const seconds = len(time.DateTime) - 2
+	var leap time.Duration
+	if len(whole) > seconds+2 && string(whole[seconds:seconds+2]) == "60" {
+		copy(whole[seconds:], "59")
+		leap = time.Second
+	}
+
+	err := t.UnmarshalText(withFullOffset(whole))
+	return t.Add(leap), err == nil
+}
+
+// withFullOffset rewrites +0130, as Java and strftime print it, and +01, as PostgreSQL does, with a colon.
+func withFullOffset(text []byte) []byte {
+	sign := bytes.LastIndexAny(text, "+-")
+	if sign < len(time.DateTime) {
+		return text
+	}
+
+	switch len(text) - sign {
+	case len("+01"):
+		return append(text, ":00"...)
+	case len("+0130"):
+		tens, ones := text[sign+3], text[sign+4]
+		return append(text[:sign+3], ':', tens, ones)
+	}
+	return text
 }

@@ -21,9 +21,11 @@ var (
 	ErrNoTable = errors.New("the location has no table")
 	// ErrSuperseded means that the newest version is not the one that the Table knows. The caller drops all
 	// rows that it has read, and opens the table again.
-	ErrSuperseded = errors.New("the table's newest version is not this copy's; it goes on from the table's offsets")
+	ErrSuperseded = errors.New("another writer has changed the table, so this copy reads it again; " +
+		"if that repeats, look for a second connector with this location")
 
 	errForeignData = errors.New("the location holds data that this connector did not write")
+	errNoVersions  = fmt.Errorf("%w, or a table that has lost its metadata/v*.metadata.json; choose an empty one, or put those back", errForeignData)
 )
 
 // Options say where a table is, and how it is kept.
@@ -122,7 +124,7 @@ func (t *Table) load(ctx context.Context, listed metadataListing) error {
 // explainMissingVersion returns ErrNoTable only if nothing else is in the location.
 func (t *Table) explainMissingVersion(ctx context.Context, listed metadataListing) error {
 	if listed.hasHint {
-		return foreignData(hintName + " without a version file")
+		return errNoVersions
 	}
 	if len(listed.others) > 0 {
 		return foreignData(listed.others[0])
@@ -130,6 +132,9 @@ func (t *Table) explainMissingVersion(ctx context.Context, listed metadataListin
 
 	err := t.Store.ListPages(ctx, "", func(page []store.Entry) error {
 		for _, entry := range page {
+			if entry.Name == dataDir {
+				return errNoVersions
+			}
 			if entry.Name != metadataDir && !isHidden(entry.Name) {
 				return foreignData(entry.Name)
 			}
