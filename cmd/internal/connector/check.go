@@ -53,12 +53,8 @@ func (s *Session) Check(ctx context.Context, d Declared) Findings {
 // problems returns what keeps a connector from running.
 func problems(ctx context.Context, in backend, env *Env) []error {
 	found, err := in.denials(ctx, rightsToRun(env.declared))
-	if client.Retryable(err) && !isRejectedLogin(err) {
-		// The cluster is away.
-		return []error{Transient(err)}
-	}
 	if err != nil {
-		return []error{err}
+		return []error{markOutage(err)}
 	}
 	lacksRights := len(found) > 0
 

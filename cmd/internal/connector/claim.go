@@ -32,7 +32,7 @@ func (r *Runner) claim(ctx context.Context, t *task) error {
 func (r *Runner) reportAndCompare(ctx context.Context, t *task) error {
 	connectors, err := r.reporter.reportAndRead(ctx)
 	if err != nil {
-		return err
+		return markOutage(err)
 	}
 	return checkDefinition(t.Report(), connectors)
 }

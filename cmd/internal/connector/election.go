@@ -43,13 +43,13 @@ func WhileElected(ctx context.Context, env *Env, work func(context.Context) erro
 
 	cluster, err := env.Connect(ctx, client.WithHooks(client.Hooks{Rebalanced: rebalanced}))
 	if err != nil {
-		return err
+		return markOutage(err)
 	}
 	defer cluster.Close()
 
 	member, err := cluster.Subscribe(ctx, client.Topics(connectorstatus.Topic), client.Group(env.Group), client.From(client.End()), client.CommitManually())
 	if err != nil {
-		return err
+		return markOutage(err)
 	}
 
 	// The copy stays a member until its work has ended, or the next would fence its last commit.
@@ -64,6 +64,7 @@ func WhileElected(ctx context.Context, env *Env, work func(context.Context) erro
 	})
 
 	if standBy(term, env, cluster.Admin(), won) {
+		env.SetActivity("")
 		err = recallTable(term, env, cluster)
 		if err == nil {
 			err = work(term)

@@ -18,6 +18,7 @@ func TestAnElectedCopyKnowsOfTheTableThatAnotherHasMade(t *testing.T) {
 	session, _ := startSession(t)
 	env := session.commandEnv(Declared{Name: "clicks", Connector: &fakeTable{}})
 	env.NotePosition("/lake/old")
+	env.SetActivity("stands by")
 
 	maker := connectorstatus.Report{Connector: "clicks", Copy: "a", State: connectorstatus.Stopped, PositionIn: "/lake/new"}
 	standby := connectorstatus.Report{Connector: "clicks", Copy: "b", State: connectorstatus.Running, PositionIn: "/lake/old"}
@@ -31,5 +32,8 @@ func TestAnElectedCopyKnowsOfTheTableThatAnotherHasMade(t *testing.T) {
 	}))
 	if got != "/lake/new" {
 		t.Errorf("the work begins with a position in %q, want /lake/new", got)
+	}
+	if activity := env.Report().Activity; activity != "" {
+		t.Errorf("the elected copy says that it %s", activity)
 	}
 }

@@ -441,3 +441,23 @@ func TestAnOutageOfTheClusterFailsNoConnector(t *testing.T) {
 		c.expectMetrics(t, `millrace_connector_restarts_total{connector="shop",type="fake"} 0`)
 	})
 }
+
+func TestASlowBrokerFailsNoStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slowCheck := fake{check: func(context.Context, *Env) []error {
+			time.Sleep(2 * time.Second)
+			return nil
+		}}
+		topic := &fakeTopic{}
+		c := topic.start(t, slowCheck.named("shop"))
+
+		time.Sleep(time.Second)
+		resume := c.backend.hang()
+		time.Sleep(prepareWithin)
+		c.expectMetrics(t, `millrace_connector_state{connector="shop",state="retrying",type="fake"} 1`)
+
+		resume()
+		time.Sleep(time.Minute)
+		topic.expect(t, "shop", running)
+	})
+}

@@ -158,3 +158,12 @@ func (s *Session) retry(ctx context.Context, request func() error) error {
 
 // isRejectedLogin reports whether TLS or the login has failed.
 func isRejectedLogin(err error) bool { return errors.As(err, new(*client.SecurityError)) }
+
+// markOutage makes a request's error [Transient] if the cluster is away or slow.
+func markOutage(err error) error {
+	mayPass := client.Retryable(err) || connectorstatus.IsRetriable(err) || errors.Is(err, context.DeadlineExceeded)
+	if mayPass && !isRejectedLogin(err) {
+		return Transient(err)
+	}
+	return err
+}
