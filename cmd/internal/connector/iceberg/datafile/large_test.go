@@ -97,6 +97,25 @@ func TestMemoryFollowsSize(t *testing.T) {
 	}
 }
 
+func TestFinishedFileIsInMemoryOnce(t *testing.T) {
+	noise := make([]byte, 1<<20)
+	rand.NewChaCha8([32]byte{}).Read(noise)
+	w := datafile.NewWriter(schemaOf(of(columns.Binary)))
+	for range 20 {
+		must(t, w.Write(parquet.Row{parquet.ByteArrayValue(noise).Level(0, 1, 0)}))
+	}
+
+	before := liveHeap()
+	data, _, err := w.Finish()
+	must(t, err)
+
+	var after runtime.MemStats
+	runtime.ReadMemStats(&after)
+	if growth := int64(after.HeapAlloc) - before; growth > int64(len(data)/2) {
+		t.Errorf("finishing a file of %d bytes grew the heap by %d", len(data), growth)
+	}
+}
+
 func BenchmarkFile(b *testing.B) {
 	schema := schemaOf(of(columns.Int), of(columns.Long), of(columns.TimestampTZ), of(columns.Binary), of(columns.Boolean),
 		of(columns.Binary), of(columns.String), of(columns.Long), of(columns.String), of(columns.Double))

@@ -19,6 +19,7 @@ package datafile
 import (
 	"errors"
 	"fmt"
+	"runtime"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
@@ -39,6 +40,9 @@ const (
 	// minChunkBytes is the least compressed size of a full row group, for each column. Without it,
 	// a file of many columns that compress well would consist mostly of its footer.
 	minChunkBytes = 4 << 10
+
+	// largeFileBytes is the size from which Finish collects garbage.
+	largeFileBytes = 16 << 20
 )
 
 var errFinished = errors.New("the data file is already finished")
@@ -166,6 +170,12 @@ func (w *Writer) Finish() (data []byte, stats Stats, err error) {
 	footer := newFooter(w.layout, groups)
 	stats = Stats{Rows: footer.NumRows, SplitOffsets: splitOffsets(footer), Columns: columnStats(w.layout.leaves, groups)}
 	data, err = assemble(groups, footer)
+
+	if len(data) >= largeFileBytes {
+		// The file was just in memory twice. A collection during the copy has seen both as live, and
+		// would let the heap grow to four times the file before the next.
+		runtime.GC()
+	}
 	return data, stats, err
 }
 
