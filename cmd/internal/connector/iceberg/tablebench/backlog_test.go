@@ -16,8 +16,8 @@ func printRatio(what string, ours, other float64) {
 
 // TestRate prints the median of three runs. The goals are ratios of 0.5 for Avro and 0.25 for JSON.
 func TestRate(t *testing.T) {
-	t.Run("Avro", func(t *testing.T) { compareRates(newBacklog(t, avroOrders, scaled(350e6))) })
-	t.Run("JSON", func(t *testing.T) { compareRates(newBacklog(t, jsonOrders, scaled(750e6))) })
+	t.Run("Avro", func(t *testing.T) { compareRates(newBacklog(t, avroOrders, scaled(180e6))) })
+	t.Run("JSON", func(t *testing.T) { compareRates(newBacklog(t, jsonOrders, scaled(380e6))) })
 }
 
 func compareRates(b *backlog) {
