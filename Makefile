@@ -41,7 +41,7 @@ COMMON_FLAGS := $(shell $(GO) env GOFLAGS) -trimpath -pgo=off -gcflags=all=-dwar
 
 # A quick build has no profile and little inlining, so it compiles sooner and runs more slowly. These
 # targets share one; QUICK=1 and QUICK= decide for any target.
-demo cluster cluster-down cluster-clean test test-slow lint docs test-external test-postgres test-archive test-chart browser-test \
+demo cluster cluster-down cluster-clean test test-slow lint docs test-external test-postgres test-tables test-archive test-chart browser-test \
   compat interop schemas simulate copy-check: QUICK ?= 1
 # It still inlines where tests spend their time or count allocations.
 MODULE      := github.com/millrace/millrace
@@ -131,11 +131,14 @@ race-recent: ## the same for the packages that recent commits changed, and a sam
 
 # These tests mostly wait, so more of them run at once than there are cores.
 CAPTURE_TESTS = $(GO) test ./cmd/internal/connector/postgres -count=1 -vet=off -run '^TestExternal' -parallel 8
+TABLE_TESTS   = $(GO) test ./cmd/internal/connector/iceberg -count=1 -vet=off -run '^Test(External|S3)' -parallel 8
 
-test-external: ## the outbox and change capture on PostgreSQL, top in tmux, alerts in promtool, files in OpenSSL and zstd, webhooks in Python (needs those, and pip)
+test-external: ## the outbox and change capture on PostgreSQL, top in tmux, alerts in promtool, files in OpenSSL and zstd, webhooks and tables in Python (needs those, and pip)
 	$(GO) test -count=1 -vet=off -tags external -run '^TestExternal' $(GOTESTFLAGS) \
-	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./cmd/internal/cli/connector ./cmd/internal/connector/webhook ./server/internal/auth/certs ./segment
+	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./cmd/internal/cli/connector ./cmd/internal/connector/webhook ./server/internal/auth/certs ./segment \
+	  ./internal/testing/testlake
 	$(CAPTURE_TESTS) -tags external $(GOTESTFLAGS)
+	$(TABLE_TESTS) -tags external $(GOTESTFLAGS)
 
 test-archive: ## the store's contract, a backup and a restore on a real S3 server (needs micromamba)
 	$(GO) test -count=1 -vet=off -tags s3 -run '^TestS3' $(GOTESTFLAGS) ./internal/archive/store
@@ -187,7 +190,7 @@ schemas: ## compare all APIs with the definitions in Kafka's client jar (needs M
 
 ##@ Long tests
 
-.PHONY: test-long test-postgres simulate copy-check planted soak chaos rolling upgrade migrate slow-clients memory storage-torture proof strace-proof fuzz shaken
+.PHONY: test-long test-postgres test-tables simulate copy-check planted soak chaos rolling upgrade migrate slow-clients memory storage-torture proof strace-proof fuzz shaken
 
 test-long: export MILLRACE_TEST_LONG = 1
 test-long: ## run the tests with every campaign in full
@@ -201,6 +204,10 @@ test-postgres: ## change capture on the version POSTGRES (18.6), with failovers 
 	micromamba create -qy -p "$$dir/postgresql" -c conda-forge 'postgresql=$(POSTGRES)'; \
 	"$$dir/postgresql/bin/postgres" --version; \
 	MILLRACE_TEST_POSTGRES_BIN="$$dir/postgresql/bin" $(CAPTURE_TESTS) -tags '$(TAGS)' -timeout 60m $(GOTESTFLAGS)
+
+test-tables: export MILLRACE_TEST_LONG = 1
+test-tables: ## Iceberg tables in DuckDB, PyIceberg and Spark, also on S3, and the full campaign (needs pip, Java, Maven, micromamba)
+	$(TABLE_TESTS) -tags external,s3 -timeout 60m $(GOTESTFLAGS)
 
 simulate: ## whole clusters on virtual time, with faults: SEEDS (1000), from SEED on
 	@testdata/scripts/simulate $(SEEDS) $(SEED)
