@@ -33,7 +33,8 @@ func newLayout(schema *columns.Schema) (l layout, err error) {
 	return l, err
 }
 
-// addFields adds the members of a group, under names that differ in more than case.
+// addFields adds the members of a struct outside lists and maps, under escaped names that differ in
+// more than case.
 func (l *layout) addFields(fields []columns.Field) {
 	taken := make(map[string]bool, len(fields))
 	for _, field := range fields {
@@ -50,11 +51,27 @@ func (l *layout) addFields(fields []columns.Field) {
 			taken[strings.ToLower(name)] = true
 			l.originalNames = append(l.originalNames, format.KeyValue{Key: NameKey(field.ID), Value: field.Name})
 		}
-		l.addField(name, field)
+
+		l.addElement(name, field)
+		if field.Type.Kind == columns.Struct {
+			l.addFields(field.Type.Fields)
+		} else {
+			l.addRepeatedFields(field.Type.Fields)
+		}
 	}
 }
 
-func (l *layout) addField(name string, field columns.Field) {
+// addRepeatedFields adds what lies within a list or a map. These names are not escaped: in a list of
+// lists PyIceberg matches a struct's members by name, and would read nulls.
+func (l *layout) addRepeatedFields(fields []columns.Field) {
+	for _, field := range fields {
+		l.addElement(field.Name, field)
+		l.addRepeatedFields(field.Type.Fields)
+	}
+}
+
+// addElement adds a field without the fields below it.
+func (l *layout) addElement(name string, field columns.Field) {
 	element := elementOf(field.Type)
 	element.Name = name
 	element.FieldID = int32(field.ID)
@@ -70,7 +87,6 @@ func (l *layout) addField(name string, field columns.Field) {
 	case columns.Map:
 		l.elements = append(l.elements, repeatedGroup("key_value", 2))
 	}
-	l.addFields(field.Type.Fields)
 }
 
 func repeatedGroup(name string, children int32) format.SchemaElement {

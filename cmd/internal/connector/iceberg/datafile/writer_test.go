@@ -88,6 +88,17 @@ func TestOddNamesAreEscapedAndStayDistinct(t *testing.T) {
 	}
 }
 
+func TestNamesWithinListsAreNotEscaped(t *testing.T) {
+	item := columns.Type{Kind: columns.Struct, Fields: []columns.Field{{ID: 3, Name: "a b", Type: of(columns.Int)}}}
+	list := columns.Type{Kind: columns.List, Fields: []columns.Field{{ID: 2, Name: columns.ElementName, Type: item}}}
+
+	footer := footerOf(t, build(t, schemaOf(list), nil, object{}).data)
+	got := strings.Join(footer.RowGroups[0].Columns[0].MetaData.PathInSchema, "/")
+	if want := "c1/list/element/a b"; got != want {
+		t.Errorf("the path is %q; want %q", got, want)
+	}
+}
+
 func TestBounds(t *testing.T) {
 	const none = "no bound"
 	show := func(bound []byte) string {
