@@ -97,7 +97,7 @@ func changedFormats(s *scenario) {
 
 	inProtobuf := s.subject.protobuf(`syntax = "proto3"; message Event { int64 id = 1; map<string, int32> counts = 2; }`)
 	unknownField := []byte{15 << 3, 1}
-	s.sendPartial(append(inProtobuf("id: 2"), unknownField...), testlake.Row{"id": "2", "counts": "{}"})
+	s.sendPartial(append(inProtobuf("id: 2"), unknownField...), testlake.Row{"id": "2", "counts": "{}", "kafka_value_type": "'Event'"})
 
 	inJSON := s.subject.jsonSchema(jsonObjectSchema([]field{
 		{name: "id", schema: `{"type": "integer"}`},

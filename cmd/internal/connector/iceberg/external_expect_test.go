@@ -23,14 +23,15 @@ const someError = "some error"
 
 // kafkaColumns are those of every table.
 var kafkaColumns = map[string]string{
-	"kafka_partition": "int",
-	"kafka_offset":    "long",
-	"kafka_timestamp": "timestamptz",
-	"kafka_key":       "binary",
-	"kafka_headers":   "list<struct<key: string, value: binary>>",
-	"kafka_tombstone": "boolean",
-	"kafka_value":     "binary",
-	"kafka_error":     "string",
+	"kafka_partition":  "int",
+	"kafka_offset":     "long",
+	"kafka_timestamp":  "timestamptz",
+	"kafka_key":        "binary",
+	"kafka_headers":    "list<struct<key: string, value: binary>>",
+	"kafka_tombstone":  "boolean",
+	"kafka_value_type": "string",
+	"kafka_value":      "binary",
+	"kafka_error":      "string",
 }
 
 // want notes the row of a record that the topic has. fields has the value's columns, and those of
@@ -132,6 +133,11 @@ func differences(reader *testlake.Reader, got testlake.Result, want map[place]te
 
 		if len(row["kafka_error"]) > len("''") && want[p]["kafka_error"] == someError {
 			row["kafka_error"] = someError
+		}
+
+		if want[p]["kafka_value_type"] == "" {
+			// Only changedFormats states it.
+			delete(row, "kafka_value_type")
 		}
 
 		both := maps.Clone(row)

@@ -121,7 +121,30 @@ func (c *iceberg) newConverter(ctx context.Context, env *connector.Env, cluster 
 	if t != nil {
 		current = t.Schema()
 	}
-	return rows.NewConverter(ctx, current, rows.Options{Topic: c.topic, Registry: registry, Columns: c.columns, Warn: env.Warn})
+
+	options := rows.Options{Topic: c.topic, Registry: registry, Columns: c.columns, Warn: env.Warn}
+	converter, err := rows.NewConverter(ctx, current, options)
+	if errors.As(err, new(rows.MissingSubjectError)) && c.beginsWithSchemaID(ctx, cluster) {
+		// Its producers name their subjects otherwise, as after each event type. The records bring the columns.
+		return rows.NewConverter(ctx, rows.EmptySchema(), options)
+	}
+	return converter, err
+}
+
+// beginsWithSchemaID reports whether the topic's first value can be read now, and names a schema.
+func (c *iceberg) beginsWithSchemaID(ctx context.Context, cluster *client.Client) bool {
+	topic, err := source.Describe(ctx, cluster, c.topic)
+	if err != nil {
+		return false
+	}
+
+	first, _ := source.FirstValue(ctx, cluster, table.Position{Topic: topic.Name, TopicID: topic.ID})
+	if first == nil {
+		return false
+	}
+
+	_, _, err = schemas.Split(schemas.Value.In(first))
+	return err == nil
 }
 
 // registry returns nil for plain JSON.

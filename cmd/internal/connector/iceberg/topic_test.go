@@ -2,14 +2,17 @@ package iceberg
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
+	"github.com/millrace/millrace/internal/protocol/schemas"
 )
 
 func TestOnlyCommittedRecordsBecomeRows(t *testing.T) {
@@ -136,6 +139,51 @@ func TestTopicIDAcceptsOnlyATrueCopy(t *testing.T) {
 
 	r.connector.topicID = ""
 	must(t, r.check())
+}
+
+func TestTransactionInPlaceOfTheLastRecord(t *testing.T) {
+	r := newRig(t, 1)
+	r.produce(0, 1, 2, 3)
+	r.start()
+	r.expect(1, 2, 3)
+	r.stop()
+
+	// At offset 2 lies a marker, or an aborted record.
+	for end, numbers := range map[kgo.TransactionEndTry][]int64{kgo.TryCommit: {20}, kgo.TryAbort: {20, 30}} {
+		r.replaceTopic(1)
+		producer, err := kgo.NewClient(kgo.SeedBrokers(r.Addrs()...), kgo.TransactionalID("p"))
+		must(t, err)
+		defer producer.Close()
+
+		must(t, producer.BeginTransaction())
+		must(t, producer.ProduceSync(t.Context(), numbered(0, numbers...)...).FirstErr())
+		must(t, producer.EndTransaction(t.Context(), end))
+
+		// The marker may follow a moment later.
+		err = r.check()
+		for tries := 0; tries < 1000 && strings.Contains(fmt.Sprint(err), "ends at offset"); tries++ {
+			err = r.check()
+		}
+		expectError(t, err, "partition 0 has another record at offset 2")
+	}
+}
+
+func TestTopicWithOtherSubjects(t *testing.T) {
+	r := newRig(t, 1)
+	r.declare("format: registry")
+	expectError(t, r.check(), "the subject clicks-value does not exist")
+
+	r.produce(0, 1)
+	expectError(t, r.check(), "or use format: json")
+	r.deleteBefore(1)
+
+	click := schemas.Version{Subject: "Click", Schema: `{"type":"record","name":"Click","fields":[{"name":"n","type":"long"}]}`}
+	click, err := r.env.Registry(r.client).Waiting(client.Retryable).Register(t.Context(), click)
+	must(t, err)
+	r.SendRecords(&kgo.Record{Topic: topic, Value: append(schemas.AppendID(nil, click.ID), 14)})
+
+	r.start()
+	r.expect(7)
 }
 
 func TestDeletedTopicEndsTheAttempt(t *testing.T) {

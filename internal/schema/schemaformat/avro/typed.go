@@ -1,6 +1,7 @@
 package avro
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -13,14 +14,7 @@ import (
 
 // NewReader returns a reader of the schema's payloads as typed values.
 func (s *Schema) NewReader() (typed.Reader, error) {
-	r := &typedReader{schema: s}
-
-	var err error
-	r.tree, err = typed.Tree(recordTypes{}.typeOf(s.root))
-	if err == nil && s.rival != nil {
-		r.rivalTree, err = typed.Tree(recordTypes{}.typeOf(s.rival.root))
-	}
-	return r, err
+	return &typedReader{schema: s, trees: map[*node]rootTree{}}, nil
 }
 
 // recordTypes has the type of each record that was met, since records can form cycles.
@@ -93,13 +87,58 @@ func (k kind) typedKind() typed.Kind {
 	return typed.JSON
 }
 
+// maxTrees bounds the event types whose trees a reader keeps.
+const maxTrees = 500
+
 type typedReader struct {
-	schema          *Schema
-	tree, rivalTree *typed.Type
+	schema *Schema
+	trees  map[*node]rootTree
+}
+
+// rootTree is the type of a payload, or why it has none.
+type rootTree struct {
+	root *typed.Type
+	err  error
+}
+
+// firstEventType returns the first record of a union, or nil. At the root, such a union is the usual way to
+// have several event types in a topic, so a payload has the type of its branch.
+func (n *node) firstEventType() *node {
+	for _, branch := range n.branches {
+		if branch.kind == kindRecord {
+			return branch
+		}
+	}
+	return nil
 }
 
 // Type implements typed.Reader.
-func (r *typedReader) Type() (*typed.Type, error) { return r.tree, nil }
+func (r *typedReader) Type() (*typed.Type, error) {
+	return r.treeOf(cmp.Or(r.schema.root.firstEventType(), r.schema.root))
+}
+
+func (r *typedReader) treeOf(n *node) (*typed.Type, error) {
+	tree, known := r.trees[n]
+	if known {
+		return tree.root, tree.err
+	}
+
+	name := ""
+	if n.named() {
+		name = n.name
+	}
+	tree.root, tree.err = typed.Tree(name, recordTypes{}.typeOf(n))
+	if n.kind == kindNull {
+		// A null in place of a record needs no column.
+		tree.root = &typed.Type{Kind: typed.Struct}
+	}
+
+	if len(r.trees) >= maxTrees {
+		clear(r.trees)
+	}
+	r.trees[n] = tree
+	return tree.root, tree.err
+}
 
 // Read implements typed.Reader.
 func (r *typedReader) Read(payload []byte, into *typed.Record) (*typed.Type, error) {
@@ -107,17 +146,26 @@ func (r *typedReader) Read(payload []byte, into *typed.Record) (*typed.Type, err
 	if err != nil {
 		return nil, err
 	}
-	tree := r.tree
-	if reading != r.schema {
-		tree = r.rivalTree
-	}
 
 	into.Reset()
 	v := valueReader{record: into}
 	v.data = reading.Datum(payload)
 	v.budget.Visits = typed.MaxValues
 
-	err = v.value(reading.root, tree, typed.Root)
+	root := reading.root
+	if root.firstEventType() != nil {
+		root, err = v.branch(root)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	tree, err := r.treeOf(root)
+	if err != nil {
+		return nil, err
+	}
+
+	err = v.value(root, tree, typed.Root)
 	if errors.Is(err, core.ErrVisits) {
 		return nil, typed.ErrTooManyValues
 	}

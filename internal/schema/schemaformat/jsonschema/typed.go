@@ -21,7 +21,7 @@ func (s *Schema) NewReader() (typed.Reader, error) {
 		return nil, typed.ErrTooWide
 	}
 
-	tree, err := typed.Tree(root)
+	tree, err := typed.Tree(s.title, root)
 	if err != nil {
 		return nil, err
 	}

@@ -65,7 +65,7 @@ func (r *typedReader) treeOf(m *message) (*typed.Type, error) {
 	if len(r.trees) >= maxTrees {
 		clear(r.trees)
 	}
-	tree.root, tree.err = typed.Tree(r.types.ofMessage(m))
+	tree.root, tree.err = typed.Tree(string(m.desc.FullName()), r.types.ofMessage(m))
 	r.trees[m] = tree
 	return tree.root, tree.err
 }

@@ -43,6 +43,8 @@ var ErrTooWide = errors.New("the schema needs more than 1,000 columns; split it"
 // Type is the type of a value. Any value but a map's key can be null.
 type Type struct {
 	Kind Kind
+	// Name is set only at the root of a tree: the full name of a record or a message, or a title.
+	Name string
 	// Precision and Scale are those of a Decimal.
 	Precision, Scale int
 	// Unit is what a JSON number counts, for a LocalTimestamp.
@@ -59,7 +61,7 @@ type Field struct {
 
 // Reader reads the payloads of one schema. It is not safe for concurrent use.
 type Reader interface {
-	// Type returns the schema's type. For Protobuf it is that of the first message.
+	// Type returns the schema's type. Of several messages or event types, it is that of the first.
 	Type() (*Type, error)
 	// Read replaces the content of a record, which then refers to payload. It returns the payload's
 	// type, as a pointer that is fit to be the key of a cache.
@@ -81,9 +83,16 @@ func (t *Type) IsNested() bool { return t.Kind >= Struct }
 
 // Tree turns types that may form cycles into a finite tree. JSON takes the place of each struct that is
 // empty, of each but the root that contains itself, and of what is nested too deeply.
-func Tree(root *Type) (*Type, error) {
+func Tree(name string, root *Type) (*Type, error) {
 	b := treeBuilder{recursive: map[*Type]bool{}}
-	return b.expand(root, nil, 0)
+	tree, err := b.expand(root, nil, 0)
+	if err != nil {
+		return nil, err
+	}
+
+	named := *tree
+	named.Name = name
+	return &named, nil
 }
 
 type treeBuilder struct {

@@ -113,3 +113,27 @@ func TestBadAvroRecords(t *testing.T) {
 		r.wantBad(r.avro("x "+c.schema).raw(c.payload), c.fault)
 	}
 }
+
+func TestEventTypesShareColumnsAndKeepTheirNames(t *testing.T) {
+	r := newRig(t)
+	union := r.register(schemaformat.Avro, "["+avroRecord("shop.Created", `id "long"`)+","+avroRecord("shop.Cancelled", `id "long"`)+"]")
+	messages := r.proto(`package p; message A { int64 id = 1; } message B { int64 id = 1; }`)
+	titled := r.register(schemaformat.JSON, `{"title":"Paid","properties":{"id":{"type":"integer"}}}`)
+
+	for name, value := range map[string]string{
+		"shop.Created":   union.raw("\x00\x0e"),
+		"shop.Cancelled": union.raw("\x02\x0e"),
+		"p.A":            messages.raw("\x00\x08\x07"),
+		"p.B":            messages.raw("\x02\x02\x08\x07"),
+		"Paid":           titled.raw(`{"id":7}`),
+	} {
+		r.wantRow(value, "id=7")
+		if got := r.store(recordOf(value))["kafka_value_type"]; got != name {
+			t.Errorf("%s has the type %v", name, got)
+		}
+	}
+
+	oneOf := r.register(schemaformat.JSON, `{"oneOf":[{"properties":{"id":{}}},{"properties":{"other":{}}}]}`)
+	r.wantRow(oneOf.raw(`{"id":7}`), `value={"id":7}`)
+	r.wantOneWarning("go whole into the column value")
+}

@@ -60,7 +60,7 @@ type Converter struct {
 func NewConverter(ctx context.Context, current *columns.Schema, o Options) (*Converter, error) {
 	isNew := current == nil
 	if isNew {
-		current = &columns.Schema{Fields: kafkaFields()}
+		current = EmptySchema()
 	}
 	if !endsWithKafkaFields(current) {
 		return nil, errors.New("the table's kafka_ columns are not those that this connector writes; choose an empty location")
@@ -151,7 +151,7 @@ func (c *Converter) Convert(ctx context.Context, r *kgo.Record) (row parquet.Row
 	}
 
 	c.warnOfTimestamp(r)
-	c.row.addKafkaColumns(r, result.incomplete || fault != "", fault)
+	c.row.addKafkaColumns(r, result, fault)
 	return c.row.values, fault, nil
 }
 
@@ -161,6 +161,8 @@ type outcome struct {
 	fault error
 	// incomplete says that the columns lack something.
 	incomplete bool
+	// typeName tells event types apart that have the same fields.
+	typeName string
 }
 
 // convertValue adds the columns of a value that is not null to the row.
@@ -211,7 +213,7 @@ func (c *Converter) convertPayload(reader typed.Reader, payload []byte) outcome 
 
 	// The columns cannot tell a null in place of a record from a record of nulls.
 	isNullRecord := t.Kind == typed.Struct && !c.values.Values[typed.Root].IsSet
-	return outcome{incomplete: c.values.Incomplete || isNullRecord}
+	return outcome{incomplete: c.values.Incomplete || isNullRecord, typeName: strings.ToValidUTF8(t.Name, "\uFFFD")}
 }
 
 // planFor returns the plan for the values of a type. It leaves the schema as it is.

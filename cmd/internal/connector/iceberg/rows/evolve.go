@@ -124,7 +124,7 @@ func (e *evolution) bind(column *columns.Field, t *typed.Type, position int, pre
 func (e *evolution) warnOfName(existing []columns.Field, field typed.Field, prefix, name string) {
 	reason := "has a name that another column has, or that readers refuse"
 	if slices.ContainsFunc(existing, func(column columns.Field) bool { return originOf(column) == field.Name }) {
-		reason = "has changed to a type that its column cannot hold"
+		reason = "has in one schema a type that its column cannot hold"
 	}
 
 	text := fmt.Sprintf("the field %q %s, so its values go to the new column %s", prefix+field.Name, reason, prefix+name)

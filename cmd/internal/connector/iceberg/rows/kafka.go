@@ -28,10 +28,14 @@ func kafkaFields() []columns.Field {
 		{ID: 4, Name: "kafka_key", Type: columns.Type{Kind: columns.Binary}},
 		{ID: 5, Name: "kafka_headers", Type: headers, Required: true},
 		{ID: 6, Name: "kafka_tombstone", Type: columns.Type{Kind: columns.Boolean}, Required: true},
+		{ID: 12, Name: "kafka_value_type", Type: columns.Type{Kind: columns.String}},
 		{ID: 7, Name: "kafka_value", Type: columns.Type{Kind: columns.Binary}},
 		{ID: 8, Name: "kafka_error", Type: columns.Type{Kind: columns.String}},
 	}
 }
+
+// EmptySchema returns that of a table which has no column for its values yet.
+func EmptySchema() *columns.Schema { return &columns.Schema{Fields: kafkaFields()} }
 
 func endsWithKafkaFields(s *columns.Schema) bool {
 	want := &columns.Schema{Fields: kafkaFields()}
@@ -65,14 +69,15 @@ func hasUsableTimestamp(r *kgo.Record) bool {
 }
 
 // addKafkaColumns ends a row.
-func (b *rowBuilder) addKafkaColumns(r *kgo.Record, keepsValue bool, fault string) {
+func (b *rowBuilder) addKafkaColumns(r *kgo.Record, result outcome, fault string) {
 	b.addColumn(parquet.Int32Value(r.Partition), 0)
 	b.addColumn(parquet.Int64Value(r.Offset), 0)
 	b.addColumn(parquet.Int64Value(timestampOf(r).UnixMicro()), 0)
 	b.addOptionalColumn(r.Key, r.Key != nil)
 	b.addHeaderColumns(r.Headers)
 	b.addColumn(parquet.BooleanValue(r.Value == nil), 0)
-	b.addOptionalColumn(r.Value, keepsValue)
+	b.addOptionalColumn(b.bytesOf(result.typeName), result.typeName != "")
+	b.addOptionalColumn(r.Value, result.incomplete || fault != "")
 	b.addOptionalColumn(b.bytesOf(fault), fault != "")
 }
 

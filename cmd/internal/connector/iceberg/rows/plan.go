@@ -65,6 +65,12 @@ func newPlan(current *columns.Schema, t *typed.Type) *plan {
 
 	p := &plan{schema: evolved.schema, warnings: evolved.warnings, isRecord: isRecord}
 	p.addLeaves(valueFields(p.schema), evolved.sources, nil, 0)
+
+	if !isRecord && len(valueFields(p.schema)) > 1 && len(p.warnings) == 0 {
+		// Queries of the earlier columns would miss these rows without a word.
+		text := "a schema has no fields of its own, as with oneOf, so its records go whole into the column value, and leave the others null"
+		p.warnings = append(p.warnings, warning{column: wholeValueName, text: text})
+	}
 	return p
 }
 

@@ -19,6 +19,13 @@ import (
 // ErrRegistryUnavailable is wrapped by the errors that pass by waiting.
 var ErrRegistryUnavailable = errors.New("the schema registry is unavailable")
 
+// MissingSubjectError says that a new table has no schema to start from.
+type MissingSubjectError struct{ Subject string }
+
+func (e MissingSubjectError) Error() string {
+	return fmt.Sprintf("the subject %s does not exist; register it, or use format: json", e.Subject)
+}
+
 var errNoText = errors.New("the response has no schema")
 
 const (
@@ -80,7 +87,7 @@ func newRegistry(client schemaclient.Client) *registry {
 func (r *registry) latest(ctx context.Context, subject string) (lookup, error) {
 	version, err := withText(r.client.Version(ctx, subject, schemas.Latest))
 	if isNotFound(err) {
-		return lookup{}, fmt.Errorf("the subject %s does not exist; register it, or use format: json", subject)
+		return lookup{}, MissingSubjectError{subject}
 	}
 	if err != nil {
 		return lookup{}, explain(ctx, "the subject "+subject, err)

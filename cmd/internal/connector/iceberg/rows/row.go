@@ -16,7 +16,7 @@ type rowBuilder struct {
 	values parquet.Row
 	// column is the index of the column that is being added.
 	column int
-	// text holds the bytes of the headers' keys and of kafka_error.
+	// text holds the bytes of the headers' keys, of kafka_value_type and of kafka_error.
 	text []byte
 }
 

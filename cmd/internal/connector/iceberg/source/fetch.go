@@ -131,7 +131,7 @@ func decodePage(p *partition, raw ops.Page, budget *ops.Budget, now time.Time) (
 		// The client waits as long as the quota demands.
 		return Page{}, nil
 	case errors.Is(raw.Err, kerr.TopicAuthorizationFailed):
-		return Page{}, fmt.Errorf("read %s: %w", raw.Topic, client.Typed(raw.Err))
+		return Page{}, fmt.Errorf("the connector's user has lost Read on the topic %s; grant it again: %w", raw.Topic, client.Typed(raw.Err))
 	case raw.Err != nil:
 		p.fail(raw.Err, now)
 		return Page{}, nil
@@ -148,7 +148,24 @@ func decodePage(p *partition, raw ops.Page, budget *ops.Budget, now time.Time) (
 		next = records[len(records)-1].Offset + 1
 	}
 
+	passesLastRecord := raw.Offset < p.next && raw.Offset < next
+	if passesLastRecord && !beginsAt(records, raw.Offset) && isOffsetTaken(raw) {
+		// Compaction would have left nothing there. It is a transaction's marker, or an aborted record.
+		return Page{}, otherRecordError(p.id, raw.Offset)
+	}
+
 	return p.accept(fetched{from: raw.Offset, to: next, records: records, stable: raw.Raw.LastStableOffset, end: raw.Raw.HighWatermark}, now)
+}
+
+func beginsAt(records []*kgo.Record, offset int64) bool {
+	return len(records) > 0 && records[0].Offset == offset
+}
+
+// isOffsetTaken reports whether a page has anything at the offset from which it was read.
+func isOffsetTaken(raw ops.Page) bool {
+	withAborted := ops.Page{Read: raw.Read, Raw: raw.Raw}
+	all, _, _ := withAborted.RecordsAndMarkers() // an error is about a later batch
+	return beginsAt(all, raw.Offset)
 }
 
 // explainRanges finds out why a leader lacks the offsets of some partitions, and returns a page for each gap.

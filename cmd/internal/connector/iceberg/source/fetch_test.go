@@ -115,3 +115,16 @@ func TestNewLeaderMustHaveTheLastRecord(t *testing.T) {
 		t.Errorf("it has skipped x, and gone on with %v", page.Records)
 	}
 }
+
+func TestLastRecordMayBeCompactedAway(t *testing.T) {
+	log := newLog([]byte("a"), []byte("b"))
+	log[0] = nil
+
+	from := table.Position{Offsets: map[int32]int64{0: 1}, LastRecords: map[int32]table.LastRecord{0: {Offset: 0}}}
+	p := newPartition(0, from, time.Now())
+
+	page, err := decodePage(p, log.fetch(p), ops.NewBudget(100), time.Now())
+	if err != nil || len(page.Records) != 1 {
+		t.Errorf("got %v, %v", page.Records, err)
+	}
+}

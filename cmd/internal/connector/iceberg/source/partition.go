@@ -1,7 +1,6 @@
 package source
 
 import (
-	"fmt"
 	"hash/crc32"
 	"time"
 
@@ -113,7 +112,7 @@ func (p *partition) accept(f fetched, now time.Time) (Page, error) {
 func (p *partition) withoutKnown(records []*kgo.Record) ([]*kgo.Record, error) {
 	for len(records) > 0 && records[0].Offset < p.next {
 		if identify(records[0]) != *p.last {
-			return nil, fmt.Errorf("partition %d has another record at offset %d than the table: %w", p.id, records[0].Offset, ErrOtherHistory)
+			return nil, otherRecordError(p.id, records[0].Offset)
 		}
 		records = records[1:]
 	}

@@ -39,6 +39,9 @@ type Update struct {
 	CompleteAt time.Time
 	// Outage says why a partition cannot be read. The others go on.
 	Outage error
+
+	// isCompared says that no partition that can be read has yet to show its last record.
+	isCompared bool
 }
 
 // Page is the progress of one partition.
@@ -165,11 +168,14 @@ func (r *reader) describe(ctx context.Context) error {
 
 // newUpdate adds the state of all partitions to some pages.
 func newUpdate(pages []Page, partitions []*partition) Update {
-	update := Update{Pages: pages, CompleteAt: time.Now()}
+	update := Update{Pages: pages, CompleteAt: time.Now(), isCompared: true}
 
 	for _, p := range partitions {
 		if p.completeAt.Before(update.CompleteAt) {
 			update.CompleteAt = p.completeAt
+		}
+		if p.mustCompare && p.failure == nil {
+			update.isCompared = false
 		}
 
 		switch {

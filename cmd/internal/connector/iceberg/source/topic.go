@@ -66,7 +66,7 @@ func Resume(ctx context.Context, cluster *client.Client, topic client.Topic, sto
 	resumed := stored.Clone()
 	resumed.Topic = topic.Name
 	resumed.TopicID = topic.ID
-	return resumed, nil
+	return resumed, compareLastRecords(ctx, cluster, resumed)
 }
 
 // checkEnds fails if an offset lies beyond its partition's end. A partition without a leader holds up no
@@ -98,9 +98,13 @@ func otherTopicError(stored table.Position, topic client.Topic) error {
 		return fmt.Errorf("the table holds the topic %s; choose a new location, or set topic_id: %s if %s is a copy with the same offsets",
 			stored.Topic, topic.ID, topic.Name)
 	}
-	return fmt.Errorf("the topic was created again; choose a new location, or set topic_id: %s if its offsets are unchanged", topic.ID)
+	return fmt.Errorf("the topic was created again; choose a new location, or set topic_id: %s if its offsets are unchanged, as after a mirror or a restore", topic.ID)
 }
 
 func beyondEndError(partition int32, next, end int64) error {
 	return fmt.Errorf("partition %d ends at offset %d, and the table has it up to %d: %w", partition, end, next, ErrOtherHistory)
+}
+
+func otherRecordError(partition int32, offset int64) error {
+	return fmt.Errorf("partition %d has another record at offset %d than the table: %w", partition, offset, ErrOtherHistory)
 }

@@ -37,9 +37,7 @@ func firstMetadata(location string, schema *columns.Schema, start Position, now 
 	properties[formatProperty] = ownFormat
 	properties[versionProperty] = "1"
 	properties[startProperty] = asJSON(start.Offsets)
-
-	// Iceberg's own procedures then refuse to delete the table's files.
-	properties["gc.enabled"] = "false"
+	properties[deletionProperty] = "false"
 
 	timestamp, _ := schema.Column(columns.TimestampName)
 	byDay := partitionField{Name: dayFieldName, Transform: "day", SourceID: timestamp.ID, FieldID: dayFieldID}

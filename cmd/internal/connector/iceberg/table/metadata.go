@@ -17,6 +17,8 @@ const (
 	ownFormat      = "1"
 	// versionProperty repeats the number of the version file. Another program's commit leaves it as it was.
 	versionProperty = "millrace.version"
+	// While deletionProperty is false, Iceberg's own procedures refuse to delete the table's files.
+	deletionProperty = "gc.enabled"
 )
 
 // metadata is a version file. Its lists are sorted from old to new, and the last entry is the current one.
@@ -178,9 +180,12 @@ func checkAuthor(properties map[string]string, version int64) error {
 		return foreignData(versionName(version))
 	case properties[formatProperty] != ownFormat:
 		return errors.New("a later release of Millrace has written the table; upgrade this copy")
+	case lastOwn < version && properties[deletionProperty] != "false":
+		// That program's version may be the only one that can still be read.
+		return fmt.Errorf("%w: another program has changed the table, and may have deleted files of it; choose an empty location", errForeignData)
 	case lastOwn < version:
-		return fmt.Errorf("%w: another program has changed the table, which others may only read; "+
-			"to undo its changes delete the version files after %s, or else choose an empty location", errForeignData, versionName(lastOwn))
+		return fmt.Errorf("%w: another program has changed the table, which others may only read; to undo that, move the version files "+
+			"after %s and all metadata/.*.crc elsewhere, and restart the connector; or choose an empty location", errForeignData, versionName(lastOwn))
 	}
 	return nil
 }
