@@ -159,10 +159,18 @@ func (s *Session) retry(ctx context.Context, request func() error) error {
 // isRejectedLogin reports whether TLS or the login has failed.
 func isRejectedLogin(err error) bool { return errors.As(err, new(*client.SecurityError)) }
 
+// IsClusterOutage reports whether a request has failed because the cluster is away or slow.
+func IsClusterOutage(err error) bool {
+	// franz-go suspects wrong TLS or SASL settings, but they have worked, so a broker has died just then.
+	wasCutAtOnce := errors.As(err, new(*kgo.ErrFirstReadEOF))
+
+	mayPass := client.Retryable(err) || connectorstatus.IsRetriable(err) || errors.Is(err, context.DeadlineExceeded)
+	return (mayPass || wasCutAtOnce) && !isRejectedLogin(err)
+}
+
 // markOutage makes a request's error [Transient] if the cluster is away or slow.
 func markOutage(err error) error {
-	mayPass := client.Retryable(err) || connectorstatus.IsRetriable(err) || errors.Is(err, context.DeadlineExceeded)
-	if mayPass && !isRejectedLogin(err) {
+	if IsClusterOutage(err) {
 		return Transient(err)
 	}
 	return err

@@ -117,8 +117,8 @@ func (c *config) readLocation(entry connector.Entry) {
 	if err != nil {
 		value.Faultf("%v", err)
 	}
-	if c.isInS3() && strings.ContainsAny(c.canonicalLocation, "#?") {
-		value.Faultf("the location's prefix has a # or a ?, at which readers cut the table's paths; choose another")
+	if strings.ContainsAny(c.canonicalLocation, "#?") {
+		value.Faultf("the location's path has a # or a ?, at which readers cut the table's paths; choose another")
 	}
 }
 

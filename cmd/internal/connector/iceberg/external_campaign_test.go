@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -21,11 +23,15 @@ import (
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/testing/testlake"
 )
 
 var seed = flag.Uint64("seed", 1, "chooses the records and the faults of the campaign")
 
 const campaignBrokers = 3
+
+// commitDirs are where a commit writes.
+var commitDirs = []string{"data/", "metadata/manifests/", "metadata/"}
 
 type fault func(*campaign)
 
@@ -75,13 +81,18 @@ func (l lake) runCampaign(t *testing.T, faults []fault) {
 	c.awaitCommitUnderWay()
 	c.copies[writer].kill()
 	c.workload.stop()
+	c.agePartialFiles()
 	c.startCopy(0)
 
 	c.workload.wantCommitted(c.rig)
 	c.expectTable()
-	c.copies[0].stop()
 
-	snapshots := c.inspect().Snapshots
+	// A copy that runs could expire a snapshot while it is read.
+	c.copies[0].stop()
+	report, err := testlake.Inspect(t, c.table)
+	must(t, err)
+
+	snapshots := report.Snapshots
 	c.expectSnapshots(snapshots)
 	if first := snapshots[0].Summary; first["added-records"] == first["total-records"] && first["operation"] == "append" {
 		t.Error("no snapshot has expired")
@@ -116,6 +127,23 @@ func (l lake) startCampaign(t *testing.T) *campaign {
 
 func (c *campaign) startCopy(i int) {
 	c.copies[i] = c.rig.startCopy("format: registry", "snapshot_retention: 10s")
+}
+
+// agePartialFiles backdates the files that killed copies were writing. A directory keeps those for a day,
+// since they could be a slow writer's.
+func (c *campaign) agePartialFiles() {
+	if c.s3 != nil {
+		return
+	}
+
+	earlier := time.Now().Add(-25 * time.Hour)
+	for _, dir := range commitDirs {
+		paths, err := filepath.Glob(filepath.Join(c.location, dir, ".partial-*"))
+		must(c.t, err)
+		for _, path := range paths {
+			must(c.t, os.Chtimes(path, earlier, earlier))
+		}
+	}
 }
 
 func (c *campaign) addPartition() {
@@ -167,11 +195,10 @@ func (c *campaign) awaitWriter() (writer int) {
 	return writer
 }
 
-// awaitCommitUnderWay returns just after a commit has begun its data files, its manifests or its version.
+// awaitCommitUnderWay returns just after a commit has stored a data file, a manifest or its version.
 // A fault at a random time would nearly always meet a copy that only waits.
 func (c *campaign) awaitCommitUnderWay() {
-	dirs := []string{"data/", "metadata/manifests/", "metadata/"}
-	dir := dirs[c.random.IntN(len(dirs))]
+	dir := commitDirs[c.random.IntN(len(commitDirs))]
 	list := func() []store.Entry {
 		entries, err := c.store.List(c.t.Context(), dir)
 		must(c.t, err)

@@ -43,15 +43,9 @@ func locatedAt(name string) func(*scenario) {
 	}
 }
 
-// hashInLocation is refused on S3, where PyIceberg would cut each path at the #.
+// hashInLocation is refused, since Spark, and on S3 also PyIceberg, would cut each path at the #.
 func hashInLocation(s *scenario) {
-	const name = "table#1"
-	if s.s3 == nil {
-		locatedAt(name)(s)
-		return
-	}
-
-	s.locate(name)
+	s.locate("table#1")
 	out, err := s.command("check", "format: json").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "#") {
 		s.t.Errorf("check does not refuse the location: %v\n%s", err, out)
@@ -76,6 +70,12 @@ func oddNames(s *scenario) {
 		}
 		fields = append(fields, column, list)
 	}
+	fields = append(fields, field{
+		name:       "lists",
+		schema:     `{"type": "array", "items": {"type": "array", "items": {"type": "object", "properties": {"a b": {"type": "integer"}}}}}`,
+		columnType: "list<list<struct<a b: long>>>",
+		samples:    []sample{{`[[{"a b": 1}]]`, "[[{a b: 1}]]"}},
+	})
 
 	encode := s.subject.jsonSchema(jsonObjectSchema(fields))
 	s.sendSamples(fields, func(value object) []byte { return encode(jsonText(value)) })

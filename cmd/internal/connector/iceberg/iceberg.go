@@ -114,7 +114,7 @@ func (c *iceberg) write(ctx context.Context, env *connector.Env) error {
 
 // classify marks the errors that pass by waiting.
 func classify(err error) error {
-	isOutage := store.IsOutage(err) || source.IsOutage(err) || errors.Is(err, rows.ErrRegistryUnavailable)
+	isOutage := store.IsOutage(err) || connector.IsClusterOutage(err) || errors.Is(err, rows.ErrRegistryUnavailable)
 
 	if isOutage || errors.Is(err, table.ErrSuperseded) || errors.As(err, new(source.MissingTopicError)) {
 		return connector.Transient(err)

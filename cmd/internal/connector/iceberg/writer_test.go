@@ -38,6 +38,10 @@ func expectTransient(t *testing.T, err error) {
 	}
 }
 
+func TestConnectionCutAtOnceIsAnOutage(t *testing.T) {
+	expectTransient(t, new(kgo.ErrFirstReadEOF))
+}
+
 // pageOfDays returns an update with a record for each of some days, which is also its number.
 func pageOfDays(days ...int64) source.Update {
 	records := numbered(0, days...)

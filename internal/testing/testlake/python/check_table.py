@@ -12,6 +12,7 @@ from pyarrow import fs
 from check_avro import MANIFEST_FILE, manifest_entry, read_avro
 from check_metadata import check_metadata, schemas_by_id, snapshots_in_order
 from check_parquet import check_data_file
+from check_schema import check_evolution
 from findings import Findings, Record
 from protocol import S3, Request, serve
 
@@ -131,13 +132,23 @@ class Inspection:
         found.values(manifest, {"manifest_length": len(data), "partition_spec_id": spec_id, "content": 0})
         found.values(header, {"format-version": "2", "content": "data", "partition-spec-id": str(spec_id)})
         found.equal("partition-spec", json.loads(header["partition-spec"]), self.spec["fields"])
-        found.equal("schema", json.loads(header["schema"]), self.schemas.get(int(header["schema-id"])))
+        self.check_manifest_schema(found, json.loads(header["schema"]), int(header["schema-id"]))
 
         for entry in entries:
             inherit(found, entry, manifest)
         check_manifest_counts(found, manifest, entries)
         check_days(found, manifest, [entry["data_file"]["partition"][self.day["name"]] for entry in entries])
         return entries
+
+    def check_manifest_schema(self, found: Findings, schema: Record, schema_id: int) -> None:
+        oldest = min(self.schemas)
+        if schema_id >= oldest:
+            found.equal("schema", schema, self.schemas.get(schema_id))
+            return
+
+        # The schema has left the metadata with the last snapshot that used it.
+        found.values(schema, {"schema-id": schema_id})
+        check_evolution(found, schema, self.schemas[oldest])
 
     def check_entry(self, entry: Record, schema: Record) -> None:
         """Checks the first entry of a live file against the file, and later entries against the first."""

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
 )
 
@@ -113,7 +114,7 @@ func Read(ctx context.Context, cluster *client.Client, from table.Position, upda
 		if r.needsDescription() {
 			// If the cluster is away, the fetches tell of that.
 			err := r.describe(ctx)
-			if err != nil && !IsOutage(err) {
+			if err != nil && !connector.IsClusterOutage(err) {
 				return err
 			}
 		}

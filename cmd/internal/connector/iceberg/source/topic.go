@@ -21,11 +21,6 @@ func (e MissingTopicError) Error() string {
 	return fmt.Sprintf("the topic %s does not exist; the connector begins once it does", e.Topic)
 }
 
-// IsOutage reports whether an error of this package passes once the cluster is back.
-func IsOutage(err error) bool {
-	return client.Retryable(err) || errors.Is(err, context.DeadlineExceeded)
-}
-
 // Describe returns a topic as it is now.
 func Describe(ctx context.Context, cluster *client.Client, name string) (client.Topic, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
