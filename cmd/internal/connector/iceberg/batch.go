@@ -108,6 +108,11 @@ func (b *batch) isFull() bool {
 
 // write adds a record's row to the open file, or to a new one if its day or its schema is another.
 func (b *batch) write(ctx context.Context, day int32, record *kgo.Record) error {
+	// A record of a few bytes can have many values, so even one page may take long.
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+
 	row, fault, err := b.converter.Convert(ctx, record)
 	if err != nil {
 		return fmt.Errorf("partition %d, offset %d: %w", record.Partition, record.Offset, err)

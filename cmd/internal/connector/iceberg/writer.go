@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/source"
 )
 
-// lastCommitWithin is how long a writer that is told to stop may take to commit what it has read.
+// lastCommitWithin is how long a writer that ends may take to commit what it has read.
 const lastCommitWithin = connector.StopWithin / 2
 
 // writer appends a topic's records to a table, and keeps that up. Any error ends it: the next attempt drops

@@ -101,6 +101,7 @@ func (q *limitedQueue) noteDelivery() {
 }
 
 // isRefusedForItself reports whether a refused record is the oldest, and the endpoint has taken others instead.
+// Only a queue that is not empty has overtakers.
 func (q *limitedQueue) isRefusedForItself(at place) bool {
 	return q.overtakers >= maxOvertakers && q.places[0] == at
 }

@@ -228,8 +228,10 @@ func (v *valueReader) scalar(f *field, t *typed.Type, at typed.Index, data []byt
 // isCutTo32Bits reports whether a varint holds more than its field does.
 func isCutTo32Bits(f *field, bits uint64) bool {
 	switch f.kind {
-	case protoreflect.Int32Kind, protoreflect.Sint32Kind, protoreflect.Uint32Kind, protoreflect.EnumKind:
-		return bits > math.MaxUint32 && integerOf(f, bits) != int64(bits)
+	case protoreflect.Int32Kind, protoreflect.EnumKind:
+		return integerOf(f, bits) != int64(bits)
+	case protoreflect.Sint32Kind, protoreflect.Uint32Kind:
+		return bits > math.MaxUint32
 	}
 	return false
 }

@@ -60,6 +60,7 @@ func TestProtobufWireForms(t *testing.T) {
 		{"key twice", "map<int32, int32> a = 1;", "\x0a\x00\x0a\x04\x08\x00\x10\x02", (*rig).wantPartial, "a=[0:2]"},
 		{"unknown field", "int32 a = 1;", "\x08\x01\x10\x02", (*rig).wantPartial, "a=1"},
 		{"other wire type", "int32 a = 1;", "\x0a\x00", (*rig).wantPartial, "a=0"},
+		{"one bit too many", "int32 a = 1;", "\x08\x80\x80\x80\x80\x08", (*rig).wantPartial, "a=-2147483648"},
 		{"too many bits", "int32 a = 1;", "\x08\x81\x80\x80\x80\x10", (*rig).wantPartial, "a=1"},
 		{"cut off", "string a = 1;", "\x0a\x05a", (*rig).wantBad, "malformed"},
 		{"no text", "string a = 1;", "\x0a\x01\xff", (*rig).wantBad, "UTF-8"},

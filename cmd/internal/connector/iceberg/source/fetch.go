@@ -148,24 +148,10 @@ func decodePage(p *partition, raw ops.Page, budget *ops.Budget, now time.Time) (
 		next = records[len(records)-1].Offset + 1
 	}
 
-	passesLastRecord := raw.Offset < p.next && raw.Offset < next
-	if passesLastRecord && !beginsAt(records, raw.Offset) && isOffsetTaken(raw) {
-		// Compaction would have left nothing there. It is a transaction's marker, or an aborted record.
-		return Page{}, otherRecordError(p.id, raw.Offset)
+	if err := p.checkMissingLast(raw, records); err != nil {
+		return Page{}, err
 	}
-
 	return p.accept(fetched{from: raw.Offset, to: next, records: records, stable: raw.Raw.LastStableOffset, end: raw.Raw.HighWatermark}, now)
-}
-
-func beginsAt(records []*kgo.Record, offset int64) bool {
-	return len(records) > 0 && records[0].Offset == offset
-}
-
-// isOffsetTaken reports whether a page has anything at the offset from which it was read.
-func isOffsetTaken(raw ops.Page) bool {
-	withAborted := ops.Page{Read: raw.Read, Raw: raw.Raw}
-	all, _, _ := withAborted.RecordsAndMarkers() // an error is about a later batch
-	return beginsAt(all, raw.Offset)
 }
 
 // explainRanges finds out why a leader lacks the offsets of some partitions, and returns a page for each gap.
@@ -182,14 +168,16 @@ func (r *reader) explainRanges(ctx context.Context, partitions []*partition) (ga
 	ends, endsErr := offsetsAt(ctx, r.cluster, r.from.Topic, client.End(), ids)
 
 	for _, p := range partitions {
+		end, isListed := ends[p.id]
+
 		switch {
 		case startsErr != nil || endsErr != nil:
 			p.fail(cmp.Or(startsErr, endsErr), time.Now())
 
-		case ends[p.id] < p.next:
-			return nil, beyondEndError(p.id, p.next, ends[p.id])
+		case isListed && end < p.next:
+			return nil, beyondEndError(p.id, p.next, end)
 
-		case starts[p.id] > p.fetchOffset():
+		case starts[p.id] > p.cursor:
 			page := p.skipTo(starts[p.id])
 			if page.Gap != nil {
 				gaps = append(gaps, page)

@@ -2,6 +2,7 @@ package source
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/protocol"
 )
 
 // storedLog has a compressed batch of one record at each offset.
@@ -117,14 +119,50 @@ func TestNewLeaderMustHaveTheLastRecord(t *testing.T) {
 }
 
 func TestLastRecordMayBeCompactedAway(t *testing.T) {
-	log := newLog([]byte("a"), []byte("b"))
-	log[0] = nil
+	const transactionalControl = 0x30
 
-	from := table.Position{Offsets: map[int32]int64{0: 1}, LastRecords: map[int32]table.LastRecord{0: {Offset: 0}}}
-	p := newPartition(0, from, time.Now())
+	inert := ops.NewBatch()
+	inert.ProducerID = protocol.InertProducerID
+	inert.Attributes = transactionalControl
+	ops.AddRecord(&inert, kmsg.Record{Key: make([]byte, 4), Value: make([]byte, 6)})
 
-	page, err := decodePage(p, log.fetch(p), ops.NewBudget(100), time.Now())
-	if err != nil || len(page.Records) != 1 {
-		t.Errorf("got %v, %v", page.Records, err)
+	for _, inItsPlace := range [][]byte{nil, ops.EncodeBatch(&inert)} {
+		log := newLog([]byte("a"), []byte("b"))
+		log[0] = inItsPlace
+
+		from := table.Position{Offsets: map[int32]int64{0: 1}, LastRecords: map[int32]table.LastRecord{0: {Offset: 0}}}
+		p := newPartition(0, from, time.Now())
+
+		page, err := decodePage(p, log.fetch(p), ops.NewBudget(100), time.Now())
+		if err != nil || len(page.Records) != 1 {
+			t.Errorf("got %v, %v", page.Records, err)
+		}
+	}
+}
+
+func TestComparisonCoversAllOffsetsAfterTheLastRecord(t *testing.T) {
+	log := newLog([]byte("a"), []byte("where an aborted record was"))
+	last := identify(&kgo.Record{Value: []byte("a")})
+	p := newPartition(0, table.Position{Offsets: map[int32]int64{0: 2}, LastRecords: map[int32]table.LastRecord{0: last}}, time.Now())
+
+	// The first fetch decodes nothing, and the others one batch each.
+	for i, budget := range []int{0, 1, 1} {
+		_, err := decodePage(p, log.fetch(p), ops.NewBudget(budget), time.Now())
+		if errors.Is(err, ErrOtherHistory) != (i == 2) {
+			t.Errorf("fetch %d: %v", i, err)
+		}
+	}
+}
+
+func TestRecordsOfAGapAreNoOtherHistory(t *testing.T) {
+	position := table.Position{Offsets: map[int32]int64{0: 1}, LastRecords: map[int32]table.LastRecord{0: {Offset: 0}}}
+	running := newPartition(0, position, time.Now())
+	running.skipTo(5).Advance(position)
+
+	for _, p := range []*partition{running, newPartition(0, position, time.Now())} {
+		p.leader++
+		if offset := p.beginFetch(); offset != 5 {
+			t.Errorf("a new leader is asked for offset %d", offset)
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package source
 
 import (
-	"hash/crc32"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -27,11 +26,10 @@ type partition struct {
 
 	// next is the first offset that no page has had.
 	next int64
-	// last is the last record of a page or of the table, and nil if there is none.
+	// last is the last record before next. It is nil if there was none, or a gap has followed it.
 	last *table.LastRecord
-	// mustCompare makes the next fetch begin at last. It is set at the start, after a failure and for a new
-	// leader, when the partition may have lost records, and have grown again past next.
-	mustCompare bool
+	// cursor is where the next fetch begins. It lies before next while the history is compared.
+	cursor int64
 
 	isFetching bool
 	// lastAsked is the leader that got the last fetch.
@@ -48,27 +46,15 @@ func newPartition(id int32, from table.Position, now time.Time) *partition {
 	p := &partition{id: id, next: from.Offsets[id], goalSeen: now, completeAt: now}
 	if last, exists := from.LastRecords[id]; exists {
 		p.last = &last
-		p.mustCompare = true
 	}
-	return p
-}
 
-// identify leaves out the timestamp and the headers, which a mirror may change.
-func identify(r *kgo.Record) table.LastRecord {
-	ofKey := crc32.ChecksumIEEE(r.Key)
-	return table.LastRecord{Offset: r.Offset, Checksum: crc32.Update(ofKey, crc32.IEEETable, r.Value)}
+	p.rewind()
+	return p
 }
 
 func (p *partition) isReady(now time.Time) bool {
 	isPausing := p.failure != nil && now.Sub(p.failure.last) < tickInterval
 	return p.leader >= 0 && !p.isFetching && !isPausing
-}
-
-func (p *partition) fetchOffset() int64 {
-	if p.mustCompare {
-		return p.last.Offset
-	}
-	return p.next
 }
 
 // fetched is a partition's part of a response.
@@ -89,7 +75,7 @@ func (p *partition) accept(f fetched, now time.Time) (Page, error) {
 
 	if f.to > f.from {
 		p.servedAt = now
-		p.mustCompare = false
+		p.cursor = f.to
 	}
 
 	// To read the last record again does not show that the next one can be read.
@@ -107,18 +93,6 @@ func (p *partition) accept(f fetched, now time.Time) (Page, error) {
 	return Page{Partition: p.id, Records: records, Next: p.next}, nil
 }
 
-// withoutKnown drops the records before next. From the last record on, which may be compacted away by now,
-// there was no other, so any other shows another history.
-func (p *partition) withoutKnown(records []*kgo.Record) ([]*kgo.Record, error) {
-	for len(records) > 0 && records[0].Offset < p.next {
-		if identify(records[0]) != *p.last {
-			return nil, otherRecordError(p.id, records[0].Offset)
-		}
-		records = records[1:]
-	}
-	return records, nil
-}
-
 // noteEnd moves completeAt. It goes by an earlier end, since under load a read may never reach the present one.
 func (p *partition) noteEnd(end int64, now time.Time) {
 	if p.next >= p.goal {
@@ -131,15 +105,16 @@ func (p *partition) noteEnd(end int64, now time.Time) {
 	}
 }
 
-// skipTo goes on at the partition's start, which retention has moved past fetchOffset.
+// skipTo goes on at the partition's start, which retention has moved past the cursor.
 func (p *partition) skipTo(start int64) Page {
 	p.isAtEnd = false
-	p.mustCompare = false
+	p.cursor = start
 	page := Page{Partition: p.id, Next: max(p.next, start)}
 
 	if start > p.next {
 		page.Gap = &table.Gap{Partition: p.id, From: p.next, To: start}
 		p.next = start
+		p.last = nil
 	}
 	return page
 }
@@ -148,11 +123,11 @@ func (p *partition) skipTo(start int64) Page {
 func (p *partition) beginFetch() int64 {
 	if p.leader != p.lastAsked {
 		p.lastAsked = p.leader
-		p.mustCompare = p.last != nil
+		p.rewind()
 	}
 
 	p.isFetching = true
-	return p.fetchOffset()
+	return p.cursor
 }
 
 func (p *partition) fail(cause error, now time.Time) {
@@ -163,7 +138,7 @@ func (p *partition) fail(cause error, now time.Time) {
 	p.failure.last = now
 
 	p.isAtEnd = false
-	p.mustCompare = p.last != nil
+	p.rewind()
 }
 
 func (p *partition) hasOutage() bool {

@@ -58,6 +58,10 @@ type Page struct {
 // Advance moves a position past the page.
 func (p Page) Advance(position table.Position) {
 	position.Offsets[p.Partition] = p.Next
+	if p.Gap != nil {
+		// Another replica may still have the gap's records, which would look like another history.
+		delete(position.LastRecords, p.Partition)
+	}
 	if len(p.Records) > 0 {
 		position.LastRecords[p.Partition] = identify(p.Records[len(p.Records)-1])
 	}
@@ -175,7 +179,7 @@ func newUpdate(pages []Page, partitions []*partition) Update {
 		if p.completeAt.Before(update.CompleteAt) {
 			update.CompleteAt = p.completeAt
 		}
-		if p.mustCompare && p.failure == nil {
+		if p.cursor < p.next && p.failure == nil {
 			update.isCompared = false
 		}
 

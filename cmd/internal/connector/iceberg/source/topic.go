@@ -11,9 +11,6 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
 )
 
-// ErrOtherHistory ends the messages about a topic that has lost records of the table.
-var ErrOtherHistory = errors.New("the topic was restored or replaced, and going on would skip new records; choose a new location")
-
 // MissingTopicError says that the connector waits for its topic.
 type MissingTopicError struct{ Topic string }
 
@@ -94,12 +91,4 @@ func otherTopicError(stored table.Position, topic client.Topic) error {
 			stored.Topic, topic.ID, topic.Name)
 	}
 	return fmt.Errorf("the topic was created again; choose a new location, or set topic_id: %s if its offsets are unchanged, as after a mirror or a restore", topic.ID)
-}
-
-func beyondEndError(partition int32, next, end int64) error {
-	return fmt.Errorf("partition %d ends at offset %d, and the table has it up to %d: %w", partition, end, next, ErrOtherHistory)
-}
-
-func otherRecordError(partition int32, offset int64) error {
-	return fmt.Errorf("partition %d has another record at offset %d than the table: %w", partition, offset, ErrOtherHistory)
 }
