@@ -16,7 +16,7 @@ const (
 	formatProperty = "millrace.format"
 	ownFormat      = "1"
 	// versionProperty repeats the number of the version file. Another program's commit leaves it as it was.
-	versionProperty = "millrace.version"
+	versionProperty = "millrace.version-file"
 	// While deletionProperty is false, Iceberg's own procedures refuse to delete the table's files.
 	deletionProperty = "gc.enabled"
 )
