@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -117,4 +118,35 @@ func (m *nemesis) rollBack(n *node) (take func() error, err error) {
 		n.disk = old
 		return nil
 	}, nil
+}
+
+// awaitReplacements gives the cluster time to replace the replicas that a node has lost. Beside one that has
+// lost only its votes, a replica with a torn log rightly waits for an operator, and a run has none.
+func (m *nemesis) awaitReplacements() {
+	const patience = 30 * time.Second
+
+	limit := time.Now().Add(patience)
+	for m.hasLost() && !m.runsAllReplicas() && time.Now().Before(limit) {
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+// runsAllReplicas reports whether each assigned replica of each topic runs, as a voter.
+func (c *cluster) runsAllReplicas() bool {
+	view := c.view()
+	if view == nil {
+		return false
+	}
+
+	for t := range view.Topics() {
+		for index, partition := range t.Partitions {
+			for _, assigned := range partition.Replicas {
+				running, _ := c.nodes[assigned.Node-1].replicaOf(t.ID, int32(index))
+				if running == nil || !partition.IsSettled() {
+					return false
+				}
+			}
+		}
+	}
+	return true
 }

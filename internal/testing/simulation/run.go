@@ -228,6 +228,7 @@ func (s *simulation) loseUnsyncedLeader(m *nemesis) error {
 		return nil
 	}
 
+	m.awaitReplacements()
 	if err := m.loseUnsyncedLeader(); err != nil {
 		return fmt.Errorf("%s: %w", unsyncedLeaderStep, err)
 	}
