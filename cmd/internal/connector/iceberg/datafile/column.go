@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
 )
 
 // columnWriter collects one column of the open row group. Its pages end only between rows.
@@ -25,49 +25,52 @@ type chunk struct {
 }
 
 // addRow adds the values that one row has for this column.
-func (c *columnWriter) addRow(values []parquet.Value) error {
-	if len(values) == 0 {
+func (c *columnWriter) addRow(cells []Cell) error {
+	if len(cells) == 0 {
 		return errors.New("the row has no value for it, not even a null")
 	}
 
-	for i := range values {
-		if err := c.addValue(&values[i], i == 0); err != nil {
+	for i := range cells {
+		if err := c.addCell(&cells[i], i == 0); err != nil {
 			return err
 		}
 	}
 	return c.endPageIfFull()
 }
 
-// addValue adds the levels of a value and, unless it is null, its bytes.
-func (c *columnWriter) addValue(value *parquet.Value, startsRow bool) error {
-	repetition := value.RepetitionLevel()
-	if repetition > int(c.leaf.repetition) || startsRow != (repetition == 0) {
-		return fmt.Errorf("a value has the wrong repetition level %d", repetition)
+// addCell adds the levels of a value and, unless it is null, its bytes.
+func (c *columnWriter) addCell(cell *Cell, startsRow bool) error {
+	if cell.Repetition > c.leaf.repetition || startsRow != (cell.Repetition == 0) {
+		return fmt.Errorf("a value has the wrong repetition level %d", cell.Repetition)
+	}
+	if cell.Definition > c.leaf.definition || cell.IsSet != (cell.Definition == c.leaf.definition) {
+		return fmt.Errorf("a value has the wrong definition level %d", cell.Definition)
 	}
 
-	definition := value.DefinitionLevel()
-	isNull := definition < int(c.leaf.definition)
-	if definition > int(c.leaf.definition) || isNull != value.IsNull() {
-		return fmt.Errorf("a value has the wrong definition level %d", definition)
-	}
-
-	c.page.addLevels(c.leaf, byte(repetition), byte(definition))
-	if isNull {
+	c.page.addLevels(c.leaf, cell.Repetition, cell.Definition)
+	if !cell.IsSet {
 		return nil
 	}
-	if value.Kind() != c.leaf.physical {
-		return fmt.Errorf("a value is %s; want %s", value.Kind(), c.leaf.physical)
+	if cell.Type != c.leaf.physical {
+		return fmt.Errorf("a value is %s; want %s", cell.Type, c.leaf.physical)
 	}
 
-	switch c.leaf.physical {
-	case parquet.ByteArray:
-		c.page.values = binary.LittleEndian.AppendUint32(c.page.values, uint32(len(value.ByteArray())))
-	case parquet.FixedLenByteArray:
-		if len(value.ByteArray()) != c.leaf.width {
-			return fmt.Errorf("a value has %d bytes; want %d", len(value.ByteArray()), c.leaf.width)
+	switch cell.Type {
+	case format.Boolean:
+		c.page.values = append(c.page.values, byte(cell.Bits))
+	case format.Int32, format.Float:
+		c.page.values = binary.LittleEndian.AppendUint32(c.page.values, uint32(cell.Bits))
+	case format.Int64, format.Double:
+		c.page.values = binary.LittleEndian.AppendUint64(c.page.values, cell.Bits)
+	case format.ByteArray:
+		c.page.values = binary.LittleEndian.AppendUint32(c.page.values, uint32(len(cell.Bytes)))
+		c.page.values = append(c.page.values, cell.Bytes...)
+	case format.FixedLenByteArray:
+		if len(cell.Bytes) != c.leaf.width {
+			return fmt.Errorf("a value has %d bytes; want %d", len(cell.Bytes), c.leaf.width)
 		}
+		c.page.values = append(c.page.values, cell.Bytes...)
 	}
-	c.page.values = value.AppendBytes(c.page.values)
 	return nil
 }
 

@@ -18,7 +18,7 @@ func TestRowGroupsSurviveAMerge(t *testing.T) {
 	const rows = 1<<20 + 10
 	w := datafile.NewWriter(schemaOf(of(columns.Int)))
 	for i := range int32(rows) {
-		if err := w.Write(parquet.Row{parquet.Int32Value(i).Level(0, 1, 0)}); err != nil {
+		if err := w.Write(datafile.Row{datafile.Int32Value(i).At(0, 1, 0)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -80,9 +80,9 @@ func TestMemoryFollowsSize(t *testing.T) {
 			w := datafile.NewWriter(schema)
 			for i := range test.rows {
 				column := i % test.columns
-				row[column] = parquet.ByteArrayValue(test.value).Level(0, 1, column)
+				row[column] = datafile.ByteArrayValue(test.value).At(0, 1, column)
 				must(t, w.Write(row))
-				row[column] = parquet.NullValue().Level(0, 0, column)
+				row[column] = datafile.NullValue().At(0, 0, column)
 			}
 			size += w.Size()
 			writers = append(writers, w)
@@ -102,7 +102,7 @@ func TestFinishedFileIsInMemoryOnce(t *testing.T) {
 	rand.NewChaCha8([32]byte{}).Read(noise)
 	w := datafile.NewWriter(schemaOf(of(columns.Binary)))
 	for range 20 {
-		must(t, w.Write(parquet.Row{parquet.ByteArrayValue(noise).Level(0, 1, 0)}))
+		must(t, w.Write(datafile.Row{datafile.ByteArrayValue(noise).At(0, 1, 0)}))
 	}
 
 	before := liveHeap()
@@ -120,7 +120,7 @@ func BenchmarkFile(b *testing.B) {
 	schema := schemaOf(of(columns.Int), of(columns.Long), of(columns.TimestampTZ), of(columns.Binary), of(columns.Boolean),
 		of(columns.Binary), of(columns.String), of(columns.Long), of(columns.String), of(columns.Double))
 	g := newGenerator(1)
-	rows := make([]parquet.Row, 100_000)
+	rows := make([]datafile.Row, 100_000)
 	for i := range rows {
 		rows[i] = shred(schema, object{
 			1: int64(0), 2: int64(i), 3: int64(i * 1000), 4: fmt.Sprintf("%x", g.Int64()), 5: false,

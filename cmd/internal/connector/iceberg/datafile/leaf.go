@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 )
 
@@ -24,13 +23,13 @@ type leaf struct {
 	path     []node   // from the root to the leaf, both included
 	names    []string // those of path, without the root
 	element  *format.SchemaElement
-	physical parquet.Kind
+	physical format.Type
 	width    int // the bytes of a value in page.values, or 0 if they vary
 }
 
 func (l *leaf) String() string { return strings.Join(l.names, ".") }
 
-func (l *leaf) isFloat() bool   { return l.physical == parquet.Float || l.physical == parquet.Double }
+func (l *leaf) isFloat() bool   { return l.physical == format.Float || l.physical == format.Double }
 func (l *leaf) isDecimal() bool { return l.element.Precision.Valid }
 
 func (l *leaf) isString() bool {
@@ -78,7 +77,7 @@ func (w *schemaWalk) group(group *format.SchemaElement, path []node, names []str
 		if element.Type.Valid {
 			w.leaves = append(w.leaves, leaf{
 				node: child, path: childPath, names: childNames,
-				element: element, physical: parquet.Kind(element.Type.V), width: valueWidth(element),
+				element: element, physical: element.Type.V, width: valueWidth(element),
 			})
 			continue
 		}

@@ -6,7 +6,6 @@ import (
 	"math/big"
 	"slices"
 
-	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
@@ -14,12 +13,12 @@ import (
 
 // DecimalValue returns a decimal as its column stores it. The caller has checked that unscaled has
 // no more digits than the type.
-func DecimalValue(t columns.Type, unscaled *big.Int) parquet.Value {
+func DecimalValue(t columns.Type, unscaled *big.Int) Value {
 	switch decimalType(t.Precision) {
 	case format.Int32:
-		return parquet.Int32Value(int32(unscaled.Int64()))
+		return Int32Value(int32(unscaled.Int64()))
 	case format.Int64:
-		return parquet.Int64Value(unscaled.Int64())
+		return Int64Value(unscaled.Int64())
 	}
 
 	fixed := make([]byte, decimalBytes(t.Precision))
@@ -28,7 +27,7 @@ func DecimalValue(t columns.Type, unscaled *big.Int) parquet.Value {
 		power := new(big.Int).Lsh(big.NewInt(1), uint(8*len(fixed)))
 		unscaled = power.Add(power, unscaled)
 	}
-	return parquet.FixedLenByteArrayValue(unscaled.FillBytes(fixed))
+	return FixedLenByteArrayValue(unscaled.FillBytes(fixed))
 }
 
 func decimalType(precision int) format.Type {
@@ -65,7 +64,7 @@ func plainFloat(value []byte) float64 {
 
 // bigEndian returns a value of a decimal column in big-endian two's complement.
 func bigEndian(l *leaf, value []byte) []byte {
-	if l.physical == parquet.FixedLenByteArray {
+	if l.physical == format.FixedLenByteArray {
 		return value
 	}
 	return binary.BigEndian.AppendUint64(nil, uint64(plainInt(value)))
@@ -85,8 +84,8 @@ func canWiden(from, to *leaf) bool {
 		return false
 	}
 
-	intToLong := from.physical == parquet.Int32 && to.physical == parquet.Int64
-	floatToDouble := from.physical == parquet.Float && to.physical == parquet.Double
+	intToLong := from.physical == format.Int32 && to.physical == format.Int64
+	floatToDouble := from.physical == format.Float && to.physical == format.Double
 	return from.physical == to.physical || intToLong || floatToDouble
 }
 
@@ -98,11 +97,11 @@ func appendWidened(widened, values []byte, from, to *leaf) []byte {
 
 	for value := range slices.Chunk(values, from.width) {
 		switch to.physical {
-		case parquet.Int64:
+		case format.Int64:
 			widened = binary.LittleEndian.AppendUint64(widened, uint64(plainInt(value)))
-		case parquet.Double:
+		case format.Double:
 			widened = binary.LittleEndian.AppendUint64(widened, math.Float64bits(plainFloat(value)))
-		case parquet.FixedLenByteArray:
+		case format.FixedLenByteArray:
 			number := bigEndian(from, value)
 			for range to.width - len(number) {
 				widened = append(widened, signByte(number))

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
-	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding/rle"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
@@ -106,7 +105,7 @@ func encodePage(l *leaf, p *page) (encoded []byte, uncompressedBytes int, err er
 	if err := s.appendLevels(p.definitions, l.definition); err != nil {
 		return nil, 0, err
 	}
-	if l.physical == parquet.Boolean {
+	if l.physical == format.Boolean {
 		s.body = appendBits(s.body, p.values)
 	} else {
 		s.body = append(s.body, p.values...)
@@ -189,7 +188,7 @@ func (d *pageDecoder) decode(l *leaf, pages *bytes.Buffer) error {
 	}
 
 	d.page.values = body.Bytes()
-	if l.physical == parquet.Boolean {
+	if l.physical == format.Boolean {
 		return d.unpackBits(d.page.nonNulls(l))
 	}
 	return nil

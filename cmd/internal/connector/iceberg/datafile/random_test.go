@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile"
@@ -156,30 +156,36 @@ func (g *generator) text(alphabet ...string) string {
 }
 
 // physical returns a primitive value as a column of the type stores it.
-func physical(t columns.Type, value any) parquet.Value {
+func physical(t columns.Type, value any) datafile.Value {
 	switch t.Kind {
 	case columns.Int, columns.Date:
-		return parquet.Int32Value(int32(value.(int64)))
+		return datafile.Int32Value(int32(value.(int64)))
 	case columns.Float:
-		return parquet.FloatValue(float32(value.(float64)))
+		return datafile.FloatValue(float32(value.(float64)))
 	case columns.Decimal:
 		return datafile.DecimalValue(t, value.(*big.Int))
+	case columns.Boolean:
+		return datafile.BooleanValue(value.(bool))
+	case columns.Double:
+		return datafile.DoubleValue(value.(float64))
+	case columns.String, columns.Binary:
+		return datafile.ByteArrayValue(fmt.Appendf(nil, "%s", value))
 	}
-	return parquet.ValueOf(value)
+	return datafile.Int64Value(value.(int64))
 }
 
 // levels is the place of a value in its row. depth counts the lists and maps above it.
 type levels struct{ repetition, definition, depth int }
 
 // shred returns an object as a row for a Writer.
-func shred(schema *columns.Schema, o object) (row parquet.Row) {
+func shred(schema *columns.Schema, o object) (row datafile.Row) {
 	shredFields(&row, schema.Fields, o, levels{}, 0)
-	slices.SortStableFunc(row, func(a, b parquet.Value) int { return a.Column() - b.Column() })
+	slices.SortStableFunc(row, func(a, b datafile.Cell) int { return int(a.Column - b.Column) })
 	return row
 }
 
 // shredFields adds the values of fields that start at a column, and returns the column after them.
-func shredFields(row *parquet.Row, fields []columns.Field, o object, parent levels, column int) int {
+func shredFields(row *datafile.Row, fields []columns.Field, o object, parent levels, column int) int {
 	for _, field := range fields {
 		at := parent
 		if o[field.ID] != nil && !field.Required {
@@ -190,13 +196,13 @@ func shredFields(row *parquet.Row, fields []columns.Field, o object, parent leve
 	return column
 }
 
-func shredValue(row *parquet.Row, t columns.Type, value any, at levels, column int) (next int) {
+func shredValue(row *datafile.Row, t columns.Type, value any, at levels, column int) (next int) {
 	if !t.IsNested() {
-		stored := parquet.NullValue()
+		stored := datafile.NullValue()
 		if value != nil {
 			stored = physical(t, value)
 		}
-		*row = append(*row, stored.Level(at.repetition, at.definition, column))
+		*row = append(*row, stored.At(at.repetition, at.definition, column))
 		return column + 1
 	}
 
@@ -246,13 +252,13 @@ func asRead(t columns.Type, value any) any {
 	}
 
 	stored := physical(t, value)
-	switch stored.Kind() {
-	case parquet.Int32:
-		return stored.Int32()
-	case parquet.Int64:
-		return stored.Int64()
-	case parquet.Float:
-		return stored.Float()
+	switch stored.Type {
+	case format.Int32:
+		return int32(stored.Bits)
+	case format.Int64:
+		return int64(stored.Bits)
+	case format.Float:
+		return float32(value.(float64))
 	}
-	return append([]byte{}, stored.ByteArray()...)
+	return append([]byte{}, stored.Bytes...)
 }

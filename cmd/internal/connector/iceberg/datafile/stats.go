@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
 )
 
 const (
@@ -85,7 +85,7 @@ func manifestBounds(l *leaf, s summary) (lower, upper []byte) {
 		return trimSign(bigEndian(l, lower)), trimSign(bigEndian(l, upper))
 	case l.isString():
 		return stringBounds(lower, upper)
-	case l.physical == parquet.ByteArray:
+	case l.physical == format.ByteArray:
 		return binaryBounds(lower, upper)
 	}
 	return lower, upper

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 )
 
@@ -37,7 +36,7 @@ func summarize(l *leaf, p *page) summary {
 	isFloat := l.isFloat()
 	for rest := p.values; len(rest) > 0; {
 		length := l.width
-		if l.physical == parquet.ByteArray {
+		if l.physical == format.ByteArray {
 			length = int(binary.LittleEndian.Uint32(rest))
 			rest = rest[lengthBytes:]
 		}
@@ -81,11 +80,11 @@ func (s *summary) add(l *leaf, other summary) {
 // less reports whether a sorts before b in a column.
 func less(l *leaf, a, b []byte) bool {
 	switch l.physical {
-	case parquet.Int32, parquet.Int64:
+	case format.Int32, format.Int64:
 		return plainInt(a) < plainInt(b)
-	case parquet.Float, parquet.Double:
+	case format.Float, format.Double:
 		return plainFloat(a) < plainFloat(b)
-	case parquet.FixedLenByteArray:
+	case format.FixedLenByteArray:
 		// The first byte of a decimal has its sign.
 		if a[0] != b[0] {
 			return int8(a[0]) < int8(b[0])

@@ -21,7 +21,6 @@ import (
 	"fmt"
 	"runtime"
 
-	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
@@ -79,19 +78,18 @@ func NewWriter(schema *columns.Schema) *Writer {
 	return w
 }
 
-// Write adds a row, whose values have explicit levels and are sorted by column. It keeps nothing of
-// the row or its bytes.
-func (w *Writer) Write(row parquet.Row) error {
+// Write adds a row. It keeps nothing of the row or its bytes.
+func (w *Writer) Write(row Row) error {
 	if w.err == nil {
 		w.err = w.write(row)
 	}
 	return w.err
 }
 
-func (w *Writer) write(row parquet.Row) error {
+func (w *Writer) write(row Row) error {
 	for i := range w.columns {
 		count := 0
-		for count < len(row) && row[count].Column() == i {
+		for count < len(row) && int(row[count].Column) == i {
 			count++
 		}
 
@@ -103,7 +101,7 @@ func (w *Writer) write(row parquet.Row) error {
 	}
 
 	if len(row) > 0 {
-		return fmt.Errorf("the row has a value of column %d after its last column", row[0].Column())
+		return fmt.Errorf("the row has a value of column %d after its last column", row[0].Column)
 	}
 	return w.countRows(1)
 }

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/parquet-go/parquet-go"
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile"
@@ -65,7 +64,7 @@ func TestLongDecimalsTakeTheFewestBytes(t *testing.T) {
 	for precision := 19; precision <= 38; precision++ {
 		for _, sign := range []string{"", "-"} {
 			extreme, _ := new(big.Int).SetString(sign+strings.Repeat("9", precision), 10)
-			stored := datafile.DecimalValue(decimal(precision, 0), extreme).ByteArray()
+			stored := datafile.DecimalValue(decimal(precision, 0), extreme).Bytes
 			if signed(stored).Cmp(extreme) != 0 || len(stored) != extreme.BitLen()/8+1 {
 				t.Errorf("%d is stored as %x", extreme, stored)
 			}
@@ -181,16 +180,16 @@ func TestWideTablesKeepTheStatsOfKafkaColumns(t *testing.T) {
 }
 
 func TestWrongRowFailsTheFile(t *testing.T) {
-	good := datafile.DecimalValue(decimal(20, 0), big.NewInt(1)).Level(0, 1, 0)
-	for want, row := range map[string]parquet.Row{
+	good := datafile.DecimalValue(decimal(20, 0), big.NewInt(1)).At(0, 1, 0)
+	for want, row := range map[string]datafile.Row{
 		"no value":                 {},
-		"after its last column":    {good, good.Level(0, 1, 1)},
+		"after its last column":    {good, good.At(0, 1, 1)},
 		"wrong repetition level 0": {good, good},
-		"wrong repetition level 1": {good, good.Level(1, 1, 0)},
-		"wrong definition level 0": {good.Level(0, 0, 0)},
-		"wrong definition level 1": {parquet.NullValue().Level(0, 1, 0)},
-		"is INT32":                 {parquet.Int32Value(1).Level(0, 1, 0)},
-		"1 bytes; want 9":          {parquet.FixedLenByteArrayValue([]byte{1}).Level(0, 1, 0)},
+		"wrong repetition level 1": {good, good.At(1, 1, 0)},
+		"wrong definition level 0": {good.At(0, 0, 0)},
+		"wrong definition level 1": {datafile.NullValue().At(0, 1, 0)},
+		"is INT32":                 {datafile.Int32Value(1).At(0, 1, 0)},
+		"1 bytes; want 9":          {datafile.FixedLenByteArrayValue([]byte{1}).At(0, 1, 0)},
 	} {
 		w := datafile.NewWriter(schemaOf(decimal(20, 0)))
 		wantError(t, w.Write(row), want)

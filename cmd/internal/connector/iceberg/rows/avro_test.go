@@ -73,7 +73,7 @@ func TestAvroMapKeepsTheLastOfAKey(t *testing.T) {
 	// A Go map would hide a key that the file has twice.
 	row, _, err := r.Convert(t.Context(), recordOf(value))
 	must(t, err)
-	if row[2].Column() == 0 {
+	if row[2].Column == 0 {
 		t.Errorf("the row has three keys: %v", row)
 	}
 }

@@ -13,10 +13,10 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/parquet-go/parquet-go"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemaformat/typed"
@@ -131,7 +131,7 @@ func (c *Converter) Schema() *columns.Schema { return c.schema }
 
 // Convert returns a record's row, for Schema as it is after the call. The row refers to r, and is valid
 // until the next call. fault is its kafka_error. After an error the call may be repeated.
-func (c *Converter) Convert(ctx context.Context, r *kgo.Record) (row parquet.Row, fault string, err error) {
+func (c *Converter) Convert(ctx context.Context, r *kgo.Record) (row datafile.Row, fault string, err error) {
 	c.row.reset()
 
 	var result outcome

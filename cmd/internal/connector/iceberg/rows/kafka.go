@@ -3,10 +3,10 @@ package rows
 import (
 	"time"
 
-	"github.com/parquet-go/parquet-go"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile"
 	"github.com/millrace/millrace/internal/schema/schemaformat/core"
 	"github.com/millrace/millrace/internal/schema/schemaformat/typed"
 )
@@ -70,12 +70,12 @@ func hasUsableTimestamp(r *kgo.Record) bool {
 
 // addKafkaColumns ends a row.
 func (b *rowBuilder) addKafkaColumns(r *kgo.Record, result outcome, fault string) {
-	b.addColumn(parquet.Int32Value(r.Partition), 0)
-	b.addColumn(parquet.Int64Value(r.Offset), 0)
-	b.addColumn(parquet.Int64Value(timestampOf(r).UnixMicro()), 0)
+	b.addColumn(datafile.Int32Value(r.Partition), 0)
+	b.addColumn(datafile.Int64Value(r.Offset), 0)
+	b.addColumn(datafile.Int64Value(timestampOf(r).UnixMicro()), 0)
 	b.addOptionalColumn(r.Key, r.Key != nil)
 	b.addHeaderColumns(r.Headers)
-	b.addColumn(parquet.BooleanValue(r.Value == nil), 0)
+	b.addColumn(datafile.BooleanValue(r.Value == nil), 0)
 	b.addOptionalColumn(b.bytesOf(result.typeName), result.typeName != "")
 	b.addOptionalColumn(r.Value, result.incomplete || fault != "")
 	b.addOptionalColumn(b.bytesOf(fault), fault != "")
@@ -83,9 +83,9 @@ func (b *rowBuilder) addKafkaColumns(r *kgo.Record, result outcome, fault string
 
 func (b *rowBuilder) addOptionalColumn(data []byte, isSet bool) {
 	if isSet {
-		b.addColumn(parquet.ByteArrayValue(data), 1)
+		b.addColumn(datafile.ByteArrayValue(data), 1)
 	} else {
-		b.addColumn(parquet.NullValue(), 0)
+		b.addColumn(datafile.NullValue(), 0)
 	}
 }
 
@@ -95,22 +95,22 @@ func (b *rowBuilder) addHeaderColumns(headers []kgo.RecordHeader) {
 	const noHeader, hasHeader, hasValue = 0, 1, 2
 
 	if len(headers) == 0 {
-		b.addColumn(parquet.NullValue(), noHeader)
-		b.addColumn(parquet.NullValue(), noHeader)
+		b.addColumn(datafile.NullValue(), noHeader)
+		b.addColumn(datafile.NullValue(), noHeader)
 		return
 	}
 
 	for i, header := range headers {
 		key := b.bytesOf(core.EscapeText(header.Key))
-		b.add(parquet.ByteArrayValue(key), min(i, 1), hasHeader)
+		b.add(datafile.ByteArrayValue(key), min(i, 1), hasHeader)
 	}
 	b.column++
 
 	for i, header := range headers {
 		if header.Value == nil {
-			b.add(parquet.NullValue(), min(i, 1), hasHeader)
+			b.add(datafile.NullValue(), min(i, 1), hasHeader)
 		} else {
-			b.add(parquet.ByteArrayValue(header.Value), min(i, 1), hasValue)
+			b.add(datafile.ByteArrayValue(header.Value), min(i, 1), hasValue)
 		}
 	}
 	b.column++

@@ -4,7 +4,7 @@ import (
 	"math/big"
 	"slices"
 
-	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile"
@@ -33,9 +33,9 @@ type leaf struct {
 	// path leads from the top level to the column's values.
 	path []step
 
-	physical  parquet.Kind
+	physical  format.Type
 	isDecimal bool
-	size      int // of a parquet.FixedLenByteArray
+	size      int // of a format.FixedLenByteArray
 }
 
 // step leads from an entry of a typed.Record to one of its values.
@@ -98,23 +98,23 @@ func newLeaf(t columns.Type, path []step) leaf {
 	l := leaf{path: path}
 	switch t.Kind {
 	case columns.Boolean:
-		l.physical = parquet.Boolean
+		l.physical = format.Boolean
 	case columns.Int, columns.Date:
-		l.physical = parquet.Int32
+		l.physical = format.Int32
 	case columns.Long, columns.Timestamp, columns.TimestampTZ:
-		l.physical = parquet.Int64
+		l.physical = format.Int64
 	case columns.Float:
-		l.physical = parquet.Float
+		l.physical = format.Float
 	case columns.Double:
-		l.physical = parquet.Double
+		l.physical = format.Double
 	case columns.Decimal:
 		// One value shows the form of all, so rows need no big.Int.
 		zero := datafile.DecimalValue(t, new(big.Int))
 		l.isDecimal = true
-		l.physical = zero.Kind()
-		l.size = len(zero.Bytes())
+		l.physical = zero.Type
+		l.size = len(zero.Bytes)
 	default:
-		l.physical = parquet.ByteArray
+		l.physical = format.ByteArray
 	}
 	return l
 }

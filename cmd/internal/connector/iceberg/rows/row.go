@@ -3,8 +3,9 @@ package rows
 import (
 	"encoding/binary"
 
-	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
 
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile"
 	"github.com/millrace/millrace/internal/schema/schemaformat/typed"
 )
 
@@ -13,7 +14,7 @@ import (
 // Parquet gives each value two levels. The definition level counts the optional and repeated fields on
 // its path that are there. The repetition level says in which list it begins a further entry.
 type rowBuilder struct {
-	values parquet.Row
+	values datafile.Row
 	// column is the index of the column that is being added.
 	column int
 	// text holds the bytes of the headers' keys, of kafka_value_type and of kafka_error.
@@ -28,19 +29,19 @@ func (b *rowBuilder) reset() {
 }
 
 // add adds a value to the current column.
-func (b *rowBuilder) add(value parquet.Value, repetition, definition int) {
-	b.values = append(b.values, value.Level(repetition, definition, b.column))
+func (b *rowBuilder) add(value datafile.Value, repetition, definition int) {
+	b.values = append(b.values, value.At(repetition, definition, b.column))
 }
 
 // addColumn adds a column that has one value.
-func (b *rowBuilder) addColumn(value parquet.Value, definition int) {
-	b.values = append(b.values, value.Level(0, definition, b.column))
+func (b *rowBuilder) addColumn(value datafile.Value, definition int) {
+	b.add(value, 0, definition)
 	b.column++
 }
 
 func (b *rowBuilder) addNullColumns(count int) {
 	for range count {
-		b.addColumn(parquet.NullValue(), 0)
+		b.addColumn(datafile.NullValue(), 0)
 	}
 }
 
@@ -72,7 +73,7 @@ func (b *rowBuilder) addValueColumns(p *plan, record *typed.Record) error {
 func (b *rowBuilder) addLeaf(l *leaf, path []step, record *typed.Record, entry typed.Index, repetition, definition int) {
 	next := path[0]
 	if next.position == noField || !record.Values[entry+next.position].IsSet {
-		b.add(parquet.NullValue(), repetition, definition)
+		b.add(datafile.NullValue(), repetition, definition)
 		return
 	}
 
@@ -91,7 +92,7 @@ func (b *rowBuilder) addLeaf(l *leaf, path []step, record *typed.Record, entry t
 
 	case value.First == typed.NoEntry:
 		// The list or map is empty.
-		b.add(parquet.NullValue(), repetition, definition)
+		b.add(datafile.NullValue(), repetition, definition)
 
 	default:
 		for inner := value.First; inner != typed.NoEntry; inner = record.Values[inner].Next {
@@ -102,25 +103,25 @@ func (b *rowBuilder) addLeaf(l *leaf, path []step, record *typed.Record, entry t
 }
 
 // physicalValue returns a value as the column stores it, which may be wider than the value's type.
-func (l *leaf) physicalValue(value *typed.Value) parquet.Value {
+func (l *leaf) physicalValue(value *typed.Value) datafile.Value {
 	number := value.Number
 	if l.isDecimal {
 		number = int64(binary.BigEndian.Uint64(value.Bytes[typed.DecimalBytes-8:]))
 	}
 
 	switch l.physical {
-	case parquet.Boolean:
-		return parquet.BooleanValue(number != 0)
-	case parquet.Int32:
-		return parquet.Int32Value(int32(number))
-	case parquet.Int64:
-		return parquet.Int64Value(number)
-	case parquet.Float:
-		return parquet.FloatValue(float32(value.Float()))
-	case parquet.Double:
-		return parquet.DoubleValue(value.Float())
-	case parquet.FixedLenByteArray:
-		return parquet.FixedLenByteArrayValue(value.Bytes[typed.DecimalBytes-l.size:])
+	case format.Boolean:
+		return datafile.BooleanValue(number != 0)
+	case format.Int32:
+		return datafile.Int32Value(int32(number))
+	case format.Int64:
+		return datafile.Int64Value(number)
+	case format.Float:
+		return datafile.FloatValue(float32(value.Float()))
+	case format.Double:
+		return datafile.DoubleValue(value.Float())
+	case format.FixedLenByteArray:
+		return datafile.FixedLenByteArrayValue(value.Bytes[typed.DecimalBytes-l.size:])
 	}
-	return parquet.ByteArrayValue(value.Bytes)
+	return datafile.ByteArrayValue(value.Bytes)
 }

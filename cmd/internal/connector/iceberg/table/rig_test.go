@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/parquet-go/parquet-go"
-
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile/datafiletest"
@@ -92,10 +90,10 @@ func (r *rig) prepare(table *Table, schema *columns.Schema, rows int, day int32)
 	position := table.Position()
 	file := datafile.NewWriter(schema)
 	for range rows {
-		row := parquet.Row{
-			parquet.Int64Value(int64(day)*86_400_000_000).Level(0, 1, 0),
-			parquet.Int64Value(position.Offsets[0]).Level(0, 1, 1),
-			parquet.ByteArrayValue([]byte("noted")).Level(0, 1, 2),
+		row := datafile.Row{
+			datafile.Int64Value(int64(day)*86_400_000_000).At(0, 1, 0),
+			datafile.Int64Value(position.Offsets[0]).At(0, 1, 1),
+			datafile.ByteArrayValue([]byte("noted")).At(0, 1, 2),
 		}
 		must(r.t, file.Write(row[:len(schema.Fields)]))
 		position.Offsets[0]++
