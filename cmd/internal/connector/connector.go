@@ -110,6 +110,8 @@ type SourceCleaner interface {
 type TableWriter interface {
 	// Location returns the table's absolute directory or s3://BUCKET/PREFIX, without a slash at its end.
 	Location() string
+	// FindTable fails if the connector has had a table that this copy cannot open. It changes nothing.
+	FindTable(ctx context.Context, env *Env) error
 }
 
 // Right is some operations on a topic, a group or a transactional id. Create counts only while the topic

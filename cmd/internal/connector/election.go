@@ -14,8 +14,12 @@ import (
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 )
 
-// groupInterval is how often a copy that has joined asks whether another was elected.
-const groupInterval = 500 * time.Millisecond
+const (
+	// groupInterval is how often a copy that has joined asks whether another was elected.
+	groupInterval = 500 * time.Millisecond
+	// tableInterval is how often a copy that stands by looks for the table.
+	tableInterval = 30 * time.Second
+)
 
 var errDeposed = errors.New("the copy has lost its place in the group, and joins it again")
 
@@ -63,13 +67,15 @@ func WhileElected(ctx context.Context, env *Env, work func(context.Context) erro
 		endTerm(err)
 	})
 
-	if standBy(term, env, cluster.Admin(), won) {
+	err = standBy(term, env, cluster, won)
+	if err == nil {
 		env.SetActivity("")
 		err = recallTable(term, env, cluster)
-		if err == nil {
-			err = work(term)
-		}
 	}
+	if err == nil {
+		err = work(term)
+	}
+
 	if term.Err() != nil {
 		return context.Cause(term)
 	}
@@ -111,27 +117,55 @@ func firstError(ctx context.Context, member *client.Subscription) error {
 	return client.ErrClosed
 }
 
-// standBy waits for the election, and reports false if ctx ends first. The copy counts as running only once
-// the group has elected another.
-func standBy(ctx context.Context, env *Env, admin *client.Admin, won <-chan struct{}) bool {
+// standBy waits for the election. The copy counts as running only once the group has elected another, and
+// only while it could take over.
+func standBy(ctx context.Context, env *Env, cluster *client.Client, won <-chan struct{}) error {
 	ticker := time.NewTicker(groupInterval)
 	defer ticker.Stop()
+	isStandby := false
 
 	for {
 		select {
 		case <-won:
-			return true
+			return nil
 		case <-ctx.Done():
-			return false
+			return ctx.Err()
 		case <-ticker.C:
 		}
 
-		groups, err := admin.Groups(ctx, env.Group)
-		if err == nil && groups[0].State == "Stable" && len(groups[0].Members) > 1 {
-			ticker.Stop()
-			env.clearGauges()
-			env.SetActivity("stands by")
-			env.Running()
+		isStandby = isStandby || hasElectedAnother(ctx, cluster.Admin(), env.Group)
+		if !isStandby {
+			continue
 		}
+
+		env.clearGauges()
+		if err := checkTable(ctx, env, cluster); err != nil {
+			return err
+		}
+
+		env.SetActivity("stands by")
+		env.Running()
+		ticker.Reset(tableInterval)
 	}
+}
+
+func hasElectedAnother(ctx context.Context, admin *client.Admin, group string) bool {
+	groups, err := admin.Groups(ctx, group)
+	return err == nil && groups[0].State == "Stable" && len(groups[0].Members) > 1
+}
+
+// checkTable fails if a copy cannot open the table that another writes, as on a machine without its mount.
+func checkTable(ctx context.Context, env *Env, cluster *client.Client) error {
+	writer, hasTable := env.declared.Connector.(TableWriter)
+	if !hasTable {
+		return nil
+	}
+
+	if err := recallTable(ctx, env, cluster); err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, prepareWithin)
+	defer cancel()
+	return writer.FindTable(ctx, env)
 }

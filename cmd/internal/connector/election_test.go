@@ -2,7 +2,9 @@ package connector
 
 import (
 	"context"
+	"errors"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -12,6 +14,48 @@ import (
 type fakeTable struct{ fake }
 
 func (*fakeTable) Location() string { return "/lake/new" }
+
+var errNotMounted = errors.New("not mounted")
+
+func (f *fakeTable) FindTable(_ context.Context, env *Env) error {
+	if env.PositionIn() == f.Location() {
+		return errNotMounted
+	}
+	return nil
+}
+
+func TestAStandbyWithoutTheTableFails(t *testing.T) {
+	t.Parallel()
+	session, _ := startSession(t)
+
+	maker := connectorstatus.Report{Connector: "clicks", Copy: "a", State: connectorstatus.Running, PositionIn: "/lake/new"}
+	_, err := session.write(t.Context(), []*kgo.Record{maker.Record()})
+	must(t, err)
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+
+	results := make(chan error)
+	elected := make(chan struct{}, 2)
+	runCopy := func() {
+		env := session.commandEnv(Declared{Name: "clicks", Connector: &fakeTable{}})
+		results <- WhileElected(ctx, env, func(term context.Context) error {
+			elected <- struct{}{}
+			<-term.Done()
+			return nil
+		})
+	}
+
+	go runCopy()
+	<-elected
+	go runCopy()
+
+	if err := <-results; !errors.Is(err, errNotMounted) {
+		t.Errorf("the second copy ends with %v", err)
+	}
+	cancel()
+	<-results
+}
 
 func TestAnElectedCopyKnowsOfTheTableThatAnotherHasMade(t *testing.T) {
 	t.Parallel()

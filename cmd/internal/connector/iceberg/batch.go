@@ -53,19 +53,16 @@ func newBatch(t *table.Table, converter *rows.Converter, from table.Position) *b
 	return &batch{converter: converter, draft: t.Begin(), position: from.Clone(), waiting: map[int32][]*kgo.Record{}}
 }
 
-// add takes a page's records, and moves the position past them.
-func (b *batch) add(ctx context.Context, page source.Page) error {
-	for _, record := range page.Records {
-		day := rows.Day(record)
-
-		if b.open != nil && b.open.day != day {
-			b.waiting[day] = append(b.waiting[day], ops.CloneRecord(record))
-			b.waitingBytes += source.MemoryOf(record)
-			continue
+// add takes a page's records until it is full, and moves the position past them. It returns the rest.
+func (b *batch) add(ctx context.Context, page source.Page) (rest source.Page, err error) {
+	for i, record := range page.Records {
+		if err := b.addRecord(ctx, record); err != nil {
+			return rest, err
 		}
 
-		if err := b.write(ctx, day, record); err != nil {
-			return err
+		if b.isFull() {
+			page, rest = page.Split(i + 1)
+			break
 		}
 	}
 
@@ -73,7 +70,18 @@ func (b *batch) add(ctx context.Context, page source.Page) error {
 		b.gaps = append(b.gaps, *page.Gap)
 	}
 	page.Advance(b.position)
+	return rest, nil
+}
 
+// addRecord writes a record, or lets it wait for the file of its day.
+func (b *batch) addRecord(ctx context.Context, record *kgo.Record) error {
+	day := rows.Day(record)
+	if b.open == nil || b.open.day == day {
+		return b.write(ctx, day, record)
+	}
+
+	b.waiting[day] = append(b.waiting[day], ops.CloneRecord(record))
+	b.waitingBytes += source.MemoryOf(record)
 	if b.waitingBytes < maxWaitingBytes {
 		return nil
 	}
@@ -103,7 +111,8 @@ func (b *batch) isFull() bool {
 	}
 
 	isLarge := b.open.Size()+b.waitingBytes >= table.FullFileBytes
-	return isLarge || b.draft.Files()+len(b.waiting) >= maxFiles
+	files := b.draft.Files() + 1 + len(b.waiting) // the stored ones, the open one, and one for each other day
+	return isLarge || files >= maxFiles
 }
 
 // write adds a record's row to the open file, or to a new one if its day or its schema is another.

@@ -50,6 +50,12 @@ func (c *iceberg) Identity() string { return c.topic + " " + c.canonicalLocation
 // Location implements [connector.TableWriter].
 func (c *iceberg) Location() string { return c.canonicalLocation }
 
+// FindTable implements [connector.TableWriter].
+func (c *iceberg) FindTable(ctx context.Context, env *connector.Env) error {
+	_, err := c.openTable(ctx, env)
+	return err
+}
+
 // Rights implements [connector.Connector].
 func (c *iceberg) Rights() []connector.Right {
 	return append(connector.ElectionRights(c.name), connector.OnTopic(c.topic, kmsg.ACLOperationRead))
@@ -115,8 +121,9 @@ func (c *iceberg) write(ctx context.Context, env *connector.Env) error {
 // classify marks the errors that pass by waiting.
 func classify(err error) error {
 	isOutage := store.IsOutage(err) || connector.IsClusterOutage(err) || errors.Is(err, rows.ErrRegistryUnavailable)
+	isMissing := errors.As(err, new(source.MissingTopicError)) || errors.As(err, new(source.MissingPartitionError))
 
-	if isOutage || errors.Is(err, table.ErrSuperseded) || errors.As(err, new(source.MissingTopicError)) {
+	if isOutage || isMissing || errors.Is(err, table.ErrSuperseded) {
 		return connector.Transient(err)
 	}
 	return err

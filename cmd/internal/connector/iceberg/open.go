@@ -32,7 +32,7 @@ type opened struct {
 // inspect checks that the location, the schemas and the topic go together, and changes nothing. If only the
 // topic is missing, the result has a converter.
 func (c *iceberg) inspect(ctx context.Context, env *connector.Env, cluster *client.Client) (found opened, err error) {
-	found.table, err = c.findTable(ctx, env)
+	found.table, err = c.openTable(ctx, env)
 	if err != nil {
 		return found, err
 	}
@@ -87,8 +87,8 @@ func (c *iceberg) tableOptions() table.Options {
 	return table.Options{Store: c.store, Retention: c.retention, Now: time.Now}
 }
 
-// findTable returns nil if the location is empty, and may get a new table.
-func (c *iceberg) findTable(ctx context.Context, env *connector.Env) (*table.Table, error) {
+// openTable returns nil if the location is empty, and may get a new table.
+func (c *iceberg) openTable(ctx context.Context, env *connector.Env) (*table.Table, error) {
 	if c.store == nil {
 		s, err := store.Open(c.location, c.storeOptions())
 		if err != nil {

@@ -11,7 +11,7 @@ const (
 	linger = 500 * time.Millisecond
 )
 
-// task is what a writer does after an update.
+// task is what a writer does next.
 type task int
 
 const (
@@ -25,7 +25,7 @@ const (
 
 // situation is what a task depends on, beside the time.
 type situation struct {
-	hasBatch, isFull bool
+	hasBatch bool
 	// isBehind says that more records can be read at once.
 	isBehind bool
 }
@@ -50,8 +50,6 @@ func (s schedule) next(now time.Time, is situation) task {
 
 	age := now.Sub(s.batchBegan)
 	switch {
-	case is.isFull:
-		return commitFull
 	case age >= s.interval:
 		return commitOnTime
 	case !is.isBehind && age >= linger && now.Sub(s.lastCommitOnTime) >= s.interval:

@@ -141,6 +141,18 @@ func TestTopicIDAcceptsOnlyATrueCopy(t *testing.T) {
 	must(t, r.check())
 }
 
+func TestUnlistedPartitionIsAwaited(t *testing.T) {
+	r := newRig(t, 2)
+	r.produce(1, 1)
+	r.start()
+	r.expect(1)
+	r.stop()
+
+	r.replaceTopic(2)
+	r.start()
+	expectTransient(t, r.awaitFailure("partition 1, which the brokers do not list"))
+}
+
 func TestTransactionInPlaceOfTheLastRecord(t *testing.T) {
 	r := newRig(t, 1)
 	r.produce(0, 1, 2, 3)

@@ -81,12 +81,13 @@ func (w *writer) handleAll(working context.Context, updates <-chan source.Update
 
 // handle adds an update to the batch, and does what is due.
 func (w *writer) handle(working, appending context.Context, update source.Update) error {
-	if err := w.add(appending, update.Pages); err != nil {
-		return err
+	for _, page := range update.Pages {
+		if err := w.add(working, appending, page); err != nil {
+			return err
+		}
 	}
 
-	hasBatch := w.batch != nil
-	due := w.schedule.next(time.Now(), situation{hasBatch: hasBatch, isFull: hasBatch && w.batch.isFull(), isBehind: update.Behind})
+	due := w.schedule.next(time.Now(), situation{hasBatch: w.batch != nil, isBehind: update.Behind})
 	if err := w.do(working, appending, due); err != nil {
 		return err
 	}
@@ -119,18 +120,24 @@ func (w *writer) do(working, appending context.Context, due task) error {
 	return nil
 }
 
-func (w *writer) add(ctx context.Context, pages []source.Page) error {
-	for _, page := range pages {
+// add adds a page to the batch, and commits each batch that it fills.
+func (w *writer) add(working, appending context.Context, page source.Page) (err error) {
+	for {
 		if w.batch == nil {
 			w.batch = newBatch(w.table, w.converter, w.position)
 			w.schedule.batchBegan = time.Now()
 		}
 
-		if err := w.batch.add(ctx, page); err != nil {
+		page, err = w.batch.add(appending, page)
+		if err != nil || !w.batch.isFull() {
+			return err
+		}
+
+		err = w.do(working, appending, commitFull)
+		if err != nil || len(page.Records) == 0 {
 			return err
 		}
 	}
-	return nil
 }
 
 func (w *writer) commit(ctx context.Context) error {

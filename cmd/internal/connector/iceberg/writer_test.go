@@ -81,10 +81,16 @@ func TestFullBatchIsCommittedBeforeItsTime(t *testing.T) {
 	w := r.hourlyWriter()
 
 	var days []int64
-	for day := range int64(maxFiles + 1) {
+	for day := range int64(2*maxFiles + 1) {
 		days = append(days, day)
 	}
 	must(t, w.handle(t.Context(), t.Context(), pageOfDays(days...)))
+	r.expect(days[:2*maxFiles]...)
+	if at := w.table.Position(); at.Offsets[0] != 2*maxFiles || at.LastRecords[0].Offset != 2*maxFiles-1 {
+		t.Errorf("a commit within a page has the position %+v", at)
+	}
+
+	must(t, w.commit(t.Context()))
 	r.expect(days...)
 
 	large := pageOfDays(1, 2)
@@ -181,7 +187,7 @@ func TestAppendsAndDeletionsGoOnWhileMergesFail(t *testing.T) {
 	r.failRequests("get", ".parquet", syscall.EIO)
 
 	for range 25 {
-		must(t, w.add(t.Context(), pageOfDays(1).Pages))
+		must(t, w.add(t.Context(), t.Context(), pageOfDays(1).Pages[0]))
 		must(t, w.do(t.Context(), t.Context(), commitOnTime))
 	}
 
@@ -227,7 +233,10 @@ func TestVanishedTableIsNotBegunAgain(t *testing.T) {
 	r := newRig(t, 1)
 	r.hourlyWriter()
 
+	must(t, r.connector.FindTable(t.Context(), r.env))
+
 	r.connector.store = new(storetest.Memory)
+	expectError(t, r.connector.FindTable(t.Context(), r.env), "mount it on each machine")
 	expectError(t, r.check(), "millrace connector delete lake")
 }
 

@@ -28,7 +28,8 @@ type partition struct {
 	next int64
 	// last is the last record before next. It is nil if there was none, or a gap has followed it.
 	last *table.LastRecord
-	// cursor is where the next fetch begins. It lies before next while the history is compared.
+	// cursor is where the next fetch begins. It lies before next while the history is compared, and so
+	// only if there is a last record.
 	cursor int64
 
 	isFetching bool

@@ -67,6 +67,17 @@ func (p Page) Advance(position table.Position) {
 	}
 }
 
+// Split returns a page with the first records, at least one, and a page with the others, if there are any.
+func (p Page) Split(records int) (first, rest Page) {
+	if records == len(p.Records) {
+		return p, Page{}
+	}
+
+	first = Page{Partition: p.Partition, Records: p.Records[:records], Next: p.Records[records].Offset, Gap: p.Gap}
+	rest = Page{Partition: p.Partition, Records: p.Records[records:], Next: p.Next}
+	return first, rest
+}
+
 // reader is the state of Read. The goroutines of its fetches use only cluster and responses.
 type reader struct {
 	cluster *client.Client

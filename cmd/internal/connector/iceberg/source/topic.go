@@ -18,6 +18,14 @@ func (e MissingTopicError) Error() string {
 	return fmt.Sprintf("the topic %s does not exist; the connector begins once it does", e.Topic)
 }
 
+// MissingPartitionError says that the connector waits for a partition. A broker may not know yet of a new one.
+type MissingPartitionError struct{ Partition int32 }
+
+func (e MissingPartitionError) Error() string {
+	return fmt.Sprintf("the table has rows of partition %d, which the brokers do not list; "+
+		"if that lasts, the topic was replaced by one with fewer partitions: choose a new location", e.Partition)
+}
+
 // Describe returns a topic as it is now.
 func Describe(ctx context.Context, cluster *client.Client, name string) (client.Topic, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
@@ -78,8 +86,13 @@ func checkEnds(ctx context.Context, cluster *client.Client, topic client.Topic, 
 	}
 
 	for _, id := range ids {
-		if offsets[id] > ends[id] {
-			return beyondEndError(id, offsets[id], ends[id])
+		end, isListed := ends[id]
+
+		switch {
+		case offsets[id] > end && !isListed:
+			return MissingPartitionError{id}
+		case offsets[id] > end:
+			return beyondEndError(id, offsets[id], end)
 		}
 	}
 	return nil
