@@ -15,7 +15,7 @@ const maxTypeSteps = 200_000
 // NewReader returns a reader of the schema's payloads as typed values. It checks types, and no other
 // constraints.
 func (s *Schema) NewReader() (typed.Reader, error) {
-	f := typeFinder{known: map[typeKey]*typed.Type{}, budget: core.Budget{Visits: maxTypeSteps}}
+	f := typeFinder{known: map[typeKey]*typed.Type{}, classes: map[*js.Schema]classSet{}, budget: core.Budget{Visits: maxTypeSteps}}
 	root := f.typeOf([]*js.Schema{s.root})
 	if f.budget.Visits < 0 {
 		return nil, typed.ErrTooWide
@@ -30,8 +30,9 @@ func (s *Schema) NewReader() (typed.Reader, error) {
 
 // typeFinder derives types from subschemas.
 type typeFinder struct {
-	known  map[typeKey]*typed.Type // the nested types, which can form cycles
-	budget core.Budget
+	known   map[typeKey]*typed.Type // the nested types, which can form cycles
+	classes map[*js.Schema]classSet
+	budget  core.Budget
 }
 
 // typeKey identifies a nested type by the locations of the subschemas that give it fields.
@@ -80,16 +81,16 @@ func (f *typeFinder) partsOf(subschemas []*js.Schema) (parts []*js.Schema) {
 		}
 		parts = append(parts, s)
 		queue = append(queue, included(s)...)
-		queue = append(queue, onlyBranch(s.OneOf)...)
-		queue = append(queue, onlyBranch(s.AnyOf)...)
+		queue = append(queue, f.onlyBranch(s.OneOf)...)
+		queue = append(queue, f.onlyBranch(s.AnyOf)...)
 	}
 	return parts
 }
 
 // onlyBranch returns the branch of a union that is not null, if there is just one.
-func onlyBranch(union []*js.Schema) []*js.Schema {
+func (f *typeFinder) onlyBranch(union []*js.Schema) []*js.Schema {
 	others := slices.DeleteFunc(slices.Clone(union), func(s *js.Schema) bool {
-		return ownClasses(s) == 1<<classNull || s.Ref != nil && ownClasses(s.Ref) == 1<<classNull
+		return f.ownClasses(s) == 1<<classNull || s.Ref != nil && f.ownClasses(s.Ref) == 1<<classNull
 	})
 	if len(others) != 1 {
 		return nil
@@ -106,7 +107,7 @@ const allClasses classSet = 1<<classCount - 1
 func (f *typeFinder) classesOf(parts []*js.Schema) classSet {
 	classes := allClasses
 	for _, s := range parts {
-		classes &= ownClasses(s) & f.classesOfUnion(s.OneOf) & f.classesOfUnion(s.AnyOf)
+		classes &= f.ownClasses(s) & f.classesOfUnion(s.OneOf) & f.classesOfUnion(s.AnyOf)
 	}
 	return classes
 }
@@ -120,15 +121,25 @@ func (f *typeFinder) classesOfUnion(union []*js.Schema) (classes classSet) {
 	for _, branch := range union {
 		allowed := allClasses
 		for _, part := range f.partsOf([]*js.Schema{branch}) {
-			allowed &= ownClasses(part)
+			allowed &= f.ownClasses(part)
 		}
 		classes |= allowed
 	}
 	return classes
 }
 
-// ownClasses returns the classes that "type" allows, or without that, "enum" and "const".
-func ownClasses(s *js.Schema) (classes classSet) {
+// ownClasses is findOwnClasses, once for each subschema, since many properties may refer to one long enum.
+func (f *typeFinder) ownClasses(s *js.Schema) classSet {
+	classes, isKnown := f.classes[s]
+	if !isKnown {
+		classes = findOwnClasses(s)
+		f.classes[s] = classes
+	}
+	return classes
+}
+
+// findOwnClasses returns the classes that "type" allows, or without that, "enum" and "const".
+func findOwnClasses(s *js.Schema) (classes classSet) {
 	if s.Types == nil {
 		for key := range allowedValues(s) {
 			classes |= 1 << classOfKey(key)

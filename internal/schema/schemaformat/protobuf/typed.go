@@ -79,6 +79,9 @@ func (known messageTypes) ofMessage(m *message) *typed.Type {
 		return known[m]
 	case m.form == formText && m.desc.Name() == "Timestamp":
 		return &typed.Type{Kind: typed.Timestamp}
+	case isConfluentDecimal(m):
+		// Each value has a scale of its own, so no decimal column holds them all.
+		return &typed.Type{Kind: typed.String}
 	case m.form == formWrapper && m.field(1).message == nil:
 		return known.ofValue(m.field(1))
 	case m.form == formWrapper || m.form == formValue || m.form == formAny:

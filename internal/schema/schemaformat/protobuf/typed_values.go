@@ -32,15 +32,15 @@ func (v *valueReader) message(m *message, t *typed.Type, at typed.Index, data []
 		return err
 	}
 
-	switch t.Kind {
-	case typed.Struct:
+	switch {
+	case t.Kind == typed.Struct:
 		return v.convertFields(m, t, entry)
-	case typed.Timestamp:
+	case t.Kind == typed.Timestamp:
 		return v.timestamp(m, at, entry)
+	case m.form == formWrapper:
+		return v.scalar(m.field(1), t, at, v.record.Values[entry].Bytes)
 	}
-
-	// It is a wrapper, such as StringValue.
-	return v.scalar(m.field(1), t, at, v.record.Values[entry].Bytes)
+	return v.decimal(m, at, entry)
 }
 
 // asJSON takes a message as Decode prints it.
@@ -71,6 +71,9 @@ func (v *valueReader) collect(m *message, to typed.Index, data []byte) (typed.In
 		return entry, err
 	}
 
+	// chosen has the last member of each oneof.
+	chosen := map[int]*field{}
+
 	for len(data) > 0 {
 		number, wire, size := protowire.ConsumeField(data)
 		if size < 0 {
@@ -84,6 +87,15 @@ func (v *valueReader) collect(m *message, to typed.Index, data []byte) (typed.In
 			v.record.Incomplete = true
 			continue
 		}
+
+		if f.oneof != nil {
+			earlier := chosen[f.oneof.Index()]
+			if earlier != nil && earlier != f {
+				v.record.Discard(entry + typed.Index(earlier.position))
+			}
+			chosen[f.oneof.Index()] = f
+		}
+
 		if err := v.collectField(f, entry, wire, contentOfField(whole)); err != nil {
 			return entry, core.InField(f.name, err)
 		}
@@ -94,9 +106,6 @@ func (v *valueReader) collect(m *message, to typed.Index, data []byte) (typed.In
 // collectField takes one occurrence of a field.
 func (v *valueReader) collectField(f *field, entry typed.Index, wire protowire.Type, data []byte) error {
 	at := entry + typed.Index(f.position)
-	if f.oneof != nil {
-		v.discardOtherMembers(f, entry)
-	}
 
 	switch {
 	case f.isMap:
@@ -108,21 +117,13 @@ func (v *valueReader) collectField(f *field, entry typed.Index, wire protowire.T
 		return v.collectElement(at, data)
 	case f.message != nil && v.record.Values[at].IsSet:
 		// The occurrences of a message are merged, as if they were one.
+		v.record.Incomplete = true
 		v.record.SetBytes(at, append(v.record.Values[at].Bytes, data...))
 	default:
 		v.record.Discard(at)
 		v.record.SetBytes(at, slices.Clip(data)) // so that merging cannot write into the payload
 	}
 	return nil
-}
-
-func (v *valueReader) discardOtherMembers(f *field, entry typed.Index) {
-	members := f.oneof.Fields()
-	for i := range members.Len() {
-		if position := members.Get(i).Index(); position != f.position {
-			v.record.Discard(entry + typed.Index(position))
-		}
-	}
 }
 
 func (v *valueReader) collectPacked(f *field, list typed.Index, data []byte) error {
@@ -218,16 +219,18 @@ func (v *valueReader) scalar(f *field, t *typed.Type, at typed.Index, data []byt
 		v.record.SetNumber(at, integerOf(f, bits))
 	}
 
-	if isCutTo32Bits(f, bits) {
+	if isCut(f, bits) {
 		// The producer may have widened the field without registering that.
 		v.record.Incomplete = true
 	}
 	return nil
 }
 
-// isCutTo32Bits reports whether a varint holds more than its field does.
-func isCutTo32Bits(f *field, bits uint64) bool {
+// isCut reports whether a varint holds more than its field does.
+func isCut(f *field, bits uint64) bool {
 	switch f.kind {
+	case protoreflect.BoolKind:
+		return bits > 1
 	case protoreflect.Int32Kind, protoreflect.EnumKind:
 		return integerOf(f, bits) != int64(bits)
 	case protoreflect.Sint32Kind, protoreflect.Uint32Kind:

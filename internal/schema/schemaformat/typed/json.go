@@ -240,7 +240,7 @@ func (r *jsonReader) fromNumber(t *Type, at Index) error {
 	case t.Kind == Long:
 		r.record.SetNumber(at, integer)
 		return nil
-	case t.Kind == Date:
+	case t.Unit == Day:
 		return r.record.SetDate(at, integer)
 	case t.Unit == time.Millisecond:
 		return r.record.SetTime(at, time.UnixMilli(integer))
@@ -285,6 +285,9 @@ func mismatch(t *Type) error {
 	case Decimal:
 		return fmt.Errorf("want a decimal with at most %d digits before the point and %d after it", t.Precision-t.Scale, t.Scale)
 	case Date:
+		if t.Unit != Day {
+			return errors.New(`want a date such as "2026-01-31"`)
+		}
 		return errors.New(`want a date such as "2026-01-31", or days since 1970`)
 	case Timestamp:
 		return errors.New(`want a valid time with seconds and a zone, in the form "2026-01-31T12:00:00Z"`)

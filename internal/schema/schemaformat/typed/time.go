@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// Day is the Unit of a Date.
+const Day = secondsPerDay * time.Second
+
 const (
 	secondsPerDay = 24 * 60 * 60
 

@@ -47,7 +47,7 @@ type Type struct {
 	Name string
 	// Precision and Scale are those of a Decimal.
 	Precision, Scale int
-	// Unit is what a JSON number counts, for a LocalTimestamp.
+	// Unit is what a JSON number counts, for a Date or a LocalTimestamp. Without one they take only text.
 	Unit time.Duration
 	// Fields are the members of a Struct, the element of a List, or the key and the value of a Map.
 	Fields []Field

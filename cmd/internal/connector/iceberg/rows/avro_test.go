@@ -114,6 +114,11 @@ func TestBadAvroRecords(t *testing.T) {
 	}
 }
 
+func TestJSONColumnEscapesWhatIsNoText(t *testing.T) {
+	r := newRig(t)
+	r.wantRow(r.avro(`x ["int","string"]`).raw("\x02\x02\xe9"), `x={"string":"@bytes:%E9"}`)
+}
+
 func TestEventTypesShareColumnsAndKeepTheirNames(t *testing.T) {
 	r := newRig(t)
 	union := r.register(schemaformat.Avro, "["+avroRecord("shop.Created", `id "long"`)+","+avroRecord("shop.Cancelled", `id "long"`)+"]")

@@ -51,7 +51,7 @@ func parseType(name string) (typed.Type, error) {
 	case "json":
 		return typed.Type{Kind: typed.JSON}, nil
 	case "date":
-		return typed.Type{Kind: typed.Date}, nil
+		return typed.Type{Kind: typed.Date, Unit: typed.Day}, nil
 	case "timestamptz":
 		return typed.Type{Kind: typed.Timestamp}, nil
 	case "timestamp":

@@ -153,6 +153,12 @@ func TestJSONSchemaTypes(t *testing.T) {
 	}
 }
 
+func TestJSONSchemaDateTakesNoNumber(t *testing.T) {
+	r := newRig(t)
+	p := r.register(schemaformat.JSON, `{"properties":{"x":{"type":"string","format":"date"}}}`)
+	r.wantBad(p.raw(`{"x":2026}`), "want a date")
+}
+
 func TestDeepNestingBecomesJSON(t *testing.T) {
 	r := newRig(t)
 	p := r.register(schemaformat.JSON, `{"type":"array","items":{"$ref":"#"}}`)

@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/internal/schema/schemaformat"
@@ -54,14 +55,16 @@ func TestProtobufWireForms(t *testing.T) {
 		text               string
 	}{
 		{"packed or not", "repeated int32 a = 1; int32 b = 2;", "\x08\x01\x10\x09\x0a\x02\x02\x03", (*rig).wantRow, "a=[1 2 3] b=9"},
-		{"merged", "google.protobuf.Duration a = 1;", "\x0a\x02\x08\x01\x0a\x02\x10\x02\x18\x00", (*rig).wantPartial, "a={seconds=1 nanos=2}"},
+		{"merged", "google.protobuf.Duration a = 1;", "\x0a\x02\x08\x01\x0a\x02\x10\x02", (*rig).wantPartial, "a={seconds=1 nanos=2}"},
 		{"oneof", "oneof o { int32 a = 2; int32 b = 1; }", "\x08\x00", (*rig).wantRow, "b=0"},
 		{"oneof twice", "oneof o { int32 a = 2; int32 b = 1; }", "\x08\x01\x10\x02", (*rig).wantPartial, "a=2"},
+		{"two oneofs", "oneof o { int32 a = 1; int32 b = 2; } oneof p { int32 c = 3; }", "\x08\x01\x18\x03\x10\x02\x08\x04", (*rig).wantPartial, "a=4 c=3"},
 		{"key twice", "map<int32, int32> a = 1;", "\x0a\x00\x0a\x04\x08\x00\x10\x02", (*rig).wantPartial, "a=[0:2]"},
 		{"unknown field", "int32 a = 1;", "\x08\x01\x10\x02", (*rig).wantPartial, "a=1"},
 		{"other wire type", "int32 a = 1;", "\x0a\x00", (*rig).wantPartial, "a=0"},
 		{"one bit too many", "int32 a = 1;", "\x08\x80\x80\x80\x80\x08", (*rig).wantPartial, "a=-2147483648"},
 		{"too many bits", "int32 a = 1;", "\x08\x81\x80\x80\x80\x10", (*rig).wantPartial, "a=1"},
+		{"number for a bool", "bool a = 1;", "\x08\x05", (*rig).wantPartial, "a=true"},
 		{"cut off", "string a = 1;", "\x0a\x05a", (*rig).wantBad, "malformed"},
 		{"no text", "string a = 1;", "\x0a\x01\xff", (*rig).wantBad, "UTF-8"},
 		{"far future", "google.protobuf.Timestamp a = 1;", "\x0a\x07\x08\xff\xff\xff\xff\xff\x7f", (*rig).wantBad, "years 1 to 9999"},
@@ -71,6 +74,24 @@ func TestProtobufWireForms(t *testing.T) {
 			c.want(r, r.proto("message Order {"+c.fields+"}").raw(firstMessage+c.body), c.text)
 		})
 	}
+}
+
+func TestConfluentDecimalIsItsNumber(t *testing.T) {
+	r := newRig(t)
+	p := r.proto(`import "confluent/type/decimal.proto"; message Order { confluent.type.Decimal x = 1; }`)
+
+	for fields, want := range map[string]string{
+		`"value":"BOI=","scale":2,"precision":4`: "12.50",
+		`"value":"+x4=","scale":5`:               "-0.01250",
+		`"value":"AP8="`:                         "255",
+		`"value":"BQ==","scale":-3`:              "5E3",
+		`"value":"BQ==","scale":2000000000`:      "5E-2000000000",
+		``:                                       "0",
+	} {
+		r.wantRow(p.encode(`{"x":{`+fields+`}}`), "x="+want)
+	}
+	r.wantColumns("x: string")
+	r.wantBad(p.encode(`{"x":{"value":"`+strings.Repeat("BOI1", 400)+`"}}`), "more than 1024 bytes")
 }
 
 func TestEachMessageOfAFileAddsItsFields(t *testing.T) {
