@@ -90,7 +90,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 
 	<-ctx.Done()
-	r.log.Info("stopping")
+	r.log.Info("stopping", "cause", context.Cause(ctx))
 	err := r.awaitStop(&tasks)
 
 	endReports()

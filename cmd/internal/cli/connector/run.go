@@ -35,7 +35,7 @@ func newRunCmd(a *app.App) *cobra.Command {
 		Short: "Run the connectors of a file",
 		Long: `Run the connectors of a file until the command is stopped. Further copies of the command take over from each other: they share the work of a webhook, and stand by while one captures a database or writes a table. A connector that fails tries again every 30 seconds, while the others go on.
 
-Ctrl-C and SIGTERM let the work under way finish, for at most 20 seconds. Secret files are read again when they change, and the file itself only at a start.`,
+Ctrl-C, SIGTERM and SIGHUP let the work under way finish, for at most 20 seconds. Secret files are read again when they change, and the file itself only at a start.`,
 		Example: `  millrace connector run -f system.yaml
   millrace connector run -f system.yaml --metrics-addr :9645`,
 	})

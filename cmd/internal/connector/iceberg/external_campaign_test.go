@@ -77,6 +77,7 @@ func (l lake) runCampaign(t *testing.T, faults []fault) {
 
 	// The last start has orphans to sweep, and rows to catch up on.
 	writer := c.awaitWriter()
+	t.Logf("stop the standby, copy %d", c.copies[1-writer].command.Process.Pid)
 	c.copies[1-writer].stop()
 	c.awaitCommitUnderWay()
 	c.copies[writer].kill()
