@@ -19,7 +19,10 @@ import (
 const (
 	// maxWaitingBytes bounds the records of other days than the open file's.
 	maxWaitingBytes = 32 << 20
-	// maxFiles is how many files a batch has before it is full.
+	// maxWaitingDays bounds the files that those become. It is high since a backlog that mixes more days gets
+	// a file for nearly each record.
+	maxWaitingDays = 4000
+	// maxFiles is how many files a batch stores before it is full.
 	maxFiles = 100
 )
 
@@ -111,8 +114,7 @@ func (b *batch) isFull() bool {
 	}
 
 	isLarge := b.open.Size()+b.waitingBytes >= table.FullFileBytes
-	files := b.draft.Files() + 1 + len(b.waiting) // the stored ones, the open one, and one for each other day
-	return isLarge || files >= maxFiles
+	return isLarge || b.draft.Files() >= maxFiles || len(b.waiting) >= maxWaitingDays
 }
 
 // write adds a record's row to the open file, or to a new one if its day or its schema is another.

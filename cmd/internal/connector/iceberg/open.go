@@ -71,6 +71,7 @@ func (c *iceberg) openForWriting(ctx context.Context, env *connector.Env, cluste
 	}
 
 	if found.table == nil {
+		env.Log.Info("creating the table", "location", c.canonicalLocation)
 		found.table, err = table.Create(ctx, c.tableOptions(), found.converter.Schema(), found.position)
 	} else {
 		err = found.table.RepairHint(ctx)

@@ -64,8 +64,3 @@ func (s *schedule) sweepBy(latest time.Time) {
 		s.nextSweep = latest
 	}
 }
-
-// lag returns by how much more than the commit interval a table is older than its topic.
-func (s schedule) lag(now, completeAt time.Time) time.Duration {
-	return max(0, now.Sub(completeAt)-s.interval)
-}

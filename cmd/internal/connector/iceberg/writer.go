@@ -5,15 +5,21 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/source"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
-// lastCommitWithin is how long a writer that ends may take to commit what it has read.
-const lastCommitWithin = connector.StopWithin / 2
+const (
+	// lastCommitWithin is how long a writer that ends may take to commit what it has read.
+	lastCommitWithin = connector.StopWithin / 2
+	// lagInterval is how often the lag is brought up to date.
+	lagInterval = 200 * time.Millisecond
+)
 
 // writer appends a topic's records to a table, and keeps that up. Any error ends it: the next attempt drops
 // all that this one has read, and begins at the table's position.
@@ -25,14 +31,16 @@ type writer struct {
 	// batch is nil while the table has all that was read.
 	batch *batch
 	// completeAt is a time at which the topic had no record that the table lacks.
-	completeAt time.Time
+	completeAt atomic.Pointer[time.Time]
 	// isKnownToWork says that it has committed, or has had nothing to commit. Until then, what has ended an
 	// earlier attempt may still last.
 	isKnownToWork bool
 }
 
 func newWriter(env *connector.Env, found opened, commitInterval time.Duration) *writer {
-	return &writer{opened: found, env: env, schedule: schedule{interval: commitInterval}, completeAt: time.Now()}
+	w := &writer{opened: found, env: env, schedule: schedule{interval: commitInterval}}
+	w.completeAt.Store(new(time.Now()))
+	return w
 }
 
 // run works until ctx ends or something fails.
@@ -43,11 +51,12 @@ func (w *writer) run(ctx context.Context, cluster *client.Client) error {
 	updates := make(chan source.Update)
 	working, end := context.WithCancelCause(ctx)
 
-	var reader sync.WaitGroup
-	defer reader.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	defer end(nil)
 
-	reader.Go(func() {
+	background.Go(func() { w.showLag(working) })
+	background.Go(func() {
 		err := source.Read(working, cluster, from, updates)
 		end(err)
 	})
@@ -93,7 +102,7 @@ func (w *writer) handle(working, appending context.Context, update source.Update
 	}
 
 	if w.batch == nil {
-		w.completeAt = update.CompleteAt
+		w.completeAt.Store(new(update.CompleteAt))
 	}
 	w.showState(update)
 	return nil
@@ -173,9 +182,16 @@ func (w *writer) discardBatch(ctx context.Context) {
 	}
 }
 
-func (w *writer) showState(update source.Update) {
-	w.env.SetLag(w.schedule.lag(time.Now(), w.completeAt))
+// showLag shows by how much more than the commit interval the table is older than its topic, until ctx ends.
+// It runs beside the writer, so the lag also grows during a long commit, or while the store hangs.
+func (w *writer) showLag(ctx context.Context) {
+	for timeutil.Sleep(ctx, lagInterval) {
+		age := time.Since(*w.completeAt.Load())
+		w.env.SetLag(max(0, age-w.schedule.interval))
+	}
+}
 
+func (w *writer) showState(update source.Update) {
 	switch {
 	case update.Outage != nil:
 		w.env.Retrying(update.Outage)

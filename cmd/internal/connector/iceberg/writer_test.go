@@ -81,17 +81,21 @@ func TestFullBatchIsCommittedBeforeItsTime(t *testing.T) {
 	w := r.hourlyWriter()
 
 	var days []int64
-	for day := range int64(2*maxFiles + 1) {
+	for day := range int64(maxWaitingDays + 3) {
 		days = append(days, day)
 	}
 	must(t, w.handle(t.Context(), t.Context(), pageOfDays(days...)))
-	r.expect(days[:2*maxFiles]...)
-	if at := w.table.Position(); at.Offsets[0] != 2*maxFiles || at.LastRecords[0].Offset != 2*maxFiles-1 {
-		t.Errorf("a commit within a page has the position %+v", at)
+
+	const taken = maxWaitingDays + 1
+	at := w.table.Position()
+	if w.table.Totals().Rows != taken || at.Offsets[0] != taken || at.LastRecords[0].Offset != taken-1 {
+		t.Errorf("a commit within a page has %+v, and the position %+v", w.table.Totals(), at)
 	}
 
 	must(t, w.commit(t.Context()))
-	r.expect(days...)
+	if rows := w.table.Totals().Rows; rows != int64(len(days)) {
+		t.Errorf("%d records have become %d rows", len(days), rows)
+	}
 
 	large := pageOfDays(1, 2)
 	large.Pages[0].Records[1].Key = make([]byte, maxWaitingBytes)
@@ -99,6 +103,42 @@ func TestFullBatchIsCommittedBeforeItsTime(t *testing.T) {
 	if w.batch.waitingBytes != 0 || w.batch.open.day != 2 {
 		t.Error("the records of another day wait without bound")
 	}
+}
+
+func TestMixedDaysGetOneFileEach(t *testing.T) {
+	r := newRig(t, 1)
+	w := r.hourlyWriter()
+
+	var days []int64
+	for i := range int64(600) {
+		days = append(days, i%200)
+	}
+	must(t, w.handle(t.Context(), t.Context(), pageOfDays(days...)))
+	must(t, w.commit(t.Context()))
+
+	if totals := w.table.Totals(); totals.Files != 200 || totals.Rows != 600 {
+		t.Errorf("200 days have %+v", totals)
+	}
+}
+
+func TestLagGrowsWhileTheStoreHangs(t *testing.T) {
+	r := newRig(t, 1)
+	r.produce(0, 1)
+
+	released := make(chan struct{})
+	defer close(released)
+	r.store.Inject(func(_ context.Context, _, name string, serve func() error) error {
+		if strings.HasSuffix(name, ".parquet") {
+			<-released
+		}
+		return serve()
+	})
+
+	r.start()
+	r.await("a lag of a second", func() bool {
+		lag := r.env.Report().LagSeconds
+		return lag != nil && *lag >= 1
+	})
 }
 
 func TestSchedule(t *testing.T) {
