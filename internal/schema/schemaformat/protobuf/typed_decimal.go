@@ -20,8 +20,9 @@ const (
 const (
 	// maxDecimalBytes holds more than 2,400 digits. The time to print a number grows faster than its length.
 	maxDecimalBytes = 1024
-	// maxPlainScale is the most digits after the point that are written without an exponent.
-	maxPlainScale = 38
+	// maxPlainScale is the most digits after the point that are written without an exponent. DuckDB 1.5
+	// casts 5E-50 to 0.01.
+	maxPlainScale = 1000
 )
 
 // isConfluentDecimal reports whether a message has both the name and the fields of that type.

@@ -83,6 +83,7 @@ func TestConfluentDecimalIsItsNumber(t *testing.T) {
 	for fields, want := range map[string]string{
 		`"value":"BOI=","scale":2,"precision":4`: "12.50",
 		`"value":"+x4=","scale":5`:               "-0.01250",
+		`"value":"BQ==","scale":50`:              "0." + strings.Repeat("0", 49) + "5",
 		`"value":"AP8="`:                         "255",
 		`"value":"BQ==","scale":-3`:              "5E3",
 		`"value":"BQ==","scale":2000000000`:      "5E-2000000000",
