@@ -32,14 +32,16 @@ type writer struct {
 	batch *batch
 	// completeAt is a time at which the topic had no record that the table lacks.
 	completeAt atomic.Pointer[time.Time]
+	// completeWithBatch is the same for the table and the batch together.
+	completeWithBatch time.Time
 	// isKnownToWork says that it has committed, or has had nothing to commit. Until then, what has ended an
 	// earlier attempt may still last.
 	isKnownToWork bool
 }
 
 func newWriter(env *connector.Env, found opened, commitInterval time.Duration) *writer {
-	w := &writer{opened: found, env: env, schedule: schedule{interval: commitInterval}}
-	w.completeAt.Store(new(time.Now()))
+	w := &writer{opened: found, env: env, schedule: schedule{interval: commitInterval}, completeWithBatch: time.Now()}
+	w.completeAt.Store(new(w.completeWithBatch))
 	return w
 }
 
@@ -96,14 +98,16 @@ func (w *writer) handle(working, appending context.Context, update source.Update
 		}
 	}
 
+	w.completeWithBatch = update.CompleteAt
+	if w.batch == nil {
+		w.completeAt.Store(new(w.completeWithBatch))
+	}
+
 	due := w.schedule.next(time.Now(), situation{hasBatch: w.batch != nil, isBehind: update.Behind})
 	if err := w.do(working, appending, due); err != nil {
 		return err
 	}
 
-	if w.batch == nil {
-		w.completeAt.Store(new(update.CompleteAt))
-	}
 	w.showState(update)
 	return nil
 }
@@ -160,6 +164,7 @@ func (w *writer) commit(ctx context.Context) error {
 	}
 
 	w.position = w.batch.position
+	w.completeAt.Store(new(w.completeWithBatch))
 	w.batch = nil
 	return nil
 }

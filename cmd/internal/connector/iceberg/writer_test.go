@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/source"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 )
@@ -118,6 +119,25 @@ func TestMixedDaysGetOneFileEach(t *testing.T) {
 
 	if totals := w.table.Totals(); totals.Files != 200 || totals.Rows != 600 {
 		t.Errorf("200 days have %+v", totals)
+	}
+}
+
+// On a busy topic each batch fills within an update, and the next begins at once.
+func TestCommitWithinAnUpdateLowersTheLag(t *testing.T) {
+	r := newRig(t, 1)
+	w := r.hourlyWriter()
+
+	earlier := pageOfDays(1)
+	earlier.CompleteAt = time.Now().Add(time.Minute)
+	must(t, w.handle(t.Context(), t.Context(), earlier))
+
+	filling := pageOfDays(1, 1)
+	filling.CompleteAt = earlier.CompleteAt.Add(time.Minute)
+	w.batch.waitingBytes = table.FullFileBytes
+	must(t, w.handle(t.Context(), t.Context(), filling))
+
+	if got := *w.completeAt.Load(); !got.Equal(earlier.CompleteAt) {
+		t.Errorf("the table counts as complete at %s, want %s", got, earlier.CompleteAt)
 	}
 }
 
