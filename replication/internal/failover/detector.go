@@ -77,11 +77,13 @@ type Detector struct {
 	suspectedLeaders map[transport.GroupID]raft.ServerID
 	// notLeaders holds the last term in which a peer has reported that it does not lead a group.
 	notLeaders map[peerReplica]segment.Term
+	// elected holds the latest term with a leader that peers have reported since the last scan.
+	elected map[transport.GroupID]segment.Term
 	// pollers holds the replicas that have polled for lack of a leader since the last scan.
 	pollers map[peerReplica]bool
 }
 
-// New returns a Detector. It accepts NotLeader at once, and does everything else in Run.
+// New returns a Detector. It accepts NotLeader and Elected at once, and does everything else in Run.
 func New(config Config) *Detector {
 	return &Detector{
 		peers: config.Peers, candidates: config.Candidates, voteLatency: config.VoteLatency, logger: config.Logger,
@@ -90,6 +92,7 @@ func New(config Config) *Detector {
 		probes:           map[metadata.NodeID]*suspicionProbe{},
 		suspectedLeaders: map[transport.GroupID]raft.ServerID{},
 		notLeaders:       map[peerReplica]segment.Term{},
+		elected:          map[transport.GroupID]segment.Term{},
 		pollers:          map[peerReplica]bool{},
 	}
 }
@@ -119,7 +122,8 @@ func (d *Detector) Run(ctx context.Context) {
 }
 
 // handleSuspect responds to a peer that suspects leaders. It agrees only where this node suspects
-// the same leader.
+// the same leader, and its replica has no other that is live. One that has missed an election still
+// follows an earlier leader, and may be needed for a majority.
 func (d *Detector) handleSuspect(r *transport.Request) {
 	liveness := map[metadata.NodeID]transport.Liveness{}
 	d.respond(r, func(from metadata.NodeID, s transport.Suspicion, st raftutil.VoterState) bool {
@@ -131,8 +135,11 @@ func (d *Detector) handleSuspect(r *transport.Request) {
 			liveness[node] = d.peers.Liveness(node)
 			d.wakeProbe(node, from)
 		}
-		if liveness[node] == transport.Present || !st.FollowsOnly(s.Leader) {
+		if liveness[node] == transport.Present {
 			return false
+		}
+		if !st.FollowsOnly(s.Leader) {
+			return !d.hasLiveLeader(st)
 		}
 		d.rememberLeader(s.Group, s.Leader)
 		return true

@@ -10,9 +10,10 @@
 //	go d.Run(ctx)
 //
 //	d.NotLeader(group, peer, term) // a peer has reported that it no longer leads
+//	d.Elected(group, term)         // a peer has shown that this term has had a leader
 //
 // The caller must list each of its replicas as a [Candidate], that of the metadata group included,
-// and pass on what peers report about stepping down. A mistaken election costs a change of leader
+// and pass on what peers report about leaders. A mistaken election costs a change of leader
 // and no record, because raft's votes decide who wins it.
 //
 // # Who starts an election
@@ -65,6 +66,7 @@
 // gets at least a second. A replica that hears a leader never agrees, so one broken link deposes no
 // leader. A replica may, however, follow a former leader for as long as raft's timeout. It agrees
 // where that is certain: if the poll comes from the leader's own node, which would not poll
-// otherwise, or if that node has reported that its replica no longer leads in this term (a term is
-// led only once). Groups whose leader was on a suspected node are left to the suspicion probe.
+// otherwise, if that node has reported that its replica no longer leads in this term (a term is
+// led only once), or if a later term has had a leader. Groups whose leader was on a suspected node
+// are left to the suspicion probe.
 package failover

@@ -8,7 +8,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/segment"
 )
 
 const (
@@ -101,59 +100,6 @@ func (d *Detector) endBackoffs(groups map[transport.GroupID]*leaderlessGroup) {
 	}
 }
 
-// A peerReplica is another node's replica of a group. Each node reports only on its own, so one
-// node's report never replaces another's.
-type peerReplica struct {
-	group transport.GroupID
-	node  metadata.NodeID
-}
-
-// NotLeader records a peer's report that its replica of a group does not lead in term or any
-// earlier one. A local replica that still follows it then counts as leaderless.
-func (d *Detector) NotLeader(group transport.GroupID, by metadata.NodeID, term segment.Term) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	reply := peerReplica{group, by}
-	d.notLeaders[reply] = max(d.notLeaders[reply], term)
-}
-
-// hasLeader reports whether a replica follows a leader that is not known to have stepped down.
-func (d *Detector) hasLeader(st raftutil.VoterState) bool {
-	node, _, err := transport.ParseServerID(st.Leader)
-	if err != nil {
-		return false // it knows no leader
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	term, reported := d.notLeaders[peerReplica{st.Group, node}]
-	return !reported || st.Term > term
-}
-
-// followingNonLeaders returns the replicas whose leader has reported that it does not lead. It
-// forgets a report once the replica has another leader or a later term.
-func (d *Detector) followingNonLeaders() []Candidate {
-	d.mu.Lock()
-	replies := maps.Clone(d.notLeaders)
-	d.mu.Unlock()
-	var followers []Candidate
-	for reply, term := range replies {
-		found := false
-		for _, c := range d.candidates(&reply.group) {
-			if st, ok := c.VoterState(); ok && raftutil.RunsOn(st.Leader, reply.node) && !d.hasLeader(st) {
-				followers, found = append(followers, c), true
-			}
-		}
-		if !found {
-			d.mu.Lock()
-			if d.notLeaders[reply] == term { // otherwise the peer has reported a later term since
-				delete(d.notLeaders, reply)
-			}
-			d.mu.Unlock()
-		}
-	}
-	return followers
-}
-
 // findLeaderless adds the groups that have lost their leader, and removes those that have one.
 func (d *Detector) findLeaderless(groups map[transport.GroupID]*leaderlessGroup) {
 	now, found := time.Now(), map[transport.GroupID]Candidate{}
@@ -162,6 +108,7 @@ func (d *Detector) findLeaderless(groups map[transport.GroupID]*leaderlessGroup)
 			found[group] = c
 		}
 	}
+	d.findReplacedLeaders()
 	for _, c := range d.followingNonLeaders() {
 		if st, ok := c.VoterState(); ok {
 			found[st.Group] = c

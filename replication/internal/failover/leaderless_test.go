@@ -259,3 +259,23 @@ func TestNodesThatRespondTooLateBackOff(t *testing.T) {
 		}
 	})
 }
+
+// Every leader reports its own term to its followers.
+func TestElectionOfThePresentLeaderDeposesNone(t *testing.T) {
+	inBubble(t, 3, 1, func(w *testCluster) {
+		const term = 7
+		w.mu.Lock()
+		for _, n := range w.nodes {
+			n.replicas[0].state.Term = term
+		}
+		w.mu.Unlock()
+
+		w.fault(func() {
+			for _, n := range w.nodes {
+				n.detector.Elected(transport.GroupID{}, term)
+			}
+		})
+		w.pass(time.Minute)
+		w.wantCampaigns(nil)
+	})
+}

@@ -65,7 +65,7 @@ func (h *Host) openNetwork(ctx context.Context) (err error) {
 	})
 	h.Leaders = leaders.New(leaders.Config{
 		Node: h.Node.ID(), Peers: h.Mux, Router: h.Router, Replicas: h.Replicas, Logger: h.logger,
-		Deleted: h.isDeleted, NotLeader: h.Detector.NotLeader,
+		Deleted: h.isDeleted, NotLeader: h.Detector.NotLeader, Elected: h.Detector.Elected,
 		SpaceLevel: func() byte { return byte(h.Space.Level()) },
 	})
 	h.Mux.Handle(transport.MethodSpaceLevel, h.Space.HandleLevel)

@@ -16,6 +16,8 @@ func (t *Tracker) HandleGroupUp(from metadata.NodeID, up transport.GroupUp) {
 	if up.Withholds && up.Leader == "" { // it started without a vote, so it does not lead
 		t.config.NotLeader(up.Group, from, up.Term)
 	}
+	t.config.Elected(up.Group, up.LastTerm) // only a term's leader appends entries of that term
+
 	p, ok := t.config.Replicas.Get(up.Group)
 	if !ok || !p.PeerUp(up) {
 		return
@@ -48,6 +50,7 @@ func (t *Tracker) handleGossip(r *transport.Request) {
 				continue
 			}
 			changed = true
+			t.config.Elected(report.group, report.info.Term)
 			if report.info.Node == raftutil.NoLeader {
 				t.config.NotLeader(report.group, r.Peer.Node, report.info.Term)
 			}

@@ -33,6 +33,7 @@ func newReceiver(t *testing.T) (*Tracker, func(...report) error) {
 		Node: 2, Peers: to,
 		Deleted:   func(segment.TopicID) bool { return false },
 		NotLeader: func(transport.GroupID, metadata.NodeID, segment.Term) {},
+		Elected:   func(transport.GroupID, segment.Term) {},
 	})
 	from.Start()
 	to.Start()
@@ -80,6 +81,21 @@ func TestRepeatedGossipWakesNoWatcher(t *testing.T) {
 			if len(changed) != want {
 				t.Errorf("message %d: %d notifications, want %d", i, len(changed), want)
 			}
+		}
+	})
+}
+
+// The table drops the earlier leader's report that it has stepped down, so its followers need this.
+func TestALaterLeaderIsPassedOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tracker, send := newReceiver(t)
+		elected := map[transport.GroupID]segment.Term{}
+		tracker.config.Elected = func(group transport.GroupID, term segment.Term) { elected[group] = term }
+
+		group := transport.GroupID{Partition: 9}
+		testutil.Must(t, send(report{group, Info{Node: 1, Term: 3}, 1}))
+		if elected[group] != 3 {
+			t.Errorf("passed on %v, want term 3", elected)
 		}
 	})
 }

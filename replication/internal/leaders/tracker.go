@@ -68,6 +68,8 @@ type Config struct {
 	Deleted func(segment.TopicID) bool
 	// NotLeader is called when a peer reports that its replica does not lead a group in a term.
 	NotLeader func(group transport.GroupID, peer metadata.NodeID, term segment.Term)
+	// Elected is called when a peer's report or log shows that a group has had a leader in a term.
+	Elected func(group transport.GroupID, term segment.Term)
 	// SpaceLevel returns this node's disk space level, as it is sent to peers.
 	SpaceLevel func() byte
 	Logger     *slog.Logger
