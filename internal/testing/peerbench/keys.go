@@ -58,7 +58,13 @@ func (t natsTarget) openStore(ctx context.Context) (store, error) {
 	if err != nil {
 		return store{}, err
 	}
-	bucket, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: t.Topic, Replicas: brokers, History: jetstream.KeyValueMaxHistory})
+
+	var bucket jetstream.KeyValue
+	err = retrySetup(ctx, func(ctx context.Context) (err error) {
+		bucket, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: t.Topic, Replicas: brokers, History: jetstream.KeyValueMaxHistory})
+		return err
+	})
+
 	return store{func(key string, value []byte, revision uint64) (uint64, error) {
 		return bucket.Update(ctx, key, value, revision)
 	}, func(key string) error {

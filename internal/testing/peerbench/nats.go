@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // natsTarget drives NATS JetStream: one stream a partition, so that both
@@ -36,18 +38,40 @@ func (t natsTarget) setup(ctx context.Context) error {
 	defer nc.Close()
 	for p := range t.Partitions {
 		cfg := jetstream.StreamConfig{Name: t.stream(p), Subjects: []string{t.stream(p)}, Replicas: brokers, Storage: jetstream.FileStorage}
-		for try := 0; ; try++ {
-			_, err = js.CreateOrUpdateStream(ctx, cfg)
-			if err == nil || try == 20 {
-				break
-			}
-			time.Sleep(500 * time.Millisecond)
-		}
+		err := retrySetup(ctx, func(ctx context.Context) error {
+			_, err := js.CreateOrUpdateStream(ctx, cfg)
+			return err
+		})
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// retrySetup repeats a request until it succeeds. A cluster that has just started may refuse it, or
+// never respond, so each attempt has a time-out of its own.
+func retrySetup(ctx context.Context, request func(context.Context) error) error {
+	const (
+		attempts = 20
+		timeout  = 5 * time.Second
+		pause    = 500 * time.Millisecond
+	)
+
+	var err error
+	for range attempts {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		err = request(attempt)
+		cancel()
+		if err == nil {
+			return nil
+		}
+
+		if !timeutil.Sleep(ctx, pause) {
+			break
+		}
+	}
+	return err
 }
 
 func (t natsTarget) produce(ctx context.Context, producer int, evs [][]byte, next func() bool, lat *latencies) (int64, error) {
