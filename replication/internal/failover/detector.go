@@ -75,7 +75,7 @@ type Detector struct {
 	probes map[metadata.NodeID]*suspicionProbe // one for each suspected node
 	// suspectedLeaders holds the leader that this node has agreed to replace, for each group.
 	suspectedLeaders map[transport.GroupID]raft.ServerID
-	// notLeaders holds the last term in which a peer has reported that it does not lead a group.
+	// notLeaders holds the last term in which a peer is known not to lead a group.
 	notLeaders map[peerReplica]segment.Term
 	// elected holds the latest term with a leader that peers have reported since the last scan.
 	elected map[transport.GroupID]segment.Term
@@ -122,8 +122,7 @@ func (d *Detector) Run(ctx context.Context) {
 }
 
 // handleSuspect responds to a peer that suspects leaders. It agrees only where this node suspects
-// the same leader, and its replica has no other that is live. One that has missed an election still
-// follows an earlier leader, and may be needed for a majority.
+// the same leader, and its replica has no other leader that is live.
 func (d *Detector) handleSuspect(r *transport.Request) {
 	liveness := map[metadata.NodeID]transport.Liveness{}
 	d.respond(r, func(from metadata.NodeID, s transport.Suspicion, st raftutil.VoterState) bool {
@@ -139,7 +138,8 @@ func (d *Detector) handleSuspect(r *transport.Request) {
 			return false
 		}
 		if !st.FollowsOnly(s.Leader) {
-			return !d.hasLiveLeader(st)
+			// One of the two replicas has missed an election. If it is this one, a majority may need it.
+			return !d.hasLiveLeader(st) || polledByLeader(st, from)
 		}
 		d.rememberLeader(s.Group, s.Leader)
 		return true

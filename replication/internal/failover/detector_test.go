@@ -165,6 +165,7 @@ func TestWhoAgrees(t *testing.T) {
 		"in no term with a leader":    {func(r *fakeReplica) { r.state.Leader = "" }, true},
 		"without a vote":              {func(r *fakeReplica) { r.silent = true }, false},
 		"under another leader":        {func(r *fakeReplica) { r.state.Leader = serverID(3) }, false},
+		"under the node that polls":   {func(r *fakeReplica) { r.state.Leader = serverID(2) }, true},
 		"another disk than the voter": {func(r *fakeReplica) { r.state.Replica = transport.ServerID(3, 99) }, false},
 		"speaks for a third":          {func(r *fakeReplica) { r.state.Replica = serverID(1) }, false},
 	} {
@@ -191,9 +192,7 @@ func TestElectedDuringPoll(t *testing.T) {
 		w.log(2, 5, 99)
 		w.fault(func() { w.kill(1) })
 		w.pass(50 * time.Millisecond)
-		w.mu.Lock()
-		w.nodes[1].replicas[0].state.Leader = serverID(3)
-		w.mu.Unlock()
+		w.follow(3)
 		w.pass(time.Minute)
 		w.wantCampaigns(nil)
 	})

@@ -48,6 +48,9 @@
 // disk. Steps count from the moment when another group last got its leader, so a failed election
 // is repeated soon after the others have ended, and a slow one is not overtaken while they go on.
 //
+// A voter that has missed the suspected leader's election still follows an earlier one. It agrees
+// if that one is suspected too, or certainly does not lead (see below).
+//
 // Agreements are not remembered. Each round polls again, so that an old opinion of a link that has
 // healed counts for nothing. Rounds continue with a backoff for as long as the node is not heard
 // and groups have no other leader. A node that comes to suspect the same peer later polls too,

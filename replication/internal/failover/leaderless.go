@@ -198,6 +198,6 @@ func (d *Detector) handleLeaderless(r *transport.Request) {
 		d.mu.Lock()
 		d.pollers[peerReplica{st.Group, from}] = true
 		d.mu.Unlock()
-		return !d.hasLeader(st) || st.Leader != st.Replica && raftutil.RunsOn(st.Leader, from)
+		return !d.hasLeader(st) || polledByLeader(st, from)
 	})
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// A replica follows its leader until raft's timeout, also one that no longer leads. This file keeps
-// what the node knows better.
+// A replica follows its leader until raft's timeout, also one that no longer leads. This file
+// recognizes such leaders sooner.
 
 // A peerReplica is another node's replica of a group. Each node reports only on its own, so one
 // node's report never replaces another's.
@@ -19,7 +19,7 @@ type peerReplica struct {
 	node  metadata.NodeID
 }
 
-// NotLeader records a peer's report that its replica of a group does not lead in term or any
+// NotLeader records that a peer's replica of a group does not lead in term or any
 // earlier one. A local replica that still follows it then counts as leaderless.
 func (d *Detector) NotLeader(group transport.GroupID, by metadata.NodeID, term segment.Term) {
 	d.mu.Lock()
@@ -52,16 +52,25 @@ func (d *Detector) findReplacedLeaders() {
 			}
 
 			leader, _, err := transport.ParseServerID(st.Leader)
-			if err != nil || st.Leader == st.Replica {
-				// It knows no leader, or is the replaced one and will step down by itself.
-				continue
+			if err != nil {
+				continue // it knows no leader
+			}
+			if st.Leader == st.Replica {
+				continue // it is the replaced leader, and steps down by itself
 			}
 			d.NotLeader(group, leader, st.Term)
 		}
 	}
 }
 
-// hasLiveLeader is hasLeader, for a leader whose node is not suspected.
+// polledByLeader reports whether a poll comes from the node of the leader that a replica follows. That
+// node would not poll if it still led.
+func polledByLeader(st raftutil.VoterState, from metadata.NodeID) bool {
+	return st.Leader != st.Replica && raftutil.RunsOn(st.Leader, from)
+}
+
+// hasLiveLeader reports whether a replica follows a leader that is neither suspected nor known to
+// have stepped down.
 func (d *Detector) hasLiveLeader(st raftutil.VoterState) bool {
 	node, _, err := transport.ParseServerID(st.Leader)
 	if err != nil {
@@ -82,7 +91,7 @@ func (d *Detector) hasLeader(st raftutil.VoterState) bool {
 	return !reported || st.Term > term
 }
 
-// followingNonLeaders returns the replicas whose leader has reported that it does not lead. It
+// followingNonLeaders returns the replicas whose leader is known not to lead. It
 // forgets a report once the replica has another leader or a later term.
 func (d *Detector) followingNonLeaders() []Candidate {
 	d.mu.Lock()
@@ -93,7 +102,8 @@ func (d *Detector) followingNonLeaders() []Candidate {
 		found := false
 		for _, c := range d.candidates(&reply.group) {
 			if st, ok := c.VoterState(); ok && raftutil.RunsOn(st.Leader, reply.node) && !d.hasLeader(st) {
-				followers, found = append(followers, c), true
+				followers = append(followers, c)
+				found = true
 			}
 		}
 		if !found {

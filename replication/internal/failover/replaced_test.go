@@ -58,11 +58,18 @@ func TestMajorityWithAFollowerOfAReplacedLeader(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 
+				_, followed := hosttest.PartitionOn(t, follower, topic).Follows()
+				if !raftutil.RunsOn(followed, oldLeader.ID) {
+					t.Fatalf("the follower has the leader %q, want the old one", followed)
+				}
+
 				cluster.Network.RestoreAll()
 				if c.survivorRestarts {
 					survivor.Start()
 				}
-				testutil.Eventually(t, "a connection", func() bool { return survivor.Host.Mux.Up(follower.ID) })
+				testutil.Eventually(t, "a connected majority", func() bool {
+					return survivor.Host.Mux.Up(follower.ID) && (c.oldLeaderDies || survivor.Host.Mux.Up(oldLeader.ID))
+				})
 
 				if took := timeUntilLed(t, survivor, topic); took > limit {
 					t.Errorf("the next leader took %v, want at most %v", took, limit)

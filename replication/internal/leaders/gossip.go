@@ -16,10 +16,20 @@ func (t *Tracker) HandleGroupUp(from metadata.NodeID, up transport.GroupUp) {
 	if up.Withholds && up.Leader == "" { // it started without a vote, so it does not lead
 		t.config.NotLeader(up.Group, from, up.Term)
 	}
-	t.config.Elected(up.Group, up.LastTerm) // only a term's leader appends entries of that term
 
 	p, ok := t.config.Replicas.Get(up.Group)
-	if !ok || !p.PeerUp(up) {
+	if !ok {
+		return
+	}
+
+	// A member's last entry comes from the leader of its term. A replica that a forced recovery has
+	// left out says nothing about this group's terms.
+	member, shared := p.ReplicaOn(from)
+	if shared && transport.ServerID(member.Node, member.Incarnation) == up.Replica {
+		t.config.Elected(up.Group, up.LastTerm)
+	}
+
+	if !p.PeerUp(up) {
 		return
 	}
 	if link := t.linkTo(from); link != nil {
