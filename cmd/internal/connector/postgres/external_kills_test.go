@@ -203,6 +203,22 @@ func TestExternalFrozenCopyHoldsSlot(t *testing.T) {
 	r.depose(frozen, b)
 }
 
+// The server ends the copy's session, which frees the table.
+func TestExternalFrozenCopyHoldsLock(t *testing.T) {
+	r := newRig(t)
+	frozen := r.prepare()
+	b := frozen.startUntil(tableLocked)
+
+	r.exec("BEGIN; SET LOCAL lock_timeout = '30s'; LOCK orders; COMMIT")
+
+	b.resume()
+	frozen.awaitLog("idle-in-transaction")
+	frozen.expectNoFailure()
+
+	r.changeOrders()
+	r.expectAll()
+}
+
 func TestExternalDeposedCopyTakesIDLate(t *testing.T) {
 	r := newRig(t)
 	r.startCaughtUp().stop()

@@ -180,6 +180,10 @@ func (c *capture) readChunk(ctx context.Context, scan *tableScan) (read pgdb.Chu
 	t := scan.table
 
 	err = c.db.WithLock(ctx, t.found, func(present pgdb.Table) (err error) {
+		if err := c.tuning.reached(tableLocked); err != nil {
+			return err
+		}
+
 		if !definitionOf(present).equal(t.state.Definition) {
 			return errTableChanged
 		}

@@ -54,6 +54,7 @@ const (
 	afterCommit  step = "after commit" // the position is not confirmed yet
 
 	beforeChunk step = "before chunk"
+	tableLocked step = "table locked"
 	chunkRead   step = "chunk read" // its marker is not written yet
 	chunkSent   step = "chunk sent" // but not committed
 )

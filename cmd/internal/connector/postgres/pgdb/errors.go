@@ -21,6 +21,7 @@ const (
 	codeProtocolViolation = "08P01"
 	codeInvalidBytes      = "22021"
 	codeUntranslatable    = "22P05"
+	codeIdleInTransaction = "25P03"
 	codeWrongPassword     = "28P01"
 	codeUnknownDatabase   = "3D000"
 	codeDenied            = "42501"
@@ -78,6 +79,9 @@ func IsTransient(err error) bool {
 	case "":
 		return isOutage(err)
 	case codeInUse, codeLocked:
+		return true
+	case codeIdleInTransaction:
+		// The process was paused or cut off within a transaction, so the server has ended its session.
 		return true
 	case codeProtocolViolation:
 		// A pooler gives this code to all that it refuses.
