@@ -156,7 +156,10 @@ func (r *rig) depose(frozen *rigCopy, at *breakpoint) {
 	frozen.link.holdsHeartbeats.Store(true)
 	backends := selectOne[[]int](r.shopDB, "SELECT array_agg(pid) FROM pg_stat_activity WHERE usename = 'capture'")
 
-	r.changeOrders()
+	// An outbox message that is older than the slot is not captured.
+	if r.has("pg_replication_slots") {
+		r.changeOrders()
+	}
 	successor := r.startCaughtUp()
 
 	at.resume()
@@ -225,6 +228,18 @@ func TestExternalDeposedCopyTakesIDLate(t *testing.T) {
 
 	late := r.prepare()
 	r.depose(late, late.startUntil(elected))
+}
+
+// The successor creates what the deposed copy is about to create.
+func TestExternalCopyDeposedDuringSetUp(t *testing.T) {
+	t.Parallel()
+	for _, at := range []step{positionCreated, tablesStored} {
+		t.Run(string(at), func(t *testing.T) {
+			r := newRig(t)
+			late := r.prepare()
+			r.depose(late, late.startUntil(at))
+		})
+	}
 }
 
 // The copy finds the slot ahead of the position that it has read, and must not report that as a gap.

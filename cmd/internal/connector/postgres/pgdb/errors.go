@@ -26,6 +26,7 @@ const (
 	codeUnknownDatabase   = "3D000"
 	codeDenied            = "42501"
 	codeUndefinedObject   = "42704"
+	codeDuplicateObject   = "42710"
 	codeUndefinedTable    = "42P01"
 	codeWrongState        = "55000"
 	codeInUse             = "55006"
@@ -82,6 +83,9 @@ func IsTransient(err error) bool {
 		return true
 	case codeIdleInTransaction:
 		// The process was paused or cut off within a transaction, so the server has ended its session.
+		return true
+	case codeDuplicateObject:
+		// Another copy has created the slot or published the table since the catalog was read.
 		return true
 	case codeProtocolViolation:
 		// A pooler gives this code to all that it refuses.
