@@ -151,7 +151,7 @@ func (l Login) config() (*pgx.ConnConfig, error) {
 	}
 	config.RuntimeParams = mergeSettings(config.RuntimeParams, sessionSettings(), pgjson.SessionSettings())
 
-	config.ValidateConnect = requirePrimary
+	requirePrimary(&config.Config)
 	config.AfterConnect = liftTransactionTimeout
 	return config, nil
 }
@@ -165,14 +165,6 @@ func mergeSettings(layers ...map[string]string) map[string]string {
 		}
 	}
 	return merged
-}
-
-// requirePrimary lets a URL with several hosts follow a failover.
-func requirePrimary(_ context.Context, conn *pgconn.PgConn) error {
-	if conn.ParameterStatus("in_hot_standby") == "on" {
-		return errStandby
-	}
-	return nil
 }
 
 // liftTransactionTimeout changes a setting that servers before version 17 would reject at the login.

@@ -41,6 +41,7 @@ var ErrNoPublication = errors.New("the publication did not exist")
 
 var (
 	errStandby     = errors.New("the server is a standby; name the primary in url")
+	errNotPrimary  = errors.New("the primary was at another address a moment ago")
 	errStreamEnded = errors.New("the database has ended the stream")
 )
 
@@ -101,7 +102,7 @@ func IsTransient(err error) bool {
 }
 
 func isOutage(err error) bool {
-	for _, known := range []error{errStandby, errStreamEnded, io.EOF, io.ErrUnexpectedEOF, context.DeadlineExceeded, pgconn.ErrConnClosed} {
+	for _, known := range []error{errStandby, errNotPrimary, errStreamEnded, io.EOF, io.ErrUnexpectedEOF, context.DeadlineExceeded, pgconn.ErrConnClosed} {
 		if errors.Is(err, known) {
 			return true
 		}
