@@ -53,8 +53,16 @@ type commands func(stdin string, args ...string) string
 // withBroker runs a broker on a data folder while use runs.
 func withBroker(t *testing.T, dir string, use func(commands)) {
 	t.Helper()
-	broker := testbroker.Start(t, map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "1",
-		"log.cleaner.backoff.ms": "100", "millrace.cleaner.horizon.interval.ms": "100"}, testbroker.In(dir))
+	settings := map[string]string{
+		"group.initial.rebalance.delay.ms":     "0",
+		"offsets.topic.num.partitions":         "1",
+		"log.cleaner.backoff.ms":               "100",
+		"millrace.cleaner.horizon.interval.ms": "100",
+		// A century, so that the number of segments does not depend on the age of a stored folder.
+		"log.roll.hours": "876000",
+	}
+
+	broker := testbroker.Start(t, settings, testbroker.In(dir))
 	defer func() { check(t, broker.Close()) }()
 	use(func(stdin string, args ...string) string {
 		t.Helper()
