@@ -137,17 +137,20 @@ func TestDeliveryTimesAreStoredAsEveryReleaseReadsThem(t *testing.T) {
 	t.Parallel()
 	c, _ := openAPIBroker(t, 1)
 	c.createSchedule(1)
-	for i, header := range []string{"at:2031-03-04T09:00+01:00[Europe/Paris]", "at: 2031-03-04 09:00:00+01:00", "at:2031-03-04T08:00:00Z", "after:1h", "after:PT2H"} {
+
+	due := time.Date(time.Now().Year()+2, time.March, 4, 8, 0, 0, 0, time.UTC)
+	day := due.Format(time.DateOnly)
+	for i, header := range []string{"at:" + day + "T09:00+01:00[Europe/Paris]", "at: " + day + " 09:00:00+01:00", "at:" + day + "T08:00:00Z", "after:1h", "after:PT2H"} {
 		c.want("POST", fmt.Sprintf("topics/__scheduled.t/records?key=%d&header=millrace.deliver.%s", i, url.QueryEscape(header)), "v", 200)
 	}
-	c.want("POST", recordsOfT+"?at=2031-03-04%2009:00:00+01:00", "v", 200)
+	c.want("POST", recordsOfT+"?at="+day+"%2009:00:00+01:00", "v", 200)
 
 	var stored []string
 	for _, r := range read(t, []string{c.broker.KafkaAddr()}, "__scheduled.t", 6) {
 		stored = append(stored, string(r.Headers[0].Value))
 	}
-	wantText(t, strings.Join(stored, " "), "1930377600000 1930377600000 2031-03-04T08:00:00Z 3600000 7200000 1930377600000")
-	_, h := c.want("GET", scheduledOfT, "", 200, `"id":"0","due":"2031-03-04T08:00:00Z"`)
+	wantText(t, strings.Join(stored, " "), fmt.Sprintf("%[1]d %[1]d %[2]sT08:00:00Z 3600000 7200000 %[1]d", due.UnixMilli(), day))
+	_, h := c.want("GET", scheduledOfT, "", 200, `"id":"0","due":"`+day+`T08:00:00Z"`)
 	wantText(t, h.Get("Millrace-Pending"), "6")
 }
 
