@@ -38,6 +38,9 @@ const (
 	createLimit = 20 * time.Minute
 	// restartLimit bounds the stop and the start of one broker, each.
 	restartLimit = 2 * time.Minute
+	// forcedGCPeriod is how often Go collects garbage in an idle process. A measurement of this
+	// length includes one collection; a shorter one includes it only by chance.
+	forcedGCPeriod = 2 * time.Minute
 )
 
 // options are the flags.
@@ -59,7 +62,7 @@ func setup(flags *flag.FlagSet) command.Run {
 	command.BinaryFlag(flags, &o.binary)
 	flags.IntVar(&o.partitions, "partitions", 1000, "how many partitions, each on all three brokers; 0 for none")
 	flags.DurationVar(&o.settle, "settle", 30*time.Second, "how long to wait between the creation and the measurement")
-	flags.DurationVar(&o.watch, "watch", 20*time.Second, "how long to measure")
+	flags.DurationVar(&o.watch, "watch", forcedGCPeriod, "how long to measure")
 	flags.StringVar(&o.profiles, "profiles", "", "a `directory` for profiles of the first broker")
 	return func(ctx context.Context) error { return run(ctx, o, os.Stdout) }
 }
