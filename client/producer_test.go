@@ -139,11 +139,13 @@ func TestFlushWaitsForRecordsOfKgo(t *testing.T) {
 	}
 }
 
-// batchCounter counts the batches that brokers acknowledged.
-type batchCounter struct{ n atomic.Int64 }
+// batchCounter counts the batches that brokers acknowledged, and their records. franz-go calls it
+// from a goroutine of its own, which may run after Flush has returned.
+type batchCounter struct{ n, records atomic.Int64 }
 
-func (b *batchCounter) OnProduceBatchWritten(kgo.BrokerMetadata, string, int32, kgo.ProduceBatchMetrics) {
+func (b *batchCounter) OnProduceBatchWritten(_ kgo.BrokerMetadata, _ string, _ int32, batch kgo.ProduceBatchMetrics) {
 	b.n.Add(1)
+	b.records.Add(int64(batch.NumRecords))
 }
 
 // TestProduceDoesNotLinger uses a linger that outlasts the test's context.
@@ -203,6 +205,8 @@ func TestProduceAsyncLingers(t *testing.T) {
 	if err := c.Flush(limited(t)); err != nil {
 		t.Fatal(err)
 	}
+
+	waitUntil(t, "all batches are counted", func() bool { return batches.records.Load() == 51 })
 	if n := batches.n.Load(); n != 2 {
 		t.Errorf("%d batches for 51 records", n)
 	}
