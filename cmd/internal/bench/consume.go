@@ -61,7 +61,7 @@ func (r *run) connectConsumers() (shares []share, err error) {
 	}
 	for i, partition := range filled {
 		if i < r.Clients {
-			c, err := r.connect(ctx, kgo.WithHooks(r), kgo.KeepControlRecords()) // a transaction's marker may be the last offset
+			c, err := r.connect(ctx, kgo.WithHooks(&r.compression), kgo.KeepControlRecords()) // a transaction's marker may be the last offset
 			if err != nil {
 				return nil, err
 			}

@@ -102,7 +102,7 @@ func (r *run) connectProducers(readers int, options func(number int) []kgo.Opt) 
 		consumers = append(consumers, c)
 	}
 	for number := range r.Clients {
-		c, err := r.connect(ctx, append(options(number), kgo.WithHooks(r))...)
+		c, err := r.connect(ctx, append(options(number), kgo.WithHooks(&r.compression))...)
 		if err != nil {
 			return nil, nil, err
 		}

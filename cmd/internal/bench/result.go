@@ -99,7 +99,7 @@ func (r *run) result() Result {
 		Transactions: r.transactions.Load(), Unsent: r.unsent.Load(), Latencies: map[string]Percentiles{}}
 	result.Unfinished = max(0, r.sent.Load()-result.Records)
 	result.RecordsPerSecond, result.BytesPerSecond = float64(result.Records)/result.Seconds, float64(result.Bytes)/result.Seconds
-	result.CompressionRatio = float64(max(r.plain.Load(), 1)) / float64(max(r.packed.Load(), 1))
+	result.CompressionRatio = r.compression.ratio()
 	for i, l := range [len(LatencyNames)]*latencies{&r.endToEnd, &r.acknowledge, &r.sendDelay, &r.poll,
 		&r.commitToRead, &r.committing, &r.transaction} {
 		if p := l.percentiles(); p.Count > 0 {

@@ -72,7 +72,7 @@ type run struct {
 	workers    sync.WaitGroup
 
 	sent, unsent, records, bytes, transactions atomic.Int64
-	plain, packed                              atomic.Int64 // bytes of batches
+	compression                                compression
 
 	endToEnd, acknowledge, sendDelay, poll latencies
 	commitToRead, committing, transaction  latencies
@@ -144,6 +144,10 @@ func (r *run) watch(awaited func() bool) (*Result, error) {
 				err = nil
 			}
 			result.Timeline = line.finish(r.sample())
+
+			// The times are taken, so the wait for the last batches does not count.
+			written := min(r.sent.Load(), result.Records) // 0 in a run that only reads
+			result.CompressionRatio = r.compression.finalRatio(written)
 			return &result, client.Typed(err)
 		case <-sampling.C:
 			line.add(r.sample())
@@ -166,16 +170,4 @@ func (r *run) measure(l *latencies, since time.Duration, times int64) {
 	if since >= r.Warmup {
 		l.add(time.Since(r.begin)-since, times)
 	}
-}
-
-// OnProduceBatchWritten implements kgo.HookProduceBatchWritten.
-func (r *run) OnProduceBatchWritten(_ kgo.BrokerMetadata, _ string, _ int32, m kgo.ProduceBatchMetrics) {
-	r.plain.Add(int64(m.UncompressedBytes))
-	r.packed.Add(int64(m.CompressedBytes))
-}
-
-// OnFetchBatchRead implements kgo.HookFetchBatchRead.
-func (r *run) OnFetchBatchRead(_ kgo.BrokerMetadata, _ string, _ int32, m kgo.FetchBatchMetrics) {
-	r.plain.Add(int64(m.UncompressedBytes))
-	r.packed.Add(int64(m.CompressedBytes))
 }
