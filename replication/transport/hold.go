@@ -99,8 +99,8 @@ func (g *GroupTransport) peersChanged() {
 	g.checkMajorityLocked()
 }
 
-// Disconnected takes a follower out of sync until it responds again. The transport itself misses a
-// restart that is over before it has looked at the connection.
+// Disconnected takes a follower out of sync until it has caught up again. The transport itself
+// misses a restart that is over before it has looked at the connection.
 func (g *GroupTransport) Disconnected(replica raft.ServerID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -19,7 +19,7 @@ type Match struct {
 	// At is when it last acknowledged something or, while fully caught up, accepted a heartbeat.
 	At time.Time
 	// CaughtUpAt is the latest time for which the follower is known to have received everything
-	// that the leader had then, or zero.
+	// that the leader had then, or zero. It is reset when a follower that was away responds.
 	CaughtUpAt time.Time
 	// Away is set if the replica or its node was unavailable at the last request. What it
 	// acknowledged before may be lost.
@@ -96,8 +96,21 @@ func (g *GroupTransport) forget(p *replica, args *raft.AppendEntriesRequest) {
 			pr.match, pr.commit = Match{}, 0
 			pr.dropWindow()
 		}
-		pr.accepted, pr.match.Away, p.unknown = now, false, false
+		pr.noteAvailable()
+		pr.accepted, p.unknown = now, false
 	})
+}
+
+// noteAvailable records that a follower responds. One that was away has to catch up again: its
+// earlier times would keep it in sync for InSyncLag, whatever it has missed.
+func (pr *progress) noteAvailable() {
+	if !pr.match.Away {
+		return
+	}
+
+	pr.match.Away = false
+	pr.match.CaughtUpAt = time.Time{}
+	pr.watchedAt = time.Time{}
 }
 
 // advance records an acknowledgement.
@@ -114,8 +127,11 @@ func (g *GroupTransport) advanceReplicaLocked(p *replica, now time.Time, index, 
 
 	// A response may have waited for the leader's sync while its sender died.
 	gone := pr.match.Away && !g.config.Network.Up(p.node)
+	if !gone {
+		pr.noteAvailable()
+	}
+
 	g.advanceLocked(pr, now, index, term, commit)
-	pr.match.Away = gone
 }
 
 // update changes a follower's progress within a term, and calls OnInSync if that brings it in sync.
@@ -136,7 +152,7 @@ func (g *GroupTransport) update(p *replica, leaderTerm uint64, change func(*prog
 }
 
 func (g *GroupTransport) advanceLocked(pr *progress, now time.Time, index, term, commit uint64) {
-	pr.accepted, pr.match.At, pr.match.Away = now, now, false
+	pr.accepted, pr.match.At = now, now
 	pr.commit = max(pr.commit, min(commit, index)) // the receiver clamps likewise
 	if !pr.watchedAt.IsZero() && index >= pr.watchedIndex {
 		pr.match.CaughtUpAt = pr.watchedAt

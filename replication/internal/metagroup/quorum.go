@@ -41,7 +41,7 @@ type QuorumMember struct {
 	// for the leader, and if there was none in this term.
 	HeardAt time.Time
 	// CaughtUpAt is the last time at which the member is known to have held the whole log; zero if
-	// it never did in this term.
+	// it never did in this term, or not since it came back.
 	CaughtUpAt time.Time
 }
 
