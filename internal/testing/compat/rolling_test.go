@@ -277,18 +277,7 @@ func (r *rolling) finish() {
 	}
 
 	dirs := map[int]string{1: r.DataDir(1), 2: r.DataDir(2), 3: r.DataDir(3)}
-	eventually(r.t, func() error { // a follower may be behind the majority
-		for n, dir := range dirs {
-			replicas, err := durability.FindReplicas(vfs.OS(), dir, n, loadTopic)
-			must(r.t, err)
-			for _, replica := range replicas {
-				if !replica.Reaches(ends[replica.Partition]) {
-					return fmt.Errorf("%s does not reach the high watermark", replica)
-				}
-			}
-		}
-		return nil
-	})
+	must(r.t, durability.AwaitFolders(r.context(), vfs.OS(), dirs, loadTopic, ends))
 	r.stopAndVerify(current)
 	records, _, err := r.load.Ledger().CheckFolders(vfs.OS(), dirs, loadTopic, 3, ends)
 	must(r.t, err)

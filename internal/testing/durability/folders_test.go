@@ -1,13 +1,51 @@
 package durability
 
 import (
+	"context"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
+
+// TestAwaitFolders: it waits for a replica that lacks the last record, and names it if that never comes.
+func TestAwaitFolders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const dir = "/3/topics/events/0-abc"
+		fsys := crashfs.New(1)
+		if err := fsys.MkdirAll(dir); err != nil {
+			t.Fatal(err)
+		}
+		store := func(frames ...[]byte) {
+			err := vfs.WriteFile(fsys, dir+"/00000000000000000000.log", slices.Concat(frames...))
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		await := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			return AwaitFolders(ctx, fsys, map[int]string{3: "/3"}, "events", []int64{2})
+		}
+		first, second := frameOf(ordered(0), 0), frameOf(ordered(1), 1)
+
+		store(first)
+		err := await()
+		if err == nil || !strings.Contains(err.Error(), "node 3 partition 0 does not reach offset 2") {
+			t.Errorf("a replica that stays behind: %v", err)
+		}
+
+		time.AfterFunc(250*time.Millisecond, func() { store(first, second) })
+		if err := await(); err != nil {
+			t.Errorf("a replica that is late: %v", err)
+		}
+	})
+}
 
 // TestCheckFolders: each partition must have its replicas, and all of them hold what
 // was acknowledged.

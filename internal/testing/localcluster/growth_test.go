@@ -156,13 +156,18 @@ func (g *growing) check(replicas int, nodes ...int) {
 	g.await("all replicas to be in sync", func() bool {
 		return exec.CommandContext(g.ctx, g.binary, "cluster", "health", "-b", strings.Join(g.Addrs(), ",")).Run() == nil
 	})
-	if err := g.Cluster.Close(g.ctx); err != nil {
-		g.Fatal(err)
-	}
+
 	folders := map[int]string{}
 	for _, n := range nodes {
 		folders[n] = g.DataDir(n)
 	}
+	if err := durability.AwaitFolders(g.ctx, vfs.OS(), folders, growingTopic, ends); err != nil {
+		g.Fatal(err)
+	}
+	if err := g.Cluster.Close(g.ctx); err != nil {
+		g.Fatal(err)
+	}
+
 	records, _, err := g.load.Ledger().CheckFolders(vfs.OS(), folders, growingTopic, replicas, ends)
 	if err != nil {
 		g.Fatal(err)

@@ -158,7 +158,7 @@ func (m *migration) verify(ctx context.Context) error {
 		return err
 	}
 	// Only runLimit bounds these: on a busy machine the copiers keep missing their rebalance timeout.
-	for _, step := range []func(context.Context) error{m.transactions.Drain, m.transactions.Verify, m.awaitHealth, m.cluster.Close} {
+	for _, step := range []func(context.Context) error{m.transactions.Drain, m.transactions.Verify, m.awaitHealth} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -168,6 +168,16 @@ func (m *migration) verify(ctx context.Context) error {
 	for n := 1; n <= brokers; n++ {
 		dirs[n] = m.cluster.DataDir(n)
 	}
+
+	for _, l := range m.loads {
+		if err := durability.AwaitFolders(ctx, vfs.OS(), dirs, l.name, l.ends); err != nil {
+			return err
+		}
+	}
+	if err := m.cluster.Close(ctx); err != nil {
+		return err
+	}
+
 	for _, l := range m.loads {
 		if _, _, err := l.Ledger().CheckFolders(vfs.OS(), dirs, l.name, brokers, l.ends); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -37,15 +38,23 @@ func (s *soak) drain(ctx context.Context) ([]int64, error) {
 // them with what the clients were told and with one another.
 func (s *soak) verify(ctx context.Context, ends []int64) error {
 	begin := time.Now()
+	folders := map[int]string{}
+	for n := 1; n <= s.cluster.Nodes(); n++ {
+		folders[n] = s.cluster.DataDir(n)
+	}
+
+	waiting, stopWaiting := context.WithTimeout(ctx, readLimit)
+	defer stopWaiting()
+	if err := durability.AwaitFolders(waiting, vfs.OS(), folders, topic, ends); err != nil {
+		return err
+	}
+
 	stopping, cancel := context.WithTimeout(ctx, stopLimit)
 	defer cancel()
 	if err := s.cluster.Close(stopping); err != nil {
 		return err
 	}
-	folders := map[int]string{}
-	for n := 1; n <= s.cluster.Nodes(); n++ {
-		folders[n] = s.cluster.DataDir(n)
-	}
+
 	records, bytes, err := s.ledger.CheckFolders(vfs.OS(), folders, topic, replicas, ends)
 	if err != nil {
 		return err

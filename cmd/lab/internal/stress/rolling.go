@@ -103,13 +103,18 @@ func (s *stock) verify(ctx context.Context, c *localcluster.Cluster) error {
 	}
 	s.load.WaitRead(ctx, ends, []*durability.Reader{s.reader}, s.group)
 	s.load.Close()
-	if err := c.Close(ctx); err != nil {
-		return err
-	}
+
 	folders := map[int]string{}
 	for n := 1; n <= c.Nodes(); n++ {
 		folders[n] = c.DataDir(n)
 	}
+	if err := durability.AwaitFolders(ctx, vfs.OS(), folders, loadTopic, ends); err != nil {
+		return err
+	}
+	if err := c.Close(ctx); err != nil {
+		return err
+	}
+
 	records, _, err := s.load.Ledger().CheckFolders(vfs.OS(), folders, loadTopic, c.Nodes(), ends)
 	fmt.Printf("%d records acknowledged, %d checked in the files of the replicas, %d errors shown by clients\n",
 		s.load.Ledger().Counts().Acknowledged, records, s.faults.Counts()[durability.CE])
