@@ -16,7 +16,12 @@ func TestOneOfThreeLeft(t *testing.T) {
 	t.Parallel()
 	cluster := millracetest.Start(t, millracetest.Nodes(3), millracetest.Setting("group.initial.rebalance.delay.ms", "0"))
 	environ := []string{"MILLRACE_BROKERS=" + strings.Join(cluster.Addrs(), ",")}
-	for _, args := range [][]string{{"topic", "create", "t", "-p", "3", "-r", "3"}, {"produce", "t"}, {"consume", "t", "-g", "g", "-e"}} {
+	for _, args := range [][]string{
+		{"topic", "create", "t", "-p", "3", "-r", "3"},
+		{"produce", "t"},
+		{"consume", "t", "-g", "g", "-e"},
+		{"cluster", "health", "--exit-when-healthy"}, // so that the third knows the topic
+	} {
 		if o := runIn(t, t.Context(), environ, "x\n", args...); o.code != 0 {
 			t.Fatal(o.err)
 		}

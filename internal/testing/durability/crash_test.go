@@ -254,8 +254,8 @@ func (r *crashRun) strike(keep crashfs.Keep, nodes []*node) {
 	}
 }
 
-// check checks all replicas against the ledger.
-func (r *crashRun) check() {
+// check checks all replicas against the ledger, except those on probation, whose names it returns.
+func (r *crashRun) check() (onProbation []string) {
 	r.t.Helper()
 	defer r.load.Pause()()
 	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
@@ -268,6 +268,7 @@ func (r *crashRun) check() {
 				return false
 			}
 			r.t.Logf("%s is on probation: its end was torn or rotten, and it cannot tell", replica)
+			onProbation = append(onProbation, replica.String())
 			return true
 		})
 		if len(replicas) < 2 {
@@ -283,6 +284,7 @@ func (r *crashRun) check() {
 		r.dump()
 		r.t.Fatal(err)
 	}
+	return onProbation
 }
 
 // finish ends the load, waits until everything was read, and checks the replicas of
@@ -295,13 +297,16 @@ func (r *crashRun) finish() {
 	ends, err := r.load.Ends(ctx)
 	must(r.t, err)
 	r.load.WaitRead(ctx, ends, r.readers, r.groups...)
-	r.check()
+	onProbation := r.check()
 	r.load.Close()
 	for _, i := range r.rng.Perm(len(r.nodes)) {
 		r.nodes[i].stopGracefully()
 	}
 	for partition, replicas := range r.replicas(func(n *node) vfs.FS { return n.disk.Mount() }) {
-		replicas = slices.DeleteFunc(replicas, Replica.Doubtful)
+		// One whose probation has ended since was not waited for, and may still be behind.
+		replicas = slices.DeleteFunc(replicas, func(replica Replica) bool {
+			return slices.Contains(onProbation, replica.String())
+		})
 		if len(replicas) < 2 {
 			r.t.Errorf("partition %d has %d good replicas", partition, len(replicas))
 		}

@@ -49,6 +49,7 @@ func newLossyCluster(t *testing.T) *lossyCluster {
 	t.Cleanup(func() { r.kafka.Close() })
 	r.must(r.kafka.Admin().Create(ctx, client.TopicSpec{Name: robbedTopic, Partitions: lossyPartitions, Replicas: 3}))
 	r.produce()
+	r.awaitInSync() // two brokers can acknowledge all that before the third has its replicas
 	return r
 }
 
@@ -117,6 +118,12 @@ func (r *lossyCluster) awaitReplaced(node int, before [lossyPartitions]uint64, r
 		return true
 	})
 	r.produce() // by then the leaders know the new replicas, and no longer count the lost ones
+	r.awaitInSync()
+}
+
+// awaitInSync waits until all three brokers are in sync in each partition.
+func (r *lossyCluster) awaitInSync() {
+	r.Helper()
 	r.await("three brokers to be in sync", func() bool {
 		details, err := r.kafka.Admin().Kadm().ListTopics(r.ctx, robbedTopic)
 		if err != nil || len(details[robbedTopic].Partitions) != lossyPartitions {

@@ -72,13 +72,23 @@ func TestBrokerAwayForLongerThanRetention(t *testing.T) {
 			}
 		}
 	}
+	thirdIsInSync := func() bool {
+		details, err := kafka.Admin().Kadm().ListTopics(ctx, "kept")
+		return err == nil && slices.Contains(details["kept"].Partitions[0].ISR, 3)
+	}
+	beginsLater := func(node int) bool {
+		found := segments(node)
+		return len(found) > 0 && filepath.Base(found[0]) > "00000000000000000010"
+	}
+
 	produce(5)
+	await("the third to have its replica", thirdIsInSync)
 	if err := c.Kill(3); err != nil {
 		t.Fatal(err)
 	}
 	produce(100)
 	await("the first segments to be removed", func() bool {
-		return filepath.Base(segments(1)[0]) > "00000000000000000010" && filepath.Base(segments(2)[0]) > "00000000000000000010"
+		return beginsLater(1) && beginsLater(2)
 	})
 	for range 2 {
 		if err := c.StartNode(3); err != nil {
@@ -86,7 +96,7 @@ func TestBrokerAwayForLongerThanRetention(t *testing.T) {
 		}
 		await("the copy to begin", func() bool {
 			staged, err := filepath.Glob(filepath.Join(c.DataDir(3), "topics", "kept", "0-*", "seed", "*.hdr"))
-			return err == nil && len(staged) > 0 || filepath.Base(segments(3)[0]) > "00000000000000000010"
+			return err == nil && len(staged) > 0 || beginsLater(3)
 		})
 		if err := c.Kill(3); err != nil {
 			t.Fatal(err)
@@ -98,13 +108,10 @@ func TestBrokerAwayForLongerThanRetention(t *testing.T) {
 	if err := c.WaitReady(ctx, 3); err != nil {
 		t.Fatal(err)
 	}
-	await("it to be in sync", func() bool {
-		details, err := kafka.Admin().Kadm().ListTopics(ctx, "kept")
-		return err == nil && slices.Contains(details["kept"].Partitions[0].ISR, 3)
-	})
+	await("it to be in sync", thirdIsInSync)
 	produce(15) // seals what it got, and more
 	await("it to begin where another one does", func() bool {
-		return filepath.Base(segments(3)[0]) > "00000000000000000010"
+		return beginsLater(3)
 	})
 	if err := c.Close(ctx); err != nil {
 		t.Fatal(err)
