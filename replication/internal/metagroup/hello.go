@@ -220,7 +220,9 @@ func (m *Group) learnFromHello(peer transport.Peer, theirs peerHello) history.Fi
 	if m.current() != nil {
 		m.learnAddress(peer, theirs, finding)
 	}
-	if theirs.Voter {
+
+	// A voter that joined after this disk's snapshot says so itself. Releases up to 0.4.0 never do.
+	if theirs.Voter || slices.Contains(m.knownVoters(), serverIDOf(peer)) {
 		m.longest.note(theirs.logEnd())
 	}
 	m.learnLogEnd(peer, theirs)
