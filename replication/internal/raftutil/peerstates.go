@@ -186,12 +186,9 @@ func (u *PeerStates) ShouldCampaign(own transport.GroupUp, members []raft.Server
 	return !before && up > len(members)/2
 }
 
-// Longer reports whether a's log is more up to date than b's (section 5.4.1 of the Raft paper).
+// Longer reports whether a's log is more up to date than b's.
 func Longer(a, b transport.GroupUp) bool {
-	if a.LastTerm != b.LastTerm {
-		return a.LastTerm > b.LastTerm
-	}
-	return a.LastIndex > b.LastIndex
+	return LogEnd{a.LastTerm, a.LastIndex}.After(LogEnd{b.LastTerm, b.LastIndex})
 }
 
 // Has reports whether the replica has reported since it was last disconnected.
@@ -218,6 +215,14 @@ func (u *PeerStates) All() (ids []raft.ServerID) {
 type LogEnd struct {
 	Term  segment.Term
 	Index segment.Index
+}
+
+// After reports whether this log is more up to date than another (section 5.4.1 of the Raft paper).
+func (e LogEnd) After(other LogEnd) bool {
+	if e.Term != other.Term {
+		return e.Term > other.Term
+	}
+	return e.Index > other.Index
 }
 
 // FollowsLeader reports whether a replica follows a leader that may still be one. A leader that has

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -31,12 +30,17 @@ type Candidates struct {
 // from after it, however many records it has: each recovery begins a later term.
 func (c *Candidates) Best() (best ReplicaState, ok bool) {
 	for _, r := range c.Replicas {
-		longer := cmp.Or(cmp.Compare(r.LastTerm, best.LastTerm), cmp.Compare(r.LastIndex, best.LastIndex)) > 0
+		longer := logEndOf(r).After(logEndOf(best))
 		if r.Known && r.LastIndex > 0 && (!ok || longer) {
 			best, ok = r, true
 		}
 	}
 	return best, ok
+}
+
+// logEndOf returns where a replica's log ends.
+func logEndOf(r ReplicaState) raftutil.LogEnd {
+	return raftutil.LogEnd{Term: r.LastTerm, Index: r.LastIndex}
 }
 
 // MayRun returns the brokers with a replica that the cluster cannot stop. The operator must declare
