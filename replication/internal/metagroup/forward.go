@@ -84,6 +84,14 @@ func (t *callTable) end(sequence uint64) {
 // A *metadata.Refusal means that nothing was changed. ErrMetadataUnavailable leaves the outcome
 // unknown. So does ErrControllerResigned, which is returned without retries.
 func (m *Group) Change(ctx context.Context, cmd metadata.Command) (metadata.Result, uint64, error) {
+	if err := m.awaitSkippedIDs(ctx); err != nil {
+		return metadata.Result{}, 0, err
+	}
+	return m.commit(ctx, cmd)
+}
+
+// commit does the work of Change, also before a restored disk has skipped its ids.
+func (m *Group) commit(ctx context.Context, cmd metadata.Command) (metadata.Result, uint64, error) {
 	var none metadata.Result
 	if err := m.WaitView(ctx, m.registeredIn); err != nil {
 		return none, 0, fmt.Errorf("%w: this node is not registered: %w", ErrMetadataUnavailable, err)

@@ -49,6 +49,8 @@ type Group struct {
 	keptOut chan error
 	// copied tells raiseStarts of the brokers whose disks have turned up as copies.
 	copied chan metadata.NodeID
+	// idsSkipped is closed when skipForgottenIDs has succeeded. It is nil unless the disk was restored.
+	idsSkipped chan struct{}
 
 	// session identifies this process in its registration. run draws a new one for each
 	// incarnation.
@@ -92,6 +94,10 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	if config.Advertise == nil {
 		m.addresses.rpc, m.addresses.kafka = config.RPCAddress, config.KafkaAddress
 	}
+	restored := m.node.State().Restored
+	if restored {
+		m.idsSkipped = make(chan struct{})
+	}
 	m.registering = semaphore.NewWeighted(allRegistrations)
 	m.session.Store(newSession())
 	m.history = newOwnHistory(m.node, m.session.Load())
@@ -117,6 +123,9 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	m.work.Go(m.logWaiting)
 	if config.FoundWithout != "" {
 		m.work.Go(m.bootstrapWithout)
+	}
+	if restored {
+		m.work.Go(m.skipForgottenIDs)
 	}
 	if member {
 		m.work.Go(m.warnOfForeignClusters)

@@ -104,12 +104,8 @@ func (m *Group) runIncarnation(first startState) error {
 		}
 	}
 
-	restored := m.node.State().Restored // the mark is removed soon after the registration
 	if err := m.register(); err != nil {
 		return err
-	}
-	if restored {
-		m.skipForgottenIDs()
 	}
 	return m.watchIncarnation()
 }

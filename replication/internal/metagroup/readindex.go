@@ -12,6 +12,10 @@ import (
 
 // CaughtUp returns once this node's view holds every change that was acknowledged before the call.
 func (m *Group) CaughtUp(ctx context.Context) error {
+	if err := m.awaitSkippedIDs(ctx); err != nil {
+		return err
+	}
+
 	var index uint64
 	err := m.retry(ctx, func(ctx context.Context) error {
 		reply, err := m.callLeader(ctx, transport.MethodReadIndex, nil, m.serveReadIndex)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -254,25 +253,6 @@ func (s *MetadataSurvivor) Recover(gone []metadata.NodeID) error {
 // The others may have held elections that it has not heard of, and none of their logs may outrank
 // this one.
 const RecoveryTerms = 1000
-
-// recoveryProducerIDs is how many producer ids a recovery skips. The others may have assigned ids
-// that the survivor has not heard of, to producers that still write. The records of a second
-// producer with such an id would be taken for duplicates: acknowledged, but not stored.
-const recoveryProducerIDs = 1000 * metadata.ProducerIDBlock
-
-// skipIDs returns the commands with which a node skips the ids that a lost part of the metadata may have
-// given out. Running clients still use those of producers and schemas.
-func skipIDs(view *metadata.View, node metadata.NodeID) []metadata.Command {
-	commands := []metadata.Command{&metadata.AllocateProducerIDs{Node: node, Count: recoveryProducerIDs}}
-	if view.Level() < metadata.SchemasLevel {
-		return commands
-	}
-
-	registry := view.Registry()
-	skip := registry.Alter("")
-	skip.LastID = schemas.AfterGap(registry.LastID())
-	return append(commands, skip)
-}
 
 // recoveryEntries returns the entries that Recover appends to the survivor's log.
 func (s *MetadataSurvivor) recoveryEntries(term uint64, gone []metadata.NodeID) ([]*raft.Log, error) {

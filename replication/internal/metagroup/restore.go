@@ -1,7 +1,6 @@
 package metagroup
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -70,17 +69,6 @@ func storedTerm(stores datadir.MetaStores) (uint64, error) {
 	return term, nil
 }
 
-// skipForgottenIDs keeps a restored cluster from giving out again the ids that it gave out after the
-// snapshots were taken.
-func (m *Group) skipForgottenIDs() {
-	for _, command := range skipIDs(m.View(), m.node.ID()) {
-		// A refusal means that another restored broker has just skipped the same ids.
-		if _, _, err := m.Change(m.ctx, command); err != nil {
-			m.logger.Debug("ids were not skipped after the restore", "err", err)
-		}
-	}
-}
-
 // noteRestoredEnd reads where the log ends, for the hellos of a start after an accepted restore.
 func (m *Group) noteRestoredEnd(stores datadir.MetaStores) error {
 	if !m.node.State().Restored {
@@ -130,8 +118,7 @@ func (l *longestLog) note(end raftutil.LogEnd) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	order := cmp.Or(cmp.Compare(end.Term, l.end.Term), cmp.Compare(end.Index, l.end.Index))
-	if order > 0 {
+	if end.After(l.end) {
 		l.end = end
 	}
 }
