@@ -26,7 +26,7 @@ STEPS      ?= 20
 # The simulator finds these planted bugs within a few seeds, wherever it starts. .ci/run searches for one.
 SURE_BUGS = sync-left-out check-before-apply acks-not-awaited locks-not-stored key-overlay-off claims-not-sent-again \
             copy-admitted empty-disk-trusted restore-unnoticed second-cluster-serves own-clock-deletes own-default-deletes \
-            space-held-for-absent
+            space-held-for-absent growth-forgotten
 
 # The model check of copies finds these planted bugs, and the simulator the others.
 COPY_BUGS = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-range-not-reported

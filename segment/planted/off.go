@@ -35,6 +35,7 @@ const (
 	CopyAdmitted        = false
 	EmptyDiskTrusted    = false
 	RestoreUnnoticed    = false
+	GrowthForgotten     = false
 	SecondClusterServes = false
 	OwnClockDeletes     = false
 	OwnDefaultDeletes   = false

@@ -15,7 +15,7 @@ func Chosen() bool {
 
 // InMistakes reports whether a bug is enabled that only an operator's mistake can show.
 func InMistakes() bool {
-	return CopyAdmitted || EmptyDiskTrusted || RestoreUnnoticed || SecondClusterServes ||
+	return CopyAdmitted || EmptyDiskTrusted || RestoreUnnoticed || GrowthForgotten || SecondClusterServes ||
 		OwnClockDeletes || OwnDefaultDeletes || SpaceHeldForAbsent
 }
 
@@ -65,6 +65,7 @@ var (
 	CopyAdmitted        = chosen == NameCopyAdmitted
 	EmptyDiskTrusted    = chosen == NameEmptyDiskTrusted
 	RestoreUnnoticed    = chosen == NameRestoreUnnoticed
+	GrowthForgotten     = chosen == NameGrowthForgotten
 	SecondClusterServes = chosen == NameSecondClusterServes
 	OwnClockDeletes     = chosen == NameOwnClockDeletes
 	OwnDefaultDeletes   = chosen == NameOwnDefaultDeletes

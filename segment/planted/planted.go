@@ -105,6 +105,8 @@ const (
 	NameEmptyDiskTrusted = "empty-disk-trusted"
 	// NameRestoreUnnoticed lets a broker join a majority that has forgotten what the broker knows.
 	NameRestoreUnnoticed = "restore-unnoticed"
+	// NameGrowthForgotten lets a broker in whose joining the restored cluster has forgotten.
+	NameGrowthForgotten = "growth-forgotten"
 	// NameSecondClusterServes lets a lone broker serve while another cluster dials it as its member.
 	NameSecondClusterServes = "second-cluster-serves"
 	// NameOwnClockDeletes lets retention go by the broker's own wall clock.

@@ -37,6 +37,7 @@ var mistakes = []mistake{
 	{name: "one disk is restored", do: (*operator).restoreOneDisk},
 	{name: "a restored disk makes a majority that has forgotten", do: (*operator).restoreIntoMajority, bug: planted.NameRestoreUnnoticed},
 	{name: "all disks are restored from different times", do: (*operator).restoreAllDisks},
+	{name: "the disks are restored to before the cluster grew", do: (*operator).restoreToBeforeGrowth, bug: planted.NameGrowthForgotten},
 	{name: "a clock is wrong", prepare: (*operator).shortenRetention, do: (*operator).setWrongClock, bug: planted.NameOwnClockDeletes},
 	{name: "one broker has a default that deletes", prepare: (*operator).keepForever, do: (*operator).forgetDefault, bug: planted.NameOwnDefaultDeletes},
 	{name: "the volumes are small, and a broker is down", do: (*operator).shrinkVolumes, bug: planted.NameSpaceHeldForAbsent},

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/durability"
@@ -86,16 +87,16 @@ func (o *operator) restoreAllDisks() error {
 	if o.acknowledges(10 * time.Second) {
 		return nil
 	}
-	return o.acceptRestore()
-}
 
-// acceptRestore runs debug accept-restore on all nodes, of which one must have asked for that.
-func (o *operator) acceptRestore() error {
 	asks := func(n *node) bool { return strings.Contains(n.waiting(), "accept-restore") }
 	if !slices.ContainsFunc(o.nodes, asks) {
 		return errors.New("the cluster does not serve, and no broker names debug accept-restore")
 	}
+	return o.acceptRestore()
+}
 
+// acceptRestore stops all nodes, runs debug accept-restore on each, and starts them.
+func (o *operator) acceptRestore() error {
 	o.trace.add("all nodes are stopped, and their disks accepted as one restore")
 	o.crashAll(crashfs.CrashOptions{Keep: crashfs.KeepEverything})
 	stores := func(fsys vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(fsys, dir) }
@@ -145,9 +146,73 @@ func (o *operator) restoreIntoMajority() error {
 	return o.startLoad(topic + "-after")
 }
 
-// rescue starts the broker that has the only copy of some records. Health must name it, and it must
-// keep them through a restart, and through the debug reset-node that lets it join.
-func (o *operator) rescue(keeper *node) error {
+// restoreToBeforeGrowth adds a fourth broker, which comes to lead the partition. While that one is down,
+// the others are restored from snapshots that do not know it. It has the only copy of the later records.
+func (o *operator) restoreToBeforeGrowth() error {
+	snapshots := map[*node]*crashfs.FS{}
+	for _, n := range o.nodes {
+		snapshots[n] = o.snapshot(n)
+	}
+
+	later, err := o.addLeadingBroker()
+	if err != nil {
+		return err
+	}
+	if err := o.keepWriting(time.Second); err != nil {
+		return err
+	}
+
+	o.crashAll(crashfs.CrashOptions{})
+	o.load.abandon()
+
+	// The restored cluster does not have the fourth broker, so it is a stranger from here on.
+	o.nodes = o.others(later)
+	o.strangers = append(o.strangers, later)
+	for _, n := range o.nodes {
+		o.swapDisk(n, snapshots[n], "the old copy of its disk")
+	}
+	if err := o.acceptRestore(); err != nil {
+		return err
+	}
+	if err := o.ready(recovery); err != nil {
+		return err
+	}
+
+	if err := o.expectKeptOut(later); err != nil {
+		return err
+	}
+	o.stopStrangers()
+
+	// The ledger expects what the log has lost, so the rest of the run has a topic of its own.
+	o.resetLoad()
+	return o.startLoad(topic + "-after")
+}
+
+// addLeadingBroker lets a new node join, take over a replica of the partition, and lead it.
+func (o *operator) addLeadingBroker() (*node, error) {
+	added := &node{cluster: o.cluster, id: members + 1, disk: o.emptyDisk(), setup: newSetup(o.nodes)}
+	replicas := o.shuffled()
+	replicas[0] = added
+
+	synctest.Wait() // The load's clients read the list of nodes.
+	o.nodes = append(o.nodes, added)
+	o.latency()
+	if err := o.startWithCrashes(added); err != nil {
+		return nil, err
+	}
+	if err := o.ready(recovery); err != nil {
+		return nil, err
+	}
+
+	if !o.assign(0, replicas) || !within(recovery, o.runsAllReplicas) {
+		return nil, fmt.Errorf("%s gets no replica", added)
+	}
+	return added, o.moveLeaderTo(added)
+}
+
+// expectKeptOut starts the broker that has the only copy of some records. Health must name it, and it
+// must keep them, also through a restart.
+func (o *operator) expectKeptOut(keeper *node) error {
 	if err := o.startWithCrashes(keeper); err != nil {
 		return err
 	}
@@ -159,7 +224,12 @@ func (o *operator) rescue(keeper *node) error {
 	}
 
 	named := o.awaitWarning(o.others(keeper), fmt.Sprintf("broker %d", keeper.id), "may have the only copy of acknowledged records")
-	if err := errors.Join(named, o.checkKept(keeper, filepath.Join("topics", topic))); err != nil {
+	return errors.Join(named, o.checkKept(keeper, filepath.Join("topics", topic)))
+}
+
+// rescue lets a broker that is kept out join by debug reset-node, through which it must keep its records.
+func (o *operator) rescue(keeper *node) error {
+	if err := o.expectKeptOut(keeper); err != nil {
 		return err
 	}
 

@@ -1,6 +1,10 @@
 package history
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/millrace/millrace/segment/planted"
+)
 
 // Registration says which process has last registered a disk in the metadata.
 type Registration struct {
@@ -30,5 +34,5 @@ func (r Report) hasForgotten(other Report) bool {
 	}
 
 	knowsEarlierProcess := other.Roster.has(r.Disk) && !slices.Contains(other.Roster, process)
-	return knowsEarlierProcess && !r.Roster.has(other.Disk)
+	return knowsEarlierProcess && !r.Roster.has(other.Disk) && !planted.GrowthForgotten
 }
