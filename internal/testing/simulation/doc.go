@@ -80,9 +80,9 @@
 //
 // Each mistake checks what the brokers must do about it: who waits, who exits, who keeps its
 // incarnation, and what health says. The operator then puts it right, and the oracle above judges
-// the run. Only one mistake may cost the log acknowledged records, namely a restored disk that
-// forms a majority with a broker that was away. Health must then name the broker that has them,
-// and its files must hold each of them, also after debug reset-node.
+// the run. Only two mistakes may cost the log acknowledged records: a restored disk that forms a
+// majority with a broker that was away, and a restore to before the cluster grew. Health must then
+// name the broker that has them, and its files must hold each of them.
 //
 // # A seed
 //
@@ -120,8 +120,8 @@
 //	conditions ignore the appends in flight      1    1    1
 //	claims are not sent again after a load       1    4    2
 //
-// A bug that only a mistake shows takes only the runs with that mistake. Starting from seeds 1, 1000,
-// 2000 and 3000, the first such run found each of the seven, but for one search that took three.
+// A bug that only a mistake shows takes only the runs with that mistake. Starting from seed 1, the
+// first such run found each of the eight.
 // Not every run shows the trusted empty disk or the broker's own clock, so those can take a few more.
 //
 // It also found bugs that were not planted. The failure detector replaces a live leader whose
