@@ -12,22 +12,32 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 )
 
+// startDamaged stores one record in the topic orders, damages its file, and starts the broker again.
+func startDamaged(t *testing.T, value string, damage func(segmentFile string)) (address, data string) {
+	dir := t.TempDir()
+	data = filepath.Join(dir, "millrace-data")
+	withBroker(t, data, func(do commands) {
+		do("", "topic", "create", "orders", "-p", "1")
+		do(value+"\n", "produce", "orders")
+	})
+
+	logs, err := filepath.Glob(filepath.Join(data, "topics", "orders", "*", "*.log"))
+	check(t, err)
+	damage(logs[0])
+
+	check(t, os.Rename(binaryDir(t), filepath.Join(dir, "bin")))
+	address, _ = startBroker(t, dir)
+	return address, data
+}
+
 // TestLastingDamageIsNamed (D11) by a consumer that waits at it, and by cluster health.
 func TestLastingDamageIsNamed(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	data := filepath.Join(dir, "millrace-data")
-	withBroker(t, data, func(do commands) {
-		do("", "topic", "create", "orders", "-p", "1")
-		do("rotten\n", "produce", "orders")
+	address, _ := startDamaged(t, "rotten", func(segmentFile string) {
+		frames, err := os.ReadFile(segmentFile)
+		check(t, err)
+		flipBytes(t, segmentFile, bytes.Index(frames, []byte("rotten")))
 	})
-	logs, err := filepath.Glob(filepath.Join(data, "topics", "orders", "*", "*.log"))
-	check(t, err)
-	frames, err := os.ReadFile(logs[0])
-	check(t, err)
-	flipBytes(t, logs[0], bytes.Index(frames, []byte("rotten")))
-	check(t, os.Rename(binaryDir(t), filepath.Join(dir, "bin")))
-	address, _ := startBroker(t, dir)
 
 	var notes clitest.SafeBuffer
 	consumer := exec.Command(os.Args[0], "consume", "orders", "-e", "-b", address, "--timeout", "1m")
@@ -44,17 +54,7 @@ func TestLastingDamageIsNamed(t *testing.T) {
 // A replica that cannot be opened leaves its partition without a leader, so health prints the repair.
 func TestHealthPrintsTheRepairOfAStoppedReplica(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	data := filepath.Join(dir, "millrace-data")
-	withBroker(t, data, func(do commands) {
-		do("", "topic", "create", "orders", "-p", "1")
-		do("lost\n", "produce", "orders")
-	})
-	logs, err := filepath.Glob(filepath.Join(data, "topics", "orders", "*", "*.log"))
-	check(t, err)
-	check(t, os.Remove(logs[0]))
-	check(t, os.Rename(binaryDir(t), filepath.Join(dir, "bin")))
-	address, _ := startBroker(t, dir)
+	address, data := startDamaged(t, "lost", func(segmentFile string) { check(t, os.Remove(segmentFile)) })
 
 	clitest.PollUntil(t, func() bool {
 		o := run(t, "", "cluster", "health", "-b", address)
