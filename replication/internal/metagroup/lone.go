@@ -20,21 +20,33 @@ const loneWait = 300 * time.Millisecond
 // isLone reports whether this node is, or is about to be, a cluster by itself, without an operator
 // having said so.
 func (m *Group) isLone() bool {
-	if m.config.Alone || len(m.node.KnownPeers()) > 0 || m.View().BrokerCount() > 1 || planted.SecondClusterServes {
+	if m.config.Alone || planted.SecondClusterServes {
 		return false
 	}
-	return len(m.config.Join) == 0 || m.node.IsMember()
+
+	// A node that joins stores its membership and its peers at once. Reading the peers first could
+	// show a member without any.
+	if len(m.config.Join) > 0 && !m.node.IsMember() {
+		return false
+	}
+	return len(m.node.KnownPeers()) == 0 && m.View().BrokerCount() <= 1
 }
 
 // noteOtherCluster acts on a handshake with a broker of another cluster. Two clusters meet when brokers
 // have started without their volumes, or have taken over the addresses of others.
 func (m *Group) noteOtherCluster(meeting history.Meeting) {
+	// The handshake may have begun before this node joined that very cluster.
+	member := m.node.IsMember()
+	if meeting.Cluster == m.node.ClusterID() {
+		return
+	}
+
 	who := fmt.Sprintf("node %d of cluster %s, on %s,", meeting.Node, meeting.Cluster, meeting.Host)
 	if meeting.Expected {
 		m.stopIfLone(fmt.Sprintf("%s dials this address for its node %d", who, m.node.ID()))
 	}
 
-	if m.node.IsMember() && !m.config.Alone {
+	if member && !m.config.Alone {
 		m.suspects.note(meeting.Node, SuspectOtherCluster, who)
 	}
 }
