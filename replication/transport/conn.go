@@ -184,11 +184,16 @@ func (c *conn) write() {
 		case <-c.done:
 			return
 		}
-		if c.class != Control || time.Since(written) < busyWrites {
-			// Go runs a woken goroutine next, so each write would carry one frame. This lets the
-			// groups that are ready to run queue theirs first. An idle node goes on at once.
+
+		// Go runs a woken goroutine next, so each write would carry one frame. A yield lets the
+		// groups that are ready to run queue theirs first. An idle node goes on at once.
+		switch {
+		case c.class != Control:
 			runtime.Gosched()
+		case time.Since(written) < busyWrites:
+			yieldBriefly()
 		}
+
 		batch = c.out.take(batch[:0])
 		buffers := b.build(batch)
 		var err error

@@ -51,15 +51,24 @@ func (m *Mux) watch() {
 	ticker := time.NewTicker(pingInterval)
 	defer ticker.Stop()
 	last := m.now()
+	readersRan := runQueueServed()
 	for tick := 0; ; tick++ {
 		select {
 		case <-ticker.C:
 		case <-m.ctx.Done():
 			return
 		}
+
 		now := m.now()
-		m.advanceAwake(now - last)
+		select {
+		case <-readersRan:
+			m.advanceAwake(now - last)
+			readersRan = runQueueServed()
+		default:
+			// Pings may have arrived whose reader still waits for a processor.
+		}
 		last = now
+
 		m.updateAllLiveness()
 		own := m.config.Identity()
 		m.mu.Lock()
