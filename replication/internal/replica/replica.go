@@ -361,7 +361,7 @@ func (p *Replica) replaceInstance(cause error) {
 // restart starts a new instance and retries transient errors only. An unreadable log takes the
 // replica out of its group, as it does when the broker starts.
 func (p *Replica) restart(cause error) {
-	p.config.Logger.Warn("replica starts again after a failed append",
+	p.config.Logger.Warn("replica starts again after an error",
 		"topic", p.config.Topic, "partition", p.config.Group.Partition, "err", cause)
 	for {
 		select {
@@ -375,7 +375,7 @@ func (p *Replica) restart(cause error) {
 			p.config.Logger.Error("replica could not start again", "topic", p.config.Topic,
 				"partition", p.config.Group.Partition, "err", err)
 		case err != nil:
-			p.fail(fmt.Errorf("start again after a failed append: %w", err))
+			p.fail(fmt.Errorf("start the replica again: %w", err))
 			return
 		default:
 			p.run(in)
