@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client/internal/dispatch"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // runFetchBytes bounds a fetch response under Run, which is held besides its buffer.
@@ -204,8 +205,14 @@ func (r *runner) openReader(ctx context.Context, cfg subscribeConfig, stages map
 		Workers: r.config.workers, ByKey: r.config.has("ByKey"), MaxBytes: r.config.maxBytes,
 		BatchRecords: r.config.batchRecords, BatchWait: r.config.batchWait,
 		Handle: h.handle, Exited: r.exited,
-		Pause:  func(p dispatch.Partition) { s.kgo.PauseFetchPartitions(only(p)) },
-		Resume: func(p dispatch.Partition) { s.kgo.ResumeFetchPartitions(only(p)) },
+		Pause: func(p dispatch.Partition) {
+			s.kgo.PauseFetchPartitions(only(p))
+			rules.AddFullPartitions(ctx, 1)
+		},
+		Resume: func(p dispatch.Partition) {
+			s.kgo.ResumeFetchPartitions(only(p))
+			rules.AddFullPartitions(ctx, -1)
+		},
 	})
 	var t tracker = d
 	if h.exact != nil {

@@ -2,13 +2,14 @@ package rules
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // This file has the errors by which Millrace's own handlers take the decision about retries from client.Run,
-// and the context value by which Run tells them more.
+// and the context values by which Run tells them more.
 
 // Postponed is a handler's error that uses none of the record's attempts. The record waits without
 // occupying a worker, so a rebalance or a shutdown does not wait for it.
@@ -41,4 +42,19 @@ func WithForwarded(ctx context.Context, failed *kgo.Record) context.Context {
 func Forwarded(ctx context.Context) *kgo.Record {
 	failed, _ := ctx.Value(forwardedKey{}).(*kgo.Record)
 	return failed
+}
+
+type fullPartitionsKey struct{}
+
+// WithFullPartitions returns a context with which Run counts the partitions that it does not fetch, because
+// its buffer has no room for them.
+func WithFullPartitions(ctx context.Context, count *atomic.Int32) context.Context {
+	return context.WithValue(ctx, fullPartitionsKey{}, count)
+}
+
+// AddFullPartitions changes the count of [WithFullPartitions], if there is one.
+func AddFullPartitions(ctx context.Context, change int32) {
+	if count, ok := ctx.Value(fullPartitionsKey{}).(*atomic.Int32); ok {
+		count.Add(change)
+	}
 }

@@ -49,6 +49,15 @@ func (e Entry) SecretFile(key string) (file *SecretFile, given bool) {
 	return &SecretFile{key: key, at: value.At, path: value.Path()}, true
 }
 
+// SecretLines is SecretFile for a file that may have several lines.
+func (e Entry) SecretLines(key string) (file *SecretFile, given bool) {
+	file, given = e.SecretFile(key)
+	if given {
+		file.hasLines = true
+	}
+	return file, given
+}
+
 // Path resolves a path that is written relative to the entry's file.
 func (e Entry) Path(text string) string { return e.Node.Resolve(text) }
 

@@ -15,12 +15,14 @@ import (
 // from its times and links whether a file has changed.
 const rereadAfter = time.Second
 
-// SecretFile is a file that holds a secret on one line. No message shows its path, in whose place somebody
+// SecretFile is a file that holds a secret. No message shows its path, in whose place somebody
 // may have written the secret.
 type SecretFile struct {
 	key  string
 	at   yamlfile.Position
 	path string
+	// hasLines allows more than one line.
+	hasLines bool
 
 	mu    sync.Mutex
 	piped string // what a pipe gave, which can be read only once
@@ -34,7 +36,12 @@ func (f *SecretFile) read() (string, error) {
 		return f.piped, nil
 	}
 
-	text, err := credentials.ReadFile(f.path)
+	readFile := credentials.ReadFile
+	if f.hasLines {
+		readFile = credentials.ReadFileLines
+	}
+
+	text, err := readFile(f.path)
 	if errors.Is(err, credentials.ErrSeveralLines) {
 		// Somebody has probably appended a new secret to rotate it.
 		return "", fmt.Errorf("%s, named at %s: %w; where several secrets are allowed, a space separates them", f.key, f.at, err)

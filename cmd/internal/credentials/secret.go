@@ -22,18 +22,36 @@ const maxSecretBytes = 64 << 10
 var ErrSeveralLines = errors.New("must have one with nothing else on it")
 
 // ReadFile returns the password or token in a file, which may be a pipe. No error quotes it.
-func ReadFile(path string) (string, error) {
+func ReadFile(path string) (string, error) { return readFile(path, Read) }
+
+// ReadFileLines is ReadFile for several lines. It joins those that are not blank with line feeds.
+func ReadFileLines(path string) (string, error) { return readFile(path, readLines) }
+
+func readFile(path string, read func(io.Reader) (string, error)) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return "", textfile.WithoutPath(err)
 	}
 	defer file.Close()
-	return Read(file)
+	return read(file)
 }
 
 // Read returns the only line of a text, however it was saved. It keeps spaces, which a password may
 // have.
 func Read(r io.Reader) (string, error) {
+	text, err := readLines(r)
+	if err != nil {
+		return "", err
+	}
+
+	lines := strings.Count(text, "\n") + 1
+	if lines > 1 {
+		return "", fmt.Errorf("it has %d lines, and %w", lines, ErrSeveralLines)
+	}
+	return text, nil
+}
+
+func readLines(r io.Reader) (string, error) {
 	saved, err := io.ReadAll(io.LimitReader(r, maxSecretBytes+1))
 	if err != nil {
 		return "", textfile.WithoutPath(err)
@@ -47,19 +65,19 @@ func Read(r io.Reader) (string, error) {
 			lines = append(lines, line)
 		}
 	}
+
+	text := strings.Join(lines, "\n")
 	switch {
 	case len(lines) == 0:
 		return "", errors.New("it is empty")
-	case strings.Contains(lines[0], "\x00"):
+	case strings.Contains(text, "\x00"):
 		return "", errors.New("it has zero bytes, as UTF-16 without a byte order mark has: save it as UTF-8")
-	case !utf8.ValidString(lines[0]):
+	case !utf8.ValidString(text):
 		return "", errors.New("it is not UTF-8: save it as UTF-8")
-	case len(lines) > 1:
-		return "", fmt.Errorf("it has %d lines, and %w", len(lines), ErrSeveralLines)
-	case strings.ContainsFunc(lines[0], func(r rune) bool { return unicode.IsControl(r) && r != '\t' }):
+	case strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && r != '\t' && r != '\n' }):
 		return "", errors.New("it has a control character")
 	}
-	return lines[0], nil
+	return text, nil
 }
 
 // decode returns a text without its byte order marks. Windows PowerShell saves UTF-16.

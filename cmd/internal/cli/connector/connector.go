@@ -40,9 +40,11 @@ func NewCmd(a *app.App) *cobra.Command {
       url: https://billing.example.com/hooks
       secret_file: secrets/billing         # whsec_ and base64
       authorization_file: secrets/bearer   # optional, as are:
+      headers_file: secrets/headers        # lines of NAME: VALUE
+      filter: value.total > 100            # as in consume
       from: start                          # or end
       concurrency: 16
-      attempts: 10
+      attempts: 20
       timeout: 15s
       allow_http: false
     clicks:

@@ -34,8 +34,6 @@ const (
 	rejectEvery = 500
 	// Each with a number that this divides fails once.
 	failEvery = 47
-	// campaignAttempts are used up within a second, so that a short outage stands for a long one.
-	campaignAttempts = 3
 )
 
 // campaign is brokers and copies of a connector as processes, a producer and a receiver.
@@ -55,8 +53,9 @@ type campaign struct {
 
 	outageStatus atomic.Int32 // what every request gets; 0 outside an outage
 	letThrough   atomic.Bool  // the next request succeeds in spite of an outage
-	failedOnce   sync.Map     // by number
-	isFixed      atomic.Bool  // no record is rejected any more
+	halfFails    atomic.Bool
+	failedOnce   sync.Map    // by number
+	isFixed      atomic.Bool // no record is rejected any more
 }
 
 // TestWebhookCampaign has each fault happen once, or eight times with MILLRACE_TEST_LONG, in random order.
@@ -65,11 +64,11 @@ func TestWebhookCampaign(t *testing.T) {
 	t.Logf("-seed %d", *campaignSeed)
 	c := startCampaign(t)
 
-	faults := []func(){c.killCopy, c.stopCopy, c.killBroker, c.failEndpoint, c.flapEndpoint}
+	faults := []func(){c.killCopy, c.stopCopy, c.killBroker, c.failEndpoint, c.flapEndpoint, c.failHalf}
 	rounds := 1
 	if os.Getenv("MILLRACE_TEST_LONG") != "" {
 		faults = append(faults, c.freezeCopy)
-		c.outageLength = 2 * defaultTiming.window
+		c.outageLength = 2 * defaultTiming.patience
 		rounds = 8
 	}
 
@@ -128,8 +127,7 @@ func startCampaign(t *testing.T) *campaign {
 	t.Cleanup(func() { c.client.Close() })
 	must(t, c.client.Admin().Create(t.Context(), client.TopicSpec{Name: "orders", Partitions: 6, Replicas: campaignBrokers}))
 
-	entry := fmt.Sprintf("connectors: {billing: {type: webhook, topic: orders, secret_file: secret, attempts: %d, url: %q}}",
-		campaignAttempts, c.receiver.url())
+	entry := fmt.Sprintf("connectors: {billing: {type: webhook, topic: orders, secret_file: secret, url: %q}}", c.receiver.url())
 	must(t, os.WriteFile(c.file, []byte(entry), 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, "secret"), []byte(secretA), 0o600))
 
@@ -152,6 +150,8 @@ func (c *campaign) respond(r request, _ http.Header) int {
 	switch outage := c.outageStatus.Load(); {
 	case outage != 0 && !c.letThrough.Swap(false):
 		return int(outage)
+	case c.halfFails.Load() && rand.N(2) == 0:
+		return http.StatusInternalServerError
 	case number%rejectEvery == 0 && !c.isFixed.Load():
 		return http.StatusUnprocessableEntity
 	case number%failEvery != 0:
@@ -268,6 +268,13 @@ func (c *campaign) failEndpoint() {
 	c.outageStatus.Store(status)
 	c.sleepUpTo(c.outageLength)
 	c.outageStatus.Store(0)
+}
+
+func (c *campaign) failHalf() {
+	c.t.Log("respond to half of all requests with 500")
+	c.halfFails.Store(true)
+	c.sleepUpTo(c.outageLength)
+	c.halfFails.Store(false)
 }
 
 // flapEndpoint has an outage in which a few requests succeed.

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"errors"
 	"net/url"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -19,7 +21,8 @@ const (
 	defaultConcurrency = 16
 	maxConcurrency     = 1024
 
-	defaultAttempts = 10
+	// If half of all requests fail at random, defaultAttempts gives up one record in two million.
+	defaultAttempts = 20
 	maxAttempts     = 1000
 
 	defaultTimeout = 15 * time.Second
@@ -34,9 +37,11 @@ func keys() []connector.Key {
 		{Name: "url", Required: true, Kind: connector.URL, Description: "The endpoint, which gets a POST for each record."},
 		{Name: "secret_file", Required: true, Description: "A file with the signing secret: whsec_ and base64. Several, separated by spaces, all sign."},
 		{Name: "authorization_file", Description: "A file with the whole value of the Authorization header."},
+		{Name: "headers_file", Description: "A file with further headers, each on a line as NAME: VALUE."},
+		{Name: "filter", Description: "Sends only the records for which this expression is true, as in consume --filter."},
 		{Name: "from", Kind: connector.Choice, Choices: []string{"start", "end"}, Description: "Where a connector without a position begins; default start."},
 		{Name: "concurrency", Kind: connector.Count, Description: "How many requests each copy has open at most; default 16."},
-		{Name: "attempts", Kind: connector.Count, Description: "How often a record may fail before it becomes a dead letter; default 10."},
+		{Name: "attempts", Kind: connector.Count, Description: "How often a record may fail while others are accepted, before it becomes a dead letter; default 20."},
 		{Name: "timeout", Description: "How long a request may take; default 15s."},
 		{Name: "allow_http", Kind: connector.Bool, Description: "Allows a URL without TLS to another machine."},
 	}
@@ -50,7 +55,9 @@ type config struct {
 
 	secretFile        *connector.SecretFile
 	authorizationFile *connector.SecretFile // nil without the key
+	headersFile       *connector.SecretFile // nil without the key
 
+	filter      string
 	fromEnd     bool
 	concurrency int
 	attempts    int
@@ -73,6 +80,7 @@ func readConfig(entry connector.Entry) config {
 	c.readTopic(entry.Values["topic"])
 	c.secretFile, _ = entry.SecretFile("secret_file")
 	c.authorizationFile, _ = entry.SecretFile("authorization_file")
+	c.headersFile, _ = entry.SecretLines("headers_file")
 
 	allowHTTP := false
 	if value, given := entry.Values["allow_http"]; given {
@@ -80,6 +88,9 @@ func readConfig(entry connector.Entry) config {
 	}
 	c.readURL(entry.Values["url"], allowHTTP)
 
+	if value, given := entry.Values["filter"]; given {
+		c.filter = readFilter(value)
+	}
 	if value, given := entry.Values["from"]; given {
 		c.fromEnd = value.OneOf("start", "end") == "end"
 	}
@@ -159,4 +170,11 @@ func readTimeout(value yamlfile.Node) time.Duration {
 		value.Faultf("timeout must be from 100ms to 10m, with its unit, such as 15s")
 	}
 	return timeout
+}
+
+func readFilter(value yamlfile.Node) string {
+	if _, err := recordfilter.Compile(value.Text(), time.Now); err != nil {
+		value.Faultf("filter: %v; %s", err, cmp.Or(recordfilter.Hint(err), "see: millrace consume --help"))
+	}
+	return value.Text()
 }

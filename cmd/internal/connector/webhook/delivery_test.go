@@ -105,11 +105,11 @@ func TestAFlappingOutageMakesNoDeadLetters(t *testing.T) {
 		return http.StatusBadGateway
 	})
 
-	r.start("attempts: 2")
+	r.start("attempts: 3")
 	r.receiver.awaitRequests(len(records))
 	for range 2 {
 		letThrough.Store(true)
-		time.Sleep(quickTiming.window * 3 / 2)
+		time.Sleep(quickTiming.patience * 3 / 2)
 	}
 
 	r.receiver.use(always(http.StatusOK))
@@ -177,7 +177,7 @@ func TestRetryAfterIsKept(t *testing.T) {
 	r.receiver.use(func(_ request, header http.Header) int {
 		if until.CompareAndSwap(nil, new(time.Now().Add(time.Second))) {
 			header.Set("Retry-After", "1")
-			return http.StatusInternalServerError
+			return http.StatusServiceUnavailable
 		}
 		if early := time.Until(*until.Load()); early > 0 {
 			t.Errorf("a request is %s early", early)
@@ -244,7 +244,7 @@ func TestALuckyRequestMakesNoDeadLetters(t *testing.T) {
 	})
 
 	r.start("attempts: 3")
-	r.receiver.awaitRequests(int(3 * quickTiming.window / quickTiming.longest))
+	r.receiver.awaitRequests(int(3 * quickTiming.patience / quickTiming.longest))
 	r.Expect(letterTopic)
 
 	r.receiver.use(always(http.StatusOK))
@@ -510,4 +510,37 @@ func TestASlowRegistryHoldsUpNoKnownSchema(t *testing.T) {
 	if string(got.Value) != "1" {
 		t.Errorf("the value is %q", got.Value)
 	}
+}
+
+func TestAnEndpointThatRejectsEverythingIsNotHealthy(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	records, _ := numbered(longStreak, 5)
+	r.produce(records...)
+	r.receiver.use(always(http.StatusUnprocessableEntity))
+
+	c := r.start()
+	c.awaitWarning("20 records in a row became dead letters")
+	c.await(connectorstatus.Retrying, "status 422")
+
+	r.receiver.use(always(http.StatusOK))
+	r.produce("a=1")
+	c.await(connectorstatus.Running, "")
+	waitUntil(t, "the end of the warning", func() bool { return len(c.env.Report().Warnings) == 0 })
+}
+
+func TestAFullBufferIsNamedAndOneBadRecordDoesNotKeepItFull(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	r.receiver.use(failing("0", http.StatusBadRequest))
+
+	const count = 60
+	large := `a="` + strings.Repeat("x", bufferBytes/count) + `"`
+	r.produce("a=0", "b=1")
+	r.produce(slices.Repeat([]string{large}, count)...)
+
+	c := r.start("attempts: 100", "concurrency: 1")
+	c.awaitLog("the buffer is full behind 1 failing record")
+	r.expectLetter(1, "0", "status 400")
+	waitUntil(t, "the other records", func() bool { return len(r.receiver.accepted()) == count+1 })
 }

@@ -3,16 +3,14 @@ package webhook
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
-	"errors"
 	"io"
 	"log"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -38,8 +36,9 @@ type endpoint struct {
 
 	secrets       func() secrets
 	authorization func() string // gives "" for none
+	headers       func() http.Header
 
-	pooled   *http.Transport
+	pool     pool
 	unpooled *http.Transport // opens a connection for each request
 }
 
@@ -55,46 +54,22 @@ func openEndpoint(c config, env *connector.Env) (*endpoint, error) {
 		return nil, err
 	}
 
+	headers, err := openHeaders(c, env)
+	if err != nil {
+		return nil, err
+	}
+
 	e := &endpoint{
 		url:           c.url,
 		timeout:       c.timeout,
 		secrets:       signing.Value,
 		authorization: authorization,
-		pooled:        newTransport(c),
+		headers:       headers,
+		pool:          pool{transport: newTransport(c), began: time.Now()},
 		unpooled:      newTransport(c),
 	}
 	e.unpooled.DisableKeepAlives = true
 	return e, nil
-}
-
-// openAuthorization returns what gives the value of the Authorization header.
-func openAuthorization(c config, env *connector.Env) (func() string, error) {
-	if c.authorizationFile == nil {
-		fromURL := basicAuthorization(c.url.User)
-		return func() string { return fromURL }, nil
-	}
-
-	secret, err := connector.OpenSecret(env, c.authorizationFile, parseAuthorization)
-	if err != nil {
-		return nil, err
-	}
-	return secret.Value, nil
-}
-
-// parseAuthorization takes a header's value. Its error follows the name of the file's key.
-func parseAuthorization(text string) (string, error) {
-	if strings.HasPrefix(strings.ToLower(text), "authorization:") {
-		return "", errors.New("must hold only the header's value, without its name and the colon")
-	}
-	return text, nil
-}
-
-func basicAuthorization(user *url.Userinfo) string {
-	if user == nil {
-		return ""
-	}
-	password, _ := user.Password()
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password))
 }
 
 // newTransport returns one for HTTP/1.1. With HTTP/2 all requests would share a connection, and so one
@@ -108,6 +83,7 @@ func newTransport(c config) *http.Transport {
 	return &http.Transport{
 		Protocols:              protocols,
 		Proxy:                  http.ProxyFromEnvironment,
+		OnProxyConnectResponse: checkTunnel,
 		DialContext:            dialer.DialContext,
 		TLSHandshakeTimeout:    c.timeout,
 		MaxIdleConnsPerHost:    c.concurrency,
@@ -117,14 +93,24 @@ func newTransport(c config) *http.Transport {
 	}
 }
 
-func (e *endpoint) close() { e.pooled.CloseIdleConnections() }
+// checkTunnel keeps the status of a proxy's refusal, which net/http would drop.
+func checkTunnel(_ context.Context, _ *url.URL, _ *http.Request, response *http.Response) error {
+	if response.StatusCode != http.StatusOK {
+		return proxyError(response.StatusCode)
+	}
+	return nil
+}
+
+func (e *endpoint) close() { e.pool.take(time.Now()).CloseIdleConnections() }
 
 // send posts a message, and returns within the timeout.
-func (e *endpoint) send(ctx context.Context, m message) outcome {
+func (e *endpoint) send(ctx context.Context, m message) (o outcome) {
+	defer func() { e.pool.note(o.result) }()
+
 	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
 
-	response, connection, err := e.post(ctx, e.pooled, m)
+	response, connection, err := e.post(ctx, e.pool.take(time.Now()), m)
 	if err != nil && connection.Reused && ctx.Err() == nil {
 		// The other side has probably closed the connection while it was idle, and the others in the pool too.
 		firstErr := err
@@ -175,6 +161,7 @@ func (e *endpoint) header(m message, now time.Time) http.Header {
 	if authorization := e.authorization(); authorization != "" {
 		header["Authorization"] = []string{authorization}
 	}
+	maps.Copy(header, e.headers())
 	return header
 }
 

@@ -175,7 +175,7 @@ func TestTLS(t *testing.T) {
 	roots.AddCert(server.Certificate())
 	with := func(config *tls.Config) *endpoint {
 		e := endpointAt(t, server.URL)
-		e.pooled.TLSClientConfig = config
+		e.pool.transport.TLSClientConfig = config
 		return e
 	}
 	inCenturies := func() time.Time { return time.Now().AddDate(200, 0, 0) }
@@ -227,5 +227,39 @@ func TestBytesAfterAResponseAreNotLogged(t *testing.T) {
 	log.Print("another line")
 	if got := logged.String(); strings.Contains(got, private) || !strings.Contains(got, "another line") {
 		t.Errorf("the log has %q", got)
+	}
+}
+
+func TestConnectionsAreReplaced(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		failures int
+		age      time.Duration
+		want     result
+	}{
+		"after one failure":       {1, minPoolAge, unavailable},
+		"after repeated failures": {poolFailures, minPoolAge, delivered},
+		"by age":                  {1, maxPoolAge, delivered},
+	} {
+		var connections atomic.Int32
+		address := rawServer(t, func(conn net.Conn, next func() bool) {
+			status := "200"
+			if connections.Add(1) == 1 {
+				status = "503"
+			}
+			for next() {
+				io.WriteString(conn, "HTTP/1.1 "+status+" x\r\nContent-Length: 0\r\n\r\n")
+			}
+		})
+
+		e := endpointAt(t, "http://"+address)
+		for range test.failures {
+			expectOutcome(t, e, unavailable, "status 503")
+		}
+
+		e.pool.began = time.Now().Add(-test.age)
+		if got := e.send(t.Context(), someMessage); got.result != test.want {
+			t.Errorf("%s: got %+v", name, got)
+		}
 	}
 }

@@ -40,10 +40,14 @@ type outcome struct {
 	cause error
 	// retryAfter is the pause that the endpoint has asked for, or 0.
 	retryAfter time.Duration
-	timedOut   bool
-	// isRateLimit says that the status is 429.
-	isRateLimit bool
+	// isOverload says that fewer requests at once might have succeeded.
+	isOverload bool
 }
+
+// proxyError is the status with which a proxy has refused a tunnel.
+type proxyError int
+
+func (e proxyError) Error() string { return fmt.Sprintf("the proxy responds with status %d", int(e)) }
 
 // outcomeOfResponse goes by the status and the headers alone.
 func outcomeOfResponse(status int, header http.Header, now time.Time) outcome {
@@ -51,24 +55,24 @@ func outcomeOfResponse(status int, header http.Header, now time.Time) outcome {
 		return outcome{result: delivered}
 	}
 
-	o := outcome{cause: fmt.Errorf("status %d", status)}
-	retryAfter, asksToWait := parseRetryAfter(header, now)
+	o := outcome{
+		cause:      fmt.Errorf("status %d", status),
+		retryAfter: parseRetryAfter(header, now),
+		isOverload: status == http.StatusBadGateway || status == http.StatusGatewayTimeout,
+	}
 
 	switch {
 	case status >= 300 && status < 400:
 		// Most redirects turn the POST into a GET, whose 200 would count as a delivery.
 		o.result = unavailable
 		o.cause = fmt.Errorf("status %d: redirects are not followed; put the new address into url", status)
-	case asksToWait, isAboutEndpoint(status):
+	case isAboutEndpoint(status):
 		o.result = unavailable
 	case status == http.StatusRequestEntityTooLarge, status == http.StatusUnprocessableEntity:
 		o.result = rejected
 	default:
 		o.result = failed
 	}
-
-	o.retryAfter = retryAfter
-	o.isRateLimit = status == http.StatusTooManyRequests
 	return o
 }
 
@@ -81,26 +85,26 @@ func isAboutEndpoint(status int) bool {
 	return false
 }
 
-// parseRetryAfter returns the wait that a response asks for, in seconds or with a date.
-func parseRetryAfter(header http.Header, now time.Time) (wait time.Duration, given bool) {
+// parseRetryAfter returns the wait that a response asks for, in seconds or with a date, or else 0.
+func parseRetryAfter(header http.Header, now time.Time) time.Duration {
 	text := header.Get("Retry-After")
 
 	if isSeconds(text) {
 		seconds, _ := strconv.ParseFloat(text, 64) // too many digits give infinity
 		seconds = min(seconds, maxRetryAfter.Seconds())
-		return time.Duration(seconds * float64(time.Second)), true
+		return time.Duration(seconds * float64(time.Second))
 	}
 
 	until, err := http.ParseTime(text)
 	if err != nil {
-		return 0, false
+		return 0
 	}
 
 	// The date is by the endpoint's clock, which may differ from ours.
 	if sent, err := http.ParseTime(header.Get("Date")); err == nil {
 		now = sent
 	}
-	return min(max(until.Sub(now), 0), maxRetryAfter), true
+	return min(max(until.Sub(now), 0), maxRetryAfter)
 }
 
 // isSeconds also takes a fraction, which HTTP does not allow but some rate limiters send.
@@ -113,14 +117,17 @@ func isSeconds(text string) bool {
 // may have reached the endpoint.
 func outcomeOfError(err error, connected bool) outcome {
 	if !connected {
-		return outcome{result: unavailable, cause: errors.New("no connection: " + whyNoConnection(err)), timedOut: isTimeout(err)}
+		return outcome{result: unavailable, cause: errors.New("no connection: " + whyNoConnection(err)), isOverload: isTimeout(err)}
 	}
-	return outcome{result: failed, cause: errors.New("no response: " + whyNoResponse(err)), timedOut: isTimeout(err)}
+	return outcome{result: failed, cause: errors.New("no response: " + whyNoResponse(err)), isOverload: isTimeout(err)}
 }
 
 func whyNoConnection(err error) string {
 	var errno syscall.Errno
+	var refusal proxyError
 	switch {
+	case errors.As(err, &refusal):
+		return refusal.Error()
 	case errors.As(err, new(*net.DNSError)):
 		return "the host's name cannot be resolved"
 	case errors.As(err, new(*tls.CertificateVerificationError)):

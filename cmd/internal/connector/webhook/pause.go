@@ -9,13 +9,21 @@ import (
 type timing struct {
 	// first and longest bound a backoff.
 	first, longest time.Duration
-	// window is the least time from a record's first attempt to its last.
-	window time.Duration
+	// streakPause follows each failure once longStreak records have failed in a row.
+	streakPause time.Duration
+	// patience is how long a record must fail, or a full buffer keep new ones out, before that is told.
+	patience time.Duration
 	// jitter returns a random duration below its argument.
 	jitter func(time.Duration) time.Duration
 }
 
-var defaultTiming = timing{first: 100 * time.Millisecond, longest: 30 * time.Second, window: 10 * time.Second, jitter: rand.N[time.Duration]}
+var defaultTiming = timing{
+	first:       100 * time.Millisecond,
+	longest:     30 * time.Second,
+	streakPause: time.Second,
+	patience:    10 * time.Second,
+	jitter:      rand.N[time.Duration],
+}
 
 // backoff returns the wait after so many failures. It doubles with each, and is shortened at random by up to half.
 func (t timing) backoff(failures int) time.Duration {
@@ -25,21 +33,6 @@ func (t timing) backoff(failures int) time.Duration {
 	}
 	return wait - t.jitter(wait/2)
 }
-
-// spacing returns the time between the first requests after a pause for a rate limit.
-func (t timing) spacing() time.Duration { return t.first / 4 }
-
-// recheck returns how often a rate-limited record asks whether it may cut its backoff short.
-func (t timing) recheck() time.Duration { return 5 * t.first }
-
-// turn returns for how long rate-limited records may hold back the others without a delivery.
-func (t timing) turn() time.Duration { return t.window / 2 }
-
-// contention returns for how long turns follow each other without a delivery. After that it is an outage.
-func (t timing) contention() time.Duration { return 6 * t.window }
-
-// suspension returns for how long there are no turns, once they have proved useless.
-func (t timing) suspension() time.Duration { return 12 * t.window }
 
 // pause holds back requests. Once it is over, the workers try again, and the first that fails begins the next.
 type pause struct {

@@ -3,6 +3,7 @@ package webhook
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"slices"
 	"testing"
@@ -12,7 +13,7 @@ import (
 var (
 	up = behavior(healthy)
 
-	steady  = traffic{records: 2000, keys: 40, every: 200 * time.Millisecond}
+	steady  = traffic{records: 3000, keys: 40, every: 200 * time.Millisecond}
 	keyless = traffic{records: 1000, every: 400 * time.Millisecond}
 	slow    = traffic{records: 200, keys: 10, every: 10 * minute}
 	backlog = traffic{records: 3000, keys: 40, every: time.Microsecond}
@@ -56,7 +57,6 @@ func (s *simulation) check(deadLetters ...int) error {
 	return nil
 }
 
-// TestPolicyGivesUpNoGoodRecord allows one attempt, so that only the evidence protects a record.
 func TestPolicyGivesUpNoGoodRecord(t *testing.T) {
 	loads := map[string]traffic{
 		"steady":          steady,
@@ -69,32 +69,29 @@ func TestPolicyGivesUpNoGoodRecord(t *testing.T) {
 		"sparse":          {records: 200, every: 5 * second, burst: 1},
 		"a handful":       {records: 5, every: second},
 	}
-	outages := map[string]func(*rand.Rand, outcome) behavior{
-		"total":           func(_ *rand.Rand, with outcome) behavior { return down(with) },
-		"lucky requests":  func(r *rand.Rand, with outcome) behavior { return unreliable(r, 98, with) },
-		"50 to 95% fail":  func(r *rand.Rand, with outcome) behavior { return unreliable(r, 50+5*r.IntN(10), with) },
-		"mostly down":     func(r *rand.Rand, with outcome) behavior { return flapping(r, 2*second, 18*second, with) },
-		"flapping fast":   func(r *rand.Rand, with outcome) behavior { return flapping(r, second/2, second, with) },
-		"flapping slowly": func(r *rand.Rand, with outcome) behavior { return flapping(r, 15*second, 15*second, with) },
-	}
 
-	for loadName, load := range loads {
-		for outageName, outage := range outages {
-			forSeeds(t, loadName+"/"+outageName, func(random *rand.Rand) error {
-				from := oneOf(random, 0, between(random, 0, second), between(random, 0, minute))
-				to := from + between(random, second, 15*minute)
-				usual := oneOf(random, up, unreliable(random, 1, badGateway))
-				failure := oneOf(random, badGateway, noResponse)
+	for name, load := range loads {
+		forSeeds(t, name+"/an outage costs no attempt", func(random *rand.Rand) error {
+			from := oneOf(random, 0, between(random, 0, second), between(random, 0, minute))
+			to := from + between(random, second, 15*minute)
+			failure := oneOf(random, badGateway, noResponse)
+			return simulate(random, load, 1, up.during(from, to, down(failure))).check()
+		})
 
-				endpoint := usual.during(from, to, outage(random, failure))
-				return simulate(random, load, 1, endpoint).check()
-			})
-		}
+		forSeeds(t, name+"/half fail, and for a while all", func(random *rand.Rand) error {
+			endpoint := up.during(0, 30*minute, unreliable(random, 50, badGateway)).during(minute, 15*minute, down(badGateway))
+			return simulate(random, load, defaultAttempts, endpoint).check()
+		})
+
+		forSeeds(t, name+"/flapping for three minutes", func(random *rand.Rand) error {
+			endpoint := up.during(0, 3*minute, flapping(random, 2*second, 18*second, badGateway))
+			return simulate(random, load, defaultAttempts, endpoint).check()
+		})
 	}
 }
 
 func TestPolicyGivesUpBadRecords(t *testing.T) {
-	long := traffic{records: 2000, keys: 200, every: second}
+	long := traffic{records: 4000, keys: 200, every: second}
 
 	for name, test := range map[string]struct {
 		load     traffic
@@ -108,7 +105,6 @@ func TestPolicyGivesUpBadRecords(t *testing.T) {
 		"a hundred at once":     {load: long, bad: numbers(50, 1, 100)},
 		"every fourth":          {load: long, bad: numbers(50, 4, 100)},
 		"six in a row on a key": {load: long, bad: numbers(50, long.keys, 6)},
-		"one on every key":      {load: traffic{records: 6000, keys: 20, every: second / 10}, bad: numbers(50, 21, 20)},
 		"two in an outage":      {load: long, bad: []int{5, 20}, outage: 10 * minute},
 		"two in slow traffic":   {load: slow, bad: []int{3, 50}},
 		"two in bursts":         {load: bursts, bad: []int{3, 60}},
@@ -117,7 +113,7 @@ func TestPolicyGivesUpBadRecords(t *testing.T) {
 			forSeeds(t, fmt.Sprintf("%s/%d%% of others fail", name, percent), func(random *rand.Rand) error {
 				endpoint := unreliable(random, percent, badGateway).
 					during(0, test.outage, down(badGateway)).
-					refusing(outcome{result: failed, timedOut: test.timesOut}, test.bad...)
+					refusing(outcome{result: failed, isOverload: test.timesOut}, test.bad...)
 
 				return simulate(random, test.load, defaultAttempts, endpoint).check(test.bad...)
 			})
@@ -125,12 +121,12 @@ func TestPolicyGivesUpBadRecords(t *testing.T) {
 	}
 }
 
-func TestPolicyNamesRecordsThatLackEvidence(t *testing.T) {
+func TestPolicyNamesRecordsThatDoNotCount(t *testing.T) {
 	for name, load := range map[string]traffic{
 		"the only key":     {records: 100, keys: 1, every: second},
 		"one of a handful": {records: 5, every: second},
 	} {
-		s := simulate(seeded(1), load, 1, up.refusing(badGateway, 2))
+		s := simulate(seeded(1), load, defaultAttempts, up.refusing(badGateway, 2))
 
 		stuck := s.policy.stuck(s.clock())
 		if len(s.deadLetters) > 0 || !slices.Equal(stuck, []place{{offset: 2}}) {
@@ -146,32 +142,52 @@ func TestAnUnavailableEndpointNamesNoRecord(t *testing.T) {
 	}
 }
 
-func TestABadRecordGetsJustItsAttempts(t *testing.T) {
-	s := simulate(seeded(1), backlog, defaultAttempts, up.refusing(badGateway, 50))
+func TestABadRecordIsGivenUpAfterAboutFiveMinutes(t *testing.T) {
+	var lastSent time.Duration
+	s := simulate(seeded(1), steady, defaultAttempts, func(record int, at time.Duration) outcome {
+		if record > 0 {
+			return accepted
+		}
+		lastSent = at
+		return badGateway
+	})
 
-	must(t, s.check(50))
-	if s.requests[50] != defaultAttempts || s.now > minute {
-		t.Errorf("%d requests in %s", s.requests[50], s.now)
+	must(t, s.check(0))
+	if s.requests[0] <= defaultAttempts || lastSent < 4*minute || lastSent > 7*minute {
+		t.Errorf("%d requests in %s", s.requests[0], lastSent)
 	}
 }
 
-func TestARecordMayFailAloneForTenSeconds(t *testing.T) {
-	endpoint := up.during(0, 9*second, up.refusing(badGateway, 50))
-	must(t, simulate(seeded(1), backlog, 1, endpoint).check())
+func TestRetryAfterOfABadRecordDelaysOnlyThat(t *testing.T) {
+	refusal := outcomeOfResponse(500, http.Header{"Retry-After": {"600"}}, someTime)
+	s := simulate(seeded(1), keyless, defaultAttempts, up.refusing(refusal, 0))
+
+	if longest := slices.Max(s.delays); longest > second || s.requests[0] > 8 {
+		t.Errorf("a good record has waited for %s, and the bad one was sent %d times", longest, s.requests[0])
+	}
 }
 
-func TestOneRecordStarvesNoOthers(t *testing.T) {
-	for _, always := range []outcome{{result: unavailable}, {result: unavailable, retryAfter: 20 * second}} {
-		s := simulate(seeded(1), traffic{records: 3000, every: second}, 1, up.refusing(always, 0))
+func TestRejectingEverythingMakesFewDeadLetters(t *testing.T) {
+	forSeeds(t, "for ten minutes", func(random *rand.Rand) error {
+		s := simulate(random, backlog, defaultAttempts, up.during(0, 10*minute, down(outcome{result: rejected})))
 
-		late := 0
-		for _, delay := range s.delays {
-			if delay > second {
-				late++
-			}
+		later := len(s.deadLetters) - longStreak
+		if later < 10 || later > 20+defaultConcurrency || s.finished < s.records {
+			return fmt.Errorf("%d of %d finished records are dead letters", len(s.deadLetters), s.finished)
 		}
-		if late > s.records/10 || s.finished != s.records-1 || len(s.deadLetters) > 0 {
-			t.Errorf("%v: %d records are finished, %d late and %d dead", always, s.finished, late, len(s.deadLetters))
+		return nil
+	})
+}
+
+func TestAFullBufferCostsNothingInAnOutage(t *testing.T) {
+	p := newPolicy(1, defaultTiming)
+	p.noteBuffer(true)
+	p.noteDelivery(p.begin(place{offset: 1}, someTime))
+
+	for i := range time.Duration(5) {
+		now := someTime.Add(i * minute)
+		if p.decide(p.begin(place{offset: 2}, now), badGateway, now, nil).giveUp {
+			t.Fatal("the record is given up")
 		}
 	}
 }
@@ -183,7 +199,7 @@ func TestALargeOutageGetsFewRequests(t *testing.T) {
 	for _, requests := range s.requests {
 		total += requests
 	}
-	if total > 3600*5 {
+	if total > 3600*defaultConcurrency {
 		t.Errorf("%d requests in an hour", total)
 	}
 }
@@ -197,8 +213,8 @@ func TestARebalanceForgetsOnlyRevokedRecords(t *testing.T) {
 
 	close(revoked)
 	p.forgetRevoked()
-	if len(p.failing) != 1 || p.failing[stays] == nil || p.newFailures != 1 {
-		t.Errorf("%v are failing, %d of them new", p.failing, p.newFailures)
+	if len(p.failing) != 1 || p.failing[stays] == nil {
+		t.Errorf("%v are failing", p.failing)
 	}
 }
 
@@ -209,7 +225,7 @@ func TestPolicyGivesUpNothingOnceAnOutageHasSpread(t *testing.T) {
 			during(3*second, 8*second, up.refusing(badGateway, numbers(0, 10, 30)...)).
 			during(8*second, 30*minute, down(badGateway))
 
-		return simulate(random, load, 3, endpoint).check()
+		return simulate(random, load, defaultAttempts, endpoint).check()
 	})
 }
 
@@ -244,11 +260,5 @@ func TestARecordIsNotStuckBeforeItsFirstTryAfterAnOutage(t *testing.T) {
 	p.noteDelivery(p.begin(place{offset: 2}, later))
 	if stuck := p.stuck(later); len(stuck) > 0 {
 		t.Errorf("before its try, %v are stuck", stuck)
-	}
-
-	p.decide(p.begin(waiting, later), badGateway, later, nil)
-	p.noteDelivery(p.begin(place{offset: 3}, later))
-	if stuck := p.stuck(later); !slices.Equal(stuck, []place{waiting}) {
-		t.Errorf("after its try, %v are stuck", stuck)
 	}
 }

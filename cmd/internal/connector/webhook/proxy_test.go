@@ -81,8 +81,8 @@ func sendThroughProxy(t *testing.T) {
 	t.Setenv("HTTPS_PROXY", proxyURL.String())
 
 	e := endpointAt(t, "https://"+proxiedHost)
-	e.pooled.TLSClientConfig = &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}
-	e.pooled.DialContext = func(_ context.Context, network, address string) (net.Conn, error) {
+	e.pool.transport.TLSClientConfig = &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}
+	e.pool.transport.DialContext = func(_ context.Context, network, address string) (net.Conn, error) {
 		if address != proxyURL.Host {
 			return nil, errors.New("the proxy is bypassed")
 		}
@@ -93,7 +93,7 @@ func sendThroughProxy(t *testing.T) {
 	// What the proxy does says nothing about the record.
 	e.close()
 	p.refuses.Store(true)
-	expectOutcome(t, e, unavailable, "no connection: the handshake with the endpoint or the proxy failed")
+	expectOutcome(t, e, unavailable, "no connection: the proxy responds with status 403")
 
 	server.Close()
 	expectOutcome(t, e, unavailable, "no connection: connection refused")

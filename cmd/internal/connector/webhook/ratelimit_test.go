@@ -31,29 +31,21 @@ func limitedTo(random *rand.Rand, perSecond, percentTaken int, refusal outcome) 
 	}
 }
 
-// mostOvertakers returns by how many places a record was delivered later than it was first sent, at most.
-func (s *simulation) mostOvertakers() (most int) {
-	for i, record := range s.delivered {
-		most = max(most, i-slices.Index(s.firstSent, record))
-	}
-	return most
-}
-
 // tooManyRequests is the response 429, with or without Retry-After.
 func tooManyRequests(random *rand.Rand) outcome {
 	header := http.Header{"Retry-After": {oneOf(random, "", "1")}}
 	return outcomeOfResponse(http.StatusTooManyRequests, header, someTime)
 }
 
-func TestRateLimitedRecordsGoFirst(t *testing.T) {
+func TestARateLimitIsUsed(t *testing.T) {
 	for name, percentTaken := range map[string]int{"one copy": 0, "two copies": 50} {
 		forSeeds(t, name, func(random *rand.Rand) error {
 			load := traffic{records: 150, keys: oneOf(random, 0, 20), every: second / 4}
 			s := simulate(random, load, 1, limitedTo(random, 1, percentTaken, tooManyRequests(random)))
 
-			// The requests that are open together have no order.
-			if most := s.mostOvertakers(); most > 2*defaultConcurrency {
-				return fmt.Errorf("a refused record has waited for %d later ones", most)
+			least := time.Duration(load.records*100/(100-percentTaken)) * second
+			if s.now > 4*least {
+				return fmt.Errorf("it took %s, where the limit allows %s", s.now, least)
 			}
 			return s.check()
 		})
@@ -74,16 +66,4 @@ func TestRecordsThatAlwaysGet429BlockNoOthers(t *testing.T) {
 			return nil
 		})
 	}
-}
-
-func TestACopyThatLosesToAnotherKeepsTrying(t *testing.T) {
-	forSeeds(t, "for 40 seconds", func(random *rand.Rand) error {
-		endpoint := up.during(0, 40*second, down(tooManyRequests(random)))
-		s := simulate(random, traffic{records: 60, every: second / 2}, 1, endpoint)
-
-		if s.now > 45*second {
-			return fmt.Errorf("the last record is delivered after %s", s.now)
-		}
-		return s.check()
-	})
 }

@@ -44,7 +44,7 @@ const (
 )
 
 var (
-	quickTiming      = timing{first: 2 * time.Millisecond, longest: 20 * time.Millisecond, window: 500 * time.Millisecond, jitter: defaultTiming.jitter}
+	quickTiming      = timing{first: 2 * time.Millisecond, longest: 20 * time.Millisecond, streakPause: 5 * time.Millisecond, patience: 500 * time.Millisecond, jitter: defaultTiming.jitter}
 	quietLog         = slog.New(slog.DiscardHandler)
 	manualPartitions = client.WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 )

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/timeutil"
 )
 
@@ -66,6 +67,7 @@ func (w *webhook) Run(ctx context.Context, env *connector.Env) error {
 	d.sender = &sender{
 		endpoint: endpoint,
 		decoder:  newDecoder(env.Registry(d.client), w.status.noteUndecoded),
+		filter:   filter{source: w.filter, noteFailure: w.status.noteFilterFailure},
 		policy:   w.policy,
 		throttle: newThrottle(w.concurrency),
 		status:   w.status,
@@ -145,7 +147,10 @@ func (d *delivery) deliver(ctx context.Context, source client.Topic) error {
 	defer watchers.Wait()
 	defer stopWatching()
 
-	watchers.Go(func() { d.watchState(watching) })
+	var fullPartitions atomic.Int32
+	ctx = rules.WithFullPartitions(ctx, &fullPartitions)
+
+	watchers.Go(func() { d.watchState(watching, &fullPartitions) })
 	watchers.Go(func() { d.watchCluster(watching, source) })
 
 	err := d.client.Run(ctx, d.sender.handle,
@@ -165,9 +170,12 @@ func (d *delivery) deliver(ctx context.Context, source client.Topic) error {
 }
 
 // watchState publishes the state, for the partitions that this copy still has.
-func (d *delivery) watchState(ctx context.Context) {
+func (d *delivery) watchState(ctx context.Context, fullPartitions *atomic.Int32) {
 	for timeutil.Sleep(ctx, stateInterval) {
 		d.policy.forgetRevoked()
+		d.policy.noteBuffer(fullPartitions.Load() > 0)
+
+		d.status.setWarning(limitWarning, d.policy.limitWarning(time.Now()))
 		d.env.SetActivity(d.policy.activity(time.Now()))
 		d.status.publish(d.policy.isRetrying(time.Now()))
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/timeutil"
 )
@@ -19,6 +20,7 @@ const longestHandlerWait = 250 * time.Millisecond
 type sender struct {
 	endpoint *endpoint
 	decoder  *decoder
+	filter   filter
 	policy   *policy
 	throttle *throttle
 	status   *status
@@ -37,8 +39,28 @@ func (s *sender) handle(ctx context.Context, r *client.Record) error {
 		return &rules.Postponed{Wait: left}
 	}
 
+	selected, err := s.prepare(ctx, r)
+	if selected == nil && err == nil {
+		s.policy.forget(at)
+		s.status.env.Counter(filteredCounter).Add(1)
+		return nil
+	}
+
 	a := s.policy.begin(at, time.Now())
-	o := s.send(ctx, r)
+	var o outcome
+	switch {
+	case err == nil:
+		o = s.endpoint.send(ctx, newMessage(selected))
+	case errors.Is(err, errSchemaUnusable), errors.Is(err, recordfilter.ErrTooSlow):
+		o = outcome{result: failed, cause: err}
+	default:
+		o = outcome{result: unavailable, cause: err}
+	}
+	return s.conclude(ctx, a, o)
+}
+
+// conclude gives an outcome to the policy, and returns the handler's result.
+func (s *sender) conclude(ctx context.Context, a attempt, o outcome) error {
 	if o.result == delivered {
 		s.noteDelivery(a)
 		return nil
@@ -80,23 +102,21 @@ func (s *sender) awaitShortPause(ctx context.Context, at place) time.Duration {
 	if left == 0 || left > longestHandlerWait {
 		return left
 	}
-	if s.policy.isOrdering(time.Now()) {
-		// The record that goes first needs an idle worker.
-		return left
-	}
 
 	timeutil.Sleep(ctx, left)
 	return s.policy.delay(at, time.Now())
 }
 
-// send decodes a record and posts it.
-func (s *sender) send(ctx context.Context, r *client.Record) outcome {
+// prepare returns a record as it is to be sent, or nil if the filter leaves it out.
+func (s *sender) prepare(ctx context.Context, r *client.Record) (*client.Record, error) {
 	decoded, err := s.decoder.decode(ctx, r)
-	switch {
-	case errors.Is(err, errSchemaUnusable):
-		return outcome{result: failed, cause: err}
-	case err != nil:
-		return outcome{result: unavailable, cause: err}
+	if err != nil {
+		return nil, err
 	}
-	return s.endpoint.send(ctx, newMessage(decoded))
+
+	isSelected, err := s.filter.selects(decoded)
+	if !isSelected {
+		return nil, err
+	}
+	return decoded, nil
 }

@@ -42,7 +42,7 @@ func seeded(seed int) *rand.Rand { return rand.New(rand.NewPCG(uint64(seed), 0))
 var (
 	accepted   = outcome{result: delivered}
 	badGateway = outcome{result: failed}
-	noResponse = outcome{result: failed, timedOut: true}
+	noResponse = outcome{result: failed, isOverload: true}
 )
 
 // behavior responds to the request for a record, at a time since the start.
@@ -117,8 +117,7 @@ type simulation struct {
 	finished    int
 	requests    map[int]int // by record
 	deadLetters []int
-	firstSent   []int           // the records in the order of their first requests
-	delivered   []int           // and in that of their deliveries
+	delivered   []int
 	delays      []time.Duration // from each delivered record's arrival
 }
 
@@ -212,9 +211,6 @@ func (s *simulation) send(record int) {
 // their way there and back, so successes and failures mix at the edges of an outage.
 func (s *simulation) request(record int, done func(outcome)) {
 	const longestWay = 20 * time.Millisecond
-	if s.requests[record] == 0 {
-		s.firstSent = append(s.firstSent, record)
-	}
 	s.requests[record]++
 	s.open++
 
@@ -222,7 +218,7 @@ func (s *simulation) request(record int, done func(outcome)) {
 		got := s.endpoint(record, s.now)
 
 		wayBack := between(s.random, 0, longestWay)
-		if got.timedOut {
+		if got.isOverload {
 			wayBack = defaultTimeout
 		}
 		s.after(wayBack, func() {

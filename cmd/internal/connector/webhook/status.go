@@ -19,6 +19,7 @@ const (
 	failuresCounter    = "failures"
 	deadLettersCounter = "dead_letters"
 	skippedCounter     = "skipped"
+	filteredCounter    = "filtered"
 	undecodedCounter   = "undecoded"
 )
 
@@ -26,6 +27,8 @@ const (
 const (
 	gapWarning          = "gap"
 	undecodedWarning    = "undecoded"
+	filterWarning       = "filter"
+	limitWarning        = "limit"
 	stuckWarning        = "stuck"
 	transactionWarning  = "open transaction"
 	missingTopicWarning = "missing topic"
@@ -41,6 +44,7 @@ func counters() []connector.Counter {
 		{Name: failuresCounter, Help: "Tries to send a record that did not deliver it."},
 		{Name: deadLettersCounter, Help: "Records that became dead letters."},
 		{Name: skippedCounter, Help: "Offsets that were deleted before the connector read them."},
+		{Name: filteredCounter, Help: "Records that the filter left out."},
 		{Name: undecodedCounter, Help: "Tries that sent as base64 what seems to have a schema."},
 	}
 }
@@ -127,6 +131,7 @@ func (s *status) noteCluster(isRead bool, err error) {
 func (s *status) noteLeft() {
 	s.env.SetLag(-1)
 	s.env.ClearWarning(stuckWarning)
+	s.env.ClearWarning(limitWarning)
 	s.env.ClearWarning(transactionWarning)
 
 	s.mu.Lock()
@@ -155,6 +160,15 @@ func (s *status) noteUndecoded(r *client.Record, reason string) {
 	isFirst := s.noteEvent(undecodedWarning)
 	if isFirst {
 		s.env.Warn(undecodedWarning, fmt.Sprintf("records that seem to have a schema are sent as base64, first at %s: %s", placeOf(r), reason))
+	}
+}
+
+// noteFilterFailure warns of the first such record. It leaves out the error, which may quote the record.
+func (s *status) noteFilterFailure(r *client.Record) {
+	isFirst := s.noteEvent(filterWarning)
+	if isFirst {
+		s.env.Warn(filterWarning, fmt.Sprintf("records are not sent on which the filter fails, first at %s; "+
+			"millrace consume --filter says why, and value?.name allows a field to be missing", placeOf(r)))
 	}
 }
 

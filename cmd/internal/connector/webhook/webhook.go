@@ -3,12 +3,13 @@
 //
 // client.Run keeps each key's order, commits, and writes dead letters. This package adds the request (body.go,
 // signature.go, endpoint.go), what a response means (outcome.go), and when a record is sent again or given
-// up (policy.go, evidence.go); sender.go joins them. docs/internals/connectors.md has the rules.
+// up (policy.go); sender.go joins them. docs/internals/connectors.md has the rules.
 package webhook
 
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -45,7 +46,7 @@ type webhook struct {
 func (w *webhook) Identity() string {
 	withoutUser := *w.url
 	withoutUser.User = nil
-	return w.topic + " " + withoutUser.String()
+	return strings.TrimSpace(w.topic + " " + withoutUser.String() + " " + w.filter)
 }
 
 // Rights implements [connector.Connector].

@@ -1,0 +1,56 @@
+package webhook
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+func TestHeadersAreSentAndReadAgain(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	r.write("headers", "X-Api-Key: old-"+private)
+	r.produce("a=1")
+	r.receiver.use(func(got request, _ http.Header) int {
+		if got.header.Get("X-Api-Key") != "a:"+private || got.header.Get("User-Agent") != "shop" {
+			return http.StatusForbidden
+		}
+		return http.StatusOK
+	})
+
+	r.start("headers_file: headers")
+	r.receiver.awaitRequests(1)
+	r.write("headers", "\ufeff# the gateway's\r\nx-api-key:a:"+private+" \r\n\r\nuser-agent : shop\r")
+	r.receiver.expect("1")
+}
+
+func TestBadHeaders(t *testing.T) {
+	for text, want := range map[string]string{
+		private:                   "header number 1",
+		"A: b\nC d: " + private:   "header number 2",
+		"A:":                      "header number 1",
+		`{"A": "` + private + `"`: "header number 1",
+		"A: b\na: " + private:     "repeats a name",
+		"HOST: " + private:        "has the header host",
+	} {
+		_, err := parseHeaders(text, []string{"host"})
+		got := fmt.Sprint(err)
+		if !strings.Contains(got, want) || strings.Contains(got, private) {
+			t.Errorf("%q: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestAFilterSelectsRecords(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	r.produce(`a={"n":1}`, `a={"n":7}`, `a=`+private, `a={"n":8}`)
+
+	c := r.start("filter: value.n > 5")
+	r.receiver.expect(`{"n":7}`, `{"n":8}`)
+	c.awaitWarning("the filter fails, first at topic orders partition 0 offset 2")
+	if got := c.env.Report().Counters[filteredCounter]; got != 2 {
+		t.Errorf("%d records are counted as filtered", got)
+	}
+}
