@@ -32,9 +32,9 @@ func TestConsoleShowsConnectorsToThoseWhoMayReadTheirReports(t *testing.T) {
 		{Connector: "billing", Copy: "a", State: connectorstatus.Failed, LastError: "<b>refused</b>"},
 		{Connector: "mails", Copy: "a", State: connectorstatus.Running, LagSeconds: new(41.0), Warnings: []string{"<i>a gap</i>"}},
 		{Connector: "mails", Copy: "b", State: connectorstatus.Retrying, StateAgeSeconds: time.Hour.Seconds()},
-		{Connector: "shop", Copy: "a", State: connectorstatus.Snapshotting, Activity: "copies <u>", Gauges: map[string]int64{connectorstatus.RetainedBytes: 2e6}},
-		{Connector: "shop", Copy: "b", State: connectorstatus.Running, Activity: "stands by"},
-		{Connector: "lake", Copy: "a", State: connectorstatus.Running, Gauges: map[string]int64{connectorstatus.TableRows: 54321, connectorstatus.TableBadRows: 1234}},
+		{Connector: "shop", Type: "postgres", Copy: "a", State: connectorstatus.Snapshotting, Activity: "copies <u>", Gauges: map[string]int64{connectorstatus.RetainedBytes: 2e6}},
+		{Connector: "shop", Type: "postgres", Copy: "b", State: connectorstatus.Running, Activity: "stands by"},
+		{Connector: "lake", Type: "iceberg", Copy: "a", State: connectorstatus.Running, Gauges: map[string]int64{connectorstatus.TableRows: 54321, connectorstatus.TableBadRows: 1234}},
 	} {
 		record := report.Record()
 		line, err := json.Marshal(map[string]string{"key": string(record.Key), "value": string(record.Value)})
@@ -45,8 +45,8 @@ func TestConsoleShowsConnectorsToThoseWhoMayReadTheirReports(t *testing.T) {
 	}
 
 	root.want("GET", "/ui/connectors", "", 200, "Failed", "&lt;b&gt;refused", "2 copies", "41 s behind", "&lt;i&gt;a gap")
-	root.want("GET", "/ui/connectors", "", 200, "Snapshotting", "2 MB of WAL retained", "copies &lt;u&gt;", "stands by")
-	root.want("GET", "/ui/connectors", "", 200, "Iceberg tables", "54,321", "1,234")
+	root.want("GET", "/ui/connectors", "", 200, "Snapshotting", "WAL kept", "2 MB", "copies &lt;u&gt;", "stands by")
+	root.want("GET", "/ui/connectors", "", 200, "Bad rows", "54321", "1234")
 	root.want("GET", "/ui/", "", 200, `href="connectors"`, "Connector billing has failed: &lt;b&gt;refused", "Connector mails has been retrying for 60 min")
 
 	wantNoWordOfConnectors(alice)

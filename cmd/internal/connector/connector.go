@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
 )
 
 // StopWithin is how long [Connector.Run] may take to return once its context has ended. With the last
@@ -27,6 +29,8 @@ type Type struct {
 	Counters []Counter
 	// Gauges are those that [Env.SetGauge] knows.
 	Gauges []Gauge
+	// Figures says how commands and the console show them.
+	Figures []connectorstatus.Figure
 	// Read returns the connector of an entry, and does no I/O. It records faults at the entry's nodes,
 	// and its result is dropped if there is one. It is not called while a required key is missing.
 	Read func(Entry) Connector
@@ -92,26 +96,24 @@ type Backfiller interface {
 	Backfill(ctx context.Context, env *Env, tables []string) (requested []string, err error)
 }
 
-// SourceProtector is a [Connector] that has set up something in its source which can come to harm others there.
-type SourceProtector interface {
-	// ProtectSource undoes that. It precedes each attempt, so also those whose checks fail.
-	ProtectSource(ctx context.Context, env *Env) error
+// Owner is a [Connector] that keeps something outside the cluster.
+type Owner interface {
+	// Resource does no I/O.
+	Resource() Resource
 }
 
-// SourceCleaner is a [Connector] that has a slot and a publication in its source, and a position topic.
-type SourceCleaner interface {
-	// CleanSource drops the slot and the publication, and returns a phrase for each that it has dropped,
-	// also with an error. It can be repeated. It tells by the position topic whether the source is the
-	// right one, so that topic is deleted afterwards. It tells of what it has to leave with [Env.Advise].
-	CleanSource(ctx context.Context, env *Env) (deleted []string, err error)
-}
+// Resource is what an [Owner] keeps, and how that is looked after.
+type Resource struct {
+	connectorstatus.Resource
 
-// TableWriter is a [Connector] that writes a table. The table has its position, and outlives it.
-type TableWriter interface {
-	// Location returns the table's absolute directory or s3://BUCKET/PREFIX, without a slash at its end.
-	Location() string
-	// FindTable fails if the connector has had a table that this copy cannot open. It changes nothing.
-	FindTable(ctx context.Context, env *Env) error
+	// Remove is nil if the resource holds the position. It returns a phrase for each thing that it has removed,
+	// also with an error, and can be repeated. It tells by the position topic whether the resource is the right
+	// one, and of what it has to leave with [Env.Advise].
+	Remove func(context.Context, *Env) (deleted []string, err error)
+
+	// Protect, unless nil, keeps the resource from harming others. It precedes each attempt, so also those whose
+	// checks fail.
+	Protect func(context.Context, *Env) error
 }
 
 // Right is some operations on a topic, a group or a transactional id. Create counts only while the topic

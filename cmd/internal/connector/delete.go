@@ -21,21 +21,20 @@ var (
 	ErrNotStopped       = errors.New("is not stopped")
 	ErrOtherDefinition  = errors.New("last ran with another source or target")
 	ErrUnknown          = errors.New("has stored nothing in this cluster")
-	ErrNeedsFile        = errors.New("has a slot in a database that only its file names")
-	ErrSourceNotCleaned = errors.New("its slot may still exist")
+	ErrNeedsFile        = errors.New("in a place that only its file names")
+	ErrSourceNotCleaned = errors.New("may still exist")
 )
 
 // Deletion is what deleting a stopped connector removes.
 type Deletion struct {
 	Name string
-	// Groups hold its position, unless it has a table or a position topic.
+	// Groups hold its position, unless its resource or a position topic does.
 	Groups []string
-	// KeepsTable says that it has a table, which stays with the position in it.
-	KeepsTable bool
 
 	// PositionTopic is "" if it has none.
 	PositionTopic string
-	Slot          SlotAction
+	Resource      connectorstatus.Resource
+	Action        Action
 
 	// Advice is the part of [Outcome.Advice] that is known beforehand.
 	Advice []string
@@ -44,12 +43,12 @@ type Deletion struct {
 	reports  []connectorstatus.Report
 }
 
-// TableLocation returns where the connector's table lies, or "" if no file says so.
-func (d *Deletion) TableLocation() string {
+// Location returns where the connector's position lies outside the cluster, or "" if no file says so.
+func (d *Deletion) Location() string {
 	if d.declared == nil {
 		return ""
 	}
-	return d.declared.TableLocation()
+	return d.declared.Location()
 }
 
 // DeleteRequest says what to delete.
@@ -57,8 +56,8 @@ type DeleteRequest struct {
 	Name string
 	// Declared is nil if the connector is in no file any more.
 	Declared *Declared
-	// KeepSlot leaves its database alone.
-	KeepSlot bool
+	// KeepResource leaves its resource alone.
+	KeepResource bool
 }
 
 // Outcome is what a deletion has done. It is valid also beside an error.
@@ -91,7 +90,7 @@ func (s *Session) PlanDeletion(ctx context.Context, request DeleteRequest, now f
 		return nil, err
 	}
 
-	if err := s.planSlot(ctx, plan, request.KeepSlot); err != nil {
+	if err := s.planResource(ctx, plan, request.KeepResource); err != nil {
 		return nil, err
 	}
 
@@ -103,7 +102,6 @@ func (s *Session) PlanDeletion(ctx context.Context, request DeleteRequest, now f
 		return nil, fmt.Errorf("the connector %s %w", name, ErrUnknown)
 	}
 
-	plan.KeepsTable = found.Type == connectorstatus.IcebergType || plan.TableLocation() != ""
 	plan.Advice = s.redriveAdvice(ctx, name)
 	return plan, nil
 }
@@ -121,8 +119,8 @@ func checkDeletable(c connectorstatus.Connector, declared *Declared) error {
 	if declared == nil || len(c.Dead) == 0 {
 		return nil
 	}
-	if cleansSource(declared) && c.Type == declared.Type.Name {
-		// Its tables may have been edited since. It tells by its position whether the database is its own.
+	if canRemove(declared) && c.Type == declared.Type.Name {
+		// Its entry may have been edited since. It tells by its position whether the resource is its own.
 		return nil
 	}
 
@@ -164,7 +162,7 @@ func (s *Session) Delete(ctx context.Context, plan *Deletion) (Outcome, error) {
 		return Outcome{}, err
 	}
 
-	outcome, err := s.deleteSlotAndPosition(ctx, plan)
+	outcome, err := s.deleteResourceAndPosition(ctx, plan)
 	if err != nil {
 		return outcome, err
 	}

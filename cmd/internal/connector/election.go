@@ -17,8 +17,8 @@ import (
 const (
 	// groupInterval is how often a copy that has joined asks whether another was elected.
 	groupInterval = 500 * time.Millisecond
-	// tableInterval is how often a copy that stands by looks for the table.
-	tableInterval = 30 * time.Second
+	// standbyInterval is how often a copy that stands by tests whether it could take over.
+	standbyInterval = 30 * time.Second
 )
 
 var errDeposed = errors.New("the copy has lost its place in the group, and joins it again")
@@ -29,8 +29,9 @@ func ElectionRights(name string) []Right {
 }
 
 // WhileElected joins the connector's group, and calls work once the group gives this copy the partition of
-// the reports. The context of work ends when that is taken away.
-func WhileElected(ctx context.Context, env *Env, work func(context.Context) error) error {
+// the reports. The context of work ends when that is taken away. Until then checkStandby, unless nil, fails
+// if this copy could not take over.
+func WhileElected(ctx context.Context, env *Env, checkStandby, work func(context.Context) error) error {
 	term, endTerm := context.WithCancelCause(ctx)
 	defer endTerm(nil)
 
@@ -67,10 +68,10 @@ func WhileElected(ctx context.Context, env *Env, work func(context.Context) erro
 		endTerm(err)
 	})
 
-	err = standBy(term, env, cluster, won)
+	err = standBy(term, env, cluster, won, checkStandby)
 	if err == nil {
 		env.SetActivity("")
-		err = recallTable(term, env, cluster)
+		err = recallPosition(term, env, cluster)
 	}
 	if err == nil {
 		err = work(term)
@@ -82,10 +83,10 @@ func WhileElected(ctx context.Context, env *Env, work func(context.Context) erro
 	return err
 }
 
-// recallTable notes the position of a connector whose table another copy has made while this one stood by.
-// Otherwise a machine that lacks the table's mount would begin a second table.
-func recallTable(ctx context.Context, env *Env, cluster *client.Client) error {
-	location := env.declared.TableLocation()
+// recallPosition learns of a position that another copy has stored outside the cluster while this one stood by.
+// Otherwise a machine that lacks that mount would begin anew.
+func recallPosition(ctx context.Context, env *Env, cluster *client.Client) error {
+	location := env.declared.Location()
 	if location == "" || env.PositionIn() == location {
 		return nil
 	}
@@ -119,7 +120,7 @@ func firstError(ctx context.Context, member *client.Subscription) error {
 
 // standBy waits for the election. The copy counts as running only once the group has elected another, and
 // only while it could take over.
-func standBy(ctx context.Context, env *Env, cluster *client.Client, won <-chan struct{}) error {
+func standBy(ctx context.Context, env *Env, cluster *client.Client, won <-chan struct{}, check func(context.Context) error) error {
 	ticker := time.NewTicker(groupInterval)
 	defer ticker.Stop()
 	isStandby := false
@@ -139,13 +140,13 @@ func standBy(ctx context.Context, env *Env, cluster *client.Client, won <-chan s
 		}
 
 		env.clearGauges()
-		if err := checkTable(ctx, env, cluster); err != nil {
+		if err := checkTakeover(ctx, env, cluster, check); err != nil {
 			return err
 		}
 
 		env.SetActivity("stands by")
 		env.Running()
-		ticker.Reset(tableInterval)
+		ticker.Reset(standbyInterval)
 	}
 }
 
@@ -154,18 +155,17 @@ func hasElectedAnother(ctx context.Context, admin *client.Admin, group string) b
 	return err == nil && groups[0].State == "Stable" && len(groups[0].Members) > 1
 }
 
-// checkTable fails if a copy cannot open the table that another writes, as on a machine without its mount.
-func checkTable(ctx context.Context, env *Env, cluster *client.Client) error {
-	writer, hasTable := env.declared.Connector.(TableWriter)
-	if !hasTable {
+// checkTakeover runs the check of a copy that stands by, if its type has one.
+func checkTakeover(ctx context.Context, env *Env, cluster *client.Client, check func(context.Context) error) error {
+	if check == nil {
 		return nil
 	}
 
-	if err := recallTable(ctx, env, cluster); err != nil {
+	if err := recallPosition(ctx, env, cluster); err != nil {
 		return err
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, prepareWithin)
 	defer cancel()
-	return writer.FindTable(ctx, env)
+	return check(ctx)
 }

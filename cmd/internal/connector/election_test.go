@@ -13,16 +13,9 @@ import (
 
 type fakeTable struct{ fake }
 
-func (*fakeTable) Location() string { return "/lake/new" }
+func (*fakeTable) Resource() Resource { return Resource{Resource: connectorstatus.Table("/lake/new")} }
 
 var errNotMounted = errors.New("not mounted")
-
-func (f *fakeTable) FindTable(_ context.Context, env *Env) error {
-	if env.PositionIn() == f.Location() {
-		return errNotMounted
-	}
-	return nil
-}
 
 func TestAStandbyWithoutTheTableFails(t *testing.T) {
 	t.Parallel()
@@ -39,7 +32,13 @@ func TestAStandbyWithoutTheTableFails(t *testing.T) {
 	elected := make(chan struct{}, 2)
 	runCopy := func() {
 		env := session.commandEnv(Declared{Name: "clicks", Connector: &fakeTable{}})
-		results <- WhileElected(ctx, env, func(term context.Context) error {
+		findTable := func(context.Context) error {
+			if env.PositionIn() == "/lake/new" {
+				return errNotMounted
+			}
+			return nil
+		}
+		results <- WhileElected(ctx, env, findTable, func(term context.Context) error {
 			elected <- struct{}{}
 			<-term.Done()
 			return nil
@@ -70,7 +69,7 @@ func TestAnElectedCopyKnowsOfTheTableThatAnotherHasMade(t *testing.T) {
 	must(t, err)
 
 	var got string
-	must(t, WhileElected(t.Context(), env, func(context.Context) error {
+	must(t, WhileElected(t.Context(), env, nil, func(context.Context) error {
 		got = env.PositionIn()
 		return nil
 	}))

@@ -24,10 +24,18 @@ type Declared struct {
 	urls []string // the values of its keys of the kind URL
 }
 
-// TableLocation returns where the connector writes its table, or "" if it has none.
-func (d Declared) TableLocation() string {
-	if writer, ok := d.Connector.(TableWriter); ok {
-		return writer.Location()
+// Resource returns what the connector keeps outside the cluster, or the zero value.
+func (d Declared) Resource() Resource {
+	if owner, ok := d.Connector.(Owner); ok {
+		return owner.Resource()
+	}
+	return Resource{}
+}
+
+// Location returns where the connector keeps its position outside the cluster, or "".
+func (d Declared) Location() string {
+	if resource := d.Resource(); resource.HoldsPosition {
+		return resource.Name
 	}
 	return ""
 }

@@ -55,6 +55,7 @@ type Env struct {
 	lastError   string
 	lastErrorAt time.Time
 	warnings    map[string]string // by subject
+	notes       map[string]string // by subject
 	advice      []string
 	details     []Detail
 }
@@ -72,6 +73,7 @@ func NewEnv(d Declared, cluster Cluster, log *slog.Logger) *Env {
 		state:     connectorstatus.Starting,
 		enteredAt: time.Now(),
 		gauges:    map[string]int64{},
+		notes:     map[string]string{},
 		warnings:  map[string]string{},
 	}
 	e.Log = slog.New(redactingHandler{log.Handler(), e.redactor}).With("connector", d.Name)
@@ -197,33 +199,44 @@ func (e *Env) inheritPosition(connectors []connectorstatus.Connector) {
 		e.positionIn = found.PositionIn
 	}
 
-	// A copy that has stood by since the table's location was changed knows only the earlier one.
-	location := e.declared.TableLocation()
-	hasTable := func(r connectorstatus.Report) bool { return r.PositionIn == location }
-	if location != "" && slices.ContainsFunc(slices.Concat(found.Copies, found.Dead), hasTable) {
+	// A copy that has stood by since the location was changed knows only the earlier one.
+	location := e.declared.Location()
+	isThere := func(r connectorstatus.Report) bool { return r.PositionIn == location }
+	if location != "" && slices.ContainsFunc(slices.Concat(found.Copies, found.Dead), isThere) {
 		e.positionIn = location
 	}
 }
 
-// Warn sets the warning about a subject, of which there are few. It stays until it is cleared.
-func (e *Env) Warn(subject, text string) {
+// Warn says that something is lost or wrong, which fires an alert. There are few subjects, and the text of
+// each stays until it is cleared.
+func (e *Env) Warn(subject, text string) { e.tell(e.warnings, slog.LevelWarn, subject, text) }
+
+// Note is Warn for news that needs nobody, and fires no alert.
+func (e *Env) Note(subject, text string) { e.tell(e.notes, slog.LevelInfo, subject, text) }
+
+// tell replaces what is said about a subject, and logs a change.
+func (e *Env) tell(texts map[string]string, level slog.Level, subject, text string) {
 	text = e.shown(text)
 
 	e.mu.Lock()
-	isNew := e.warnings[subject] != text
-	e.warnings[subject] = text
+	isNew := texts[subject] != text
+	delete(e.warnings, subject)
+	delete(e.notes, subject)
+	texts[subject] = text
 	e.mu.Unlock()
 
 	if isNew {
-		e.Log.Warn(text)
+		e.Log.Log(context.Background(), level, text)
 	}
 }
 
-// ClearWarning removes the warning about a subject, if there is one.
+// ClearWarning removes the warning or the note about a subject, if there is one.
 func (e *Env) ClearWarning(subject string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	delete(e.warnings, subject)
+	delete(e.notes, subject)
 }
 
 // Advise gives a recommendation, of which there are few. A check shows it, and a run logs it once. Unlike a
@@ -288,6 +301,9 @@ func (e *Env) Report() connectorstatus.Report {
 		Gauges:          maps.Clone(e.gauges),
 		LastError:       e.lastError,
 		Warnings:        slices.Sorted(maps.Values(e.warnings)),
+		Notes:           slices.Sorted(maps.Values(e.notes)),
+		Figures:         e.declared.Type.Figures,
+		Resource:        e.declared.Resource().Resource,
 		Counters:        map[string]int64{},
 	}
 	if e.lastError != "" {

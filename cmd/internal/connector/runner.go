@@ -188,8 +188,8 @@ func (r *Runner) attempt(ctx context.Context, t *task) (err error) {
 		}
 	}()
 
-	if protector, ok := t.declared.Connector.(SourceProtector); ok {
-		_ = protector.ProtectSource(ctx, t.Env) // the checks meet the same trouble, and report it
+	if protect := t.declared.Resource().Protect; protect != nil {
+		_ = protect(ctx, t.Env) // the checks meet the same trouble, and report it
 	}
 
 	if err := r.prepare(ctx, t); err != nil {

@@ -3,6 +3,7 @@ package connector
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -65,7 +66,12 @@ type fakeSource struct {
 	outage error
 }
 
-func (f *fakeSource) CleanSource(context.Context, *Env) ([]string, error) {
+func (f *fakeSource) Resource() Resource {
+	described := connectorstatus.Resource{Kind: "subscription", Name: "s1", Cost: "is billed", Cleanup: []string{"unsubscribe s1"}}
+	return Resource{Resource: described, Remove: f.remove}
+}
+
+func (f *fakeSource) remove(context.Context, *Env) ([]string, error) {
 	if f.outage != nil {
 		return nil, f.outage
 	}
@@ -76,7 +82,7 @@ func TestADeletionForgetsNoSlot(t *testing.T) {
 	t.Parallel()
 	session, cluster := startSession(t)
 	source := &fakeSource{outage: errors.New("postgres://u:HIDE@db/shop is down")}
-	declared := &Declared{Name: "shop", Type: Type{Name: connectorstatus.PostgresType}, Connector: source}
+	declared := &Declared{Name: "shop", Type: Type{Name: "feed"}, Connector: source}
 
 	reportStop := func() {
 		report := connectorstatus.Report{Connector: "shop", Type: declared.Type.Name, Copy: "a", State: stopped, Definition: "other tables"}
@@ -114,7 +120,7 @@ func TestADeletionForgetsNoSlot(t *testing.T) {
 	expect(DeleteRequest{Declared: declared}, nil, "its reports")
 
 	cluster.CreateTopic(connectorstatus.PositionTopic("shop"), 1)
-	expect(DeleteRequest{Declared: declared, KeepSlot: true}, nil, "topic __connectors.shop")
+	expect(DeleteRequest{Declared: declared, KeepResource: true}, nil, "topic __connectors.shop")
 }
 
 func TestADeletionTellsOfRedrivenRecords(t *testing.T) {
@@ -129,5 +135,38 @@ func TestADeletionTellsOfRedrivenRecords(t *testing.T) {
 
 	if len(outcome.Advice) != 1 || !strings.Contains(outcome.Advice[0], "redrive millrace-connector.billing --start-over") {
 		t.Errorf("the advice is %q", outcome.Advice)
+	}
+}
+
+func TestATypeOfItsOwnIsKnownByItsReports(t *testing.T) {
+	t.Parallel()
+	session, _ := startSession(t)
+	feed := Type{Name: "feed", Figures: []connectorstatus.Figure{{Gauge: "unread", Label: "Unread", Limit: 5}}}
+	env := session.commandEnv(Declared{Name: "shop", Type: feed, Connector: &fakeSource{}})
+
+	expect := func(wantFacts, wantProblem string) {
+		t.Helper()
+		_, err := session.write(t.Context(), []*kgo.Record{env.Report().Record()})
+		must(t, err)
+		all, err := session.Connectors(t.Context(), time.Now)
+		must(t, err)
+
+		facts := fmt.Sprint(all[0].Facts(nil))
+		problems := all[0].Problems("shop", time.Duration.String)
+		if !strings.Contains(facts, wantFacts) || len(problems) != 1 || !strings.Contains(problems[0].What, wantProblem) {
+			t.Errorf("the facts are %s, and the problems %s", facts, problems)
+		}
+	}
+
+	env.SetGauge("unread", 7)
+	env.Note("plan", "the plan has changed")
+	expect("{Subscription s1} {Unread 7} {Note the plan has changed}", "has reached 7 (Unread)")
+	env.stop()
+	expect("s1, which is billed", "its subscription is billed")
+
+	plan, err := session.PlanDeletion(t.Context(), DeleteRequest{Name: "shop", KeepResource: true}, time.Now)
+	must(t, err)
+	if !slices.Equal(plan.Resource.Cleanup, []string{"unsubscribe s1"}) {
+		t.Errorf("the plan is %+v", plan)
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/cmd/internal/connector/builtin"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg"
 	"github.com/millrace/millrace/cmd/internal/connector/postgres"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
@@ -35,7 +36,7 @@ func declareWebhook(t *testing.T) []connector.Declared {
 	must(t, os.WriteFile(file, []byte(text), 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, "secret"), []byte("whsec_"+strings.Repeat("A", 32)), 0o600))
 
-	system, err := declared.Load(declared.Input{Files: []string{file}, Scope: declared.OnlyConnectors})
+	system, err := declared.Load(declared.Input{Files: []string{file}, Scope: declared.OnlyConnectors, ConnectorTypes: builtin.Types()})
 	must(t, err)
 	return system.Connectors
 }

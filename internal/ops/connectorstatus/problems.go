@@ -1,17 +1,13 @@
 package connectorstatus
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
 
 // LongRetry is how long a connector retries before that is a problem. Shorter outages are routine.
 const LongRetry = 5 * time.Minute
-
-// MuchWAL is the value of [RetainedBytes] from which on that is a problem.
-const MuchWAL = 5 * gigabyte
-
-const gigabyte int64 = 1e9
 
 // Problem is something about a connector that needs a person.
 type Problem struct {
@@ -25,12 +21,11 @@ type Problem struct {
 // of a command, and age words a duration.
 func (c Connector) Problems(nameInShell string, age func(time.Duration) string) (problems []Problem) {
 	see := "see: millrace connector describe " + nameInShell
-	hasSlot := c.Type == PostgresType
+	harm := c.Resource.Harm()
+	meanwhile := cmp.Or(harm, "its records wait for as long as their topic keeps them")
 
-	meanwhile := "its records wait for as long as their topic keeps them"
 	deletion := "millrace connector delete " + nameInShell
-	if hasSlot {
-		meanwhile = "its database keeps all new WAL for as long as its slot exists"
+	if c.Resource.IsRemovable() {
 		deletion = "millrace connector delete -f FILE " + nameInShell
 	}
 	startOrDelete := "millrace connector run -f FILE; or, if it is no longer needed: " + deletion
@@ -50,7 +45,7 @@ func (c Connector) Problems(nameInShell string, age func(time.Duration) string) 
 
 	case c.State == Lost:
 		what := "is lost: no copy has reported for " + age(c.ReportAge)
-		if hasSlot {
+		if harm != "" {
 			what += ", and " + meanwhile
 		}
 		problems = append(problems, Problem{
@@ -58,18 +53,21 @@ func (c Connector) Problems(nameInShell string, age func(time.Duration) string) 
 			Advice: "if a copy still runs, its log says why; otherwise start one with: " + startOrDelete,
 		})
 
-	case c.State == Stopped && hasSlot:
+	case c.State == Stopped && harm != "":
 		problems = append(problems, Problem{
 			What:   "has been stopped for " + age(c.ReportAge) + ", and " + meanwhile,
-			Advice: "before that fills the disk, start it with: " + startOrDelete,
+			Advice: "start it with: " + startOrDelete,
 		})
 	}
 
-	if retained := c.Gauges[RetainedBytes]; retained >= MuchWAL {
-		problems = append(problems, Problem{
-			What:   fmt.Sprintf("makes its database keep %d GB of WAL", retained/gigabyte),
-			Advice: "it is behind, or a transaction has long been open in the database; " + see,
-		})
+	for _, figure := range c.Figures {
+		value := c.Gauges[figure.Gauge]
+		if figure.Limit > 0 && value >= figure.Limit {
+			problems = append(problems, Problem{
+				What:   fmt.Sprintf("has reached %s (%s)", figure.text(value, gigabytes), figure.Label),
+				Advice: figure.Cause + "; " + see,
+			})
+		}
 	}
 
 	for _, warning := range c.Warnings {
@@ -84,3 +82,5 @@ func (c Connector) withLastError(text string) string {
 	}
 	return text + ": " + c.LastError
 }
+
+func gigabytes(bytes int64) string { return fmt.Sprintf("%.1f GB", float64(bytes)/1e9) }

@@ -53,25 +53,6 @@ func IsStateTopic(topic string) bool {
 	return topic == Topic || strings.HasPrefix(topic, PositionTopic(""))
 }
 
-// PostgresType is the type of the connectors that have a position topic and a slot.
-const PostgresType = "postgres"
-
-// SlotName returns the name of a connector's replication slot in PostgreSQL, and of its publication.
-func SlotName(connector string) string { return "millrace_" + strings.ReplaceAll(connector, "-", "_") }
-
-// RetainedBytes is the gauge of the WAL that PostgreSQL keeps for a connector's slot.
-const RetainedBytes = "slot_retained_bytes"
-
-// IcebergType is the type of the connectors that write a table, which has their position.
-const IcebergType = "iceberg"
-
-// The gauges of a connector's table.
-const (
-	TableRows    = "table_rows"
-	TableFiles   = "table_files"
-	TableBadRows = "table_bad_rows"
-)
-
 // State is what a copy or a connector does.
 type State string
 
@@ -116,13 +97,18 @@ type Report struct {
 	// LagSeconds is the age of the oldest work that waits, or nil if that is not known.
 	LagSeconds *float64 `json:"lag_seconds"`
 	// LastError stays after a recovery. It is as old as LastErrorAgeSeconds says.
-	LastError           string   `json:"last_error"`
-	LastErrorAgeSeconds float64  `json:"last_error_age_seconds"`
-	Warnings            []string `json:"warnings"`
+	LastError           string  `json:"last_error"`
+	LastErrorAgeSeconds float64 `json:"last_error_age_seconds"`
+	// Warnings say that something is lost or wrong. Notes are news that needs nobody.
+	Warnings []string `json:"warnings"`
+	Notes    []string `json:"notes,omitempty"`
 	// Counters count from the start of the copy.
 	Counters map[string]int64 `json:"counters"`
 	// Gauges has those whose value the copy knows.
 	Gauges map[string]int64 `json:"gauges,omitempty"`
+
+	Figures  []Figure `json:"figures,omitempty"`
+	Resource Resource `json:"resource,omitzero"`
 
 	// Time and Offset are those of the record, and are set when it is read.
 	Time   time.Time `json:"-"`
@@ -152,6 +138,7 @@ func decode(record *kgo.Record) (report Report, ok bool) {
 		return Report{}, false
 	}
 
+	report.upgrade()
 	report.Time = record.Timestamp
 	report.Offset = record.Offset
 	return report, true

@@ -23,6 +23,9 @@ type Connector struct {
 	Dead []Report
 	// PositionIn is that of the newest report that has one.
 	PositionIn string
+	// Resource and Figures are those of the newest report.
+	Resource Resource
+	Figures  []Figure
 
 	// LagSeconds is the largest of the live copies, or nil if none knows its own.
 	LagSeconds *float64
@@ -30,8 +33,8 @@ type Connector struct {
 	// stays after a recovery, and LastErrorAge tells how long ago it was.
 	LastError    string
 	LastErrorAge time.Duration
-	// Warnings has each once, sorted.
-	Warnings []string
+	// Warnings and Notes have each once, sorted.
+	Warnings, Notes []string
 	// Counters are the sums over the live copies.
 	Counters map[string]int64
 	// Gauges has the largest value of each that a live copy knows.
@@ -65,6 +68,8 @@ func summarize(reports []Report, now time.Time) Connector {
 	c.Counters = map[string]int64{}
 	c.Gauges = map[string]int64{}
 	c.PositionIn = lastPosition(reports)
+	c.Resource = newest.Resource
+	c.Figures = newest.Figures
 
 	for _, report := range reports {
 		if report.isLive(now) {
@@ -175,6 +180,7 @@ func (c *Connector) addFigures() {
 			c.Gauges[name] = max(c.Gauges[name], value)
 		}
 		c.Warnings = append(c.Warnings, report.Warnings...)
+		c.Notes = append(c.Notes, report.Notes...)
 
 		if report.Active && report.State != Starting && report.State != Failed {
 			definitions[report.Definition] = true
@@ -186,4 +192,6 @@ func (c *Connector) addFigures() {
 	}
 	slices.Sort(c.Warnings)
 	c.Warnings = slices.Compact(c.Warnings)
+	slices.Sort(c.Notes)
+	c.Notes = slices.Compact(c.Notes)
 }

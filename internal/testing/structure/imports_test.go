@@ -102,6 +102,7 @@ var forbidden = []struct{ from, to, except, why string }{
 	{from: "internal/schema/schemaformat", to: "internal/ops", why: "the formats do no I/O"},
 	{from: "internal/schema/schemacodec", to: "internal/schema/schemacopy", why: "a copy uses the codec, and not the other way round"},
 	{from: iceberg + "/columns", to: parquet, why: "a table's schema knows no file format"},
+	{from: "cmd/internal/system/plan", to: "github.com/jackc/pgx", why: "a plan knows no type of connector"},
 	{from: "cmd/internal/connector", to: parquet, why: "the runner knows no type of connector"},
 	{from: "cmd/millrace", to: iceberg + "/datafile/datafiletest", why: "that package is for tests"},
 	{from: "cmd/millrace", to: "internal/testing", why: "the binary links nothing of the test rig"},

@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +36,8 @@ type deleteOutput struct {
 	KeepsTable    bool   `json:"keeps_table"`
 	TableLocation string `json:"table_location"`
 
-	slot connector.SlotAction
+	resource connectorstatus.Resource
+	action   connector.Action
 }
 
 func newDeleteCmd(a *app.App) *cobra.Command {
@@ -119,7 +121,7 @@ func (o *deleteOptions) delete(ctx context.Context, name string) error {
 
 // request returns what the arguments ask for, with the connector's entry if a file is named.
 func (o *deleteOptions) request(name string) (request connector.DeleteRequest, err error) {
-	request = connector.DeleteRequest{Name: name, KeepSlot: o.keepSlot}
+	request = connector.DeleteRequest{Name: name, KeepResource: o.keepSlot}
 	if len(o.files) > 0 {
 		request.Declared, err = o.find(name, "for one that was removed from the file, leave -f out")
 	}
@@ -127,15 +129,14 @@ func (o *deleteOptions) request(name string) (request connector.DeleteRequest, e
 }
 
 func question(plan *connector.Deletion) string {
-	if plan.KeepsTable && plan.Slot == connector.NoSlot {
-		return fmt.Sprintf("Delete the connector %s, and leave its table?", plan.Name)
-	}
-
-	switch plan.Slot {
-	case connector.DropSlot:
-		return fmt.Sprintf("Delete the connector %s with its position, its slot and its publication?", plan.Name)
-	case connector.KeepSlot:
-		return fmt.Sprintf("Delete the connector %s with its position, and leave its slot in the database?", plan.Name)
+	kind := app.Escape(plan.Resource.Kind)
+	switch {
+	case plan.Resource.HoldsPosition:
+		return fmt.Sprintf("Delete the connector %s, and leave its %s?", plan.Name, kind)
+	case plan.Action == connector.Remove:
+		return fmt.Sprintf("Delete the connector %s with its position and its %s?", plan.Name, kind)
+	case plan.Action == connector.Keep:
+		return fmt.Sprintf("Delete the connector %s with its position, and leave its %s?", plan.Name, kind)
 	}
 	return fmt.Sprintf("Delete the connector %s with its position?", plan.Name)
 }
@@ -148,13 +149,14 @@ func newDeleteOutput(plan *connector.Deletion, dryRun bool) deleteOutput {
 		PositionTopic: plan.PositionTopic,
 		Deleted:       []string{},
 		RemainingSQL:  []string{},
-		KeepsTable:    plan.KeepsTable,
-		TableLocation: plan.TableLocation(),
-		slot:          plan.Slot,
+		KeepsTable:    plan.Resource.HoldsPosition,
+		TableLocation: plan.Location(),
+		resource:      plan.Resource,
+		action:        plan.Action,
 	}
 
-	if plan.Slot == connector.KeepSlot {
-		out.RemainingSQL = connector.CleanupSQL(plan.Name)
+	if plan.Action == connector.Keep {
+		out.RemainingSQL = app.OrEmpty(plan.Resource.Cleanup)
 	}
 	return out
 }
@@ -182,26 +184,26 @@ func (out deleteOutput) write(w io.Writer) {
 	}
 	app.WriteOutcome(w, out.DryRun, "delete", "deleted", "connector "+out.Name)
 
-	if out.KeepsTable {
-		table := "its table"
-		if out.TableLocation != "" {
-			table += " at " + app.Escape(out.TableLocation)
-		}
-		fmt.Fprintf(w, "%s stays, and holds the position; to start anew, remove the table or choose another location\n", table)
-	}
-
-	slot := connectorstatus.SlotName(out.Name)
+	kind, name := app.Escape(out.resource.Kind), app.Escape(out.resource.Name)
 	switch {
-	case out.slot == connector.DropSlot && out.DryRun:
-		fmt.Fprintf(w, "would drop the slot and the publication %s\n", slot)
+	case out.KeepsTable:
+		at := ""
+		if out.TableLocation != "" {
+			at = " at " + name
+		}
+		fmt.Fprintf(w, "its %s%s stays, and holds the position; to start anew, remove the %s or choose another location\n", kind, at, kind)
 
-	case out.slot == connector.UnownedSlot:
-		fmt.Fprintf(w, "it has no position, so its database is left alone; if a slot %s is there that no other cluster uses, drop it\n", app.Escape(slot))
+	case out.action == connector.Remove && out.DryRun:
+		fmt.Fprintf(w, "would drop the %s %s\n", kind, name)
 
-	case out.slot == connector.KeepSlot:
-		fmt.Fprintln(w, "its slot and its publication stay; if the database still exists, run this there, or its disk will fill:")
+	case out.action == connector.Unowned:
+		fmt.Fprintf(w, "it has no position, so its source is left alone; if a %s %s is there that no other cluster uses, drop it\n", kind, name)
+
+	case out.action == connector.Keep:
+		stays := cmp.Or(app.Escape(out.resource.Harm()), "its "+kind+" stays")
+		fmt.Fprintf(w, "%s; if its source still exists, run this there:\n", stays)
 		for _, statement := range out.RemainingSQL {
-			fmt.Fprintf(w, "  %s\n", statement)
+			fmt.Fprintf(w, "  %s\n", app.Escape(statement))
 		}
 	}
 }

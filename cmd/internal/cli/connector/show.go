@@ -36,10 +36,13 @@ type described struct {
 	LastErrorAgeSeconds float64          `json:"last_error_age_seconds"`
 	ReportAgeSeconds    float64          `json:"report_age_seconds"`
 	Warnings            []string         `json:"warnings"`
+	Notes               []string         `json:"notes"`
 	Counters            map[string]int64 `json:"counters"`
 	// Gauges has those that are known.
 	Gauges map[string]int64 `json:"gauges"`
 	Copies []describedCopy  `json:"copies"`
+
+	facts []connectorstatus.Fact
 }
 
 type describedCopy struct {
@@ -149,9 +152,11 @@ func describe(c connectorstatus.Connector) described {
 		LastErrorAgeSeconds: grouptext.Seconds(c.LastErrorAge),
 		ReportAgeSeconds:    grouptext.Seconds(c.ReportAge),
 		Warnings:            app.OrEmpty(c.Warnings),
+		Notes:               app.OrEmpty(c.Notes),
 		Counters:            c.Counters,
 		Gauges:              c.Gauges,
 		Copies:              []describedCopy{},
+		facts:               c.Facts(app.ShowBytes),
 	}
 	for _, r := range c.Copies {
 		d.Copies = append(d.Copies, describedCopy{
@@ -190,13 +195,8 @@ func (d described) write(w io.Writer) {
 	if d.LagSeconds != nil {
 		line("Lag", age(d.LagSeconds))
 	}
-	if d.Type == connectorstatus.PostgresType {
-		line("Slot", d.slot())
-	}
-	if rows, known := d.Gauges[connectorstatus.TableRows]; known {
-		line("Rows", rows)
-		line("Bad rows", d.badRows())
-		line("Data files", d.Gauges[connectorstatus.TableFiles])
+	for _, fact := range d.facts {
+		line(app.Escape(fact.Label), fact.Text)
 	}
 	if d.LastError != "" {
 		line("Last error", d.errorWithAge())
@@ -221,27 +221,6 @@ func (d described) write(w io.Writer) {
 		counters.Add(name, d.Counters[name])
 	}
 	counters.Write(w)
-}
-
-// slot returns the name of the connector's slot, with what is known of the WAL that it retains.
-func (d described) slot() string {
-	name := connectorstatus.SlotName(d.Name)
-	if retained, known := d.Gauges[connectorstatus.RetainedBytes]; known {
-		return name + ", which retains " + app.ShowBytes(retained) + " of WAL"
-	}
-	if len(d.Copies) == 0 {
-		return name + ", which retains all new WAL while no copy runs"
-	}
-	return name
-}
-
-// badRows returns the number of bad records in the connector's table, and how to find them.
-func (d described) badRows() string {
-	bad := d.Gauges[connectorstatus.TableBadRows]
-	if bad == 0 {
-		return "0"
-	}
-	return fmt.Sprintf("%d; select them with: kafka_error IS NOT NULL", bad)
 }
 
 // errorWithAge returns the last error. One that is not the cause of the state says how long ago it was.

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/applying"
 	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/cmd/internal/connector/builtin"
 	"github.com/millrace/millrace/cmd/internal/devcluster"
 	"github.com/millrace/millrace/cmd/internal/generate"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
@@ -105,7 +106,7 @@ func (o *devOptions) dropSlots(ctx context.Context, session *connector.Session) 
 	a := o.app
 	for _, d := range o.system.Connectors {
 		limited, cancel := context.WithTimeout(ctx, a.Timeout)
-		outcome, err := session.CleanSource(limited, d)
+		outcome, err := session.RemoveResource(limited, d)
 		cancel()
 
 		for _, thing := range outcome.Deleted {
@@ -115,8 +116,8 @@ func (o *devOptions) dropSlots(ctx context.Context, session *connector.Session) 
 			a.Notef("%s: %s", d.Name, advice)
 		}
 		if err != nil {
-			statements := strings.Join(connector.CleanupSQL(d.Name), " ")
-			a.Notef("%s: %s; its slot may fill the database's disk, so run there: %s", d.Name, app.OneLine(err), statements)
+			statements := strings.Join(d.Resource().Cleanup, " ")
+			a.Notef("%s: %s; its %s is left, so run there: %s", d.Name, app.OneLine(err), d.Resource().Kind, statements)
 		}
 	}
 }
@@ -125,9 +126,9 @@ func (o *devOptions) dropSlots(ctx context.Context, session *connector.Session) 
 // topics begin at offset 0 again, so its connectors refuse them.
 func (o *devOptions) noteTables() {
 	for _, d := range o.system.Connectors {
-		if location := d.TableLocation(); location != "" {
-			o.app.Notef("%s: its topic is removed, but a table at %s stays; before the next start, remove that table or choose another location; "+
-				"with --keep, both would go on", d.Name, location)
+		if location := d.Location(); location != "" {
+			o.app.Notef("%s: its topic is removed, but a %s at %s stays; before the next start, remove that or choose another location; "+
+				"with --keep, both would go on", d.Name, d.Resource().Kind, location)
 		}
 	}
 }
@@ -141,6 +142,6 @@ func newGenerateApplySchemaCmd(a *app.App) *cobra.Command {
   millrace generate apply-schema --format yaml`,
 	}
 	return generating(a, c, func() (generate.File, error) {
-		return generate.File{Text: declared.JSONSchema(), Syntax: generate.JSON}, nil
+		return generate.File{Text: declared.JSONSchema(builtin.Types()), Syntax: generate.JSON}, nil
 	})
 }

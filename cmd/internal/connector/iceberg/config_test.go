@@ -46,12 +46,12 @@ func TestDefaultsAndRelativePaths(t *testing.T) {
 	}
 
 	c := read("location: lake/clicks/")
-	if c.Location() != filepath.Join(dir, "lake", "clicks") || c.commitInterval != time.Minute || c.retention != 6*time.Hour {
+	if c.Resource().Name != filepath.Join(dir, "lake", "clicks") || c.commitInterval != time.Minute || c.retention != 6*time.Hour {
 		t.Errorf("got %+v", c.config)
 	}
 
 	c = read("location: s3://lake/clicks/?region=eu-west-1", "credentials: file:keys", "commit_interval: 5s")
-	if c.Location() != "s3://lake/clicks" || c.credentials != "file:"+filepath.Join(dir, "keys") || c.retention != 30*time.Minute {
+	if c.Resource().Name != "s3://lake/clicks" || c.credentials != "file:"+filepath.Join(dir, "keys") || c.retention != 30*time.Minute {
 		t.Errorf("got %+v", c.config)
 	}
 }

@@ -29,6 +29,7 @@ func Type() connector.Type {
 		Keys:     keys(),
 		Counters: counters(),
 		Gauges:   gauges(),
+		Figures:  connectorstatus.TableFigures(),
 		Read:     func(entry connector.Entry) connector.Connector { return &iceberg{config: readConfig(entry)} },
 	}
 }
@@ -47,11 +48,13 @@ type iceberg struct {
 // Identity implements [connector.Connector].
 func (c *iceberg) Identity() string { return c.topic + " " + c.canonicalLocation }
 
-// Location implements [connector.TableWriter].
-func (c *iceberg) Location() string { return c.canonicalLocation }
+// Resource implements [connector.Owner].
+func (c *iceberg) Resource() connector.Resource {
+	return connector.Resource{Resource: connectorstatus.Table(c.canonicalLocation)}
+}
 
-// FindTable implements [connector.TableWriter].
-func (c *iceberg) FindTable(ctx context.Context, env *connector.Env) error {
+// findTable fails if the connector has had a table that this copy cannot open, as without its mount.
+func (c *iceberg) findTable(ctx context.Context, env *connector.Env) error {
 	_, err := c.openTable(ctx, env)
 	return err
 }
@@ -90,7 +93,8 @@ func (c *iceberg) Check(ctx context.Context, env *connector.Env) []error {
 
 // Run implements [connector.Connector].
 func (c *iceberg) Run(ctx context.Context, env *connector.Env) error {
-	err := connector.WhileElected(ctx, env, func(ctx context.Context) error { return c.write(ctx, env) })
+	findTable := func(ctx context.Context) error { return c.findTable(ctx, env) }
+	err := connector.WhileElected(ctx, env, findTable, func(ctx context.Context) error { return c.write(ctx, env) })
 	if ctx.Err() != nil {
 		return nil
 	}

@@ -293,10 +293,10 @@ func TestVanishedTableIsNotBegunAgain(t *testing.T) {
 	r := newRig(t, 1)
 	r.hourlyWriter()
 
-	must(t, r.connector.FindTable(t.Context(), r.env))
+	must(t, r.connector.findTable(t.Context(), r.env))
 
 	r.connector.store = new(storetest.Memory)
-	expectError(t, r.connector.FindTable(t.Context(), r.env), "mount it on each machine")
+	expectError(t, r.connector.findTable(t.Context(), r.env), "mount it on each machine")
 	expectError(t, r.check(), "millrace connector delete lake")
 }
 

@@ -68,8 +68,8 @@ func (c config) listedTables(texts []string) (names []pgdb.Name, err error) {
 	return names, nil
 }
 
-// CleanSource implements [connector.SourceCleaner].
-func (s *source) CleanSource(ctx context.Context, env *connector.Env) (deleted []string, err error) {
+// cleanDatabase drops the slot and the publication.
+func (s *source) cleanDatabase(ctx context.Context, env *connector.Env) (deleted []string, err error) {
 	conns, err := s.connect(ctx, env)
 	if err != nil {
 		return nil, err

@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector/postgres/pgdb"
 )
 
-// ProtectSource implements [connector.SourceProtector].
-func (s *source) ProtectSource(ctx context.Context, env *connector.Env) error {
+// protectDatabase keeps the publication from failing the application's updates.
+func (s *source) protectDatabase(ctx context.Context, env *connector.Env) error {
 	db, err := s.connectDatabase(ctx, env)
 	if err != nil {
 		return err

@@ -37,6 +37,7 @@ func Type() connector.Type {
 		Keys:     keys(),
 		Counters: counters(),
 		Gauges:   []connector.Gauge{{Name: connectorstatus.RetainedBytes, Help: "The write-ahead log that the connector's slot keeps on the database's disk."}},
+		Figures:  connectorstatus.SlotFigures(),
 		Read: func(entry connector.Entry) connector.Connector {
 			return &source{config: readConfig(entry), tuning: defaultTuning()}
 		},
@@ -56,6 +57,11 @@ func (s *source) Identity() string {
 	return fmt.Sprintf("%s %s %s", s.database, s.format, strings.Join(topics, ","))
 }
 
+// Resource implements [connector.Owner].
+func (s *source) Resource() connector.Resource {
+	return connector.Resource{Resource: connectorstatus.Slot(s.name), Remove: s.cleanDatabase, Protect: s.protectDatabase}
+}
+
 // Rights implements [connector.Connector].
 func (s *source) Rights() []connector.Right {
 	const create, read, write = kmsg.ACLOperationCreate, kmsg.ACLOperationRead, kmsg.ACLOperationWrite
@@ -73,7 +79,7 @@ func (s *source) Rights() []connector.Right {
 // Run implements [connector.Connector]. Any error ends it, so that the next call begins with a new
 // election, and knows only what is stored.
 func (s *source) Run(ctx context.Context, env *connector.Env) error {
-	err := connector.WhileElected(ctx, env, func(ctx context.Context) error { return s.capture(ctx, env) })
+	err := connector.WhileElected(ctx, env, nil, func(ctx context.Context) error { return s.capture(ctx, env) })
 	if ctx.Err() != nil {
 		return nil
 	}

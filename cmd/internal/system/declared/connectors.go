@@ -6,25 +6,17 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/connector"
-	"github.com/millrace/millrace/cmd/internal/connector/iceberg"
-	"github.com/millrace/millrace/cmd/internal/connector/postgres"
-	"github.com/millrace/millrace/cmd/internal/connector/webhook"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
 )
 
-// connectorTypes returns the types that a file can name.
-func connectorTypes() []connector.Type {
-	return []connector.Type{iceberg.Type(), postgres.Type(), webhook.Type()}
-}
-
 func (l *loader) readConnector(entry yamlfile.Node) {
 	l.declare("connector", entry.Key, entry.At)
-	d := connector.Read(entry, connectorTypes())
+	d := connector.Read(entry, l.connectorTypes)
 
 	for _, earlier := range l.system.Connectors {
-		if earlier.Name != d.Name && overlap(earlier.TableLocation(), d.TableLocation()) {
+		if earlier.Name != d.Name && overlap(earlier.Location(), d.Location()) {
 			entry.Faultf("the location of %s, %s, overlaps that of %s at %s; give each table its own, and put none inside another",
-				d.Name, d.TableLocation(), earlier.Name, earlier.At)
+				d.Name, d.Location(), earlier.Name, earlier.At)
 			break
 		}
 	}
@@ -58,9 +50,9 @@ func (l *loader) redact(err error) error {
 }
 
 // connectorsShape returns the JSON Schema of the section connectors.
-func connectorsShape() shape {
+func connectorsShape(known []connector.Type) shape {
 	var types []shape
-	for _, t := range connectorTypes() {
+	for _, t := range known {
 		types = append(types, typeShape(t))
 	}
 

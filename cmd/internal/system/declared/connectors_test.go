@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/cmd/internal/connector/builtin"
 )
 
 func TestLocationsOfTablesMayNotOverlap(t *testing.T) {
@@ -29,7 +31,7 @@ func TestLocationsOfTablesMayNotOverlap(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		_, err := Load(Input{Files: []string{file}, Scope: OnlyConnectors})
+		_, err := Load(Input{Files: []string{file}, Scope: OnlyConnectors, ConnectorTypes: builtin.Types()})
 		if c.overlaps && !strings.Contains(fmt.Sprint(err), "overlaps that of a at") || !c.overlaps && err != nil {
 			t.Errorf("%s and %s: got %v", c.a, c.b, err)
 		}

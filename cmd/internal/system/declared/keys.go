@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/aclrule"
+	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/admin"
@@ -118,7 +119,7 @@ var (
 		"users":      named(object(userKeys)),
 		"acls":       shape{"type": "array", "items": object(aclKeys)},
 		"quotas":     shape{"type": "array", "items": object(quotaKeys)},
-		"connectors": connectorsShape(),
+		"connectors": shape{}, // depends on their types
 	}
 )
 
@@ -169,8 +170,11 @@ var resourceKeys = []resourceKey{
 }
 
 // JSONSchema returns the schema by which editors check and complete a file.
-func JSONSchema() []byte {
-	file := object(sectionKeys)
+func JSONSchema(connectorTypes []connector.Type) []byte {
+	sections := maps.Clone(sectionKeys)
+	sections["connectors"] = connectorsShape(connectorTypes)
+
+	file := object(sections)
 	file["$schema"] = "http://json-schema.org/draft-07/schema#"
 	file["title"] = "The file of millrace apply"
 	file["patternProperties"] = keys{"^x-": {}}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
 	"github.com/millrace/millrace/internal/rules"
 )
@@ -16,6 +17,8 @@ type Input struct {
 	Stdin   io.Reader
 	Environ []string
 	Scope   Scope
+	// ConnectorTypes are those that the files can name.
+	ConnectorTypes []connector.Type
 }
 
 // Scope says which sections are read. The variables and files of the others need not exist.
@@ -42,9 +45,10 @@ func (s Scope) reads(section string) bool {
 // Load reads files as one system. Its error is [yamlfile.Faults].
 func Load(in Input) (*System, error) {
 	l := &loader{
-		Loader:     yamlfile.Loader{Environ: in.Environ, Stdin: in.Stdin},
-		scope:      in.Scope,
-		declaredAt: map[string]yamlfile.Position{},
+		Loader:         yamlfile.Loader{Environ: in.Environ, Stdin: in.Stdin},
+		scope:          in.Scope,
+		connectorTypes: in.ConnectorTypes,
+		declaredAt:     map[string]yamlfile.Position{},
 	}
 	for _, path := range in.Files {
 		for _, document := range l.Open(path) {
@@ -69,7 +73,8 @@ func Load(in Input) (*System, error) {
 // loader collects the entries of all files.
 type loader struct {
 	yamlfile.Loader
-	scope Scope
+	scope          Scope
+	connectorTypes []connector.Type
 
 	system     System
 	declaredAt map[string]yamlfile.Position // by kind and name

@@ -68,28 +68,24 @@ func connectorsPage(p *page) error {
 	if len(warnings.Rows) > 0 {
 		p.add(warnings)
 	}
-	p.addIcebergTables(shown)
+	p.addConnectorFacts(shown)
 	if len(activities.Rows) > 0 {
 		p.add(activities)
 	}
 	return nil
 }
 
-// addIcebergTables lists the tables whose size a live copy knows.
-func (p *page) addIcebergTables(connectors []connectorstatus.Connector) {
-	tables := newTable("Iceberg tables", "Connector", ">Rows", ">Bad rows", ">Data files")
+// addConnectorFacts lists what the connectors tell of themselves.
+func (p *page) addConnectorFacts(connectors []connectorstatus.Connector) {
+	facts := newTable("Details", "Connector", "Detail", "Value")
 	for _, c := range connectors {
-		rows, known := c.Gauges[connectorstatus.TableRows]
-		if !known {
-			continue
+		for _, fact := range c.Facts(size) {
+			facts.add(cell{Text: shorten(c.Name, 100), Class: "name"}, shorten(fact.Label, 100), cell{Text: fact.Text, Class: "code"})
 		}
-
-		name := cell{Text: shorten(c.Name, 100), Class: "name"}
-		tables.add(name, count(rows), count(c.Gauges[connectorstatus.TableBadRows]), count(c.Gauges[connectorstatus.TableFiles]))
 	}
 
-	if len(tables.Rows) > 0 {
-		p.add(tables)
+	if len(facts.Rows) > 0 {
+		p.add(facts)
 	}
 }
 
@@ -141,9 +137,9 @@ func connectorState(c connectorstatus.Connector) cell {
 		state.Tone = good
 		state.Note = "for " + roundSpan(c.StateAge)
 	case connectorstatus.Stopped:
-		if c.Type == connectorstatus.PostgresType {
+		if harm := c.Resource.Harm(); harm != "" {
 			state.Tone = warn
-			state.Note = "its slot retains WAL"
+			state.Note = shorten(harm, 100)
 		}
 	case connectorstatus.Retrying:
 		state.Tone = warn
@@ -153,6 +149,11 @@ func connectorState(c connectorstatus.Connector) cell {
 	case connectorstatus.Lost:
 		state.Tone = bad
 		state.Note = "silent for " + roundSpan(c.ReportAge)
+	}
+
+	if state.Tone == good && len(c.Warnings) > 0 {
+		state.Tone = warn
+		state.Note = "with warnings"
 	}
 	return state
 }
@@ -165,14 +166,11 @@ func copiesOf(c connectorstatus.Connector) string {
 	return count(len(c.Copies)) + " copies"
 }
 
-// lagOf tells how far a connector is behind, and how much WAL its database keeps for it.
+// lagOf tells how far a connector is behind.
 func lagOf(c connectorstatus.Connector) cell {
 	var lag cell
 	if c.LagSeconds != nil {
 		lag.Text = span(math.Round(*c.LagSeconds)) + " behind"
-	}
-	if retained, known := c.Gauges[connectorstatus.RetainedBytes]; known {
-		lag.Note = size(retained) + " of WAL retained"
 	}
 	return lag
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/connector/builtin"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/live"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
@@ -33,7 +34,7 @@ func (f Files) Load(a *app.App, scope declared.Scope) (*declared.System, error) 
 		return nil, app.Usagef("no file is named with -f").WithHint("run: " + a.Command + " -f FILE")
 	}
 
-	system, err := declared.Load(declared.Input{Files: f, Stdin: a.In, Environ: a.Environ, Scope: scope})
+	system, err := declared.Load(declared.Input{Files: f, Stdin: a.In, Environ: a.Environ, Scope: scope, ConnectorTypes: builtin.Types()})
 	if err != nil {
 		help := "millrace apply --help"
 		if scope == declared.OnlyConnectors {
