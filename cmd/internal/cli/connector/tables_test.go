@@ -94,3 +94,21 @@ func TestDevRefusesTheTableOfItsLastRun(t *testing.T) {
 	}
 	runUntil("Rows: 1 ")
 }
+
+func TestAUselessTableHasWarnings(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	brokers, _ := sh.startDev(sh.write("system.yaml", strings.Replace(tableFile, "user: long", "user: long, gone: date", 1)))
+	sh = sh.with("MILLRACE_BROKERS=" + brokers)
+
+	c, err := client.Open(t.Context(), []string{brokers})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+
+	click(t, c, `{"usr":1,"gone":null}`)
+	click(t, c, "no JSON")
+	sh.awaitDescribed("clicks", "Warning: columns stay null, since no record of this run has had their fields: user;")
+	sh.awaitDescribed("clicks", "Warning: the table has got bad rows")
+}

@@ -2,9 +2,11 @@ package iceberg
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/cmd/internal/connector/iceberg/rows"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 )
@@ -20,10 +22,12 @@ const (
 const (
 	missingTopicWarning = "missing topic"
 	gapWarning          = "gap"
+	badRowsWarning      = "bad rows"
+	absentWarning       = "absent fields"
 )
 
-// gapWarningLife lasts over a weekend.
-const gapWarningLife = 3 * 24 * time.Hour
+// warningLife lasts over a weekend.
+const warningLife = 3 * 24 * time.Hour
 
 func counters() []connector.Counter {
 	return []connector.Counter{
@@ -42,14 +46,20 @@ func gauges() []connector.Gauge {
 	}
 }
 
-// showTotals sets the gauges, and warns of gaps, also of those that another copy has met.
+// showTotals sets the gauges, and warns of bad rows and gaps, also of those that another copy has met.
 func showTotals(env *connector.Env, totals table.Totals) {
 	env.SetGauge(connectorstatus.TableRows, totals.Rows)
 	env.SetGauge(connectorstatus.TableFiles, totals.Files)
 	env.SetGauge(connectorstatus.TableBadRows, totals.BadRows)
 
+	if time.Since(time.UnixMilli(totals.LastBadRowAt)) > warningLife {
+		env.ClearWarning(badRowsWarning)
+	} else {
+		env.Warn(badRowsWarning, "the table has got bad rows within three days; select them with: kafka_error IS NOT NULL")
+	}
+
 	lastGap := time.UnixMilli(totals.LastGapAt).UTC()
-	if time.Since(lastGap) > gapWarningLife {
+	if time.Since(lastGap) > warningLife {
 		env.ClearWarning(gapWarning)
 		return
 	}
@@ -70,5 +80,20 @@ func showCommit(env *connector.Env, b *batch) {
 	for _, gap := range b.gaps {
 		env.Counter(skippedOffsetsCounter).Add(gap.To - gap.From)
 		env.Log.Warn("the topic had deleted offsets before they were read", "partition", gap.Partition, "first", gap.From, "last", gap.To-1)
+	}
+}
+
+// showAbsentFields tells of the declared columns that stay empty. Beside undeclared fields, a name is probably wrong.
+func showAbsentFields(env *connector.Env, converter *rows.Converter) {
+	names, hasUndeclared := converter.AbsentFields()
+	text := fmt.Sprintf("columns stay null, since no record of this run has had their fields: %.300s", strings.Join(names, ", "))
+
+	switch {
+	case len(names) == 0:
+		env.ClearWarning(absentWarning)
+	case hasUndeclared:
+		env.Warn(absentWarning, text+"; the records have other fields, so compare columns with kafka_value")
+	default:
+		env.Note(absentWarning, text)
 	}
 }

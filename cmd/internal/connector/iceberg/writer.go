@@ -157,6 +157,7 @@ func (w *writer) commit(ctx context.Context) error {
 	err := w.batch.commit(ctx)
 	if w.batch.draft.IsCommitted() {
 		showCommit(w.env, w.batch)
+		showAbsentFields(w.env, w.converter)
 		showTotals(w.env, w.table.Totals())
 	}
 	if err != nil {

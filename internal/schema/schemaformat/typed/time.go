@@ -3,6 +3,8 @@ package typed
 import (
 	"bytes"
 	"errors"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -67,6 +69,8 @@ func parseTime(text []byte, suffix string) (t time.Time, ok bool) {
 		whole[last] = 'Z'
 	}
 
+	whole = withSeconds(withoutZoneName(whole))
+
 	// Go has no leap second. As in PostgreSQL, it is the first of the next minute.
 	const seconds = len(time.DateTime) - 2
 	var leap time.Duration
@@ -79,11 +83,34 @@ func parseTime(text []byte, suffix string) (t time.Time, ok bool) {
 	return t.Add(leap), err == nil
 }
 
+// withoutZoneName drops the [Europe/Berlin] that Java prints after an offset.
+func withoutZoneName(text []byte) []byte {
+	if bytes.HasSuffix(text, []byte("]")) {
+		text, _, _ = bytes.Cut(text, []byte("["))
+	}
+	return text
+}
+
+// withSeconds adds those that Java leaves out of a whole minute.
+func withSeconds(text []byte) []byte {
+	const minutesEnd = len("2006-01-02T15:04")
+	if len(text) > minutesEnd && strings.IndexByte("Z+- ", text[minutesEnd]) >= 0 {
+		return slices.Insert(text, minutesEnd, ':', '0', '0')
+	}
+	return text
+}
+
 // withFullOffset rewrites +0130, as Java and strftime print it, and +01, as PostgreSQL does, with a colon.
 func withFullOffset(text []byte) []byte {
 	sign := bytes.LastIndexAny(text, "+-")
 	if sign < len(time.DateTime) {
 		return text
+	}
+
+	if text[sign-1] == ' ' {
+		// Ruby and Git print a space before it.
+		text = slices.Delete(text, sign-1, sign)
+		sign--
 	}
 
 	switch len(text) - sign {

@@ -52,6 +52,7 @@ type Converter struct {
 	values typed.Record
 	row    rowBuilder
 
+	fields               absentFields
 	hasWarnedOfTimestamp bool
 }
 
@@ -172,6 +173,9 @@ func (c *Converter) convertValue(ctx context.Context, r *kgo.Record) (outcome, e
 
 	if c.registry == nil {
 		result := c.convertPayload(c.declared, r.Value)
+		if result.fault == nil {
+			c.fields.note(c.options.Columns, r.Value, &c.values)
+		}
 		if result.fault != nil && isFramed {
 			result.fault = fmt.Errorf("%w; the value seems to have the id of schema %v, which needs format: registry", result.fault, name)
 		}

@@ -106,7 +106,9 @@ func (s sample) conversion(t testing.TB) func() {
 func TestOrdinaryRecordAllocatesNothing(t *testing.T) {
 	for _, s := range samples(t) {
 		convert := s.conversion(t)
-		convert()
+		for range searchedRecords {
+			convert()
+		}
 		if count := testing.AllocsPerRun(100, convert); count > 0 {
 			t.Errorf("%s: %v allocations", s.name, count)
 		}

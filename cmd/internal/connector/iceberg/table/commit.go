@@ -85,6 +85,9 @@ func (d *Draft) Commit(ctx context.Context, a Append) error {
 	for _, gap := range a.Gaps {
 		done.SkippedOffsets += gap.To - gap.From
 	}
+	if a.BadRows > 0 {
+		done.LastBadRowAt = d.table.Now().UnixMilli()
+	}
 	if len(a.Gaps) > 0 {
 		done.Gaps = asJSON(a.Gaps)
 		done.LastGapAt = d.table.Now().UnixMilli()

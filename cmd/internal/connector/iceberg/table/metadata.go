@@ -127,6 +127,8 @@ type Totals struct {
 	SkippedOffsets int64 `json:"millrace.total-skipped-offsets,string,omitempty"`
 	// LastGapAt is the time of the last commit with a gap, in milliseconds since 1970.
 	LastGapAt int64 `json:"millrace.last-gap-ms,string,omitempty"`
+	// LastBadRowAt is the same for a bad row.
+	LastBadRowAt int64 `json:"millrace.last-bad-record-ms,string,omitempty"`
 }
 
 // current returns nil for a table that has had no commit of rows.

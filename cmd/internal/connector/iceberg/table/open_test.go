@@ -94,7 +94,7 @@ func TestPositionAndTotalsOutliveACompaction(t *testing.T) {
 	if !reflect.DeepEqual(table.Position(), position) {
 		t.Errorf("got %+v, want %+v", table.Position(), position)
 	}
-	if got := table.Totals(); got != (Totals{Files: 1, Rows: 10, Bytes: got.Bytes, BadRows: 2, SkippedOffsets: 4, LastGapAt: r.now.UnixMilli()}) {
+	if got := table.Totals(); got != (Totals{Files: 1, Rows: 10, Bytes: got.Bytes, BadRows: 2, SkippedOffsets: 4, LastGapAt: r.now.UnixMilli(), LastBadRowAt: r.now.UnixMilli()}) {
 		t.Errorf("the totals are %+v", got)
 	}
 }
