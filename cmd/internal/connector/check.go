@@ -66,3 +66,11 @@ func problems(ctx context.Context, in backend, env *Env) []error {
 	}
 	return found
 }
+
+// Partial marks a problem that fails a check, but hinders only a part of the work. A run begins all the same,
+// and must warn of it.
+func Partial(problem error) error { return partialError{problem} }
+
+type partialError struct{ error }
+
+func isPartial(problem error) bool { return errors.As(problem, new(partialError)) }

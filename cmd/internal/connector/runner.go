@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -202,7 +203,9 @@ func (r *Runner) prepare(ctx context.Context, t *task) error {
 	ctx, cancel := context.WithTimeout(ctx, prepareWithin)
 	defer cancel()
 
-	if err := errors.Join(problems(ctx, r.backend, t.Env)...); err != nil {
+	found := problems(ctx, r.backend, t.Env)
+	found = slices.DeleteFunc(found, isPartial)
+	if err := errors.Join(found...); err != nil {
 		return err
 	}
 	t.checked.Store(true)

@@ -32,6 +32,8 @@ func NewCmd(a *app.App) *cobra.Command {
       password_file: secrets/capture
       tables: [public.orders, public.customers]
       outbox: [shop.events]                # optional, as are:
+      exclude_columns: [public.customers.hash]
+      snapshot: initial                    # or never
       format: debezium                     # or row
       oversized_rows: stop                 # or skip
     billing:

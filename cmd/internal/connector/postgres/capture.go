@@ -77,7 +77,7 @@ func (s *source) capture(ctx context.Context, env *connector.Env) error {
 		watchedAt:   time.Now(),
 		status:      status{env: env},
 	}
-	defer c.status.showWarnings(nil)
+	defer c.status.showWarnings(nil, nil)
 
 	if err := c.setUp(ctx); err != nil {
 		return err

@@ -146,10 +146,21 @@ func (c *capture) handleRow(ctx context.Context, r pgdb.Received, oid uint32, ch
 		return nil
 	}
 
+	if of.layouts == nil {
+		if err := c.loadLayouts(ctx, of); err != nil {
+			return err
+		}
+	}
+
+	change.before = keepColumns(change.before, of.sent)
+	change.after = keepColumns(change.after, of.sent)
 	change.fillUnchanged()
-	l, err := c.layoutFor(ctx, of, change)
-	if err != nil {
-		return err
+
+	l := of.layoutFor(change)
+	if l == nil {
+		// The change is from the middle of a migration of the key, so no record can name its row.
+		c.snapshotAgain(of.table, otherKey, otherKeyWarning)
+		return nil
 	}
 
 	c.snapshot.noteChange(l, change)
@@ -167,6 +178,11 @@ func (c *capture) handleRow(ctx context.Context, r pgdb.Received, oid uint32, ch
 func (c *capture) sendChange(ctx context.Context, l *layout, change rowChange) error {
 	if change.changesKey(l) {
 		return c.sendKeyChange(ctx, l, change)
+	}
+
+	if slices.ContainsFunc(change.after, isUnchanged) && l.table.needsWholeRows() {
+		c.warn(l.table, missedValue, "has an update with a placeholder for a large value; "+
+			"it needs a primary key and REPLICA IDENTITY FULL, also on each partition"+suggestBackfill)
 	}
 
 	if change.op == pgjson.Update && !change.isBeforeWhole {

@@ -38,10 +38,46 @@ func (s *source) check(ctx context.Context, env *connector.Env) (results []error
 	}
 	s.advise(env, found)
 
-	_, positionErr := s.checkPosition(ctx, env, conns)
+	known, positionErr := s.checkPosition(ctx, env, conns)
 	results = append(results, checkServer(found.server), positionErr)
 	results = append(results, found.problems()...)
+
+	// Without the position, all tables would seem to need a snapshot.
+	if positionErr == nil {
+		for _, t := range found.tables {
+			results = append(results, s.checkCopy(ctx, conns.db, t, known)...)
+		}
+	}
 	return append(results, s.checkTopics(ctx, conns.client))
+}
+
+// checkCopy tests a table against what is stored of it, and tries the read of a snapshot that it still needs.
+func (s *source) checkCopy(ctx context.Context, db *pgdb.DB, t pgdb.Table, known stored) (problems []error) {
+	state, isKnown := known.tables[t.Name]
+	if !isKnown {
+		state = tableState{NeedsSnapshot: true, IsFirstSnapshot: true}
+	}
+	if err := checkNotRenamed(state.Definition, t); err != nil {
+		return []error{err}
+	}
+	if t.OID == 0 || !s.readsRows(state) {
+		return nil
+	}
+
+	problems = missingPrivileges(db.Server, t)
+	if len(problems) == 0 {
+		if err := db.TryRead(ctx, t); pgdb.IsRefusal(err) {
+			problems = append(problems, fmt.Errorf("read %s: %w", t.Name, err))
+		}
+	}
+
+	if known.position.hasSlot() {
+		// The stream must go on.
+		for i := range problems {
+			problems[i] = connector.Partial(problems[i])
+		}
+	}
+	return problems
 }
 
 func (s *source) advise(env *connector.Env, found catalog) {
@@ -122,7 +158,7 @@ func (s *source) inspect(ctx context.Context, conns connections) (stored, upstre
 		return stored{}, upstream{}, err
 	}
 
-	u, err := s.readUpstream(ctx, conns.db, stream)
+	u, err := s.readUpstream(ctx, conns.db, stream, found.position)
 	return found, u, err
 }
 

@@ -27,6 +27,8 @@ func keys() []connector.Key {
 		{Name: "url", Required: true, Kind: connector.URL, Description: "The database, as postgres://USER@HOST/DATABASE, with parameters such as sslmode."},
 		{Name: "password_file", Description: "A file with the user's password."},
 		{Name: "tables", Kind: connector.List, Description: "The tables to capture, each as SCHEMA.TABLE."},
+		{Name: "exclude_columns", Kind: connector.List, Description: "Columns that reach no topic, each as SCHEMA.TABLE.COLUMN."},
+		{Name: "snapshot", Kind: connector.Choice, Choices: []string{"initial", "never"}, Description: "Whether the existing rows of a newly listed table are sent; default initial."},
 		{Name: "outbox", Kind: connector.List, Description: "The topics to which pg_logical_emit_message may write."},
 		{Name: "format", Kind: connector.Choice, Choices: []string{debeziumFormat, rowFormat}, Description: "Debezium's events, or only the new rows; default debezium."},
 		{Name: "oversized_rows", Kind: connector.Choice, Choices: []string{"stop", "skip"}, Description: "What happens at a row that its topic cannot take; default stop."},
@@ -40,11 +42,13 @@ type config struct {
 	database     string                // empty if the URL leaves it to a default
 	passwordFile *connector.SecretFile // nil without the key
 
-	tables []pgdb.Name
-	outbox []string
+	tables   []pgdb.Name
+	excluded map[pgdb.Name][]string
+	outbox   []string
 
-	format         string
-	skipsOversized bool
+	format             string
+	skipsOversized     bool
+	skipsFirstSnapshot bool
 }
 
 // group is also the transactional id.
@@ -104,6 +108,12 @@ func readConfig(entry connector.Entry) config {
 		entry.Node.Faultf("the connector %s needs tables, outbox or both", c.name)
 	}
 
+	if value, given := entry.Values["exclude_columns"]; given {
+		c.readExcluded(value)
+	}
+	if value, given := entry.Values["snapshot"]; given {
+		c.skipsFirstSnapshot = value.OneOf("initial", "never") == "never"
+	}
 	if value, given := entry.Values["format"]; given {
 		c.format = value.OneOf(debeziumFormat, rowFormat)
 	}
@@ -151,6 +161,21 @@ func (c *config) readTables(list yamlfile.Node, taken takenTopics) {
 
 		taken.take(item, c.topicOf(table), "the table "+table.String())
 		c.tables = append(c.tables, table)
+	}
+}
+
+func (c *config) readExcluded(list yamlfile.Node) {
+	c.excluded = map[pgdb.Name][]string{}
+	for _, item := range list.OneOrMore() {
+		table, column, err := pgdb.ParseColumn(item.Text())
+		switch {
+		case err != nil:
+			item.Faultf("the column %.200q %v", item.Text(), err)
+		case !slices.Contains(c.tables, table):
+			item.Faultf("%s is not among tables; write a column as SCHEMA.TABLE.COLUMN", table)
+		default:
+			c.excluded[table] = append(c.excluded[table], column)
+		}
 	}
 }
 

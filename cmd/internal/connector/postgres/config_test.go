@@ -67,6 +67,8 @@ func TestFaultsOfAnEntry(t *testing.T) {
 		{[]string{url, tables, "outbox: shop.public.orders"}, "would share the topic"},
 		{[]string{url, "tables: public.*"}, "name each table"},
 		{[]string{url, "outbox: __connectors.shop"}, "internal"},
+		{[]string{url, tables, "exclude_columns: hash"}, "SCHEMA.TABLE.COLUMN"},
+		{[]string{url, tables, "exclude_columns: public.users.hash"}, "public.users is not among tables"},
 		{[]string{url, "outbox: a:b"}, "has a character other than"},
 		{[]string{"url: jdbc:postgresql://db/shop", tables}, "must begin with postgres"},
 		{[]string{"url: postgres://ann:12/hunter2@db/shop", tables}, "%XX"},

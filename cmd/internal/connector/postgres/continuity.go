@@ -78,7 +78,10 @@ func droppedPublication(name string) error {
 func checkSlot(p position, name string, slot pgdb.Slot) error {
 	switch {
 	case !slot.Exists:
-		return gapError("the slot " + name + " is missing, as after a failover or a restore")
+		return gapError("the slot " + name + " is missing, as after a failover or a restore, or under Patroni without " +
+			`"ignore_slots: [{name: ` + name + `, type: logical}]"`)
+	case slot.WasIdle:
+		return gapError("the slot " + name + " is lost, since it was unused for idle_replication_slot_timeout")
 	case slot.IsLost:
 		return gapError("the slot " + name + " is lost, as when it exceeds max_slot_wal_keep_size")
 	case slot.Confirmed == 0:
@@ -94,6 +97,8 @@ func checkHistory(p position, history pgdb.History) error {
 	switch {
 	case p.LSN <= end && p.Last.Commit.LSN < end:
 		return nil
+	case history.Refusal != nil:
+		return gapError(fmt.Sprintf("the database has had a failover, and does not tell where (%v)", history.Refusal))
 	case history.Timeline == p.Timeline:
 		return gapError("the database's history ends before the position, as after a restore")
 	}

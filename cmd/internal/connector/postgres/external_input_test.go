@@ -58,8 +58,6 @@ func TestExternalUnfitTables(t *testing.T) {
 	r.exec(`CREATE TABLE log (n int);
 		CREATE TABLE full_log (n int);
 		ALTER TABLE full_log REPLICA IDENTITY FULL;
-		CREATE TABLE by_index (id int PRIMARY KEY, n int NOT NULL UNIQUE);
-		ALTER TABLE by_index REPLICA IDENTITY USING INDEX by_index_n_key;
 		ALTER TABLE parts_high REPLICA IDENTITY NOTHING;
 		CREATE TABLE deferring (id int PRIMARY KEY DEFERRABLE);
 		CREATE UNLOGGED TABLE scratch (id int PRIMARY KEY);
@@ -68,7 +66,6 @@ func TestExternalUnfitTables(t *testing.T) {
 	problems := map[string]string{
 		"log":       "public.log has no primary key; add one, or remove it from tables",
 		"full_log":  "public.full_log has no primary key",
-		"by_index":  "the replica identity of public.by_index",
 		"parts":     "the replica identity of public.parts_high",
 		"parts_low": "is a partition; list public.parts",
 		"deferring": "deferrable primary key",

@@ -18,7 +18,7 @@ func TestExternalRowSecurityHidesNoRows(t *testing.T) {
 
 	r.exec("ALTER TABLE orders ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY; CREATE POLICY few ON orders USING (id < 3)")
 	b.resume()
-	r.awaitStatus(connectorstatus.Failed, "row-level security")
+	r.awaitStatus(connectorstatus.Snapshotting, "row-level security")
 	c.stop()
 
 	r.followAdvice("row-level security")

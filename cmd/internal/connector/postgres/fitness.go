@@ -16,7 +16,7 @@ func askOwner(problem string, statements ...string) error {
 // checkServer says why a server cannot be captured.
 func checkServer(server pgdb.Server) error {
 	if server.WALLevel != "logical" {
-		return askOwner("wal_level is "+server.WALLevel+", and changing it takes a superuser and a restart", "ALTER SYSTEM SET wal_level = logical")
+		return askOwner("wal_level is "+server.WALLevel+", and changing it takes a restart, and a superuser or your host's settings", "ALTER SYSTEM SET wal_level = logical")
 	}
 
 	isSeparator := func(char rune) bool { return strings.ContainsRune(` ,()"`, char) }
@@ -36,7 +36,7 @@ func checkFreeSlot(server pgdb.Server, slot pgdb.Slot) error {
 	}
 
 	statement := fmt.Sprintf("ALTER SYSTEM SET max_replication_slots = %d", server.MaxSlots+1)
-	return askOwner("all replication slots are in use, and adding one takes a superuser and a restart", statement)
+	return askOwner("all replication slots are in use, and adding one takes a restart, and a superuser or your host's settings", statement)
 }
 
 // checkTable says why a table cannot be captured.
@@ -45,6 +45,9 @@ func checkTable(server pgdb.Server, t pgdb.Table) error {
 		return err
 	}
 	if err := checkKey(t); err != nil {
+		return err
+	}
+	if err := checkExcluded(t); err != nil {
 		return err
 	}
 
@@ -72,7 +75,7 @@ func checkKind(server pgdb.Server, t pgdb.Table) error {
 
 func checkKey(t pgdb.Table) error {
 	if len(t.Key) == 0 {
-		return fmt.Errorf("%s has no primary key; add one, or remove it from tables", t.Name)
+		return fmt.Errorf("%s has no primary key; add one, or remove it from tables; a unique index serves too, with REPLICA IDENTITY USING INDEX", t.Name)
 	}
 	if t.IsKeyDeferrable {
 		return fmt.Errorf("%s has a deferrable primary key, which two rows can share for a while; make it NOT DEFERRABLE, or remove it from tables", t.Name)
@@ -86,11 +89,14 @@ func checkKey(t pgdb.Table) error {
 func checkPart(server pgdb.Server, t pgdb.Table, part pgdb.Part) error {
 	name := part.Name.String()
 	alter := "ALTER TABLE " + part.Name.SQL()
+	lacksKey := part.Identity == pgdb.ByNothing || part.Identity == pgdb.ByOtherIndex
 
 	switch {
 	case !part.IsLogged:
 		return askOwner(name+" is unlogged, so the log lacks its changes", alter+" SET LOGGED")
-	case part.Identity == pgdb.ByNothing, part.Identity == pgdb.ByOtherIndex:
+	case lacksKey && t.IsKeyAnIndex:
+		return askOwner("the replica identity of "+name+" is neither that of its table nor FULL", alter+" REPLICA IDENTITY FULL")
+	case lacksKey:
 		return askOwner("the replica identity of "+name+" is neither its primary key nor FULL", alter+" REPLICA IDENTITY DEFAULT")
 	case part.Identity == pgdb.ByFullRow && !allowsFullIdentity(server, t):
 		problem := name + " has a generated column and REPLICA IDENTITY FULL, with which PostgreSQL rejects the updates of a published table"
@@ -106,7 +112,12 @@ func missingPrivileges(server pgdb.Server, t pgdb.Table) (problems []error) {
 	grantUsage := func(schema string) string { return "GRANT USAGE ON SCHEMA " + pgdb.Quote(schema) + " TO " + user }
 
 	if !t.MaySelect {
-		grantSelect := "GRANT SELECT ON " + t.Name.SQL() + " TO " + user
+		privilege := "SELECT"
+		if len(t.Excluded) > 0 {
+			privilege += " (" + t.ColumnList() + ")"
+		}
+
+		grantSelect := "GRANT " + privilege + " ON " + t.Name.SQL() + " TO " + user
 		problems = append(problems, askOwner("the user may not read "+name, grantUsage(t.Name.Schema), grantSelect))
 	}
 	if t.HidesRows {
@@ -141,7 +152,7 @@ func breaksUpdates(server pgdb.Server, t pgdb.Table) bool {
 }
 
 func allowsFullIdentity(server pgdb.Server, t pgdb.Table) bool {
-	hasGenerated := len(t.StreamedColumns()) < len(t.Columns)
+	hasGenerated := slices.ContainsFunc(t.Columns, func(c pgdb.Column) bool { return c.IsGenerated })
 	return !hasGenerated || !server.CanPublishGenerated()
 }
 
@@ -167,8 +178,8 @@ func serverAdvice(server pgdb.Server) (advice []string) {
 
 // tableAdvice returns what would make the records of a table more complete.
 func tableAdvice(server pgdb.Server, t pgdb.Table) string {
-	mayToast := slices.ContainsFunc(t.Columns, func(c pgdb.Column) bool { return c.MayToast })
-	if !mayToast || !allowsFullIdentity(server, t) {
+	mayToast := slices.ContainsFunc(t.Columns, func(c pgdb.Column) bool { return c.MayToast && t.Sends(c) })
+	if !mayToast || t.IsKeyAnIndex || !allowsFullIdentity(server, t) {
 		return ""
 	}
 

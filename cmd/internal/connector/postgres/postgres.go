@@ -52,9 +52,15 @@ type source struct {
 
 // Identity implements [connector.Connector]. It leaves out the host, which a failover changes.
 func (s *source) Identity() string {
-	topics := s.topics()
-	slices.Sort(topics)
-	return fmt.Sprintf("%s %s %s", s.database, s.format, strings.Join(topics, ","))
+	parts := s.topics()
+	for table, columns := range s.excluded {
+		for _, column := range columns {
+			parts = append(parts, "without "+table.String()+"."+column)
+		}
+	}
+
+	slices.Sort(parts)
+	return fmt.Sprintf("%s %s %s", s.database, s.format, strings.Join(parts, ","))
 }
 
 // Resource implements [connector.Owner].
@@ -94,7 +100,7 @@ type connections struct {
 
 // connectDatabase opens a connection, which the caller closes. It reads the password anew.
 func (s *source) connectDatabase(ctx context.Context, env *connector.Env) (*pgdb.DB, error) {
-	login := pgdb.Login{URL: s.url, Application: s.slot()}
+	login := pgdb.Login{URL: s.url, Application: s.slot(), Excluded: s.excluded}
 	if s.passwordFile != nil {
 		password, err := connector.OpenSecret(env, s.passwordFile, func(text string) (string, error) { return text, nil })
 		if err != nil {

@@ -33,7 +33,7 @@ func (c catalog) optionsVersion() uint32 {
 	return c.publication.Version
 }
 
-// problems returns why the tables cannot be captured.
+// problems returns why the tables cannot be streamed.
 func (c catalog) problems() (problems []error) {
 	for _, t := range c.tables {
 		if err := c.checkPublishable(t); err != nil {
@@ -45,12 +45,6 @@ func (c catalog) problems() (problems []error) {
 	if len(problems) == 0 {
 		if err := c.checkMayPublish(); err != nil {
 			problems = append(problems, err)
-		}
-	}
-
-	for _, t := range c.tables {
-		if t.OID != 0 {
-			problems = append(problems, missingPrivileges(c.server, t)...)
 		}
 	}
 	return problems
@@ -69,7 +63,7 @@ func (c catalog) checkPublishable(t pgdb.Table) error {
 	case c.publication.Members[t.OID].IsFiltered:
 		// Somebody may have meant to keep that data in the database, so this is never repaired unasked.
 		return fmt.Errorf("the publication has a column list or row filter for %s, and the connector sends only whole tables; "+
-			"remove it from tables, or to send all of it, run: %s", t.Name, remove)
+			"remove it from tables, or to send all but its exclude_columns, run: %s", t.Name, remove)
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/jackc/pglogrepl"
@@ -14,6 +13,7 @@ import (
 // What pgoutput says about a table's replica identity.
 const (
 	defaultIdentity = 'd'
+	indexIdentity   = 'i'
 	identityFlag    = 1 // of a column
 )
 
@@ -28,6 +28,8 @@ type relation struct {
 	sentBefore pgdb.LSN
 	// layouts has one for each key that it may have had, the likeliest first. It is nil before a change.
 	layouts []*layout
+	// sent has the indexes of the columns that the layouts have.
+	sent []int
 }
 
 // noteRelation takes a description, and finds its table. That is the listed one that had its name, and may
@@ -98,24 +100,15 @@ func (c *capture) noteChangeUnderOtherName(t *table) {
 // the publication, the server's caches decide that. A snapshot outlasts the transactions of that time.
 func (r *relation) isSteady() bool { return r.table != nil && !r.table.state.NeedsSnapshot }
 
-// layoutFor returns the first layout of a listed relation whose key the rows of a change have. A column
-// can be null before it becomes the key, and after it has ceased to be.
-func (c *capture) layoutFor(ctx context.Context, r *relation, change rowChange) (*layout, error) {
-	if r.layouts == nil {
-		if err := c.loadLayouts(ctx, r); err != nil {
-			return nil, err
-		}
-	}
-
+// layoutFor returns the first layout whose key the rows of a change have, or nil. A column can be null before
+// it becomes the key, and after it has ceased to be.
+func (r *relation) layoutFor(change rowChange) *layout {
 	for _, l := range r.layouts {
 		if !l.lacksKey(change.before) && !l.lacksKey(change.after) {
-			return l, nil
+			return l
 		}
 	}
-
-	// The change is from a time when the table had another replica identity, or no key that is known.
-	return nil, fmt.Errorf("the log has a change of %s without its primary key; run the connector without that table "+
-		"until it has caught up, and then list it again; if it captures nothing else, %s", r.table.state.Name, newSnapshotRemedy)
+	return nil
 }
 
 func (c *capture) loadLayouts(ctx context.Context, r *relation) error {
@@ -125,17 +118,27 @@ func (c *capture) loadLayouts(ctx context.Context, r *relation) error {
 		return err
 	}
 
+	r.sent, err = c.sentColumns(ctx, r)
+	if err != nil {
+		return err
+	}
+
+	var names []string
 	var columns []pgjson.Column
-	for _, column := range r.message.Columns {
+	for _, i := range r.sent {
+		column := r.message.Columns[i]
+		names = append(names, column.Name)
 		columns = append(columns, pgjson.Column{Name: column.Name, TypeOID: column.DataType, Modifier: column.TypeModifier})
 	}
 
 	keys := possibleKeys(r.message, r.table.state.candidateKeys(present))
+	keys = slices.DeleteFunc(keys, func(key []string) bool { return !containsAll(names, key) })
 	if len(keys) > 0 && !r.table.state.expectsKey(keys[0]) {
 		// The catalog may never show this key, if the migration has been rolled back.
 		c.snapshotAgain(r.table, otherKey, otherKeyWarning)
 	}
 
+	r.layouts = []*layout{}
 	for _, key := range keys {
 		l, err := c.newLayout(ctx, r.table, columns, key)
 		if err != nil {
@@ -147,12 +150,14 @@ func (c *capture) loadLayouts(ctx context.Context, r *relation) error {
 }
 
 // possibleKeys returns those of a table's known primary keys that it can have had in the stream, in their
-// order. The stream marks the key only under the default identity, and never gives the order of its columns.
+// order. The stream does not mark the key under the identity FULL, and never gives the order of its columns.
 func possibleKeys(m *pglogrepl.RelationMessage, known [][]string) (keys [][]string) {
+	marksKey := m.ReplicaIdentity == defaultIdentity || m.ReplicaIdentity == indexIdentity
+
 	var all, marked []string
 	for _, column := range m.Columns {
 		all = append(all, column.Name)
-		if m.ReplicaIdentity == defaultIdentity && column.Flags&identityFlag != 0 {
+		if marksKey && column.Flags&identityFlag != 0 {
 			marked = append(marked, column.Name)
 		}
 	}

@@ -26,7 +26,7 @@ func (c *capture) setUp(ctx context.Context) error {
 	}
 	c.progress.position = found.position
 
-	u, err := c.readUpstream(ctx, c.db, c.stream)
+	u, err := c.readUpstream(ctx, c.db, c.stream, found.position)
 	if err != nil {
 		return err
 	}
@@ -103,11 +103,11 @@ func (c *capture) confirmByCommit(ctx context.Context, problem error) error {
 	return problem
 }
 
-func (s *source) readUpstream(ctx context.Context, db *pgdb.DB, stream *pgdb.Stream) (u upstream, err error) {
+func (s *source) readUpstream(ctx context.Context, db *pgdb.DB, stream *pgdb.Stream, p position) (u upstream, err error) {
 	u.database = db.Server.Database
 	u.databaseOID = db.Server.DatabaseOID
 
-	u.history, err = stream.History(ctx)
+	u.history, err = stream.History(ctx, p.Timeline)
 	if err != nil {
 		return upstream{}, err
 	}

@@ -19,7 +19,10 @@ const (
 	manyUnseen = 10_000
 )
 
-var errTableChanged = errors.New("the table has changed since the catalog was compared")
+var (
+	errTableChanged = errors.New("the table has changed since the catalog was compared")
+	errNoPrivilege  = errors.New("the user lacks a privilege")
+)
 
 // advanceSnapshot takes the snapshot's next step, between two rounds.
 func (c *capture) advanceSnapshot(ctx context.Context) error {
@@ -51,10 +54,10 @@ func (c *capture) advanceSnapshot(ctx context.Context) error {
 	return nil
 }
 
-// nextToCopy returns the first published table that needs a snapshot, or nil.
+// nextToCopy returns the first published table that needs a snapshot and was not just refused, or nil.
 func (c *capture) nextToCopy() *table {
 	for _, t := range c.captured {
-		if t.state.NeedsSnapshot && t.state.Membership != 0 {
+		if t.state.NeedsSnapshot && t.state.Membership != 0 && time.Now().After(t.retryAt) {
 			return t
 		}
 	}
@@ -148,6 +151,7 @@ func (c *capture) holdChunk(ctx context.Context, t *table) error {
 	if err != nil {
 		return c.handleUnreadChunk(ctx, scan, err)
 	}
+	t.refusal = nil
 	if !read.IsLast {
 		scan.chunkRows = nextChunkRows(read, c.tuning)
 	}
@@ -176,8 +180,18 @@ func (c *capture) scanOf(ctx context.Context, t *table) (*tableScan, error) {
 	return c.snapshot.scan, nil
 }
 
+// readsRows reports whether a table's rows are still to be read.
+func (c config) readsRows(state tableState) bool {
+	isSkipped := state.IsFirstSnapshot && c.skipsFirstSnapshot
+	return state.NeedsSnapshot && !isSkipped
+}
+
 func (c *capture) readChunk(ctx context.Context, scan *tableScan) (read pgdb.Chunk, err error) {
 	t := scan.table
+	if !c.readsRows(t.state) {
+		// The other steps remain, since only they show that the stream has all changes of the table.
+		return pgdb.Chunk{IsLast: true}, nil
+	}
 
 	err = c.db.WithLock(ctx, t.found, func(present pgdb.Table) (err error) {
 		if err := c.tuning.reached(tableLocked); err != nil {
@@ -186,6 +200,9 @@ func (c *capture) readChunk(ctx context.Context, scan *tableScan) (read pgdb.Chu
 
 		if !definitionOf(present).equal(t.state.Definition) {
 			return errTableChanged
+		}
+		if len(missingPrivileges(c.db.Server, present)) > 0 {
+			return errNoPrivilege
 		}
 
 		if scan.highest == nil {
@@ -220,6 +237,10 @@ func (c *capture) handleUnreadChunk(ctx context.Context, scan *tableScan, cause 
 	case pgdb.IsTooSlow(cause):
 		scan.chunkRows = max(scan.chunkRows/chunkGrowth, 1)
 		c.blockSnapshot("a read of " + name.String() + " that ends within ten seconds")
+		return nil
+	case errors.Is(cause, errNoPrivilege), pgdb.IsRefusal(cause):
+		scan.table.refusal = cause
+		scan.table.retryAt = time.Now().Add(c.tuning.catalogInterval)
 		return nil
 	}
 	return fmt.Errorf("read %s: %w", name, cause)

@@ -1,6 +1,8 @@
 package postgres
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -48,6 +50,7 @@ type status struct {
 
 	activity string
 	warnings []string
+	notes    []string
 
 	// awaited was the end of the server's log at awaitedAt, or is 0 once the stream has passed it. That gives
 	// a lag while the server works through a backlog in silence.
@@ -108,23 +111,29 @@ func (s *status) showActivity(activity string) {
 	}
 }
 
-// showWarnings replaces those that are shown.
-func (s *status) showWarnings(warnings []string) {
-	if extra := len(warnings) - maxWarnings; extra > 0 {
-		warnings = append(warnings[:maxWarnings], "the tables have "+plural.Count(extra, "more warning"))
+// showWarnings replaces the warnings and the notes that are shown.
+func (s *status) showWarnings(warnings, notes []string) {
+	s.warnings = s.replace(s.warnings, warnings, "more warning", s.env.Warn)
+	s.notes = s.replace(s.notes, notes, "more note", s.env.Note)
+}
+
+// replace shows some texts in place of others, and returns those that are shown then.
+func (s *status) replace(shown, texts []string, noun string, show func(subject, text string)) []string {
+	if extra := len(texts) - maxWarnings; extra > 0 {
+		texts = append(texts[:maxWarnings], "the tables have "+plural.Count(extra, noun))
 	}
 
-	for _, text := range warnings {
-		if !slices.Contains(s.warnings, text) {
-			s.env.Warn(text, text)
+	for _, text := range texts {
+		if !slices.Contains(shown, text) {
+			show(text, text)
 		}
 	}
-	for _, text := range s.warnings {
-		if !slices.Contains(warnings, text) {
+	for _, text := range shown {
+		if !slices.Contains(texts, text) {
 			s.env.ClearWarning(text)
 		}
 	}
-	s.warnings = warnings
+	return texts
 }
 
 // showStatus tells the runner how the capture stands.
@@ -160,7 +169,7 @@ func (c *capture) activity(left int) string {
 	return fmt.Sprintf("copies %s; %d of %s done", next.state.Name, len(c.captured)-left, plural.Count(len(c.captured), "table"))
 }
 
-func (c *capture) warnings(now time.Time) (warnings []string) {
+func (c *capture) warnings(now time.Time) (warnings, notes []string) {
 	add := func(text string) {
 		if text != "" {
 			warnings = append(warnings, text)
@@ -182,10 +191,16 @@ func (c *capture) warnings(now time.Time) (warnings []string) {
 
 	for _, t := range c.captured {
 		warnings = append(warnings, t.state.warnings(now)...)
+		notes = append(notes, t.state.notes(now)...)
+
+		if t.refusal != nil {
+			withRemedy := errors.Join(missingPrivileges(c.db.Server, t.found)...)
+			add(fmt.Sprintf("the snapshot of %s waits, while its changes are sent: %v", t.state.Name, cmp.Or(withRemedy, t.refusal)))
+		}
 		add(inheritanceWarning(t.found, c.tables))
 		if t.state.Membership == 0 {
 			add(t.state.Name.String() + " is not published yet, since a VACUUM, CREATE INDEX or migration holds a lock")
 		}
 	}
-	return warnings
+	return warnings, notes
 }

@@ -20,7 +20,8 @@ func TestSilentStreamWarnsOnlyIfItIsBehind(t *testing.T) {
 		"frozen":             {status{awaited: 7, awaitedAt: earlier, heardAt: earlier}, true},
 	} {
 		c := capture{status: test.status}
-		warnings := strings.Join(c.warnings(now), "; ")
+		all, _ := c.warnings(now)
+		warnings := strings.Join(all, "; ")
 
 		if strings.Contains(warnings, "has sent nothing") != test.warns {
 			t.Errorf("%s: the warnings are %q", name, warnings)

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/connector/postgres/pgdb"
@@ -14,6 +15,16 @@ type table struct {
 	// found is its entry in the catalog when that was last compared.
 	found pgdb.Table
 	topic *topic
+
+	// refusal is why the last read for its snapshot has failed, if it has. The next waits until retryAt.
+	refusal error
+	retryAt time.Time
+}
+
+// needsWholeRows reports whether a placeholder would displace a value for good, or the user has asked for whole rows.
+func (t *table) needsWholeRows() bool {
+	isCompacted := t.topic.needsKey
+	return isCompacted || slices.ContainsFunc(t.found.Parts, func(part pgdb.Part) bool { return part.Identity == pgdb.ByFullRow })
 }
 
 func (s *source) readCatalog(ctx context.Context, db *pgdb.DB) (catalog, error) {
@@ -102,6 +113,9 @@ func (c *capture) reviseTables(ctx context.Context, found catalog) error {
 	hasChanged := false
 	for i, t := range c.captured {
 		t.found = found.tables[i]
+		if err := checkNotRenamed(t.state.Definition, t.found); err != nil {
+			return err
+		}
 
 		facts := tableFacts{
 			definition:     definitionOf(t.found),

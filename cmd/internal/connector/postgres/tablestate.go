@@ -1,9 +1,6 @@
 package postgres
 
 import (
-	"crypto/sha256"
-	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -35,6 +32,8 @@ type tableState struct {
 	// NeedsSnapshot says that the rows after Cursor are still to be sent, which are all if that is nil.
 	NeedsSnapshot bool     `json:"needs_snapshot"`
 	Cursor        pgdb.Key `json:"cursor"`
+	// IsFirstSnapshot says that the latest snapshot is only for the table being newly listed.
+	IsFirstSnapshot bool `json:"is_first_snapshot,omitempty"`
 
 	// SwappedOut has the partitioned tables that had its name, by their OIDs, each with the place in the log
 	// from which its commits are not sent.
@@ -42,6 +41,8 @@ type tableState struct {
 
 	// Warnings has the latest of each kind.
 	Warnings map[difference]warning `json:"warnings,omitempty"`
+	// Notes is the same for what has cost no change.
+	Notes map[difference]warning `json:"notes,omitempty"`
 }
 
 // difference is a reason why a topic may differ from its table.
@@ -69,52 +70,6 @@ type warning struct {
 
 func (w warning) isShown(now time.Time) bool { return now.Sub(w.At) < warnFor }
 
-// definition has what can alter a table's rows without a change in the stream.
-type definition struct {
-	OID uint32 `json:"oid"`
-	// Columns and Key are hashes.
-	Columns        string            `json:"columns"`
-	Key            string            `json:"key"`
-	ColumnsVersion string            `json:"columns_version"`
-	Labels         map[uint32]string `json:"labels,omitempty"`
-	// Parts has the table and each partition, by their OIDs.
-	Parts map[uint32]storage `json:"parts"`
-}
-
-// storage has two fields of [pgdb.Part].
-type storage struct {
-	Filenode   uint32 `json:"filenode"`
-	Attachment int64  `json:"attachment"`
-}
-
-func definitionOf(t pgdb.Table) definition {
-	var columns, key []byte
-	for _, c := range t.Columns {
-		if !c.IsGenerated {
-			columns = fmt.Appendf(columns, "%d %q %d %d\n", c.Number, c.Name, c.TypeOID, c.Modifier)
-		}
-	}
-	for _, c := range t.Key {
-		key = fmt.Appendf(key, "%d %q %d %d\n", c.Number, c.Name, c.BaseType, c.Collation)
-	}
-
-	parts := map[uint32]storage{}
-	for _, part := range t.Parts {
-		parts[part.OID] = storage{Filenode: part.Filenode, Attachment: part.Attachment}
-	}
-	return definition{OID: t.OID, Columns: shortHash(columns), Key: shortHash(key), ColumnsVersion: t.ColumnsVersion, Labels: t.Labels, Parts: parts}
-}
-
-func shortHash(data []byte) string { return fmt.Sprintf("%.8x", sha256.Sum256(data)) }
-
-// isPartitioned reports whether the table has no storage of its own.
-func (d definition) isPartitioned() bool { return d.OID != 0 && d.Parts[d.OID].Filenode == 0 }
-
-func (d definition) equal(other definition) bool {
-	hasSameColumns := d.Columns == other.Columns && d.ColumnsVersion == other.ColumnsVersion && maps.Equal(d.Labels, other.Labels)
-	return d.OID == other.OID && d.Key == other.Key && hasSameColumns && maps.Equal(d.Parts, other.Parts)
-}
-
 // tableFacts is what has been found out about a table.
 type tableFacts struct {
 	definition     definition
@@ -139,7 +94,9 @@ func (s *tableState) revise(f tableFacts, now time.Time) {
 	switch {
 	case s.Membership == 0:
 		// It is new, or was found to be unpublished before.
+		isFirst := was.OID == 0 || s.IsFirstSnapshot
 		s.restartSnapshot()
+		s.IsFirstSnapshot = isFirst
 	case was.OID != is.OID:
 		s.restartSnapshot()
 		s.warn(tableInterrupted, "was recreated"+copiedAgain, now)
@@ -149,6 +106,9 @@ func (s *tableState) revise(f tableFacts, now time.Time) {
 	case s.TopicID != f.topicID:
 		// The topic was deleted, with all that had been sent.
 		s.restartSnapshot()
+	case was.Key != is.Key && was.KeyForm != "" && was.KeyForm == is.KeyForm:
+		s.restartSnapshot()
+		s.note(otherKey, "has a key of another size or collation, and gets a new snapshot", now)
 	case was.Key != is.Key:
 		s.restartSnapshot()
 		s.warn(otherKey, otherKeyWarning, now)
@@ -176,10 +136,15 @@ func (s *tableState) warnOfUnstreamed(f tableFacts, now time.Time) {
 	was, is := s.Definition, f.definition
 
 	// ALTER COLUMN with USING can rewrite each value, and keep the type.
-	isRewrittenByAlter := was.ColumnsVersion != is.ColumnsVersion && was.Parts[is.OID] != is.Parts[is.OID]
-	if was.Columns != is.Columns || isRewrittenByAlter {
+	isRewrittenByAlter := was.ColumnsVersion != is.ColumnsVersion && is.isRewrittenSince(was)
+	hasOtherColumns := was.Columns != is.Columns
+	switch {
+	case isRewrittenByAlter, hasOtherColumns && !is.keepsValuesOf(was):
 		s.warn(otherColumns, "has changed columns, which sends no records"+suggestBackfill, now)
+	case hasOtherColumns:
+		s.note(otherColumns, "has changed columns, and later records have the new ones", now)
 	}
+
 	for oid, label := range was.Labels {
 		if present, exists := is.Labels[oid]; exists && present != label {
 			s.warn(otherLabels, "has an enum with a renamed label, which sends no records"+suggestBackfill, now)
@@ -196,9 +161,13 @@ func (s *tableState) warnOfUnstreamed(f tableFacts, now time.Time) {
 	}
 
 	for oid, part := range was.Parts {
-		// The stream tells of a TRUNCATE only if that names the table itself.
-		if oid != is.OID && is.Parts[oid] != part {
-			s.warn(lostPartition, "has a partition that was dropped, detached, truncated or rewritten, which sends no records"+suggestBackfill, now)
+		present, exists := is.Parts[oid]
+		switch {
+		case !exists:
+			s.note(lostPartition, "has a partition that was dropped or detached, whose rows get no deletes", now)
+		case oid != is.OID && present != part:
+			// The stream tells of a TRUNCATE only if that names the table itself.
+			s.warn(lostPartition, "has a partition that was truncated, rewritten or detached for a while, which sends no records"+suggestBackfill, now)
 		}
 	}
 }
@@ -233,6 +202,7 @@ func withKeyFirst(keys [][]string, first []string) [][]string {
 func (s *tableState) restartSnapshot() {
 	s.NeedsSnapshot = true
 	s.Cursor = nil
+	s.IsFirstSnapshot = false
 }
 
 func (s *tableState) warn(about difference, text string, now time.Time) {
@@ -242,9 +212,20 @@ func (s *tableState) warn(about difference, text string, now time.Time) {
 	s.Warnings[about] = warning{Text: text, At: now}
 }
 
-// warnings returns those to show.
-func (s *tableState) warnings(now time.Time) (texts []string) {
-	for _, w := range s.Warnings {
+func (s *tableState) note(about difference, text string, now time.Time) {
+	if s.Notes == nil {
+		s.Notes = map[difference]warning{}
+	}
+	s.Notes[about] = warning{Text: text, At: now}
+}
+
+func (s *tableState) warnings(now time.Time) []string { return s.shown(s.Warnings, now) }
+
+func (s *tableState) notes(now time.Time) []string { return s.shown(s.Notes, now) }
+
+// shown returns the texts that are not too old.
+func (s *tableState) shown(all map[difference]warning, now time.Time) (texts []string) {
+	for _, w := range all {
 		if w.isShown(now) {
 			texts = append(texts, s.Name.String()+" "+w.Text)
 		}

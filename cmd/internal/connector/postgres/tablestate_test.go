@@ -40,7 +40,7 @@ func TestWhatAChangedTableMeans(t *testing.T) {
 		"SET DEFAULT":         {func(f *tableFacts) { f.definition.ColumnsVersion = "2" }, false, ""},
 		"partition created":   {func(f *tableFacts) { f.definition.Parts[3] = storage{Filenode: 30} }, false, ""},
 		"partition attached":  {func(f *tableFacts) { f.hasAttachedRows = true }, false, "attached"},
-		"partition dropped":   {func(f *tableFacts) { delete(f.definition.Parts, partition) }, false, "dropped"},
+		"partition dropped":   {func(f *tableFacts) { delete(f.definition.Parts, partition) }, false, ""},
 		"partition truncated": {func(f *tableFacts) { f.definition.Parts[partition] = storage{Filenode: 21} }, false, "truncated"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -3,6 +3,7 @@ package pgdb
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/millrace/millrace/cmd/internal/connector/postgres/pgjson"
 )
@@ -47,6 +48,11 @@ type Table struct {
 
 	Key             []KeyColumn
 	IsKeyDeferrable bool
+	// IsKeyAnIndex says that Key is the unique index of the replica identity, and not the primary key.
+	IsKeyAnIndex bool
+
+	// Excluded are the names that the file leaves out, whether or not they are columns.
+	Excluded []string
 
 	// Parts are the table itself, and then those of its partitions that hold rows.
 	Parts []Part
@@ -57,6 +63,7 @@ type Column struct {
 	pgjson.Column
 	Number      int
 	IsGenerated bool
+	MaySelect   bool
 	// MayToast says that its values can be stored apart from their rows.
 	MayToast bool
 }
@@ -84,12 +91,17 @@ type Part struct {
 	Attachment int64
 	Identity   Identity
 	IsLogged   bool
+	// LastFilled is the number of the last column that was added with a value for the existing rows, or 0.
+	LastFilled int
 }
 
-// StreamedColumns returns those that the stream has.
+// Sends reports whether the records have a column.
+func (t Table) Sends(c Column) bool { return !c.IsGenerated && !slices.Contains(t.Excluded, c.Name) }
+
+// StreamedColumns returns those that the records have.
 func (t Table) StreamedColumns() (columns []pgjson.Column) {
 	for _, column := range t.Columns {
-		if !column.IsGenerated {
+		if t.Sends(column) {
 			columns = append(columns, column.Column)
 		}
 	}
@@ -120,23 +132,30 @@ SELECT json_agg(json_build_object(
   'Children', (SELECT json_agg(name ORDER BY c.oid) FROM pg_inherits JOIN named c ON c.oid = inhrelid
                WHERE t.relkind = 'r' AND inhparent = t.oid),
   'IsOwned', pg_has_role(t.relowner, 'USAGE'),
-  'MaySelect', has_table_privilege(t.oid, 'SELECT') AND has_schema_privilege(t.relnamespace, 'USAGE'),
+  'MaySelect', has_schema_privilege(t.relnamespace, 'USAGE'),
   'HidesRows', row_security_active(t.oid),
   'Columns', (` + columnsQuery + `),
   'ColumnsVersion', (SELECT sum(a.xmin::text::int8)::text FROM pg_attribute a WHERE attrelid = t.oid AND attnum > 0),
   'Labels', (` + labelsQuery + `),
   'Key', (` + keyQuery + `),
   'IsKeyDeferrable', NOT pk.indimmediate,
+  'IsKeyAnIndex', NOT pk.indisprimary,
   'Parts', (` + partsQuery + `)
 ) ORDER BY place)
 FROM unnest($1::name[], $2::name[]) WITH ORDINALITY AS wanted(nspname, relname, place)
 LEFT JOIN named t ON t.nspname = wanted.nspname AND t.relname = wanted.relname
-LEFT JOIN pg_index pk ON pk.indrelid = t.oid AND pk.indisprimary AND pk.indisvalid`
+LEFT JOIN LATERAL (` + keyIndexQuery + `) pk ON true`
+
+// keyIndexQuery finds the index of the replica identity, or else that of the primary key.
+const keyIndexQuery = `
+SELECT * FROM pg_index WHERE indrelid = t.oid AND indisvalid AND (indisprimary OR indisreplident)
+ORDER BY indisreplident DESC LIMIT 1`
 
 const columnsQuery = `
 SELECT json_agg(json_build_object(
   'Name', attname, 'TypeOID', atttypid::int8, 'Modifier', atttypmod, 'Number', attnum,
   'IsGenerated', attgenerated <> '',
+  'MaySelect', has_column_privilege(attrelid, attnum, 'SELECT'),
   'MayToast', attstorage IN ('x', 'e')
 ) ORDER BY attnum)
 FROM pg_attribute WHERE attrelid = t.oid AND attnum > 0 AND NOT attisdropped`
@@ -173,9 +192,10 @@ WITH RECURSIVE tree(oid, relkind, attachment) AS (
   FROM tree JOIN pg_inherits ON inhparent = tree.oid WHERE tree.relkind = 'p')
 SELECT json_agg(json_build_object(
   'Name', p.name, 'OID', p.oid::int8, 'Filenode', p.relfilenode::int8, 'Attachment', attachment,
+  'LastFilled', (SELECT max(attnum) FROM pg_attribute WHERE attrelid = p.oid AND atthasmissing),
   'IsLogged', p.relpersistence = 'p',
   'Identity', CASE WHEN p.relreplident = 'f' THEN 'full' ELSE coalesce(
-    (SELECT CASE WHEN indisprimary THEN 'key' ELSE 'index' END FROM pg_index
+    (SELECT CASE WHEN pk.indexrelid IN (indexrelid, pg_partition_root(indexrelid)) THEN 'key' ELSE 'index' END FROM pg_index
      WHERE indrelid = p.oid AND indisvalid AND indimmediate
        AND (p.relreplident = 'd' AND indisprimary OR p.relreplident = 'i' AND indisreplident)),
     'nothing') END
@@ -194,6 +214,14 @@ func (db *DB) Tables(ctx context.Context, names ...Name) ([]Table, error) {
 	found, err := queryValue[[]Table](ctx, db, tablesQuery, schemas, tables)
 	if err != nil {
 		return nil, fmt.Errorf("read the database's catalog: %w", err)
+	}
+
+	for i := range found {
+		t := &found[i]
+		t.Excluded = db.excluded[t.Name]
+
+		isDenied := func(c Column) bool { return t.Sends(c) && !c.MaySelect }
+		t.MaySelect = t.MaySelect && !slices.ContainsFunc(t.Columns, isDenied)
 	}
 	return found, nil
 }
@@ -224,8 +252,8 @@ func (db *DB) IsAnyReplaced(ctx context.Context, known []Table) (bool, error) {
 
 const primaryKeyQuery = `
 SELECT array_agg(attname::text ORDER BY i)
-FROM pg_index, generate_series(0, indnkeyatts - 1) i, pg_attribute
-WHERE indrelid = $1 AND indisprimary AND attrelid = indrelid AND attnum = indkey[i]`
+FROM (SELECT $1::oid AS oid) t, LATERAL (` + keyIndexQuery + `) pk, generate_series(0, indnkeyatts - 1) i, pg_attribute
+WHERE attrelid = indrelid AND attnum = indkey[i]`
 
 // PrimaryKey returns the columns of a table's primary key, or nil. It costs far less than [DB.Tables].
 func (db *DB) PrimaryKey(ctx context.Context, table uint32) ([]string, error) {

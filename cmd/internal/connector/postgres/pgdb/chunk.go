@@ -35,28 +35,49 @@ type Chunk struct {
 // WithLock calls read in a transaction during which no statement can alter, rewrite or truncate a table.
 // It keeps no reader or writer waiting. read gets the table as it is then.
 func (db *DB) WithLock(ctx context.Context, t Table, read func(Table) error) error {
-	// The wait is below the default of deadlock_timeout, so in a deadlock the application wins.
-	if err := db.exec(ctx, "BEGIN; SET LOCAL lock_timeout = '200ms'"); err != nil {
-		return err
+	return db.whileLocked(ctx, t, func() error {
+		tables, err := db.Tables(ctx, t.Name)
+		if err != nil {
+			return err
+		}
+		return read(tables[0])
+	})
+}
+
+// TryRead has the server plan a query of the table as a snapshot would, and reads no row.
+func (db *DB) TryRead(ctx context.Context, t Table) error {
+	return db.whileLocked(ctx, t, func() error {
+		return db.exec(ctx, "SELECT "+t.ColumnList()+" FROM "+t.ownRows()+" LIMIT 0")
+	})
+}
+
+func (db *DB) whileLocked(ctx context.Context, t Table, work func() error) error {
+	err := db.lock(ctx, t)
+	if err == nil {
+		err = work()
 	}
 
-	if err := db.lockAndRead(ctx, t, read); err != nil {
+	if err != nil {
 		_ = db.exec(ctx, "ROLLBACK") // if the connection is broken, the next statement says so
 		return err
 	}
 	return db.exec(ctx, "COMMIT")
 }
 
-func (db *DB) lockAndRead(ctx context.Context, t Table, read func(Table) error) error {
-	if err := db.exec(ctx, "LOCK "+t.ownRows()+" IN ACCESS SHARE MODE"); err != nil {
-		return err
+// lock begins a transaction, and takes ACCESS SHARE on a table and its partitions.
+func (db *DB) lock(ctx context.Context, t Table) error {
+	statements := []string{
+		"BEGIN",
+		// The wait is below the default of deadlock_timeout, so in a deadlock the application wins.
+		"SET LOCAL lock_timeout = '200ms'",
+		// The first query loads the indexes, whose functions may need the ordinary path. It has no operator
+		// that somebody could replace there.
+		"SET LOCAL search_path TO DEFAULT",
+		// LOCK would need a grant on all columns.
+		"SELECT FROM " + t.ownRows() + " LIMIT 0",
+		"SET LOCAL search_path = pg_catalog",
 	}
-
-	tables, err := db.Tables(ctx, t.Name)
-	if err != nil {
-		return err
-	}
-	return read(tables[0])
+	return db.exec(ctx, strings.Join(statements, "; "))
 }
 
 // HighestKey returns nil if the table is empty.
@@ -122,7 +143,7 @@ func (db *DB) withKeyOperators(ctx context.Context, t Table, s selection) (selec
 		return selection{}, err
 	}
 
-	if err := db.exec(ctx, "RESET search_path"); err != nil {
+	if err := db.exec(ctx, "SET LOCAL search_path = pg_catalog"); err != nil {
 		return selection{}, err
 	}
 	return selection{sql: "FETCH ALL FROM chunk"}, nil
@@ -135,11 +156,17 @@ type selection struct {
 	types  []uint32
 }
 
-func selectRange(t Table, r Range) selection {
-	var columns, order []string
+// ColumnList returns the streamed columns for a statement.
+func (t Table) ColumnList() string {
+	var columns []string
 	for _, column := range t.StreamedColumns() {
 		columns = append(columns, Quote(column.Name))
 	}
+	return list(columns)
+}
+
+func selectRange(t Table, r Range) selection {
+	var order []string
 	for _, column := range t.Key {
 		order = append(order, Quote(column.Name))
 	}
@@ -150,7 +177,7 @@ func selectRange(t Table, r Range) selection {
 		condition += " AND " + s.compare(t.Key, ">", r.After)
 	}
 
-	s.sql = fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT %d", list(columns), t.ownRows(), condition, list(order), r.MaxRows)
+	s.sql = fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT %d", t.ColumnList(), t.ownRows(), condition, list(order), r.MaxRows)
 	return s
 }
 

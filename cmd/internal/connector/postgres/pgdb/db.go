@@ -60,11 +60,14 @@ type Login struct {
 	Password string
 	// Application is the name in pg_stat_activity, unless the URL has one.
 	Application string
+	// Excluded has the columns of each table that must not be read.
+	Excluded map[Name][]string
 }
 
 // DB is an ordinary connection. It is not safe for concurrent use.
 type DB struct {
-	conn *pgx.Conn
+	conn     *pgx.Conn
+	excluded map[Name][]string
 	// Server is as it was when the connection was made.
 	Server Server
 }
@@ -109,7 +112,7 @@ func Connect(ctx context.Context, login Login) (*DB, error) {
 	if err != nil {
 		return nil, explainConnect(err)
 	}
-	db := &DB{conn: conn}
+	db := &DB{conn: conn, excluded: login.Excluded}
 
 	db.Server, err = db.ReadServer(ctx)
 	if err != nil {
@@ -149,11 +152,37 @@ func (l Login) config() (*pgx.ConnConfig, error) {
 	for _, name := range []string{"replication", "keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count"} {
 		delete(config.RuntimeParams, name)
 	}
-	config.RuntimeParams = mergeSettings(config.RuntimeParams, sessionSettings(), pgjson.SessionSettings())
+	config.RuntimeParams = mergeSettings(config.RuntimeParams)
 
 	requirePrimary(&config.Config)
 	config.AfterConnect = liftTransactionTimeout
+	addSettings(config, mergeSettings(sessionSettings(), pgjson.SessionSettings()))
 	return config, nil
+}
+
+// addSettings gives settings at the login, where a pooler or an old server refuses them, and again after it,
+// since a proxy may drop them in silence. Their values need no escapes.
+func addSettings(config *pgx.ConnConfig, settings map[string]string) {
+	var statements strings.Builder
+	for name, value := range settings {
+		fmt.Fprintf(&statements, "SET %s = '%s';", name, value)
+
+		// A setting of the login becomes the session's default, and DB.lock needs the ordinary path.
+		if name != "search_path" {
+			config.RuntimeParams[name] = value
+		}
+	}
+
+	earlier := config.AfterConnect
+	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		if err := earlier(ctx, conn); err != nil {
+			return err
+		}
+
+		ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+		defer cancel()
+		return conn.Exec(ctx, statements.String()).Close()
+	}
 }
 
 // mergeSettings lets later settings replace earlier ones, in whichever case their names are written.
@@ -172,16 +201,20 @@ func liftTransactionTimeout(ctx context.Context, conn *pgconn.PgConn) error {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 
-	const statement = "SELECT set_config('transaction_timeout', '0', false) WHERE current_setting('transaction_timeout', true) <> '0'"
+	const statement = "SELECT pg_catalog.set_config('transaction_timeout', '0', false) " +
+		"WHERE pg_catalog.current_setting('transaction_timeout', true) IS NOT NULL"
 	return conn.Exec(ctx, statement).Close()
 }
 
 // configWithoutTimeouts returns that of a further connection, for work that may take any time.
 func (db *DB) configWithoutTimeouts() *pgx.ConnConfig {
 	config := db.conn.Config()
-	for _, name := range []string{"statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout", "tcp_user_timeout"} {
-		config.RuntimeParams[name] = "0"
-	}
+	addSettings(config, map[string]string{
+		"statement_timeout":                   "0",
+		"lock_timeout":                        "0",
+		"idle_in_transaction_session_timeout": "0",
+		"tcp_user_timeout":                    "0",
+	})
 	return config
 }
 

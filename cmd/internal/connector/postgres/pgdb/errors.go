@@ -33,7 +33,6 @@ const (
 	codeFixedSetting      = "55P02"
 	codeLocked            = "55P03"
 	codeCanceled          = "57014"
-	codeUndefinedFile     = "58P01"
 )
 
 // ErrNoPublication says that the stream has met a change from a time without its publication.
@@ -54,6 +53,9 @@ func codeOf(err error) string {
 
 // IsDenied reports whether the role lacks a privilege.
 func IsDenied(err error) bool { return codeOf(err) == codeDenied }
+
+// IsRefusal reports whether the server has refused a statement, and would do so again.
+func IsRefusal(err error) bool { return codeOf(err) != "" && !IsTransient(err) }
 
 // IsMissingTable reports whether a statement names a table that does not exist.
 func IsMissingTable(err error) bool { return codeOf(err) == codeUndefinedTable }

@@ -17,10 +17,13 @@ type History struct {
 	Timeline int32
 	// Ends has the end of the present timeline, and the place where the server has left each earlier one.
 	Ends map[int32]LSN
+	// Refusal is why the server has not told of the earlier timelines, if it has not.
+	Refusal error
 }
 
-// History asks the server. It is called before [Stream.Start].
-func (s *Stream) History(ctx context.Context) (History, error) {
+// History asks the server, and about earlier timelines only if known is one of them. It is
+// called before [Stream.Start].
+func (s *Stream) History(ctx context.Context, known int32) (History, error) {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 
@@ -30,13 +33,14 @@ func (s *Stream) History(ctx context.Context) (History, error) {
 	}
 
 	history := History{SystemID: system.SystemID, Timeline: system.Timeline, Ends: map[int32]LSN{system.Timeline: system.XLogPos}}
-	if system.Timeline == 1 {
+	if known == 0 || known >= system.Timeline {
 		return history, nil
 	}
 
 	file, err := pglogrepl.TimelineHistory(ctx, s.conn, system.Timeline)
-	if codeOf(err) == codeUndefinedFile {
-		// Somebody has removed the file. That matters only for a position on an earlier timeline.
+	if IsRefusal(err) {
+		// The connector can still be deleted.
+		history.Refusal = err
 		return history, nil
 	}
 	if err != nil {

@@ -100,3 +100,20 @@ func quoteIfNeeded(identifier string) string {
 	}
 	return Quote(identifier)
 }
+
+// ParseColumn reads SCHEMA.TABLE.COLUMN as [ParseName] reads a table.
+func ParseColumn(text string) (table Name, column string, err error) {
+	parts := splitAtDots(text)
+	last := len(parts) - 1
+	if last == 0 || strings.ContainsAny(text, "*%,") && !strings.Contains(text, `"`) {
+		return Name{}, "", errors.New("must be one SCHEMA.TABLE.COLUMN, without patterns")
+	}
+
+	table, err = ParseName(strings.Join(parts[:last], "."))
+	if err != nil {
+		return Name{}, "", fmt.Errorf("has a table that %w", err)
+	}
+
+	column, err = parseIdentifier(strings.TrimSpace(parts[last]))
+	return table, column, err
+}

@@ -46,7 +46,7 @@ func startMock(t *testing.T, responses ...loginResponse) *mockServer {
 			}
 
 			count := int(server.logins.Add(1))
-			respond(conn, responses[min(count, len(responses))-1])
+			go respond(conn, responses[min(count, len(responses))-1])
 		}
 	}()
 	return server
@@ -64,6 +64,15 @@ func respond(conn net.Conn, response loginResponse) {
 		backend.Send(message)
 	}
 	_ = backend.Flush() // the client reports a failure
+
+	for len(response) > 0 {
+		message, _ := backend.Receive()
+		if _, isQuery := message.(*pgproto3.Query); !isQuery {
+			return
+		}
+		backend.Send(&pgproto3.ReadyForQuery{TxStatus: 'I'})
+		_ = backend.Flush()
+	}
 }
 
 // loginTo names servers in a URL. One that is named twice is tried twice, as it is with and without TLS.
@@ -99,7 +108,6 @@ func TestStreamGoesStraightToPrimary(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config.AfterConnect = nil // the mock runs no statement
 
 	conn, err := pgx.ConnectConfig(t.Context(), config)
 	if err != nil {

@@ -19,6 +19,8 @@ type Slot struct {
 	Confirmed LSN
 	// IsLost says that the server has invalidated it.
 	IsLost bool
+	// WasIdle says that it did so for idle_replication_slot_timeout.
+	WasIdle bool
 	// Flushed is the end of the server's log, and RetainedBytes how much of that the slot keeps.
 	Flushed       LSN
 	RetainedBytes int64
@@ -33,6 +35,7 @@ SELECT json_build_object(
   'AwaitsStandby', (SELECT wait_event = 'WaitForStandbyConfirmation' FROM pg_stat_get_activity(coalesce(active_pid, 0))),
   'Confirmed', confirmed_flush_lsn - '0/0',
   'IsLost', wal_status = 'lost' OR to_json(s) ->> 'invalidation_reason' IS NOT NULL,
+  'WasIdle', to_json(s) ->> 'invalidation_reason' = 'idle_timeout',
   'Flushed', pg_current_wal_flush_lsn() - '0/0',
   'RetainedBytes', greatest(pg_current_wal_lsn() - restart_lsn, 0))
 FROM pg_replication_slots s WHERE slot_name = $1`

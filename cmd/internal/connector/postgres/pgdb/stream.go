@@ -52,7 +52,7 @@ type Received struct {
 func (db *DB) OpenStream(ctx context.Context) (*Stream, error) {
 	config := db.configWithoutTimeouts()
 	config.RuntimeParams["replication"] = "database"
-	config.RuntimeParams["wal_sender_timeout"] = senderTimeout
+	addSettings(config, map[string]string{"wal_sender_timeout": senderTimeout})
 
 	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
 	if err != nil {
