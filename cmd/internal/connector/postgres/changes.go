@@ -146,7 +146,8 @@ func (c *capture) handleRow(ctx context.Context, r pgdb.Received, oid uint32, ch
 		return nil
 	}
 
-	if of.layouts == nil {
+	c.forgetFormerColumns(of.table)
+	if !of.isLoaded {
 		if err := c.loadLayouts(ctx, of); err != nil {
 			return err
 		}
@@ -159,7 +160,7 @@ func (c *capture) handleRow(ctx context.Context, r pgdb.Received, oid uint32, ch
 	l := of.layoutFor(change)
 	if l == nil {
 		// The change is from the middle of a migration of the key, so no record can name its row.
-		c.snapshotAgain(of.table, otherKey, otherKeyWarning)
+		c.snapshotAgain(of.table, keylessChange, "has had another primary key, so changes without a known key were skipped"+copiedAgain)
 		return nil
 	}
 

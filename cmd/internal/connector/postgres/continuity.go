@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector/postgres/pgdb"
 )
 
-const newSnapshotRemedy = `stop the connector, run "millrace connector delete -f FILE NAME", and start it again for a new snapshot`
+const newSnapshotRemedy = `stop the connector, run "millrace connector delete -f FILE NAME", and start it again for a new snapshot (with snapshot: never, also run a backfill)`
 
 // gapError says why the database cannot go on from the position.
 type gapError string

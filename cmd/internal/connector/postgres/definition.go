@@ -92,6 +92,7 @@ func (d definition) isPartitioned() bool { return d.OID != 0 && d.Parts[d.OID].F
 
 func (d definition) equal(other definition) bool {
 	hasSameColumns := d.Columns == other.Columns && d.ColumnsVersion == other.ColumnsVersion && maps.Equal(d.Labels, other.Labels)
+	hasSameColumns = hasSameColumns && maps.Equal(d.Excluded, other.Excluded)
 	hasSameKey := d.Key == other.Key && d.KeyForm == other.KeyForm
 	return d.OID == other.OID && hasSameKey && hasSameColumns && maps.Equal(d.Parts, other.Parts)
 }
@@ -99,6 +100,11 @@ func (d definition) equal(other definition) bool {
 // keepsValuesOf reports whether the rows have no value that they lacked under an earlier definition, unless
 // they were rewritten.
 func (d definition) keepsValuesOf(was definition) bool {
+	if was.Sent == nil {
+		// It is from 0.4.0, and does not tell.
+		return false
+	}
+
 	for name, number := range d.Sent {
 		isAdded := was.Sent[name] == 0 && number > was.LastColumn
 		if was.Sent[name] != number && !isAdded {
@@ -111,7 +117,7 @@ func (d definition) keepsValuesOf(was definition) bool {
 			return false
 		}
 	}
-	return was.Sent != nil
+	return true
 }
 
 // isRewrittenSince reports whether the table or one of its partitions has new storage.

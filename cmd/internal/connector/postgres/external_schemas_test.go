@@ -162,3 +162,18 @@ func TestExternalExcludedColumnReachesNoTopic(t *testing.T) {
 	r.start()
 	r.expectValues(topicOfT, `{"id":1}`, append(want, `{"id":1,"n":2,"m":null}`)...)
 }
+
+func TestExternalBacklogKeepsItsExclusions(t *testing.T) {
+	r := newRig(t)
+	r.exec("CREATE TABLE t (id int PRIMARY KEY, n int, hash text)")
+	r.lines = []string{"exclude_columns: t.hash"}
+	r.startWithRows("t").stop()
+
+	r.exec("INSERT INTO t VALUES (1, 0, 'x'); ALTER TABLE t DROP hash; ALTER TABLE t RENAME n TO m")
+	r.lines = nil
+	r.startWithRows("t")
+	r.expectValues(topicOfT, `{"id":1}`, `{"id":1,"n":0}`)
+
+	r.exec("ALTER TABLE t ADD hash text; INSERT INTO t VALUES (2, 0, 'public')")
+	r.expectValues(topicOfT, `{"id":2}`, `{"id":2,"m":0,"hash":"public"}`)
+}

@@ -77,6 +77,9 @@ func checkKey(t pgdb.Table) error {
 	if len(t.Key) == 0 {
 		return fmt.Errorf("%s has no primary key; add one, or remove it from tables; a unique index serves too, with REPLICA IDENTITY USING INDEX", t.Name)
 	}
+	if t.IsKeyAnIndex && t.Kind == pgdb.PartitionedTable {
+		return fmt.Errorf("%s has an index as its replica identity, which new partitions would lack; give it a primary key and REPLICA IDENTITY DEFAULT", t.Name)
+	}
 	if t.IsKeyDeferrable {
 		return fmt.Errorf("%s has a deferrable primary key, which two rows can share for a while; make it NOT DEFERRABLE, or remove it from tables", t.Name)
 	}
@@ -89,14 +92,11 @@ func checkKey(t pgdb.Table) error {
 func checkPart(server pgdb.Server, t pgdb.Table, part pgdb.Part) error {
 	name := part.Name.String()
 	alter := "ALTER TABLE " + part.Name.SQL()
-	lacksKey := part.Identity == pgdb.ByNothing || part.Identity == pgdb.ByOtherIndex
 
 	switch {
 	case !part.IsLogged:
 		return askOwner(name+" is unlogged, so the log lacks its changes", alter+" SET LOGGED")
-	case lacksKey && t.IsKeyAnIndex:
-		return askOwner("the replica identity of "+name+" is neither that of its table nor FULL", alter+" REPLICA IDENTITY FULL")
-	case lacksKey:
+	case part.Identity == pgdb.ByNothing, part.Identity == pgdb.ByOtherIndex:
 		return askOwner("the replica identity of "+name+" is neither its primary key nor FULL", alter+" REPLICA IDENTITY DEFAULT")
 	case part.Identity == pgdb.ByFullRow && !allowsFullIdentity(server, t):
 		problem := name + " has a generated column and REPLICA IDENTITY FULL, with which PostgreSQL rejects the updates of a published table"

@@ -109,6 +109,7 @@ func (c *capture) handleBackfill(ctx context.Context, names []pgdb.Name) error {
 		if slices.Contains(names, t.state.Name) {
 			t.state.restartSnapshot()
 			t.state.Warnings = nil
+			t.state.Notes = nil
 			c.unstored[t] = true
 		}
 	}

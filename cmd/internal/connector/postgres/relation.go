@@ -26,7 +26,10 @@ type relation struct {
 	renamedFrom *table
 	// sentBefore is its entry in the SwappedOut of its table, or 0.
 	sentBefore pgdb.LSN
-	// layouts has one for each key that it may have had, the likeliest first. It is nil before a change.
+
+	// isLoaded says that the rest is set, which the first change does.
+	isLoaded bool
+	// layouts has one for each key that it may have had, the likeliest first.
 	layouts []*layout
 	// sent has the indexes of the columns that the layouts have.
 	sent []int
@@ -138,7 +141,7 @@ func (c *capture) loadLayouts(ctx context.Context, r *relation) error {
 		c.snapshotAgain(r.table, otherKey, otherKeyWarning)
 	}
 
-	r.layouts = []*layout{}
+	r.layouts = nil
 	for _, key := range keys {
 		l, err := c.newLayout(ctx, r.table, columns, key)
 		if err != nil {
@@ -146,6 +149,7 @@ func (c *capture) loadLayouts(ctx context.Context, r *relation) error {
 		}
 		r.layouts = append(r.layouts, l)
 	}
+	r.isLoaded = true
 	return nil
 }
 

@@ -189,6 +189,8 @@ func (c config) readsRows(state tableState) bool {
 func (c *capture) readChunk(ctx context.Context, scan *tableScan) (read pgdb.Chunk, err error) {
 	t := scan.table
 	if !c.readsRows(t.state) {
+		t.state.note(skippedSnapshot, "began without its existing rows, because of snapshot: never"+suggestBackfill, time.Now())
+
 		// The other steps remain, since only they show that the stream has all changes of the table.
 		return pgdb.Chunk{IsLast: true}, nil
 	}

@@ -137,6 +137,9 @@ func (c *capture) reviseTables(ctx context.Context, found catalog) error {
 		if err := c.noteSwap(ctx, t); err != nil {
 			return err
 		}
+		if err := c.noteFormerColumns(ctx, t, facts.definition); err != nil {
+			return err
+		}
 
 		t.state.revise(facts, time.Now())
 		c.unstored[t] = true

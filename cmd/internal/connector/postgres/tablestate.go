@@ -38,6 +38,7 @@ type tableState struct {
 	// SwappedOut has the partitioned tables that had its name, by their OIDs, each with the place in the log
 	// from which its commits are not sent.
 	SwappedOut map[uint32]pgdb.LSN `json:"swapped_out,omitempty"`
+	Former     formerColumns       `json:"former_columns,omitzero"`
 
 	// Warnings has the latest of each kind.
 	Warnings map[difference]warning `json:"warnings,omitempty"`
@@ -60,6 +61,8 @@ const (
 	lostPartition    difference = "lost partition"
 	missedValue      difference = "value"
 	skippedRow       difference = "skipped"
+	skippedSnapshot  difference = "snapshot"
+	keylessChange    difference = "keyless"
 )
 
 // warning is a text that is shown for some time. That of a table follows the table's name.
@@ -109,6 +112,7 @@ func (s *tableState) revise(f tableFacts, now time.Time) {
 	case was.Key != is.Key && was.KeyForm != "" && was.KeyForm == is.KeyForm:
 		s.restartSnapshot()
 		s.note(otherKey, "has a key of another size or collation, and gets a new snapshot", now)
+		s.warnOfOptions(f, now)
 	case was.Key != is.Key:
 		s.restartSnapshot()
 		s.warn(otherKey, otherKeyWarning, now)
@@ -151,11 +155,7 @@ func (s *tableState) warnOfUnstreamed(f tableFacts, now time.Time) {
 		}
 	}
 
-	areVersionsKnown := s.OptionsVersion != 0 && f.optionsVersion != 0
-	if areVersionsKnown && s.OptionsVersion != f.optionsVersion {
-		s.warn(otherOptions, "may lack changes, since the publication's options or owner were altered"+suggestBackfill, now)
-	}
-
+	s.warnOfOptions(f, now)
 	if f.hasAttachedRows {
 		s.warn(gainedPartition, "has an attached partition, whose earlier rows were not sent"+suggestBackfill, now)
 	}
@@ -169,6 +169,13 @@ func (s *tableState) warnOfUnstreamed(f tableFacts, now time.Time) {
 			// The stream tells of a TRUNCATE only if that names the table itself.
 			s.warn(lostPartition, "has a partition that was truncated, rewritten or detached for a while, which sends no records"+suggestBackfill, now)
 		}
+	}
+}
+
+func (s *tableState) warnOfOptions(f tableFacts, now time.Time) {
+	areVersionsKnown := s.OptionsVersion != 0 && f.optionsVersion != 0
+	if areVersionsKnown && s.OptionsVersion != f.optionsVersion {
+		s.warn(otherOptions, "may lack changes, since the publication's options or owner were altered"+suggestBackfill, now)
 	}
 }
 

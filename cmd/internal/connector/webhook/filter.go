@@ -1,12 +1,14 @@
 package webhook
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/recordfilter"
 )
 
@@ -18,7 +20,8 @@ type filter struct {
 	compiled    sync.Pool
 }
 
-// selects fails only if the expression has run out of time, so that the record may match.
+// selects fails only if the record may match: the expression has run out of time, or has failed on a value
+// that could not be decoded.
 func (f *filter) selects(r *client.Record) (bool, error) {
 	if f.source == "" {
 		return true, nil
@@ -36,8 +39,13 @@ func (f *filter) selects(r *client.Record) (bool, error) {
 	}
 	f.compiled.Put(compiled)
 
-	if err != nil {
-		f.noteFailure(r)
+	if err == nil {
+		return matches, nil
 	}
-	return matches, nil
+	if framingOfPart(r, schemas.Value) == framed && !json.Valid(r.Value) {
+		return false, fmt.Errorf("filter: %w", errSchemaUnusable)
+	}
+
+	f.noteFailure(r)
+	return false, nil
 }

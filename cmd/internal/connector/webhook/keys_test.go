@@ -1,10 +1,14 @@
 package webhook
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/protocol/schemas"
 )
 
 func TestHeadersAreSentAndReadAgain(t *testing.T) {
@@ -52,5 +56,13 @@ func TestAFilterSelectsRecords(t *testing.T) {
 	c.awaitWarning("the filter fails, first at topic orders partition 0 offset 2")
 	if got := c.env.Report().Counters[filteredCounter]; got != 2 {
 		t.Errorf("%d records are counted as filtered", got)
+	}
+}
+
+func TestAFilterDiscardsNoUndecodedRecord(t *testing.T) {
+	f := filter{source: "value.n > 5"}
+	_, err := f.selects(&client.Record{Value: append(schemas.AppendID(nil, 1), "some bytes"...)})
+	if !errors.Is(err, errSchemaUnusable) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -16,6 +16,8 @@ import (
 // other record in the buffer, only to postpone it too.
 const longestHandlerWait = 250 * time.Millisecond
 
+var errFiltered = errors.New("the filter leaves the record out")
+
 // sender is the handler of client.Run.
 type sender struct {
 	endpoint *endpoint
@@ -40,7 +42,7 @@ func (s *sender) handle(ctx context.Context, r *client.Record) error {
 	}
 
 	selected, err := s.prepare(ctx, r)
-	if selected == nil && err == nil {
+	if errors.Is(err, errFiltered) {
 		s.policy.forget(at)
 		s.status.env.Counter(filteredCounter).Add(1)
 		return nil
@@ -107,7 +109,7 @@ func (s *sender) awaitShortPause(ctx context.Context, at place) time.Duration {
 	return s.policy.delay(at, time.Now())
 }
 
-// prepare returns a record as it is to be sent, or nil if the filter leaves it out.
+// prepare returns a record as it is to be sent, or errFiltered.
 func (s *sender) prepare(ctx context.Context, r *client.Record) (*client.Record, error) {
 	decoded, err := s.decoder.decode(ctx, r)
 	if err != nil {
@@ -115,8 +117,11 @@ func (s *sender) prepare(ctx context.Context, r *client.Record) (*client.Record,
 	}
 
 	isSelected, err := s.filter.selects(decoded)
-	if !isSelected {
+	if err != nil {
 		return nil, err
+	}
+	if !isSelected {
+		return nil, errFiltered
 	}
 	return decoded, nil
 }

@@ -195,7 +195,7 @@ SELECT json_agg(json_build_object(
   'LastFilled', (SELECT max(attnum) FROM pg_attribute WHERE attrelid = p.oid AND atthasmissing),
   'IsLogged', p.relpersistence = 'p',
   'Identity', CASE WHEN p.relreplident = 'f' THEN 'full' ELSE coalesce(
-    (SELECT CASE WHEN pk.indexrelid IN (indexrelid, pg_partition_root(indexrelid)) THEN 'key' ELSE 'index' END FROM pg_index
+    (SELECT CASE WHEN indisprimary OR indexrelid = pk.indexrelid THEN 'key' ELSE 'index' END FROM pg_index
      WHERE indrelid = p.oid AND indisvalid AND indimmediate
        AND (p.relreplident = 'd' AND indisprimary OR p.relreplident = 'i' AND indisreplident)),
     'nothing') END
@@ -255,7 +255,7 @@ SELECT array_agg(attname::text ORDER BY i)
 FROM (SELECT $1::oid AS oid) t, LATERAL (` + keyIndexQuery + `) pk, generate_series(0, indnkeyatts - 1) i, pg_attribute
 WHERE attrelid = indrelid AND attnum = indkey[i]`
 
-// PrimaryKey returns the columns of a table's primary key, or nil. It costs far less than [DB.Tables].
+// PrimaryKey returns the columns of [Table.Key], or nil. It costs far less than [DB.Tables].
 func (db *DB) PrimaryKey(ctx context.Context, table uint32) ([]string, error) {
 	key, err := queryValue[[]string](ctx, db, primaryKeyQuery, table)
 	if err != nil {
