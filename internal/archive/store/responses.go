@@ -99,8 +99,8 @@ const (
 )
 
 // passingCodes come with the status 400 or 403, although the request may succeed later. A token that
-// has expired may be about to be replaced.
-var passingCodes = []string{"RequestTimeout", "Throttling", "ThrottlingException", "RequestLimitExceeded", "RequestThrottled", "ExpiredToken"}
+// has expired may be about to be replaced, and a body may have been damaged on its way.
+var passingCodes = []string{"RequestTimeout", "Throttling", "ThrottlingException", "RequestLimitExceeded", "RequestThrottled", "ExpiredToken", "BadDigest"}
 
 func isNotImplemented(err error) bool {
 	response := minio.ToErrorResponse(err)

@@ -94,6 +94,7 @@ func TestATableLearnsOfAnOutageWithinSeconds(t *testing.T) {
 		{hangs, true, 21 * time.Second},
 		{responds(503, "SlowDown"), true, lastRepeat},
 		{responds(400, "ExpiredToken"), false, lastRepeat},
+		{responds(400, "BadDigest"), true, lastRepeat},
 		{responds(403, "AccessDenied"), false, 0},
 		{responds(404, "NoSuchBucket"), false, 0},
 	} {
