@@ -184,7 +184,9 @@ func (out deleteOutput) write(w io.Writer) {
 	}
 	app.WriteOutcome(w, out.DryRun, "delete", "deleted", "connector "+out.Name)
 
-	kind, name := app.Escape(out.resource.Kind), app.Escape(out.resource.Name)
+	kind := app.Escape(out.resource.Kind)
+	name := app.Escape(out.resource.Name)
+
 	switch {
 	case out.KeepsTable:
 		at := ""

@@ -146,7 +146,7 @@ func (c *capture) handleRow(ctx context.Context, r pgdb.Received, oid uint32, ch
 		return nil
 	}
 
-	c.forgetFormerColumns(of.table)
+	c.forgetFormerColumns(of.table, c.progress.current.Commit.LSN)
 	if !of.isLoaded {
 		if err := c.loadLayouts(ctx, of); err != nil {
 			return err

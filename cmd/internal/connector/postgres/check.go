@@ -42,23 +42,26 @@ func (s *source) check(ctx context.Context, env *connector.Env) (results []error
 	results = append(results, checkServer(found.server), positionErr)
 	results = append(results, found.problems()...)
 
-	// Without the position, all tables would seem to need a snapshot.
-	if positionErr == nil {
-		for _, t := range found.tables {
-			results = append(results, s.checkCopy(ctx, conns.db, t, known)...)
+	// A snapshot's problem must not stop a stream that has begun.
+	mayHaveBegun := known.position.hasSlot() || positionErr != nil
+	for _, t := range found.tables {
+		results = append(results, checkNotRenamed(known.tables[t.Name].Definition, t))
+
+		for _, problem := range s.checkSnapshot(ctx, conns.db, t, known) {
+			if mayHaveBegun {
+				problem = connector.Partial(problem)
+			}
+			results = append(results, problem)
 		}
 	}
 	return append(results, s.checkTopics(ctx, conns.client))
 }
 
-// checkCopy tests a table against what is stored of it, and tries the read of a snapshot that it still needs.
-func (s *source) checkCopy(ctx context.Context, db *pgdb.DB, t pgdb.Table, known stored) (problems []error) {
+// checkSnapshot tries the read of a snapshot that a table still needs.
+func (s *source) checkSnapshot(ctx context.Context, db *pgdb.DB, t pgdb.Table, known stored) (problems []error) {
 	state, isKnown := known.tables[t.Name]
 	if !isKnown {
 		state = tableState{NeedsSnapshot: true, IsFirstSnapshot: true}
-	}
-	if err := checkNotRenamed(state.Definition, t); err != nil {
-		return []error{err}
 	}
 	if t.OID == 0 || !s.readsRows(state) {
 		return nil
@@ -68,13 +71,6 @@ func (s *source) checkCopy(ctx context.Context, db *pgdb.DB, t pgdb.Table, known
 	if len(problems) == 0 {
 		if err := db.TryRead(ctx, t); pgdb.IsRefusal(err) {
 			problems = append(problems, fmt.Errorf("read %s: %w", t.Name, err))
-		}
-	}
-
-	if known.position.hasSlot() {
-		// The stream must go on.
-		for i := range problems {
-			problems[i] = connector.Partial(problems[i])
 		}
 	}
 	return problems

@@ -74,7 +74,10 @@ type formerColumns struct {
 // noteFormerColumns remembers the names of a table that has or had excluded columns, before its state is
 // revised. The stream may still have the values of one that has been dropped, and has left the file.
 func (c *capture) noteFormerColumns(ctx context.Context, t *table, present definition) error {
-	was, former := t.state.Definition, &t.state.Former
+	c.forgetFormerColumns(t, c.progress.streamed)
+
+	was := t.state.Definition
+	former := &t.state.Former
 	if len(was.Excluded) == 0 && len(present.Excluded) == 0 && former.Names == nil {
 		return nil
 	}
@@ -93,8 +96,8 @@ func (c *capture) noteFormerColumns(ctx context.Context, t *table, present defin
 }
 
 // forgetFormerColumns drops a table's former names once the stream is past them.
-func (c *capture) forgetFormerColumns(t *table) {
-	if t.state.Former.Names == nil || c.progress.current.Commit.LSN < t.state.Former.Until {
+func (c *capture) forgetFormerColumns(t *table, streamed pgdb.LSN) {
+	if t.state.Former.Names == nil || streamed < t.state.Former.Until {
 		return
 	}
 

@@ -174,6 +174,8 @@ func TestExternalBacklogKeepsItsExclusions(t *testing.T) {
 	r.startWithRows("t")
 	r.expectValues(topicOfT, `{"id":1}`, `{"id":1,"n":0}`)
 
+	r.exec("INSERT INTO t VALUES (3, 0)")
+	r.expectValues(topicOfT, `{"id":3}`, `{"id":3,"m":0}`)
 	r.exec("ALTER TABLE t ADD hash text; INSERT INTO t VALUES (2, 0, 'public')")
 	r.expectValues(topicOfT, `{"id":2}`, `{"id":2,"m":0,"hash":"public"}`)
 }
