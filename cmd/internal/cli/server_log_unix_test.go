@@ -34,6 +34,9 @@ func TestBrokerOutlivesTheReaderOfItsLog(t *testing.T) {
 	for lines.Scan() && !strings.Contains(lines.Text(), "ready") {
 		t.Log(lines.Text())
 	}
+	if err := lines.Err(); err != nil {
+		t.Error(err)
+	}
 	log.Close()
 
 	// A stop writes more lines.
