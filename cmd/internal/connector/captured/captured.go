@@ -82,6 +82,11 @@ type Column struct {
 	Placeholder string `json:"placeholder,omitempty"`
 }
 
+// IsLike reports whether two columns have the same name, and values of the same form.
+func (c Column) IsLike(other Column) bool {
+	return c.Name == other.Name && c.Kind == other.Kind && c.Scale == other.Scale
+}
+
 // Type says what a field's JSON means.
 type Type struct {
 	Kind Kind `json:"kind"`

@@ -48,11 +48,11 @@ func (c *iceberg) newFollower(env *connector.Env, cluster *client.Client, t *tab
 
 // followDescription commits what the captured table's description has brought, if anything, and shows the view.
 func (w *writer) followDescription(working, appending context.Context) error {
-	isAdopted, reset := w.follower.Advance(working, *w.nextPosition())
+	isAdopted, markers := w.follower.Advance(working, *w.nextPosition())
 	if isAdopted {
 		w.beginBatch()
-		if reset != nil {
-			if err := w.batch.addRecord(appending, reset); err != nil {
+		for _, marker := range markers {
+			if err := w.batch.addRecord(appending, marker); err != nil {
 				return err
 			}
 		}

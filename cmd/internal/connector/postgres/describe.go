@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -74,6 +75,18 @@ func (c *capture) describeLayout(ctx context.Context, l *layout) {
 	d.LastLayout = l.hash
 	d.Uncompared = append(d.Uncompared, stored.Columns)
 	c.unstored[t] = true
+}
+
+// describeAmbiguous notes a mismatch if the last record has a value that readers take for an unchanged one.
+func (c *capture) describeAmbiguous(l *layout) {
+	column := l.encoder.TakeAmbiguous()
+	if column == "" {
+		return
+	}
+
+	reason := fmt.Sprintf("has had the placeholder __debezium_unavailable_value as a value of %q, so first correct that row", column)
+	l.table.state.Description.noteMismatch(reason, time.Now())
+	c.unstored[l.table] = true
 }
 
 // describeSnapshots notes the start of those that have sent nothing yet. The stream has caught up, so no later

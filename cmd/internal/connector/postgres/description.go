@@ -123,8 +123,7 @@ func (d *description) hasOnlyGrown(earlier, present []captured.Column) bool {
 	isDropped := func(c captured.Column) bool { return slices.Contains(d.Dropped, c.Name) }
 	kept := slices.DeleteFunc(slices.Clone(earlier), isDropped)
 
-	isSame := func(a, b captured.Column) bool { return a.Name == b.Name && a.Kind == b.Kind && a.Scale == b.Scale }
-	return len(kept) <= len(present) && slices.EqualFunc(kept, present[:len(kept)], isSame)
+	return len(kept) <= len(present) && slices.EqualFunc(kept, present[:len(kept)], captured.Column.IsLike)
 }
 
 func hasColumn(columns []captured.Column, name string) bool {

@@ -54,6 +54,43 @@ func TestExternalASavedViewStaysRight(t *testing.T) {
 	change("TRUNCATE items")
 }
 
+func TestExternalASavedViewFailsOnceItsColumnIsGone(t *testing.T) {
+	l := newItems(t)
+	l.start()
+	l.startWriting()
+	saved := l.expectEqual()
+
+	l.exec("ALTER TABLE items ADD extra int")
+	l.expectEqual()
+	_, err := l.query(saved)
+	must(t, err)
+
+	for _, migration := range []string{"ALTER n TYPE text", "RENAME n TO m", "DROP m"} {
+		l.exec("ALTER TABLE items %s", migration)
+		eventually(t, func() error {
+			_, err := l.query(saved)
+			return containsParts(fmt.Sprint(err), "Error: this view is outdated")
+		})
+
+		l.backfillItems()
+		saved = l.expectEqual()
+	}
+}
+
+func TestExternalTheViewWarnsOfAValueThatEqualsThePlaceholder(t *testing.T) {
+	l := newItems(t)
+	l.start()
+	l.startWriting()
+	l.expectEqual()
+
+	l.exec("UPDATE items SET words = '__debezium_unavailable_value' WHERE id = 1")
+	l.expectWarning(`as a value of "words"`)
+
+	l.exec("UPDATE items SET words = 'known' WHERE id = 1")
+	l.backfillItems()
+	l.expectEqual()
+}
+
 func TestExternalTheViewHasTheSourcesTypesAndNames(t *testing.T) {
 	columns := []struct{ name, pgType, value, want string }{
 		{"id", "bigint PRIMARY KEY", "9007199254740993", "9007199254740993"},
@@ -131,6 +168,9 @@ func TestExternalTheViewWarnsOfMissingRowsUntilABackfill(t *testing.T) {
 	l.exec("CREATE TABLE brief PARTITION OF items FOR VALUES IN (3); INSERT INTO items VALUES (3); DROP TABLE brief")
 	l.start()
 	repair("dropped or detached")
+
+	l.exec("TRUNCATE items; INSERT INTO items VALUES (2)")
+	repair("truncated")
 
 	must(t, l.client.Produce(t.Context(), &client.Record{Topic: itemsTopic, Value: []byte(`{"id":9}`)}))
 	repair("another producer")

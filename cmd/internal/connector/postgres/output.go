@@ -40,6 +40,8 @@ func (c *capture) sendEvent(ctx context.Context, l *layout, event pgjson.Event, 
 		b.value = l.encoder.AppendRow(b.value[:0], event.After)
 	}
 
+	c.describeAmbiguous(l)
+
 	err := c.sendRow(ctx, l.table, b.key, b.value, headers)
 	if err != nil || !isDelete {
 		return err

@@ -193,8 +193,8 @@ func (f *Follower) Prepare(ctx context.Context, update source.Update) error {
 func (f *Follower) ReaderAt(timestamp time.Time) typed.Reader { return f.capture.readerAt(timestamp) }
 
 // Advance adopts a new description if the table has been read far enough for it. The caller then commits at once,
-// with a row for reset unless that is nil.
-func (f *Follower) Advance(ctx context.Context, read table.Position) (isAdopted bool, reset *kgo.Record) {
+// with a row for each of the markers.
+func (f *Follower) Advance(ctx context.Context, read table.Position) (isAdopted bool, markers []*kgo.Record) {
 	if f.hasNewDescription() {
 		ends, err := f.endsOf(ctx, read.Topic)
 		f.awaitedAt = time.Now()
@@ -209,10 +209,19 @@ func (f *Follower) Advance(ctx context.Context, read table.Position) (isAdopted 
 		return false, nil
 	}
 
-	reset = f.state.adopt(f.awaited.description)
+	version := f.state.outdateViews(f.awaited.description.Columns, time.Now())
+	if version != nil {
+		markers = append(markers, version)
+	}
+
+	reset := f.state.adopt(f.awaited.description)
+	if reset != nil {
+		markers = append(markers, reset)
+	}
+
 	f.awaited = nil
 	f.makeView()
-	return true, reset
+	return true, markers
 }
 
 func (f *Follower) hasNewDescription() bool {
@@ -239,7 +248,7 @@ func (f *Follower) makeView() {
 	f.view = ""
 	f.viewErr = err
 	if len(stored) > 0 {
-		f.view = view(f.Location, present, stored)
+		f.view = view(f.Location, f.state.ViewVersion, present, stored)
 	}
 }
 

@@ -3,6 +3,7 @@ package follow
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -12,8 +13,13 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
 )
 
-// ResetPartition is the kafka_partition of a reset row, which says that all rows before its time are obsolete.
-const ResetPartition = -1
+// The kafka_partition of the rows that are no records.
+const (
+	// ResetPartition is that of a reset row, which says that all rows before its time are obsolete.
+	ResetPartition = -1
+	// versionPartition is that of a version row, which makes each view fail whose version is below its offset.
+	versionPartition = -2
+)
 
 const (
 	deletedUnread = "has had records that its topic deleted before they were read"
@@ -29,6 +35,8 @@ type state struct {
 	Description captured.Description `json:"description"`
 	// Oldest is the time of the oldest row, or 0.
 	Oldest captured.Clock `json:"oldest,omitempty"`
+	// ViewVersion counts the descriptions that have made the earlier views wrong.
+	ViewVersion int64 `json:"view_version,omitempty"`
 
 	// Mismatch is the first between the topic and the table. It ends when all up to MismatchThrough is obsolete.
 	Mismatch        captured.Mismatch `json:"mismatch,omitzero"`
@@ -88,6 +96,20 @@ func (s *state) notePage(page source.Page, now time.Time) (newest captured.Clock
 		}
 	}
 	return newest
+}
+
+// outdateViews returns the record for a version row, unless the table still has each column of the views so far.
+func (s *state) outdateViews(present []captured.Column, now time.Time) *kgo.Record {
+	isGone := func(earlier captured.Column) bool {
+		index := slices.IndexFunc(present, earlier.IsLike)
+		return index < 0 || present[index].Placeholder != earlier.Placeholder
+	}
+	if !slices.ContainsFunc(s.Description.Columns, isGone) {
+		return nil
+	}
+
+	s.ViewVersion++
+	return &kgo.Record{Partition: versionPartition, Offset: s.ViewVersion, Timestamp: now}
 }
 
 // adopt takes a description whose records the table has. It returns the record for a reset row, if one is needed.

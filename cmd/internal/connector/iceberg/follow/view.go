@@ -15,19 +15,23 @@ const viewForm = `select
 from (
   select *, (epoch_ms(kafka_timestamp)::hugeint << 64) + kafka_offset as kafka_order
   from iceberg_scan(%s)
-  where kafka_value_type is distinct from %s)
+  where if(kafka_partition = %d and kafka_offset > %d,
+    error('this view is outdated; millrace connector describe prints the new one'),
+    kafka_value_type is distinct from %s))
 group by kafka_key
 qualify not arg_max(kafka_tombstone, kafka_order)
   and max(kafka_order) > max(max(if(kafka_partition = %d, kafka_order, 0))) over ()`
 
 // view returns DuckDB's query for the current rows. stored names the table's column for each present one.
-func view(location string, present []captured.Column, stored []string) string {
+func view(location string, version int64, present []captured.Column, stored []string) string {
 	var items []string
 	for i, column := range present {
 		value := converted(column.Kind, lastValue(column, identifier(stored[i])))
 		items = append(items, value+" as "+identifier(column.Name))
 	}
-	return fmt.Sprintf(viewForm, strings.Join(items, ",\n  "), literal(location), literal(rows.DeleteType), ResetPartition)
+
+	selected := strings.Join(items, ",\n  ")
+	return fmt.Sprintf(viewForm, selected, literal(location), versionPartition, version, literal(rows.DeleteType), ResetPartition)
 }
 
 // lastValue returns the expression for a key's last value that is no placeholder.

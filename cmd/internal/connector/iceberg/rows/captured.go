@@ -2,11 +2,9 @@ package rows
 
 import (
 	"bytes"
-	"slices"
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/connector/captured"
-	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
 	"github.com/millrace/millrace/internal/schema/schemaformat/typed"
 )
 
@@ -110,10 +108,7 @@ func (c *Converter) AddCaptured(present []captured.Column) (names []string, err 
 	}
 
 	for _, column := range present {
-		field := capturedField(column)
-		holdsField := func(f columns.Field) bool { return originOf(f) == field.Name && canHold(f.Type, field.Type) }
-
-		index := slices.IndexFunc(c.schema.Fields, holdsField)
+		index := findColumn(c.schema.Fields, capturedField(column))
 		names = append(names, c.schema.Fields[index].Name)
 	}
 	return names, nil

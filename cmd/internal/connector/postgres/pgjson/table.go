@@ -77,12 +77,15 @@ type TableSpec struct {
 	Key     []int // indexes of Columns, in the primary key's order
 }
 
-// Table encodes the rows of one table. It is safe for concurrent use.
+// Table encodes the rows of one table. It is not safe for concurrent use.
 type Table struct {
 	rowFields []field
 	keyFields []field
 	source    sourceNames
 	columns   []captured.Column
+
+	// ambiguous names the last column whose real value was equal to its placeholder.
+	ambiguous string
 }
 
 // field is a member of the JSON object for a row or a key.
@@ -136,7 +139,7 @@ func newTable(ctx context.Context, types catalog, spec TableSpec) (*Table, error
 // AppendKey appends the row's primary key as a JSON object. Different primary keys give different
 // objects, provided that the caller has filled in key columns that were Unchanged.
 func (t *Table) AppendKey(dst []byte, row Row) []byte {
-	return appendObject(dst, t.keyFields, row)
+	return t.appendObject(dst, t.keyFields, row)
 }
 
 // AppendRow appends the row as a JSON object, or null if the row is nil.
@@ -144,10 +147,17 @@ func (t *Table) AppendRow(dst []byte, row Row) []byte {
 	if row == nil {
 		return append(dst, "null"...)
 	}
-	return appendObject(dst, t.rowFields, row)
+	return t.appendObject(dst, t.rowFields, row)
 }
 
-func appendObject(dst []byte, fields []field, row Row) []byte {
+// TakeAmbiguous names a column that has had its placeholder as a real value since the last call, if one has.
+func (t *Table) TakeAmbiguous() string {
+	name := t.ambiguous
+	t.ambiguous = ""
+	return name
+}
+
+func (t *Table) appendObject(dst []byte, fields []field, row Row) []byte {
 	dst = append(dst, '{')
 	for i := range fields {
 		field := &fields[i]
@@ -159,7 +169,11 @@ func appendObject(dst []byte, fields []field, row Row) []byte {
 
 		switch value := row[field.column]; value.Kind {
 		case Text:
+			start := len(dst)
 			dst = appendValue(dst, field.encode, value.Text)
+			if string(dst[start:]) == string(field.unavailable) {
+				t.ambiguous = t.columns[field.column].Name
+			}
 		case Unchanged:
 			dst = append(dst, field.unavailable...)
 		default:
