@@ -15,6 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Record is one record: Topic, Key, Value, Headers and, if wanted, Timestamp are set before it is
@@ -127,7 +129,7 @@ func Open(ctx context.Context, addresses []string, options ...Option) (*Client, 
 // openProducer makes the franz-go client that produces and administers.
 func (c *Client) openProducer() (err error) {
 	// This is franz-go's default, passed to see afterwards whether the program replaced it.
-	partitioner := kgo.UniformBytesPartitioner(64<<10, true, true, nil)
+	partitioner := rules.DefaultPartitioner()
 	own := append(c.sender.options(), kgo.WithLogger(c.refusals), kgo.RecordPartitioner(partitioner))
 	if c.kgo, err = c.dialer.newClient(append(own, c.config.producerOptions()...)...); err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // anyPartition in a record leaves the choice to the partitioner.
@@ -132,8 +133,7 @@ type inputPartitioner struct{ kgo.TopicBackupPartitioner }
 
 // ForTopic implements kgo.Partitioner.
 func (inputPartitioner) ForTopic(topic string) kgo.TopicPartitioner {
-	const stickyBytes = 64 << 10
-	usual := kgo.UniformBytesPartitioner(stickyBytes, true, true, nil).ForTopic(topic)
+	usual := rules.DefaultPartitioner().ForTopic(topic)
 	return inputPartitioner{usual.(kgo.TopicBackupPartitioner)}
 }
 

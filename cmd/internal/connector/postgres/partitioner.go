@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // partitioner places a record as the SDK does, but begins to use added partitions only at a new timestamp.
@@ -12,7 +14,7 @@ type partitioner struct{}
 
 // ForTopic implements [kgo.Partitioner].
 func (partitioner) ForTopic(topic string) kgo.TopicPartitioner {
-	ordinary := kgo.UniformBytesPartitioner(64<<10, true, true, nil).ForTopic(topic)
+	ordinary := rules.DefaultPartitioner().ForTopic(topic)
 	return &topicPartitioner{TopicBackupPartitioner: ordinary.(kgo.TopicBackupPartitioner)}
 }
 
