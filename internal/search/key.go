@@ -17,17 +17,21 @@ import (
 // KeyFinder compares keys with one that a user has typed.
 type KeyFinder struct {
 	typed    []byte
-	asBinary []byte // nil unless it is a whole number, or hex
-	asJSON   any    // nil unless it is JSON
+	asBinary []byte   // nil unless it is a whole number, or hex
+	asJSON   any      // nil unless it is JSON
+	compound *jsonKey // nil unless it is a JSON object or array
 }
 
 // NewKeyFinder returns a KeyFinder for a key that is not empty.
 func NewKeyFinder(typed []byte) *KeyFinder {
-	return &KeyFinder{typed: typed, asBinary: binaryKey(string(typed)), asJSON: parseJSON(typed)}
+	return &KeyFinder{typed: typed, asBinary: binaryKey(string(typed)), asJSON: parseJSON(typed), compound: newJSONKey(typed)}
 }
 
-// IsStored reports whether a stored key is the typed one, as text or in its binary form.
+// IsStored reports whether a stored key is the typed one, as text, as JSON or in its binary form.
 func (f *KeyFinder) IsStored(key []byte) bool {
+	if f.compound != nil && f.compound.equals(key) {
+		return true
+	}
 	return bytes.Equal(key, f.typed) || f.asBinary != nil && bytes.Equal(key, f.asBinary)
 }
 

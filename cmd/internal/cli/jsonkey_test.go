@@ -26,3 +26,13 @@ func TestAKeyWithAJSONSchemaHasOneSpelling(t *testing.T) {
 	b.want(`{"key":"\u0000\u0000\u0000\u0000\u0001\"\\u00e9\"","value":"foreign"}`+"\n", "produce users -f json", app.ExitOK)
 	b.want("", `get users "\u00e9" --key-schema 1`, app.ExitOK, "foreign", "stored as it is typed")
 }
+
+func TestGetPointsToTheSearchThatFindsAnotherSpelling(t *testing.T) {
+	t.Parallel()
+	b := startOwnBroker(t, t.TempDir())
+	b.want("", "topic create users --keyed -p 4", app.ExitOK)
+	b.want(`{"key":"{\"id\": 3}","value":"carol"}`+"\n", "produce users -f json", app.ExitOK)
+
+	b.want("", `get users {"id":3}`, app.ExitError, `millrace search users --key '{"id":3}' --since all`)
+	b.want("", `search users --key {"id":3} --since all`, app.ExitOK, `{"id": 3}`, "carol")
+}

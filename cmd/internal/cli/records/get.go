@@ -18,10 +18,12 @@ import (
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
+	"github.com/millrace/millrace/internal/search"
 )
 
 const getHelp = `Print the last record of a key in a keyed topic. Its offset is the key's version, which
 produce --expect takes. The exit code is 1 if the key has no record, or a tombstone deleted it.
+With --format json, that error has the code KEY_NOT_FOUND.
 
 --history prints all its records since the last tombstone, oldest first. A compacted topic has
 only the last one.
@@ -163,6 +165,10 @@ func (o *getOptions) absent(ctx context.Context, c *client.Client) error {
 	hint := rules.WhyAbsent + "; its version is -1 (a key with a schema needs its --key-schema)"
 	if o.schemas.Key != "" {
 		hint = o.hintForEncodedKey(ctx, c)
+	} else if search.IsJSONKey([]byte(o.key)) {
+		// Each spelling has a version of its own, so get must not return the record of another.
+		hint += "; JSON with other spaces or another order is another key, which this finds: millrace search " +
+			app.ShellWords([]string{o.topic, "--key", o.key, "--since", "all"})
 	}
 	return app.Advise(fmt.Errorf("topic %q has no key %q", o.topic, o.key), hint).Named(app.CodeNoKey)
 }
