@@ -103,7 +103,7 @@ var effectiveBrokerKeys = []configKey{
 	{name: "offsets.topic.replication.factor", kind: typeShort, value: "-1", low: -1, doc: "Replicas of __consumer_offsets; -1: as default.replication.factor."},
 	{name: "producer.id.expiration.check.interval.ms", kind: typeInt, value: "600000", low: 1, hidden: true, doc: "How often the broker looks for expired producers, in milliseconds."},
 	{name: "producer.id.expiration.ms", kind: typeInt, value: "86400000", low: 1, dynamic: true, level: 3, doc: "How long a partition remembers a producer that writes nothing and has no open transaction, in milliseconds. Keep it above the producers' delivery.timeout.ms: a retry that comes later is written twice."},
-	{name: selectorKey, kind: typeString, nullable: true, doc: "With " + RackAwareSelector + ", a consumer with client.rack reads from an in-sync replica in that rack, from cluster level 7 on. Otherwise consumers read from the leader."},
+	{name: selectorKey, kind: typeString, nullable: true, doc: "With " + RackAwareSelector + ", a consumer with client.rack reads from an in-sync replica in that rack. Otherwise consumers read from the leader."},
 	{name: "socket.request.max.bytes", kind: typeInt, value: "104857600", low: 1, least: capAt(1 << 10), most: capAt(1 << 30), doc: "The largest request accepted, in bytes; other than Produce, JoinGroup, SyncGroup and OffsetCommit, 8 MiB at most."},
 }
 

@@ -84,7 +84,7 @@ func (o *groupConfigOptions) configureQueue(ctx context.Context, c *client.Clien
 			return err
 		}
 	} else if _, err := c.Admin().Groups(ctx, o.group); errors.Is(err, client.ErrUnknownGroup) {
-		defer o.app.Notef("from cluster level 6 on, a queue that Millrace's own clients create gets the safe defaults; see: millrace group config get %s %s", app.ShellWord(o.group), protocol.QueueDefaultsKey)
+		defer o.app.Notef("the queue does not exist yet, and the client that creates it may give it other defaults; see: millrace group config get %s %s", app.ShellWord(o.group), protocol.QueueDefaultsKey)
 	}
 	probe.NoteLettersLeft(o.app, o.group, waiting, spec.DeadLetter)
 
