@@ -1,10 +1,10 @@
 // Package cli is the command line of Millrace. Main runs one command line and
 // gives its exit code; cmd/millrace is that and os.Exit.
 //
-// Each noun is a package below this one: records, topic, group, cluster, security, debug, bench,
-// mirror, serve and profile. Nouns do not import each other. Package app has what all of them need,
-// and the small packages below it what a few share. Everything a command gets from outside comes
-// through [app.Environment], so that tests run commands in process.
+// Each noun, such as topic or connector, is a package below this one, and root.go lists them all.
+// Nouns do not import each other. Package app has what all of them need, and the small packages below
+// it what a few share. Everything a command gets from outside comes through [app.Environment], so
+// that tests run commands in process.
 //
 // # Adding a command
 //
@@ -13,10 +13,12 @@
 //     The command only parses, calls the SDK or server/admin, and shows. Rules go in internal/rules,
 //     and a request that neither of those sends in internal/ops.
 //  2. Connect with [app.App.Request], and print with [app.App.Print], which knows --format. Write a
-//     Short text and at least two examples.
+//     Short text and at least two examples, the simplest first. Only --help shows the Long text. If
+//     the command has many flags, name those that -h is to describe in [app.CommonFlags].
 //  3. Say with [app.App.Declare] which permissions it needs, or that it asks no cluster. A top-level
 //     command names its heading in the help there, too.
-//  4. Add it to its parent's AddCommand, which for a top-level command is in root.go.
+//  4. Add it to its parent's AddCommand. A top-level command goes in root.go, and in the table of
+//     docs/cli/README.md.
 //  5. Test it here, through [Main] against a broker. A test of its parts goes beside them.
 //  6. Run "go test ./cmd/internal/cli -run TestHelpGolden -update" and "make docs".
 //
@@ -25,11 +27,8 @@
 //   - Data goes to standard output, everything else to standard error.
 //   - --format json and yaml give one document whose fields may be added to, never
 //     renamed; produce and consume give and take one object a record.
-//   - Exit codes: 0 done, 1 error (also: any item of several failed), 2 wrong
-//     usage, 3 nobody reachable or no answer in time, 4 denied, 5 conflict, 130 interrupted;
-//     consume also 129 after SIGHUP and 141 when its pipe is closed, and
-//     produce --transactional 129 after SIGHUP.
-//     app/exit.go is the only place that knows them.
+//   - The exit codes are defined in app/exit.go, and explained in docs/cli/README.md.
+//   - Help begins with the usage and examples. That of -h fits 45 lines; see app/help_short.go.
 //   - Errors are two lines, "error: what" and "hint: what next".
 //   - Control characters in names are escaped, and those in records too when standard
 //     output is a terminal; see app/escape.go.

@@ -2,11 +2,15 @@ package cli
 
 import (
 	"bytes"
+	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
@@ -41,5 +45,99 @@ func TestCommandOfNoGroupIsShown(t *testing.T) {
 	check(t, root.Help())
 	if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), "Other commands: novel Do something new Flags:") {
 		t.Errorf("the help is:\n%s", &out)
+	}
+}
+
+// helpOf returns what a command prints for -h or --help, at 80 columns.
+func helpOf(c *cobra.Command, flag string) string {
+	var out strings.Builder
+	c.SetOut(&out)
+	c.HelpFunc()(c, []string{flag})
+	return out.String()
+}
+
+// checkShortHelp demands that -h fits 45 lines of 80 columns, and names every flag and subcommand.
+func checkShortHelp(t *testing.T, c *cobra.Command) {
+	t.Helper()
+	help := helpOf(c, "-h")
+	lines := strings.Split(strings.TrimSuffix(help, "\n"), "\n")
+	isTooWide := func(line string) bool { return utf8.RuneCountInString(line) > 80 }
+	if len(lines) > 45 || slices.ContainsFunc(lines, isTooWide) {
+		t.Errorf("%s -h does not fit 45 lines of 80 columns:\n%s", c.CommandPath(), help)
+	}
+
+	words := strings.Fields(strings.ReplaceAll(help, ",", " "))
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden && !slices.Contains(words, "--"+f.Name) {
+			t.Errorf("%s -h does not name --%s", c.CommandPath(), f.Name)
+		}
+	})
+	for _, sub := range c.Commands() {
+		if sub.IsAvailableCommand() && !slices.Contains(words, sub.Name()) {
+			t.Errorf("%s -h does not name %s", c.CommandPath(), sub.Name())
+		}
+	}
+}
+
+func TestShortHelpFitsAlsoWithMoreFlags(t *testing.T) {
+	for _, c := range app.AllCommands(newRootCmd(&app.App{})) {
+		checkShortHelp(t, c)
+
+		for i := range 10 {
+			c.Flags().String(fmt.Sprintf("added-%d", i), "", strings.Repeat("a long description ", 8))
+		}
+		checkShortHelp(t, c)
+	}
+}
+
+func TestHelpBeginsWithUsageAndAnExample(t *testing.T) {
+	beginning := regexp.MustCompile(`^(.+\n){1,2}\nUsage:\n(.+\n)+\nExamples:\n(.+\n)*.*millrace `)
+	for _, c := range app.AllCommands(newRootCmd(&app.App{})) {
+		for _, flag := range []string{"-h", "--help"} {
+			help := helpOf(c, flag)
+			if !c.Hidden && !beginning.MatchString(help) {
+				t.Errorf("%s %s is:\n%s", c.CommandPath(), flag, help)
+			}
+		}
+	}
+}
+
+func TestHelpTablesNameWhatExists(t *testing.T) {
+	exists := map[string]bool{}
+	for _, c := range app.AllCommands(newRootCmd(&app.App{})) {
+		exists[c.CommandPath()] = !c.Hidden
+		c.LocalFlags().VisitAll(func(f *pflag.Flag) { exists[c.CommandPath()+" --"+f.Name] = !f.Hidden })
+	}
+
+	checkTable := func(table map[string]string, separator string) {
+		for path, names := range table {
+			for name := range strings.FieldsSeq(names) {
+				if !exists[path+separator+name] {
+					t.Errorf("app/help_table.go names %q, which does not exist", path+separator+name)
+				}
+			}
+		}
+	}
+	checkTable(app.CommonFlags, " --")
+	checkTable(app.ExampleCommands, " ")
+}
+
+func TestShortHelpGolden(t *testing.T) {
+	golden(t, "short-help.text", run(t, "", "-h"))
+	golden(t, "short-help-produce.text", run(t, "", "produce", "-h"))
+}
+
+func TestWaysToAskForHelp(t *testing.T) {
+	for line, sameAs := range map[string]string{
+		"topic":               "topic -h",
+		"consume orders -eh":  "consume -h",
+		"help produce":        "produce --help",
+		"produce -h --help":   "produce --help",
+		"produce --help=true": "produce --help",
+	} {
+		got := must(t, "", strings.Fields(line)...)
+		if got != must(t, "", strings.Fields(sameAs)...) {
+			t.Errorf("%q differs from %q:\n%s", line, sameAs, got)
+		}
 	}
 }

@@ -23,10 +23,10 @@ import (
 // Main runs one command line, without the program's name, and gives its exit code.
 func Main(args []string, env app.Environment) int { return app.Run(args, env, newRootCmd) }
 
-const rootExample = `  millrace server   # a complete single node
-  millrace topic create orders -p 6
-  echo hello | millrace produce orders
-  millrace consume orders -e`
+const rootExample = `  millrace dev   # a local cluster; type the rest in another terminal
+  millrace topic create greetings
+  echo hello | millrace produce greetings
+  millrace consume greetings -e`
 
 func newRootCmd(a *app.App) *cobra.Command {
 	root := &cobra.Command{

@@ -18,6 +18,12 @@ import (
 // helpCommand is added by cobra, and so declares no traits.
 const helpCommand = "help"
 
+// The titles of the two lists of flags.
+const (
+	flagsTitle       = "Flags"
+	globalFlagsTitle = "Global Flags"
+)
+
 // The widths of help. Longer lines than the widest are hard to read, whatever fits.
 const (
 	narrowestHelp = 40
@@ -31,34 +37,116 @@ func (a *App) HelpWidth() int {
 	return min(max(cmp.Or(max(columns, 0), a.Columns, usualHelp), narrowestHelp), widestHelp)
 }
 
+// helpPage is the content of a command's help, in the order in which it is shown.
+type helpPage struct {
+	command     *cobra.Command
+	examples    []string
+	commands    []*helptext.List
+	description string
+	flags       *helptext.List
+	globalFlags *helptext.List
+	footer      []string
+}
+
 // writeHelp is the help function of every command.
-func (a *App) writeHelp(c *cobra.Command, _ []string) {
-	width := a.HelpWidth()
+func (a *App) writeHelp(c *cobra.Command, commandLine []string) {
+	pageOf := a.fullHelp
+	if asksForShortHelp(commandLine) {
+		pageOf = a.shortHelp
+	}
+	fmt.Fprintln(c.OutOrStdout(), pageOf(c).layout(a.HelpWidth()))
+}
+
+// fullHelp returns the page of --help.
+func (a *App) fullHelp(c *cobra.Command) helpPage {
+	page := helpPage{
+		command:     c,
+		examples:    examplesOf(c),
+		commands:    a.commandLists(c),
+		description: c.Long,
+		flags:       flagList(flagsTitle, shownFlags(c.LocalFlags())),
+		globalFlags: flagList(globalFlagsTitle, shownFlags(withoutLogin(c.InheritedFlags()))),
+	}
+
+	if a.takesProfile(c) {
+		page.footer = append(page.footer, `For TLS and the login (--tls-ca, --user and others), see "millrace --help".`)
+	}
+	if c.HasAvailableSubCommands() {
+		page.footer = append(page.footer, fmt.Sprintf(`Use "%s [command] --help" for more about a command.`, c.CommandPath()))
+	}
+	return page
+}
+
+// layout returns the page as text for a terminal of this width.
+func (p helpPage) layout(width int) string {
+	c := p.command
 	usage := helptext.Usage(c.UseLine(), width)
 	if c.HasAvailableSubCommands() {
 		usage = "  " + c.CommandPath() + " [command]"
 	}
-	parts := []string{helptext.Prose(cmp.Or(c.Long, c.Short), c.Root().Name(), width), "Usage:\n" + usage}
+
+	parts := []string{helptext.Row("", c.Short, width), "Usage:\n" + usage}
+	if len(p.examples) > 0 {
+		parts = append(parts, "Examples:\n"+helptext.Examples(strings.Join(p.examples, "\n"), width, runtime.GOOS != "windows"))
+	}
 	if len(c.Aliases) > 0 {
 		parts = append(parts, "Aliases:\n  "+c.NameAndAliases())
 	}
+	for _, list := range p.commands {
+		parts = append(parts, list.Layout(width))
+	}
+
+	parts = append(parts, helptext.Prose(p.description, c.Root().Name(), width))
+	parts = append(parts, p.flags.Layout(width), p.globalFlags.Layout(width))
+	for _, sentence := range p.footer {
+		parts = append(parts, helptext.Row("", sentence, width))
+	}
+
+	parts = slices.DeleteFunc(parts, func(part string) bool { return part == "" })
+	return strings.Join(parts, "\n\n")
+}
+
+// examplesOf returns a command's examples. One that has none takes them from its subcommands.
+func examplesOf(c *cobra.Command) []string {
 	if c.HasExample() {
-		parts = append(parts, "Examples:\n"+helptext.Examples(c.Example, width, runtime.GOOS != "windows"))
+		return splitExamples(c.Example)
 	}
-	parts = append(parts, a.commandLists(c, width)...)
-	if c.HasAvailableLocalFlags() {
-		parts = append(parts, "Flags:"+flagList(c.LocalFlags(), width))
+
+	firstOf := map[string]string{}
+	var names []string
+	for _, sub := range c.Commands() {
+		examples := examplesOf(sub)
+		if len(examples) > 0 && !sub.Hidden {
+			firstOf[sub.Name()] = examples[0]
+			names = append(names, sub.Name())
+		}
 	}
-	if c.HasAvailableInheritedFlags() {
-		parts = append(parts, "Global Flags:"+flagList(withoutLogin(c.InheritedFlags()), width))
+	if chosen, ok := ExampleCommands[c.CommandPath()]; ok {
+		names = strings.Fields(chosen)
 	}
-	if a.takesProfile(c) {
-		parts = append(parts, helptext.Row("", `For TLS and the login (--tls-ca, --user and others), see "millrace --help".`, width))
+
+	var examples []string
+	for _, name := range names {
+		examples = append(examples, firstOf[name])
 	}
-	if c.HasAvailableSubCommands() {
-		parts = append(parts, helptext.Row("", fmt.Sprintf(`Use "%s [command] --help" for more about a command.`, c.CommandPath()), width))
+	return examples
+}
+
+// splitExamples returns each command of a text, with the comment above it and its further lines.
+func splitExamples(text string) []string {
+	var examples []string
+	goesOn := false
+	for line := range strings.SplitSeq(strings.Trim(text, "\n"), "\n") {
+		if goesOn {
+			examples[len(examples)-1] += "\n" + line
+		} else {
+			examples = append(examples, line)
+		}
+
+		isComment := strings.HasPrefix(strings.TrimSpace(line), "#")
+		goesOn = isComment || strings.HasSuffix(line, `\`) || strings.HasSuffix(line, "|")
 	}
-	fmt.Fprintln(c.OutOrStdout(), strings.Join(parts, "\n\n"))
+	return examples
 }
 
 // withoutLogin leaves out the flags for TLS and the login, which would double the help of most
@@ -74,7 +162,7 @@ func withoutLogin(all *pflag.FlagSet) *pflag.FlagSet {
 }
 
 // commandLists are the commands within c, each list with its heading.
-func (a *App) commandLists(c *cobra.Command, width int) (lists []string) {
+func (a *App) commandLists(c *cobra.Command) (lists []*helptext.List) {
 	left := slices.DeleteFunc(slices.Clone(c.Commands()), func(sub *cobra.Command) bool {
 		return !sub.IsAvailableCommand() && sub.Name() != helpCommand
 	})
@@ -83,19 +171,19 @@ func (a *App) commandLists(c *cobra.Command, width int) (lists []string) {
 		longest = max(longest, len(sub.Name()))
 	}
 	list := func(title string, names []string) {
-		rows := ""
+		section := &helptext.List{Title: title, HeadWidth: longest}
 		for _, name := range names {
 			if i := slices.IndexFunc(left, func(sub *cobra.Command) bool { return sub.Name() == name }); i >= 0 {
-				rows += "\n" + helptext.Row(fmt.Sprintf("  %-*s   ", longest, name), left[i].Short, width)
+				section.Add(helptext.Item{Name: name, Head: name, Text: left[i].Short})
 				left = slices.Delete(left, i, i+1)
 			}
 		}
-		if rows != "" {
-			lists = append(lists, title+":"+rows)
-		}
+		lists = append(lists, section)
 	}
 	rest := "Commands"
 	if !c.HasParent() {
+		list("Get started", firstCommands)
+
 		under := map[Heading][]string{}
 		for _, d := range a.declared {
 			if d.cmd.Parent() == c {
@@ -116,27 +204,33 @@ func (a *App) commandLists(c *cobra.Command, width int) (lists []string) {
 	return lists
 }
 
-// flagList has a row for each flag, each after a line break.
-func flagList(flags *pflag.FlagSet, width int) (list string) {
-	var heads, texts []string
-	longest := 0
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Hidden {
-			return
+// shownFlags returns the flags that are not hidden, sorted by name.
+func shownFlags(set *pflag.FlagSet) []*pflag.Flag {
+	var flags []*pflag.Flag
+	set.VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			flags = append(flags, f)
 		}
-		head := "      --" + f.Name
+	})
+	return flags
+}
+
+// flagList returns a list that describes each flag.
+func flagList(title string, flags []*pflag.Flag) *helptext.List {
+	list := &helptext.List{Title: title}
+	for _, f := range flags {
+		name := "--" + f.Name
+		head := "    " + name
 		if f.Shorthand != "" {
-			head = "  -" + f.Shorthand + ", --" + f.Name
+			head = "-" + f.Shorthand + ", " + name
+			name += " (-" + f.Shorthand + ")"
 		}
+
 		kind, text := FlagValue(f)
-		head = strings.TrimRight(head+" "+kind, " ")
 		if preset := flagPreset(f); preset != "" {
 			text += " (default" + helptext.Tie + preset + ")"
 		}
-		heads, texts, longest = append(heads, head), append(texts, text), max(longest, len(head))
-	})
-	for i, head := range heads {
-		list += "\n" + helptext.Row(fmt.Sprintf("%-*s   ", longest, head), texts[i], width)
+		list.Add(helptext.Item{Name: name, Head: strings.TrimRight(head+" "+kind, " "), Text: text})
 	}
 	return list
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// RunGroup is for commands that only hold others: it shows their help, or says
+// RunGroup is for commands that only hold others: it shows their short help, or says
 // that there is no such command.
 func RunGroup(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
-		return cmd.Help()
+		cmd.HelpFunc()(cmd, []string{"-h"})
+		return nil
 	}
 	return unknownCommand(cmd, args[0])
 }

@@ -22,6 +22,8 @@ records.
 With a transactional id, the transaction is aborted in all its partitions, and its producer is
 fenced: it fails, and has to be started again. An id without an open transaction is left as it is.
 If the producer commits first, the command says so and fails.
+If a client from before KIP-890 commits at that moment, its next transaction may be aborted
+instead. In JSON, "aborted" tells whether anything was aborted.
 
 The second form is for a hanging transaction, which no coordinator will end; txn list and debug
 repair print it. It aborts the transaction in that partition alone, also if it was committed in its

@@ -82,10 +82,10 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
 		Short: "Print the records of topics, and wait for more",
 		Long:  consumeHelp,
 		Example: `  millrace consume orders -e
+  millrace consume orders -g billing
   millrace consume orders payments -o -10 -f '%t %p %o %k %v\n'
   millrace consume -r 'orders\..*' -o @-1h:end -f json
   millrace consume orders --filter 'value.total > 100' --json-values
-  millrace consume orders -g billing
   millrace consume mails -g mailer --share
   millrace consume mails -g mailer --share --exec ./send.py --concurrency 8`,
 	})

@@ -23,7 +23,13 @@ const execHelp = `--exec runs a shell command for each record of a queue. Its st
 what -f or --decode would print. It gets RECORD_TOPIC, RECORD_PARTITION, RECORD_OFFSET,
 RECORD_DELIVERY and RECORD_KEY as variables. Exit status 0 accepts the record, and 65 rejects it.
 Any other releases it for another delivery, but at 126 and 127 consume ends. Ctrl-C waits for the
-commands that are running, and a second one kills them.`
+commands that are running, and a second one kills them.
+
+RECORD_KEY is unset if the key is null, binary or above 4 KiB. With --decode, a record that cannot
+be decoded is rejected. -n counts commands, also those that fail. A timeout or a lost lock kills
+the command's process group. After a SIGKILL of consume the commands run on, while their records
+are delivered again. A script also exits with 127 if a program that it calls is not found; append
+"|| exit 1" if such a record should not hold up the queue.`
 
 const (
 	defaultExecTimeout = 5 * time.Minute

@@ -18,13 +18,16 @@ const encodeHelp = `With --schema each value is JSON, and is stored in the schem
 is latest (of the subject TOPIC-value), an id, or SUBJECT:VERSION; see: millrace schema --help
 
 A line of consume --decode -f json is stored with the schema that it names, and what was not
-decoded stays as it is. latest replaces only a schema that is no version of TOPIC-value.
+decoded stays as it is. latest replaces only a schema that is no version of TOPIC-value,
+while an id or SUBJECT:VERSION replaces that of every decoded value. The line's value_schema_id
+and key_schema_id name the schemas, and null there stores the part as it is. value_message and
+key_message name Protobuf messages, and avro_json says that it was read with --avro-json.
 
 ` + avroHelp
 
 func (o *produceOptions) addSchemaFlags(c *cobra.Command) {
 	c.Flags().StringVar(&o.schemas.Value, "schema", "", "encode values from JSON with this schema: latest, an id, or SUBJECT:VERSION")
-	c.Flags().StringVar(&o.schemas.Key, "key-schema", "", "the same for keys")
+	c.Flags().StringVar(&o.schemas.Key, "key-schema", "", "like --schema, for keys")
 	c.Flags().StringVar(&o.schemas.Message, "message", "", "with --schema: the Protobuf message (default: the first)")
 	app.CommandLineOnly(c, "schema", "key-schema", "message")
 	addAvroJSONFlag(c, &o.avroJSON)

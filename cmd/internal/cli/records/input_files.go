@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"slices"
 
 	"github.com/klauspost/compress/gzip"
@@ -32,6 +33,18 @@ var archiveStarts = []struct{ start, name, unpacker string }{
 type inputFile struct {
 	name    string
 	regular bool // it can be read twice, which a pipe cannot
+}
+
+func (o *produceOptions) readsStandardInput() bool {
+	return slices.Contains(o.files, inputFile{name: standardInput})
+}
+
+// endOfInputKeys names the keys that end the input from a terminal.
+func endOfInputKeys() string {
+	if runtime.GOOS == "windows" {
+		return "Ctrl-Z and Enter"
+	}
+	return "Ctrl-D"
 }
 
 // findFiles checks that each file can be read, and names all that cannot.

@@ -36,11 +36,14 @@ anything is sent, except for pipes. A file compressed with gzip is unpacked.
 -f is a layout: %v value, %k key, %p partition, %d timestamp in milliseconds, %v{hex} and
 %v{base64} encoded, %V{3}%v three bytes, \n, \r and \t; %v alone is the whole input. A
 field that is empty is stored empty; one that the layout lacks is null. Blank lines are
-skipped, unless the layout is a single field. Lines that end in CRLF need \r\n.
+skipped, unless the layout is a single field. Lines that end in CRLF need \r\n. A UTF-8
+byte order mark is skipped. %v{json} reads one JSON value, and stores it without its white space.
 
 -f json (or jsonl, ndjson) reads one object a line, as consume -f json writes it. "value"
 is required and may be null. A key or value that is not a string is stored as typed.
 "timestamp" is RFC 3339 or milliseconds since 1970. Other names are rejected.
+A timestamp needs its zone, and a year from 1678 to 2262; null and Go's zero time mean now.
+"partition" may be -1 for any. -k and -p override the input.
 
 ` + encodeHelp + `
 
@@ -57,10 +60,14 @@ acknowledged for --timeout, it ends with exit code 3 and tells how many records 
 unknown outcome: they were sent and may have been written. A signal ends it with exit code
 130 when what was read is acknowledged, or after two seconds.
 
+A record above 1 MiB must fit max.message.bytes before compression. No input of much more than
+120 MiB is read as one record.
+
 With --transactional, consumers get all of the input or none of it: a record that cannot be read
 or written, a signal, or --transaction-timeout aborts the transaction. -o then prints after the
 commit. The exit code is 0 if it was committed, even after a signal. It is 3 with "outcome
-unknown" if the commit gets no response within --timeout.
+unknown" if the commit gets no response within --timeout. The brokers' transaction.max.timeout.ms
+bounds --transaction-timeout. Without --transactional-id, the id begins with millrace-tmp-.
 
 ` + expectHelp + "\n\n" + scheduleHelp
 
@@ -94,7 +101,8 @@ func NewProduceCmd(a *app.App) *cobra.Command {
 		Use:   "produce TOPIC [FILE...] [-k KEY] [-p PARTITION] [-z CODEC] [-f FORMAT]",
 		Short: "Produce records from files or standard input, one a line",
 		Long:  produceHelp,
-		Example: `  echo hello | millrace produce orders -k customer-7 -o text
+		Example: `  echo hello | millrace produce orders
+  echo paid | millrace produce orders -k customer-7 -o text
   millrace produce orders -f '%k\t%v\n' monday.tsv tuesday.tsv.gz --rate 500
   echo customer-7: | millrace produce customers -f '%k:%v\n' -Z
   millrace produce orders monday.txt --transactional
@@ -170,6 +178,11 @@ func (o *produceOptions) run(ctx context.Context, to *destination) error {
 		return err
 	}
 	defer c.Close()
+
+	if o.app.Terminal && o.readsStandardInput() {
+		o.app.Notef("type the records for topic %q, and end with %s", o.topic, endOfInputKeys())
+	}
+
 	if o.conditional {
 		defer notes.close()
 		return o.appendAll(ctx, c, to)
@@ -215,8 +228,7 @@ func (o *produceOptions) prepare(p *production, total int64) (stop func()) {
 		}
 	}
 	// A bar would get in the way of typed input, and of the lines of -o.
-	typed := slices.Contains(o.files, inputFile{name: standardInput})
-	if !typed && (o.receipt == nil || !o.app.OutTerminal) {
+	if !o.readsStandardInput() && (o.receipt == nil || !o.app.OutTerminal) {
 		stopBar = showProgress(o.app, "produced", total, func() int64 {
 			acknowledged, _ := p.counts()
 			return acknowledged

@@ -20,7 +20,8 @@ import (
 const scheduleHelp = `With --at or --after the records wait in the topic's schedule; see: millrace schedule --help. Each
 gets a random id, which -o prints (%k in a layout). --id names the only record of the input, and
 replaces a pending one of that id. A record without a key is delivered with its id as the key,
-unless the topic has a key schema.`
+unless the topic has a key schema.
+The topic, partition and offset that -o prints are those in the schedule.`
 
 // delivery is produce --at, --after and --id.
 type delivery struct {

@@ -25,17 +25,25 @@ import (
 )
 
 const searchHelp = `Find records in many topics, and print them oldest first. A GLOB such as 'shop.*' selects
-topics. Without one, search reads all that you may read, but for the cluster's own.
+topics. Without one, search reads all that you may read, but for the cluster's own, which only a
+glob that begins with __ selects. A glob matches whole names, with *, ? and [a-c].
 
 It reads every committed record of the last 24 hours, unless --since says otherwise, and joins
 no group. All conditions must hold. Keys and values with a schema are searched as JSON.
+--key and --text look at their stored bytes too. Exactly 8 bytes may be a binary number, so they
+are decoded only with a schema of their topic, or of a dead letter's origin.
+
+--key finds a JSON object or array of up to 64 KiB whatever its spaces, escapes and order of
+fields. 4711 also finds that number as Kafka's LongSerializer writes it, and 0x00ff those bytes.
+--text also finds a text behind JSON's escapes. --trace takes 32 hex digits, or a traceparent.
 
 ` + filterHelp + `
 
 -f takes the layouts of consume, or json.
 
 A search that is incomplete prints what it has found, names the unfinished topics on standard
-error, and ends with exit code 3. No match is exit code 0.`
+error, and ends with exit code 3. No match is exit code 0. A glob that matches no topic is 1,
+and 4 says that you may read none of the topics. Ctrl-C prints what was found so far.`
 
 type searchOptions struct {
 	app      *app.App

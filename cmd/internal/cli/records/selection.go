@@ -19,7 +19,12 @@ import (
 const filterHelp = `--filter is an expression (see expr-lang.org) over topic, partition, offset, timestamp,
 key, value and headers. value is decoded if it is JSON, and is text otherwise. A record on
 which the expression fails, as when a field is missing, does not match and is counted in a
-note. Write value?.name for a field that may be missing.`
+note. Write value?.name for a field that may be missing.
+
+Compare times as in timestamp > now() - duration("1h"), or with date("2026-11-01T14:30:00Z"),
+which is UTC if it has no zone. Integers of any size compare exactly, but arithmetic has 64 bits.
+Protobuf's 64-bit integers are text. An expression has at most 4,096 bytes, and for each record a
+million values and one second. uniq is not available.`
 
 // selection is --grep and --filter.
 type selection struct {
