@@ -46,6 +46,19 @@ func TestReferenceCLI(t *testing.T) {
 	}
 }
 
+func TestTableOfCommandsIsComplete(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/cli/README.md")
+	check(t, err)
+	_, table, _ := strings.Cut(string(page), "| Commands | Page |")
+	table, _, _ = strings.Cut(table, "\n\n")
+
+	for _, c := range newRootCmd(&app.App{}).Commands() {
+		if c.IsAvailableCommand() && !strings.Contains(table, "`"+c.Name()+"`") {
+			t.Errorf("the table of commands in docs/cli/README.md lacks %s", c.Name())
+		}
+	}
+}
+
 func cliReference(root *cobra.Command) string {
 	var page, sections strings.Builder
 	page.WriteString(strings.ReplaceAll(cliReferenceIntroduction, "~", "`"))
