@@ -10,7 +10,8 @@ COPY . .
 ARG TARGETARCH
 ARG VERSION=devel
 RUN go run ./cmd/internal/release -version "$VERSION" -platforms "linux/$TARGETARCH" -deb=false -image=false -out /dist \
-    && mkdir -p /out/release /out/lib/millrace \
+    && mkdir -p /out/release /out/lib/millrace /out/top \
+    && mkdir -m 1777 /out/top/tmp \
     && tar -xzf /dist/*.tar.gz -C /out/release --strip-components 1
 
 # cmd/internal/release/image.go writes the same image without a container engine.
@@ -24,6 +25,8 @@ COPY --from=build /out/release/LICENSE /out/release/THIRD_PARTY_NOTICES /usr/sha
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # A new volume takes its owner from this empty data directory.
 COPY --from=build --chown=65532:65532 /out/lib /var/lib
+# "millrace dev" needs /tmp. COPY keeps the mode only of what is inside the directory that it names.
+COPY --from=build /out/top/ /
 # The user is numeric so that Kubernetes can check runAsNonRoot.
 USER 65532:65532
 ENV PATH=/usr/bin \

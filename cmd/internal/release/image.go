@@ -19,6 +19,8 @@ const (
 	// imageUser is the id of the user and the group that run the broker.
 	imageUser    = 65532
 	imageDataDir = "/var/lib/millrace"
+	// imageTempDir is where "millrace dev" keeps its data.
+	imageTempDir = "/tmp"
 )
 
 // runConfig is how an image is run: the member "config" of an OCI image configuration.
@@ -81,17 +83,23 @@ func (r *release) imageLayer(stage string) ([]byte, error) {
 func writeImageDirectories(archive *tar.Writer, modified time.Time) error {
 	directories := []string{
 		"/etc", "/etc/ssl", "/etc/ssl/certs",
+		imageTempDir,
 		"/usr", "/usr/bin", "/usr/share", "/usr/share/doc", "/usr/share/doc/millrace",
 		"/var", "/var/lib", imageDataDir,
 	}
 	for _, dir := range directories {
 		header := &tar.Header{Typeflag: tar.TypeDir, Name: dir[1:] + "/", Mode: 0o755, ModTime: modified}
 
-		// A new volume takes its owner from the empty data directory.
-		if dir == imageDataDir {
+		switch dir {
+		case imageDataDir:
+			// A new volume takes its owner from the empty data directory.
 			header.Uid = imageUser
 			header.Gid = imageUser
+		case imageTempDir:
+			// Everybody may write here, since a container can be run as another user than the image's.
+			header.Mode = 0o1777
 		}
+
 		if err := archive.WriteHeader(header); err != nil {
 			return err
 		}

@@ -171,7 +171,9 @@ func copiedFiles(words []string) (paths []string) {
 	}
 
 	for _, source := range words[:len(words)-1] {
-		if !strings.HasPrefix(source, "--") {
+		// A directory gives its content, which the instruction does not name.
+		isDirectory := strings.HasSuffix(source, "/")
+		if !strings.HasPrefix(source, "--") && !isDirectory {
 			paths = append(paths, target+filepath.Base(source))
 		}
 	}
@@ -195,6 +197,26 @@ func TestImageIsThatOfTheDockerfile(t *testing.T) {
 	for _, path := range copied {
 		if entries[path[1:]].Header == nil && entries[path[1:]+"/"].Header == nil {
 			t.Errorf("the image lacks %s; it has %q", path, slices.Sorted(maps.Keys(entries)))
+		}
+	}
+}
+
+func TestImageHasATemporaryDirectoryForEveryUser(t *testing.T) {
+	var layer bytes.Buffer
+	archive := tar.NewWriter(&layer)
+	must(t, writeImageDirectories(archive, time.Time{}))
+	must(t, archive.Close())
+
+	tmp, found := readTar(t, layer.Bytes())["tmp/"]
+	if !found || tmp.Mode != 0o1777 {
+		t.Errorf("/tmp is %+v, want a directory with the mode 1777", tmp.Header)
+	}
+
+	dockerfile, err := os.ReadFile(filepath.Join(checkout, "cmd/millrace/Dockerfile"))
+	must(t, err)
+	for _, step := range []string{"mkdir -m 1777 /out/top/tmp ", "COPY --from=build /out/top/ /\n"} {
+		if !bytes.Contains(dockerfile, []byte(step)) {
+			t.Errorf("the Dockerfile lacks %q", step)
 		}
 	}
 }
