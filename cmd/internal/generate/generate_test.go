@@ -74,6 +74,7 @@ func TestFlagsReachTheFiles(t *testing.T) {
 		{set("replicas"), `2`},
 		{set("template", "spec", "containers", 0, "image"), `"r.example:5000/m:v1"`},
 		{set("template", "spec", "containers", 0, "resources", "requests", "memory"), `"512Mi"`},
+		{set("template", "spec", "containers", 0, "resources", "limits", "memory"), `"512Mi"`},
 		{set("template", "spec", "containers", 0, "args", 4), `"--join=true-0.true.$(NS).svc:33145,true-1.true.$(NS).svc:33145"`},
 		{set("volumeClaimTemplates", 0, "spec"), `{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1.5Ti"}},"storageClassName":"null"}`},
 		{at(t, generated(t, Alerts{"ns/log"}), "groups", 0, "rules", 1, "expr"), `"up{job=\"ns/log\"} == 0"`},

@@ -58,6 +58,7 @@ type container struct {
 	Env          []variable
 	Ports        []containerPort
 	VolumeMounts []volumeMount
+	Resources    struct{ Limits map[string]any }
 
 	SecurityContext              struct{ ReadOnlyRootFilesystem bool }
 	StartupProbe, ReadinessProbe *probe

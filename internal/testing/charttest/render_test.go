@@ -5,6 +5,7 @@ package charttest
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -109,6 +110,37 @@ func TestPodSettings(t *testing.T) {
 		} {
 			if rules := r.renderBroker(values, "").Affinity["podAntiAffinity"]; len(rules) != 1 || rules[want] == nil {
 				t.Errorf("%s gives the anti-affinity %v, want only %s", values, rules, want)
+			}
+		}
+	})
+}
+
+func TestMemoryLimitFollowsTheRequest(t *testing.T) {
+	type limits = map[string]any
+
+	withEachHelm(t, "memory", func(t *testing.T, r *release) {
+		for _, c := range []struct {
+			values string
+			want   limits
+		}{
+			{"", limits{"memory": "2Gi"}},
+			{"resources: {requests: {memory: 16Gi}}", limits{"memory": "16Gi"}},
+			{"resources: {requests: {memory: 2049Mi}}", limits{"memory": "2049Mi"}},
+			{"resources: {requests: {memory: 2.2G}}", limits{"memory": "2.2G"}},
+			{"resources: {requests: {memory: '3e9'}}", limits{"memory": "3e9"}},
+			{"resources: {requests: {memory: 4294967296}}", limits{"memory": "4294967296"}},
+			{"resources: {requests: {memory: 128Mi}}", limits{"memory": "2Gi"}},
+			{"resources: {limits: {memory: 8Gi}}", limits{"memory": "8Gi"}},
+			{"resources: {limits: {cpu: '2'}}", limits{"cpu": "2", "memory": "2Gi"}},
+			{"resources: {requests: {memory: null}}", nil},
+			{"resources: null", nil},
+			{"limitMemory: false", nil},
+			// The key is absent after --reuse-values from a chart that did not have it.
+			{"limitMemory: null", nil},
+		} {
+			got := r.renderBroker(c.values, "").Containers[0].Resources.Limits
+			if !maps.Equal(got, c.want) {
+				t.Errorf("%q gives the limits %v, want %v", c.values, got, c.want)
 			}
 		}
 	})

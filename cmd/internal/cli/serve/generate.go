@@ -126,7 +126,7 @@ It needs Kubernetes 1.28 or later, and a node for each broker. No image is publi
 	c.Flags().StringVarP(&o.Namespace, "namespace", "n", "", "their namespace (default: the one that kubectl applies them to)")
 	c.Flags().StringVar(&o.Storage, "storage", o.Storage, "the size of each broker's volume")
 	c.Flags().StringVar(&o.StorageClass, "storage-class", "", "the volumes' class (default: that of the Kubernetes cluster)")
-	c.Flags().StringVar(&o.Memory, "memory", o.Memory, "the memory that each broker requests")
+	c.Flags().StringVar(&o.Memory, "memory", o.Memory, "each broker's memory request and limit")
 	app.CommandLineOnly(c, "storage") // in the environment and the file it is the switch of topic describe
 	return c
 }

@@ -1,4 +1,7 @@
 # The values of the chart. docs/operations/kubernetes.md describes the tasks.
+#
+# Helm needs rights only in the namespace: for StatefulSets, Deployments, Services, disruption budgets,
+# Jobs, pods, Secrets, ConfigMaps and claims.
 
 # No image is published: push the one that "make dist" writes to a registry of yours.
 image:
@@ -28,7 +31,8 @@ storage:
 config: {}
 
 # TLS on all ports, a login and ACLs. "millrace security init DIR --kubernetes NAME --namespace NS"
-# writes both Secrets.
+# writes both Secrets. Give it --extra-host if clients spell out another domain than cluster.local.
+# Without security, anybody who reaches the pods can do anything.
 security:
   enabled: true
   # Has tls.crt, tls.key and ca.crt. By default NAME-tls, which must exist before the release.
@@ -76,23 +80,28 @@ connectors:
   podLabels: {}
   podAnnotations: {}
 
-# With OnDelete, an upgrade restarts no pod: you delete them one at a time.
+# With OnDelete, an upgrade restarts no pod: you delete them one at a time. A deleted pod goes on
+# serving for up to five minutes while the others have no majority without it, unless you add --now.
 updateStrategy: RollingUpdate
 # Whether an upgrade may lower replicas. First run "millrace cluster decommission" for the last broker.
 allowScaleDown: false
 # Before an upgrade or a rollback, check that what these values name exists, that a pod can start, and
-# that a broker which would go has been decommissioned.
+# that a broker which would go has been decommissioned. A subchart skips the first of these checks.
 preflight: true
 
-# There is no memory limit, because the page cache would count against it.
+# The resources of each broker.
 resources:
   requests: {cpu: "1", memory: 2Gi}
+# Unless resources has a memory limit, limit a broker to the memory that it requests, or to 2Gi if
+# that is more. The broker sizes itself from the limit. Without one, its page cache grows beyond the
+# request, for which Kubernetes may evict it.
+limitMemory: true
 
 # With false, brokers only prefer nodes of their own, as a cluster of one node needs.
 oneBrokerPerNode: true
 # Added to the rule of oneBrokerPerNode.
 affinity: {}
-# One without a labelSelector selects the brokers.
+# One without a labelSelector selects the brokers. From Kubernetes 1.35 on, a broker's zone is its rack.
 topologySpreadConstraints:
   - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
 podLabels: {}

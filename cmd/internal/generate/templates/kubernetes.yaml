@@ -86,6 +86,8 @@ spec:
             periodSeconds: 5
           resources:
             requests: {cpu: "1", memory: [[.Memory]]}
+            # The broker sizes itself from the limit, which also keeps its page cache within the request.
+            limits: {memory: [[.Memory]]}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

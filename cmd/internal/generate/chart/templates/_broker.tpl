@@ -65,7 +65,7 @@ spec:
       lifecycle:
         preStop:
           exec: {command: [millrace, cluster, pre-stop, --timeout=5m]}
-      resources: {{ .Values.resources | default dict | toJson }}
+      resources: {{ include "millrace.brokerResources" . }}
       volumeMounts:
         - {name: data, mountPath: /var/lib/millrace}
         {{- if .Values.security.enabled }}
