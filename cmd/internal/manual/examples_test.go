@@ -19,6 +19,9 @@ import (
 // threeBrokers is the comment with which a page asks for a cluster instead of a single broker.
 const threeBrokers = "\n<!-- test: three brokers -->"
 
+// withArchive marks a page whose brokers keep a continuous archive.
+const withArchive = "\n<!-- test: archive -->"
+
 // ownBroker is the comment of a page that starts its broker itself, with "millrace security init"
 // and "millrace server".
 const ownBroker = "\n<!-- test: own broker -->"
@@ -60,6 +63,9 @@ func (p *page) runExamples(t *testing.T) {
 		brokers = 3
 	}
 	term := newTerminal(t, brokers)
+	if strings.Contains(p.Source, withArchive) {
+		term.brokerFlags = []string{"--archive", t.TempDir()}
+	}
 	if term.ownBroker = strings.Contains(p.Source, ownBroker); !term.ownBroker {
 		check(t, term.newCluster(t, nil).Start(t.Context()))
 	}

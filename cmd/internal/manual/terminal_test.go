@@ -26,7 +26,8 @@ type terminal struct {
 	toReal   *strings.Replacer
 	toManual *strings.Replacer
 
-	ownBroker bool // the page starts it
+	ownBroker   bool     // the page starts it
+	brokerFlags []string // further flags of the brokers that the test starts
 }
 
 func newTerminal(t *testing.T, brokers int) *terminal {
@@ -66,7 +67,7 @@ func (term *terminal) newCluster(t *testing.T, wrap func(n int, command []string
 	t.Helper()
 	cluster, err := localcluster.New(localcluster.Config{
 		Binary: filepath.Join(term.bin, "millrace"), Dir: t.TempDir(), Ports: term.ports, Wrap: wrap,
-		Args: []string{"-c", "group.initial.rebalance.delay.ms=0"},
+		Args: append([]string{"-c", "group.initial.rebalance.delay.ms=0"}, term.brokerFlags...),
 	})
 	check(t, err)
 	t.Cleanup(func() {
