@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/rules/configvalue"
 )
 
@@ -161,7 +162,7 @@ func (a *Admin) Ensure(ctx context.Context, spec TopicSpec) (created bool, diffe
 		differences = append(differences, Difference{"partitions", fmt.Sprint(spec.Partitions), fmt.Sprint(len(topic.Partitions))})
 	}
 	if spec.Replicas != 0 {
-		if has := a.replicasToBe(ctx, topic); has != spec.Replicas {
+		if has := a.replicasToBe(ctx, topic); !has.Is(spec.Replicas) {
 			differences = append(differences, Difference{"replicas", fmt.Sprint(spec.Replicas), fmt.Sprint(has)})
 		}
 	}
@@ -182,18 +183,19 @@ func (a *Admin) Ensure(ctx context.Context, spec TopicSpec) (created bool, diffe
 	return false, differences, nil
 }
 
-// replicasToBe is topic.Replicas without those that leave a partition which is being moved.
-func (a *Admin) replicasToBe(ctx context.Context, topic Topic) int {
+// replicasToBe counts a topic's replicas without those that leave a partition which is being moved.
+func (a *Admin) replicasToBe(ctx context.Context, topic Topic) rules.ReplicaRange {
 	partitions := kadm.TopicsSet{}
 	for _, p := range topic.Partitions {
 		partitions.Add(topic.Name, p.ID)
 	}
 	moves, _ := a.kadm.ListPartitionReassignments(ctx, partitions) // who may not ask takes all for staying
-	most := 0
+
+	var staying rules.ReplicaRange
 	for _, p := range topic.Partitions {
-		most = max(most, len(p.Replicas)-len(moves[topic.Name][p.ID].RemovingReplicas))
+		staying = staying.With(len(p.Replicas) - len(moves[topic.Name][p.ID].RemovingReplicas))
 	}
-	return most
+	return staying
 }
 
 // surpassed reports a min.insync.replicas that was asked for and is below the one in

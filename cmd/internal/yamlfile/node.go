@@ -60,6 +60,16 @@ func (n Node) Faultf(format string, args ...any) {
 // IsMapping reports whether the node has keys and values.
 func (n Node) IsMapping() bool { return n.raw.Kind == yaml.MappingNode }
 
+// IsInBrackets reports whether the node is a list that is written as [a, b].
+func (n Node) IsInBrackets() bool {
+	return n.raw.Kind == yaml.SequenceNode && n.raw.Style&yaml.FlowStyle != 0
+}
+
+// IsQuoted reports whether the node is written in single or double quotes.
+func (n Node) IsQuoted() bool {
+	return n.raw.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0
+}
+
 // IsEmptyText reports whether the node is written as "".
 func (n Node) IsEmptyText() bool { return n.raw.Tag == "!!str" && n.raw.Value == "" }
 

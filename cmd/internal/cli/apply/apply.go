@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -33,6 +34,16 @@ const fileHelp = `  topics:
   quotas:                      # for a user, a client_id or an ip
     - {user: billing, producer_byte_rate: 10MiB}`
 
+const rulesHelp = `Files: A name may be declared only once in all files. Anchors, << and several documents work, and top-level keys x-* are ignored. An empty variable counts as not set, and $${ stands for ${. If a subject declares an older version 1, then SUBJECT:1 means that schema, whichever number the registry gives it.
+
+Settings: One that equals the brokers' default is set all the same, so that it stays when the default changes. One that the file omits stays as it is.
+
+Order: Schemas go first, because one that depends on another change can still be rejected. Topics, queues, users, denials, other ACLs, quotas and deletions follow. The command then waits until every running broker shows the changes. Changes that can lock you out come last.
+
+Deletions: Subjects are only soft-deleted. An archived topic is deleted only if the archive gets its last records within --timeout, also with -y. A denial of delete on topics does not bind a principal with all rights on the cluster.
+
+Other registries: If the URL has a password, put it in MILLRACE_REGISTRY. They have no dry run, so a missing right or an invalid first schema shows only at its step. Apicurio Registry 2.3 works at /apis/ccompat/v6, but cannot reset a compatibility level.`
+
 type options struct {
 	connection
 	files applying.Files
@@ -45,6 +56,8 @@ type output struct {
 	DryRun  bool           `json:"dry_run"`
 	Changes []changeOutput `json:"changes"`
 	Notes   []string       `json:"notes"`
+	// Unconfirmed names what is declared, gets no change, and is not known to match.
+	Unconfirmed []string `json:"unconfirmed"`
 }
 
 type changeOutput struct {
@@ -68,7 +81,9 @@ func NewCmd(a *app.App) *cobra.Command {
 
 ` + fileHelp + `
 
-All keys are in the output of "millrace generate apply-schema".`,
+All keys are in the output of "millrace generate apply-schema".
+
+` + rulesHelp,
 		Example: `  millrace apply -f system.yaml --dry-run
   REPLICAS=1 millrace apply -f topics.yaml -f rights.yaml -y`,
 	})
@@ -86,7 +101,7 @@ func NewDiffCmd(a *app.App) *cobra.Command {
 	return o.command(o.diff, &cobra.Command{
 		Use:   "diff -f FILE...",
 		Short: "Show what apply would change",
-		Long:  `Show what "millrace apply" would change. It exits with 0 if the cluster matches the files, with 6 if it differs, and with 1 if it cannot be made to match. It needs only the rights to describe.`,
+		Long:  `Show what "millrace apply" would change. It exits with 0 if there is nothing to change, with 6 if there is, and with 1 if the cluster cannot be made to match. A note names whatever could not be compared. It needs only the rights to describe.`,
 		Example: `  millrace diff -f system.yaml
   millrace diff -f system.yaml --format json`,
 	})
@@ -144,6 +159,10 @@ func (o *options) apply(ctx context.Context, run applying.Run) error {
 	if err != nil {
 		return err
 	}
+
+	if later := p.SchemasCheckedLater(); o.dryRun && len(later) > 0 {
+		p.Notes = append(p.Notes, "these schemas depend on other changes, so the registry may still reject them: "+strings.Join(later, ", "))
+	}
 	if err := o.showPlan(p); err != nil {
 		return err
 	}
@@ -151,7 +170,7 @@ func (o *options) apply(ctx context.Context, run applying.Run) error {
 	count := app.Count(len(p.Changes), "change")
 	switch {
 	case len(p.Changes) == 0:
-		return o.print(p, nil, func(w io.Writer) { fmt.Fprintln(w, "the cluster matches; nothing was changed") })
+		return o.print(p, nil, func(w io.Writer) { fmt.Fprintln(w, describeUnchanged(p)) })
 	case o.dryRun:
 		return o.print(p, nil, func(w io.Writer) { app.WriteOutcome(w, true, "make", "made", count) })
 	}
@@ -167,6 +186,14 @@ func (o *options) apply(ctx context.Context, run applying.Run) error {
 		}
 	})
 	return errors.Join(failure, err)
+}
+
+// describeUnchanged returns the outcome of a plan without changes.
+func describeUnchanged(p *plan.Plan) string {
+	if len(p.Unconfirmed) == 0 {
+		return "the cluster matches; nothing was changed"
+	}
+	return "nothing was changed; not known to match: " + app.Escape(strings.Join(p.Unconfirmed, ", "))
 }
 
 // showPlan shows people the plan before anything is changed. A program gets it with the result.
@@ -185,7 +212,7 @@ func (o *options) showPlan(p *plan.Plan) error {
 
 // print writes the result. done is nil if no change was tried.
 func (o *options) print(p *plan.Plan, done []bool, text func(io.Writer)) error {
-	out := output{DryRun: o.dryRun, Changes: []changeOutput{}, Notes: app.OrEmpty(p.Notes)}
+	out := output{DryRun: o.dryRun, Changes: []changeOutput{}, Notes: app.OrEmpty(p.Notes), Unconfirmed: app.OrEmpty(p.Unconfirmed)}
 
 	for i, change := range p.Changes {
 		shown := changeOutput{

@@ -301,7 +301,7 @@ func (o *benchOptions) run(ctx context.Context) (out benchreport.Run, err error)
 	}
 	o.config.Connect, o.config.Patience = o.connect, o.app.Timeout
 	out = benchreport.Run{Mode: o.mode, Command: o.line, Started: o.app.Now().UTC().Truncate(time.Second),
-		Topic: benchreport.Topic(newtopic.ToOutput(topic)), Clients: o.config.Clients, Consumers: o.config.Consumers, Rate: o.config.Rate}
+		Topic: reportedTopic(topic), Clients: o.config.Clients, Consumers: o.config.Consumers, Rate: o.config.Rate}
 	if o.askSetup {
 		out.Setup, _ = benchSetup(limited, o.app, c) // the measurement does not need it
 	}
@@ -380,4 +380,10 @@ func (o *benchOptions) explain(ctx context.Context, err error) error {
 		return app.Advise(err, "a record must fit into --batch-size, and that into the topic's max.message.bytes")
 	}
 	return err
+}
+
+// reportedTopic returns what a report says about the topic of its run.
+func reportedTopic(topic client.Topic) benchreport.Topic {
+	t := newtopic.ToOutput(topic)
+	return benchreport.Topic{Name: t.Name, ID: t.ID, Partitions: t.Partitions, Replicas: t.Replicas, Internal: t.Internal}
 }

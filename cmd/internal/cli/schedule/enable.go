@@ -98,7 +98,7 @@ func (o *enableOptions) create(ctx context.Context, c *client.Client, target cli
 	if err != nil {
 		return err
 	}
-	spec.Replicas = cmp.Or(staying[o.target], target.Replicas())
+	spec.Replicas = cmp.Or(staying[o.target].Most, target.Replicas())
 	switch err = c.Admin().Create(ctx, spec); {
 	case errors.Is(err, kerr.InvalidConfig), errors.Is(err, kerr.InvalidTopicException):
 		return app.Advise(err, "a schedule needs a Millrace cluster, and a topic of your own whose name has at most 237 characters")

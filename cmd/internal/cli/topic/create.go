@@ -158,7 +158,8 @@ func (o *topicCreateOptions) create(ctx context.Context, admin *client.Admin, na
 
 func writeCreated(w io.Writer, topics []topicCreateResult) {
 	for _, t := range topics {
-		shape := app.Count(t.Partitions, "partition") + ", " + app.Count(t.Replicas, "replica")
+		replicas := t.ReplicaRange()
+		shape := app.Count(t.Partitions, "partition") + ", " + replicas.String() + app.Plural(replicas.Most, " replica", " replicas")
 		switch {
 		case t.Error == "" && t.Created:
 			fmt.Fprintf(w, "created topic %s: %s\n", t.Name, shape)

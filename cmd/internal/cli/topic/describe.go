@@ -278,9 +278,9 @@ func showOffset(offset int64) any {
 }
 
 func writeTotals(w io.Writer, out DescribeOutput) {
-	replicas := 0
+	var replicas rules.ReplicaRange
 	for _, p := range out.Partitions {
-		replicas = max(replicas, len(p.Replicas))
+		replicas = replicas.With(len(p.Replicas))
 	}
 	records, size := fmt.Sprint(out.Records), app.ShowBytes(out.Bytes)
 	switch {
@@ -297,7 +297,7 @@ func writeTotals(w io.Writer, out DescribeOutput) {
 	case out.ReplicatedBytes > out.Bytes:
 		size += ", " + app.ShowBytes(out.ReplicatedBytes) + " with its replicas"
 	}
-	fmt.Fprintf(w, "NAME        %s\nID          %s\nPARTITIONS  %d\nREPLICAS    %d\nRECORDS     %s\nSIZE        %s\n",
+	fmt.Fprintf(w, "NAME        %s\nID          %s\nPARTITIONS  %d\nREPLICAS    %s\nRECORDS     %s\nSIZE        %s\n",
 		out.Name, out.ID, len(out.Partitions), replicas, records, size)
 	if out.Keyed {
 		fmt.Fprintln(w, "KEYED       yes")

@@ -49,13 +49,13 @@ func (o *topicListOptions) run(ctx context.Context, c *client.Client) error {
 	out := topicListOutput{Topics: []newtopic.Output{}}
 	for _, t := range topics {
 		topic := newtopic.ToOutput(t)
-		topic.Replicas = cmp.Or(replicas[t.Name], topic.Replicas)
+		topic = topic.WithReplicas(cmp.Or(replicas[t.Name], topic.ReplicaRange()))
 		out.Topics = append(out.Topics, topic)
 	}
 	return o.app.Print(out, func(w io.Writer) {
 		t := app.NewTable("NAME", ">PARTITIONS", ">REPLICAS")
 		for _, topic := range out.Topics {
-			t.Add(topic.Name, topic.Partitions, topic.Replicas)
+			t.Add(topic.Name, topic.Partitions, topic.ReplicaRange().String())
 		}
 		t.Write(w)
 	})

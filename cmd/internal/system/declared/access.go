@@ -101,6 +101,8 @@ func readPrincipals(entry yamlfile.Node, f fields) (all []string) {
 		return nil
 	}
 
+	refuseSplitName(value)
+
 	for _, item := range value.OneOrMore() {
 		principal, err := aclrule.Principal(item.Text())
 		if err != nil {

@@ -24,6 +24,8 @@ type System struct {
 	Quotas []Quota
 
 	Connectors []connector.Declared
+	// HasUnreadConnectors is true if the scope [WithoutConnectors] has passed over that section.
+	HasUnreadConnectors bool
 }
 
 // Entry is what all declarations have.

@@ -29,6 +29,7 @@ const (
 	WithoutConnectors Scope = iota
 	WithoutAccess           // passes over users, ACLs and quotas
 	OnlyConnectors
+	WithoutAccessOrConnectors
 )
 
 // reads reports whether a section is in the scope.
@@ -36,6 +37,8 @@ func (s Scope) reads(section string) bool {
 	switch s {
 	case WithoutAccess:
 		return section != "users" && section != "acls" && section != "quotas"
+	case WithoutAccessOrConnectors:
+		return WithoutAccess.reads(section) && WithoutConnectors.reads(section)
 	case OnlyConnectors:
 		return section == "connectors"
 	}
@@ -88,6 +91,8 @@ func (l *loader) readDocument(document yamlfile.Node) {
 			// These are for anchors.
 		case sectionKeys[key] == nil:
 			section.Unknown(sectionKeys.names())
+		case key == "connectors" && l.scope == WithoutConnectors:
+			l.system.HasUnreadConnectors = true
 		case !l.scope.reads(key):
 			// This is for another command.
 		case key == "topics":
@@ -128,6 +133,8 @@ func readFields(entry yamlfile.Node, known keys) fields {
 			value.Faultf(`"password" is not allowed; use password_file`)
 		case strings.Contains(value.Key, ".") && known["config"] != nil:
 			value.Faultf("unknown key %.80q; a configuration belongs under config", value.Key)
+		case attributeOf(value.Key) != "" && (known["principal"] != nil || known["user"] != nil):
+			value.Faultf("unknown key %.80q; inside { }, a comma ends a value, so put a certificate's whole name in quotes", value.Key)
 		default:
 			value.Unknown(known.names())
 		}

@@ -60,7 +60,9 @@ func (s *System) YAML() ([]byte, error) {
 func (t Topic) node() *yaml.Node {
 	n := block()
 	put(n, "partitions", text(strconv.Itoa(t.Partitions)))
-	put(n, "replicas", text(strconv.Itoa(t.Replicas)))
+	if t.Replicas != 0 {
+		put(n, "replicas", text(strconv.Itoa(t.Replicas)))
+	}
 	if t.Keyed != nil {
 		put(n, "keyed", text(strconv.FormatBool(*t.Keyed)))
 	}

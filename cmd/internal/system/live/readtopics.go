@@ -119,10 +119,10 @@ func (c *Cluster) readTopics(ctx context.Context, state *plan.State, queries map
 		return nil
 	}
 
-	leaving := c.leavingReplicas(ctx)
+	moves := c.runningMoves(ctx)
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(queries)), topicsPerRequest) {
 		err := c.try(ctx, func(ctx context.Context) error {
-			topics, err := c.describeTopics(ctx, names, queries, leaving)
+			topics, err := c.describeTopics(ctx, names, queries, moves)
 			if err != nil {
 				return err
 			}
@@ -146,9 +146,12 @@ type partition struct {
 	number int32
 }
 
-// leavingReplicas counts the replicas that moves take away. If the caller cannot find that out, all count
-// as staying.
-func (c *Cluster) leavingReplicas(ctx context.Context) map[partition]int {
+// move counts the replicas that a partition is gaining and losing.
+type move struct{ adding, removing int }
+
+// runningMoves returns the moves that have not finished. If the caller cannot find them out, all replicas
+// count as staying.
+func (c *Cluster) runningMoves(ctx context.Context) map[partition]move {
 	_, allowed, err := c.describeCluster(ctx)
 	if err != nil || !allowed.Allow(kmsg.ACLOperationDescribe) {
 		return nil
@@ -161,17 +164,17 @@ func (c *Cluster) leavingReplicas(ctx context.Context) map[partition]int {
 		return nil
 	}
 
-	leaving := map[partition]int{}
+	moves := map[partition]move{}
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
-			leaving[partition{t.Topic, p.Partition}] = len(p.RemovingReplicas)
+			moves[partition{t.Topic, p.Partition}] = move{adding: len(p.AddingReplicas), removing: len(p.RemovingReplicas)}
 		}
 	}
-	return leaving
+	return moves
 }
 
 // describeTopics returns those of the topics that exist, without their configurations.
-func (c *Cluster) describeTopics(ctx context.Context, names []string, queries map[string]topicQuery, leaving map[partition]int) (map[string]plan.Topic, error) {
+func (c *Cluster) describeTopics(ctx context.Context, names []string, queries map[string]topicQuery, moves map[partition]move) (map[string]plan.Topic, error) {
 	described, err := resources.Topics(ctx, c, names, false)
 	if err != nil {
 		return nil, err
@@ -182,7 +185,7 @@ func (c *Cluster) describeTopics(ctx context.Context, names []string, queries ma
 		name := *d.Topic
 		switch {
 		case d.ErrorCode == 0:
-			topics[name] = topicOf(d, leaving)
+			topics[name] = topicOf(d, moves)
 		case d.ErrorCode == kerr.UnknownTopicOrPartition.Code:
 			// The topic does not exist.
 		case queries[name].depth == readIfAllowed:
@@ -196,10 +199,14 @@ func (c *Cluster) describeTopics(ctx context.Context, names []string, queries ma
 	return topics, nil
 }
 
-func topicOf(d kmsg.MetadataResponseTopic, leaving map[partition]int) plan.Topic {
+func topicOf(d kmsg.MetadataResponseTopic, moves map[partition]move) plan.Topic {
 	t := plan.Topic{ID: d.TopicID, Partitions: len(d.Partitions), Internal: d.IsInternal}
 	for _, p := range d.Partitions {
-		t.Replicas = max(t.Replicas, len(p.Replicas)-leaving[partition{*d.Topic, p.Partition}])
+		running := moves[partition{*d.Topic, p.Partition}]
+		t.Replicas = t.Replicas.With(len(p.Replicas) - running.removing)
+		if running.adding > running.removing {
+			t.AwaitsReplicas = true
+		}
 	}
 	return t
 }

@@ -17,6 +17,9 @@ func Export(actual *State) (system *declared.System, leftOut []string) {
 	system.Schemas, leftOut = exportSchemas(actual.Subjects)
 
 	for _, t := range system.Topics {
+		if _, whyNone := actual.replicasToDeclare(t.Name); whyNone != "" {
+			leftOut = append(leftOut, fmt.Sprintf("the replicas of topic %s, since %s", t.Name, whyNone))
+		}
 		for _, key := range secretKeys(actual.Topics[t.Name].Config) {
 			leftOut = append(leftOut, fmt.Sprintf("the %s of topic %s, which the cluster keeps secret", key, t.Name))
 		}
@@ -62,7 +65,8 @@ func exportTopics(actual *State) (topics []declared.Topic) {
 			continue
 		}
 
-		t := declared.Topic{Entry: declared.Entry{Name: name}, Partitions: have.Partitions, Replicas: have.Replicas}
+		t := declared.Topic{Entry: declared.Entry{Name: name}, Partitions: have.Partitions}
+		t.Replicas, _ = actual.replicasToDeclare(name)
 		if have.Config.isTrue(protocol.KeyedKey) {
 			t.Keyed = new(true)
 		}

@@ -15,6 +15,9 @@ type Plan struct {
 	Changes []Change
 	// Notes are differences that stay, and consequences that may surprise.
 	Notes []string
+	// Unconfirmed names what the files declare, and no change is planned for, although it is not known
+	// to match. Each has a note that says why.
+	Unconfirmed []string
 }
 
 // Options change what counts as a difference.
@@ -89,9 +92,10 @@ type planner struct {
 	Options
 	actual *State
 
-	changes  [phases][]Change
-	notes    []string
-	refusals yamlfile.Faults
+	changes     [phases][]Change
+	notes       []string
+	unconfirmed []string
+	refusals    yamlfile.Faults
 
 	// losses says which kinds of rights the changes of ACLs take from the caller.
 	losses [lossKinds]bool
@@ -112,11 +116,16 @@ func Make(want *declared.System, actual *State, options Options) (*Plan, error) 
 	p.noteUnknownUsers(created, limited, want.Users)
 	p.checkOwnPassword()
 
+	if want.HasUnreadConnectors {
+		p.notef("connectors are neither compared nor started; for those, use: millrace connector run -f FILE")
+		p.leaveUnconfirmed("the connectors")
+	}
+
 	if err := p.refusals.Err(); err != nil {
 		return nil, err
 	}
 
-	result := &Plan{Notes: p.notes}
+	result := &Plan{Notes: p.notes, Unconfirmed: p.unconfirmed}
 	for _, when := range p.order() {
 		result.Changes = append(result.Changes, p.changes[when]...)
 	}
@@ -154,6 +163,11 @@ func (p *planner) add(when phase, action Action, kind string, about declared.Ent
 
 func (p *planner) notef(format string, args ...any) {
 	p.notes = append(p.notes, fmt.Sprintf(format, args...))
+}
+
+// leaveUnconfirmed adds to [Plan.Unconfirmed].
+func (p *planner) leaveUnconfirmed(what string) {
+	p.unconfirmed = append(p.unconfirmed, what)
 }
 
 // needsMillrace refuses a key on Kafka.

@@ -10,8 +10,11 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 )
+
+var threeEach = rules.ReplicaRange{Fewest: 3, Most: 3}
 
 func own(text string) Value { return Value{Text: text, Own: true} }
 
@@ -27,19 +30,19 @@ func cluster() *State {
 	return &State{
 		Caller: "ops",
 		Topics: map[string]Topic{
-			"plain": {Partitions: 3, Replicas: 3, Config: Config{"retention.ms": {Text: week}, "cleanup.policy": {Text: "delete"}}},
-			"long":  {Partitions: 1, Replicas: 3, Config: Config{"retention.ms": {Text: week, Own: true, Inherited: day}}},
-			"tuned": {Partitions: 1, Replicas: 3, Config: Config{
+			"plain": {Partitions: 3, Replicas: threeEach, Config: Config{"retention.ms": {Text: week}, "cleanup.policy": {Text: "delete"}}},
+			"long":  {Partitions: 1, Replicas: threeEach, Config: Config{"retention.ms": {Text: week, Own: true, Inherited: day}}},
+			"tuned": {Partitions: 1, Replicas: threeEach, Config: Config{
 				"cleanup.policy": own("compact,delete"), "min.cleanable.dirty.ratio": own("0.1"), "preallocate": own("true"),
 				"leader.replication.throttled.replicas": own("*"),
 			}},
-			"keyed": {Partitions: 2, Replicas: 3, Config: Config{
+			"keyed": {Partitions: 2, Replicas: threeEach, Config: Config{
 				"millrace.keyed": own("true"), "cleanup.policy": own("delete"), "retention.ms": {Text: "-1", Own: true, Inherited: week},
 			}},
-			"checked":            {Partitions: 1, Replicas: 3, Config: Config{"millrace.schema.validation": own("payload")}},
-			"__scheduled.plain":  {Partitions: 1, Replicas: 3, Config: Config{"millrace.schedule": own("true"), "millrace.schedule.paused": own("true")}},
-			"dlq.busy":           {Partitions: 1, Replicas: 3},
-			"__consumer_offsets": {Partitions: 50, Replicas: 3, Internal: true},
+			"checked":            {Partitions: 1, Replicas: threeEach, Config: Config{"millrace.schema.validation": own("payload")}},
+			"__scheduled.plain":  {Partitions: 1, Replicas: threeEach, Config: Config{"millrace.schedule": own("true"), "millrace.schedule.paused": own("true")}},
+			"dlq.busy":           {Partitions: 1, Replicas: threeEach},
+			"__consumer_offsets": {Partitions: 50, Replicas: threeEach, Internal: true},
 		},
 		Subjects: map[string]Subject{
 			"money": {Latest: schemas.Version{Version: 2, Schema: "m2"}, Declared: map[int32]int32{declared.Latest: 1}, IDs: []int32{1, 2}, ReferencedBy: []int32{3}},

@@ -108,6 +108,7 @@ func (p *planner) needsRegistration(s declared.Schema, have Subject) bool {
 		return true
 	case registered != have.Latest.Version && !s.IsOlder():
 		p.notef("schema %s is version %d, and version %d stays the latest", s.Name, registered, have.Latest.Version)
+		p.leaveUnconfirmed("the latest version of schema " + s.Name)
 	}
 	return false
 }
@@ -168,6 +169,25 @@ func (p *planner) updateSubject(s declared.Schema, have Subject, update UpdateSu
 		when = schemaWithLevelPhase
 	}
 	p.add(when, Alter, "schema", s.Entry, update, details...)
+}
+
+// SchemasCheckedLater returns the subjects whose new schema a registry cannot judge beforehand, because
+// the result depends on a reference, a level or a version that the same plan brings.
+func (p *Plan) SchemasCheckedLater() (subjects []string) {
+	for _, change := range p.Changes {
+		update, ok := change.Operation.(UpdateSubject)
+		if !ok || update.Schema == nil {
+			continue
+		}
+
+		// The first version of a subject is compatible under any level.
+		hasNewLevel := update.Level != nil && change.Action != Create
+		dependsOnPlan := len(update.Awaited) > 0 || update.FollowsNewVersion || hasNewLevel
+		if dependsOnPlan && !slices.Contains(subjects, change.Name) {
+			subjects = append(subjects, change.Name)
+		}
+	}
+	return subjects
 }
 
 // deleteSubjects deletes each subject after those that refer to it, as a registry demands.

@@ -33,6 +33,7 @@ func (p *planner) differing(want []declared.Setting, have Config) (settings []de
 			differs = value.Own
 		case value.Secret && value.Own:
 			p.notef("%s: %s is secret, so it is set once and not compared", s.At, s.Name)
+			p.leaveUnconfirmed(s.Name + " at " + s.At.String())
 		default:
 			differs = !value.Own || !sameValue(s.Name, s.Value, value.Text)
 		}

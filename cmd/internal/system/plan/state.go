@@ -3,6 +3,7 @@ package plan
 import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -35,9 +36,11 @@ type Topic struct {
 	ID         [16]byte
 	Partitions int
 	// Replicas leaves out those that a move takes away.
-	Replicas int
-	Internal bool
-	Config   Config
+	Replicas rules.ReplicaRange
+	// AwaitsReplicas is true if a partition has fewer than that until its move has finished.
+	AwaitsReplicas bool
+	Internal       bool
+	Config         Config
 }
 
 // Config has the configurations of a topic or a group, by key. It may lack inherited ones if the topic

@@ -58,7 +58,7 @@ func (p *planner) planTopics(want *declared.System) {
 		default:
 			p.createTopic(t)
 		}
-		p.planSchedule(t.Topic, cmp.Or(have.Replicas, t.Replicas))
+		p.planSchedule(t.Topic, cmp.Or(have.Replicas.Most, t.Replicas))
 	}
 }
 
@@ -154,10 +154,7 @@ func (p *planner) compareShape(t wantedTopic, have Topic) {
 	if t.Keyed != nil && *t.Keyed != isKeyed && !p.actual.Kafka {
 		p.refusals.Add(t.At, "topic %s has keyed: %t, which is chosen at creation; declare that, or another topic", t.Name, isKeyed)
 	}
-	if t.Replicas != 0 && t.Replicas != have.Replicas {
-		p.refusals.Add(t.At, "topic %s has replicas: %d, not %d; change that first with: millrace topic alter %[1]s -r %[3]d",
-			t.Name, have.Replicas, t.Replicas)
-	}
+	p.compareReplicas(t.Topic, have)
 
 	switch {
 	case t.Partitions == 0, t.Partitions == have.Partitions:
@@ -314,6 +311,7 @@ func (p *planner) planSchedule(t declared.Topic, replicas int) {
 	case declared.ScheduleFalse:
 		p.refusals.Add(t.At, "topic %s has a schedule, which false does not delete; for that, write schedule: {absent: true}", t.Name)
 	case declared.ScheduleWanted:
+		p.compareScheduleReplicas(t, have)
 		if want.Partitions != 0 && want.Partitions != have.Partitions {
 			p.refusals.Add(t.At, "the schedule of topic %s has partitions: %d, which cannot change; declare that", t.Name, have.Partitions)
 		}

@@ -81,6 +81,7 @@ func (p *planner) planPasswords(want []declared.User) {
 			p.setPassword(u, detailf("password"))
 		default:
 			uncompared = append(uncompared, u.Name)
+			p.leaveUnconfirmed("the password of " + u.Name)
 		}
 	}
 

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Flags are -p, -r and -c of a command that creates topics.
@@ -23,11 +24,27 @@ type Flags struct {
 
 // Output is one topic in the JSON of topic create and topic list.
 type Output struct {
-	Name       string `json:"name"`
-	ID         string `json:"id"`
-	Partitions int    `json:"partitions"`
-	Replicas   int    `json:"replicas"`
-	Internal   bool   `json:"internal"`
+	Name        string `json:"name"`
+	ID          string `json:"id"`
+	Partitions  int    `json:"partitions"`
+	Replicas    int    `json:"replicas"`               // of the partition that has the fewest
+	MaxReplicas int    `json:"max_replicas,omitempty"` // only if another partition has more
+	Internal    bool   `json:"internal"`
+}
+
+// ReplicaRange returns how many replicas the partitions have.
+func (o Output) ReplicaRange() rules.ReplicaRange {
+	return rules.ReplicaRange{Fewest: o.Replicas, Most: max(o.Replicas, o.MaxReplicas)}
+}
+
+// WithReplicas returns the topic with these numbers of replicas.
+func (o Output) WithReplicas(replicas rules.ReplicaRange) Output {
+	o.Replicas = replicas.Fewest
+	o.MaxReplicas = 0
+	if !replicas.IsUniform() {
+		o.MaxReplicas = replicas.Most
+	}
+	return o
 }
 
 // Check rejects impossible numbers, and converts the units of the configurations.
@@ -74,5 +91,11 @@ func Describe(ctx context.Context, admin *client.Admin, name string) (client.Top
 
 // ToOutput returns the form that commands print.
 func ToOutput(t client.Topic) Output {
-	return Output{Name: t.Name, ID: t.ID, Partitions: len(t.Partitions), Replicas: t.Replicas(), Internal: t.Internal}
+	var replicas rules.ReplicaRange
+	for _, p := range t.Partitions {
+		replicas = replicas.With(len(p.Replicas))
+	}
+
+	out := Output{Name: t.Name, ID: t.ID, Partitions: len(t.Partitions), Internal: t.Internal}
+	return out.WithReplicas(replicas)
 }

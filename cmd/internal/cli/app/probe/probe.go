@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // Timeout bounds a request whose response only adds detail.
@@ -59,15 +60,15 @@ func May(ctx context.Context, a *app.App, c *client.Client, operation kadm.ACLOp
 
 // StayingReplicas counts the replicas of some topics, or of all, without those that leave in a move.
 // It is empty if the client may not ask about moves.
-func StayingReplicas(ctx context.Context, a *app.App, c *client.Client, topics ...string) (map[string]int, error) {
-	replicas := map[string]int{}
+func StayingReplicas(ctx context.Context, a *app.App, c *client.Client, topics ...string) (map[string]rules.ReplicaRange, error) {
+	replicas := map[string]rules.ReplicaRange{}
 	if a.Secure() && !MayDescribeCluster(ctx, c) {
 		return replicas, nil
 	}
 	partitions, err := app.Service(c).Partitions(ctx, topics...)
 	for _, p := range partitions {
 		staying := slices.DeleteFunc(p.Replicas, func(r int32) bool { return slices.Contains(p.Removing, r) })
-		replicas[p.Topic] = max(replicas[p.Topic], len(staying))
+		replicas[p.Topic] = replicas[p.Topic].With(len(staying))
 	}
 	return replicas, app.ExplainAdmin(ctx, c, err)
 }
