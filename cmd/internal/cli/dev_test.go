@@ -97,6 +97,57 @@ func TestDevSaysHowToStartOnKeptData(t *testing.T) {
 	}
 }
 
+// startDevOn is startDev for one broker and a file, which it writes into a directory.
+func startDevOn(t *testing.T, dir, text string, args ...string) (brokers string, stop func(os.Signal) outcome) {
+	t.Helper()
+	file := filepath.Join(dir, "system.yaml")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	printed, stop := startDev(t, append(args, "-f", file, "--nodes", "1", "--format", "json", "--timeout", "1m")...)
+	var r devReport
+	if err := json.Unmarshal([]byte(printed), &r); err != nil {
+		t.Fatalf("%v: %s", err, printed)
+	}
+	return r.Brokers, stop
+}
+
+func TestDevWithoutConnectorsDoesNotReadThem(t *testing.T) {
+	const file = `
+topics: {clicks: {}}
+connectors: {hook: {type: webhook, topic: clicks, url: "${UNSET}", secret_file: missing}}`
+
+	brokers, stop := startDevOn(t, t.TempDir(), file, "--no-connectors", "--data-dir", t.TempDir())
+	must(t, "", "topic", "describe", "clicks", "-b", brokers)
+
+	o := stop(os.Interrupt)
+	if o.code != 0 || strings.Contains(o.err, "hook") || !strings.Contains(o.err, " --no-connectors -f ") {
+		t.Errorf("want no word of the connector, and the flag in the command for the next start: %+v", o)
+	}
+}
+
+func TestDevAdvisesToRemoveOnlyItsOwnTable(t *testing.T) {
+	const file = `
+topics: {clicks: {}}
+connectors: {lake: {type: iceberg, topic: clicks, location: lake, format: json, columns: {user: long}}}`
+	dir := t.TempDir()
+
+	runUntil := func(state string) (stderr string) {
+		brokers, stop := startDevOn(t, dir, file)
+		clitest.PollUntil(t, func() bool { return strings.Contains(run(t, "", "connector", "list", "-b", brokers).out, state) })
+		return stop(os.Interrupt).err
+	}
+
+	const advice = "remove that"
+	if printed := runUntil("running"); !strings.Contains(printed, advice) || !strings.Contains(printed, "--no-connectors") {
+		t.Errorf("the cluster that wrote the table printed:\n%s", printed)
+	}
+	if printed := runUntil("failed"); strings.Contains(printed, advice) {
+		t.Errorf("another cluster printed:\n%s", printed)
+	}
+}
+
 func TestDevMistakes(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	taken, err := net.Listen("tcp", "127.0.0.1:0")

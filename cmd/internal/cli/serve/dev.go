@@ -49,9 +49,10 @@ type devOptions struct {
 	logLevel  string
 	level     slog.LevelVar
 
-	files  applying.Files
-	yes    bool
-	system *declared.System // nil without -f
+	files        applying.Files
+	yes          bool
+	noConnectors bool
+	system       *declared.System // nil without -f
 }
 
 // NewDevCmd returns millrace dev.
@@ -62,15 +63,17 @@ func NewDevCmd(a *app.App) *cobra.Command {
 		Short: "Run a local cluster with sample data, for development",
 		Long: `Run a cluster in one process, reachable from this machine only. It has sample topics with live traffic, all named sample.*: among them a keyed one, one with an Avro schema and one with a schedule. Two consumer groups read them, and a queue that has a dead letter.
 
-The first broker listens on --port, and on that port plus 552 for HTTP (9092 and 9644); each further broker 1000 higher. The addresses are printed once the cluster serves.
+The first broker listens on --port, and on that port plus 552 for HTTP (9092 and 9644); each further broker 1000 higher. The addresses are printed once the cluster serves. Unlike on other brokers, a new group does not wait three seconds for more members, and only 64 MiB of the disk are kept free.
 
-With -f it has no samples, and first applies the files as "millrace apply" does. It passes over their users, ACLs and quotas, and gives no topic more replicas than it has brokers. It then runs their connectors. When it removes its data, it drops their slots and publications in PostgreSQL. Iceberg tables stay, and the next start needs an empty location.
+With -f it has no samples, and first applies the files as "millrace apply" does. It passes over their users, ACLs and quotas, and gives no topic more replicas than it has brokers.
+
+It then runs their connectors, against the real receivers, databases and tables that the files name. So give a test --no-connectors. When it removes its data, it drops its own slots and their publications in PostgreSQL. Iceberg tables stay, and the next start needs an empty location.
 
 Ctrl-C, SIGTERM and SIGHUP stop it and remove its data. With --keep or --data-dir the data stays, and the same command starts on it again.`,
 		Example: `  millrace dev
   millrace dev -f system.yaml
   millrace dev --keep --nodes 1 --no-samples
-  millrace dev --port 0 --format json > cluster.json &`,
+  millrace dev -f system.yaml --no-connectors --port 0 --format json > cluster.json &`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(o.files) > 0 {
 				// The arguments are further files.
@@ -98,6 +101,7 @@ Ctrl-C, SIGTERM and SIGHUP stop it and remove its data. With --keep or --data-di
 	flags.VarP(&o.settings, "broker-config", "c", "a configuration of the brokers, repeatable")
 	flags.StringVar(&o.logLevel, "log-level", "warn", "debug, info, warn or error")
 	o.files.AddFlag(a, c, "apply this `FILE` in place of the samples; repeatable")
+	flags.BoolVar(&o.noConnectors, "no-connectors", false, "do not read or run the connectors of -f")
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask before -f removes kept data")
 	app.CommandLineOnly(c, "data-dir") // MILLRACE_DATA_DIR names the directory of a real broker
 	return c
@@ -227,6 +231,9 @@ func (o *devOptions) again() string {
 	if o.noSamples {
 		command += " --no-samples"
 	}
+	if o.noConnectors {
+		command += " --no-connectors"
+	}
 	for _, file := range o.files {
 		command += " -f " + app.ShellWord(file)
 	}
@@ -321,8 +328,7 @@ func (o *devOptions) writeReport(w io.Writer, r DevReport) {
 	if o.system != nil && len(o.system.Connectors) > 0 {
 		commands = append(commands, "millrace connector list")
 	}
-	// A profile or a variable may point the other commands elsewhere, even with the default port.
-	if first := r.Nodes[0].Kafka; len(o.app.Brokers) == 0 || o.app.Brokers[0] != first {
+	if first := r.Nodes[0].Kafka; !commandsReach(o.app, first) {
 		for i := range commands {
 			commands[i] += " -b " + first
 		}
@@ -333,4 +339,15 @@ func (o *devOptions) writeReport(w io.Writer, r DevReport) {
 	} else {
 		fmt.Fprintln(w, "Ctrl-C stops the cluster and removes its data (--keep would keep it).")
 	}
+}
+
+// commandsReach reports whether a command without -b is sure to connect to this address.
+func commandsReach(a *app.App, address string) bool {
+	if len(a.Brokers) != 1 || a.Brokers[0] != address {
+		return false
+	}
+
+	// This command ignores profiles, but the others would follow one to a real cluster.
+	profiles, err := a.LoadProfiles()
+	return err == nil && profiles.Current == "" && a.ProfileName == ""
 }

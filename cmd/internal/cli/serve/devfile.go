@@ -24,8 +24,13 @@ func (o *devOptions) loadFiles() (err error) {
 		return nil
 	}
 
+	scope := declared.WithoutAccess
+	if o.noConnectors {
+		scope = declared.WithoutAccessOrConnectors
+	}
+
 	o.config.Samples = false
-	o.system, err = o.files.Load(o.app, declared.WithoutAccess)
+	o.system, err = o.files.Load(o.app, scope)
 	return err
 }
 
@@ -70,6 +75,10 @@ func (o *devOptions) startConnectors(ctx context.Context, cluster *devcluster.Cl
 	}
 
 	a := o.app
+	for _, d := range o.system.Connectors {
+		a.Notef("starting the %s connector %s, which works outside this cluster; --no-connectors leaves it out", d.Type.Name, d.Name)
+	}
+
 	open := func(ctx context.Context, options ...client.Option) (*client.Client, error) {
 		return client.Open(ctx, []string{cluster.Nodes()[0].Kafka}, options...)
 	}
@@ -94,7 +103,7 @@ func (o *devOptions) startConnectors(ctx context.Context, cluster *devcluster.Cl
 		<-stopped
 		if o.config.Dir == "" {
 			o.dropSlots(context.WithoutCancel(ctx), session)
-			o.noteTables()
+			o.noteTables(context.WithoutCancel(ctx), session)
 		}
 		session.Close()
 	}, nil
@@ -116,18 +125,36 @@ func (o *devOptions) dropSlots(ctx context.Context, session *connector.Session) 
 			a.Notef("%s: %s", d.Name, advice)
 		}
 		if err != nil {
+			// The removal may have failed just because the slot is in use by another cluster.
 			statements := strings.Join(d.Resource().Cleanup, " ")
-			a.Notef("%s: %s; its %s is left, so run there: %s", d.Name, app.OneLine(err), d.Resource().Kind, statements)
+			a.Notef("%s: %s; its %s may be left; only if no other cluster has a connector of this name, run there: %s",
+				d.Name, app.OneLine(err), d.Resource().Kind, statements)
 		}
 	}
 }
 
-// noteTables tells of the tables that outlive a cluster which is about to be removed. The next cluster's
-// topics begin at offset 0 again, so its connectors refuse them.
-func (o *devOptions) noteTables() {
+// noteTables tells of the tables that a cluster has written, when it is about to be removed. The next
+// cluster's topics begin at offset 0 again, so its connectors refuse them.
+func (o *devOptions) noteTables(ctx context.Context, session *connector.Session) {
+	a := o.app
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+
+	reported, err := session.Connectors(ctx, a.Now)
+	if err != nil {
+		// Without the reports, no table is known to be this cluster's.
+		return
+	}
+
+	positions := map[string]string{}
+	for _, c := range reported {
+		positions[c.Name] = c.PositionIn
+	}
+
 	for _, d := range o.system.Connectors {
-		if location := d.Location(); location != "" {
-			o.app.Notef("%s: its topic is removed, but a %s at %s stays; before the next start, remove that or choose another location; "+
+		// A table in which this cluster has no position may be one in production, which nobody should remove.
+		if location := d.Location(); location != "" && positions[d.Name] == location {
+			a.Notef("%s: its topic is removed, but a %s at %s stays; before the next start, remove that or choose another location; "+
 				"with --keep, both would go on", d.Name, d.Resource().Kind, location)
 		}
 	}
