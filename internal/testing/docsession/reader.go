@@ -159,7 +159,7 @@ func (r *Reader) Run(t *testing.T, where, line string) string {
 // ports.
 func (r *Reader) Open(t *testing.T, name, line string) {
 	t.Helper()
-	startsCluster := strings.HasPrefix(line, "millrace dev ")
+	startsCluster := line == "millrace dev" || strings.HasPrefix(line, "millrace dev ")
 	if startsCluster {
 		line += " --port 0"
 	}
