@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client/internal/share"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
@@ -185,9 +186,7 @@ func (q *queue) begin(ctx context.Context, a *Admin) error {
 		}
 		delete(byLeader, -1)
 		for leader, partitions := range byLeader {
-			request := &kmsg.ShareFetchRequest{GroupID: &q.config.group, MemberID: new("start"), ShareSessionEpoch: -1,
-				Topics: []kmsg.ShareFetchRequestTopic{{TopicID: t.ID, Partitions: partitions}}}
-			request.UnknownTags.Set(tags.Sessionless, []byte{1})
+			request := ops.QueueStartRequest(q.config.group, kmsg.ShareFetchRequestTopic{TopicID: t.ID, Partitions: partitions})
 			response, err := askBroker[*kmsg.ShareFetchResponse](ctx, a, leader, request)
 			if err != nil {
 				return err

@@ -27,6 +27,7 @@ func (s *Broker) withSafeDefaults(view *metadata.View, group string) map[string]
 		return own
 	}
 	all := map[string]string{protocol.IsolationKey: "read_committed", protocol.LetterTopicKey: s.defaultLetterTopic(view, group)}
+	all[offsetResetKey] = "earliest"
 	if _, set := own[protocol.BackoffKey]; !set { // the low maximum would keep a long backoff from doubling
 		all[protocol.BackoffKey], all[protocol.MaxBackoffKey] = safeBackoff, safeMaxBackoff
 	}

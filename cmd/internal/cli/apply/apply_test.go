@@ -145,7 +145,8 @@ func TestAQueueInUse(t *testing.T) {
 
 func TestOnlyTheNamedSettingsChange(t *testing.T) {
 	t.Parallel()
-	sh := newShell(t, millracetest.Start(t))
+	cluster := millracetest.Start(t)
+	sh := newShell(t, cluster)
 
 	// This subject only inherits its level, though the registry shows it beside the policy.
 	sh.run("schema", "config", "s", "--policy", "LENIENT").exits(0)
@@ -156,7 +157,8 @@ func TestOnlyTheNamedSettingsChange(t *testing.T) {
 	sh.on("apply", "schemas: {plain: {compatibility: FULL}}").exits(0)
 	sh.on("apply", "schemas: {plain: {compatibility: {absent: true}}}").exits(0, "compatibility FULL to the default")
 
-	// This queue was configured without the safe defaults.
+	// This queue was created without the safe defaults.
+	createQueueAsKafkaDoes(t, cluster, "q")
 	sh.run("group", "config", "set", "q", "share.delivery.count.limit=3").exits(0)
 	sh.on("apply", "queues: {q: {delivery_limit: 4}}").exits(0, "delivery_limit 3 to 4")
 	sh.run("group", "config", "get", "q", "share.isolation.level", "--format", "json").exits(0, `"value": "read_uncommitted"`)

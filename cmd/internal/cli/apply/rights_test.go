@@ -89,6 +89,11 @@ acls:
 
 	c.ops.on("apply", "queues: {q: {absent: true}}", "--dry-run").exits(4, `lacks Delete on group "q"`)
 	c.ops.on("apply", "queues: {new: {}}", "--dry-run").exits(4, `lacks AlterConfigs on group "new"`)
+
+	// A queue is created without a right to its records, but its topics take one.
+	c.root.run("queue", "delete", "q", "-y").exits(0)
+	c.ops.on("apply", "queues: {q: {}}").exits(0, "create  queue q")
+	c.ops.on("apply", "queues: {q: {topics: team.a}}", "--dry-run").exits(4, "lacks Read on")
 }
 
 func (c team) allOnTheClusterDeletesATopic() {

@@ -126,6 +126,8 @@ type Reference struct {
 // Queue is a declared share group.
 type Queue struct {
 	Entry
+	// Topics are some that it reads. Its workers may ask for others too.
+	Topics []string
 	// DeadLetter is a topic that must exist and take dead letters. Config names it too.
 	DeadLetter string
 	Config     []Setting

@@ -69,6 +69,7 @@ var (
 	})
 
 	queueKeys = keys{
+		"topics":          texts.says("Topics that the queue reads, so that it shows their backlog before its first worker comes."),
 		"delivery_limit":  setting.says("How often a record is delivered before it is dead."),
 		"backoff":         setting.says("The delay after a record's first failure."),
 		"max_backoff":     setting.says("The longest delay."),

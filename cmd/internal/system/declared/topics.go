@@ -116,8 +116,33 @@ func (l *loader) readQueue(entry yamlfile.Node) {
 		}
 		q.Config = append(q.Config, s)
 	}
+
+	if topics, given := f["topics"]; given {
+		q.Topics = readQueueTopics(topics, q.DeadLetter)
+	}
+
 	l.checkBackoff(q)
 	l.system.Queues = append(l.system.Queues, q)
+}
+
+// readQueueTopics returns the topics of a queue, each once.
+func readQueueTopics(list yamlfile.Node, deadLetter string) (names []string) {
+	for _, item := range list.OneOrMore() {
+		name := item.Text()
+		err := metadata.CheckTopicName(name)
+
+		switch {
+		case name == "":
+			// Text has recorded the fault.
+		case err != nil:
+			item.Faultf("%w", err)
+		case name == deadLetter:
+			item.Faultf("the queue reads topic %s, so its dead_letter must be another", name)
+		case !slices.Contains(names, name):
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // checkBackoff finds a backoff above its maximum, which brokers would accept and never use.

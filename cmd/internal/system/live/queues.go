@@ -16,8 +16,12 @@ import (
 )
 
 func (c *Cluster) validateQueue(ctx context.Context, op plan.ConfigureQueue) error {
+	if err := c.validateQueueTopics(ctx, op); err != nil {
+		return err
+	}
+
 	settings := op.Settings
-	if len(settings) == 0 {
+	if len(settings) == 0 && op.IsNew {
 		// The queue is new, and the change sets only this.
 		settings = []declared.Setting{{Entry: declared.Entry{Name: protocol.QueueDefaultsKey}, Value: protocol.SafeDefaults}}
 	}
@@ -48,7 +52,39 @@ func (c *Cluster) configureQueue(ctx context.Context, op plan.ConfigureQueue) er
 			return err
 		}
 	}
-	return c.configureGroup(ctx, op.Group, op.Settings, resources.ForReal)
+
+	// The settings come first, since they may say where the queue begins.
+	if err := c.configureGroup(ctx, op.Group, op.Settings, resources.ForReal); err != nil {
+		return err
+	}
+
+	if op.CreatesGroup {
+		if err := c.createQueue(ctx, op.Group); err != nil {
+			return err
+		}
+	}
+
+	for _, topic := range op.Topics {
+		err := c.try(ctx, func(ctx context.Context) error { return c.startQueue(ctx, op.Group, topic) })
+		if err != nil {
+			return fmt.Errorf("topic %s: %w", topic.Name, err)
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) createQueue(ctx context.Context, group string) error {
+	return c.try(ctx, func(ctx context.Context) error {
+		response, err := resources.CreateQueue(ctx, c, group)
+		if err != nil {
+			return err
+		}
+		if response.ErrorCode == kerr.NonEmptyGroup.Code {
+			// A worker has created the queue since the plan was made.
+			return nil
+		}
+		return rejection(response.ErrorCode, response.ErrorMessage, "")
+	})
 }
 
 // validateQueueDeletion checks the caller's rights, since the request has no dry run.

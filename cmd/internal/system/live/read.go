@@ -132,6 +132,13 @@ func (c *Cluster) readQueues(ctx context.Context, state *plan.State, queues []de
 			return fmt.Errorf("read queue %s: %w", q.Name, err)
 		}
 		state.Groups[q.Name] = group
+
+		if len(q.Topics) == 0 {
+			continue
+		}
+		if err := c.readStarted(ctx, state, q.Name); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -196,7 +203,16 @@ func (c *Cluster) readAllQueues(ctx context.Context, state *plan.State) error {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		queues = append(queues, declared.Queue{Entry: declared.Entry{Name: name}})
 	}
-	return c.readQueues(ctx, state, queues)
+	if err := c.readQueues(ctx, state, queues); err != nil {
+		return err
+	}
+
+	for _, q := range queues {
+		if err := c.readStarted(ctx, state, q.Name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *Cluster) configuredGroups(ctx context.Context) (names []string, err error) {

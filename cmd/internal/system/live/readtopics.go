@@ -66,6 +66,11 @@ func namedTopics(want *declared.System) map[string]topicQuery {
 		if q.DeadLetter != "" {
 			queries[q.DeadLetter] = topicQuery{depth: readWholeConfig}
 		}
+		for _, name := range q.Topics {
+			query := queries[name]
+			query.depth = max(query.depth, readMetadata)
+			queries[name] = query
+		}
 	}
 	return queries
 }

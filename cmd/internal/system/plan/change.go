@@ -99,7 +99,7 @@ type DeleteSubject struct {
 	AwaitsReferrer bool
 }
 
-// ConfigureQueue sets and resets configurations of a queue.
+// ConfigureQueue sets and resets configurations of a queue, and then creates what the queue lacks.
 type ConfigureQueue struct {
 	operation
 	// IsNew also gives it the safe defaults.
@@ -107,6 +107,17 @@ type ConfigureQueue struct {
 	Group      string
 	DeadLetter string
 	Settings   []declared.Setting
+	// CreatesGroup is false on Kafka, where only a worker does that.
+	CreatesGroup bool
+	// Topics are those in which it gets the start offsets that it lacks.
+	Topics []QueueTopic
+}
+
+// QueueTopic is a topic that a queue reads.
+type QueueTopic struct {
+	Name string
+	// Partitions is how many it has at least, after the earlier changes of the plan.
+	Partitions int
 }
 
 // DeleteQueue deletes a queue's progress and its configurations.

@@ -11,9 +11,11 @@ import (
 	"github.com/millrace/millrace/server/admin"
 )
 
-// Export returns a system for which the plan has no changes. leftOut names what no file can declare.
+// Export returns a system for which the plan has no changes, except that it creates a queue which so
+// far has only configurations. leftOut names what no file can declare.
 func Export(actual *State) (system *declared.System, leftOut []string) {
 	system = &declared.System{Topics: exportTopics(actual), Queues: exportQueues(actual)}
+	addQueueTopics(system, actual)
 	system.Schemas, leftOut = exportSchemas(actual.Subjects)
 
 	for _, t := range system.Topics {

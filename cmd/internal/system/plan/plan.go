@@ -107,7 +107,7 @@ func Make(want *declared.System, actual *State, options Options) (*Plan, error) 
 	p.planSchemas(want.Schemas)
 	p.planTopics(want)
 	for _, q := range want.Queues {
-		p.planQueue(q)
+		p.planQueue(q, want)
 	}
 	p.planUsers(want.Users)
 	created := p.planACLs(want.ACLs)

@@ -9,16 +9,16 @@ import (
 	"github.com/millrace/millrace/internal/rules"
 )
 
-func (p *planner) planQueue(q declared.Queue) {
+func (p *planner) planQueue(q declared.Queue, want *declared.System) {
 	have := p.actual.Groups[q.Name]
 	if have.Type == ConsumerGroup {
 		p.refusals.Add(q.At, "%s is a consumer group, not a queue; choose another name", q.Name)
 		return
 	}
 
-	exists := have.Type == ShareGroup || len(have.Config.own()) > 0
+	isKnown := have.Type == ShareGroup || len(have.Config.own()) > 0
 	if q.Absent {
-		if exists {
+		if isKnown {
 			p.deleteQueue(q, have)
 		}
 		return
@@ -30,20 +30,79 @@ func (p *planner) planQueue(q declared.Queue) {
 		}
 	}
 
-	settings := p.differing(q.Config, have.Config)
-	configure := ConfigureQueue{IsNew: !exists, Group: q.Name, DeadLetter: q.DeadLetter, Settings: settings}
+	// Kafka has only the settings of a queue until its first worker comes.
+	exists := have.Type == ShareGroup || p.actual.Kafka && isKnown
+	configure := ConfigureQueue{
+		IsNew: !exists, CreatesGroup: !exists && !p.actual.Kafka,
+		Group: q.Name, DeadLetter: q.DeadLetter,
+		Settings: p.differing(q.Config, have.Config),
+		Topics:   p.topicsToStart(q, want),
+	}
 
 	switch {
-	case len(settings) == 0 && (exists || p.actual.Kafka):
-		// Kafka stores nothing of a queue that has neither a setting nor a worker.
+	case len(configure.Settings) == 0 && len(configure.Topics) == 0 && !configure.CreatesGroup:
+		// It is as declared.
 	case !exists:
-		p.add(queuePhase, Create, "queue", q.Entry, configure, Detail{Text: strings.Join(listSettings(settings), ", ")})
+		parts := listSettings(configure.Settings)
+		for _, topic := range configure.Topics {
+			parts = append(parts, "reads "+topic.Name)
+		}
+		p.add(queuePhase, Create, "queue", q.Entry, configure, Detail{Text: strings.Join(parts, ", ")})
 	default:
 		var details []Detail
-		for _, s := range settings {
+		for _, s := range configure.Settings {
 			details = append(details, describeSetting(declared.QueueKey(s.Name), s, have.Config))
 		}
+		for _, topic := range configure.Topics {
+			details = append(details, detailf("reads all partitions of %s", topic.Name))
+		}
 		p.add(queuePhase, Alter, "queue", q.Entry, configure, details...)
+	}
+}
+
+// topicsToStart returns those of a queue's topics in which it will lack a start offset. It refuses the
+// ones that will not exist.
+func (p *planner) topicsToStart(q declared.Queue, want *declared.System) (topics []QueueTopic) {
+	if len(q.Topics) > 0 {
+		p.needsMillrace("queue", q.Entry, "topics")
+	}
+
+	for _, name := range q.Topics {
+		partitions := p.plannedPartitions(name, want)
+		switch {
+		case partitions == 0:
+			p.refusals.Add(q.At, "queue %s reads topic %s, which does not exist or is absent; declare it under topics", q.Name, name)
+		case p.actual.Groups[q.Name].Started[name] < partitions:
+			topics = append(topics, QueueTopic{Name: name, Partitions: partitions})
+		}
+	}
+	return topics
+}
+
+// plannedPartitions returns how many partitions a topic has at least once the plan is applied.
+func (p *planner) plannedPartitions(name string, want *declared.System) int {
+	now := p.actual.Topics[name].Partitions
+	wanted := wantedTopics(want)
+
+	i := slices.IndexFunc(wanted, func(t wantedTopic) bool { return t.Name == name })
+	switch {
+	case i < 0:
+		return now
+	case wanted[i].Absent:
+		return 0
+	}
+	return max(now, wanted[i].Partitions, 1)
+}
+
+// addQueueTopics gives each exported queue those exported topics of which it reads all partitions.
+func addQueueTopics(system *declared.System, actual *State) {
+	for i, q := range system.Queues {
+		started := actual.Groups[q.Name].Started
+		for _, t := range system.Topics {
+			if started[t.Name] == t.Partitions && t.Name != q.DeadLetter {
+				system.Queues[i].Topics = append(system.Queues[i].Topics, t.Name)
+			}
+		}
 	}
 }
 

@@ -108,6 +108,9 @@ type Group struct {
 	Type    GroupType
 	Members int
 	Config  Config
+	// Started counts, by topic, the partitions in which a queue has a start offset. It is read for a queue
+	// that declares topics, and for an export.
+	Started map[string]int
 }
 
 // GroupType says what has the name of a queue.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 )
@@ -22,7 +23,8 @@ var (
 	ShareAcknowledge          = ShareFetch
 	DescribeShareGroupOffsets = newRule(describeShareGroupOffsets, "A list of all topics is filtered.",
 		Permission{acl.Describe, acl.Group}, Permission{acl.Describe, acl.Topic})
-	AlterShareGroupOffsets  = newRule(alterShareGroupOffsets, "", Permission{acl.Read, acl.Group}, Permission{acl.Read, acl.Topic})
+	AlterShareGroupOffsets = newRule(alterShareGroupOffsets, "To create an empty queue, as millrace apply does, AlterConfigs on the group is enough.",
+		Permission{acl.Read, acl.Group}, Permission{acl.Read, acl.Topic})
 	DeleteShareGroupOffsets = newRule(deleteShareGroupOffsets, "", Permission{acl.Delete, acl.Group}, Permission{acl.Read, acl.Topic})
 )
 
@@ -82,7 +84,14 @@ func describeShareGroupOffsets(c *call[kmsg.DescribeShareGroupOffsetsRequest, *k
 }
 
 func alterShareGroupOffsets(c *call[kmsg.AlterShareGroupOffsetsRequest, *kmsg.AlterShareGroupOffsetsResponse]) *kmsg.AlterShareGroupOffsetsResponse {
-	if f := c.ReadGroup(c.body.GroupID); f != nil {
+	// Such a request reads and moves nothing, so whoever deploys queues needs no right to their records.
+	onlyCreates := len(c.body.Topics) == 0 && tags.Has(&c.body.UnknownTags, tags.OwnQueue)
+	needed := acl.Read
+	if onlyCreates && c.may(acl.AlterConfigs, acl.Group, c.body.GroupID) {
+		needed = acl.AlterConfigs
+	}
+
+	if f := c.need(needed, acl.Group, c.body.GroupID); f != nil {
 		return &kmsg.AlterShareGroupOffsetsResponse{ErrorCode: f.Code, ErrorMessage: f.Text()}
 	}
 	passed, denied := split(c.body.Topics, func(t *kmsg.AlterShareGroupOffsetsRequestTopic) *apierror.Error {

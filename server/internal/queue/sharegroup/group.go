@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/coordinator"
@@ -70,8 +71,19 @@ func New(id string, stored *Stored, shard *coordinator.Shard, settings Settings,
 // Len returns the number of members.
 func (g *Group) Len() int { return len(g.members) }
 
-// Vacant reports whether the group has neither members nor states.
-func (g *Group) Vacant() bool { return len(g.members)+len(g.states) == 0 }
+// Vacant reports whether the group has no members, no states and no configuration that somebody has
+// chosen. So a declared queue stays while it waits for its first worker.
+func (g *Group) Vacant() bool { return len(g.members)+len(g.states) == 0 && !g.isConfigured() }
+
+// isConfigured reports whether the group has another configuration than the one that its coordinator sets.
+func (g *Group) isConfigured() bool {
+	for key, value := range g.settings.View().GroupConfigs(g.id) {
+		if key != protocol.QueueDefaultsKey || value != protocol.AutoDefaults {
+			return true
+		}
+	}
+	return false
+}
 
 // State returns the state as ListGroups names it.
 func (g *Group) State() string {
