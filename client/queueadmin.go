@@ -39,12 +39,16 @@ type QueueFigures struct {
 	// Archiving records wait to be written to the dead-letter topic.
 	Archiving int64 `json:"archiving"`
 	// Dead counts the records that were rejected or ran out of deliveries, since the last seek.
+	// A redrive does not lower it.
 	Dead int64 `json:"dead"`
 	// Missed counts the offsets that retention or a trim deleted before they were done, until a day
 	// after the last. It is 0 if it is not known.
 	Missed int64 `json:"missed,omitempty"`
 	// Problem says what holds the queue up and what to do, or is empty.
 	Problem string `json:"problem"`
+	// HTTPWorkers says that a worker has asked for records over the HTTP API in the last minute, or holds
+	// some. Such workers are not among the group's members.
+	HTTPWorkers bool `json:"http_workers,omitempty"`
 }
 
 var unknownFigures = QueueFigures{Waiting: unknown, InFlight: unknown, Delayed: unknown, Archiving: unknown, Dead: unknown}
@@ -57,7 +61,7 @@ func (f QueueFigures) plus(g QueueFigures) QueueFigures {
 		return x + y
 	}
 	return QueueFigures{sum(f.Waiting, g.Waiting), sum(f.InFlight, g.InFlight), sum(f.Delayed, g.Delayed),
-		sum(f.Archiving, g.Archiving), sum(f.Dead, g.Dead), f.Missed + g.Missed, cmp.Or(f.Problem, g.Problem)}
+		sum(f.Archiving, g.Archiving), sum(f.Dead, g.Dead), f.Missed + g.Missed, cmp.Or(f.Problem, g.Problem), f.HTTPWorkers || g.HTTPWorkers}
 }
 
 // QueueSpec says what a queue does with records that fail. A zero field changes nothing; to take

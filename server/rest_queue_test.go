@@ -316,6 +316,66 @@ func TestConsoleRedrivesEachLetterOnce(t *testing.T) {
 	})
 }
 
+func TestAQueueWithHTTPWorkersIsActive(t *testing.T) {
+	onVirtualConsole(t, 1, func(t *testing.T, _ *rpcCluster, c apiClient) {
+		c.want("POST", queueOfT+"/receive?wait=5s", "", 200)
+		c.want("GET", "/ui/groups", "", 200, "Active", ">HTTP<")
+
+		// A long job keeps the queue active, although its worker asks for nothing.
+		c.fill(0, 1)
+		receipts := c.receive(1, 1)
+		for range 3 {
+			apitest.Elapse(25 * time.Second)
+			c.acknowledge("renew", receipts, 200)
+		}
+		c.want("GET", queueOfT, "", 200, `"http_workers":true`)
+
+		c.acknowledge("accept", receipts, 200)
+		c.awaitPage("/ui/groups", "Idle")
+	})
+}
+
+func TestOnlyAConfiguredQueueIsKeptWithoutOffsets(t *testing.T) {
+	s := newShareScene(t)
+	for _, name := range []string{"q", "unconfigured"} {
+		request := &kmsg.AlterShareGroupOffsetsRequest{GroupID: name}
+		request.UnknownTags.Set(tags.OwnQueue, nil)
+		s.call(request, nil)
+	}
+
+	var kept []string
+	for name, g := range s.broker.api.Groups().ShareGroups {
+		if !g.Vacant() {
+			kept = append(kept, name)
+		}
+	}
+	if !slices.Equal(kept, []string{"q"}) {
+		t.Errorf("a sweep would keep %q, want only q", kept)
+	}
+}
+
+func TestConsoleWritesBackWhatTheCommandWould(t *testing.T) {
+	onVirtualConsole(t, 1, func(t *testing.T, cluster *rpcCluster, c apiClient) {
+		const redrive = "/ui/redrive?id=q&missing=copy"
+		const letters = "topics/dlq.t/records?key=k&header=__dlq.errors.group:q&header=__dlq.errors.topic:t"
+		s := &shareScene{T: t, client: cluster.client()}
+		createTopic1(t, s.client, "dlq.t", 1, 1)
+		s.configure("errors.deadletterqueue.topic.name=dlq.t")
+		s.call(apitest.EditRequest("t", "max.message.bytes=2000"), nil)
+		c.want("POST", queueOfT+"/receive?wait=1s", "", 200)
+
+		// This record fits its topic only when it is compressed.
+		c.want("POST", letters, strings.Repeat("x", 10_000), 200)
+		preview, _ := c.want("GET", redrive, "", 200)
+		c.want("POST", redrive, "step=apply&pinned="+c.attribute(preview, `name="pinned" value`), 200, "Sent 1 dead letter")
+
+		s.call(apitest.EditRequest("t", "cleanup.policy=compact"), nil)
+		c.want("POST", letters, "old", 200)
+		c.awaitPage(redrive, "could replace a newer value")
+		c.want("POST", redrive, `step=apply&pinned={"0":2}`, 409, "Nothing was sent")
+	})
+}
+
 func TestQueueMetrics(t *testing.T) {
 	s := newShareScene(t, "millrace.share.redelivery.backoff.ms=600000")
 	s.produce(s.client, "abcdefghij")

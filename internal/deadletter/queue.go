@@ -32,6 +32,8 @@ type Queue struct {
 	Describe func(ctx context.Context, topic string) (rules.LetterTarget, error)
 	// CopyMissing has such a record written again from its letter. Otherwise the letter is rejected.
 	CopyMissing bool
+	// Overwrite is that of [rules.Redrive], for those records.
+	Overwrite bool
 }
 
 // Missing counts, by topic, the letters whose originals are gone.
@@ -95,7 +97,8 @@ func (c Check) Refusal(copyMissing bool) error {
 
 // copyOf returns the record to write for a letter whose original is gone.
 func (q Queue) copyOf(ctx context.Context, letter *kgo.Record) (*kgo.Record, error) {
-	return rules.RouteMissing(letter, func(topic string) (rules.LetterTarget, error) { return q.Describe(ctx, topic) })
+	rule := rules.Redrive{From: letter.Topic, Overwrite: q.Overwrite}
+	return rule.Route(letter, func(topic string) (rules.LetterTarget, error) { return q.Describe(ctx, topic) })
 }
 
 // Check adds to a result what would become of some letters, and changes nothing.

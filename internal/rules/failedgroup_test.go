@@ -22,7 +22,7 @@ func TestWhichMissingRecordsAreCopied(t *testing.T) {
 		"a record of a compacted one": {kgo.Record{Key: []byte("k"), Value: []byte("v")}, false, ErrWouldReplace},
 	} {
 		c.letter.Headers = headers
-		_, err := RouteMissing(&c.letter, func(string) (LetterTarget, error) { return LetterTarget{KeepsAll: c.keepsAll}, nil })
+		_, err := Redrive{}.Route(&c.letter, func(string) (LetterTarget, error) { return LetterTarget{KeepsAll: c.keepsAll}, nil })
 
 		var reason error
 		if unroutable, ok := errors.AsType[*UnroutableError](err); ok {

@@ -49,6 +49,19 @@ const (
 	AtMost  Bound = "up to "
 )
 
+// StillDead returns how many of a queue's records are dead now: those whose letters wait for a redrive.
+// If it keeps no letters, they are all that it has given up.
+func (l Loss) StillDead() LetterCount {
+	switch {
+	case len(l.Letters) > 0:
+		// A queue has one dead-letter topic.
+		return l.Letters[0]
+	case !l.LettersKnown && l.Dead > 0:
+		return LetterCount{Letters: l.Dead, Bound: AtMost}
+	}
+	return LetterCount{Letters: l.Dead}
+}
+
 // LossNotice is a warning about a group. What follows the group's name in a sentence.
 type LossNotice struct{ What, Advice string }
 

@@ -38,3 +38,19 @@ func TestLossNotices(t *testing.T) {
 		}
 	}
 }
+
+func TestStillDead(t *testing.T) {
+	oneLeft := LetterCount{Topic: "dead", Letters: 1}
+	for name, c := range map[string]struct {
+		loss Loss
+		want LetterCount
+	}{
+		"two of three were redriven": {Loss{Dead: 3, LettersKnown: true, Letters: []LetterCount{oneLeft}}, oneLeft},
+		"the queue keeps no letters": {Loss{Dead: 3, LettersKnown: true}, LetterCount{Letters: 3}},
+		"the letters cannot be read": {Loss{Dead: 3}, LetterCount{Letters: 3, Bound: AtMost}},
+	} {
+		if got := c.loss.StillDead(); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}

@@ -31,7 +31,7 @@ func (e *UnroutableError) Error() string {
 var (
 	ErrNoTopic      = errors.New("there is no such topic")
 	ErrNotCopied    = errors.New("the dead letter has no copy of its record's key and value")
-	ErrWouldReplace = errors.New("it is compacted or keyed, or you lack DescribeConfigs to tell, so the copy could replace a newer value of its key")
+	ErrWouldReplace = errors.New("it is compacted or keyed, or you lack DescribeConfigs to tell, so the old record could replace a newer value of its key")
 	errSameTopic    = errors.New("that is the dead-letter topic itself")
 	errInternal     = errors.New("it is the cluster's own")
 	errNoKey        = errors.New("it is compacted, and the record has no key")
@@ -71,6 +71,8 @@ type Redrive struct {
 	From         string // the dead-letter topic
 	To           string
 	ToRetryTopic bool
+	// Overwrite allows a record to replace a newer value of its key.
+	Overwrite bool
 }
 
 // LetterTarget describes a topic that dead letters go to.
@@ -113,6 +115,8 @@ func (r Redrive) recordFor(letter *kgo.Record, topic string, target LetterTarget
 		reason = fmt.Errorf("it %w", dropsFailed)
 	case target.Compacted && letter.Key == nil:
 		reason = errNoKey
+	case reason == nil && !r.Overwrite && r.couldReplace(letter, target):
+		reason = ErrWouldReplace
 	}
 	if reason != nil {
 		return nil, &UnroutableError{Place: Place(letter), Topic: topic, Reason: reason}
@@ -158,16 +162,14 @@ func (r Redrive) canCopy(letter *kgo.Record) bool {
 	return HasCopy(letter)
 }
 
-// RouteMissing is [Redrive.Route] for a queue's letter whose original is gone. In a topic that keeps the
-// latest record of each key, a newer one has probably replaced it, and the copy would undo that.
-func RouteMissing(letter *kgo.Record, describe func(topic string) (LetterTarget, error)) (*kgo.Record, error) {
-	return Redrive{From: letter.Topic}.Route(letter, func(topic string) (LetterTarget, error) {
-		target, err := describe(topic)
-		if target.Unavailable == nil && !target.KeepsAll {
-			target.Unavailable = ErrWouldReplace
-		}
-		return target, err
-	})
+// couldReplace reports whether a letter's record could become the value of its key in the target. That
+// would undo every write and deletion of the key since the record was first written.
+func (r Redrive) couldReplace(letter *kgo.Record, target LetterTarget) bool {
+	if r.ToRetryTopic {
+		// A retry topic holds work for one group, and nobody reads values from it by key.
+		return false
+	}
+	return letter.Key != nil && !target.KeepsAll
 }
 
 // Destination is the name of the topic that a dead letter goes to.

@@ -37,7 +37,7 @@ func TestQueueCommands(t *testing.T) {
 
 	worker := b.start("consume t --share -g q")
 	clitest.PollUntil(t, func() bool { return worker.out.String() == "e\n" })
-	b.want("", "group describe q", app.ExitOK, "MEMBERS   1\n", "millrace-cli", "IN-FLIGHT")
+	b.want("", "group describe q", app.ExitOK, "WORKERS   1\n", "millrace-cli", "IN-FLIGHT")
 	b.want("", "group seek q --to start -y", app.ExitError, "NON_EMPTY_GROUP")
 	b.want("", "group delete q -y", app.ExitError, "NON_EMPTY_GROUP")
 	worker.cancel(app.ErrTerminated)
@@ -104,7 +104,7 @@ func TestQueueDeadLetters(t *testing.T) {
 	b.want("", "group config set q errors.deadletterqueue.topic.name=dlq.t", app.ExitOK)
 	rejectOne("does not allow them")
 	b.want("", "group describe q", app.ExitOK, `note: queue "q", topic "t" partition 0: dead letters cannot be written`)
-	if got := b.run("", "group describe q"); !strings.Contains(got.out, "DEAD  ARCHIVING") || strings.Contains(got.err, "not fully known") {
+	if got := b.run("", "group describe q"); !strings.Contains(got.out, "DELAYED  ARCHIVING") || strings.Contains(got.err, "not fully known") {
 		t.Error(got)
 	}
 	b.want("", "group config queue q --dead-letter t", app.ExitError, "need another topic")

@@ -85,7 +85,7 @@ func TestQueueRedriveReachesOnlyItsQueue(t *testing.T) {
 	b.want("", "queue redrive q -n 1 -y", app.ExitOK, "redrove 1 record to queue q; 2 are not selected")
 	b.wantExactly("consume mails --share -g q -e -f %o:%v", "0:a", "")
 	b.wantExactly("consume mails --share -g other -e", "", "")
-	b.want("", "queue describe q", app.ExitOK, `queue "q" has 2 dead records`, "millrace queue redrive q")
+	b.want("", "queue describe q", app.ExitOK, "DEAD      2\n", `queue "q" has 2 dead records`, "millrace queue redrive q")
 	b.wantExactly("consume mails -e -f %v", "abc", "")
 
 	// The original of b is gone.
@@ -356,9 +356,12 @@ func TestQueueRedriveDoesNotDenyItsHTTPWorkers(t *testing.T) {
 	clitest.PollUntil(t, func() bool { return len(b.deadLetters(t, "queue dead-letters q")) == 1 })
 
 	got := b.run("", "queue redrive q -y")
-	if strings.Contains(got.err, "no workers") || !strings.Contains(got.err, "no members now, not counting HTTP workers") {
-		t.Errorf("want a note that leaves room for the HTTP worker: %v", got)
+	if strings.Contains(got.err, "no workers") || got.code != app.ExitOK {
+		t.Errorf("want a redrive that knows of the HTTP worker: %v", got)
 	}
+	b.want("", "queue describe q", app.ExitOK, "STATE     Active\n", "WORKERS   HTTP\n", "DEAD      0\n")
+	b.want("", "queue list", app.ExitOK, "q      Active     HTTP        1          0        0     0\n")
+	b.want("", "queue list --format json", app.ExitOK, `"dead": 1`, `"http_workers": true`)
 	receive()
 }
 
@@ -392,7 +395,7 @@ func TestARecordThatFailedTwiceIsCopiedOnce(t *testing.T) {
 	}
 
 	rejectAll()
-	b.want("", "queue redrive q -y", app.ExitOK, "redrove 1 record", "has no members now")
+	b.want("", "queue redrive q -y", app.ExitOK, "redrove 1 record", "has no workers now")
 	rejectAll()
 	b.want("", "topic trim t --offset end -y", app.ExitOK)
 
@@ -413,4 +416,6 @@ func TestARecordThatFailedTwiceIsCopiedOnce(t *testing.T) {
 	for _, flag := range []string{"", "--copy-missing"} {
 		b.want("", "queue redrive q --dead-letter dlq.q --start-over -y "+flag, app.ExitError, "cannot be copied", "could replace a newer value")
 	}
+	b.want("", "queue redrive q --overwrite", app.ExitUsage, "needs --copy-missing")
+	b.want("", "queue redrive q --dead-letter dlq.q --start-over -y --copy-missing --overwrite", app.ExitOK, "redrove 1 record")
 }

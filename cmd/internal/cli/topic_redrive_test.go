@@ -110,7 +110,11 @@ func TestRedriveLosesNothing(t *testing.T) {
 
 	newTopic(t, "kept-gone", "-p", "1")
 	for range 2 {
-		redriven("--failed-group", "g").expect(t, app.ExitError, "offset 3", "MESSAGE_TOO_LARGE")
+		got := redriven("--failed-group", "g")
+		got.expect(t, app.ExitError, "offset 3", "MESSAGE_TOO_LARGE")
+		if !strings.Contains(got.out, "leave it out with --filter") {
+			t.Errorf("the same command would fail again, but the advice is %q", got.out)
+		}
 		expectValues(t, "kept", "a")
 	}
 	must(t, "", "topic", "alter", "kept", "-c", "max.message.bytes=200000")
@@ -168,6 +172,41 @@ func TestRedriveRemembersLettersWrittenAfterARejectedOne(t *testing.T) {
 	must(t, "", "topic", "redrive", dlq, "-y")
 	expectValues(t, "picky", "5")
 	expectValues(t, "picky-not", "012346789")
+}
+
+func TestRedriveKeepsTheNewerValueOfAKey(t *testing.T) {
+	for topic, flags := range map[string][]string{
+		"newer-keyed":     {"--keyed"},
+		"newer-compacted": {"-c", "cleanup.policy=compact"},
+	} {
+		dlq := newDeadLetters(t, topic, flags...)
+		must(t, deadLetter(topic, 0, "g", "old"), "produce", dlq, "-f", "json")
+		must(t, "new\n", "produce", topic, "-k", "k")
+
+		for _, more := range []string{"-y", "--dry-run", "--to=" + topic} {
+			run(t, "", "topic", "redrive", dlq, more).expect(t, app.ExitError, "could replace a newer value", "--overwrite")
+		}
+		expectValues(t, topic, "new")
+
+		must(t, "", "topic", "redrive", dlq, "-y", "--overwrite")
+		expectValues(t, topic, "newold")
+	}
+}
+
+func TestRedriveSendsARecordThatFitsOnlyCompressed(t *testing.T) {
+	dlq := newDeadLetters(t, "inflated")
+	must(t, "", "topic", "alter", dlq, "-c", "max.message.bytes=4000000")
+
+	// The large record shares a batch with the one before it.
+	values := []string{"a", "b", "c", strings.Repeat("x", 3_000_000), "d"}
+	var lines strings.Builder
+	for _, value := range values {
+		lines.WriteString(deadLetter("inflated", 1, "g", value))
+	}
+	must(t, lines.String(), "produce", dlq, "-f", "json")
+
+	must(t, "", "topic", "redrive", dlq, "-y")
+	expectValues(t, "inflated", strings.Join(values, ""))
 }
 
 // pause is an empty reader that does something when it is read.

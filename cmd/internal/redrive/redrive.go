@@ -43,6 +43,11 @@ type Options struct {
 	Failed *rules.FailedGroup
 	// CopyMissing writes a queue's record to its topic if the original is gone.
 	CopyMissing bool
+	// Overwrite also writes to compacted and keyed topics, where a record can replace a newer value.
+	Overwrite bool
+	// Connect opens another client like the job's own, with further options. Without it, the job cannot
+	// send a record that fits its topic only when it is compressed.
+	Connect func(context.Context, ...client.Option) (*client.Client, error)
 	// Timeout limits each wait for the cluster.
 	Timeout time.Duration
 }
@@ -50,12 +55,13 @@ type Options struct {
 // Job is one run over a dead-letter topic.
 type Job struct {
 	Options
-	client     *client.Client
-	topicID    [16]byte
-	partitions []partition
-	stored     map[int32]deadletter.Offset // what the group had at Open
-	lock       *deadletter.Lock            // held during Send
-	targets    map[string]target
+	client      *client.Client
+	topicID     [16]byte
+	partitions  []partition
+	stored      map[int32]deadletter.Offset // what the group had at Open
+	lock        *deadletter.Lock            // held during Send
+	compressing *client.Client              // opened during Send, for the first record that is too large
+	targets     map[string]target
 	// newRetryTopics are those that Send has to create, each with its source.
 	newRetryTopics map[string]string
 }

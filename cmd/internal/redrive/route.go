@@ -68,7 +68,7 @@ func (j *Job) UncheckedRetryTopics() (names []string) {
 }
 
 func (j *Job) rule() rules.Redrive {
-	return rules.Redrive{From: j.Topic, To: j.To, ToRetryTopic: j.ToRetryTopic || j.toRun()}
+	return rules.Redrive{From: j.Topic, To: j.To, ToRetryTopic: j.ToRetryTopic || j.toRun(), Overwrite: j.Overwrite}
 }
 
 // route returns the record to write for a dead letter, and whether its topic may find it too large.

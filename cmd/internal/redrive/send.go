@@ -44,6 +44,7 @@ func (j *Job) Send(ctx context.Context, tally *Tally) error {
 		return j.typed(err)
 	}
 	defer j.lock.Release()
+	defer j.closeCompressing()
 
 	if err := j.begin(ctx); err != nil {
 		return err
@@ -191,6 +192,11 @@ func (c cluster) Write(ctx context.Context, records []*client.Record) []deadlett
 	ctx, cancel := context.WithTimeout(ctx, c.job.Timeout)
 	defer cancel()
 	err := c.job.client.Produce(ctx, records...)
+
+	// The Sender repeats each rejected record of a batch alone, so every large one gets here.
+	if len(records) == 1 && errors.Is(err, client.ErrRecordTooLarge) && c.job.Connect != nil {
+		err = c.job.produceCompressed(ctx, records[0])
+	}
 
 	results := make([]deadletter.Result, len(records))
 	if some, ok := errors.AsType[*client.ProduceError](err); ok {

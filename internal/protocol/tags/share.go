@@ -47,6 +47,9 @@ type QueueFigures struct {
 	Missed int64 `json:"missed,omitempty"`
 	// Problem says what holds the partition up, and what to do.
 	Problem string `json:"problem,omitempty"`
+	// HTTPWorkers says that workers use the HTTP API: one has asked for records in the last minute, or
+	// holds some. They have no identity, so they cannot be counted.
+	HTTPWorkers bool `json:"http_workers,omitempty"`
 }
 
 // Lag counts the offsets that are not done.
@@ -60,6 +63,7 @@ func (f *QueueFigures) Add(other QueueFigures) {
 	f.Archiving += other.Archiving
 	f.Dead += other.Dead
 	f.Missed += other.Missed
+	f.HTTPWorkers = f.HTTPWorkers || other.HTTPWorkers
 	if f.Problem == "" {
 		f.Problem = other.Problem
 	}

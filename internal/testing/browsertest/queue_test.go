@@ -50,7 +50,7 @@ func TestQueue(t *testing.T) {
 	b.check("queue-problem", "1,441", "+7 to be written", "millrace topic create dlq.orders", "10 min", markup)
 	heartbeat(-1)
 	millrace("topic create dlq.orders -c errors.deadletterqueue.group.enable=true")
-	b.sees("redriven or not")
+	b.sees("and not redriven")
 	b.open("groups")
 	b.check("queues", "Queues", "Consumer groups")
 	b.follow("mailers")

@@ -110,12 +110,16 @@ func (o *groupDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	if g.Err != nil && len(g.Partitions) == 0 { // a script must not take it for a group without offsets
 		return g.Err
 	}
-	err = o.app.Print(describedGroup(g), func(w io.Writer) { writeGroup(w, g) })
+	dead := countDead(ctx, o.app, c, lags)
+	err = o.app.Print(describedGroup(g), func(w io.Writer) { writeGroup(w, g, dead) })
 	noteUnknownLag(o.app.Err, lags)
 
 	var findings []doctor.Finding
 	if g.IsQueue() {
 		noteQueueProblems(o.app, lags)
+		if len(g.Partitions) == 0 {
+			o.app.Notef("the queue shows a topic's backlog once a worker has asked for that topic, or the file of apply lists it in the queue's topics")
+		}
 		findings = probe.Losses(ctx, o.app, c, g)
 	} else {
 		noteOffsetsOutside(o.app.Err, opentxn.NotInside(ctx, c, g.Partitions))
@@ -188,18 +192,26 @@ func noteOffsetsOutside(w io.Writer, partitions []client.PartitionLag) {
 }
 
 // writeGroup leaves out the lines, tables and columns that would be empty.
-func writeGroup(w io.Writer, g client.GroupLag) {
+func writeGroup(w io.Writer, g client.GroupLag, dead probe.DeadCounts) {
 	epoch := ""
 	if g.Type == probe.ConsumerProtocol {
 		if epoch = fmt.Sprint(g.Epoch); g.AssignmentEpoch != g.Epoch && len(g.Members) > 0 {
 			epoch += fmt.Sprintf(" (the assignment is that of %d)", g.AssignmentEpoch)
 		}
 	}
-	for _, line := range [][2]string{
+
+	summary := [][2]string{
 		{"GROUP", g.Name}, {"STATE", g.State}, {"PROTOCOL", g.Protocol}, {"ASSIGNOR", g.Assignor}, {"MEMBERS", fmt.Sprint(len(g.Members))},
+	}
+	if g.IsQueue() {
+		summary = queueSummary(g, dead)
+	}
+	summary = append(summary, [][2]string{
 		{"LAG", grouptext.Number(g.Records) + app.Plural(g.Records, " record", " records")}, {"LAG-TIME", grouptext.Age(g.Time)},
 		{"TYPE", g.Type}, {"EPOCH", epoch},
-	} {
+	}...)
+
+	for _, line := range summary {
 		if line[1] != "" {
 			fmt.Fprintf(w, "%-10s%s\n", line[0], app.Escape(line[1]))
 		}

@@ -22,7 +22,7 @@ func TestDescribeARebalance(t *testing.T) {
 		},
 	}}
 	var text strings.Builder
-	writeGroup(&text, g)
+	writeGroup(&text, g, nil)
 	clitest.Golden(t, "group-describe-rebalance.text", app.ExitOK, text.String(), "")
 	document, err := json.MarshalIndent(describedGroup(g), "", "  ")
 	if err != nil {

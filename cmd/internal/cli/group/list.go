@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
@@ -19,6 +20,7 @@ import (
 type groupListOptions struct {
 	app   *app.App
 	scope scope
+	dead  probe.DeadCounts
 }
 
 // groupListOutput is the JSON of group list.
@@ -58,7 +60,9 @@ func newGroupListCmd(a *app.App, s scope) *cobra.Command {
 }
 
 func (o *groupListOptions) run(ctx context.Context, c *client.Client) error {
-	return o.show(c.Admin().Lag(ctx))
+	groups, err := c.Admin().Lag(ctx)
+	o.dead = countDead(ctx, o.app, c, groups)
+	return o.show(groups, err)
 }
 
 // show prints what the brokers said, also when one of them said nothing.
@@ -83,11 +87,11 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 	}
 	printErr := o.app.Print(out, func(w io.Writer) {
 		if o.scope == queuesOnly {
-			writeQueueList(w, groups)
+			writeQueueList(w, groups, o.dead)
 			return
 		}
 		t.Write(w)
-		writeQueues(w, groups)
+		writeQueues(w, groups, o.dead)
 	})
 	noteQueueProblems(o.app, groups)
 	noteUnknownLag(o.app.Err, groups)

@@ -44,7 +44,7 @@ func TestWorkersOfAnUndescribedQueueAreUnknown(t *testing.T) {
 	queue.Name, queue.State, queue.Err = "mailer", "Stable", errors.New("no answer")
 
 	var out bytes.Buffer
-	writeQueueList(&out, []client.GroupLag{queue})
+	writeQueueList(&out, []client.GroupLag{queue}, nil)
 	row := strings.Fields(strings.Split(out.String(), "\n")[1])
 	if workers := row[2]; workers != "?" {
 		t.Errorf("the queue has %q workers:\n%s", workers, &out)

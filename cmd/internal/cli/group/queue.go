@@ -20,8 +20,8 @@ import (
 )
 
 const queueHelp = `A group of the TYPE share is a queue. Its records are WAITING for a worker, IN-FLIGHT at one, or
-DELAYED after a failure. DEAD counts those that were rejected or ran out of deliveries. While
-some wait for their dead letter, the column ARCHIVING counts them.`
+DELAYED after a failure. DEAD ones were rejected or ran out of deliveries, and were not redriven.
+While some wait for their dead letter, the column ARCHIVING counts them.`
 
 // queueFlags are the flags of group config queue, each with the key that it sets.
 var queueFlags = [][2]string{
@@ -106,35 +106,77 @@ func queueOutput(g client.GroupLag, f client.QueueFigures) *client.QueueFigures 
 	return &f
 }
 
+// countDead returns the figures for DEAD. Other formats than text have only the brokers' own counts.
+func countDead(ctx context.Context, a *app.App, c *client.Client, groups []client.GroupLag) probe.DeadCounts {
+	if a.Format != "text" {
+		return nil
+	}
+	return probe.StillDead(ctx, a, c, groups)
+}
+
+func deadText(count rules.LetterCount) string {
+	return string(count.Bound) + grouptext.Number(count.Letters)
+}
+
+// workerTexts returns a queue's STATE and WORKERS.
+func workerTexts(q client.GroupLag) (state, workers string) {
+	members := memberCount(q)
+	if members < 0 {
+		return grouptext.Unknown, grouptext.Unknown
+	}
+
+	all := rules.Workers{Members: members, HTTP: q.Queue.HTTPWorkers}
+	return all.State(), all.String()
+}
+
+// queueSummary returns the lines with which the description of a queue begins.
+func queueSummary(q client.GroupLag, dead probe.DeadCounts) [][2]string {
+	state, workers := workerTexts(q)
+	return [][2]string{{"QUEUE", q.Name}, {"STATE", state}, {"WORKERS", workers}, {"DEAD", deadText(dead[q.Name])}}
+}
+
 // queueRow is the first cells of a row, and the figures that follow them.
 type queueRow struct {
 	first   []any
 	figures client.QueueFigures
+	// dead is empty in the row of a partition, since dead letters are counted for a whole queue.
+	dead string
 }
 
 // writeQueueTable leaves out ARCHIVING, which is nearly always 0, to fit 80 columns.
 func writeQueueTable(w io.Writer, rows []queueRow, first ...string) {
-	columns := append(first, ">WAITING", ">IN-FLIGHT", ">DELAYED", ">DEAD")
-	if slices.ContainsFunc(rows, func(r queueRow) bool { return r.figures.Archiving > 0 }) {
+	showsDead := !slices.ContainsFunc(rows, func(r queueRow) bool { return r.dead == "" })
+	showsArchiving := slices.ContainsFunc(rows, func(r queueRow) bool { return r.figures.Archiving > 0 })
+
+	columns := append(first, ">WAITING", ">IN-FLIGHT", ">DELAYED")
+	if showsDead {
+		columns = append(columns, ">DEAD")
+	}
+	if showsArchiving {
 		columns = append(columns, ">ARCHIVING")
 	}
+
 	t := app.NewTable(columns...)
 	for _, r := range rows {
-		cells, f := r.first, r.figures
-		for _, n := range []int64{f.Waiting, f.InFlight, f.Delayed, f.Dead, f.Archiving} {
-			cells = append(cells, grouptext.Number(n))
+		f := r.figures
+		cells := append(r.first, grouptext.Number(f.Waiting), grouptext.Number(f.InFlight), grouptext.Number(f.Delayed))
+		if showsDead {
+			cells = append(cells, r.dead)
 		}
-		t.Add(cells[:len(columns)]...)
+		if showsArchiving {
+			cells = append(cells, grouptext.Number(f.Archiving))
+		}
+		t.Add(cells...)
 	}
 	t.Write(w)
 }
 
 // writeQueues follows the table of all groups, if some are queues.
-func writeQueues(w io.Writer, groups []client.GroupLag) {
+func writeQueues(w io.Writer, groups []client.GroupLag, dead probe.DeadCounts) {
 	var rows []queueRow
 	for _, g := range groups {
 		if g.IsQueue() {
-			rows = append(rows, queueRow{[]any{g.Name}, g.Queue})
+			rows = append(rows, queueRow{first: []any{g.Name}, figures: g.Queue, dead: deadText(dead[g.Name])})
 		}
 	}
 	if len(rows) > 0 {
@@ -144,10 +186,11 @@ func writeQueues(w io.Writer, groups []client.GroupLag) {
 }
 
 // writeQueueList is the table of queue list.
-func writeQueueList(w io.Writer, queues []client.GroupLag) {
+func writeQueueList(w io.Writer, queues []client.GroupLag, dead probe.DeadCounts) {
 	var rows []queueRow
 	for _, q := range queues {
-		rows = append(rows, queueRow{[]any{q.Name, q.State, grouptext.Number(int64(memberCount(q)))}, q.Queue})
+		state, workers := workerTexts(q)
+		rows = append(rows, queueRow{first: []any{q.Name, state, workers}, figures: q.Queue, dead: deadText(dead[q.Name])})
 	}
 	writeQueueTable(w, rows, "QUEUE", "STATE", ">WORKERS")
 }
@@ -155,7 +198,7 @@ func writeQueueList(w io.Writer, queues []client.GroupLag) {
 func writeQueuePartitions(w io.Writer, partitions []client.PartitionLag) {
 	var rows []queueRow
 	for _, p := range partitions {
-		rows = append(rows, queueRow{[]any{p.Topic, p.Partition, grouptext.Number(p.Committed), grouptext.Number(p.End)}, p.Queue})
+		rows = append(rows, queueRow{first: []any{p.Topic, p.Partition, grouptext.Number(p.Committed), grouptext.Number(p.End)}, figures: p.Queue})
 	}
 	io.WriteString(w, "\n")
 	writeQueueTable(w, rows, "TOPIC", ">PARTITION", ">START", ">LOG-END")

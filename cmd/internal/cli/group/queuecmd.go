@@ -47,9 +47,11 @@ func (s scope) checkNamed(ctx context.Context, c *client.Client, name, verb stri
 	return s.check(groups[0], verb)
 }
 
-const figuresHelp = `Records are WAITING for a worker, IN-FLIGHT at one, or DELAYED after a failure. DEAD counts those
-that were rejected or ran out of deliveries, redriven or not. While some wait for their dead letter,
-the column ARCHIVING counts them.`
+const figuresHelp = `Records are WAITING for a worker, IN-FLIGHT at one, or DELAYED after a failure. DEAD ones were
+rejected or ran out of deliveries, and their dead letters were neither redriven nor trimmed. In
+JSON, "dead" is the total since the last seek. ARCHIVING ones wait for their dead letter.
+
+WORKERS says HTTP while workers use the HTTP API, since those cannot be counted.`
 
 const queueSeekHelp = `The queue then delivers every record from its new position on, also those that were accepted or
 dead. A queue that does not exist is created, if --topics, --to-group or --to-file names its topics.

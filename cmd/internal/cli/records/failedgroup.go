@@ -35,7 +35,6 @@ type letterOptions struct {
 
 	group     string
 	topic     string // of --dead-letter
-	members   int    // of the group
 	selection selection
 	redrive.Options
 }
@@ -63,6 +62,9 @@ func (o *letterOptions) check(cmd *cobra.Command, group string) error {
 	if cmd.Flags().Changed("dead-letter") && o.topic == "" {
 		faults = append(faults, app.Usagef("--dead-letter is empty"))
 	}
+	if o.Overwrite && !o.CopyMissing {
+		faults = append(faults, app.Usagef("--overwrite needs --copy-missing"))
+	}
 	if cmd.Flags().Changed("num") && o.Limit < 1 {
 		faults = append(faults, app.Usagef("-n %d is less than 1", o.Limit))
 	}
@@ -77,7 +79,8 @@ func (o *letterOptions) check(cmd *cobra.Command, group string) error {
 func (o *letterOptions) withGroup(ctx context.Context, use func(context.Context, *client.Client) error) error {
 	limited, done := o.app.Limit(ctx)
 	defer done()
-	c, err := openForRedrive(limited, o.app)
+	o.Connect = connectForRedrive(o.app)
+	c, err := o.Connect(limited)
 	if err != nil {
 		return err
 	}
@@ -100,7 +103,6 @@ func (o *letterOptions) findGroup(ctx context.Context, c *client.Client) (rules.
 		return rules.FailedGroup{}, groups[0].Err
 	}
 
-	o.members = len(groups[0].Members)
 	if o.queuesOnly {
 		if err := app.RequireQueue(groups[0], o.verb); err != nil {
 			return rules.FailedGroup{}, err

@@ -40,6 +40,8 @@ const codeOriginalsGone = "ORIGINALS_GONE"
 type groupRedriveOptions struct {
 	letterOptions
 	yes, dryRun bool
+	// queueIsIdle says that the group is a queue, and is known to have no workers.
+	queueIsIdle bool
 }
 
 // GroupRedriveOutput is the JSON of queue redrive and group redrive.
@@ -75,10 +77,11 @@ func newGroupRedriveCmd(shared letterOptions) *cobra.Command {
 	flags := c.Flags()
 	flags.Int64VarP(&o.Limit, "num", "n", 0, "at most this many records")
 	flags.BoolVar(&o.CopyMissing, "copy-missing", false, "write a queue's record to its topic, for every group, if the original is gone")
+	flags.BoolVar(&o.Overwrite, "overwrite", false, "with --copy-missing: "+overwriteUsage)
 	flags.BoolVar(&o.Resend, "start-over", false, "also send the letters that were redriven before")
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would be redriven")
-	app.CommandLineOnly(c, "copy-missing", "start-over")
+	app.CommandLineOnly(c, "copy-missing", "overwrite", "start-over")
 	o.addFlags(c)
 	return c
 }
@@ -106,6 +109,8 @@ func (o *groupRedriveOptions) run(ctx context.Context, c *client.Client) error {
 	}
 	o.selection.notePlan(o.app, plan)
 
+	o.queueIsIdle = o.Failed.Queue && o.lacksWorkers(ctx, c)
+
 	obstacle := o.obstacle(plan)
 	switch {
 	case plan.Records == 0:
@@ -116,6 +121,18 @@ func (o *groupRedriveOptions) run(ctx context.Context, c *client.Client) error {
 		return obstacle
 	}
 	return o.send(ctx, job, plan)
+}
+
+// lacksWorkers reports whether the queue is known to have no workers.
+func (o *groupRedriveOptions) lacksWorkers(ctx context.Context, c *client.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+
+	lags, err := c.Admin().LagInRecords(ctx, o.group)
+	if err != nil || lags[0].Err != nil {
+		return false
+	}
+	return !rules.Workers{Members: len(lags[0].Members), HTTP: lags[0].Queue.HTTPWorkers}.Any()
 }
 
 func (o *groupRedriveOptions) output(plan *redrive.Plan, sent int64) GroupRedriveOutput {
@@ -133,9 +150,12 @@ func (o *groupRedriveOptions) obstacle(plan *redrive.Plan) error {
 
 	refusal := plan.Refusal(o.CopyMissing)
 	hint := "nothing was redriven; leave such letters out, as with --filter 'offset > N', or trim topic " + app.ShellWord(o.Topic)
+	lost, isUnroutable := errors.AsType[*rules.UnroutableError](refusal)
 	switch {
 	case refusal == nil:
 		return nil
+	case isUnroutable && lost.Reason == rules.ErrWouldReplace:
+		return app.Advise(refusal, hint+"; --copy-missing --overwrite makes the old records the values of their keys").Named(codeOriginalsGone)
 	case errors.Is(refusal, deadletter.ErrUnidentified):
 		return app.Advise(refusal, hint+"; after a restore or a mirror, millrace consume still reads the record at that offset").Named(codeOriginalsGone)
 	case !deadletter.CopiesHelp(refusal):
@@ -208,9 +228,8 @@ func (o *groupRedriveOptions) noteEffects(job *redrive.Job, plan *redrive.Plan) 
 	if n := plan.Missing.Total(); n > 0 {
 		o.app.Notef("%v, so every group gets %s", plan.Missing, app.Plural(n, "its copy", "their copies"))
 	}
-	if o.Failed.Queue && o.members == 0 {
-		// A worker that polls over HTTP is no member, so the queue may still have workers.
-		o.app.Notef("the queue has no members now, not counting HTTP workers; the records wait for a worker")
+	if o.queueIsIdle {
+		o.app.Notef("the queue has no workers now; the records wait for one")
 	}
 	if topics := job.NewRetryTopics(); len(topics) > 0 {
 		o.app.Notef("the redrive creates %s; a running Run with DeadLetter finds %s within %d seconds, if it may read %[2]s as group %[4]s",

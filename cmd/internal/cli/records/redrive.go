@@ -28,11 +28,16 @@ Every group that reads the original topic gets such a record again. With --to-re
 only the group that failed does, by way of its first retry topic. For one group's letters,
 queue redrive and group redrive do that by themselves.
 
+It refuses to write to a compacted or keyed topic, where the old record would replace a
+newer value of its key, unless you give --overwrite.
+
 The dead letters stay. The group millrace-redrive.TOPIC remembers which were sent, so that
 a later run sends only the others: the new ones, and those that were not selected.
 
 --grep and --filter see a dead letter as consume does, with its error in
 headers["` + client.HeaderErrorMessage + `"].`
+
+const overwriteUsage = "also write to a compacted or keyed topic, over newer values"
 
 // redriveRows is how many rows of the summary the text shows.
 const redriveRows = 20
@@ -80,10 +85,11 @@ func NewRedriveCmd(a *app.App) *cobra.Command {
 	flags.StringVar(&o.Selection.Group, "failed-group", "", "only records on which this group failed")
 	flags.Int64VarP(&o.Limit, "num", "n", 0, "at most this many records")
 	flags.BoolVar(&o.StartOver, "start-over", false, "forget which records were redriven before")
+	flags.BoolVar(&o.Overwrite, "overwrite", false, overwriteUsage)
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would be redriven")
 	o.selection.addFlags(c)
-	app.CommandLineOnly(c, "to", "to-retry-topic", "failed-group", "num", "start-over")
+	app.CommandLineOnly(c, "to", "to-retry-topic", "failed-group", "num", "start-over", "overwrite")
 	a.CompleteFlag(c, "to", a.CompleteTopics)
 	return c
 }
@@ -98,6 +104,9 @@ func (o *topicRedriveOptions) check(cmd *cobra.Command) error {
 	}
 	if o.To != "" && o.ToRetryTopic {
 		faults = append(faults, app.Usagef("--to cannot be used with --to-retry-topic"))
+	}
+	if o.Overwrite && o.ToRetryTopic {
+		faults = append(faults, app.Usagef("--overwrite cannot be used with --to-retry-topic"))
 	}
 	if o.To == o.Topic {
 		faults = append(faults, app.Usagef("--to %s is the dead-letter topic itself", o.To))
@@ -128,7 +137,8 @@ func (s *selection) notePlan(a *app.App, plan *redrive.Plan) {
 func (o *topicRedriveOptions) run(ctx context.Context) error {
 	limited, done := o.app.Limit(ctx)
 	defer done()
-	c, err := openForRedrive(limited, o.app)
+	o.Connect = connectForRedrive(o.app)
+	c, err := o.Connect(limited)
 	if err != nil {
 		return err
 	}
@@ -176,10 +186,13 @@ func noteUncheckedRetryTopics(a *app.App, job *redrive.Job) {
 	}
 }
 
-// openForRedrive connects with the partitioner that redrive.Open asks for.
-func openForRedrive(ctx context.Context, a *app.App) (*client.Client, error) {
-	return a.Open(ctx, client.WithKgo(
-		kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }), kgo.RecordPartitioner(inputPartitioner{})))
+// connectForRedrive returns a function that connects with the partitioner that redrive.Open asks for.
+func connectForRedrive(a *app.App) func(context.Context, ...client.Option) (*client.Client, error) {
+	own := client.WithKgo(kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }), kgo.RecordPartitioner(inputPartitioner{}))
+
+	return func(ctx context.Context, more ...client.Option) (*client.Client, error) {
+		return a.Open(ctx, append([]client.Option{own}, more...)...)
+	}
 }
 
 func (o *topicRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *redrive.Plan, out RedriveOutput) error {
@@ -214,7 +227,7 @@ func sendPlan(ctx context.Context, a *app.App, job *redrive.Job, plan *redrive.P
 	printErr := a.Print(output(sent), func(w io.Writer) {
 		switch {
 		case err != nil:
-			fmt.Fprintf(w, "redrove %d of %s; %s\n", sent, app.Count(plan.Records, "record"), howToGoOn(job.StartOver, sent))
+			fmt.Fprintf(w, "redrove %d of %s; %s\n", sent, app.Count(plan.Records, "record"), howToGoOn(job.StartOver, sent, err))
 		case sent != plan.Records:
 			// Retention or a trim has removed letters since the plan.
 			fmt.Fprintf(w, "redrove %d of %s\n", sent, whole)
@@ -233,10 +246,15 @@ func sendPlan(ctx context.Context, a *app.App, job *redrive.Job, plan *redrive.P
 }
 
 // howToGoOn tells how to send the rest after a run that has ended early.
-func howToGoOn(startOver bool, sent int64) string {
+func howToGoOn(startOver bool, sent int64, cause error) string {
 	if startOver && sent > 0 {
 		// The run has forgotten the earlier progress, and the flag would also forget its own.
 		return "run the command without --start-over for the rest"
+	}
+
+	failed, ofLetter := errors.AsType[*deadletter.SendError](cause)
+	if ofLetter && failed.Outcome == deadletter.Rejected {
+		return "to send the rest, fix what has rejected the record, or leave it out with --filter"
 	}
 	return "run the command again for the rest"
 }
@@ -341,6 +359,9 @@ func (o *topicRedriveOptions) explain(err error) error {
 		return app.Advise(err, fmt.Sprintf(`name a topic with --to, or leave such records out: --filter '(headers[%q] ?? "") != ""'`, lost.Header)).Named(app.CodeInput)
 	case lost.Reason == rules.ErrNotCopied:
 		return app.Advise(err, fmt.Sprintf(`its headers say where the record was; leave such letters out: --filter '(headers[%q] ?? "") != "false"', or for Kafka's: --filter 'key != nil || value != nil'`, client.HeaderErrorCopied)).Named(app.CodeInput)
+	case lost.Reason == rules.ErrWouldReplace:
+		return app.Advise(err, "queue redrive and group redrive reach the failed group without writing to that topic; "+
+			"to make the old records the values of their keys, add --overwrite").Named(app.CodeInput)
 	case lost.Reason != rules.ErrNoTopic:
 		return app.Advise(err, "name another topic with --to, or leave such records out with --filter").Named(app.CodeInput)
 	case o.ToRetryTopic:

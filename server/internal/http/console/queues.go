@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -19,25 +20,48 @@ import (
 
 // A queue is a share group.
 
-// figures returns what is waiting, in flight, delayed and dead.
-func figures(l lag.Lag) (waiting, inFlight, delayed, dead cell) {
+// figures returns what is waiting, in flight and delayed.
+func figures(l lag.Lag) (waiting, inFlight, delayed cell) {
 	show := func(n int64) cell {
 		if l.Records < 0 {
 			return cell{Text: unknown}
 		}
 		return cell{Text: count(n)}
 	}
-	if dead = show(l.Queue.Dead); l.Queue.Archiving > 0 {
-		dead.Note = "+" + count(l.Queue.Archiving) + " to be written"
+	return show(l.Queue.Waiting), show(l.Queue.InFlight), show(l.Queue.Delayed)
+}
+
+// stillDead counts a queue's records that are dead now. After the deadline it returns an upper bound.
+func (p *page) stillDead(g *group, deadline time.Time) rules.LetterCount {
+	loss := rules.Loss{Dead: g.lag.Queue.Dead}
+	if time.Now().Before(deadline) {
+		p.addLetterCounts(&loss, g, deadline)
 	}
-	return show(l.Queue.Waiting), show(l.Queue.InFlight), show(l.Queue.Delayed), dead
+	return loss.StillDead()
+}
+
+// deadCell shows a result of stillDead, and the records that wait for their dead letter.
+func (g *group) deadCell(dead rules.LetterCount) cell {
+	if g.lag.Records < 0 {
+		return cell{Text: unknown}
+	}
+
+	shown := cell{Text: string(dead.Bound) + count(dead.Letters)}
+	if archiving := g.lag.Queue.Archiving; archiving > 0 {
+		shown.Note = "+" + count(archiving) + " to be written"
+	}
+	return shown
+}
+
+func (g *group) workers() rules.Workers {
+	return rules.Workers{Members: g.Members, HTTP: g.lag.Queue.HTTPWorkers}
 }
 
 func (g *group) queueState() cell {
 	switch {
 	case g.lag.Queue.Problem != "":
 		return badge("Problem", bad)
-	case g.Members > 0 || g.lag.Queue.InFlight > 0: // workers over HTTP are no members
+	case g.workers().Any() || g.lag.Queue.InFlight > 0: // a broker of 0.4.0 does not report HTTP workers
 		return badge("Active", good)
 	}
 	return badge("Idle", neutral)
@@ -58,14 +82,20 @@ func (p *page) addQueueProblems(all []*group) {
 }
 
 func (p *page) addQueues(all []*group) {
+	deadline := time.Now().Add(countTime)
+	dead := map[*group]rules.LetterCount{}
+	for _, g := range all {
+		dead[g] = p.stillDead(g, deadline)
+	}
+
 	t := newTable("Queues", "Name", "State", "Topics?", ">Workers?", ">Waiting", ">In flight?", ">Delayed?", ">Dead")
 	sortRows(p, t, all, map[string]func(*group) float64{
 		"Waiting": func(g *group) float64 { return float64(g.lag.Queue.Waiting) },
-		"Dead":    func(g *group) float64 { return float64(g.lag.Queue.Dead) },
+		"Dead":    func(g *group) float64 { return float64(dead[g].Letters) },
 	})
 	for _, g := range paged(p, t, all) {
-		waiting, inFlight, delayed, dead := figures(g.lag)
-		t.add(named(shorten(g.ID, 100), g.href()), g.queueState(), p.topicsOf(g), count(g.Members), waiting, inFlight, delayed, dead)
+		waiting, inFlight, delayed := figures(g.lag)
+		t.add(named(shorten(g.ID, 100), g.href()), g.queueState(), p.topicsOf(g), g.workers().String(), waiting, inFlight, delayed, g.deadCell(dead[g]))
 	}
 	p.add(t)
 }
@@ -74,18 +104,19 @@ func (p *page) showQueue(g *group) error {
 	if p.Subtitle = "Queue (share group)"; g.lag.Queue.Problem != "" {
 		p.add(g.problemNotice())
 	}
-	waiting, inFlight, delayed, dead := figures(g.lag)
+	waiting, inFlight, delayed := figures(g.lag)
+	dead := g.deadCell(p.stillDead(g, time.Now().Add(countTime)))
 	unfinished := p.lagHistory(g, history.LagRecords, float64(g.lag.Records))
 	p.add(stats{{"Waiting", waiting.Text, "for a worker"}, {"In flight", inFlight.Text, "locked by a worker"},
-		{"Delayed", delayed.Text, "until their next delivery"}, {"Dead", dead.Text, cmp.Or(dead.Note, "so far, redriven or not")}},
+		{"Delayed", delayed.Text, "until their next delivery"}, {"Dead", dead.Text, cmp.Or(dead.Note, "and not redriven")}},
 		charts{newChart("Unfinished records", unfinished, visibleSteps(unfinished), amount)})
 	p.addQueuePartitions(g)
 	return cmp.Or(p.addWorkers(g), p.addQueueSettings(g))
 }
 
 func (p *page) addQueuePartitions(g *group) {
-	t := newTable("Partitions", "Topic", ">Partition", ">Waiting", ">In flight?", ">Delayed?", ">Dead", ">?")
-	t.Empty = empty{Title: "No partitions yet", Text: "They appear when a worker first asks for records."}
+	t := newTable("Partitions", "Topic", ">Partition", ">Waiting", ">In flight?", ">Delayed?", ">?")
+	t.Empty = empty{Title: "No partitions yet", Text: "They appear when a worker first asks for records, or when the file of millrace apply lists the queue's topics."}
 	sortRows(p, t, g.Lags, map[string]func(lag.Lag) float64{"Waiting": func(l lag.Lag) float64 { return float64(l.Queue.Waiting) }})
 	for _, l := range paged(p, t, g.Lags) {
 		number, oldest := cell{Text: fmt.Sprint(l.Partition)}, cell{}
@@ -95,8 +126,8 @@ func (p *page) addQueuePartitions(g *group) {
 		if l.Records > 0 {
 			oldest = cell{Text: "Oldest unfinished", Href: to("records", "topic", l.Topic, "partition", l.Partition, "from", l.Queue.Start)}
 		}
-		waiting, inFlight, delayed, dead := figures(l)
-		t.add(named(l.Topic, p.topicHref(l.Topic)), number, waiting, inFlight, delayed, dead, oldest)
+		waiting, inFlight, delayed := figures(l)
+		t.add(named(l.Topic, p.topicHref(l.Topic)), number, waiting, inFlight, delayed, oldest)
 	}
 	p.add(t)
 }
@@ -108,6 +139,9 @@ func (p *page) addWorkers(g *group) error {
 	}
 	t := newTable("Workers", "Client", "Host", ">Partitions")
 	t.Note, t.Empty = "Those that use the HTTP API are not listed.", empty{Title: "No workers are connected"}
+	if g.workers().HTTP {
+		t.Empty = empty{Title: "Its workers use the HTTP API"}
+	}
 	p.addMembers(t, members)
 	return nil
 }

@@ -242,6 +242,8 @@ func (r *redrive) openTarget(name string) *redriveTarget {
 		return &redriveTarget{LetterTarget: rules.LetterTarget{Unavailable: err}}
 	}
 
+	topic.CompressLargeRecords()
+
 	described := rules.LetterTarget{Partitions: int(topic.Partitions()), Internal: topic.Metadata().Internal, KeepsAll: !topic.KeepsLatestOfKey()}
 	described.Keyed = topic.Metadata().Keyed()
 	described.Compacted = r.page.Server.Gateway.IsCompacted(topic.Metadata())

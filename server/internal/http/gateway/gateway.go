@@ -155,6 +155,8 @@ type caller struct {
 type Topic struct {
 	caller
 	meta *metadata.Topic
+	// compresses is set by CompressLargeRecords.
+	compresses bool
 }
 
 // CheckLevel returns an error while some broker may be unable to serve relayed requests. The target

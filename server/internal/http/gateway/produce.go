@@ -44,7 +44,7 @@ func (t *Topic) Checker() func(*kgo.Record) error {
 
 		now := t.gateway.Now()
 		if segment.HeaderSize+encodedSize(r) > limit {
-			if size := len(buildBatch([]*kgo.Record{r}, now)); size > limit {
+			if size := len(t.encode([]*kgo.Record{r}, now)); size > limit {
 				return errorf(kerr.MessageTooLarge, "the record takes %d bytes, and max.message.bytes of topic %q is %d", size, t.Name(), limit)
 			}
 		}
@@ -99,7 +99,7 @@ func (t *Topic) Produce(ctx context.Context, records []*kgo.Record) map[*kgo.Rec
 			for len(left) > 0 {
 				batch := firstBatch(left, limit)
 				left = left[len(batch):]
-				frame := buildBatch(batch, t.gateway.Now())
+				frame := t.encode(batch, t.gateway.Now())
 				if failure := t.atLeader(ctx, partition, deadline, func(node metadata.NodeID) *Error { return t.send(ctx, node, batch, frame) }); failure != nil {
 					fail(batch, failure)
 					fail(left, errorf(kerr.OperationNotAttempted, "an earlier record for partition %d has failed", partition))
@@ -139,7 +139,27 @@ func firstBatch(records []*kgo.Record, limit int) []*kgo.Record {
 // base of a request's relative times.
 func (g *Gateway) Now() time.Time { return g.config.Clock.Now() }
 
-func buildBatch(records []*kgo.Record, now time.Time) []byte {
+// CompressLargeRecords has Checker and Produce compress a record that would not fit the topic otherwise.
+// A redrive needs that, since the record's producer may have compressed it.
+func (t *Topic) CompressLargeRecords() { t.compresses = true }
+
+// encode returns the batch to send for some records.
+func (t *Topic) encode(records []*kgo.Record, now time.Time) []byte {
+	frame := buildBatch(records, now, segment.CodecNone)
+	if !t.compresses {
+		return frame
+	}
+
+	limit := cmp.Or(t.gateway.config.Limits(t.meta).MaxBatchBytes, segment.MaxFrameSize)
+	for _, codec := range []segment.Codec{segment.CodecZstd, segment.CodecGzip} {
+		if len(frame) > limit {
+			frame = buildBatch(records, now, codec)
+		}
+	}
+	return frame
+}
+
+func buildBatch(records []*kgo.Record, now time.Time, codec segment.Codec) []byte {
 	all := make([]segment.Record, len(records))
 	for i, r := range records {
 		all[i] = segment.Record{Timestamp: now.UnixMilli(), Key: r.Key, Value: r.Value}
@@ -151,7 +171,7 @@ func buildBatch(records []*kgo.Record, now time.Time) []byte {
 			all[i].Headers = append(all[i].Headers, segment.RecordHeader(h))
 		}
 	}
-	return segment.Build(all, segment.BuildOptions{})
+	return segment.Build(all, segment.BuildOptions{Codec: codec})
 }
 
 // send writes one batch, and sets the offsets of its records.

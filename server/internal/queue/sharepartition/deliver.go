@@ -80,7 +80,9 @@ func (p *Partition) Acquire(f Fetch) (d Delivery, failure *apierror.Error) {
 	if w == nil {
 		w = &worker{}
 	}
-	if !f.Sessionless {
+	if f.Sessionless {
+		p.httpFetched = now
+	} else {
 		p.workers[f.Member], w.fetched = w, now
 		portion := p.portion(w, demand.End)
 		if demand.Records = min(f.Records, portion); !f.Exact {

@@ -27,6 +27,8 @@ const (
 	// maxIdle is how long a Partition, or what it knows of a worker, is kept without a fetch. It is longer
 	// than any long poll.
 	maxIdle = 2 * time.Minute
+	// httpWorkerTime is how long a worker of the HTTP API counts as present after it has asked for records.
+	httpWorkerTime = time.Minute
 	// While maxRetries records wait for redelivery on a broker, which take about 250 MB, the limit of each
 	// Partition is crowdedRetries.
 	maxRetries, crowdedRetries = 5_000_000, 1000
@@ -62,6 +64,8 @@ type Partition struct {
 	waiters  []chan<- struct{} // of fetches that found nothing, oldest first
 	reader   reader
 	errors   errorTexts
+	// httpFetched is when a fetch without a session last asked for records. Only the HTTP API sends those.
+	httpFetched time.Time
 	// The problems that last, for QueueFigures.
 	storeProblem, letterProblem string
 }
@@ -228,11 +232,23 @@ func (p *Partition) figures(w sharegroup.Writer) (f *sharerpc.Figures) {
 			return
 		}
 		f = &sharerpc.Figures{QueueFigures: p.state.Figures(now, p.logEnd()), Open: true}
+		f.HTTPWorkers = p.hasHTTPWorkers(now, f.InFlight)
 		if f.Problem = cmp.Or(p.storeProblem, p.letterProblem); f.Problem == "" && p.state.Full() {
 			f.Problem = fullProblem
 		}
 	})
 	return f
+}
+
+// hasHTTPWorkers returns QueueFigures.HTTPWorkers. It needs the lock.
+func (p *Partition) hasHTTPWorkers(now time.Time, inFlight int64) bool {
+	if p.httpFetched.IsZero() {
+		return false
+	}
+
+	// A worker with a long job asks for nothing, and only renews its lock.
+	holdsRecords := inFlight > 0 && len(p.workers) == 0
+	return holdsRecords || now.Sub(p.httpFetched) < httpWorkerTime
 }
 
 // warnLimited logs a constant message, at a limited rate.
