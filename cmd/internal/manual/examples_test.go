@@ -37,6 +37,14 @@ func (p *page) runsElsewhere() bool {
 	return strings.Contains(p.Source, byInterop) || strings.Contains(p.Source, byExternal)
 }
 
+// needsPython reports whether a block is in a section that has its reader save a Python program. Such a
+// section stands alone, and TestExternalPythonSections runs it.
+func (p *page) needsPython(b docpage.Block) bool {
+	return slices.ContainsFunc(p.Blocks, func(other docpage.Block) bool {
+		return other.Section == b.Section && other.Language == "python" && other.Attributes["file"] != ""
+	})
+}
+
 var packageMain = regexp.MustCompile(`(?m)^package main$`)
 
 func isProgram(b docpage.Block) bool { return b.Language == "go" && packageMain.MatchString(b.Text) }
@@ -72,6 +80,8 @@ func (p *page) runExamples(t *testing.T) {
 	for i, b := range p.Blocks {
 		var steps []docpage.Step
 		switch {
+		case p.needsPython(b):
+			continue
 		case b.Language == "console":
 			steps = b.Steps()
 		case isProgram(b):
