@@ -45,6 +45,9 @@ func reconnect(ctx context.Context, b backend) error {
 
 // Runner is one copy of some connectors.
 type Runner struct {
+	// IsTrial says that the file may name the resources of another cluster, as under "dev". It is set before Run.
+	IsTrial bool
+
 	backend  backend
 	tasks    []*task
 	reporter *reporter
@@ -189,7 +192,9 @@ func (r *Runner) attempt(ctx context.Context, t *task) (err error) {
 		}
 	}()
 
-	if protect := t.declared.Resource().Protect; protect != nil {
+	// Only the checks show that a resource is this cluster's.
+	mayTouch := !r.IsTrial || t.checked.Load()
+	if protect := t.declared.Resource().Protect; protect != nil && mayTouch {
 		_ = protect(ctx, t.Env) // the checks meet the same trouble, and report it
 	}
 

@@ -461,3 +461,34 @@ func TestASlowBrokerFailsNoStart(t *testing.T) {
 		topic.expect(t, "shop", running)
 	})
 }
+
+// foreignOwner is a connector whose resource belongs to another cluster.
+type foreignOwner struct{ isTouched bool }
+
+func (o *foreignOwner) Resource() Resource {
+	return Resource{Protect: func(context.Context, *Env) error {
+		o.isTouched = true
+		return nil
+	}}
+}
+
+func TestATrialTouchesNoResourceBeforeItsChecksPass(t *testing.T) {
+	refused := fake{check: func(context.Context, *Env) []error { return []error{errors.New("another cluster's")} }}
+
+	for _, isTrial := range []bool{false, true} {
+		owner := &foreignOwner{}
+		declared := refused.named("shop")
+		declared.Connector = struct {
+			fake
+			*foreignOwner
+		}{refused, owner}
+
+		r := newRunner(new(fakeTopic).connect(), Cluster{}, []Declared{declared}, "test", slog.New(slog.DiscardHandler))
+		r.IsTrial = isTrial
+		err := r.attempt(t.Context(), r.tasks[0])
+
+		if err == nil || owner.isTouched == isTrial {
+			t.Errorf("trial %t: touched %t, error %v", isTrial, owner.isTouched, err)
+		}
+	}
+}

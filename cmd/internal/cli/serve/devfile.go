@@ -89,6 +89,8 @@ func (o *devOptions) startConnectors(ctx context.Context, cluster *devcluster.Cl
 	}
 
 	runner := connector.NewRunner(session, o.system.Connectors, a.Version, o.config.Logger)
+	runner.IsTrial = true
+
 	running, cancel := context.WithCancel(ctx)
 	stopped := make(chan struct{})
 	go func() {
