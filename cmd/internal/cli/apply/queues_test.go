@@ -63,7 +63,7 @@ func TestADeclaredQueueShowsTheBacklogOfItsTopics(t *testing.T) {
 	// New partitions join the queue, and its progress in the old one stays.
 	sh.on("apply", "topics: {jobs: {partitions: 3}}"+queue).exits(0, "reads all partitions of jobs")
 	sh.run("queue", "describe", "q").exits(0, "LAG       1 record").prints(`(?m)^jobs +2 `)
-	sh.on("diff", sh.run("export").exits(0, "topics: [jobs]").out).isSilent()
+	sh.on("diff", sh.run("export").exits(0).out).isSilent()
 
 	sh.on("apply", "queues: {late: {topics: jobs, config: {share.auto.offset.reset: latest}}}").exits(0)
 	sh.run("queue", "describe", "late").exits(0, "LAG       0 records")

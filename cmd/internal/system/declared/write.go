@@ -138,13 +138,6 @@ func (s Schema) node() *yaml.Node {
 
 func (q Queue) node() *yaml.Node {
 	n := block()
-
-	topics := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
-	for _, name := range q.Topics {
-		topics.Content = append(topics.Content, text(name))
-	}
-	putUnlessEmpty(n, "topics", topics)
-
 	config := block()
 	for _, s := range q.Config {
 		value := text(WithUnit(s.Name, s.Value))

@@ -203,16 +203,7 @@ func (c *Cluster) readAllQueues(ctx context.Context, state *plan.State) error {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		queues = append(queues, declared.Queue{Entry: declared.Entry{Name: name}})
 	}
-	if err := c.readQueues(ctx, state, queues); err != nil {
-		return err
-	}
-
-	for _, q := range queues {
-		if err := c.readStarted(ctx, state, q.Name); err != nil {
-			return err
-		}
-	}
-	return nil
+	return c.readQueues(ctx, state, queues)
 }
 
 func (c *Cluster) configuredGroups(ctx context.Context) (names []string, err error) {

@@ -15,7 +15,6 @@ import (
 // far has only configurations. leftOut names what no file can declare.
 func Export(actual *State) (system *declared.System, leftOut []string) {
 	system = &declared.System{Topics: exportTopics(actual), Queues: exportQueues(actual)}
-	addQueueTopics(system, actual)
 	system.Schemas, leftOut = exportSchemas(actual.Subjects)
 
 	for _, t := range system.Topics {

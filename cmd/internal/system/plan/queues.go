@@ -94,18 +94,6 @@ func (p *planner) plannedPartitions(name string, want *declared.System) int {
 	return max(now, wanted[i].Partitions, 1)
 }
 
-// addQueueTopics gives each exported queue those exported topics of which it reads all partitions.
-func addQueueTopics(system *declared.System, actual *State) {
-	for i, q := range system.Queues {
-		started := actual.Groups[q.Name].Started
-		for _, t := range system.Topics {
-			if started[t.Name] == t.Partitions && t.Name != q.DeadLetter {
-				system.Queues[i].Topics = append(system.Queues[i].Topics, t.Name)
-			}
-		}
-	}
-}
-
 func (p *planner) deleteQueue(q declared.Queue, have Group) {
 	if have.Members > 0 {
 		p.refusals.Add(q.At, "queue %s has %s, and cannot be deleted; stop the workers first", q.Name, plural.Count(have.Members, "member"))

@@ -109,7 +109,7 @@ type Group struct {
 	Members int
 	Config  Config
 	// Started counts, by topic, the partitions in which a queue has a start offset. It is read for a queue
-	// that declares topics, and for an export.
+	// that declares topics.
 	Started map[string]int
 }
 
