@@ -325,6 +325,14 @@ func TestRedriveNeedsTheRightsThatTheManualNames(t *testing.T) {
 	if got := as(operator, "", again); got.code != app.ExitOK || strings.Contains(got.err, unchecked) {
 		t.Errorf("with DescribeConfigs on the retry topic: %v", got)
 	}
+
+	// The brokers tell a compacted topic from a plain one without DescribeConfigs.
+	asAdmin(deadLetter("t", 0, "other", "old"), "produce dead -f json")
+	asAdmin("", "topic create compacted -c cleanup.policy=compact")
+	asAdmin("", "acl add op --operation write --topic t --topic compacted")
+	const writeBack = "topic redrive dead --failed-group other -y"
+	as(operator, "", writeBack+" --to compacted").expect(t, app.ExitError, "--overwrite")
+	wantOutcome(t, as(operator, "", writeBack), app.ExitOK, "1 record")
 }
 
 func TestQueueRedriveDoesNotDenyItsHTTPWorkers(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 )
@@ -47,6 +48,13 @@ func (j *Job) target(ctx context.Context, name string) (target, error) {
 		t.Keyed = protocol.IsTrue(configs, protocol.KeyedKey)
 		t.KeepsAll = len(configs) > 0 && !t.Compacted && !t.Keyed
 		t.maxBytes, _ = strconv.Atoi(configs[protocol.MaxMessageBytesKey])
+
+		if t.unchecked {
+			t.KeepsAll, err = resources.KeepsAll(ctx, j.client.Kgo(), name)
+			if err != nil {
+				return t, err
+			}
+		}
 	}
 	j.targets[name] = t
 	return t, nil

@@ -55,6 +55,18 @@ func Topics(ctx context.Context, broker kmsg.Requestor, names []string, withOper
 	return response.Topics, nil
 }
 
+// KeepsAll reports whether a broker confirms that a topic is neither keyed nor compacted. Kafka and 0.4.0 never do.
+func KeepsAll(ctx context.Context, broker kmsg.Requestor, topic string) (bool, error) {
+	request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+	request.UnknownTags.Set(tags.KeepsAll, nil)
+
+	response, err := request.RequestWith(ctx, broker)
+	if err != nil {
+		return false, err
+	}
+	return len(response.Topics) == 1 && tags.Has(&response.Topics[0].UnknownTags, tags.KeepsAll), nil
+}
+
 // KeySet says which configurations to describe.
 type KeySet int
 

@@ -5,6 +5,10 @@ import "time"
 // Keyed in a Metadata request asks which topics are keyed. Those have it in the response. It is empty.
 const Keyed uint32 = 10_000
 
+// KeepsAll in a Metadata request asks which topics are neither keyed nor compacted. Those have it in the response.
+// It is empty. So a redrive can tell that it replaces no value, without the right to read configurations.
+const KeepsAll uint32 = 10_001
+
 // KeyRead in a Fetch request for one partition holds a KeyRequest, and in the response a KeyResponse,
 // both as JSON. The batches of the response have only the records that were asked for.
 const KeyRead uint32 = 10_000

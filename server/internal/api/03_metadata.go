@@ -91,6 +91,9 @@ func (h *metadataHandlers) metadata(ctx context.Context, r *request) (kmsg.Respo
 			topics[i].UnknownTags.Set(tags.Keyed, nil)
 		}
 	}
+	if tags.Has(&body.UnknownTags, tags.KeepsAll) {
+		h.tagKeepsAll(view, topics)
+	}
 	h.router.HideUnreachable(view, r.client.Session, body.Version, resp.Topics)
 	fenced := h.router.Fenced(view)
 	for _, a := range h.router.Addresses(view, r.client.Session) {
@@ -237,4 +240,19 @@ func (h *metadataHandlers) describePartition(t *metadata.Topic, number int32) km
 	}
 	sp.Leader, sp.LeaderEpoch = int32(l.Node), int32(l.Term)
 	return sp
+}
+
+// tagKeepsAll gives [tags.KeepsAll] to the topics that are neither keyed nor compacted.
+func (h *metadataHandlers) tagKeepsAll(view *metadata.View, topics []kmsg.MetadataResponseTopic) {
+	for i := range topics {
+		t, exists := view.Topic(topics[i].TopicID)
+		if !exists || topics[i].ErrorCode != 0 {
+			continue
+		}
+
+		isCompacted := h.configs.At(view).Topic(t.Configs, t.Internal).Limits.RequireKeys
+		if !isCompacted && !t.Keyed() {
+			topics[i].UnknownTags.Set(tags.KeepsAll, nil)
+		}
+	}
 }
