@@ -54,7 +54,8 @@ type PartitionLag struct {
 	End int64
 	// Records is the number of offsets from Committed, or from Start if that is higher, to End;
 	// -1 if it is not known. There may be fewer records than offsets, after compaction and with
-	// transactions; [Admin.Lag] gives 0 if there is none.
+	// transactions; [Admin.Lag] gives 0 if there is none. It is also 0 in the partition by which
+	// the instances of a connector elect one of them.
 	Records int64
 	// Time is the age of the first of these records, by its timestamp and this machine's clock;
 	// 0 if there is none, and negative if it is not known.
@@ -202,10 +203,14 @@ func (g *GroupLag) measure(logs map[topicPartition]*partitionLog) {
 		if p.Err = cmp.Or(p.Err, log.err); p.Err != nil {
 			continue
 		}
-		if p.Records = max(0, p.End-p.firstUnread()); g.IsQueue() {
+		switch {
+		case g.IsQueue():
 			p.Records = notDone
-		} else {
+		case rules.CountsAsLag(g.Name, p.Topic):
+			p.Records = max(0, p.End-p.firstUnread())
 			p.Withheld = log.rule().Withheld(p.firstUnread())
+		default:
+			p.Records = 0
 		}
 		if p.Records == 0 {
 			p.Time = 0

@@ -13,3 +13,11 @@ const (
 	// AuditTopic holds the audit's records. A client's topic may have the name too.
 	AuditTopic = "__audit"
 )
+
+// The topics in which Millrace's own clients keep their state. To a broker they are ordinary topics.
+const (
+	// ConnectorsTopic has the reports of connectors.
+	ConnectorsTopic = "__connectors"
+	// MirrorTopic is the journal of a mirror, on its target.
+	MirrorTopic = "__millrace_mirror"
+)

@@ -56,7 +56,7 @@ func (ps Patterns) Unused(names []string) []string {
 }
 
 // JournalTopic is where a mirror keeps its state on its target. It is never selected.
-const JournalTopic = "__millrace_mirror"
+const JournalTopic = protocol.MirrorTopic
 
 // Selection is the user's --topics, --exclude and --groups. Empty Topics and Groups select all.
 type Selection struct {

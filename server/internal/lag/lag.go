@@ -1,6 +1,6 @@
 // Package lag measures how far consumer groups are behind, for the metrics and the console:
 //
-//	lags := lag.Committed(view, group, coordinator.UnconfirmedOffsets(group))
+//	lags := lag.Of(view, group, coordinator.UnconfirmedOffsets(group), coordinator.UnconfirmedAssignment(group))
 //	meter.Count(ctx, lags)
 //	meter.Date(ctx, lags) // if the seconds are wanted too
 //	sums := lag.ByTopic(lags)
@@ -10,9 +10,14 @@
 package lag
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -24,7 +29,7 @@ import (
 type Lag struct {
 	Topic           string
 	Partition       int32
-	Committed, Next int64 // Next is above Committed if retention has passed that
+	Committed, Next int64 // Next is above Committed if retention has passed that, or if that is -1 for none
 	Records         int64
 	Seconds         float64
 	// Missed counts the offsets between Committed and Next, also in a sum.
@@ -38,18 +43,35 @@ type Lag struct {
 	topicID segment.TopicID
 }
 
-// Committed returns an unknown lag for each of a group's offsets, in their order. It leaves out
-// negative offsets and deleted topics.
-func Committed(view *metadata.View, group string, offsets []groups.CommittedOffset) (lags []Lag) {
-	for _, o := range offsets {
-		if t, exists := view.TopicNamed(o.Topic); exists && o.Offset >= 0 {
-			lags = append(lags, Lag{Topic: o.Topic, Partition: o.Partition, Committed: int64(o.Offset), Records: -1, Seconds: -1, group: group, topicID: t.ID})
+// Of returns an unknown lag for each partition that counts by [rules.CountsAsLag], sorted by topic and
+// partition. It leaves out deleted topics.
+func Of(view *metadata.View, group string, offsets []groups.CommittedOffset, assigned kmsg.Assignment) (lags []Lag) {
+	add := func(topic string, partition int32, committed int64) {
+		t, exists := view.TopicNamed(topic)
+		if exists && rules.CountsAsLag(group, topic) {
+			lags = append(lags, Lag{Topic: topic, Partition: partition, Committed: committed, Records: -1, Seconds: -1, group: group, topicID: t.ID})
 		}
 	}
-	return lags
+
+	for _, o := range offsets {
+		add(o.Topic, o.Partition, int64(o.Offset))
+	}
+	for _, t := range assigned.TopicPartitions {
+		for _, partition := range t.Partitions {
+			add(t.Topic, partition, -1)
+		}
+	}
+
+	// A partition with a commit and a member was added twice, and the stable sort keeps the commit first.
+	slices.SortStableFunc(lags, comparePartitions)
+	return slices.CompactFunc(lags, func(a, b Lag) bool { return comparePartitions(a, b) == 0 })
 }
 
-// Position returns the committed offset of a lag that Committed has made.
+func comparePartitions(a, b Lag) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}
+
+// Position returns the committed offset of a lag that [Of] has made.
 func (l *Lag) Position() replication.Position {
 	return replication.Position{Topic: l.topicID, Partition: l.Partition, Offset: segment.Offset(l.Committed)}
 }

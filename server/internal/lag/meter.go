@@ -17,7 +17,7 @@ type Leaders interface {
 	Backlogs(ctx context.Context, positions []replication.Position, dated bool) map[replication.Position]replication.Backlog
 }
 
-// Meter fills in the lags that Committed has made, a slice for each group. A figure stays unknown
+// Meter fills in the lags that [Of] has made, a slice for each group. A figure stays unknown
 // if its leader does not respond. It is safe for concurrent use.
 type Meter struct {
 	Leaders Leaders

@@ -25,7 +25,7 @@ const maxWatched = 200
 type Group struct {
 	ID, State, Type string
 	Members         int
-	// Lags has an entry for each partition with a committed offset, or in a list of all groups their sum
+	// Lags has an entry for each partition with a commit or a member, or in a list of all groups their sum
 	// for each topic.
 	Lags []lag.Lag
 	// Marks are what a client.Run with DeadLetter has committed beside its offsets.
@@ -106,7 +106,7 @@ func (r *Recorder) measure(ctx context.Context, ids []string) (response groupsRe
 			continue
 		}
 		offsets := coordinator.UnconfirmedOffsets(g.ID)
-		g.Lags = lag.Committed(view, g.ID, offsets)
+		g.Lags = lag.Of(view, g.ID, offsets, coordinator.UnconfirmedAssignment(g.ID))
 		for _, o := range offsets {
 			g.Marks.Add(o.Topic, o.Metadata)
 		}

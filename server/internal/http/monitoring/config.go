@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -127,6 +129,7 @@ type Storage interface {
 type Groups interface {
 	Summaries() []groups.Summary
 	UnconfirmedOffsets(group string) []groups.CommittedOffset
+	UnconfirmedAssignment(group string) kmsg.Assignment
 }
 
 // Listener is the part of [network.Listener] that describes client connections.

@@ -18,7 +18,7 @@ import (
 )
 
 // A group's series come from its coordinator alone. Its lag in a topic is that of the partitions in
-// which it has a committed offset. If the leader of one does not respond, the series is left out:
+// which it has a commit or a member. If the leader of one does not respond, the series is left out:
 // the sum of the others would look like a group that is catching up.
 
 const (
@@ -88,7 +88,7 @@ func (l *groupLag) committedOffsets(s *sample) map[groupTopic][]lag.Lag {
 	exported, _ := l.broker.exportedGroups()
 	for _, g := range exported {
 		label := groupLabel(g.ID)
-		for _, p := range lag.Committed(view, g.ID, b.Groups.UnconfirmedOffsets(g.ID)) { // by topic
+		for _, p := range lag.Of(view, g.ID, b.Groups.UnconfirmedOffsets(g.ID), b.Groups.UnconfirmedAssignment(g.ID)) { // by topic
 			series := groupTopic{label, p.Topic}
 			if all[series] == nil && len(all) >= room {
 				s.dropped++
@@ -121,7 +121,7 @@ func (l *groupLag) records(s *sample) {
 	for series, sum := range l.measure(s, false) {
 		s.gauge("consumer_group_missed_records", "Offsets after a group's committed positions that retention or a trim has deleted.",
 			sum.Missed, "group", series.group, "topic", series.topic)
-		s.gauge("consumer_group_lag_records", "Offsets between a group's committed positions and the ends of their partitions.",
+		s.gauge("consumer_group_lag_records", "Offsets between a group's committed positions and the ends of their partitions. An assigned partition without a commit counts from its start.",
 			sum.Records, "group", series.group, "topic", series.topic)
 	}
 }
