@@ -96,6 +96,12 @@ type Backfiller interface {
 	Backfill(ctx context.Context, env *Env, tables []string) (requested []string, err error)
 }
 
+// TopicUser is a [Connector] that names its topics in its reports, so that the console can draw it.
+type TopicUser interface {
+	// Topics does no I/O.
+	Topics() connectorstatus.Topics
+}
+
 // Owner is a [Connector] that keeps something outside the cluster.
 type Owner interface {
 	// Resource does no I/O.

@@ -20,6 +20,9 @@ import (
 // maxTextBytes bounds an error or a warning, and with that a report.
 const maxTextBytes = 1000
 
+// maxWrittenTopics bounds the topics that a report names, since it is written every few seconds.
+const maxWrittenTopics = 500
+
 // Cluster says how to reach the cluster.
 type Cluster struct {
 	// Open connects with further options, and with the command's login as its files have it then.
@@ -39,6 +42,7 @@ type Env struct {
 	Log *slog.Logger
 
 	declared Declared
+	topics   connectorstatus.Topics
 	cluster  Cluster
 	redactor *Redactor
 	counters map[string]*atomic.Int64
@@ -78,6 +82,11 @@ func NewEnv(d Declared, cluster Cluster, log *slog.Logger) *Env {
 		warnings:  map[string]string{},
 	}
 	e.Log = slog.New(redactingHandler{log.Handler(), e.redactor}).With("connector", d.Name)
+
+	if user, ok := d.Connector.(TopicUser); ok {
+		e.topics = user.Topics()
+		e.topics.Writes = e.topics.Writes[:min(len(e.topics.Writes), maxWrittenTopics)]
+	}
 
 	for _, address := range d.urls {
 		e.redactor.hideURL(address)
@@ -325,6 +334,7 @@ func (e *Env) Report() connectorstatus.Report {
 		Notes:           slices.Sorted(maps.Values(e.notes)),
 		Figures:         e.declared.Type.Figures,
 		Resource:        e.declared.Resource().Resource,
+		Topics:          e.topics,
 		Counters:        map[string]int64{},
 	}
 	if e.lastError != "" {

@@ -3,6 +3,7 @@ package connectorstatus
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -74,6 +75,22 @@ func (c Connector) Problems(nameInShell string, age func(time.Duration) string) 
 		problems = append(problems, Problem{What: "warns: " + warning, Advice: see})
 	}
 	return problems
+}
+
+// Obstacle returns what the connector knows of why its records wait, or "". Like [Problem.What] it follows
+// the connector's name, and the caller escapes it.
+func (c Connector) Obstacle() string {
+	switch {
+	case c.State == Failed:
+		return c.withLastError("has failed")
+	case c.State == Retrying:
+		return c.withLastError("is retrying")
+	case c.State == Stopped, c.State == Lost:
+		return "is " + string(c.State)
+	case len(c.Warnings) > 0:
+		return "warns: " + strings.Join(c.Warnings, "; ")
+	}
+	return ""
 }
 
 func (c Connector) withLastError(text string) string {

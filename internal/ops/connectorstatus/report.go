@@ -16,11 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
 	// Topic has the reports, in its first partition.
-	Topic = "__connectors"
+	Topic = protocol.ConnectorsTopic
 	// Interval is the longest time between two reports of a copy.
 	Interval = 5 * time.Second
 	// Expiry is the age from which a report no longer shows that its copy is alive.
@@ -43,7 +44,7 @@ func TopicConfigs() map[string]string {
 }
 
 // Group returns the consumer group that the copies of a connector share.
-func Group(connector string) string { return "millrace-connector." + connector }
+func Group(connector string) string { return rules.ConnectorGroupPrefix + connector }
 
 // PositionTopic returns the topic in which a connector that captures a database stores its position.
 func PositionTopic(connector string) string { return Topic + "." + connector }
@@ -72,6 +73,13 @@ const (
 	// Lost has ceased to report without a last word. No copy reports this state.
 	Lost State = "lost"
 )
+
+// Topics are the user's topics that a connector works on. The reports of 0.4.0 have none.
+type Topics struct {
+	Reads       string   `json:"reads,omitempty"`
+	Writes      []string `json:"writes,omitempty"`
+	DeadLetters string   `json:"dead_letters,omitempty"`
+}
 
 // Report is what one copy says about one connector. Its texts hold no secret and no URL.
 type Report struct {
@@ -109,6 +117,7 @@ type Report struct {
 
 	Figures  []Figure `json:"figures,omitempty"`
 	Resource Resource `json:"resource,omitzero"`
+	Topics   Topics   `json:"topics,omitzero"`
 	// View is a query that gives the connector's result, if it has one.
 	View string `json:"view,omitempty"`
 

@@ -23,9 +23,10 @@ type Connector struct {
 	Dead []Report
 	// PositionIn is that of the newest report that has one.
 	PositionIn string
-	// Resource and Figures are those of the newest report.
+	// Resource, Figures and Topics are those of the newest report.
 	Resource Resource
 	Figures  []Figure
+	Topics   Topics
 	// View is the newest among the live copies, or among all if none is live.
 	View string
 
@@ -63,6 +64,15 @@ func (l *Log) Connectors(now time.Time) []Connector {
 	return connectors
 }
 
+// ByName returns connectors by their names.
+func ByName(connectors []Connector) map[string]Connector {
+	byName := map[string]Connector{}
+	for _, c := range connectors {
+		byName[c.Name] = c
+	}
+	return byName
+}
+
 // summarize turns the last reports of a connector's copies into its state.
 func summarize(reports []Report, now time.Time) Connector {
 	newest := slices.MaxFunc(reports, byOffset)
@@ -72,6 +82,7 @@ func summarize(reports []Report, now time.Time) Connector {
 	c.PositionIn = lastPosition(reports)
 	c.Resource = newest.Resource
 	c.Figures = newest.Figures
+	c.Topics = newest.Topics
 
 	for _, report := range reports {
 		if report.isLive(now) {

@@ -62,6 +62,11 @@ func (c *iceberg) findTable(ctx context.Context, env *connector.Env) error {
 	return err
 }
 
+// Topics implements [connector.TopicUser].
+func (c *iceberg) Topics() connectorstatus.Topics {
+	return connectorstatus.Topics{Reads: c.topic}
+}
+
 // Rights implements [connector.Connector].
 func (c *iceberg) Rights() []connector.Right {
 	rights := append(connector.ElectionRights(c.name), connector.OnTopic(c.topic, kmsg.ACLOperationRead))

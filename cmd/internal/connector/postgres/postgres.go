@@ -68,6 +68,11 @@ func (s *source) Resource() connector.Resource {
 	return connector.Resource{Resource: connectorstatus.Slot(s.name), Remove: s.cleanDatabase, Protect: s.protectDatabase}
 }
 
+// Topics implements [connector.TopicUser].
+func (s *source) Topics() connectorstatus.Topics {
+	return connectorstatus.Topics{Writes: s.topics()}
+}
+
 // Rights implements [connector.Connector].
 func (s *source) Rights() []connector.Right {
 	const create, read, write = kmsg.ACLOperationCreate, kmsg.ACLOperationRead, kmsg.ACLOperationWrite

@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/connector"
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
 )
 
 // Type returns the type webhook.
@@ -47,6 +48,11 @@ func (w *webhook) Identity() string {
 	withoutUser := *w.url
 	withoutUser.User = nil
 	return strings.TrimSpace(w.topic + " " + withoutUser.String() + " " + w.filter)
+}
+
+// Topics implements [connector.TopicUser].
+func (w *webhook) Topics() connectorstatus.Topics {
+	return connectorstatus.Topics{Reads: w.topic, DeadLetters: w.letterTopic()}
 }
 
 // Rights implements [connector.Connector].
