@@ -124,6 +124,7 @@ func (o *groupDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	} else {
 		noteOffsetsOutside(o.app.Err, opentxn.NotInside(ctx, c, g.Partitions))
 		opentxn.NoteLag(o.app, g)
+		noteObstacles(o.app, probe.GroupInventory(ctx, o.app, c, lags), lags)
 		findings = probe.FailedWork(ctx, o.app, c, g)
 	}
 	for _, f := range findings {

@@ -15,12 +15,16 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 	"github.com/millrace/millrace/cmd/internal/grouptext"
+	"github.com/millrace/millrace/internal/ops/plumbing"
 )
 
 type groupListOptions struct {
-	app   *app.App
-	scope scope
-	dead  probe.DeadCounts
+	app      *app.App
+	scope    scope
+	internal bool
+	// inventory is that of the groups being shown.
+	inventory plumbing.Inventory
+	dead      probe.DeadCounts
 }
 
 // groupListOutput is the JSON of group list.
@@ -54,6 +58,9 @@ func newGroupListCmd(a *app.App, s scope) *cobra.Command {
   millrace group list --format json`,
 		Args: app.Exactly(0, "no argument"),
 	}
+	if s == anyGroup {
+		c.Flags().BoolVarP(&o.internal, "internal", "i", false, "on a terminal, also the groups of connectors, retries and redrives")
+	}
 	watch := watch.AddFlags(a, c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error { return watch.Request(cmd.Context(), o.run) }
 	return c
@@ -62,6 +69,9 @@ func newGroupListCmd(a *app.App, s scope) *cobra.Command {
 func (o *groupListOptions) run(ctx context.Context, c *client.Client) error {
 	groups, err := c.Admin().Lag(ctx)
 	o.dead = countDead(ctx, o.app, c, groups)
+	if o.scope == anyGroup {
+		o.inventory = probe.GroupInventory(ctx, o.app, c, groups)
+	}
 	return o.show(groups, err)
 }
 
@@ -75,7 +85,6 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 	}
 
 	out := groupListOutput{Groups: []groupOutput{}}
-	t := app.NewTable("GROUP", "STATE", "PROTOCOL", ">COORDINATOR", ">MEMBERS", ">LAG", ">LAG-TIME", "TYPE")
 	for _, g := range groups {
 		members := memberCount(g)
 		out.Groups = append(out.Groups, groupOutput{
@@ -83,8 +92,9 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 			Members: members, Lag: g.Records, LagSeconds: grouptext.Seconds(g.Time),
 			Type: g.Type, Assignor: g.Assignor, Epoch: g.Epoch, Queue: queueOutput(g, g.Queue),
 		})
-		t.Add(g.Name, g.State, g.Protocol, g.Coordinator, grouptext.Number(int64(members)), grouptext.Number(g.Records), grouptext.Age(g.Time), g.Type)
 	}
+
+	t, hidden := o.table(groups)
 	printErr := o.app.Print(out, func(w io.Writer) {
 		if o.scope == queuesOnly {
 			writeQueueList(w, groups, o.dead)
@@ -93,12 +103,48 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 		t.Write(w)
 		writeQueues(w, groups, o.dead)
 	})
+	probe.NoteHidden(o.app, hidden, "group")
+	noteObstacles(o.app, o.inventory, groups)
 	noteQueueProblems(o.app, groups)
 	noteUnknownLag(o.app.Err, groups)
 	for _, g := range groups {
 		opentxn.NoteWithheld(o.app, g.Name, g.Withheld)
 	}
 	return errors.Join(printErr, err)
+}
+
+// table returns the groups as text. For a person it hides the internal ones, or says what each is for.
+func (o *groupListOptions) table(groups []client.GroupLag) (_ *app.Table, hidden int) {
+	forPerson := probe.ListsForPerson(o.app)
+	headers := []string{"GROUP", "STATE", "PROTOCOL", ">COORDINATOR", ">MEMBERS", ">LAG", ">LAG-TIME", "TYPE"}
+	if forPerson && o.internal {
+		headers = append(headers, "PURPOSE")
+	}
+
+	t := app.NewTable(headers...)
+	for _, g := range groups {
+		role, isInternal := o.inventory.Group(g.Name)
+		if isInternal && forPerson && !o.internal {
+			hidden++
+			continue
+		}
+
+		members := grouptext.Number(int64(memberCount(g)))
+		row := []any{g.Name, g.State, g.Protocol, g.Coordinator, members, grouptext.Number(g.Records), grouptext.Age(g.Time), g.Type, role.Purpose}
+		t.Add(row[:len(headers)]...)
+	}
+	return t, hidden
+}
+
+// noteObstacles says why the groups of connectors are behind, where the connectors know it.
+func noteObstacles(a *app.App, inventory plumbing.Inventory, groups []client.GroupLag) {
+	for _, g := range groups {
+		connector, found := inventory.ConnectorOf(g.Name)
+		if found && g.Records > 0 && connector.Obstacle() != "" {
+			a.Notef("group %q is %s behind, and its connector %s; see: millrace connector describe %s",
+				g.Name, app.Count(g.Records, "record"), app.Escape(connector.Obstacle()), app.ShellWord(connector.Name))
+		}
+	}
 }
 
 // noteUnknownLag says why a figure is missing. The command has not failed: the rest is right.

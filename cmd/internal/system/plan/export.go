@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/system/declared"
+	"github.com/millrace/millrace/internal/ops/plumbing"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -62,7 +63,10 @@ func exportTopics(actual *State) (topics []declared.Topic) {
 
 	for _, name := range slices.Sorted(maps.Keys(actual.Topics)) {
 		have := actual.Topics[name]
-		if have.Internal || strings.HasPrefix(name, "__") || defaultLetterTopics[name] {
+
+		// With no groups in the inventory, the retry topics of the user's own programs stay in the file.
+		_, isInternal := plumbing.Inventory{}.Topic(name)
+		if isInternal || have.Internal || strings.HasPrefix(name, "__") || defaultLetterTopics[name] {
 			continue
 		}
 
