@@ -65,7 +65,7 @@ func TestConsoleAndProxyHaveNoRightsOfTheirOwn(t *testing.T) {
 		case path == "/ui/logout":
 		case strings.Contains(path, "/instances/"):
 			caller.want(method, path, body, 404, "40403")
-		case method == "GET" && slices.Contains(strings.Fields("/ui/ /ui/topics /ui/groups /ui/schemas /ui/search /ui/connect /ui/create-topic /topics /brokers /v3/clusters"), path):
+		case method == "GET" && slices.Contains(strings.Fields("/ui/ /ui/flow /ui/topics /ui/groups /ui/schemas /ui/search /ui/connect /ui/create-topic /topics /brokers /v3/clusters"), path):
 			if text, _ := caller.want(method, path, "", 200); strings.Contains(text, "secret") {
 				t.Errorf("%s names the topic", path)
 			}

@@ -26,6 +26,7 @@ func TestKeyedTopicWithASchedule(t *testing.T) {
 	post("after=3d&key=bob", 3)
 
 	b.open("topics")
+	b.follow("Show all")
 	b.check("topic-kinds", "Keyed topic", "Schedule of orders")
 	b.follow("orders")
 	b.follow("By key")

@@ -3,10 +3,13 @@ package console
 import (
 	"context"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
+	"github.com/millrace/millrace/internal/ops/plumbing"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 )
 
@@ -17,14 +20,16 @@ const (
 	shownConnectorProblems = 3
 )
 
+var showConnectors = link{Text: "Show the connectors", Href: "connectors"}
+
 // seesConnectors reports whether a connector has ever run, and the caller may know how it fares.
 func (p *page) seesConnectors() bool {
 	_, exists := p.view.TopicNamed(connectorstatus.Topic)
 	return exists && p.may(onTopic(acl.Read, connectorstatus.Topic))
 }
 
-// connectors reads the new reports in the name of the caller, whose Read on them has been checked.
-func (p *page) connectors() ([]connectorstatus.Connector, error) {
+// readConnectors reads the new reports in the name of the caller, whose Read on them has been checked.
+func (p *page) readConnectors() ([]connectorstatus.Connector, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, reportsTime)
 	defer cancel()
 	return p.reports.Connectors(ctx, p.client())
@@ -49,9 +54,12 @@ func connectorsPage(p *page) error {
 
 	warnings := newTable("Warnings", "Connector", "Warning")
 	activities := newTable("What the instances do", "Connector", "Instance", "Activity")
+	var owners []plumbing.Owner
 	for _, c := range shown {
+		owners = append(owners, plumbing.Owner{Kind: plumbing.OfConnector, Name: c.Name})
+
 		name := cell{Text: shorten(c.Name, 100), Note: shorten(c.Type, 100), Class: "name"}
-		links := p.connectorLinks(groups[connectorstatus.Group(c.Name)])
+		links := p.connectorLinks(c, groups)
 		list.add(name, connectorState(c), copiesOf(c), lagOf(c), lastErrorOf(c), links)
 
 		for _, warning := range c.Warnings {
@@ -72,6 +80,7 @@ func connectorsPage(p *page) error {
 	if len(activities.Rows) > 0 {
 		p.add(activities)
 	}
+	p.addOwned(p.inventory(groups), groups, owners...)
 	return nil
 }
 
@@ -89,8 +98,8 @@ func (p *page) addConnectorFacts(connectors []connectorstatus.Connector) {
 	}
 }
 
-// groupsOfConnectors returns those that exist and that the caller may describe, by id.
-func (p *page) groupsOfConnectors(connectors []connectorstatus.Connector) map[string]*group {
+// groupsOfConnectors returns those that exist and that the caller may describe.
+func (p *page) groupsOfConnectors(connectors []connectorstatus.Connector) []*group {
 	if len(connectors) == 0 {
 		// Without an id, all groups would be read.
 		return nil
@@ -98,22 +107,21 @@ func (p *page) groupsOfConnectors(connectors []connectorstatus.Connector) map[st
 
 	var ids []string
 	for _, c := range connectors {
-		ids = append(ids, connectorstatus.Group(c.Name))
+		id := connectorstatus.Group(c.Name)
+		ids = append(ids, id, rules.RetryGroup(id))
 	}
 
 	found, _ := p.groups(ids...) // one that is missing only costs its links
-	byID := map[string]*group{}
-	for _, g := range found {
-		byID[g.ID] = g
-	}
-	return byID
+	return found
 }
 
-// connectorLinks leads to a connector's group, which may be nil, and to its dead letters.
-func (p *page) connectorLinks(g *group) cell {
-	if g == nil {
+// connectorLinks leads to a connector's group, if that is among these, and to its dead letters.
+func (p *page) connectorLinks(c connectorstatus.Connector, groups []*group) cell {
+	at := slices.IndexFunc(groups, func(g *group) bool { return g.ID == connectorstatus.Group(c.Name) })
+	if at < 0 {
 		return cell{}
 	}
+	g := groups[at]
 
 	var links []link
 	for _, topic := range g.Marks.LetterTopics {
@@ -191,10 +199,9 @@ func (p *page) addConnectorProblems() {
 		return
 	}
 
-	show := link{Text: "Show the connectors", Href: "connectors"}
 	all, err := p.connectors()
 	if err != nil {
-		p.add(notice{Tone: warn, Title: "The state of the connectors is not known", Text: sentence(err.Error()), Link: show})
+		p.add(unknownConnectors(err))
 		return
 	}
 
@@ -203,11 +210,24 @@ func (p *page) addConnectorProblems() {
 		for _, problem := range c.Problems(quoted(c.Name), roundSpan) {
 			title := "Connector " + shorten(c.Name, 100) + " " + shorten(problem.What, 200)
 			advice := strings.ToUpper(problem.Advice[:1]) + problem.Advice[1:]
-			notices = append(notices, notice{Tone: warn, Title: title, Text: advice, Link: show})
+			notices = append(notices, notice{Tone: warn, Title: title, Text: advice, Link: showConnectors})
 		}
 	}
 
 	for _, n := range notices[:min(len(notices), shownConnectorProblems)] {
 		p.add(n)
 	}
+}
+
+func unknownConnectors(err error) notice {
+	return notice{Tone: warn, Title: "The state of the connectors is not known", Text: sentence(err.Error()), Link: showConnectors}
+}
+
+// obstacleOf returns what the connector of a group knows of why its records wait, or "".
+func (p *page) obstacleOf(g *group) string {
+	connector, found := plumbing.Inventory{Connectors: p.knownConnectors()}.ConnectorOf(g.ID)
+	if !found || connector.Obstacle() == "" {
+		return ""
+	}
+	return "Connector " + shorten(connector.Name, 100) + " " + connector.Obstacle()
 }

@@ -76,6 +76,7 @@ type route struct {
 func routes() []route {
 	all := []route{
 		{"GET {$}", "Overview", overviewPage},
+		{"GET flow", "Flow", flowPage},
 		{"GET topics", "Topics", topicsPage},
 		{"GET topic", "Topics", topicPage},
 		{"GET topic-config", "Topics", topicConfigPage},

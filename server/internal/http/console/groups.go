@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops/plumbing"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/gateway"
@@ -88,19 +89,41 @@ func (g *group) state() cell {
 	return badge("Active", good)
 }
 
-func (g *group) stuckNotice() notice {
-	return notice{Tone: warn, Title: "Group " + shorten(g.ID, 100) + " is stuck",
-		Text: "It has members, and a partition with lag has not moved for " + span(g.lag.Stalled.Seconds()) + ". Look at that partition's next record, and at the consumer's log."}
+// stuckNotice tells of a dated group that is stuck, with the cause as far as that is known.
+func (p *page) stuckNotice(g *group) notice {
+	n := notice{Tone: warn, Title: "Group " + shorten(g.ID, 100) + " is stuck"}
+	stalled := span(g.lag.Stalled.Seconds())
+	obstacle := p.obstacleOf(g)
+	lacksCommit := slices.ContainsFunc(g.partitions, func(l lag.Lag) bool { return l.Stalled >= stuckAfter && l.Committed < 0 })
+
+	switch {
+	case obstacle != "":
+		n.Text = obstacle
+		n.Link = showConnectors
+	case lacksCommit:
+		n.Text = "A member has had a partition with records for " + stalled + ", and has never committed there. " +
+			"It fails at the first record, does not commit, or began at the end and has had no record since."
+	default:
+		n.Text = "It has members, and a partition with lag has not moved for " + stalled + ". Look at that partition's next record, and at the consumer's log."
+	}
+	return n
 }
 
 func groupsPage(p *page) error {
 	p.Title, p.Live = "Groups", true
 	t := newGroupTable("")
 	t.Empty = empty{Title: "No groups yet", Text: "A group appears when a consumer joins it. Try: millrace consume orders --group billing"}
-	passes := p.addFilter(t, "Name")
+	passes := p.addFilter(t, "Name", field{Name: "internal", Label: "Internal groups", Kind: "checkbox"})
 	all, complete := p.groups()
 	p.warnUnless(complete)
-	p.addGroups(t, slices.DeleteFunc(all, func(g *group) bool { return !passes(g.ID) }))
+
+	inventory := p.inventory(all)
+	all = slices.DeleteFunc(all, func(g *group) bool { return !passes(g.ID) })
+	all = hideInternal(p, all, "group", func(g *group) bool {
+		_, isInternal := inventory.Group(g.ID)
+		return isInternal
+	})
+	p.addGroups(t, inventory, all)
 	return nil
 }
 
@@ -116,7 +139,7 @@ func (p *page) topicsOf(g *group) cell {
 }
 
 // addGroups puts the queues into a table of their own.
-func (p *page) addGroups(t *table, all []*group) {
+func (p *page) addGroups(t *table, inventory plumbing.Inventory, all []*group) {
 	if queues := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return !g.IsQueue() }); len(queues) > 0 {
 		p.addQueues(queues)
 		if t.Title, all = "Consumer groups", slices.DeleteFunc(all, (*group).IsQueue); len(all) == 0 {
@@ -134,7 +157,14 @@ func (p *page) addGroups(t *table, all []*group) {
 		if len(g.Lags) == 0 {
 			topics.Text, records, seconds = "No commits yet", none, none
 		}
-		t.add(named(cmp.Or(shorten(g.ID, 100), `""`), g.href()), g.state(), topics, count(g.Members),
+
+		role, _ := inventory.Group(g.ID)
+		name := named(cmp.Or(shorten(g.ID, 100), `""`), g.href())
+		name.Note = sentence(role.Purpose)
+		if role.Owner.Kind == plumbing.OfConnector {
+			name.Note = cmp.Or(shorten(p.obstacleOf(g), 200), name.Note)
+		}
+		t.add(name, g.state(), topics, count(g.Members),
 			cell{Text: records, Note: stable.note(g.partitions...)}, seconds)
 	}
 	p.add(t)
@@ -171,7 +201,9 @@ func groupPage(p *page) error {
 	}
 	p.addLetterButtons(p.failedConsumerGroup(g))
 	if g.stuck() {
-		p.add(g.stuckNotice())
+		p.add(p.stuckNotice(g))
+	} else if obstacle := p.obstacleOf(g); obstacle != "" {
+		p.add(notice{Tone: warn, Title: obstacle, Link: showConnectors})
 	}
 	inRecords, inSeconds := p.lagHistory(g, history.LagRecords, float64(g.lag.Records)), p.lagHistory(g, history.LagSeconds, g.lag.Seconds)
 	steps, stable := visibleSteps(inRecords), p.stableOffsets(g)
@@ -186,6 +218,7 @@ func groupPage(p *page) error {
 	if len(members) > 0 {
 		p.addMembers(newTable("Members", "Client", "Host", ">Partitions"), members)
 	}
+	p.addRetries(g)
 	return err
 }
 
@@ -204,11 +237,13 @@ func (p *page) addLags(g *group, members []member, stable stableOffsets) {
 		}
 	}
 	t := newTable("Partitions", "Topic", ">Partition", "Consumer?", ">Committed?", ">Lag", ">Behind?", ">")
-	t.Empty = empty{Title: "No committed offsets", Text: "Lag is measured from a group's first commit on."}
+	t.Empty = empty{Title: "No committed offsets", Text: "A partition appears when a member reads it, or the group commits an offset there."}
 	sortRows(p, t, g.Lags, map[string]func(lag.Lag) float64{"Lag": func(l lag.Lag) float64 { return float64(l.Records) }})
 	for _, l := range paged(p, t, g.Lags) {
 		committed, records, next := cell{Text: fmt.Sprint(l.Committed)}, cell{Text: count(l.Records)}, cell{}
-		if l.Next > l.Committed {
+		if l.Committed < 0 {
+			committed.Text = "No commit yet"
+		} else if l.Next > l.Committed {
 			committed.Note = count(l.Next-l.Committed) + " deleted unread"
 		}
 		if l.Stalled >= stuckAfter {

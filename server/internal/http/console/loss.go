@@ -33,11 +33,11 @@ func (p *page) addLosses(all []*group) {
 	}
 }
 
-// lossNotices tells of a group's dead and missed records. It reads no letters after the deadline.
-func (p *page) lossNotices(g *group, deadline time.Time) (all []notice) {
-	kind, loss := "Group ", rules.Loss{Missed: g.lag.Missed}
+// lossOf counts a group's dead and missed records. It reads no letters after the deadline.
+func (p *page) lossOf(g *group, deadline time.Time) rules.Loss {
+	loss := rules.Loss{Missed: g.lag.Missed}
 	if g.IsQueue() {
-		kind, loss = "Queue ", rules.Loss{Missed: g.lag.Queue.Missed, Dead: g.lag.Queue.Dead}
+		loss = rules.Loss{Missed: g.lag.Queue.Missed, Dead: g.lag.Queue.Dead}
 	}
 
 	// A queue without dead records may have letters from before a seek, so it is looked at while there is time.
@@ -45,8 +45,17 @@ func (p *page) lossNotices(g *group, deadline time.Time) (all []notice) {
 	if loss.Dead > 0 || len(g.Marks.LetterTopics) > 0 || g.IsQueue() && hasTime {
 		p.addLetterCounts(&loss, g, deadline)
 	}
+	return loss
+}
 
-	for _, n := range loss.Notices(quoted(g.ID)) {
+// lossNotices tells of what lossOf finds.
+func (p *page) lossNotices(g *group, deadline time.Time) (all []notice) {
+	kind := "Group "
+	if g.IsQueue() {
+		kind = "Queue "
+	}
+
+	for _, n := range p.lossOf(g, deadline).Notices(quoted(g.ID)) {
 		all = append(all, notice{Tone: warn, Title: kind + shorten(g.ID, 100) + " " + n.What, Text: strings.ToUpper(n.Advice[:1]) + n.Advice[1:]})
 	}
 	return all

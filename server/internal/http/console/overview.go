@@ -94,16 +94,17 @@ func overviewPage(p *page) error {
 	if len(p.Blocks) == 0 {
 		p.add(notice{Tone: good, Title: "No problems found", Text: "All brokers are up, and every partition that you can see has a leader and all its replicas."})
 	}
-	own := countIf(topics, func(t *metadata.Topic) bool { return !t.Internal })
+
+	topics, all = p.withoutInternal(topics, all)
 	figures := stats{
 		{"Brokers", count(countIf(brokers, p.isUp)), fmt.Sprintf("of %d up", len(brokers))},
-		{"Topics", count(own), plural(countIf(partitions, func(q partition) bool { return !q.topic.Internal }), "partition")},
+		{"Topics", count(len(topics)), plural(len(p.partitionsOf(topics...)), "partition")},
 		{"Groups", count(len(all)), count(countIf(all, func(g *group) bool { return g.Members > 0 })) + " with members"}, stored}
 	if a := p.config.Archive(); a != nil && a.Point > 0 && seesCluster {
 		figures = append(figures, stat{"Archive's age", span(a.Age), size(a.Bytes) + " in " + plural(a.Topics, "topic")})
 	}
 	p.add(figures)
-	if own == 0 {
+	if len(topics) == 0 {
 		p.add(p.noTopics())
 		p.addConnections()
 	} else if seesCluster {
@@ -154,7 +155,7 @@ func (p *page) addStuckGroups(all []*group) {
 	suspects := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return !g.stuck() })
 	stuck := slices.DeleteFunc(p.dated(suspects[:min(len(suspects), rowsOfPage)]), func(g *group) bool { return !g.stuck() })
 	for _, g := range stuck[:min(len(stuck), 3)] {
-		n := g.stuckNotice()
+		n := p.stuckNotice(g)
 		n.Link = link{Text: "Show the group", Href: g.href()}
 		p.add(n)
 	}

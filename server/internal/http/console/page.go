@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -43,12 +44,16 @@ type page struct {
 	view          *metadata.View
 	query, posted url.Values
 	status        int // 0 once the handler has responded by itself
+	// connectors is readConnectors, at most once for a page.
+	connectors func() ([]connectorstatus.Connector, error)
 }
 
 func (c *Console) newPage(ctx context.Context, call *web.Call, section string) *page {
 	call.W.Header().Set("Content-Security-Policy", contentPolicy)
-	return &page{Call: call, Section: section, config: &c.config, mover: &c.mover, samples: &c.samples, redriving: c.redriving,
+	p := &page{Call: call, Section: section, config: &c.config, mover: &c.mover, samples: &c.samples, redriving: c.redriving,
 		reports: c.reports, ctx: ctx, view: c.config.Cluster.View(), query: call.R.URL.Query(), status: http.StatusOK}
+	p.connectors = sync.OnceValues(p.readConnectors)
+	return p
 }
 
 // link is a link or a button. Denied says why it cannot be used.
@@ -66,8 +71,10 @@ type (
 	}
 	// empty takes the place of a list that has nothing.
 	empty notice
-	stat  struct{ Label, Value, Note string }
-	stats []stat
+	// remark is a line of small print about a list.
+	remark notice
+	stat   struct{ Label, Value, Note string }
+	stats  []stat
 	// snippet is text to copy.
 	snippet struct{ Title, Text string }
 )
@@ -175,6 +182,7 @@ func (p *page) render() {
 func (p *page) Sections() []link {
 	sections := []link{
 		{Text: "Overview", Href: "./"},
+		{Text: "Flow", Href: "flow"},
 		{Text: "Topics", Href: "topics"},
 		{Text: "Groups", Href: "groups"},
 		{Text: "Schemas", Href: "schemas"},

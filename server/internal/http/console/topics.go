@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops/plumbing"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/log"
@@ -30,6 +32,8 @@ type topicRow struct {
 	rate       float64
 	groups     int
 	records    int64 // its offsets, or -1 if a leader has not told
+	isInternal bool
+	role       plumbing.Role
 }
 
 func (p *page) noTopics() empty {
@@ -47,11 +51,12 @@ func topicsPage(p *page) error {
 
 	var rows []*topicRow
 	for _, topic := range p.Server.Gateway.Topics(p.Subject) {
-		if passes(topic.Name) && (!topic.Internal || p.query.Has("internal")) {
+		if passes(topic.Name) {
 			rows = append(rows, &topicRow{Topic: topic})
 		}
 	}
 	p.measureTopics(rows)
+	rows = hideInternal(p, rows, "topic", func(r *topicRow) bool { return r.isInternal })
 
 	// Counting asks the leaders, so it covers only this page's topics, unless it decides the order.
 	byRecords := p.query.Get("sort") == "Records"
@@ -88,7 +93,7 @@ func (p *page) addTopicRows(t *table, rows []*topicRow) {
 			lag = count(r.lag)
 		}
 		name := named(r.Name, p.topicHref(r.Name))
-		name.Note = topicKind(r.Topic)
+		name.Note = cmp.Or(sentence(r.role.Purpose), topicKind(r.Topic))
 		state := health(p.partitionsOf(r.Topic)...)
 		t.add(name, state, count(r.Announced()), size(r.bytes), p.recordCount(r), rate(r.rate), sparkline(series), count(r.groups), lag)
 	}
@@ -129,8 +134,8 @@ func (p *page) topicHref(name string) string {
 	return to("records", "topic", name)
 }
 
-// measureTopics fills in the rows, and returns all groups, which it has had to measure.
-func (p *page) measureTopics(rows []*topicRow) []*group {
+// measureTopics fills in the rows, and returns all groups and the inventory, which it has had to read.
+func (p *page) measureTopics(rows []*topicRow) ([]*group, plumbing.Inventory) {
 	var states map[metadata.NodeID]history.Broker
 	var asking sync.WaitGroup
 	asking.Go(func() { states = p.config.History.Brokers(p.ctx, true) })
@@ -139,7 +144,11 @@ func (p *page) measureTopics(rows []*topicRow) []*group {
 		byName[r.Name] = r
 	}
 	all, complete := p.groups()
-	for _, g := range all {
+	inventory := p.inventory(all)
+	for _, r := range rows {
+		r.role, r.isInternal = inventory.Topic(r.Name)
+	}
+	for _, g := range readers(inventory, all) {
 		for _, l := range g.Lags {
 			if r := byName[l.Topic]; r != nil {
 				if r.groups++; l.Records < 0 || r.lag >= 0 && l.Records > r.lag {
@@ -157,7 +166,15 @@ func (p *page) measureTopics(rows []*topicRow) []*group {
 		}
 	}
 	p.warnUnless(complete && len(states) == p.view.BrokerCount())
-	return all
+	return all, inventory
+}
+
+// readers leaves out the groups that belong to a topic, and only keep the progress of its redrives.
+func readers(inventory plumbing.Inventory, all []*group) []*group {
+	return slices.DeleteFunc(slices.Clone(all), func(g *group) bool {
+		role, _ := inventory.Group(g.ID)
+		return role.Owner.Kind == plumbing.OfTopic
+	})
 }
 
 func (p *page) warnUnless(complete bool) {
@@ -219,13 +236,13 @@ func topicPage(p *page) error {
 	if row.Keyed() { // its partitions are fixed
 		p.Buttons = p.Buttons[1:]
 	}
-	all := p.measureTopics([]*topicRow{row})
+	all, inventory := p.measureTopics([]*topicRow{row})
 	partitions := p.partitionsOf(row.Topic)
 	traffic, _ := p.trafficCharts(row.ID)
 	p.add(stats{{"Partitions", count(len(partitions)), plural(len(row.Partitions[0].Replicas), "replica") + " each"},
-		{"Size", size(row.bytes), "of all replicas"}, p.compression(row.ID, partitions), {"Groups", count(row.groups), "with committed offsets"}}, traffic)
+		{"Size", size(row.bytes), "of all replicas"}, p.compression(row.ID, partitions), {"Groups", count(row.groups), "that read it"}}, traffic)
 	if row.groups > 0 {
-		p.addGroups(newGroupTable("Groups"), slices.DeleteFunc(all, func(g *group) bool {
+		p.addGroups(newGroupTable("Groups"), inventory, slices.DeleteFunc(readers(inventory, all), func(g *group) bool {
 			return !slices.ContainsFunc(g.Lags, func(l lag.Lag) bool { return l.Topic == name })
 		}))
 	}
@@ -247,6 +264,7 @@ func topicPage(p *page) error {
 		t.add(named(fmt.Sprint(q.number), to("records", "topic", name, "partition", q.number)), health(q), q.leader, joined(q.inSync), starts[q.number], ends[q.number])
 	}
 	p.add(t)
+	p.addOwned(inventory, all, plumbing.Owner{Kind: plumbing.OfTopic, Name: name})
 	return nil
 }
 

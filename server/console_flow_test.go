@@ -1,0 +1,116 @@
+package server
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/ops/connectorstatus"
+	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/server/internal/api/apitest"
+)
+
+// wantWithout fails if a page has any of the texts.
+func (c apiClient) wantWithout(path string, texts ...string) {
+	c.Helper()
+	page, _ := c.want("GET", path, "", 200)
+	for _, text := range texts {
+		if strings.Contains(page, text) {
+			c.Errorf("%s says %q", path, text)
+		}
+	}
+}
+
+func TestLagBeforeTheFirstCommit(t *testing.T) {
+	t.Parallel()
+	config := testConfig(t)
+	config.Settings = map[string]string{"group.initial.rebalance.delay.ms": "0"}
+	c := apiClient{TB: t, broker: openBroker(t, config)}
+	for _, topic := range []string{"t", connectorstatus.Topic} {
+		c.want("POST", "/ui/create-topic", "partitions=1&name="+topic, 200)
+		c.with(asLines).want("POST", "topics/"+topic+"/records", strings.Repeat(`{"value":1}`+"\n", 3), 200)
+	}
+
+	join := func(group, topic string, options ...kgo.Opt) {
+		options = append(options, kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit())
+		member := apitest.NewClient(t, []string{c.broker.KafkaAddr()}, options...)
+		apitest.Must(t, member.PollFetches(t.Context()).Err())
+	}
+	join("classic", "t")
+	join("consumer", "t", kgo.ServerSideBalancer())
+	join(connectorstatus.Group("lake"), connectorstatus.Topic)
+
+	for _, group := range []string{"classic", "consumer"} {
+		c.want("GET", "/ui/group?id="+group, "", 200, "No commit yet", group+" protocol")
+		apitest.Eventually(t, "the metrics have the lag of "+group, func() bool {
+			page, _ := c.want("GET", "/metrics", "", 200)
+			labels := `{group="` + group + `",topic="t"} `
+			return strings.Contains(page, "lag_records"+labels+"3\n") && strings.Contains(page, "lag_seconds"+labels)
+		})
+	}
+	c.wantWithout("/metrics", `lag_records{group="millrace-connector.lake"`, `missed_records{group="classic",topic="t"} 1`)
+}
+
+func TestConsoleGivesTheCauseOfAStuckGroup(t *testing.T) {
+	onVirtualConsole(t, 1, func(t *testing.T, cluster *rpcCluster, c apiClient) {
+		c.want("POST", recordsOfT, "v", 200)
+		for _, group := range []string{"g", connectorstatus.Group("crm")} {
+			member := cluster.client(kgo.ConsumerGroup(group), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
+			apitest.Must(t, member.PollFetches(t.Context()).Err())
+		}
+
+		// The other brokers take samples only once a console has asked them.
+		c.want("GET", "/ui/groups", "", 200, ">Active<")
+		apitest.Elapse(110 * time.Second)
+
+		kafka := cluster.client()
+		createTopic1(t, kafka, connectorstatus.Topic, 1, 1)
+		report := connectorstatus.Report{Connector: "crm", Type: "webhook", Copy: "a", State: connectorstatus.Retrying, LastError: "status 503"}
+		apitest.Must(t, kafka.ProduceSync(t.Context(), report.Record()).FirstErr())
+
+		const cause = "Connector crm is retrying: status 503"
+		c.want("GET", "/ui/", "", 200, "Group g is stuck", "has never committed there", cause)
+		c.want("GET", "/ui/group?id=millrace-connector.crm", "", 200, "is stuck", cause)
+		c.want("GET", "/ui/groups?internal=on", "", 200, cause)
+		c.want("GET", "/ui/flow?problems=on", "", 200, ">Stuck<", "Webhook connector", "It is retrying: status 503")
+
+		// The report names no topic, like one of 0.4.0.
+		c.wantWithout("/ui/flow", "Not connected", "millrace-connector.crm")
+	})
+}
+
+func TestConsolePutsInternalNamesUnderTheirOwners(t *testing.T) {
+	t.Parallel()
+	c, kafka := openAPIBroker(t, 1)
+	for _, topic := range []string{"dead", "t.billing.retry.1", "t.java.retry.1"} {
+		createTopic1(t, kafka, topic, 1, 1)
+	}
+
+	commit := func(group, topic, metadata string) {
+		offsets := kadm.OffsetsList{{Topic: topic, LeaderEpoch: -1, Metadata: metadata}}.Offsets()
+		apitest.Must(t, kadm.NewClient(kafka).CommitAllOffsets(t.Context(), group, offsets))
+	}
+	commit("billing", "t", rules.RunMark{DeadLetter: "dead"}.AddTo(""))
+	commit("billing.retry", "t.billing.retry.1", "")
+	commit("millrace-redrive.dead", "dead", "")
+	commit("java", "t", "")
+	c.want("POST", "topics/t.billing.retry.1/records", "v", 200)
+
+	c.want("GET", "/ui/topics", "", 200, "2 internal topics hidden", ">dead<", ">t.java.retry.1<")
+	c.want("GET", "/ui/groups", "", 200, "2 internal groups hidden", ">billing<", ">java<")
+	for _, path := range []string{"/ui/topics", "/ui/groups", "/ui/flow"} {
+		c.wantWithout(path, "billing.retry", "millrace-redrive", "__consumer_offsets")
+	}
+
+	c.want("GET", "/ui/topics?internal=on", "", 200, "Retries of group billing", "State of the brokers")
+	c.want("GET", "/ui/group?id=billing", "", 200, ">t.billing.retry.1<", ">billing.retry<")
+	c.want("GET", "/ui/topic?topic=dead", "", 200, "Redrives from dead")
+
+	c.want("GET", "/ui/flow", "", 200, "1 to retry", ">dead<", "none to redrive", ">t.java.retry.1<")
+	c.want("GET", "/ui/flow?q=dead", "", 200, ">t<", ">billing<")
+	c.wantWithout("/ui/flow?q=dead", "java")
+	c.want("GET", "/ui/flow?problems=on", "", 200, "No problems found")
+}
