@@ -139,15 +139,18 @@ func (p *page) measureTopics(rows []*topicRow) ([]*group, plumbing.Inventory) {
 	var states map[metadata.NodeID]history.Broker
 	var asking sync.WaitGroup
 	asking.Go(func() { states = p.config.History.Brokers(p.ctx, true) })
+
 	byName := make(map[string]*topicRow, len(rows))
 	for _, r := range rows {
 		byName[r.Name] = r
 	}
+
 	all, complete := p.groups()
 	inventory := p.inventory(all)
 	for _, r := range rows {
 		r.role, r.isInternal = inventory.Topic(r.Name)
 	}
+
 	for _, g := range readers(inventory, all) {
 		for _, l := range g.Lags {
 			if r := byName[l.Topic]; r != nil {
@@ -157,6 +160,7 @@ func (p *page) measureTopics(rows []*topicRow) ([]*group, plumbing.Inventory) {
 			}
 		}
 	}
+
 	asking.Wait()
 	for _, b := range states {
 		for _, t := range b.Topics {
