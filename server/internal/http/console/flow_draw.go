@@ -101,7 +101,7 @@ func (f flowFacts) groupBox(g group, l lag.Lag) box {
 		return b
 	}
 
-	waiting, inFlight, delayed, _ := figures(l)
+	waiting, inFlight, delayed := figures(l)
 	b.Kind = "Queue"
 	b.State = g.queueState()
 	b.Figures = []string{waiting.Text + " waiting", inFlight.Text + " in flight"}

@@ -243,7 +243,7 @@ func topicPage(p *page) error {
 	all, inventory := p.measureTopics([]*topicRow{row})
 	partitions := p.partitionsOf(row.Topic)
 	traffic, _ := p.trafficCharts(row.ID)
-	p.add(stats{{"Partitions", count(len(partitions)), plural(len(row.Partitions[0].Replicas), "replica") + " each"},
+	p.add(stats{{"Partitions", count(len(partitions)), replicasEach(row.Topic)},
 		{"Size", size(row.bytes), "of all replicas"}, p.compression(row.ID, partitions), {"Groups", count(row.groups), "that read it"}}, traffic)
 	if row.groups > 0 {
 		p.addGroups(newGroupTable("Groups"), inventory, slices.DeleteFunc(readers(inventory, all), func(g *group) bool {
@@ -344,4 +344,17 @@ func usageIn(r *kmsg.DescribeLogDirsResponse) (usage log.Usage) {
 		})
 	}
 	return usage
+}
+
+// replicasEach says how many replicas the partitions of a topic have.
+func replicasEach(topic *metadata.Topic) string {
+	var replicas rules.ReplicaRange
+	for _, partition := range topic.Partitions {
+		replicas = replicas.With(len(partition.Replicas))
+	}
+
+	if replicas.IsUniform() {
+		return plural(replicas.Most, "replica") + " each"
+	}
+	return replicas.String() + " replicas each"
 }
