@@ -145,7 +145,8 @@ test-external: external-others external-capture external-tables
 
 external-others:
 	$(GO) test -count=1 -vet=off -tags external -run '^TestExternal' $(GOTESTFLAGS) \
-	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./cmd/internal/manual ./cmd/internal/cli/connector ./cmd/internal/connector/webhook ./server/internal/auth/certs ./segment
+	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./cmd/internal/manual ./cmd/internal/cli/connector ./cmd/internal/connector/webhook ./server/internal/auth/certs ./segment \
+	  ./internal/schema/schemaformat
 
 external-capture:
 	$(CAPTURE_TESTS) -tags external $(GOTESTFLAGS)

@@ -1,8 +1,11 @@
 package avro
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/binary"
 	"math"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 
@@ -48,9 +51,9 @@ func (d *decoder) value(n *node) error {
 	case kindRecord:
 		return d.record(n)
 	case kindArray:
-		return d.blocks(n, '[', ']')
+		return d.items(n)
 	case kindMap:
-		return d.blocks(n, '{', '}')
+		return d.entries(n)
 	case kindBytes, kindFixed:
 		data, _ := d.bytesOf(n)
 		d.out = d.appendBinary(d.out, n, data)
@@ -137,21 +140,68 @@ func (d *decoder) record(n *node) error {
 	return nil
 }
 
-func (d *decoder) blocks(n *node, opening, closing byte) error {
-	d.out = append(d.out, opening)
+func (d *decoder) items(n *node) error {
+	d.out = append(d.out, '[')
 	for count, _, _ := d.block(); count > 0; count, _, _ = d.block() {
 		for range count {
-			if n.kind == kindMap {
-				key, _ := d.bytes()
-				d.out = core.AppendKey(d.out, core.EscapeText(string(key)))
-			} else {
-				d.out = core.AppendComma(d.out)
-			}
+			d.out = core.AppendComma(d.out)
 			if err := d.value(n.element); err != nil {
 				return err
 			}
 		}
 	}
-	d.out = append(d.out, closing)
+
+	d.out = append(d.out, ']')
 	return nil
+}
+
+// printedEntry is a map's key, and where its member is in the decoder's output, with the comma before it.
+type printedEntry struct {
+	key        []byte
+	start, end int
+}
+
+func (d *decoder) entries(n *node) error {
+	printed := make([]printedEntry, 0, 8) // This many stay on the stack.
+
+	d.out = append(d.out, '{')
+	for count, _, _ := d.block(); count > 0; count, _, _ = d.block() {
+		for range count {
+			start := len(d.out)
+			key, _ := d.bytes()
+			d.out = core.AppendKey(d.out, core.EscapeText(string(key)))
+			if err := d.value(n.element); err != nil {
+				return err
+			}
+			printed = append(printed, printedEntry{key, start, len(d.out)})
+		}
+	}
+
+	d.dropReplaced(printed)
+	d.out = append(d.out, '}')
+	return nil
+}
+
+// dropReplaced removes from the open map each entry whose key occurs again later. Avro's readers keep the last
+// value of a key, whereas some readers of JSON would take the first.
+func (d *decoder) dropReplaced(printed []printedEntry) {
+	if len(printed) < 2 {
+		return
+	}
+	mapStart := printed[0].start
+
+	slices.SortFunc(printed, func(a, b printedEntry) int { return cmp.Or(bytes.Compare(a.key, b.key), b.start-a.start) })
+	kept := slices.CompactFunc(printed, func(a, b printedEntry) bool { return bytes.Equal(a.key, b.key) })
+	if len(kept) == len(printed) {
+		return
+	}
+
+	// Each member moves towards the start, so none is overwritten before it is copied.
+	slices.SortFunc(kept, func(a, b printedEntry) int { return a.start - b.start })
+	out := d.out[:mapStart]
+	for _, entry := range kept {
+		member := bytes.TrimPrefix(d.out[entry.start:entry.end], []byte(","))
+		out = append(core.AppendComma(out), member...)
+	}
+	d.out = out
 }

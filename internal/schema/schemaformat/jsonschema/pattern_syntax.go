@@ -39,10 +39,20 @@ var (
 	groupToken = regexp.MustCompile(`^\((?:\?(?:<?[=!]|P?<\w+>|[a-zA-Z-]*[:)]|))?`)
 	// repeatToken is a counted repeat, with the mark of a lazy or possessive one.
 	repeatToken = regexp.MustCompile(`^\{(\d+)(,\d*)?\}([?+]?)`)
+	// leadingZeros are those of a count, with which Go would take the whole repeat for plain text.
+	leadingZeros = regexp.MustCompile(`\b0+(\d)`)
 	// namedClassToken is a class such as [:alpha:] within another.
 	namedClassToken = regexp.MustCompile(`^\[:\^?[a-z]+:\]`)
 	// foldsUnicode finds what may make Go fold the case of each character in a large range.
 	foldsUnicode = regexp.MustCompile(`(?s)\(\?\w*i.*-(\\x|[^[:ascii:]])`)
+)
+
+// ECMAScript has more white space and more line ends than Go. These are the members of classes.
+const (
+	lineEnds  = `\n\r\x{2028}\x{2029}`
+	spaces    = `\p{Z}\v\x{feff}\s`
+	notSpaces = `\x00-\x08\x0e-\x1f\x21-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}` +
+		`\x{2030}-\x{205e}\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`
 )
 
 // translator reads a pattern from left to right.
@@ -52,6 +62,10 @@ type translator struct {
 
 	groups []int // where the open groups begin in marked
 	atom   int   // where the part begins to which a repeat would apply, or noAtom
+
+	// hasFlags says that flags such as (?s) have occurred. The pattern is then not ECMAScript's, so the dot and
+	// \S keep Go's meaning, which follows the flags.
+	hasFlags bool
 }
 
 const noAtom = -1
@@ -99,6 +113,8 @@ func (t *translator) next() error {
 		t.openGroup()
 	case ')':
 		t.closeGroup()
+	case '.':
+		t.dot()
 	case '|', '*', '+', '?':
 		t.write(t.take(1))
 		t.atom = noAtom
@@ -107,6 +123,16 @@ func (t *translator) next() error {
 		t.write(t.take(size))
 	}
 	return nil
+}
+
+// dot translates the dot, which matches any character but the end of a line.
+func (t *translator) dot() {
+	token := t.take(1)
+	if t.hasFlags {
+		t.write(token)
+	} else {
+		t.write("[^" + lineEnds + "]")
+	}
 }
 
 func (t *translator) openGroup() {
@@ -120,9 +146,10 @@ func (t *translator) openGroup() {
 	case lookarounds[token] != "":
 		t.plain = append(t.plain, token...)
 		t.marked = fmt.Appendf(t.marked, "(?P<%s>", lookarounds[token])
-	case token == "(", strings.HasSuffix(token, ">"):
+	case token == "(", token == "(?:", strings.HasSuffix(token, ">"):
 		t.write("(?:")
 	default:
+		t.hasFlags = true
 		t.write(token)
 	}
 }
@@ -151,7 +178,7 @@ func (t *translator) repeat(counts []string) error {
 		return unsupported
 	}
 
-	t.plain = append(t.plain, token...)
+	t.plain = append(t.plain, leadingZeros.ReplaceAllString(token, "$1")...)
 	t.marked = slices.Insert(t.marked, t.atom, fmt.Appendf(nil, "(?P<%s%s_%s>", markRepeat, least, most)...)
 	t.marked = append(t.marked, ')')
 	t.atom = noAtom
@@ -230,7 +257,9 @@ func (t *translator) escape(inClass bool) error {
 		t.write(token)
 		t.atom = noAtom
 	case body == "s":
-		t.members(`\p{Z}\v\x{feff}\s`, inClass)
+		t.members(spaces, inClass)
+	case body == "S" && !t.hasFlags:
+		t.members(notSpaces, inClass)
 	case body == "b" && inClass:
 		t.write(`\x08`)
 	case body == "Z" && !inClass:

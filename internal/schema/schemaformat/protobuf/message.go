@@ -91,7 +91,7 @@ func (s *Schema) addField(desc protoreflect.FieldDescriptor) {
 		isMap:    desc.IsMap(),
 		wire:     wireType(desc.Kind()),
 		repeated: desc.IsList(),
-		utf8:     desc.Kind() == protoreflect.StringKind && desc.Syntax() != protoreflect.Proto2,
+		utf8:     desc.Kind() == protoreflect.StringKind && needsUTF8(desc),
 	}
 	if desc.Message() != nil {
 		f.message = s.messages[desc.Message().FullName()]
@@ -117,6 +117,15 @@ func (s *Schema) addField(desc protoreflect.FieldDescriptor) {
 	if !desc.HasPresence() && !desc.IsExtension() {
 		m.implicit = append(m.implicit, f)
 	}
+}
+
+// needsUTF8 reports whether readers reject a string field that is not UTF-8. In an edition the feature
+// utf8_validation decides.
+func needsUTF8(desc protoreflect.FieldDescriptor) bool {
+	if resolved, ok := desc.(interface{ EnforceUTF8() bool }); ok && desc.Syntax() == protoreflect.Editions {
+		return resolved.EnforceUTF8()
+	}
+	return desc.Syntax() != protoreflect.Proto2
 }
 
 func (m *message) field(number protowire.Number) *field {

@@ -11,8 +11,6 @@ import (
 	"github.com/millrace/millrace/internal/schema/schemaformat/core"
 )
 
-var errSurrogate = errors.New("the string has half of a surrogate pair, which is no character")
-
 // scanner reads the tokens of JSON that is valid UTF-8, and checks its syntax.
 type scanner struct {
 	data []byte
@@ -157,9 +155,12 @@ func (s *scanner) escapedText() error {
 // completePair reads the second half of a surrogate pair, and returns the character. If none follows, it
 // counts a lone surrogate and returns U+FFFD.
 func (s *scanner) completePair(first rune) rune {
+	start := s.at
 	second, _ := s.escape() // after an error it makes no pair
 	character := utf16.DecodeRune(first, second)
 	if character == utf8.RuneError {
+		// The following escape is a character of its own, so it must be read again.
+		s.at = start
 		s.loneSurrogates++
 	}
 	return character
