@@ -13,7 +13,7 @@ import (
 
 // wrapperFields are those with which registries send a schema's text.
 var wrapperFields = []string{"schema", "schemaType", "references", "subject", "version", "id", "guid", "deleted", "ts",
-	"metadata", "ruleSet", "schemaTags", "unchecked"}
+	"metadata", "ruleSet", "schemaTags", "unchecked", "warnings"}
 
 // IsWrapped reports whether a text is a message of the API that has a schema in it. As a JSON Schema it
 // would be valid, and accept every record.
@@ -32,14 +32,14 @@ func IsWrapped(text string) bool {
 	return hasText
 }
 
-// CheckCompatible fails unless a schema is valid and compatible. Its result has only Unchecked.
+// CheckCompatible fails unless a schema is valid and compatible. Its result has only Unchecked and Warnings.
 func (c Client) CheckCompatible(ctx context.Context, v schemas.Version) (schemas.Version, error) {
 	verdict, err := c.Test(ctx, v)
 	if err == nil && !verdict.Compatible {
 		reasons := cmp.Or(strings.Join(verdict.Messages, ". "), "the registry gives no reason")
 		err = schemas.Errorf(schemas.Incompatible, "the schema is incompatible with subject %q: %s", v.Subject, reasons)
 	}
-	return schemas.Version{Unchecked: verdict.Unchecked}, err
+	return schemas.Version{Unchecked: verdict.Unchecked, Warnings: verdict.Warnings}, err
 }
 
 var referenceText = regexp.MustCompile(`^(.+?)=(.+):([^:]+)$`)

@@ -17,7 +17,7 @@ import (
 // MediaType is the Content-Type of the API.
 const MediaType = "application/vnd.schemaregistry.v1+json"
 
-// WithUnchecked is the query parameter that asks for [Version.Unchecked].
+// WithUnchecked is the query parameter that asks for [Version.Unchecked] and [Version.Warnings].
 const WithUnchecked = "unchecked=true"
 
 // DryRunPath, before the path of a change, makes the registry check all that it would, and change
@@ -60,6 +60,9 @@ type Version struct {
 	// only for a request with [WithUnchecked], since strict clients reject unknown fields. It is then
 	// empty if everything is checked, and nil if the broker is too old to tell.
 	Unchecked []string `json:"unchecked,omitzero"`
+	// Warnings say what a new version would misread in the records of earlier ones. Only the response to a
+	// registration or its dry run has them, and only with [WithUnchecked].
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Type returns the type, which is Avro unless it is stated.
@@ -87,6 +90,8 @@ type Verdict struct {
 	Messages   []string `json:"messages,omitzero"`
 	// Unchecked is as [Version.Unchecked], for a schema that the subject does not have yet.
 	Unchecked []string `json:"unchecked,omitzero"`
+	// Warnings is as [Version.Warnings].
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // MaxSubjectBytes bounds the name of a subject.

@@ -167,6 +167,15 @@ func Compare(reader, writer *Schema, lenient bool) []string {
 	return jsonschema.Compare(r, w, lenient)
 }
 
+// ChangedMeanings names up to 20 fields whose stored values mean something else in the later of two Avro
+// schemas, even if the two are compatible. The other formats have no logical types.
+func ChangedMeanings(before, after *Schema) []string {
+	if before.typ != Avro || after.typ != Avro {
+		return nil
+	}
+	return avro.ChangedMeanings(before.format.(*avro.Schema), after.format.(*avro.Schema))
+}
+
 // RecordName returns the full name of the Avro type or Protobuf message, or the JSON title.
 func (s *Schema) RecordName(payload []byte) (string, error) { return s.format.RecordName(payload) }
 

@@ -42,6 +42,9 @@ func (c *call) test() (any, error) {
 	if c.flag("unchecked") {
 		verdict.Unchecked = asList(s.Copied.Unchecked)
 	}
+	if c.flag("unchecked") && found.ID == 0 && err == nil {
+		verdict.Warnings, err = c.warnings(s, versions)
+	}
 	return verdict, err
 }
 

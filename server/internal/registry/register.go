@@ -114,6 +114,11 @@ func (c *call) register() (any, error) {
 		return nil, err
 	}
 
+	warnings, err := c.warnings(s, live)
+	if err != nil {
+		return nil, err
+	}
+
 	if s.ID <= 0 {
 		// A subject that had the schema keeps its id, of several that an import has brought.
 		s.ID = c.withIdentity(s, all).ID
@@ -122,7 +127,13 @@ func (c *call) register() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.showAdded(s, id)
+	c.logWarnings(s, warnings)
+
+	added, err := c.showAdded(s, id)
+	if c.flag("unchecked") {
+		added.Warnings = warnings
+	}
+	return added, err
 }
 
 // noNumber is what follows the highest number of a version.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -61,7 +62,7 @@ func newRig(t *testing.T) rig {
 	if err = cmp.Or(badLevel, err); err != nil {
 		t.Fatal(err)
 	}
-	return rig{t, g, New(Deps{Meta: g, Configs: configs.NewLive(1, settings, g.View),
+	return rig{t, g, New(Deps{Meta: g, Logger: slog.New(slog.DiscardHandler), Configs: configs.NewLive(1, settings, g.View),
 		Authorizer: acl.New(acl.Config{View: g.View, Mode: func() metadata.AuthorizerMode { return metadata.AuthorizerOff }})})}
 }
 

@@ -111,6 +111,7 @@ type registered struct {
 	// Denied says that a dry run has passed, and that this user may not register.
 	Denied    bool     `json:"denied"`
 	Unchecked []string `json:"unchecked"`
+	Warnings  []string `json:"warnings"`
 	Notes     []string `json:"notes"`
 }
 
@@ -131,6 +132,9 @@ func (o *registration) run(ctx context.Context, registry schemaclient.Client, v 
 		return err
 	}
 
+	for _, warning := range found.Warnings {
+		fmt.Fprintf(o.app.Err, "warning: %s\n", app.Escape(warning))
+	}
 	o.noteUnchecked(found)
 	if result.New {
 		o.noteChangedKeys(ctx, registry, found.Version, &result)
@@ -139,6 +143,7 @@ func (o *registration) run(ctx context.Context, registry schemaclient.Client, v 
 	result.Version = found.Version
 	result.ID = found.ID
 	result.Unchecked = found.Unchecked
+	result.Warnings = app.OrEmpty(found.Warnings)
 	return o.app.Print(result, func(w io.Writer) {
 		switch {
 		case !result.New:
@@ -185,12 +190,13 @@ func (o *registration) comparesKeys(ctx context.Context, topic string) bool {
 	return configs[protocol.KeyedKey] == "true" || strings.Contains(configs[protocol.CleanupPolicyKey], "compact")
 }
 
-// try makes a dry run of a registration. It adds its reservations to result, and returns only Unchecked.
+// try makes a dry run of a registration. It adds its reservations to result, and returns only Unchecked
+// and Warnings.
 func (o *registration) try(ctx context.Context, registry schemaclient.Client, v schemas.Version, result *registered) (schemas.Version, error) {
 	tried, err := registry.DryRun().Register(ctx, v)
 	note := reservation(err)
 	if note == "" {
-		return schemas.Version{Unchecked: tried.Unchecked}, err
+		return schemas.Version{Unchecked: tried.Unchecked, Warnings: tried.Warnings}, err
 	}
 
 	o.app.Notef("%s", note)

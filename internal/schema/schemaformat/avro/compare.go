@@ -8,7 +8,12 @@ import (
 
 // Compare returns why reader cannot read writer's data by Avro's rules of schema resolution.
 func Compare(reader, writer *Schema) []string {
-	var c comparison
+	return resolveSchemas(reader, writer, func(string, *node, *node) {})
+}
+
+// resolveSchemas is Compare, and also calls visit for each type of the writer with the type that reads it.
+func resolveSchemas(reader, writer *Schema, visit func(where string, r, w *node)) []string {
+	c := &comparison{visit: visit}
 	c.types("the top-level type", reader.root, writer.root)
 	c.records.Each(c.fields)
 	return c.Reasons()
@@ -17,6 +22,7 @@ func Compare(reader, writer *Schema) []string {
 type comparison struct {
 	core.Comparison
 	records core.Pairs[*node]
+	visit   func(where string, r, w *node)
 }
 
 func (c *comparison) types(where string, reader, w *node) {
@@ -29,7 +35,13 @@ func (c *comparison) types(where string, reader, w *node) {
 		}
 		return
 	}
-	switch r := c.resolve(reader, w); {
+
+	r := c.resolve(reader, w)
+	if r != nil {
+		c.visit(where, r, w)
+	}
+
+	switch {
 	case r == nil && reader.named() && reader.kind == w.kind && reader.size == w.size:
 		c.Addf("%s is %v in the reader's schema and %v in the writer's schema; "+
 			"keep the name, or add an alias", where, reader, w)
