@@ -2,6 +2,7 @@ package schemaformat
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -88,6 +89,9 @@ func checkScanners(t *testing.T, text []byte) {
 	repeatsName := countTokens(written) < countTokens(text)
 	if repeatsName != (parseErr != nil) || !equalJSON(libraryJSON(t, written), want) {
 		t.Fatalf("%s is parsed with the error %v, and written as %s", text, parseErr, written)
+	}
+	if digest, size := core.HashJSON(want); digest != sha256.Sum256(written) || size != len(written) {
+		t.Fatalf("the hash of %s is not that of its text", written)
 	}
 	if repeatsName {
 		return

@@ -160,3 +160,15 @@ func TestCompatibleJSONSchemaTakesTheOthersRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestClosedObjectKeepsThePropertiesOfItsParts(t *testing.T) {
+	closed := func(properties string) *Schema {
+		return mustParse(t, jsonText(`{"$schema":"https://json-schema.org/draft/2020-12/schema",`+
+			`"unevaluatedProperties":false,"allOf":[{"properties":{`+properties+`}}]}`))
+	}
+	both, one := closed(`"a":{},"b":{}`), closed(`"a":{}`)
+
+	wantReason(t, one, both, false, `property "b" is in the writer's schema`)
+	wantReason(t, one, both, true, "")
+	wantReason(t, both, one, false, "")
+}

@@ -103,3 +103,28 @@ func checkSource(test *testing.T, src Source, payload []byte) {
 		}
 	}
 }
+
+func TestLongAvroNamespaceIsNotHeldForEachUse(t *testing.T) {
+	const types, fields, namespaceBytes = 50, 200, 1000
+	definitions := `{"name":"all","type":[` + series(types, `{"type":"fixed","name":"T@","size":1}`, ",") + `]}`
+	uses := series(fields, `{"name":"f@","type":[`+series(types, `"T@"`, ",")+`]}`, ",")
+	start := `{"type":"record","name":"R","namespace":"` + strings.Repeat("n", namespaceBytes) + `","fields":[`
+
+	// The parser builds each full name once, to look it up, and drops it at once.
+	const limit = 2 * types * fields * namespaceBytes
+	for _, row := range []struct{ fields, refusal string }{
+		{definitions + "," + uses, ""},
+		{uses + "," + definitions, "larger than 1 MiB"},
+	} {
+		before := allocated()
+		s, err := Parse(avroText(start + row.fields + "]}"))
+		wantError(t, err, row.refusal)
+		if err == nil {
+			s.LookupKey()
+		}
+
+		if got := allocated() - before; got > limit {
+			t.Errorf("parsing has allocated %d MiB", got>>20)
+		}
+	}
+}

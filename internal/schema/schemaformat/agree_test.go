@@ -117,15 +117,17 @@ func isLimit(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "more than 400 digits")
 }
 
+// allocated returns how many bytes the process has allocated so far.
+func allocated() uint64 {
+	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
+}
+
 // wantBounded requires that work allocates no more than a fixed amount, and an amount for each byte of its
 // input. Unlike time, that does not depend on the machine. The fuzzer itself reports work that hangs.
 func wantBounded(t *testing.T, inputBytes int, work func()) {
 	t.Helper()
-	allocated := func() uint64 {
-		sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
-		metrics.Read(sample)
-		return sample[0].Value.Uint64()
-	}
 	const fixedBytes, perByte = 64 << 20, 32 << 10
 
 	before := allocated()

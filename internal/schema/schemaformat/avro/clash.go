@@ -2,6 +2,7 @@ package avro
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -200,7 +201,9 @@ func (n *node) appendLayout(dst []byte) []byte {
 
 func (n *node) appendUse(dst []byte) []byte {
 	if n.named() {
-		return fmt.Appendf(dst, " %q", n.name)
+		// A schema can use a name of a thousand bytes 200,000 times, so the layout has only its hash.
+		name := sha256.Sum256([]byte(n.name))
+		return fmt.Appendf(dst, " #%s", name[:16])
 	}
 	return n.appendLayout(dst)
 }

@@ -1,7 +1,6 @@
 package avro
 
 import (
-	"crypto/sha256"
 	"maps"
 	"slices"
 	"strings"
@@ -49,7 +48,8 @@ func without(object map[string]any, keywords []string) map[string]any {
 // lookupKey hashes the schema with all its types written out.
 func lookupKey(root *node) [32]byte {
 	w := fullWriter{written: map[*node]bool{}}
-	return sha256.Sum256(core.AppendJSON(nil, core.WithExactNumbers(w.write(root))))
+	key, _ := core.HashJSON(core.WithExactNumbers(w.write(root)))
+	return key
 }
 
 // fullWriter turns types back into JSON with all their attributes. It defines each at its first use.

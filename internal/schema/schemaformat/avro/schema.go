@@ -4,7 +4,7 @@
 package avro
 
 import (
-	"crypto/sha256"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -130,7 +130,12 @@ func Parse(src core.Source) (*Schema, error) {
 	if p.reordered {
 		// Only Java reads such a text, so registries store one that defines each type at its first use.
 		w := fullWriter{written: map[*node]bool{}, importsByName: true}
-		src.Text = string(core.AppendJSON(nil, w.write(root)))
+		ordered := w.write(root)
+		if _, size := core.HashJSON(ordered); size > core.MaxSchemaBytes {
+			return nil, errors.New("with its names in full, the schema is larger than 1 MiB; define each type once, at its first use")
+		}
+
+		src.Text = string(core.AppendJSON(nil, ordered))
 		return Parse(src)
 	}
 
@@ -138,10 +143,11 @@ func Parse(src core.Source) (*Schema, error) {
 	if err != nil {
 		return nil, err
 	}
+	digest, _ := core.HashJSON(normal)
 	s := &Schema{
 		root:       root,
 		text:       string(text),
-		digest:     sha256.Sum256(core.AppendJSON(nil, normal)),
+		digest:     digest,
 		lookupKey:  sync.OnceValue(func() [32]byte { return lookupKey(root) }),
 		unchecked:  p.unchecked,
 		hasLogical: p.hasLogical,

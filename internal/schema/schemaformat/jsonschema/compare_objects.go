@@ -28,6 +28,7 @@ func (c *comparison) objects(r, w *js.Schema) (out reasons) {
 		}
 	}
 	out.add(c.undeclared(r, w))
+	out.add(c.unevaluated(r, w))
 	out.add(c.dependencies(r, w))
 	out.add(c.subschema(r, "propertyNames", r.PropertyNames, w.PropertyNames))
 	out.add(counts(r, "Properties",
@@ -135,6 +136,43 @@ func (c *comparison) undeclared(r, w *js.Schema) (out reasons) {
 		}
 	}
 	return out
+}
+
+// unevaluated compares the properties that a subschema of the writer declares, as in "allOf", and that the reader
+// leaves to "unevaluatedProperties". The same keyword in the writer does not apply to them.
+func (c *comparison) unevaluated(r, w *js.Schema) (out reasons) {
+	if r.UnevaluatedProperties == nil || w.UnevaluatedProperties == nil || w.AdditionalProperties != nil {
+		return nil
+	}
+
+	read, written := c.declarers(r), c.declarers(w)
+	for _, name := range core.SortedKeys(written) {
+		if read[name] == nil {
+			out.add(c.property(r, written[name], name))
+		}
+	}
+	return out
+}
+
+// declarers returns, for each property, the first that declares it of s and the subschemas for the same value.
+func (c *comparison) declarers(s *js.Schema) map[string]*js.Schema {
+	byName := map[string]*js.Schema{}
+	seen := map[*js.Schema]bool{}
+
+	for queue := []*js.Schema{s}; len(queue) > 0; queue = queue[1:] {
+		part := queue[0]
+		if !c.Step(1+len(part.Properties)) || seen[part] {
+			continue
+		}
+		seen[part] = true
+
+		for name := range part.Properties {
+			byName[name] = cmp.Or(byName[name], part)
+		}
+		// What stands under "not" evaluates no property.
+		queue = append(queue, slices.DeleteFunc(applied(part), func(sub *js.Schema) bool { return sub == part.Not })...)
+	}
+	return byName
 }
 
 func byPattern(s *js.Schema) map[string]*js.Schema {
