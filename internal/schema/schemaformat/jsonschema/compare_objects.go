@@ -145,7 +145,8 @@ func (c *comparison) unevaluated(r, w *js.Schema) (out reasons) {
 		return nil
 	}
 
-	read, written := c.declarers(r), c.declarers(w)
+	read := c.declarers(r)
+	written := c.declarers(w)
 	for _, name := range core.SortedKeys(written) {
 		if read[name] == nil {
 			out.add(c.property(r, written[name], name))
