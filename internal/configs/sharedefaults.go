@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -79,9 +80,25 @@ func IsLetterTopicOf(t *metadata.Topic, group string) bool {
 // same group as its source. For the keys of any other new topic it returns zero.
 func CopiedLetterTopicID(values map[string]string) (id segment.TopicID) {
 	_, source, _ := protocol.SplitImportSource(values[protocol.ImportSourceKey])
-	if old, _ := base64.RawURLEncoding.DecodeString(source); len(old) == len(id) && values[protocol.TakesLettersKey] == "true" {
+	old := decodeSourceID(source)
+	if len(old) == len(id) && values[protocol.TakesLettersKey] == "true" {
 		id = segment.NewTopicID()
 		copy(id[ownerAt:], old[ownerAt:])
+	}
+	return id
+}
+
+// decodeSourceID returns the bytes of a copied topic's id, or nil if the text is invalid. The continuous
+// archive spells ids in hexadecimal, while backups and mirrors spell them as Kafka does.
+func decodeSourceID(text string) []byte {
+	decode := base64.RawURLEncoding.DecodeString
+	if len(text) == hex.EncodedLen(len(segment.TopicID{})) {
+		decode = hex.DecodeString
+	}
+
+	id, err := decode(text)
+	if err != nil {
+		return nil
 	}
 	return id
 }
