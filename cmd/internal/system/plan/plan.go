@@ -46,8 +46,8 @@ const (
 	quotaPhase
 	deleteUserPhase
 	deleteQueuePhase
-	deleteSchedulePhase
 	deleteTopicPhase
+	deleteSchedulePhase // the archive's last point with the topic must still have its schedule
 	deleteSubjectPhase
 	ownRightsPhase      // the caller may lose the right to manage users and ACLs
 	firstSuperuserPhase // from then on, managing users and ACLs needs rights
@@ -69,7 +69,7 @@ func (p *planner) order() []phase {
 	}
 	acls := []phase{denyPhase, allowPhase, deleteAllowPhase, deleteDenyPhase}
 	quotas := []phase{quotaPhase}
-	deletions := []phase{deleteUserPhase, deleteQueuePhase, deleteSchedulePhase, deleteTopicPhase, deleteSubjectPhase}
+	deletions := []phase{deleteUserPhase, deleteQueuePhase, deleteTopicPhase, deleteSchedulePhase, deleteSubjectPhase}
 
 	// The plan was validated with the caller's present rights, so what needs one goes before its loss.
 	switch {
@@ -82,7 +82,7 @@ func (p *planner) order() []phase {
 }
 
 func (p *planner) deletesData() bool {
-	return slices.ContainsFunc([]phase{deleteQueuePhase, deleteSchedulePhase, deleteTopicPhase, deleteSubjectPhase}, p.has)
+	return slices.ContainsFunc([]phase{deleteQueuePhase, deleteTopicPhase, deleteSchedulePhase, deleteSubjectPhase}, p.has)
 }
 
 func (p *planner) has(when phase) bool { return len(p.changes[when]) > 0 }
