@@ -131,6 +131,9 @@ func TestWaysToAskForHelp(t *testing.T) {
 	for line, sameAs := range map[string]string{
 		"topic":               "topic -h",
 		"consume orders -eh":  "consume -h",
+		"-h topic":            "topic -h",
+		"--help topic list":   "topic list --help",
+		"help produce orders": "produce --help",
 		"help produce":        "produce --help",
 		"produce -h --help":   "produce --help",
 		"produce --help=true": "produce --help",
@@ -139,5 +142,19 @@ func TestWaysToAskForHelp(t *testing.T) {
 		if got != must(t, "", strings.Fields(sameAs)...) {
 			t.Errorf("%q differs from %q:\n%s", line, sameAs, got)
 		}
+	}
+}
+
+func TestHelpOfAMistypedCommand(t *testing.T) {
+	for line, hint := range map[string]string{
+		"prodce -h":        `"produce"`,
+		"help prodce":      `"produce"`,
+		"topic lst --help": `"list"`,
+		"help topic lst":   `"list"`,
+		"queue create -h":  "millrace apply",
+	} {
+		t.Run(line, func(t *testing.T) {
+			run(t, "", strings.Fields(line)...).expect(t, app.ExitUsage, "unknown command", hint)
+		})
 	}
 }

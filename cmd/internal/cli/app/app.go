@@ -86,6 +86,7 @@ type App struct {
 	Version  string // of this program
 	newRoot  func(*App) *cobra.Command
 	declared []declaration
+	helpErr  error // why no help was shown, which a help function cannot return to cobra
 
 	settings *settings     // what the environment and the file say; set before a command runs
 	Command  string        // the path of the command that runs, for hints

@@ -53,7 +53,7 @@ var ForeignWords = []Foreign{
 	{In: "group", Typed: "reset reset-offset reset-offsets rewind commit --reset-offsets", Hint: hintSeek},
 	{In: "group", Typed: "delete-offset delete-offsets --delete-offsets", Hint: "use: millrace group offset-delete GROUP TOPIC"},
 	{In: "group", Typed: "lag offsets members", Hint: "use: millrace group describe GROUP"},
-	{In: "queue", Typed: "create", Hint: "a queue begins with its first worker: millrace consume TOPIC --share -g QUEUE"},
+	{In: "queue", Typed: "create", Hint: "declare it with: echo 'queues: {QUEUE: {topics: [TOPIC]}}' | millrace apply -f -"},
 	{In: "queue", Typed: "purge", Hint: "use: millrace queue seek QUEUE --to end"},
 	{In: "queue", Typed: "dlq failed", Hint: "use: millrace queue dead-letters QUEUE"},
 	{In: "queue", Typed: "replay requeue resubmit retry", Hint: "use: millrace queue redrive QUEUE"},

@@ -50,11 +50,40 @@ type helpPage struct {
 
 // writeHelp is the help function of every command.
 func (a *App) writeHelp(c *cobra.Command, commandLine []string) {
+	subject, err := a.helpSubject(c)
+	if err != nil {
+		a.helpErr = err
+		return
+	}
+
 	pageOf := a.fullHelp
 	if asksForShortHelp(commandLine) {
 		pageOf = a.shortHelp
 	}
-	fmt.Fprintln(c.OutOrStdout(), pageOf(c).layout(a.HelpWidth()))
+	fmt.Fprintln(c.OutOrStdout(), pageOf(subject).layout(a.HelpWidth()))
+}
+
+// helpSubject returns the command whose help was asked for, or the error for a mistyped one. Cobra
+// passes the last command that it has recognized, and ignores the words after it.
+func (a *App) helpSubject(recognized *cobra.Command) (*cobra.Command, error) {
+	start, words := recognized, recognized.Flags().Args()
+	if a.Command == recognized.Root().Name()+" "+helpCommand {
+		start, words = recognized.Root(), a.args
+	}
+	if len(words) == 0 {
+		return recognized, nil
+	}
+
+	subject, rest, err := start.Find(words)
+	if err != nil {
+		return nil, err
+	}
+	if subject.HasSubCommands() && len(rest) > 0 {
+		return nil, unknownCommand(subject, rest[0])
+	}
+
+	subject.InitDefaultHelpFlag()
+	return subject, nil
 }
 
 // fullHelp returns the page of --help.

@@ -85,6 +85,9 @@ func Run(args []string, env Environment, newRoot func(*App) *cobra.Command) int 
 		help := &checkedWriter{Writer: a.Out} // cobra drops the errors of what it prints
 		root.SetOut(help)
 		err := root.ExecuteContext(ctx)
+		if a.helpErr != nil {
+			err = a.helpErr
+		}
 		if help.err != nil {
 			err = OutputFailed(help.err)
 		}
