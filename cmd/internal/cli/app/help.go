@@ -66,9 +66,11 @@ func (a *App) writeHelp(c *cobra.Command, commandLine []string) {
 // helpSubject returns the command whose help was asked for, or the error for a mistyped one. Cobra
 // passes the last command that it has recognized, and ignores the words after it.
 func (a *App) helpSubject(recognized *cobra.Command) (*cobra.Command, error) {
-	start, words := recognized, recognized.Flags().Args()
+	start := recognized
+	words := recognized.Flags().Args()
 	if a.Command == recognized.Root().Name()+" "+helpCommand {
-		start, words = recognized.Root(), a.args
+		start = recognized.Root()
+		words = a.args
 	}
 	if len(words) == 0 {
 		return recognized, nil
