@@ -60,6 +60,7 @@ func TestConsoleAtAnOpenTransaction(t *testing.T) {
 			return strings.Contains(text, ">2 behind an open transaction")
 		})
 	}
+	c.want("GET", "/metrics", "", 200, `lag_records{group="g",topic="t"} 3`)
 	for form, want := range map[string]string{
 		"to=end": "Skips 1", "to=shift&value=2": "Skips 2", "to=position&value=2200-01-01": "Skips 3", "to=position&value=9": "(0 to 3), taking 3",
 	} {

@@ -60,6 +60,9 @@ type Backlog struct {
 	// Timestamp is that of the first of these records, in milliseconds; -1 if there is none, or
 	// it was not asked for.
 	Timestamp int64
+	// Withheld is how many of the Records wait behind an open transaction. It is -1 if timestamps
+	// were asked for, and from a leader of 0.4.0 or older.
+	Withheld int64
 }
 
 // Replicas are the replicas that run on this node.
@@ -180,7 +183,14 @@ func (s *Service) local(ctx context.Context, asked []Backlog, timestamps bool) (
 		if b.Offset < local && s.config.Archive != nil {
 			b.From = max(b.Offset, s.config.Archive.Start(b.group(), l))
 		}
-		b.Records = max(0, int64(l.HighWatermark()-b.From))
+
+		high, stable := l.Watermarks()
+		b.Records = max(0, int64(high-b.From))
+		b.Withheld = -1
+		if !timestamps {
+			b.Withheld = min(b.Records, int64(high-stable))
+		}
+
 		var err error
 		if unread := false; timestamps && b.From < local {
 			b.Timestamp = s.config.Archive.TimestampAt(downloads, b.group(), l, b.From)
@@ -204,7 +214,17 @@ func (s *Service) local(ctx context.Context, asked []Backlog, timestamps bool) (
 //	28   8  from       0 in a request
 //	36   8  records    0 in a request
 //	44   8  timestamp  0 in a request
+//
+// Without timestamps the last field is Withheld. Releases up to 0.4.0 send -1 there, and ignore it.
 const backlogSize = 52
+
+// lastField returns the field with which the encoding of a backlog ends.
+func (b *Backlog) lastField(timestamps bool) *int64 {
+	if timestamps {
+		return &b.Timestamp
+	}
+	return &b.Withheld
+}
 
 func encodeBacklogs(backlogs []Backlog, timestamps bool) []byte {
 	out := make([]byte, 1, 1+len(backlogs)*backlogSize)
@@ -213,7 +233,7 @@ func encodeBacklogs(backlogs []Backlog, timestamps bool) []byte {
 	}
 	for _, b := range backlogs {
 		out = binary.BigEndian.AppendUint32(append(out, b.Topic[:]...), uint32(b.Partition))
-		for _, n := range []int64{int64(b.Offset), int64(b.From), b.Records, b.Timestamp} {
+		for _, n := range []int64{int64(b.Offset), int64(b.From), b.Records, *b.lastField(timestamps)} {
 			out = binary.BigEndian.AppendUint64(out, uint64(n))
 		}
 	}
@@ -224,10 +244,14 @@ func decodeBacklogs(message []byte) (backlogs []Backlog, timestamps bool, err er
 	if len(message)%backlogSize != 1 || len(message)/backlogSize > maxPerRequest || message[0] > 1 {
 		return nil, false, fmt.Errorf("malformed list of backlogs, of %d bytes", len(message))
 	}
+
+	timestamps = message[0] == 1
 	for b := range slices.Chunk(message[1:], backlogSize) {
 		number := func(at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
 		at := Position{segment.TopicID(b[:16]), int32(binary.BigEndian.Uint32(b[16:])), segment.Offset(number(20))}
-		backlogs = append(backlogs, Backlog{at, segment.Offset(number(28)), number(36), number(44)})
+		decoded := Backlog{Position: at, From: segment.Offset(number(28)), Records: number(36), Timestamp: -1, Withheld: -1}
+		*decoded.lastField(timestamps) = number(44)
+		backlogs = append(backlogs, decoded)
 	}
-	return backlogs, message[0] == 1, nil
+	return backlogs, timestamps, nil
 }

@@ -5,8 +5,8 @@
 //	meter.Date(ctx, lags) // if the seconds are wanted too
 //	sums := lag.ByTopic(lags)
 //
-// Lag in records ends at the high watermark, as in Kafka. That of the SDK ends at the last stable
-// offset, and [rules.Bounds.Withheld] is the difference.
+// As in the SDK, lag in records ends at the last stable offset, and is 0 once [Meter.Date] has found no
+// record in it. Kafka's figure, which the metric has, is Records plus Withheld after [Meter.Count].
 package lag
 
 import (
@@ -32,6 +32,8 @@ type Lag struct {
 	Committed, Next int64 // Next is above Committed if retention has passed that, or if that is -1 for none
 	Records         int64
 	Seconds         float64
+	// Withheld counts the unread offsets behind an open transaction, which are not in Records.
+	Withheld int64
 	// Missed counts the offsets between Committed and Next, also in a sum.
 	Missed int64
 	// Stalled is for how long the group has had members and lag, and has committed no other offset.
@@ -86,6 +88,7 @@ func (l *Lag) Add(other Lag) {
 		seconds = -1
 	}
 	l.Records, l.Seconds, l.Stalled = records, seconds, max(l.Stalled, other.Stalled)
+	l.Withheld += other.Withheld
 	l.Missed += other.Missed
 	l.Queue.Add(other.Queue)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -11,6 +12,10 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 )
+
+// smallLag is the largest lag in a partition that [Meter.DateSmall] looks into. A consumer that has read
+// everything stands before one marker for each of the last transactions that overlapped.
+const smallLag = 16
 
 // Leaders is the part of [replication.Host] that asks the leaders of partitions.
 type Leaders interface {
@@ -28,7 +33,7 @@ type Meter struct {
 	Timestamps Timestamps
 }
 
-// Count sets Next, Records and Missed, and Seconds where nothing is left. It needs no disk.
+// Count sets Next, Records, Withheld and Missed, and Seconds where nothing is left. It needs no disk.
 func (m *Meter) Count(ctx context.Context, groups ...[]Lag) {
 	distinct := map[replication.Position]bool{}
 	for l := range each(groups) {
@@ -37,7 +42,10 @@ func (m *Meter) Count(ctx context.Context, groups ...[]Lag) {
 	backlogs := m.ask(ctx, slices.Collect(maps.Keys(distinct)), false)
 	for l := range each(groups) {
 		if b, known := backlogs[l.Position()]; known {
-			l.Next, l.Records, l.Missed = int64(b.From), b.Records, rules.Missed(l.group, l.Committed, int64(b.From))
+			l.Next = int64(b.From)
+			l.Withheld = max(b.Withheld, 0)
+			l.Records = b.Records - l.Withheld
+			l.Missed = rules.Missed(l.group, l.Committed, l.Next)
 		}
 		if l.Records == 0 {
 			l.Seconds = 0
@@ -45,11 +53,22 @@ func (m *Meter) Count(ctx context.Context, groups ...[]Lag) {
 	}
 }
 
-// Date sets the other Seconds, after Count. Leaders may read their disks for it.
+// Date sets the other Seconds, after Count. It sets Records to 0 where only markers, aborted records or
+// gaps are left. Leaders may read their disks for it.
 func (m *Meter) Date(ctx context.Context, groups ...[]Lag) {
+	m.dateUpTo(ctx, math.MaxInt64, groups)
+}
+
+// DateSmall is Date for the lags that may be nothing but markers. It is cheap enough for all groups:
+// leaders have the end of a busy log in memory, and Timestamps remembers that of an idle one.
+func (m *Meter) DateSmall(ctx context.Context, groups ...[]Lag) {
+	m.dateUpTo(ctx, smallLag, groups)
+}
+
+func (m *Meter) dateUpTo(ctx context.Context, maxRecords int64, groups [][]Lag) {
 	var behind []replication.Backlog
 	for l := range each(groups) {
-		if l.Records > 0 {
+		if l.Records > 0 && l.Records <= maxRecords {
 			behind = append(behind, replication.Backlog{Position: l.Position(), From: segment.Offset(l.Next), Records: l.Records})
 		}
 	}
@@ -59,6 +78,7 @@ func (m *Meter) Date(ctx context.Context, groups ...[]Lag) {
 	now := time.Now().UnixMilli()
 	for l := range each(groups) {
 		if unread, known := dates[l.Position()]; unread.NoneIn > 0 {
+			l.Records = 0
 			l.Seconds = 0
 		} else if known && unread.Timestamp >= 0 {
 			l.Seconds = float64(max(now-unread.Timestamp, m.MinAge.Milliseconds())) / 1000

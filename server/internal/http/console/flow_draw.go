@@ -119,6 +119,9 @@ func lagFigures(l lag.Lag) []string {
 	if l.Seconds >= 1 {
 		all = append(all, span(math.Round(l.Seconds))+" behind")
 	}
+	if l.Withheld > 0 {
+		all = append(all, withheldNote(l))
+	}
 	return all
 }
 

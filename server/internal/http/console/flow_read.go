@@ -56,7 +56,7 @@ func (p *page) readFlow() flow {
 }
 
 // dateLagging adds the lag in time to the groups. Those that seem stuck go first, since only the time shows
-// whether more than a transaction's marker is left.
+// whether more than an aborted transaction is left.
 func (p *page) dateLagging(groups []*group) {
 	var stuck, others []*group
 	for _, g := range groups {

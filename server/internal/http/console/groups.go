@@ -89,6 +89,14 @@ func (g *group) state() cell {
 	return badge("Active", good)
 }
 
+// withheldNote tells of the records that a lag does not count yet, or is empty.
+func withheldNote(l lag.Lag) string {
+	if l.Withheld == 0 {
+		return ""
+	}
+	return count(l.Withheld) + " behind an open transaction"
+}
+
 // stuckNotice tells of a dated group that is stuck, with the cause as far as that is known.
 func (p *page) stuckNotice(g *group) notice {
 	n := notice{Tone: warn, Title: "Group " + shorten(g.ID, 100) + " is stuck"}
@@ -151,7 +159,6 @@ func (p *page) addGroups(t *table, inventory plumbing.Inventory, all []*group) {
 		"Lag":     func(g *group) float64 { return float64(g.lag.Records) },
 	})
 	shown := p.dated(paged(p, t, all))
-	stable := p.stableOffsets(shown...)
 	for _, g := range shown {
 		topics, records, seconds := p.topicsOf(g), count(g.lag.Records), span(g.lag.Seconds)
 		if len(g.Lags) == 0 {
@@ -165,7 +172,7 @@ func (p *page) addGroups(t *table, inventory plumbing.Inventory, all []*group) {
 			name.Note = cmp.Or(shorten(p.obstacleOf(g), 200), name.Note)
 		}
 		t.add(name, g.state(), topics, count(g.Members),
-			cell{Text: records, Note: stable.note(g.partitions...)}, seconds)
+			cell{Text: records, Note: withheldNote(g.lag)}, seconds)
 	}
 	p.add(t)
 }
@@ -206,15 +213,15 @@ func groupPage(p *page) error {
 		p.add(notice{Tone: warn, Title: obstacle, Link: showConnectors})
 	}
 	inRecords, inSeconds := p.lagHistory(g, history.LagRecords, float64(g.lag.Records)), p.lagHistory(g, history.LagSeconds, g.lag.Seconds)
-	steps, stable := visibleSteps(inRecords), p.stableOffsets(g)
+	steps := visibleSteps(inRecords)
 	if len(g.Lags) > 0 {
 		p.add(stats{{"State", g.state().Text, plural(g.Members, "member") + ", " + g.Type + " protocol"},
-			{"Lag", count(g.lag.Records), cmp.Or(stable.note(g.partitions...), "records")},
+			{"Lag", count(g.lag.Records), cmp.Or(withheldNote(g.lag), "records")},
 			{"Behind", span(g.lag.Seconds), "age of the next record"}, catchUp(g, inRecords)},
 			lagCharts(inRecords, inSeconds, steps))
 	}
 	members, err := p.members(g)
-	p.addLags(g, members, stable)
+	p.addLags(g, members)
 	if len(members) > 0 {
 		p.addMembers(newTable("Members", "Client", "Host", ">Partitions"), members)
 	}
@@ -229,7 +236,7 @@ func (p *page) addMembers(t *table, members []member) {
 	p.add(t)
 }
 
-func (p *page) addLags(g *group, members []member, stable stableOffsets) {
+func (p *page) addLags(g *group, members []member) {
 	owners := map[gateway.TopicPartition]string{}
 	for _, m := range members {
 		for _, at := range m.assigned {
@@ -249,8 +256,8 @@ func (p *page) addLags(g *group, members []member, stable stableOffsets) {
 		if l.Stalled >= stuckAfter {
 			records = badge("Stuck: "+records.Text, bad)
 		}
+		records.Note = withheldNote(l)
 		if l.Records > 0 {
-			records.Note = stable.note(l)
 			next = cell{Text: "Next record", Href: to("records", "topic", l.Topic, "partition", l.Partition, "from", l.Next)}
 		}
 		t.add(named(l.Topic, p.topicHref(l.Topic)), l.Partition, cmp.Or(owners[gateway.TopicPartition{Topic: l.Topic, Partition: l.Partition}], none), committed, records, span(l.Seconds), next)

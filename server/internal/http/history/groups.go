@@ -144,9 +144,14 @@ func (r *Recorder) fillLags(ctx context.Context, all []Group, dated bool) {
 	for _, g := range all {
 		lags = append(lags, g.Lags)
 	}
-	if r.lag.meter.Count(ctx, lags...); dated {
+
+	r.lag.meter.Count(ctx, lags...)
+	if dated {
 		r.lag.meter.Date(ctx, lags...)
+	} else {
+		r.lag.meter.DateSmall(ctx, lags...)
 	}
+
 	r.lag.mu.Lock()
 	stalled := r.lag.stalled
 	r.lag.mu.Unlock()

@@ -122,7 +122,7 @@ func (l *groupLag) records(s *sample) {
 		s.gauge("consumer_group_missed_records", "Offsets after a group's committed positions that retention or a trim has deleted.",
 			sum.Missed, "group", series.group, "topic", series.topic)
 		s.gauge("consumer_group_lag_records", "Offsets between a group's committed positions and the ends of their partitions. An assigned partition without a commit counts from its start.",
-			sum.Records, "group", series.group, "topic", series.topic)
+			sum.Records+sum.Withheld, "group", series.group, "topic", series.topic)
 	}
 }
 
