@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -113,4 +114,43 @@ func TestConsolePutsInternalNamesUnderTheirOwners(t *testing.T) {
 	c.want("GET", "/ui/flow?q=dead", "", 200, ">t<", ">billing<")
 	c.wantWithout("/ui/flow?q=dead", "java")
 	c.want("GET", "/ui/flow?problems=on", "", 200, "No problems found")
+
+	// Retries stand only in the row of the topic that they came from.
+	createTopic1(t, kafka, "refunds", 1, 1)
+	commit("billing", "refunds", "")
+	c.want("GET", "/ui/flow?q=refunds", "", 200, ">billing<")
+	c.wantWithout("/ui/flow?q=refunds", "to retry")
+}
+
+func TestFlowShowsOnlyWhatTheUserMayKnow(t *testing.T) {
+	t.Parallel()
+	b := openBroker(t, httpLoginConfig(t, "millrace.authorizer=enforce", "super.users=User:root"))
+	changeUser(t, b, "root", "r")
+	changeUser(t, b, "alice", "a")
+	c := apiClient{TB: t, broker: b}
+	root, alice := c.as("root:r"), c.as("alice:a")
+
+	for _, topic := range []string{"mails", "secret-topic", connectorstatus.Topic} {
+		root.want("POST", "/ui/create-topic", "partitions=1&name="+topic, 200)
+	}
+	for group, topic := range map[string]string{"billing": "secret-topic", "secret-group": "mails"} {
+		root.want("POST", "/consumers/"+group, `{"name":"c"}`, 200)
+		root.want("POST", "/consumers/"+group+"/instances/c/offsets", `{"offsets":[{"topic":"`+topic+`","partition":0,"offset":-1}]}`, 200)
+	}
+
+	topics := connectorstatus.Topics{Reads: "mails", DeadLetters: "secret-topic"}
+	report := connectorstatus.Report{Connector: "secret-hook", Copy: "a", State: connectorstatus.Running, Topics: topics}
+	line := fmt.Sprintf(`{"key":%q,"value":%q}`, report.Record().Key, report.Record().Value)
+	root.with(asLines).want("POST", "topics/"+connectorstatus.Topic+"/records", line, 200)
+	root.want("GET", "/ui/flow", "", 200, "secret-topic", "secret-group", "secret-hook")
+
+	root.want("POST", "/ui/add-acl", "user=alice&operation=Describe&type=group&resource=billing", 200)
+	root.want("POST", "/ui/add-acl", "user=alice&operation=Describe&type=topic&resource=mails", 200)
+	alice.want("GET", "/ui/flow", "", 200, ">billing<", ">mails<")
+	alice.wantWithout("/ui/flow", "secret", "lag 0")
+	alice.want("GET", "/ui/flow?q=secret", "", 200, "Nothing matches")
+
+	root.want("POST", "/ui/add-acl", "user=alice&operation=Read&type=topic&resource="+connectorstatus.Topic, 200)
+	alice.want("GET", "/ui/flow", "", 200, "secret-hook")
+	alice.wantWithout("/ui/flow", "secret-topic", "secret-group")
 }

@@ -129,7 +129,7 @@ func flowPage(p *page) error {
 	}
 	passes := p.addFilter(connected, "Topic, group, queue or connector", field{Name: "problems", Label: "Only problems", Kind: "checkbox"})
 
-	shown := p.readFlow().filtered(passes, onlyProblems)
+	shown := p.readFlow(passes).filtered(passes, onlyProblems)
 	if len(shown.lanes) > 0 {
 		p.addLanes(connected, shown.lanes)
 	}

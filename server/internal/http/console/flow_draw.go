@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/rules"
@@ -81,7 +82,12 @@ func (d *drawing) addReader(topic string, reader box) {
 func (d *drawing) addGroup(g *group) {
 	lags := d.lagsOf(g.ID)
 	if len(lags) == 0 {
-		d.unconnected = append(d.unconnected, d.groupBox(*g, g.lag))
+		b := d.groupBox(*g, g.lag)
+		if len(g.Lags) == 0 {
+			// The group may be far behind in topics that the caller may not describe, so 0 would be wrong.
+			b.Figures = nil
+		}
+		d.unconnected = append(d.unconnected, b)
 	}
 	for _, l := range lags {
 		d.addReader(l.Topic, d.groupBox(*g, l))
@@ -97,7 +103,7 @@ func (f flowFacts) groupBox(g group, l lag.Lag) box {
 	if !g.IsQueue() {
 		b.Kind = "Group"
 		b.State = g.state()
-		b.Figures = append(lagFigures(l), f.retryFigures(g.ID)...)
+		b.Figures = append(lagFigures(l), f.retryFigures(g.ID, l.Topic)...)
 		return b
 	}
 
@@ -108,8 +114,14 @@ func (f flowFacts) groupBox(g group, l lag.Lag) box {
 	if l.Queue.Delayed > 0 {
 		b.Figures = append(b.Figures, delayed.Text+" delayed")
 	}
-	if l.Queue.Dead > 0 && len(b.Outputs) == 0 {
-		b.Problems = append(b.Problems, plural(l.Queue.Dead, "dead record"))
+
+	// Letters that were counted show in the box of their topic. Others may have been redriven since.
+	switch dead := plural(l.Queue.Dead, "dead record"); {
+	case l.Queue.Dead == 0:
+	case !loss.LettersKnown:
+		b.Problems = append(b.Problems, "Up to "+dead)
+	case len(b.Outputs) == 0:
+		b.Problems = append(b.Problems, dead)
 	}
 	return b
 }
@@ -135,14 +147,26 @@ func lagProblems(l lag.Lag) (all []string) {
 	return all
 }
 
-// retryFigures tells of the records in a group's retry topics, which are not drawn.
-func (f flowFacts) retryFigures(id string) []string {
+// retryFigures tells of a topic's records in a group's retry topics, which are not drawn.
+func (f flowFacts) retryFigures(id, topic string) []string {
 	retries := rules.RetryGroup(id)
 	_, isInternal := f.inventory.Group(retries)
-	if !isInternal || f.groups[retries].lag.Records == 0 {
+	if !isInternal {
 		return nil
 	}
-	return []string{count(f.groups[retries].lag.Records) + " to retry"}
+
+	anyStage := strings.TrimSuffix(rules.RetryTopic(topic, id, 1), "1")
+	var waiting lag.Lag
+	for _, l := range f.groups[retries].Lags {
+		if strings.HasPrefix(l.Topic, anyStage) {
+			waiting.Add(l)
+		}
+	}
+
+	if waiting.Records == 0 {
+		return nil
+	}
+	return []string{count(waiting.Records) + " to retry"}
 }
 
 // letterBoxes draws those of a group's dead-letter topics that exist.
@@ -215,7 +239,7 @@ func (f flowFacts) sinkBox(c connectorstatus.Connector, topic string) box {
 			continue
 		}
 
-		b.Figures = append(lagFigures(l), f.retryFigures(id)...)
+		b.Figures = append(lagFigures(l), f.retryFigures(id, topic)...)
 		b.Problems = append(b.Problems, lagProblems(l)...)
 		if l.Stalled >= stuckAfter && b.Tone() == "" {
 			b.State = badge("Stuck", bad)

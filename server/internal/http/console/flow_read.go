@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -9,6 +8,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/lag"
 )
 
 // datedInFlow bounds the groups whose lag the flow gives in time too, for which leaders may read their disks.
@@ -23,13 +23,16 @@ type flowFacts struct {
 	losses            map[string]rules.Loss // by group
 }
 
-// readFlow asks the brokers for the facts, and draws them.
-func (p *page) readFlow() flow {
+// readFlow asks the brokers for the facts, and draws them. passes is the page's filter.
+func (p *page) readFlow(passes func(name string) bool) flow {
 	var rows []*topicRow
 	for _, topic := range p.Server.Gateway.Topics(p.Subject) {
 		rows = append(rows, &topicRow{Topic: topic})
 	}
 	groups, inventory := p.measureTopics(rows)
+
+	// Only so many groups are dated and counted, and a filter must be able to reach the others.
+	groups = matchingFirst(groups, passes)
 	p.dateLagging(groups)
 
 	if p.seesConnectors() {
@@ -55,6 +58,21 @@ func (p *page) readFlow() flow {
 	return facts.draw()
 }
 
+// matchingFirst puts the groups first that pass a filter, by their own name or by that of a topic.
+func matchingFirst(groups []*group, passes func(name string) bool) []*group {
+	topicPasses := func(l lag.Lag) bool { return passes(l.Topic) }
+
+	var first, others []*group
+	for _, g := range groups {
+		if passes(g.ID) || slices.ContainsFunc(g.Lags, topicPasses) {
+			first = append(first, g)
+		} else {
+			others = append(others, g)
+		}
+	}
+	return append(first, others...)
+}
+
 // dateLagging adds the lag in time to the groups. Those that seem stuck go first, since only the time shows
 // whether more than an aborted transaction is left.
 func (p *page) dateLagging(groups []*group) {
@@ -75,12 +93,9 @@ func (p *page) dateLagging(groups []*group) {
 // readLosses returns each group's dead and missed records. It names their dead-letter topics also where the
 // letters could not be counted.
 func (p *page) readLosses(groups []*group) map[string]rules.Loss {
-	// A dead-letter topic without a leader must not take all of the page's time.
 	deadline := time.Now().Add(countTime)
-	ctx, cancel := context.WithDeadline(p.ctx, deadline.Add(time.Second))
+	counting, cancel := p.countingUntil(deadline)
 	defer cancel()
-	counting := *p
-	counting.ctx = ctx
 
 	losses := map[string]rules.Loss{}
 	for _, g := range groups {
@@ -113,7 +128,9 @@ func (p *page) scheduleBox(r *topicRow) box {
 	b.Href = to("scheduled", "topic", b.Name)
 	b.Figures = []string{"records that are due later"}
 
-	if b.Tone() == "" && protocol.IsTrue(r.Configs, protocol.SchedulePausedKey) {
+	// The pause shows on the schedule's own page and in its configuration, and Describe opens neither.
+	mayKnow := p.may(onTopic(acl.Read, r.Name)) || p.may(onTopic(acl.DescribeConfigs, r.Name))
+	if mayKnow && b.Tone() == "" && protocol.IsTrue(r.Configs, protocol.SchedulePausedKey) {
 		b.State = badge("Paused", warn)
 	}
 	return b

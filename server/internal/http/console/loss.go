@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"time"
@@ -15,6 +16,15 @@ import (
 
 // countTime is how long one page may read dead letters to count them. Later counts are upper bounds.
 const countTime = 2 * time.Second
+
+// countingUntil returns the page with a context that ends soon after the deadline of its counts. So a
+// dead-letter topic without a leader does not take all of the page's time.
+func (p *page) countingUntil(deadline time.Time) (*page, context.CancelFunc) {
+	ctx, cancel := context.WithDeadline(p.ctx, deadline.Add(time.Second))
+	counting := *p
+	counting.ctx = ctx
+	return &counting, cancel
+}
 
 // addLosses tells on the overview of the first groups that have left work undone.
 func (p *page) addLosses(all []*group) {
@@ -103,7 +113,7 @@ func (p *page) countLetters(name, group string, deadline time.Time) (rules.Lette
 	if err != nil {
 		return rules.LetterCount{}, err
 	}
-	spans, err := p.letterSpans(topic)
+	spans, err := p.spansToCount(topic)
 	if err != nil {
 		return rules.LetterCount{}, err
 	}
@@ -123,6 +133,20 @@ func (p *page) countLetters(name, group string, deadline time.Time) (rules.Lette
 
 	complete, _ := p.readLetters(topic, topic.CursorAt(from).Until(ends), deadline, counter) // what is not read counts as unknown
 	return counter.Result(complete), nil
+}
+
+// spansToCount is letterSpans, asked once for a page, since many groups may share a dead-letter topic.
+func (p *page) spansToCount(topic *gateway.Topic) (map[int32]deadletter.Span, error) {
+	if spans, known := p.countedSpans[topic.Name()]; known {
+		return spans, nil
+	}
+
+	spans, err := p.letterSpans(topic)
+	if err != nil {
+		return nil, err
+	}
+	p.countedSpans[topic.Name()] = spans
+	return spans, nil
 }
 
 var errCounted = errors.New("the count has read enough")

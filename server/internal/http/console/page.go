@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
@@ -46,6 +47,8 @@ type page struct {
 	status        int // 0 once the handler has responded by itself
 	// connectors is readConnectors, at most once for a page.
 	connectors func() ([]connectorstatus.Connector, error)
+	// countedSpans has the results of spansToCount, by topic.
+	countedSpans map[string]map[int32]deadletter.Span
 }
 
 func (c *Console) newPage(ctx context.Context, call *web.Call, section string) *page {
@@ -53,6 +56,7 @@ func (c *Console) newPage(ctx context.Context, call *web.Call, section string) *
 	p := &page{Call: call, Section: section, config: &c.config, mover: &c.mover, samples: &c.samples, redriving: c.redriving,
 		reports: c.reports, ctx: ctx, view: c.config.Cluster.View(), query: call.R.URL.Query(), status: http.StatusOK}
 	p.connectors = sync.OnceValues(p.readConnectors)
+	p.countedSpans = map[string]map[int32]deadletter.Span{}
 	return p
 }
 

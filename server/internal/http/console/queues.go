@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,7 +36,9 @@ func figures(l lag.Lag) (waiting, inFlight, delayed cell) {
 func (p *page) stillDead(g *group, deadline time.Time) rules.LetterCount {
 	loss := rules.Loss{Dead: g.lag.Queue.Dead}
 	if time.Now().Before(deadline) {
-		p.addLetterCounts(&loss, g, deadline)
+		counting, cancel := p.countingUntil(deadline)
+		defer cancel()
+		counting.addLetterCounts(&loss, g, deadline)
 	}
 	return loss.StillDead()
 }
@@ -82,20 +85,21 @@ func (p *page) addQueueProblems(all []*group) {
 }
 
 func (p *page) addQueues(all []*group) {
+	// Counting takes several requests for each queue, so it waits until a row or the order needs the figure.
 	deadline := time.Now().Add(countTime)
-	dead := map[*group]rules.LetterCount{}
+	dead := map[*group]func() rules.LetterCount{}
 	for _, g := range all {
-		dead[g] = p.stillDead(g, deadline)
+		dead[g] = sync.OnceValue(func() rules.LetterCount { return p.stillDead(g, deadline) })
 	}
 
 	t := newTable("Queues", "Name", "State", "Topics?", ">Workers?", ">Waiting", ">In flight?", ">Delayed?", ">Dead")
 	sortRows(p, t, all, map[string]func(*group) float64{
 		"Waiting": func(g *group) float64 { return float64(g.lag.Queue.Waiting) },
-		"Dead":    func(g *group) float64 { return float64(dead[g].Letters) },
+		"Dead":    func(g *group) float64 { return float64(dead[g]().Letters) },
 	})
 	for _, g := range paged(p, t, all) {
 		waiting, inFlight, delayed := figures(g.lag)
-		t.add(named(shorten(g.ID, 100), g.href()), g.queueState(), p.topicsOf(g), g.workers().String(), waiting, inFlight, delayed, g.deadCell(dead[g]))
+		t.add(named(shorten(g.ID, 100), g.href()), g.queueState(), p.topicsOf(g), g.workers().String(), waiting, inFlight, delayed, g.deadCell(dead[g]()))
 	}
 	p.add(t)
 }

@@ -101,31 +101,6 @@ func (t *Topic) Bounds(ctx context.Context, partitions []int32, to rules.Positio
 	return logs, lookups.Wait()
 }
 
-// StableOffsets returns the last stable offsets of partitions, with one request to each leader. It
-// waits for no election, and leaves out those that it cannot find out.
-func (t *Topic) StableOffsets(ctx context.Context, partitions []int32) map[int32]int64 {
-	byLeader, offsets := map[metadata.NodeID][]int32{}, map[int32]int64{}
-	for _, p := range partitions {
-		if node, known := t.leader(p); known {
-			byLeader[node] = append(byLeader[node], p)
-		}
-	}
-	for node, led := range byLeader {
-		response, err := t.request(ctx, node, t.listRequest(latest, readCommitted, led...), maxResponse)
-		if err != nil {
-			continue
-		}
-		for _, topic := range response.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range topic.Partitions {
-				if p.ErrorCode == 0 {
-					offsets[p.Partition] = p.Offset
-				}
-			}
-		}
-	}
-	return offsets
-}
-
 func (t *Topic) listRequest(timestamp int64, isolation int8, partitions ...int32) *kmsg.ListOffsetsRequest {
 	topic := listedTopic(t.Name(), timestamp, partitions)
 	return &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: -1, IsolationLevel: isolation, Topics: []kmsg.ListOffsetsRequestTopic{topic}}
