@@ -158,7 +158,8 @@ func askStartup(ctx context.Context, c *client.Client, b *security.Broker) error
 func writeMigration(a *app.App, w io.Writer, dir security.Dir, brokers []security.Broker) {
 	old := "-b " + app.ShellWord(a.Brokers[0])
 	fmt.Fprint(w, "KAFKA is a new listener; the old ones stay. Each millrace.yaml has the broker's id, data\n",
-		"directory, addresses and -c settings. Of its old flags and variables, keep only those of the log.\n\n")
+		"directory, addresses and -c settings. Drop the old flags and variables for those, and keep all others,\n",
+		"such as --archive, --expect-cluster and --memory.\n\n")
 	fmt.Fprint(w, "1. Restart the brokers with their files, one at a time:\n\n")
 	if !onThisMachine(brokers[0]) {
 		writeCopies(w, dir, brokers)
