@@ -82,3 +82,15 @@ func TestConsoleAuditsChangesOfSchemas(t *testing.T) {
 	wantAudit(t, b.KafkaAddr(), "success User:admin RegisterSchema subject t-value",
 		"success User:admin AlterSchemaConfig subject t-value", "success User:admin DeleteSchema subject t-value")
 }
+
+func TestConsoleWarnsOfAChangedUnit(t *testing.T) {
+	t.Parallel()
+	c, _ := openAPIBroker(t, 1)
+	form := func(unit string) string {
+		schema := `{"type":"long","logicalType":"timestamp-` + unit + `"}`
+		return url.Values{"name": {"t-value"}, "type": {"AVRO"}, "schema": {schema}}.Encode()
+	}
+
+	c.want("POST", "/ui/register-schema", form("millis")+"&step=apply", 200)
+	c.want("POST", "/ui/register-schema", form("micros"), 200, "A field changes its meaning")
+}

@@ -7,7 +7,7 @@ import (
 
 const (
 	maxLocksKey     = "share.partition.max.record.locks"
-	offsetResetKey  = "share.auto.offset.reset"
+	offsetResetKey  = protocol.QueueStartKey
 	renewKey        = "share.renew.acknowledge.enable"
 	maxDelayedKey   = "millrace.share.partition.max.delayed.records"
 	letterPrefixKey = "errors.deadletterqueue.topic.name.prefix"

@@ -21,3 +21,6 @@ const (
 	// AutoDefaults is SafeDefaults as a coordinator sets it, which also removes it with the group.
 	AutoDefaults = "auto"
 )
+
+// QueueStartKey says where a queue begins in a partition that is new to it.
+const QueueStartKey = "share.auto.offset.reset"

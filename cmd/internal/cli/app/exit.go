@@ -238,6 +238,9 @@ func (a *App) HintFor(err error) string {
 	if a.traits.UsesStore && !errors.As(client.Typed(err), new(*client.KafkaError)) {
 		return "see: " + a.Command + " --help"
 	}
+	if errors.Is(err, context.Canceled) {
+		return "a signal has stopped the command before it was done"
+	}
 	return "see the log of the broker for the reason"
 }
 

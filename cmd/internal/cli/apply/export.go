@@ -25,7 +25,7 @@ func NewExportCmd(a *app.App) *cobra.Command {
 	c := a.Declare(app.Traits{Heading: app.OperateCluster}, &cobra.Command{
 		Use:   "export [--topics GLOB,...]",
 		Short: "Print the cluster as a file for apply",
-		Long: `Print the cluster's topics, schemas, queues, users, ACLs and quotas as a file for "millrace apply". It has no records, passwords, connectors or defaults, and of a schema's older versions only those that others refer to. It leaves out internal topics, default dead-letter topics, and the settings that mirrors and moves make. A note names each section that you may not read, and what no file can declare.
+		Long: `Print the cluster's topics, schemas, queues, users, ACLs and quotas as a file for "millrace apply". It has no records, passwords, connectors, defaults or topics of a queue, and of a schema's older versions only those that others refer to. It leaves out internal topics, default dead-letter topics, and the settings that mirrors and moves make. A note names each section that you may not read, and what no file can declare.
 
 With --topics it has only those topics, with their schedules and schemas.`,
 		Example: `  millrace export > system.yaml

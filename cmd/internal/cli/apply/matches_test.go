@@ -49,3 +49,16 @@ func TestOnlyWhatWasComparedIsSaidToMatch(t *testing.T) {
 
 	sh.run("apply", "-f", sh.writeExample(), "--dry-run").exits(0, "may still reject them: shop.orders-value\n")
 }
+
+func TestAChangedUnitIsNamedBeforeItIsRegistered(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, millracetest.Start(t))
+	const file = "schemas: {at-value: {file: at.avsc}}"
+
+	sh.write("at.avsc", `{"type":"long","logicalType":"timestamp-millis"}`)
+	sh.on("apply", file).exits(0)
+
+	sh.write("at.avsc", `{"type":"long","logicalType":"timestamp-micros"}`)
+	sh.on("diff", file).exits(6, "can misread")
+	sh.on("apply", file).exits(0, "can misread")
+}

@@ -68,6 +68,9 @@ func TestADeclaredQueueShowsTheBacklogOfItsTopics(t *testing.T) {
 	sh.on("apply", "queues: {late: {topics: jobs, config: {share.auto.offset.reset: latest}}}").exits(0)
 	sh.run("queue", "describe", "late").exits(0, "LAG       0 records")
 
+	const changed = "{topics: {other: {}}, queues: {late: {topics: other, config: {share.auto.offset.reset: earliest}}}}"
+	sh.on("diff", changed).exits(6, "queue seek", "also reads topic jobs")
+
 	// The settings that outlast a deletion are no queue.
 	sh.run("queue", "delete", "q", "-y").exits(0)
 	sh.on("diff", "queues: {q: {}}").exits(6, "create  queue q")

@@ -89,7 +89,7 @@ func (d *destination) noteTimestamp(r *inputRecord) {
 	case r.Timestamp.Nanosecond()%int(time.Millisecond) != 0:
 		d.notef("the timestamp of %v is cut to milliseconds, which is all that a record holds", r.place)
 	case r.Timestamp.UTC().Year() == 1970:
-		d.notef("the timestamp of %v is in 1970, so retention may delete the record at once; a number counts milliseconds since 1970", r.place)
+		d.notef("the timestamp of %v is in 1970; a number counts milliseconds since 1970", r.place)
 	}
 }
 

@@ -29,6 +29,9 @@ type Cluster struct {
 	// Timeout is for each request, so that a large file needs no longer one.
 	Timeout time.Duration
 
+	// Warnings is filled by Validate and Apply.
+	Warnings SchemaWarnings
+
 	// broker gets all questions about the state, unless it is nil.
 	broker *int32
 }

@@ -38,7 +38,8 @@ func (c *Cluster) validateSubject(ctx context.Context, op plan.UpdateSubject) er
 
 // validateSchema tries a registration. A registry without dry runs only tests the compatibility.
 func (c *Cluster) validateSchema(ctx context.Context, v schemas.Version) error {
-	_, err := c.Registry.DryRun().Register(ctx, v)
+	tried, err := c.Registry.WithUnchecked().DryRun().Register(ctx, v)
+	c.Warnings.add(v.Subject, tried.Warnings)
 	if !lacksRoute(err) {
 		return err
 	}
@@ -101,10 +102,11 @@ var errUnknownNumber = errors.New("it is registered, and its version cannot be r
 // register registers the schema of a change, and adds its version to registered.
 func (c *Cluster) register(ctx context.Context, op plan.UpdateSubject, registered newVersions) error {
 	v := registered.complete(op)
-	stored, err := c.Registry.Register(ctx, v)
+	stored, err := c.Registry.WithUnchecked().Register(ctx, v)
 	if err != nil {
 		return err
 	}
+	c.Warnings.add(v.Subject, stored.Warnings)
 
 	if stored.Version == 0 {
 		// Older registries respond with only the id.

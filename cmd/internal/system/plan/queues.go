@@ -1,11 +1,13 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/internal/plural"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -38,6 +40,7 @@ func (p *planner) planQueue(q declared.Queue, want *declared.System) {
 		Settings: p.differing(q.Config, have.Config),
 		Topics:   p.topicsToStart(q, want),
 	}
+	p.noteUnlistedTopics(q, have)
 
 	switch {
 	case len(configure.Settings) == 0 && len(configure.Topics) == 0 && !configure.CreatesGroup:
@@ -56,7 +59,25 @@ func (p *planner) planQueue(q declared.Queue, want *declared.System) {
 		for _, topic := range configure.Topics {
 			details = append(details, detailf("reads all partitions of %s", topic.Name))
 		}
+		p.noteUnmovedStart(q, configure.Settings)
 		p.add(queuePhase, Alter, "queue", q.Entry, configure, details...)
+	}
+}
+
+// noteUnmovedStart says that another start does not move a queue that exists.
+func (p *planner) noteUnmovedStart(q declared.Queue, changed []declared.Setting) {
+	if slices.ContainsFunc(changed, func(s declared.Setting) bool { return s.Name == protocol.QueueStartKey }) {
+		p.notef("queue %s stays where it is, since %s counts only in partitions that are new to it; "+
+			"to move it, use: millrace queue seek", q.Name, protocol.QueueStartKey)
+	}
+}
+
+// noteUnlistedTopics names the topics that a queue reads although its list lacks them.
+func (p *planner) noteUnlistedTopics(q declared.Queue, have Group) {
+	for _, name := range slices.Sorted(maps.Keys(have.Started)) {
+		if !slices.Contains(q.Topics, name) {
+			p.notef("queue %s also reads topic %s; to end that, use: millrace group offset-delete", q.Name, name)
+		}
 	}
 }
 

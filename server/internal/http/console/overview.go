@@ -154,9 +154,14 @@ func (p *page) addBrokerProblems(node metadata.NodeID, b history.Broker) {
 func (p *page) addStuckGroups(all []*group) {
 	suspects := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return !g.stuck() })
 	stuck := slices.DeleteFunc(p.dated(suspects[:min(len(suspects), rowsOfPage)]), func(g *group) bool { return !g.stuck() })
-	for _, g := range stuck[:min(len(stuck), 3)] {
+
+	const named = 3
+	for _, g := range stuck[:min(len(stuck), named)] {
 		n := p.stuckNotice(g)
 		n.Link = link{Text: "Show the group", Href: g.href()}
 		p.add(n)
+	}
+	if len(stuck) > named {
+		p.add(notice{Tone: bad, Title: "More groups are stuck", Link: link{Text: "Show all groups", Href: "groups"}})
 	}
 }

@@ -163,16 +163,19 @@ func (p *page) planRegistration() (*plan, error) {
 		return nil, err
 	}
 
-	details, err := p.describeCandidate(v, tried.Unchecked)
+	details, err := p.describeCandidate(v, tried)
 	planned.preview = append([]any{verdict}, details...)
 	return planned, err
 }
 
 // describeCandidate returns the blocks that show what a new version would change.
-func (p *page) describeCandidate(v schemas.Version, unchecked []string) ([]any, error) {
+func (p *page) describeCandidate(v, tried schemas.Version) ([]any, error) {
 	var blocks []any
-	if len(unchecked) > 0 {
-		blocks = warning("Not all of this schema is checked", strings.Join(unchecked, "; "))
+	if len(tried.Unchecked) > 0 {
+		blocks = warning("Not all of this schema is checked", strings.Join(tried.Unchecked, "; "))
+	}
+	for _, text := range tried.Warnings {
+		blocks = append(blocks, warning("A field changes its meaning", sentence(text))...)
 	}
 
 	latest, err := p.latestVersion(v.Subject)

@@ -100,6 +100,8 @@ func (r Run) Plan(ctx context.Context) (*plan.Plan, error) {
 	if len(rejected) > 0 {
 		return nil, r.beforeChanges(rejected)
 	}
+
+	p.Notes = append(p.Notes, r.Cluster.Warnings.Take()...)
 	return p, nil
 }
 
@@ -145,6 +147,9 @@ func (r Run) Apply(ctx context.Context, p *plan.Plan) (done []bool, err error) {
 	letters := r.lettersOfChangedQueues(ctx, p)
 	done, err = r.makeChanges(ctx, p.Changes)
 	r.noteLettersLeft(ctx, letters)
+	for _, warning := range r.Cluster.Warnings.Take() {
+		r.App.Notef("%s", app.Escape(warning))
+	}
 	if err == nil {
 		return done, nil
 	}
