@@ -2,12 +2,10 @@ package core
 
 import (
 	"encoding/json"
-	"errors"
 	"iter"
-	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf16"
+
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // RawJSON is one valid JSON value without white space. Encoders take it apart level by level, because
@@ -25,46 +23,10 @@ func NewRawJSON(text []byte) (RawJSON, error) {
 		return "", err
 	}
 
-	if err := checkSurrogates(text); err != nil {
+	if err := rules.CheckEscapes(text); err != nil {
 		return "", err
 	}
 	return RawJSON(compact), CheckNames(text)
-}
-
-// ErrSurrogate is the error for an escape that JSON's syntax allows and UTF-8 cannot hold.
-var ErrSurrogate = errors.New("the string has half of a surrogate pair, which is no character")
-
-const escapedUnitBytes = len(`\u0000`)
-
-// checkSurrogates rejects half of a surrogate pair in valid JSON, which encoding/json would replace by U+FFFD.
-func checkSurrogates(text []byte) error {
-	for i := 0; i < len(text); i++ {
-		if text[i] != '\\' {
-			continue
-		}
-
-		if first := escapedUnit(text[i:]); utf16.IsSurrogate(first) {
-			second := escapedUnit(text[i+escapedUnitBytes:])
-			if utf16.DecodeRune(first, second) == unicode.ReplacementChar {
-				return At(string(text[:i]), ErrSurrogate)
-			}
-			i += escapedUnitBytes
-		}
-
-		// The next byte belongs to the escape, even if it is a backslash.
-		i++
-	}
-	return nil
-}
-
-// escapedUnit returns the number of the \u escape with which the rest of a valid string begins, or 0.
-func escapedUnit(rest []byte) rune {
-	if rest[0] != '\\' || rest[1] != 'u' {
-		return 0
-	}
-
-	unit, _ := strconv.ParseUint(string(rest[2:escapedUnitBytes]), 16, 16) // The JSON is valid.
-	return rune(unit)
 }
 
 // IsObject reports whether the value is an object.

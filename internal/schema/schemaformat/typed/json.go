@@ -119,7 +119,7 @@ func (r *jsonReader) verbatim(at Index) error {
 	}
 
 	if r.loneSurrogates > surrogatesBefore {
-		r.record.SetUnfit(at, core.ErrSurrogate)
+		r.record.SetUnfit(at, errSurrogate)
 		return nil
 	}
 	r.record.SetBytes(at, r.data[start:r.at])
@@ -192,7 +192,7 @@ func (r *jsonReader) fromString(t *Type, at Index) error {
 		return err
 	}
 	if r.loneSurrogates > surrogatesBefore {
-		r.record.SetUnfit(at, core.ErrSurrogate)
+		r.record.SetUnfit(at, errSurrogate)
 		return nil
 	}
 

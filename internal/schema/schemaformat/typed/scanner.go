@@ -11,6 +11,8 @@ import (
 	"github.com/millrace/millrace/internal/schema/schemaformat/core"
 )
 
+var errSurrogate = errors.New("the string has half of a surrogate pair, which is no character")
+
 // scanner reads the tokens of JSON that is valid UTF-8, and checks its syntax.
 type scanner struct {
 	data []byte
