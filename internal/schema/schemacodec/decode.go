@@ -222,6 +222,10 @@ func (d *Decoder) schema(ctx context.Context, name schemas.Name) (*schemaformat.
 			d.known = map[schemas.Name]lookup{}
 		}
 		l.version, l.fault = d.Registry.Named(ctx, name, "")
+		if name.ID == 0 {
+			// Another registry's answer may lack both id and GUID, and the Cache needs one of them.
+			l.version.GUID = name.String()
+		}
 		l.at = time.Now()
 		d.known[name] = l
 	}
@@ -237,8 +241,11 @@ func (d Decoded) Message(part schemas.Part) string { return d.shown[part].Messag
 
 // Searchable returns the record for a filter, to which a key that is a string has no quotes.
 func (d Decoded) Searchable() *kgo.Record {
+	// A key that names its schema by a GUID may be decoded without an id.
+	isDecoded := d.IDs[schemas.Key] != 0 || d.shown[schemas.Key].Form == schemas.AsJSON
+
 	var text string
-	if d.IDs[schemas.Key] == 0 || d.Key[0] != '"' || json.Unmarshal(d.Key, &text) != nil {
+	if !isDecoded || d.Key[0] != '"' || json.Unmarshal(d.Key, &text) != nil {
 		return d.Record
 	}
 	r := *d.Record

@@ -96,7 +96,7 @@ func (e *Encoder) Encode(r *kgo.Record) error {
 			return invalid("the header %s would override the %s's schema; leave it out", schemas.Headers[part], part)
 		}
 		payload, err := e.encode(part, bytes.TrimPrefix(text, []byte("\ufeff")))
-		if err = cmp.Or(err, rules.CheckEscapes(text)); err != nil {
+		if err != nil {
 			return invalid("the %s does not match schema %d: %v", part, e.Versions[part].ID, err)
 		}
 		set(r, part, append(schemas.AppendID(make([]byte, 0, 5+len(payload)), e.Versions[part].ID), payload...))
@@ -122,7 +122,9 @@ func (e *Encoder) encodeAsTyped(part schemas.Part, text []byte) ([]byte, error) 
 			return payload, nil
 		}
 	}
-	return payload, err
+
+	// Only JSON has escapes. In a string without quotes, a backslash is a character like any other.
+	return payload, cmp.Or(err, rules.CheckEscapes(text))
 }
 
 // mayBeBareString reports whether a text may be meant as a string without its quotes.

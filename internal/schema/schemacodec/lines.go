@@ -50,6 +50,11 @@ func (c Codec) LineEncoder(ctx context.Context, topic string, choice Choice) (*L
 
 	for part, only := range [2]Choice{{Key: choice.Key}, {Value: choice.Value, Message: choice.Message}} {
 		chosen := chosenSchema{word: cmp.Or(only.Key, only.Value)}
+		if number, ok := schemas.ParseVersion(chosen.word); ok && number == schemas.Latest {
+			// A registry also takes LATEST and -1.
+			chosen.word = latest
+		}
+
 		encoder, err := c.Encoder(ctx, topic, only)
 		switch {
 		case chosen.word == latest && schemas.Has(err, schemas.SubjectNotFound):

@@ -100,8 +100,8 @@ const cacheBytes = 8 << 20
 type Cache struct {
 	parsing sync.Mutex // so that many callers do not parse the same at once
 	mu      sync.RWMutex
-	entries map[int32]cached // guarded by mu
-	bytes   int              // guarded by mu
+	entries map[schemas.Name]cached // guarded by mu
+	bytes   int                     // guarded by mu
 }
 
 // cached is a parsed schema, or why the text does not parse.
@@ -111,17 +111,28 @@ type cached struct {
 	bytes  int
 }
 
-func (c *Cache) get(id int32) (cached, bool) {
+// cacheKey returns a version's id, or its GUID if the registry has not told the id.
+func cacheKey(v schemas.Version) schemas.Name {
+	if v.ID != 0 {
+		return schemas.Name{ID: v.ID}
+	}
+
+	guid, _ := schemas.ParseGUID(v.GUID) // The Decoder has set a valid one.
+	return schemas.Name{GUID: guid}
+}
+
+func (c *Cache) get(key schemas.Name) (cached, bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	entry, known := c.entries[id]
+	entry, known := c.entries[key]
 	return entry, known
 }
 
 // Parsed returns a registered version, parsed. It calls find only if it has to parse. For a text that
 // an import has kept although it does not parse, the error is an *UnparsedError.
 func (c *Cache) Parsed(v schemas.Version, find func(schemas.Reference) (schemas.Version, error)) (*schemaformat.Schema, error) {
-	if entry, known := c.get(v.ID); known {
+	key := cacheKey(v)
+	if entry, known := c.get(key); known {
 		return entry.schema, entry.fault
 	}
 	source, err := sourceOf(v, find)
@@ -131,7 +142,7 @@ func (c *Cache) Parsed(v schemas.Version, find func(schemas.Reference) (schemas.
 
 	c.parsing.Lock()
 	defer c.parsing.Unlock()
-	if entry, known := c.get(v.ID); known {
+	if entry, known := c.get(key); known {
 		// Another caller has parsed it meanwhile.
 		return entry.schema, entry.fault
 	}
@@ -142,7 +153,7 @@ func (c *Cache) Parsed(v schemas.Version, find func(schemas.Reference) (schemas.
 	if err != nil {
 		entry.fault = &UnparsedError{ID: v.ID, Cause: err}
 	}
-	c.add(v.ID, entry)
+	c.add(key, entry)
 	return entry.schema, entry.fault
 }
 
@@ -156,7 +167,7 @@ func referredBytes(source schemaformat.Source) int {
 }
 
 // add evicts at random, which needs no bookkeeping by readers.
-func (c *Cache) add(id int32, entry cached) {
+func (c *Cache) add(key schemas.Name, entry cached) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for other, e := range c.entries {
@@ -167,7 +178,7 @@ func (c *Cache) add(id int32, entry cached) {
 		c.bytes -= e.bytes
 	}
 	if c.entries == nil {
-		c.entries = map[int32]cached{}
+		c.entries = map[schemas.Name]cached{}
 	}
-	c.entries[id], c.bytes = entry, c.bytes+entry.bytes
+	c.entries[key], c.bytes = entry, c.bytes+entry.bytes
 }
