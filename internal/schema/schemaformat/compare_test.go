@@ -156,3 +156,14 @@ func TestCompareSteps(t *testing.T) {
 		`"@":{"items":[{"$ref":"#/definitions/~"},{"$ref":"#/definitions/~"}]},`, "")+`"40":{}}}`))
 	wantReason(t, doubling, doubling, false, "")
 }
+
+func TestUnevaluatedPropertiesMeetEachDeclaration(t *testing.T) {
+	const rest = `"$schema":"https://json-schema.org/draft/2020-12/schema","unevaluatedProperties":{"type":"string"}`
+	reader := mustParse(t, jsonText(`{`+rest+`}`))
+	writer := mustParse(t, jsonText(`{`+rest+`,"anyOf":[
+		{"properties":{"a":{"type":"string"}}}, {"properties":{"a":{"type":"number"}}}]}`))
+
+	if len(Compare(reader, writer, false)) == 0 {
+		t.Error("a reader of strings is said to read a number")
+	}
+}

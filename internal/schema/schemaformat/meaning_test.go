@@ -3,6 +3,7 @@ package schemaformat
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -38,5 +39,20 @@ func TestChangedMeanings(t *testing.T) {
 		if got := ChangedMeanings(withField(row.before), withField(row.after)); !slices.Equal(got, want) {
 			t.Errorf("from %s to %s: got %q, want %q", row.before, row.after, got, want)
 		}
+	}
+}
+
+func TestChangedMeaningsSaysWhatItHasNotCompared(t *testing.T) {
+	unionOfEnums := func(prefix string) *Schema {
+		var branches []string
+		for i := range 1100 {
+			branches = append(branches, fmt.Sprintf(`{"type":"enum","name":"%s%d","symbols":["A"]}`, prefix, i))
+		}
+		return mustParse(t, avroText("["+strings.Join(branches, ",")+"]"))
+	}
+
+	got := ChangedMeanings(unionOfEnums("Old"), unionOfEnums("New"))
+	if len(got) != 1 || !strings.Contains(got[0], "too large to compare") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -8,15 +8,15 @@ import (
 
 // Compare returns why reader cannot read writer's data by Avro's rules of schema resolution.
 func Compare(reader, writer *Schema) []string {
-	return resolveSchemas(reader, writer, func(string, *node, *node) {})
+	return resolveSchemas(reader, writer, func(string, *node, *node) {}).Reasons()
 }
 
-// resolveSchemas is Compare, and also calls visit for each type of the writer with the type that reads it.
-func resolveSchemas(reader, writer *Schema, visit func(where string, r, w *node)) []string {
+// resolveSchemas compares two schemas, and calls visit for each type of the writer with the type that reads it.
+func resolveSchemas(reader, writer *Schema, visit func(where string, r, w *node)) *comparison {
 	c := &comparison{visit: visit}
 	c.types("the top-level type", reader.root, writer.root)
 	c.records.Each(c.fields)
-	return c.Reasons()
+	return c
 }
 
 type comparison struct {

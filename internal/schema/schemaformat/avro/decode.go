@@ -190,6 +190,7 @@ func (d *decoder) dropReplaced(printed []printedEntry) {
 	}
 	mapStart := printed[0].start
 
+	// Of equal keys the latest comes first, since CompactFunc keeps the first.
 	slices.SortFunc(printed, func(a, b printedEntry) int { return cmp.Or(bytes.Compare(a.key, b.key), b.start-a.start) })
 	kept := slices.CompactFunc(printed, func(a, b printedEntry) bool { return bytes.Equal(a.key, b.key) })
 	if len(kept) == len(printed) {

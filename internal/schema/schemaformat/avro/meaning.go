@@ -18,8 +18,11 @@ func ChangedMeanings(before, after *Schema) []string {
 	}
 
 	// A long reads an int, but not the other way round, so both directions are needed.
-	resolveSchemas(after, before, func(where string, r, w *node) { note(where, w, r) })
-	resolveSchemas(before, after, note)
+	backward := resolveSchemas(after, before, func(where string, r, w *node) { note(where, w, r) })
+	forward := resolveSchemas(before, after, note)
+	if backward.OutOfSteps() || forward.OutOfSteps() {
+		changes.Addf("the schemas are too large to compare in full, so a field may change its logical type unnoticed")
+	}
 	return changes.Reasons()
 }
 

@@ -25,6 +25,9 @@ func (c *Comparison) Step(n int) bool {
 	return c.steps <= MaxSteps
 }
 
+// OutOfSteps reports whether the comparison was cut short.
+func (c *Comparison) OutOfSteps() bool { return c.steps > MaxSteps }
+
 // Addf records a reason, unless it is known or there are MaxReasons already.
 func (c *Comparison) Addf(format string, args ...any) {
 	if len(c.reasons) == MaxReasons {
@@ -37,7 +40,7 @@ func (c *Comparison) Addf(format string, args ...any) {
 
 // Reasons returns the result. A comparison that ran out of steps has that as its only reason.
 func (c *Comparison) Reasons() []string {
-	if c.steps > MaxSteps {
+	if c.OutOfSteps() {
 		return []string{"comparing the reader's schema with the writer's schema takes more than " +
 			"a million steps; simplify them, or set the compatibility level to NONE"}
 	}

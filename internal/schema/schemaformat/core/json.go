@@ -162,6 +162,7 @@ func syntaxError(text []byte) error {
 
 // AppendJSON appends value with sorted keys and numbers as written. Fingerprints depend on its
 // output, so it does not use encoding/json, whose escapes have changed between Go releases.
+// HashJSON must see the same bytes.
 func AppendJSON(dst []byte, value any) []byte {
 	switch value := value.(type) {
 	case nil:

@@ -141,23 +141,33 @@ func (c *comparison) undeclared(r, w *js.Schema) (out reasons) {
 // unevaluated compares the properties that a subschema of the writer declares, as in "allOf", and that the reader
 // leaves to "unevaluatedProperties". The same keyword in the writer does not apply to them.
 func (c *comparison) unevaluated(r, w *js.Schema) (out reasons) {
-	if r.UnevaluatedProperties == nil || w.UnevaluatedProperties == nil || w.AdditionalProperties != nil {
+	if r.UnevaluatedProperties == nil {
+		return nil
+	}
+	if w.UnevaluatedProperties == nil || w.AdditionalProperties != nil {
+		// What the writer allows for undeclared properties holds for these too, and undeclared has compared that.
 		return nil
 	}
 
 	read := c.declarers(r)
 	written := c.declarers(w)
 	for _, name := range core.SortedKeys(written) {
-		if read[name] == nil {
-			out.add(c.property(r, written[name], name))
+		if len(read[name]) > 0 {
+			continue
+		}
+
+		// The declarations may be alternatives, as in "anyOf", so the reader must accept each.
+		for _, declarer := range written[name] {
+			out.add(c.property(r, declarer, name))
 		}
 	}
 	return out
 }
 
-// declarers returns, for each property, the first that declares it of s and the subschemas for the same value.
-func (c *comparison) declarers(s *js.Schema) map[string]*js.Schema {
-	byName := map[string]*js.Schema{}
+// declarers returns the schemas that declare each property. It looks at s, and at the subschemas that apply to the
+// same object as s.
+func (c *comparison) declarers(s *js.Schema) map[string][]*js.Schema {
+	byName := map[string][]*js.Schema{}
 	seen := map[*js.Schema]bool{}
 
 	for queue := []*js.Schema{s}; len(queue) > 0; queue = queue[1:] {
@@ -168,7 +178,7 @@ func (c *comparison) declarers(s *js.Schema) map[string]*js.Schema {
 		seen[part] = true
 
 		for name := range part.Properties {
-			byName[name] = cmp.Or(byName[name], part)
+			byName[name] = append(byName[name], part)
 		}
 		// What stands under "not" evaluates no property.
 		queue = append(queue, slices.DeleteFunc(applied(part), func(sub *js.Schema) bool { return sub == part.Not })...)

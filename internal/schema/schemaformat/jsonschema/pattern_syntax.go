@@ -47,7 +47,8 @@ var (
 	foldsUnicode = regexp.MustCompile(`(?s)\(\?\w*i.*-(\\x|[^[:ascii:]])`)
 )
 
-// ECMAScript has more white space and more line ends than Go. These are the members of classes.
+// ECMAScript has more white space and more line ends than Go. These are the members of classes. A class cannot
+// contain a negated one, so notSpaces lists all that spaces lacks.
 const (
 	lineEnds  = `\n\r\x{2028}\x{2029}`
 	spaces    = `\p{Z}\v\x{feff}\s`
@@ -63,7 +64,7 @@ type translator struct {
 	groups []int // where the open groups begin in marked
 	atom   int   // where the part begins to which a repeat would apply, or noAtom
 
-	// hasFlags says that flags such as (?s) have occurred. The pattern is then not ECMAScript's, so the dot and
+	// hasFlags says that the pattern has flags such as (?s). It is then not ECMAScript's, so the dot and
 	// \S keep Go's meaning, which follows the flags.
 	hasFlags bool
 }
@@ -73,16 +74,32 @@ const noAtom = -1
 // translate rewrites the forms that Go lacks, or reads in another way.
 func translate(source string) (translation, error) {
 	t := translator{rest: source, atom: noAtom}
-	for t.rest != "" {
-		if err := t.next(); err != nil {
-			return translation{}, err
-		}
+	if err := t.all(); err != nil {
+		return translation{}, err
+	}
+	if !t.hasFlags {
+		return translation{string(t.plain), string(t.marked)}, nil
 	}
 
+	// A pattern is in one dialect throughout, so what stands before the first flag must be read again.
+	t = translator{rest: source, atom: noAtom, hasFlags: true}
+	if err := t.all(); err != nil {
+		return translation{}, err
+	}
 	if foldsUnicode.Match(t.plain) {
 		return translation{}, errors.New("it ignores case in a range beyond ASCII")
 	}
 	return translation{string(t.plain), string(t.marked)}, nil
+}
+
+// all translates the rest.
+func (t *translator) all() error {
+	for t.rest != "" {
+		if err := t.next(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // take removes the first n bytes from the rest, and returns them.

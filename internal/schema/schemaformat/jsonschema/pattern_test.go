@@ -26,6 +26,8 @@ func TestPatterns(t *testing.T) {
 		{`^(?:(?!--).)*$`, []string{"a-b-"}, []string{"a--b"}},
 		{`a(?=b(?!cd)\w)`, []string{"abce"}, []string{"abcd", "ab"}},
 		{`(?i)^(?!null$)\w+\b`, []string{"nulls"}, []string{"NULL"}},
+		{`^\(?id\S+$`, []string{"(id7"}, []string{"id 7"}},
+		{`^.(?i:a).$`, []string{"\rA\r"}, []string{"\nAb"}},
 		{`^.{1,1024}$`, []string{"a", as(1024)}, []string{"", as(1025)}},
 		{`^(?<part>[a)]{1,63}\.){2,40}$`, []string{"a.)."}, []string{"a.", as(64) + ".a."}},
 		{`^ba{1001,}?$`, []string{"b" + as(1001), "b" + as(1500)}, []string{"b" + as(1000)}},
