@@ -57,7 +57,7 @@ var testSupport = []string{
 var areas = under("server/internal", "http", "auth", "queue")
 
 // shared are the packages that the SDK and the broker both import, with those below them.
-var shared = under("internal", "protocol", "rules", "ops", "timeutil", "plural", "readwatch")
+var shared = under("internal", "protocol", "rules", "ops", "timeutil", "plural", "readwatch", "httpguard")
 
 // schemaPackages are shared too, but link the libraries of the formats.
 var schemaPackages = under("internal/schema", "schemaformat", "schemacodec", "schemacopy")
@@ -82,7 +82,7 @@ const (
 // icebergParts lists the folders of the iceberg connector, lowest first. One imports only from itself, and
 // from the rows above its own.
 var icebergParts = [][]string{
-	under(iceberg, "columns"),
+	under(iceberg, "columns", "catalog"),
 	under(iceberg, "datafile"),
 	under(iceberg, "table", "rows"),
 	under(iceberg, "source"),

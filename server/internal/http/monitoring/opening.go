@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/internal/httpguard"
 	"github.com/millrace/millrace/internal/timeutil"
 )
 
@@ -29,7 +30,7 @@ func ServeOpening(socket net.Listener, config Config) (stop func()) {
 	if config.TLS != nil {
 		listener = newTLSListener(listener, &config)
 	}
-	server := &http.Server{Handler: http.HandlerFunc(answerOpening), ReadTimeout: openingTimeout, MaxHeaderBytes: maxHeaderBytes}
+	server := &http.Server{Handler: http.HandlerFunc(answerOpening), ReadTimeout: openingTimeout, MaxHeaderBytes: httpguard.MaxHeaderBytes}
 	server.SetKeepAlivesEnabled(false)
 
 	ctx, cancel := context.WithCancel(context.Background())

@@ -11,40 +11,34 @@ import (
 	"runtime"
 	"strings"
 	"sync/atomic"
-	"time"
-)
 
-const (
-	// headerTimeout bounds how long a client may take to send the header of a request.
-	headerTimeout = 10 * time.Second
-	// idleTimeout bounds how long a connection may be idle.
-	idleTimeout = time.Minute
-	// maxHeaderBytes bounds the header of a request.
-	maxHeaderBytes = 64 << 10
+	"github.com/millrace/millrace/internal/httpguard"
 )
 
 // Server serves the HTTP routes of one broker. Its methods may be called concurrently.
 type Server struct {
 	config  Config
-	server  *http.Server
+	server  *httpguard.Server
 	metrics *exporter
-	conns   *connLimit
 	synced  atomic.Bool // whether a probe has found all replicas in sync since the start
 }
 
 // New returns a server that does not serve yet. ctx ends with the broker: from then on a scrape
 // does not wait for other brokers.
 func New(ctx context.Context, config Config) *Server {
-	s := &Server{config: config, conns: newConnLimit(config.MaxConnections)}
+	s := &Server{config: config}
 	s.metrics = newExporter(metricSources(ctx, &s.config), config.Logger)
 	mux := http.NewServeMux()
+	s.server = httpguard.NewServer(relativeRedirects(mux), config.MaxConnections)
+	turns := newTurnLimit(s.server, config.MaxConnections)
+
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok\n") })
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.HandleFunc("GET /healthz", config.Access.forMonitoring(s.healthz))
 	mux.HandleFunc("GET /metrics", config.Access.forMonitoring(s.metrics.ServeHTTP))
 	mux.HandleFunc("GET /{$}", s.index)
 	for pattern, handler := range config.Routes {
-		mux.Handle(pattern, s.conns.inTurn(handler))
+		mux.Handle(pattern, turns.inTurn(handler))
 	}
 	mux.HandleFunc("GET /version", s.version)
 	mux.HandleFunc("/debug/pprof/", config.Access.forProfiles(pprof.Index))
@@ -52,9 +46,6 @@ func New(ctx context.Context, config Config) *Server {
 	mux.HandleFunc("/debug/pprof/profile", config.Access.forProfiles(pprof.Profile))
 	mux.HandleFunc("/debug/pprof/symbol", config.Access.forProfiles(pprof.Symbol))
 	mux.HandleFunc("/debug/pprof/trace", config.Access.forProfiles(pprof.Trace))
-	s.server = &http.Server{Handler: s.conns.protect(relativeRedirects(mux)), ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes}
-	s.server.ConnState = s.conns.changed
-	s.server.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
 	s.server.ErrorLog = slog.NewLogLogger(config.Logger.Handler(), slog.LevelWarn)
 	return s
 }
@@ -75,12 +66,7 @@ func (s *Server) Serve(socket net.Listener) {
 // Close gives requests in flight a second and ends all connections. It then waits for the sources
 // of metrics that are still being read.
 func (s *Server) Close() {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	s.conns.close()
-	if s.server.Shutdown(ctx) != nil {
-		s.server.Close()
-	}
+	s.server.Stop()
 	s.metrics.close()
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/millrace/millrace/internal/httpguard"
 	"github.com/millrace/millrace/server/internal/auth/certs"
 	"github.com/millrace/millrace/server/internal/logging"
 )
@@ -81,12 +82,9 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 	return 0, io.EOF // package http then closes the connection without a word
 }
 
-// connKey is the key of a connection in its context.
-type connKey struct{}
-
 // PeerCertificates returns the chain whose key a request's client has proved to have. Nobody has verified it.
 func PeerCertificates(r *http.Request) []*x509.Certificate {
-	if c, ok := r.Context().Value(connKey{}).(*tlsConn); ok {
+	if c, ok := httpguard.Conn(r).(*tlsConn); ok {
 		return c.ConnectionState().PeerCertificates
 	}
 	return nil
@@ -107,7 +105,7 @@ func (c *tlsConn) reject(err error) {
 		_ = c.SetDeadline(time.Now().Add(lingerTime))
 		_, _ = fmt.Fprintf(c.under, "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
 			len(useHTTPS), useHTTPS)
-		_, _ = io.CopyN(io.Discard, c.under, maxHeaderBytes) // unread bytes would cause a reset
+		_, _ = io.CopyN(io.Discard, c.under, httpguard.MaxHeaderBytes) // unread bytes would cause a reset
 	}
 }
 

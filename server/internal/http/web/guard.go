@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/httpguard"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/auth/login"
 )
@@ -109,7 +110,7 @@ func (g *Guard) CheckHost(r *http.Request) error {
 	same := func(name string) bool {
 		return strings.EqualFold(strings.TrimSuffix(name, "."), strings.TrimSuffix(host, "."))
 	}
-	if acl.ParseHost(host).IsValid() || !strings.Contains(host, ".") || slices.ContainsFunc(g.Hosts, same) || slices.ContainsFunc(g.Advertised(), same) {
+	if !httpguard.IsDomain(host) || slices.ContainsFunc(g.Hosts, same) || slices.ContainsFunc(g.Advertised(), same) {
 		return nil
 	}
 	return Errorf(http.StatusMisdirectedRequest, "%.100q is not a name of this broker; if it is, add it to %s", host, configs.HTTPHostsKey)
