@@ -17,7 +17,7 @@ from findings import Findings, Record
 from protocol import S3, Request, serve
 
 EXISTING, ADDED, DELETED = range(3)
-KEPT_VERSIONS = 20
+MIN_KEPT_VERSIONS = 20
 VERSION_FILE = re.compile(r"metadata/v(\d+)\.metadata\.json")
 
 
@@ -248,9 +248,9 @@ def check_summary(
         found.equal(name, summary[name], str(actual[name]))
 
 
-def is_kept_version(name: str, newest: int) -> bool:
+def is_kept_version(name: str, newest: int, snapshots: int) -> bool:
     match = VERSION_FILE.fullmatch(name)
-    return match is not None and newest - KEPT_VERSIONS < int(match[1]) <= newest
+    return match is not None and newest - max(MIN_KEPT_VERSIONS, snapshots) < int(match[1]) <= newest
 
 
 def inspect(request: Request) -> object:
@@ -268,7 +268,7 @@ def inspect(request: Request) -> object:
     inspection = Inspection(found, files, metadata)
     snapshots = [inspection.check_snapshot(snapshot) for snapshot in snapshots_in_order(metadata)]
 
-    orphans = [name for name in files.unread if not is_kept_version(name, version)]
+    orphans = [name for name in files.unread if not is_kept_version(name, version, len(snapshots))]
     return {"faults": sorted(found.faults), "orphans": sorted(orphans), "snapshots": snapshots}
 
 

@@ -10,8 +10,11 @@ import (
 )
 
 const (
-	// keptVersions is how many version files stay, for readers that have just read the hint.
-	keptVersions = 20
+	// minKeptVersions is how many version files stay in any case, for readers that have just read the hint.
+	minKeptVersions = 20
+	// maxVersionsBytes bounds the further ones. Each lists all retained snapshots, so together they grow
+	// with the square of the retention: the longest would take hundreds of gigabytes.
+	maxVersionsBytes = 1 << 30
 	// parallelRequests is how many small requests upkeep has open.
 	parallelRequests = 8
 )
@@ -32,15 +35,34 @@ func (t *Table) DeleteExpired(ctx context.Context) error {
 		return err
 	}
 
-	for _, version := range slices.Sorted(maps.Keys(listed.versionSizes)) {
-		if version > t.version-keptVersions {
-			break
-		}
+	for _, version := range expiredVersions(listed, len(t.metadata.Snapshots)) {
 		if err := t.Store.Delete(ctx, versionName(version)); err != nil {
 			return err
 		}
 	}
 	return t.deleteFiles(ctx, slices.Collect(maps.Keys(garbage)))
+}
+
+// expiredVersions returns the version files to delete from a table that retains so many snapshots, oldest
+// first. A file stays as long as the snapshot that it added, since a catalog's client may open it that long.
+func expiredVersions(listed metadataListing, snapshots int) []int64 {
+	versions := slices.Sorted(maps.Keys(listed.versionSizes))
+
+	var totalBytes int64
+	for i, version := range slices.Backward(versions) {
+		totalBytes += listed.versionSizes[version]
+		age := listed.newest - version
+		if age < minKeptVersions {
+			continue
+		}
+
+		// Each commit adds one version and one snapshot, so the newest versions have the retained ones.
+		hasSnapshot := age < int64(snapshots)
+		if !hasSnapshot || totalBytes > maxVersionsBytes {
+			return versions[:i+1]
+		}
+	}
+	return nil
 }
 
 // filesOnlyOf returns the names of the files that a snapshot used, and its successor did not. No later one

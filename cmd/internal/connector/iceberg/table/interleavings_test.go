@@ -89,7 +89,9 @@ func TestCopySleepsForThirtyVersions(t *testing.T) {
 	other := r.open()
 
 	r.at("put", versionName(2), func(serve func() error) error {
-		r.appendRows(other, 30)
+		r.appendRows(other, 29)
+		r.now = r.now.Add(2 * retention)
+		r.appendRows(other, 1)
 		must(t, r.keepUp(other))
 
 		// The name is free again.

@@ -251,7 +251,7 @@ func (r *rig) expectClean(rows int64) {
 	}
 
 	used[hintName] = true
-	for age := range int64(keptVersions) {
+	for age := range int64(max(minKeptVersions, len(table.metadata.Snapshots))) {
 		used[versionName(table.version-age)] = true
 	}
 	for name := range r.objects() {

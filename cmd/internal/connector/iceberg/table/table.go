@@ -174,6 +174,12 @@ func (t *Table) Position() Position { return t.position.Clone() }
 // Totals returns the figures of the current snapshot.
 func (t *Table) Totals() Totals { return t.metadata.totals() }
 
+// VersionFile returns the path by which readers open the current version, and its JSON.
+func (t *Table) VersionFile() (path string, content []byte, err error) {
+	content, err = t.metadata.encode()
+	return t.pathOf(versionName(t.version)), content, err
+}
+
 // locationOf returns what the paths of a new table begin with. Iceberg's specification asks for a scheme.
 func locationOf(s store.Store) string {
 	location := s.String()

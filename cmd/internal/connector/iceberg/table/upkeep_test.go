@@ -48,6 +48,57 @@ func TestRetentionCountsFromTheReplacement(t *testing.T) {
 	}
 }
 
+func TestVersionFileStaysAsLongAsItsSnapshot(t *testing.T) {
+	r := newRig(t)
+	table := r.create()
+
+	const commitsInRetention = 25
+	for range commitsInRetention + 5 {
+		r.now = r.now.Add(retention / commitsInRetention)
+		r.appendRows(table, 1)
+	}
+	must(t, table.DeleteExpired(r.ctx))
+
+	var ofFiles, retained []int64
+	for _, name := range r.named(".metadata.json") {
+		version, _ := parseVersionName(name)
+		m, err := parseMetadata([]byte(r.get(name)), version)
+		must(t, err)
+		ofFiles = append(ofFiles, m.LastSequenceNumber)
+	}
+	for _, s := range table.metadata.Snapshots {
+		retained = append(retained, s.SequenceNumber)
+	}
+
+	slices.Sort(ofFiles)
+	if !slices.Equal(ofFiles, retained) {
+		t.Errorf("the snapshots %v have their files, want %v", ofFiles, retained)
+	}
+}
+
+func TestVersionFilesAreBounded(t *testing.T) {
+	const versions = 100
+
+	for name, c := range map[string]struct {
+		size            int64
+		snapshots, kept int
+	}{
+		"few snapshots": {size: 1, snapshots: 2, kept: minKeptVersions},
+		"large files":   {size: maxVersionsBytes / 32, snapshots: 90, kept: 32},
+		"huge files":    {size: maxVersionsBytes, snapshots: 90, kept: minKeptVersions},
+	} {
+		listed := metadataListing{newest: versions, versionSizes: map[int64]int64{}}
+		for i := range int64(versions) {
+			listed.versionSizes[i+1] = c.size
+		}
+
+		kept := versions - len(expiredVersions(listed, c.snapshots))
+		if kept != c.kept {
+			t.Errorf("%s: %d stay, want %d", name, kept, c.kept)
+		}
+	}
+}
+
 func TestWrongClocksLeaveTheLogInOrder(t *testing.T) {
 	r := newRig(t)
 	table := r.create()
