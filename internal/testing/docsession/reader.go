@@ -27,8 +27,9 @@ const (
 // The first broker's addresses, as the page has them.
 const pageKafka, pageHTTP = "127.0.0.1:9092", "127.0.0.1:9644"
 
-// pageReceiver is the port of the webhooks' receiver, as the page has it in a URL and in Python.
-var pageReceiver = regexp.MustCompile(`(127\.0\.0\.1(:|", ))8000\b`)
+// pageReceiver is the port of the webhooks' receiver, or of the catalog, as the page has it in a URL
+// and in Python.
+var pageReceiver = regexp.MustCompile(`(127\.0\.0\.1(:|", ))(8000|8181)\b`)
 
 // firstBroker is the row of the table of millrace dev that has the real ones.
 var firstBroker = regexp.MustCompile(`(?m)^ *1 +(\S+) +http://(\S+)\n`)

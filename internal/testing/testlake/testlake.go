@@ -21,6 +21,8 @@ var (
 	DuckDB    = &Reader{Name: "DuckDB", script: script{file: "with_duckdb.py"}}
 	PyIceberg = &Reader{Name: "PyIceberg", script: script{file: "with_pyiceberg.py"}}
 	Spark     = &Reader{Name: "Spark", script: script{file: "with_spark.py", needsSpark: true}}
+	// Java is Iceberg's own client. It can only Browse.
+	Java = &Reader{Name: "Java", script: script{file: "with_java.py", needsSpark: true}}
 )
 
 var inspector = script{file: "check_table.py"}
@@ -36,6 +38,18 @@ type Table struct {
 	// Location is an absolute path, or s3://BUCKET/PREFIX on the server S3.
 	Location string
 	S3       *tests3.Server
+	// Catalog, unless nil, is where readers look the table up.
+	Catalog *Catalog
+}
+
+// Catalog is a REST catalog with TLS, and a table in its namespace millrace.
+type Catalog struct {
+	URI    string `json:"uri"`
+	CAFile string `json:"ca_file"`
+	Token  string `json:"token"`
+	// Exchange has the reader send the token as an OAuth client secret.
+	Exchange bool   `json:"exchange"`
+	Table    string `json:"table"`
 }
 
 // Query selects a part of a table. The zero value selects all of its current snapshot.
@@ -94,12 +108,32 @@ func (r *Reader) TryRead(t testing.TB, table Table, query Query) (Result, error)
 	return result, err
 }
 
+// Overview is what Browse has found.
+type Overview struct {
+	// Tables are all of the catalog, as NAMESPACE.NAME.
+	Tables []string
+	// Refusal is the error of the attempt to drop the table, and Rows the table's rows after that.
+	Refusal string
+	Rows    int
+}
+
+// Browse lists a table's catalog, tries to drop the table, and counts its rows.
+func (r *Reader) Browse(t testing.TB, table Table) (Overview, error) {
+	t.Helper()
+	browse := newRequest(t, table, Query{})
+	browse.Browse = true
+
+	var overview Overview
+	err := r.script.call(browse, &overview)
+	return overview, err
+}
+
 // Report is what Inspect has found.
 type Report struct {
 	// Faults say where the table departs from the specification, or its metadata from its files.
 	Faults []string
-	// Orphans are the files that no retained snapshot uses, apart from the hint and the 20 versions up
-	// to the one that it names. The files of a commit that is under way are among them.
+	// Orphans are the files that no retained snapshot uses, apart from the hint, their versions and
+	// the last 20. The files of a commit that is under way are among them.
 	Orphans []string
 	// Snapshots are the retained ones, oldest first.
 	Snapshots []Snapshot
@@ -127,11 +161,13 @@ type request struct {
 	Query
 	Location string            `json:"location"`
 	S3       map[string]string `json:"s3,omitempty"`
+	Catalog  *Catalog          `json:"catalog,omitempty"`
+	Browse   bool              `json:"browse,omitempty"`
 }
 
 func newRequest(t testing.TB, table Table, query Query) request {
 	t.Helper()
-	r := request{Query: query, Location: table.Location}
+	r := request{Query: query, Location: table.Location, Catalog: table.Catalog}
 
 	switch {
 	case table.S3 != nil:

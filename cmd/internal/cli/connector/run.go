@@ -23,6 +23,7 @@ const connectPause = 2 * time.Second
 
 type runOptions struct {
 	source
+	catalog             catalogOptions
 	metricsAddr         string
 	logLevel, logFormat string
 	wait                bool
@@ -31,19 +32,23 @@ type runOptions struct {
 func newRunCmd(a *app.App) *cobra.Command {
 	o := &runOptions{source: source{app: a}}
 	c := o.command(o.run, &cobra.Command{
-		Use:   "run -f FILE... [--metrics-addr HOST:PORT] [--wait]",
+		Use:   "run -f FILE... [--metrics-addr HOST:PORT] [--catalog-addr HOST:PORT] [--wait]",
 		Short: "Run the connectors of a file",
 		Long: `Run the connectors of a file until the command is stopped. Further instances of the command take over from each other: they share the work of a webhook, and stand by while one captures a database or writes a table. A connector that fails tries again every 30 seconds, while the others go on.
 
-Ctrl-C, SIGTERM and SIGHUP let the work under way finish, for at most 20 seconds. Secret files are read again when they change, and the file itself only at a start.`,
+Ctrl-C, SIGTERM and SIGHUP let the work under way finish, for at most 20 seconds. Secret files are read again when they change, and the file itself only at a start.
+
+With --catalog-addr, each instance serves the file's tables as a read-only Iceberg REST catalog under /iceberg, in the namespace millrace. An address that other machines can reach needs a certificate and a token.`,
 		Example: `  millrace connector run -f system.yaml
-  millrace connector run -f system.yaml --metrics-addr :9645`,
+  millrace connector run -f system.yaml --metrics-addr :9645
+  millrace connector run -f system.yaml --catalog-addr 127.0.0.1:8181`,
 	})
 
 	c.Flags().StringVar(&o.metricsAddr, "metrics-addr", "", "serve /metrics, /livez and /readyz at this HOST:PORT, without TLS or a login")
 	c.Flags().BoolVar(&o.wait, "wait", false, "at the start, wait until a broker answers and accepts the login")
 	c.Flags().StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error")
 	c.Flags().StringVar(&o.logFormat, "log-format", "auto", "text or json; auto: text if standard error is a terminal")
+	o.catalog.addFlags(c)
 	return c
 }
 
@@ -54,6 +59,13 @@ func (o *runOptions) run(ctx context.Context, connectors []connector.Declared) e
 		return err
 	}
 	a.OutliveTerminal()
+
+	// The catalog needs only the stores, so it also answers while --wait waits for the cluster.
+	stopCatalog, err := o.catalog.serve(connectors, log)
+	if err != nil {
+		return err
+	}
+	defer stopCatalog()
 
 	var routes routes
 	if o.metricsAddr != "" {

@@ -112,3 +112,12 @@ func TestAUselessTableHasWarnings(t *testing.T) {
 	sh.awaitDescribed("clicks", "Warning: columns stay null, since no record of this run has had their fields: user;")
 	sh.awaitDescribed("clicks", "Warning: the table has got bad rows")
 }
+
+func TestBadCatalogFlagsAreMistakesOfUsage(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t).with("MILLRACE_BROKERS=" + millracetest.Start(t).String())
+	file := sh.write("system.yaml", tableFile)
+
+	sh.expect(connector("run", "-f", file, "--catalog-token-file", "token"), 2, "needs --catalog-addr")
+	sh.expect(connector("run", "-f", file, "--catalog-addr", "127.0.0.1:0", "--catalog-token-file", secret), 2, "--catalog-token-file: ")
+}

@@ -54,6 +54,8 @@ type rig struct {
 	lake
 	t       *testing.T
 	brokers []string
+	// flags are further ones for the command.
+	flags []string
 
 	location string // as the connector's file has it
 	table    testlake.Table
@@ -114,6 +116,7 @@ func (r *rig) command(verb string, keys ...string) *exec.Cmd {
 	must(r.t, os.WriteFile(file, []byte(text), 0o600))
 
 	command := exec.CommandContext(r.t.Context(), r.binary, "connector", verb, "-f", file, "--brokers", strings.Join(r.brokers, ","))
+	command.Args = append(command.Args, r.flags...)
 	command.SysProcAttr = kafkajars.ChildAttributes()
 
 	// The zone is far from UTC, which must not show in any day or time.

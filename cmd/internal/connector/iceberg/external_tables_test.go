@@ -23,6 +23,7 @@ var scenarios = []struct {
 	{"Filters", filters},
 	{"Evolution", evolution},
 	{"NestedEvolution", nestedEvolution},
+	{"Catalog", throughCatalog},
 	{"ManyPages", manyPages},
 	{"AvroTypes", avroTypes},
 	{"ProtobufTypes", protobufTypes},

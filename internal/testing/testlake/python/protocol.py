@@ -15,6 +15,14 @@ class S3(TypedDict):
     secret: str
 
 
+class Catalog(TypedDict):
+    uri: str
+    ca_file: str
+    token: str
+    exchange: bool
+    table: str
+
+
 class Filter(TypedDict):
     column: str
     type: str
@@ -29,6 +37,24 @@ class Request(TypedDict, total=False):
     filter: Filter
     columns: list[str]
     sql: str
+    catalog: Catalog
+    browse: bool
+
+
+def catalog_properties(catalog: Catalog) -> dict[str, str]:
+    """Returns the settings that PyIceberg and Iceberg's Java client have in common."""
+    addresses = {"uri": catalog["uri"], "oauth2-server-uri": catalog["uri"] + "/v1/oauth/tokens"}
+    if catalog["exchange"]:
+        return addresses | {"credential": "reader:" + catalog["token"]}
+    return addresses | {"token": catalog["token"]}
+
+
+def error_of(action: Callable[[], object]) -> str:
+    try:
+        action()
+    except Exception as error:
+        return str(error)[:1000]
+    return ""
 
 
 def serve(handle: Callable[[Request], object]) -> None:

@@ -5,7 +5,7 @@ import importlib.resources
 import duckdb
 
 import canonical
-from protocol import S3, Filter, Request, serve
+from protocol import S3, Catalog, Filter, Request, error_of, serve
 
 
 def connect() -> duckdb.DuckDBPyConnection:
@@ -45,16 +45,49 @@ def condition(where: Filter) -> str:
     return f"{start} CAST({text} AS {where['type']})"
 
 
-def read(database: duckdb.DuckDBPyConnection, request: Request) -> object:
-    if "s3" in request:
-        database.execute(secret(request["s3"]))
+def attach(database: duckdb.DuckDBPyConnection, catalog: Catalog) -> str:
+    """Attaches a catalog, and returns the name of its table."""
+    token = quoted(catalog["token"])
+    login = f"CLIENT_ID 'reader', CLIENT_SECRET {token}" if catalog["exchange"] else f"TOKEN {token}"
+
+    database.execute(f"SET ca_cert_file = {quoted(catalog['ca_file'])}")
+    database.execute("DETACH DATABASE IF EXISTS lake")
+    database.execute(f"""ATTACH 'lake' (TYPE iceberg, ENDPOINT {quoted(catalog["uri"])}, {login},
+        ACCESS_DELEGATION_MODE 'none')""")
+    return f'lake.millrace."{catalog["table"]}"'
+
+
+def browse(database: duckdb.DuckDBPyConnection, catalog: Catalog) -> object:
+    table = attach(database, catalog)
+    listed = database.execute("SELECT schema, name FROM (SHOW ALL TABLES) WHERE database = 'lake'").fetchall()
+    return {
+        "tables": [".".join(row) for row in listed],
+        "refusal": error_of(lambda: database.execute(f"DROP TABLE {table}")),
+        "rows": len(database.execute(f"FROM {table}").to_arrow_table()),
+    }
+
+
+def source(database: duckdb.DuckDBPyConnection, request: Request) -> str:
+    """Returns what follows FROM."""
+    if "catalog" in request:
+        table = attach(database, request["catalog"])
+        return f"{table} AT (VERSION => {request['snapshot']})" if "snapshot" in request else table
 
     arguments = quoted(request["location"])
     if "snapshot" in request:
         arguments += f", snapshot_from_id = {request['snapshot']}"
+    return f"iceberg_scan({arguments})"
+
+
+def read(database: duckdb.DuckDBPyConnection, request: Request) -> object:
+    if "s3" in request:
+        database.execute(secret(request["s3"]))
+
+    if "browse" in request:
+        return browse(database, request["catalog"])
 
     columns = ", ".join(request.get("columns", ["*"]))
-    query = f"SELECT {columns} FROM iceberg_scan({arguments})"
+    query = f"SELECT {columns} FROM {source(database, request)}"
     if "filter" in request:
         query += " WHERE " + condition(request["filter"])
 

@@ -2,12 +2,14 @@
 
 from collections.abc import Callable
 from decimal import Decimal
+from typing import Any
 
 from pyiceberg import expressions
-from pyiceberg.table import StaticTable
+from pyiceberg.catalog.rest import RestCatalog
+from pyiceberg.table import StaticTable, Table
 
 import canonical
-from protocol import S3, Filter, Request, serve
+from protocol import S3, Filter, Request, catalog_properties, error_of, serve
 
 OPERATORS: dict[str, Callable[..., expressions.BooleanExpression]] = {
     "=": expressions.EqualTo,
@@ -54,9 +56,42 @@ def condition(where: Filter) -> expressions.BooleanExpression:
     return operator(where["column"], literal(where["type"], canonical.bare(where["value"])))
 
 
+def store_settings(request: Request) -> dict[str, str]:
+    return properties(request["s3"]) if "s3" in request else {}
+
+
+def open_catalog(request: Request) -> RestCatalog:
+    settings: dict[str, Any] = store_settings(request) | catalog_properties(request["catalog"])
+    settings["ssl"] = {"cabundle": request["catalog"]["ca_file"]}
+    return RestCatalog("lake", **settings)
+
+
+def open_table(request: Request) -> Table:
+    if "catalog" in request:
+        table: Table = open_catalog(request).load_table(("millrace", request["catalog"]["table"]))
+        return table
+    return StaticTable.from_metadata(request["location"], store_settings(request))
+
+
+def browse(request: Request) -> object:
+    catalog = open_catalog(request)
+    name = ("millrace", request["catalog"]["table"])
+    assert catalog.table_exists(name)
+    assert not catalog.table_exists("millrace.missing")
+
+    tables = [table for space in catalog.list_namespaces() for table in catalog.list_tables(space)]
+    return {
+        "tables": [".".join(table) for table in tables],
+        "refusal": error_of(lambda: catalog.purge_table(name)),
+        "rows": len(catalog.load_table(name).scan().to_arrow()),
+    }
+
+
 def read(request: Request) -> object:
-    settings = properties(request["s3"]) if "s3" in request else {}
-    table = StaticTable.from_metadata(request["location"], settings)
+    if "browse" in request:
+        return browse(request)
+
+    table = open_table(request)
 
     columns = tuple(request.get("columns", ["*"]))
     scan = table.scan(selected_fields=columns, snapshot_id=request.get("snapshot"))

@@ -1,11 +1,13 @@
 """Reads tables with Spark. The argument is the folder with the jars of pom.xml."""
 
 import sys
+import uuid
+from typing import Any
 
 from pyspark.sql import SparkSession
 
 import canonical
-from protocol import S3, Filter, Request, serve
+from protocol import S3, Filter, Request, catalog_properties, error_of, serve
 
 # Spark's names for Iceberg's, where they differ.
 TYPE_NAMES = {"timestamp": "timestamp_ntz", "timestamptz": "timestamp_ltz"}
@@ -63,12 +65,68 @@ def condition(where: Filter) -> str:
     return f"{start} CAST('{text}' AS {TYPE_NAMES.get(where['type'], where['type'])})"
 
 
+def trust(jvm: Any, ca_file: str) -> None:
+    """Lets Java's next clients trust only this CA."""
+    factory = jvm.java.security.cert.CertificateFactory.getInstance("X.509")
+    store = jvm.java.security.KeyStore.getInstance("PKCS12")
+    store.load(None, None)
+    store.setCertificateEntry("ca", factory.generateCertificate(jvm.java.io.FileInputStream(ca_file)))
+
+    managers = jvm.javax.net.ssl.TrustManagerFactory.getInstance("PKIX")
+    managers.init(store)
+    context = jvm.javax.net.ssl.SSLContext.getInstance("TLS")
+    context.init(None, managers.getTrustManagers(), None)
+    jvm.javax.net.ssl.SSLContext.setDefault(context)
+
+
+def java_properties(request: Request) -> dict[str, str]:
+    properties = catalog_properties(request["catalog"])
+    if "s3" in request:
+        # Iceberg's own client of S3 would ignore s3_settings, and turn to Amazon.
+        properties["io-impl"] = "org.apache.iceberg.hadoop.HadoopFileIO"
+    return properties
+
+
+def add_catalog(session: SparkSession, request: Request) -> str:
+    """Returns the name of a new catalog, since Spark keeps the settings and tables of one that it knows."""
+    trust(session._jvm, request["catalog"]["ca_file"])
+
+    name = "lake_" + uuid.uuid4().hex
+    session.conf.set(f"spark.sql.catalog.{name}", "org.apache.iceberg.spark.SparkCatalog")
+    for key, value in (java_properties(request) | {"type": "rest"}).items():
+        session.conf.set(f"spark.sql.catalog.{name}.{key}", value)
+    return name
+
+
+def browse(session: SparkSession, request: Request) -> object:
+    catalog = add_catalog(session, request)
+    table = f"{catalog}.millrace.`{request['catalog']['table']}`"
+    listed = session.sql(f"SHOW TABLES IN {catalog}.millrace").collect()
+    assert session.table(table + ".snapshots").collect()
+
+    # With PURGE, Spark would delete the files itself.
+    assert error_of(lambda: session.sql(f"DROP TABLE {table} PURGE"))
+    return {
+        "tables": [f"{row.namespace}.{row.tableName}" for row in listed],
+        "refusal": error_of(lambda: session.sql(f"DROP TABLE {table}")),
+        "rows": len(session.table(table).collect()),
+    }
+
+
 def read(request: Request) -> object:
-    reader = session_for(request.get("s3")).read.format("iceberg")
+    session = session_for(request.get("s3"))
+    if "browse" in request:
+        return browse(session, request)
+
+    reader = session.read.format("iceberg")
     if "snapshot" in request:
         reader = reader.option("versionAsOf", request["snapshot"])
 
-    frame = reader.load(request["location"])
+    if "catalog" in request:
+        frame = reader.table(f"{add_catalog(session, request)}.millrace.`{request['catalog']['table']}`")
+    else:
+        frame = reader.load(request["location"])
+
     if "filter" in request:
         frame = frame.where(condition(request["filter"]))
     if "columns" in request:

@@ -1,0 +1,113 @@
+package catalog
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/millrace/millrace/internal/httpguard"
+)
+
+const (
+	tokensPath   = basePath + "/v1/oauth/tokens"
+	maxFormBytes = 64 << 10
+
+	clientCredentialsGrant = "client_credentials"
+	tokenExchangeGrant     = "urn:ietf:params:oauth:grant-type:token-exchange"
+	accessTokenType        = "urn:ietf:params:oauth:token-type:access_token"
+
+	// refreshSeconds is when a client is to ask again. The token holds until its file changes, but PyIceberg
+	// refuses a response without such a time.
+	refreshSeconds = 3600
+)
+
+// login decides who may use the catalog.
+type login struct {
+	// token is nil for a catalog that is open to all of this machine.
+	token *fromFiles[string]
+}
+
+// guard serves the route for tokens, and passes the other requests that it admits to next.
+func (l login) guard(next http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		host := (&url.URL{Host: r.Host}).Hostname()
+
+		switch {
+		case l.token == nil && httpguard.IsDomain(host):
+			forbidden.withMessage("without --catalog-token-file, the catalog does not answer to the name %.100q; use 127.0.0.1", host).write(w)
+
+		case r.Method == http.MethodPost && r.URL.Path == tokensPath:
+			r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
+			l.exchange(r).write(w)
+
+		case l.token != nil && !isAmong(l.token.current(), bearerToken(r)):
+			notAuthorized.withMessage("the token is missing or wrong; send the one in the connector's --catalog-token-file").write(w)
+
+		default:
+			next.ServeHTTP(w, r)
+		}
+	}
+}
+
+// exchange answers an OAuth request. The access token is the secret that the client has just shown, so
+// every instance accepts it, and a change of the file revokes it.
+func (l login) exchange(r *http.Request) response {
+	if l.token == nil {
+		return oauthError(http.StatusBadRequest, "invalid_request", "this catalog has no --catalog-token-file; connect without a credential")
+	}
+
+	err := r.ParseForm()
+	if err != nil || !r.PostForm.Has("grant_type") {
+		return oauthError(http.StatusBadRequest, "invalid_request", "the body must be a short URL-encoded form with grant_type")
+	}
+
+	shown := clientSecrets(r)
+	switch r.PostForm.Get("grant_type") {
+	case clientCredentialsGrant:
+	case tokenExchangeGrant:
+		// This is how Iceberg's Java client refreshes its token.
+		shown = append(shown, bearerToken(r))
+	default:
+		return oauthError(http.StatusBadRequest, "unsupported_grant_type", "use the grant_type "+clientCredentialsGrant)
+	}
+
+	token := l.token.current()
+	if !isAmong(token, shown...) {
+		return oauthError(http.StatusUnauthorized, "invalid_client", "the client secret must be the token in the connector's --catalog-token-file")
+	}
+	return success(object{"access_token": token, "token_type": "bearer", "issued_token_type": accessTokenType, "expires_in": refreshSeconds})
+}
+
+// clientSecrets returns each text that a request may mean as its client secret.
+func clientSecrets(r *http.Request) []string {
+	// RFC 6749 has a client escape the password of the header, but PyIceberg does not.
+	_, password, _ := r.BasicAuth()
+	unescaped, _ := url.QueryUnescape(password)
+
+	// A token has no spaces, so a space is a + that the client has not escaped, as with curl -d.
+	inForm := strings.ReplaceAll(r.PostForm.Get("client_secret"), " ", "+")
+	return []string{password, unescaped, inForm}
+}
+
+func bearerToken(r *http.Request) string {
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		return ""
+	}
+	return token
+}
+
+// isAmong reports whether a client has shown the token. The time that it takes says nothing about the token.
+func isAmong(token string, shown ...string) bool {
+	want := sha256.Sum256([]byte(token))
+	for _, text := range shown {
+		// A program that reads the same file often sends its line break too.
+		got := sha256.Sum256([]byte(strings.TrimSpace(text)))
+		if subtle.ConstantTimeCompare(got[:], want[:]) == 1 {
+			return true
+		}
+	}
+	return false
+}
