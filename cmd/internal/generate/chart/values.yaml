@@ -79,6 +79,17 @@ connectors:
     requests: {cpu: 100m, memory: 128Mi}
   podLabels: {}
   podAnnotations: {}
+  # One read-only Iceberg REST catalog for all tables of apply.file, which every copy serves, at
+  # https://NAME-catalog.NAMESPACE.svc:8181/iceberg. It needs both Secrets, whatever security says.
+  catalog:
+    enabled: false
+    # Has tls.crt and tls.key, for the host names that readers use. It cannot be the brokers' Secret.
+    tlsSecret: ""
+    # Has the key token.
+    tokenSecret: ""
+    # ClusterIP, or for readers outside Kubernetes NodePort or LoadBalancer.
+    serviceType: ClusterIP
+    serviceAnnotations: {}
 
 # With OnDelete, an upgrade restarts no pod: you delete them one at a time. A deleted pod goes on
 # serving for up to five minutes while the others have no majority without it, unless you add --now.

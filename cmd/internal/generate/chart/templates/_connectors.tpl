@@ -1,4 +1,5 @@
-{{/* What a container needs to read the connectors of apply.file, and to log in as their user. */}}
+{{/* What a container needs to read the connectors of apply.file, and to log in as their user. It
+ends with the list of mounts, which the caller may continue. */}}
 {{- define "millrace.connectorContainer" -}}
 {{- $connectors := .Values.connectors -}}
 {{ include "millrace.containerSettings" . }}

@@ -19,6 +19,10 @@ which may have 63. It is not shortened, since the certificate has it too. */}}
   {{- include "millrace.name" . }}.{{ .Release.Namespace }}.svc
 {{- end -}}
 
+{{- define "millrace.catalogHost" -}}
+  {{- include "millrace.name" . }}-catalog.{{ .Release.Namespace }}.svc
+{{- end -}}
+
 {{- define "millrace.tlsSecret" -}}
   {{- .Values.security.tlsSecret | default (printf "%s-tls" (include "millrace.name" .)) -}}
 {{- end -}}

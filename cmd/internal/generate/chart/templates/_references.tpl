@@ -50,6 +50,11 @@ account or a priority class, which a user may not be allowed to look up. */}}
   name: {{ .connectors.secret | default .apply.secret | quote }}
   keys: {{ list .connectors.user | compact | toJson }}
 {{- end }}
+{{- $catalog := .connectors.catalog | default dict }}
+{{- if and .connectors.replicas $catalog.enabled $catalog.tlsSecret $catalog.tokenSecret }}
+- {where: connectors.catalog.tlsSecret, kind: Secret, name: {{ quote $catalog.tlsSecret }}, keys: [tls.crt, tls.key]}
+- {where: connectors.catalog.tokenSecret, kind: Secret, name: {{ quote $catalog.tokenSecret }}, keys: [token]}
+{{- end }}
 {{- range .imagePullSecrets }}
 - {where: imagePullSecrets, kind: Secret, name: {{ quote .name }}}
 {{- end }}

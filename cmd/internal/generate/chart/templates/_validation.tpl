@@ -142,6 +142,29 @@ the node would notice, and not start the container. */}}
   {{- end -}}
 {{- end -}}
 
+{{/* Fails for a catalog with which the connectors' pods would not start. It gets the root. */}}
+{{- define "millrace.checkCatalog" -}}
+  {{- $catalog := .Values.connectors.catalog -}}
+  {{- if not (contains "iceberg" (.Values.apply.file | default "")) -}}
+    {{- fail "connectors.catalog.enabled is set, but apply.file declares no connector of the type iceberg: add one, or turn the catalog off" -}}
+  {{- end -}}
+  {{- if not $catalog.tokenSecret -}}
+    {{- fail "the catalog needs a token: name a Secret with the key token in connectors.catalog.tokenSecret" -}}
+  {{- end -}}
+
+  {{- /* With the brokers' key, a connector's pod could pass for a broker. */ -}}
+  {{- $isOfBrokers := and .Values.security.enabled (eq (toString $catalog.tlsSecret) (include "millrace.tlsSecret" .)) -}}
+  {{- if or (not $catalog.tlsSecret) $isOfBrokers -}}
+    {{- fail (printf "the catalog needs a certificate of its own, for %s: name a Secret with tls.crt and tls.key in connectors.catalog.tlsSecret" (include "millrace.catalogHost" .)) -}}
+  {{- end -}}
+
+  {{- range .Values.connectors.extraVolumes -}}
+    {{- if has .name (list "catalog-tls" "catalog-token") -}}
+      {{- fail (printf "connectors.extraVolumes: the catalog has a volume %s of its own: choose another name" .name) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
 {{/* Fails for an argument that overrides one of the chart's, or that is really two. */}}
 {{- define "millrace.checkExtraArg" -}}
   {{- if regexMatch "^-[a-z-]+ " . -}}

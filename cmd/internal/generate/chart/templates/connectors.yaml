@@ -1,5 +1,6 @@
 {{- $connectors := .Values.connectors -}}
 {{- if $connectors.replicas -}}
+{{- $catalog := $connectors.catalog | default dict -}}
 {{- $name := printf "%s-connectors" (include "millrace.name" .) -}}
 {{- $selector := include "millrace.labels" . | fromYaml -}}
 {{- $_ := set $selector "app.kubernetes.io/component" "connectors" -}}
@@ -37,9 +38,28 @@ spec:
       containers:
         - name: connectors
           {{- include "millrace.connectorContainer" . | nindent 10 }}
-          args: [connector, run, -f, /etc/millrace/apply/system.yaml, "--metrics-addr=:9645", --wait]
+            {{- if $catalog.enabled }}
+            - {name: catalog-tls, mountPath: /etc/millrace/catalog-tls, readOnly: true}
+            - {name: catalog-token, mountPath: /etc/millrace/catalog-token, readOnly: true}
+            {{- end }}
+          args:
+            - connector
+            - run
+            - -f
+            - /etc/millrace/apply/system.yaml
+            - --metrics-addr=:9645
+            - --wait
+            {{- if $catalog.enabled }}
+            - --catalog-addr=:8181
+            - --catalog-tls-cert=/etc/millrace/catalog-tls/tls.crt
+            - --catalog-tls-key=/etc/millrace/catalog-tls/tls.key
+            - --catalog-token-file=/etc/millrace/catalog-token/token
+            {{- end }}
           ports:
             - {name: metrics, containerPort: 9645}
+            {{- if $catalog.enabled }}
+            - {name: catalog, containerPort: 8181}
+            {{- end }}
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
             timeoutSeconds: 5
@@ -53,6 +73,34 @@ spec:
           resources: {{ $connectors.resources | default dict | toJson }}
       volumes:
         {{- include "millrace.connectorVolumes" . | nindent 8 }}
+        {{- if $catalog.enabled }}
+        - name: catalog-tls
+          secret:
+            secretName: {{ quote $catalog.tlsSecret }}
+            items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
+        - name: catalog-token
+          secret:
+            secretName: {{ quote $catalog.tokenSecret }}
+            items: [{key: token, path: token}]
+        {{- end }}
+{{- if $catalog.enabled }}
+{{- include "millrace.checkCatalog" . }}
+---
+# Each pod runs all connectors and reads the tables from their stores, so any of them can answer.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ printf "%s-catalog" (include "millrace.name" .) | quote }}
+  namespace: {{ quote .Release.Namespace }}
+  labels:
+    {{- include "millrace.labels" . | nindent 4 }}
+  annotations: {{ $catalog.serviceAnnotations | default dict | toJson }}
+spec:
+  type: {{ $catalog.serviceType | default "ClusterIP" }}
+  selector: {{ toJson $selector }}
+  ports:
+    - {name: catalog, port: 8181, targetPort: catalog, appProtocol: https}
+{{- end }}
 ---
 # Fails the release if the connectors lack a secret or a right once the file has been applied.
 apiVersion: batch/v1
