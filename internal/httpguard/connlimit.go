@@ -58,7 +58,8 @@ func (l *connLimit) admit(c net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.open) >= l.limit {
-		first, end := net.Conn(nil), time.Now()
+		var first net.Conn
+		end := time.Now()
 		for other, until := range l.open {
 			if until.Before(end) {
 				first, end = other, until
