@@ -53,6 +53,14 @@ func TestLagBeforeTheFirstCommit(t *testing.T) {
 		})
 	}
 	c.wantWithout("/metrics", `lag_records{group="millrace-connector.lake"`, `missed_records{group="classic",topic="t"} 1`)
+
+	const forAlerts = `certain_lag_seconds{group="classic",topic="t"} `
+	c.want("GET", "/metrics", "", 200, forAlerts+"0\n")
+	c.want("POST", recordsOfT, "v", 200)
+	apitest.Eventually(t, "a new record makes the lag certain", func() bool {
+		page, _ := c.want("GET", "/metrics", "", 200)
+		return strings.Contains(page, forAlerts) && !strings.Contains(page, forAlerts+"0\n")
+	})
 }
 
 func TestConsoleGivesTheCauseOfAStuckGroup(t *testing.T) {
@@ -66,6 +74,14 @@ func TestConsoleGivesTheCauseOfAStuckGroup(t *testing.T) {
 		// The other brokers take samples only once a console has asked them.
 		c.want("GET", "/ui/groups", "", 200, ">Active<")
 		apitest.Elapse(110 * time.Second)
+
+		// So far the members look like ones that began at the end, and a new record gets its minute.
+		c.want("GET", "/ui/groups", "", 200, ">Lacks a commit<")
+		c.wantWithout("/ui/", "is stuck")
+		c.want("POST", recordsOfT, "v", 200)
+		apitest.Elapse(30 * time.Second)
+		c.wantWithout("/ui/", "is stuck")
+		apitest.Elapse(80 * time.Second)
 
 		kafka := cluster.client()
 		createTopic1(t, kafka, connectorstatus.Topic, 1, 1)

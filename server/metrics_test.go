@@ -146,6 +146,7 @@ func (s scraper) groups() {
 	s.commit(b, "g", 6, 3)
 	s.rose(nil, series{lagRecords: 4 + 7}, b)
 	s.aged(lagSeconds, begin.Add(3*time.Hour), b)
+	s.aged(`consumer_group_certain_lag_seconds{group="g",topic="t"}`, begin.Add(3*time.Hour), b)
 
 	_, err := s.admin(b).DeleteRecords(s.Context(), kadm.OffsetsList{{Topic: "t", Partition: 1, At: 5}}.Offsets())
 	s.ok(err)

@@ -106,7 +106,7 @@ func otherCauses() map[string][]series {
 func alertCases() map[string][]series {
 	const (
 		requests  = `1 millrace_kafka_requests_total api=`
-		lag       = `1 millrace_consumer_group_lag_seconds group="g",topic="t"`
+		lag       = `1 millrace_consumer_group_certain_lag_seconds group="g",topic="t"`
 		mirrorLag = `m millrace_mirror_lag_seconds topic="t"`
 		archiving = `1 millrace_share_group_records group="q",topic="t",state="archiving"`
 		problems  = `1 millrace_share_group_problem_partitions group="q",topic="t"`

@@ -38,11 +38,14 @@ type Lag struct {
 	Missed int64
 	// Stalled is for how long the group has had members and lag, and has committed no other offset.
 	Stalled time.Duration
+	// Uncertain takes the place of Stalled while the group may have begun at the end. See [Arrivals].
+	Uncertain time.Duration
 	// Queue is set for a share group, whose Records are those that it has not finished.
 	Queue tags.QueueFigures
 
 	group   string
 	topicID segment.TopicID
+	end     int64 // of the log, once it is counted
 }
 
 // Of returns an unknown lag for each partition that counts by [rules.CountsAsLag], sorted by topic and
@@ -88,6 +91,7 @@ func (l *Lag) Add(other Lag) {
 		seconds = -1
 	}
 	l.Records, l.Seconds, l.Stalled = records, seconds, max(l.Stalled, other.Stalled)
+	l.Uncertain = max(l.Uncertain, other.Uncertain)
 	l.Withheld += other.Withheld
 	l.Missed += other.Missed
 	l.Queue.Add(other.Queue)

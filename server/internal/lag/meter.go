@@ -43,6 +43,7 @@ func (m *Meter) Count(ctx context.Context, groups ...[]Lag) {
 	for l := range each(groups) {
 		if b, known := backlogs[l.Position()]; known {
 			l.Next = int64(b.From)
+			l.end = l.Next + b.Records
 			l.Withheld = max(b.Withheld, 0)
 			l.Records = b.Records - l.Withheld
 			l.Missed = rules.Missed(l.group, l.Committed, l.Next)

@@ -216,8 +216,8 @@ groups:
       # A group that works off old records is quiet while the age of its next record falls.
       - alert: MillraceConsumerGroupFallsBehind
         expr: |-
-          max by (job, group, topic) (millrace_consumer_group_lag_seconds{[[.Job]]}) > 300
-            and max by (job, group, topic) (deriv(millrace_consumer_group_lag_seconds{[[.Job]]}[10m])) > 0
+          max by (job, group, topic) (millrace_consumer_group_certain_lag_seconds{[[.Job]]}) > 300
+            and max by (job, group, topic) (deriv(millrace_consumer_group_certain_lag_seconds{[[.Job]]}[10m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:

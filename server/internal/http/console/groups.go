@@ -85,6 +85,9 @@ func (g *group) state() cell {
 		return badge("Rebalancing", warn)
 	case g.stuck():
 		return badge("Stuck", bad)
+	case g.lag.Uncertain >= stuckAfter:
+		// It has begun at the end of an idle partition, or fails at the first record there.
+		return badge("Lacks a commit", neutral)
 	}
 	return badge("Active", good)
 }
@@ -109,8 +112,8 @@ func (p *page) stuckNotice(g *group) notice {
 		n.Text = obstacle
 		n.Link = showConnectors
 	case lacksCommit:
-		n.Text = "A member has had a partition with records for " + stalled + ", and has never committed there. " +
-			"It fails at the first record, does not commit, or began at the end and has had no record since."
+		n.Text = "A member has had a partition with new records for " + stalled + ", and has never committed there. " +
+			"It fails at the first record, or does not commit."
 	default:
 		n.Text = "It has members, and a partition with lag has not moved for " + stalled + ". Look at that partition's next record, and at the consumer's log."
 	}

@@ -45,14 +45,21 @@ type groupsResponse struct {
 type groupPosition struct {
 	group string
 	replication.Position
+	// isCertain is part of the key, so that the time starts again with the record that makes a lag certain.
+	isCertain bool
 }
 
 type lagTracker struct {
-	meter lag.Meter
+	meter    lag.Meter
+	arrivals lag.Arrivals
 
 	mu      sync.Mutex
 	watched map[string]time.Time        // by group: when somebody last looked
 	stalled map[groupPosition]time.Time // since when; replaced by each sample, and never changed
+}
+
+func (t *lagTracker) positionOf(group string, l lag.Lag) groupPosition {
+	return groupPosition{group, l.Position(), t.arrivals.IsCertain(l)}
 }
 
 // Groups returns the named groups with each partition's lag in records and seconds, or all groups with
@@ -136,15 +143,22 @@ func (r *Recorder) fillQueues(ctx context.Context, queues []Group) (complete boo
 	return complete
 }
 
+// lagsOf returns the lags of each group that is not a queue.
+func lagsOf(all []Group) (lags [][]lag.Lag) {
+	for _, g := range all {
+		if !g.IsQueue() {
+			lags = append(lags, g.Lags)
+		}
+	}
+	return lags
+}
+
 func (r *Recorder) fillLags(ctx context.Context, all []Group, dated bool) {
 	if len(r.config.Storage.HungDisks()) > 0 {
 		return
 	}
-	var lags [][]lag.Lag
-	for _, g := range all {
-		lags = append(lags, g.Lags)
-	}
 
+	lags := lagsOf(all)
 	r.lag.meter.Count(ctx, lags...)
 	if dated {
 		r.lag.meter.Date(ctx, lags...)
@@ -157,8 +171,16 @@ func (r *Recorder) fillLags(ctx context.Context, all []Group, dated bool) {
 	r.lag.mu.Unlock()
 	for _, g := range all {
 		for i, l := range g.Lags {
-			if since, known := stalled[groupPosition{g.ID, l.Position()}]; known && l.Seconds != 0 && g.Members > 0 {
+			position := r.lag.positionOf(g.ID, l)
+			since, known := stalled[position]
+			if !known || l.Seconds == 0 || g.Members == 0 {
+				continue
+			}
+
+			if position.isCertain {
 				g.Lags[i].Stalled = time.Since(since)
+			} else {
+				g.Lags[i].Uncertain = time.Since(since)
 			}
 		}
 	}
@@ -172,10 +194,13 @@ func (r *Recorder) sampleLag(ctx context.Context) map[Key]float32 {
 		}
 		return id
 	}
-	for _, g := range r.measure(ctx, nil).Groups {
+
+	all := r.measure(ctx, nil).Groups
+	r.lag.arrivals.Observe(lagsOf(all)...)
+	for _, g := range all {
 		for _, l := range g.Lags {
 			if l.Records > 0 && g.Members > 0 && !g.IsQueue() {
-				stalled[groupPosition{g.ID, l.Position()}] = time.Now().Add(-l.Stalled)
+				stalled[r.lag.positionOf(g.ID, l)] = time.Now().Add(-max(l.Stalled, l.Uncertain))
 			}
 		}
 		for _, l := range lag.ByTopic(g.Lags) {

@@ -68,9 +68,10 @@ func (b brokerMetrics) groupMetrics(s *sample) {
 // groupLag measures consumer lag. Records and seconds are separate sources, because only the second
 // needs disks.
 type groupLag struct {
-	ctx    context.Context // see New
-	broker brokerMetrics
-	meter  lag.Meter
+	ctx      context.Context // see New
+	broker   brokerMetrics
+	meter    lag.Meter
+	arrivals lag.Arrivals
 }
 
 func newGroupLag(ctx context.Context, b brokerMetrics) *groupLag {
@@ -101,8 +102,8 @@ func (l *groupLag) committedOffsets(s *sample) map[groupTopic][]lag.Lag {
 }
 
 // measure returns the sum of each series whose leaders have all responded.
-func (l *groupLag) measure(s *sample, dated bool) map[groupTopic]lag.Lag {
-	all, sums := l.committedOffsets(s), map[groupTopic]lag.Lag{}
+func (l *groupLag) measure(s *sample, all map[groupTopic][]lag.Lag, dated bool) map[groupTopic]lag.Lag {
+	sums := map[groupTopic]lag.Lag{}
 	lags := slices.Collect(maps.Values(all))
 	if l.meter.Count(l.ctx, lags...); dated {
 		l.meter.Date(l.ctx, lags...)
@@ -118,7 +119,7 @@ func (l *groupLag) measure(s *sample, dated bool) map[groupTopic]lag.Lag {
 }
 
 func (l *groupLag) records(s *sample) {
-	for series, sum := range l.measure(s, false) {
+	for series, sum := range l.measure(s, l.committedOffsets(s), false) {
 		s.gauge("consumer_group_missed_records", "Offsets after a group's committed positions that retention or a trim has deleted.",
 			sum.Missed, "group", series.group, "topic", series.topic)
 		s.gauge("consumer_group_lag_records", "Offsets between a group's committed positions and the ends of their partitions. An assigned partition without a commit counts from its start.",
@@ -127,8 +128,24 @@ func (l *groupLag) records(s *sample) {
 }
 
 func (l *groupLag) seconds(s *sample) {
-	for series, sum := range l.measure(s, true) {
+	all := l.committedOffsets(s)
+	sums := l.measure(s, all, true)
+	l.arrivals.Observe(slices.Collect(maps.Values(all))...)
+
+	for series, sum := range sums {
 		s.add(prometheus.GaugeValue, "consumer_group_lag_seconds", "Age, by its timestamp, of the oldest record at a group's committed positions; 0 if it has read all up to the last stable offset.",
 			sum.Seconds, "group", series.group, "topic", series.topic)
+		s.add(prometheus.GaugeValue, "consumer_group_certain_lag_seconds", "The lag in seconds for alerts. It leaves out a partition without a commit until a new record arrives there, since the group may have begun at the end.",
+			l.certainSeconds(all[series]), "group", series.group, "topic", series.topic)
 	}
+}
+
+// certainSeconds returns the longest lag among the partitions in which it is certain.
+func (l *groupLag) certainSeconds(partitions []lag.Lag) (seconds float64) {
+	for _, p := range partitions {
+		if l.arrivals.IsCertain(p) {
+			seconds = max(seconds, p.Seconds)
+		}
+	}
+	return seconds
 }
