@@ -2,17 +2,28 @@ package probe
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/cmd/internal/redrive"
+	"github.com/millrace/millrace/internal/ops/resources"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 )
 
 // concurrentCounts bounds the queues whose dead letters are read at once.
 const concurrentCounts = 8
+
+// queuesPerRequest bounds the size of a response with configurations.
+const queuesPerRequest = 500
 
 // DeadCounts has the result of [rules.Loss.StillDead] for each queue, by name.
 type DeadCounts map[string]rules.LetterCount
@@ -24,20 +35,27 @@ func StillDead(ctx context.Context, a *app.App, c *client.Client, groups []clien
 	defer cancel()
 
 	losses := map[string]*rules.Loss{}
+	for _, g := range groups {
+		if g.IsQueue() {
+			losses[g.Name] = &rules.Loss{Dead: g.Queue.Dead}
+		}
+	}
+
+	letterTopics := letterTopicsOf(ctx, c, slices.Sorted(maps.Keys(losses)))
+	empty := emptyTopics(ctx, c, slices.Collect(maps.Values(letterTopics)), a.Timeout/8)
+
 	var counting errgroup.Group
 	counting.SetLimit(concurrentCounts)
-	for _, g := range groups {
-		if !g.IsQueue() {
+	for queue, topic := range letterTopics {
+		loss := losses[queue]
+		if empty[topic] {
+			loss.Letters = []rules.LetterCount{{Topic: topic}}
+			loss.LettersKnown = true
 			continue
 		}
 
-		loss := &rules.Loss{Dead: g.Queue.Dead}
-		losses[g.Name] = loss
 		counting.Go(func() error {
-			failed, err := redrive.FindGroup(ctx, c, g.GroupInfo)
-			if err == nil {
-				loss.Letters, loss.LettersKnown = countLetters(ctx, a, c, failed)
-			}
+			loss.Letters, loss.LettersKnown = countLetters(ctx, a, c, rules.FailedQueue(queue, topic))
 			return nil
 		})
 	}
@@ -48,4 +66,76 @@ func StillDead(ctx context.Context, a *app.App, c *client.Client, groups []clien
 		counts[name] = loss.StillDead()
 	}
 	return counts
+}
+
+// letterTopicsOf returns the dead-letter topic of each queue, or "" if it has none. It leaves out a
+// queue whose configuration cannot be read.
+func letterTopicsOf(ctx context.Context, c *client.Client, queues []string) map[string]string {
+	topics := map[string]string{}
+	for names := range slices.Chunk(queues, queuesPerRequest) {
+		described, err := resources.Configs(ctx, c.Kgo(), kmsg.ConfigResourceTypeGroupConfig, names, resources.AllKeys)
+		if err != nil {
+			continue
+		}
+
+		for _, queue := range described {
+			if queue.ErrorCode == 0 {
+				topics[queue.ResourceName] = letterTopicIn(queue.Configs)
+			}
+		}
+	}
+	return topics
+}
+
+func letterTopicIn(configs []kmsg.DescribeConfigsResponseResourceConfig) string {
+	for _, config := range configs {
+		if config.Name == protocol.LetterTopicKey && config.Value != nil {
+			return *config.Value
+		}
+	}
+	return ""
+}
+
+// emptyTopics finds the topics that have no records or do not exist, by requests for all of them at
+// once. It leaves out what it cannot find out within the timeout.
+func emptyTopics(ctx context.Context, c *client.Client, topics []string, timeout time.Duration) map[string]bool {
+	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
+	topics = slices.DeleteFunc(topics, func(topic string) bool { return topic == "" })
+	if len(topics) == 0 {
+		// A request without names would be about all topics.
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	starts, err := c.Admin().Kadm().ListStartOffsets(ctx, topics...)
+	if err != nil {
+		return nil
+	}
+	ends, err := c.Admin().Kadm().ListEndOffsets(ctx, topics...)
+	if err != nil {
+		return nil
+	}
+
+	empty := map[string]bool{}
+	for _, topic := range topics {
+		empty[topic] = isEmpty(starts[topic], ends[topic])
+	}
+	return empty
+}
+
+// isEmpty reports whether the offsets of a topic's partitions prove that it has no records.
+func isEmpty(starts, ends map[int32]kadm.ListedOffset) bool {
+	// kadm lists a topic that does not exist with the single partition -1.
+	if errors.Is(ends[-1].Err, kerr.UnknownTopicOrPartition) {
+		return true
+	}
+
+	for partition, end := range ends {
+		start, listed := starts[partition]
+		if !listed || start.Err != nil || end.Err != nil || start.Offset < end.Offset {
+			return false
+		}
+	}
+	return len(ends) > 0
 }
