@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/cmd/internal/cli/records"
+	"github.com/millrace/millrace/internal/testing/testbroker"
 )
 
 func TestConsumeSeveralTopics(t *testing.T) {
@@ -202,4 +203,17 @@ func TestJSONValues(t *testing.T) {
 	if o.expect(t, app.ExitOK, "without its white space"); !strings.Contains(o.out, `"value":{"a b":1},`) {
 		t.Errorf("printed %s", o.out)
 	}
+}
+
+func TestConsumeSaysWhenAPositionOverridesTheOffset(t *testing.T) {
+	t.Parallel()
+	address := testbroker.Start(t, map[string]string{"group.initial.rebalance.delay.ms": "0"}).KafkaAddr()
+	must(t, "", "topic", "create", "t", "-p", "1", "-b", address)
+	must(t, "a\nb\n", "produce", "t", "-b", address)
+	consume := []string{"consume", "t", "-g", "g", "-o", "start", "-n", "1", "-b", address}
+
+	if first := run(t, "", consume...); first != (outcome{out: "a\n"}) {
+		t.Errorf("a new group: %+v", first)
+	}
+	run(t, "", consume...).expect(t, app.ExitOK, "-o is ignored in 1 partition", "millrace group seek g --topics t --to start")
 }

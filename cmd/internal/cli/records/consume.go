@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -175,6 +176,7 @@ func (o *consumeOptions) consume(ctx context.Context, c *client.Client, subscrip
 	if err := o.noteOutside(limited, c); err != nil {
 		return errors.Join(err, sub.Close())
 	}
+	o.noteIgnoredOffset(limited, c)
 	if o.group != "" && o.selection.given() {
 		o.app.Notef("records that do not match are committed too, so group %q will not get them again", o.group)
 	}
@@ -225,6 +227,34 @@ func (o *consumeOptions) noteOutside(ctx context.Context, c *client.Client) erro
 		}
 	}
 	return nil
+}
+
+// noteIgnoredOffset tells when the group has committed positions, which take precedence over -o.
+func (o *consumeOptions) noteIgnoredOffset(ctx context.Context, c *client.Client) {
+	if o.group == "" || o.offset == "" {
+		return
+	}
+	committed, err := c.Admin().Kadm().FetchOffsets(ctx, o.group)
+	if err != nil {
+		// The subscription asks for the same offsets, and reports a failure that lasts.
+		return
+	}
+
+	partitions := 0
+	for _, topic := range o.topics.all() {
+		for _, offset := range committed[topic] {
+			if offset.Err == nil && offset.At >= 0 {
+				partitions++
+			}
+		}
+	}
+	if partitions == 0 {
+		return
+	}
+
+	topics := strings.Join(o.topics.all(), ",")
+	o.app.Notef("-o is ignored in %s where group %q has a position; to move the group, stop it and run: millrace group seek %s --topics %s --to %s",
+		app.Count(partitions, "partition"), o.group, app.ShellWord(o.group), app.ShellWord(topics), app.ShellWord(o.offset))
 }
 
 // subscription checks the flags and turns them into what the SDK takes, but for the topics.
