@@ -89,6 +89,11 @@ func (in Inventory) Topic(name string) (_ Role, isInternal bool) {
 	return in.retryTopic(name)
 }
 
+// IsClientState reports whether a topic has a name under which a connector or a mirror keeps its state.
+func IsClientState(topic string) bool {
+	return connectorstatus.IsStateTopic(topic) || topic == protocol.MirrorTopic
+}
+
 // retryTopic returns the role of a topic with the name SOURCE.GROUP.retry.N.
 func (in Inventory) retryTopic(name string) (_ Role, isInternal bool) {
 	stem, stage := cutRetrySuffix(name)

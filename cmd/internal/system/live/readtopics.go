@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/synonyms"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/ops/plumbing"
 	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/protocol"
 )
@@ -78,12 +79,12 @@ func namedTopics(want *declared.System) map[string]topicQuery {
 // UserTopics lists the topics that the caller may describe, without the cluster's own.
 func (c *Cluster) UserTopics(ctx context.Context) ([]string, error) {
 	names, err := c.listTopics(ctx)
-	return slices.DeleteFunc(names, isClustersOwn), err
+	return slices.DeleteFunc(names, isScheduleName), err
 }
 
-func isClustersOwn(topic string) bool { return strings.HasPrefix(topic, "__") }
+func isScheduleName(topic string) bool { return strings.HasPrefix(topic, protocol.SchedulePrefix) }
 
-// listTopics lists all topics that the caller may describe.
+// listTopics lists the topics that the caller may describe, but for those in which Millrace keeps its state.
 func (c *Cluster) listTopics(ctx context.Context) (names []string, err error) {
 	err = c.try(ctx, func(ctx context.Context) error {
 		topics, err := c.Client.Admin().List(ctx, true)
@@ -92,7 +93,9 @@ func (c *Cluster) listTopics(ctx context.Context) (names []string, err error) {
 		}
 
 		for _, t := range topics {
-			names = append(names, t.Name)
+			if !t.Internal && !plumbing.IsClientState(t.Name) {
+				names = append(names, t.Name)
+			}
 		}
 		return nil
 	})
@@ -109,7 +112,7 @@ func (c *Cluster) visibleTopics(ctx context.Context, selects func(string) bool) 
 	queries := map[string]topicQuery{}
 	for _, name := range names {
 		target, _ := protocol.ScheduleTarget(name)
-		if selects(target) && !isClustersOwn(target) {
+		if selects(target) {
 			queries[name] = topicQuery{depth: readOwnConfig}
 		}
 	}
@@ -278,11 +281,19 @@ func configOf(described []kmsg.DescribeConfigsResponseResourceConfig) plan.Confi
 
 // inherited returns what a topic's key would be by the brokers' settings, or "" if its synonyms do not tell.
 func inherited(d kmsg.DescribeConfigsResponseResourceConfig) string {
-	config := client.Config{Setting: client.Setting{Key: d.Name, Source: client.SourceTopic}}
+	return synonyms.ValueFrom(clientConfig(d), client.SourceBroker).Value
+}
+
+// clientConfig returns a described key in the SDK's form.
+func clientConfig(d kmsg.DescribeConfigsResponseResourceConfig) client.Config {
+	config := client.Config{
+		Setting: client.Setting{Key: d.Name, Value: textOf(d.Value), Source: client.Source(d.Source)},
+		Doc:     textOf(d.Documentation),
+	}
 	for _, s := range d.ConfigSynonyms {
 		config.Synonyms = append(config.Synonyms, client.Setting{Key: s.Name, Value: textOf(s.Value), Source: client.Source(s.Source)})
 	}
-	return synonyms.ValueFrom(config, client.SourceBroker).Value
+	return config
 }
 
 func textOf(text *string) string {

@@ -17,6 +17,7 @@ import (
 func Export(actual *State) (system *declared.System, leftOut []string) {
 	system = &declared.System{Topics: exportTopics(actual), Queues: exportQueues(actual)}
 	system.Schemas, leftOut = exportSchemas(actual.Subjects)
+	leftOut = append(leftOut, straySchedules(actual)...)
 
 	for _, t := range system.Topics {
 		if _, whyNone := actual.replicasToDeclare(t.Name); whyNone != "" {
@@ -66,7 +67,8 @@ func exportTopics(actual *State) (topics []declared.Topic) {
 
 		// With no groups in the inventory, the retry topics of the user's own programs stay in the file.
 		_, isInternal := plumbing.Inventory{}.Topic(name)
-		if isInternal || have.Internal || strings.HasPrefix(name, "__") || defaultLetterTopics[name] {
+		isSchedule := strings.HasPrefix(name, protocol.SchedulePrefix)
+		if isInternal || have.Internal || isSchedule || plumbing.IsClientState(name) || defaultLetterTopics[name] {
 			continue
 		}
 
@@ -92,6 +94,19 @@ func exportTopics(actual *State) (topics []declared.Topic) {
 		topics = append(topics, t)
 	}
 	return topics
+}
+
+// straySchedules describes the topics that have a schedule's name, and are not the schedule of a topic.
+func straySchedules(actual *State) (leftOut []string) {
+	for _, name := range slices.Sorted(maps.Keys(actual.Topics)) {
+		target, hasPrefix := strings.CutPrefix(name, protocol.SchedulePrefix)
+		_, targetExists := actual.Topics[target]
+		servesTarget := targetExists && actual.Topics[name].Config.isTrue(protocol.ScheduleKey)
+		if hasPrefix && !servesTarget {
+			leftOut = append(leftOut, fmt.Sprintf("topic %s, which a file can declare only as the schedule of topic %s", name, target))
+		}
+	}
+	return leftOut
 }
 
 // secretKeys returns the keys that are set on a topic, and whose values the cluster does not tell.

@@ -197,6 +197,8 @@ func (r Run) makeChanges(ctx context.Context, changes []plan.Change) ([]bool, er
 		return done, fmt.Errorf("read the result back: %w", err)
 	}
 
+	r.noteIgnoredSettings(ctx, changes[:split])
+
 	made, err = r.Cluster.Apply(ctx, changes[split:])
 	copy(done[split:], made)
 	return done, err

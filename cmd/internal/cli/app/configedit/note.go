@@ -112,12 +112,21 @@ func NoteIgnored(ctx context.Context, a *app.App, admin *client.Admin, topic str
 		if !given || config.Value != strings.TrimSpace(value) && !HasNoEffect(config) {
 			continue // this broker has not heard of the change yet
 		}
-		if effective, differs := InForce(config); differs {
-			a.Notef("%s=%s %s", config.Key, value, whyNotInForce(config, effective))
-		} else if HasNoEffect(config) {
-			a.Notef("%s=%s is stored, but has no effect in Millrace", config.Key, value)
+		if why := WhyIgnored(config); why != "" {
+			a.Notef("%s=%s %s", config.Key, value, why)
 		}
 	}
+}
+
+// WhyIgnored returns the words that follow key=value in a note, or "" if the value is in force.
+func WhyIgnored(config client.Config) string {
+	if effective, differs := InForce(config); differs {
+		return whyNotInForce(config, effective)
+	}
+	if HasNoEffect(config) {
+		return "is stored, but has no effect in Millrace"
+	}
+	return ""
 }
 
 func whyNotInForce(config client.Config, effective string) string {
