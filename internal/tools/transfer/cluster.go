@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -23,6 +24,8 @@ type Cluster struct {
 	Client *client.Client
 	// Timeout bounds each request, with its retries.
 	Timeout time.Duration
+
+	movesDenied atomic.Bool // the user may not list the moves of replicas
 }
 
 // Kgo returns the cluster's franz-go client.

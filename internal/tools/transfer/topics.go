@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -76,6 +77,7 @@ func (c *Cluster) List(ctx context.Context, selects func(string) bool) (l Listin
 			return err
 		}
 
+		leaving := sync.OnceValue(func() leavingReplicas { return c.findLeavingReplicas(ctx) })
 		l = Listing{ID: *cmp.Or(response.ClusterID, new("")), Topics: map[string]*Listed{}}
 		for _, t := range response.Topics {
 			if t.Topic == nil || t.IsInternal || !selects(*t.Topic) {
@@ -87,7 +89,7 @@ func (c *Cluster) List(ctx context.Context, selects func(string) bool) (l Listin
 			l.Topics[*t.Topic] = &Listed{
 				ID:         t.TopicID,
 				Partitions: int32(len(t.Partitions)),
-				Replicas:   len(t.Partitions[0].Replicas),
+				Replicas:   mostReplicas(t, leaving),
 				allowed:    t.AuthorizedOperations,
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -216,5 +217,15 @@ func TestCopyGoesOnOnlyFromTheSameSegments(t *testing.T) {
 		if from := planCopy(e, c.localStart, c.term, c.swaps).End; from != c.wantFrom {
 			t.Errorf("%s: the copy goes on from %d, want %d", name, from, c.wantFrom)
 		}
+	}
+}
+
+func TestATopicIsSavedWithTheMostReplicasOfAnyPartition(t *testing.T) {
+	uneven := &metadata.Topic{Partitions: []metadata.Partition{
+		{Replicas: make([]metadata.Replica, 1)},
+		{Replicas: make([]metadata.Replica, 3)},
+	}}
+	if facts := factsOfTopic(uneven, new(configs.Broker)); facts.Replicas != 3 {
+		t.Errorf("it is saved with %d replicas, want 3", facts.Replicas)
 	}
 }

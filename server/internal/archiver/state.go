@@ -51,8 +51,10 @@ func factsOfTopic(t *metadata.Topic, settings *configs.Broker) archive.TopicFact
 
 	own := slices.Collect(maps.Keys(t.ConfigsWithoutFence()))
 	facts := archive.TopicFacts{Name: t.Name, ID: t.ID.String(), Values: values, Own: own}
-	if len(t.Partitions) > 0 {
-		facts.Replicas = len(t.Partitions[0].Replicas)
+
+	// A restore gives all partitions the same number of replicas, and none should get fewer than it had.
+	for _, p := range t.Partitions {
+		facts.Replicas = max(facts.Replicas, len(p.Replicas))
 	}
 	return facts
 }

@@ -75,7 +75,10 @@ func (p *page) topicShape(name string) (rules.TopicShape, error) {
 		return rules.TopicShape{}, err
 	}
 
-	shape := rules.TopicShape{Partitions: int(topic.Partitions()), Replicas: len(topic.Metadata().Partitions[0].Replicas)}
+	shape := rules.TopicShape{Partitions: int(topic.Partitions())}
+	for _, partition := range topic.Metadata().Partitions {
+		shape.Replicas = max(shape.Replicas, len(partition.Replicas))
+	}
 	if !p.may(onTopic(acl.DescribeConfigs, name)) {
 		return shape, nil
 	}
