@@ -88,12 +88,13 @@ type App struct {
 	declared []declaration
 	helpErr  error // why no help was shown, which a help function cannot return to cobra
 
-	settings *settings     // what the environment and the file say; set before a command runs
-	Command  string        // the path of the command that runs, for hints
-	args     []string      // its arguments
-	traits   Traits        // what it has declared
-	Left     time.Duration // of Timeout, less what the command has waited for the cluster
-	openWait time.Duration // Timeout if somebody has set it; 0 leaves it to the SDK
+	settings  *settings     // what the environment and the file say; set before a command runs
+	Command   string        // the path of the command that runs, for hints
+	args      []string      // its arguments
+	traits    Traits        // what it has declared
+	hasDryRun bool          // whether it has the flag --dry-run
+	Left      time.Duration // of Timeout, less what the command has waited for the cluster
+	openWait  time.Duration // Timeout if somebody has set it; 0 leaves it to the SDK
 
 	signals, pipes chan os.Signal           // Run reads the first, and nobody the second
 	Parting        *atomic.Pointer[Parting] // holds nil if a second signal ends the command without a word
@@ -116,6 +117,7 @@ func (a *App) Attach(root *cobra.Command) {
 			return err
 		}
 		a.args = args
+		a.hasDryRun = cmd.Flags().Lookup("dry-run") != nil
 		a.askAhead(cmd)
 		return nil
 	}

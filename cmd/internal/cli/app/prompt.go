@@ -63,7 +63,11 @@ func (a *App) Confirm(yes bool, question string) error {
 		where = fmt.Sprintf(" (profile %s)", a.Profile)
 	}
 	if !a.Terminal {
-		return Usagef("this needs a confirmation%s and standard input is not a terminal", where).WithHint("add -y to do it, --dry-run to only see it")
+		hint := "add -y to do it"
+		if a.hasDryRun {
+			hint += ", --dry-run to only see it"
+		}
+		return Usagef("this needs a confirmation%s and standard input is not a terminal", where).WithHint(hint)
 	}
 	fmt.Fprintf(a.Err, "%s [y/N] ", Escape(question+where))
 	var answer string
