@@ -2,6 +2,7 @@ package tags
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -41,6 +42,12 @@ type ArchiveStatus struct {
 	Synced   bool   `json:"synced,omitempty"`
 	Adoption string `json:"adoption,omitempty"`
 }
+
+// EndOfArchive begins the Adoption of a cluster whose brokers have no store any more.
+const EndOfArchive = "end the archive"
+
+// AdoptionEnds reports whether the adoption ends the archive, and adopts no store.
+func (s *ArchiveStatus) AdoptionEnds() bool { return strings.HasPrefix(s.Adoption, EndOfArchive) }
 
 // Late reports whether the archive is older than three intervals, and than a round may take.
 func (s ArchiveStatus) Late() bool { return s.Age > max(3*s.Interval, 3) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -31,7 +32,7 @@ func (c *controller) adopt(ctx context.Context, dryRun bool) (plan string, err e
 
 	var cmd *metadata.PublishPoint
 	if c.store == nil {
-		plan = "end the archive, since the metadata leader has no --archive; nothing is deleted"
+		plan = tags.EndOfArchive + ", since the metadata leader has no --archive; nothing is deleted"
 		cmd = &metadata.PublishPoint{Seen: view.Archive().Index, End: true}
 		err = checkEnd(view)
 	} else {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -143,27 +144,61 @@ Without --archive on the brokers, it ends the archive. It needs a superuser.`,
 		Example: "  millrace archive adopt --dry-run\n  millrace archive adopt -y",
 		Args:    app.Exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			adopt := func(dryRun bool) (*tags.ArchiveStatus, error) {
-				return c.ask(cmd.Context(), func(ctx context.Context, broker kmsg.Requestor) (*tags.ArchiveStatus, error) {
-					return ops.AdoptArchive(ctx, broker, dryRun)
-				}, client.WithKgo(kgo.RequestTimeoutOverhead(longestResponse)))
-			}
-			s, err := adopt(true)
-			if err == nil && c.app.Format == "text" {
-				err = c.app.Print(nil, func(w io.Writer) { linef(w, "plan: %s", s.Adoption) })
-			}
-			if err == nil && !dryRun {
-				if err = c.app.Confirm(yes, "Adopt? No copy of this cluster may run."); err == nil {
-					s, err = adopt(false)
-				}
-			}
-			if err != nil {
-				return err
-			}
-			return c.app.Print(map[string]any{"dry_run": dryRun, "plan": s.Adoption}, func(w io.Writer) { app.WriteOutcome(w, dryRun, "adopt", "adopted", "the archive") })
+			return c.adopt(cmd.Context(), yes, dryRun)
 		},
 	})
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the plan")
 	return cmd
+}
+
+// adopt shows the plan, asks, and carries it out.
+func (c *continuous) adopt(ctx context.Context, yes, dryRun bool) error {
+	s, err := c.askToAdopt(ctx, true)
+	if err != nil {
+		return err
+	}
+	if c.app.Format == "text" {
+		if err := c.app.Print(nil, func(w io.Writer) { linef(w, "plan: %s", s.Adoption) }); err != nil {
+			return err
+		}
+	}
+
+	if !dryRun {
+		if err := c.app.Confirm(yes, wordsFor(s).question); err != nil {
+			return err
+		}
+		s, err = c.askToAdopt(ctx, false)
+		if err != nil {
+			return err
+		}
+	}
+
+	words := wordsFor(s)
+	return c.app.Print(map[string]any{"dry_run": dryRun, "plan": s.Adoption}, func(w io.Writer) {
+		app.WriteOutcome(w, dryRun, words.do, words.did, "the archive")
+	})
+}
+
+func (c *continuous) askToAdopt(ctx context.Context, dryRun bool) (*tags.ArchiveStatus, error) {
+	request := func(ctx context.Context, broker kmsg.Requestor) (*tags.ArchiveStatus, error) {
+		return ops.AdoptArchive(ctx, broker, dryRun)
+	}
+
+	s, err := c.ask(ctx, request, client.WithKgo(kgo.RequestTimeoutOverhead(longestResponse)))
+	refusal, isRefusal := errors.AsType[*client.KafkaError](err)
+	if isRefusal && refusal.Code == kerr.ClusterAuthorizationFailed.Code {
+		return nil, app.Advise(fmt.Errorf("archive adopt needs a superuser: %w", err), "log in as a superuser; no ACL allows this")
+	}
+	return s, err
+}
+
+// adoptionWords name what an adoption does.
+type adoptionWords struct{ question, do, did string }
+
+func wordsFor(s *tags.ArchiveStatus) adoptionWords {
+	if s.AdoptionEnds() {
+		return adoptionWords{"End the archive?", "end", "ended"}
+	}
+	return adoptionWords{"Adopt? No copy of this cluster may run.", "adopt", "adopted"}
 }
