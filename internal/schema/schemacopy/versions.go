@@ -204,7 +204,9 @@ func (p *planner) keepVersion(v, there schemas.Version, meaning schemas.Meaning)
 	case there.Deleted == v.Deleted:
 	case p.follows(v.Subject):
 		p.steps = append(p.steps, schemas.Entry{Version: v, Identity: meaning.Identity})
-	case v.Deleted && !p.ForRecords:
+	case there.Deleted:
+		p.notef("%s stays soft-deleted, as it is in the target; its records can be read, and for producers to find it, register it again", v)
+	case !p.ForRecords:
 		// Since an earlier import, the source has deleted it, or has given its subject a rule that encrypts.
 		p.notef("%s stays live, although a first import would bring it soft-deleted; delete it if no producer should find it", v)
 	}
