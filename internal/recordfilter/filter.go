@@ -157,6 +157,9 @@ func located(source string, err error) error {
 // UsesClock reports whether the expression calls now().
 func (f *Filter) UsesClock() bool { return f.uses["now"] }
 
+// UsesKey reports whether the expression reads the record's key.
+func (f *Filter) UsesKey() bool { return f.uses["key"] || f.uses["$env"] }
+
 // UsesValue reports whether the expression reads the record's value.
 func (f *Filter) UsesValue() bool { return f.uses["value"] || f.uses["$env"] }
 

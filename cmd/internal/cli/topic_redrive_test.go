@@ -339,3 +339,17 @@ func TestRedriveAfterRun(t *testing.T) {
 	}
 	expectValues(t, "handled", "vv")
 }
+
+func TestRedriveSaysThatItDoesNotDecode(t *testing.T) {
+	dlq := newDeadLetters(t, "encoded")
+	withSchemaID := strings.Replace(deadLetter("encoded", 0, "billing", "ID"), "ID", `\u0000\u0000\u0000\u0000\u0001\u0002`, 1)
+	must(t, withSchemaID+deadLetter("encoded", 0, "billing", "plain"), "produce", dlq, "-f", "json")
+
+	run(t, "", "topic", "redrive", dlq, "--dry-run", "--filter", "value == 1").
+		expect(t, app.ExitOK, "raw bytes of 1 letter with a schema id", "millrace consume encoded.dlq -e --decode")
+
+	byKey := run(t, "", "topic", "redrive", dlq, "--dry-run", "--filter", `key == "k"`)
+	if byKey.code != app.ExitOK || strings.Contains(byKey.err, "schema id") {
+		t.Errorf("a filter on a plain key: %+v", byKey)
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/deadletter"
+	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
 )
@@ -14,6 +15,8 @@ import (
 type matcher struct {
 	recordfilter.Selector
 	group string
+	// undecoded counts the records for which readsEncoded was true.
+	undecoded int
 }
 
 func compile(s deadletter.Selection) (m *matcher, err error) {
@@ -35,11 +38,29 @@ func (m *matcher) takes(r *client.Record) (bool, error) {
 	if m.group != "" && rules.LetterHeader(r, client.HeaderErrorGroup) != m.group {
 		return false, nil
 	}
+	if m.readsEncoded(r) {
+		m.undecoded++
+	}
+
 	matches, err := m.Match(r)
 	if err == recordfilter.ErrTooSlow {
 		return false, fmt.Errorf("the filter fails on %s: %w", rules.Place(r), err)
 	}
 	return matches, nil
+}
+
+// readsEncoded reports whether the selection looks at a key or a value that names a schema. A redrive
+// never decodes those: later runs repeat its selection to learn what was sent, so the result must
+// depend neither on the registry nor on the release.
+func (m *matcher) readsEncoded(r *client.Record) bool {
+	readsKey := m.Grep != nil || m.Filter != nil && m.Filter.UsesKey()
+	readsValue := m.Grep != nil || m.Filter != nil && m.Filter.UsesValue()
+	return readsKey && namesSchema(schemas.Key, r) || readsValue && namesSchema(schemas.Value, r)
+}
+
+func namesSchema(part schemas.Part, r *client.Record) bool {
+	_, _, err := schemas.Split(part.In(r))
+	return err == nil
 }
 
 // earlierRuns is the progress of a partition, with the selections of its passes compiled.

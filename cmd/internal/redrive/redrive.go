@@ -142,6 +142,8 @@ type Plan struct {
 	FirstFailure error
 	// OnlyInHeaders counts those of NotSelected in which Grep has a match only in a header.
 	OnlyInHeaders int
+	// Undecoded counts the letters in which the selection saw the raw bytes of a key or value with a schema.
+	Undecoded int
 	// Check tells of those of a queue's Records whose originals are gone.
 	deadletter.Check
 }
@@ -205,6 +207,7 @@ func (p *Plan) noteFilter(selected *matcher) {
 	p.Failures = selected.Failures
 	p.FirstFailure = selected.FirstFailure
 	p.OnlyInHeaders = selected.OnlyInHeaders
+	p.Undecoded = selected.undecoded
 }
 
 // concerns reports whether a letter is among those of which the job chooses. A group's job has nothing

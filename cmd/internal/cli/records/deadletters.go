@@ -96,7 +96,7 @@ func (o *deadLettersOptions) run(ctx context.Context, c *client.Client) error {
 		if err != nil {
 			return err
 		}
-		o.selection.notePlan(o.app, plan)
+		o.selection.notePlan(o.app, job.Topic, plan)
 		out.More = plan.NotSelected
 	}
 	slices.SortStableFunc(out.Letters, func(a, b LetterOutput) int { return a.Time.Compare(b.Time) })

@@ -107,7 +107,7 @@ func (o *groupRedriveOptions) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return o.explain(err)
 	}
-	o.selection.notePlan(o.app, plan)
+	o.selection.notePlan(o.app, job.Topic, plan)
 
 	o.queueIsIdle = o.Failed.Queue && o.lacksWorkers(ctx, c)
 

@@ -34,7 +34,7 @@ newer value of its key, unless you give --overwrite.
 The dead letters stay. The group millrace-redrive.TOPIC remembers which were sent, so that
 a later run sends only the others: the new ones, and those that were not selected.
 
---grep and --filter see a dead letter as consume does, with its error in
+--grep and --filter see a dead letter as consume does without --decode, with its error in
 headers["` + client.HeaderErrorMessage + `"].`
 
 const overwriteUsage = "also write to a compacted or keyed topic, over newer values"
@@ -128,10 +128,29 @@ func (s *selection) stored(group string, now time.Time) deadletter.Selection {
 }
 
 // notePlan tells why a plan has left out records that the user may have wanted.
-func (s *selection) notePlan(a *app.App, plan *redrive.Plan) {
+func (s *selection) notePlan(a *app.App, topic string, plan *redrive.Plan) {
 	s.Failures, s.FirstFailure = plan.Failures, plan.FirstFailure
 	s.OnlyInHeaders = plan.OnlyInHeaders
 	s.noteAll(a)
+
+	if plan.Undecoded > 0 {
+		a.Notef("--grep and --filter do not decode here, and saw only the raw bytes of %s with a schema id; "+
+			"find the letters with: %s; then select them as in: --filter 'partition == 0 && offset in [3, 7]'",
+			app.Count(plan.Undecoded, "letter"), s.decodingCommand(topic))
+	}
+}
+
+// decodingCommand returns a command that prints the partition and offset of each record that is
+// selected once it is decoded.
+func (s *selection) decodingCommand(topic string) string {
+	command := "millrace consume " + app.ShellWord(topic) + ` -e --decode=value,key -f '%p %o\n'`
+	if s.grep != "" {
+		command += " --grep " + app.ShellWord(s.grep)
+	}
+	if s.filter != "" {
+		command += " --filter " + app.ShellWord(s.filter)
+	}
+	return command
 }
 
 func (o *topicRedriveOptions) run(ctx context.Context) error {
@@ -156,7 +175,7 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 	if err != nil {
 		return o.explain(err)
 	}
-	o.selection.notePlan(o.app, plan)
+	o.selection.notePlan(o.app, job.Topic, plan)
 	noteUncheckedRetryTopics(o.app, job)
 
 	out := RedriveOutput{
