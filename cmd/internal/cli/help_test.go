@@ -30,7 +30,14 @@ func TestHelpFits(t *testing.T) {
 					t.Errorf("%s at %d columns; shorten what cannot be broken:\n%q", c.CommandPath(), width, line)
 				}
 			}
-			if !strings.Contains(strings.ReplaceAll(words(out.String()), ` \ `, " "), strings.ReplaceAll(words(c.Long), ` \ `, " ")) {
+
+			rest, hasSummary := strings.CutPrefix(words(out.String()), words(c.Short))
+			if !hasSummary || strings.Contains(rest, c.Short+".") {
+				t.Errorf("%s at %d columns has not its summary once, at the top:\n%s", c.CommandPath(), width, &out)
+			}
+
+			description := strings.TrimPrefix(c.Long, c.Short+".")
+			if !strings.Contains(strings.ReplaceAll(rest, ` \ `, " "), strings.ReplaceAll(words(description), ` \ `, " ")) {
 				t.Errorf("%s at %d columns has not all words of its description:\n%s", c.CommandPath(), width, &out)
 			}
 		}

@@ -87,9 +87,9 @@ func writeCommandSection(page *strings.Builder, c *cobra.Command) {
 		fmt.Fprintf(page, "\nAliases: `%s`.\n", strings.Join(c.Aliases, "`, `"))
 	}
 	// The long help is laid out for a terminal, with aligned lists, so it stays preformatted.
-	help := c.Long
+	help := app.Description(c)
 	if !c.HasSubCommands() {
-		help = strings.TrimSpace("Usage: " + c.UseLine() + "\n\n" + c.Long)
+		help = strings.TrimSpace("Usage: " + c.UseLine() + "\n\n" + help)
 	}
 	if help != "" {
 		fmt.Fprintf(page, "\n```text\n%s\n```\n", help)

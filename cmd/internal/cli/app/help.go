@@ -94,7 +94,7 @@ func (a *App) fullHelp(c *cobra.Command) helpPage {
 		command:     c,
 		examples:    examplesOf(c),
 		commands:    a.commandLists(c),
-		description: c.Long,
+		description: Description(c),
 		flags:       flagList(flagsTitle, shownFlags(c.LocalFlags())),
 		globalFlags: flagList(globalFlagsTitle, shownFlags(withoutLogin(c.InheritedFlags()))),
 	}
@@ -106,6 +106,18 @@ func (a *App) fullHelp(c *cobra.Command) helpPage {
 		page.footer = append(page.footer, fmt.Sprintf(`Use "%s [command] --help" for more about a command.`, c.CommandPath()))
 	}
 	return page
+}
+
+// Description returns a command's long help for a page that already shows the summary. It leaves out a
+// first sentence that is that summary.
+func Description(c *cobra.Command) string {
+	rest, repeats := strings.CutPrefix(c.Long, c.Short+".")
+	if !repeats {
+		return c.Long
+	}
+
+	// The indentation of a following line must stay, since it marks a table or a command.
+	return strings.TrimLeft(strings.TrimPrefix(rest, " "), "\n")
 }
 
 // layout returns the page as text for a terminal of this width.
