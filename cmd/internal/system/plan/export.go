@@ -68,7 +68,8 @@ func exportTopics(actual *State) (topics []declared.Topic) {
 		// With no groups in the inventory, the retry topics of the user's own programs stay in the file.
 		_, isInternal := plumbing.Inventory{}.Topic(name)
 		isSchedule := strings.HasPrefix(name, protocol.SchedulePrefix)
-		if isInternal || have.Internal || isSchedule || plumbing.IsClientState(name) || defaultLetterTopics[name] {
+		holdsState := have.Internal || plumbing.IsClientState(name)
+		if isInternal || isSchedule || holdsState || defaultLetterTopics[name] {
 			continue
 		}
 
