@@ -97,6 +97,27 @@ func Configs(ctx context.Context, broker kmsg.Requestor, kind kmsg.ConfigResourc
 	return response.Resources, nil
 }
 
+// TopicKeys names some configurations of a topic.
+type TopicKeys struct {
+	Topic string
+	Keys  []string
+}
+
+// DocumentedConfigs asks for some keys of topics, with their synonyms and their documentation.
+func DocumentedConfigs(ctx context.Context, broker kmsg.Requestor, wanted []TopicKeys) ([]kmsg.DescribeConfigsResponseResource, error) {
+	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: true, IncludeDocumentation: true}
+	for _, w := range wanted {
+		resource := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: w.Topic, ConfigNames: w.Keys}
+		request.Resources = append(request.Resources, resource)
+	}
+
+	response, err := request.RequestWith(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	return response.Resources, nil
+}
+
 // ConfiguredGroups asks for the groups that have configurations.
 func ConfiguredGroups(ctx context.Context, broker kmsg.Requestor) (*kmsg.ListConfigResourcesResponse, error) {
 	request := kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}}

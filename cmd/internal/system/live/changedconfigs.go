@@ -4,24 +4,19 @@ import (
 	"context"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
+	"github.com/millrace/millrace/internal/ops/resources"
 )
 
 // ChangedConfigs describes the keys that changes have set, by topic. It serves only notes, so it leaves
 // out what it cannot read.
 func (c *Cluster) ChangedConfigs(ctx context.Context, changes []plan.Change) map[string][]client.Config {
-	var wanted []kmsg.DescribeConfigsRequestResource
+	var wanted []resources.TopicKeys
 	for _, change := range changes {
 		if keys := topicKeysSetBy(change); len(keys) > 0 {
-			wanted = append(wanted, kmsg.DescribeConfigsRequestResource{
-				ResourceType: kmsg.ConfigResourceTypeTopic,
-				ResourceName: change.Name,
-				ConfigNames:  keys,
-			})
+			wanted = append(wanted, resources.TopicKeys{Topic: change.Name, Keys: keys})
 		}
 	}
 
@@ -30,13 +25,12 @@ func (c *Cluster) ChangedConfigs(ctx context.Context, changes []plan.Change) map
 
 	configs := map[string][]client.Config{}
 	for some := range slices.Chunk(wanted, topicsPerRequest) {
-		request := kmsg.DescribeConfigsRequest{Resources: some, IncludeSynonyms: true, IncludeDocumentation: true}
-		response, err := request.RequestWith(ctx, c)
+		topics, err := resources.DocumentedConfigs(ctx, c, some)
 		if err != nil {
 			break
 		}
 
-		for _, topic := range response.Resources {
+		for _, topic := range topics {
 			for _, described := range topic.Configs {
 				configs[topic.ResourceName] = append(configs[topic.ResourceName], clientConfig(described))
 			}
