@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/millrace/millrace/internal/readwatch"
+	"github.com/millrace/millrace/internal/rules/strayfile"
 )
 
 const (
@@ -90,7 +91,7 @@ func (osFS) MkdirAll(name string) error { return mapError(os.MkdirAll(name, dirM
 
 // List returns the sorted names in a directory; see FS.
 func (osFS) List(dir string) ([]string, error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := strayfile.ReadDirWithout(dir)
 	if err != nil {
 		return nil, mapError(err)
 	}
@@ -108,7 +109,7 @@ func (osFS) Stat(name string) (fs.FileInfo, error) {
 }
 
 // SyncDir makes the names in a directory durable; see FS.
-func (osFS) SyncDir(dir string) error { return mapError(syncDir(dir)) }
+func (osFS) SyncDir(dir string) error { return mapSyncError(syncDir(dir)) }
 
 // Lock takes an advisory lock on a file; see FS.
 func (osFS) Lock(name string) (io.Closer, error) {
@@ -158,7 +159,7 @@ func (f *osFile) Preallocate(off, length int64) error {
 }
 
 // Sync makes data and length durable; see File.
-func (f *osFile) Sync() error { return mapError(syncData(f.file)) }
+func (f *osFile) Sync() error { return mapSyncError(syncData(f.file)) }
 
 // Size returns the present length; see File.
 func (f *osFile) Size() (int64, error) {
@@ -184,6 +185,15 @@ func mapError(err error) error {
 		return fmt.Errorf("%w: %w", ErrNoSpace, err)
 	}
 	return err
+}
+
+// mapSyncError is mapError for a sync. It adds advice if the file system has no such call at all,
+// which some on macOS report as an "inappropriate ioctl". The sync still counts as failed.
+func mapSyncError(err error) error {
+	if errors.Is(err, syscall.ENOTTY) || errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return fmt.Errorf("%w: this file system cannot make writes durable; use one such as ext4, XFS or APFS", err)
+	}
+	return mapError(err)
 }
 
 // extend makes the file at least size bytes long, without reserving space: what

@@ -2,6 +2,7 @@ package vfs_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -94,6 +95,13 @@ func TestSyncsReachTheKernel(t *testing.T) {
 		t.Errorf("Sync of a device: %v", err)
 	}
 	if err := vfs.OS().SyncDir("/dev/full"); !errors.Is(err, unix.EINVAL) {
+		t.Errorf("SyncDir of a device: %v", err)
+	}
+}
+
+func TestUnsupportedSyncSaysWhatToDo(t *testing.T) {
+	err := vfs.OS().SyncDir("/dev/full")
+	if err == nil || !strings.Contains(err.Error(), "use one such as") {
 		t.Errorf("SyncDir of a device: %v", err)
 	}
 }

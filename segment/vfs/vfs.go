@@ -88,7 +88,8 @@ type FS interface {
 	// MkdirAll makes a directory and its parents; each new name is durable
 	// after SyncDir of the directory that holds it.
 	MkdirAll(name string) error
-	// List returns the names in a directory, sorted.
+	// List returns the names in a directory, sorted. [OS] leaves out the files that macOS adds,
+	// .DS_Store and ._NAME, so a directory that seems empty may need RemoveAll.
 	List(dir string) ([]string, error)
 	// Stat describes a file or directory.
 	Stat(name string) (fs.FileInfo, error)

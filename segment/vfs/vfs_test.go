@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/millrace/millrace/segment/vfs"
@@ -139,5 +140,21 @@ func TestLockOutlivesNothing(t *testing.T) {
 	}
 	if data, err := os.ReadFile(name); string(data) != "kept" || err != nil {
 		t.Errorf("the file holds %q, %v", data, err)
+	}
+}
+
+func TestListLeavesOutStrayFiles(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{".DS_Store", "._0.log.torn", ".other", "0.log"} {
+		noError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o644))
+	}
+	noError(t, os.Mkdir(filepath.Join(dir, "._topic"), 0o755))
+	noError(t, os.Symlink(t.TempDir(), filepath.Join(dir, "._linked-topic")))
+
+	got, err := vfs.OS().List(dir)
+	noError(t, err)
+	want := []string{"._linked-topic", "._topic", ".other", "0.log"}
+	if !slices.Equal(got, want) {
+		t.Errorf("listed %q, want %q", got, want)
 	}
 }

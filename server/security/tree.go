@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/millrace/millrace/internal/rules/strayfile"
 )
 
 // The modes of what is written. A secret is closed by its own mode, which a copy keeps, and not by
@@ -42,7 +44,7 @@ func (t tree) add(dir string, sub tree) {
 // point, which cannot be replaced, so it gets its entries one by one, and loses them after an error.
 func (t tree) create(dir string) error {
 	dir = filepath.Clean(dir)
-	entries, err := os.ReadDir(dir)
+	entries, err := strayfile.ReadDirWithout(dir)
 	exists, parent := err == nil, dir
 	switch info, statErr := os.Stat(dir); {
 	case statErr == nil && !info.IsDir():
@@ -73,7 +75,7 @@ func (t tree) create(dir string) error {
 // isContent is false for what a system puts into an empty directory, and for what a run that was
 // killed has left.
 func isContent(e fs.DirEntry) bool {
-	return e.Name() != "lost+found" && e.Name() != ".DS_Store" && !strings.HasPrefix(e.Name(), stagingPattern)
+	return e.Name() != "lost+found" && !strings.HasPrefix(e.Name(), stagingPattern)
 }
 
 // notEmptyError is a directory that would be overwritten.
@@ -120,7 +122,7 @@ func (t tree) writeInto(dir string) error {
 
 // moveEntries moves all entries of a directory to another, or none.
 func moveEntries(from, to string) error {
-	entries, err := os.ReadDir(from)
+	entries, err := strayfile.ReadDirWithout(from)
 	// Directories first: unlike a file, one does not replace what a concurrent run has put there.
 	slices.SortStableFunc(entries, func(a, b fs.DirEntry) int { return cmp.Compare(b.Type(), a.Type()) })
 	for i, e := range entries {

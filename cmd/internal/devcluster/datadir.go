@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/inprocess"
+	"github.com/millrace/millrace/internal/rules/strayfile"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -64,7 +65,7 @@ func openDataDir(path string, nodes int) (*dataDir, error) {
 		return nil, err
 	}
 	mkdirErr := os.Mkdir(path, 0o755)
-	entries, err := os.ReadDir(path)
+	entries, err := strayfile.ReadDirWithout(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = cmp.Or(mkdirErr, err)
 	}
@@ -91,7 +92,7 @@ func openDataDir(path string, nodes int) (*dataDir, error) {
 }
 
 // isContent is false for what a system puts into an empty volume or folder.
-func isContent(e fs.DirEntry) bool { return e.Name() != "lost+found" && e.Name() != ".DS_Store" }
+func isContent(e fs.DirEntry) bool { return e.Name() != "lost+found" }
 
 // nodesOf is the number in the name of the lock file, 0 without one.
 func nodesOf(entries []fs.DirEntry) int {
@@ -169,7 +170,7 @@ func (d *dataDir) abandon() error {
 	if d.made {
 		return d.remove()
 	}
-	entries, err := os.ReadDir(d.path)
+	entries, err := strayfile.ReadDirWithout(d.path)
 	if err = cmp.Or(d.lock.Close(), err); err == nil && len(entries) == 1 {
 		return os.Remove(d.lockPath())
 	}

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/millrace/millrace/internal/rules/strayfile"
 )
 
 // chartFiles are all files of the chart but Chart.yaml. Without "all:", those whose names begin
@@ -52,7 +54,7 @@ func (c Chart) Files() (map[string][]byte, error) {
 	files := map[string][]byte{"Chart.yaml": render("Chart.yaml", YAML, c).Text}
 
 	err := fs.WalkDir(chartFiles, "chart", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+		if err != nil || entry.IsDir() || strayfile.Is(entry) {
 			return err
 		}
 
@@ -72,7 +74,7 @@ var ErrNotEmpty = errors.New("is not empty, and nothing is overwritten")
 // Write writes the chart into a directory that is absent or empty. Files of another version must
 // not stay beside it, since Helm renders every template that it finds.
 func (c Chart) Write(dir string) error {
-	entries, err := os.ReadDir(dir)
+	entries, err := strayfile.ReadDirWithout(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -52,7 +52,8 @@ func (s *Store) RemoveTopic(name string, id segment.TopicID, removed func(transp
 		return err
 	}
 	if entries, err = s.config.FS.List(dir); err == nil && len(entries) == 0 {
-		return s.config.FS.Remove(dir)
+		// The directory may still hold stray files, which List leaves out.
+		return s.config.FS.RemoveAll(dir)
 	}
 	return nil
 }
