@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"path/filepath"
+	"strings"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/segment"
@@ -37,14 +38,25 @@ func Audit(fsys vfs.FS, dataDir string) (segment.Audit, vfs.FS) {
 	if len(c.writes) == 0 || datadir.LastStop(fsys, dataDir).SameBoot { // the page cache has them
 		return found, fsys
 	}
-	return found, replayedFS{fsys, topicsPrefix(dataDir), c.writes}
+	return found, replayedFS{fsys, topicsPrefix(dataDir), byLowerCaseName(c.writes)}
+}
+
+// byLowerCaseName returns the writes with their files' names in lower case. A file system that ignores
+// case lists the replicas of the topic orders under Orders, if that topic came first. The names stay
+// distinct, because each has its topic's id.
+func byLowerCaseName(all writes) writes {
+	lowered := writes{}
+	for name, ofFile := range all {
+		lowered[strings.ToLower(name)] = ofFile
+	}
+	return lowered
 }
 
 // replayedFS lays the writes of a journal over the files that are opened for reading.
 type replayedFS struct {
 	vfs.FS
 	topics string
-	writes writes
+	writes writes // by names in lower case
 }
 
 // OpenReadOnly implements vfs.FS.
@@ -54,7 +66,7 @@ func (r replayedFS) OpenReadOnly(name string) (vfs.File, error) {
 	topics, _ := filepath.Abs(r.topics)
 	path, _ := filepath.Abs(name)
 	below, _ := filepath.Rel(topics, path)
-	writes := r.writes[filepath.ToSlash(below)]
+	writes := r.writes[strings.ToLower(filepath.ToSlash(below))]
 	if err != nil || len(writes) == 0 {
 		return file, err
 	}

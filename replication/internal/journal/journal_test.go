@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -139,6 +140,21 @@ func TestAuditSeesWhatAStartWillFind(t *testing.T) {
 	if len(found.Findings) > 0 || found.Files != 1 || disk.Count(crashfs.OpWrite) != changes {
 		t.Errorf("found %+v, or wrote", found)
 	}
+}
+
+// A file system that ignores case lists the replicas of topic t under T, if that topic came first.
+func TestAuditOfADirectoryInAnotherCase(t *testing.T) {
+	r := busyRig(t, 1, 0)
+	disk := r.crashed()
+	must(t, disk.Rename(dataDir+"/topics/t", dataDir+"/topics/T"))
+
+	listed := contents{}
+	for name, content := range r.model {
+		listed[strings.Replace(name, "/t/", "/T/", 1)] = content
+	}
+
+	_, replayed := Audit(disk, dataDir)
+	must(t, compare(replayed, listed, listed))
 }
 
 // Whatever a commit holds, a replay stays within the replicas' directories.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -215,9 +216,15 @@ func (r *Reconciler) mayBeReusedNumber(topic *metadata.Topic, group transport.Gr
 // replica that was removed while this broker was down, and if so tracks it.
 func (r *Reconciler) trackIfRemoved(view *metadata.View, topicName string, group transport.GroupID) bool {
 	topic, ok := view.Topic(group.Topic)
-	if !ok || topic.Name != topicName || int(group.Partition) >= len(topic.Partitions) || topic.Partitions[group.Partition].Recovery != nil {
+	if !ok || int(group.Partition) >= len(topic.Partitions) || topic.Partitions[group.Partition].Recovery != nil {
 		return false
 	}
+
+	// Where the file system ignores case, the topics Orders and orders share one directory.
+	if !strings.EqualFold(topic.Name, topicName) {
+		return false
+	}
+
 	node := r.config.Node
 	identity, err := r.config.Store.ReadIdentity(datadir.Assignment{Topic: topic, Partition: group.Partition})
 	if err != nil || identity.Cluster != node.ClusterID() || identity.TopicID != group.Topic || identity.Partition != group.Partition {

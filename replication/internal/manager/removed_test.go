@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -264,5 +265,27 @@ func TestRemovedReplicaStaysUntilTheNodeCaughtUp(t *testing.T) {
 			h()
 		}
 		c.AwaitAssignment(topic, 1, 2)
+	})
+}
+
+// A file system that ignores case lists the replicas of orders under Orders, if that topic came first.
+func TestRemovedReplicaListedInAnotherCase(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := hosttest.New(t, 3)
+		topic := c.CreateOn("orders", 1, 2, 3)
+		c.ProduceMany(topic, 0, 5)
+		c.MoveLeaderTo(topic, 1)
+		n := c.Nodes[2]
+		n.Stop()
+		c.Reassign(topic, 1, 2)
+		c.AwaitAssignment(topic, 1, 2)
+
+		// The test's disk tells case apart, so a second directory stands for the other spelling.
+		testutil.Must(t, n.FS.MkdirAll(strings.Replace(n.ReplicaDir(topic, 0), "orders", "Orders", 1)))
+		n.Start()
+		c.AwaitReady()
+		if kept := n.Quarantined(); kept != 0 {
+			t.Errorf("%d folders are set aside", kept)
+		}
 	})
 }
