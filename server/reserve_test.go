@@ -3,8 +3,10 @@ package server
 import (
 	"errors"
 	"net"
+	"runtime"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // A broker that waits for its cluster keeps its address, and refuses connections so that clients
@@ -21,10 +23,24 @@ func TestWaitingBrokerRefusesClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c, err := net.Dial("tcp", b.KafkaAddr()); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("a client was let in: %v, %v", c, err)
-	}
+	expectNoConnection(t, b.KafkaAddr())
 	if err := b.Close(); err != nil {
 		t.Errorf("close: %v", err)
+	}
+}
+
+// expectNoConnection fails unless a reserved address keeps a client out.
+func expectNoConnection(t *testing.T, address string) {
+	t.Helper()
+	if runtime.GOOS == "darwin" {
+		// macOS does not refuse for a socket that is only bound. It sends no answer at all.
+		if _, err := net.DialTimeout("tcp", address, 200*time.Millisecond); err == nil {
+			t.Errorf("%s let a client in", address)
+		}
+		return
+	}
+
+	if _, err := net.Dial("tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("%s did not refuse a client: %v", address, err)
 	}
 }

@@ -45,11 +45,28 @@ func (c *Cluster) detachedPid(n int) int {
 	if err != nil || process.Signal(syscall.Signal(0)) != nil {
 		return 0
 	}
-	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	if err == nil && !strings.Contains(string(line), "\x00"+c.DataDir(n)+"\x00") {
+	line, err := commandLine(pid)
+	if err == nil && !namesDataDir(string(line), c.DataDir(n)) {
 		return 0
 	}
 	return pid
+}
+
+// namesDataDir reports whether a result of commandLine has dir as its --data-dir. It may spell the
+// path in another way: on macOS, /tmp and /var are symbolic links, and case is ignored.
+func namesDataDir(line, dir string) bool {
+	_, rest, _ := strings.Cut(line, "\x00--data-dir\x00")
+	named, _, _ := strings.Cut(rest, "\x00")
+	if named == dir {
+		return true
+	}
+
+	namedInfo, err := os.Stat(named)
+	if err != nil {
+		return false
+	}
+	dirInfo, err := os.Stat(dir)
+	return err == nil && os.SameFile(namedInfo, dirInfo)
 }
 
 // StopDetached ends a detached node with SIGTERM and waits until it is gone;

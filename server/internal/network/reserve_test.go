@@ -5,9 +5,11 @@ package network
 import (
 	"errors"
 	"net"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // TestReserve: each kind of address is taken, refuses, and then accepts.
@@ -29,9 +31,7 @@ func TestReserve(t *testing.T) {
 			t.Errorf("%s: listens on %s, net.Listen on %s", address, got, want)
 		}
 		dial := strings.NewReplacer("[::]", "127.0.0.1", "0.0.0.0", "127.0.0.1").Replace(l.Addr().String())
-		if _, err := net.Dial("tcp", dial); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("%s: %v", address, err)
-		}
+		expectNoConnection(t, dial)
 		if _, err := Reserve("tcp", l.Addr().String()); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("%s: reserved twice: %v", address, err)
 		}
@@ -99,5 +99,21 @@ func TestOneAddressNeverBecomesAll(t *testing.T) {
 		if !ipv4WillDo(&syscall.SockaddrInet6{}, err) {
 			t.Errorf("%v: [::] does not become 0.0.0.0", err)
 		}
+	}
+}
+
+// expectNoConnection fails unless a reserved address keeps a client out.
+func expectNoConnection(t *testing.T, address string) {
+	t.Helper()
+	if runtime.GOOS == "darwin" {
+		// macOS does not refuse for a socket that is only bound. It sends no answer at all.
+		if _, err := net.DialTimeout("tcp", address, 200*time.Millisecond); err == nil {
+			t.Errorf("%s let a client in", address)
+		}
+		return
+	}
+
+	if _, err := net.Dial("tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("%s did not refuse a client: %v", address, err)
 	}
 }

@@ -20,7 +20,8 @@ type reserved struct {
 }
 
 // Reserve binds a TCP address as net.Listen does, port 0 included, but the system refuses
-// connections to it until [Listener.Start].
+// connections to it until [Listener.Start]. macOS leaves them unanswered instead, so a client there
+// waits until the start or until its own time limit.
 func Reserve(network, address string) (net.Listener, error) {
 	addr, err := net.ResolveTCPAddr(network, address)
 	if err != nil {
