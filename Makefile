@@ -1,10 +1,11 @@
 # Needs Go, git and make; a target that needs more says so. docs/testing.md describes the tests.
+# macOS has GNU make 3.81, bash 3.2 and BSD tools, so use nothing that those lack.
 GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERSION)
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # The build tags of the tests that make test leaves to other targets.
-TEST_TAGS := chart,compat,deb,debezium,differential,external,failover,install,interop,mounts,movein,s3,tablebench
+TEST_TAGS := chart,compat,deb,debezium,differential,emulated,external,failover,install,interop,mounts,movein,s3,tablebench
 # The outbox and the examples have no code for one system, and their SQLite driver takes a minute to
 # check for each.
 WITHOUT_SQLITE = $$($(GO) list ./... | grep -vE '/client/(outbox|examples)')
@@ -48,7 +49,7 @@ COMMON_FLAGS := $(shell $(GO) env GOFLAGS) -trimpath -pgo=off -gcflags=all=-dwar
 # A quick build has no profile and little inlining, so it compiles sooner and runs more slowly. These
 # targets share one; QUICK=1 and QUICK= decide for any target.
 demo cluster cluster-down cluster-clean test test-slow lint docs test-external external-capture external-tables external-others test-postgres test-tables test-archive test-chart browser-test \
-  compat interop schemas simulate copy-check planted compile-ahead recent-files: QUICK ?= 1
+  test-arm64 compat interop schemas simulate copy-check planted compile-ahead recent-files: QUICK ?= 1
 # It still inlines where tests spend their time or count allocations.
 MODULE      := github.com/millrace/millrace
 INLINED     := std github.com/klauspost/... $(MODULE)/segment/... $(MODULE)/log/... $(MODULE)/internal/schema/schemaformat/...
@@ -92,11 +93,11 @@ test: ## run the broker's quick tests and one of each feature; a second run repe
 
 help: ## show this list
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
-	  /^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	  /^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 ##@ Develop and release
 
-.PHONY: lab test-slow lint docs race race-recent test-external test-archive test-chart browser-test compat test-install pgo dist
+.PHONY: lab test-slow lint docs race race-recent test-external test-archive test-chart browser-test compat test-install test-arm64 pgo dist
 .PHONY: external-others external-capture external-tables compile-ahead recent-files sure-bugs
 
 lab: ## build bin/lab, the program behind make cluster and most long tests
@@ -172,6 +173,12 @@ compat: ## check the Go API, the commands and the data folders of each release, 
 test-install: ## install from an archive and from a clone, and follow the README as typed
 	$(GO) test -count=1 -vet=off -tags install $(GOTESTFLAGS) ./cmd/internal/release
 	$(GO) test -count=1 -vet=off -tags install -run '^TestClone' $(GOTESTFLAGS) ./cmd/internal/manual
+
+test-arm64: ## the README's quick start and the storage tests on emulated arm64; QUICK=: optimized, as released (Linux, qemu-user)
+	@command -v qemu-aarch64 >/dev/null || { echo "qemu-aarch64 is missing: apt-get install --no-install-recommends qemu-user" >&2; exit 1; }
+	@GOARCH=arm64 testdata/scripts/build build -o=bin/millrace-arm64 $(BROKER_FLAGS) ./cmd/millrace
+	$(GO) test -count=1 -vet=off -tags emulated -timeout 30m -v $(GOTESTFLAGS) ./internal/testing/emulated
+	$(GO) run -exec 'env GOARCH=arm64' ./internal/testing/suite storage -exec qemu-aarch64 -timeout 60m $(GOTESTFLAGS)
 
 pgo: build lab ## renew the profile by which the compiler optimizes the broker (needs curl)
 	testdata/scripts/pgo

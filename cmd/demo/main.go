@@ -17,6 +17,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -39,7 +40,7 @@ const (
 	partitions = 6
 	replicas   = 3
 	group      = "demo"
-	// limit bounds the whole run, the cleaning up excepted.
+	// limit bounds the whole run, the cleaning up excepted, unless -timeout is given.
 	limit = 55 * time.Second
 	// stopLimit bounds how long brokers may take to stop before SIGKILL.
 	stopLimit = 4 * time.Second
@@ -49,10 +50,11 @@ const (
 
 // options are the flags.
 type options struct {
-	binary string
-	events string
-	count  int
-	out    io.Writer
+	binary  string
+	events  string
+	count   int
+	timeout time.Duration // 0 means limit
+	out     io.Writer
 }
 
 func main() {
@@ -60,6 +62,7 @@ func main() {
 	flag.StringVar(&o.binary, "millrace", "", "the millrace `executable`; built if not given")
 	flag.StringVar(&o.events, "events", "testdata/events/github.ndjson.gz", "the `file` of example events")
 	flag.IntVar(&o.count, "count", 50_000, "how many events")
+	flag.DurationVar(&o.timeout, "timeout", limit, "how long the demo may take")
 	flag.Parse()
 	// SIGHUP, too: a terminal that is closed must leave nothing behind.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -78,7 +81,8 @@ func main() {
 
 // run is the whole demo; all it made is gone when it returns.
 func run(ctx context.Context, o options) (line string, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done after %s", limit))
+	timeout := cmp.Or(o.timeout, limit)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("not done after %s; on a slow machine, run bin/demo -millrace bin/millrace -timeout 10m", timeout))
 	defer cancel()
 	corpus, err := loadCorpus(o.events)
 	if err != nil {

@@ -2,6 +2,7 @@
 //
 //	suite quick [FLAG...]          make test: what slow.txt does not list, and the tests in features.go
 //	suite slow [FLAG...]           make test-slow: what slow.txt lists
+//	suite storage [FLAG...]        make test-arm64: the quick tests of what stores data
 //	suite race SECONDS [FLAG...]   make race-recent: what has changed, and a sample of the rest
 //	suite recent                   make recent-files: the files that count as changed
 //
@@ -18,11 +19,17 @@ import (
 	"strings"
 )
 
-var errUsage = errors.New("usage: suite quick|slow|recent|race SECONDS [flags of go test]")
+var errUsage = errors.New("usage: suite quick|slow|storage|recent|race SECONDS [flags of go test]")
 
 // commonFlags leave go vet to make lint. Many tests wait for timers, so more of them run at a time
 // than a small machine has processors.
 var commonFlags = []string{"-vet=off", "-p=4", "-parallel=3", "-timeout=15m"}
+
+// storagePackages write and read the files of a data directory.
+var storagePackages = []string{
+	"segment/...", "log/...", "replication/votes", "replication/metadb", "replication/internal/datadir",
+	"replication/internal/durable", "replication/internal/journal", "replication/internal/replicastore",
+}
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
@@ -54,6 +61,8 @@ func run(args []string) error {
 		return runQuick(tiers, flags)
 	case "slow":
 		return runSlow(tiers, flags)
+	case "storage":
+		return goTest(storagePackages, append(flags, "-skip="+patternOf(tiers.slowTests)))
 	case "race":
 		return runRace(packages, append(flags, "-skip="+patternOf(tiers.slowTests)))
 	case "recent":
