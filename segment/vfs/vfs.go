@@ -89,7 +89,7 @@ type FS interface {
 	// after SyncDir of the directory that holds it.
 	MkdirAll(name string) error
 	// List returns the names in a directory, sorted. [OS] leaves out the files that macOS adds,
-	// .DS_Store and ._NAME, so a directory that seems empty may need RemoveAll.
+	// .DS_Store and ._NAME, so Remove may refuse a directory that seems empty.
 	List(dir string) ([]string, error)
 	// Stat describes a file or directory.
 	Stat(name string) (fs.FileInfo, error)

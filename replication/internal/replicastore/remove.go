@@ -52,8 +52,12 @@ func (s *Store) RemoveTopic(name string, id segment.TopicID, removed func(transp
 		return err
 	}
 	if entries, err = s.config.FS.List(dir); err == nil && len(entries) == 0 {
-		// The directory may still hold stray files, which List leaves out.
-		return s.config.FS.RemoveAll(dir)
+		// The directory stays if it holds stray files, which List leaves out. Removing it with its
+		// content could take a replica that another topic of this name has just created.
+		err := s.config.FS.Remove(dir)
+		if !errors.Is(err, fs.ErrExist) {
+			return err
+		}
 	}
 	return nil
 }

@@ -1,8 +1,6 @@
 package replicastore
 
 import (
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
@@ -23,8 +21,7 @@ func TestStrayFilesAreNoReplicas(t *testing.T) {
 		t.Error("the Finder's file was quarantined")
 	}
 
-	testutil.Must(t, s.RemoveTopic("orders", segment.TopicID{1}, nil))
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the deleted topic's directory is left: %v", err)
+	if err := s.RemoveTopic("orders", segment.TopicID{1}, nil); err != nil {
+		t.Errorf("the Finder's file keeps the topic from being deleted: %v", err)
 	}
 }
