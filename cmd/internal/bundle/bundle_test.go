@@ -95,6 +95,8 @@ func TestRedact(t *testing.T) {
 		`{"ssl.key.password":"hun\"ter2","node":1}`:                      `{"ssl.key.password":"[redacted]","node":1}`,
 		`{"err":"bad {\"API_KEY\":\"hunter2\"}"}`:                        `{"err":"bad {\"API_KEY\":"[redacted]"`,
 		"sasl.jaas.config=Plain required user=a pass=hunter2;\nnode=1\n": "sasl.jaas.config=\"[redacted]\"\nnode=1\n",
+		"AZURE_STORAGE_KEY=hunter2":                                      `AZURE_STORAGE_KEY="[redacted]"`,
+		"archive: azure://a/b?sv=1&sig=hunter2":                          `archive: azure://a/b?sv=1&sig="[redacted]"`,
 		"Authorization: Bearer hunter2":                                  `Authorization: "[redacted]"`,
 		"dial postgres://app:hun@ter2@db:5432/x failed":                  "dial postgres://app:[redacted]@db:5432/x failed",
 		`topic=tokens key=k url=http://b1:9644/metrics`:                  `topic=tokens key=k url=http://b1:9644/metrics`,

@@ -15,12 +15,13 @@ var secretWords = []string{
 	"password", "passwd", "passphrase", "secret", "token", "credential", "jaas", "authorization",
 	"keystore.key", "private.key", "private_key", "private-key", "privatekey",
 	"api.key", "api_key", "api-key", "apikey", "access.key", "access_key", "access-key", "accesskey",
+	"storage_key", "accountkey", "sharedaccesssignature", "&sig", "?sig",
 }
 
 var (
 	// assignment is a secret's name with its value, in text, YAML or JSON. A value without quotes
 	// runs to the end of its line, since it may hold blanks.
-	assignment = regexp.MustCompile(`(?i)((?:` + strings.ReplaceAll(strings.Join(secretWords, "|"), ".", `\.`) +
+	assignment = regexp.MustCompile(`(?i)((?:` + strings.NewReplacer(".", `\.`, "?", `\?`).Replace(strings.Join(secretWords, "|")) +
 		`)[\w.-]*(?:\\?["'])?[ \t]*[=:][ \t]*)("(?:[^"\\\n]|\\.)*"|[^\n]+)`)
 	userInfo = regexp.MustCompile(`(://[^/\s:@]*:)[^/\s]+@`)
 )

@@ -21,5 +21,5 @@ func TestListAndVerifyFindTheClustersArchive(t *testing.T) {
 	// With a URL no cluster is asked, so a profile that is missing stops nothing.
 	b.want("", "archive list "+archive+" -P missing", app.ExitOK, "orders")
 
-	wantOutcome(t, run(t, "", "archive", "list"), app.ExitUsage, "needs a directory or an s3:// URL, since the cluster has no archive")
+	wantOutcome(t, run(t, "", "archive", "list"), app.ExitUsage, "needs a directory or an s3:// or azure:// URL, since the cluster has no archive")
 }

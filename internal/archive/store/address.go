@@ -40,7 +40,7 @@ func parseAddress(location string, o Options) (address, error) {
 	a := address{
 		purpose: o.purpose(),
 		name:    u.Host,
-		prefix:  strings.TrimLeft(path.Clean("/"+u.Path)+"/", "/"),
+		prefix:  cleanPrefix(u.Path),
 		caFile:  query.Get("ca"),
 	}
 
@@ -90,15 +90,26 @@ func (w words) splitURL(location string) (*url.URL, url.Values, error) {
 	if err != nil {
 		return nil, nil, errors.New("the parameters of " + w.url + " are malformed: " + w.urlForms)
 	}
-	for key, values := range query {
-		// A variable that is empty by mistake must not send the data to Amazon.
-		if !slices.Contains(parameters, key) || len(values) != 1 || values[0] == "" || strings.Contains(values[0], "?") {
-			return nil, nil, fmt.Errorf("the parameter %.20q of %s is unknown, empty, repeated or not followed by &: want any of %s",
-				key, w.url, strings.Join(parameters, ", "))
-		}
+	if key, found := findBadParameter(query, parameters); found {
+		return nil, nil, fmt.Errorf("the parameter %.20q of %s is unknown, empty, repeated or not followed by &: want any of %s",
+			key, w.url, strings.Join(parameters, ", "))
 	}
 	return u, query, nil
 }
+
+// findBadParameter returns one that is unknown, empty, repeated or not followed by &.
+func findBadParameter(query url.Values, known []string) (key string, found bool) {
+	for key, values := range query {
+		// A variable that is empty by mistake must not send the data to the default endpoint.
+		if !slices.Contains(known, key) || len(values) != 1 || values[0] == "" || strings.Contains(values[0], "?") {
+			return key, true
+		}
+	}
+	return "", false
+}
+
+// cleanPrefix returns what the names below a path begin with, which is empty or ends with a slash.
+func cleanPrefix(dir string) string { return strings.TrimLeft(path.Clean("/"+dir)+"/", "/") }
 
 // namesBucket reports whether a URL has a bucket and a prefix, into which no parameter has slipped.
 func namesBucket(u *url.URL) bool {
@@ -108,7 +119,8 @@ func namesBucket(u *url.URL) bool {
 	return u.Port() == "" && s3utils.CheckValidBucketName(u.Host) == nil
 }
 
-func (w words) parseEndpoint(text string) (url.URL, error) {
+// parseEndpoint reads the URL of a server, which has no path or an allowed one.
+func (w words) parseEndpoint(text string, allowedPaths ...string) (url.URL, error) {
 	malformed := errors.New(w.owner + "'s endpoint is malformed: " + w.endpointForm)
 	u, err := url.Parse(text)
 	if err != nil {
@@ -116,7 +128,9 @@ func (w words) parseEndpoint(text string) (url.URL, error) {
 	}
 
 	isHTTP := u.Scheme == "http" || u.Scheme == "https"
-	if !isHTTP || u.Host == "" || strings.Trim(u.Path, "/") != "" {
+	below := strings.Trim(u.Path, "/")
+	hasStrayPath := below != "" && !slices.Contains(allowedPaths, below)
+	if !isHTTP || u.Host == "" || hasStrayPath {
 		return url.URL{}, malformed
 	}
 	return *u, nil
@@ -147,6 +161,14 @@ func (w words) parseEncryption(kind, key string) (encrypt.ServerSide, error) {
 }
 
 func (a address) String() string { return "s3://" + path.Join(a.name, a.prefix) }
+
+// ForReaders returns the location with its cloud's scheme, since readers take s3:// for Amazon's.
+func (a address) ForReaders() string {
+	if a.atGoogle() {
+		return "gs://" + path.Join(a.name, a.prefix)
+	}
+	return a.String()
+}
 
 func (a address) atGoogle() bool { return strings.HasSuffix(a.endpoint.Hostname(), ".googleapis.com") }
 

@@ -5,12 +5,10 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
-	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -23,8 +21,7 @@ type bucket struct {
 	keys      *credentials.Credentials
 	transport *bucketTransport
 	client    minio.Core
-
-	worked atomic.Bool // a request has succeeded
+	retries   retrier
 }
 
 func newBucket(location string, o Options) (Store, error) {
@@ -33,6 +30,7 @@ func newBucket(location string, o Options) (Store, error) {
 		return nil, err
 	}
 	b := &bucket{address: a, location: location}
+	b.retries = retrier{purpose: a.purpose, service: a}
 
 	b.keys, err = o.keys()
 	if err != nil {
@@ -71,16 +69,8 @@ func (b *bucket) newClient(transport http.RoundTripper) (minio.Core, error) {
 	return minio.Core{Client: client}, nil
 }
 
-// URL returns what Open needs for the same store.
-func URL(s Store) string {
-	if b, ok := s.(*bucket); ok {
-		return b.location
-	}
-	return s.String()
-}
-
 func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
-	return b.do(ctx, "write", name, int64(len(data)), func(ctx context.Context) error {
+	return b.retries.do(ctx, "write", name, int64(len(data)), func(ctx context.Context) error {
 		return b.upload(ctx, name, data, minio.PutObjectOptions{})
 	})
 }
@@ -89,7 +79,7 @@ func (b *bucket) PutNew(ctx context.Context, name string, data []byte) error {
 	var o minio.PutObjectOptions
 	o.SetMatchETagExcept("*")
 
-	return b.do(ctx, "write", name, int64(len(data)), func(ctx context.Context) error {
+	return b.retries.do(ctx, "write", name, int64(len(data)), func(ctx context.Context) error {
 		err := b.upload(ctx, name, data, o)
 		if minio.ToErrorResponse(err).StatusCode == http.StatusPreconditionFailed {
 			return b.confirmTaken(ctx, name, err)
@@ -145,7 +135,7 @@ func (b *bucket) upload(ctx context.Context, name string, data []byte, o minio.P
 }
 
 func (b *bucket) GetRange(ctx context.Context, name string, position, size int64) (data []byte, err error) {
-	err = b.do(ctx, "read", name, size, func(ctx context.Context) (err error) {
+	err = b.retries.do(ctx, "read", name, size, func(ctx context.Context) (err error) {
 		data, err = b.download(ctx, name, position, size)
 		return err
 	})
@@ -183,7 +173,7 @@ func (b *bucket) download(ctx context.Context, name string, position, size int64
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
-	return b.do(ctx, "delete", name, 0, func(ctx context.Context) error {
+	return b.retries.do(ctx, "delete", name, 0, func(ctx context.Context) error {
 		err := b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
 		if storeCode(err) == minio.NoSuchKey {
 			// Google responds so to the deletion of a missing object.
@@ -205,7 +195,7 @@ func (b *bucket) ListPages(ctx context.Context, dir string, visit func([]Entry) 
 
 	for token := ""; ; {
 		var page minio.ListBucketV2Result
-		err := b.do(ctx, "list", dir, 0, func(ctx context.Context) (err error) {
+		err := b.retries.do(ctx, "list", dir, 0, func(ctx context.Context) (err error) {
 			transport.ctx = ctx
 			page, err = client.ListObjectsV2(b.name, b.prefix+dir, "", token, "/", 0)
 			return err
@@ -222,7 +212,7 @@ func (b *bucket) ListPages(ctx context.Context, dir string, visit func([]Entry) 
 			return nil
 		}
 		if page.NextContinuationToken == token {
-			return errors.New("list " + b.String() + "/" + dir + ": the store repeats a page; check that a proxy before it passes the query on")
+			return repeatedPage(b, dir)
 		}
 		token = page.NextContinuationToken
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -36,11 +37,13 @@ func (o Options) keys() (*credentials.Credentials, error) {
 		return credentials.New(&credentials.IAM{Endpoint: o.roleEndpoint, Client: &http.Client{Transport: o.Transport, Timeout: firstTimeout / 4}}), nil
 	}
 
-	keys, err := openKeyFile(strings.TrimPrefix(o.Credentials, "file:"), o.Getenv("AWS_PROFILE"))
+	profile := o.Getenv("AWS_PROFILE")
+	read := func(path string) (credentials.Value, error) { return readKeys(path, profile) }
+	file, err := openKeyFile(strings.TrimPrefix(o.Credentials, "file:"), read)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", o.purpose().credentials, err)
 	}
-	return keys, nil
+	return credentials.New(fileProvider{file}), nil
 }
 
 // checkCredentials fails unless the options name a source of keys.
@@ -63,13 +66,22 @@ func keysIn(where string, lookup func(string) string) (credentials.Value, error)
 
 // readKeys reads a file of environment variables, or AWS's credentials file.
 func readKeys(path, wanted string) (credentials.Value, error) {
-	text, err := readText(path)
+	where, lookup, err := readVariables(path, wanted, "AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=... on two lines")
 	if err != nil {
 		return credentials.Value{}, err
 	}
+	return keysIn(where, lookup)
+}
+
+// readVariables reads the NAME=VALUE lines of a file, or of its wanted profile. where names them in messages.
+func readVariables(path, wanted, example string) (where string, lookup func(string) string, err error) {
+	text, err := readText(path)
+	if err != nil {
+		return "", nil, err
+	}
 	file, err := ini.LoadSources(ini.LoadOptions{Insensitive: true, SpaceBeforeInlineComment: true, IgnoreContinuation: true}, text)
 	if err != nil { // its text quotes the line, which may be a key
-		return credentials.Value{}, fmt.Errorf("%s has a line that is not NAME=VALUE: want AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=... on two lines", path)
+		return "", nil, fmt.Errorf("%s has a line that is not NAME=VALUE: want %s", path, example)
 	}
 	profile := file.Section("")
 	switch all := slices.DeleteFunc(file.Sections(), func(s *ini.Section) bool { return len(s.Keys()) == 0 }); {
@@ -80,12 +92,14 @@ func readKeys(path, wanted string) (credentials.Value, error) {
 	case len(all) > 1:
 		path = "the profile [default] of " + path
 	}
-	return keysIn(path, func(name string) string {
+
+	lookup = func(name string) string {
 		if !profile.HasKey(name) {
 			name = "export " + name
 		}
 		return profile.Key(name).Value()
-	})
+	}
+	return path, lookup, nil
 }
 
 // readText reads a small file as UTF-8, or as its byte-order mark says.
@@ -110,53 +124,65 @@ func readAtStart(path string) ([]byte, error) {
 	})
 }
 
-// keyFile is a credentials.Provider that reads its file before each request, so that keys can
-// be rotated. The library serializes the calls.
-type keyFile struct {
-	path, profile string
-	reading       blockingCalls
-	last          credentials.Value // serves while the file is being replaced, hangs, or is a pipe
+// keyFile reads its file before each request, so that keys can be rotated.
+type keyFile[T any] struct {
+	path    string
+	read    func(path string) (T, error)
+	reading blockingCalls
+
+	mu   sync.Mutex
+	last T // serves while the file is being replaced, hangs, or is a pipe
 }
 
-func openKeyFile(path, profile string) (*credentials.Credentials, error) {
-	f := &keyFile{path: path, profile: profile, reading: make(blockingCalls, 1)}
+func openKeyFile[T any](path string, read func(path string) (T, error)) (*keyFile[T], error) {
+	f := &keyFile[T]{path: path, read: read, reading: make(blockingCalls, 1)}
 
 	var err error
-	f.last, err = await(context.Background(), f.reading, firstTimeout, "read "+path, func(context.Context) (credentials.Value, error) {
-		return readKeys(path, profile)
+	f.last, err = await(context.Background(), f.reading, firstTimeout, "read "+path, func(context.Context) (T, error) {
+		return read(path)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return credentials.New(f), nil
+	return f, nil
 }
 
-func (f *keyFile) IsExpired() bool { return true }
+// current returns the file's keys, or the last ones that could be read.
+func (f *keyFile[T]) current() T {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 
-func (f *keyFile) Retrieve() (credentials.Value, error) {
 	if len(f.reading) > 0 {
 		// An earlier read still hangs.
-		return f.last, nil
+		return f.last
 	}
 
 	value, err := await(context.Background(), f.reading, time.Second, f.path, f.readAgain)
 	if err == nil {
 		f.last = value
 	}
-	return f.last, nil
+	return f.last
 }
 
-func (f *keyFile) readAgain(context.Context) (credentials.Value, error) {
+func (f *keyFile[T]) readAgain(context.Context) (T, error) {
+	var none T
 	info, err := os.Stat(f.path)
 	if err != nil {
-		return credentials.Value{}, err
+		return none, err
 	}
 	if !info.Mode().IsRegular() {
-		return credentials.Value{}, errors.New("a pipe can be read only once")
+		return none, errors.New("a pipe can be read only once")
 	}
-	return readKeys(f.path, f.profile)
+	return f.read(f.path)
 }
 
-func (f *keyFile) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
-	return f.Retrieve()
+// fileProvider is the credentials.Provider of a keyFile.
+type fileProvider struct{ file *keyFile[credentials.Value] }
+
+func (p fileProvider) IsExpired() bool { return true }
+
+func (p fileProvider) Retrieve() (credentials.Value, error) { return p.file.current(), nil }
+
+func (p fileProvider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return p.Retrieve()
 }

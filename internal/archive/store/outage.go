@@ -6,8 +6,6 @@ import (
 	"errors"
 	"slices"
 	"syscall"
-
-	"github.com/minio/minio-go/v7"
 )
 
 // outageError is a request to a bucket that was given up, and may succeed later.
@@ -30,15 +28,13 @@ func IsOutage(err error) bool {
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
-// mayPass reports whether the last failure of a request to a bucket is an outage.
-func mayPass(err error, worked bool) bool {
-	if storeCode(err) == "ExpiredToken" || errors.As(err, new(*tls.CertificateVerificationError)) {
-		// Somebody has to renew the token or the certificate.
+// mayPass reports whether the last failure of a request is an outage.
+func (f failure) mayPass(err error, hasResponse, worked bool) bool {
+	if errors.As(err, new(*tls.CertificateVerificationError)) {
+		// Somebody has to renew the certificate.
 		return false
 	}
 
-	f := classify(err)
-	hasResponse := minio.ToErrorResponse(err).StatusCode != 0 || errors.Is(err, errNotTheStore)
 	if f == unreachable && hasResponse {
 		// It is a proxy in place of a store that is away, or else the endpoint is wrong.
 		return worked

@@ -33,7 +33,7 @@ var forArchive = &purpose{
 		owner:           "the archive",
 		url:             "the archive's URL",
 		credentials:     "--archive-credentials",
-		urlForms:        "want a directory, or s3://BUCKET/PREFIX?region=REGION&endpoint=https://HOST:PORT&ca=FILE",
+		urlForms:        "want a directory, " + azureForm + ", or s3://BUCKET/PREFIX?region=REGION&endpoint=https://HOST:PORT&ca=FILE",
 		endpointForm:    "want https://HOST:PORT or http://HOST:PORT",
 		googleURL:       "s3://BUCKET/PREFIX?endpoint=https://storage.googleapis.com",
 		otherKeys:       "use --archive-credentials file:PATH or role",
@@ -54,7 +54,7 @@ var forTable = &purpose{
 		owner:           "the location",
 		url:             "the location",
 		credentials:     `"credentials"`,
-		urlForms:        "want a directory, or s3://BUCKET/PREFIX, which may end in ?region=REGION&endpoint=URL&ca=FILE",
+		urlForms:        "want a directory, " + azureForm + ", or s3://BUCKET/PREFIX, which may end in ?region=REGION&endpoint=URL&ca=FILE",
 		endpointForm:    "want an http or https URL with only a host and a port",
 		googleURL:       "s3://BUCKET/PREFIX and the https endpoint storage.googleapis.com",
 		otherKeys:       `set "credentials" to file:PATH or role`,
@@ -75,6 +75,8 @@ func (o Options) purpose() *purpose {
 func purposeOf(s Store) *purpose {
 	switch s := s.(type) {
 	case *bucket:
+		return s.purpose
+	case *container:
 		return s.purpose
 	case *directory:
 		return s.purpose

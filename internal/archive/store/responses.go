@@ -117,12 +117,36 @@ func classify(err error) failure {
 	case status == http.StatusOK:
 		// It is a deletion, to which a store responds with 204.
 		return refused
-	case status >= 500, status == http.StatusRequestTimeout, status == http.StatusConflict, status == http.StatusTooManyRequests, slices.Contains(passingCodes, code):
+	case slices.Contains(passingCodes, code):
+		return busy
+	}
+	return classifyStatus(status, code)
+}
+
+// classifyStatus has the rules that hold for every service. code is empty unless the error is the store's own.
+func classifyStatus(status int, code string) failure {
+	switch {
+	case status >= 500, status == http.StatusRequestTimeout, status == http.StatusConflict, status == http.StatusTooManyRequests:
 		return busy
 	case code != "", status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusRequestEntityTooLarge:
 		return refused
 	}
 	return unreachable
+}
+
+// diagnose implements service.
+func (a address) diagnose(verb string, err error, worked bool) diagnosis {
+	f := classify(err)
+	hasResponse := minio.ToErrorResponse(err).StatusCode != 0 || errors.Is(err, errNotTheStore)
+	needsNewToken := storeCode(err) == "ExpiredToken"
+
+	return diagnosis{
+		reason:   quote(err),
+		remedy:   a.remedy(verb, err),
+		failure:  f,
+		isDenial: storeCode(err) == minio.AccessDenied,
+		isOutage: !needsNewToken && f.mayPass(err, hasResponse, worked),
+	}
 }
 
 // quote returns the store's reason for a failure, on one line.

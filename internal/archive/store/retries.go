@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
-
-	"github.com/minio/minio-go/v7"
 )
 
 const (
@@ -37,35 +36,61 @@ func isResult(err error) bool {
 	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrExists) || errors.Is(err, ErrShort) || errors.Is(err, ErrNoConditionalWrites)
 }
 
+// retrier limits and repeats the requests to one bucket or container.
+type retrier struct {
+	purpose *purpose
+	service service
+
+	worked atomic.Bool // a request has succeeded
+}
+
+// service is a location at S3 or Azure, which knows the errors of its protocol.
+type service interface {
+	fmt.Stringer
+	// diagnose judges a failed request. worked says that an earlier one has succeeded.
+	diagnose(verb string, err error, worked bool) diagnosis
+}
+
+// diagnosis is what a failed request means.
+type diagnosis struct {
+	reason, remedy string
+	failure        failure
+	// isDenial marks a refusal that some stores give for a missing object too.
+	isDenial bool
+	// isOutage says that the request may succeed later, without a change of the settings.
+	isOutage bool
+}
+
 // do sends a request, each time with a time limit, until it has a result or is given up.
-func (b *bucket) do(ctx context.Context, verb, name string, bytes int64, request func(context.Context) error) error {
+func (r *retrier) do(ctx context.Context, verb, name string, bytes int64, request func(context.Context) error) error {
 	var failingSince time.Time
 	var problem string // of the last attempt that has ended by itself
 	pause := 50 * time.Millisecond
 
 	for attempts := 1; ; attempts++ {
-		timedOut, err := b.attempt(ctx, bytes, request)
+		timedOut, err := r.attempt(ctx, bytes, request)
 		if err == nil || isResult(err) {
-			b.worked.Store(true)
+			r.worked.Store(true)
 			return err
 		}
 
+		worked := r.worked.Load()
+		found := r.service.diagnose(verb, err, worked)
 		if attempts == 1 {
 			failingSince = time.Now()
 		}
 		if attempts == 1 || ctx.Err() == nil {
 			// The cause is not wrapped, or callers would take the store's timeout for a broker's.
-			problem = fmt.Sprintf("%s %s/%s: %s; %s", verb, b, name, quote(err), b.remedy(verb, err))
+			problem = fmt.Sprintf("%s %s/%s: %s; %s", verb, r.service, name, found.reason, found.remedy)
 		}
 
-		if storeCode(err) == minio.AccessDenied {
+		if found.isDenial {
 			return fmt.Errorf("%w: %s", errDenied, problem)
 		}
 
-		worked := b.worked.Load()
-		waitedEnough := timedOut && (!worked || b.purpose == forTable)
-		if waitedEnough || !b.purpose.shouldRepeat(classify(err), worked, attempts, time.Since(failingSince)) {
-			if mayPass(err, worked) {
+		waitedEnough := timedOut && (!worked || r.purpose == forTable)
+		if waitedEnough || !r.purpose.shouldRepeat(found.failure, worked, attempts, time.Since(failingSince)) {
+			if found.isOutage {
 				return &outageError{problem}
 			}
 			return errors.New(problem)
@@ -81,8 +106,8 @@ func (b *bucket) do(ctx context.Context, verb, name string, bytes int64, request
 }
 
 // attempt sends a request once, and reports whether that has used up its own time limit.
-func (b *bucket) attempt(ctx context.Context, bytes int64, request func(context.Context) error) (timedOut bool, err error) {
-	limited, cancel := context.WithTimeout(ctx, b.timeLimit(bytes))
+func (r *retrier) attempt(ctx context.Context, bytes int64, request func(context.Context) error) (timedOut bool, err error) {
+	limited, cancel := context.WithTimeout(ctx, r.timeLimit(bytes))
 	defer cancel()
 
 	err = request(limited)
@@ -90,11 +115,11 @@ func (b *bucket) attempt(ctx context.Context, bytes int64, request func(context.
 }
 
 // timeLimit returns that of one attempt, which moves so many bytes.
-func (b *bucket) timeLimit(bytes int64) time.Duration {
+func (r *retrier) timeLimit(bytes int64) time.Duration {
 	switch {
-	case b.purpose == forTable:
+	case r.purpose == forTable:
 		return timeFor(bytes)
-	case b.worked.Load():
+	case r.worked.Load():
 		return requestTimeout
 	}
 	return firstTimeout

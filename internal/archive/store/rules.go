@@ -25,8 +25,14 @@ func isCold(class string, atGoogle bool) bool {
 
 // KeepsDeleted reports whether a store keeps the deleted objects of a directory for good, as a bucket
 // does that has versioning and no rule that expires old versions. It knows of versioning from the last
-// deletion. An error means that the bucket has versioning, and that its rules cannot be read.
+// deletion, or at Azure the last upload. An error means that the bucket has versioning, and that its rules
+// cannot be read.
 func KeepsDeleted(ctx context.Context, s Store, dir string) (bool, error) {
+	c, isContainer := s.(*container)
+	if isContainer && c.versioned.Load() {
+		return false, errors.New("the keys for Azure's blobs cannot read the storage account's lifecycle rules")
+	}
+
 	b, isBucket := s.(*bucket)
 	if !isBucket || !b.transport.versioned.Load() {
 		return false, nil

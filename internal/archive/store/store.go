@@ -1,4 +1,4 @@
-// Package store keeps immutable objects in a directory or in an S3-compatible bucket.
+// Package store keeps immutable objects in a directory, an S3-compatible bucket or Azure Blob Storage.
 //
 //	s, err := store.Open("s3://backups/prod?region=eu-west-1", store.Options{Getenv: os.Getenv})
 //
@@ -75,6 +75,11 @@ func collect(ctx context.Context, s Store, dir string) ([]Entry, error) {
 	return all, nil
 }
 
+// repeatedPage returns the error of a listing that would never end.
+func repeatedPage(s Store, dir string) error {
+	return fmt.Errorf("list %s/%s: the store repeats a page; check that a proxy before it passes the query on", s, dir)
+}
+
 // Options are what a store needs beside its location.
 type Options struct {
 	// Credentials is env, which is the default, file:PATH or role.
@@ -93,18 +98,21 @@ type Options struct {
 var scheme = regexp.MustCompile(`^([a-zA-Z][a-zA-Z0-9+]+):`)
 
 // mistyped matches what would put a backup into a local directory that the user does not mean.
-var mistyped = regexp.MustCompile(`^[\s~"']|^(?i:s3);?//|..://|\?\w+=`)
+var mistyped = regexp.MustCompile(`^[\s~"']|^(?i:s3|azure);?//|..://|\?\w+=`)
 
-// Open returns the store at a directory or an s3:// URL. It sends no request and creates nothing.
-// Its errors do not quote the URL, into which a user may have put a key.
+// Open returns the store at a directory, or an s3:// or azure:// URL. It sends no request and creates
+// nothing. Its errors do not quote the URL, into which a user may have put a key.
 func Open(location string, o Options) (Store, error) {
-	dir, isBucket, err := o.purpose().parseLocation(location)
+	dir, kind, err := o.purpose().parseLocation(location)
 	if err != nil {
 		return nil, err
 	}
 
-	if isBucket {
+	switch kind {
+	case inS3:
 		return newBucket(location, o)
+	case inAzure:
+		return newContainer(location, o)
 	}
 	return newDirectory(dir, o.purpose())
 }
@@ -112,39 +120,76 @@ func Open(location string, o Options) (Store, error) {
 // Canonical checks the form of a location and of the credentials, and returns what the store's String
 // would. It reads no file, no key and no variable.
 func Canonical(location string, o Options) (string, error) {
-	dir, isBucket, err := o.purpose().parseLocation(location)
+	dir, kind, err := o.purpose().parseLocation(location)
 	if err != nil {
 		return "", err
 	}
-	if !isBucket {
-		return filepath.Abs(dir)
-	}
-
 	o.Getenv = func(string) string { return "" }
-	a, err := parseAddress(location, o)
+
+	var a fmt.Stringer
+	switch kind {
+	case inDirectory:
+		return filepath.Abs(dir)
+	case inS3:
+		a, err = parseAddress(location, o)
+	case inAzure:
+		a, err = parseAzureAddress(location, o)
+	}
 	if err != nil {
 		return "", err
 	}
 	return a.String(), o.checkCredentials()
 }
 
-// parseLocation returns the directory that a location names, unless that is a bucket.
-func (w words) parseLocation(location string) (dir string, isBucket bool, err error) {
+// URL returns what Open needs for the same store.
+func URL(s Store) string {
+	switch s := s.(type) {
+	case *bucket:
+		return s.location
+	case *container:
+		return s.location
+	}
+	return s.String()
+}
+
+// ForReaders returns a store's location as query engines name it: a path, or an s3://, gs:// or abfss:// URL.
+func ForReaders(s Store) string {
+	if remote, ok := s.(interface{ ForReaders() string }); ok {
+		return remote.ForReaders()
+	}
+	return s.String()
+}
+
+// locationKind says which store serves a location.
+type locationKind int
+
+const (
+	inDirectory locationKind = iota + 1
+	inS3
+	inAzure
+)
+
+// parseLocation returns the kind of a location, and the directory if it names one.
+func (w words) parseLocation(location string) (dir string, kind locationKind, err error) {
 	switch m := scheme.FindStringSubmatch(location); {
 	case strings.TrimSpace(location) == "":
-		return "", false, fmt.Errorf("%s is empty: %s", w.url, w.urlForms)
+		return "", 0, fmt.Errorf("%s is empty: %s", w.url, w.urlForms)
+	case strings.Contains(location, "AccountKey="), strings.Contains(location, "SharedAccessSignature="):
+		return "", 0, fmt.Errorf("%s has a connection string: want %s, with %s or %s", w.url, azureForm, keyVariable, sasVariable)
 	case m == nil && mistyped.MatchString(location):
-		return "", false, fmt.Errorf("%s looks mistyped, or has a ~ that the shell has not replaced: %s", w.url, w.urlForms)
+		return "", 0, fmt.Errorf("%s looks mistyped, or has a ~ that the shell has not replaced: %s", w.url, w.urlForms)
 	case m == nil:
-		return location, false, nil
+		return location, inDirectory, nil
 	case strings.HasPrefix(location, "file:///"):
-		return strings.TrimPrefix(location, "file://"), false, nil
+		return strings.TrimPrefix(location, "file://"), inDirectory, nil
 	case strings.EqualFold(m[1], "s3"):
-		return "", true, nil
+		return "", inS3, nil
+	case strings.EqualFold(m[1], "azure"):
+		return "", inAzure, nil
 	case strings.EqualFold(m[1], "gs"):
-		return "", false, fmt.Errorf("%s begins with %q: want %s, with an HMAC key", w.url, m[0], w.googleURL)
+		return "", 0, fmt.Errorf("%s begins with %q: want %s, with an HMAC key", w.url, m[0], w.googleURL)
 	default:
-		return "", false, fmt.Errorf("%s begins with %q: %s", w.url, m[0], w.urlForms)
+		return "", 0, fmt.Errorf("%s begins with %q: %s", w.url, m[0], w.urlForms)
 	}
 }
 

@@ -31,7 +31,7 @@ type bucketTransport struct {
 // newBucketTransport sends the requests through next, which may be nil.
 func newBucketTransport(a address, keys *credentials.Credentials, next http.RoundTripper) (*bucketTransport, error) {
 	if next == nil {
-		network, err := newNetworkTransport(a)
+		network, err := a.purpose.newNetworkTransport(a.caFile)
 		if err != nil {
 			return nil, err
 		}
@@ -43,20 +43,20 @@ func newBucketTransport(a address, keys *credentials.Credentials, next http.Roun
 	return t, nil
 }
 
-func newNetworkTransport(a address) (*http.Transport, error) {
+func (w words) newNetworkTransport(caFile string) (*http.Transport, error) {
 	transport, err := minio.DefaultTransport(true)
-	if err != nil || a.caFile == "" {
+	if err != nil || caFile == "" {
 		return transport, err
 	}
 
-	text, err := readAtStart(a.caFile)
+	text, err := readAtStart(caFile)
 	if err != nil {
-		return nil, fmt.Errorf("%s's ca: %w", a.purpose.owner, err)
+		return nil, fmt.Errorf("%s's ca: %w", w.owner, err)
 	}
 
 	authorities := x509.NewCertPool()
 	if !authorities.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s's ca, %s, has no certificate in PEM form", a.purpose.owner, a.caFile)
+		return nil, fmt.Errorf("%s's ca, %s, has no certificate in PEM form", w.owner, caFile)
 	}
 	transport.TLSClientConfig.RootCAs = authorities
 	return transport, nil

@@ -14,7 +14,8 @@ import (
 
 const urlHelp = `URL is a directory, or 's3://BUCKET/PREFIX?region=REGION'. For another store than Amazon's,
 add &endpoint=https://HOST:PORT, and &ca=FILE if it has a CA of its own. Some buckets need
-&addressing=virtual, &sse=AES256 or &kms-key=ARN.`
+&addressing=virtual, &sse=AES256 or &kms-key=ARN. Azure Blob Storage is
+azure://ACCOUNT/CONTAINER/PREFIX, which takes endpoint and ca too.`
 
 // location is the argument and the flags that name an archive, and a point in it.
 type location struct {
@@ -26,14 +27,14 @@ type location struct {
 // withURL completes a command whose argument is an archive.
 func (l *location) withURL(c *cobra.Command, run func(*cobra.Command) error) *cobra.Command {
 	c.Long += "\n\n" + urlHelp
-	c.Args, c.ValidArgsFunction = app.Exactly(1, "a directory or an s3:// URL"), app.ByPosition(app.CompleteDirs)
+	c.Args, c.ValidArgsFunction = app.Exactly(1, "a directory or an s3:// or azure:// URL"), app.ByPosition(app.CompleteDirs)
 	c.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if l.store, err = store.Open(args[0], store.Options{Credentials: l.credentials, Getenv: l.app.Getenv}); err != nil {
 			return app.Usagef("%s", err)
 		}
 		return l.explain(cmd.Context(), run(cmd))
 	}
-	c.Flags().StringVar(&l.credentials, "archive-credentials", "env", "the keys for S3: env (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), file:PATH or role")
+	c.Flags().StringVar(&l.credentials, "archive-credentials", "env", "the store's keys: env (AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN), file:PATH or role")
 	return c
 }
 

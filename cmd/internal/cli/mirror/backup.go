@@ -17,7 +17,7 @@ func NewBackupCmd(a *app.App) *cobra.Command {
 	l := &location{sides: sides{app: a}}
 	c := l.withURL(&cobra.Command{
 		Use:   "backup URL [--topics PATTERN,...]",
-		Short: "Back up a cluster, also Kafka, to a directory or to S3",
+		Short: "Back up a cluster, also Kafka, to a directory, S3 or Azure",
 		Long: `Write the committed records with their offsets, the settings, the groups' offsets, and the
 users, ACLs and quotas to an empty location. Clients go on meanwhile. With --topics the
 backup has only those topics and their groups' offsets, and needs no superuser.`,

@@ -22,7 +22,7 @@ import (
 // cluster that it connects to.
 func (l *location) urlIsOptional(c *cobra.Command) *cobra.Command {
 	c.Long += "\nWithout a URL it takes the continuous archive of the cluster of -b or -P."
-	c.Args = app.AtMostOne("a directory or an s3:// URL")
+	c.Args = app.AtMostOne("a directory or an s3:// or azure:// URL")
 
 	runWithURL := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -48,7 +48,7 @@ func (l *location) clusterArchive(cmd *cobra.Command) (status *tags.ArchiveStatu
 	})
 
 	needsURL := func(why string) error {
-		return app.Usagef("%s needs a directory or an s3:// URL, since %s", cmd.CommandPath(), why).WithHint("usage: " + cmd.UseLine())
+		return app.Usagef("%s needs a directory or an s3:// or azure:// URL, since %s", cmd.CommandPath(), why).WithHint("usage: " + cmd.UseLine())
 	}
 	switch {
 	case errors.Is(err, ops.ErrNoArchive):
