@@ -21,6 +21,11 @@ func TestOnlyAPlainBucketIsShown(t *testing.T) {
 	var redactor Redactor
 	for text, want := range map[string]string{
 		"write s3://lake/a/day=1/x: 503": "write s3://lake/a/day=1/x: 503",
+		"azure://acme/lake/a":            "azure://acme/lake/a",
+		"gs://lake/a":                    "gs://lake/a",
+		"abfss://lake@acme.dfs.test/a":   "abfss://lake@acme.dfs.test/a",
+		"abfss://id:key@acme/a":          hidden,
+		"azure://acme/lake?sig=key":      hidden,
 		"s3://id:key@lake/a":             hidden,
 		"s3://lake/a?secret=key":         hidden,
 		"s3://lake/a&secret=key":         hidden,

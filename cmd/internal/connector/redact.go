@@ -108,10 +108,14 @@ func (r *Redactor) Text(text string) string {
 	return text
 }
 
-// hideUnlessBucket replaces a sensitive text, but for s3://BUCKET/PREFIX, which has no place for a key.
+// storeLocation matches the URL of a bucket or container in a form that has no place for a key.
+var storeLocation = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:(?:s3|gs|azure)://|abfss://[a-z0-9-]+@)[^:@?&#]*$`)
+})
+
+// hideUnlessBucket replaces a sensitive text, but for a store's location.
 func hideUnlessBucket(text string) string {
-	rest, isBucket := strings.CutPrefix(text, "s3://")
-	if isBucket && !strings.ContainsAny(rest, ":@?&#") {
+	if storeLocation().MatchString(text) {
 		return text
 	}
 	return hidden

@@ -37,10 +37,10 @@ const (
 func keys() []connector.Key {
 	return []connector.Key{
 		{Name: "topic", Required: true, Description: "The topic whose records become rows."},
-		{Name: "location", Required: true, Description: "Where the table lies: a directory, or s3://BUCKET/PREFIX?region=REGION."},
+		{Name: "location", Required: true, Description: "Where the table lies: a directory, s3://BUCKET/PREFIX?region=REGION or azure://ACCOUNT/CONTAINER/PREFIX."},
 		{Name: "format", Required: true, Kind: connector.Choice, Choices: []string{formatJSON, formatRegistry}, Description: "json for plain JSON; registry for Avro, Protobuf and JSON Schema."},
 		{Name: "columns", Kind: connector.Mapping, Description: "For json: the type of each top-level field that gets a column. A table that the file captures needs none."},
-		{Name: "credentials", Description: "Where the keys for S3 come from: env, role or file:PATH; default env."},
+		{Name: "credentials", Description: "Where the keys for S3 or Azure come from: env, role or file:PATH; default env."},
 		{Name: "commit_interval", Description: "How often new rows are committed, from 1s to 24h; default 1m."},
 		{Name: "snapshot_retention", Description: "How long a replaced snapshot can be read, at least 10s; default 6h, or 360 commit intervals if that is shorter."},
 		{Name: "topic_id", Description: "The id of a mirrored or restored topic that has the offsets of the table's own."},
@@ -54,7 +54,7 @@ type config struct {
 	name           string
 	topic, topicID string
 
-	// location is what opens the store, and canonicalLocation what the table's paths begin with.
+	// location is what opens the store, and canonicalLocation what names it in messages and reports.
 	location, canonicalLocation string
 	credentials                 string
 
@@ -122,7 +122,7 @@ func (c *config) readLocation(entry connector.Entry) {
 	}
 }
 
-func (c *config) isInS3() bool { return strings.HasPrefix(c.canonicalLocation, "s3://") }
+func (c *config) isRemote() bool { return strings.Contains(c.canonicalLocation, "://") }
 
 func (c *config) readCredentials(entry connector.Entry) {
 	value, given := entry.Values["credentials"]
@@ -141,8 +141,8 @@ func (c *config) readCredentials(entry connector.Entry) {
 		value.Faultf("credentials must be env, role or file:PATH")
 	}
 
-	if c.canonicalLocation != "" && !c.isInS3() {
-		value.Faultf("credentials are for S3, and the location is a directory; write it as s3://BUCKET/PREFIX, or remove this key")
+	if c.canonicalLocation != "" && !c.isRemote() {
+		value.Faultf("credentials are for S3 and Azure, and the location is a directory; write it as s3://BUCKET/PREFIX or azure://ACCOUNT/CONTAINER/PREFIX, or remove this key")
 	}
 }
 

@@ -37,7 +37,7 @@ func (c *iceberg) newFollower(env *connector.Env, cluster *client.Client, t *tab
 	switch {
 	case follows && c.isCaptured():
 		pause := c.commitInterval / descriptionsPerInterval
-		return follow.New(follow.Options{Captured: c.captured, Location: c.canonicalLocation, Pause: pause, Cluster: cluster, Env: env}), nil
+		return follow.New(follow.Options{Captured: c.captured, Location: c.forReaders(t), Pause: pause, Cluster: cluster, Env: env}), nil
 	case follows:
 		return nil, errNotCaptured
 	case c.isCaptured():

@@ -101,9 +101,11 @@ func (c *iceberg) Check(ctx context.Context, env *connector.Env) []error {
 	} else {
 		env.Show("columns", rows.Describe(found.converter.Schema()))
 	}
-	if c.isInS3() && !strings.HasPrefix(c.location, c.canonicalLocation) {
-		// The URL has an escape such as %20, which readers do not decode.
-		env.Advise(fmt.Sprintf("readers must open the table as %q", c.canonicalLocation))
+
+	forReaders := c.forReaders(found.table)
+	if c.isRemote() && !strings.HasPrefix(c.location, forReaders) {
+		// The cloud's readers have another scheme, or the URL has an escape such as %20, which they do not decode.
+		env.Advise(fmt.Sprintf("readers must open the table as %q", forReaders))
 	}
 	if c.format == formatJSON && len(c.columns) == 0 && found.follower == nil {
 		env.Advise("without the key columns, each value is stored only as bytes, in kafka_value")

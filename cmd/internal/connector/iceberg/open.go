@@ -123,6 +123,14 @@ func (c *iceberg) openTable(ctx context.Context, env *connector.Env) (*table.Tab
 	return nil, nil
 }
 
+// forReaders returns the location at which readers open a table, which is nil if it is yet to be created.
+func (c *iceberg) forReaders(t *table.Table) string {
+	if t == nil {
+		return store.ForReaders(c.store)
+	}
+	return t.ForReaders()
+}
+
 // newConverter returns a converter for a table, which is nil if it is yet to be created.
 func (c *iceberg) newConverter(ctx context.Context, env *connector.Env, cluster *client.Client, t *table.Table, follower *follow.Follower) (*rows.Converter, error) {
 	registry, err := c.registry(env, cluster)

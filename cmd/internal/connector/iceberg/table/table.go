@@ -106,7 +106,7 @@ func (t *Table) load(ctx context.Context, listed metadataListing) error {
 		return err
 	}
 
-	// A directory's table from release 0.4.0 has paths without a scheme, and keeps that form.
+	// A table from release 0.4.0 keeps the form of its paths: no scheme in a directory, and s3:// at Google.
 	if t.metadata.Location != locationOf(t.Store) && t.metadata.Location != t.Store.String() {
 		return fmt.Errorf("the table was written at %s, and its paths are absolute; use it there, or choose an empty location", t.metadata.Location)
 	}
@@ -182,13 +182,16 @@ func (t *Table) VersionFile() (path string, content []byte, err error) {
 
 // locationOf returns what the paths of a new table begin with. Iceberg's specification asks for a scheme.
 func locationOf(s store.Store) string {
-	location := s.String()
+	location := store.ForReaders(s)
 	if strings.HasPrefix(location, "/") {
 		// Readers take the rest literally, so it must not be escaped as in a URL.
 		return "file://" + location
 	}
 	return location
 }
+
+// ForReaders returns the location at which readers open the table.
+func (t *Table) ForReaders() string { return strings.TrimPrefix(t.metadata.Location, "file://") }
 
 // pathOf returns what the metadata calls an object of the store.
 func (t *Table) pathOf(name string) string { return t.metadata.Location + "/" + name }
