@@ -27,7 +27,8 @@ type location struct {
 // withURL completes a command whose argument is an archive.
 func (l *location) withURL(c *cobra.Command, run func(*cobra.Command) error) *cobra.Command {
 	c.Long += "\n\n" + urlHelp
-	c.Args, c.ValidArgsFunction = app.Exactly(1, "a directory or an s3:// or azure:// URL"), app.ByPosition(app.CompleteDirs)
+	c.Args = app.Exactly(1, "a directory or an s3:// or azure:// URL")
+	c.ValidArgsFunction = app.ByPosition(app.CompleteDirs)
 	c.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if l.store, err = store.Open(args[0], store.Options{Credentials: l.credentials, Getenv: l.app.Getenv}); err != nil {
 			return app.Usagef("%s", err)
