@@ -5,7 +5,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERSION)
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # The build tags of the tests that make test leaves to other targets.
-TEST_TAGS := chart,compat,deb,debezium,differential,emulated,external,failover,install,interop,mounts,movein,s3,tablebench
+TEST_TAGS := azure,chart,compat,deb,debezium,differential,emulated,external,failover,install,interop,mounts,movein,s3,tablebench
 # The outbox and the examples have no code for one system, and their SQLite driver takes a minute to
 # check for each.
 WITHOUT_SQLITE = $$($(GO) list ./... | grep -vE '/client/(outbox|examples)')
@@ -156,8 +156,9 @@ external-tables:
 	$(GO) test -count=1 -vet=off -tags external -run '^TestExternal' $(GOTESTFLAGS) ./internal/testing/testlake
 	$(TABLE_TESTS) -tags external $(GOTESTFLAGS)
 
-test-archive: ## the store's contract, a backup and a restore on a real S3 server (needs micromamba)
-	$(GO) test -count=1 -vet=off -tags s3 -run '^TestS3' $(GOTESTFLAGS) ./internal/archive/store
+test-archive: ## the store's contract, a backup and a restore on a real S3 server and on Azurite, there also tiering and a table (needs micromamba, npm, pip)
+	$(GO) test -count=1 -vet=off -tags s3,azure -run '^Test(S3|Azurite)' $(GOTESTFLAGS) ./internal/archive/store
+	$(GO) test -count=1 -vet=off -tags external,azure -run '^TestAzurite' $(GOTESTFLAGS) ./cmd/internal/connector/iceberg
 
 test-chart: ## the Helm chart and the image on a Kubernetes API server (Linux, root, iproute2, micromamba, PostgreSQL)
 	$(GO) test -count=1 -vet=off -tags chart -timeout 30m -v $(GOTESTFLAGS) ./internal/testing/charttest
