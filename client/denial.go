@@ -157,7 +157,7 @@ func (c *Client) writeDenial(ctx context.Context, topic string, r rights) error 
 
 // lacks matches the message of a denial that names the permission.
 var lacks = regexp.MustCompile(`^(?:User:(.+?)(?: \(a client that has not logged in\))?|this client) (?:lacks|is denied) (\w+) on ` +
-	`(?:the cluster|(topic|group|transactional id)( prefix)? ("(?:[^"\\]|\\.)*"))( by an ACL)?`)
+	`(?:the cluster|(topic|group|transactional id)( prefix)? ("(?:[^"\\]|\\.)*"))( by an ACL( for Group:)?)?`)
 
 // brokersAdvice ends a broker's denial if no deny has decided.
 const brokersAdvice = "; an administrator can allow it with millrace acl"
@@ -175,7 +175,8 @@ func denialHint(message string) string {
 		return hintDenied
 	}
 	principal, resource := "USER", "--cluster"
-	if strings.HasPrefix(m[1], "-") {
+	if strings.HasPrefix(m[1], "-") || principals.Parse(m[1]) != principals.Of(m[1]) {
+		// The bare name would be read as a flag, or as another principal.
 		m[1] = principals.Of(m[1])
 	}
 	if m[1] != "" {
@@ -191,6 +192,9 @@ func denialHint(message string) string {
 	operation := strings.ToLower(wordStart.ReplaceAllString(m[2], "-$0"))
 	arguments := fmt.Sprintf("%s --operation %s %s", principal, operation, resource)
 	switch {
+	case m[7] != "":
+		// The group may be one of a token, which a list for the user would leave out.
+		return "a deny wins over every allow; an administrator finds it with: millrace acl list " + resource
 	case m[6] != "":
 		return "a deny wins over every allow; an administrator finds it with: millrace acl list " + principal + " " + resource
 	case strings.HasSuffix(message, brokersAdvice):

@@ -127,7 +127,8 @@ const (
 	// FormatLevel8 is cluster level 8: the archive's point, the starts of tiered partitions, and schemas.
 	FormatLevel8 Format = 32
 	// FormatLevel9 is cluster level 9: more about the disk's history in node.json, and the brokers'
-	// defaults, events and marks of automatic placement in the metadata (snapshot version 15).
+	// defaults, events, marks of automatic placement and groups of users in the metadata (snapshot
+	// version 16).
 	FormatLevel9 Format = 33
 
 	// NewestFormat is the last of the list. New ones go above it. A data directory's FORMAT reaches

@@ -35,7 +35,7 @@ func newVerifiers(c *Config) (map[string]*oauth.Verifier, error) {
 func newVerifier(l configs.Listener, c *Config) (*oauth.Verifier, error) {
 	o := l.OAuth()
 	config := oauth.Config{Issuer: o.Issuer, Audiences: o.Audiences, AudienceClaim: o.AudienceClaim, KeysURL: o.KeysURL, Refresh: o.Refresh,
-		SubjectClaim: o.SubjectClaim, ClockSkew: o.ClockSkew, Logger: c.Logger.With("listener", l.Name)}
+		SubjectClaim: o.SubjectClaim, GroupsClaim: o.GroupsClaim, ClockSkew: o.ClockSkew, Logger: c.Logger.With("listener", l.Name)}
 	if o.CAFile != "" {
 		bundle, err := certs.Load(certs.Files{CA: o.CAFile})
 		if err != nil {

@@ -15,10 +15,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
@@ -238,6 +240,17 @@ type Security struct {
 	Users  []tags.StoredUser `json:"users"`
 	ACLs   []ACL             `json:"acls"`
 	Quotas []Quota           `json:"quotas"`
+	// MemberOf has the groups of each name. If it is nil, the members of the ACLs' groups are unknown.
+	MemberOf map[string][]string `json:"member_of,omitzero"`
+}
+
+// SetMemberOf sets MemberOf, after the ACLs. It leaves the field out if no group is in use, since
+// release 0.4.0 reads no backup that has it.
+func (s *Security) SetMemberOf(groups map[string][]string) {
+	isForGroup := func(a ACL) bool { return principals.IsGroup(a.Principal) }
+	if len(groups) > 0 || slices.ContainsFunc(s.ACLs, isForGroup) {
+		s.MemberOf = groups
+	}
 }
 
 // ACL has Kafka's numbers for the operation and the type.

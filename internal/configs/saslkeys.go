@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/internal/protocol/principals"
 )
 
 const (
@@ -30,6 +32,7 @@ var saslKeys = []configKey{
 	{name: loginBytesKey, kind: typeInt, value: "65536", low: anyNumber, least: capAt(1 << 10), most: capAt(1 << 20), perListener: true, doc: "The longest request of a client that has not logged in, in bytes."},
 	{name: setupTimeoutKey, kind: typeInt, value: "10000", low: 10_000, high: 300_000, perListener: true, doc: "How long a client may take for its TLS handshake and login together, in milliseconds. Without a login, it has as long to begin its first request."},
 	{name: audienceClaimKey, kind: typeString, value: "aud", perListener: true, perMechanism: true, doc: "The claim of a token that must have one of sasl.oauthbearer.expected.audience, such as client_id for tokens without aud."},
+	{name: principals.GroupsClaimKey, kind: typeString, nullable: true, validate: checkGroupsClaim, perListener: true, perMechanism: true, doc: "The claim of a token that lists the user's groups, such as groups, realm_access.roles or https://example.com/groups. Without it, a token gets the denies of all groups."},
 	{name: ProviderCAKey, kind: typeString, nullable: true, perListener: true, perMechanism: true, doc: "A PEM file with the CAs of the HTTPS certificate of the provider of tokens. Default: the system's CAs."},
 	{name: oauthPrefix + "clock.skew.seconds", kind: typeInt, value: "30", low: anyNumber, least: capAt(0), perListener: true, perMechanism: true, doc: "By how many seconds the clocks of the broker and of the provider of tokens may differ."},
 	{name: oauthPrefix + "expected.audience", kind: typeList, perListener: true, perMechanism: true, doc: "The audiences of which a token's claim aud must have one. OAUTHBEARER needs it."},
@@ -45,6 +48,14 @@ func checkMechanisms(value string) error {
 		if !slices.Contains(saslMechanisms, strings.ToLower(name)) {
 			return fmt.Errorf("%s: unknown mechanism %.40q; want a list of SCRAM-SHA-256, SCRAM-SHA-512, PLAIN and OAUTHBEARER", mechanismsKey, name)
 		}
+	}
+	return nil
+}
+
+// checkGroupsClaim rejects the JSONPath of other brokers, with which no token would have a group.
+func checkGroupsClaim(value string) error {
+	if strings.HasPrefix(value, "$") || strings.ContainsAny(value, `[]"'\`) {
+		return fmt.Errorf("%s: %.80q looks like JSONPath; write plain names with dots between them, such as realm_access.roles", principals.GroupsClaimKey, value)
 	}
 	return nil
 }
@@ -89,7 +100,7 @@ func (l Listener) SetupTimeout() time.Duration { return milliseconds(l.number(""
 // OAuth has the values of a listener's sasl.oauthbearer keys.
 type OAuth struct {
 	Issuer, KeysURL, SubjectClaim, CAFile string
-	AudienceClaim                         string
+	AudienceClaim, GroupsClaim            string
 	Audiences                             []string
 	Refresh, ClockSkew                    time.Duration
 }
@@ -102,6 +113,7 @@ func (l Listener) OAuth() OAuth {
 		Issuer: text("expected.issuer"), KeysURL: text("jwks.endpoint.url"), SubjectClaim: text("sub.claim.name"),
 		CAFile: l.mechanismSetting(mechanism, ProviderCAKey), Audiences: SplitList(text("expected.audience")),
 		AudienceClaim: l.mechanismSetting(mechanism, audienceClaimKey),
+		GroupsClaim:   l.mechanismSetting(mechanism, principals.GroupsClaimKey),
 		Refresh:       milliseconds(l.number(mechanism, oauthPrefix+"jwks.endpoint.refresh.ms")),
 		ClockSkew:     time.Duration(l.number(mechanism, oauthPrefix+"clock.skew.seconds")) * time.Second,
 	}

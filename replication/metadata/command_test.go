@@ -110,8 +110,9 @@ func TestCommandGolden(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		// The files of release 0.1.0 keep their names.
-		if first, newest := levels[BaseLevel].commands[cmd.number()], commands[cmd.number()].version; first != 0 && first < newest {
+		// The files of released layouts keep their names.
+		first, _ := SecurityLevel.layout(cmd.number())
+		if newest := commands[cmd.number()].version; first != 0 && first < newest {
 			name += fmt.Sprint("_v", newest)
 		}
 		origin, decoded, ignorable, err := DecodeCommand(golden(t, "command_"+name, b))

@@ -19,7 +19,7 @@ func TestDefaultsLastUntilTheirBrokerIsUnregistered(t *testing.T) {
 		t.Error("the version of the configurations has not changed")
 	}
 
-	for _, snapshot := range [][]byte{goldenBytes(t, "snapshot_v14"), golden(t, "snapshot_v15", m.bytes())} {
+	for _, snapshot := range [][]byte{goldenBytes(t, "snapshot_v14"), goldenBytes(t, "snapshot_v15"), m.bytes()} {
 		if err := m.Restore(bytes.NewReader(snapshot)); err != nil {
 			t.Fatal(err)
 		}

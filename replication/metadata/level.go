@@ -45,6 +45,8 @@ const (
 	IdentityLevel Level = 9
 	// HealthLevel brings the verdict on each broker, events, and the mark of automatic placement.
 	HealthLevel Level = 9
+	// UserGroupsLevel brings groups of users, and ACLs for them.
+	UserGroupsLevel Level = 9
 	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
 	NewestLevel Level = 9
 )
@@ -142,10 +144,10 @@ var levels = [NewestLevel + 1]levelSpec{
 	},
 	9: {
 		format:   segment.FormatLevel9,
-		snapshot: 15,
+		snapshot: 16,
 		commands: map[number]uint8{
 			numberSetDefaults: 1, numberRecordEvent: 1, numberRenewShare: 1,
-			numberCreateTopic: 2, numberAddPartitions: 2, numberAlterAssignment: 2,
+			numberCreateTopic: 2, numberAddPartitions: 2, numberAlterAssignment: 2, numberAlterUsers: 2,
 		},
 		methods:   []uint8{62, 63, 64, 65, 66, 67, 68, 69},
 		frameKind: 6,
@@ -233,6 +235,10 @@ func (l Level) Require(level Level, what string) error {
 // [View.Require] for a command that the level lacks, since such a command would stop every broker
 // of an earlier release. Levels never fall, so a view that lags errs on the safe side.
 func (v *View) EncodeCommand(o Origin, cmd Command) ([]byte, error) {
+	if err := v.RequireGroupsFor(cmd); err != nil {
+		return nil, err
+	}
+
 	level := v.Level()
 	switch cmd.(type) {
 	case *SetLevel: // the leader checks the brokers before it appends this

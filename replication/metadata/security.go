@@ -12,8 +12,10 @@ const redacted = "(redacted)"
 // security is the part of a view that [SecurityLevel] brings. The version of a table is the index
 // of the last command that changed it.
 type security struct {
-	users        table[*User] // by name
-	superusers   int          // how many of the users are
+	users        table[*User]  // by name
+	superusers   int           // how many of the users are
+	members      table[member] // by name
+	memberships  int           // the groups of all members, added up
 	bootstrapped table[Fingerprint]
 	acls         table[ACL]
 	quotas       table[quotas]
@@ -73,6 +75,7 @@ func (v *View) ClusterSecret() []byte {
 // securityBody is [security] as the lists that a snapshot holds.
 type securityBody struct {
 	users        []User
+	members      []member // coded by snapshotBody
 	bootstrapped []Fingerprint
 	acls         []ACL
 	quotas       []quotas
@@ -109,6 +112,7 @@ func (s *security) versions() [5]*uint64 {
 func (s *security) body() securityBody {
 	p := securityBody{bootstrapped: slices.Collect(tableValues(s.bootstrapped)), acls: slices.Collect(tableValues(s.acls)),
 		quotas: slices.Collect(tableValues(s.quotas)), revoked: slices.Collect(tableValues(s.revoked)), switches: s.switches}
+	p.members = slices.Collect(tableValues(s.members))
 	for u := range tableValues(s.users) {
 		p.users = append(p.users, *u)
 	}
@@ -129,6 +133,9 @@ func (p *securityBody) restore(d *draft) bool {
 	s := &d.security
 	for i := range p.users {
 		d.putUser(&p.users[i])
+	}
+	for _, m := range p.members {
+		d.putMember(m)
 	}
 	for _, f := range p.bootstrapped {
 		s.bootstrapped = tablePut(s.bootstrapped, f[:], f)
@@ -154,5 +161,5 @@ func (p *securityBody) restore(d *draft) bool {
 	}
 	return tableSize(s.users) == len(p.users) && tableSize(s.bootstrapped) == len(p.bootstrapped) && tableSize(s.acls) == len(p.acls) &&
 		tableSize(s.quotas) == len(p.quotas) && tableSize(s.revoked) == len(p.revoked) && tableSize(s.listeners) == len(p.listeners) &&
-		len(p.secrets) <= 1
+		tableSize(s.members) == len(p.members) && len(p.secrets) <= 1
 }

@@ -13,7 +13,7 @@ import (
 //
 //	0   8  "MRMETA" and two zero bytes
 //	8   4  version: 9 at level 1, 10 at level 2, 11 at level 3, 12 at level 4, 13 at level 8,
-//	       15 at level 9
+//	       16 at level 9
 //	12  8  length of the body
 //	20     body
 //	    4  CRC32C of everything before
@@ -30,9 +30,10 @@ import (
 //	| version 13: the fields of Archive, starts as in RaiseStarts, registryBody
 //	| version 14: defaults of brokers (i32 node, configs as in codeTopic)
 //	| version 15: i32 first level, events as in codeEvent
+//	| version 16: members of groups as in codeMember
 const (
 	snapshotMagic   = "MRMETA\x00\x00"
-	snapshotVersion = 15 // the newest
+	snapshotVersion = 16 // the newest
 	snapshotHeader  = 20
 )
 
@@ -181,6 +182,9 @@ func (p *snapshotBody) code(c *coder) {
 	if c.version >= 15 {
 		codeLevel(c, &p.firstLevel)
 		list(c, &p.events, eventSize, codeEvent)
+	}
+	if c.version >= 16 {
+		list(c, &p.security.members, memberSize, codeMember)
 	}
 }
 

@@ -182,12 +182,17 @@ type UserChange struct {
 	Superuser Mark
 	// MustExist rejects the change unless the user exists, and MustBeNew if it does.
 	MustExist, MustBeNew bool
+	// SetGroups makes Groups the groups of the name, which needs no user for that.
+	SetGroups bool
+	// Groups are names without "Group:".
+	Groups []string
 }
 
 // AlterUsers changes users, all or none.
 //
 //	u8 unprivileged | u8 keep superuser | u32 n, n x (u32 length, name | u32 n, n x credential |
-//	u32 n, n x i8 mechanism | u8 mark | u8 must exist | u8 must be new)
+//	u32 n, n x i8 mechanism | u8 mark | u8 must exist | u8 must be new |
+//	version 2: u8 set groups | u32 n, n x (u32 length, group))
 type AlterUsers struct {
 	// Unprivileged is set if the sender may neither change a superuser nor make one. The state
 	// machine checks that, because the user may have become one since the sender looked.
@@ -210,6 +215,10 @@ func (a *AlterUsers) fields(c *coder) {
 		code8(c, &u.Superuser)
 		c.bool(&u.MustExist)
 		c.bool(&u.MustBeNew)
+		if c.version >= 2 {
+			c.bool(&u.SetGroups)
+			list(c, &u.Groups, 4, (*coder).text)
+		}
 	})
 }
 
@@ -219,6 +228,15 @@ func (a *AlterUsers) apply(d *draft) Result {
 	}
 	had := d.HasSuperuser()
 	for _, change := range a.Changes {
+		if change.SetGroups {
+			if r := d.setGroups(change.Name, change.Groups); r.Code != OK {
+				return r
+			}
+		}
+		if change.OnlyGroups() {
+			continue
+		}
+
 		if user, ok := d.User(change.Name); a.Unprivileged && (ok && user.Superuser || change.Superuser == SetMark) {
 			return reject(NeedsSuperuser, "only a superuser may change or make a superuser")
 		}

@@ -19,6 +19,7 @@ import (
 // ACLQuestion asks whether a principal may do something.
 type ACLQuestion struct {
 	// Principal is such as "User:alice". A stored user counts as logged in by password.
+	// "Group:staff" stands for a member of only that group, whom no ACL names.
 	Principal string
 	// Host is the client's IP address. Without one, only the ACLs for all hosts count.
 	Host string
@@ -45,7 +46,13 @@ type ACLDecision struct {
 
 // CheckACL asks a broker how it would decide.
 func (s *Service) CheckACL(ctx context.Context, q ACLQuestion) (ACLDecision, error) {
-	question, _ := json.Marshal(acl.Question{Principal: q.Principal, Host: q.Host, // strings cannot fail
+	return s.CheckACLWithGroups(ctx, q, nil)
+}
+
+// CheckACLWithGroups is [Service.CheckACL] for a client whose token lists some groups. Those that the
+// cluster stores for its name count too.
+func (s *Service) CheckACLWithGroups(ctx context.Context, q ACLQuestion, groups []string) (ACLDecision, error) {
+	question, _ := json.Marshal(acl.Question{Principal: q.Principal, Host: q.Host, Groups: groups, // strings cannot fail
 		Action: acl.Action{Operation: q.Operation, Type: q.ResourceType, Name: q.Resource}})
 	var answer acl.Answer
 	if err := s.askAuthorizer(ctx, "check ACLs", s.routed(), tags.CheckACL, question, &answer); err != nil {

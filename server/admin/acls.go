@@ -8,13 +8,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 )
 
 // ACL allows or denies a principal one operation on resources.
 type ACL struct {
-	// Principal is such as "User:alice", or "User:*" for everybody.
+	// Principal is such as "User:alice" or "Group:staff", or "User:*" for everybody.
 	Principal string `json:"principal"`
 	// Host is the client's IP address. Empty and "*" stand for all. Apache Kafka matches an IPv6 address
 	// only if it has all eight groups, as in 2001:db8:0:0:0:0:0:1.
@@ -142,6 +143,13 @@ func (s *Service) CreateACLs(ctx context.Context, acls ...ACL) error {
 		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{ResourceType: f.ResourceType, ResourceName: f.Resource,
 			ResourcePatternType: f.Pattern, Principal: f.Principal, Host: f.Host, Operation: f.Operation, PermissionType: f.Permission})
 	}
+
+	if slices.ContainsFunc(acls, func(a ACL) bool { return principals.IsGroup(a.Principal) }) {
+		if err := s.requireGroups(ctx, op); err != nil {
+			return err
+		}
+	}
+
 	resp, err := req.RequestWith(ctx, s.routed())
 	if err != nil {
 		return s.failedAtLevel(ctx, op, "an ACL", err)

@@ -24,6 +24,8 @@ type User struct {
 	Superuser bool
 	// Credentials are the mechanisms for which the user has a password.
 	Credentials []Credential
+	// MemberOf are the user's groups, sorted; see [Service.SetMemberOf].
+	MemberOf []string
 }
 
 // Credential describes a stored password, and tells nothing of it.
@@ -43,24 +45,17 @@ type UserOptions struct {
 // Users returns the named users, or all in order of their names if none is named. An unknown name is
 // an [*Error] with the code RESOURCE_NOT_FOUND.
 func (s *Service) Users(ctx context.Context, names ...string) ([]User, error) {
-	const op = "describe users"
-	request := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
-	for _, name := range names {
-		request.Users = append(request.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: name})
-	}
-	response, err := request.RequestWith(ctx, s.routed())
+	results, groups, err := s.describeUsers(ctx, names)
 	if err != nil {
-		return nil, s.failedAtLevel(ctx, op, "a user", err)
+		return nil, err
 	}
-	if response.ErrorCode != 0 {
-		return nil, rejected(op, "", response.ErrorCode, response.ErrorMessage)
-	}
+
 	var users []User
-	for _, r := range response.Results {
+	for _, r := range results {
 		if r.ErrorCode != 0 {
 			return nil, rejected(fmt.Sprintf("user %q", r.User), "", r.ErrorCode, r.ErrorMessage)
 		}
-		user := User{Name: r.User}
+		user := User{Name: r.User, MemberOf: groups[r.User]}
 		r.UnknownTags.Each(func(tag uint32, _ []byte) { user.Superuser = user.Superuser || tag == tags.Superuser })
 		for _, c := range r.CredentialInfos {
 			user.Credentials = append(user.Credentials, Credential{metadata.Mechanism(c.Mechanism), c.Iterations})
@@ -70,11 +65,35 @@ func (s *Service) Users(ctx context.Context, names ...string) ([]User, error) {
 	return users, nil
 }
 
+// describeUsers returns a result for each name, and the groups by name.
+func (s *Service) describeUsers(ctx context.Context, names []string) ([]kmsg.DescribeUserSCRAMCredentialsResponseResult, map[string][]string, error) {
+	const op = "describe users"
+	request := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	request.UnknownTags.Set(tags.MemberOf, nil)
+	for _, name := range names {
+		request.Users = append(request.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: name})
+	}
+
+	response, err := request.RequestWith(ctx, s.routed())
+	if err != nil {
+		return nil, nil, s.failedAtLevel(ctx, op, "a user", err)
+	}
+	if response.ErrorCode != 0 {
+		return nil, nil, rejected(op, "", response.ErrorCode, response.ErrorMessage)
+	}
+
+	groups, err := tags.Memberships(&response.UnknownTags)
+	if err != nil {
+		return nil, nil, failed(op, err)
+	}
+	return response.Results, groups, nil
+}
+
 // CreateUser creates a user with a password for both SCRAM mechanisms, which also serves PLAIN. An
 // existing user is an [*Error] with the code DUPLICATE_RESOURCE. The password is salted here, but
 // what is sent is enough to log in: use TLS.
 func (s *Service) CreateUser(ctx context.Context, name, password string, options UserOptions) error {
-	return s.setPassword(ctx, "create", password, tags.UserOptions{Name: name, Exists: new(false), Superuser: &options.Superuser})
+	return s.CreateUserWithGroups(ctx, name, password, options, nil)
 }
 
 // SetPassword replaces the password of a user, for both SCRAM mechanisms. The user's connections
@@ -102,8 +121,8 @@ func (s *Service) SetSuperuser(ctx context.Context, name string, superuser bool)
 	return s.alterUser(ctx, "alter", kmsg.NewPtrAlterUserSCRAMCredentialsRequest(), tags.UserOptions{Name: name, Superuser: &superuser})
 }
 
-// DeleteUser deletes a user, and the brokers close its connections. Its ACLs and quotas stay. The
-// last superuser cannot be deleted, unless the brokers have super.users.
+// DeleteUser deletes a user, and the brokers close its connections. Its ACLs, groups and quotas stay.
+// The last superuser cannot be deleted, unless the brokers have super.users.
 func (s *Service) DeleteUser(ctx context.Context, name string) error {
 	users, err := s.Users(ctx, name)
 	if err != nil {
@@ -122,6 +141,11 @@ func (s *Service) alterUser(ctx context.Context, verb string, request *kmsg.Alte
 	op := fmt.Sprintf("%s user %q", verb, options.Name)
 	if err := metadata.CheckUserName(options.Name); err != nil { // JSON would alter what is not UTF-8
 		return &Error{Op: op, Code: kerr.UnacceptableCredential, Message: err.Error()}
+	}
+	if options.MemberOf != nil {
+		if err := s.checkMemberOf(ctx, op, options.MemberOf); err != nil {
+			return err
+		}
 	}
 	if s.lacksUserTags(ctx) {
 		return s.alterKafkaUser(ctx, op, request, options)

@@ -153,21 +153,18 @@ func (g Grant) ofRole(operations []string) []string {
 	return operations
 }
 
-// ErrGroupOfUsers is the error of a principal such as Group:admins.
-var ErrGroupOfUsers = errors.New("there are no groups of users")
-
 // Principal gives a bare name its type.
 func Principal(text string) (string, error) {
-	kind, name, typed := strings.Cut(text, ":")
-	switch {
-	case typed && strings.EqualFold(kind+":", principals.Prefix):
-		text = name
-	case typed && strings.EqualFold(kind, "Group"):
-		return "", ErrGroupOfUsers
+	principal := principals.Parse(text)
+	if group, isGroup := principals.GroupName(principal); isGroup {
+		return principal, principals.CheckGroup(group)
 	}
 
-	if text == "" {
+	if principal == principals.Prefix {
 		return "", errors.New("a principal is empty")
 	}
-	return principals.Of(text), nil
+	return principal, nil
 }
+
+// GroupDenyNote is for somebody who adds a deny for a group.
+const GroupDenyNote = "a group's deny also applies to every token on a listener without " + principals.GroupsClaimKey

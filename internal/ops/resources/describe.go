@@ -137,9 +137,10 @@ func ShareGroup(ctx context.Context, coordinator kmsg.Requestor, name string) (*
 	return &response.Groups[0], nil
 }
 
-// Users asks for all users, and perhaps for their [tags.Verifiers].
+// Users asks for all users and their [tags.MemberOf], and perhaps for their [tags.Verifiers].
 func Users(ctx context.Context, broker kmsg.Requestor, withVerifiers bool) (*kmsg.DescribeUserSCRAMCredentialsResponse, error) {
 	request := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	request.UnknownTags.Set(tags.MemberOf, nil)
 	if withVerifiers {
 		request.UnknownTags.Set(tags.Verifiers, nil)
 	}

@@ -13,6 +13,9 @@ const (
 	// RestoreUsers holds a list of StoredUser as JSON in an AlterUserScramCredentials request. It
 	// creates those that do not exist, and needs a superuser.
 	RestoreUsers uint32 = 10_001
+	// MemberOf on a DescribeUserScramCredentials request asks for the groups of its names, or of all
+	// names. If the cluster has groups, the response has the field too, with a JSON object by name.
+	MemberOf uint32 = 10_002
 )
 
 // UserOptions add to AlterUserScramCredentials what Kafka lacks, for one user. The request may alter
@@ -24,6 +27,8 @@ type UserOptions struct {
 	Superuser *bool `json:"superuser,omitempty"`
 	// Exists, unless nil, says whether the user must exist already or must not.
 	Exists *bool `json:"exists,omitempty"`
+	// MemberOf, unless nil, replaces the groups of the name. Brokers of release 0.4.0 ignore it.
+	MemberOf []string `json:"member_of,omitzero"`
 }
 
 // StoredUser is a user as the metadata holds it. Archives store this JSON too.
@@ -52,4 +57,12 @@ func RestoredUsers(fields Fields) (users []StoredUser) {
 		return nil
 	}
 	return users
+}
+
+// Memberships returns the groups by name in a response's MemberOf, or nil if it has no such field.
+func Memberships(fields Fields) (groups map[string][]string, err error) {
+	if field := Get(fields, MemberOf); field != nil {
+		err = json.Unmarshal(field, &groups)
+	}
+	return groups, err
 }

@@ -23,6 +23,7 @@ var onThreeBrokers = []featureTest{
 	{"keyed topics", "server", "TestHTTPByKey"},
 	{"expiry of keys", "server", "TestKeyExpiryAcrossAFailover"},
 	{"security", "client/millracetest", "TestSecure"},
+	{"groups of users", "server", "TestGroupsOfUsersInEveryFrontEnd"},
 	{"audit", "server", "TestAuditOfThreeBrokers"},
 	{"console", "server", "TestConsoleBalancesAndDecommissions"},
 	{"follower reads", "server", "TestSubscriptionWithARack"},

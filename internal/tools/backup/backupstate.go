@@ -130,7 +130,7 @@ func decodeUsers(results []kmsg.DescribeUserSCRAMCredentialsResponseResult) (use
 	return users, nil
 }
 
-// fillACLs reads the ACLs, and whether they are enforced.
+// fillACLs reads the ACLs, the members of their groups, and whether the ACLs are enforced.
 func (s *saver) fillACLs(ctx context.Context, security *archive.Security) error {
 	var acls []admin.ACL
 	err := s.cluster.Do(ctx, "read the ACLs", func(ctx context.Context) (err error) {
@@ -144,6 +144,12 @@ func (s *saver) fillACLs(ctx context.Context, security *archive.Security) error 
 	for _, acl := range acls {
 		security.ACLs = append(security.ACLs, archivedACL(acl))
 	}
+
+	memberships, err := s.cluster.ReadMemberships(ctx)
+	if err != nil {
+		return err
+	}
+	security.SetMemberOf(memberships)
 
 	status, err := s.brokerStatus(ctx)
 	if err != nil {

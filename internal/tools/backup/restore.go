@@ -30,6 +30,8 @@ type Restore struct {
 	Quotas        []transfer.QuotaChange `json:"quotas"`
 	Settings      map[string]string      `json:"cluster_settings"`
 	Schemas       *schemacopy.Plan       `json:"schemas,omitempty"`
+	// MemberOf has the new groups of the users whose groups change.
+	MemberOf transfer.Memberships `json:"member_of,omitempty"`
 	// Notes say what is not restored, and why.
 	Notes []string `json:"notes"`
 	// Gaps are the losses that Run has accepted.
@@ -89,8 +91,12 @@ func (t *RestoredTopic) isSchedule() bool { return isSchedule(t.original) }
 
 // IsEmpty reports whether the plan adds nothing to the target.
 func (r *Restore) IsEmpty() bool {
-	additions := len(r.Topics) + len(r.Users) + len(r.ACLs) + len(r.Quotas) + len(r.Settings) + len(r.groupSettings)
+	additions := len(r.Topics) + len(r.Users) + len(r.ACLs) + len(r.MemberOf) + len(r.Quotas) + len(r.Settings) + len(r.groupSettings)
 	return additions == 0 && r.Schemas.IsEmpty()
+}
+
+func (r *Restore) rightsChange() transfer.RightsChange {
+	return transfer.RightsChange{Create: r.ACLs, MemberOf: r.MemberOf}
 }
 
 // Run carries the plan out. After a failure, a new plan goes on where this one ended.
@@ -99,7 +105,7 @@ func (r *Restore) Run(ctx context.Context, work *transfer.Work) error {
 	// slows the restore, and no consumer logs in before it has its offsets.
 	steps := []func() error{
 		func() error { return r.addSettings(ctx, client.ClusterResource(), r.Settings) },
-		func() error { return r.cluster.ChangeACLs(ctx, r.ACLs, nil) },
+		func() error { return r.cluster.ChangeRights(ctx, r.rightsChange()) },
 		func() error { return r.cluster.ApplySchemas(ctx, r.Schemas) },
 		func() error { return r.createTopics(ctx, false) },
 		func() error { return r.identifyTopics(ctx) },

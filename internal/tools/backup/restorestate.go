@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/replication/metadata"
@@ -51,13 +52,14 @@ func (p *planner) planSecurity(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := p.planACLs(saved.ACLs, existing.ACLs); err != nil {
+	if err := p.planACLs(saved, existing); err != nil {
 		return err
 	}
+	p.planMemberships(saved.MemberOf, existing.MemberOf)
 	if err := p.planQuotas(ctx, saved.Quotas, existing.Quotas); err != nil {
 		return err
 	}
-	if err := p.cluster.CheckLockOut(ctx, status.Principal, p.plan.ACLs, nil); err != nil {
+	if err := p.cluster.CheckLockOut(ctx, status.Principal, p.plan.rightsChange()); err != nil {
 		return err
 	}
 
@@ -74,25 +76,25 @@ func (p *planner) noteSecurityLeftOut(ctx context.Context, saved *archive.Securi
 	if !p.namesTopics() {
 		p.addNote("the backup is of this cluster, which has kept other topics, so its users, ACLs, quotas and settings stay as they are")
 	}
-	if saved.Authorizer == metadata.AuthorizerEnforce.String() && !p.targetGuardsTopics(ctx, saved.ACLs) {
+	if saved.Authorizer == metadata.AuthorizerEnforce.String() && !p.targetGuardsTopics(ctx, saved) {
 		p.addNote("ACLs guarded these topics, and a restore of some topics adds none: the target's own decide who reads them")
 	}
 }
 
 // targetGuardsTopics reports whether the target is known to enforce the ACLs that the topics had.
-func (p *planner) targetGuardsTopics(ctx context.Context, saved []archive.ACL) bool {
+func (p *planner) targetGuardsTopics(ctx context.Context, saved *archive.Security) bool {
 	// The restore of some topics needs no right to ask for either.
 	status, err := p.brokerStatus(ctx)
 	if err != nil || status == nil || status.Security == nil || status.Security.Authorizer != metadata.AuthorizerEnforce.String() {
 		return false
 	}
 	existing, err := p.cluster.ReadAccess(ctx, "")
-	if err != nil {
+	if err != nil || len(addedMemberships(saved.MemberOf, existing.MemberOf)) > 0 {
 		return false
 	}
 
 	var before []admin.ACL
-	for _, a := range saved {
+	for _, a := range saved.ACLs {
 		before = append(before, restoredACL(a))
 	}
 	for _, t := range p.plan.Topics {
@@ -146,26 +148,50 @@ func checkAsGuarded(savedMode, targetMode string) error {
 }
 
 // planACLs fills in the ACLs that the target lacks.
-func (p *planner) planACLs(saved []archive.ACL, existing []admin.ACL) error {
+func (p *planner) planACLs(saved *archive.Security, existing transfer.StoredAccess) error {
 	exists := map[admin.ACL]bool{}
-	for _, acl := range existing {
+	for _, acl := range existing.ACLs {
 		exists[acl] = true
 	}
 
-	for _, a := range saved {
+	for _, a := range saved.ACLs {
 		acl := restoredACL(a)
-		err := acl.Validate()
+		err := transfer.CheckCopy(acl, saved.MemberOf, existing.MemberOf)
 		switch {
+		case exists[acl]:
+			// There is nothing to add.
 		case err != nil && acl.Deny:
 			// Without this deny, the others would allow more than they did.
 			return transfer.Problemf("the target cannot take the ACL %s: %v", acl, err).Advise("restore with --topics '*', and add the ACLs yourself")
 		case err != nil:
 			p.addNote("the ACL %s is not restored: %v", acl, err)
-		case !exists[acl]:
+		default:
 			p.plan.ACLs = append(p.plan.ACLs, acl)
 		}
 	}
 	return nil
+}
+
+// planMemberships fills in the groups that names lack on the target. A user who exists there gets them
+// too, since it also gets the backup's allows.
+func (p *planner) planMemberships(saved, existing transfer.Memberships) {
+	if existing == nil && len(saved) > 0 {
+		p.addNote("the groups of users are not restored, since the target's cluster level has none")
+		return
+	}
+	p.plan.MemberOf = addedMemberships(saved, existing)
+}
+
+// addedMemberships returns the groups of both sides, for each name that lacks one of the saved.
+func addedMemberships(saved, existing transfer.Memberships) transfer.Memberships {
+	changed := transfer.Memberships{}
+	for name, groups := range saved {
+		both := principals.GroupSet(slices.Concat(groups, existing[name]))
+		if len(both) > len(existing[name]) {
+			changed[name] = both
+		}
+	}
+	return changed
 }
 
 func restoredACL(a archive.ACL) admin.ACL {

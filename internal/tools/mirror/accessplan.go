@@ -27,6 +27,8 @@ type Access struct {
 	Create    []admin.ACL            `json:"create_acls"`
 	Delete    []admin.ACL            `json:"delete_acls"`
 	Quotas    []transfer.QuotaChange `json:"quotas"`
+	// MemberOf has the new groups of the users whose groups change.
+	MemberOf transfer.Memberships `json:"member_of,omitempty"`
 	// Users are stored by the source or named by its ACLs, and not stored by the target.
 	Users []string `json:"users_to_create"`
 	// Notes say what is not copied, and why.
@@ -67,7 +69,30 @@ func (m *Mirror) planAccess(ctx context.Context, s *survey) (*Access, error) {
 	if err := a.compareACLs(source, target); err != nil {
 		return nil, err
 	}
-	return a, m.target.CheckLockOut(ctx, a.Principal, a.Create, a.Delete)
+	a.compareMemberships(source.MemberOf, target.MemberOf)
+	return a, m.target.CheckLockOut(ctx, a.Principal, a.rightsChange())
+}
+
+func (a *Access) rightsChange() transfer.RightsChange {
+	return transfer.RightsChange{Create: a.Create, Delete: a.Delete, MemberOf: a.MemberOf}
+}
+
+// compareMemberships gives each name the groups that it has on the source, whether or not the target
+// has its user yet. If the source cannot have groups, the target's stay.
+func (a *Access) compareMemberships(source, target transfer.Memberships) {
+	if target == nil && len(source) > 0 {
+		a.Notes = append(a.Notes, "the groups of users are not copied, since the target's cluster level has none")
+	}
+	if source == nil || target == nil {
+		return
+	}
+
+	a.MemberOf = transfer.Memberships{}
+	for _, name := range slices.Concat(sortedKeys(source), sortedKeys(target)) {
+		if !slices.Equal(source[name], target[name]) {
+			a.MemberOf[name] = principals.GroupSet(source[name])
+		}
+	}
 }
 
 // targetStatus returns the status of one of the target's brokers, which names the mirror's principal.
@@ -115,15 +140,17 @@ func (a *Access) compareACLs(source, target transfer.StoredAccess) error {
 		extra[acl] = true
 	}
 	for _, acl := range source.ACLs {
-		switch err := acl.Validate(); {
+		switch err := transfer.CheckCopy(acl, source.MemberOf, target.MemberOf); {
+		case extra[acl]:
+			// The target has it already.
 		case err != nil && acl.Deny: // without it, the others would allow more than on the source
 			return transfer.Problemf("the target cannot take the source's ACL %s: %v", acl, err).Advise("replace it on the source, or leave --acls out")
 		case err != nil:
 			a.Notes = append(a.Notes, fmt.Sprintf("the ACL %s is not copied: %v", acl, err))
-		case !extra[acl] && isFence(acl):
+		case isFence(acl):
 			a.Notes = append(a.Notes, fmt.Sprintf("the ACL %s is not copied, since it would stop the producers that move; "+
 				"to keep it, add it after the promotion", acl))
-		case !extra[acl]:
+		default:
 			a.Create = append(a.Create, acl)
 		}
 		delete(extra, acl)
@@ -204,14 +231,16 @@ func (m *Mirror) listUsers(ctx context.Context, a *Access) {
 }
 
 // isEmpty reports whether both sides are equal already.
-func (a *Access) isEmpty() bool { return len(a.Create)+len(a.Delete)+len(a.Quotas) == 0 }
+func (a *Access) isEmpty() bool {
+	return len(a.Create)+len(a.Delete)+len(a.MemberOf)+len(a.Quotas) == 0
+}
 
 // applyAccess changes the target's ACLs, and then its quotas.
 func (m *Mirror) applyAccess(ctx context.Context, a *Access) error {
 	if a.isEmpty() {
 		return nil
 	}
-	if err := m.target.ChangeACLs(ctx, a.Create, a.Delete); err != nil {
+	if err := m.target.ChangeRights(ctx, a.rightsChange()); err != nil {
 		return err
 	}
 	if err := m.target.ChangeQuotas(ctx, a.Quotas); err != nil {
@@ -219,5 +248,8 @@ func (m *Mirror) applyAccess(ctx context.Context, a *Access) error {
 	}
 
 	m.notef("ACLs created: %d, deleted: %d; quotas changed: %d", len(a.Create), len(a.Delete), len(a.Quotas))
+	if len(a.MemberOf) > 0 {
+		m.notef("users whose groups have changed: %d", len(a.MemberOf))
+	}
 	return nil
 }

@@ -82,6 +82,9 @@ func (a *Access) differences() (all []*transfer.Error) {
 	for _, acl := range a.Delete {
 		all = append(all, transfer.Problemf("the target has the ACL %s, which the source lacks", acl).Advise(remedy))
 	}
+	for _, name := range sortedKeys(a.MemberOf) {
+		all = append(all, transfer.Problemf("the groups of user %q differ", name).Advise(remedy))
+	}
 	for _, q := range a.Quotas {
 		all = append(all, transfer.Problemf("the quotas of %s differ", q.Entity).Advise(remedy))
 	}

@@ -18,17 +18,18 @@ import (
 // Service returns the admin service of the cluster.
 func (c *Cluster) Service() *admin.Service { return admin.New(admin.KgoTransport(c.Kgo())) }
 
-// StoredAccess is the ACLs and quotas of one side.
+// StoredAccess is the ACLs, groups of users and quotas of one side.
 type StoredAccess struct {
 	ACLs         []admin.ACL
 	NoAuthorizer bool
+	MemberOf     Memberships            // nil if the cluster cannot have groups of users
 	Quotas       map[string]admin.Quota // by EntityKey; nil if the cluster cannot list them
 }
 
 // EntityKey returns a text that identifies the entity of a quota.
 func EntityKey(entity map[string]string) string { return fmt.Sprintf("%q", entity) }
 
-// ReadAccess returns the ACLs and quotas, without those of one principal.
+// ReadAccess returns the ACLs, groups and quotas, without those of one principal.
 func (c *Cluster) ReadAccess(ctx context.Context, except string) (a StoredAccess, err error) {
 	listsQuotas, err := c.HasAPI(ctx, kmsg.DescribeClientQuotas)
 	if err != nil {
@@ -59,6 +60,13 @@ func (c *Cluster) ReadAccess(ctx context.Context, except string) (a StoredAccess
 		}
 		return nil
 	})
+	if err != nil {
+		return a, err
+	}
+
+	a.MemberOf, err = c.ReadMemberships(ctx)
+	exceptName, _ := principals.Name(except)
+	delete(a.MemberOf, exceptName)
 	return a, err
 }
 
@@ -74,13 +82,20 @@ func (c *Cluster) UserNames(ctx context.Context) (names []string, _ error) {
 	return names, err
 }
 
+// RightsChange is a change of who may do what.
+type RightsChange struct {
+	Create, Delete []admin.ACL
+	// MemberOf has the new groups of the names whose groups change.
+	MemberOf Memberships
+}
+
 // LockOutRemedy is the remedy in the errors of [Cluster.CheckLockOut].
 const LockOutRemedy = "log in to the target as a superuser, or leave --acls out"
 
 // CheckLockOut rejects changes of ACLs that can take a principal's rights although they do not name it.
 // That principal could not take them back.
-func (c *Cluster) CheckLockOut(ctx context.Context, principal string, create, remove []admin.ACL) error {
-	if len(create)+len(remove) == 0 {
+func (c *Cluster) CheckLockOut(ctx context.Context, principal string, change RightsChange) error {
+	if len(change.Create)+len(change.Delete)+len(change.MemberOf) == 0 {
 		return nil
 	}
 
@@ -98,17 +113,17 @@ func (c *Cluster) CheckLockOut(ctx context.Context, principal string, create, re
 		// No ACL can take its rights.
 		return nil
 	}
-	if d.ACL != nil && slices.Contains(remove, *d.ACL) {
+	if d.ACL != nil && slices.Contains(change.Delete, *d.ACL) {
 		return Problemf("%s needs the target's ACL %s, which the source lacks", principal, d.ACL).Advise(LockOutRemedy)
 	}
 
 	allowedByDefault := d.Allowed && d.ACL == nil
-	for _, acl := range create {
+	for _, acl := range change.Create {
 		if allowedByDefault || DeniesEverybody(acl) {
 			return Problemf("the source's ACL %s could lock %s out of the target", acl, principal).Advise(LockOutRemedy)
 		}
 	}
-	return nil
+	return c.checkGroupLockOut(ctx, principal, change)
 }
 
 // DeniesEverybody reports whether an ACL is a deny for all users on all hosts.
@@ -116,28 +131,33 @@ func DeniesEverybody(acl admin.ACL) bool {
 	return acl.Deny && acl.Principal == principals.Everyone && acl.Host == "*"
 }
 
-// ChangeACLs first takes rights away and then gives them, so that nobody ever has one that is granted
-// neither before nor after.
-func (c *Cluster) ChangeACLs(ctx context.Context, create, remove []admin.ACL) error {
-	newAllows, newDenies := splitByPermission(create)
-	oldAllows, oldDenies := splitByPermission(remove)
-	steps := []struct {
-		send func(context.Context, ...admin.ACL) error
-		acls []admin.ACL
-	}{
-		{c.Service().CreateACLs, newDenies},
-		{c.deleteACLs, oldAllows},
-		{c.Service().CreateACLs, newAllows},
-		{c.deleteACLs, oldDenies},
+// ChangeRights first takes rights away and then gives them, so that nobody ever has one that is granted
+// neither before nor after. A change of groups does both, so it comes when the ACLs allow the least.
+func (c *Cluster) ChangeRights(ctx context.Context, change RightsChange) error {
+	newAllows, newDenies := splitByPermission(change.Create)
+	oldAllows, oldDenies := splitByPermission(change.Delete)
+	steps := []func() error{
+		func() error { return c.sendACLs(ctx, c.Service().CreateACLs, newDenies) },
+		func() error { return c.sendACLs(ctx, c.deleteACLs, oldAllows) },
+		func() error { return c.setMemberships(ctx, change.MemberOf) },
+		func() error { return c.sendACLs(ctx, c.Service().CreateACLs, newAllows) },
+		func() error { return c.sendACLs(ctx, c.deleteACLs, oldDenies) },
 	}
 
-	const aclsPerRequest = 1000
 	for _, step := range steps {
-		for acls := range slices.Chunk(step.acls, aclsPerRequest) {
-			err := c.Do(ctx, "copy ACLs", func(ctx context.Context) error { return step.send(ctx, acls...) })
-			if err != nil {
-				return err
-			}
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) sendACLs(ctx context.Context, send func(context.Context, ...admin.ACL) error, all []admin.ACL) error {
+	const aclsPerRequest = 1000
+	for acls := range slices.Chunk(all, aclsPerRequest) {
+		err := c.Do(ctx, "copy ACLs", func(ctx context.Context) error { return send(ctx, acls...) })
+		if err != nil {
+			return err
 		}
 	}
 	return nil

@@ -256,6 +256,7 @@ func TestPointHasEverything(t *testing.T) {
 	r.must(service.CreateUser(ctx, "shop", "only-for-this-test", admin.UserOptions{}))
 	r.must(service.AlterQuotas(ctx, admin.QuotaChange{Entity: admin.QuotaEntity{admin.QuotaUser: admin.QuotaDefault}, Set: map[string]float64{"producer_byte_rate": 1e7}}))
 	r.must(service.CreateACLs(ctx, admin.ACL{Principal: "User:shop", Deny: true, Operation: kmsg.ACLOperationWrite, ResourceType: kmsg.ACLResourceTypeTopic, Resource: "o", Prefixed: true}))
+	r.must(service.SetMemberOf(ctx, "shop", "staff"))
 	r.sync()
 	taken := got(backup.Take(ctx, backup.Options{Cluster: r.client, Timeout: time.Minute, Note: func(string) {}}, new(storetest.Memory), new(transfer.Work)))
 	summary := func(s *archive.Snapshot) string { return fmt.Sprint(*s.Security, s.ClusterSettings, s.GroupSettings) }

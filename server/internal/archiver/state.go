@@ -78,6 +78,8 @@ func securityOf(view *metadata.View, switches metadata.Switches) *archive.Securi
 		})
 	}
 
+	s.SetMemberOf(maps.Collect(view.Memberships()))
+
 	for e, values := range view.Quotas() {
 		q := archive.Quota{Entity: map[string]string{}, Values: values}
 		parts := map[string]metadata.QuotaName{admin.QuotaUser: e.User, admin.QuotaClientID: e.ClientID, admin.QuotaIP: e.IP}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/wire"
 )
@@ -82,6 +83,8 @@ type Session struct {
 	Mechanism string
 	// ByPassword says that the client has proved the password of a stored user.
 	ByPassword bool
+	// Groups are those of the client's token.
+	Groups principals.TokenGroups
 	// Login is nil on a listener without SASL.
 	Login Login
 	// Serial is the serial number of the client's certificate in hexadecimal, or "" if it has none.

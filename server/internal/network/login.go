@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 
@@ -78,9 +79,10 @@ const (
 // LoginProgress is the state of a Login.
 type LoginProgress struct {
 	State LoginState
-	// Principal, Mechanism and ByPassword are for the Session, once the state is LoggedIn.
+	// Principal, Mechanism, ByPassword and Groups are for the Session, once the state is LoggedIn.
 	Principal, Mechanism string
 	ByPassword           bool
+	Groups               principals.TokenGroups
 	// Until is when the client must have authenticated again (KIP-368); zero for never.
 	Until time.Time
 }
@@ -98,6 +100,7 @@ func (c *conn) logIn(reader *bufio.Reader) (idle time.Duration, err error) {
 	}
 	c.listener.mu.Lock()
 	c.session.Principal, c.session.Mechanism, c.session.ByPassword = progress.Principal, progress.Mechanism, progress.ByPassword
+	c.session.Groups = progress.Groups
 	c.listener.mu.Unlock()
 	c.trust()
 	return c.listener.config.IdleTimeout, nil

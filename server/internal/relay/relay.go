@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -71,6 +72,8 @@ type caller struct {
 	Client     string `json:"client"`
 	Listener   string `json:"listener"`
 	Limit      int64  `json:"limit"` // of the response, in bytes
+	// Groups are those of the client's token.
+	Groups principals.TokenGroups `json:"groups,omitzero"`
 	// Service, if set, names who gets the body in place of the Kafka handlers; see Register.
 	Service string `json:"service,omitempty"`
 }
@@ -115,7 +118,7 @@ func (r *Relay) Request(ctx context.Context, node metadata.NodeID, who acl.Subje
 		request.SetVersion(min(request.MaxVersion(), r.handler.Route(request.Key()).MaxVersion))
 	}
 	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID(ClientID)).AppendRequest(nil, request, 0)[4:]
-	from := caller{Principal: []byte(who.Principal), ByPassword: who.ByPassword, Client: who.Client, Listener: who.Listener, Limit: limit}
+	from := caller{Principal: []byte(who.Principal), ByPassword: who.ByPassword, Groups: who.Groups, Client: who.Client, Listener: who.Listener, Limit: limit}
 	reply, err := r.send(ctx, node, from, frame)
 	header := 4 + 4 // length and correlation id
 	if request.IsFlexible() && request.Key() != int16(kmsg.ApiVersions) {
@@ -200,6 +203,6 @@ func (r *Relay) serve(ctx context.Context, from caller, frame []byte) ([]byte, e
 		}
 		return nil, ErrNotSent
 	}
-	session := &network.Session{Listener: from.Listener, Principal: string(from.Principal), ByPassword: from.ByPassword, RemoteAddr: from.Client}
+	session := &network.Session{Listener: from.Listener, Principal: string(from.Principal), ByPassword: from.ByPassword, Groups: from.Groups, RemoteAddr: from.Client}
 	return network.Exchange(ctx, r.handler, session, frame, from.Limit, r.logger)
 }

@@ -42,6 +42,7 @@ func TestRights(t *testing.T) {
 	c.missingRightsAreFoundFirst()
 	c.theLastSuperuserStays()
 	c.queuesNeedRights()
+	c.groupsAreDeclared()
 
 	c.allOnTheClusterDeletesATopic()
 	c.onlyASuperuserComparesPasswords(t)
@@ -55,6 +56,23 @@ func (c team) hiddenIsNotAbsent() {
 
 	partial := c.ci.run("export").exits(0, "team.a:", "note: the file lacks the ACLs")
 	c.ci.on("diff", partial.out).isSilent()
+}
+
+func (c team) groupsAreDeclared() {
+	const file = `
+users:
+  dana: {password_file: password, member_of: [staff, "CN=a,O=b"]}
+  CN=app: {member_of: [staff]}
+acls:
+  - {principal: "Group:staff", operations: [read], topics: hidden, deny: true}`
+	c.ops.on("apply", file).exits(0, `member_of ["CN=a,O=b",staff]`, "CN=app has no password", "acl Group:staff")
+	c.root.on("diff", file).isSilent()
+	c.root.on("diff", c.root.run("export").exits(0, "CN=app", "member_of: [staff]", "Group:staff").out).isSilent()
+
+	c.ops.on("diff", "users: {dana: {}}").isSilent()
+	c.ops.on("diff", "users: {ops: {member_of: [staff]}}").exits(6, "may lock you out")
+	c.ops.on("apply", "users: {dana: {absent: true}}").exits(0, "stays a member")
+	c.ops.on("apply", "users: {dana: {member_of: []}}").exits(0, "to []")
 }
 
 // newTopic would be the first change of a file.

@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/reassign"
 	"github.com/millrace/millrace/cmd/internal/cli/app/watch"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/tools/mirror"
 	"github.com/millrace/millrace/internal/tools/transfer"
@@ -208,6 +209,7 @@ func writeAccessChanges(w io.Writer, a *mirror.Access) {
 	for _, acl := range a.Delete {
 		linef(w, "delete ACL: %s", acl)
 	}
+	writeMemberships(w, a.MemberOf)
 	for _, q := range a.Quotas {
 		for _, key := range slices.Sorted(maps.Keys(q.Set)) {
 			linef(w, "set quota: %s=%s for %s", key, strconv.FormatFloat(q.Set[key], 'f', -1, 64), q.Entity)
@@ -218,6 +220,13 @@ func writeAccessChanges(w io.Writer, a *mirror.Access) {
 	}
 	for _, note := range a.Notes {
 		linef(w, "%s", note)
+	}
+}
+
+// writeMemberships writes the new groups of users.
+func writeMemberships(w io.Writer, changed map[string][]string) {
+	for _, name := range slices.Sorted(maps.Keys(changed)) {
+		linef(w, "set the groups of user %s: [%s]", name, principals.JoinGroups(changed[name]))
 	}
 }
 

@@ -25,6 +25,7 @@ type aclOptions struct {
 	app *app.App
 	aclFlags
 	yes, dryRun bool
+	tokenGroups groupsFlag // of acl check
 }
 
 // aclListOutput is the JSON of acl list.
@@ -45,7 +46,7 @@ func NewACLCmd(a *app.App) *cobra.Command {
 		Short: "Allow or deny users what they may do",
 		Long: `Allow or deny users what they may do.
 
-A principal is the name of a user, the subject of a certificate or of a token, or '*' for everybody; "User:" before it may be left out. It is an argument: --user says who you are. A deny wins over every allow, and no ACL restricts a superuser.`,
+A principal is the name of a user, the subject of a certificate or of a token, or '*' for everybody; "User:" before it may be left out. Group:NAME stands for the members of a group of users. A principal is an argument: --user says who you are. A deny wins over every allow, and no ACL restricts a superuser.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: app.RunGroup,
 	})
@@ -66,6 +67,7 @@ func newACLAddCmd(a *app.App) *cobra.Command {
               groups: read`,
 		Example: `  millrace acl add billing --producer --topic orders
   millrace acl add reports --consumer --topic-prefix shop. --group daily
+  millrace acl add Group:analysts --operation read --topic orders
   millrace acl add monitor --operation describe --cluster --topic '*'
   millrace acl add '*' --deny --operation delete --topic orders`,
 		Args:              namesSomebody(app.AtLeastOne("a principal, such as the name of a user")),
@@ -115,7 +117,13 @@ func (o *aclOptions) noteMistakes(ctx context.Context, c *client.Client, who []s
 	if o.consumer && !o.deny && !hasGroup {
 		a.Notef("a consumer in a group also needs --group NAME")
 	}
+	if o.deny && slices.ContainsFunc(who, principals.IsGroup) {
+		a.Notef("%s", aclrule.GroupDenyNote)
+	}
 	for _, principal := range who {
+		if principals.IsGroup(principal) {
+			continue
+		}
 		name := userName(principal)
 		if metadata.CheckUserName(name) != nil || strings.Contains(name, "=") { // everybody, or a certificate
 			continue
@@ -137,8 +145,9 @@ func (o *aclOptions) noteDenies(ctx context.Context, c *client.Client, added []a
 		return
 	}
 	all, _ := app.Service(c).ACLs(ctx, admin.ACLFilter{}) // without them there is no note
+	memberships, _ := app.Service(c).Memberships(ctx)     // likewise
 	for _, deny := range all {
-		if deny.Deny && slices.ContainsFunc(added, func(allow admin.ACL) bool { return overrides(deny, allow) }) {
+		if deny.Deny && slices.ContainsFunc(added, func(allow admin.ACL) bool { return overrides(deny, allow, memberships) }) {
 			o.app.Notef("a deny wins over this; take it away with: millrace acl delete %s", aclArguments(deny))
 		}
 	}
@@ -146,8 +155,8 @@ func (o *aclOptions) noteDenies(ctx context.Context, c *client.Client, added []a
 
 // overrides reports whether a deny covers the principal, the operation and the resource of an allow,
 // from one of its hosts.
-func overrides(deny, allow admin.ACL) bool {
-	return (deny.Principal == principals.Everyone || deny.Principal == allow.Principal) &&
+func overrides(deny, allow admin.ACL, memberships map[string][]string) bool {
+	return slices.Contains(matchingPrincipals(allow.Principal, memberships), deny.Principal) &&
 		(deny.Operation == kmsg.ACLOperationAll || deny.Operation == allow.Operation) &&
 		(deny.Host == "*" || allow.Host == "*" || deny.Host == allow.Host) &&
 		aclResource{aclrule.Kind{Type: allow.ResourceType}, allow.Resource, allow.Prefixed}.isCoveredBy(deny)
@@ -195,7 +204,7 @@ func newACLListCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [PRINCIPAL...] [--topic NAME]... [--group NAME]...",
 		Short: "List all ACLs, or those that apply to some principals or resources",
-		Long:  "List all ACLs, or those that apply to some principals or resources. That includes the ACLs for everybody, for '*' and for a prefix of the name.",
+		Long:  "List all ACLs, or those that apply to some principals or resources. That includes the ACLs for a user's stored groups, for everybody, for '*' and for a prefix of the name.",
 		Example: `  millrace acl list
   millrace acl list billing
   millrace acl list --topic orders --format json`,
@@ -216,6 +225,11 @@ func (o *aclOptions) list(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	who, err = withStoredGroups(ctx, o.app, who)
+	if err != nil {
+		return err
+	}
+
 	acls, err := o.fetch(ctx, func(acl admin.ACL) bool {
 		return (len(who) == 0 || acl.Principal == principals.Everyone || slices.Contains(who, acl.Principal)) &&
 			(len(resources) == 0 || slices.ContainsFunc(resources, func(r aclResource) bool { return r.isCoveredBy(acl) }))

@@ -39,14 +39,16 @@ func newACLCheckCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check PRINCIPAL {--producer | --consumer | --operation OP,...} [--topic NAME]... [--group NAME]...",
 		Short: "Tell whether a principal may do something, and which ACL decides; exit 1 if not",
-		Long:  "Tell whether a principal may do something, and which ACL decides; exit 1 if not.\n\nA broker decides as it would with ACLs enforced. Without --host, only the ACLs for all hosts count.",
+		Long:  "Tell whether a principal may do something, and which ACL decides; exit 1 if not.\n\nA broker decides as it would with ACLs enforced. Without --host, only the ACLs for all hosts count. The groups that the cluster stores for a user always count; name those of its token with --member-of.",
 		Example: `  millrace acl check billing --producer --topic orders
-  millrace acl check reports --operation read --group daily --host 10.0.0.7`,
+  millrace acl check reports --operation read --group daily --host 10.0.0.7
+  millrace acl check alice --member-of analysts --consumer --topic orders`,
 		Args:              namesSomebody(app.Exactly(1, "a principal, such as the name of a user")),
 		ValidArgsFunction: app.ByPosition(completeUsers(a)),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.check(cmd.Context(), args) },
 	}
 	o.add(a, c, false, true)
+	o.tokenGroups.add(c, "the `GROUPS` in the client's token, with commas between them")
 	return c
 }
 
@@ -67,7 +69,7 @@ func (o *aclOptions) check(ctx context.Context, args []string) error {
 	out := aclCheckOutput{Allowed: true}
 	err = o.app.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, q := range asked {
-			d, err := app.Service(c).CheckACL(ctx, admin.ACLQuestion{Principal: q.Principal, Host: o.host, Operation: q.Operation, ResourceType: q.ResourceType, Resource: q.Resource})
+			d, err := app.Service(c).CheckACLWithGroups(ctx, admin.ACLQuestion{Principal: q.Principal, Host: o.host, Operation: q.Operation, ResourceType: q.ResourceType, Resource: q.Resource}, o.tokenGroups)
 			if err != nil {
 				return app.ExplainAdmin(ctx, c, err)
 			}
@@ -116,10 +118,10 @@ func (o *aclOptions) noteClusterRight(ctx context.Context, c *client.Client, den
 		return nil
 	}
 
-	onCluster, err := app.Service(c).CheckACL(ctx, admin.ACLQuestion{
+	onCluster, err := app.Service(c).CheckACLWithGroups(ctx, admin.ACLQuestion{
 		Principal: denied.Principal, Host: o.host, Operation: denied.Operation,
 		ResourceType: kmsg.ACLResourceTypeCluster, Resource: aclrule.ClusterName,
-	})
+	}, o.tokenGroups)
 	if errors.Is(err, kerr.InvalidRequest) {
 		// A broker of release 0.3.0 takes no question about Delete on the cluster.
 		return nil

@@ -149,11 +149,8 @@ func (f *aclFlags) acls(principals []string, essential bool) (all []admin.ACL, e
 func parsePrincipals(args []string) (all []string, err error) {
 	for _, arg := range args {
 		principal, err := aclrule.Principal(arg)
-		if errors.Is(err, aclrule.ErrGroupOfUsers) {
-			return nil, app.Usagef("principal %q: %s", arg, err).WithHint("name each user, or '*' for everybody")
-		}
 		if err != nil {
-			return nil, app.Usagef("%s", err).WithHint("name a user, or '*' for everybody")
+			return nil, app.Usagef("%s", err).WithHint("name a user, Group:NAME, or '*' for everybody")
 		}
 		all = append(all, principal)
 	}

@@ -1,10 +1,12 @@
 package security
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,17 +24,20 @@ type userOutput struct {
 	Name       string   `json:"name"`
 	Superuser  bool     `json:"superuser"`
 	Mechanisms []string `json:"mechanisms"`
+	MemberOf   []string `json:"member_of,omitempty"`
 }
 
 // userListOutput is the JSON of user list.
 type userListOutput struct {
 	Users []userOutput `json:"users"`
+	// OtherMembers has the groups of the names that have no password.
+	OtherMembers map[string][]string `json:"other_members,omitempty"`
 }
 
 // userDescribeOutput is the JSON of user describe.
 type userDescribeOutput struct {
 	userOutput
-	ACLs []admin.ACL `json:"acls"` // those of the user, and those of everybody
+	ACLs []admin.ACL `json:"acls"` // those of the user, of its groups, and of everybody
 }
 
 // userDeleteOutput is the JSON of user delete.
@@ -123,7 +128,7 @@ func aboutUser(ctx context.Context, c *client.Client, name string, err error) er
 }
 
 func toUserOutput(u admin.User) userOutput {
-	out := userOutput{Name: u.Name, Superuser: u.Superuser, Mechanisms: []string{}}
+	out := userOutput{Name: u.Name, Superuser: u.Superuser, Mechanisms: []string{}, MemberOf: u.MemberOf}
 	for _, c := range u.Credentials {
 		out.Mechanisms = append(out.Mechanisms, c.Mechanism.String())
 	}
@@ -146,12 +151,30 @@ func printUsers(ctx context.Context, a *app.App, c *client.Client) error {
 	if err != nil {
 		return app.ExplainAdmin(ctx, c, err)
 	}
-	out, t := userListOutput{Users: []userOutput{}}, app.NewTable("NAME", "SUPERUSER", "MECHANISMS")
+	memberships, err := app.Service(c).Memberships(ctx)
+	if err != nil {
+		return app.ExplainAdmin(ctx, c, err)
+	}
+
+	columns := []string{"NAME", "SUPERUSER", "MECHANISMS"}
+	if len(memberships) > 0 {
+		columns = append(columns, "MEMBER-OF")
+	}
+	t := app.NewTable(columns...)
+
+	out := userListOutput{Users: []userOutput{}, OtherMembers: memberships}
 	for _, u := range users {
 		shown := toUserOutput(u)
 		out.Users = append(out.Users, shown)
-		t.Add(u.Name, u.Superuser, app.Join(shown.Mechanisms))
+		delete(out.OtherMembers, u.Name)
+
+		row := []any{u.Name, u.Superuser, app.Join(shown.Mechanisms), cmp.Or(principals.JoinGroups(u.MemberOf), "-")}
+		t.Add(row[:len(columns)]...)
 	}
+	for _, name := range slices.Sorted(maps.Keys(out.OtherMembers)) {
+		t.Add(name, false, "none", principals.JoinGroups(out.OtherMembers[name]))
+	}
+
 	if len(users) == 0 && a.Format == "text" {
 		defer a.Notef("there is no user yet; add one with: millrace user create NAME")
 	}
@@ -163,7 +186,7 @@ func describeUser(ctx context.Context, a *app.App, c *client.Client, name string
 	if out.userOutput, err = findUser(ctx, c, name); err != nil {
 		return err
 	}
-	for _, principal := range []string{principals.Of(name), principals.Everyone} {
+	for _, principal := range matchingPrincipals(principals.Of(name), map[string][]string{name: out.MemberOf}) {
 		acls, err := app.Service(c).ACLs(ctx, admin.ACLFilter{Principal: principal})
 		if err != nil && !errors.Is(err, kerr.SecurityDisabled) { // Kafka without an authorizer has none
 			return app.ExplainAdmin(ctx, c, err)
@@ -171,7 +194,12 @@ func describeUser(ctx context.Context, a *app.App, c *client.Client, name string
 		out.ACLs = append(out.ACLs, acls...)
 	}
 	return a.Print(out, func(w io.Writer) {
-		fmt.Fprintf(w, "NAME        %s\nSUPERUSER   %t\nMECHANISMS  %s\n\n", app.Escape(name), out.Superuser, app.Join(out.Mechanisms))
+		fmt.Fprintf(w, "NAME        %s\nSUPERUSER   %t\nMECHANISMS  %s\n", app.Escape(name), out.Superuser, app.Join(out.Mechanisms))
+		if len(out.MemberOf) > 0 {
+			fmt.Fprintf(w, "MEMBER-OF   %s\n", app.Escape(principals.JoinGroups(out.MemberOf)))
+		}
+		fmt.Fprintln(w)
+
 		switch {
 		case out.Superuser:
 			fmt.Fprintln(w, "no ACL restricts a superuser")
@@ -187,38 +215,6 @@ func grantExample(name string) string {
 	return "millrace acl add " + principalWord(principals.Of(name)) + " --producer --consumer --topic TOPIC --group GROUP"
 }
 
-func newUserAlterCmd(a *app.App) *cobra.Command {
-	c := &cobra.Command{
-		Use:               "alter NAME --superuser[=false]",
-		Short:             "Make a user a superuser, or an ordinary one",
-		Example:           "  millrace user alter alice --superuser\n  millrace user alter alice --superuser=false",
-		Args:              namesSomebody(app.Exactly(1, "the name of a user")),
-		ValidArgsFunction: app.ByPosition(completeUsers(a)),
-	}
-	superuser := c.Flags().Bool("superuser", false, "no ACL restricts the user")
-	app.CommandLineOnly(c, "superuser")
-	c.RunE = func(cmd *cobra.Command, args []string) error {
-		name := userName(args[0])
-		if !cmd.Flags().Changed("superuser") {
-			return app.Usagef("user alter needs --superuser or --superuser=false").WithHint("for a new password: millrace user password " + app.ShellWord(name))
-		}
-		return a.Request(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			out, err := findUser(ctx, c, name) // before the change, which may take the right to ask
-			if err != nil {
-				return err
-			}
-			if err := app.Service(c).SetSuperuser(ctx, name, *superuser); err != nil {
-				return aboutUser(ctx, c, name, err)
-			}
-			out.Superuser = *superuser
-			return a.Print(out, func(w io.Writer) {
-				fmt.Fprintf(w, "%s is %s\n", app.Escape(name), map[bool]string{true: "a superuser", false: "an ordinary user"}[*superuser])
-			})
-		})
-	}
-	return c
-}
-
 type userDeleteOptions struct {
 	app         *app.App
 	yes, dryRun bool
@@ -229,7 +225,7 @@ func newUserDeleteCmd(a *app.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:               "delete NAME... [-y] [--dry-run]",
 		Short:             "Delete users, and close their connections",
-		Long:              "Delete users, and close their connections. Their ACLs and quotas stay, and would apply to a new user of the same name.",
+		Long:              "Delete users, and close their connections. Their ACLs, groups and quotas stay, and would apply to a new user of the same name.",
 		Example:           "  millrace user delete alice\n  millrace user delete alice bob -y",
 		Args:              namesSomebody(app.AtLeastOne("the name of a user")),
 		ValidArgsFunction: completeUsers(a),
@@ -250,11 +246,14 @@ func (o *userDeleteOptions) run(ctx context.Context, args []string) error {
 		names = append(slices.Delete(names, own, own+1), a.Login.User)
 	}
 	aclCount := map[string]int{}
+	groups := map[string][]string{}
 	err := a.Request(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, name := range names {
-			if _, err := findUser(ctx, c, name); err != nil {
+			user, err := findUser(ctx, c, name)
+			if err != nil {
 				return err
 			}
+			groups[name] = user.MemberOf
 			acls, _ := app.Service(c).ACLs(ctx, admin.ACLFilter{Principal: principals.Of(name)}) // only for a note
 			aclCount[name] = len(acls)
 		}
@@ -278,6 +277,7 @@ func (o *userDeleteOptions) run(ctx context.Context, args []string) error {
 		}
 	}))
 	for _, name := range out.Deleted {
+		noteKeptGroups(a, name, groups[name])
 		if n := aclCount[name]; n > 0 {
 			a.Notef("%s of %s %s; see: millrace acl delete %s", app.Count(n, "ACL"), name, app.Plural(n, "stays", "stay"), principalWord(principals.Of(name)))
 		}

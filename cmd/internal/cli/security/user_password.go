@@ -25,6 +25,7 @@ type passwordOptions struct {
 	file, output   string
 	prompt         bool
 	superuser, yes bool
+	memberOf       groupsFlag
 }
 
 // passwordOutput is the JSON of user create and user password.
@@ -39,16 +40,18 @@ const passwordHelp = `The password is generated and shown once, or written to th
 func newUserCreateCmd(a *app.App) *cobra.Command {
 	o := passwordOptions{app: a}
 	c := o.command(&cobra.Command{
-		Use:   "create NAME [--superuser] [-o FILE | --prompt | --new-password-file FILE]",
+		Use:   "create NAME [--member-of GROUP,...] [--superuser] [-o FILE | --prompt | --new-password-file FILE]",
 		Short: "Create a user",
 		Long:  "Create a user.\n\n" + passwordHelp,
 		Example: `  millrace user create alice
   millrace user create billing -o billing.password
+  millrace user create bob --member-of analysts,staff
   millrace user create carol --superuser --prompt`,
 		RunE: func(cmd *cobra.Command, args []string) error { return o.create(cmd.Context(), userName(args[0])) },
 	})
 	c.Flags().BoolVar(&o.superuser, "superuser", false, "no ACL restricts the user")
 	app.CommandLineOnly(c, "superuser")
+	o.memberOf.add(c, "the user's `GROUPS`, with commas between them")
 	return c
 }
 
@@ -159,16 +162,23 @@ func (o *passwordOptions) create(ctx context.Context, name string) error {
 	if err := o.check("create", name); err != nil {
 		return err
 	}
+
+	var kept map[string][]string
 	out, err := o.set(ctx, name, func(ctx context.Context, s *admin.Service, password string) error {
-		return s.CreateUser(ctx, name, password, admin.UserOptions{Superuser: o.superuser})
+		if o.memberOf == nil {
+			kept, _ = s.Memberships(ctx, name) // only for a note
+		}
+		return s.CreateUserWithGroups(ctx, name, password, admin.UserOptions{Superuser: o.superuser}, o.memberOf)
 	})
 	if err != nil {
 		return err
 	}
+	defer noteKeptGroups(o.app, name, kept[name])
+
 	if o.superuser {
 		return o.print(out, "created superuser")
 	}
-	if o.app.Format == "text" {
+	if o.app.Format == "text" && len(o.memberOf)+len(kept) == 0 {
 		defer o.app.Notef("allow it something with: %s", grantExample(name))
 	}
 	return o.print(out, "created user")

@@ -26,6 +26,9 @@ func (l *loader) readUser(entry yamlfile.Node) {
 	f := readFields(entry, userKeys)
 	u.Absent = f.isAbsent("user")
 	u.Superuser = f.optionalBool("superuser")
+	if groups, given := f["member_of"]; given {
+		u.MemberOf = readMemberOf(entry, groups)
+	}
 
 	if file, given := f["password_file"]; given {
 		// The message leaves out the path, in whose place somebody may have written the password.
@@ -36,6 +39,23 @@ func (l *loader) readUser(entry yamlfile.Node) {
 		u.Password = func() string { return password }
 	}
 	l.system.Users = append(l.system.Users, u)
+}
+
+func readMemberOf(user, list yamlfile.Node) []string {
+	if principals.IsGroup(principals.Parse(user.Key)) {
+		user.Faultf("a group cannot be a member of groups; name each of its users")
+	}
+	refuseSplitName(list)
+
+	var groups []string
+	for _, item := range list.List() {
+		group := item.Text()
+		if err := principals.CheckMemberOf(group); err != nil {
+			item.Faultf("%w", err)
+		}
+		groups = append(groups, group)
+	}
+	return principals.GroupSet(groups)
 }
 
 // readACL adds every combination of an entry's principals, resources and operations.
@@ -106,7 +126,7 @@ func readPrincipals(entry yamlfile.Node, f fields) (all []string) {
 	for _, item := range value.OneOrMore() {
 		principal, err := aclrule.Principal(item.Text())
 		if err != nil {
-			item.Faultf(`%w; name each user, or "*" for everybody`, err)
+			item.Faultf(`%w; name a user, Group:NAME, or "*" for everybody`, err)
 			continue
 		}
 		all = append(all, principal)

@@ -8,7 +8,7 @@ import (
 )
 
 // attributePattern matches the start of one part of a certificate's name, such as OU=eng.
-var attributePattern = regexp.MustCompile(`(?i)^(?:User:)?([a-z0-9.]+)=[^=]`)
+var attributePattern = regexp.MustCompile(`(?i)^(?:User:|Group:)?([a-z0-9.]+)=[^=]`)
 
 // attributeOf returns OU for OU=eng, and "" for a text that is no part of a certificate's name.
 func attributeOf(text string) string {

@@ -139,6 +139,8 @@ type User struct {
 	// Password is nil if none is declared. As a function it is out of the reach of package fmt.
 	Password  func() string
 	Superuser *bool
+	// MemberOf is sorted. It is nil if the groups are not declared, and empty for none.
+	MemberOf []string
 }
 
 // ACL is one of the ACLs that an entry stands for.

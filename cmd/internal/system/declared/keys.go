@@ -81,12 +81,13 @@ var (
 
 	userKeys = keys{
 		"password_file": scalar.says("The file with the password, relative to this one."),
+		"member_of":     shape{"type": "array", "items": scalar}.says("All groups of the user; [] for none."),
 		"superuser":     boolean.says("No ACL restricts the user."),
 		"absent":        boolean.says("Delete the user."),
 	}
 
 	aclKeys = keys{
-		"principal":                 texts.says(`A user, or "*" for everybody.`),
+		"principal":                 texts.says(`A user, Group:NAME, or "*" for everybody.`),
 		"role":                      oneOrMore(choice(producerRole, consumerRole)).says("What such a client needs."),
 		"operations":                texts.says("Some of " + strings.Join(aclrule.AllOperations(), ", ") + "."),
 		"topics":                    texts,

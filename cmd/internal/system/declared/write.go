@@ -34,7 +34,12 @@ func (s *System) YAML() ([]byte, error) {
 
 	users := block()
 	for _, u := range s.Users {
-		put(users, u.Name, u.node())
+		key := u.Name
+		if principals.Parse(key) != principals.Of(key) {
+			// The bare name would be read as another principal.
+			key = principals.Of(key)
+		}
+		put(users, key, u.node())
 	}
 
 	quotas := &yaml.Node{Kind: yaml.SequenceNode}
@@ -160,6 +165,12 @@ func (u User) node() *yaml.Node {
 	if u.Superuser != nil {
 		put(n, "superuser", text(strconv.FormatBool(*u.Superuser)))
 	}
+
+	groups := list()
+	for _, group := range u.MemberOf {
+		groups.Content = append(groups.Content, text(group))
+	}
+	putUnlessEmpty(n, "member_of", groups)
 	return n
 }
 
@@ -196,7 +207,7 @@ func CanDeclareACL(acl admin.ACL) bool {
 	key, known := resourceKeyOf(acl)
 	return known && key.kind.Has(acl.Operation) &&
 		key.kind.MistakeIn(acl.Resource, acl.Prefixed) == aclrule.NoMistake &&
-		strings.HasPrefix(acl.Principal, principals.Prefix) && acl.Validate() == nil
+		acl.Validate() == nil
 }
 
 func resourceKeyOf(acl admin.ACL) (resourceKey, bool) {

@@ -83,7 +83,7 @@ func (c *Cluster) validate(ctx context.Context, batch []plan.Change) []error {
 		return []error{c.validateRights(ctx, op.IsSuperuser)}
 	case plan.DeleteUser:
 		return []error{c.validateRights(ctx, op.IsSuperuser)}
-	case plan.CreateACLs, plan.DeleteACLs:
+	case plan.CreateACLs, plan.DeleteACLs, plan.SetMemberOf:
 		return []error{c.validateRights(ctx, false)}
 	}
 	return []error{unknownOperation(batch[0].Operation)}
@@ -173,6 +173,8 @@ func (c *Cluster) apply(ctx context.Context, batch []plan.Change, registered new
 		err = c.try(ctx, func(ctx context.Context) error { return c.service().SetPassword(ctx, op.User, op.Password()) })
 	case plan.SetSuperuser:
 		err = c.try(ctx, func(ctx context.Context) error { return c.service().SetSuperuser(ctx, op.User, op.Superuser) })
+	case plan.SetMemberOf:
+		err = c.try(ctx, func(ctx context.Context) error { return c.service().SetMemberOf(ctx, op.User, op.Groups...) })
 	case plan.DeleteUser:
 		err = c.try(ctx, func(ctx context.Context) error { return c.service().DeleteUser(ctx, op.User) })
 		err = ignoring(kerr.ResourceNotFound, err)

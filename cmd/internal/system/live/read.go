@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/system/plan"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/resources"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -36,7 +37,8 @@ func (c *Cluster) Read(ctx context.Context, want *declared.System) (*plan.State,
 
 	// The users tell whether an ACL can lock the caller out, and whether its principal is mistyped.
 	asksAboutCaller := len(want.ACLs) > 0 && c.Caller != "" && !state.Kafka
-	if len(want.Users) > 0 || asksAboutCaller {
+	asksAboutGroups := slices.ContainsFunc(want.ACLs, func(acl declared.ACL) bool { return principals.IsGroup(acl.Principal) })
+	if len(want.Users) > 0 || asksAboutCaller || asksAboutGroups && !state.Kafka {
 		reading.Go(func() error { return c.readUsers(ctx, state, want.Users) })
 	}
 	if len(want.ACLs) > 0 {

@@ -25,13 +25,18 @@ import (
 // readUsers reads all users, and compares the declared passwords if the cluster lets the caller.
 func (c *Cluster) readUsers(ctx context.Context, state *plan.State, want []declared.User) error {
 	compares := slices.ContainsFunc(want, func(u declared.User) bool { return u.Password != nil })
-	results, err := c.describeUsers(ctx, compares)
+	response, err := c.describeUsers(ctx, compares)
 	if compares && errors.Is(err, client.ErrDenied) {
 		// Only a superuser gets the verifiers.
-		results, err = c.describeUsers(ctx, false)
+		response, err = c.describeUsers(ctx, false)
 	}
 	if err != nil {
 		return fmt.Errorf("read the users: %w", err)
+	}
+
+	state.MemberOf, err = tags.Memberships(&response.UnknownTags)
+	if err != nil {
+		return fmt.Errorf("read the groups of users: %w", err)
 	}
 
 	passwords := map[string]func() string{}
@@ -40,7 +45,7 @@ func (c *Cluster) readUsers(ctx context.Context, state *plan.State, want []decla
 	}
 
 	state.Users = map[string]plan.User{}
-	for _, r := range results {
+	for _, r := range response.Results {
 		user := plan.User{Superuser: tags.Has(&r.UnknownTags, tags.Superuser), HasOneMechanism: len(r.CredentialInfos) == 1}
 		if password := passwords[r.User]; password != nil {
 			user.Password = comparePassword(password(), tags.Get(&r.UnknownTags, tags.Verifiers))
@@ -57,26 +62,30 @@ func (c *Cluster) readUsers(ctx context.Context, state *plan.State, want []decla
 	return err
 }
 
-func (c *Cluster) describeUsers(ctx context.Context, withVerifiers bool) (results []kmsg.DescribeUserSCRAMCredentialsResponseResult, err error) {
-	err = c.try(ctx, func(ctx context.Context) error {
-		response, err := resources.Users(ctx, c, withVerifiers)
+func (c *Cluster) describeUsers(ctx context.Context, withVerifiers bool) (response *kmsg.DescribeUserSCRAMCredentialsResponse, err error) {
+	err = c.try(ctx, func(ctx context.Context) (err error) {
+		response, err = resources.Users(ctx, c, withVerifiers)
 		if err != nil {
 			return err
 		}
-		results = response.Results
 		return rejection(response.ErrorCode, response.ErrorMessage, "")
 	})
-	return results, err
+	return response, err
 }
 
 func (c *Cluster) createUser(ctx context.Context, op plan.CreateUser) error {
 	service := c.service()
-	err := service.CreateUser(ctx, op.User, op.Password(), admin.UserOptions{Superuser: op.Superuser})
+	err := service.CreateUserWithGroups(ctx, op.User, op.Password(), admin.UserOptions{Superuser: op.Superuser}, op.MemberOf)
 	if !errors.Is(err, kerr.DuplicateResource) {
 		return err
 	}
 
 	// Somebody has been faster, perhaps with another password, which not every caller can compare later.
+	if op.MemberOf != nil {
+		if err := service.SetMemberOf(ctx, op.User, op.MemberOf...); err != nil {
+			return err
+		}
+	}
 	err = service.SetPassword(ctx, op.User, op.Password())
 	if err != nil || !op.Superuser {
 		return err

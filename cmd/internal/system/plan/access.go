@@ -129,8 +129,12 @@ func (s *State) GetsFirstClusterACL(want []declared.ACL) bool {
 
 func isOnCluster(acl admin.ACL) bool { return acl.ResourceType == kmsg.ACLResourceTypeCluster }
 
-// namesCaller reports whether an ACL is known to be about the caller.
+// namesCaller reports whether an ACL is known to be about the caller, or is about a group that the
+// caller's token may list.
 func (p *planner) namesCaller(acl admin.ACL) bool {
+	if group, isGroup := principals.GroupName(acl.Principal); isGroup {
+		return p.actual.Caller == "" || slices.Contains(p.actual.MemberOf[p.actual.Caller], group)
+	}
 	return acl.Principal == principals.Everyone || acl.Principal == principals.Of(p.actual.Caller)
 }
 

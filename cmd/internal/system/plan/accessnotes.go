@@ -29,8 +29,8 @@ func (p *planner) noteUnknownUsers(newACLs []declared.ACL, withNewQuota []string
 
 	unknown := slices.Clone(withNewQuota)
 	for _, acl := range newACLs {
-		if acl.Principal != principals.Everyone && acl.Principal != principals.Anonymous {
-			name, _ := principals.Name(acl.Principal)
+		name, isUser := principals.Name(acl.Principal)
+		if isUser && acl.Principal != principals.Everyone && acl.Principal != principals.Anonymous {
 			unknown = append(unknown, name)
 		}
 	}

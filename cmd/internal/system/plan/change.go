@@ -134,6 +134,15 @@ type CreateUser struct {
 	User      string
 	Password  func() string
 	Superuser bool
+	// MemberOf is nil if the name keeps its groups.
+	MemberOf []string
+}
+
+// SetMemberOf replaces the groups of a name.
+type SetMemberOf struct {
+	operation
+	User   string
+	Groups []string
 }
 
 // SetPassword replaces a user's password.

@@ -28,8 +28,10 @@ func Export(actual *State) (system *declared.System, leftOut []string) {
 		}
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(actual.Users)) {
-		u := declared.User{Entry: declared.Entry{Name: name}}
+	names := slices.AppendSeq(slices.Collect(maps.Keys(actual.Users)), maps.Keys(actual.MemberOf))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		u := declared.User{Entry: declared.Entry{Name: name}, MemberOf: actual.MemberOf[name]}
 		if actual.Users[name].Superuser {
 			u.Superuser = new(true)
 		}

@@ -40,6 +40,7 @@ const (
 	ownPromotionPhase // the caller becomes the first superuser
 	userPhase
 	denyPhase
+	memberPhase // a user gets the denies of its new groups
 	allowPhase
 	deleteAllowPhase
 	deleteDenyPhase
@@ -67,7 +68,7 @@ func (p *planner) order() []phase {
 		createTopicPhase, configureTopicPhase, growTopicPhase, schedulePhase,
 		queuePhase, ownPromotionPhase, userPhase,
 	}
-	acls := []phase{denyPhase, allowPhase, deleteAllowPhase, deleteDenyPhase}
+	acls := []phase{denyPhase, memberPhase, allowPhase, deleteAllowPhase, deleteDenyPhase}
 	quotas := []phase{quotaPhase}
 	deletions := []phase{deleteUserPhase, deleteQueuePhase, deleteTopicPhase, deleteSchedulePhase, deleteSubjectPhase}
 
@@ -111,6 +112,8 @@ func Make(want *declared.System, actual *State, options Options) (*Plan, error) 
 	}
 	p.planUsers(want.Users)
 	created := p.planACLs(want.ACLs)
+	p.planMemberships(want.Users)
+	p.checkGroupACLs(created)
 	p.noteStayingACLs(want.ACLs)
 	limited := p.planQuotas(want.Quotas)
 	p.noteUnknownUsers(created, limited, want.Users)

@@ -29,6 +29,10 @@ type State struct {
 	Users    map[string]User
 	ACLs     []admin.ACL
 	Quotas   []admin.Quota
+
+	// MemberOf has the groups of each name, which need not be in Users. It is nil if the cluster cannot have
+	// groups of users.
+	MemberOf map[string][]string
 }
 
 // Topic is a topic as it is.

@@ -19,6 +19,8 @@ func (p *planner) planUsers(want []declared.User) {
 		switch {
 		case u.Absent:
 			p.deleteUser(u, exists)
+		case !exists && u.Password == nil && u.Superuser == nil && u.MemberOf != nil:
+			// The name of a certificate or a token can have groups.
 		case !exists && u.Password == nil:
 			p.refusals.Add(u.At, "user %s does not exist, and needs a password_file to be created", u.Name)
 		case u.Superuser != nil && *u.Superuser && !have.Superuser:
@@ -26,7 +28,7 @@ func (p *planner) planUsers(want []declared.User) {
 		case p.actual.LosesSuperuser(u):
 			demoted = append(demoted, u)
 		case !exists:
-			p.add(userPhase, Create, "user", u.Entry, CreateUser{User: u.Name, Password: u.Password})
+			p.createUser(userPhase, u)
 		}
 	}
 	p.planPasswords(want)
@@ -91,6 +93,23 @@ func (p *planner) planPasswords(want []declared.User) {
 	}
 }
 
+// createUser creates a user together with its groups, so that it never lacks their denies.
+func (p *planner) createUser(when phase, u declared.User) {
+	op := CreateUser{User: u.Name, Password: u.Password, Superuser: u.Superuser != nil && *u.Superuser}
+
+	var details []Detail
+	if op.Superuser {
+		details = append(details, detailf("superuser"))
+	}
+	if p.changesGroups(u) {
+		op.MemberOf = u.MemberOf
+		details = append(details, detailf("member_of %s", describeGroups(u.MemberOf)))
+	}
+
+	p.add(when, Create, "user", u.Entry, op, details...)
+	p.noteKeptGroups(u)
+}
+
 func (p *planner) deleteUser(u declared.User, exists bool) {
 	if !exists {
 		return
@@ -103,6 +122,7 @@ func (p *planner) deleteUser(u declared.User, exists bool) {
 	deletion := DeleteUser{User: u.Name, IsSuperuser: p.actual.Users[u.Name].Superuser}
 	p.add(deleteUserPhase, Delete, "user", u.Entry, deletion)
 	p.notef("the ACLs and quotas of %s stay unless they are absent too, and would apply to a new user of that name", u.Name)
+	p.noteKeptGroups(u)
 }
 
 // describeMissingMechanism has a warning if the change may replace a password that clients use.
@@ -159,7 +179,7 @@ func (p *planner) makeSuperuser(when phase, u declared.User) {
 	if _, exists := p.actual.Users[u.Name]; exists {
 		p.add(when, Alter, "user", u.Entry, SetSuperuser{User: u.Name, Superuser: true}, detailf("superuser false to true"))
 	} else {
-		p.add(when, Create, "user", u.Entry, CreateUser{User: u.Name, Password: u.Password, Superuser: true}, detailf("superuser"))
+		p.createUser(when, u)
 	}
 }
 

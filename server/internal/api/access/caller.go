@@ -43,7 +43,7 @@ func (c *Caller) Rejecting(failure *apierror.Error) *Caller {
 
 func (c *Caller) subject() acl.Subject {
 	s := c.session
-	return acl.Subject{Principal: s.Principal, Host: c.host, ByPassword: s.ByPassword, Client: s.RemoteAddr, Listener: s.Listener}
+	return acl.Subject{Principal: s.Principal, Host: c.host, ByPassword: s.ByPassword, Groups: s.Groups, Client: s.RemoteAddr, Listener: s.Listener}
 }
 
 // unrestricted reports whether no ACL needs to be consulted.

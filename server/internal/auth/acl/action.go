@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -78,6 +79,8 @@ type Subject struct {
 	// ByPassword says that the client has proved the password of a stored user. Only then does that
 	// user's superuser mark count: a certificate or a token may carry the same name.
 	ByPassword bool
+	// Groups are those of the client's token. The Authorizer adds those that are stored for its name.
+	Groups principals.TokenGroups
 	// Client and Listener say where the request came from. They are reported, and decide nothing.
 	Client, Listener string
 }

@@ -110,11 +110,15 @@ func (a *Authorizer) Decide(s Subject, action Action) Decision {
 	case a.IsSuperuser(s):
 		return Decision{Allowed: true, Reason: BySuperuser}
 	}
+
+	view := a.View()
+	who := memberIn(view, s)
+
 	var v verdict
-	if x, view := a.index.Load(), a.View(); x.version == view.ACLsVersion() {
-		v = x.search(&s, action)
+	if x := a.index.Load(); x.version == view.ACLsVersion() {
+		v = x.search(&who, action)
 	} else {
-		v = scan(view, s, action)
+		v = scan(view, who, action)
 	}
 	switch {
 	case v.decided:
@@ -137,36 +141,13 @@ func (a *Authorizer) AllowsSomeWrite(s Subject) bool {
 	if x.version != view.ACLsVersion() {
 		writable = writableTopics(view)
 	}
-	for _, principal := range [...]string{s.Principal, principals.Everyone} {
+	who := memberIn(view, s)
+	for _, principal := range who.allowedAs() {
 		for _, host := range [...]netip.Addr{s.Host, {}} {
 			for _, name := range writable[writer{principal, host}] {
 				if a.Decide(s, Action{Write, Topic, name}).Allowed {
 					return true
 				}
-			}
-		}
-	}
-	return false
-}
-
-// CopyExposes reports whether somebody who may not read the topic source may read the topic target,
-// other than by an ACL that names exactly target. Mode log counts, since copies outlast it.
-func (a *Authorizer) CopyExposes(source, target string) bool {
-	if a.Mode() == metadata.AuthorizerOff {
-		return false
-	}
-	// The first of each stands for all that no ACL names.
-	names, hosts := map[string]bool{principals.Everyone: true}, map[netip.Addr]bool{{}: true}
-	for acl := range a.View().ACLs() {
-		if acl.ResourceType == int8(Topic) && (matchesName(&acl, source) || matchesName(&acl, target)) {
-			names[acl.Principal], hosts[ParseHost(acl.Host)] = true, true
-		}
-	}
-	for name := range names {
-		for host := range hosts {
-			s := Subject{Principal: name, Host: host}
-			if d := a.Decide(s, Action{Read, Topic, target}); d.Allowed && d.ACL.Resource != target && !a.Decide(s, Action{Read, Topic, source}).Allowed {
-				return true
 			}
 		}
 	}

@@ -43,10 +43,13 @@ func Validate(a metadata.ACL) error {
 	return CheckPrincipal(a.Principal)
 }
 
-// CheckPrincipal returns an error unless the text is "User:" and a name.
+// CheckPrincipal returns an error unless the text is "User:" or "Group:", and a name.
 func CheckPrincipal(principal string) error {
+	if group, isGroup := principals.GroupName(principal); isGroup {
+		return principals.CheckGroup(group)
+	}
 	if name, ok := principals.Name(principal); !ok || name == "" || !printable(name) {
-		return fmt.Errorf("principal %.80q: want User:NAME, or User:* for everybody", principal)
+		return fmt.Errorf("principal %.80q: want User:NAME, Group:NAME, or User:* for everybody", principal)
 	}
 	return nil
 }

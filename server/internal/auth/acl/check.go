@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -14,6 +15,8 @@ type Question struct {
 	Principal string `json:"principal"`
 	// Host is the client's address. Without one, only the ACLs for all hosts count.
 	Host string `json:"host,omitempty"`
+	// Groups are those of a token.
+	Groups []string `json:"groups,omitempty"`
 	Action
 }
 
@@ -26,16 +29,26 @@ type Answer struct {
 // maxQuestion bounds the JSON of a Question.
 const maxQuestion = 64 << 10
 
-// Check answers the JSON of a Question. A stored user counts as logged in by password.
+// Check answers the JSON of a Question. A stored user counts as logged in by password, unless the
+// question has the groups of a token. A group stands for a member whom no ACL names.
 func (a *Authorizer) Check(question []byte) (Answer, error) {
 	var q Question
 	if len(question) > maxQuestion || json.Unmarshal(question, &q) != nil {
 		return Answer{}, errors.New("the question is not one of this version: use the millrace command of the broker's release")
 	}
-	if err := CheckPrincipal(q.Principal); err != nil {
-		return Answer{}, err
+
+	named := []string{q.Principal}
+	for _, group := range q.Groups {
+		named = append(named, principals.OfGroup(group))
 	}
-	s := Subject{Principal: q.Principal, Host: ParseHost(q.Host), ByPassword: true}
+	for _, principal := range named {
+		if err := CheckPrincipal(principal); err != nil {
+			return Answer{}, err
+		}
+	}
+
+	s := subjectOf(ParseHost(q.Host), named...)
+	s.ByPassword = len(q.Groups) == 0
 	switch {
 	case q.Host != "" && q.Host != Wildcard && !s.Host.IsValid():
 		return Answer{}, fmt.Errorf("host %.80q: want an IP address", q.Host)

@@ -41,12 +41,22 @@ func (d *Denial) MessageAbout(action string) string {
 	switch {
 	case d.Privilege != "":
 		return fmt.Sprintf("%s may not %s: that needs a superuser (see --bootstrap-user-file and super.users)", who, d.Privilege)
+	case principals.IsGroup(d.Decision.ACL.Principal):
+		return fmt.Sprintf("%s is denied %s by an ACL for %s%s", who, action, d.Decision.ACL.Principal, d.unknownGroupsNote())
 	case d.Decision.Reason == ByACL:
 		return fmt.Sprintf("%s is denied %s by an ACL; millrace acl check names it", who, action)
 	case d.Guarded:
 		return fmt.Sprintf("%s lacks %s, which guards users and ACLs; log in as a superuser", who, action)
 	}
 	return fmt.Sprintf("%s lacks %s; an administrator can allow it with millrace acl", who, action)
+}
+
+// unknownGroupsNote explains a group's deny for a subject that may not be in that group.
+func (d *Denial) unknownGroupsNote() string {
+	if !d.Subject.Groups.Unknown || !principals.IsGroup(d.Decision.ACL.Principal) {
+		return ""
+	}
+	return ", which applies to every token whose groups are unknown (see " + principals.GroupsClaimKey + ")"
 }
 
 // report is the one place that every denial passes.
@@ -77,7 +87,7 @@ func (d *Denial) Reason() string {
 	case d.Privilege != "":
 		return "it needs a superuser"
 	case d.Decision.Reason == ByACL:
-		return "ACL: " + Format(d.Decision.ACL)
+		return "ACL: " + Format(d.Decision.ACL) + d.unknownGroupsNote()
 	}
 	return "no ACL allows it"
 }

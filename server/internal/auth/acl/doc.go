@@ -7,6 +7,9 @@
 //		return denial.Message()
 //	}
 //
+// An ACL matches a subject by its name, by a group that is stored for that name, or by a group of its
+// token. If the groups of a token are unknown, the deny of every group matches.
+//
 // A decision is always that of the broker's current metadata, and takes no lock. It comes from an
 // index that never changes. From a change of the ACLs until Run has replaced the index, it comes
 // from a loop over all of them.

@@ -16,9 +16,15 @@ import (
 // one for the wildcard, and one for each length that some prefix has.
 type index struct {
 	version  uint64
-	patterns map[pattern]map[string][]entry // by principal
-	lengths  map[int8][]int                 // of the prefixes, by type of resource, ascending
-	writable map[writer][]string            // see writableTopics
+	patterns map[pattern]*patternEntries
+	lengths  map[int8][]int      // of the prefixes, by type of resource, ascending
+	writable map[writer][]string // see writableTopics
+}
+
+// patternEntries are the ACLs of one pattern.
+type patternEntries struct {
+	users  map[string][]entry // by principal
+	groups groupEntries
 }
 
 // writer is the principal and the host of an ACL. The zero host stands for Wildcard.
@@ -67,18 +73,23 @@ func entryOf(acl metadata.ACL) entry {
 }
 
 func newIndex(view *metadata.View) *index {
-	x := &index{version: view.ACLsVersion(), patterns: map[pattern]map[string][]entry{}, lengths: map[int8][]int{}, writable: writableTopics(view)}
+	x := &index{version: view.ACLsVersion(), patterns: map[pattern]*patternEntries{}, lengths: map[int8][]int{}, writable: writableTopics(view)}
 	for acl := range view.ACLs() {
 		key := pattern{acl.ResourceType, acl.PatternType, acl.Resource}
-		byPrincipal := x.patterns[key]
-		if byPrincipal == nil {
-			byPrincipal = map[string][]entry{}
-			x.patterns[key] = byPrincipal
+		entries := x.patterns[key]
+		if entries == nil {
+			entries = &patternEntries{users: map[string][]entry{}}
+			x.patterns[key] = entries
 			if acl.PatternType == prefixed {
 				x.lengths[acl.ResourceType] = append(x.lengths[acl.ResourceType], len(acl.Resource))
 			}
 		}
-		byPrincipal[acl.Principal] = append(byPrincipal[acl.Principal], entryOf(acl))
+
+		if group, isGroup := principals.GroupName(acl.Principal); isGroup {
+			entries.groups.add(group, entryOf(acl))
+		} else {
+			entries.users[acl.Principal] = append(entries.users[acl.Principal], entryOf(acl))
+		}
 	}
 	for resourceType, lengths := range x.lengths {
 		slices.Sort(lengths)
@@ -87,15 +98,16 @@ func newIndex(view *metadata.View) *index {
 	return x
 }
 
-// search shows a verdict every ACL that matches the action's resource and the subject's principal.
-func (x *index) search(s *Subject, action Action) (v verdict) {
+// search shows a verdict every ACL that matches the action's resource and the member.
+func (x *index) search(s *member, action Action) (v verdict) {
 	visit := func(patternType int8, name string) {
-		byPrincipal, found := x.patterns[pattern{int8(action.Type), patternType, name}]
+		named, found := x.patterns[pattern{int8(action.Type), patternType, name}]
 		if !found {
 			return
 		}
 		v.found = true
-		for _, entries := range [...][]entry{byPrincipal[s.Principal], byPrincipal[principals.Everyone]} {
+		named.groups.search(&v, s, action)
+		for _, entries := range [...][]entry{named.users[s.Principal], named.users[principals.Everyone]} {
 			for i := range entries {
 				v.consider(&entries[i], s.Host, action.Operation)
 			}
@@ -113,12 +125,13 @@ func (x *index) search(s *Subject, action Action) (v verdict) {
 }
 
 // scan is search without an index.
-func scan(view *metadata.View, s Subject, action Action) (v verdict) {
+func scan(view *metadata.View, s member, action Action) (v verdict) {
 	for acl := range view.ACLs() {
 		if acl.ResourceType != int8(action.Type) || !matchesName(&acl, action.Name) {
 			continue
 		}
-		if v.found = true; acl.Principal == s.Principal || acl.Principal == principals.Everyone {
+		v.found = true
+		if s.isNamedBy(&acl) {
 			e := entryOf(acl)
 			v.consider(&e, s.Host, action.Operation)
 		}
@@ -158,6 +171,7 @@ func precedence(a, b *metadata.ACL) int {
 		lastIf(a.Resource == Wildcard)-lastIf(b.Resource == Wildcard),
 		cmp.Compare(a.PatternType, b.PatternType), cmp.Compare(len(b.Resource), len(a.Resource)),
 		lastIf(a.Principal == principals.Everyone)-lastIf(b.Principal == principals.Everyone),
+		lastIf(principals.IsGroup(a.Principal))-lastIf(principals.IsGroup(b.Principal)), strings.Compare(a.Principal, b.Principal),
 		strings.Compare(b.Host, a.Host), cmp.Compare(b.Operation, a.Operation))
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -117,7 +118,15 @@ func alterUsers(q *kmsg.AlterUserSCRAMCredentialsRequest, r *kmsg.AlterUserSCRAM
 		details[u.Name] = append(details[u.Name], "set "+metadata.Mechanism(u.Mechanism).String())
 	}
 	q.UnknownTags.Each(func(tag uint32, value []byte) {
-		if o := new(tags.UserOptions); tag == tags.AlterUser && json.Unmarshal(value, o) == nil && o.Superuser != nil {
+		var o tags.UserOptions
+		if tag != tags.AlterUser || json.Unmarshal(value, &o) != nil {
+			return
+		}
+
+		if o.MemberOf != nil {
+			details[o.Name] = append(details[o.Name], "set member_of="+principals.JoinGroups(o.MemberOf))
+		}
+		if o.Superuser != nil {
 			details[o.Name] = append(details[o.Name], "set "+pair("superuser", *o.Superuser))
 		}
 	})

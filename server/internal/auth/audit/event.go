@@ -147,6 +147,9 @@ func (l *Log) Login(o login.Outcome) {
 	if o.Again {
 		e.Details = []string{"re-authentication"}
 	}
+	if len(o.Groups) > 0 {
+		e.Details = append(e.Details, "groups="+principals.JoinGroups(o.Groups))
+	}
 	l.record(e)
 }
 

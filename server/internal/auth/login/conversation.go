@@ -42,6 +42,7 @@ func (c *conversation) Progress() network.LoginProgress {
 	if c.state == network.LoggedIn {
 		identity := c.identity.Load()
 		p.Principal, p.Mechanism, p.ByPassword, p.Until = principals.Of(identity.Name), c.offer.Name(), identity.ByPassword, c.until
+		p.Groups = identity.Groups
 	}
 	return p
 }
@@ -93,7 +94,7 @@ func (c *conversation) Authenticate(ctx context.Context, req *kmsg.SASLAuthentic
 		err = c.succeed(ctx, identity)
 	}
 	if f, ok := errors.AsType[*sasl.Failure](err); ok {
-		if f.Reason == sasl.Unavailable {
+		if f.Reason == sasl.Unavailable || f.Reason == reasonExpired {
 			// Java's client takes every error code here as final, and retries only if the connection
 			// ends. The client has guessed nothing, so its delay does not grow.
 			c.reportFailure(f)
@@ -128,6 +129,10 @@ func (c *conversation) succeed(ctx context.Context, identity *sasl.Identity) err
 	if before != nil && (before.Name != identity.Name || before.Created != identity.Created) {
 		return &sasl.Failure{Reason: sasl.BadCredentials, Message: "a re-authentication cannot change the user"}
 	}
+	if before != nil && !before.Groups.Equal(identity.Groups) {
+		// The connection and the coordinators keep decisions that rest on the groups of the first token.
+		return &sasl.Failure{Reason: reasonExpired, Message: "the new token has other groups, so the client must connect again"}
+	}
 	if err := c.service.sleepUntil(ctx, c.service.penalties.succeed(c.session.Host(), c.exchange.Claimed())); err != nil {
 		return err
 	}
@@ -140,7 +145,10 @@ func (c *conversation) succeed(ctx context.Context, identity *sasl.Identity) err
 	if limit := time.Now().Add(c.offer.MaxLifetime); c.offer.MaxLifetime > 0 && (c.until.IsZero() || limit.Before(c.until)) {
 		c.until = limit
 	}
-	c.service.report(c.outcome(identity.Name, before != nil, nil))
+
+	outcome := c.outcome(identity.Name, before != nil, nil)
+	outcome.Groups = identity.Groups.Names
+	c.service.report(outcome)
 	return nil
 }
 

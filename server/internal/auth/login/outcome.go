@@ -34,6 +34,8 @@ type Outcome struct {
 	Mechanism string
 	// User is "" after a failure with a name that no user has.
 	User string
+	// Groups are those of an accepted token.
+	Groups []string
 	// Again says that the connection had logged in before.
 	Again bool
 	// Failure is nil after a success.

@@ -18,12 +18,13 @@ type TokenVerifier interface {
 // must be some, has to accept it. If all reject it for good, otherwise decides, unless it is nil.
 func (s *Service) CheckToken(ctx context.Context, listener, client, token string, verifiers []TokenVerifier, otherwise sasl.Check) (*sasl.Identity, error) {
 	identity, err := verifyByAny(ctx, token, verifiers)
-	if err != nil && !isUnavailable(err) && otherwise != nil {
+	if err != nil && !isUnavailable(err) && !isFinal(err) && otherwise != nil {
 		identity, err = otherwise(ctx)
 	}
 	outcome := Outcome{Listener: listener, Client: client, Mechanism: "Bearer"}
 	if err == nil {
 		outcome.User = identity.Name
+		outcome.Groups = identity.Groups.Names
 	}
 	if err == nil || errors.As(err, &outcome.Failure) {
 		s.report(outcome)
@@ -38,11 +39,19 @@ func verifyByAny(ctx context.Context, token string, verifiers []TokenVerifier) (
 		if err == nil {
 			return identity, nil
 		}
+		if isFinal(err) {
+			return nil, err
+		}
 		if failure == nil || isUnavailable(err) {
 			failure = err
 		}
 	}
 	return nil, failure
+}
+
+func isFinal(err error) bool {
+	f, ok := errors.AsType[*sasl.Failure](err)
+	return ok && f.Final
 }
 
 func isUnavailable(err error) bool {

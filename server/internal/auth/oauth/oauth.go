@@ -22,6 +22,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
 )
@@ -48,8 +49,10 @@ type Config struct {
 	Roots *x509.CertPool
 	// SubjectClaim is the claim that holds the user's name.
 	SubjectClaim string
-	ClockSkew    time.Duration
-	Logger       *slog.Logger
+	// GroupsClaim is the claim that lists the user's groups; "" if they are unknown.
+	GroupsClaim string
+	ClockSkew   time.Duration
+	Logger      *slog.Logger
 }
 
 // Verifier checks tokens, and is a sasl.Mechanism. It is safe for concurrent use.
@@ -142,11 +145,18 @@ func (v *Verifier) verify(ctx context.Context, t *token, checkAudience func(*tok
 		f.User = t.subject
 		return nil, f
 	}
+
+	groups, err := groupsIn(t.all, v.config.GroupsClaim)
+	if err != nil {
+		message := fmt.Sprintf("the token's claim %q (%s) %v", v.config.GroupsClaim, principals.GroupsClaimKey, err)
+		return nil, &sasl.Failure{Reason: sasl.BadCredentials, Message: message, User: t.subject, Final: true}
+	}
+
 	until := t.claims.Expiry.Time()
 	if time.Until(until) <= 0 { // it passes only by the allowed skew
 		until = until.Add(v.config.ClockSkew)
 	}
-	return &sasl.Identity{Name: t.subject, Until: until}, nil
+	return &sasl.Identity{Name: t.subject, Groups: groups, Until: until}, nil
 }
 
 // checkSignature fetches the keys again if none fits, since the provider may have a new one.

@@ -10,6 +10,8 @@ package sasl
 import (
 	"context"
 	"time"
+
+	"github.com/millrace/millrace/internal/protocol/principals"
 )
 
 // The names of the mechanisms, as clients send them.
@@ -45,6 +47,8 @@ type Identity struct {
 	// ByPassword says that Name is a stored user, and Created is that user's metadata.User.Created.
 	ByPassword bool
 	Created    uint64
+	// Groups are those of a token.
+	Groups principals.TokenGroups
 	// Until is when the proof expires; zero for never.
 	Until time.Time
 }
@@ -74,6 +78,8 @@ type Failure struct {
 	Detail string
 	// User is the name that the client gave, but only if that user exists.
 	User string
+	// Final says that the token is genuine, so that no other way to check the login may accept it.
+	Final bool
 }
 
 // Error returns the text for the operator.

@@ -101,6 +101,8 @@ func parseAlterations(req *kmsg.AlterUserSCRAMCredentialsRequest) []*alteration 
 		}
 		a := as.of(options.Name)
 		a.tagged = true
+		a.SetGroups = options.MemberOf != nil
+		a.Groups = options.MemberOf
 		if options.Superuser != nil {
 			a.Superuser = map[bool]metadata.Mark{true: metadata.SetMark, false: metadata.ClearMark}[*options.Superuser]
 		}
@@ -163,7 +165,7 @@ func (s *Service) Alter(ctx context.Context, caller Caller, req *kmsg.AlterUserS
 		if result.User = a.Name; a.failure != nil {
 			result.ErrorCode, result.ErrorMessage = a.failure.Code, a.failure.Text()
 		} else {
-			s.log(caller, a.Name)
+			s.log(caller, a.UserChange)
 		}
 		resp.Results = append(resp.Results, result)
 	}
@@ -172,13 +174,16 @@ func (s *Service) Alter(ctx context.Context, caller Caller, req *kmsg.AlterUserS
 
 // check returns the error that cmd would get with this change alone.
 func (s *Service) check(view *metadata.View, cmd metadata.AlterUsers, change metadata.UserChange) *apierror.Error {
-	if cmd.Unprivileged && slices.Contains(s.config.Superusers, principals.Of(change.Name)) {
+	if cmd.Unprivileged && !change.OnlyGroups() && slices.Contains(s.config.Superusers, principals.Of(change.Name)) {
 		return apierror.New(kerr.ClusterAuthorizationFailed, "only a superuser may change a user that super.users names")
 	}
 	if failure := s.checkRPC(); failure != nil && len(change.Set) > 0 {
 		return failure
 	}
 	cmd.Changes = []metadata.UserChange{change}
+	if err := view.RequireGroupsFor(&cmd); err != nil {
+		return fromChange(err)
+	}
 	return fromChange(view.Try(&cmd))
 }
 
@@ -193,9 +198,16 @@ func fromChange(err error) *apierror.Error {
 }
 
 // log records a change of a user, and who has made it.
-func (s *Service) log(caller Caller, name string) {
-	logger := s.config.Logger.With("user", name, "principal", caller.Principal, "client", caller.Address)
-	if user, ok := s.config.Cluster.View().User(name); ok {
+func (s *Service) log(caller Caller, change metadata.UserChange) {
+	logger := s.config.Logger.With("user", change.Name, "principal", caller.Principal, "client", caller.Address)
+	if change.SetGroups {
+		logger.Info("set the groups of a user", "member_of", principals.JoinGroups(change.Groups))
+	}
+	if change.OnlyGroups() {
+		return
+	}
+
+	if user, ok := s.config.Cluster.View().User(change.Name); ok {
 		logger.Info("altered a user", "superuser", user.Superuser)
 	} else {
 		logger.Info("deleted a user")

@@ -2,6 +2,7 @@ package users
 
 import (
 	"encoding/json"
+	"maps"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -37,7 +38,27 @@ func Describe(view *metadata.View, req *kmsg.DescribeUserSCRAMCredentialsRequest
 		}
 		place[want.Name], resp.Results = len(resp.Results), append(resp.Results, result)
 	}
+
+	if tags.Has(&req.UnknownTags, tags.MemberOf) && view.Level() >= metadata.UserGroupsLevel {
+		field, _ := json.Marshal(memberships(view, req.Users)) // texts cannot fail
+		resp.UnknownTags.Set(tags.MemberOf, field)
+	}
 	return resp
+}
+
+// memberships returns the groups of some names, or of all if there is none.
+func memberships(view *metadata.View, named []kmsg.DescribeUserSCRAMCredentialsRequestUser) map[string][]string {
+	if len(named) == 0 {
+		return maps.Collect(view.Memberships())
+	}
+
+	found := map[string][]string{}
+	for _, user := range named {
+		if groups := view.MemberOf(user.Name); groups != nil {
+			found[user.Name] = groups
+		}
+	}
+	return found
 }
 
 func describeUser(user *metadata.User, verifiers bool) kmsg.DescribeUserSCRAMCredentialsResponseResult {

@@ -25,15 +25,14 @@ func questionFields(more ...kmsg.ACLOperation) []field {
 	for _, o := range append([]kmsg.ACLOperation{acl.Read, acl.Write, acl.Describe, acl.Create, acl.Delete, acl.Alter, acl.DescribeConfigs, acl.AlterConfigs, acl.IdempotentWrite, acl.ClusterAction}, more...) {
 		operations = append(operations, option{acl.OperationName(o), acl.OperationName(o)})
 	}
-	return []field{{Name: "user", Label: "User", Required: true}, {Name: "operation", Label: "Operation", Options: operations},
+	return []field{{Name: "user", Label: "User", Placeholder: "NAME or Group:NAME", Required: true}, {Name: "operation", Label: "Operation", Options: operations},
 		{Name: "type", Label: "On", Options: options("topic", "Topic", "group", "Group", "transactional-id", "Transactional id", "cluster", "Cluster")},
 		{Name: "resource", Label: "Name"}, {Name: "host", Label: "From address", Placeholder: "Any"}}
 }
 
 // readACL is the inverse of aclLink.
 func readACL(v url.Values) (a admin.ACL, err error) {
-	user, _ := principals.Name(v.Get("user"))
-	a = admin.ACL{Principal: principals.Of(user), Resource: v.Get("resource"), Host: strings.TrimSpace(v.Get("host")),
+	a = admin.ACL{Principal: principals.Parse(v.Get("user")), Resource: v.Get("resource"), Host: strings.TrimSpace(v.Get("host")),
 		Prefixed: v.Get("prefixed") != "", Deny: v.Get("deny") != ""}
 	a.Operation, _ = kmsg.ParseACLOperation(v.Get("operation")) // Validate rejects what is unknown
 	a.ResourceType, _ = kmsg.ParseACLResourceType(v.Get("type"))
@@ -49,7 +48,7 @@ func aclLink(name string, a admin.ACL) string {
 		"resource", a.Resource, "host", a.Host, "prefixed", on[a.Prefixed], "deny", on[a.Deny])
 }
 
-func aclCommand(verb string, a admin.ACL) string {
+func aclCommand(verb string, a admin.ACL, more ...any) string {
 	flags := []any{"--operation", acl.OperationName(a.Operation)}
 	switch flag := "--" + resourceFlags[a.ResourceType]; {
 	case a.ResourceType == acl.Cluster:
@@ -62,7 +61,7 @@ func aclCommand(verb string, a admin.ACL) string {
 	if flags = append(flags, given("--host", strings.TrimPrefix(a.Host, acl.Wildcard))...); a.Deny {
 		flags = append(flags, "--deny")
 	}
-	return commandOn("acl "+verb, a.Principal, flags...)
+	return commandOn("acl "+verb, a.Principal, append(flags, more...)...)
 }
 
 func resourceOf(a admin.ACL) cell {
@@ -119,7 +118,9 @@ func deleteACL(p *page) (*change, error) {
 
 func checkPage(p *page) error {
 	p.openAccess()
-	if p.add(p.queryForm("Check", questionFields()...)); !p.query.Has("user") {
+	fields := append(questionFields(), field{Name: memberOfName, Label: "Token's groups", Placeholder: "None"})
+	p.add(p.queryForm("Check", fields...))
+	if !p.query.Has("user") {
 		p.add(empty{Title: "May this user do that?", Text: "The broker names the rule that decides."})
 		return nil
 	}
@@ -127,7 +128,12 @@ func checkPage(p *page) error {
 	if err != nil {
 		return err
 	}
-	decision, err := p.admin().CheckACL(p.ctx, admin.ACLQuestion{Principal: a.Principal, Host: a.Host, Operation: a.Operation, ResourceType: a.ResourceType, Resource: a.Resource})
+	groups, err := readGroups(p.query)
+	if err != nil {
+		return err
+	}
+
+	decision, err := p.admin().CheckACLWithGroups(p.ctx, admin.ACLQuestion{Principal: a.Principal, Host: a.Host, Operation: a.Operation, ResourceType: a.ResourceType, Resource: a.Resource}, groups)
 	if err != nil {
 		return err
 	}
@@ -140,7 +146,7 @@ func checkPage(p *page) error {
 	} else if decision.ACL == nil {
 		n.Link = p.button("Allow it", aclLink("add-acl", a), "", alterCluster)
 	}
-	p.add(n, snippet{"On the command line", aclCommand("check", a)})
+	p.add(n, snippet{"On the command line", aclCommand("check", a, given("--member-of", principals.JoinGroups(groups))...)})
 	return nil
 }
 

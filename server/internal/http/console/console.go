@@ -111,7 +111,7 @@ func routes() []route {
 		"Groups":  {"reset-group": resetGroup, "delete-group": deleteGroup, "redrive": redriveGroup},
 		"Schemas": {"register-schema": registerSchema, "set-compatibility": setCompatibility, "delete-schema": deleteSchema},
 		"Brokers": {"move": move, "balance": balance, "cancel-moves": cancelMoves, "drain": drain, "undrain": undrain, "decommission": decommission},
-		"Access": {"create-user": createUser, "reset-password": resetPassword, "delete-user": deleteUser,
+		"Access": {"create-user": createUser, "reset-password": resetPassword, "delete-user": deleteUser, "member-of": setMemberOf,
 			"add-acl": addACL, "delete-acl": deleteACL, "set-quota": setQuota},
 	} {
 		for name, a := range actions {

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/principals"
@@ -32,20 +33,27 @@ func (p *page) accessChange(title, back string, planned func() (*plan, error), f
 
 func usersPage(p *page) error {
 	p.openAccess()
-	all, err := p.admin().Users(p.ctx)
+	all, err := p.usersAndMembers()
 	if err != nil {
 		return err
 	}
 	p.Buttons = []link{p.button("Create user", "create-user", "primary", alterCluster)}
-	t := newTable("", "Name", "Rights", ">")
+	t := newTable("", "Name", "Rights", "Member of?", ">")
 	t.Empty = empty{Title: "No users yet", Text: "A user logs in with a password: from a Kafka client, over HTTP, and here."}
-	passes := p.addFilter(t, "Name")
-	for _, u := range paged(p, t, slices.DeleteFunc(all, func(u admin.User) bool { return !passes(u.Name) })) {
+	passes := p.addFilter(t, "Name or group")
+	for _, u := range paged(p, t, slices.DeleteFunc(all, func(u admin.User) bool { return !passes(u.Name) && !slices.ContainsFunc(u.MemberOf, passes) })) {
 		rights := cell{Text: "By ACLs", Href: to("acls", "q", principals.Of(u.Name))}
 		if u.Superuser {
 			rights = badge("Superuser", "accent")
 		}
-		t.add(named(u.Name, ""), rights, buttons(p.button("New password", to("reset-password", "user", u.Name), "", alterCluster),
+
+		groups := cell{Text: shorten(strings.Join(u.MemberOf, ", "), 200), Class: "name"}
+		setGroups := p.button("Groups", to("member-of", "user", u.Name), "", alterCluster)
+		if len(u.Credentials) == 0 {
+			t.add(cell{Text: u.Name, Note: "no password", Class: "name"}, rights, groups, buttons(setGroups))
+			continue
+		}
+		t.add(named(u.Name, ""), rights, groups, buttons(setGroups, p.button("New password", to("reset-password", "user", u.Name), "", alterCluster),
 			p.button("Delete", to("delete-user", "user", u.Name), "danger", alterCluster)))
 	}
 	p.add(t)
@@ -70,13 +78,27 @@ func createUser(p *page) (*change, error) {
 		if err := metadata.CheckUserName(name); err != nil {
 			return nil, web.Invalid("%v", err)
 		}
-		planned := &plan{command: commandOn("user create", name), done: "User " + name + " is created",
-			apply: p.withNewPassword(func(password string) error { return p.admin().CreateUser(p.ctx, name, password, options) })}
-		if options.Superuser {
-			planned.command = commandOn("user create", name, "--superuser")
+		groups, err := readGroups(p.posted)
+		if err != nil {
+			return nil, err
 		}
-		return planned, nil
-	}, field{Name: "name", Label: "Name", Required: true, Help: "The broker makes the password."}, field{Name: "superuser", Label: "Superuser: no ACL restricts it", Kind: "checkbox"})
+
+		flags := given("--member-of", principals.JoinGroups(groups))
+		if options.Superuser {
+			flags = append(flags, "--superuser")
+		}
+
+		done := "User " + name + " is created"
+		if kept := p.view.MemberOf(name); groups == nil && kept != nil {
+			done += ", and has the groups of its name: " + principals.JoinGroups(kept)
+		}
+
+		create := func(password string) error {
+			return p.admin().CreateUserWithGroups(p.ctx, name, password, options, groups)
+		}
+		return &plan{command: commandOn("user create", name, flags...), done: done, apply: p.withNewPassword(create)}, nil
+	}, field{Name: "name", Label: "Name", Required: true, Help: "The broker makes the password."}, memberOfField(nil),
+		field{Name: "superuser", Label: "Superuser: no ACL restricts it", Kind: "checkbox"})
 }
 
 func resetPassword(p *page) (*change, error) {
@@ -91,7 +113,7 @@ func resetPassword(p *page) (*change, error) {
 func deleteUser(p *page) (*change, error) {
 	name := p.query.Get("user")
 	return p.accessChange("Delete user", "users", func() (*plan, error) {
-		return &plan{preview: warning("User "+name+" will be deleted", "Its connections are closed. Its ACLs and quotas stay."),
+		return &plan{preview: warning("User "+name+" will be deleted", "Its connections are closed. Its ACLs, groups and quotas stay."),
 			command: commandOn("user delete", name), confirm: typable(name), done: "User " + name + " is deleted",
 			apply: func() error { return p.admin().DeleteUser(p.ctx, name) }}, nil
 	})

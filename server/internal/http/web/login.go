@@ -38,6 +38,7 @@ func (g *Guard) identify(c *Call, audience Audience) error {
 		identity.Until = end
 	}
 	c.Subject.Principal, c.Subject.ByPassword = principals.Of(identity.Name), identity.ByPassword
+	c.Subject.Groups = identity.Groups
 	c.holds = func() bool { return g.Logins.Holds(identity) }
 	return nil
 }

@@ -46,6 +46,8 @@ type session struct {
 	Name       string `json:"name"`
 	ByPassword bool   `json:"password"`
 	Issued     int64  `json:"issued"`
+	// Groups are those of a token. They are nil if unknown, as in the cookies of earlier releases.
+	Groups []string `json:"groups,omitzero"`
 
 	signature []byte
 }
@@ -99,6 +101,9 @@ func (s *Sessions) sign(of *session) []byte {
 	}
 	mac := hmac.New(sha256.New, view.ClusterSecret())
 	fmt.Fprintf(mac, "cookie\x00%q %t %d", of.Name, of.ByPassword, of.Issued)
+	if of.Groups != nil {
+		fmt.Fprintf(mac, " groups %+q", of.Groups)
+	}
 	if of.ByPassword {
 		for _, c := range user.Credentials {
 			fmt.Fprintf(mac, " %d %x", user.Created, c.StoredKey)
@@ -109,11 +114,7 @@ func (s *Sessions) sign(of *session) []byte {
 
 // resume logs a call in by its cookie, and reports whether it has a valid one.
 func (s *Sessions) resume(c *Call) bool {
-	cookie, err := c.R.Cookie(c.Cookie("session").Name)
-	if err != nil {
-		return false
-	}
-	content, _ := base64.RawURLEncoding.DecodeString(cookie.Value) // a part fails the signature
+	content, _ := base64.RawURLEncoding.DecodeString(c.sessionCookie()) // a part fails the signature
 	found := new(session)
 	if len(content) < sha256.Size || json.Unmarshal(content[sha256.Size:], found) != nil {
 		return false
@@ -128,6 +129,7 @@ func (s *Sessions) resume(c *Call) bool {
 		return false
 	}
 	c.Subject.Principal, c.Subject.ByPassword, c.session, c.holds = principals.Of(found.Name), found.ByPassword, found, holds
+	c.Subject.Groups = principals.TokenGroups{Names: found.Groups, Unknown: !found.ByPassword && found.Groups == nil}
 	return true
 }
 
@@ -167,11 +169,12 @@ func (c *Call) BeginSession(identity *sasl.Identity) error {
 		return fmt.Errorf("create the key for cookies: %w", err)
 	}
 	begun := &session{Name: identity.Name, ByPassword: identity.ByPassword, Issued: max(time.Now().UnixMilli(), s.lastLogout(c.R.Context(), identity.Name)+1)}
+	if !identity.ByPassword && !identity.Groups.Unknown {
+		begun.Groups = principals.GroupSet(identity.Groups.Names)
+	}
+
 	content, _ := json.Marshal(begun) // no field can fail
-	cookie := c.Cookie("session")
-	cookie.Value, cookie.MaxAge = base64.RawURLEncoding.EncodeToString(append(s.sign(begun), content...)), int(c.Server.Guard.sessionLifetime().Seconds())
-	http.SetCookie(c.W, cookie)
-	return nil
+	return c.setSessionCookie(base64.RawURLEncoding.EncodeToString(append(s.sign(begun), content...)))
 }
 
 // HasSession reports whether the caller has logged in by a cookie.
@@ -182,7 +185,5 @@ func (c *Call) EndSessions() {
 	if c.session != nil {
 		c.Server.Guard.Sessions.exchange(c.R.Context(), logouts{c.session.Name: max(time.Now().UnixMilli(), c.session.Issued)})
 	}
-	cookie := c.Cookie("session")
-	cookie.MaxAge = -1
-	http.SetCookie(c.W, cookie)
+	c.deleteSessionCookie()
 }

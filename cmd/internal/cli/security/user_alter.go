@@ -1,0 +1,107 @@
+package security
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol/principals"
+)
+
+type userAlterOptions struct {
+	app       *app.App
+	superuser bool
+	setsRole  bool // --superuser is given
+	memberOf  groupsFlag
+}
+
+func newUserAlterCmd(a *app.App) *cobra.Command {
+	o := userAlterOptions{app: a}
+	c := &cobra.Command{
+		Use:   "alter NAME [--member-of GROUP,...] [--superuser[=false]]",
+		Short: "Set a user's groups, or whether it is a superuser",
+		Long: `Set a user's groups, or whether it is a superuser. The change applies to open connections.
+
+Groups belong to the name, as its ACLs do: they also count for a certificate or a token of that name, which needs no password. Put double quotes around a group that has a comma.`,
+		Example: `  millrace user alter alice --member-of analysts,staff
+  millrace user alter alice --member-of=
+  millrace user alter alice --superuser
+  millrace user alter alice --superuser=false`,
+		Args:              namesSomebody(app.Exactly(1, "the name of a user")),
+		ValidArgsFunction: app.ByPosition(completeUsers(a)),
+	}
+	o.memberOf.add(c, "the `GROUPS` that replace the user's, with commas between them; empty for none")
+	c.Flags().BoolVar(&o.superuser, "superuser", false, "no ACL restricts the user")
+	app.CommandLineOnly(c, "superuser")
+
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		name := userName(args[0])
+		o.setsRole = cmd.Flags().Changed("superuser")
+
+		switch {
+		case !o.setsRole && o.memberOf == nil:
+			return app.Usagef("user alter needs --member-of, --superuser or --superuser=false").WithHint("for a new password: millrace user password " + app.ShellWord(name))
+		case o.memberOf != nil && principals.IsGroup(principals.Parse(args[0])):
+			return app.Usagef("a group cannot be a member of groups").WithHint("name each of its users")
+		}
+		return a.Request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return o.run(ctx, c, name) })
+	}
+	return c
+}
+
+func (o *userAlterOptions) run(ctx context.Context, c *client.Client, name string) error {
+	out := userOutput{Name: name, Mechanisms: []string{}}
+
+	// This comes before the change, which may take the right to ask.
+	users, err := app.Service(c).Users(ctx, name)
+	switch {
+	case errors.Is(err, kerr.ResourceNotFound) && !o.setsRole:
+		note := fmt.Sprintf("there is no user %q, which is fine for a certificate or a token. %s", name, app.Nearest(name, userNames(ctx, c)))
+		o.app.Notef("%s", strings.TrimSpace(note))
+	case err != nil:
+		return aboutUser(ctx, c, name, err)
+	case len(users) == 1:
+		out = toUserOutput(users[0])
+	}
+
+	if o.memberOf != nil {
+		if err := app.Service(c).SetMemberOf(ctx, name, o.memberOf...); err != nil {
+			return aboutUser(ctx, c, name, err)
+		}
+		out.MemberOf = o.memberOf
+	}
+
+	if o.setsRole {
+		err := app.Service(c).SetSuperuser(ctx, name, o.superuser)
+		if err != nil && o.memberOf != nil {
+			o.app.Notef("only the groups of %s are set", name)
+		}
+		if err != nil {
+			return aboutUser(ctx, c, name, err)
+		}
+		out.Superuser = o.superuser
+	}
+
+	return o.app.Print(out, func(w io.Writer) { o.write(w, app.Escape(name)) })
+}
+
+func (o *userAlterOptions) write(w io.Writer, name string) {
+	if o.memberOf != nil {
+		fmt.Fprintf(w, "%s is a member of %s\n", name, cmp.Or(app.Escape(o.memberOf.String()), "no group"))
+	}
+
+	switch {
+	case o.setsRole && o.superuser:
+		fmt.Fprintf(w, "%s is a superuser\n", name)
+	case o.setsRole:
+		fmt.Fprintf(w, "%s is an ordinary user\n", name)
+	}
+}

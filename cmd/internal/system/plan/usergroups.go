@@ -1,0 +1,73 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/cmd/internal/aclrule"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
+	"github.com/millrace/millrace/internal/protocol/principals"
+)
+
+const lacksUserGroups = "this cluster has no groups of users; they need Millrace, and after an upgrade: millrace cluster upgrade finalize"
+
+// planMemberships sets the declared groups that differ.
+func (p *planner) planMemberships(want []declared.User) {
+	for _, u := range want {
+		_, exists := p.actual.Users[u.Name]
+		switch {
+		case !p.changesGroups(u):
+			// The groups are as declared.
+		case p.actual.MemberOf == nil:
+			p.refusals.Add(u.At, "user %s has member_of, but %s", u.Name, lacksUserGroups)
+		case exists:
+			p.setMemberOf(u)
+		case u.Password != nil:
+			// The user is created with its groups.
+		default:
+			p.setMemberOf(u)
+			p.notef("%s has no password, which is fine for a certificate or a token; to create the user, add password_file", u.Name)
+		}
+	}
+}
+
+func (p *planner) changesGroups(u declared.User) bool {
+	return u.MemberOf != nil && !slices.Equal(u.MemberOf, p.actual.MemberOf[u.Name])
+}
+
+func (p *planner) setMemberOf(u declared.User) {
+	when := memberPhase
+	detail := detailf("member_of %s to %s", describeGroups(p.actual.MemberOf[u.Name]), describeGroups(u.MemberOf))
+	if u.Name == p.actual.Caller && !p.actual.Users[u.Name].Superuser {
+		when = ownRightsPhase
+		detail.Warning = lockOutWarning
+	}
+	p.add(when, Alter, "user", u.Entry, SetMemberOf{User: u.Name, Groups: u.MemberOf}, detail)
+}
+
+// noteKeptGroups tells of the undeclared groups of a user who is created or deleted.
+func (p *planner) noteKeptGroups(u declared.User) {
+	if kept := p.actual.MemberOf[u.Name]; u.MemberOf == nil && len(kept) > 0 {
+		p.notef("the name %s stays a member of %s; to end that, declare it with member_of: []", u.Name, describeGroups(kept))
+	}
+}
+
+// checkGroupACLs refuses new ACLs for groups if the cluster has none, and tells how far a deny reaches.
+func (p *planner) checkGroupACLs(created []declared.ACL) {
+	denies := false
+	for _, acl := range created {
+		if !principals.IsGroup(acl.Principal) {
+			continue
+		}
+		if p.actual.MemberOf == nil {
+			p.refusals.Add(acl.At, "the ACL is for %s, but %s", acl.Principal, lacksUserGroups)
+			return
+		}
+		denies = denies || acl.Deny
+	}
+
+	if denies {
+		p.notef("%s", aclrule.GroupDenyNote)
+	}
+}
+
+func describeGroups(groups []string) string { return "[" + principals.JoinGroups(groups) + "]" }

@@ -1,0 +1,90 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/admin"
+)
+
+// Memberships has the groups of users, by the user's name.
+type Memberships = map[string][]string
+
+// ReadMemberships returns all that the cluster stores, or nil if it cannot have groups of users.
+func (c *Cluster) ReadMemberships(ctx context.Context) (all Memberships, _ error) {
+	level, _, err := c.level(ctx)
+	if err != nil || level < metadata.UserGroupsLevel {
+		return nil, err
+	}
+
+	err = c.Do(ctx, "read the groups of users", func(ctx context.Context) (err error) {
+		all, err = c.Service().Memberships(ctx)
+		return err
+	})
+	return all, err
+}
+
+// CheckCopy returns why an ACL would not mean on the target what it means on the source, or nil. The
+// ACL of a group is copied only together with the group's members.
+func CheckCopy(acl admin.ACL, source, target Memberships) error {
+	switch {
+	case !principals.IsGroup(acl.Principal):
+		return acl.Validate()
+	case target == nil:
+		return errors.New("the target has no groups of users; upgrade it, and run: millrace cluster upgrade finalize")
+	case source == nil:
+		return errors.New("the source does not tell who is in the group; give the target the members and this ACL yourself")
+	}
+	return acl.Validate()
+}
+
+// setMemberships replaces the groups of some names.
+func (c *Cluster) setMemberships(ctx context.Context, changed Memberships) error {
+	for _, name := range slices.Sorted(maps.Keys(changed)) {
+		err := c.Do(ctx, "copy the groups of users", func(ctx context.Context) error {
+			return c.Service().SetMemberOf(ctx, name, changed[name]...)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkGroupLockOut is the part of [Cluster.CheckLockOut] about the groups of a principal.
+func (c *Cluster) checkGroupLockOut(ctx context.Context, principal string, change RightsChange) error {
+	name, _ := principals.Name(principal)
+	if _, changes := change.MemberOf[name]; changes {
+		return Problemf("the source's groups of %s could lock it out of the target", principal).Advise(LockOutRemedy)
+	}
+
+	_, newDenies := splitByPermission(change.Create)
+	oldAllows, _ := splitByPermission(change.Delete)
+	losses := slices.DeleteFunc(slices.Concat(newDenies, oldAllows), func(acl admin.ACL) bool { return !principals.IsGroup(acl.Principal) })
+	if len(losses) == 0 {
+		return nil
+	}
+
+	stored, err := c.ReadMemberships(ctx)
+	if err != nil {
+		return err
+	}
+	users, err := c.UserNames(ctx)
+	if err != nil {
+		return err
+	}
+
+	// Somebody without a password may have a token, which can list any group.
+	mayBeInAny := !slices.Contains(users, name)
+	for _, acl := range losses {
+		group, _ := principals.GroupName(acl.Principal)
+		if mayBeInAny || slices.Contains(stored[name], group) {
+			return Problemf("the change of the ACL %s could lock %s out of the target", acl, principal).Advise(LockOutRemedy)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package acl
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// member is a subject with the groups that one view stores for its name.
+type member struct {
+	Subject
+	stored []string // sorted
+}
+
+func memberIn(view *metadata.View, s Subject) member {
+	name, isUser := principals.Name(s.Principal)
+	if !isUser {
+		return member{Subject: s}
+	}
+	return member{s, view.MemberOf(name)}
+}
+
+// isNamedBy reports whether an ACL's principal matches the member.
+func (m *member) isNamedBy(acl *metadata.ACL) bool {
+	group, isGroup := principals.GroupName(acl.Principal)
+	if !isGroup {
+		return acl.Principal == m.Principal || acl.Principal == principals.Everyone
+	}
+	if m.Groups.Unknown && acl.Permission == deny {
+		return true
+	}
+
+	_, isStored := slices.BinarySearch(m.stored, group)
+	_, isInToken := slices.BinarySearch(m.Groups.Names, group)
+	return isStored || isInToken
+}
+
+// allowedAs returns the principals whose allows match the member.
+func (m *member) allowedAs() []string {
+	all := []string{m.Principal, principals.Everyone}
+	for _, group := range slices.Concat(m.stored, m.Groups.Names) {
+		all = append(all, principals.OfGroup(group))
+	}
+	return all
+}
+
+// groupEntries are the ACLs for groups on one pattern.
+type groupEntries struct {
+	all    []entry
+	byName map[string][]entry
+}
+
+func (g *groupEntries) add(group string, e entry) {
+	if g.byName == nil {
+		g.byName = map[string][]entry{}
+	}
+	g.all = append(g.all, e)
+	g.byName[group] = append(g.byName[group], e)
+}
+
+// search shows a verdict the ACLs that match a member. It goes through the ACLs or through the member's
+// groups, whichever are fewer, so that many groups cost nothing where few of them have rights.
+func (g *groupEntries) search(v *verdict, m *member, action Action) {
+	consider := func(entries []entry) {
+		for i := range entries {
+			if m.isNamedBy(&entries[i].ACL) {
+				v.consider(&entries[i], m.Host, action.Operation)
+			}
+		}
+	}
+
+	if m.Groups.Unknown || len(g.all) <= len(m.stored)+len(m.Groups.Names) {
+		consider(g.all)
+		return
+	}
+	for _, group := range m.stored {
+		consider(g.byName[group])
+	}
+	for _, group := range m.Groups.Names {
+		consider(g.byName[group])
+	}
+}

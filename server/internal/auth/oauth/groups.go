@@ -1,0 +1,98 @@
+package oauth
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/millrace/millrace/internal/protocol/principals"
+)
+
+// entraClaim is the claim that Microsoft Entra ID says it has left out, for a user with too many groups.
+const entraClaim = "groups"
+
+// groupsIn returns the groups that a claim lists. A token without the claim has none, since providers
+// leave an empty list out. An error continues a sentence about the claim.
+func groupsIn(claims map[string]any, claim string) (principals.TokenGroups, error) {
+	if claim == "" {
+		return principals.TokenGroups{Unknown: true}, nil
+	}
+
+	value, err := findClaim(claims, claim)
+	if err != nil {
+		return principals.TokenGroups{}, err
+	}
+	if isLeftOut(claims, claim, value != nil) {
+		return principals.TokenGroups{}, errors.New("is incomplete: the provider has left groups out, as Entra ID does beyond 200; " +
+			"have it send only the groups that are assigned to this application")
+	}
+
+	names, err := groupNames(value)
+	return principals.TokenGroups{Names: principals.GroupSet(names)}, err
+}
+
+// findClaim returns the value at a path such as realm_access.roles, or nil. A dot may also be part of a
+// name, as in https://example.com/groups, so the longest name that leads to a value is taken.
+func findClaim(object map[string]any, path string) (any, error) {
+	if value := object[path]; value != nil {
+		return value, nil
+	}
+
+	for dot := strings.LastIndex(path, "."); dot >= 0; dot = strings.LastIndex(path[:dot], ".") {
+		switch inner := object[path[:dot]].(type) {
+		case nil:
+			// A shorter name may exist.
+		case map[string]any:
+			value, err := findClaim(inner, path[dot+1:])
+			if value != nil || err != nil {
+				return value, err
+			}
+		default:
+			return nil, fmt.Errorf("is malformed: %q is no JSON object", path[:dot])
+		}
+	}
+	return nil, nil
+}
+
+// isLeftOut reports whether a token says that a claim must be fetched from elsewhere: by _claim_names
+// (OpenID Connect Core, 5.6.2), or by Entra's hasgroups.
+func isLeftOut(claims map[string]any, claim string, isPresent bool) bool {
+	elsewhere, _ := claims["_claim_names"].(map[string]any)
+	for name := range elsewhere {
+		if claim == name || strings.HasPrefix(claim, name+".") {
+			return true
+		}
+	}
+
+	// Entra can send the groups under another name, so a missing claim may be the one that it means.
+	hasTooMany := elsewhere[entraClaim] != nil || claims["hasgroups"] == true || claims["hasgroups"] == "true"
+	return hasTooMany && (claim == entraClaim || !isPresent)
+}
+
+// groupNames reads a list of names, or a single name.
+func groupNames(value any) (names []string, _ error) {
+	if value == nil || value == "" {
+		return nil, nil
+	}
+	if text, isText := value.(string); isText && strings.ContainsAny(text, ",; ") {
+		// A wrong guess would skip the denies of the groups that are meant.
+		return nil, errors.New("is a text that may be one name or several; have the provider send a JSON list")
+	}
+
+	items, isList := value.([]any)
+	if !isList {
+		items = []any{value}
+	}
+
+	for _, item := range items {
+		name, isText := item.(string)
+		if !isText {
+			return nil, errors.New("is malformed: want a JSON list of texts")
+		}
+		if err := principals.CheckGroup(name); err != nil {
+			return nil, fmt.Errorf("is malformed: %w", err)
+		}
+		names = append(names, name)
+	}
+	return names, nil
+}

@@ -1,0 +1,274 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"golang.org/x/oauth2"
+
+	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/admin"
+	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/testdata/oauthtest"
+)
+
+// staffCluster has the topic t, which the group staff may use, and the group guests may not.
+type staffCluster struct {
+	provider *oauthtest.Provider
+	brokers  []*Broker
+	root     *admin.Service
+}
+
+// newStaffCluster returns a cluster without brokers, and the settings for those.
+func newStaffCluster(t testing.TB) (*staffCluster, map[string]string) {
+	provider := oauthtest.Start()
+	t.Cleanup(provider.Close)
+
+	return &staffCluster{provider: provider}, map[string]string{
+		"listeners": "SASL_PLAINTEXT://127.0.0.1:0",
+		"listener.name.sasl_plaintext.sasl.enabled.mechanisms": "OAUTHBEARER,PLAIN",
+
+		"sasl.oauthbearer.expected.issuer":          provider.Issuer,
+		"sasl.oauthbearer.expected.audience":        oauthtest.Audience,
+		principals.GroupsClaimKey:                   "groups",
+		"connection.failed.authentication.delay.ms": "0",
+		"millrace.http.oidc.client.id":              "console",
+		"millrace.authorizer":                       "enforce",
+		"super.users":                               "User:root",
+	}
+}
+
+// open starts a broker for each RPC address, or else a single one, and gives the groups their rights.
+func (c *staffCluster) open(t testing.TB, settings map[string]string, rpc ...string) {
+	for i := range max(1, len(rpc)) {
+		config := testConfig(t)
+		config.NodeID += int32(i)
+		config.KafkaAddr = ""
+		config.Settings = maps.Clone(settings)
+		if rpc != nil {
+			config.RPCAddr = rpc[i]
+			config.Join = rpc
+		}
+
+		b, err := Open(t.Context(), config)
+		apitest.Must(t, err)
+		t.Cleanup(func() { b.Kill() })
+		c.brokers = append(c.brokers, b)
+	}
+	for _, b := range c.brokers {
+		awaitReady(t, b)
+		apitest.Eventually(t, "the level of groups is in force", func() bool {
+			return hostCluster{b.host}.View().Level() >= metadata.UserGroupsLevel
+		})
+	}
+
+	root := c.withToken(t, c.token("root"))
+	c.root = admin.New(admin.KgoTransport(root))
+	createTopic1(t, root, "t", 1, 1)
+
+	const all = kmsg.ACLOperationAll
+	apitest.Must(t, c.root.CreateACLs(t.Context(),
+		admin.ACL{Principal: "Group:staff", Operation: all, ResourceType: acl.Topic, Resource: "t"},
+		admin.ACL{Principal: "Group:staff", Operation: all, ResourceType: acl.Group, Resource: "g"},
+		admin.ACL{Principal: "Group:guests", Operation: acl.Read, ResourceType: acl.Topic, Resource: "t", Deny: true},
+		admin.ACL{Principal: "Group:guests", Operation: acl.Write, ResourceType: acl.Topic, Resource: "t", Deny: true}))
+}
+
+func (c *staffCluster) token(name string, groups ...string) string {
+	return c.provider.Token(name, map[string]any{"groups": groups})
+}
+
+func (c *staffCluster) connect(t testing.TB, options ...kgo.Opt) *kgo.Client {
+	return apitest.NewClient(t, []string{c.brokers[0].KafkaAddr()}, append(options, kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0))...)
+}
+
+func (c *staffCluster) withToken(t testing.TB, token string) *kgo.Client {
+	return c.connect(t, kgo.SASL(oauth.Auth{Token: token}.AsMechanism()))
+}
+
+func (c *staffCluster) withPassword(t testing.TB, name string, groups ...string) *kgo.Client {
+	apitest.Must(t, c.root.CreateUserWithGroups(t.Context(), name, "secret", admin.UserOptions{}, groups))
+	return c.connect(t, kgo.SASL(plain.Auth{User: name, Pass: "secret"}.AsMechanism()))
+}
+
+func (c *staffCluster) overHTTP(t testing.TB, broker int, token string) apiClient {
+	return apiClient{TB: t, broker: c.brokers[broker]}.with("Authorization: Bearer " + token)
+}
+
+func writeToT(t testing.TB, c *kgo.Client) error {
+	return c.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("1")}).FirstErr()
+}
+
+func wantDeniedWrite(t *testing.T, c *kgo.Client) {
+	t.Helper()
+	if err := writeToT(t, c); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("got %v, want a denial", err)
+	}
+}
+
+// staffAnd returns the group staff, and others whose names are as long as a UUID.
+func staffAnd(others int) []string {
+	groups := []string{"staff"}
+	for i := range others {
+		groups = append(groups, fmt.Sprintf("%036d", i))
+	}
+	return groups
+}
+
+func TestGroupsOfUsersInEveryFrontEnd(t *testing.T) {
+	t.Parallel()
+	c, settings := newStaffCluster(t)
+	settings["offsets.topic.num.partitions"] = "1"
+	c.open(t, settings, lastingAddress(t), lastingAddress(t), lastingAddress(t))
+
+	t.Run("Kafka", c.testKafka)
+	t.Run("HTTP", c.testHTTP)
+	t.Run("single sign-on", c.testSignOn)
+	t.Run("console", c.testConsole)
+}
+
+func (c *staffCluster) testKafka(t *testing.T) {
+	apitest.Must(t, writeToT(t, c.withToken(t, c.token("alice", "staff"))))
+	wantDeniedWrite(t, c.withToken(t, c.token("alice", "staff", "guests")))
+
+	bob := c.withPassword(t, "bob", "staff")
+	apitest.Must(t, writeToT(t, bob))
+	apitest.Must(t, c.root.SetMemberOf(t.Context(), "bob", "staff", "guests"))
+	wantDeniedWrite(t, bob)
+
+	// Neither a token nor a request of its own frees the name of its groups.
+	wantDeniedWrite(t, c.withToken(t, c.token("bob", "staff")))
+	if err := admin.New(admin.KgoTransport(bob)).SetMemberOf(t.Context(), "bob"); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		t.Errorf("bob leaves his groups: %v", err)
+	}
+
+	err := c.withToken(t, c.provider.Token("alice", map[string]any{"groups": 7})).Ping(t.Context())
+	wantText(t, fmt.Sprint(err), "want a JSON list")
+}
+
+// testHTTP goes through each broker, so that two of them relay the request.
+func (c *staffCluster) testHTTP(t *testing.T) {
+	const instance, asProxy = "/consumers/g/instances/c", "Content-Type: application/vnd.kafka.v2+json"
+	owner := c.overHTTP(t, 0, c.token("alice", "staff")).with(asProxy)
+	owner.want("POST", "/consumers/g", `{"name":"c"}`, 200)
+	owner.want("POST", instance+"/assignments", `{"partitions":[{"topic":"t","partition":0}]}`, 204)
+
+	for i := range c.brokers {
+		staff := c.overHTTP(t, i, c.token("alice", "staff"))
+		staff.want("POST", recordsOfT, "1", 200)
+		staff.want("GET", instance+"/records?timeout=1", "", 200)
+		staff.registers("t-value", `"int"`, 1)
+
+		guest := c.overHTTP(t, i, c.token("alice", "staff", "guests"))
+		guest.want("POST", recordsOfT, "1", 403, "Group:guests")
+		guest.want("GET", instance+"/records?timeout=1", "", 403)
+		guest.with("Content-Type: application/json").want("POST", "/subjects/t-value/versions", `{"schema":"\"long\""}`, 403)
+
+		c.overHTTP(t, i, c.token("Group:staff")).want("POST", recordsOfT, "1", 403)
+	}
+}
+
+// signOn logs a browser in at one broker, and returns it as it visits another.
+func (c *staffCluster) signOn(t *testing.T, accessToken, idToken string, status int) apiClient {
+	t.Helper()
+	c.provider.Grant.Store(&map[string]string{"access_token": accessToken, "id_token": idToken})
+	back := apiClient{TB: t, broker: c.brokers[0]}.with("Cookie: millrace-sso-" + c.brokers[0].Info().Cluster + "=state=s&proof=p")
+	_, header := back.want("GET", "/ui/sso-done?state=s&code="+oauth2.S256ChallengeFromVerifier("p"), "", status)
+
+	browser := apiClient{TB: t, broker: c.brokers[1]}
+	for _, line := range header.Values("Set-Cookie") {
+		const browsersLimit = 4096
+		if strings.HasPrefix(line, "millrace-session") && len(line) <= browsersLimit {
+			cookie, _, _ := strings.Cut(line, ";")
+			browser = browser.with("Cookie: " + cookie)
+		}
+	}
+	return browser
+}
+
+func (c *staffCluster) testSignOn(t *testing.T) {
+	const page = "/ui/records?topic=t"
+	c.signOn(t, c.token("alice", staffAnd(199)...), "", 200).want("GET", page, "", 200)
+	c.signOn(t, c.token("alice", staffAnd(700)...), "", 403)
+
+	guest := c.signOn(t, c.token("alice", "staff", "guests"), "", 200)
+	guest.want("GET", page, "", 403, "Group:guests")
+
+	name, value, _ := strings.Cut(guest.headers[0], "=")
+	content, _ := base64.RawURLEncoding.DecodeString(value)
+	guest.headers[0] = name + "=" + base64.RawURLEncoding.EncodeToString(bytes.Replace(content, []byte(`"guests",`), nil, 1))
+	guest.want("GET", page, "", 303)
+
+	// An ID token without groups neither replaces a rejected claim, nor shows that there is no group.
+	id := c.provider.Token("alice", map[string]any{"aud": "console"})
+	c.signOn(t, c.provider.Token("alice", map[string]any{"hasgroups": true}), id, 401)
+	c.signOn(t, "opaque", id, 200).want("GET", page, "", 403, "groups are unknown")
+}
+
+func (c *staffCluster) testConsole(t *testing.T) {
+	root := c.signOn(t, c.token("root"), "", 200)
+	root.want("POST", "/ui/create-user", "name=carol&member-of=<b>,staff", 200)
+	root.want("POST", "/ui/member-of?user=CN=app", "member-of=staff", 200)
+	root.want("GET", "/ui/users", "", 200, "&lt;b&gt;, staff", "CN=app")
+	root.want("POST", "/ui/add-acl", "user=Group:<b>&operation=Read&type=topic&resource=t&deny=on", 200)
+
+	const check = "/ui/check?operation=Read&type=topic&resource=t&user="
+	root.want("GET", check+"carol", "", 200, "deny Group:&lt;b&gt; Read")
+	root.want("GET", check+"Group:staff", "", 200, "allow Group:staff")
+	root.want("GET", check+"CN=app&member-of=guests", "", 200, "deny Group:guests")
+}
+
+func TestGroupsOfUsersAreUnknownWithoutTheClaimsName(t *testing.T) {
+	t.Parallel()
+	c, settings := newStaffCluster(t)
+	delete(settings, principals.GroupsClaimKey)
+	settings["millrace.audit.enable"] = "true"
+	c.open(t, settings)
+
+	apitest.Must(t, writeToT(t, c.withPassword(t, "alice", "staff")))
+	c.overHTTP(t, 0, c.token("alice")).want("POST", recordsOfT, "1", 403, principals.GroupsClaimKey)
+
+	apitest.Eventually(t, "the audit has the membership and the deciding ACL", func() bool {
+		var audit bytes.Buffer
+		_, _ = audit.ReadFrom(c.overHTTP(t, 0, c.token("root")).send("GET", "topics/__audit/records", "").Body)
+		return strings.Contains(audit.String(), "set member_of=staff") && strings.Contains(audit.String(), "ACL: deny Group:guests Write")
+	})
+}
+
+func TestGroupsOfUsersFollowANewToken(t *testing.T) {
+	t.Parallel()
+	c, settings := newStaffCluster(t)
+	settings["connections.max.reauth.ms"] = "2000"
+	c.open(t, settings)
+
+	var token atomic.Value
+	token.Store(c.token("alice", "staff"))
+	alice := c.connect(t, kgo.SASL(oauth.Oauth(func(context.Context) (oauth.Auth, error) {
+		return oauth.Auth{Token: token.Load().(string)}, nil
+	})))
+	apitest.Must(t, writeToT(t, alice))
+
+	token.Store(c.token("alice", "staff", "guests"))
+	var first error
+	apitest.Eventually(t, "a write fails", func() bool {
+		first = writeToT(t, alice)
+		return first != nil
+	})
+	if !errors.Is(first, kerr.TopicAuthorizationFailed) {
+		t.Errorf("got %v, want a denial and no failed login", first)
+	}
+}
