@@ -167,4 +167,4 @@ func Principal(text string) (string, error) {
 }
 
 // GroupDenyNote is for somebody who adds a deny for a group.
-const GroupDenyNote = "a group's deny also applies to every token on a listener without " + principals.GroupsClaimKey
+const GroupDenyNote = "a group's deny also applies to every token that does not tell its groups; see " + principals.GroupsClaimKey

@@ -68,17 +68,7 @@ func (f *CodeFlow) verifyID(ctx context.Context, text string) (*sasl.Identity, e
 		return nil, invalid(fmt.Sprintf("the ID token has no claim %q (sasl.oauthbearer.sub.claim.name); ask for it in millrace.http.oidc.scopes, as with openid,profile,email",
 			f.verifier.config.SubjectClaim))
 	}
-
-	identity, err := f.verifier.verify(ctx, t, f.checkAudience)
-	if err != nil {
-		return nil, err
-	}
-
-	// A provider may list the groups only in access tokens, so a missing claim proves nothing here.
-	if listed, _ := findClaim(t.all, f.verifier.config.GroupsClaim); listed == nil {
-		identity.Groups.Unknown = true
-	}
-	return identity, nil
+	return f.verifier.verify(ctx, t, f.checkAudience)
 }
 
 func (f *CodeFlow) checkAudience(t *token) *sasl.Failure {

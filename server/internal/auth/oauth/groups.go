@@ -11,8 +11,7 @@ import (
 // entraClaim is the claim that Microsoft Entra ID says it has left out, for a user with too many groups.
 const entraClaim = "groups"
 
-// groupsIn returns the groups that a claim lists. A token without the claim has none, since providers
-// leave an empty list out. An error continues a sentence about the claim.
+// groupsIn returns the groups that a claim lists. An error continues a sentence about the claim.
 func groupsIn(claims map[string]any, claim string) (principals.TokenGroups, error) {
 	if claim == "" {
 		return principals.TokenGroups{Unknown: true}, nil
@@ -25,6 +24,12 @@ func groupsIn(claims map[string]any, claim string) (principals.TokenGroups, erro
 	if isLeftOut(claims, claim, value != nil) {
 		return principals.TokenGroups{}, errors.New("is incomplete: the provider has left groups out, as Entra ID does beyond 200; " +
 			"have it send only the groups that are assigned to this application")
+	}
+
+	if value == nil {
+		// The user may have no group. But the setting may also be mistyped, or the client may have asked
+		// for a token without the scope that brings the claim, and neither must skip a deny.
+		return principals.TokenGroups{Unknown: true}, nil
 	}
 
 	names, err := groupNames(value)
@@ -71,7 +76,7 @@ func isLeftOut(claims map[string]any, claim string, isPresent bool) bool {
 
 // groupNames reads a list of names, or a single name.
 func groupNames(value any) (names []string, _ error) {
-	if value == nil || value == "" {
+	if value == "" {
 		return nil, nil
 	}
 	if text, isText := value.(string); isText && strings.ContainsAny(text, ",; ") {

@@ -10,8 +10,7 @@ func TestGroupsOfAToken(t *testing.T) {
 	for _, c := range []struct{ claim, token, groups, failure string }{
 		{claim: "groups", token: `{"groups": ["b", "/a", "b", "CN=x, O=y"]}`, groups: "/a|CN=x, O=y|b"},
 		{claim: "groups", token: `{"groups": "one"}`, groups: "one"},
-		{claim: "groups", token: `{"groups": null}`},
-		{claim: "a.b", token: `{}`},
+		{claim: "groups", token: `{"groups": []}`},
 		{claim: "realm_access.roles", token: `{"realm_access": {"roles": ["a"]}}`, groups: "a"},
 		{claim: "https://example.com/groups", token: `{"https://example.com/groups": ["a"]}`, groups: "a"},
 		{claim: "access.my.app.roles", token: `{"access": {"my": {}, "my.app": {"roles": ["a"]}}}`, groups: "a"},
@@ -38,6 +37,16 @@ func TestGroupsOfAToken(t *testing.T) {
 			t.Errorf("%s of %s: got %+v, %v, want %q", c.claim, c.token, got, err, c.groups)
 		case c.failure != "" && (err == nil || !strings.Contains(err.Error(), c.failure)):
 			t.Errorf("%s of %s: got the error %v, want %q", c.claim, c.token, err, c.failure)
+		}
+	}
+}
+
+func TestGroupsAreUnknownWithoutTheClaim(t *testing.T) {
+	claims := map[string]any{"groups": []any{"interns"}, "roles": nil}
+	for _, setting := range []string{"", "gruops", "roles", "realm_access.roles"} {
+		got, err := groupsIn(claims, setting)
+		if err != nil || !got.Unknown {
+			t.Errorf("with the setting %q: got %+v, %v, want unknown groups", setting, got, err)
 		}
 	}
 }
