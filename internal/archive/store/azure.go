@@ -39,7 +39,7 @@ func newContainer(location string, o Options) (Store, error) {
 	c := &container{azureAddress: a, location: location, transport: o.Transport}
 	c.retries = retrier{purpose: a.purpose, service: a}
 
-	c.keys, err = o.azureKeys()
+	c.keys, c.retries.keyFileProblem, err = o.azureKeys()
 	if err != nil {
 		return nil, err
 	}
@@ -217,5 +217,6 @@ func (c *container) send(ctx context.Context, method string, target url.URL, hea
 	explanation, _ := io.ReadAll(io.LimitReader(response.Body, maxMessageBytes))
 	failed := parseAzureError(response, explanation)
 	failed.message = keys.redact(failed.message)
+	failed.expiredAt = keys.expiredAt(time.Now())
 	return nil, failed
 }

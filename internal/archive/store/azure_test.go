@@ -81,6 +81,13 @@ func TestBadAzureLocations(t *testing.T) {
 	}
 }
 
+func TestACharacterThatSpoilsAURLIsNamed(t *testing.T) {
+	for prefix, want := range map[string]string{"R&D": "an &", "R%26D": "an &", "100%": "%25", "no#1": "%23", "c#": "%23"} {
+		_, err := Canonical("azure://acme/lake/"+prefix, Options{})
+		fails(t, err, want)
+	}
+}
+
 func TestAzureEndpoints(t *testing.T) {
 	for query, want := range map[string]string{
 		"": "https://acme.blob.core.windows.net/lake/p/x",

@@ -61,8 +61,13 @@ func (w words) splitAzureURL(location string) (*url.URL, url.Values, error) {
 	}
 
 	u, err := url.Parse(location)
-	if err != nil || u.Fragment != "" || strings.Contains(u.Path, "&") {
+	switch {
+	case errors.As(err, new(url.EscapeError)), strings.Contains(location, "#"):
+		return nil, nil, errors.New(w.url + " is malformed: in a name, write a % as %25 and a # as %23")
+	case err != nil:
 		return nil, nil, errors.New(w.url + " is malformed: want " + azureForm + ", which may end in ?endpoint=URL&ca=FILE")
+	case strings.Contains(u.Path, "&"):
+		return nil, nil, errors.New(w.url + " is malformed: a prefix cannot have an &, and the first parameter follows a ?")
 	}
 
 	query, err := url.ParseQuery(u.RawQuery)

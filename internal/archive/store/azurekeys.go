@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // These are the variables that Azure's own command line reads.
@@ -29,32 +30,32 @@ type azureKeys struct {
 type azureKeySource func(context.Context) (azureKeys, error)
 
 // azureKeys returns the one source of keys that the user has chosen. It never falls back on another.
-func (o Options) azureKeys() (azureKeySource, error) {
+func (o Options) azureKeys() (azureKeySource, keyFileProblem, error) {
 	if err := o.checkCredentials(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	switch o.Credentials {
 	case "", "env":
 		keys, err := azureKeysIn("the environment", o.Getenv)
 		if err != nil {
-			return nil, fmt.Errorf("%w, or %s", err, o.purpose().otherKeys)
+			return nil, nil, fmt.Errorf("%w, or %s", err, o.purpose().otherKeys)
 		}
-		return func(context.Context) (azureKeys, error) { return keys, nil }, nil
+		return func(context.Context) (azureKeys, error) { return keys, nil }, nil, nil
 
 	case "role":
 		identity, err := newWorkloadIdentity(o)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", o.purpose().credentials, err)
+			return nil, nil, fmt.Errorf("%s: %w", o.purpose().credentials, err)
 		}
-		return identity.keys, nil
+		return identity.keys, nil, nil
 	}
 
 	file, err := openKeyFile(strings.TrimPrefix(o.Credentials, "file:"), readAzureKeys)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", o.purpose().credentials, err)
+		return nil, nil, fmt.Errorf("%s: %w", o.purpose().credentials, err)
 	}
-	return func(context.Context) (azureKeys, error) { return file.current(), nil }, nil
+	return func(context.Context) (azureKeys, error) { return file.current(), nil }, file.problem, nil
 }
 
 // readAzureKeys reads a file of environment variables.
@@ -77,6 +78,10 @@ func azureKeysIn(where string, lookup func(string) string) (azureKeys, error) {
 	case key != "" && token != "":
 		return azureKeys{}, fmt.Errorf("%s has both %s and %s; remove one", where, keyVariable, sasVariable)
 
+	case strings.ContainsAny(key+token, `"'`):
+		// Docker's --env-file and the set of Windows keep the quotes that a shell would remove.
+		return azureKeys{}, fmt.Errorf("the key or SAS token in %s has quotation marks as a part of its value; remove them", where)
+
 	case key != "":
 		decoded, err := base64.StdEncoding.DecodeString(key)
 		if err != nil {
@@ -91,6 +96,17 @@ func azureKeysIn(where string, lookup func(string) string) (azureKeys, error) {
 		return azureKeys{}, fmt.Errorf("%s in %s is no SAS token; give all that follows the ? of a SAS URL, in quotes", sasVariable, where)
 	}
 	return azureKeys{sas: sas}, nil
+}
+
+// expiredAt returns the end of a SAS token that has expired by now, or else the zero time.
+func (k azureKeys) expiredAt(now time.Time) time.Time {
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", time.DateOnly} {
+		end, err := time.Parse(layout, k.sas.Get("se"))
+		if err == nil && end.Before(now) {
+			return end
+		}
+	}
+	return time.Time{}
 }
 
 // authorize adds the keys, or a signature, to a request that is otherwise complete.

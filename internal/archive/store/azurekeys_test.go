@@ -22,6 +22,8 @@ func TestBadAzureKeys(t *testing.T) {
 		{"env", variables{keyVariable: "AccountKey=SECRET!"}, "not Base64"},
 		{"env", variables{sasVariable: "sv=2021-12-02"}, "in quotes"},
 		{"env", variables{sasVariable: "https://store.invalid/lake?sp=r&" + mockSAS}, "follows the ?"},
+		{"env", variables{sasVariable: `"sp=r&` + mockSAS + `"`}, "quotation marks"},
+		{"env", variables{keyVariable: "'a2V5'"}, "quotation marks"},
 		{"file:missing", variables{keyVariable: "a2V5"}, "--archive-credentials: open missing"},
 		{"role", variables{keyVariable: "a2V5"}, "no AZURE_FEDERATED_TOKEN_FILE"},
 	} {

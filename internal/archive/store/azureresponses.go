@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"time"
 )
 
 // This file decides what a response of Azure proves, and what the user can do about it. It does no I/O.
@@ -74,6 +75,8 @@ type azureError struct {
 	// detail says why a signature was refused. It is never shown, since it quotes the signature.
 	detail string
 	cause  error
+	// expiredAt is zero unless the request had a SAS token that has expired.
+	expiredAt time.Time
 }
 
 func parseAzureError(response *http.Response, body []byte) azureError {
@@ -154,6 +157,10 @@ func (e azureError) classify() failure {
 
 // remedyForRefusal says what to do about a code that a repetition does not change, or returns "".
 func (a azureAddress) remedyForRefusal(verb string, e azureError) string {
+	if e.status == http.StatusForbidden && e.code != "" && !e.expiredAt.IsZero() {
+		return "the SAS token expired at " + e.expiredAt.Format(time.RFC3339) + ": replace it"
+	}
+
 	switch e.code {
 	case "ContainerNotFound", "ContainerBeingDeleted":
 		return "create the container, or correct the URL"

@@ -32,7 +32,7 @@ func newBucket(location string, o Options) (Store, error) {
 	b := &bucket{address: a, location: location}
 	b.retries = retrier{purpose: a.purpose, service: a}
 
-	b.keys, err = o.keys()
+	b.keys, b.retries.keyFileProblem, err = o.keys()
 	if err != nil {
 		return nil, err
 	}

@@ -21,29 +21,29 @@ import (
 
 // keys returns the one source of keys that the user has chosen. It never falls back on another: the
 // usual chain ends with a request to the cloud's metadata address.
-func (o Options) keys() (*credentials.Credentials, error) {
+func (o Options) keys() (*credentials.Credentials, keyFileProblem, error) {
 	if err := o.checkCredentials(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	switch o.Credentials {
 	case "", "env":
 		value, err := keysIn("the environment", o.Getenv)
 		if err != nil {
-			return nil, fmt.Errorf("%w; set it, or %s", err, o.purpose().otherKeys)
+			return nil, nil, fmt.Errorf("%w; set it, or %s", err, o.purpose().otherKeys)
 		}
-		return credentials.New(&credentials.Static{Value: value}), nil
+		return credentials.New(&credentials.Static{Value: value}), nil, nil
 	case "role":
-		return credentials.New(&credentials.IAM{Endpoint: o.roleEndpoint, Client: &http.Client{Transport: o.Transport, Timeout: firstTimeout / 4}}), nil
+		return credentials.New(&credentials.IAM{Endpoint: o.roleEndpoint, Client: &http.Client{Transport: o.Transport, Timeout: firstTimeout / 4}}), nil, nil
 	}
 
 	profile := o.Getenv("AWS_PROFILE")
 	read := func(path string) (credentials.Value, error) { return readKeys(path, profile) }
 	file, err := openKeyFile(strings.TrimPrefix(o.Credentials, "file:"), read)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", o.purpose().credentials, err)
+		return nil, nil, fmt.Errorf("%s: %w", o.purpose().credentials, err)
 	}
-	return credentials.New(fileProvider{file}), nil
+	return credentials.New(fileProvider{file}), file.problem, nil
 }
 
 // checkCredentials fails unless the options name a source of keys.
@@ -130,9 +130,14 @@ type keyFile[T any] struct {
 	read    func(path string) (T, error)
 	reading blockingCalls
 
-	mu   sync.Mutex
-	last T // serves while the file is being replaced, hangs, or is a pipe
+	mu      sync.Mutex
+	last    T     // serves while the file is being replaced, hangs, or is a pipe
+	readErr error // why the latest read has not replaced last
 }
+
+// keyFileProblem returns why a file's present keys are not in use, or nil if they are. The function
+// itself is nil for keys that come from no file.
+type keyFileProblem func() error
 
 func openKeyFile[T any](path string, read func(path string) (T, error)) (*keyFile[T], error) {
 	f := &keyFile[T]{path: path, read: read, reading: make(blockingCalls, 1)}
@@ -161,8 +166,23 @@ func (f *keyFile[T]) current() T {
 	if err == nil {
 		f.last = value
 	}
+	f.readErr = err
 	return f.last
 }
+
+// problem is the file's [keyFileProblem].
+func (f *keyFile[T]) problem() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	if errors.Is(f.readErr, errPipe) {
+		// A pipe has no newer keys.
+		return nil
+	}
+	return f.readErr
+}
+
+var errPipe = errors.New("a pipe can be read only once")
 
 func (f *keyFile[T]) readAgain(context.Context) (T, error) {
 	var none T
@@ -171,7 +191,7 @@ func (f *keyFile[T]) readAgain(context.Context) (T, error) {
 		return none, err
 	}
 	if !info.Mode().IsRegular() {
-		return none, errors.New("a pipe can be read only once")
+		return none, errPipe
 	}
 	return f.read(f.path)
 }

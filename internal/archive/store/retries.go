@@ -38,8 +38,9 @@ func isResult(err error) bool {
 
 // retrier limits and repeats the requests to one bucket or container.
 type retrier struct {
-	purpose *purpose
-	service service
+	purpose        *purpose
+	service        service
+	keyFileProblem keyFileProblem
 
 	worked atomic.Bool // a request has succeeded
 }
@@ -81,7 +82,7 @@ func (r *retrier) do(ctx context.Context, verb, name string, bytes int64, reques
 		}
 		if attempts == 1 || ctx.Err() == nil {
 			// The cause is not wrapped, or callers would take the store's timeout for a broker's.
-			problem = fmt.Sprintf("%s %s/%s: %s; %s", verb, r.service, name, found.reason, found.remedy)
+			problem = fmt.Sprintf("%s %s/%s: %s; %s", verb, r.service, name, found.reason, r.remedy(found))
 		}
 
 		if found.isDenial {
@@ -103,6 +104,19 @@ func (r *retrier) do(ctx context.Context, verb, name string, bytes int64, reques
 		}
 		pause = min(2*pause, 5*time.Second)
 	}
+}
+
+// remedy says what to do about a failure. After a refusal it adds why the file of keys is ignored,
+// since a user who has just replaced the keys would otherwise take the new ones for refused.
+func (r *retrier) remedy(found diagnosis) string {
+	if found.failure != refused || r.keyFileProblem == nil {
+		return found.remedy
+	}
+
+	if err := r.keyFileProblem(); err != nil {
+		return fmt.Sprintf("%s; the earlier keys are still in use: %v", found.remedy, err)
+	}
+	return found.remedy
 }
 
 // attempt sends a request once, and reports whether that has used up its own time limit.
