@@ -38,6 +38,20 @@ type servedTable struct {
 	store store.Store // nil until it has been opened
 }
 
+// Exists implements [catalog.Table].
+func (s *servedTable) Exists(ctx context.Context) (bool, error) {
+	if err := s.loads.Acquire(ctx, 1); err != nil {
+		return false, err
+	}
+	defer s.loads.Release(1)
+
+	objects, err := s.openStore()
+	if err != nil {
+		return false, err
+	}
+	return table.Exists(ctx, objects)
+}
+
 // Newest implements [catalog.Table].
 func (s *servedTable) Newest(ctx context.Context) (catalog.Version, error) {
 	version, err := s.read(ctx)
@@ -67,6 +81,13 @@ func (s *servedTable) read(ctx context.Context) (catalog.Version, error) {
 	found, err := table.Open(ctx, table.Options{Store: objects})
 	if err != nil {
 		return catalog.Version{}, err
+	}
+
+	// A mistaken location must not show another topic's rows under this connector's name. With topic_id, the
+	// user has declared the topic a copy, and the table has the original's name until the next commit.
+	held := found.Position().Topic
+	if held != s.config.topic && s.config.topicID == "" {
+		return catalog.Version{}, fmt.Errorf("the table holds the topic %s, not %s; correct the connector's topic or location", held, s.config.topic)
 	}
 
 	path, content, err := found.VersionFile()

@@ -21,11 +21,18 @@ func TestCatalogServesTheNewestVersionFile(t *testing.T) {
 	if _, err := served.Newest(t.Context()); !errors.Is(err, catalog.ErrNotCreated) {
 		t.Fatalf("an empty location gives %v", err)
 	}
+	if exists, err := served.Exists(t.Context()); exists || err != nil {
+		t.Fatalf("in an empty location, Exists gives %t, %v", exists, err)
+	}
 
 	r.produce(0, 1)
 	r.start()
 	r.expect(1)
 	r.stop()
+
+	if exists, err := served.Exists(t.Context()); !exists || err != nil {
+		t.Fatalf("after a commit, Exists gives %t, %v", exists, err)
+	}
 
 	// A writer that is killed after its commit leaves such a hint.
 	must(t, r.store.Put(t.Context(), "metadata/version-hint.text", []byte("1")))
@@ -38,4 +45,22 @@ func TestCatalogServesTheNewestVersionFile(t *testing.T) {
 	must(t, r.store.Put(t.Context(), "metadata/v99.metadata.json", []byte("{")))
 	_, err = served.Newest(t.Context())
 	expectError(t, err, "the table is damaged")
+}
+
+func TestCatalogRefusesTheTableOfAnotherTopic(t *testing.T) {
+	r := newRig(t, 1)
+	r.produce(0, 1)
+	r.start()
+	r.expect(1)
+	r.stop()
+
+	served := CatalogTables([]connector.Declared{{Name: "lake", Connector: r.connector}})["lake"].(*servedTable)
+	served.store = r.store
+	served.config.topic = "another"
+	_, err := served.Newest(t.Context())
+	expectError(t, err, "the table holds the topic")
+
+	served.config.topicID = "of-a-copy"
+	_, err = served.Newest(t.Context())
+	must(t, err)
 }

@@ -29,6 +29,8 @@ const (
 	readTimeout  = 10 * time.Second
 	loadTimeout  = 20 * time.Second
 	writeTimeout = time.Minute
+	// listTimeout is short, since one store that is down delays the list of all tables.
+	listTimeout = 2 * time.Second
 )
 
 // The errors of a [Table] that have a response of their own.
@@ -39,6 +41,8 @@ var (
 
 // Table is a table in its store. It is safe for concurrent use.
 type Table interface {
+	// Exists reports whether the table has been created. It costs less than Newest.
+	Exists(context.Context) (bool, error)
 	// Newest reads the current version. Its errors are logged, so they have no secrets.
 	Newest(context.Context) (Version, error)
 }

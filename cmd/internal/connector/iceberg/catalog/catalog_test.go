@@ -38,6 +38,21 @@ func (f fakeTable) Newest(context.Context) (Version, error) {
 	return Version{Path: "file:///lake/v2", Metadata: []byte(`{"id":9223372036854775807}`)}, f.err
 }
 
+func (f fakeTable) Exists(context.Context) (bool, error) {
+	if errors.Is(f.err, ErrNotCreated) {
+		return false, nil
+	}
+	return f.err == nil, f.err
+}
+
+// silentTable is in a store that never answers.
+type silentTable struct{ fakeTable }
+
+func (silentTable) Exists(ctx context.Context) (bool, error) {
+	<-ctx.Done()
+	return false, ctx.Err()
+}
+
 var tables = map[string]Table{
 	"clicks":  fakeTable{},
 	"new":     fakeTable{ErrNotCreated},
@@ -116,6 +131,26 @@ func TestRoutesAnswerOnlyWithTheToken(t *testing.T) {
 		for _, wrong := range []string{"", "Bearer ", "Bearer HIDE", "Bearer " + goodToken + "x"} {
 			expect(t, handler, newRequest(c.line, wrong, ""), 401, "NotAuthorizedException")
 		}
+	}
+}
+
+func TestListLeavesOutOnlyTablesKnownToBeMissing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		list := newRequest("GET /namespaces/millrace/tables", "", "")
+		declared := map[string]Table{"new": fakeTable{ErrNotCreated}}
+		expect(t, newRoutes(declared, noLog), list, 200, `{"identifiers":[]}`)
+
+		declared["down"] = fakeTable{ErrUnavailable}
+		declared["mute"] = silentTable{}
+		expect(t, newRoutes(declared, noLog), list, 200, `[{"name":"down","namespace":["millrace"]},{"name":"mute","namespace":["millrace"]}]`)
+	})
+}
+
+func TestWrongURIIsNotBlamedOnTheToken(t *testing.T) {
+	for _, path := range []string{"/v1/oauth/tokens", "/iceberg/v1/v1/oauth/tokens", "/iceberg/oauth/tokens", "/iceberg//v1/oauth/tokens"} {
+		r := newRequest("POST /", "", "grant_type=client_credentials&client_secret="+goodToken)
+		r.URL.Path = path
+		expect(t, newHandler(t, save(t, goodToken)), r, 400, "URI ends with /iceberg")
 	}
 }
 

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	tokensPath   = basePath + "/v1/oauth/tokens"
+	tokensSuffix = "/oauth/tokens"
+	tokensPath   = basePath + "/v1" + tokensSuffix
 	maxFormBytes = 64 << 10
 
 	clientCredentialsGrant = "client_credentials"
@@ -38,7 +39,7 @@ func (l login) guard(next http.Handler) http.HandlerFunc {
 		case l.token == nil && httpguard.IsDomain(host):
 			forbidden.withMessage("without --catalog-token-file, the catalog does not answer to the name %.100q; use 127.0.0.1", host).write(w)
 
-		case r.Method == http.MethodPost && r.URL.Path == tokensPath:
+		case r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, tokensSuffix):
 			r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 			l.exchange(r).write(w)
 
@@ -54,6 +55,10 @@ func (l login) guard(next http.Handler) http.HandlerFunc {
 // exchange answers an OAuth request. The access token is the secret that the client has just shown, so
 // every instance accepts it, and a change of the file revokes it.
 func (l login) exchange(r *http.Request) response {
+	// This is an OAuth client's first request, so it is where a mistake in the URI shows.
+	if r.URL.Path != tokensPath {
+		return oauthError(http.StatusBadRequest, "invalid_request", "the catalog's URI ends with "+basePath+", and the token URL with "+tokensPath)
+	}
 	if l.token == nil {
 		return oauthError(http.StatusBadRequest, "invalid_request", "this catalog has no --catalog-token-file; connect without a credential")
 	}

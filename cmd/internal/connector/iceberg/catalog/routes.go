@@ -71,13 +71,49 @@ func loadNamespace(*http.Request) response {
 	return success(object{"namespace": []string{namespace}, "properties": object{}})
 }
 
-// listTables names all tables in one page. It asks no store, so one that is down hides no other's table.
-func (c *routes) listTables(*http.Request) response {
-	var identifiers []object
+// listTables names the tables in one page. It leaves out those that have not been created, since clients
+// load each listed table and give up at the first that is missing.
+func (c *routes) listTables(r *http.Request) response {
+	missing := c.findMissing(r.Context())
+
+	identifiers := []object{}
 	for _, name := range slices.Sorted(maps.Keys(c.tables)) {
-		identifiers = append(identifiers, object{"namespace": []string{namespace}, "name": name})
+		if !missing[name] {
+			identifiers = append(identifiers, object{"namespace": []string{namespace}, "name": name})
+		}
 	}
 	return success(object{"identifiers": identifiers})
+}
+
+// findMissing asks all stores at once which tables have not been created. A table whose store fails or is
+// late does not count as missing, or an outage would look like a dropped table.
+func (c *routes) findMissing(ctx context.Context) map[string]bool {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+
+	type answer struct {
+		name      string
+		isMissing bool
+	}
+	answers := make(chan answer, len(c.tables))
+	for name, table := range c.tables {
+		go func() {
+			isCreated, err := table.Exists(ctx)
+			answers <- answer{name: name, isMissing: err == nil && !isCreated}
+		}()
+	}
+
+	missing := map[string]bool{}
+	for range c.tables {
+		select {
+		case a := <-answers:
+			missing[a.name] = a.isMissing
+		case <-ctx.Done():
+			// A read of a mounted directory that hangs does not end with its context.
+			return missing
+		}
+	}
+	return missing
 }
 
 func (c *routes) loadTable(r *http.Request) response {

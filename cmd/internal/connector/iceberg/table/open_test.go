@@ -35,6 +35,7 @@ func TestVersionsThatCannotBeContinued(t *testing.T) {
 		{3, "", "", "move the version files after metadata/v2.metadata.json"},
 		{3, `"gc.enabled":"false"`, `"gc.enabled":"true"`, "may have deleted files of it; choose an empty location"},
 		{2, `"location":"memory"`, `"location":"/srv/old"`, "the table was written at /srv/old, and its paths are absolute"},
+		{2, `"location":"memory"`, `"location":"file:///srv/old"`, "the table was written at /srv/old,"},
 		{2, `"millrace.format":"1"`, `"millrace.format":"3"`, "upgrade this instance"},
 		{2, `"snapshots"`, `"other"`, "the current snapshot is not the last"},
 		{2, `"millrace.offsets"`, `"other"`, "its offsets"},

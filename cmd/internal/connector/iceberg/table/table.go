@@ -55,6 +55,13 @@ type Table struct {
 	unreadable map[string]error
 }
 
+// Exists reports whether a location has a version file. It reads no file.
+func Exists(ctx context.Context, s store.Store) (bool, error) {
+	t := &Table{Options: Options{Store: s}}
+	listed, err := t.listMetadata(ctx)
+	return listed.newest > 0, err
+}
+
 // Open reads the newest version, and changes nothing.
 func Open(ctx context.Context, o Options) (t *Table, err error) {
 	// Another copy may be committing, as during a check.
@@ -108,7 +115,9 @@ func (t *Table) load(ctx context.Context, listed metadataListing) error {
 
 	// A table from release 0.4.0 keeps the form of its paths: no scheme in a directory, and s3:// at Google.
 	if t.metadata.Location != locationOf(t.Store) && t.metadata.Location != t.Store.String() {
-		return fmt.Errorf("the table was written at %s, and its paths are absolute; use it there, or choose an empty location", t.metadata.Location)
+		// A connector's messages hide URLs, so a directory is named by its path.
+		writtenAt := strings.TrimPrefix(t.metadata.Location, "file://")
+		return fmt.Errorf("the table was written at %s, and its paths are absolute; use it there, or choose an empty location", writtenAt)
 	}
 
 	t.position, err = t.metadata.position()
