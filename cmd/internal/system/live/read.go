@@ -41,6 +41,10 @@ func (c *Cluster) Read(ctx context.Context, want *declared.System) (*plan.State,
 	if len(want.Users) > 0 || asksAboutCaller || asksAboutGroups && !state.Kafka {
 		reading.Go(func() error { return c.readUsers(ctx, state, want.Users) })
 	}
+	declaresGroups := slices.ContainsFunc(want.Users, func(u declared.User) bool { return u.MemberOf != nil })
+	if declaresGroups && c.Caller == "" && !state.Kafka {
+		reading.Go(func() error { return c.readPrincipal(ctx, state) })
+	}
 	if len(want.ACLs) > 0 {
 		reading.Go(func() error { return c.readACLsFor(ctx, state, want.ACLs) })
 	}
@@ -58,6 +62,17 @@ func (c *Cluster) newState(ctx context.Context) (*plan.State, error) {
 	}
 
 	return &plan.State{Kafka: !ops.IsMillrace(versions), Caller: c.Caller}, nil
+}
+
+// readPrincipal asks a broker under which name it knows the caller's certificate or token.
+func (c *Cluster) readPrincipal(ctx context.Context, state *plan.State) error {
+	return c.try(ctx, func(ctx context.Context) error {
+		status, _, err := ops.Status(ctx, c)
+		if status != nil {
+			state.Principal = status.Principal
+		}
+		return err
+	})
 }
 
 func (c *Cluster) apiVersions(ctx context.Context) (response *kmsg.ApiVersionsResponse, err error) {

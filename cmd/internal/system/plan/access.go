@@ -56,8 +56,12 @@ func (p *planner) planACLs(want []declared.ACL) (missing []declared.ACL) {
 func (p *planner) changeACLs(group []declared.ACL) {
 	first := group[0]
 	acls := plainACLs(group)
-	when := aclPhase(first)
 	detail := Detail{Text: describeACLs(acls)}
+
+	when := aclPhase(first)
+	if when == deleteAllowPhase && p.gained[first.Principal] {
+		when = earlyDeleteAllowPhase
+	}
 
 	loss := p.callersLoss(group)
 	p.losses[loss] = true

@@ -40,7 +40,8 @@ const (
 	ownPromotionPhase // the caller becomes the first superuser
 	userPhase
 	denyPhase
-	memberPhase // a user gets the denies of its new groups
+	earlyDeleteAllowPhase // of an allow that somebody would gain by a change of groups
+	memberPhase           // a user gets the denies of its new groups
 	allowPhase
 	deleteAllowPhase
 	deleteDenyPhase
@@ -68,7 +69,7 @@ func (p *planner) order() []phase {
 		createTopicPhase, configureTopicPhase, growTopicPhase, schedulePhase,
 		queuePhase, ownPromotionPhase, userPhase,
 	}
-	acls := []phase{denyPhase, memberPhase, allowPhase, deleteAllowPhase, deleteDenyPhase}
+	acls := []phase{denyPhase, earlyDeleteAllowPhase, memberPhase, allowPhase, deleteAllowPhase, deleteDenyPhase}
 	quotas := []phase{quotaPhase}
 	deletions := []phase{deleteUserPhase, deleteQueuePhase, deleteTopicPhase, deleteSchedulePhase, deleteSubjectPhase}
 
@@ -100,19 +101,21 @@ type planner struct {
 
 	// losses says which kinds of rights the changes of ACLs take from the caller.
 	losses [lossKinds]bool
+	// gained has the principals whose allows begin to count for somebody when the groups change.
+	gained map[string]bool
 }
 
 // Make returns the plan. Its error is [yamlfile.Faults], with all that is declared and cannot be reached.
 func Make(want *declared.System, actual *State, options Options) (*Plan, error) {
-	p := &planner{Options: options, actual: actual}
+	p := &planner{Options: options, actual: actual, gained: map[string]bool{}}
 	p.planSchemas(want.Schemas)
 	p.planTopics(want)
 	for _, q := range want.Queues {
 		p.planQueue(q, want)
 	}
 	p.planUsers(want.Users)
-	created := p.planACLs(want.ACLs)
 	p.planMemberships(want.Users)
+	created := p.planACLs(want.ACLs)
 	p.checkGroupACLs(created)
 	p.noteStayingACLs(want.ACLs)
 	limited := p.planQuotas(want.Quotas)

@@ -76,7 +76,50 @@ func onKafka(s *State, _ *Options) { s.Kafka = true }
 
 func keepingASuperuser(s *State, _ *Options) { s.KeepsSuperuser = true }
 
+// withGroups lets staff read the topic plain, and interns not. The group old, with the caller, alters the cluster.
+func withGroups(s *State, _ *Options) {
+	s.MemberOf = map[string][]string{"ops": {"old"}, "same": {"interns"}}
+
+	staff := topicACL("", "plain", kmsg.ACLOperationRead)
+	staff.Principal = "Group:staff"
+	interns := staff
+	interns.Principal = "Group:interns"
+	interns.Deny = true
+	old := admin.ACL{Principal: "Group:old", Host: "*", Operation: kmsg.ACLOperationAlter, ResourceType: kmsg.ACLResourceTypeCluster, Resource: "kafka-cluster"}
+
+	s.ACLs = []admin.ACL{staff, interns, old, topicACL("same", "plain", kmsg.ACLOperationRead)}
+}
+
+func withGroupsByCertificate(s *State, o *Options) {
+	withGroups(s, o)
+	s.Caller = ""
+	s.Principal = "User:ops"
+}
+
+const callerChangesGroups = `
+users: {ops: {member_of: [new]}}
+acls:
+  - {principal: "Group:old", operations: alter, cluster: true, absent: true}
+  - {principal: "Group:new", operations: alter, cluster: true}`
+
 var scenarios = []scenario{
+	{rule: "a new member never has an allow that is to go", prepare: withGroups, file: `
+users: {new: {password_file: PASSWORD, member_of: [staff]}}
+acls: [{principal: "Group:staff", operations: read, topics: plain, absent: true}]`,
+		want: []string{"delete acl Group:staff", "create user new"}},
+	{rule: "nor has a user who leaves a group with a deny", prepare: withGroups, file: `
+users: {same: {member_of: []}}
+acls: [{principal: same, operations: read, topics: plain, absent: true}]`,
+		want: []string{"delete acl User:same", "change user same"}},
+	{rule: "a right moves from a user to a group without a gap", prepare: withGroups, file: `
+users: {same: {member_of: [interns, staff]}}
+acls: [{principal: same, operations: read, topics: plain, absent: true}]`,
+		want: []string{"change user same", "delete acl User:same"}},
+	{rule: "the caller keeps its right while it changes groups", prepare: withGroups, file: callerChangesGroups,
+		want: []string{"create acl Group:new", "change user ops", "delete acl Group:old"}},
+	{rule: "so does a caller with a certificate", prepare: withGroupsByCertificate, file: callerChangesGroups,
+		want: []string{"create acl Group:new", "change user ops", "delete acl Group:old"}},
+
 	{rule: "what is not named is left alone", file: "topics: {plain: {}}\nacls: []\nusers: {}"},
 	{rule: "what is absent and missing needs nothing", file: `
 topics: {x: {absent: true}}

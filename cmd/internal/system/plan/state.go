@@ -14,6 +14,8 @@ type State struct {
 	Kafka bool
 	// Caller is the user who has logged in by password, or empty.
 	Caller string
+	// Principal is that of a caller without a password. It is read only if groups are declared.
+	Principal string
 
 	// KeepsSuperuser is true if the brokers refuse to take the last superuser away, as they do without
 	// super.users. It is read only if a superuser is to go.

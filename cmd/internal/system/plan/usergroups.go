@@ -6,13 +6,19 @@ import (
 	"github.com/millrace/millrace/cmd/internal/aclrule"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/server/admin"
 )
 
 const lacksUserGroups = "this cluster has no groups of users; they need Millrace, and after an upgrade: millrace cluster upgrade finalize"
 
-// planMemberships sets the declared groups that differ.
+// planMemberships sets the declared groups that differ. It comes before planACLs, so that a caller who
+// moves to another group does so before the old one loses its rights.
 func (p *planner) planMemberships(want []declared.User) {
 	for _, u := range want {
+		if p.changesGroups(u) {
+			p.recordGains(u)
+		}
+
 		_, exists := p.actual.Users[u.Name]
 		switch {
 		case !p.changesGroups(u):
@@ -30,6 +36,26 @@ func (p *planner) planMemberships(want []declared.User) {
 	}
 }
 
+// recordGains notes whose allows a user gains by its declared groups.
+func (p *planner) recordGains(u declared.User) {
+	before := p.actual.MemberOf[u.Name]
+	escapesDeny := slices.ContainsFunc(p.actual.ACLs, func(acl admin.ACL) bool {
+		group, isGroup := principals.GroupName(acl.Principal)
+		return isGroup && acl.Deny && slices.Contains(before, group) && !slices.Contains(u.MemberOf, group)
+	})
+
+	// Without that deny, the allows that the user has had all along begin to count too.
+	if escapesDeny {
+		p.gained[principals.Of(u.Name)] = true
+		p.gained[principals.Everyone] = true
+	}
+	for _, group := range u.MemberOf {
+		if escapesDeny || !slices.Contains(before, group) {
+			p.gained[principals.OfGroup(group)] = true
+		}
+	}
+}
+
 func (p *planner) changesGroups(u declared.User) bool {
 	return u.MemberOf != nil && !slices.Equal(u.MemberOf, p.actual.MemberOf[u.Name])
 }
@@ -37,7 +63,9 @@ func (p *planner) changesGroups(u declared.User) bool {
 func (p *planner) setMemberOf(u declared.User) {
 	when := memberPhase
 	detail := detailf("member_of %s to %s", describeGroups(p.actual.MemberOf[u.Name]), describeGroups(u.MemberOf))
-	if u.Name == p.actual.Caller && !p.actual.Users[u.Name].Superuser {
+
+	isCaller := u.Name == p.actual.Caller || principals.Of(u.Name) == p.actual.Principal
+	if isCaller && !p.actual.Users[p.actual.Caller].Superuser {
 		when = ownRightsPhase
 		detail.Warning = lockOutWarning
 	}

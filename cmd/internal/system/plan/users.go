@@ -27,6 +27,8 @@ func (p *planner) planUsers(want []declared.User) {
 			promoted = append(promoted, u)
 		case p.actual.LosesSuperuser(u):
 			demoted = append(demoted, u)
+		case !exists && len(u.MemberOf) > 0:
+			p.createUser(memberPhase, u)
 		case !exists:
 			p.createUser(userPhase, u)
 		}
