@@ -78,7 +78,7 @@ func (s *servedTable) read(ctx context.Context) (catalog.Version, error) {
 	if err != nil {
 		return catalog.Version{}, err
 	}
-	found, err := table.Open(ctx, table.Options{Store: objects})
+	found, err := table.OpenForReading(ctx, objects)
 	if err != nil {
 		return catalog.Version{}, err
 	}

@@ -51,13 +51,13 @@ func expiredVersions(listed metadataListing, snapshots int) []int64 {
 	var totalBytes int64
 	for i, version := range slices.Backward(versions) {
 		totalBytes += listed.versionSizes[version]
-		age := listed.newest - version
-		if age < minKeptVersions {
+		commitsAgo := listed.newest - version
+		if commitsAgo < minKeptVersions {
 			continue
 		}
 
 		// Each commit adds one version and one snapshot, so the newest versions have the retained ones.
-		hasSnapshot := age < int64(snapshots)
+		hasSnapshot := commitsAgo < int64(snapshots)
 		if !hasSnapshot || totalBytes > maxVersionsBytes {
 			return versions[:i+1]
 		}

@@ -63,12 +63,22 @@ func Exists(ctx context.Context, s store.Store) (bool, error) {
 }
 
 // Open reads the newest version, and changes nothing.
-func Open(ctx context.Context, o Options) (t *Table, err error) {
+func Open(ctx context.Context, o Options) (*Table, error) { return open(ctx, o, 0) }
+
+// OpenForReading reads a version that was the newest during the call. Unlike Open, it does not start again
+// after each commit, so a slow reader gets through while a table is busy.
+func OpenForReading(ctx context.Context, s store.Store) (*Table, error) {
+	// Upkeep has not deleted so recent a version file, so no writer that has slept can have replaced it.
+	return open(ctx, Options{Store: s}, minKeptVersions-1)
+}
+
+// open reads a version that is at most maxBehind commits old when it has been read.
+func open(ctx context.Context, o Options, maxBehind int64) (t *Table, err error) {
 	// Another copy may be committing, as during a check.
 	const attempts = 10
 
 	for range attempts {
-		t, err = openOnce(ctx, o)
+		t, err = openOnce(ctx, o, maxBehind)
 		if !errors.Is(err, ErrSuperseded) {
 			break
 		}
@@ -76,7 +86,7 @@ func Open(ctx context.Context, o Options) (t *Table, err error) {
 	return t, err
 }
 
-func openOnce(ctx context.Context, o Options) (*Table, error) {
+func openOnce(ctx context.Context, o Options, maxBehind int64) (*Table, error) {
 	t := &Table{Options: o, unreadable: map[string]error{}}
 
 	listed, err := t.listMetadata(ctx)
@@ -88,7 +98,12 @@ func openOnce(ctx context.Context, o Options) (*Table, error) {
 
 	// If another writer has gone on meanwhile, the files may have been deleted, or the version file may be
 	// that of a third, which has slept.
-	if _, err := t.confirmNewest(ctx, t.version); err != nil {
+	after, err := t.confirmNewest(ctx, t.version)
+	isRecent := after.newest > t.version && after.newest <= t.version+maxBehind
+	if errors.Is(err, ErrSuperseded) && isRecent && loadErr == nil {
+		return t, nil
+	}
+	if err != nil {
 		return nil, err
 	}
 	if loadErr != nil {

@@ -260,3 +260,22 @@ func TestOnlyTheCurrentSnapshotHasTheOffsetsOfManyPartitions(t *testing.T) {
 		t.Error("the position has changed")
 	}
 }
+
+func TestAReaderStartsAgainOnlyIfItsVersionMayBeGone(t *testing.T) {
+	for commits, wantBehind := range map[int]int64{1: 1, minKeptVersions - 1: minKeptVersions - 1, minKeptVersions: 0} {
+		r := newRig(t)
+		writer := r.create()
+		r.at("get", versionName(writer.version), func(serve func() error) error {
+			for range commits {
+				r.appendRows(writer, 1)
+			}
+			return serve()
+		})
+
+		read, err := OpenForReading(r.ctx, r.options().Store)
+		must(t, err)
+		if behind := writer.version - read.version; behind != wantBehind {
+			t.Errorf("with %d commits during the read, it is %d behind, want %d", commits, behind, wantBehind)
+		}
+	}
+}
