@@ -125,7 +125,9 @@ func (w *workloadIdentity) exchange(ctx context.Context) (token string, lifetime
 	}
 	err = json.NewDecoder(io.LimitReader(response.Body, maxMessageBytes)).Decode(&grant)
 	if err != nil || grant.Token == "" {
-		message := cmp.Or(withoutSecret(grant.Description, assertion), "the response has no token")
+		// The ids and the time that follow would make one lasting problem look like many.
+		description, _, _ := strings.Cut(grant.Description, "Trace ID:")
+		message := cmp.Or(withoutSecret(description, assertion), "the response has no token")
 		return "", 0, azureError{status: response.StatusCode, code: grant.Error, message: message}
 	}
 	return grant.Token, time.Duration(grant.Seconds) * time.Second, nil
