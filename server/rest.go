@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/auth/oauth"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
 	"github.com/millrace/millrace/server/internal/http/console"
@@ -113,7 +114,7 @@ func (b *Broker) apiGuard(config *monitoring.Config, settings *configs.Broker) w
 				guard.MaxLifetime = min(cmp.Or(guard.MaxLifetime, lifetime), lifetime)
 			}
 			if enabled[name] = true; name == sasl.OAuthBearer {
-				guard.Tokens = append(guard.Tokens, b.verifiers[l.Name])
+				guard.Tokens = withVerifier(guard.Tokens, b.verifiers[l.Name])
 			} else {
 				guard.Passwords = true
 			}
@@ -159,4 +160,13 @@ func (b *Broker) newSignOn(client configs.OIDCClient) (*oauth.CodeFlow, error) {
 		}
 	}
 	return nil, errors.New("millrace.http.oidc.client.id needs a listener with the mechanism OAUTHBEARER, whose provider it uses")
+}
+
+// withVerifier adds a listener's verifier to those of HTTP. The first that accepts a token decides, so one
+// that reads the token's groups goes before the others.
+func withVerifier(all []login.TokenVerifier, v *oauth.Verifier) []login.TokenVerifier {
+	if v.ReadsGroups() {
+		return append([]login.TokenVerifier{v}, all...)
+	}
+	return append(all, v)
 }

@@ -136,6 +136,7 @@ func TestGroupsOfUsersInEveryFrontEnd(t *testing.T) {
 	c.open(t, settings, lastingAddress(t), lastingAddress(t), lastingAddress(t))
 
 	t.Run("Kafka", c.testKafka)
+	t.Run("no claim", c.testTokenWithoutClaim)
 	t.Run("HTTP", c.testHTTP)
 	t.Run("single sign-on", c.testSignOn)
 	t.Run("console", c.testConsole)
@@ -158,6 +159,18 @@ func (c *staffCluster) testKafka(t *testing.T) {
 
 	err := c.withToken(t, c.provider.Token("alice", map[string]any{"groups": 7})).Ping(t.Context())
 	wantText(t, fmt.Sprint(err), "want a JSON list")
+}
+
+func (c *staffCluster) testTokenWithoutClaim(t *testing.T) {
+	apitest.Must(t, c.root.SetMemberOf(t.Context(), "job", "staff"))
+	apitest.Must(t, writeToT(t, c.withToken(t, c.token("job", "robots"))))
+	wantDeniedWrite(t, c.withToken(t, c.provider.Token("job", nil)))
+
+	question := admin.ACLQuestion{Principal: "User:job", Operation: acl.Write, ResourceType: acl.Topic, Resource: "t"}
+	decision, err := c.root.CheckACLWithGroups(t.Context(), question, []string{})
+	if err != nil || decision.Allowed {
+		t.Errorf("the check says %+v, %v, want the denial that the client gets", decision, err)
+	}
 }
 
 // testHTTP goes through each broker, so that two of them relay the request.

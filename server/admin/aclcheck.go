@@ -50,7 +50,8 @@ func (s *Service) CheckACL(ctx context.Context, q ACLQuestion) (ACLDecision, err
 }
 
 // CheckACLWithGroups is [Service.CheckACL] for a client whose token lists some groups. Those that the
-// cluster stores for its name count too.
+// cluster stores for its name count too. An empty list that is not nil stands for a token that does not
+// tell its groups, and so gets the denies of all.
 func (s *Service) CheckACLWithGroups(ctx context.Context, q ACLQuestion, groups []string) (ACLDecision, error) {
 	question, _ := json.Marshal(acl.Question{Principal: q.Principal, Host: q.Host, Groups: groups, // strings cannot fail
 		Action: acl.Action{Operation: q.Operation, Type: q.ResourceType, Name: q.Resource}})

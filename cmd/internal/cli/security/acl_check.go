@@ -48,7 +48,7 @@ func newACLCheckCmd(a *app.App) *cobra.Command {
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.check(cmd.Context(), args) },
 	}
 	o.add(a, c, false, true)
-	o.tokenGroups.add(c, "the `GROUPS` in the client's token, with commas between them")
+	o.tokenGroups.add(c, "the `GROUPS` in the client's token, with commas between them; empty for a token without the claim")
 	return c
 }
 

@@ -15,8 +15,8 @@ type Question struct {
 	Principal string `json:"principal"`
 	// Host is the client's address. Without one, only the ACLs for all hosts count.
 	Host string `json:"host,omitempty"`
-	// Groups are those of a token.
-	Groups []string `json:"groups,omitempty"`
+	// Groups are those of a token. An empty list that is not nil stands for a token without the claim.
+	Groups []string `json:"groups,omitzero"`
 	Action
 }
 
@@ -48,7 +48,10 @@ func (a *Authorizer) Check(question []byte) (Answer, error) {
 	}
 
 	s := subjectOf(ParseHost(q.Host), named...)
-	s.ByPassword = len(q.Groups) == 0
+	hasToken := q.Groups != nil
+	s.ByPassword = !hasToken
+	s.Groups.Unknown = hasToken && len(q.Groups) == 0
+
 	switch {
 	case q.Host != "" && q.Host != Wildcard && !s.Host.IsValid():
 		return Answer{}, fmt.Errorf("host %.80q: want an IP address", q.Host)

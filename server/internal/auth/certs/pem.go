@@ -173,7 +173,7 @@ func (f file) privateKey() (crypto.Signer, error) {
 	case found == nil && f.role == "key":
 		return nil, f.errorf("it holds no private key: check whether two paths are swapped")
 	case found == nil:
-		return nil, f.errorf("it holds no private key: append the key to it, or name the key's file (beside ssl.keystore.location, in millrace.ssl.key.location)")
+		return nil, f.errorf("it holds no private key: append the key to it, or name the key's file (a broker with ssl.keystore.location takes it in millrace.ssl.key.location)")
 	case found.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(found.Headers["Proc-Type"], "ENCRYPTED"):
 		return nil, f.errorf("the key is encrypted: decrypt it with `openssl pkey -in %s -out new.key %s`%s, and let only its user read the result", f.word(), oldCiphers, olderOpenSSL)
 	case found.Type == "OPENSSH PRIVATE KEY":

@@ -11,6 +11,9 @@ import (
 // entraClaim is the claim that Microsoft Entra ID says it has left out, for a user with too many groups.
 const entraClaim = "groups"
 
+// ReadsGroups reports whether the verifier knows the claim that lists a token's groups.
+func (v *Verifier) ReadsGroups() bool { return v.config.GroupsClaim != "" }
+
 // groupsIn returns the groups that a claim lists. An error continues a sentence about the claim.
 func groupsIn(claims map[string]any, claim string) (principals.TokenGroups, error) {
 	if claim == "" {

@@ -250,6 +250,11 @@ func (p *Proxy) operate(ctx context.Context, op operation) outcome {
 	if !c.exists() {
 		return outcome{Problem: errNoConsumer}
 	}
+
+	if !c.who.Groups.Equal(op.Subject.Groups) {
+		// With other groups, the pattern may match other topics.
+		c.matchedIn = nil
+	}
 	c.who, c.used = op.Subject, time.Now()
 	c.followTopics()
 	done := outcome{Format: c.format}
