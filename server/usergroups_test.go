@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -230,6 +232,14 @@ func (c *staffCluster) testSignOn(t *testing.T) {
 	id := c.provider.Token("alice", map[string]any{"aud": "console"})
 	c.signOn(t, c.provider.Token("alice", map[string]any{"hasgroups": true}), id, 401)
 	c.signOn(t, "opaque", id, 200).want("GET", page, "", 403, "groups are unknown")
+
+	// Some providers put the groups only into the ID token.
+	withoutGroups := c.token("alice")
+	staffID := c.provider.Token("alice", map[string]any{"aud": "console", "groups": "staff"})
+	c.signOn(t, withoutGroups, staffID, 200).want("GET", page, "", 200)
+	c.signOn(t, c.token("alice", "guests"), staffID, 200).want("GET", page, "", 403)
+	c.signOn(t, withoutGroups, c.token("alice", "staff"), 200).want("GET", page, "", 403, "groups are unknown")
+	c.signOn(t, withoutGroups, c.provider.Token("alice", map[string]any{"aud": "console", "hasgroups": true}), 401)
 }
 
 func (c *staffCluster) testConsole(t *testing.T) {
@@ -237,7 +247,14 @@ func (c *staffCluster) testConsole(t *testing.T) {
 	root.want("POST", "/ui/create-user", "name=carol&member-of=<b>,staff", 200)
 	root.want("POST", "/ui/member-of?user=CN=app", "member-of=staff", 200)
 	root.want("GET", "/ui/users", "", 200, "&lt;b&gt;, staff", "CN=app")
+	root.want("GET", "/ui/acls?q=User:carol", "", 200, "Group:staff")
 	root.want("POST", "/ui/add-acl", "user=Group:<b>&operation=Read&type=topic&resource=t&deny=on", 200)
+	for _, slip := range []string{"Group:+staff", "Group:team-*", "Group:a,Group:b", "Group:Group:a"} {
+		root.want("POST", "/ui/add-acl", "operation=Read&type=topic&resource=t&deny=on&user="+slip, 400)
+	}
+
+	c.overHTTP(t, 0, c.token("dave")).want("POST", recordsOfT, "1", 403)
+	root.want("GET", "/ui/denials", "", 200, "groups are unknown")
 
 	const check = "/ui/check?operation=Read&type=topic&resource=t&user="
 	root.want("GET", check+"carol", "", 200, "deny Group:&lt;b&gt; Read")
@@ -262,18 +279,73 @@ func TestGroupsOfUsersAreUnknownWithoutTheClaimsName(t *testing.T) {
 	})
 }
 
+func TestGroupsOfUsersInTheAudit(t *testing.T) {
+	t.Parallel()
+	c, settings := newStaffCluster(t)
+	settings["millrace.audit.enable"] = "true"
+	c.open(t, settings)
+
+	many := staffAnd(199)
+	c.overHTTP(t, 0, c.token("alice", many...)).want("POST", recordsOfT, "1", 200)
+
+	want := append(many, `["groups are unknown"]`, "no ACL allows it, and the token's groups are unknown")
+	apitest.Eventually(t, "the audit has all groups of one token, and says that another has told none", func() bool {
+		c.overHTTP(t, 0, c.token("bob")).want("POST", "topics/other/records", "1", 403)
+
+		audit, _ := c.overHTTP(t, 0, c.token("root")).want("GET", "topics/__audit/records", "", 200)
+		audit = strings.ReplaceAll(audit, `\"`, `"`)
+		return !slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(audit, text) })
+	})
+}
+
+// disconnects is a hook that counts the connections that a client has lost.
+type disconnects struct{ atomic.Int32 }
+
+func (d *disconnects) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { d.Add(1) }
+
+// patternMember is a member of the group g that subscribes to every topic.
+type patternMember struct {
+	client *kgo.Client
+	epoch  int32
+}
+
+func (m *patternMember) awaitTopics(t *testing.T, count int) {
+	t.Helper()
+	apitest.Eventually(t, fmt.Sprintf("the member has %d topics", count), func() bool {
+		request := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+		request.Group = "g"
+		request.MemberID = "m"
+		request.MemberEpoch = m.epoch
+		request.RebalanceTimeoutMillis = 60_000
+		request.SubscribedTopicRegex = new(".*")
+		request.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+
+		response, err := request.RequestWith(t.Context(), m.client)
+		apitest.Must(t, err)
+		m.epoch = response.MemberEpoch
+		return response.Assignment != nil && len(response.Assignment.Topics) == count
+	})
+}
+
 func TestGroupsOfUsersFollowANewToken(t *testing.T) {
 	t.Parallel()
 	c, settings := newStaffCluster(t)
 	settings["connections.max.reauth.ms"] = "2000"
+	settings["offsets.topic.num.partitions"] = "1"
 	c.open(t, settings)
 
+	createTopic1(t, c.withToken(t, c.token("root")), "lobby", 1, 1)
+	apitest.Must(t, c.root.CreateACLs(t.Context(), admin.ACL{Principal: "Group:guests", Operation: acl.Read, ResourceType: acl.Topic, Resource: "lobby"}))
+
+	var lost disconnects
 	var token atomic.Value
 	token.Store(c.token("alice", "staff"))
-	alice := c.connect(t, kgo.SASL(oauth.Oauth(func(context.Context) (oauth.Auth, error) {
+	alice := c.connect(t, kgo.WithHooks(&lost), kgo.SASL(oauth.Oauth(func(context.Context) (oauth.Auth, error) {
 		return oauth.Auth{Token: token.Load().(string)}, nil
 	})))
 	apitest.Must(t, writeToT(t, alice))
+	member := patternMember{client: alice}
+	member.awaitTopics(t, 1)
 
 	token.Store(c.token("alice", "staff", "guests"))
 	var first error
@@ -283,5 +355,10 @@ func TestGroupsOfUsersFollowANewToken(t *testing.T) {
 	})
 	if !errors.Is(first, kerr.TopicAuthorizationFailed) {
 		t.Errorf("got %v, want a denial and no failed login", first)
+	}
+
+	member.awaitTopics(t, 2)
+	if n := lost.Load(); n > 0 {
+		t.Errorf("the client has lost %d connections", n)
 	}
 }

@@ -52,10 +52,13 @@ func checkMechanisms(value string) error {
 	return nil
 }
 
-// checkGroupsClaim rejects the JSONPath of other brokers, with which no token would have a group.
+// checkGroupsClaim rejects a list, and the JSONPath of other brokers, with which no token would have a group.
 func checkGroupsClaim(value string) error {
 	if strings.HasPrefix(value, "$") || strings.ContainsAny(value, `[]"'\`) {
 		return fmt.Errorf("%s: %.80q looks like JSONPath; write plain names with dots between them, such as realm_access.roles", principals.GroupsClaimKey, value)
+	}
+	if strings.Contains(value, ",") {
+		return fmt.Errorf("%s: %.80q names several claims; have the provider put all groups into one", principals.GroupsClaimKey, value)
 	}
 	return nil
 }

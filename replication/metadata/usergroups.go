@@ -40,7 +40,7 @@ func (d *draft) setGroups(name string, groups []string) Result {
 	if err := CheckUserName(name); err != nil {
 		return reject(Malformed, "%v", err)
 	}
-	if err := principals.CheckMemberOf(groups...); err != nil {
+	if err := principals.CheckTypedGroups(groups...); err != nil {
 		return reject(Malformed, "%v", err)
 	}
 

@@ -100,6 +100,9 @@ type ACLSuggestion struct {
 	ACL ACL `json:"acl"`
 	// DeniedBy is the ACL that denies it, or nil. While that exists, the suggested one has no effect.
 	DeniedBy *ACL `json:"denied_by"`
+	// GroupsUnknown says that DeniedBy is for a group, and that the client's token did not tell its
+	// groups. The remedy is then a token that does, and the deny should stay.
+	GroupsUnknown bool `json:"groups_unknown,omitempty"`
 	// Host is where the client was last seen to lack it, and Last when.
 	Host string    `json:"host"`
 	Last time.Time `json:"last"`
@@ -143,7 +146,7 @@ func (s *Service) SuggestACLs(ctx context.Context) (ACLSuggestions, error) {
 		}
 	}
 	for _, m := range acl.Reduce(missing) {
-		suggestion := ACLSuggestion{Host: m.Host, Last: m.Last,
+		suggestion := ACLSuggestion{Host: m.Host, Last: m.Last, GroupsUnknown: m.GroupsUnknown,
 			ACL: ACL{Principal: m.Principal, Host: acl.Wildcard, Operation: m.Operation, ResourceType: m.Type, Resource: m.Name}}
 		suggestion.ACL.Prefixed = ofTemporaryID(m)
 		if m.DeniedBy != (metadata.ACL{}) {

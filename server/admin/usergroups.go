@@ -39,7 +39,7 @@ func (s *Service) Memberships(ctx context.Context, names ...string) (map[string]
 
 // checkMemberOf returns an error unless the cluster can store these groups.
 func (s *Service) checkMemberOf(ctx context.Context, op string, groups []string) error {
-	if err := principals.CheckMemberOf(groups...); err != nil {
+	if err := principals.CheckTypedGroups(groups...); err != nil {
 		return &Error{Op: op, Code: kerr.InvalidRequest, Message: err.Error()}
 	}
 	return s.requireGroups(ctx, op)

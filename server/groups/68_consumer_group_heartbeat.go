@@ -28,6 +28,7 @@ func (c *Coordinator) consumerHeartbeat(ctx context.Context, r *kmsg.ConsumerGro
 	}, client.Connection)
 	if failure == nil {
 		h.MayDescribe, h.Software = client.MayDescribe, client.Software
+		h.LoginVersion = client.LoginVersion
 		failure = c.beginConsumerHeartbeat(r.Group, h, reply, false)
 	}
 	if failure == errCatchUp {

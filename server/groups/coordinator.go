@@ -43,6 +43,8 @@ type ClientInfo struct {
 	// MayDescribe, while ACLs are enforced, reports whether the client may describe a topic. The
 	// coordinator keeps it for a member that subscribes by pattern, and calls it from any goroutine.
 	MayDescribe func(topic string) bool
+	// LoginVersion changes when a new login on the same connection has replaced MayDescribe.
+	LoginVersion uint64
 	// Software is the name that the client gave in ApiVersions.
 	Software string
 }

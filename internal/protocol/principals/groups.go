@@ -42,6 +42,17 @@ func Parse(text string) string {
 	return Of(text)
 }
 
+// Matching returns the principals whose ACLs are known to apply to one.
+func Matching(principal string, memberships map[string][]string) []string {
+	all := []string{principal}
+	if name, isUser := Name(principal); isUser {
+		for _, group := range memberships[name] {
+			all = append(all, OfGroup(group))
+		}
+	}
+	return append(all, Everyone)
+}
+
 // CheckGroup returns an error if no group can have this name.
 func CheckGroup(name string) error {
 	switch {
@@ -55,9 +66,9 @@ func CheckGroup(name string) error {
 	return nil
 }
 
-// CheckMemberOf is CheckGroup for the groups that an administrator gives to a user. It also rejects
-// the slips after which the user would miss the denies of the group that was meant.
-func CheckMemberOf(groups ...string) error {
+// CheckTypedGroups is CheckGroup for the groups that an administrator gives to a user or names in
+// an ACL. It also rejects the slips after which a user would miss the denies of the group that was meant.
+func CheckTypedGroups(groups ...string) error {
 	for _, name := range groups {
 		if err := CheckGroup(name); err != nil {
 			return err
@@ -66,6 +77,10 @@ func CheckMemberOf(groups ...string) error {
 		switch {
 		case IsGroup(name):
 			return fmt.Errorf("group %.80q: write its name without %q", name, GroupPrefix)
+		case strings.Contains(strings.ReplaceAll(name, " ", ""), ","+GroupPrefix):
+			return fmt.Errorf("group %.80q looks like several: name each group separately", name)
+		case strings.HasSuffix(name, "*"):
+			return fmt.Errorf("group %.80q: a * matches no other groups, so name each of them", name)
 		case name != strings.TrimSpace(name):
 			return fmt.Errorf("group %.80q: remove the spaces around its name", name)
 		}
@@ -91,15 +106,39 @@ func SplitGroups(list string) ([]string, error) {
 		return nil, errors.New("want names with commas between them, and double quotes around a name that has a comma")
 	}
 
-	names := GroupSet(slices.Concat(lines...))
-	return names, CheckMemberOf(names...)
+	names := slices.Concat(lines...)
+	if err := checkNotSplit(list, names); err != nil {
+		return nil, err
+	}
+	return GroupSet(names), CheckTypedGroups(names...)
 }
+
+// checkNotSplit returns an error if the commas of a list have cut a name such as CN=ops,O=Example apart.
+func checkNotSplit(list string, names []string) error {
+	for i := 1; i < len(names); i++ {
+		first, second := names[i-1], names[i]
+		isQuoted := strings.Contains(list, quote(first)) || strings.Contains(list, quote(second))
+
+		if !isQuoted && ContinuesName(first, second) {
+			return fmt.Errorf("the comma makes two groups of %.80q and %.80q; put double quotes around each whole name, "+
+				`in a shell as '"CN=ops,O=Example"'`, first, second)
+		}
+	}
+	return nil
+}
+
+// quote returns a name as a quoted field of CSV.
+func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // JoinGroups is the inverse of SplitGroups.
 func JoinGroups(names []string) string {
-	var list strings.Builder
-	_ = csv.NewWriter(&list).WriteAll([][]string{names}) // a Builder cannot fail
-	return strings.TrimSuffix(list.String(), "\n")
+	fields := slices.Clone(names)
+	for i, name := range names {
+		if strings.ContainsAny(name, `,"=`) || name != strings.TrimSpace(name) {
+			fields[i] = quote(name)
+		}
+	}
+	return strings.Join(fields, ",")
 }
 
 // TokenGroups is what a login says about a client's groups. The zero value is that of a login

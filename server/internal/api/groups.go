@@ -89,7 +89,7 @@ func coordinatedTopic(t *metadata.Topic, found bool) (groups.Topic, bool) {
 func (h *groupHandlers) forward(ctx context.Context, r *request) (kmsg.Response, error) {
 	return h.coordinator.Handle(ctx, r.Body, groups.ClientInfo{
 		ID: r.ClientID, Host: "/" + r.client.Host(), Connection: r.client.number, Renew: r.client.Drain,
-		Copied: r.free, MayDescribe: r.client.caller.Viewer(), Software: r.client.software,
+		Copied: r.free, MayDescribe: r.client.caller.Viewer(), LoginVersion: r.client.GroupsVersion, Software: r.client.software,
 	}), nil
 }
 

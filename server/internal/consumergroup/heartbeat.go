@@ -34,6 +34,8 @@ type Heartbeat struct {
 	// MayDescribe reports whether the sender may describe a topic. The caller sets it while
 	// Settings.HidesTopics.
 	MayDescribe func(topic string) bool
+	// LoginVersion changes when a new login on the same connection has replaced MayDescribe.
+	LoginVersion uint64
 	// Software is the name that the sender gave in ApiVersions. The caller sets it.
 	Software string
 

@@ -15,16 +15,18 @@ import (
 
 // viewer is what the sender of a member's heartbeats may describe. It is not stored.
 type viewer struct {
-	connection  uint64
-	mayDescribe func(topic string) bool
+	connection   uint64
+	loginVersion uint64
+	mayDescribe  func(topic string) bool
 }
 
 // noteViewer takes the viewer of a heartbeat, and has the target compared again if it is a new one.
 func (g *Group) noteViewer(m *member, h *Heartbeat) {
-	if h.MayDescribe == nil || m.viewer != nil && m.viewer.connection == h.connection {
+	isSame := m.viewer != nil && m.viewer.connection == h.connection && m.viewer.loginVersion == h.LoginVersion
+	if h.MayDescribe == nil || isSame {
 		return
 	}
-	m.viewer = &viewer{h.connection, h.MayDescribe}
+	m.viewer = &viewer{h.connection, h.LoginVersion, h.MayDescribe}
 	if m.subscription.pattern.text != "" {
 		g.planner.viewers++
 		g.planner.compared = false

@@ -83,8 +83,10 @@ type Session struct {
 	Mechanism string
 	// ByPassword says that the client has proved the password of a stored user.
 	ByPassword bool
-	// Groups are those of the client's token.
-	Groups principals.TokenGroups
+	// Groups are those of the client's latest token, and GroupsVersion counts their changes. Unlike the
+	// other fields of a login, they can change at a re-authentication, while no request is in progress.
+	Groups        principals.TokenGroups
+	GroupsVersion uint64
 	// Login is nil on a listener without SASL.
 	Login Login
 	// Serial is the serial number of the client's certificate in hexadecimal, or "" if it has none.

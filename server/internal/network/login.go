@@ -120,8 +120,19 @@ func (c *conn) logInAgain(reader *bufio.Reader, handshake *call) error {
 	if !c.wait(handshake.done) {
 		return context.Cause(c.ctx)
 	}
-	_, err := c.converse(reader, time.Now())
-	return err
+
+	progress, err := c.converse(reader, time.Now())
+	if err != nil {
+		return err
+	}
+
+	if !progress.Groups.Equal(c.session.Groups) {
+		c.listener.mu.Lock()
+		c.session.Groups = progress.Groups
+		c.session.GroupsVersion++
+		c.listener.mu.Unlock()
+	}
+	return nil
 }
 
 // converse serves one request at a time until the login has ended, which must be within

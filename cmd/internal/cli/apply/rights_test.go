@@ -72,6 +72,7 @@ acls:
 	c.ops.on("diff", "users: {dana: {}}").isSilent()
 	c.ops.on("diff", "users: {ops: {member_of: [staff]}}").exits(6, "may lock you out")
 	c.ops.on("apply", "users: {dana: {absent: true}}").exits(0, "stays a member")
+	c.ops.on("apply", "users: {CN=app: {absent: true}}").exits(0, "stays a member")
 	c.ops.on("apply", "users: {dana: {member_of: []}}").exits(0, "to []")
 }
 

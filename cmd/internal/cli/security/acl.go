@@ -156,7 +156,7 @@ func (o *aclOptions) noteDenies(ctx context.Context, c *client.Client, added []a
 // overrides reports whether a deny covers the principal, the operation and the resource of an allow,
 // from one of its hosts.
 func overrides(deny, allow admin.ACL, memberships map[string][]string) bool {
-	return slices.Contains(matchingPrincipals(allow.Principal, memberships), deny.Principal) &&
+	return slices.Contains(principals.Matching(allow.Principal, memberships), deny.Principal) &&
 		(deny.Operation == kmsg.ACLOperationAll || deny.Operation == allow.Operation) &&
 		(deny.Host == "*" || allow.Host == "*" || deny.Host == allow.Host) &&
 		aclResource{aclrule.Kind{Type: allow.ResourceType}, allow.Resource, allow.Prefixed}.isCoveredBy(deny)

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/aclrule"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -179,6 +180,8 @@ func writeSuggestions(w io.Writer, suggestions []admin.ACLSuggestion) {
 	for _, s := range suggestions {
 		command := "millrace acl add " + aclArguments(s.ACL)
 		switch {
+		case s.GroupsUnknown:
+			fmt.Fprintf(w, "# %s\n#   has no effect while the token's groups are unknown; see %s\n", app.Escape(command), principals.GroupsClaimKey)
 		case s.DeniedBy != nil:
 			fmt.Fprintf(w, "# %s\n#   has no effect before: millrace acl delete %s\n", app.Escape(command), app.Escape(aclArguments(*s.DeniedBy)))
 		case s.ACL.Validate() != nil || app.Escape(command) != command:

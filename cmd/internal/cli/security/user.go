@@ -114,7 +114,7 @@ func userNames(ctx context.Context, c *client.Client) (names []string) {
 func aboutUser(ctx context.Context, c *client.Client, name string, err error) error {
 	switch err = app.ExplainAdmin(ctx, c, err); {
 	case errors.Is(err, kerr.ResourceNotFound):
-		return app.Advise(fmt.Errorf("there is no user %q", name), strings.TrimSpace(app.Nearest(name, userNames(ctx, c))+" "+listUsers)).Named(kerr.ResourceNotFound.Message)
+		return app.Advise(fmt.Errorf("there is no user %q", name), missingUserHint(ctx, c, name)).Named(kerr.ResourceNotFound.Message)
 	case errors.Is(err, kerr.DuplicateResource):
 		return app.Advise(err, "give it a new password with: millrace user password "+app.ShellWord(name))
 	case errors.Is(err, kerr.UnacceptableCredential):
@@ -186,7 +186,7 @@ func describeUser(ctx context.Context, a *app.App, c *client.Client, name string
 	if out.userOutput, err = findUser(ctx, c, name); err != nil {
 		return err
 	}
-	for _, principal := range matchingPrincipals(principals.Of(name), map[string][]string{name: out.MemberOf}) {
+	for _, principal := range principals.Matching(principals.Of(name), map[string][]string{name: out.MemberOf}) {
 		acls, err := app.Service(c).ACLs(ctx, admin.ACLFilter{Principal: principal})
 		if err != nil && !errors.Is(err, kerr.SecurityDisabled) { // Kafka without an authorizer has none
 			return app.ExplainAdmin(ctx, c, err)

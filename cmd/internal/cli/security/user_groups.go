@@ -40,18 +40,7 @@ func (g *groupsFlag) Set(list string) error {
 	return nil
 }
 
-// matchingPrincipals returns the principals whose ACLs are known to apply to one.
-func matchingPrincipals(principal string, memberships map[string][]string) []string {
-	all := []string{principal}
-	if name, isUser := principals.Name(principal); isUser {
-		for _, group := range memberships[name] {
-			all = append(all, principals.OfGroup(group))
-		}
-	}
-	return append(all, principals.Everyone)
-}
-
-// withStoredGroups returns the matchingPrincipals of several, by the groups that the cluster stores.
+// withStoredGroups returns the principals that match any of several, by the groups that the cluster stores.
 func withStoredGroups(ctx context.Context, a *app.App, who []string) (all []string, _ error) {
 	if len(who) == 0 {
 		return nil, nil
@@ -61,7 +50,7 @@ func withStoredGroups(ctx context.Context, a *app.App, who []string) (all []stri
 		// A cluster may have ACLs and no API for users. Any other error is met again with the ACLs.
 		memberships, _ := app.Service(c).Memberships(ctx)
 		for _, principal := range who {
-			all = append(all, matchingPrincipals(principal, memberships)...)
+			all = append(all, principals.Matching(principal, memberships)...)
 		}
 		return nil
 	})
@@ -74,4 +63,14 @@ func noteKeptGroups(a *app.App, name string, groups []string) {
 		a.Notef("the name %s stays a member of %s; to end that: millrace user alter %s --member-of=",
 			name, principals.JoinGroups(groups), principalWord(principals.Of(name)))
 	}
+}
+
+// missingUserHint advises somebody who has named no user. The list of users also shows names that
+// only have groups.
+func missingUserHint(ctx context.Context, c *client.Client, name string) string {
+	memberships, _ := app.Service(c).Memberships(ctx) // only for the hint
+	if len(memberships[name]) > 0 {
+		return "the name has groups and no password; to remove them: millrace user alter " + principalWord(principals.Of(name)) + " --member-of="
+	}
+	return strings.TrimSpace(app.Nearest(name, userNames(ctx, c)) + " " + listUsers)
 }

@@ -50,7 +50,7 @@ func readMemberOf(user, list yamlfile.Node) []string {
 	var groups []string
 	for _, item := range list.List() {
 		group := item.Text()
-		if err := principals.CheckMemberOf(group); err != nil {
+		if err := principals.CheckTypedGroups(group); err != nil {
 			item.Faultf("%w", err)
 		}
 		groups = append(groups, group)

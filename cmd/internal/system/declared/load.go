@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -133,7 +134,7 @@ func readFields(entry yamlfile.Node, known keys) fields {
 			value.Faultf(`"password" is not allowed; use password_file`)
 		case strings.Contains(value.Key, ".") && known["config"] != nil:
 			value.Faultf("unknown key %.80q; a configuration belongs under config", value.Key)
-		case attributeOf(value.Key) != "" && (known["principal"] != nil || known["user"] != nil):
+		case principals.AttributeOf(value.Key) != "" && (known["principal"] != nil || known["user"] != nil):
 			value.Faultf("unknown key %.80q; inside { }, a comma ends a value, so put a certificate's whole name in quotes", value.Key)
 		default:
 			value.Unknown(known.names())

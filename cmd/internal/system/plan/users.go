@@ -114,6 +114,7 @@ func (p *planner) createUser(when phase, u declared.User) {
 
 func (p *planner) deleteUser(u declared.User, exists bool) {
 	if !exists {
+		p.noteKeptGroups(u)
 		return
 	}
 	if u.Name == p.actual.Caller {

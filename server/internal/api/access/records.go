@@ -22,16 +22,20 @@ const (
 	maxTransactionGrants = 4
 )
 
-// grants holds the names on which one operation has passed in one version of the ACLs.
+// grants holds the names on which one operation has passed in one version of the ACLs and of the
+// token's groups.
 type grants struct {
-	version acl.Version
-	names   map[string]struct{}
+	version       acl.Version
+	groupsVersion uint64
+	names         map[string]struct{}
 }
 
 // has reports whether a name needs no check. It forgets all names of an earlier version.
-func (g *grants) has(authorizer *acl.Authorizer, name string) bool {
-	if version := authorizer.Version(); version != g.version {
+func (g *grants) has(c *Caller, name string) bool {
+	version := c.authorizer.Version()
+	if version != g.version || c.session.GroupsVersion != g.groupsVersion {
 		g.version = version
+		g.groupsVersion = c.session.GroupsVersion
 		clear(g.names)
 	}
 	_, granted := g.names[name]
@@ -95,7 +99,7 @@ func (c *Caller) cached(g *grants, op kmsg.ACLOperation, view *metadata.View, na
 		return nil
 	}
 	name, known := topicName(view, name, id)
-	if !known || g.has(c.authorizer, name) {
+	if !known || g.has(c, name) {
 		return nil
 	}
 	if failure := c.resolved(op, name, id); failure != nil {
@@ -118,7 +122,7 @@ func (c *Caller) cached(g *grants, op kmsg.ACLOperation, view *metadata.View, na
 // WriteTransaction checks Write on the transactional id of a Produce request. Only the connection's
 // reader may call it.
 func (c *Caller) WriteTransaction(id string) *apierror.Error {
-	if c.authorizer.Mode() == metadata.AuthorizerOff || c.transactions.has(c.authorizer, id) {
+	if c.authorizer.Mode() == metadata.AuthorizerOff || c.transactions.has(c, id) {
 		return nil
 	}
 	failure := c.need(acl.Write, acl.TransactionalID, id)

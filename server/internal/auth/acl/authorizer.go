@@ -182,6 +182,7 @@ func (a *Authorizer) authorize(s Subject, action Action, guarded bool) *Denial {
 		return nil
 	}
 	d := &Denial{Subject: s, Action: action, Decision: decision, Guarded: guarded, Enforced: guarded || mode >= metadata.AuthorizerEnforce}
+	d.usesGroups = a.index.Load().usesGroups
 	if a.report(d); !d.Enforced {
 		return nil
 	}

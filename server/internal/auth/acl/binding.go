@@ -40,6 +40,10 @@ func Validate(a metadata.ACL) error {
 	case a.Host != Wildcard && !ParseHost(a.Host).IsValid():
 		return fmt.Errorf("host %.80q: want one IP address, or * for all; names and ranges match no client", a.Host)
 	}
+
+	if group, isGroup := principals.GroupName(a.Principal); isGroup {
+		return principals.CheckTypedGroups(group)
+	}
 	return CheckPrincipal(a.Principal)
 }
 

@@ -26,6 +26,9 @@ type Denial struct {
 	Guarded bool
 	// Enforced is false if the action passed because of mode log.
 	Enforced bool
+
+	// usesGroups says that the cluster has ACLs for groups.
+	usesGroups bool
 }
 
 // Message returns one line for the client, with the principal, the operation and the resource.
@@ -46,17 +49,23 @@ func (d *Denial) MessageAbout(action string) string {
 	case d.Decision.Reason == ByACL:
 		return fmt.Sprintf("%s is denied %s by an ACL; millrace acl check names it", who, action)
 	case d.Guarded:
-		return fmt.Sprintf("%s lacks %s, which guards users and ACLs; log in as a superuser", who, action)
+		return fmt.Sprintf("%s lacks %s, which guards users and ACLs%s; log in as a superuser", who, action, d.unknownGroupsNote())
 	}
-	return fmt.Sprintf("%s lacks %s; an administrator can allow it with millrace acl", who, action)
+	return fmt.Sprintf("%s lacks %s%s; an administrator can allow it with millrace acl", who, action, d.unknownGroupsNote())
 }
 
-// unknownGroupsNote explains a group's deny for a subject that may not be in that group.
+// unknownGroupsNote explains a denial that a token with groups might not have got.
 func (d *Denial) unknownGroupsNote() string {
-	if !d.Subject.Groups.Unknown || !principals.IsGroup(d.Decision.ACL.Principal) {
-		return ""
+	const unknown = "groups are unknown (see " + principals.GroupsClaimKey + ")"
+
+	switch {
+	case !d.Subject.Groups.Unknown:
+	case principals.IsGroup(d.Decision.ACL.Principal):
+		return ", which applies to every token whose " + unknown
+	case d.Decision.Reason == NotAllowed && d.usesGroups:
+		return ", and the token's " + unknown
 	}
-	return ", which applies to every token whose groups are unknown (see " + principals.GroupsClaimKey + ")"
+	return ""
 }
 
 // report is the one place that every denial passes.
@@ -89,7 +98,7 @@ func (d *Denial) Reason() string {
 	case d.Decision.Reason == ByACL:
 		return "ACL: " + Format(d.Decision.ACL) + d.unknownGroupsNote()
 	}
-	return "no ACL allows it"
+	return "no ACL allows it" + d.unknownGroupsNote()
 }
 
 // Counts is how many actions were denied, and how many passed only because of mode log.
@@ -114,6 +123,8 @@ type Missing struct {
 	Last time.Time `json:"last"`
 	// DeniedBy is the ACL that denies it, if there is one. An allow would not help then.
 	DeniedBy metadata.ACL `json:"denied_by,omitzero"`
+	// GroupsUnknown says that DeniedBy is for a group, and that the token did not tell its groups.
+	GroupsUnknown bool `json:"groups_unknown,omitempty"`
 }
 
 // Report is a broker's table of missing permissions.
@@ -212,6 +223,7 @@ func (a *Authorizer) Missing() Report {
 			continue
 		}
 		m := Missing{Principal: key.principal, Action: key.action, Last: last.at.UTC(), DeniedBy: decision.ACL}
+		m.GroupsUnknown = last.subject.Groups.Unknown && principals.IsGroup(decision.ACL.Principal)
 		if last.subject.Host.IsValid() {
 			m.Host = last.subject.Host.String()
 		}

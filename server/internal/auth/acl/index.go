@@ -19,6 +19,8 @@ type index struct {
 	patterns map[pattern]*patternEntries
 	lengths  map[int8][]int      // of the prefixes, by type of resource, ascending
 	writable map[writer][]string // see writableTopics
+	// usesGroups says that some ACL is for a group.
+	usesGroups bool
 }
 
 // patternEntries are the ACLs of one pattern.
@@ -86,6 +88,7 @@ func newIndex(view *metadata.View) *index {
 		}
 
 		if group, isGroup := principals.GroupName(acl.Principal); isGroup {
+			x.usesGroups = true
 			entries.groups.add(group, entryOf(acl))
 		} else {
 			entries.users[acl.Principal] = append(entries.users[acl.Principal], entryOf(acl))

@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -124,7 +123,7 @@ func alterUsers(q *kmsg.AlterUserSCRAMCredentialsRequest, r *kmsg.AlterUserSCRAM
 		}
 
 		if o.MemberOf != nil {
-			details[o.Name] = append(details[o.Name], "set member_of="+principals.JoinGroups(o.MemberOf))
+			details[o.Name] = appendGroups(details[o.Name], "set member_of=", o.MemberOf)
 		}
 		if o.Superuser != nil {
 			details[o.Name] = append(details[o.Name], "set "+pair("superuser", *o.Superuser))

@@ -147,10 +147,34 @@ func (l *Log) Login(o login.Outcome) {
 	if o.Again {
 		e.Details = []string{"re-authentication"}
 	}
-	if len(o.Groups) > 0 {
-		e.Details = append(e.Details, "groups="+principals.JoinGroups(o.Groups))
+	switch {
+	case o.Groups.Unknown:
+		e.Details = append(e.Details, "groups are unknown")
+	case len(o.Groups.Names) > 0:
+		e.Details = appendGroups(e.Details, "groups=", o.Groups.Names)
 	}
 	l.record(e)
+}
+
+// appendGroups lists groups after a key, in as many details as they need. A record's last detail takes
+// all that remain, so that a list which is still too long is visibly cut.
+func appendGroups(details []string, key string, groups []string) []string {
+	detail := []byte(key)
+	for i, group := range groups {
+		name := principals.JoinGroups([]string{group})
+		isLast := len(details) >= maxDetails-1
+
+		switch {
+		case i == 0:
+		case isLast || len(detail)+len(",")+len(name) <= maxText:
+			detail = append(detail, ',')
+		default:
+			details = append(details, string(detail))
+			detail = []byte(key)
+		}
+		detail = append(detail, name...)
+	}
+	return append(details, string(detail))
 }
 
 // Handshake records the outcome of a TLS handshake on a listener that asks for certificates.

@@ -94,7 +94,7 @@ func (c *conversation) Authenticate(ctx context.Context, req *kmsg.SASLAuthentic
 		err = c.succeed(ctx, identity)
 	}
 	if f, ok := errors.AsType[*sasl.Failure](err); ok {
-		if f.Reason == sasl.Unavailable || f.Reason == reasonExpired {
+		if f.Reason == sasl.Unavailable {
 			// Java's client takes every error code here as final, and retries only if the connection
 			// ends. The client has guessed nothing, so its delay does not grow.
 			c.reportFailure(f)
@@ -129,10 +129,6 @@ func (c *conversation) succeed(ctx context.Context, identity *sasl.Identity) err
 	if before != nil && (before.Name != identity.Name || before.Created != identity.Created) {
 		return &sasl.Failure{Reason: sasl.BadCredentials, Message: "a re-authentication cannot change the user"}
 	}
-	if before != nil && !before.Groups.Equal(identity.Groups) {
-		// The connection and the coordinators keep decisions that rest on the groups of the first token.
-		return &sasl.Failure{Reason: reasonExpired, Message: "the new token has other groups, so the client must connect again"}
-	}
 	if err := c.service.sleepUntil(ctx, c.service.penalties.succeed(c.session.Host(), c.exchange.Claimed())); err != nil {
 		return err
 	}
@@ -147,7 +143,7 @@ func (c *conversation) succeed(ctx context.Context, identity *sasl.Identity) err
 	}
 
 	outcome := c.outcome(identity.Name, before != nil, nil)
-	outcome.Groups = identity.Groups.Names
+	outcome.Groups = identity.Groups
 	c.service.report(outcome)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
 )
 
@@ -35,7 +36,7 @@ type Outcome struct {
 	// User is "" after a failure with a name that no user has.
 	User string
 	// Groups are those of an accepted token.
-	Groups []string
+	Groups principals.TokenGroups
 	// Again says that the connection had logged in before.
 	Again bool
 	// Failure is nil after a success.

@@ -15,21 +15,41 @@ type TokenVerifier interface {
 }
 
 // CheckToken checks and reports a login by HTTP's Bearer scheme. One of the verifiers, of which there
-// must be some, has to accept it. If all reject it for good, otherwise decides, unless it is nil.
-func (s *Service) CheckToken(ctx context.Context, listener, client, token string, verifiers []TokenVerifier, otherwise sasl.Check) (*sasl.Identity, error) {
+// must be some, has to accept it. checkID is nil, or checks the ID token that the provider has sent
+// with it. That one decides if all reject the token for good, and tells the groups if the token does not.
+func (s *Service) CheckToken(ctx context.Context, listener, client, token string, verifiers []TokenVerifier, checkID sasl.Check) (*sasl.Identity, error) {
 	identity, err := verifyByAny(ctx, token, verifiers)
-	if err != nil && !isUnavailable(err) && !isFinal(err) && otherwise != nil {
-		identity, err = otherwise(ctx)
+	switch {
+	case checkID == nil:
+	case err == nil && identity.Groups.Unknown:
+		identity, err = withGroupsOfID(ctx, *identity, checkID)
+	case err != nil && !isUnavailable(err) && !isFinal(err):
+		identity, err = checkID(ctx)
 	}
+
 	outcome := Outcome{Listener: listener, Client: client, Mechanism: "Bearer"}
 	if err == nil {
 		outcome.User = identity.Name
-		outcome.Groups = identity.Groups.Names
+		outcome.Groups = identity.Groups
 	}
 	if err == nil || errors.As(err, &outcome.Failure) {
 		s.report(outcome)
 	}
 	return identity, err
+}
+
+// withGroupsOfID returns the identity of an access token with the groups of its ID token.
+func withGroupsOfID(ctx context.Context, identity sasl.Identity, checkID sasl.Check) (*sasl.Identity, error) {
+	ofID, err := checkID(ctx)
+	if isFinal(err) {
+		return nil, err
+	}
+
+	// The login needs no ID token, so after any other failure the groups just stay unknown.
+	if err == nil {
+		identity.Groups = ofID.Groups
+	}
+	return &identity, nil
 }
 
 // verifyByAny fails with the error of a verifier that may accept the token later, else the first.

@@ -82,7 +82,7 @@ func groupNames(value any) (names []string, _ error) {
 	if value == "" {
 		return nil, nil
 	}
-	if text, isText := value.(string); isText && strings.ContainsAny(text, ",; ") {
+	if text, isText := value.(string); isText && strings.ContainsAny(text, `,; ["`) {
 		// A wrong guess would skip the denies of the groups that are meant.
 		return nil, errors.New("is a text that may be one name or several; have the provider send a JSON list")
 	}

@@ -17,6 +17,7 @@ func TestGroupsOfAToken(t *testing.T) {
 		{claim: "roles", token: `{"roles": ["a"], "_claim_names": {"groups": "src1"}}`, groups: "a"},
 
 		{claim: "groups", token: `{"groups": "a,b"}`, failure: "one name or several"},
+		{claim: "groups", token: `{"groups": "[\"a\"]"}`, failure: "send a JSON list"},
 		{claim: "groups", token: `{"groups": ["a", 7]}`, failure: "list of texts"},
 		{claim: "groups", token: `{"groups": {"a": true}}`, failure: "list of texts"},
 		{claim: "groups", token: `{"groups": ["a\n"]}`, failure: "control characters"},

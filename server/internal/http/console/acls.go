@@ -82,7 +82,18 @@ func aclsPage(p *page) error {
 	t := newTable("", "Principal", "Rule", "Resource", "From?", ">")
 	t.Empty = empty{Title: "No ACLs yet", Text: "A producer needs Write on its topic. A consumer needs Read on its topic and on its group."}
 	passes := p.addFilter(t, "Principal or resource")
-	for _, a := range paged(p, t, slices.DeleteFunc(all, func(a admin.ACL) bool { return !passes(a.Principal) && !passes(a.Resource) })) {
+
+	// The filter User:NAME, to which the list of users links, also shows what applies to that user
+	// through its groups or through User:*.
+	var matching []string
+	if name, isUser := principals.Name(p.query.Get("q")); isUser {
+		matching = principals.Matching(principals.Of(name), map[string][]string{name: p.view.MemberOf(name)})
+	}
+	isHidden := func(a admin.ACL) bool {
+		return !passes(a.Principal) && !passes(a.Resource) && !slices.Contains(matching, a.Principal)
+	}
+
+	for _, a := range paged(p, t, slices.DeleteFunc(all, isHidden)) {
 		rule := badge("Allow "+acl.OperationName(a.Operation), good)
 		if a.Deny {
 			rule = badge("Deny "+acl.OperationName(a.Operation), bad)
@@ -168,7 +179,14 @@ func denialsPage(p *page) error {
 		if s.DeniedBy != nil {
 			remedy = p.button("Delete the deny", aclLink("delete-acl", *s.DeniedBy), "", alterCluster)
 		}
-		t.add(cell{Text: s.ACL.Principal, Note: s.Host, Class: "name"}, acl.OperationName(s.ACL.Operation), resourceOf(s.ACL), s.Last.UTC().Format(time.DateTime), buttons(remedy))
+
+		note := s.Host
+		if s.GroupsUnknown {
+			// Deleting the deny would let the group's real members in.
+			note += "; the token's groups are unknown, see " + principals.GroupsClaimKey
+			remedy = link{Text: "Show the ACLs", Href: "acls"}
+		}
+		t.add(cell{Text: s.ACL.Principal, Note: note, Class: "name"}, acl.OperationName(s.ACL.Operation), resourceOf(s.ACL), s.Last.UTC().Format(time.DateTime), buttons(remedy))
 	}
 	p.add(t)
 	return nil
