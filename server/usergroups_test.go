@@ -362,3 +362,39 @@ func TestGroupsOfUsersFollowANewToken(t *testing.T) {
 		t.Errorf("the client has lost %d connections", n)
 	}
 }
+
+func TestHTTPReadsGroupsIfAnyListenerDoes(t *testing.T) {
+	t.Parallel()
+	c, settings := newStaffCluster(t)
+	delete(settings, principals.GroupsClaimKey)
+	settings["listeners"] += ",STAFF://127.0.0.1:0"
+	settings["listener.security.protocol.map"] = "SASL_PLAINTEXT:SASL_PLAINTEXT,STAFF:SASL_PLAINTEXT"
+	settings["listener.name.staff.sasl.enabled.mechanisms"] = "OAUTHBEARER"
+	settings["listener.name.staff."+principals.GroupsClaimKey] = "groups"
+	c.open(t, settings)
+
+	c.overHTTP(t, 0, c.token("alice", "staff")).want("POST", recordsOfT, "1", 200)
+}
+
+func TestRESTProxyMatchesAPatternAgainForOtherGroups(t *testing.T) {
+	t.Parallel()
+	c, settings := newStaffCluster(t)
+	settings["offsets.topic.num.partitions"] = "1"
+	settings["group.consumer.min.heartbeat.interval.ms"] = "100"
+	settings["group.consumer.heartbeat.interval.ms"] = "100"
+	c.open(t, settings)
+	apitest.Must(t, c.root.CreateACLs(t.Context(), admin.ACL{Principal: "User:alice", Operation: acl.Read, ResourceType: acl.Group, Resource: "g"}))
+
+	const instance = "/consumers/g/instances/c"
+	before := c.overHTTP(t, 0, c.token("alice", "newcomers")).with("Content-Type: application/vnd.kafka.v2+json")
+	before.want("POST", "/consumers/g", `{"name":"c"}`, 200)
+	before.want("POST", instance+"/subscription", `{"topic_pattern":".*"}`, 204)
+	before.want("GET", instance+"/subscription", "", 200, "[]")
+
+	after := c.overHTTP(t, 0, c.token("alice", "staff"))
+	apitest.Eventually(t, "the subscription has the topic of the new group", func() bool {
+		after.want("GET", instance+"/records?timeout=1", "", 200)
+		topics, _ := after.want("GET", instance+"/subscription", "", 200)
+		return strings.Contains(topics, `["t"]`)
+	})
+}
