@@ -61,7 +61,9 @@ async fn produce(kafka: Kafka, topic: &str, codec: &str) -> Outcome {
 async fn consume(kafka: Kafka, verb: &str, topic: &str, argument: &str) -> Outcome {
     let consumer;
     if verb == "group" {
-        let builder = kafka.consumer(argument);
+        // krafka forgets its member id when the coordinator moves (src/consumer/group/mod.rs),
+        // so the group waits for the session of each forgotten id to end.
+        let builder = kafka.consumer(argument).session_timeout(Duration::from_secs(10));
         consumer = builder.auto_offset_reset(AutoOffsetReset::Earliest).build().await?;
         consumer.subscribe([topic]).await?;
     } else {
