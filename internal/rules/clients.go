@@ -27,7 +27,7 @@ var SafeSettings = []ClientAdvice{
 	{"kafkajs", "Pass each `send()` the records of one partition only, also in transactions. Otherwise, after a leader change, it can report success for records that no broker acknowledged."},
 	{"sarama", "`Producer.Idempotent`, and a higher `Producer.Retry.Max`."},
 	{"segmentio/kafka-go", "`RequiredAcks: kafka.RequireAll`, since by default it asks for no acknowledgement, and a higher `MaxAttempts`."},
-	{"krafka (Rust)", "Its consumer keeps trying a dead leader: set a short `metadata_max_age` and call `fetch_metadata` between polls."},
+	{"krafka (Rust)", "Its consumer keeps trying a dead leader: set a short `metadata_max_age` and call `fetch_metadata` between polls. Shorten `session_timeout` too, since a group pauses at least that long when its coordinator moves."},
 }
 
 // Properties returns the settings of the form key=value in the advice, each with a line's end.
