@@ -213,6 +213,10 @@ func (c *container) send(ctx context.Context, method string, target url.URL, hea
 	}
 	defer response.Body.Close()
 
+	if response.StatusCode == http.StatusUnauthorized {
+		keys.noteRefusal()
+	}
+
 	// The code is in a header, so a body that breaks off loses only the explanation.
 	explanation, _ := io.ReadAll(io.LimitReader(response.Body, maxMessageBytes))
 	failed := parseAzureError(response, explanation)

@@ -62,6 +62,7 @@ func TestBadAzureLocations(t *testing.T) {
 		"azure://acme.blob.core.windows.net/lake":                        "no valid storage account",
 		"azure:/acme/lake":                                               "no valid storage account",
 		"azure//acme/lake":                                               "mistyped",
+		"azure://acme/lake/%EF%BF%BF":                                    "control character",
 		"azure://acme/lake/v1.":                                          "ends with a dot",
 		"azure://acme:SECRET!@lake":                                      "has an @",
 		"azure://acme/lake?" + mockSAS:                                   sasVariable,
@@ -135,6 +136,7 @@ func TestAzureFailures(t *testing.T) {
 		{403, "AuthenticationFailed", "Signature not valid in the specified time frame", "has expired", false},
 		{403, "AuthorizationFailure", "", "firewall", false},
 		{409, "BlobArchived", "", "rehydrate", false},
+		{409, "SnapshotsPresent", "", "delete its snapshots", false},
 		{412, "LeaseIdMissing", "", "lease", false},
 		{503, "ServerBusy", "", "throttles", true},
 		{500, "OperationTimedOut", "", "the store is up", true},
@@ -162,6 +164,13 @@ func TestAzureFailures(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheFirstRequestWaitsForAThrottledStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		throttled := slices.Repeat([]mock{azureResponds(503, "ServerBusy", "")}, 8)
+		expectPut(t, openAzure(t, Options{Transport: inTurn(append(throttled, blobCreated)...)}))
+	})
 }
 
 func expectPut(t *testing.T, s Store) {
@@ -228,6 +237,7 @@ func TestAnAzureListingEndsOnlyWithoutAMarker(t *testing.T) {
 		"": page("", "2!a+b="),
 		"2!a+b=": page(`<Blob><Name>p/</Name></Blob>
 			<Blob><Name>p/a</Name><Metadata><hdi_isfolder>true</hdi_isfolder></Metadata></Blob>
+			<Blob><Name>p/A</Name><Metadata><Hdi_isfolder>true</Hdi_isfolder></Metadata></Blob>
 			<BlobPrefix><Name>p/a/</Name></BlobPrefix>
 			<Blob><Name>p/b</Name><Properties><ResourceType>directory</ResourceType></Properties></Blob>
 			<BlobPrefix><Name>p/b/</Name></BlobPrefix>`, "3"),

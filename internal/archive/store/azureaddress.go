@@ -91,12 +91,15 @@ func (a azureAddress) checkNames() error {
 		return fmt.Errorf("%s names no valid container: want %s, where CONTAINER has 3 to 63 lowercase letters, digits and single hyphens between them",
 			a.purpose.url, azureForm)
 
-	case strings.Contains(a.prefix, `\`), strings.Contains(a.prefix, "./"), strings.ContainsFunc(a.prefix, unicode.IsControl):
+	case strings.Contains(a.prefix, `\`), strings.Contains(a.prefix, "./"), strings.ContainsFunc(a.prefix, isUnlistable):
 		// Azure would refuse the objects, or store them under other names than a listing asks for.
 		return errors.New("the prefix of " + a.purpose.url + " has a backslash, a control character or a name that ends with a dot; choose another")
 	}
 	return nil
 }
+
+// isUnlistable reports whether the XML of a listing may not carry a character as it is.
+func isUnlistable(r rune) bool { return unicode.IsControl(r) || r == 0xFFFE || r == 0xFFFF }
 
 func isAzureName(name, alphabet string, longest int) bool {
 	return len(name) >= 3 && len(name) <= longest && strings.Trim(name, alphabet) == ""

@@ -10,11 +10,16 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
-// renewalPause is how long a token serves on after an attempt to renew it has failed.
-const renewalPause = time.Minute
+const (
+	// renewalPause is how long a token serves on after an attempt to renew it has failed.
+	renewalPause = time.Minute
+	// expiryMargin keeps a token from expiring on its way to the store.
+	expiryMargin = time.Minute
+)
 
 // workloadIdentity exchanges the token of a Kubernetes service account for one of Microsoft Entra ID.
 type workloadIdentity struct {
@@ -22,7 +27,10 @@ type workloadIdentity struct {
 	assertion          *keyFile[string]
 	transport          http.RoundTripper
 
-	// lock guards the other fields. It is a channel, so that a request can stop waiting for it.
+	// refused says that the store has not accepted a token since the last attempt to renew it.
+	refused atomic.Bool
+
+	// lock guards the fields below. It is a channel, so that a request can stop waiting for it.
 	lock               chan struct{}
 	token              string
 	renewAt, expiresAt time.Time
@@ -61,7 +69,7 @@ func readAssertion(path string) (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-// keys returns a token, which it renews after half of its lifetime.
+// keys returns a token, which it renews after half of its lifetime, or once the store has refused it.
 func (w *workloadIdentity) keys(ctx context.Context) (azureKeys, error) {
 	select {
 	case w.lock <- struct{}{}:
@@ -73,8 +81,9 @@ func (w *workloadIdentity) keys(ctx context.Context) (azureKeys, error) {
 	// The wall clock counts, since the monotonic one stands still while a machine is suspended.
 	now := time.Now().Round(0)
 	isValid := now.Before(w.expiresAt)
-	if isValid && now.Before(w.renewAt) {
-		return azureKeys{bearer: w.token}, nil
+	wasRefused := w.refused.Swap(false)
+	if isValid && !wasRefused && now.Before(w.renewAt) {
+		return azureKeys{bearer: w.token, issuer: w}, nil
 	}
 
 	token, lifetime, err := w.exchange(ctx)
@@ -82,13 +91,13 @@ func (w *workloadIdentity) keys(ctx context.Context) (azureKeys, error) {
 	case err == nil:
 		w.token = token
 		w.renewAt = now.Add(lifetime / 2)
-		w.expiresAt = now.Add(lifetime)
+		w.expiresAt = now.Add(lifetime - expiryMargin)
 	case isValid:
 		w.renewAt = now.Add(renewalPause)
 	default:
 		return azureKeys{}, identityError{err}
 	}
-	return azureKeys{bearer: w.token}, nil
+	return azureKeys{bearer: w.token, issuer: w}, nil
 }
 
 // exchange asks for a token once.

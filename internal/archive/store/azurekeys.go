@@ -24,6 +24,16 @@ type azureKeys struct {
 	accountKey []byte
 	sas        url.Values
 	bearer     string
+
+	// issuer is where the bearer token comes from.
+	issuer *workloadIdentity
+}
+
+// noteRefusal has a bearer token renewed before the next request.
+func (k azureKeys) noteRefusal() {
+	if k.issuer != nil {
+		k.issuer.refused.Store(true)
+	}
 }
 
 // azureKeySource returns the keys for the next request. It is safe for concurrent use.

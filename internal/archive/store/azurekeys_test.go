@@ -111,10 +111,26 @@ func TestAWorkloadIdentityRenewsItsToken(t *testing.T) {
 		expectAfter(29*time.Minute, "for-first")
 		expectAfter(time.Minute, "for-SECRET!")
 
-		// A token serves until it expires, also if it cannot be renewed.
+		// A token serves until a minute before it expires, also if it cannot be renewed.
 		entra.refuses = true
-		expectAfter(59*time.Minute, "for-SECRET!")
+		expectAfter(58*time.Minute, "for-SECRET!")
 		time.Sleep(time.Minute)
 		fails(t, s.Put(t.Context(), "x", []byte{1}), "federated credential")
 	})
+}
+
+func TestATokenThatTheStoreRefusesIsRenewed(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "token")
+	os.WriteFile(path, []byte("first"), 0o600)
+
+	entra := &mockEntra{}
+	transport := inTurn(entra.serve, azureResponds(401, "InvalidAuthenticationInfo", ""), entra.serve)
+	s := openAzure(t, Options{Credentials: "role", Getenv: identityVariables(path).get, Transport: transport})
+	fails(t, s.Put(t.Context(), "x", []byte{1}), "401")
+
+	os.WriteFile(path, []byte("second"), 0o600)
+	expectPut(t, s)
+	if entra.authorization != "Bearer for-second" {
+		t.Errorf("got %q, want a new token", entra.authorization)
+	}
 }

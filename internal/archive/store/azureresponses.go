@@ -32,16 +32,37 @@ func isAzureSuccess(method string, response *http.Response) bool {
 
 // blobListing is a page of List Blobs.
 type blobListing struct {
-	XMLName xml.Name `xml:"EnumerationResults"`
-	Blobs   []struct {
-		Name         string
-		Size         int64  `xml:"Properties>Content-Length"`
-		Tier         string `xml:"Properties>AccessTier"`
-		ResourceType string `xml:"Properties>ResourceType"`
-		IsFolder     string `xml:"Metadata>hdi_isfolder"`
-	} `xml:"Blobs>Blob"`
-	Directories []string `xml:"Blobs>BlobPrefix>Name"`
+	XMLName     xml.Name     `xml:"EnumerationResults"`
+	Blobs       []listedBlob `xml:"Blobs>Blob"`
+	Directories []string     `xml:"Blobs>BlobPrefix>Name"`
 	NextMarker  string
+}
+
+type listedBlob struct {
+	Name         string
+	Size         int64  `xml:"Properties>Content-Length"`
+	Tier         string `xml:"Properties>AccessTier"`
+	ResourceType string `xml:"Properties>ResourceType"`
+	Metadata     struct {
+		Pairs []metadataPair `xml:",any"`
+	}
+}
+
+type metadataPair struct {
+	XMLName xml.Name
+	Value   string `xml:",chardata"`
+}
+
+// isDirectory reports whether this is the empty blob that a hierarchical namespace, or a tool such as
+// Hadoop, keeps for a directory.
+func (b listedBlob) isDirectory() bool {
+	for _, pair := range b.Metadata.Pairs {
+		// Azure keeps the case in which a tool has written the name.
+		if strings.EqualFold(pair.XMLName.Local, "hdi_isfolder") && strings.EqualFold(pair.Value, "true") {
+			return true
+		}
+	}
+	return b.ResourceType == "directory"
 }
 
 // entries returns the objects and directories of a page, without the prefix that was listed.
@@ -49,8 +70,7 @@ func (page blobListing) entries(prefix string) []Entry {
 	var entries []Entry
 	for _, blob := range page.Blobs {
 		e := Entry{Name: strings.TrimPrefix(blob.Name, prefix), Size: blob.Size}
-		if e.Name == "" || blob.ResourceType == "directory" || strings.EqualFold(blob.IsFolder, "true") {
-			// A hierarchical namespace, and tools such as Hadoop, keep an empty blob for each directory.
+		if e.Name == "" || blob.isDirectory() {
 			continue
 		}
 
@@ -138,8 +158,9 @@ func (a azureAddress) diagnose(verb string, err error, worked bool) diagnosis {
 	d := diagnosis{reason: strings.Join(strings.Fields(err.Error()), " "), failure: e.classify()}
 
 	remedy := a.remedyForRefusal(verb, e)
-	if remedy != "" {
-		// Some of these have the status 409, which otherwise passes.
+	isKnownRefusal := remedy != ""
+	if isKnownRefusal {
+		// The code overrules the status, since a 409 alone would be repeated.
 		d.failure = refused
 	}
 	d.remedy = cmp.Or(remedy, a.remedyForOthers(err))

@@ -24,7 +24,7 @@ func (p *purpose) shouldRepeat(f failure, worked bool, attempts int, failing tim
 		return failing <= p.outageTimeout
 	case f == busy:
 		// Something is at the address.
-		return attempts < 5 && failing < firstTimeout
+		return failing < min(firstTimeout, p.outageTimeout)
 	}
 
 	// A store that has never worked is more likely mistyped than away.
