@@ -21,6 +21,19 @@ func (o *catalogOptions) addFlags(c *cobra.Command) {
 	c.Flags().StringVar(&o.CertificateFile, "catalog-tls-cert", "", "a PEM `FILE` with the catalog's certificate")
 	c.Flags().StringVar(&o.KeyFile, "catalog-tls-key", "", "a PEM `FILE` with its key, unless the certificate's file has that")
 	c.Flags().StringVar(&o.TokenFile, "catalog-token-file", "", "a `FILE` with the token that the catalog's clients must send")
+
+	c.PreRunE = func(*cobra.Command, []string) error { return refuseEmptyFiles(c) }
+}
+
+// refuseEmptyFiles keeps a shell variable that is not set from turning off the catalog's token or TLS.
+func refuseEmptyFiles(c *cobra.Command) error {
+	for _, name := range []string{"catalog-tls-cert", "catalog-token-file"} {
+		flag := c.Flags().Lookup(name)
+		if flag.Changed && flag.Value.String() == "" {
+			return app.Usagef("--%s is empty", name).WithHint("name a file, or leave the flag out")
+		}
+	}
+	return nil
 }
 
 // serve starts the catalog if a flag asks for it.

@@ -119,5 +119,6 @@ func TestBadCatalogFlagsAreMistakesOfUsage(t *testing.T) {
 	file := sh.write("system.yaml", tableFile)
 
 	sh.expect(connector("run", "-f", file, "--catalog-token-file", "token"), 2, "needs --catalog-addr")
+	sh.expect(connector("run", "-f", file, "--catalog-addr", "127.0.0.1:0", "--catalog-token-file="), 2, "--catalog-token-file is empty")
 	sh.expect(connector("run", "-f", file, "--catalog-addr", "127.0.0.1:0", "--catalog-token-file", secret), 2, "--catalog-token-file: ")
 }

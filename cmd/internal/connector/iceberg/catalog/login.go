@@ -71,8 +71,10 @@ func (l login) exchange(r *http.Request) response {
 	shown := clientSecrets(r)
 	switch r.PostForm.Get("grant_type") {
 	case clientCredentialsGrant:
+		// Only the client secret counts.
 	case tokenExchangeGrant:
-		// This is how Iceberg's Java client refreshes its token.
+		// This is how Iceberg's Java client refreshes its token. The subject_token is ignored, since
+		// Trino puts a token of its own making there.
 		shown = append(shown, bearerToken(r))
 	default:
 		return oauthError(http.StatusBadRequest, "unsupported_grant_type", "use the grant_type "+clientCredentialsGrant)

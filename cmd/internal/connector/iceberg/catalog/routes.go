@@ -116,6 +116,7 @@ func (c *routes) findMissing(ctx context.Context) map[string]bool {
 	return missing
 }
 
+// loadTable returns the newest version. It has all snapshots, which a client that asks for snapshots=refs accepts.
 func (c *routes) loadTable(r *http.Request) response {
 	name := r.PathValue("table")
 	table, isKnown := c.tables[name]
