@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -21,6 +22,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/api/apitest"
@@ -119,6 +121,27 @@ func wantDeniedWrite(t *testing.T, c *kgo.Client) {
 	t.Helper()
 	if err := writeToT(t, c); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("got %v, want a denial", err)
+	}
+}
+
+func TestBrokerRefusesMistypedMemberships(t *testing.T) {
+	c, settings := newStaffCluster(t)
+	c.open(t, settings)
+	root := c.withToken(t, c.token("root"))
+
+	for user, group := range map[string]string{"alice": "Group:staff", "bob": " staff", "Group:guests": "staff"} {
+		options, err := json.Marshal(tags.UserOptions{Name: user, MemberOf: []string{group}})
+		apitest.Must(t, err)
+
+		// The SDK would not send this request.
+		request := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+		request.UnknownTags.Set(tags.AlterUser, options)
+		response, err := request.RequestWith(t.Context(), root)
+		apitest.Must(t, err)
+
+		if code := response.Results[0].ErrorCode; code != kerr.UnacceptableCredential.Code {
+			t.Errorf("%q in %q: got the code %d, want a refusal", user, group, code)
+		}
 	}
 }
 

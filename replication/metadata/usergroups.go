@@ -40,8 +40,12 @@ func (d *draft) setGroups(name string, groups []string) Result {
 	if err := CheckUserName(name); err != nil {
 		return reject(Malformed, "%v", err)
 	}
-	if err := principals.CheckTypedGroups(groups...); err != nil {
-		return reject(Malformed, "%v", err)
+
+	// Every release must replay this alike, so the search for typing mistakes precedes the proposal.
+	for _, group := range groups {
+		if err := principals.CheckGroup(group); err != nil {
+			return reject(Malformed, "%v", err)
+		}
 	}
 
 	d.putMember(member{name, principals.GroupSet(groups)})

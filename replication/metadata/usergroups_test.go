@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -37,7 +38,7 @@ func TestGroupsBelongToTheName(t *testing.T) {
 
 	// What is rejected changes no group.
 	m.want(UserExists, alterUser(UserChange{Name: "alice", MustBeNew: true, SetGroups: true}))
-	for _, bad := range []string{"", "*", "Group:a", " a", "a\n"} {
+	for _, bad := range []string{"", "*", "a\n", "\xff", strings.Repeat("a", 1001)} {
 		m.want(Malformed, setGroupsOf("alice", bad))
 	}
 

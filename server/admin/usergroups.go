@@ -37,9 +37,9 @@ func (s *Service) Memberships(ctx context.Context, names ...string) (map[string]
 	return groups, err
 }
 
-// checkMemberOf returns an error unless the cluster can store these groups.
-func (s *Service) checkMemberOf(ctx context.Context, op string, groups []string) error {
-	if err := principals.CheckTypedGroups(groups...); err != nil {
+// checkMemberOf returns an error unless the cluster can store these groups for a name.
+func (s *Service) checkMemberOf(ctx context.Context, op, name string, groups []string) error {
+	if err := principals.CheckMemberOf(name, groups...); err != nil {
 		return &Error{Op: op, Code: kerr.InvalidRequest, Message: err.Error()}
 	}
 	return s.requireGroups(ctx, op)

@@ -143,7 +143,7 @@ func (s *Service) alterUser(ctx context.Context, verb string, request *kmsg.Alte
 		return &Error{Op: op, Code: kerr.UnacceptableCredential, Message: err.Error()}
 	}
 	if options.MemberOf != nil {
-		if err := s.checkMemberOf(ctx, op, options.MemberOf); err != nil {
+		if err := s.checkMemberOf(ctx, op, options.Name, options.MemberOf); err != nil {
 			return err
 		}
 	}

@@ -271,6 +271,9 @@ const usersStory = `
 	<alice-MARK user password alice --new-password-file -
 	MILLRACE_PASSWORD=alice-MARK topic list --user alice
 	user create dave -P bob
+	user create Group:interns --member-of staff
+	user alter Group:interns --member-of staff
+	cluster quotas set --for user=Group:staff producer_byte_rate=1MB --dry-run
 	user describe bob
 	user delete admin -y
 	user delete carol nobody -y

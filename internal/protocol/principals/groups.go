@@ -88,6 +88,14 @@ func CheckTypedGroups(groups ...string) error {
 	return nil
 }
 
+// CheckMemberOf returns an error unless an administrator may give these groups to a user.
+func CheckMemberOf(user string, groups ...string) error {
+	if len(groups) > 0 && IsGroup(Parse(user)) {
+		return fmt.Errorf("%.80q: a group cannot be a member of groups; name each of its users", user)
+	}
+	return CheckTypedGroups(groups...)
+}
+
 // GroupSet returns a sorted copy of some names, each once. It is never nil.
 func GroupSet(names []string) []string {
 	set := append([]string{}, names...)

@@ -172,6 +172,11 @@ func (o *quotaOptions) list([]string) (quotaAction, error) {
 }
 
 func (o *quotaOptions) set(args []string) (quotaAction, error) {
+	if user := o.entity[admin.QuotaUser]; principals.IsGroup(principals.Parse(user)) {
+		// This is no error, since a user may have such a name.
+		o.app.Notef("a group cannot have a quota, so this limits only a user who logs in as %q", user)
+	}
+
 	var given app.Pairs
 	for _, arg := range args {
 		if err := given.Set(arg); err != nil {

@@ -46,12 +46,13 @@ Groups belong to the name, as its ACLs do: they also count for a certificate or 
 		name := userName(args[0])
 		o.setsRole = cmd.Flags().Changed("superuser")
 
-		switch {
-		case !o.setsRole && o.memberOf == nil:
+		if !o.setsRole && o.memberOf == nil {
 			return app.Usagef("user alter needs --member-of, --superuser or --superuser=false").WithHint("for a new password: millrace user password " + app.ShellWord(name))
-		case o.memberOf != nil && principals.IsGroup(principals.Parse(args[0])):
-			return app.Usagef("a group cannot be a member of groups").WithHint("name each of its users")
 		}
+		if err := principals.CheckMemberOf(name, o.memberOf...); err != nil {
+			return app.Usagef("%v", err)
+		}
+
 		return a.Request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return o.run(ctx, c, name) })
 	}
 	return c

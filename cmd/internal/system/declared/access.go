@@ -42,15 +42,12 @@ func (l *loader) readUser(entry yamlfile.Node) {
 }
 
 func readMemberOf(user, list yamlfile.Node) []string {
-	if principals.IsGroup(principals.Parse(user.Key)) {
-		user.Faultf("a group cannot be a member of groups; name each of its users")
-	}
 	refuseSplitName(list)
 
 	var groups []string
 	for _, item := range list.List() {
 		group := item.Text()
-		if err := principals.CheckTypedGroups(group); err != nil {
+		if err := principals.CheckMemberOf(user.Key, group); err != nil {
 			item.Faultf("%w", err)
 		}
 		groups = append(groups, group)

@@ -180,6 +180,10 @@ func (s *Service) check(view *metadata.View, cmd metadata.AlterUsers, change met
 	if failure := s.checkRPC(); failure != nil && len(change.Set) > 0 {
 		return failure
 	}
+	if err := principals.CheckMemberOf(change.Name, change.Groups...); err != nil {
+		return apierror.New(kerr.UnacceptableCredential, err.Error())
+	}
+
 	cmd.Changes = []metadata.UserChange{change}
 	if err := view.RequireGroupsFor(&cmd); err != nil {
 		return fromChange(err)
