@@ -113,6 +113,7 @@ func (c *container) download(ctx context.Context, name string, position, size in
 		return nil, err
 	}
 	if err != nil {
+		// Azure always honors a range, so something else has responded. The causes that checkRange names are those of S3.
 		return nil, azureError{status: response.StatusCode, message: "the response is not the range " + wanted}
 	}
 
@@ -142,6 +143,8 @@ func (c *container) List(ctx context.Context, dir string) ([]Entry, error) {
 }
 
 func (c *container) ListPages(ctx context.Context, dir string, visit func([]Entry) error) error {
+	seen := directorySet{}
+
 	for marker := ""; ; {
 		var page blobListing
 		err := c.retries.do(ctx, "list", dir, 0, func(ctx context.Context) (err error) {
@@ -151,6 +154,9 @@ func (c *container) ListPages(ctx context.Context, dir string, visit func([]Entr
 		if err != nil {
 			return err
 		}
+
+		// Azure can list a directory again on each page that its blobs reach.
+		page.Directories = seen.addNew(page.Directories)
 
 		if err := visit(page.entries(c.prefix + dir)); err != nil {
 			return err

@@ -229,20 +229,21 @@ func TestAStallAtAzureEndsAndShowsNoToken(t *testing.T) {
 	})
 }
 
+func listingPage(blobs, next string) mock {
+	return azureResponds(200, "", "<EnumerationResults><Blobs>"+blobs+"</Blobs><NextMarker>"+next+"</NextMarker></EnumerationResults>")
+}
+
 func TestAnAzureListingEndsOnlyWithoutAMarker(t *testing.T) {
-	page := func(blobs, next string) mock {
-		return azureResponds(200, "", "<EnumerationResults><Blobs>"+blobs+"</Blobs><NextMarker>"+next+"</NextMarker></EnumerationResults>")
-	}
 	pages := map[string]mock{
-		"": page("", "2!a+b="),
-		"2!a+b=": page(`<Blob><Name>p/</Name></Blob>
+		"": listingPage("", "2!a+b="),
+		"2!a+b=": listingPage(`<Blob><Name>p/</Name></Blob>
 			<Blob><Name>p/a</Name><Metadata><hdi_isfolder>true</hdi_isfolder></Metadata></Blob>
 			<Blob><Name>p/A</Name><Metadata><Hdi_isfolder>true</Hdi_isfolder></Metadata></Blob>
 			<BlobPrefix><Name>p/a/</Name></BlobPrefix>
 			<Blob><Name>p/b</Name><Properties><ResourceType>directory</ResourceType></Properties></Blob>
 			<BlobPrefix><Name>p/b/</Name></BlobPrefix>`, "3"),
-		"3": page("", "4"),
-		"4": page("<Blob><Name>p/c</Name><Properties><Content-Length>7</Content-Length><AccessTier>Archive</AccessTier></Properties></Blob>", ""),
+		"3": listingPage("", "4"),
+		"4": listingPage("<Blob><Name>p/c</Name><Properties><Content-Length>7</Content-Length><AccessTier>Archive</AccessTier></Properties></Blob>", ""),
 	}
 	s := openAzure(t, Options{Transport: mock(func(w http.ResponseWriter, r *http.Request) { pages[r.FormValue("marker")](w, r) })})
 
@@ -252,9 +253,26 @@ func TestAnAzureListingEndsOnlyWithoutAMarker(t *testing.T) {
 		t.Errorf("got %v and %v, want %v", got, err, want)
 	}
 
-	pages["4"] = page("", "4")
+	pages["4"] = listingPage("", "4")
 	_, err = s.List(t.Context(), "")
 	fails(t, err, "repeats a page")
+}
+
+func TestADirectoryThatAzureListsTwiceIsVisitedOnce(t *testing.T) {
+	const cluster = "<BlobPrefix><Name>p/cluster/</Name></BlobPrefix>"
+	const other = "<BlobPrefix><Name>p/other/</Name></BlobPrefix>"
+	s := openAzure(t, Options{Transport: inTurn(listingPage(cluster, "2"), listingPage(cluster+other, ""))})
+
+	var got []Entry
+	err := s.ListPages(t.Context(), "", func(page []Entry) error {
+		got = append(got, page...)
+		return nil
+	})
+
+	want := []Entry{{Name: "cluster/"}, {Name: "other/"}}
+	if !slices.Equal(got, want) || err != nil {
+		t.Errorf("got %v and %v, want %v", got, err, want)
+	}
 }
 
 func TestVersioningAtAzureIsNoticed(t *testing.T) {

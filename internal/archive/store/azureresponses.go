@@ -65,6 +65,21 @@ func (b listedBlob) isDirectory() bool {
 	return b.ResourceType == "directory"
 }
 
+// directorySet has the directories that a listing has named so far.
+type directorySet map[string]bool
+
+// addNew adds some directories, and returns those that the set lacked.
+func (s directorySet) addNew(names []string) []string {
+	var added []string
+	for _, name := range names {
+		if !s[name] {
+			s[name] = true
+			added = append(added, name)
+		}
+	}
+	return added
+}
+
 // entries returns the objects and directories of a page, without the prefix that was listed.
 func (page blobListing) entries(prefix string) []Entry {
 	var entries []Entry
