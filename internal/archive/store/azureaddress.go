@@ -113,19 +113,31 @@ func (a azureAddress) parseEndpoint(text string) (url.URL, error) {
 	}
 
 	host := strings.ToLower(u.Hostname())
-	label, _, hasDomain := strings.Cut(host, ".")
-	isOtherAccount := strings.Contains(host, ".blob.core.") && strings.TrimSuffix(label, "-secondary") != a.account
-	if u.User != nil || isOtherAccount || strings.Contains(host, ".dfs.core.") {
+	if u.User != nil || a.isOtherService(host) {
 		return url.URL{}, errors.New(a.purpose.owner + "'s endpoint is not the account's blob service: want a host such as ACCOUNT.blob.core.windows.net")
 	}
 
 	endpoint := url.URL{Scheme: u.Scheme, Host: strings.ToLower(u.Host)}
 	namesAccount := strings.Trim(u.Path, "/") != ""
+	hasDomain := strings.Contains(host, ".")
 	if namesAccount || !hasDomain || net.ParseIP(host) != nil {
 		// An emulator's host does not name the account, so the path does.
 		endpoint.Path = "/" + a.account
 	}
 	return endpoint, nil
+}
+
+// isOtherService reports whether a host belongs to Azure, but is not this account's blob service.
+func (a azureAddress) isOtherService(host string) bool {
+	if strings.Contains(host, ".dfs.core.") {
+		// The Data Lake service has the same files, but another API.
+		return true
+	}
+
+	// An account's replica in a second region is named ACCOUNT-secondary.
+	label, _, _ := strings.Cut(host, ".")
+	account := strings.TrimSuffix(label, "-secondary")
+	return strings.Contains(host, ".blob.core.") && account != a.account
 }
 
 func (a azureAddress) String() string { return "azure://" + path.Join(a.account, a.name, a.prefix) }

@@ -93,6 +93,7 @@ func (w *workloadIdentity) keys(ctx context.Context) (azureKeys, error) {
 		w.renewAt = now.Add(lifetime / 2)
 		w.expiresAt = now.Add(lifetime - expiryMargin)
 	case isValid:
+		// The old token serves on, so an outage of Entra ID fails no request until that token expires.
 		w.renewAt = now.Add(renewalPause)
 	default:
 		return azureKeys{}, identityError{err}
@@ -126,6 +127,11 @@ func (w *workloadIdentity) exchange(ctx context.Context) (token string, lifetime
 	}
 	defer response.Body.Close()
 
+	return readGrant(response, assertion)
+}
+
+// readGrant returns the token in a response of Entra ID. Its errors leave out the assertion that was sent.
+func readGrant(response *http.Response, assertion string) (token string, lifetime time.Duration, err error) {
 	var grant struct {
 		Token       string `json:"access_token"`
 		Seconds     int32  `json:"expires_in"`

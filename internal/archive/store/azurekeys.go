@@ -19,7 +19,7 @@ const (
 	sasVariable = "AZURE_STORAGE_SAS_TOKEN"
 )
 
-// azureKeys authorize a request. Exactly one field is set.
+// azureKeys authorize a request. Exactly one of the first three fields is set.
 type azureKeys struct {
 	accountKey []byte
 	sas        url.Values
