@@ -26,8 +26,31 @@ func (c *Cluster) startDetached(n int) error {
 		command.Wait()
 		return fmt.Errorf("note process of node %d: %w", n, err)
 	}
-	go command.Wait() // so that a node that fails at once is no zombie here
+
+	exited := make(chan struct{})
+	go func() {
+		command.Wait() // so that a node that fails at once is no zombie here
+		close(exited)
+	}()
+	awaitCommandLine(pid, exited)
 	return nil
+}
+
+// awaitCommandLine waits until a new process shows its arguments, or has exited. Linux shows none for a
+// moment after the start, and detachedPid would take the node for ended.
+func awaitCommandLine(pid int, exited <-chan struct{}) {
+	for {
+		line, err := commandLine(pid)
+		if err != nil || len(line) > 0 {
+			return
+		}
+
+		select {
+		case <-exited:
+			return
+		case <-time.After(time.Millisecond):
+		}
+	}
 }
 
 // detachedPid returns a node's process ID, or 0. The ID may have been reused, so where the system
