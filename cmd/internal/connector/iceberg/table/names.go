@@ -62,15 +62,28 @@ func writtenFor(tableUUID, name string) (version int64, isOwn bool) {
 	return version, err == nil
 }
 
+const (
+	versionPrefix = metadataDir + "v"
+	versionSuffix = ".metadata.json"
+)
+
 func versionName(version int64) string {
-	return fmt.Sprintf("%sv%d.metadata.json", metadataDir, version)
+	return versionPrefix + strconv.FormatInt(version, 10) + versionSuffix
 }
 
-// parseVersionName is the reverse of versionName.
+// parseVersionName is the reverse of versionName. Each commit calls it several times for every version file.
 func parseVersionName(name string) (version int64, isVersion bool) {
-	digits := strings.TrimSuffix(strings.TrimPrefix(name, metadataDir+"v"), ".metadata.json")
-	version, err := strconv.ParseInt(digits, 10, 64)
-	return version, err == nil && version > 0 && name == versionName(version)
+	rest, hasPrefix := strings.CutPrefix(name, versionPrefix)
+	digits, hasSuffix := strings.CutSuffix(rest, versionSuffix)
+	if !hasPrefix || !hasSuffix || strings.HasPrefix(digits, "0") {
+		return 0, false
+	}
+
+	number, err := strconv.ParseUint(digits, 10, 63)
+	if err != nil {
+		return 0, false
+	}
+	return int64(number), true
 }
 
 // isHidden reports whether an entry is one such as .keep or .DS_Store, with which a folder counts as empty.

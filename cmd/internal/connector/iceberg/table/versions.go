@@ -33,7 +33,7 @@ func (t *Table) listMetadata(ctx context.Context) (metadataListing, error) {
 		return metadataListing{}, err
 	}
 
-	listed := metadataListing{versionSizes: map[int64]int64{}}
+	listed := metadataListing{versionSizes: make(map[int64]int64, len(entries))}
 	for _, entry := range entries {
 		name := metadataDir + entry.Name
 		version, isVersion := parseVersionName(name)
