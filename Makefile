@@ -52,7 +52,8 @@ demo cluster cluster-down cluster-clean test test-slow lint docs test-external e
   test-arm64 compat interop schemas simulate copy-check planted compile-ahead recent-files: QUICK ?= 1
 # It still inlines where tests spend their time or count allocations.
 MODULE      := github.com/millrace/millrace
-INLINED     := std github.com/klauspost/... $(MODULE)/segment/... $(MODULE)/log/... $(MODULE)/internal/schema/schemaformat/...
+INLINED     := std github.com/klauspost/... $(MODULE)/segment/... $(MODULE)/log/... $(MODULE)/internal/schema/schemaformat/... \
+               $(MODULE)/replication/metadata $(MODULE)/server/internal/auth/acl
 QUICK_FLAGS := "-gcflags=all=-dwarf=false -l" $(INLINED:%=-gcflags=%=-dwarf=false)
 export GOFLAGS = $(COMMON_FLAGS) $(if $(QUICK),$(QUICK_FLAGS))
 

@@ -15,16 +15,26 @@ import (
 // again in every package that can reach a View.
 type table[V any] struct{ tree *iradix.Tree }
 
+// tableGet returns the value of a key, and whether there is one.
+//
+// It must stay small enough to be inlined. A package that inlines a method of View cannot see what
+// a call of a generic function does with the key, and would copy each key to the heap.
 func tableGet[V any](t table[V], key []byte) (V, bool) {
-	var none V
-	if t.tree == nil {
-		return none, false
+	value, found := treeGet(t.tree, key).(V)
+	return value, found
+}
+
+// treeGet returns the value of a key, or nil if there is none. The tree may be nil. Inlining it
+// would make tableGet too large.
+//
+//go:noinline
+func treeGet(tree *iradix.Tree, key []byte) any {
+	if tree == nil {
+		return nil
 	}
-	v, ok := t.tree.Get(key)
-	if !ok {
-		return none, false
-	}
-	return v.(V), true
+
+	value, _ := tree.Get(key)
+	return value
 }
 
 func tablePut[V any](t table[V], key []byte, value V) table[V] {

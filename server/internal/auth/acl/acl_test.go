@@ -158,8 +158,12 @@ func TestRunReplacesTheIndex(t *testing.T) {
 		if synctest.Wait(); f.index.Load().version != f.View().ACLsVersion() {
 			t.Error("the index is stale")
 		}
-		if n := testing.AllocsPerRun(10, func() { f.Authorize(Subject{Principal: "User:a"}, Action{Read, Topic, "topic"}) }); n > 0 {
-			t.Errorf("a decision allocates %v times", n)
+
+		for _, subject := range []Subject{{Principal: "User:a"}, {Principal: "User:a", ByPassword: true}} {
+			allocations := testing.AllocsPerRun(10, func() { f.Authorize(subject, Action{Read, Topic, "topic"}) })
+			if allocations > 0 {
+				t.Errorf("a decision for %+v allocates %v times", subject, allocations)
+			}
 		}
 	})
 }
