@@ -144,7 +144,7 @@ func TestDemo(t *testing.T) {
 	if !want.MatchString(line) {
 		t.Errorf("the last line is %q", line)
 	}
-	for _, part := range []string{"SIGKILL to broker", "before the kill", "durability                 fsync", "member-1 [", "bytes on disk"} {
+	for _, part := range []string{"SIGKILL to broker", "is in sync again", "before the kill", "durability                 fsync", "member-1 [", "bytes on disk"} {
 		if !strings.Contains(out.String(), part) {
 			t.Errorf("it does not show %q:\n%s", part, out)
 		}

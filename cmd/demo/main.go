@@ -3,8 +3,9 @@
 // It starts three broker processes in a temporary folder, loads 50,000 real
 // GitHub events into a topic of 6 partitions and 3 replicas at full speed, while
 // two members of a consumer group read them, kills the leader of a partition
-// with SIGKILL in mid-load, starts it again, waits until the group has committed
-// everything, and says what became of every single event. It ends with one line:
+// with SIGKILL in mid-load, starts it again, waits until it is in sync and the
+// group has committed everything, and says what became of every single event.
+// It ends with one line:
 //
 //	demo: ok acked=N consumed=N lost=0 duplicated=0 out_of_order=0 gap_ms=N rate_mb_s=N
 //

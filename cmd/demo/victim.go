@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"time"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 const (
@@ -17,6 +19,8 @@ const (
 	leastPart = 0.1
 	// downTime is how long the killed broker stays down.
 	downTime = 3 * time.Second
+	// syncedInterval is how often the restarted broker is asked whether it is in sync.
+	syncedInterval = 50 * time.Millisecond
 )
 
 // victim kills the leader of a partition and starts it again.
@@ -69,7 +73,36 @@ func (v *victim) kill(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(v.out, "  broker %d is ready again after %d ms\n", v.node, time.Since(begin).Milliseconds())
+
+	if err := v.waitSynced(ctx); err != nil {
+		return err
+	}
+	fmt.Fprintf(v.out, "  broker %d is in sync again after %d ms\n", v.node, time.Since(begin).Milliseconds())
 	return nil
+}
+
+// waitSynced waits until the restarted broker says that all its replicas are in sync.
+func (v *victim) waitSynced(ctx context.Context) error {
+	url := "http://" + v.cluster.HTTPAddr(v.node) + "/readyz?synced"
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+
+	for {
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			return fmt.Errorf("ask broker %d whether it is in sync: %w", v.node, err)
+		}
+		response.Body.Close()
+		if response.StatusCode == http.StatusOK {
+			return nil
+		}
+
+		if !timeutil.Sleep(ctx, syncedInterval) {
+			return fmt.Errorf("broker %d is not in sync: %w", v.node, context.Cause(ctx))
+		}
+	}
 }
 
 // wait waits until the killed broker is back, and checks that it was killed in
