@@ -29,7 +29,7 @@ const (
 	// leaderTimeout is how long a partition may be without a leader that responds.
 	leaderTimeout = 10 * time.Second
 	retryPause    = 50 * time.Millisecond
-	// concurrency bounds the partitions that one call writes to, or asks for offsets, at a time.
+	// concurrency bounds the partitions that one call writes to, or finds the bounds of, at a time.
 	concurrency = 32
 	// maxResponse bounds a response, and so an inflated batch.
 	maxResponse = 32 << 20
@@ -263,16 +263,32 @@ func (c caller) throttleLeft() time.Duration {
 	return time.Until(c.gateway.throttled[usage{c.who.Principal, c.operation}])
 }
 
-// atLeader calls try with the partition's leader, and again until the deadline while its error
-// awaits a leader, or its key index.
+// atLeader calls try with the partition's leader, as often as awaitLeaders does.
 func (t *Topic) atLeader(ctx context.Context, partition int32, deadline time.Time, try func(metadata.NodeID) *Error) *Error {
-	for ctx.Err() == nil {
-		failure := unreachable(partition, "it has no leader")
-		if node, known := t.leader(partition); known {
-			failure = try(node)
-		} else {
-			t.gateway.config.Cluster.Demand(transport.GroupID{Topic: t.meta.ID, Partition: partition})
+	return t.awaitLeaders(ctx, partition, deadline, func() *Error {
+		leader, failure := t.demandLeader(partition)
+		if failure != nil {
+			return failure
 		}
+		return try(leader)
+	})
+}
+
+// demandLeader returns a partition's leader. If it has none, it tells the brokers that a client waits.
+func (t *Topic) demandLeader(partition int32) (metadata.NodeID, *Error) {
+	leader, known := t.leader(partition)
+	if !known {
+		t.gateway.config.Cluster.Demand(transport.GroupID{Topic: t.meta.ID, Partition: partition})
+		return 0, unreachable(partition, "it has no leader")
+	}
+	return leader, nil
+}
+
+// awaitLeaders calls try, and again until the deadline while its error awaits a leader, or a key index.
+// If ctx ends, the error names the given partition.
+func (t *Topic) awaitLeaders(ctx context.Context, partition int32, deadline time.Time, try func() *Error) *Error {
+	for ctx.Err() == nil {
+		failure := try()
 		loading := failure != nil && failure.Code == kerr.NotEnoughReplicas && t.meta.Keyed()
 		if failure == nil || !failure.awaitsLeader() && !loading || time.Now().After(deadline) {
 			return failure

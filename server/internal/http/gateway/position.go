@@ -3,20 +3,10 @@ package gateway
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/replication/metadata"
-)
-
-// The special timestamps of ListOffsets, and the isolation levels. All reads are readCommitted.
-const (
-	latest, earliest               = -1, -2
-	readUncommitted, readCommitted = 0, 1
 )
 
 // Start and End are the ends of a log.
@@ -38,42 +28,61 @@ func (t *Topic) Seek(ctx context.Context, partitions []int32, from rules.Positio
 		if err := t.checkPartition(p); err != nil {
 			return nil, err
 		}
-		c.ranges = append(c.ranges, offsetRange{partition: p, until: noEnd})
 	}
-	lookups, ctx := errgroup.WithContext(ctx)
-	lookups.SetLimit(concurrency)
-	for i := range c.ranges {
-		lookups.Go(func() (err error) {
-			r := &c.ranges[i]
-			if r.next, err = t.resolve(ctx, r.partition, from); err == nil && until != nil {
-				r.until, err = t.resolve(ctx, r.partition, *until)
-			}
-			return err
-		})
+
+	starts, err := t.resolve(ctx, partitions, from)
+	if err != nil {
+		return nil, err
 	}
-	return c, lookups.Wait()
+	var ends map[int32]int64
+	if until != nil {
+		ends, err = t.resolve(ctx, partitions, *until)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	for _, p := range partitions {
+		r := offsetRange{partition: p, next: starts[p], until: noEnd}
+		if until != nil {
+			r.until = ends[p]
+		}
+		c.ranges = append(c.ranges, r)
+	}
+	return c, nil
 }
 
 var errTooManyPartitions = errorf(kerr.InvalidRequest, "one read covers %d partitions at most: name some with partition", MaxPartitions)
 
 // resolve leaves an absolute offset below the log's start as it is, so that the reader reports the gap.
-func (t *Topic) resolve(ctx context.Context, partition int32, p rules.Position) (int64, error) {
+func (t *Topic) resolve(ctx context.Context, partitions []int32, p rules.Position) (map[int32]int64, error) {
 	if p == Start {
-		return t.listOffset(ctx, partition, earliest, readCommitted)
+		return t.listOffsets(ctx, partitions, earliest, readCommitted)
 	}
 	// The end is asked for first: a record that arrives after a search by time must not be passed.
-	end, err := t.listOffset(ctx, partition, latest, readCommitted)
-	log := rules.Bounds{End: end}
-	switch {
-	case err != nil || p == End:
-		return end, err
-	case p.Origin == rules.AtTime:
-		log.Found, err = t.listOffset(ctx, partition, max(p.N, 0), readCommitted)
-	case p.Origin != rules.AtOffset:
-		log.Start, err = t.listOffset(ctx, partition, earliest, readCommitted)
+	ends, err := t.listOffsets(ctx, partitions, latest, readCommitted)
+	if err != nil || p == End {
+		return ends, err
 	}
-	log.High = max(end, log.Start, log.Found) // the log may have grown meanwhile
-	return log.Offset(p), err
+
+	var found, starts map[int32]int64
+	switch {
+	case p.Origin == rules.AtTime:
+		found, err = t.listOffsets(ctx, partitions, max(p.N, 0), readCommitted)
+	case p.Origin != rules.AtOffset:
+		starts, err = t.listOffsets(ctx, partitions, earliest, readCommitted)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	offsets := map[int32]int64{}
+	for _, partition := range partitions {
+		log := rules.Bounds{Start: starts[partition], End: ends[partition], Found: found[partition]}
+		log.High = max(log.End, log.Start, log.Found) // the log may have grown meanwhile
+		offsets[partition] = log.Offset(p)
+	}
+	return offsets, nil
 }
 
 // Bounds returns what a group's seek to a position needs to know of some partitions, or of all if
@@ -83,55 +92,32 @@ func (t *Topic) Bounds(ctx context.Context, partitions []int32, to rules.Positio
 	if err != nil {
 		return nil, err
 	}
-	logs := map[int32]*rules.Bounds{}
-	lookups, ctx := errgroup.WithContext(ctx)
-	lookups.SetLimit(concurrency)
+
+	var all []int32
 	for _, r := range c.ranges {
-		log := &rules.Bounds{Start: r.next, End: r.until}
-		logs[r.partition] = log
-		lookups.Go(func() (err error) {
-			if log.High, err = t.listOffset(ctx, r.partition, latest, readUncommitted); err == nil && to.Origin == rules.AtTime {
-				if log.Found, err = t.listOffset(ctx, r.partition, max(to.N, 0), readUncommitted); log.Found < 0 {
-					log.Found = log.High // the records of an open transaction are older too
-				}
-			}
-			return err
-		})
+		all = append(all, r.partition)
 	}
-	return logs, lookups.Wait()
-}
-
-func (t *Topic) listRequest(timestamp int64, isolation int8, partitions ...int32) *kmsg.ListOffsetsRequest {
-	topic := listedTopic(t.Name(), timestamp, partitions)
-	return &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: -1, IsolationLevel: isolation, Topics: []kmsg.ListOffsetsRequestTopic{topic}}
-}
-
-func listedTopic(name string, timestamp int64, partitions []int32) kmsg.ListOffsetsRequestTopic {
-	topic := kmsg.ListOffsetsRequestTopic{Topic: name}
-	for _, p := range partitions {
-		topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, CurrentLeaderEpoch: -1, Timestamp: timestamp})
+	highs, err := t.listOffsets(ctx, all, latest, readUncommitted)
+	if err != nil {
+		return nil, err
 	}
-	return topic
-}
-
-func (t *Topic) listOffset(ctx context.Context, partition int32, timestamp int64, isolation int8) (offset int64, err error) {
-	request := t.listRequest(timestamp, isolation, partition)
-	failure := t.atLeader(ctx, partition, time.Now().Add(leaderTimeout), func(node metadata.NodeID) *Error {
-		response, err := t.request(ctx, node, request, maxResponse)
+	var found map[int32]int64
+	if to.Origin == rules.AtTime {
+		found, err = t.listOffsets(ctx, all, max(to.N, 0), readUncommitted)
 		if err != nil {
-			return unreachable(partition, err)
+			return nil, err
 		}
-		topics := response.(*kmsg.ListOffsetsResponse).Topics
-		if len(topics) == 0 || len(topics[0].Partitions) == 0 {
-			return unreachable(partition, "the response lacks it")
-		}
-		offset = topics[0].Partitions[0].Offset
-		return partitionError(partition, topics[0].Partitions[0].ErrorCode, nil)
-	})
-	if failure != nil {
-		return 0, failure
 	}
-	return offset, nil
+
+	logs := map[int32]*rules.Bounds{}
+	for _, r := range c.ranges {
+		log := &rules.Bounds{Start: r.next, End: r.until, High: highs[r.partition], Found: found[r.partition]}
+		if log.Found < 0 {
+			log.Found = log.High // the records of an open transaction are older too
+		}
+		logs[r.partition] = log
+	}
+	return logs, nil
 }
 
 // Offsets returns what a position means in some partitions, or in all if none is given.
