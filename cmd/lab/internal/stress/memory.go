@@ -87,8 +87,11 @@ func withinMemory(ctx context.Context, o options, c *localcluster.Cluster) (fail
 	for n := 1; n <= c.Nodes(); n++ {
 		peak, err := memory(c.Pid(n), "VmHWM")
 		peak = (peak + 1) << 20 / 1e6
-		fmt.Printf("broker %d: a peak of %d MB\n", n, peak)
-		if failures = errors.Join(failures, err); peak > o.megabytes {
+		program, programErr := memory(c.Pid(n), "RssFile")
+		fmt.Printf("broker %d: a peak of %d MB; %d MiB of the executable are resident\n", n, peak, program)
+
+		failures = errors.Join(failures, err, programErr)
+		if peak > o.megabytes {
 			failures = errors.Join(failures, fmt.Errorf("broker %d has passed its %d MB", n, o.megabytes))
 		}
 	}
