@@ -145,6 +145,6 @@ func (b *produceBatch) run(ctx context.Context) {
 		item.of.propose(ctx, item)
 	}
 	for _, p := range requests {
-		p.pooled.Release()
+		p.releaseFrame()
 	}
 }

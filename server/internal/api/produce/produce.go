@@ -46,7 +46,7 @@ type Request struct {
 	grown    atomic.Int64 // the bytes that it holds of the recompression budget
 	worked   atomic.Int64 // the time.Duration for which its batches held processor slots
 
-	pooled *network.PooledFrame // the request's buffer if it is pooled, else nil
+	pooled *network.PooledFrame // the request's buffer if it is pooled and not yet released, else nil
 	batch  *produceBatch
 	next   *Request // the next request of batch, or nil
 	// runsBatch says that batch has no goroutine, and that this request's Finish runs it.
@@ -92,6 +92,8 @@ type produceItem struct {
 func (h *Handler) Begin(ctx context.Context, pipeline *Pipeline, in *network.Request, caller *access.Caller) *Request {
 	body := in.Body.(*kmsg.ProduceRequest)
 	p := &Request{handler: h, pipeline: pipeline, body: body, view: h.router.View(), at: in.Received, size: in.Size, pooled: in.Pooled}
+	in.Pooled = nil // The connection keeps in until the response, which is long after releaseFrame.
+
 	var deniedAll *apierror.Error
 	var messages access.Messages
 	if p.transactional() {
@@ -112,6 +114,8 @@ func (h *Handler) Begin(ctx context.Context, pipeline *Pipeline, in *network.Req
 			p.items = append(p.items, item)
 		}
 	}
+	p.detachBody()
+
 	p.chooseSamples(&pipeline.sampler)
 	pipeline.send(ctx, p, h.configs.Broker().Linger, in.Alone)
 	return p
