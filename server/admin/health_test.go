@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -65,6 +67,33 @@ func TestHealthDoesNotBelieveABrokerThatIsCutOff(t *testing.T) {
 			t.Errorf("health has the view of the broker that is cut off: %v", h.Problems)
 		}
 	})
+}
+
+// behindMappedPorts is a cluster that answers at its bootstrap address, and at no advertised one.
+type behindMappedPorts struct{ *cluster }
+
+func (behindMappedPorts) RequestBroker(context.Context, int32, kmsg.Request) (kmsg.Response, error) {
+	return nil, errors.New("connection refused")
+}
+
+func TestBrokerBehindAMappedPortIsNotToBeStarted(t *testing.T) {
+	for _, brokers := range [][]int32{{1}, {1, 2, 3}} {
+		withCluster(t, [][]int32{brokers}, func(t *testing.T, c *cluster, _ *Service) {
+			c.brokers = brokers
+
+			h, err := New(behindMappedPorts{c}).Health(t.Context())
+
+			check(t, err)
+			if h.Healthy || len(h.Problems) != len(brokers) {
+				t.Fatalf("with brokers %v: healthy is %t, and the problems are %v", brokers, h.Healthy, h.Problems)
+			}
+			for _, p := range h.Problems {
+				if !strings.Contains(p.Hint, "check that clients reach its advertised address") {
+					t.Errorf("with brokers %v, the hint is %q", brokers, p.Hint)
+				}
+			}
+		})
+	}
 }
 
 func TestBrokers(t *testing.T) {

@@ -125,6 +125,7 @@ func (v *survey) describeBroker(id int32) diagnosis.Broker {
 		Drained: v.disks.drained[id] || registered.Drained,
 	}
 	b.Replaced = !b.Down && !registered.Up
+	b.Heard = v.runsAtAnotherAddress(id)
 
 	for _, disk := range v.disks.Full {
 		if disk.Broker == id {
@@ -145,6 +146,17 @@ func (v *survey) describeBroker(id int32) diagnosis.Broker {
 		}
 	}
 	return b
+}
+
+// runsAtAnotherAddress reports whether a working cluster lists a broker, though no advertised address
+// leads to any. This client has then reached it at a bootstrap address only, as through a container's
+// mapped port, and has no status that could tell of the broker.
+func (v *survey) runsAtAnotherAddress(id int32) bool {
+	reachesAny := slices.ContainsFunc(v.brokers, func(b Broker) bool { return b.Up })
+	if reachesAny || v.controller < 0 {
+		return false
+	}
+	return slices.ContainsFunc(v.listing.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id })
 }
 
 // metadataFacts collects what the brokers have said about the metadata.

@@ -48,7 +48,7 @@ func (d *diagnosis) withRemedyForDown(p Problem, b Broker) Problem {
 
 	if b.Heard {
 		remedy := tags.Fix(tags.CauseLink, "check that clients reach its advertised address").On(b.ID)
-		return p.withRemedy(remedy.WithNote("the other brokers hear it, so it may also be about to start or to stop"))
+		return p.withRemedy(remedy.WithNote("the cluster hears it, so it may also be about to start or to stop; millrace doctor checks the addresses"))
 	}
 
 	remedy := bringBack(b.ID)

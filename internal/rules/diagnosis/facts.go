@@ -43,7 +43,7 @@ type Broker struct {
 	// Down says that it does not serve, and is missed. Replaced says that it does not serve, and that
 	// other brokers have taken its place.
 	Down, Replaced bool
-	// Answers says that it has told its status, and Heard that one of those that have is connected to it.
+	// Answers says that it has told its status, and Heard that the cluster is in touch with it.
 	Answers, Heard bool
 	// Unreached are the brokers to which it has no connection.
 	Unreached []int32

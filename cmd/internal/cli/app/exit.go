@@ -234,7 +234,7 @@ func (a *App) HintFor(err error) string {
 	}
 	if code, _ := Classify(err); code == ExitUnreachable || client.Retryable(err) {
 		if strings.HasPrefix(a.Command, "millrace cluster ") {
-			return "a broker may be down, or not serve yet: ask one that does with --brokers"
+			return "a broker may be down, or not serve yet: ask one that does with --brokers; millrace doctor checks the address of each"
 		}
 		return "see whether the cluster is well: millrace cluster health"
 	}
