@@ -14,8 +14,9 @@ import (
 	"github.com/millrace/millrace/server"
 )
 
-// programBytes is the resident part of the executable, which the collector does not count.
-const programBytes = 36 << 20
+// programBytes is the part of the executable that is resident under load, which the collector does
+// not count. make memory prints it.
+const programBytes = 46 << 20
 
 // chooseMemory returns the bytes that a broker has by --memory and by its cgroup, or 0 for no
 // limit, and which of the two says so.
