@@ -5,6 +5,7 @@ package interop
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -89,13 +91,7 @@ func startBurrow(t *testing.T, s *stage) (zookeeper *jvm, address string) {
 	keeperConfig := fmt.Sprintf("dataDir=zookeeper\nclientPortAddress=127.0.0.1\nclientPort=%d\nadmin.enableServer=false\n", ports.RPC)
 	check(t, os.WriteFile(filepath.Join(dir, "zoo.cfg"), []byte(keeperConfig), 0o644))
 	zookeeper = launchFrom(t, burrowPackage, dir, "org.apache.zookeeper.server.ZooKeeperServerMain", "./zoo.cfg")
-	zookeeper.until(t, func() error {
-		conn, err := net.Dial("tcp", keeperAddress)
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
+	zookeeper.until(t, func() error { return checkZooKeeper(keeperAddress) })
 
 	brokers := strings.ReplaceAll(s.brokers, ",", `", "`)
 	config := recipes(t, "Burrow", "toml")[0] + fmt.Sprintf(burrowConfig, keeperAddress, address, brokers)
@@ -115,6 +111,28 @@ func startBurrow(t *testing.T, s *stage) (zookeeper *jvm, address string) {
 		}
 	})
 	return zookeeper, address
+}
+
+// checkZooKeeper returns an error until ZooKeeper serves. It opens its port before that, and Burrow
+// exits if its first connection is closed.
+func checkZooKeeper(address string) error {
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+
+	_ = conn.SetDeadline(time.Now().Add(patience))
+	_, err = io.WriteString(conn, "srvr")
+	if err != nil {
+		return err
+	}
+
+	status, err := io.ReadAll(conn)
+	if !strings.Contains(string(status), "Mode: standalone") {
+		return fmt.Errorf("ZooKeeper says %q (%v)", status, err)
+	}
+	return nil
 }
 
 func getJSON(url string, into any) error {
