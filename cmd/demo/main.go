@@ -41,8 +41,9 @@ const (
 	partitions = 6
 	replicas   = 3
 	group      = "demo"
-	// limit bounds the whole run, the cleaning up excepted, unless -timeout is given.
-	limit = 55 * time.Second
+	// limit ends a run that hangs, unless -timeout is given. It leaves room for a laptop's disk,
+	// on which three brokers' syncs make the demo take about a minute.
+	limit = 3 * time.Minute
 	// stopLimit bounds how long brokers may take to stop before SIGKILL.
 	stopLimit = 4 * time.Second
 	// exitInterrupted is the exit code after Ctrl-C.
@@ -133,8 +134,12 @@ func startCluster(ctx context.Context, o options, dir string, ports []localclust
 		Binary: binary,
 		Dir:    filepath.Join(dir, "cluster"),
 		Ports:  ports,
-		// Both members join at once, so the group need not wait seconds for more.
-		Args: []string{"-c", "group.initial.rebalance.delay.ms=300"},
+		Args: []string{
+			// Both members join at once, so the group need not wait seconds for more.
+			"-c", "group.initial.rebalance.delay.ms=300",
+			// There is one group, and it waits for the syncs that create each of these partitions.
+			"-c", "offsets.topic.num.partitions=3",
+		},
 	})
 	if err != nil {
 		return nil, err
