@@ -4,12 +4,14 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/identity/claim"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 )
@@ -43,12 +45,17 @@ func (a *announcer) run() {
 	var campaigned time.Time
 	for {
 		m.forgetDisconnected()
-		due := a.tellPeers()
-		if time.Since(campaigned) > m.config.Timings.Election && m.campaignIfFirst(in) {
+		round := a.tellPeers()
+
+		// A forced election skips the pre-vote, so this round's answers take its place. On older
+		// hellos, a broker that is cut off would raise its term, and depose the leader at its return.
+		mayCampaign := round.majorityAnswered && time.Since(campaigned) > m.config.Timings.Election
+		if mayCampaign && m.campaignIfFirst(in) {
 			campaigned = time.Now()
 		}
+
 		ticks := tick.C
-		if !due {
+		if !round.again {
 			ticks = nil
 		}
 		select {
@@ -70,15 +77,24 @@ func (m *Group) forgetDisconnected() {
 	}
 }
 
+// helloRound is the outcome of one round of hellos.
+type helloRound struct {
+	majorityAnswered bool // the voters that have answered are a majority with this replica
+	again            bool // another round is due after maxRetry
+}
+
 // tellPeers sends a hello to each connected broker whose current incarnation has not had one. While
 // this replica has no leader or is not a member, it sends one to all; as the leader, to each broker
-// that is not a member yet. It reports whether it must be called again after maxRetry.
-func (a *announcer) tellPeers() (again bool) {
+// that is not a member yet.
+func (a *announcer) tellPeers() helloRound {
 	m, in := a.group, a.in
 	servers := in.raft.GetConfiguration().Configuration().Servers
 	_, led := m.Leader()
 	toAll := !led || !isMember(servers, in.id)
-	again = toAll
+	again := toAll
+
+	voters := raftutil.VoterIDs(servers)
+	var answers atomic.Int64
 	var work sync.WaitGroup
 	for node := range m.otherNodes(servers) {
 		status, ok := m.config.Mux.Status(node)
@@ -93,10 +109,17 @@ func (a *announcer) tellPeers() (again bool) {
 			continue
 		}
 		a.told[node] = status.Peer
-		work.Go(func() { m.sendHello(in, status.Peer, first) })
+		work.Go(func() {
+			answered := m.sendHello(in, status.Peer, first)
+			if answered && slices.Contains(voters, claim.ServerID(status.Peer)) {
+				answers.Add(1)
+			}
+		})
 	}
 	work.Wait()
-	return again
+
+	reached := 1 + int(answers.Load())
+	return helloRound{majorityAnswered: reached > len(voters)/2, again: again}
 }
 
 // awaitsMembership reports whether this node leads and a peer is registered but not a member yet.
@@ -136,7 +159,7 @@ func (m *Group) otherNodes(servers []raft.Server) map[metadata.NodeID]bool {
 
 // sendHello exchanges hellos with a connected broker. With announce, it also releases the calls
 // that the broker's transport holds for this replica.
-func (m *Group) sendHello(in *instance, peer transport.Peer, announce bool) {
+func (m *Group) sendHello(in *instance, peer transport.Peer, announce bool) (answered bool) {
 	ctx, cancel := context.WithTimeout(m.ctx, claim.HelloTimeout)
 	defer cancel()
 	if up, err := in.groupUp(); err == nil && announce {
@@ -144,7 +167,11 @@ func (m *Group) sendHello(in *instance, peer transport.Peer, announce bool) {
 			m.logger.Debug("metadata replica not announced", "peer", peer.Node, "err", err)
 		}
 	}
-	if theirs, err := m.exchangeHellos(ctx, peer.Node, peer.Incarnation); err == nil {
-		m.learnFromHello(peer, theirs)
+
+	theirs, err := m.exchangeHellos(ctx, peer.Node, peer.Incarnation)
+	if err != nil {
+		return false
 	}
+	m.learnFromHello(peer, theirs)
+	return true
 }
