@@ -2,7 +2,7 @@
 #
 #   docker build -f cmd/millrace/Dockerfile --build-arg VERSION=$(git describe --tags --always) -t millrace .
 
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
