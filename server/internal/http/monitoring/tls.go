@@ -1,6 +1,7 @@
 package monitoring
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -68,6 +69,11 @@ type tlsConn struct {
 	under    *heardConn
 	listener *tlsListener
 	rejected bool
+}
+
+// HandshakeContext does nothing. Package http calls it before the first Read, and would log its error.
+func (c *tlsConn) HandshakeContext(context.Context) error {
+	return nil
 }
 
 func (c *tlsConn) Read(p []byte) (int, error) {
