@@ -91,6 +91,9 @@ func (r *exportReader) readAll() error {
 func (r *exportReader) readEntry() error {
 	rest := strings.TrimLeft(r.text[r.decoder.InputOffset():], ","+whiteSpace)
 	r.start = len(r.text) - len(rest)
+	if rest == "" {
+		return io.ErrUnexpectedEOF
+	}
 
 	var e schemas.Entry
 	err := r.decoder.Decode(&e)
