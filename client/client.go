@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -160,7 +159,7 @@ func (c *Client) openProducer() (err error) {
 		return err
 	}
 	c.ownLogger = c.kgo.OptValue(kgo.WithLogger) != c.refusals
-	c.ownHooks = reflect.ValueOf(c.kgo.OptValue(kgo.WithHooks)).Len() > 3 // the sender, the refusals and the connections
+	c.ownHooks = len(c.kgo.OptValue(kgo.WithHooks).([]kgo.Hook)) > 3 // the sender, the refusals and the connections
 	c.asyncDone, c.ackDone = c.finishAsync, c.finishAck
 	c.defaultTopic = c.kgo.OptValue(kgo.DefaultProduceTopic).(string)
 	c.defaultTopicAlways = c.kgo.OptValue(kgo.DefaultProduceTopicAlways) == true

@@ -3,6 +3,7 @@ package client_test
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
@@ -136,13 +136,23 @@ func TestExactlyOnceWithLostCommits(t *testing.T) {
 	var w warnings
 	var ends, calls atomic.Int64
 	plain := open(t)
-	c := open(t, quickGroups, w.option(), client.WithKgo(kgo.RequestRetries(0)), wire{lose: func(key kmsg.Key) (request, response bool) {
-		if key != kmsg.EndTxn {
-			return false, false
-		}
-		n := ends.Add(1)
-		return n%2 == 1, n%2 == 0
-	}}.option())
+
+	// Every second commit becomes an abort, and no response tells what has happened. A lost response
+	// would not do, since franz-go then asks again.
+	const commitFromEnd, codeFromEnd = 2, 13
+	inDoubt := wire{
+		rewriteRequest: func(key kmsg.Key, request []byte) {
+			if key == kmsg.EndTxn && ends.Add(1)%2 == 1 {
+				request[len(request)-commitFromEnd] = 0
+			}
+		},
+		rewrite: func(key kmsg.Key, response []byte) {
+			if key == kmsg.EndTxn && len(response) > codeFromEnd {
+				binary.BigEndian.PutUint16(response[len(response)-codeFromEnd:], uint16(kerr.UnknownServerError.Code))
+			}
+		},
+	}
+	c := open(t, quickGroups, w.option(), inDoubt.option())
 	in, out := newTopic(t, plain, 1), newTopic(t, plain, 1)
 	stop := start(t, c, func(ctx context.Context, r *client.Record) error {
 		calls.Add(1)
@@ -154,6 +164,9 @@ func TestExactlyOnceWithLostCommits(t *testing.T) {
 	}
 	if err := stop(); err != nil || calls.Load() != 30 {
 		t.Errorf("%d calls: %v", calls.Load(), err)
+	}
+	if ends.Load() < 6 {
+		t.Errorf("%d commits, want an aborted one and a real one in each of three rounds", ends.Load())
 	}
 	wantEachOnce(t, plain, out, 30)
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"maps"
 	"net"
 	"regexp"
 	"slices"
@@ -48,6 +47,6 @@ func consumedPatterns(options []kgo.Opt) []string {
 	}
 	defer client.Close()
 
-	patterns, _ := client.OptValue(kgo.ConsumeTopics).(map[string]*regexp.Regexp)
-	return slices.Collect(maps.Keys(patterns))
+	patterns, _ := client.OptValue(kgo.ConsumeTopics).([]string)
+	return patterns
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"reflect"
 	"slices"
 	"sync"
 
@@ -52,9 +51,8 @@ func contentsOf(option kgo.Opt) (partitioner kgo.Partitioner, hooks []kgo.Hook) 
 	if found, _ := client.OptValue(kgo.RecordPartitioner).(kgo.Partitioner); found != kgo.Partitioner(unset) {
 		partitioner = found
 	}
-	for _, hook := range reflect.ValueOf(client.OptValue(kgo.WithHooks)).Seq2() {
-		hooks = append(hooks, hook.Interface())
-	}
+
+	hooks, _ = client.OptValue(kgo.WithHooks).([]kgo.Hook)
 	return partitioner, hooks
 }
 

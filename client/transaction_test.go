@@ -99,6 +99,8 @@ type wire struct {
 	lose func(kmsg.Key) (request, response bool)
 	// rewrite, if set, may change the bytes of a response.
 	rewrite func(kmsg.Key, []byte)
+	// rewriteRequest, if set, may change the bytes of a request.
+	rewriteRequest func(kmsg.Key, []byte)
 }
 
 func (w wire) option() client.Option {
@@ -126,6 +128,9 @@ func (c *wireConn) Write(p []byte) (int, error) {
 		} else if response {
 			c.deaf.Store(true)
 		}
+	}
+	if c.rewriteRequest != nil {
+		c.rewriteRequest(key, p)
 	}
 	return c.Conn.Write(p)
 }
@@ -280,14 +285,23 @@ func TestTimeoutIsNotFencing(t *testing.T) {
 func TestCommitWithoutResponse(t *testing.T) {
 	t.Parallel()
 	var request, response atomic.Bool
-	c := open(t, client.WithKgo(kgo.RequestRetries(0)), wire{lose: func(key kmsg.Key) (bool, bool) {
-		return key == kmsg.EndTxn && request.Load(), key == kmsg.EndTxn && response.Load()
+	var giveUp atomic.Pointer[context.CancelFunc]
+	c := open(t, wire{lose: func(key kmsg.Key) (bool, bool) {
+		if key != kmsg.EndTxn || !request.Load() && !response.Load() {
+			return false, false
+		}
+
+		// The commit is sent again for as long as its caller waits.
+		(*giveUp.Load())()
+		return request.Load(), response.Load()
 	}}.option())
 	topic := newTopic(t, c, 1)
 	tr := transactor(t, c, topic)
 	for value, lost := range map[string]*atomic.Bool{"request lost": &request, "response lost": &response} {
+		ctx, cancel := context.WithCancel(limited(t))
+		giveUp.Store(&cancel)
 		lost.Store(true)
-		err := tr.Transact(limited(t), sending(c, topic, value, nil))
+		err := tr.Transact(ctx, sending(c, topic, value, nil))
 		if wantOutcome(t, err, client.ErrOutcomeUnknown); client.Retryable(err) {
 			t.Errorf("retryable: %v", err)
 		}

@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"reflect"
 	"sync"
 	"time"
 	"unsafe"
@@ -86,11 +85,7 @@ func (l *Limit) Attach(client *kgo.Client) {
 // defaultDecompressor returns the one that the client would have without the limit. Only a client
 // can build one that keeps to kgo.MaxDecompressBatchBytes, so it makes one that cannot connect.
 func defaultDecompressor(client *kgo.Client) kgo.Decompressor {
-	// franz-go gives the pools as a slice of an unexported type.
-	var pools []kgo.Pool
-	if given := reflect.ValueOf(client.OptValue(kgo.WithPools)); given.IsValid() && given.CanConvert(reflect.TypeOf(pools)) {
-		pools = given.Convert(reflect.TypeOf(pools)).Interface().([]kgo.Pool)
-	}
+	pools, _ := client.OptValue(kgo.WithPools).([]kgo.Pool)
 
 	offline, err := kgo.NewClient(
 		kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }),

@@ -27,7 +27,7 @@ func TestHints(t *testing.T) {
 		{[]string{"consume", "nowhere-at-all"}, 1, []string{"hint: create it with: millrace topic create nowhere-at-all"}, ""},
 		{[]string{"topic", "create", "many", "-p", "10001"}, 1, []string{"INVALID_PARTITIONS", "hint: "}, "one partition or more"},
 		{[]string{"topic", "create", "hints"}, 1, []string{`error: create topic: topic "hints" already exists (TOPIC_ALREADY_EXISTS)`}, "topic hints"},
-		{[]string{"topic", "create", "x", "-p", "many"}, 2, []string{"not a number"}, "strconv"},
+		{[]string{"topic", "create", "x", "-p", "many"}, 2, []string{"must be an integer"}, "strconv"},
 		{[]string{"get", "x", "k", "--stale=1s"}, 2, []string{"true or false"}, "number"},
 		{[]string{"topic", "create", "x", "-c", "a=1", "-c", "a=2"}, 2, []string{`"a" is given twice`}, ""},
 		{[]string{"topic", "list", "-b", ""}, 2, []string{"error: no broker address"}, "client options"},

@@ -14,7 +14,7 @@ import (
 
 // nfpm is run with go run, which keeps its dependencies out of go.mod. From v2.47 on it needs a
 // newer Go than go.mod asks for.
-const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3"
+const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2"
 
 // debianFiles are the package's description and scripts.
 //

@@ -65,14 +65,10 @@ var conversion = regexp.MustCompile(`strconv\.\w+: parsing "[^"]*": `)
 // plain is the text of an error about a flag's value without the names of Go.
 func plain(err error) string {
 	text := conversion.ReplaceAllString(err.Error(), "")
-	switch {
-	case text == err.Error():
+	if text == err.Error() {
 		return text
-	case strings.Contains(err.Error(), "strconv.ParseBool: "):
-		return strings.Replace(text, "invalid syntax", "it is true or false, and needs no value", 1)
-	default:
-		return strings.Replace(text, "invalid syntax", "not a number", 1)
 	}
+	return strings.Replace(text, "invalid syntax", "not a number", 1)
 }
 
 // Exactly wraps the check for a number of arguments.

@@ -56,18 +56,22 @@ type layoutReader struct {
 }
 
 func newLayoutReader(in *input, layout string) (*layoutReader, error) {
-	if _, err := kgo.NewRecordReader(nil, layout); err != nil {
-		return nil, errors.New(strings.TrimPrefix(err.Error(), "RecordReader: "))
-	}
+	// franz-go refuses verbs that nothing separates too, but does not name them.
 	parts := splitLayout(layout)
-	if !parts.hasVerb() {
-		return nil, errors.New("it has no verb such as %v, so it reads nothing into a record")
-	}
-	var widened strings.Builder
 	for i, p := range parts {
 		if parts.delimited(i) && i+1 < len(parts) && parts[i+1].verb != 0 && !isConstant(parts[i+1]) {
 			return nil, fmt.Errorf("nothing separates %s from %s", p.source, parts[i+1].source)
 		}
+	}
+
+	if _, err := kgo.NewRecordReader(nil, layout); err != nil {
+		return nil, errors.New(strings.TrimPrefix(err.Error(), "RecordReader: "))
+	}
+	if !parts.hasVerb() {
+		return nil, errors.New("it has no verb such as %v, so it reads nothing into a record")
+	}
+	var widened strings.Builder
+	for _, p := range parts {
 		// franz-go cuts a partition to 32 bits. Read into the offset it keeps all 64, and the
 		// offset itself, which is not used, goes into the producer id.
 		switch p.verb {
