@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/wire"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -87,6 +88,6 @@ func rejectWhole(r *request, failure *apierror.Error) (*network.Response, error)
 func reparsed(resp kmsg.Response) kmsg.Response {
 	read := kmsg.ResponseForKey(resp.Key())
 	read.SetVersion(resp.GetVersion())
-	_ = read.ReadFrom(resp.AppendTo(nil)) // kmsg reads what it wrote
+	_ = read.ReadFrom(wire.AppendResponseBody(nil, resp)) // kmsg reads what it wrote
 	return read
 }

@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/semaphore"
 
@@ -26,6 +27,7 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // ClientID is the client id of every request, by which a quota can name them.
@@ -118,7 +120,12 @@ func (r *Relay) Request(ctx context.Context, node metadata.NodeID, who acl.Subje
 	if request.GetVersion() == 0 {
 		request.SetVersion(min(request.MaxVersion(), r.handler.Route(request.Key()).MaxVersion))
 	}
-	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID(ClientID)).AppendRequest(nil, request, 0)[4:]
+
+	framed := kmsg.NewRequestFormatter(kmsg.FormatterClientID(ClientID)).AppendRequest(nil, request, 0)
+	if framed == nil {
+		return nil, fmt.Errorf("a name or a setting has more than %d bytes: %w", wire.MaxStringBytes, kerr.InvalidRequest)
+	}
+	frame := framed[4:] // without its length
 
 	// Brokers up to 0.5.0 read no digests, and a stream outlasts the ACLs by which its groups were named.
 	who.Groups = r.groups.Resolve(r.peers.View(), who.Groups)

@@ -5,11 +5,17 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/server/internal/auth/acl"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // mirror hands a broker's calls to its own handler, as if they came from a peer.
@@ -52,4 +58,14 @@ func TestRequestsOfPeersAreBounded(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestOverlongStringIsRefused(t *testing.T) {
+	r := New(t.Context(), &mirror{}, nil, 64<<20, slog.Default())
+	request := &kmsg.OffsetFetchRequest{Version: 7, Group: strings.Repeat("g", wire.MaxStringBytes+1)}
+
+	_, err := r.Request(t.Context(), 1, acl.Subject{}, request, 1<<20)
+	if !errors.Is(err, kerr.InvalidRequest) || !strings.Contains(err.Error(), "more than 32767 bytes") {
+		t.Errorf("got %v, want an invalid request and the limit", err)
+	}
 }

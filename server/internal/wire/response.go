@@ -10,7 +10,7 @@ import (
 func EncodeResponse(h Header, response kmsg.Response) []byte {
 	response.SetVersion(h.Version)
 	tags := response.IsFlexible() && h.Key != int16(kmsg.ApiVersions)
-	b := response.AppendTo(AppendResponseHeader(make([]byte, 0, 256), h.CorrelationID, tags))
+	b := AppendResponseBody(AppendResponseHeader(make([]byte, 0, 256), h.CorrelationID, tags), response)
 	SetResponseLength(b, int64(len(b)))
 	return b
 }

@@ -54,7 +54,7 @@ func Frame(correlation int32, req kmsg.Request) []byte {
 	if req.IsFlexible() {
 		b = append(b, 0)
 	}
-	b = req.AppendTo(b)
+	b = appendBody(b, req)
 	binary.BigEndian.PutUint32(b, uint32(len(b)-4))
 	return b
 }
