@@ -111,12 +111,12 @@ func TestAnchorsNeverChangeAnotherProfile(t *testing.T) {
 
 func TestFaultsHaveLineAndCause(t *testing.T) {
 	for text, want := range map[string]string{
-		"```yaml\ncurrent: a\n":                     "1: this line is Markdown",
-		"- a\n":                                     "1: the file must consist",
-		"current: a\ncurrent: b\n":                  `2: the file has "current" twice, first in line 1`,
-		"# x\ncurent: a\n":                          `2: unknown key "curent"`,
-		"\ncurrent: a\n":                            `2: the current profile "a" is not among`,
-		"profiles:\n\ta:\n":                         "2: this line is indented with a tab",
+		"```yaml\ncurrent: a\n":    "1: this line is Markdown",
+		"- a\n":                    "1: the file must consist",
+		"current: a\ncurrent: b\n": `2: the file has "current" twice, first in line 1`,
+		"# x\ncurent: a\n":         `2: unknown key "curent"`,
+		"\ncurrent: a\n":           `2: the current profile "a" is not among`,
+		"profiles:\n\ta:\n":        "2: this line is indented with a tab",
 		"profiles:\n  a:\n    brokers:\u00a0a:1\n":  "3: this line has a no-break space",
 		"profiles:\n  a: \"x\n":                     "not valid YAML",
 		"profiles:\n  a: *b\n":                      "2: not valid YAML: unknown anchor",

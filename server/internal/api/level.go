@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
-	"github.com/millrace/millrace/server/internal/wire"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // kafkaFeatures are Kafka's features that follow the cluster level. Clients choose their protocol
