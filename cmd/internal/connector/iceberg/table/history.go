@@ -8,8 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
 )
@@ -44,7 +43,7 @@ func firstMetadata(location string, schema *columns.Schema, start Position, now 
 
 	return &metadata{
 		FormatVersion:   2,
-		UUID:            uuid.NewString(),
+		UUID:            uuid.NewV4().String(),
 		Location:        location,
 		LastUpdated:     now.UnixMilli(),
 		Properties:      properties,

@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
 )
@@ -206,8 +205,10 @@ func (m *metadata) validate() error {
 		lastSnapshotID = m.current().ID
 	}
 
+	_, invalidUUID := uuid.Parse(m.UUID)
+
 	switch {
-	case uuid.Validate(m.UUID) != nil:
+	case invalidUUID != nil:
 		return errors.New("table-uuid is no UUID")
 	case len(m.Schemas) == 0 || m.currentSchema().ID != m.CurrentSchemaID:
 		return errors.New("the current schema is not the last")
