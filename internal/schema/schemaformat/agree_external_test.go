@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-const fastavro = "fastavro==1.15.0"
+const fastavro = "fastavro==1.16.0"
 
 var ecmaDialect = dialect{
 	atoms:      commonAtoms + `[^] \u0061 \u{1F600} \ud83d\ude00 [\u00e0-\u{1F600}] \cJ [\b] \0 \v \/ [[] \p{Script=Latin} [^\P{gc=Lu}] [^\W\d]`,
@@ -29,7 +29,7 @@ func ask[Result, Case any](t *testing.T, program *exec.Cmd, cases []Case) (resul
 	program.Stderr = &failure
 	output, err := program.Output()
 	if err != nil {
-		t.Fatalf("%v, which needs Node 20 or Python 3.11 on the PATH: %v\n%s", program, err, &failure)
+		t.Fatalf("%v, which needs Node 26 or Python 3.14 on the PATH: %v\n%s", program, err, &failure)
 	}
 
 	wantError(t, json.Unmarshal(output, &results), "")
@@ -67,7 +67,7 @@ func TestExternalAvroAgreesWithFastavro(test *testing.T) {
 	dir := test.TempDir()
 	out, err := exec.Command("python3", "-m", "pip", "install", "--quiet", "--target", dir, fastavro).CombinedOutput()
 	if err != nil {
-		test.Fatalf("install %s, which needs Python 3.11 and pip: %v\n%s", fastavro, err, out)
+		test.Fatalf("install %s, which needs Python 3.14 and pip: %v\n%s", fastavro, err, out)
 	}
 
 	type avroCase struct {

@@ -97,7 +97,7 @@ func (r *recipe) testOtherClients(t *testing.T) {
 	settings := blocksOf(t, "clients.md", "Other clients with a token",
 		"https://login.example.com/token", endpoint, "SECRET", clientSecret, "ca.crt", r.cluster.SecurityDir().CAFile())
 
-	for i, driver := range []string{"java-4.3.1", "confluent-kafka-2.16.1"} {
+	for i, driver := range []string{"java-4.4.0", "confluent-kafka-2.16.2"} {
 		file := filepath.Join(t.TempDir(), "settings")
 		must(t, os.WriteFile(file, []byte(settings[i]), 0o600))
 

@@ -6,7 +6,7 @@
 //	make differential GOTESTFLAGS='-run TestRandomLogs -seeds 200'
 //	make differential GOTESTFLAGS='-run TestRandomLogs -seed 17 -responses'
 //
-// The run needs Java 17 or later, and Maven once: Kafka's jars are kept in the user's cache
+// The run needs Java 25, and Maven once: Kafka's jars are kept in the user's cache
 // directory, or in $KAFKA_LIBS. One Kafka broker runs as a child process, one Millrace broker in
 // the test's own; the first scene about security starts a second pair, with login and ACLs.
 // TestKafka39 starts a third, with Kafka 3.9, for the versions of requests that Kafka 4 has removed.

@@ -35,7 +35,7 @@ type client struct {
 	codecs     []codec     // those that it has
 	software   string      // what it calls itself in ApiVersions
 	getsStored bool        // the broker knows that name, and does not inflate
-	complaint  string      // what it says of zstd that is not inflated; empty if it reads that
+	complaint  string      // what it says of batches that are not inflated; empty if it reads them
 	idempotent bool        // its producer is: no duplicate is excused
 	fenced     string      // what it says when another has taken its transactional id; empty: no transactions
 	has848     bool        // it has the group protocol of KIP-848
@@ -56,6 +56,8 @@ func (c client) speaks848() bool { return c.has848 }
 
 const (
 	noExtras = "Libraries for zstd compression codec not found"
+	// noLZ4 is what a client says that finds zstd in Python's own library.
+	noLZ4 = "Libraries for lz4 compression codec not found"
 	// oldFetch is about UNSUPPORTED_COMPRESSION_TYPE, the answer below Fetch version 10.
 	oldFetch   = "Unknown error fetching data"
 	javaFenced = "ProducerFencedException"
@@ -64,24 +66,24 @@ const (
 var (
 	gzipOnly = codecs[:2]
 
-	franz = client{name: "franz-go-1.22.2", codecs: codecs, software: "kgo", getsStored: true, idempotent: true, fenced: "PRODUCER_FENCED", has848: true,
+	franz = client{name: "franz-go-1.22.6", codecs: codecs, software: "kgo", getsStored: true, idempotent: true, fenced: "PRODUCER_FENCED", has848: true,
 		queues: []queueMode{explicit, renewing}}
-	sarama = client{name: "sarama-1.62.0", codecs: codecs, software: "sarama", getsStored: true, fenced: "newer producer with the same transactionalId"}
+	sarama = client{name: "sarama-1.63.0", codecs: codecs, software: "sarama", getsStored: true, fenced: "newer producer with the same transactionalId"}
 
 	clients = []client{
 		{name: "kcat-1.7.1", codecs: codecs, software: "librdkafka", setsNoTime: true},
-		{name: "confluent-kafka-2.16.1", codecs: codecs, software: "confluent-kafka-python", getsStored: true, fenced: "_FENCED", has848: true,
+		{name: "confluent-kafka-2.16.2", codecs: codecs, software: "confluent-kafka-python", getsStored: true, fenced: "_FENCED", has848: true,
 			queues: []queueMode{explicit, implicit}},
-		{name: "confluent-kafka-2.16.1-idempotent", codecs: codecs, software: "confluent-kafka-python", getsStored: true, idempotent: true},
+		{name: "confluent-kafka-2.16.2-idempotent", codecs: codecs, software: "confluent-kafka-python", getsStored: true, idempotent: true},
 		{name: "confluent-kafka-1.7.0-debian", codecs: codecs, software: "confluent-kafka-python", getsStored: true},
-		{name: "kafka-python-3.0.12", codecs: gzipOnly, complaint: noExtras, software: "kafka-python", idempotent: true, fenced: "ProducerFencedError"},
-		{name: "kafka-python-3.0.12-codecs", codecs: codecs, software: "kafka-python", idempotent: true},
+		{name: "kafka-python-3.0.13", codecs: gzipOnly, complaint: noExtras, software: "kafka-python", idempotent: true, fenced: "ProducerFencedError"},
+		{name: "kafka-python-3.0.13-codecs", codecs: codecs, software: "kafka-python", idempotent: true},
 		{name: "kafka-python-2.0.2", codecs: gzipOnly, complaint: oldFetch},
 		{name: "kafka-python-2.0.2-codecs", codecs: codecs, complaint: oldFetch},
-		{name: "aiokafka-0.14.0", codecs: gzipOnly, complaint: noExtras},
-		{name: "aiokafka-0.14.0-idempotent-codecs", codecs: codecs, idempotent: true},
+		{name: "aiokafka-0.15.0", codecs: gzipOnly, complaint: noLZ4},
+		{name: "aiokafka-0.15.0-idempotent-codecs", codecs: codecs, idempotent: true},
 		{name: "kafkajs-2.2.4", codecs: gzipOnly, complaint: "ZSTD compression not implemented", sendsApart: true, leaksAborts: true, fenced: "INVALID_PRODUCER_EPOCH"},
-		{name: "java-4.3.1", codecs: codecs, software: "apache-kafka-java", getsStored: true, idempotent: true, fenced: javaFenced, has848: true,
+		{name: "java-4.4.0", codecs: codecs, software: "apache-kafka-java", getsStored: true, idempotent: true, fenced: javaFenced, has848: true,
 			queues: queueModes},
 		{name: "java-3.9.2", codecs: codecs, software: "apache-kafka-java", getsStored: true, idempotent: true, fenced: javaFenced},
 		{name: "java-2.8.2", codecs: codecs, software: "apache-kafka-java", getsStored: true, fenced: javaFenced},

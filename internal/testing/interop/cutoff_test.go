@@ -25,8 +25,8 @@ import (
 const cutOffPrefix = "cutoff-"
 
 var cutOffClients = []string{
-	"confluent-kafka-2.16.1", "confluent-kafka-2.16.1-idempotent", "confluent-kafka-1.7.0-debian",
-	"java-4.3.1", "kafka-python-3.0.12", franz.name,
+	"confluent-kafka-2.16.2", "confluent-kafka-2.16.2-idempotent", "confluent-kafka-1.7.0-debian",
+	"java-4.4.0", "kafka-python-3.0.13", franz.name,
 }
 
 func init() {

@@ -5,7 +5,8 @@
 //
 // The tests install each client themselves, at a pinned version and from its package
 // manager, under .interop/ (drivers/install). For all of them that takes Debian 12,
-// Python 3.11, Node.js, Maven with a JDK 17, and Rust; what is missing is named.
+// Python 3.14, Node.js, Maven with a JDK 25, and Rust; what is missing is named. Java's
+// client 2.8 also needs a JDK 17 or 21, in /usr/lib/jvm or at $OLD_JAVA_HOME.
 //
 // # Drivers
 //

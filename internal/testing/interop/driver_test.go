@@ -11,9 +11,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/internal/testing/kafkajars"
 )
 
 // installed is where drivers/install puts the clients.
@@ -21,7 +24,15 @@ const installed = "../../../.interop"
 
 func install(t *testing.T, name string) {
 	t.Helper()
-	if out, err := exec.CommandContext(t.Context(), "drivers/install", name).CombinedOutput(); err != nil {
+	installer := exec.CommandContext(t.Context(), "drivers/install", name)
+	if strings.HasPrefix(name, "java-2.") {
+		home, err := kafkajars.OldJavaHome()
+		check(t, err)
+		installer.Env = append(os.Environ(), "PATH="+filepath.Join(home, "bin")+":"+os.Getenv("PATH"))
+	}
+
+	out, err := installer.CombinedOutput()
+	if err != nil {
 		t.Fatalf("drivers/install %s: %v\n%s", name, err, out)
 	}
 }

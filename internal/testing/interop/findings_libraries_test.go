@@ -63,19 +63,19 @@ var (
 
 // profiles tries the older Java and confluent-kafka only with their defaults, to save time.
 var profiles = []profile{
-	{client: "java-4.3.1", listedAs: []string{"apache-kafka-java/4.3.1", "apache-kafka-java/4.3.1"},
+	{client: "java-4.4.0", listedAs: []string{"apache-kafka-java/4.4.0", "apache-kafka-java/4.4.0"},
 		committed: javaCommitted, mistakes: javaMistakes},
 	{client: "java-2.8.2", listedAs: []string{"apache-kafka-java/2.8.2", "apache-kafka-java/2.8.2"},
 		safe: javaSafe, committed: javaCommitted, mistakes: mistakes{tags.NotIdempotent: {}}},
 
-	{client: "confluent-kafka-2.16.1", listedAs: []string{"confluent-kafka-python/2.16.1-rdkafka-2.16.0"},
+	{client: "confluent-kafka-2.16.2", listedAs: []string{"confluent-kafka-python/2.16.2-rdkafka-2.16.0"},
 		safe: librdkafkaSafe, mistakes: librdkafkaMistakes, alsoSafe: writeSteadily},
 	{client: "confluent-kafka-1.7.0-debian", listedAs: []string{"confluent-kafka-python/1.7.0-rdkafka-2.0.2"},
 		safe: librdkafkaSafe, mistakes: mistakes{tags.NotIdempotent: {"partitioner=murmur2_random"}}, alsoSafe: writeSteadily},
 	{client: "kcat-1.7.1", listedAs: []string{"librdkafka/2.0.2"},
 		safe: librdkafkaSafe, mistakes: librdkafkaMistakes},
 
-	{client: "kafka-python-3.0.12", listedAs: []string{"kafka-python/3.0.12", "kafka-python/3.0.12"},
+	{client: "kafka-python-3.0.13", listedAs: []string{"kafka-python/3.0.13", "kafka-python/3.0.13"},
 		committed: pythonCommitted, mistakes: mistakes{
 			tags.RefusedRequest:   {"api_version=(0, 10, 2)"},
 			tags.NoAcks:           {"acks=0"},
@@ -94,7 +94,7 @@ var profiles = []profile{
 			tags.TinyBatches:      {},
 			tags.BriefProducers:   {},
 		}},
-	{client: "aiokafka-0.14.0", listedAs: []string{"aiokafka", "aiokafka/0.14.0"},
+	{client: "aiokafka-0.15.0", listedAs: []string{"aiokafka", "aiokafka/0.15.0"},
 		safe: tuning{"enable_idempotence=True"}, committed: pythonCommitted, mistakes: mistakes{
 			tags.NoAcks:           {"acks=0"},
 			tags.NotIdempotent:    {"acks=1"},
@@ -113,7 +113,7 @@ var profiles = []profile{
 			tags.BriefProducers:   {},
 		}},
 
-	{client: franz.name, listedAs: []string{"kgo/v1.22.2"},
+	{client: franz.name, listedAs: []string{"kgo/v1.22.6"},
 		committed: tuning{"kgo.FetchIsolationLevel(kgo.ReadCommitted())"}, mistakes: mistakes{
 			tags.RefusedRequest:   {"kgo.MaxVersions(kversion.V0_10_2())"},
 			tags.NoAcks:           {"kgo.DisableIdempotentWrite()", "kgo.RequiredAcks(kgo.NoAck())"},
@@ -123,7 +123,7 @@ var profiles = []profile{
 			tags.TinyBatches:      {"kgo.ProducerLinger(0)"},
 			tags.BriefProducers:   {},
 		}},
-	{client: sarama.name, listedAs: []string{"sarama/v1.62.0"},
+	{client: sarama.name, listedAs: []string{"sarama/v1.63.0"},
 		safe: saramaSafe, committed: tuning{"Consumer.IsolationLevel = sarama.ReadCommitted"}, mistakes: mistakes{
 			tags.RefusedRequest:   {saramaMurmur2, "Version = sarama.V0_10_2_0"},
 			tags.NoAcks:           {saramaMurmur2, "Producer.RequiredAcks = sarama.NoResponse"},

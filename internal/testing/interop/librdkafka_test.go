@@ -30,7 +30,7 @@ func TestLibrdkafka(t *testing.T) {
 		return
 	}
 
-	c := clients[slices.IndexFunc(clients, func(c client) bool { return c.name == "confluent-kafka-2.16.1" })]
+	c := clients[slices.IndexFunc(clients, func(c client) bool { return c.name == "confluent-kafka-2.16.2" })]
 	install(t, c.name)
 	s := newStage(t, localcluster.Config{Binary: testbinary.Build(t), Ports: freePorts(t, 3)})
 	t.Run("features", func(t *testing.T) { findsItsFeatures(t, s) })

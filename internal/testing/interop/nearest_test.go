@@ -19,7 +19,7 @@ import (
 
 const nearestPrefix = "nearest-"
 
-var nearestClients = []string{"java-4.3.1", "java-3.9.2", "confluent-kafka-2.16.1", franz.name}
+var nearestClients = []string{"java-4.4.0", "java-3.9.2", "confluent-kafka-2.16.2", franz.name}
 
 func init() {
 	for _, name := range nearestClients {

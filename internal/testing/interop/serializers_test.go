@@ -27,7 +27,7 @@ const (
 	serializersName = "serializers"
 	guidHeader      = "__value_schema_id"
 
-	pythonSerializers = "serializers-python-2.16.1"
+	pythonSerializers = "serializers-python-2.16.2"
 	nodeSerializers   = "serializers-node-1.10.1"
 	franzSerializers  = "sr-1.9.0"
 	sdkSerializers    = "sdk" // has no driver: it runs in this process

@@ -21,7 +21,7 @@ const (
 	// tutorial is the name for ONLY.
 	tutorial = "tutorial"
 	// tutorialPackages is the name for drivers/install, with the version of confluent-kafka.
-	tutorialPackages = "tutorial-python-2.16.1"
+	tutorialPackages = "tutorial-python-2.16.2"
 
 	tutorialPage = "docs/tutorial.md"
 	repository   = "../../.."

@@ -64,7 +64,7 @@ func start(ctx context.Context, libs, dir string, port, controllerPort int, prop
 		return cmd
 	}
 	if out, err := java(format...).CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("format Kafka's storage (Java 17 or later is needed): %w\n%s", err, out)
+		return nil, fmt.Errorf("format Kafka's storage (Java 25 is needed): %w\n%s", err, out)
 	}
 	return runUntilStarted(java("kafka.Kafka", "kafka.properties"), filepath.Join(dir, "kafka.log"))
 }

@@ -26,7 +26,7 @@ const (
 	confluentConsume = "confluent-kafka"
 )
 
-const confluentVersion = "2.16.1"
+const confluentVersion = "2.16.2"
 
 //go:embed consumers
 var consumerSources embed.FS
@@ -108,10 +108,10 @@ func installJava(ctx context.Context, dir string) ([]string, error) {
 // installConfluent puts confluent-kafka beside its consumer, and returns the consumer's command.
 func installConfluent(ctx context.Context, dir string) ([]string, error) {
 	pip := exec.CommandContext(ctx, "python3", "-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-deps",
-		"--target", dir, "confluent-kafka=="+confluentVersion, "typing-extensions==4.15.0")
+		"--target", dir, "confluent-kafka=="+confluentVersion, "typing-extensions==4.16.0")
 	_, err := output(pip)
 	if err != nil {
-		return nil, fmt.Errorf("%w; install Python 3.11 or later, with pip", err)
+		return nil, fmt.Errorf("%w; install Python 3.14 or later, with pip", err)
 	}
 
 	// The flag hides the machine's own packages.

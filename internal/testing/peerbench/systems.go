@@ -73,7 +73,7 @@ func (s *system) install(ctx context.Context, dir string) error {
 	case kafka:
 		java, err := output(exec.CommandContext(ctx, "java", "--version"))
 		if err != nil {
-			return fmt.Errorf("%w; install Java 17 or later", err)
+			return fmt.Errorf("%w; install Java 25", err)
 		}
 		s.version = kafkajars.Version + " on " + firstLine(java)
 		s.path, err = kafkajars.Install(ctx)

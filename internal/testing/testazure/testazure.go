@@ -21,8 +21,8 @@ import (
 	"github.com/millrace/millrace/internal/testing/localcluster"
 )
 
-// version runs on Node.js 20.
-const version = "3.35.0"
+// version is the release of Azurite.
+const version = "3.38.0"
 
 // Every server has this account and this container.
 const (

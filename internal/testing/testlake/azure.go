@@ -11,7 +11,7 @@ import (
 // ReadFromAzure returns what DuckDB and PyIceberg find at an abfss:// location on a server, by their names.
 func ReadFromAzure(t testing.TB, server *testazure.Server, location string) map[string]Result {
 	t.Helper()
-	python, err := pythonCommand([]string{"readers.txt", "azure.txt"}, "from_azure.py", location, server.ConnectionString())
+	python, err := pythonCommand([]string{"azure.txt", "readers.txt"}, "from_azure.py", location, server.ConnectionString())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,10 +19,10 @@ type interpreter struct{ executable, version string }
 
 // findPython asks python3 for its real path, since a version manager's shim needs the user's environment.
 var findPython = sync.OnceValues(func() (interpreter, error) {
-	const program = "import sys; assert sys.version_info >= (3, 11); print(sys.implementation.cache_tag, sys.executable)"
+	const program = "import sys; assert sys.version_info >= (3, 14); print(sys.implementation.cache_tag, sys.executable)"
 	out, err := exec.Command("python3", "-c", program).Output()
 	if err != nil {
-		return interpreter{}, fmt.Errorf("the readers of tables need python3 in version 3.11 or later: %w", err)
+		return interpreter{}, fmt.Errorf("the readers of tables need python3 in version 3.14, the last for which PyIceberg is built: %w", err)
 	}
 
 	version, executable, _ := strings.Cut(strings.TrimSpace(string(out)), " ")

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/millrace/millrace/internal/testing/kafkajars"
 )
 
 // requestTimeout has room for Spark's start on a busy machine.
@@ -108,18 +110,36 @@ func (s *script) command() (*exec.Cmd, error) {
 		if err != nil {
 			return nil, err
 		}
-		return pythonCommand([]string{"readers.txt"}, s.file, server, os.Getenv("TRINO_JAVA_HOME"))
+		return pythonCommand([]string{"readers.txt"}, s.file, server)
 	}
 
 	if !s.needsSpark {
 		return pythonCommand([]string{"readers.txt"}, s.file)
 	}
 
+	return sparkCommand(s.file)
+}
+
+// sparkCommand is command for a script that needs Spark. Iceberg has no runtime for a Spark that runs
+// on Java 25.
+func sparkCommand(file string) (*exec.Cmd, error) {
+	javaHome, err := kafkajars.OldJavaHome()
+	if err != nil {
+		return nil, err
+	}
+
 	jars, err := installJars()
 	if err != nil {
 		return nil, err
 	}
-	return pythonCommand([]string{"readers.txt", "spark.txt"}, s.file, jars)
+
+	command, err := pythonCommand([]string{"readers.txt", "spark.txt"}, file, jars)
+	if err != nil {
+		return nil, err
+	}
+
+	command.Env = append(command.Env, "JAVA_HOME="+javaHome)
+	return command, nil
 }
 
 // pythonCommand returns a command that runs in a copy of the folder python. It has only the packages of
@@ -148,7 +168,6 @@ func pythonCommand(requirements []string, args ...string) (*exec.Cmd, error) {
 	command.Env = []string{
 		"HOME=" + dir,
 		"PATH=" + os.Getenv("PATH"),
-		"JAVA_HOME=" + os.Getenv("JAVA_HOME"),
 		"LC_ALL=C.UTF-8",
 		"PYTHONPATH=" + strings.Join(path, string(filepath.ListSeparator)),
 		"PYSPARK_PYTHON=" + python.executable,

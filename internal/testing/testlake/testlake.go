@@ -5,8 +5,8 @@
 //	report, err := testlake.Inspect(t, table)
 //
 // The first use installs a reader into the user's cache, at the versions that the folder python pins.
-// That needs Python 3.11 and pip, and for Spark also Java 17 and Maven. Trino needs Maven, and Java 24
-// or later in /usr/lib/jvm or at $TRINO_JAVA_HOME. A reader's process serves all tests in turn, and ends
+// That needs Python 3.14 and pip, and for Trino also Java 25 and Maven. Spark needs Maven, and Java 17
+// or 21 in /usr/lib/jvm or at $OLD_JAVA_HOME. A reader's process serves all tests in turn, and ends
 // with the test binary. It sees none of the user's settings or credentials.
 package testlake
 

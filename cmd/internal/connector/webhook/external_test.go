@@ -24,7 +24,7 @@ func startManualReceiver(t *testing.T) (url string, printed *syncBuffer) {
 
 	out, err := exec.Command("python3", "-m", "pip", "install", "--quiet", "--target", dir, pythonLibrary).CombinedOutput()
 	if err != nil {
-		t.Fatalf("install %s, which needs Python 3.10 and pip: %v\n%s", pythonLibrary, err, out)
+		t.Fatalf("install %s, which needs Python 3.14 and pip: %v\n%s", pythonLibrary, err, out)
 	}
 
 	page, err := os.ReadFile("../../../../docs/webhooks.md")

@@ -13,8 +13,8 @@ import (
 
 // The clients, by their names in make interop, whose script installs them.
 const (
-	confluentKafka = "confluent-kafka-2.16.1"
-	javaClient     = "java-4.3.1"
+	confluentKafka = "confluent-kafka-2.16.2"
+	javaClient     = "java-4.4.0"
 )
 
 // driverSources is where the repository has the drivers.

@@ -12,7 +12,7 @@ class Findings:
     place: str = "table"
     faults: set[str] = field(default_factory=set)
 
-    def at(self, part: object) -> "Findings":
+    def at(self, part: object) -> Findings:
         """Returns the same findings, for a part of this place."""
         return Findings(f"{self.place}, {part}", self.faults)
 

@@ -3,7 +3,6 @@
 import ctypes
 import json
 import os
-import re
 import signal
 import socket
 import subprocess
@@ -13,7 +12,6 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
-OLDEST_JAVA = 24
 NICENESS = 10
 PR_SET_PDEATHSIG = 1
 
@@ -45,18 +43,6 @@ SETTINGS = {
 HEADERS = {"X-Trino-User": "test", "X-Trino-Client-Capabilities": "PARAMETRIC_DATETIME"}
 
 
-def find_java(java_home: str) -> Path:
-    """Returns a program that is new enough for Trino, which Spark's is not."""
-    homes = [Path(java_home)] if java_home else sorted(Path("/usr/lib/jvm").glob("*"))
-    for home in homes:
-        release = home / "release"
-        version = release.exists() and re.search(r'JAVA_VERSION="(\d+)', release.read_text())
-        if version and int(version[1]) >= OLDEST_JAVA:
-            return home / "bin" / "java"
-
-    raise RuntimeError(f"Trino needs Java {OLDEST_JAVA} or later; install one, and set TRINO_JAVA_HOME")
-
-
 def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         return int(listener.getsockname()[1])
@@ -72,7 +58,7 @@ def prepare_child() -> None:
 
 
 class Server:
-    def __init__(self, installed: Path, java_home: str, work: Path) -> None:
+    def __init__(self, installed: Path, work: Path) -> None:
         port = free_port()
         self.url = f"http://127.0.0.1:{port}"
 
@@ -81,7 +67,7 @@ class Server:
         config.write_text("".join(f"{key}={value}\n" for key, value in (SETTINGS | own).items()))
 
         [libraries] = installed.glob("trino-server-*/lib")
-        command = [str(find_java(java_home)), *JAVA_OPTIONS, f"-Dconfig={config}"]
+        command = ["java", *JAVA_OPTIONS, f"-Dconfig={config}"]
         command += [f"-Djava.io.tmpdir={work}", "-cp", f"{libraries}/*", "io.trino.server.TrinoServer"]
 
         self.log = work / "log"

@@ -18,6 +18,7 @@ def start_java() -> Any:
         jarpath=str(bridge),
         classpath=f"{sys.argv[1]}/*:{jars}/*",
         javaopts=["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"],
+        java_path=None,  # JAVA_HOME decides
         die_on_exit=True,
         enable_auth=True,
     )

@@ -1,4 +1,4 @@
-"""Reads tables with Trino. The arguments are the folder of trino.xml, and Java's home or nothing."""
+"""Reads tables with Trino. The argument is the folder of trino.xml."""
 
 import sys
 import tempfile
@@ -118,7 +118,7 @@ class Reader:
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as folder:
-        trino = Server(Path(sys.argv[1]), sys.argv[2], Path(folder))
+        trino = Server(Path(sys.argv[1]), Path(folder))
         try:
             serve(Reader(trino).read)
         finally:
