@@ -69,6 +69,9 @@ func (e *Hinted) Named(code string) *Hinted {
 	return e
 }
 
+// Error hides the method of the error within, so that only a pointer to a Hinted is an error.
+func (e *Hinted) Error() string { return e.error.Error() }
+
 func (e *Hinted) Unwrap() error { return e.error }
 
 // Refused is what a broker answered about something (empty: the reason says about what), with
