@@ -64,7 +64,7 @@ def browse(database: duckdb.DuckDBPyConnection, catalog: Catalog) -> object:
     return {
         "tables": [".".join(row) for row in listed],
         "refusal": error_of(lambda: database.execute(f"DROP TABLE {table}")),
-        "rows": len(database.execute(f"FROM {table}").fetchall()),
+        "rows": len(database.sql(f"FROM {table}").to_arrow_table()),
     }
 
 
