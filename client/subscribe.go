@@ -82,7 +82,12 @@ func (c *Client) subscribe(ctx context.Context, cfg subscribeConfig, t tracker, 
 	if err != nil {
 		return nil, fmt.Errorf("subscribe: %w", c.explainSubscribe(ctx, err, &cfg))
 	}
-	opts = append(append(append(opts, plan...), c.config.extra...), cfg.extra...)
+
+	usualBackoff := c.kgo.OptValue(kgo.RetryBackoffFn).(func(int) time.Duration)
+	opts = append(opts, plan...)
+	opts = append(opts, c.config.extra...)
+	opts = append(opts, s.fetches.RetryBackoff(usualBackoff))
+	opts = append(opts, cfg.extra...)
 	if cfg.group != "" {
 		// The group's leader finds added partitions in the metadata. franz-go rejects this age if the
 		// program has set a higher minimum.

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ErrPutOff is in a poll for a partition whose first batch was put off. It is no failure.
+// ErrPutOff is in a poll for a partition with a batch that was put off. It is no failure.
 var ErrPutOff = errors.New("the batch is fetched again when there is room for it")
 
 const (
@@ -44,6 +44,7 @@ type Limit struct {
 	held      int64               // the memory of the responses
 	putOff    bool                // a batch was put off since Polled last freed the room
 	fetchSize float64             // what a fetch asks for now
+	unpaused  int                 // so many of franz-go's next pauses are left out; see RetryBackoff
 }
 
 // response is what is known of a broker's current fetch.
@@ -66,6 +67,28 @@ func New(bytes int64) *Limit {
 // Options make a consumer use the limit. It decodes nothing until [Limit.Attach] is called.
 func (l *Limit) Options() []kgo.Opt {
 	return []kgo.Opt{kgo.WithDecompressor(l), kgo.WithHooks(l)}
+}
+
+// RetryBackoff returns the option by which a consumer pauses as usual before a retry, but not after a
+// batch was put off. franz-go takes that for a failed fetch, and would pause for up to seconds.
+func (l *Limit) RetryBackoff(usual func(failures int) time.Duration) kgo.Opt {
+	return kgo.RetryBackoffFn(func(failures int) time.Duration {
+		if l.takeUnpaused() {
+			return 0
+		}
+		return usual(failures)
+	})
+}
+
+func (l *Limit) takeUnpaused() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.unpaused == 0 {
+		return false
+	}
+
+	l.unpaused--
+	return true
 }
 
 // Attach gives the limit its consumer, whose fetch sizes it never exceeds.
@@ -125,6 +148,9 @@ func (l *Limit) admit() bool {
 		}
 	}
 
+	// franz-go asks for one pause for each response that was cut, and those may be all of them. At worst,
+	// a few retries of other requests come early.
+	l.unpaused = len(l.responses)
 	l.putOff = true
 	return false
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -110,5 +111,30 @@ func TestFetchesFollowTheMemoryOfResponses(t *testing.T) {
 				t.Errorf("a fetch asks for %v bytes, want %v", l.fetchSize, c.want)
 			}
 		})
+	}
+}
+
+func TestNoPauseFollowsABatchThatWasPutOff(t *testing.T) {
+	l := attached(t)
+	usual := func(failures int) time.Duration { return time.Duration(failures) * time.Second }
+	client, err := kgo.NewClient(l.RetryBackoff(usual))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	backoff := client.OptValue(kgo.RetryBackoffFn).(func(int) time.Duration)
+
+	fetch(1)(l)
+	decode(1, 1000, limitBytes)(l)
+	if pause := backoff(1); pause != time.Second {
+		t.Errorf("a failure before any batch was put off pauses for %v", pause)
+	}
+
+	_ = decompress(l)
+	if pause := backoff(1); pause != 0 {
+		t.Errorf("a response that was cut pauses for %v", pause)
+	}
+	if pause := backoff(2); pause != 2*time.Second {
+		t.Errorf("the next failure pauses for %v", pause)
 	}
 }
