@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"iter"
 	"slices"
@@ -302,11 +303,24 @@ func (s *Subscription) pollErrors(polling context.Context, fetches kgo.Fetches) 
 			if s.client.config.secure() && aboutIdentity(Typed(f.Err)) { // watchLockout decides
 				continue
 			}
+			if cannotConnect(f) {
+				s.client.warner.warnRarely("no broker can be asked for metadata; reading goes on", "group", s.config.group, "err", Typed(f.Err))
+				continue
+			}
 			if !passing(f.Err) && !yield(s.explainRead(convert(f.Err, f.Topic, f.Partition))) {
 				return
 			}
 		}
 	}
+}
+
+// cannotConnect reports whether franz-go tells of metadata requests that fail on a broker's certificate,
+// or for want of a token. It keeps trying, and both pass without a change in this program.
+func cannotConnect(f kgo.FetchError) bool {
+	ofMetadata := f.Topic == "" && f.Partition == -1
+	untrusted := errors.As(f.Err, new(*tls.CertificateVerificationError))
+	noToken := errors.As(f.Err, new(tokenError))
+	return ofMetadata && (untrusted || noToken)
 }
 
 // passing reports whether the group will be joined again without anybody doing
