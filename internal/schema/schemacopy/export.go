@@ -98,7 +98,8 @@ func (r *exportReader) readEntry() error {
 	var e schemas.Entry
 	err := r.decoder.Decode(&e)
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field != "" {
-		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
+		path := strings.TrimRight(wrong.Field, ".0123456789") // without the index of an array's element
+		field := path[strings.LastIndex(path, ".")+1:]
 		return fmt.Errorf("%q cannot be this %.20s; versions and ids are numbers, and a schema's text goes into a string", field, wrong.Value)
 	} else if ok {
 		return errNoEntry

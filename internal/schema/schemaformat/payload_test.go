@@ -151,6 +151,7 @@ func TestValidate(t *testing.T) {
 		"format regex":   {jsonText(`{"format":"regex","not":false}`), `"("`, ""},
 		"lookahead":      {jsonText(`{"pattern":"^(?!s)"}`), `"secret"`, `"pattern"`},
 		"cycle":          {jsonText(`{"$ref":"#"}`), "secret", "invalid JSON"},
+		"escape":         {jsonText(`{}`), `"\usecret"`, "invalid escape sequence in a string"},
 		"exponent":       {jsonText(`{"minimum":1}`), "1e9999999", "exponent"},
 		"digits":         {jsonText(`{}`), strings.Repeat("1", 401), "400 digits"},
 		"JSON too deep":  {jsonText(`{}`), nest(101, "[", "", "]"), "deeper than 100"},

@@ -140,6 +140,7 @@ func TestFormsOfAnExport(t *testing.T) {
 		entry + "\n}":                    "after the last entry",
 		entry + "\n" + entry[:20]:        "line 2: unexpected EOF",
 		"[" + entry + ",\n7]":            "line 2: want an object",
+		`{"references":[1]}`:             `"references" cannot be this number`,
 		"\n" + `{"id":"1","schema":"x"}`: `line 2: "id" cannot be this string`,
 	} {
 		source, err := schemacopy.ParseExport(text)

@@ -157,6 +157,9 @@ func syntaxError(text []byte) error {
 		_, context, _ := strings.Cut(rest, "' ")
 		what = "unexpected character " + context
 	}
+	if strings.HasPrefix(what, "invalid escape sequence ") {
+		what = "invalid escape sequence in a string"
+	}
 	return At(string(text[:max(syntax.Offset-1, 0)]), errors.New("invalid JSON: "+what))
 }
 
