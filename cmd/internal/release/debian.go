@@ -12,8 +12,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/generate"
 )
 
-// nfpm is run with go run, which keeps its dependencies out of go.mod. From v2.47 on it needs a
-// newer Go than go.mod asks for.
+// nfpm is run with go run, which keeps its dependencies out of go.mod.
 const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2"
 
 // debianFiles are the package's description and scripts.
