@@ -247,6 +247,7 @@ type GroupTransport struct {
 	admittedTerm atomic.Uint64 // the last whose leader has passed GroupConfig.AdmitLeader
 
 	confirming confirming
+	refusals   refusals
 	clock      groupClock
 	arrivals   pipeline.Queue // of a follower
 	pace       catchupPace    // likewise
@@ -448,6 +449,9 @@ func (g *GroupTransport) RequestVote(id raft.ServerID, _ raft.ServerAddress, arg
 	term, granted, err := g.askVote(id, MethodRaftVote, args.Term, args.LastLogIndex, args.LastLogTerm, args.LeadershipTransfer)
 	if err != nil {
 		return err
+	}
+	if !granted {
+		g.refusals.note(id, args.Term)
 	}
 	*resp = raft.RequestVoteResponse{RPCHeader: rpcHeader(id), Term: term, Granted: granted}
 	return nil

@@ -274,6 +274,9 @@ func (g *GroupTransport) receiveVote(ctx context.Context, sender raft.ServerID, 
 	if !ok {
 		return nil, fmt.Errorf("raft answered a RequestVote with %T", answer)
 	}
+	if !resp.Granted {
+		g.refusals.note(sender, args.Term)
+	}
 	return encodeVoteReply(resp.Term, resp.Granted), nil
 }
 

@@ -23,7 +23,12 @@ func (m *Group) VoterState() (raftutil.VoterState, bool) {
 	if err != nil {
 		return raftutil.VoterState{}, false
 	}
-	return raftutil.VoterState{GroupUp: up, Voters: in.voters(), LastLeader: in.transport.LastLeader()}, true
+	return raftutil.VoterState{
+		GroupUp:    up,
+		Voters:     in.voters(),
+		LastLeader: in.transport.LastLeader(),
+		Refusals:   in.transport.Refusals(up.Term),
+	}, true
 }
 
 // Leaderless reports whether the failure detector should arrange an election because the group has

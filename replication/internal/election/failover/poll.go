@@ -117,6 +117,20 @@ func (s *groupPoll) counts(from metadata.NodeID, a transport.Agreement) bool {
 
 func (s *groupPoll) hasMajority() bool { return len(s.agreements) > len(s.Voters)/2 }
 
+// isSplit reports whether the voters that agree are divided in this term: those that may still vote
+// as the local replica does are no majority, and neither are the others.
+func (s *groupPoll) isSplit() bool {
+	opposed := 0
+	for _, a := range s.agreements {
+		if slices.Contains(s.Refusals, a.Replica) {
+			opposed++
+		}
+	}
+
+	largerSide := max(opposed, len(s.agreements)-opposed)
+	return largerSide <= len(s.Voters)/2
+}
+
 // place returns the local replica's place among the voters that agree, 0 for the first choice. Equal
 // logs go by their brokers' ranks, and then by the order of the voters.
 func (s *groupPoll) place(rank raftutil.Rank) (place int) {

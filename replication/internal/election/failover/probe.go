@@ -206,6 +206,7 @@ func (q *probe) takeTurn(ctx context.Context, s *groupPoll, slack time.Duration)
 		place = s.place(q.detector.rankIn(s.Group))
 	}
 	t.setPlace(place, len(s.agreements))
+	t.split = s.isSplit()
 	if time.Now().Before(t.due(slack)) {
 		return
 	}
@@ -214,6 +215,7 @@ func (q *probe) takeTurn(ctx context.Context, s *groupPoll, slack time.Duration)
 	}
 
 	t.since = time.Now()
+	t.split = false
 	t.campaigns++
 	t.campaignPlace, t.campaignRound = place, q.rounds
 	t.place = s.place(nil)

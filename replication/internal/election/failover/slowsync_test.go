@@ -111,3 +111,47 @@ func TestCampaignInASpentTermIsRepeated(t *testing.T) {
 		}
 	})
 }
+
+// TestStalledDisksDelayAFailoverLittle: the disks of both survivors stall just as the leader dies, as
+// when they share a device. The second choice does not know that yet, campaigns too, and splits the
+// vote. The disks then look slow, but the next election must not wait for that.
+func TestStalledDisksDelayAFailoverLittle(t *testing.T) {
+	// The longest pause between two polls, and an election.
+	const limit = 3 * time.Second
+
+	for _, stall := range []time.Duration{500 * time.Millisecond, time.Second, 3 * time.Second} {
+		t.Run(stall.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				if took := failoverAfterStall(t, stall); took > limit {
+					t.Errorf("a leader %v after the stall, want at most %v", took, limit)
+				}
+			})
+		})
+	}
+}
+
+// failoverAfterStall kills a leader while the other disks stall, and returns how long after the stall
+// the next one is elected.
+func failoverAfterStall(t *testing.T, stall time.Duration) time.Duration {
+	c := hosttest.NewWithTimings(t, 3, raftutil.Timings{})
+	topic := c.Create("orders", 1)
+	c.AwaitInSync(topic, 0)
+
+	// The cluster settles, so that the failover is all that happens.
+	time.Sleep(2 * time.Second)
+
+	dead := c.Nodes[c.LedBy(topic, 0)-1]
+	recovered := time.Now().Add(stall)
+	for _, n := range c.Nodes {
+		if n != dead {
+			n.FS.Inject(crashfs.Fault{Op: crashfs.OpSync, Repeat: true, Do: func() { time.Sleep(time.Until(recovered)) }})
+		}
+	}
+	dead.Kill()
+
+	testutil.Eventually(t, "another leader", func() bool {
+		by := c.LedBy(topic, 0)
+		return by != raftutil.NoLeader && by != dead.ID
+	})
+	return time.Since(recovered)
+}

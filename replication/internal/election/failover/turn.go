@@ -38,6 +38,8 @@ type turn struct {
 	// place is the replica's place among the voters that agreed in the last poll with a majority.
 	// The first choice has place 0.
 	place, voters int
+	// split is set if that poll has shown a split vote, and the replica has not campaigned since.
+	split bool
 
 	round int // the one in which a majority first agreed
 	// lastElected is when a group of that round or an earlier one was last seen to get its leader.
@@ -77,6 +79,12 @@ func (t *turn) setPlace(place, voters int) {
 //	place 0:  0     1.0 s   2.2 s
 //	place 1:    0.3 s   1.6 s   3.4 s
 func (t *turn) due(slack time.Duration) time.Time {
+	// The slack protects an election that is under way, and after a split vote there is none. The other
+	// replicas keep theirs, so that the first choice's next election has time if the disks stay slow.
+	if t.split && t.place == 0 {
+		slack = 0
+	}
+
 	step := t.stepAfter(t.campaigns) + slack
 	earlier, wait := t.place, time.Duration(t.place)*step
 	if t.campaigns > 0 {

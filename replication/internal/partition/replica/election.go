@@ -31,7 +31,13 @@ func (p *Replica) VoterState() (raftutil.VoterState, bool) {
 	}
 	voters := raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers)
 	raftutil.PreferredFirst(voters, raftutil.ServerIDs(p.Assignment()))
-	return raftutil.VoterState{GroupUp: up, GrantsVotes: true, Voters: voters, LastLeader: in.transport.LastLeader()}, true
+	return raftutil.VoterState{
+		GroupUp:     up,
+		GrantsVotes: true,
+		Voters:      voters,
+		LastLeader:  in.transport.LastLeader(),
+		Refusals:    in.transport.Refusals(up.Term),
+	}, true
 }
 
 // Leaderless returns the replica's group, and whether raft is running and knows no leader.

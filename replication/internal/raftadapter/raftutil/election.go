@@ -41,6 +41,7 @@ type VoterState struct {
 	transport.GroupUp
 	Voters     []raft.ServerID // voters of the latest configuration, in preference order
 	LastLeader raft.ServerID   // the leader that it follows or last followed
+	Refusals   []raft.ServerID // voters that have refused it a vote in its term, or were refused one
 	// GrantsVotes is also set for a replica that is no voter as far as it knows. It may have missed
 	// its promotion, and the others then need its vote, which raft grants.
 	GrantsVotes bool
