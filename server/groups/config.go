@@ -13,12 +13,13 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/consumergroup"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // Limits on names. Kafka's records hold a length in 16 bits, and Kafka accepts no longer string,
 // although requests of the flexible versions can carry one.
 const (
-	maxStringSize = math.MaxInt16
+	maxStringSize = wire.MaxStringBytes
 	maxGroupID    = maxStringSize // bytes of a group id
 	maxName       = maxStringSize // bytes of an instance id, protocol name or type, or host
 	maxClientID   = 255           // bytes of a client id that become part of a member id

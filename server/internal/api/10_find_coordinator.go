@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"fmt"
-	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,6 +15,7 @@ import (
 	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/topics"
 	"github.com/millrace/millrace/server/internal/transactions"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // FindCoordinator (key 10). Version 1 adds the coordinator type, 4 several keys in one request.
@@ -28,7 +28,7 @@ const (
 	groupCoordinator       = 0
 	transactionCoordinator = 1
 	// maxCoordinatorKey bounds the name of a group, as its records do.
-	maxCoordinatorKey = math.MaxInt16
+	maxCoordinatorKey = wire.MaxStringBytes
 )
 
 func (h *metadataHandlers) findCoordinator(ctx context.Context, r *request) (kmsg.Response, error) {

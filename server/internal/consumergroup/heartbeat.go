@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/base64"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +25,7 @@ const (
 )
 
 // maxString is the most bytes that a string in one of Kafka's records may have.
-const maxString = math.MaxInt16
+const maxString = wire.MaxStringBytes
 
 // Heartbeat is a checked ConsumerGroupHeartbeat request. A field that is empty has not changed since
 // the member's last heartbeat.

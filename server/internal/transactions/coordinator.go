@@ -1,7 +1,6 @@
 package transactions
 
 import (
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,11 +9,12 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/logging"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 const (
 	// MaxIDBytes is the length of the longest transactional id: a record holds it in 16 bits.
-	MaxIDBytes = math.MaxInt16
+	MaxIDBytes = wire.MaxStringBytes
 
 	// maxAppendBytes has room for a record with 100,000 topics of the longest name, which is the
 	// most that millrace.transaction.max.partitions can be set to.
