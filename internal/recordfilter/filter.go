@@ -27,6 +27,9 @@ const (
 	maxLength = 4096
 	// maxValues is how many values an expression may build or visit for one record.
 	maxValues = 1_000_000
+	// maxCopies is how many times a record's size it may build beyond that. The machine counts each byte
+	// of a text as a value, and a large record must still pass string() or toJSON(), which indents it.
+	maxCopies = 8
 	// maxTime is how long it may take for one record.
 	maxTime = time.Second
 )
@@ -128,7 +131,7 @@ func Compile(source string, now func() time.Time) (*Filter, error) {
 	if _, err := expr.Compile(text, append(common, expr.Env(declared{}), expr.AsBool(), expr.Optimize(false))...); err != nil {
 		return nil, located(source, err)
 	}
-	f := &Filter{machine: vm.VM{MemoryBudget: maxValues}, zoneless: zoneless}
+	f := &Filter{zoneless: zoneless}
 	found := newSurvey()
 	program, err := expr.Compile(text, append(common, expr.Env(variables{}),
 		expr.Patch(found), expr.Patch(&rewriter{found, literals, map[*ast.Node]bool{}}),
@@ -179,7 +182,7 @@ func (f *Filter) Match(r *kgo.Record) (bool, error) {
 	if f.uses["matches"] || f.uses["trim"] {
 		run = f.runOrAbandon
 	}
-	result, err := run(v)
+	result, err := run(v, len(r.Key)+len(r.Value))
 	if err != nil {
 		return false, failure(err)
 	}
@@ -190,7 +193,9 @@ func (f *Filter) Match(r *kgo.Record) (bool, error) {
 	return matches, nil
 }
 
-func (f *Filter) run(v variables) (any, error) {
+// run evaluates the expression for a record of size bytes.
+func (f *Filter) run(v variables, size int) (any, error) {
+	f.machine.MemoryBudget = uint(maxValues + maxCopies*size)
 	f.values, f.deadline = maxValues, time.Time{}
 	f.mismatch = ""
 	return f.machine.Run(f.program, v)
@@ -198,7 +203,7 @@ func (f *Filter) run(v variables) (any, error) {
 
 // runOrAbandon is run for an expression in which one step can take as long as the product of the
 // sizes of two texts. Nothing can interrupt that step, so the filter is of no use after it.
-func (f *Filter) runOrAbandon(v variables) (any, error) {
+func (f *Filter) runOrAbandon(v variables, size int) (any, error) {
 	if f.abandoned {
 		return nil, ErrTooSlow
 	}
@@ -206,7 +211,7 @@ func (f *Filter) runOrAbandon(v variables) (any, error) {
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		result, err = f.run(v)
+		result, err = f.run(v, size)
 		done <- err
 	}()
 	select {

@@ -82,6 +82,27 @@ func TestMatch(t *testing.T) {
 	}
 }
 
+// The limit is for what an expression adds to a record, so the text of a large one is within it.
+func TestLargeRecordAsText(t *testing.T) {
+	large := &kgo.Record{Value: []byte(`{"items":[` + strings.Repeat(`"`+strings.Repeat("x", 100)+`",`, 12_000) + `"last"]}`)}
+
+	for _, source := range []string{`string(value) contains "last"`, `toJSON(value) contains "last"`} {
+		matches, err := compile(t, source).Match(large)
+		if !matches {
+			t.Errorf("%s: no match: %v", source, err)
+		}
+	}
+
+	// The next record does not inherit that room.
+	f := compile(t, `len(1..2000000) > 0`)
+	if _, err := f.Match(large); err != nil {
+		t.Errorf("beside a large record: %v", err)
+	}
+	if _, err := f.Match(&kgo.Record{}); !errors.Is(err, errTooLarge) {
+		t.Errorf("beside an empty record: %v, want %v", err, errTooLarge)
+	}
+}
+
 func TestNullIsNil(t *testing.T) {
 	if matches, err := compile(t, `key == nil && value == nil && key != ""`).Match(&kgo.Record{}); !matches {
 		t.Errorf("no match: %v", err)

@@ -24,7 +24,7 @@ note. Write value?.name for a field that may be missing.
 Compare times as in timestamp > now() - duration("1h"), or with date("2026-11-01T14:30:00Z"),
 which is UTC if it has no zone. Integers of any size compare exactly, but arithmetic has 64 bits.
 Protobuf's 64-bit integers are text. An expression has at most 4,096 bytes, and for each record a
-million values and one second. uniq is not available.`
+million values (more for a large one) and one second. uniq is not available.`
 
 // selection is --grep and --filter.
 type selection struct {
