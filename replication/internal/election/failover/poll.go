@@ -117,8 +117,9 @@ func (s *groupPoll) counts(from metadata.NodeID, a transport.Agreement) bool {
 
 func (s *groupPoll) hasMajority() bool { return len(s.agreements) > len(s.Voters)/2 }
 
-// isSplit reports whether the voters that agree are divided in this term: those that may still vote
-// as the local replica does are no majority, and neither are the others.
+// isSplit reports whether the voters that agree are divided in this term: those with a refusal are no
+// majority, and neither are the rest. Where more than a bare majority can vote, a late vote may still
+// decide the election. A campaign then costs one more change of leader, which is less than the slack.
 func (s *groupPoll) isSplit() bool {
 	opposed := 0
 	for _, a := range s.agreements {

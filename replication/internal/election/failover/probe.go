@@ -206,7 +206,10 @@ func (q *probe) takeTurn(ctx context.Context, s *groupPoll, slack time.Duration)
 		place = s.place(q.detector.rankIn(s.Group))
 	}
 	t.setPlace(place, len(s.agreements))
-	t.split = s.isSplit()
+	t.splitTerm = 0
+	if s.isSplit() {
+		t.splitTerm = s.Term
+	}
 	if time.Now().Before(t.due(slack)) {
 		return
 	}
@@ -215,8 +218,8 @@ func (q *probe) takeTurn(ctx context.Context, s *groupPoll, slack time.Duration)
 	}
 
 	t.since = time.Now()
-	t.split = false
 	t.campaigns++
+	t.campaignTerm = s.Term
 	t.campaignPlace, t.campaignRound = place, q.rounds
 	t.place = s.place(nil)
 }

@@ -9,9 +9,10 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
 )
 
-// Node 1 polls. A vote is split only if no candidate can win it with the voters that agree.
+// Node 1 polls. A vote is split if neither side has a majority among the voters that agree.
 func TestWhichVotesAreSplit(t *testing.T) {
 	for name, c := range map[string]struct {
 		voters, agreeing metadata.NodeID // both are counted from node 1
@@ -44,20 +45,30 @@ func TestWhichVotesAreSplit(t *testing.T) {
 // After a split vote on slow disks, only the first choice campaigns sooner. If the second did too, it
 // would overtake that election.
 func TestSplitVoteHurriesOnlyTheFirstChoice(t *testing.T) {
-	const slack = timing.SlowElection
+	const (
+		slack = timing.SlowElection
 
-	wait := func(place int, split bool) time.Duration {
-		turn := &turn{step: timing.PeerGrace, since: time.Now(), place: place, voters: 2, split: split, campaigns: 1, campaignPlace: place}
+		noSplit      = 0
+		campaignTerm = 5
+		ownElection  = campaignTerm + 1
+	)
+
+	wait := func(place int, splitTerm segment.Term) time.Duration {
+		turn := &turn{step: timing.PeerGrace, since: time.Now(), place: place, voters: 2, splitTerm: splitTerm,
+			campaigns: 1, campaignPlace: place, campaignTerm: campaignTerm}
 		return turn.due(slack).Sub(turn.since)
 	}
 
-	if got := wait(0, true); got != timing.Election {
+	if got := wait(0, ownElection); got != timing.Election {
 		t.Errorf("the first choice waits %v after a split vote, want %v", got, timing.Election)
 	}
-	if got := wait(0, false); got < 2*slack {
+	if got := wait(0, noSplit); got < 2*slack {
 		t.Errorf("the first choice waits only %v for an election that is under way", got)
 	}
-	if got, want := wait(1, true), wait(1, false); got != want {
+	if got := wait(0, campaignTerm); got < 2*slack {
+		t.Errorf("the first choice waits only %v after a split that preceded its campaign", got)
+	}
+	if got, want := wait(1, ownElection), wait(1, noSplit); got != want {
 		t.Errorf("the second choice waits %v after a split vote, want %v", got, want)
 	}
 }

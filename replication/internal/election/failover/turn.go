@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
+	"github.com/millrace/millrace/segment"
 )
 
 const (
@@ -38,8 +39,8 @@ type turn struct {
 	// place is the replica's place among the voters that agreed in the last poll with a majority.
 	// The first choice has place 0.
 	place, voters int
-	// split is set if that poll has shown a split vote, and the replica has not campaigned since.
-	split bool
+	// splitTerm is the replica's term if that poll has shown a split vote in it, and otherwise 0.
+	splitTerm segment.Term
 
 	round int // the one in which a majority first agreed
 	// lastElected is when a group of that round or an earlier one was last seen to get its leader.
@@ -48,6 +49,8 @@ type turn struct {
 	campaigns     int // how many of its elections have begun
 	campaignPlace int // the place at the time of the last campaign
 	campaignRound int // the round of the last campaign
+	// campaignTerm is the term that the last campaign was to end.
+	campaignTerm segment.Term
 }
 
 func newTurn(step time.Duration, round int) *turn {
@@ -79,9 +82,9 @@ func (t *turn) setPlace(place, voters int) {
 //	place 0:  0     1.0 s   2.2 s
 //	place 1:    0.3 s   1.6 s   3.4 s
 func (t *turn) due(slack time.Duration) time.Time {
-	// The slack protects an election that is under way, and after a split vote there is none. The other
+	// The slack protects an election that may yet succeed, and not one whose vote is split. The other
 	// replicas keep theirs, so that the first choice's next election has time if the disks stay slow.
-	if t.split && t.place == 0 {
+	if t.place == 0 && t.followsSplit() {
 		slack = 0
 	}
 
@@ -101,5 +104,9 @@ func (t *turn) due(slack time.Duration) time.Time {
 	}
 	return due
 }
+
+// followsSplit reports whether a vote was split since the replica's last campaign. On a slow disk raft
+// shows the old term for a while after a campaign, and that term's split has had its answer.
+func (t *turn) followsSplit() bool { return t.splitTerm > t.campaignTerm }
 
 func (t *turn) stepAfter(failures int) time.Duration { return t.step << min(failures, maxDoublings) }
