@@ -117,11 +117,11 @@ help: ## show this list
 .PHONY: external-others external-capture external-tables compile-ahead recent-files sure-bugs
 
 lab: ## build bin/lab, the program behind make cluster and most long tests
-	@$(GO) build -buildvcs=false -o bin/lab ./cmd/lab
+	@$(GO) build -buildvcs=false -o bin/lab ./internal/testing/lab
 
 test-slow: ## run the tests that make test leaves out, with a sample of each campaign
 	@$(GO) run ./internal/testing/suite slow $(GOTESTFLAGS)
-	$(GO) test -vet=off $(call tags,$(STORY_TAGS)) $(GOTESTFLAGS) ./cmd/internal/stories/virtual
+	$(GO) test -vet=off $(call tags,$(STORY_TAGS)) $(GOTESTFLAGS) ./internal/testing/stories/virtual
 	$(GO) -C client/millraceotel test -vet=off $(GOTESTFLAGS) .
 	$(GO) -C internal/testing/peerbench test -vet=off $(GOTESTFLAGS) .
 
@@ -168,7 +168,7 @@ test-external: external-others external-capture external-tables
 external-others:
 	$(GO) test -count=1 -vet=off $(call tags,external) -run '^TestExternal' $(GOTESTFLAGS) \
 	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./cmd/internal/manual ./cmd/internal/cli/connector ./cmd/internal/connector/webhook ./server/internal/auth/certs ./segment \
-	  ./internal/schema/schemaformat ./cmd/internal/stories/process
+	  ./internal/schema/schemaformat ./internal/testing/stories/process
 
 external-capture:
 	$(CAPTURE_TESTS) $(call tags,external) $(GOTESTFLAGS)
@@ -293,10 +293,10 @@ simulate: ## whole clusters on virtual time, with faults: SEEDS (1000), from SEE
 stories: SEEDS = 30
 stories: ## a year of faults on virtual time, as clients and an operator meet it: SEEDS (30), from SEED on; ARGS=-shrink; REAL=1: on processes (Linux, root, nftables, Python, Java, Maven)
 ifeq ($(filter-out 0 no false,$(REAL)),)
-	$(GO) test -count=1 -vet=off -timeout 0 -v $(call tags,$(STORY_TAGS)) -run TestSeeds ./cmd/internal/stories/virtual -seed $(SEED) -seeds $(SEEDS) $(ARGS)
+	$(GO) test -count=1 -vet=off -timeout 0 -v $(call tags,$(STORY_TAGS)) -run TestSeeds ./internal/testing/stories/virtual -seed $(SEED) -seeds $(SEEDS) $(ARGS)
 else
 	$(GO) build $(call tags,steppedclock) -o bin/millrace-stepped ./cmd/millrace
-	$(GO) test -count=1 -vet=off -timeout 0 -v $(call tags,realstories) -run TestSeeds ./cmd/internal/stories/process \
+	$(GO) test -count=1 -vet=off -timeout 0 -v $(call tags,realstories) -run TestSeeds ./internal/testing/stories/process \
 	  -millrace '$(CURDIR)/bin/millrace-stepped' -seed $(SEED) -seeds $(SEEDS) $(ARGS)
 endif
 
@@ -315,7 +315,7 @@ planted: ## put each of the planted BUGS into the product and let the simulator,
 	    -millrace '$(CURDIR)/bin/millrace-planted' -steps $(STEPS); \
 	done
 	@set -e; for bug in $(filter $(STORY_BUGS),$(BUGS)); do \
-	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,plantedbug $(STORY_TAGS)) -run TestPlantedBugIsFound ./cmd/internal/stories/virtual; \
+	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,plantedbug $(STORY_TAGS)) -run TestPlantedBugIsFound ./internal/testing/stories/virtual; \
 	done
 	@set -e; for bug in $(filter $(ACCESS_BUGS),$(BUGS)); do \
 	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -v $(call tags,plantedbug) -run TestPlantedBugIsFound ./cmd/internal/cli; \

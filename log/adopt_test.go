@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // heirOptions are smallOptions for the replica that takes the log over.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/internal/invariants"
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/segment/vfs"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // keyRange returns a batch that sets the keys [from, to) to values of 100 bytes.

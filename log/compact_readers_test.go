@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 )
 
 func TestTombstonesWaitForReaders(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 func TestAbortedRecordsAndMarkersReplaceNothing(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestReadersDuringAppends reads in every way while entries are appended, cut,

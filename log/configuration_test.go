@@ -3,8 +3,8 @@ package log
 import (
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestUncommittedConfiguration (M10): checkpoints are written and segments begun behind a

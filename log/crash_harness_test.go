@@ -13,8 +13,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // torture is set by make storage-torture, for runs that take too long for make test.
@@ -28,7 +28,7 @@ func depth(short, full int64) int64 {
 	return short
 }
 
-// cases is a counter for the cases of a class. Package cmd/lab/internal/torture adds them up, and has
+// cases is a counter for the cases of a class. Package internal/testing/lab/torture adds them up, and has
 // the minimum of each class.
 func cases(t *testing.T, class string) *int {
 	n := new(int)

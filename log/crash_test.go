@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // The operations of the package comment, each with all its crash points. A new one needs a
-// scene here, and its class a minimum in cmd/lab/internal/torture.
+// scene here, and its class a minimum in internal/testing/lab/torture.
 
 // sized are drafts of one record each, of so many bytes.
 func sized(term segment.Term, sizes ...int) (drafts []draft) {

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 func TestDiskLockIsPassedOnInOrder(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // countingFS counts the files that are open.

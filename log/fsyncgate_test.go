@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // The process ends itself after a sync that failed, and its supervisor starts it

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/invariants"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // recordViolations collects the reports of violations until the test ends.

@@ -4,8 +4,8 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // Where all batches are alike the estimate is exact, in memory and after a restart has emptied it.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // coldLog has count entries of a term and size, none of which is in memory.

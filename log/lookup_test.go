@@ -3,8 +3,8 @@ package log
 import (
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestBehind: what is behind an entry is exact, also if the entry is no longer in memory.

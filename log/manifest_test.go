@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestNoSpaceForTheNameOfAManifest: the manifest was replaced, and only the sync of

@@ -3,7 +3,7 @@ package log
 import (
 	"testing"
 
-	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 )
 
 // TestReadEnd crashes at each change of the disk while a log is written and then adopted. ReadEnd

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
+	"github.com/millrace/millrace/internal/testing/paired"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/paired"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // turn is how many calls each side of a ratio makes in a row.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // logOfLargeBatches has the offsets 0 to 2, each in a batch that Read would return as a file's range.

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestReadErrorInPeerRepair: frames that were sound at the exam do not become zeros.

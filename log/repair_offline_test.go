@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // toRepair is a closed log of several segments and terms, with a producer, and its entries.

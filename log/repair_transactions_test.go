@@ -8,9 +8,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // loseFrame corrupts the records of the batch at an offset, in a copy of a replica's disk.

@@ -5,8 +5,8 @@ import (
 	"io"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestOpenSeed: seeds end at applied ends of sealed segments.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestSeedGoesOnWithAnother: what was copied of one seed counts for a later one.

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/segment/vfs"
 )
 

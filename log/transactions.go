@@ -3,8 +3,8 @@ package log
 import (
 	"time"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // TxnGuard is what the sender of a transactional batch or a marker knows that the frame does not

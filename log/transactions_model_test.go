@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // The model of the marker rules: one producer, its coordinator, and two real logs, with a network

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestReadersDuringTrims reads in every way while entries are appended, cut, applied

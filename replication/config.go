@@ -12,7 +12,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/repair/scrub"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // Config says where a node is, who it is and whom it joins.
@@ -34,7 +33,7 @@ type Readers = cleanup.Readers
 type Expiry = cleanup.Expiry
 
 // ExpiryOf returns what has expired in a log, or false if nothing has.
-func ExpiryOf(id transport.GroupID, l *log.Log, policy Policy, now time.Time) (_ Expiry, found bool) {
+func ExpiryOf(id GroupID, l *log.Log, policy Policy, now time.Time) (_ Expiry, found bool) {
 	return cleanup.ExpiryOf(id, l, policy, now)
 }
 

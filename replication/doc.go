@@ -1,7 +1,7 @@
 // Package replication runs one node's part of a cluster: a raft group for each partition of which
 // the node has a replica, on the partition's own log, and the metadata group that all brokers share.
 //
-// The package is kept compatible, but programs should use client, millracetest and server.
+// It is a part of the broker. Programs use client, millracetest and server.
 //
 // Its main object is [Host]:
 //
@@ -25,16 +25,8 @@
 //     as where the log ends;
 //   - call [Host.Shutdown] or [Host.Close].
 //
-// These packages are kept compatible too, and so lie outside of internal:
-//
-//	metadata   the cluster's metadata, as a pure state machine
-//	metadb     the metadata group's log on disk; metamodel stands in for it in tests
-//	transport  the connections between brokers, raft's messages on them, and whether a peer is silent
-//	seeding    the copy of a log to a replica that is new or far behind
-//	votes      the partitions' terms and votes on disk
-//	witness    a marker that reveals a file that has gone back to an earlier state
-//
-// The rest is done by the areas under replication/internal, whose doc.go lists them.
+// Package metadata is the state machine of the metadata. The rest is done by the areas under
+// replication/internal, whose doc.go lists them.
 // Their package comments hold the arguments for safety: replica's for appends, confirmed reads and
 // the lock order, manager's for what a crash leaves, failover's for elections, and cleanup's for
 // trims.

@@ -4,8 +4,8 @@ import (
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/internal/health/monitor"
 	"github.com/millrace/millrace/replication/internal/host"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -61,7 +61,7 @@ func (h Health) Leader(id segment.TopicID, p int32) (LeaderInfo, bool) {
 }
 
 // Demand tells the brokers that a client waits for the leaders of partitions. It does not block.
-func (h Health) Demand(groups []transport.GroupID) { h.inner.Leaders.Demand(groups) }
+func (h Health) Demand(groups []GroupID) { h.inner.Leaders.Demand(groups) }
 
 // Warnings names what the cluster cannot mend by itself, as far as this node knows of it.
 func (h Health) Warnings() []tags.Warning { return h.inner.Warnings() }

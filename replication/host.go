@@ -7,7 +7,6 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -37,7 +36,7 @@ func (h *Host) Backlogs(ctx context.Context, positions []Position, dated bool) m
 
 // Call sends a request to the handler that another node has set with Handle, and returns its
 // response. The body must not be changed afterward. The errors are those of transport.Mux.Call.
-func (h *Host) Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error) {
+func (h *Host) Call(ctx context.Context, node metadata.NodeID, class Class, method Method, body []byte) ([]byte, error) {
 	return h.inner.Mux.Call(ctx, node, class, method, body)
 }
 
@@ -54,7 +53,7 @@ func (h *Host) DiskSpace() DiskSpace { return h.inner.Space.Refresh() }
 func (h *Host) LastDiskSpace() DiskSpace { return h.inner.Space.Last() }
 
 // Handle sets the handler of an RPC method that the layer above replication serves.
-func (h *Host) Handle(method transport.Method, handler transport.Handler) {
+func (h *Host) Handle(method Method, handler Handler) {
 	h.inner.Mux.Handle(method, handler)
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -39,7 +38,7 @@ func (p *Partition) Expedite(node metadata.NodeID, d time.Duration) segment.Offs
 func (p *Partition) Failed() error { return p.inner().Failed() }
 
 // ID identifies the partition in the cluster.
-func (p *Partition) ID() transport.GroupID { return p.inner().ID() }
+func (p *Partition) ID() GroupID { return p.inner().ID() }
 
 // InSync counts the replicas in sync, zero unless this node leads.
 func (p *Partition) InSync(up func(metadata.NodeID) bool) int { return p.inner().InSync(up) }

@@ -12,7 +12,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
-	"github.com/millrace/millrace/segment/paired"
+	"github.com/millrace/millrace/internal/testing/paired"
 )
 
 // beside measures work on size bytes beside its bare part.

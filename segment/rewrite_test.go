@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 )
 
 // TestRecoverWritesAgain: what is not proven synced is written once more before it

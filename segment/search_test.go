@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 )
 
 // numberedIndex has entries 1 to n, each 10 bytes on; the last ten are not in the file.

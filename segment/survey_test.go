@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // surveyed has a letter for each piece of a file: a good Frame, a Bad one, or ? for none. The

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace/millrace/segment/planted"
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/segment/vfs"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/replication/transport/transporttest"
+	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server"
 )

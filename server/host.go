@@ -3,12 +3,11 @@ package server
 import (
 	"context"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/server/internal/routing"
 )
 
@@ -66,7 +65,7 @@ func (h hostCluster) Leader(topic segment.TopicID, number int32) (replication.Le
 }
 
 // Demand implements api.Cluster.
-func (h hostCluster) Demand(groups ...transport.GroupID) { h.host.Health().Demand(groups) }
+func (h hostCluster) Demand(groups ...replication.GroupID) { h.host.Health().Demand(groups) }
 
 // Partition implements api.Cluster.
 func (h hostCluster) Partition(topic segment.TopicID, number int32) (routing.Partition, bool) {
@@ -109,12 +108,12 @@ func (h hostCluster) Change(ctx context.Context, cmd metadata.Command) (metadata
 func (h hostCluster) AwaitApplied(ctx context.Context, index uint64) { h.host.AwaitApplied(ctx, index) }
 
 // Call implements api.Cluster.
-func (h hostCluster) Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error) {
+func (h hostCluster) Call(ctx context.Context, node metadata.NodeID, class replication.Class, method replication.Method, body []byte) ([]byte, error) {
 	return h.host.Call(ctx, node, class, method, body)
 }
 
 // Handle implements api.Cluster.
-func (h hostCluster) Handle(method transport.Method, handler transport.Handler) {
+func (h hostCluster) Handle(method replication.Method, handler replication.Handler) {
 	h.host.Handle(method, handler)
 }
 

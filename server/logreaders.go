@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/archiver"
 	"github.com/millrace/millrace/server/internal/keyindex"
@@ -29,7 +29,7 @@ type compactionLimits struct {
 }
 
 // CompactionLimit implements replication.Archive.
-func (c compactionLimits) CompactionLimit(id transport.GroupID, l *log.Log) segment.Offset {
+func (c compactionLimits) CompactionLimit(id replication.GroupID, l *log.Log) segment.Offset {
 	keys := c.keys.Load()
 	if keys == nil {
 		return -1
@@ -38,7 +38,7 @@ func (c compactionLimits) CompactionLimit(id transport.GroupID, l *log.Log) segm
 }
 
 // loadingOn is replication.Config.LoadingOn.
-func (r *logReaders) loadingOn(ctx context.Context, node metadata.NodeID, id transport.GroupID) bool {
+func (r *logReaders) loadingOn(ctx context.Context, node metadata.NodeID, id replication.GroupID) bool {
 	keys := r.keys.Load()
 	return keys == nil || keys.LoadingOn(ctx, node, id)
 }

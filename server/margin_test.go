@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/replication/transport/transporttest"
+	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/server/admin"
 )
 

@@ -16,7 +16,6 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/referencetest"
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/auth/certs/certstest"
 	"github.com/millrace/millrace/server/internal/metrics"
@@ -71,7 +70,7 @@ func TestReferenceMetrics(t *testing.T) {
 
 	// The queue has not finished the record, so retention would wait for it.
 	topic, _ := b.host.Meta().View().TopicNamed("t")
-	expired := []replication.Expiry{{ID: transport.GroupID{Topic: topic.ID}, End: 1}}
+	expired := []replication.Expiry{{ID: replication.GroupID{Topic: topic.ID}, End: 1}}
 	apitest.Eventually(t, "a wait for the queue", func() bool {
 		b.readers.Disks().Limits(t.Context(), time.Now(), expired)
 		return len(b.readers.Waits()) > 0

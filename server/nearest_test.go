@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/configs"
-	"github.com/millrace/millrace/replication/transport/transporttest"
+	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
@@ -100,7 +99,7 @@ func expiriesOfLed(broker *Broker, topics []string) (expiries []replication.Expi
 		for partition := range int32(len(topic.Partitions)) {
 			leader, known := broker.host.Leader(topic.ID, partition)
 			if known && leader.Node == broker.host.Node() {
-				expiries = append(expiries, replication.Expiry{ID: transport.GroupID{Topic: topic.ID, Partition: partition}, End: 1})
+				expiries = append(expiries, replication.Expiry{ID: replication.GroupID{Topic: topic.ID, Partition: partition}, End: 1})
 			}
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/replication/transport/transporttest"
+	"github.com/millrace/millrace/internal/testing/transporttest"
 )
 
 // virtualFounders are the configurations of three brokers for a synctest bubble.

@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
-	"github.com/millrace/millrace/segment/paired"
+	"github.com/millrace/millrace/internal/testing/paired"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/timeutil"
-	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/server/internal/network"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/archive/store"
-	"github.com/millrace/millrace/segment/planted"
+	"github.com/millrace/millrace/internal/planted"
 )
 
 // This file decides what a sweep deletes and reports. Nothing in it does I/O.

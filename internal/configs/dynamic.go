@@ -4,8 +4,8 @@ import (
 	"maps"
 	"sync/atomic"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // Dynamic computes a broker's configuration from a view of the metadata. Changes are never pushed

@@ -7,7 +7,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/millrace/millrace/segment/planted"
+	"github.com/millrace/millrace/internal/planted"
 )
 
 // A planted bug shows whether the checks from outside work. So the first violation is only printed, and

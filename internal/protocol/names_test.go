@@ -12,7 +12,7 @@ import (
 
 // exempt matches the files that spell names out on purpose: tests and test programs, which thereby
 // notice a changed value, and examples, which users copy.
-var exempt = regexp.MustCompile(`_test\.go$|^(internal/testing/|cmd/lab/|cmd/demo/|client/examples/)`)
+var exempt = regexp.MustCompile(`_test\.go$|^(internal/testing/|cmd/demo/|client/examples/)`)
 
 // eachString calls do with each string literal in the source below a directory of the module.
 func eachString(t *testing.T, dir string, do func(file, literal string)) {

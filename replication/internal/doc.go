@@ -11,11 +11,12 @@
 //	health       How is my peer? Which broker is impaired? What time is it?
 //	storage      How do writes reach the disk? How much space is left?
 //	identity     What is in the data directory? May this process be this broker?
+//	state        Where do terms, votes and the metadata's log lie on disk?
 //	raftadapter  What exists only because of hashicorp/raft?
 //	network      How are the connections between brokers secured and paced?
 //	base         What do all of the above share?
 //
-// The areas build on the packages beside this folder, which ../doc.go lists. In all of them, a node is
+// The areas build on ../metadata, the state machine of the metadata. In all of them, a node is
 // a broker. One that stops answering is first silent, then suspected (after a second), then down (its
 // connections are closed), and at last gone (its replicas are replaced).
 //

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestSettledBatchIsDurable cuts the power right after Settle: all that was made is there,

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestWriteFileSurvivesCrashes cuts the power before and after every call of

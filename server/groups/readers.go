@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )
 

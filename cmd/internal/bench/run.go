@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/benchdata"
 	"github.com/millrace/millrace/internal/timeutil"
 )
 
@@ -42,7 +43,7 @@ type Config struct {
 	// Warmup is how much of the beginning is left out of the percentiles.
 	Warmup time.Duration
 	// Corpus are the values that are written.
-	Corpus Corpus
+	Corpus benchdata.Corpus
 	// Patience is how long the brokers may bring nothing forward.
 	Patience time.Duration
 	// Progress is told the result so far, once a second, from one goroutine; may be nil.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/benchdata"
 	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/internal/testing/testbinary"
 	"github.com/millrace/millrace/internal/timeutil"
@@ -52,7 +53,7 @@ func must(b *testing.B, err error) {
 }
 
 // user returns the Config of a new user who is no superuser, and does not compress.
-func (c *cluster) user(b *testing.B, name string, corpus Corpus, own ...kgo.Opt) Config {
+func (c *cluster) user(b *testing.B, name string, corpus benchdata.Corpus, own ...kgo.Opt) Config {
 	login, err := c.AddUser(b.Context(), name)
 	must(b, err)
 	own = login.Options(append(own, kgo.SeedBrokers(c.Addrs()...), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
@@ -96,10 +97,10 @@ func BenchmarkSecure(b *testing.B) {
 	clusters := []*cluster{startCluster(b, binary, false), startCluster(b, binary, true)}
 	users := []Config{clusters[0].user(b, "app", nil), clusters[1].user(b, "app", nil)}
 	clusters[1].addACLs(b)
-	events, err := Events(recordBytes, corpusBytes)
+	events, err := benchdata.Events(recordBytes, corpusBytes)
 	must(b, err)
 	topics := 0
-	compare := func(name string, corpus Corpus) {
+	compare := func(name string, corpus benchdata.Corpus) {
 		b.Run(name, func(b *testing.B) {
 			var produced, consumed [2][]float64
 			for b.Loop() {
@@ -128,7 +129,7 @@ func BenchmarkSecure(b *testing.B) {
 		})
 	}
 	compare("events", events)
-	compare("random", Random(recordBytes, corpusBytes))
+	compare("random", benchdata.Random(recordBytes, corpusBytes))
 }
 
 // BenchmarkQuota compares the time from writing a record to reading it, at 500 records a second,
@@ -140,7 +141,7 @@ func BenchmarkSecure(b *testing.B) {
 func BenchmarkQuota(b *testing.B) {
 	const quota, lead, turn = 2 << 20, 4 * time.Second, 4 * time.Second
 	c := startCluster(b, testbinary.Build(b), true)
-	corpus, err := Events(recordBytes, 8<<20)
+	corpus, err := benchdata.Events(recordBytes, 8<<20)
 	must(b, err)
 	modest, flood := c.user(b, "modest", corpus, kgo.ProducerLinger(0)), c.user(b, "flood", corpus)
 	modest.Topic, modest.Rate, modest.Duration, modest.Warmup = c.createTopic(b, "modest"), 500, turn, turn/8

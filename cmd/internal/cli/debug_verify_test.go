@@ -7,10 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/replication/votes"
-	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/replication/foldertest"
 )
 
 // verdict are the kinds of the problems and notes that verify finds in a folder.
@@ -25,21 +22,11 @@ func verdict(t *testing.T, dir string) string {
 	return strings.Join(kinds, " ")
 }
 
-// forgetVotes takes a replica out of votes.log.
-func forgetVotes(t *testing.T, data, replica string) {
-	t.Helper()
-	identity, err := log.ReadIdentity(vfs.OS(), replica)
-	check(t, err)
-	file, err := votes.Open(vfs.OS(), filepath.Join(data, "votes.log"))
-	check(t, err)
-	check(t, file.Forget(transport.GroupID{Topic: identity.TopicID, Partition: identity.Partition}), file.Close())
-}
-
 // TestVerifyWhileAReplicaIsRemoved: its votes go first, then its files, one by one.
 func TestVerifyWhileAReplicaIsRemoved(t *testing.T) {
 	_, find := firstFolder(t)
 	data, replica := find("../killed"), find("../killed/topics/trimmed/*")
-	forgetVotes(t, data, replica)
+	check(t, foldertest.ForgetVotes(data, replica))
 	files, _ := filepath.Glob(replica + "/*")
 	for _, file := range files {
 		check(t, os.Remove(file))
@@ -52,7 +39,7 @@ func TestVerifyWhileAReplicaIsRemoved(t *testing.T) {
 // TestVerifyFindsLostReplicas: each file is sound by itself, and no broker would run the replica.
 func TestVerifyFindsLostReplicas(t *testing.T) {
 	emptied := func(_, replica, _ string) { check(t, os.RemoveAll(replica), os.Mkdir(replica, 0o755)) }
-	voteless := func(data, replica, _ string) { forgetVotes(t, data, replica) }
+	voteless := func(data, replica, _ string) { check(t, foldertest.ForgetVotes(data, replica)) }
 	swapped := func(_, replica, other string) { check(t, os.RemoveAll(replica), os.CopyFS(replica, os.DirFS(other))) }
 	for i, c := range []struct {
 		end    string

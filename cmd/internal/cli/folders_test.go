@@ -13,12 +13,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/internal/testing/testbroker"
-	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/metadb"
-	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/replication/foldertest"
 )
 
 // An archive in testdata/folders has a data folder as a build of its day has left it, twice:
@@ -113,31 +110,6 @@ func fillGrown(do commands) {
 	do("", "cluster", "config", "set", "message.max.bytes=3000000", "--node", "1")
 }
 
-// snapshotMetadata gives a stopped broker the snapshot that it would write after thousands of changes.
-func snapshotMetadata(t *testing.T, data string) {
-	db, err := metadb.Open(vfs.OS(), filepath.Join(data, "metadata"))
-	check(t, err)
-	last, err := db.LastIndex()
-	check(t, err)
-	var entry, members raft.Log
-	state := metadata.NewState()
-	for index := uint64(1); index <= last; index++ {
-		entry = raft.Log{}
-		check(t, db.GetLog(index, &entry))
-		switch entry.Type {
-		case raft.LogCommand:
-			_, err := state.Apply(index, entry.Data)
-			check(t, err)
-		case raft.LogConfiguration:
-			members = entry
-		}
-	}
-	_, peers := raft.NewInmemTransport("")
-	sink, err := db.Snapshots().Create(raft.SnapshotVersionMax, last, entry.Term, raft.DecodeConfiguration(members.Data), members.Index, peers)
-	check(t, err)
-	check(t, state.View().WriteSnapshot(sink), sink.Close(), db.Close())
-}
-
 // fillCompacted leaves a topic with gaps and a tombstone, of which no compaction takes more.
 func fillCompacted(t *testing.T, do commands) {
 	for _, record := range []string{`"a","value":"1"`, `"b","value":"1"`, `"c","value":"1"`, `"a","value":"2"`, `"c","value":null`} {
@@ -178,7 +150,7 @@ func writeFolder(t *testing.T, archive string) {
 		check(t, os.WriteFile(filepath.Join(dir, "served"), []byte(contentServed(do, "then")), 0o644),
 			os.CopyFS(filepath.Join(dir, "killed"), os.DirFS(filepath.Join(dir, "stopped"))))
 	})
-	snapshotMetadata(t, filepath.Join(dir, "stopped")) // "killed" starts from the commands
+	check(t, foldertest.SnapshotMetadata(filepath.Join(dir, "stopped"))) // "killed" starts from the commands
 	file, err := os.OpenFile(archive, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	check(t, err)
 	packed := zip.NewWriter(file)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/segment/planted"
+	"github.com/millrace/millrace/internal/planted"
 )
 
 // TestPlantedBugIsFound crosses the ways and the doors with the bug that MILLRACE_PLANTED_BUG names

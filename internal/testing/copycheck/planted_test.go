@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/millrace/millrace/segment/planted"
+	"github.com/millrace/millrace/internal/planted"
 )
 
 const (

@@ -20,13 +20,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
+	"github.com/millrace/millrace/internal/testing/metamodel"
+	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/metamodel"
-	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 	"github.com/millrace/millrace/server"
 )
 

@@ -1,4 +1,4 @@
-// Package localcluster runs broker processes on this machine, for the demo, cmd/lab and tests.
+// Package localcluster runs broker processes on this machine, for the demo, internal/testing/lab and tests.
 //
 //	ports, err := localcluster.FreePorts(3)
 //	c, err := localcluster.New(localcluster.Config{Binary: binary, Dir: dir, Ports: ports})

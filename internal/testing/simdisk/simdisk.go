@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 )
 
 // Booted is a mounted disk with the boot ID of its machine.

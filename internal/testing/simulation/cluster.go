@@ -14,17 +14,17 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/archive/store/storetest"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
+	"github.com/millrace/millrace/internal/testing/metamodel"
 	"github.com/millrace/millrace/internal/testing/simdisk"
+	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/metamodel"
-	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 	"github.com/millrace/millrace/server"
 )
 

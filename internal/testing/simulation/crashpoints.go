@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/durability/keyedload"
 	"github.com/millrace/millrace/internal/testing/durability/queueload"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // A timed crash finds every goroutine blocked, because the virtual clock only advances when all of

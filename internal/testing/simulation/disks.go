@@ -3,8 +3,8 @@ package simulation
 import (
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/simdisk"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // slowSyncs makes the syncs of a node take d, until the returned function is called.

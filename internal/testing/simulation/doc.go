@@ -4,7 +4,7 @@
 //	make simulate SEEDS=1000
 //
 // A run has three or four nodes, each with a real replication.Host: real raft groups and real logs,
-// on crashing file systems (segment/vfs/crashfs) and an in-memory network (transporttest). It runs
+// on crashing file systems (internal/testing/crashfs) and an in-memory network (transporttest). It runs
 // in a testing/synctest bubble, so that ten seconds of faults take a fraction of one. Only the
 // network, the disks and the metadata group's store (metamodel) are models. Clients propose batches
 // to replicas and read from them as a broker's handlers do; the group coordinators are the real

@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/millrace/millrace/internal/planted"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport/transporttest"
-	"github.com/millrace/millrace/segment/planted"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // mistake is something that an operator does wrong, and then puts right.

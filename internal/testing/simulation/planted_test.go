@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/testing/durability"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // enoughForBugs is the number of seeds within which every planted bug must be found.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/durability"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestRecreatedTopicLoses: whatever recreatedTopic loses is found before it is deleted.

@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/metamodel"
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/metamodel"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // A copy of a disk is noticed only if a surviving broker saw the start counter advance after it was

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/checker"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/archivecheck"
 	"github.com/millrace/millrace/internal/testing/durability/keyedload"
@@ -16,7 +17,6 @@ import (
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 	"github.com/millrace/millrace/server"
 )
 

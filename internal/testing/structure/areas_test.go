@@ -14,7 +14,7 @@ const (
 	core = "replication/internal"
 	// testArea may import every other area.
 	testArea = "testing"
-	maxAreas = 14
+	maxAreas = 15
 )
 
 // listedName matches the first word of a row in a package comment's table.

@@ -28,7 +28,7 @@ func buildsFetch(file *ast.File) bool {
 func TestOnlyOpsBuildsAFetch(t *testing.T) {
 	var builders []string
 	for _, p := range sourceTree(t) {
-		if withinAny(p.dir, "internal/testing", "cmd/lab", "server/internal/api/apitest") {
+		if withinAny(p.dir, "internal/testing", "server/internal/api/apitest") {
 			// What tests the product must not depend on its reader.
 			continue
 		}

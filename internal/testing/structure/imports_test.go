@@ -11,15 +11,15 @@ import (
 // layers lists the broker's packages, lowest first. A package imports only from the rows above its
 // own, so the components of one row know each other only through interfaces.
 var layers = [][]string{
-	under("segment", "vfs", "planted"),
+	{"segment/vfs", "internal/planted"},
 	{"segment", "internal/invariants", "internal/unsynced", "internal/fstype"},
 	{"log"},
 
-	slices.Concat(under("replication", "metadata", "witness"), under("replication/internal", "base/syncutil", "raftadapter/assumptions", "base/awake", "base/timing")),
+	slices.Concat(under("replication", "metadata"), under("replication/internal", "state/witness", "base/syncutil", "raftadapter/assumptions", "base/awake", "base/timing")),
 	under("replication/internal", "network/rpctls", "network/notices", "network/rounds", "raftadapter/timeouts", "raftadapter/suspend", "network/pipeline", "network/copyrate", "identity/history", "health/clock", "health/verdict", "health/events"),
-	under("replication", "transport", "metadb"),
-	under("replication", "votes"),
-	slices.Concat(under("replication", "seeding"), under("replication/internal", "network/rpccode", "raftadapter/raftutil", "identity/datadir", "storage/diskspace", "network/links")),
+	under("replication/internal", "network/transport", "state/metadb"),
+	under("replication/internal", "state/votes"),
+	under("replication/internal", "partition/seeding", "network/rpccode", "raftadapter/raftutil", "identity/datadir", "storage/diskspace", "network/links"),
 	under("replication/internal", "identity/claim", "storage/diskerr", "election/priority", "election/ranking", "storage/durable", "health/monitor"),
 	under("replication/internal", "partition/replica", "metagroup", "storage/journal"),
 	under("replication/internal", "election/leaders", "partition/replicaset"),
@@ -48,14 +48,14 @@ var layers = [][]string{
 
 // testSupport are the broker's packages that only tests and test programs may import.
 var testSupport = []string{
-	"segment/paired", "segment/vfs/crashfs", "replication/metamodel", "replication/transport/transporttest",
+	"replication/foldertest",
 	"replication/internal/testing/testutil", "replication/internal/testing/hosttest", "server/internal/api/apitest",
 	"server/internal/auth/certs/certstest",
 }
 
 // areas group packages of the broker, and hold only a package comment.
 var areas = slices.Concat(under("server/internal", "http", "auth", "queue"), []string{core},
-	under(core, "base", "network", "raftadapter", "identity", "storage", "health", "partition", "election", "placement", "repair", "testing"))
+	under(core, "base", "network", "raftadapter", "state", "identity", "storage", "health", "partition", "election", "placement", "repair", "testing"))
 
 // shared are the packages that the SDK and the broker both import, with those below them.
 var shared = under("internal", "protocol", "rules", "ops", "timeutil", "plural", "readwatch", "httpguard")
@@ -131,7 +131,7 @@ func withinAny(pkg string, dirs ...string) bool {
 
 func isBroker(pkg string) bool {
 	return withinAny(pkg, "server", "replication", "log", "segment", "internal/configs", "internal/deadletter", "internal/search", "internal/inprocess",
-		"internal/rawjson", "internal/recordfilter", "internal/recordtext", "internal/invariants", "internal/unsynced", "internal/fstype")
+		"internal/rawjson", "internal/recordfilter", "internal/recordtext", "internal/invariants", "internal/unsynced", "internal/fstype", "internal/planted")
 }
 
 const cli = "cmd/internal/cli"
@@ -169,6 +169,8 @@ func objection(from, to string) string {
 		return "nouns do not import each other: move what they share to app"
 	case withinAny(from, "cmd", "internal/testing"):
 		return ""
+	case slices.Contains(testSupport, from) && within(to, "internal/testing"):
+		return ""
 	case withinAny(to, "cmd", "internal/testing"):
 		return "only programs and the test rig import that package"
 	case within(from, "internal/tools"):
@@ -180,7 +182,7 @@ func objection(from, to string) string {
 	case withinAny(from, schemaPackages...):
 		return "what parses and copies schemas knows neither the broker nor the SDK"
 	case within(from, "internal/archive"):
-		if !withinAny(to, "segment", "internal/archive") {
+		if !withinAny(to, "segment", "internal/archive", "internal/planted") {
 			return "the archive knows only batches and stores"
 		}
 		return ""
@@ -242,7 +244,7 @@ func toolObjection(from, to string) string {
 		return "that package is for tests"
 	case rowOf(to) >= rowOf(from):
 		return "a tool imports only lower ones: move what two share to transfer"
-	case from == copier && !withinAny(to, "segment", "internal/archive"):
+	case from == copier && !withinAny(to, "segment", "internal/archive", "internal/planted"):
 		return "the copier knows only batches, and the archive's pieces"
 	case within(to, "server") && !withinAny(to, "server/admin", "server/internal"):
 		// The compiler keeps a tool from server/internal, so it links only what admin imports of that.
@@ -319,7 +321,7 @@ func TestImportRulesObject(t *testing.T) {
 		{"internal/tools/copier", "internal/tools/transfer"},
 		{"internal/tools/copier", "client"},
 		{"internal/tools/unlisted", "segment"},
-		{"cmd/lab", "testdata/oauthtest"},
+		{"internal/testing/lab", "testdata/oauthtest"},
 		{"server/admin", "replication"},
 		{"client", "segment"},
 		{"internal/rules", "segment"},

@@ -35,7 +35,7 @@ var requestBuilders = []string{
 // client of the HTTP packages, as the SDK and package admin are those of the commands. The stories
 // are a test, which must share no code with what it judges.
 func isFrontEnd(pkg string) bool {
-	if within(pkg, "cmd/internal/stories") {
+	if within(pkg, "internal/testing/stories") {
 		return false
 	}
 	return within(pkg, "cmd/internal") || within(pkg, "server/internal/http") && pkg != "server/internal/http/gateway"

@@ -29,7 +29,7 @@ var commonFlags = []string{"-vet=off", "-p=4", "-parallel=3", "-timeout=15m"}
 
 // storagePackages write and read the files of a data directory.
 var storagePackages = []string{
-	"segment/...", "log/...", "replication/votes", "replication/metadb", "replication/internal/identity/datadir",
+	"segment/...", "log/...", "replication/internal/state/votes", "replication/internal/state/metadb", "replication/internal/identity/datadir",
 	"replication/internal/storage/durable", "replication/internal/storage/journal", "replication/internal/partition/replicastore",
 }
 

@@ -72,7 +72,7 @@ func printRecentFiles() error {
 // isTestProgram reports whether a package only tests the product. Most of those drive other
 // processes, which the detector does not see. make race has them.
 func isTestProgram(dir string) bool {
-	return dir == "cmd/demo" || strings.HasPrefix(dir, "cmd/lab/") || strings.HasPrefix(dir, "internal/testing/")
+	return dir == "cmd/demo" || strings.HasPrefix(dir, "internal/testing/")
 }
 
 // choose returns the product's packages that have changed, and a sample of the others. It leaves out

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/tools/transfer"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // Gap is offsets that the source deleted before they were copied, in a copy that would have kept them.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemacopy"
 	"github.com/millrace/millrace/internal/tools/transfer"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // This file has what a run copies on a timer. Promote copies it once more, and verify compares it.

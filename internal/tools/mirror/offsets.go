@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/transfer"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // stopGrace is how long a stop waits for offsets that are being written.

@@ -2,7 +2,7 @@ package cleanup
 
 import (
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/segment"
 )
 

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
@@ -15,7 +16,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"context"
 	"maps"
 
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/segment"
 )
 

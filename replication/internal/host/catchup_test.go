@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/simdisk"
+	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
-	"github.com/millrace/millrace/replication/transport/transporttest"
 )
 
 // setRoundTrip delays the links between a node and all others. A connection to that node then carries

@@ -6,11 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/repair/offline"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // A folder is copied while its broker runs, and again after the broker has ended, without deleting.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/identity/claim"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/assumptions"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment/vfs"
 )
 

@@ -5,10 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 func TestIdlePartitionSurvivesPowerLoss(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/health/events"
 	"github.com/millrace/millrace/replication/internal/host/manager"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/backlog"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
@@ -18,9 +19,8 @@ import (
 	"github.com/millrace/millrace/replication/internal/repair/offline"
 	"github.com/millrace/millrace/replication/internal/repair/ownfiles"
 	"github.com/millrace/millrace/replication/internal/repair/scrub"
+	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment"
 )
 

@@ -18,11 +18,11 @@ import (
 	"github.com/millrace/millrace/replication/internal/network/pipeline"
 	"github.com/millrace/millrace/replication/internal/network/rounds"
 	"github.com/millrace/millrace/replication/internal/network/rpctls"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicastore"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 

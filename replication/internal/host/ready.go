@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // WaitReady returns when the metadata is caught up, the cluster's bootstrap is complete, and every

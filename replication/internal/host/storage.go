@@ -16,9 +16,9 @@ import (
 	"github.com/millrace/millrace/replication/internal/partition/replicastore"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/repair/ownfiles"
+	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
-	"github.com/millrace/millrace/replication/votes"
 )
 
 // closeIdleInterval is how often segments are closed that were not used since the last time.

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // AwaitApplied returns when every connected broker has applied an index of the log, or after

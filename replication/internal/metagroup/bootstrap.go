@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/identity/claim"
 	"github.com/millrace/millrace/replication/internal/network/rpccode"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // A node with an empty disk probes every address of its --join list in rounds, and decide applies the

@@ -6,7 +6,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/network/rpccode"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 )
 
 // notLeader returns the error response of a node that cannot act as the leader.

@@ -7,12 +7,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/internal/base/timing"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/replication/transport/transporttest"
 )
 
 // TestStoppingNodeDoesNotCampaign covers the moment after a stopping leader's handover,

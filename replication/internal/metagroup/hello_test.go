@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/internal/identity/claim"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 )
 
 func FuzzDecodeHello(f *testing.F) {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // peerSyncer keeps the mux and node.json in step with the brokers that the metadata lists. Only

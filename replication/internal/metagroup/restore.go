@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/replication/internal/identity/claim"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
+	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/internal/identity/claim"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // A restored disk votes only for the longest log that counts here. That of a broker without a vote must

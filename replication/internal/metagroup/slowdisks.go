@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // The group's timeouts suit disks that sync within milliseconds. On slow ones every election and

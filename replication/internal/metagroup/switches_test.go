@@ -6,11 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
+	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport/transporttest"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 var strictest = metadata.Switches{Authorizer: metadata.AuthorizerEnforce, RPCTLSRequired: true}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/millrace/millrace/internal/rules/margin"
 	"github.com/millrace/millrace/replication/internal/base/timing"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // The leader works out who should vote (wantedVoters), and goes there one vote at a time (voteStep).

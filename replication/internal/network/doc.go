@@ -1,6 +1,7 @@
-// Package network has no code. Package replication/transport carries the traffic between brokers, and
-// the packages below this one decide who may use it, and how fast:
+// Package network has no code. The packages below it carry the traffic between brokers, and decide
+// who may use it, and how fast:
 //
+//	transport  the connections between brokers, raft's messages on them, and whether a peer is silent
 //	rpctls    mutual TLS on the RPC port
 //	links     which connections have TLS, and whether a cluster can require it
 //	rpccode   the codes with which a broker rejects another's request

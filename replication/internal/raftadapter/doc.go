@@ -6,6 +6,6 @@
 //	suspend      stops the instance of an idle follower, and starts another on demand
 //	assumptions  tests the library alone, and warns of a program that has another version of it
 //
-// Further workarounds lie where they act, in replication/transport and partition/replica. That page
+// Further workarounds lie where they act, in replication/internal/network/transport and partition/replica. That page
 // names each with its file and its test.
 package raftadapter

@@ -11,7 +11,6 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api/fetch"
@@ -197,7 +196,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	h.markers = newMarkerHandler(router, meta, d.groups.coordinator, deps.Clock, logger)
 	h.acls = newACLHandlers(deps, d.authorizer, meta)
 	rpc.Serve(txnrpc.Handlers{Verify: d.transactions.verify, WriteMarkers: h.markers.Write})
-	deps.Cluster.Handle(transport.MethodKeyForms, txnrpc.Bounded(stored.serve))
+	deps.Cluster.Handle(replication.MethodKeyForms, txnrpc.Bounded(stored.serve))
 	d.table = newTable(h)
 	d.table.requireLevels(meta)
 	h.versions.table = d.table

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/keyindex"
@@ -36,7 +36,7 @@ type storedKeys struct {
 	cluster txnrpc.Cluster
 }
 
-// keyFormsQuestion is the request of [transport.MethodKeyForms].
+// keyFormsQuestion is the request of [replication.MethodKeyForms].
 type keyFormsQuestion struct {
 	Topic      [16]byte `json:"topic"`
 	Partitions []int32  `json:"partitions"`
@@ -69,12 +69,12 @@ func (s storedKeys) latestForms(ctx context.Context, topic *metadata.Topic) ([]i
 // partitionsByLeader fails if a partition has no leader.
 func (s storedKeys) partitionsByLeader(topic *metadata.Topic) (map[metadata.NodeID][]int32, error) {
 	byLeader := map[metadata.NodeID][]int32{}
-	var leaderless []transport.GroupID
+	var leaderless []replication.GroupID
 	for partition := range int32(len(topic.Partitions)) {
 		if leader, known := s.cluster.Leader(topic.ID, partition); known {
 			byLeader[leader.Node] = append(byLeader[leader.Node], partition)
 		} else {
-			leaderless = append(leaderless, transport.GroupID{Topic: topic.ID, Partition: partition})
+			leaderless = append(leaderless, replication.GroupID{Topic: topic.ID, Partition: partition})
 		}
 	}
 
@@ -91,7 +91,7 @@ func (s storedKeys) ask(ctx context.Context, leader metadata.NodeID, q keyFormsQ
 	}
 
 	body, _ := json.Marshal(q) // no field can fail
-	reply, err := s.cluster.Call(ctx, leader, transport.Seed, transport.MethodKeyForms, body)
+	reply, err := s.cluster.Call(ctx, leader, replication.Seed, replication.MethodKeyForms, body)
 	if err != nil {
 		return nil, err
 	}
@@ -101,11 +101,11 @@ func (s storedKeys) ask(ctx context.Context, leader metadata.NodeID, q keyFormsQ
 	return forms, err
 }
 
-// serve serves [transport.MethodKeyForms].
-func (s storedKeys) serve(r *transport.Request) {
+// serve serves [replication.MethodKeyForms].
+func (s storedKeys) serve(r *replication.Request) {
 	var q keyFormsQuestion
 	if r.Peer.Cluster == "" || json.Unmarshal(r.Body, &q) != nil {
-		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: "not a question about keys from a member of the cluster"})
+		r.ReplyError(&replication.RemoteError{Code: replication.CodeBadRequest, Message: "not a question about keys from a member of the cluster"})
 		return
 	}
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/internal/routing"
 )
 
@@ -33,7 +33,7 @@ func newPublished(p archive.Point, root archive.Root, index uint64) *published {
 }
 
 // entry returns an empty partition if the root lacks it, or p is nil.
-func (p *published) entry(id transport.GroupID) (l archive.Partition) {
+func (p *published) entry(id replication.GroupID) (l archive.Partition) {
 	if p != nil {
 		if all := p.topics[id.Topic.String()]; int(id.Partition) < len(all) {
 			return all[id.Partition]

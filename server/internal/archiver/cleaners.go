@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -14,29 +14,29 @@ const cleanerPaused segment.Offset = -1
 // cleanerLimits has the partitions whose cleaner waits. It is safe for concurrent use.
 type cleanerLimits struct {
 	mu     sync.Mutex
-	waits  map[transport.GroupID]cleanerWait
-	paused map[transport.GroupID]time.Time // for a full copy, until that time
+	waits  map[replication.GroupID]cleanerWait
+	paused map[replication.GroupID]time.Time // for a full copy, until that time
 }
 
 func newCleanerLimits() *cleanerLimits {
-	return &cleanerLimits{waits: map[transport.GroupID]cleanerWait{}, paused: map[transport.GroupID]time.Time{}}
+	return &cleanerLimits{waits: map[replication.GroupID]cleanerWait{}, paused: map[replication.GroupID]time.Time{}}
 }
 
 // pause stops a partition's cleaner until resume, or for a time at most.
-func (c *cleanerLimits) pause(id transport.GroupID, atMost time.Duration) {
+func (c *cleanerLimits) pause(id replication.GroupID, atMost time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.paused[id] = time.Now().Add(atMost)
 }
 
-func (c *cleanerLimits) resume(id transport.GroupID) {
+func (c *cleanerLimits) resume(id replication.GroupID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.paused, id)
 }
 
 // limit returns how far a cleaner may go that could go up to horizon.
-func (c *cleanerLimits) limit(id transport.GroupID, chunkEnd, horizon segment.Offset) segment.Offset {
+func (c *cleanerLimits) limit(id replication.GroupID, chunkEnd, horizon segment.Offset) segment.Offset {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 

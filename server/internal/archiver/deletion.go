@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // This file decides when records are deleted. Nothing in it does I/O.

@@ -5,13 +5,13 @@ import (
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
 // TrimLimit implements replication.Archive. trimLimit decides.
-func (a *Archiver) TrimLimit(id transport.GroupID, l *log.Log) segment.Offset {
+func (a *Archiver) TrimLimit(id replication.GroupID, l *log.Log) segment.Offset {
 	if !a.attached.Load() {
 		return 0
 	}
@@ -34,7 +34,7 @@ func (a *Archiver) TrimLimit(id transport.GroupID, l *log.Log) segment.Offset {
 }
 
 // ArchivedBelow returns the first offset of a partition that the archive should have, and may lack.
-func (a *Archiver) ArchivedBelow(id transport.GroupID) segment.Offset {
+func (a *Archiver) ArchivedBelow(id replication.GroupID) segment.Offset {
 	if !a.attached.Load() {
 		return 0
 	}
@@ -51,7 +51,7 @@ func (a *Archiver) ArchivedBelow(id transport.GroupID) segment.Offset {
 }
 
 // CompactionLimit implements replication.Archive. cleanerWait.next decides.
-func (a *Archiver) CompactionLimit(id transport.GroupID, l *log.Log) segment.Offset {
+func (a *Archiver) CompactionLimit(id replication.GroupID, l *log.Log) segment.Offset {
 	if !a.attached.Load() {
 		return cleanerPaused
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/archive"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/routing"
 )
@@ -21,7 +21,7 @@ func TestCleanerWaitsAnHourAtMost(t *testing.T) {
 			{0, 5, 10, 5}, {59, 6, 20, 6}, {2, 6, 30, 10}, {59, 6, 30, 10}, {2, 6, 30, 30}, {0, 40, 0, 40}, {120, 40, 50, 40},
 		} {
 			time.Sleep(time.Duration(step.minutes) * time.Minute)
-			if have := h.limit(transport.GroupID{}, step.archived, step.horizon); have != step.want {
+			if have := h.limit(replication.GroupID{}, step.archived, step.horizon); have != step.want {
 				t.Errorf("step %d: got %d, want %d", i, have, step.want)
 			}
 		}
@@ -29,13 +29,13 @@ func TestCleanerWaitsAnHourAtMost(t *testing.T) {
 }
 
 func TestOffsetsAdvanceUnderSteadyTransactions(t *testing.T) {
-	var id transport.GroupID
+	var id replication.GroupID
 	var pending *offsets
 	for round := int64(1); round < 5; round++ {
-		fresh := &offsets{at: time.Unix(round, 0), ends: map[transport.GroupID]int64{id: math.MaxInt64}}
+		fresh := &offsets{at: time.Unix(round, 0), ends: map[replication.GroupID]int64{id: math.MaxInt64}}
 		next := &published{topics: map[string][]archive.Partition{id.Topic.String(): {{End: 10*round - 1}}}}
 		var taken offsets
-		if taken, pending = chooseOffsets(pending, fresh, next, map[transport.GroupID]report{id: {High: 10 * round}}); max(taken.at.Unix(), 0) != round-1 {
+		if taken, pending = chooseOffsets(pending, fresh, next, map[replication.GroupID]report{id: {High: 10 * round}}); max(taken.at.Unix(), 0) != round-1 {
 			t.Errorf("round %d takes the offsets of %d", round, taken.at.Unix())
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -21,7 +21,7 @@ type rootFacts struct {
 	// topics are those that were archived when the uploads began.
 	topics []*metadata.Topic
 	// reports lacks the partitions for which no leader has responded.
-	reports map[transport.GroupID]report
+	reports map[replication.GroupID]report
 	// view is from after the uploads.
 	view *metadata.View
 	// completeDeletions has the IDs of the deleted topics of which the base has all records.
@@ -40,7 +40,7 @@ func nextRoot(root archive.Root, f rootFacts) *published {
 	for _, t := range f.topics {
 		entries := make([]archive.Partition, t.Announced())
 		for i := range entries {
-			entries[i] = nextEntry(transport.GroupID{Topic: t.ID, Partition: int32(i)}, f)
+			entries[i] = nextEntry(replication.GroupID{Topic: t.ID, Partition: int32(i)}, f)
 		}
 		root.Topics = append(root.Topics, archive.Name{Topic: t.Name, ID: t.ID.String()})
 		root.Partitions = append(root.Partitions, entries)
@@ -53,7 +53,7 @@ func nextRoot(root archive.Root, f rootFacts) *published {
 }
 
 // nextEntry returns a partition's entry as its leader has reported it, or else as it was.
-func nextEntry(id transport.GroupID, f rootFacts) archive.Partition {
+func nextEntry(id replication.GroupID, f rootFacts) archive.Partition {
 	e := f.base.entry(id)
 	if e.Tiered && !f.view.ArchiveStart(id.Topic, id.Partition).Tiered {
 		// Tiering has ended since the base. Its old start must not return to the metadata.
@@ -106,11 +106,11 @@ func forgetDocuments(root *archive.Root) {
 
 // orderRepairs marks the partitions of an unpublished root that need a lost object, so that their
 // leaders upload again what they still have.
-func (p *published) orderRepairs(lost []archive.Loss, reports map[transport.GroupID]report) {
+func (p *published) orderRepairs(lost []archive.Loss, reports map[replication.GroupID]report) {
 	var newestLostPack int64 // its round
 	for _, loss := range lost {
 		topic, _ := segment.ParseTopicID(loss.TopicID) // a pack has none
-		localStart := reports[transport.GroupID{Topic: topic, Partition: loss.Partition}].Local
+		localStart := reports[replication.GroupID{Topic: topic, Partition: loss.Partition}].Local
 		entries := p.topics[loss.TopicID]
 
 		if int(loss.Partition) < len(entries) && loss.End > localStart {
@@ -135,7 +135,7 @@ func (p *published) orderRepairs(lost []archive.Loss, reports map[transport.Grou
 
 // chooseOffsets returns the newest offsets whose records a root has, if any, and those to wait for
 // next. older and fresh may be nil.
-func chooseOffsets(older, fresh *offsets, next *published, reports map[transport.GroupID]report) (taken offsets, pending *offsets) {
+func chooseOffsets(older, fresh *offsets, next *published, reports map[replication.GroupID]report) (taken offsets, pending *offsets) {
 	fresh.lowerEnds(reports)
 	older.lowerEnds(reports)
 
@@ -154,7 +154,7 @@ func chooseOffsets(older, fresh *offsets, next *published, reports map[transport
 func (o *offsets) await(topics ...*metadata.Topic) {
 	for _, t := range topics {
 		for i := range t.Announced() {
-			o.ends[transport.GroupID{Topic: t.ID, Partition: int32(i)}] = math.MaxInt64
+			o.ends[replication.GroupID{Topic: t.ID, Partition: int32(i)}] = math.MaxInt64
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/registry"
 )
@@ -40,9 +40,9 @@ type round struct {
 	writer  *archive.Writer // loadBase
 	request uploadRequest   // readOffsets, and the steps that upload
 
-	offsets      *offsets                     // readOffsets
-	offsetsWhole bool                         // readOffsets: every coordinator has responded
-	scheduleEnds map[transport.GroupID]report // readScheduleEnds
+	offsets      *offsets                       // readOffsets
+	offsetsWhole bool                           // readOffsets: every coordinator has responded
+	scheduleEnds map[replication.GroupID]report // readScheduleEnds
 
 	topics []*metadata.Topic // saveState: those of the point
 	root   archive.Root      // saveState: the base's, with the new state and packs
@@ -50,9 +50,9 @@ type round struct {
 
 	completeDeletions map[string]bool // readDeletions: by the topic's ID
 
-	at      time.Time                    // uploadTopics: the point's time
-	reports map[transport.GroupID]report // uploadTopics, uploadSchedules
-	next    *published                   // uploadTopics, uploadSchedules: the new root
+	at      time.Time                      // uploadTopics: the point's time
+	reports map[replication.GroupID]report // uploadTopics, uploadSchedules
+	next    *published                     // uploadTopics, uploadSchedules: the new root
 
 	pending *offsets // saveOffsets: those that wait for a later round
 }
@@ -136,7 +136,7 @@ func (r *round) readOffsets(ctx context.Context) error {
 	if err != nil {
 		r.outcome.problems = append(r.outcome.problems, err.Error())
 	}
-	r.offsets = &offsets{at: r.began, groups: groups, ends: map[transport.GroupID]int64{}}
+	r.offsets = &offsets{at: r.began, groups: groups, ends: map[replication.GroupID]int64{}}
 	r.offsetsWhole = err == nil
 
 	// A broker that does not respond may have replaced a leader that does.
@@ -322,10 +322,10 @@ func (r *round) commit(ctx context.Context) error {
 
 // collect sends a request to all brokers, and returns each partition's report of the highest term.
 // It adds their packs to the root, and their problems to the outcome.
-func (c *controller) collect(ctx context.Context, request uploadRequest, root *archive.Root, o *outcome) map[transport.GroupID]report {
+func (c *controller) collect(ctx context.Context, request uploadRequest, root *archive.Root, o *outcome) map[replication.GroupID]report {
 	responses := c.uploads.AskAll(ctx, request.Within+uploadGrace+time.Second, request)
 
-	reports := map[transport.GroupID]report{}
+	reports := map[replication.GroupID]report{}
 	for _, node := range slices.Sorted(maps.Keys(responses)) {
 		response := responses[node]
 		root.Packs = slices.Concat(root.Packs, response.Packs) // a copy, since the base shares the slice

@@ -6,15 +6,15 @@ import (
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
 // scheduleCut is the ends of a schedule at one time. Like the groups' offsets, a point takes them
 // only once it has the topic's records of that time, or a delivered record would be in neither.
 type scheduleCut struct {
-	schedule map[transport.GroupID]report
+	schedule map[replication.GroupID]report
 	topic    offsets
 }
 
@@ -32,7 +32,7 @@ func idsOf(topics []*metadata.Topic, ofSchedules bool) (ids []segment.TopicID) {
 }
 
 // scheduleEnds uploads nothing. The uploads that follow report a broker's problem.
-func (c *controller) scheduleEnds(ctx context.Context, request uploadRequest, view *metadata.View) map[transport.GroupID]report {
+func (c *controller) scheduleEnds(ctx context.Context, request uploadRequest, view *metadata.View) map[replication.GroupID]report {
 	request.Topics = idsOf(c.archivedTopics(view), true)
 	if len(request.Topics) == 0 {
 		return nil
@@ -41,7 +41,7 @@ func (c *controller) scheduleEnds(ctx context.Context, request uploadRequest, vi
 }
 
 // cutSchedules returns uploadRequest.Until. The view and the reports are newer than the ends.
-func (c *controller) cutSchedules(view *metadata.View, ends map[transport.GroupID]report, next *published, reports map[transport.GroupID]report) map[string][]int64 {
+func (c *controller) cutSchedules(view *metadata.View, ends map[replication.GroupID]report, next *published, reports map[replication.GroupID]report) map[string][]int64 {
 	until := map[string][]int64{}
 	waiting := map[string]*scheduleCut{}
 
@@ -61,7 +61,7 @@ func (c *controller) cutSchedules(view *metadata.View, ends map[transport.GroupI
 		}
 
 		for i := range t.Partitions {
-			id := transport.GroupID{Topic: t.ID, Partition: int32(i)}
+			id := replication.GroupID{Topic: t.ID, Partition: int32(i)}
 			until[key] = append(until[key], max(taken.schedule[id].High, next.entry(id).End))
 		}
 	}
@@ -71,8 +71,8 @@ func (c *controller) cutSchedules(view *metadata.View, ends map[transport.GroupI
 }
 
 // newCut returns a cut at the given ends, which waits for the schedule's topic.
-func newCut(view *metadata.View, schedule *metadata.Topic, ends map[transport.GroupID]report) *scheduleCut {
-	cut := &scheduleCut{schedule: ends, topic: offsets{ends: map[transport.GroupID]int64{}}}
+func newCut(view *metadata.View, schedule *metadata.Topic, ends map[replication.GroupID]report) *scheduleCut {
+	cut := &scheduleCut{schedule: ends, topic: offsets{ends: map[replication.GroupID]int64{}}}
 	name, _ := protocol.ScheduleTarget(schedule.Name)
 	if target, exists := view.TopicNamed(name); exists {
 		cut.topic.await(target)
@@ -95,7 +95,7 @@ func chooseCut(older, fresh *scheduleCut, next *published) (taken scheduleCut, p
 }
 
 // addScheduleReports keeps the ends from the start of the round, or a busy schedule would always lag.
-func addScheduleReports(all, schedules, ends map[transport.GroupID]report) {
+func addScheduleReports(all, schedules, ends map[replication.GroupID]report) {
 	for id, r := range schedules {
 		if earlier, reported := ends[id]; reported {
 			r.High = earlier.High

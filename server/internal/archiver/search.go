@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/routing"
 )
@@ -148,7 +148,7 @@ func (l *tieredLog) MaxTimestamp(limit segment.Offset) (segment.Offset, int64, b
 }
 
 // TimestampAt implements replication.Archive.
-func (a *Archiver) TimestampAt(ctx context.Context, id transport.GroupID, l *log.Log, offset segment.Offset) int64 {
+func (a *Archiver) TimestampAt(ctx context.Context, id replication.GroupID, l *log.Log, offset segment.Offset) int64 {
 	if _, timestamp, found, _ := (&tieredLog{l, a, id}).first(ctx, 0, offset, l.StartOffset()); found {
 		return timestamp
 	}

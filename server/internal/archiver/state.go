@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/groups"
@@ -164,11 +164,11 @@ type offsets struct {
 	at     time.Time
 	groups []archive.Group
 	// ends has for each partition the lowest high watermark that was reported since, or MaxInt64.
-	ends map[transport.GroupID]int64
+	ends map[replication.GroupID]int64
 }
 
 // lowerEnds takes the high watermarks of a round's reports, where they are the lowest so far. o may be nil.
-func (o *offsets) lowerEnds(reports map[transport.GroupID]report) {
+func (o *offsets) lowerEnds(reports map[replication.GroupID]report) {
 	if o == nil {
 		return
 	}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -20,7 +20,7 @@ type terms struct {
 	wake chan struct{}
 
 	mu     sync.RWMutex
-	known  map[transport.GroupID]knownTerm
+	known  map[replication.GroupID]knownTerm
 	next   chan struct{} // closed after the next attempt
 	failed time.Time
 }
@@ -35,14 +35,14 @@ func newTerms(b *broker) *terms {
 	return &terms{broker: b, wake: make(chan struct{}, 1), next: make(chan struct{})}
 }
 
-func (t *terms) of(id transport.GroupID) knownTerm {
+func (t *terms) of(id replication.GroupID) knownTerm {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.known[id]
 }
 
 // confirm does not wait right after a failure, since a request may name thousands of partitions.
-func (t *terms) confirm(ctx context.Context, id transport.GroupID, term segment.Term, wait bool) bool {
+func (t *terms) confirm(ctx context.Context, id replication.GroupID, term segment.Term, wait bool) bool {
 	t.mu.RLock()
 	known, next, failed := t.known[id].term == term, t.next, t.failed
 	t.mu.RUnlock()
@@ -60,7 +60,7 @@ func (t *terms) run() {
 		done := t.next
 		t.next = make(chan struct{})
 		t.mu.Unlock()
-		led := map[transport.GroupID]knownTerm{}
+		led := map[replication.GroupID]knownTerm{}
 		for topic := range t.view().Topics() {
 			for i := range topic.Partitions {
 				if p, runs := t.Host.Partition(topic.ID, int32(i)); runs {

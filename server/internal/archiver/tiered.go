@@ -14,7 +14,6 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/routing"
 )
@@ -31,7 +30,7 @@ const (
 type tieredLog struct {
 	*log.Log
 	a  *Archiver
-	id transport.GroupID
+	id replication.GroupID
 }
 
 var _ routing.TieredLog = (*tieredLog)(nil)
@@ -45,7 +44,7 @@ func (a *Archiver) Log(p *replication.Partition) routing.Log {
 }
 
 // Start implements replication.Archive. The local log may keep more than the retention asks for.
-func (a *Archiver) Start(id transport.GroupID, l *log.Log) segment.Offset {
+func (a *Archiver) Start(id replication.GroupID, l *log.Log) segment.Offset {
 	local := l.StartOffset() // first, since a partition is marked as tiered before it is trimmed
 	if local <= 0 || !a.attached.Load() {
 		return local
@@ -71,7 +70,7 @@ func (a *Archiver) Trim(ctx context.Context, p *replication.Partition, start seg
 }
 
 // raiseRecordedStart raises a partition's start in the metadata, if the cluster has an archive.
-func (a *Archiver) raiseRecordedStart(ctx context.Context, id transport.GroupID, start segment.Offset) error {
+func (a *Archiver) raiseRecordedStart(ctx context.Context, id replication.GroupID, start segment.Offset) error {
 	view := a.view()
 	if !a.expected() || view.Level() < metadata.ArchiveLevel {
 		return nil

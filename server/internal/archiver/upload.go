@@ -14,7 +14,6 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 const (
@@ -172,7 +171,7 @@ func (u *upload) work(ctx context.Context, queue chan *job) {
 }
 
 // addToPack copies a partition's blocks into the open pack, and uploads that if it is full.
-func (u *upload) addToPack(ctx context.Context, id transport.GroupID, blocks *archive.Blocks) {
+func (u *upload) addToPack(ctx context.Context, id replication.GroupID, blocks *archive.Blocks) {
 	var full archive.Pack
 
 	u.mu.Lock()

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/archive"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -39,7 +39,7 @@ type uploadResponse struct {
 
 // report is a leader's view of one partition.
 type report struct {
-	ID   transport.GroupID
+	ID   replication.GroupID
 	Term segment.Term
 	// Local and High are the local start and the high watermark.
 	Local, High int64

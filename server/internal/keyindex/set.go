@@ -14,7 +14,6 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/routing"
@@ -41,7 +40,7 @@ type Set struct {
 	wallClock func() (now time.Time, steady bool)
 
 	mu      sync.Mutex
-	indexes map[transport.GroupID]*running
+	indexes map[replication.GroupID]*running
 }
 
 type running struct {
@@ -52,11 +51,11 @@ type running struct {
 
 // New returns a Set that works until ctx ends. The caller must call Run.
 func New(ctx context.Context, host *replication.Host, router *routing.Router, live *configs.Live, logger *slog.Logger) *Set {
-	s := &Set{ctx: ctx, host: host, router: router, configs: live, logger: logger, indexes: map[transport.GroupID]*running{}}
+	s := &Set{ctx: ctx, host: host, router: router, configs: live, logger: logger, indexes: map[replication.GroupID]*running{}}
 	s.wallClock = host.SteadyClock()
 	s.budget.limit = func() int64 { return live.Broker().KeyedMemory }
 	s.budget.slots = make(chan struct{}, live.Static().Budgets().Codecs)
-	host.Handle(transport.MethodKeyIndex, s.serveLoading)
+	host.Handle(replication.MethodKeyIndex, s.serveLoading)
 	return s
 }
 

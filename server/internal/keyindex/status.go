@@ -8,8 +8,8 @@ import (
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -30,7 +30,7 @@ func (x *Index) loading() bool { return !x.reached(x.log.HighWatermark() - 10*ma
 
 // CompactionLimit returns the offset up to which a log may be compacted, or -1 for a pause. An index
 // that has seen a record must also see its tombstone.
-func (s *Set) CompactionLimit(id transport.GroupID) segment.Offset {
+func (s *Set) CompactionLimit(id replication.GroupID) segment.Offset {
 	t, exists := s.router.View().Topic(id.Topic)
 	if !exists || !t.Keyed() {
 		return math.MaxInt64
@@ -41,20 +41,20 @@ func (s *Set) CompactionLimit(id transport.GroupID) segment.Offset {
 }
 
 // LoadingOn reports whether another broker could not yet serve a keyed partition, or does not say.
-func (s *Set) LoadingOn(ctx context.Context, node metadata.NodeID, id transport.GroupID) bool {
+func (s *Set) LoadingOn(ctx context.Context, node metadata.NodeID, id replication.GroupID) bool {
 	if t, exists := s.router.View().Topic(id.Topic); !exists || !t.Keyed() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, Wait)
 	defer cancel()
 	body, _ := binary.Append(nil, binary.BigEndian, id) // its size is fixed
-	reply, err := s.host.Call(ctx, node, transport.Control, transport.MethodKeyIndex, body)
+	reply, err := s.host.Call(ctx, node, replication.Control, replication.MethodKeyIndex, body)
 	return err != nil || len(reply) == 0
 }
 
 // serveLoading responds with one byte if the index has loaded, and otherwise with none.
-func (s *Set) serveLoading(r *transport.Request) {
-	var id transport.GroupID
+func (s *Set) serveLoading(r *replication.Request) {
+	var id replication.GroupID
 	_, err := binary.Decode(r.Body, binary.BigEndian, &id)
 	if t, exists := s.router.View().Topic(id.Topic); err == nil && exists && t.Keyed() {
 		if x := s.index(t, id.Partition); x != nil && !x.loading() {

@@ -22,7 +22,7 @@ func TestInternalPackagesKeepTheirOwnersComponent(t *testing.T) {
 		"server/groups/internal/classic.New":                        "groups",
 		"replication/internal/partition/replica.(*Replica).Propose": "replication",
 		"replication/internal/coordinator.Run":                      "replication",
-		"replication/transport.(*Mux).accept":                       "transport",
+		"replication/internal/network/transport.(*Mux).accept":      "transport",
 		"log.(*Log).Append":                                         "log",
 	} {
 		if got := componentOf(packageOf("github.com/millrace/millrace/" + function)); got != want {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/routing"
 )
@@ -26,8 +25,8 @@ const (
 
 // Peers carries calls between brokers.
 type Peers interface {
-	Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error)
-	Handle(method transport.Method, handler transport.Handler)
+	Call(ctx context.Context, node metadata.NodeID, class replication.Class, method replication.Method, body []byte) ([]byte, error)
+	Handle(method replication.Method, handler replication.Handler)
 }
 
 // report tells a leader that a follower has readers. A MethodReaders request is a list of them,
@@ -103,14 +102,14 @@ func (s *Selector) send(ctx context.Context, leader metadata.NodeID, reports []r
 	defer cancel()
 	for some := range slices.Chunk(reports, maxReports) {
 		body, _ := binary.Append(nil, binary.BigEndian, some) // fails only without a fixed size
-		_, _ = s.peers.Call(ctx, leader, transport.Control, transport.MethodReaders, body)
+		_, _ = s.peers.Call(ctx, leader, replication.Control, replication.MethodReaders, body)
 	}
 }
 
-// handle serves transport.MethodReaders.
-func (s *Selector) handle(r *transport.Request) {
+// handle serves replication.MethodReaders.
+func (s *Selector) handle(r *replication.Request) {
 	if !s.receive(r.Peer.Node, r.Body) {
-		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: "malformed list of partitions with readers"})
+		r.ReplyError(&replication.RemoteError{Code: replication.CodeBadRequest, Message: "malformed list of partitions with readers"})
 		return
 	}
 	r.Reply(nil)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/routing"
@@ -42,7 +41,7 @@ type Selector struct {
 // New returns a Selector and registers its RPC. Unless rackAware is set, it chooses no follower.
 func New(router *routing.Router, peers Peers, rackAware bool) *Selector {
 	s := &Selector{router: router, peers: peers, rackAware: rackAware, outbox: outbox{wake: make(chan struct{}, 1)}}
-	peers.Handle(transport.MethodReaders, s.handle)
+	peers.Handle(replication.MethodReaders, s.handle)
 	return s
 }
 

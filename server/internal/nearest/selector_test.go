@@ -5,8 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/routing"
@@ -15,9 +15,9 @@ import (
 // sent keeps the bodies of calls.
 type sent chan []byte
 
-func (sent) Handle(transport.Method, transport.Handler) {}
+func (sent) Handle(replication.Method, replication.Handler) {}
 
-func (s sent) Call(_ context.Context, _ metadata.NodeID, _ transport.Class, _ transport.Method, body []byte) ([]byte, error) {
+func (s sent) Call(_ context.Context, _ metadata.NodeID, _ replication.Class, _ replication.Method, body []byte) ([]byte, error) {
 	s <- body
 	return nil, nil
 }

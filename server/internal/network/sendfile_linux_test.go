@@ -8,9 +8,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/paired"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/paired"
 	"github.com/millrace/millrace/segment/vfs"
 )
 

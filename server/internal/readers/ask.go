@@ -13,7 +13,6 @@ import (
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/server/groups"
 )
 
@@ -84,13 +83,13 @@ func (b *broker) shardsByLeader(view *metadata.View) (map[metadata.NodeID][]int3
 	}
 
 	shards := map[metadata.NodeID][]int32{}
-	var leaderless []transport.GroupID
+	var leaderless []replication.GroupID
 	for partition := range int32(len(offsets.Partitions)) {
 		leader, known := b.Cluster.Leader(offsets.ID, partition)
 		if known {
 			shards[leader.Node] = append(shards[leader.Node], partition)
 		} else {
-			leaderless = append(leaderless, transport.GroupID{Topic: offsets.ID, Partition: partition})
+			leaderless = append(leaderless, replication.GroupID{Topic: offsets.ID, Partition: partition})
 		}
 	}
 
@@ -107,7 +106,7 @@ func (b *broker) ask(ctx context.Context, coordinator metadata.NodeID, q groups.
 		return b.Groups.SlowestReaders(ctx, q)
 	}
 
-	reply, err := b.Cluster.Call(ctx, coordinator, transport.Seed, transport.MethodSlowestReaders, encode(q))
+	reply, err := b.Cluster.Call(ctx, coordinator, replication.Seed, replication.MethodSlowestReaders, encode(q))
 	if err != nil {
 		return nil, err
 	}
@@ -117,11 +116,11 @@ func (b *broker) ask(ctx context.Context, coordinator metadata.NodeID, q groups.
 	return answer, err
 }
 
-// serve serves transport.MethodSlowestReaders.
-func (b *broker) serve(r *transport.Request) {
+// serve serves replication.MethodSlowestReaders.
+func (b *broker) serve(r *replication.Request) {
 	var q groups.ReadersQuestion
 	if r.Peer.Cluster == "" || gob.NewDecoder(bytes.NewReader(r.Body)).Decode(&q) != nil {
-		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: "not a question about readers from a member of the cluster"})
+		r.ReplyError(&replication.RemoteError{Code: replication.CodeBadRequest, Message: "not a question about readers from a member of the cluster"})
 		return
 	}
 

@@ -21,7 +21,6 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/lag"
@@ -38,7 +37,7 @@ type Deps struct {
 	Groups  Coordinator
 	Leaders lag.Leaders
 	// ArchivedBelow returns the first offset of a partition that the archive has yet to save.
-	ArchivedBelow func(transport.GroupID) segment.Offset
+	ArchivedBelow func(replication.GroupID) segment.Offset
 	Clock         replication.Clock
 	Logger        *slog.Logger
 }
@@ -80,7 +79,7 @@ func (s *Service) Attach(deps Deps) {
 	b.meter.Timeout = callTimeout
 	b.meter.Timestamps.Keep = timestampsKept
 
-	deps.Cluster.Handle(transport.MethodSlowestReaders, txnrpc.Bounded(b.serve))
+	deps.Cluster.Handle(replication.MethodSlowestReaders, txnrpc.Bounded(b.serve))
 	s.broker.Store(b)
 }
 
@@ -100,7 +99,7 @@ func (s *Service) Archive() Gate { return Gate{s, tieredRecords} }
 func (s *Service) Tombstones() Gate { return Gate{s, tombstones} }
 
 // Limits implements [replication.Readers].
-func (g Gate) Limits(ctx context.Context, now time.Time, expiries []replication.Expiry) map[transport.GroupID]segment.Offset {
+func (g Gate) Limits(ctx context.Context, now time.Time, expiries []replication.Expiry) map[replication.GroupID]segment.Offset {
 	b := g.service.broker.Load()
 	if b == nil || len(expiries) == 0 {
 		g.service.waits[g.subject].Store(nil)
@@ -138,8 +137,8 @@ type partitionReader struct {
 }
 
 // readersBehind returns the slowest readers that stand before the end of what has expired.
-func readersBehind(view *metadata.View, expiries []replication.Expiry, slowest groups.Slowest) map[transport.GroupID]partitionReader {
-	behind := map[transport.GroupID]partitionReader{}
+func readersBehind(view *metadata.View, expiries []replication.Expiry, slowest groups.Slowest) map[replication.GroupID]partitionReader {
+	behind := map[replication.GroupID]partitionReader{}
 	for _, e := range expiries {
 		topic, exists := view.Topic(e.ID.Topic)
 		if !exists {
@@ -156,7 +155,7 @@ func readersBehind(view *metadata.View, expiries []replication.Expiry, slowest g
 
 // dropFinished removes the readers that have only markers, aborted records or gaps before them. Many
 // clients never commit past those.
-func (b *broker) dropFinished(ctx context.Context, view *metadata.View, behind map[transport.GroupID]partitionReader) {
+func (b *broker) dropFinished(ctx context.Context, view *metadata.View, behind map[replication.GroupID]partitionReader) {
 	var lags []lag.Lag
 	for _, r := range behind {
 		offset := groups.CommittedOffset{Topic: r.topic, Partition: r.partition, Offset: r.Next}
@@ -168,14 +167,14 @@ func (b *broker) dropFinished(ctx context.Context, view *metadata.View, behind m
 
 	for _, l := range lags {
 		if l.Records == 0 && l.Withheld == 0 {
-			delete(behind, transport.GroupID{Topic: l.Position().Topic, Partition: l.Partition})
+			delete(behind, replication.GroupID{Topic: l.Position().Topic, Partition: l.Partition})
 		}
 	}
 }
 
 // limitsOf returns how far the records of each expiry may go.
-func limitsOf(expiries []replication.Expiry, behind map[transport.GroupID]partitionReader) map[transport.GroupID]segment.Offset {
-	limits := make(map[transport.GroupID]segment.Offset, len(expiries))
+func limitsOf(expiries []replication.Expiry, behind map[replication.GroupID]partitionReader) map[replication.GroupID]segment.Offset {
+	limits := make(map[replication.GroupID]segment.Offset, len(expiries))
 	for _, e := range expiries {
 		limits[e.ID] = e.End
 		if reader, isBehind := behind[e.ID]; isBehind {
@@ -186,7 +185,7 @@ func limitsOf(expiries []replication.Expiry, behind map[transport.GroupID]partit
 }
 
 // waitsOf returns for whom the expired records wait.
-func (b *broker) waitsOf(kept subject, expiries []replication.Expiry, behind map[transport.GroupID]partitionReader) (waits []Wait) {
+func (b *broker) waitsOf(kept subject, expiries []replication.Expiry, behind map[replication.GroupID]partitionReader) (waits []Wait) {
 	for _, e := range expiries {
 		reader, isBehind := behind[e.ID]
 		if !isBehind {
@@ -203,7 +202,7 @@ func (b *broker) waitsOf(kept subject, expiries []replication.Expiry, behind map
 	return mostUrgentFirst(waits)
 }
 
-func (b *broker) leads(id transport.GroupID) bool {
+func (b *broker) leads(id replication.GroupID) bool {
 	leader, known := b.Cluster.Leader(id.Topic, id.Partition)
 	return known && leader.Node == b.Cluster.Node()
 }

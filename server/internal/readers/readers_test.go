@@ -10,7 +10,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/apitest"
@@ -27,16 +26,16 @@ type twoCoordinators struct {
 	secondFails       error
 }
 
-func (c *twoCoordinators) Node() metadata.NodeID                      { return 1 }
-func (c *twoCoordinators) View() *metadata.View                       { return c.view }
-func (c *twoCoordinators) Demand(...transport.GroupID)                {}
-func (c *twoCoordinators) Handle(transport.Method, transport.Handler) {}
+func (c *twoCoordinators) Node() metadata.NodeID                          { return 1 }
+func (c *twoCoordinators) View() *metadata.View                           { return c.view }
+func (c *twoCoordinators) Demand(...replication.GroupID)                  {}
+func (c *twoCoordinators) Handle(replication.Method, replication.Handler) {}
 
 func (c *twoCoordinators) Leader(_ segment.TopicID, partition int32) (replication.LeaderInfo, bool) {
 	return replication.LeaderInfo{Node: metadata.NodeID(partition + 1)}, partition == 0 || !c.secondHasNoLeader
 }
 
-func (c *twoCoordinators) Call(context.Context, metadata.NodeID, transport.Class, transport.Method, []byte) ([]byte, error) {
+func (c *twoCoordinators) Call(context.Context, metadata.NodeID, replication.Class, replication.Method, []byte) ([]byte, error) {
 	return encode(groups.Slowest{}), c.secondFails
 }
 
@@ -48,7 +47,7 @@ func (c *twoCoordinators) Backlogs(context.Context, []replication.Position, bool
 	return nil
 }
 
-func (c *twoCoordinators) ArchivedBelow(transport.GroupID) segment.Offset { return math.MaxInt64 }
+func (c *twoCoordinators) ArchivedBelow(replication.GroupID) segment.Offset { return math.MaxInt64 }
 
 func TestNoAnswerMeansWait(t *testing.T) {
 	fake := apitest.NewCluster(t, 2)
@@ -56,7 +55,7 @@ func TestNoAnswerMeansWait(t *testing.T) {
 	fake.MustChange(&metadata.CreateTopic{Name: protocol.OffsetsTopic, ID: segment.TopicID{15: 9}, Internal: true,
 		Partitions: []metadata.Partition{onFirst, onFirst}})
 
-	unknownMethod := &transport.RemoteError{Code: transport.CodeUnknownMethod}
+	unknownMethod := &replication.RemoteError{Code: replication.CodeUnknownMethod}
 	for name, c := range map[string]struct {
 		cluster twoCoordinators
 		want    segment.Offset
@@ -71,7 +70,7 @@ func TestNoAnswerMeansWait(t *testing.T) {
 
 		var service Service
 		service.Attach(Deps{Cluster: cluster, Groups: cluster, Leaders: cluster, ArchivedBelow: cluster.ArchivedBelow, Logger: slog.New(slog.DiscardHandler)})
-		expired := replication.Expiry{ID: transport.GroupID{Topic: segment.TopicID{15: 8}}, End: 7}
+		expired := replication.Expiry{ID: replication.GroupID{Topic: segment.TopicID{15: 8}}, End: 7}
 		limits := service.Disks().Limits(t.Context(), time.Now(), []replication.Expiry{expired})
 		if got := limits[expired.ID]; got != c.want {
 			t.Errorf("%s: records go up to %d, want %d", name, got, c.want)

@@ -23,8 +23,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/wire"
@@ -45,8 +45,8 @@ type Peers interface {
 	View() *metadata.View
 	// Alive reports whether a broker is this one, or one that it reaches.
 	Alive(metadata.NodeID) bool
-	Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error)
-	Handle(method transport.Method, handler transport.Handler)
+	Call(ctx context.Context, node metadata.NodeID, class replication.Class, method replication.Method, body []byte) ([]byte, error)
+	Handle(method replication.Method, handler replication.Handler)
 }
 
 // Relay is one broker's end. It is safe for concurrent use.
@@ -86,7 +86,7 @@ func New(ctx context.Context, peers Peers, handler network.Handler, peerMemory i
 	r := &Relay{peers: peers, handler: handler, logger: logger, services: map[string]func(context.Context, []byte) ([]byte, error){}, size: peerMemory / 2}
 	r.memory = semaphore.NewWeighted(r.size)
 	r.ctx, r.cancel = context.WithCancel(ctx)
-	peers.Handle(transport.MethodRelay, r.handle)
+	peers.Handle(replication.MethodRelay, r.handle)
 	return r
 }
 
@@ -159,21 +159,21 @@ func (r *Relay) send(ctx context.Context, node metadata.NodeID, from caller, bod
 // fill the memory that its entries need.
 func (r *Relay) call(ctx context.Context, node metadata.NodeID, from caller, frame []byte) ([]byte, error) {
 	head, _ := json.Marshal(from) // no field can fail
-	reply, err := r.peers.Call(ctx, node, transport.Seed, transport.MethodRelay, slices.Concat(binary.AppendUvarint(nil, uint64(len(head))), head, frame))
-	remote, _ := errors.AsType[*transport.RemoteError](err)
+	reply, err := r.peers.Call(ctx, node, replication.Seed, replication.MethodRelay, slices.Concat(binary.AppendUvarint(nil, uint64(len(head))), head, frame))
+	remote, _ := errors.AsType[*replication.RemoteError](err)
 	switch {
-	case errors.Is(err, transport.ErrPeerDown), err == nil && len(reply) == 0:
+	case errors.Is(err, replication.ErrPeerDown), err == nil && len(reply) == 0:
 		return nil, ErrNotSent
-	case remote != nil && remote.Code == transport.CodeTooLarge:
+	case remote != nil && remote.Code == replication.CodeTooLarge:
 		return nil, ErrTooLarge
-	case remote != nil && remote.Code == transport.CodeUnknownMethod:
+	case remote != nil && remote.Code == replication.CodeUnknownMethod:
 		return nil, fmt.Errorf("%w: it is starting, or its version has no HTTP API", ErrNotSent)
 	}
 	return reply, err
 }
 
 // handle serves a peer's call. An empty reply stands for ErrNotSent.
-func (r *Relay) handle(call *transport.Request) {
+func (r *Relay) handle(call *replication.Request) {
 	var from caller
 	size, n := binary.Uvarint(call.Body)
 	if call.Peer.Cluster == "" || n <= 0 || size > uint64(len(call.Body)-n) || json.Unmarshal(call.Body[n:n+int(size)], &from) != nil {
@@ -191,7 +191,7 @@ func (r *Relay) handle(call *transport.Request) {
 	case nil, ErrNotSent:
 		call.Reply(reply)
 	case ErrTooLarge:
-		call.ReplyError(&transport.RemoteError{Code: transport.CodeTooLarge})
+		call.ReplyError(&replication.RemoteError{Code: replication.CodeTooLarge})
 	default:
 		call.ReplyError(err)
 	}

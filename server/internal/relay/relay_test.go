@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/wire"
 )
@@ -21,15 +21,15 @@ import (
 // mirror hands a broker's calls to its own handler, as if they came from a peer.
 type mirror struct {
 	Peers
-	handler transport.Handler
+	handler replication.Handler
 }
 
 func (*mirror) Node() metadata.NodeID { return 1 }
 
-func (m *mirror) Handle(_ transport.Method, handler transport.Handler) { m.handler = handler }
+func (m *mirror) Handle(_ replication.Method, handler replication.Handler) { m.handler = handler }
 
-func (m *mirror) Call(ctx context.Context, _ metadata.NodeID, class transport.Class, method transport.Method, body []byte) (reply []byte, err error) {
-	m.handler(transport.NewRequest(ctx, transport.Peer{Cluster: "c"}, class, method, body,
+func (m *mirror) Call(ctx context.Context, _ metadata.NodeID, class replication.Class, method replication.Method, body []byte) (reply []byte, err error) {
+	m.handler(replication.NewRequest(ctx, replication.Peer{Cluster: "c"}, class, method, body,
 		func(bodies [][]byte, failure error) { reply, err = slices.Concat(bodies...), failure }))
 	return reply, err
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -24,7 +23,7 @@ type Cluster interface {
 	// Leader returns the last ready leader of a partition that this broker has heard of.
 	Leader(topic segment.TopicID, partition int32) (replication.LeaderInfo, bool)
 	// Demand tells the brokers that a client waits for the leaders of partitions, which then go first.
-	Demand(...transport.GroupID)
+	Demand(...replication.GroupID)
 	// Alive reports whether a broker is reachable. One that was not dialed yet counts as alive.
 	Alive(node metadata.NodeID) bool
 	// Missed reports whether a broker has exited or fallen silent, so that its partitions are about

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -96,11 +95,11 @@ func (r *Router) hasLeader(id PartitionID, l replication.LeaderInfo, lost segmen
 // beginWaits removes the partitions that are not worth waiting for. It reports all that have no
 // leader to the cluster, so that their elections go first.
 func (r *Router) beginWaits(partitions map[PartitionID]segment.Term) {
-	var unled []transport.GroupID
+	var unled []replication.GroupID
 	for id, lost := range partitions {
 		left, led := r.waitLeft(id, lost)
 		if !led {
-			unled = append(unled, transport.GroupID(id))
+			unled = append(unled, replication.GroupID(id))
 		}
 		if left == 0 {
 			delete(partitions, id)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/routing"
@@ -57,7 +56,7 @@ func TestManyLeadersAreAwaitedAtOnce(t *testing.T) {
 	})
 }
 
-func (c *countedCluster) Demand(groups ...transport.GroupID) { c.demanded += len(groups) }
+func (c *countedCluster) Demand(groups ...replication.GroupID) { c.demanded += len(groups) }
 
 func (c *countedCluster) Leader(topic segment.TopicID, number int32) (replication.LeaderInfo, bool) {
 	c.asked.Add(1)

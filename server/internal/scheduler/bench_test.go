@@ -17,8 +17,8 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/testing/paired"
 	"github.com/millrace/millrace/internal/testing/testbinary"
-	"github.com/millrace/millrace/segment/paired"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 

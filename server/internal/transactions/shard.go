@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
 

@@ -23,7 +23,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
@@ -45,11 +44,11 @@ type Cluster interface {
 	// Leader returns the last ready leader of a partition that this broker has heard of.
 	Leader(topic segment.TopicID, partition int32) (replication.LeaderInfo, bool)
 	// Demand tells the brokers that a client waits for the leaders of partitions.
-	Demand(...transport.GroupID)
+	Demand(...replication.GroupID)
 	// Call sends a request to another broker and returns its response.
-	Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error)
+	Call(ctx context.Context, node metadata.NodeID, class replication.Class, method replication.Method, body []byte) ([]byte, error)
 	// Handle sets the handler for calls from other brokers.
-	Handle(method transport.Method, handler transport.Handler)
+	Handle(method replication.Method, handler replication.Handler)
 }
 
 // Client makes the calls of one broker. It is safe for concurrent use once Serve has returned.
@@ -85,7 +84,7 @@ func (c *Client) Verify(ctx context.Context, r VerifyRequest) VerifyResponse {
 		<-c.serving
 		return c.local.Verify(ctx, r)
 	}
-	response, ok := c.call(ctx, node, transport.MethodVerifyTxn, r.encode(), len(r.Partitions))
+	response, ok := c.call(ctx, node, replication.MethodVerifyTxn, r.encode(), len(r.Partitions))
 	if !ok {
 		return unavailable()
 	}
@@ -129,7 +128,7 @@ func (c *Client) writeMarkersAt(ctx context.Context, node metadata.NodeID, r Mar
 		<-c.serving
 		return c.local.WriteMarkers(ctx, r)
 	}
-	response, ok := c.call(ctx, node, transport.MethodTxnMarkers, r.encode(), len(r.Partitions))
+	response, ok := c.call(ctx, node, replication.MethodTxnMarkers, r.encode(), len(r.Partitions))
 	if !ok {
 		return repeat(kerr.NetworkException, r.Partitions)
 	}
@@ -139,16 +138,16 @@ func (c *Client) writeMarkersAt(ctx context.Context, node metadata.NodeID, r Mar
 func (c *Client) leader(topic segment.TopicID, number int32) (metadata.NodeID, bool) {
 	l, known := c.cluster.Leader(topic, number)
 	if !known {
-		c.cluster.Demand(transport.GroupID{Topic: topic, Partition: number})
+		c.cluster.Demand(replication.GroupID{Topic: topic, Partition: number})
 	}
 	return l.Node, known && l.Node != replication.NoLeader
 }
 
 // call sends a request about that many partitions to another broker.
-func (c *Client) call(ctx context.Context, node metadata.NodeID, method transport.Method, body []byte, partitions int) (response VerifyResponse, ok bool) {
-	class := transport.Control
+func (c *Client) call(ctx context.Context, node metadata.NodeID, method replication.Method, body []byte, partitions int) (response VerifyResponse, ok bool) {
+	class := replication.Control
 	if len(body) > maxControlBody {
-		class = transport.Bulk
+		class = replication.Bulk
 	}
 	reply, err := c.cluster.Call(ctx, node, class, method, body)
 	if err == nil {

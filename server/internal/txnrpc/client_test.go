@@ -16,7 +16,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -26,26 +25,26 @@ type broker struct {
 	view     *metadata.View
 	leaders  []metadata.NodeID
 	peers    map[metadata.NodeID]*broker
-	handlers map[transport.Method]transport.Handler
+	handlers map[replication.Method]replication.Handler
 }
 
 func (b *broker) Node() metadata.NodeID { return b.id }
 func (b *broker) View() *metadata.View  { return b.view }
 
-func (b *broker) Demand(...transport.GroupID) {}
+func (b *broker) Demand(...replication.GroupID) {}
 
 func (b *broker) Leader(_ segment.TopicID, n int32) (replication.LeaderInfo, bool) {
 	return replication.LeaderInfo{Node: b.leaders[n]}, true
 }
 
-func (b *broker) Handle(m transport.Method, h transport.Handler) { b.handlers[m] = h }
+func (b *broker) Handle(m replication.Method, h replication.Handler) { b.handlers[m] = h }
 
-func (b *broker) Call(ctx context.Context, to metadata.NodeID, class transport.Class, m transport.Method, body []byte) (reply []byte, err error) {
+func (b *broker) Call(ctx context.Context, to metadata.NodeID, class replication.Class, m replication.Method, body []byte) (reply []byte, err error) {
 	peer, up := b.peers[to]
 	if !up {
-		return nil, transport.ErrPeerDown
+		return nil, replication.ErrPeerDown
 	}
-	peer.handlers[m](transport.NewRequest(ctx, transport.Peer{}, class, m, body, func(bodies [][]byte, failure error) {
+	peer.handlers[m](replication.NewRequest(ctx, replication.Peer{}, class, m, body, func(bodies [][]byte, failure error) {
 		reply, err = bytes.Join(bodies, nil), failure
 	}))
 	return reply, err
@@ -70,7 +69,7 @@ func connect(t *testing.T, leaders []metadata.NodeID, handlers func(metadata.Nod
 	}
 	peers := map[metadata.NodeID]*broker{}
 	for _, id := range []metadata.NodeID{2, 1} {
-		peers[id] = &broker{id, state.View(), leaders, peers, map[transport.Method]transport.Handler{}}
+		peers[id] = &broker{id, state.View(), leaders, peers, map[replication.Method]replication.Handler{}}
 		first = New(peers[id], slog.New(slog.DiscardHandler))
 		first.Serve(handlers(id))
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication"
 )
 
 // Handlers serve the calls at this broker. Each must return one code for each partition, soon after
@@ -22,7 +22,7 @@ const (
 	// methodMemory bounds the requests of one method that are being handled, at an eighth of a
 	// connection's memory. Without it, handlers that wait could stall the connection: held adds would
 	// keep out the markers that they wait for, and both would keep out votes.
-	methodMemory = transport.DefaultPeerMemory / 8
+	methodMemory = replication.DefaultPeerMemory / 8
 	// requestMemory is what the transport counts for a request beside its body.
 	requestMemory = 4 << 10
 )
@@ -34,18 +34,18 @@ var errBusy = errors.New("too many calls of this method are in flight")
 func (c *Client) Serve(h Handlers) {
 	c.local = h
 	close(c.serving)
-	c.cluster.Handle(transport.MethodVerifyTxn, serve(decodeVerify, h.Verify))
-	c.cluster.Handle(transport.MethodTxnMarkers, serve(decodeMarkers, func(ctx context.Context, r MarkersRequest) VerifyResponse {
+	c.cluster.Handle(replication.MethodVerifyTxn, serve(decodeVerify, h.Verify))
+	c.cluster.Handle(replication.MethodTxnMarkers, serve(decodeMarkers, func(ctx context.Context, r MarkersRequest) VerifyResponse {
 		return VerifyResponse{Codes: h.WriteMarkers(ctx, r)}
 	}))
 }
 
 // serve returns the transport's handler for one method.
-func serve[R any](decode func([]byte) (R, error), handle func(context.Context, R) VerifyResponse) transport.Handler {
-	return Bounded(func(r *transport.Request) {
+func serve[R any](decode func([]byte) (R, error), handle func(context.Context, R) VerifyResponse) replication.Handler {
+	return Bounded(func(r *replication.Request) {
 		request, err := decode(r.Body)
 		if err != nil {
-			r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()})
+			r.ReplyError(&replication.RemoteError{Code: replication.CodeBadRequest, Message: err.Error()})
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
@@ -55,9 +55,9 @@ func serve[R any](decode func([]byte) (R, error), handle func(context.Context, R
 }
 
 // Bounded rejects the calls of a method beyond methodMemory.
-func Bounded(handle transport.Handler) transport.Handler {
+func Bounded(handle replication.Handler) replication.Handler {
 	var used atomic.Int64
-	return func(r *transport.Request) {
+	return func(r *replication.Request) {
 		cost := int64(requestMemory + len(r.Body))
 		defer used.Add(-cost)
 		if total := used.Add(cost); total > methodMemory && total > cost {

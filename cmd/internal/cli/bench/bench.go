@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/benchreport"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
+	"github.com/millrace/millrace/internal/benchdata"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -333,11 +334,11 @@ func (o *benchOptions) prepare(ctx context.Context) (err error) {
 	}
 	switch size, total := int(o.sizeBytes), int(values*each); o.corpus {
 	case "orders":
-		o.config.Corpus = bench.Orders(size, total)
+		o.config.Corpus = benchdata.Orders(size, total)
 	case "random":
-		o.config.Corpus = bench.Random(size, total)
+		o.config.Corpus = benchdata.Random(size, total)
 	case "events":
-		o.config.Corpus, err = bench.Events(size, total)
+		o.config.Corpus, err = benchdata.Events(size, total)
 	}
 	if err != nil || o.mode != "consume" {
 		return err

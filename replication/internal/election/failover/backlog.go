@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/replication/internal/election/priority"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // Thousands of groups may lose their leader together. A probe takes on the urgent ones at once, and

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/election/priority"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 )
 
 // inQuietStorm runs f on a cluster in which no group is urgent, and whose elections take a second.

@@ -3,8 +3,8 @@ package failover
 import (
 	"slices"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // Impaired names the brokers that run but should not lead. *monitor.Monitor implements it.

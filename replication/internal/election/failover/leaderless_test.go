@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/election/priority"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 

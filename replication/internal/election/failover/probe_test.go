@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/network/rpccode"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 )
 
 // Node 1 led two groups and dies. Node 3 has no vote in one of them, and node 2 none in the other,

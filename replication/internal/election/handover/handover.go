@@ -8,9 +8,9 @@ import (
 	"github.com/millrace/millrace/replication/internal/election/leaders"
 	"github.com/millrace/millrace/replication/internal/election/priority"
 	"github.com/millrace/millrace/replication/internal/election/ranking"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 

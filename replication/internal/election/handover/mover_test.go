@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // TestBlamesTarget: one partition that cannot go back does not keep the others from it.

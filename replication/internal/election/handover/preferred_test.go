@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/election/handover"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // TestBalanceAfterRestart: a broker that was killed and comes back under load leads

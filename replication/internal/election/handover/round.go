@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/replication/internal/election/ranking"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // A round decides where this broker's leaderships go, during one pass over them. It does no I/O.

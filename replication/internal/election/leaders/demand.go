@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // A client asks any one broker for a partition's leader, but the election needs the brokers that

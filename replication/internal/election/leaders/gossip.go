@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // HandleGroupUp passes a peer's group-up message to the local replica. If the message was new, it

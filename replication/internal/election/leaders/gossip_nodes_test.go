@@ -6,9 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // That includes partitions without a replica on the broker, whose leaders have nothing new to

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // connectTimeout is how long a new node waits for connections to brokers that may be down.

@@ -5,10 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
+	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
-	"github.com/millrace/millrace/replication/transport/transporttest"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // The new node's first attempts to reach one peer fail.

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 

@@ -17,7 +17,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/segment"
 )
 

@@ -1,6 +1,6 @@
 package priority
 
-import "github.com/millrace/millrace/replication/transport"
+import "github.com/millrace/millrace/replication/internal/network/transport"
 
 // A queue hands out groups by rank, and equals in the order in which they got that rank. Order.mu
 // guards it.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 )
 
 // Work is something to do for each of many groups, which may begin an election there.

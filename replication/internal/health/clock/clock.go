@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // Source reads a node's wall clock and its monotonic clock.

@@ -3,8 +3,8 @@ package monitor
 import (
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestAProbeReachesTheDevice cuts the power after a probe. One that stayed in the cache would not time the disk.

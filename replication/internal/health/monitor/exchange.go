@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // message is the request and the response of transport.MethodReports, as JSON. A broker skips the fields

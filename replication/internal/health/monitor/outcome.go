@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/health/verdict"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // outcome is the result of one round. It is immutable.

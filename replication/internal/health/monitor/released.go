@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"sync"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // Releases up to 0.5.0 have a method for each part of the report. A broker always answers those, and

@@ -8,16 +8,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
 	"github.com/millrace/millrace/replication/internal/placement/membership"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
+	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/replication/votes"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // A broker is down from before a topic is created until the partition is being moved to it alone.

@@ -1,6 +1,6 @@
 package manager
 
-import "github.com/millrace/millrace/replication/transport"
+import "github.com/millrace/millrace/replication/internal/network/transport"
 
 // Inspector exposes a Reconciler's internals to the tests of whole nodes.
 type Inspector struct{ r *Reconciler }

@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 

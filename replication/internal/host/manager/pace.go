@@ -8,9 +8,9 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/election/priority"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replicastore"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // minPass is how long a pass opens replicas before it gives way to a change of the metadata.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // The start counter detects an old copy of a disk (docs/internals/identity.md). It is

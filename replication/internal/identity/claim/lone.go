@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/identity/history"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // The first broker of a grown cluster was started without --join. On a new disk it would found another

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // Outsider is a process that tries to take part in the cluster, and is kept out.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // A process that has yielded its node id to a running broker never takes that id, since it may be a

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/identity/history"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // Process is what this process knows of itself: its standing, and its history of all brokers' disks. All

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/internal/planted"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // CheckResult returns ErrStaleDisk if a registration was rejected because the disk is

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // TestScenarios plays the files in testdata. In each, broker 1 starts and probes once a second. BROKERS is

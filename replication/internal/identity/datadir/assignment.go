@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // Assignment is one replica that the metadata assigns to this node.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 func TestPageCacheSurvivesOnlyTheSameBootAndMounts(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 func TestExpectedCluster(t *testing.T) {

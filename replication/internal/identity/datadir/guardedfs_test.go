@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // guardedDir is an open data directory on a guarded file system.

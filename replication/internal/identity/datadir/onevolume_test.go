@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 )
 
 func TestVolumeInsideTheDataDirectory(t *testing.T) {

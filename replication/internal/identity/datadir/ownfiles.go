@@ -6,9 +6,9 @@ import (
 	"io/fs"
 
 	"github.com/millrace/millrace/internal/rules/fileerr"
+	"github.com/millrace/millrace/replication/internal/state/metadb"
+	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/metadb"
-	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/replication/metadb"
+	"github.com/millrace/millrace/replication/internal/state/metadb"
 	"github.com/millrace/millrace/segment/vfs"
 )
 

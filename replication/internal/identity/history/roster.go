@@ -3,7 +3,7 @@ package history
 import (
 	"slices"
 
-	"github.com/millrace/millrace/segment/planted"
+	"github.com/millrace/millrace/internal/planted"
 )
 
 // Registration says which process has last registered a disk in the metadata.

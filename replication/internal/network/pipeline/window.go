@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/segment/planted"
+	"github.com/millrace/millrace/internal/planted"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net"
 
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 )
 
 // Reason returns the cause of a failed call without the context that wraps it, for a message that

@@ -7,7 +7,7 @@
 // transfer (FirstHostCode + 32 and + 33).
 package rpccode
 
-import "github.com/millrace/millrace/replication/transport"
+import "github.com/millrace/millrace/replication/internal/network/transport"
 
 // Codes of the metadata group.
 const (

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/network/rpctls"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 )
 
 func TestCallsOfAllClassesAndSizes(t *testing.T) {

@@ -3,9 +3,9 @@ package replica
 import (
 	"cmp"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // checkAtAppend validates a new batch against the end of the log, including earlier entries of the

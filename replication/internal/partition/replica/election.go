@@ -3,8 +3,8 @@ package replica
 import (
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // electionState is a replica's own part in elections. Replica.mu guards it.

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // ErrFenced means that the batch was not appended, since its topic is being deleted. A retry succeeds

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/segment"
 )
 

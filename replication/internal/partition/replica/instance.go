@@ -13,14 +13,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/network/pipeline"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/raftadapter/suspend"
 	"github.com/millrace/millrace/replication/internal/raftadapter/timeouts"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // maxAppendEntries is the most entries in one AppendEntries, and roughly in one StoreLogs. The

@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/internal/invariants"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/replication/votes"
+	"github.com/millrace/millrace/replication/internal/state/votes"
 )
 
 // checker checks a replica's terms, votes and leaderships, in a build with the tag invariants. The log

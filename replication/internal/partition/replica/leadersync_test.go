@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 func TestLeaderSyncsWhileItsFollowersDo(t *testing.T) {

@@ -13,10 +13,10 @@ import (
 	"github.com/millrace/millrace/internal/invariants"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/network/rounds"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 

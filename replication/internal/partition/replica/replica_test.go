@@ -11,13 +11,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
+	"github.com/millrace/millrace/internal/testing/transporttest"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestProduceReplicates: what is acknowledged is on all replicas, at dense

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/replication/internal/network/copyrate"
+	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/partition/seeding"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/seeding"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // snapshotSlots is how many replicas of a node receive a snapshot at once, with up to four open

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // TestTrimWaitsForLearners (docs/internals/raft.md#retention): a non-voter needs every entry too.

@@ -26,10 +26,10 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 

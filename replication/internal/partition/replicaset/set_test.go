@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 var group = transport.GroupID{Partition: 3}

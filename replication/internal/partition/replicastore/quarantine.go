@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 func (s *Store) quarantineDir() string {

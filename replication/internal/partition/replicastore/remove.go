@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/segment"
 )
 

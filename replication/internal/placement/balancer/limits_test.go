@@ -3,8 +3,8 @@ package balancer
 import (
 	"testing"
 
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // requireMovesTo requires that each of the brokers receives so many moves now.

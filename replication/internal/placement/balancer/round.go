@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/replication/internal/health/verdict"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 const (

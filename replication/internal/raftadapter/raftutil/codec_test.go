@@ -5,7 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/segment"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 )
 
 // TestLongestFirst: a successor that lacks an entry gets no vote from replicas that have it.

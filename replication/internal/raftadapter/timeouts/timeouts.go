@@ -14,8 +14,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // Group belongs to one transport, and to the raft instances on it. It is safe for concurrent use.

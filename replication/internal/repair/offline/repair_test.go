@@ -8,18 +8,18 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/repair/offline"
+	"github.com/millrace/millrace/replication/internal/state/votes"
+	"github.com/millrace/millrace/replication/internal/state/witness"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/replication/votes"
-	"github.com/millrace/millrace/replication/witness"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestRepairWithoutAGoodCopy (D11) corrupts the same record on all replicas. None is changed

@@ -12,9 +12,9 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/rpctls"
+	"github.com/millrace/millrace/replication/internal/state/metadb"
+	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/metadb"
-	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )

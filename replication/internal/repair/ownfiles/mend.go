@@ -22,11 +22,11 @@ import (
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/rpccode"
 	"github.com/millrace/millrace/replication/internal/network/rpctls"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replicastore"
 	"github.com/millrace/millrace/replication/internal/repair/offline"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment/vfs"
 )
 

@@ -11,12 +11,12 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
 	"github.com/millrace/millrace/replication/internal/partition/replicastore"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 

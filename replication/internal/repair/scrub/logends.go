@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 

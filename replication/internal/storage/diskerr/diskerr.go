@@ -23,7 +23,7 @@ import (
 	"github.com/millrace/millrace/internal/rules/oserr"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/votes"
+	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )

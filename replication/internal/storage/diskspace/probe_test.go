@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // roomyVolume returns a volume with much free space, and its tracker.

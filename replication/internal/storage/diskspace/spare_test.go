@@ -3,8 +3,8 @@ package diskspace
 import (
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // The spare file is the first thing that an operator who needs space removes.

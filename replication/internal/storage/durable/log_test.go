@@ -3,13 +3,13 @@ package durable_test
 import (
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/storage/durable"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // process returns the options of a new process, whose log rolls often.

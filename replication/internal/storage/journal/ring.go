@@ -6,9 +6,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
-	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/segment/vfs"
 )
 

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/identity/claim"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // CopyAddress returns the address of a second process with a node id.

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/transporttest"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/replication/transport/transporttest"
 )
 
 // StuckReplaced is how soon a leader with a hung disk must be replaced.

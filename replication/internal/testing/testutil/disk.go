@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/internal/testing/crashfs"
 )
 
 // Stall makes every change to a file whose path contains path hang until release is called.

@@ -12,7 +12,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/routing"
 )
@@ -144,7 +143,7 @@ func (c *Cluster) Impaired(metadata.NodeID) bool { return false }
 func (c *Cluster) Crowded(metadata.NodeID) bool { return false }
 
 // Demand does nothing, since no partition waits for another here.
-func (c *Cluster) Demand(...transport.GroupID) {}
+func (c *Cluster) Demand(...replication.GroupID) {}
 
 func (c *Cluster) Partition(topic segment.TopicID, number int32) (routing.Partition, bool) {
 	c.Mu.Lock()
@@ -154,11 +153,11 @@ func (c *Cluster) Partition(topic segment.TopicID, number int32) (routing.Partit
 }
 
 // Call fails, since the other brokers are only registered.
-func (c *Cluster) Call(context.Context, metadata.NodeID, transport.Class, transport.Method, []byte) ([]byte, error) {
-	return nil, transport.ErrPeerDown
+func (c *Cluster) Call(context.Context, metadata.NodeID, replication.Class, replication.Method, []byte) ([]byte, error) {
+	return nil, replication.ErrPeerDown
 }
 
-func (c *Cluster) Handle(transport.Method, transport.Handler) {}
+func (c *Cluster) Handle(replication.Method, replication.Handler) {}
 
 func (c *Cluster) DiskSpace() replication.DiskSpace { return replication.DiskSpace{} }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/routing"
@@ -21,7 +20,7 @@ import (
 const (
 	// appendTimeout bounds one append, on both brokers.
 	appendTimeout = 5 * time.Second
-	// maxCallBytes bounds a call of transport.MethodAudit: a batch, whose last record may be the
+	// maxCallBytes bounds a call of replication.MethodAudit: a batch, whose last record may be the
 	// largest. The body is the records with newlines between them.
 	maxCallBytes = 1 << 20
 )
@@ -34,9 +33,9 @@ var errNoLeader = errors.New(metadata.AuditTopic + " has no leader: see millrace
 // Peers calls other brokers.
 type Peers interface {
 	// Call sends a request to another broker and returns its response.
-	Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error)
+	Call(ctx context.Context, node metadata.NodeID, class replication.Class, method replication.Method, body []byte) ([]byte, error)
 	// Handle sets the handler for calls from other brokers.
-	Handle(method transport.Method, handler transport.Handler)
+	Handle(method replication.Method, handler replication.Handler)
 }
 
 // Creator returns the topic named __audit, and creates it if there is none. It fails with
@@ -55,7 +54,7 @@ type Topic struct {
 // NewTopic returns a Topic, and serves the calls of other brokers.
 func NewTopic(peers Peers, router *routing.Router, create Creator, clock replication.Clock) *Topic {
 	t := &Topic{peers, router, create, clock}
-	peers.Handle(transport.MethodAudit, t.serve)
+	peers.Handle(replication.MethodAudit, t.serve)
 	return t
 }
 
@@ -73,7 +72,7 @@ func (t *Topic) Append(ctx context.Context, records [][]byte) error {
 	case leader.Node == t.router.Node():
 		return t.appendHere(ctx, records)
 	default:
-		_, err := t.peers.Call(ctx, leader.Node, transport.Bulk, transport.MethodAudit, bytes.Join(records, []byte{'\n'}))
+		_, err := t.peers.Call(ctx, leader.Node, replication.Bulk, replication.MethodAudit, bytes.Join(records, []byte{'\n'}))
 		return err
 	}
 }
@@ -108,11 +107,11 @@ func (t *Topic) appendHere(ctx context.Context, lines [][]byte) error {
 	return routing.Append(ctx, t.router.Metered(topic.ID, partition), segment.Build(records, segment.BuildOptions{}), replication.Guard{})
 }
 
-// serve handles transport.MethodAudit. Each broker has one call in flight at most.
-func (t *Topic) serve(r *transport.Request) {
+// serve handles replication.MethodAudit. Each broker has one call in flight at most.
+func (t *Topic) serve(r *replication.Request) {
 	records, err := decodeCall(r.Body)
 	if err != nil {
-		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()})
+		r.ReplyError(&replication.RemoteError{Code: replication.CodeBadRequest, Message: err.Error()})
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), appendTimeout)

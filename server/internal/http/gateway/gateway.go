@@ -20,7 +20,6 @@ import (
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 )
@@ -48,7 +47,7 @@ type Cluster interface {
 	CaughtUp(context.Context) error
 	Leader(topic segment.TopicID, partition int32) (replication.LeaderInfo, bool)
 	// Demand tells the brokers that a client waits for the leaders of partitions.
-	Demand(...transport.GroupID)
+	Demand(...replication.GroupID)
 }
 
 // Config is what a Gateway needs.
@@ -278,7 +277,7 @@ func (t *Topic) atLeader(ctx context.Context, partition int32, deadline time.Tim
 func (t *Topic) demandLeader(partition int32) (metadata.NodeID, *Error) {
 	leader, known := t.leader(partition)
 	if !known {
-		t.gateway.config.Cluster.Demand(transport.GroupID{Topic: t.meta.ID, Partition: partition})
+		t.gateway.config.Cluster.Demand(replication.GroupID{Topic: t.meta.ID, Partition: partition})
 		return 0, unreachable(partition, "it has no leader")
 	}
 	return leader, nil

@@ -16,7 +16,6 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/relay"
@@ -36,7 +35,7 @@ func TestOnlyDefiniteRejectionsAreSentAgain(t *testing.T) {
 		kerr.NotEnoughReplicas:            "1 requests, 2 failures",
 		kerr.NotEnoughReplicasAfterAppend: "1 requests, 2 failures, unknown",
 		kerr.RequestTimedOut:              "1 requests, 2 failures, unknown",
-		transport.ErrConnectionLost:       "1 requests, 2 failures, unknown",
+		replication.ErrConnectionLost:     "1 requests, 2 failures, unknown",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			requests := 0

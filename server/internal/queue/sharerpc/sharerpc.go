@@ -19,7 +19,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
@@ -112,7 +111,7 @@ type Client struct {
 func New(cluster txnrpc.Cluster, local Handlers) *Client { return &Client{cluster, local} }
 
 // Serve passes the calls of other brokers to the Handlers from now on.
-func (c *Client) Serve() { c.cluster.Handle(transport.MethodShare, txnrpc.Bounded(c.serve)) }
+func (c *Client) Serve() { c.cluster.Handle(replication.MethodShare, txnrpc.Bounded(c.serve)) }
 
 // Open calls the group's coordinator.
 func (c *Client) Open(ctx context.Context, r Open) (sharestate.Stored, *apierror.Error) {
@@ -190,7 +189,7 @@ func (c *Client) leader(p sharegroup.Partition) metadata.NodeID {
 	if l, known := c.cluster.Leader(p.Topic, p.Number); known {
 		return l.Node
 	}
-	c.cluster.Demand(transport.GroupID{Topic: p.Topic, Partition: p.Number})
+	c.cluster.Demand(replication.GroupID{Topic: p.Topic, Partition: p.Number})
 	return replication.NoLeader
 }
 
@@ -204,11 +203,11 @@ func (c *Client) call(ctx context.Context, node metadata.NodeID, op byte, reques
 		return c.handle(ctx, request)
 	}
 	body, _ := json.Marshal(request) // no field can fail
-	class := transport.Seed
+	class := replication.Seed
 	if op == opWrite && len(body) <= maxControlBody { // workers wait for it, and its response is small
-		class = transport.Control
+		class = replication.Control
 	}
-	reply, err := c.cluster.Call(ctx, node, class, transport.MethodShare, append([]byte{op}, body...))
+	reply, err := c.cluster.Call(ctx, node, class, replication.MethodShare, append([]byte{op}, body...))
 	if err == nil {
 		err = json.Unmarshal(reply, &got)
 	}
@@ -237,10 +236,10 @@ func (c *Client) handle(ctx context.Context, request any) (got response, failure
 	return got, failure
 }
 
-func (c *Client) serve(r *transport.Request) {
+func (c *Client) serve(r *replication.Request) {
 	request := decode(r.Body)
 	if request == nil || r.Peer.Cluster == "" {
-		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: "not a call for a share group from a member of the cluster"})
+		r.ReplyError(&replication.RemoteError{Code: replication.CodeBadRequest, Message: "not a call for a share group from a member of the cluster"})
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/segment/planted"
 )
 
 // Stored is a state, or a change of one, as the coordinator keeps it. All numbers are zigzag varints, and

@@ -1,0 +1,39 @@
+// Lab runs the test campaigns and measurements that need broker processes or take too long for go
+// test. Each subcommand is a package under internal/, and has a make target.
+//
+//	go run ./internal/testing/lab            # lists the subcommands
+//	go run ./internal/testing/lab soak -h    # lists the flags of one
+//
+// Package command describes the exit codes, and how to write a subcommand.
+package main
+
+import (
+	"os"
+
+	"github.com/millrace/millrace/internal/testing/lab/catchup"
+	"github.com/millrace/millrace/internal/testing/lab/chaos"
+	"github.com/millrace/millrace/internal/testing/lab/cluster"
+	"github.com/millrace/millrace/internal/testing/lab/command"
+	"github.com/millrace/millrace/internal/testing/lab/idle"
+	"github.com/millrace/millrace/internal/testing/lab/migrate"
+	"github.com/millrace/millrace/internal/testing/lab/queuebench"
+	"github.com/millrace/millrace/internal/testing/lab/soak"
+	"github.com/millrace/millrace/internal/testing/lab/starts"
+	"github.com/millrace/millrace/internal/testing/lab/stress"
+	"github.com/millrace/millrace/internal/testing/lab/torture"
+)
+
+var commands = []command.Command{
+	catchup.Command,
+	chaos.Command,
+	cluster.Command,
+	idle.Command,
+	migrate.Command,
+	queuebench.Command,
+	soak.Command,
+	starts.Command,
+	stress.Command,
+	torture.Command,
+}
+
+func main() { os.Exit(command.Main(commands, os.Args[1:])) }

@@ -1,0 +1,247 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/testing/machines"
+	"github.com/millrace/millrace/internal/testing/stories/stage"
+	"github.com/millrace/millrace/internal/testing/stories/story"
+)
+
+// maxMachines is how many node ids a story and its operator can use.
+const maxMachines = 12
+
+// ports are those of every broker, since each has an address of its own.
+var ports = localcluster.Ports{Kafka: 9092, RPC: 33145, HTTP: 9644}
+
+// Stage is the machines and the clients of one story.
+type Stage struct {
+	programs Programs
+	dir      string
+	// canDelay is set if the frames between brokers pass through this process, which costs processor time.
+	canDelay bool
+	network  *machines.Network
+	cluster  *localcluster.Cluster
+	machines []*machine // by their numbers, from 1
+
+	mu      sync.Mutex
+	named   map[int]*machine // by node id
+	delays  map[machines.Link]time.Duration
+	skipped time.Duration // how far the clients' clock is ahead of this machine's
+	drivers map[story.Library]*driver
+}
+
+var _ stage.Stage = (*Stage)(nil)
+
+// New returns a stage for a story, on which nothing runs yet. The label goes into the name of its
+// directory.
+func New(programs Programs, text story.Story, label string) (*Stage, error) {
+	dir, err := machines.TempDir(label)
+	if err != nil {
+		return nil, err
+	}
+
+	s := &Stage{
+		programs: programs,
+		dir:      dir,
+		canDelay: slices.ContainsFunc(text, func(step story.Step) bool { return step.Kind == story.Delay }),
+		named:    map[int]*machine{},
+		delays:   map[machines.Link]time.Duration{},
+		drivers:  map[story.Library]*driver{},
+	}
+
+	err = s.build()
+	if err != nil {
+		return nil, errors.Join(err, s.Close(false))
+	}
+	return s, nil
+}
+
+// build sets up the network and the machines. A machine gets its disk when it first needs one.
+func (s *Stage) build() error {
+	err := os.Chmod(s.dir, 0o755)
+	if err != nil {
+		return err
+	}
+
+	var delays machines.Delays
+	if s.canDelay {
+		delays = s.delayOf
+	}
+
+	s.network, err = machines.NewNetwork(maxMachines, delays)
+	if err != nil {
+		return err
+	}
+
+	config := localcluster.Config{
+		Binary: s.programs.Current.Path,
+		Dir:    s.dir,
+		Join:   func(number int) []string { return s.machines[number-1].broker.Join },
+		Wrap:   s.brokerCommand,
+	}
+	for number := 1; number <= maxMachines; number++ {
+		config.Ports = append(config.Ports, ports)
+		config.Hosts = append(config.Hosts, s.network.Address(number))
+	}
+
+	s.cluster, err = localcluster.New(config)
+	if err != nil {
+		return err
+	}
+
+	for number := 1; number <= maxMachines; number++ {
+		m, err := newMachine(number, s.cluster.DataDir(number))
+		if err != nil {
+			return err
+		}
+		s.machines = append(s.machines, m)
+	}
+	return nil
+}
+
+// Dir returns the directory with the logs of the brokers and of the clients.
+func (s *Stage) Dir() string { return s.dir }
+
+// Close ends all processes, and removes the network and the disks. keep leaves the logs and the
+// brokers' data in Dir.
+func (s *Stage) Close(keep bool) error {
+	for _, d := range s.drivers {
+		d.close()
+	}
+
+	var errs []error
+	for _, m := range s.machines {
+		// Not even SIGKILL ends a process that waits for a frozen disk.
+		errs = append(errs, m.disk.endSlowness(), s.cluster.Kill(m.number), m.disk.close(keep))
+	}
+	if s.network != nil {
+		errs = append(errs, s.network.Close())
+	}
+
+	err := errors.Join(errs...)
+	if keep || err != nil {
+		return err
+	}
+	return os.RemoveAll(s.dir)
+}
+
+// machine returns the machine of a node id, and gives it one when it is first named.
+func (s *Stage) machine(id int) (*machine, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	m, isNamed := s.named[id]
+	if isNamed {
+		return m, nil
+	}
+
+	taken := slices.Collect(maps.Values(s.named))
+	free := slices.DeleteFunc(slices.Clone(s.machines), func(m *machine) bool { return slices.Contains(taken, m) })
+	if len(free) == 0 {
+		return nil, fmt.Errorf("%w: it has only %d machines", stage.ErrCannotPlay, maxMachines)
+	}
+
+	// Logs are easier to read where a machine's number is its node id. High ids take the last machines.
+	m = free[len(free)-1]
+	for _, candidate := range free {
+		if candidate.number == id {
+			m = candidate
+		}
+	}
+
+	s.named[id] = m
+	return m, nil
+}
+
+// on runs an action on a machine, which has its disk by then. One action runs on a machine at a time.
+func (s *Stage) on(id int, action func(*machine) error) error {
+	m, err := s.machine(id)
+	if err != nil {
+		return err
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	err = m.disk.mount()
+	if err != nil {
+		return err
+	}
+	return action(m)
+}
+
+// Addresses returns those of a machine, or none if the stage has no machine left.
+func (s *Stage) Addresses(id int) stage.Addresses {
+	m, err := s.machine(id)
+	if err != nil {
+		return stage.Addresses{}
+	}
+	return stage.Addresses{Kafka: s.cluster.Addrs()[m.number-1], RPC: s.cluster.RPCAddr(m.number), DataDir: m.folder.path}
+}
+
+// Dial connects to a broker.
+func (s *Stage) Dial(ctx context.Context, address string) (net.Conn, error) {
+	var dialer net.Dialer
+	return dialer.DialContext(ctx, "tcp", address)
+}
+
+// losses has what the network loses in each state of a link.
+var losses = map[stage.LinkState]int{
+	stage.Open:      0,
+	stage.Silent:    100,
+	stage.Rejecting: machines.Connections,
+	stage.Narrow:    machines.LargeFrames,
+}
+
+// SetLink sets both directions of a link. Only the links between brokers can have a delay.
+func (s *Stage) SetLink(a, b int, link stage.Link) error {
+	isBetweenBrokers := a != stage.Outside && b != stage.Outside
+	if link.Delay > 0 && (!isBetweenBrokers || !s.canDelay) {
+		return fmt.Errorf("%w: it delays only packets between brokers, in a story with such a step", stage.ErrCannotPlay)
+	}
+
+	first, firstErr := s.numberOf(a)
+	second, secondErr := s.numberOf(b)
+	err := errors.Join(firstErr, secondErr)
+	if err != nil {
+		return err
+	}
+	directions := machines.Both(first, second)
+
+	s.mu.Lock()
+	for _, direction := range directions {
+		s.delays[direction] = link.Delay
+	}
+	s.mu.Unlock()
+
+	return s.network.Lose(losses[link.State], directions...)
+}
+
+// numberOf returns the number in the network of a node id's machine, or of Outside.
+func (s *Stage) numberOf(id int) (int, error) {
+	if id == stage.Outside {
+		return machines.Host, nil
+	}
+
+	m, err := s.machine(id)
+	if err != nil {
+		return 0, err
+	}
+	return m.number, nil
+}
+
+func (s *Stage) delayOf(link machines.Link) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.delays[link]
+}
