@@ -57,7 +57,11 @@ const (
 	SessionKeysLevel Level = 10
 	// SafeDefaultsLevel brings the safe defaults that all brokers must apply alike, or that store something new.
 	SafeDefaultsLevel Level = 11
-	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
+
+	// MinLevel is the lowest level at which a broker serves: that of the previous release. Below it, a
+	// broker only takes part in the metadata's group, until the cluster has finalized to it.
+	MinLevel Level = 10
+	// NewestLevel is the highest level that this build supports.
 	NewestLevel Level = 11
 )
 
