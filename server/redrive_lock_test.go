@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/server/admin"
-	"github.com/millrace/millrace/server/deadletter"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 

@@ -1,7 +1,7 @@
 // Package deadletter sends the letters of a redrive, remembers which have been sent, and lets one
 // redrive of a topic run at a time.
 //
-// The command line and the broker share it. Package server/deadletter has its released names.
+// The command line and the broker share it.
 package deadletter
 
 import (

@@ -7,6 +7,9 @@ import (
 	"unicode/utf8"
 )
 
+// Escape makes text safe to print within one line.
+func Escape(text string) string { return EscapeExcept(text, "") }
+
 // EscapeExcept replaces control characters other than those in keep, and bytes that are not UTF-8,
 // with escapes as in Go's strings. It leaves backslashes alone, so escaping twice changes nothing.
 // In the output of a JSON encoder it finds only characters that it writes as \uXXXX, so JSON stays

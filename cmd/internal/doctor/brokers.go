@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace/millrace/cmd/internal/printable"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -144,7 +144,7 @@ func checkFileLimit(node int32, s *tags.BrokerStatus) Check {
 }
 
 func checkMemory(node int32, s *tags.BrokerStatus) Check {
-	c, m, size := newCheck(areaLimits, "memory").of(node), s.Memory, printable.Size
+	c, m, size := newCheck(areaLimits, "memory").of(node), s.Memory, rules.MeasuredSize
 	budgets := fmt.Sprintf("%s for requests, %s for HTTP, %s of cache", size(m.Requests), size(m.HTTP), size(m.Cache))
 	switch {
 	case m.Requests == 0:
@@ -182,7 +182,7 @@ func cgroupSize(bytes int64) string {
 	if bytes == 0 {
 		return "none"
 	}
-	return printable.Size(bytes)
+	return rules.MeasuredSize(bytes)
 }
 
 func checkOwnFileLimit(limit int64) Check {
@@ -255,7 +255,7 @@ func checkVolumes(m member) (checks []Check) {
 }
 
 func (v volume) check(c Check, owner string) Check {
-	free := fmt.Sprintf("%s has %s of %s free", owner, printable.Size(v.free), printable.Size(v.total))
+	free := fmt.Sprintf("%s has %s of %s free", owner, rules.MeasuredSize(v.free), rules.MeasuredSize(v.total))
 	advice := cmp.Or(v.advice, tags.GeneralSpaceAdvice)
 	switch {
 	case v.full != "":

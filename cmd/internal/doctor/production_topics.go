@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace/millrace/cmd/internal/printable"
 	"github.com/millrace/millrace/internal/plural"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 const (
@@ -193,7 +193,7 @@ func checkRoom(m member, topics []Topic) Check {
 
 	total := m.volumes[0].total
 	share := allowed / float64(total)
-	figures := fmt.Sprintf("the size limits let broker %d fill %.0f%% of its %s", m.id, 100*share, printable.Size(total))
+	figures := fmt.Sprintf("the size limits let broker %d fill %.0f%% of its %s", m.id, 100*share, rules.MeasuredSize(total))
 	if share > tags.HighWater {
 		return c.is(Warning, "%s", figures).
 			hint("stay below %.0f%%: lower retention.bytes, of which a replica takes up to %.1f times, or add disk space", 100*tags.HighWater, overshoot)

@@ -6,13 +6,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace/millrace/cmd/internal/printable"
+	"github.com/millrace/millrace/internal/recordtext"
 )
 
 // gone is the detail of something that the cluster no longer has.
 func gone(thing, id string) table {
 	return table{
-		subject: subject{title: thing + " " + printable.Escape(id)},
+		subject: subject{title: thing + " " + recordtext.Escape(id)},
 		empty:   []string{fmt.Sprintf("This %s is gone.", strings.ToLower(thing)), "Esc goes back."},
 	}
 }
@@ -67,7 +67,7 @@ func brokerDetail(s Snapshot, node string, internal bool) table {
 	t := replicaTable(topics, func(p partition) bool { return slices.Contains(p.replicas, b.Node) })
 	t.subject = subject{
 		title: "Broker " + node, chart: rateChart(b.history),
-		facts: []string{b.State(), printable.Escape(b.Address), showSize(b.Bytes) + " stored", showSize(b.FreeBytes) + " free"},
+		facts: []string{b.State(), recordtext.Escape(b.Address), showSize(b.Bytes) + " stored", showSize(b.FreeBytes) + " free"},
 	}
 	return t
 }
@@ -80,7 +80,7 @@ func topicDetail(s Snapshot, name string) table {
 	topic := s.Topics[i]
 	d := replicaTable(s.Topics[i:i+1], func(partition) bool { return true })
 	d.subject = subject{
-		title: "Topic " + printable.Escape(name), chart: rateChart(topic.history),
+		title: "Topic " + recordtext.Escape(name), chart: rateChart(topic.history),
 		facts: []string{count(topic.Partitions, "partition"), showSize(topic.Bytes), showRate(topic.Rate) + " records/s"},
 	}
 	d.columns = d.columns[1:] // the title names the topic
@@ -101,8 +101,8 @@ func groupDetail(s Snapshot, group string) table {
 	}
 	d := table{
 		subject: subject{
-			title: "Group " + printable.Escape(group), chart: chart{"Lag", g.history, showCount},
-			facts: []string{printable.Escape(g.State), members, "lag " + showCount(g.Lag), showSeconds(g.LagSeconds) + " behind"},
+			title: "Group " + recordtext.Escape(group), chart: chart{"Lag", g.history, showCount},
+			facts: []string{recordtext.Escape(g.State), members, "lag " + showCount(g.Lag), showSeconds(g.LagSeconds) + " behind"},
 		},
 		columns: []column{
 			{"TOPIC", name, 0, 0}, {"PARTITION", ordinal, 0, 0}, {"MEMBER", name, 0, 2}, {"COMMITTED", amount, 0, 3},

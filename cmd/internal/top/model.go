@@ -7,7 +7,7 @@ import (
 	tea "charm.land/bubbletea/v2"
 	"github.com/charmbracelet/x/ansi"
 
-	"github.com/millrace/millrace/cmd/internal/printable"
+	"github.com/millrace/millrace/internal/recordtext"
 )
 
 // The messages that bring the outside to the model.
@@ -68,7 +68,7 @@ type model struct {
 }
 
 func newModel(address string, interval time.Duration, now time.Time) *model {
-	m := &model{address: printable.Escape(address), interval: interval, now: now, focus: topicsPane, ruler: ruler{ansi.WcWidth}}
+	m := &model{address: recordtext.Escape(address), interval: interval, now: now, focus: topicsPane, ruler: ruler{ansi.WcWidth}}
 	m.panes[brokersPane].column, m.panes[topicsPane].column, m.panes[groupsPane].column = byNode, byRate, byLag
 	return m
 }
@@ -156,7 +156,7 @@ func (m *model) edit(key tea.KeyPressMsg) {
 }
 
 func (m *model) setFilter(filter string) {
-	m.filter = printable.Escape(filter)
+	m.filter = recordtext.Escape(filter)
 	m.panes[topicsPane].toTop()
 	m.panes[groupsPane].toTop()
 }

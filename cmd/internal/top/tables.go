@@ -5,11 +5,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace/millrace/cmd/internal/printable"
+	"github.com/millrace/millrace/internal/recordtext"
 )
 
 // word is the only way into a cell for text that others chose.
-func word(text string, s style) cell { return cell{text: printable.Escape(text), style: s} }
+func word(text string, s style) cell { return cell{text: recordtext.Escape(text), style: s} }
 
 // figure is a number that steps back when it is zero or unknown.
 func figure(n Number, show func(Number) string) cell {
@@ -61,7 +61,7 @@ func brokersTable(s Snapshot) table {
 }
 
 func matches(name, filter string) bool {
-	return strings.Contains(strings.ToLower(printable.Escape(name)), strings.ToLower(filter))
+	return strings.Contains(strings.ToLower(recordtext.Escape(name)), strings.ToLower(filter))
 }
 
 // partitionState is what is wrong with some partitions, if anything.

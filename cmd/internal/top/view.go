@@ -9,7 +9,7 @@ import (
 	tea "charm.land/bubbletea/v2"
 	"github.com/charmbracelet/x/ansi"
 
-	"github.com/millrace/millrace/cmd/internal/printable"
+	"github.com/millrace/millrace/internal/recordtext"
 )
 
 // The sizes that decide what is drawn, in cells.
@@ -141,7 +141,7 @@ func (m *model) paneBox(pane int, t table, rows int) box {
 	}
 	switch unread := pane == groupsPane && m.shown.groupsTime.IsZero(); {
 	case unread && m.lagsErr != nil:
-		t.empty = []string{"The groups cannot be read:", printable.Escape(reason(m.lagsErr))}
+		t.empty = []string{"The groups cannot be read:", recordtext.Escape(reason(m.lagsErr))}
 	case unread || m.shown.Time.IsZero():
 		t.empty = []string{"Reading…"}
 	}
@@ -203,7 +203,7 @@ func (m *model) healthLine() string {
 			facts = append(facts, "data is "+showAge(m.now.Sub(s.Time))+" old")
 		}
 		if m.sampleErr != nil {
-			facts = append(facts, m.cut(printable.Escape(reason(m.sampleErr)), m.width-35))
+			facts = append(facts, m.cut(recordtext.Escape(reason(m.sampleErr)), m.width-35))
 		}
 		facts = append(facts, "trying again")
 	case s.Time.IsZero():

@@ -8,7 +8,7 @@
 // in a testing/synctest bubble, so that ten seconds of faults take a fraction of one. Only the
 // network, the disks and the metadata group's store (metamodel) are models. Clients propose batches
 // to replicas and read from them as a broker's handlers do; the group coordinators are the real
-// ones (server/groups). In two runs of seven there is also a compacted topic, and the committed
+// ones (server/internal/groups). In two runs of seven there is also a compacted topic, and the committed
 // offsets are compacted too. Classic rebalances and processes are left to internal/testing/durability
 // and lab soak.
 //

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/grouptest"
 )
 
 const (
@@ -26,16 +26,14 @@ const (
 // coordinators are the consumer groups of a process: the real ones, over the replica of
 // positionsTopic on its node.
 type coordinators struct {
-	*groups.Coordinator
+	grouptest.Coordinator
 	stop chan struct{}
 	done sync.WaitGroup
 }
 
 // coordinate begins the coordinators of a process.
 func (n *node) coordinate(p *process) *coordinators {
-	cfg := groups.HostConfig(p.host)
-	cfg.Logger, cfg.AppendTimeout = p.logger, maxPatience
-	c := &coordinators{stop: make(chan struct{}), Coordinator: groups.New(cfg)}
+	c := &coordinators{stop: make(chan struct{}), Coordinator: grouptest.New(p.host, p.logger, maxPatience)}
 	c.done.Go(func() {
 		var led replication.Leadership
 		for ; !closed(c.stop); time.Sleep(followEvery) {
@@ -123,7 +121,7 @@ func (c *client) commitPosition(h *positionHistory, p *process) {
 	call := c.clock.Add(1)
 	ctx, cancel := context.WithTimeout(context.Background(), c.patience())
 	defer cancel()
-	resp := p.groups.Handle(ctx, req, groups.ClientInfo{}).(*kmsg.OffsetCommitResponse)
+	resp := p.groups.Handle(ctx, req).(*kmsg.OffsetCommitResponse)
 	h.committed(c.id, call, position, resp.Topics[0].Partitions[0].ErrorCode == 0)
 }
 
@@ -138,7 +136,7 @@ func (c *client) fetchPosition(h *positionHistory, p *process) bool {
 	call := c.clock.Add(1)
 	ctx, cancel := context.WithTimeout(context.Background(), c.patience())
 	defer cancel()
-	resp := p.groups.Handle(ctx, req, groups.ClientInfo{}).(*kmsg.OffsetFetchResponse)
+	resp := p.groups.Handle(ctx, req).(*kmsg.OffsetFetchResponse)
 	if resp.ErrorCode != 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 || p.dead.Load() {
 		return false
 	}

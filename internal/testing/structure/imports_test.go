@@ -30,13 +30,12 @@ var layers = [][]string{
 	{"replication"},
 
 	{"internal/rawjson", "internal/configs", "internal/deadletter"},
-	{"internal/recordtext", "internal/recordfilter", "server/deadletter"},
-	{"server/recordtext", "server/recordfilter"},
+	{"internal/recordtext", "internal/recordfilter"},
 	{"internal/search"},
 	{"internal/search/scan"},
 	under("server/internal", "auth/certs", "auth/sasl", "queue/sharestate", "logging", "wire", "admission", "metrics", "coordinator", "assignor", "namepattern", "apierror", "peerdial", "clients"),
 	under("server/internal", "txnrpc", "auth/oauth", "auth/users", "consumergroup", "queue/sharegroup", "redact", "auth/acl"),
-	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "auth/quota", "queue/sharerpc")),
+	slices.Concat(under("server", "admin", "security"), under("server/internal", "groups", "network", "transactions", "auth/quota", "queue/sharerpc")),
 	under("server/internal", "routing", "auth/login", "api/access", "relay", "lag", "registry"),
 	under("server/internal", "nearest", "archiver", "keyindex", "readers"),
 	under("server/internal", "topics", "scheduler", "api/produce", "api/fetch", "api/markers", "api/acls", "auth/audit", "http/gateway", "http/history", "queue/sharepartition"),
@@ -48,7 +47,7 @@ var layers = [][]string{
 
 // testSupport are the broker's packages that only tests and test programs may import.
 var testSupport = []string{
-	"replication/foldertest",
+	"replication/foldertest", "server/grouptest",
 	"replication/internal/testing/testutil", "replication/internal/testing/hosttest", "server/internal/api/apitest",
 	"server/internal/auth/certs/certstest",
 }
@@ -308,7 +307,7 @@ func TestImportRulesObject(t *testing.T) {
 		{"replication/internal/partition/replica", "replication/internal/testing/testutil"},
 		{"server/internal/network", "server/internal/api"},
 		{"server/internal/network", "replication/metadata"},
-		{"server/internal/coordinator", "server/groups"},
+		{"server/internal/coordinator", "server/internal/groups"},
 		{"server", "client"},
 		{"client", "internal/tools/mirror"},
 		{"server/internal/archiver", "internal/tools/backup"},

@@ -13,9 +13,9 @@ const hangUpWait = 500 * time.Millisecond
 
 // offsetCommit handles OffsetCommit (key 8), which stores committed offsets of a group, or of a
 // consumer outside any group. The logic and the version notes are in
-// server/groups/08_offset_commit.go.
+// server/internal/groups/08_offset_commit.go.
 //
-// The coordinator rejects a commit that may be late (see server/groups/late.go), and the members of
+// The coordinator rejects a commit that may be late (see server/internal/groups/late.go), and the members of
 // a group send it again. Clients that commit without a generation, such as admin clients, may not. So the
 // broker repeats such a commit itself, provided that its client is still connected.
 func (h *groupHandlers) offsetCommit(ctx context.Context, r *request) (kmsg.Response, error) {

@@ -9,7 +9,7 @@ import (
 )
 
 // describeGroups handles DescribeGroups (key 15), which returns the state and members of groups.
-// The logic and the version notes are in server/groups/15_describe_groups.go.
+// The logic and the version notes are in server/internal/groups/15_describe_groups.go.
 func (h *groupHandlers) describeGroups(ctx context.Context, r *request) (kmsg.Response, error) {
 	resp, err := h.forward(ctx, r)
 	if described, ok := resp.(*kmsg.DescribeGroupsResponse); ok && r.Body.(*kmsg.DescribeGroupsRequest).IncludeAuthorizedOperations {

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/markers"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/groups"
 	"github.com/millrace/millrace/server/internal/routing"
 )
 

@@ -12,7 +12,7 @@ import (
 )
 
 // txnOffsetCommit handles TxnOffsetCommit (key 28), which commits offsets of a group as a part of a
-// transaction. The logic and the version notes are in server/groups/28_txn_offset_commit.go.
+// transaction. The logic and the version notes are in server/internal/groups/28_txn_offset_commit.go.
 func (h *groupHandlers) txnOffsetCommit(ctx context.Context, r *request) (kmsg.Response, error) {
 	return h.forward(ctx, r)
 }

@@ -10,7 +10,7 @@ import (
 
 // consumerGroupDescribe handles ConsumerGroupDescribe (key 69), which returns the state and members
 // of consumer groups. The logic and the version notes are in
-// server/groups/69_consumer_group_describe.go.
+// server/internal/groups/69_consumer_group_describe.go.
 func (h *groupHandlers) consumerGroupDescribe(ctx context.Context, r *request) (kmsg.Response, error) {
 	resp, err := h.forward(ctx, r)
 	if described, ok := resp.(*kmsg.ConsumerGroupDescribeResponse); ok && r.Body.(*kmsg.ConsumerGroupDescribeRequest).IncludeAuthorizedOperations {

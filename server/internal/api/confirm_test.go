@@ -9,8 +9,8 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/groups"
 )
 
 // A replica that believes it leads returns no leader-only state unless a majority confirms that. A

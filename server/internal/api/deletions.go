@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/groups"
 )
 
 // deletionWatcher drops the state that the broker keeps for a topic once the topic is deleted.

@@ -10,9 +10,9 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/share"
 	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/groups"
 	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )

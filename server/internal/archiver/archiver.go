@@ -34,7 +34,7 @@ import (
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/groups"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/relay"
 )

@@ -18,8 +18,8 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/admin"
-	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/auth/users"
+	"github.com/millrace/millrace/server/internal/groups"
 )
 
 // stateOf returns what a restore needs of the metadata.

@@ -21,7 +21,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/groups"
 )
 
 // Lag is what a group has yet to read. Records and Seconds are -1 if they are not known.

@@ -23,19 +23,26 @@ func New(logger *slog.Logger, node int32) *slog.Logger {
 	return slog.New(handler{logger.Handler(), &Levels{initial: logger}}).With("node", node)
 }
 
+// ownComponents are the internal packages, with those below them, that do not log as their top folder.
+var ownComponents = map[string]string{
+	"internal/configs":                       "server", // the command line reads its table too, but only a broker logs
+	"server/internal/coordinator":            "groups",
+	"server/internal/groups":                 "groups",
+	"replication/internal/network/transport": "transport",
+}
+
 // componentOf returns the component of the package with that import path. It is the package's name,
-// except that an internal package belongs to the package that it is internal to: operators filter
-// and set levels by component, so the value must not change when code moves.
+// except that an internal package belongs to the package that it is internal to. Operators filter
+// and set levels by component, so code that moves keeps its value through ownComponents.
 func componentOf(importPath string) string {
-	owner, internal, _ := strings.Cut(importPath, "/internal/")
-	if internal == "configs" { // the command line reads its table too, but only a broker logs
-		return "server"
+	for dir, component := range ownComponents {
+		if strings.Contains(importPath+"/", "/"+dir+"/") {
+			return component
+		}
 	}
-	component := path.Base(owner)
-	if top, _, _ := strings.Cut(internal, "/"); component == "server" && top == "coordinator" {
-		return "groups"
-	}
-	return component
+
+	owner, _, _ := strings.Cut(importPath, "/internal/")
+	return path.Base(owner)
 }
 
 // packageOf returns the import path in a function's name as the runtime reports it.

@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/groups"
 )
 
 // callTimeout bounds a question to the coordinators, and its handler.

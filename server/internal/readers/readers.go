@@ -22,7 +22,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/groups"
 	"github.com/millrace/millrace/server/internal/lag"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/txnrpc"

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/millrace/millrace/cmd/internal/printable"
+	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -19,7 +19,7 @@ import (
 func Escape(text string) string { return EscapeExcept(text, "") }
 
 // EscapeExcept leaves the control characters in keep as they are.
-func EscapeExcept(text, keep string) string { return printable.EscapeExcept(text, keep) }
+func EscapeExcept(text, keep string) string { return recordtext.EscapeExcept(text, keep) }
 
 // ShellWord is a name as it has to be typed in a command that a hint suggests.
 func ShellWord(name string) string { return rules.ShellWord(name) }

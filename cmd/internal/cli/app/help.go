@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/millrace/millrace/cmd/internal/helptext"
+	"github.com/millrace/millrace/cmd/internal/cli/app/helptext"
 	"github.com/millrace/millrace/cmd/internal/profile"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/millrace/millrace/cmd/internal/helptext"
+	"github.com/millrace/millrace/cmd/internal/cli/app/helptext"
 )
 
 // The bounds of -h. Its lines are counted at the usual width, so every terminal shows the same words.

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/millrace/millrace/cmd/internal/logqueue"
+	"github.com/millrace/millrace/cmd/internal/cli/app/logqueue"
 )
 
 // Logger returns the log of --log-level and --log-format: text for somebody who watches, JSON for

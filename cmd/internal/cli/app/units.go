@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/millrace/millrace/cmd/internal/printable"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -27,4 +26,4 @@ func (d *duration) Set(text string) error {
 	return err
 }
 
-func ShowBytes(n int64) string { return printable.Size(n) }
+func ShowBytes(n int64) string { return rules.MeasuredSize(n) }

@@ -18,7 +18,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/bench"
-	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/bench/benchreport"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
 	"github.com/millrace/millrace/internal/benchdata"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/bench/benchreport"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/bench"
-	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/bench/benchreport"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/benchreport"
+	"github.com/millrace/millrace/cmd/internal/bench/benchreport"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/internal/ops"

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/configedit"
-	"github.com/millrace/millrace/cmd/internal/helptext"
+	"github.com/millrace/millrace/cmd/internal/cli/app/helptext"
 	"github.com/millrace/millrace/cmd/internal/synonyms"
 )
 

@@ -21,8 +21,8 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/bundle"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/helptext"
 	"github.com/millrace/millrace/cmd/internal/doctor"
-	"github.com/millrace/millrace/cmd/internal/helptext"
 )
 
 type debugBundleOptions struct {

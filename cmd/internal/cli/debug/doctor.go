@@ -14,9 +14,9 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/helptext"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/cmd/internal/doctor"
-	"github.com/millrace/millrace/cmd/internal/helptext"
 	"github.com/millrace/millrace/cmd/internal/profile"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/cmd/internal/recordexec"
+	"github.com/millrace/millrace/cmd/internal/cli/records/recordexec"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/internal/search"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/cmd/internal/schemafile"
+	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemaformat"
@@ -63,7 +63,7 @@ a limit forbids it. It needs only the right to describe, and says if the right t
 }
 
 func (o *registration) read(subject, path string) (v schemas.Version, err error) {
-	v = schemas.Version{Subject: subject, SchemaType: cmp.Or(strings.ToUpper(o.kind), schemafile.TypeOf(path))}
+	v = schemas.Version{Subject: subject, SchemaType: cmp.Or(strings.ToUpper(o.kind), declared.SchemaTypeOf(path))}
 	if !slices.Contains([]string{schemas.Avro, schemas.Protobuf, schemas.JSON}, v.SchemaType) {
 		return v, app.Usagef("the type of %s is not known", app.ShellWord(path)).WithHint("name it with --type avro, protobuf or json; the subject comes before the file")
 	}

@@ -2,10 +2,10 @@ package declared
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/millrace/millrace/cmd/internal/schemafile"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
@@ -93,7 +93,7 @@ func readSchemaText(subject string, entry yamlfile.Node, f fields) (schemaType, 
 		text = inline.Text()
 	default:
 		path := file.Path()
-		schemaType = schemafile.TypeOf(path)
+		schemaType = SchemaTypeOf(path)
 
 		var err error
 		text, err = yamlfile.ReadText(path, schemaformat.MaxSchemaBytes)
@@ -216,3 +216,8 @@ func prerequisites(all []Schema) map[schemas.Place][]schemas.Place {
 	}
 	return needs
 }
+
+var typesByExtension = map[string]string{".avsc": schemas.Avro, ".proto": schemas.Protobuf, ".json": schemas.JSON}
+
+// SchemaTypeOf returns the type of schema that the name of a file stands for, or "".
+func SchemaTypeOf(path string) string { return typesByExtension[strings.ToLower(filepath.Ext(path))] }

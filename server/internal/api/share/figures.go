@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/groups"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 	"github.com/millrace/millrace/server/internal/queue/sharerpc"
 )

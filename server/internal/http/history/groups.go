@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/groups"
 	"github.com/millrace/millrace/server/internal/lag"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/groups"
 )
 
 // A group's series come from its coordinator alone.

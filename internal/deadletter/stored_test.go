@@ -5,7 +5,6 @@ import (
 	"testing"
 )
 
-// The rules are tested in internal/deadletter, and the lock in package server.
 func TestProgressIsStoredAsInTheRelease(t *testing.T) {
 	const stored = `redriven:[{"group":"a","until":5},{"group":"b","filter":"x < now()","now":7,"until":9}]`
 	filtered := Selection{Group: "b", Filter: "x < now()", Now: 7}
