@@ -56,6 +56,11 @@ func (p *player) begin(ctx context.Context, step story.Step) error {
 		return err
 	}
 
+	err = p.admitClients(ctx)
+	if err != nil {
+		return err
+	}
+
 	err = p.createInternalTopics(ctx)
 	if err != nil {
 		return err

@@ -66,6 +66,8 @@ type player struct {
 	// upgrade until it is finalized. Only the goroutine that plays the steps uses them.
 	usesPrevious bool
 	isUpgrading  bool
+	// isSecure is set if the cluster is secure from its start. The same goroutine uses it.
+	isSecure bool
 
 	// partitions has the number of each topic's partitions. The same goroutine uses it.
 	partitions map[string]int

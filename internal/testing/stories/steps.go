@@ -30,6 +30,8 @@ func (p *player) play(ctx context.Context, step story.Step) error {
 	case story.UsePrevious:
 		p.usesPrevious = true
 		return nil
+	case story.UseSecurity:
+		return p.useSecurity()
 	case story.Begin:
 		return p.begin(ctx, step)
 	case story.Add:

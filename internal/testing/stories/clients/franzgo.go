@@ -17,7 +17,7 @@ func (a *application) openKgo(ctx context.Context, options ...kgo.Opt) (*kgo.Cli
 	if a.isOnVirtualTime() {
 		options = append(options, kgo.Dialer(a.dial.ForKgo()))
 	}
-	return kgo.NewClient(options...)
+	return kgo.NewClient(a.Login.Options(options...)...)
 }
 
 // Send produces a record and waits for its outcome, or until ctx ends. franz-go itself does not give up a record

@@ -18,7 +18,12 @@ func (a *application) openSDK(ctx context.Context) (*client.Client, error) {
 	if a.isOnVirtualTime() {
 		options = append(options, simnet.On(a.dial.ForKgo()))
 	}
-	return client.Open(ctx, a.Bootstrap, client.WithKgo(options...), client.WithLogger(slog.New(slog.DiscardHandler)))
+
+	settings := []client.Option{client.WithKgo(options...), client.WithLogger(slog.New(slog.DiscardHandler))}
+	if a.Login.TLS != nil {
+		settings = append(settings, client.WithTLS(a.Login.TLS), client.WithSCRAM(a.Login.User, a.Login.Password))
+	}
+	return client.Open(ctx, a.Bootstrap, settings...)
 }
 
 func (a *application) produceWithSDK(ctx context.Context) error {

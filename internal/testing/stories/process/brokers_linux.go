@@ -109,6 +109,9 @@ func (s *Stage) brokerCommand(number int, line []string) []string {
 	command := []string{"env", "STEPPED_CLOCK_FILE=" + m.clock.file, s.executableOf(m.broker).Path}
 	command = append(command, line[1:]...)
 	command = append(command, "--node-id", strconv.Itoa(m.broker.ID), "--data-dir", m.folder.path, "--memory", strconv.Itoa(memoryLimit))
+	if s.isSecure {
+		command = append(command, "--config", s.logins.files.ConfigFile(int32(m.broker.ID)))
+	}
 	if m.broker.Rack != "" {
 		command = append(command, "--rack", m.broker.Rack)
 	}
@@ -116,7 +119,7 @@ func (s *Stage) brokerCommand(number int, line []string) []string {
 		command = append(command, "-c", key+"="+m.broker.Settings[key])
 	}
 
-	return s.network.Wrap(number, asNobody(command))
+	return s.commandOn(number, command)
 }
 
 // asNobody makes a command run as that user. It still dies with this process.
@@ -212,14 +215,15 @@ func (s *Stage) Memory(id int) (used, limit int64, err error) {
 
 // Run runs the command line as the brokers' user, so that it leaves no files of root behind.
 func (s *Stage) Run(ctx context.Context, id int, args []string) (stage.Output, error) {
-	line := asNobody(append([]string{s.programs.Current.Path}, args...))
-	if id != stage.Outside {
-		m, err := s.machine(id)
-		if err != nil {
-			return stage.Output{}, err
-		}
-		line = s.network.Wrap(m.number, line)
+	number, err := s.numberOf(id)
+	if err != nil {
+		return stage.Output{}, err
 	}
+
+	if id == stage.Outside {
+		args = slices.Concat(s.cluster.CommandArgs(), args)
+	}
+	line := s.commandOn(number, append([]string{s.programs.Current.Path}, args...))
 
 	var stdout, stderr bytes.Buffer
 	command := exec.CommandContext(ctx, line[0], line[1:]...)
@@ -228,7 +232,7 @@ func (s *Stage) Run(ctx context.Context, id int, args []string) (stage.Output, e
 	command.Stdout = &stdout
 	command.Stderr = &stderr
 
-	err := command.Run()
+	err = command.Run()
 	if command.ProcessState == nil {
 		return stage.Output{}, err
 	}

@@ -15,6 +15,7 @@ import (
 
 // StartClient starts a client: one of Go in this process, and any other in its library's driver.
 func (s *Stage) StartClient(c stage.Client, reporter stage.Reporter) (stage.Running, error) {
+	c = s.logins.apply(c)
 	if s.programs.Drivers[c.Library] == nil {
 		// Without a dial function they connect as their defaults say.
 		return clients.Start(c, reporter, nil, s.now)
@@ -25,7 +26,7 @@ func (s *Stage) StartClient(c stage.Client, reporter stage.Reporter) (stage.Runn
 		return stage.Running{}, err
 	}
 
-	outcomes, err := d.add(c, reporter)
+	outcomes, err := d.add(c, s.logins.files.CAFile(), reporter)
 	if err != nil {
 		return stage.Running{}, err
 	}

@@ -24,6 +24,8 @@ type disk struct {
 	mountPoint string
 	volume     *machines.Volume // nil until it is mounted
 	state      stage.Disk
+	// isShared is set if it is only a directory on the disk of this machine, and so has no volume.
+	isShared bool
 
 	// stopFreezing ends the freezes of a slow disk, and leaves it thawed. It is nil while there are none.
 	stopFreezing func() error
@@ -40,6 +42,9 @@ func (d *disk) dataDir() string { return filepath.Join(d.mountPoint, "data") }
 
 // mount creates the volume with an empty data directory, unless that has been done.
 func (d *disk) mount() error {
+	if d.isShared {
+		return os.MkdirAll(d.dataDir(), 0o750)
+	}
 	if d.volume != nil {
 		return nil
 	}
@@ -63,6 +68,13 @@ func createFolder(path string) error {
 }
 
 func (d *disk) set(state stage.Disk) error {
+	if d.isShared && state != (stage.Disk{}) {
+		return errOnLoopback
+	}
+	if d.isShared {
+		return nil
+	}
+
 	err := d.endSlowness()
 	if err != nil {
 		return err

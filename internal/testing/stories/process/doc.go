@@ -9,6 +9,9 @@
 // see [driver]. No client gets a setting that works round a fault. It needs Linux, root, Python,
 // Maven and a JDK.
 //
+// A stage on loopback ([NewOnLoopback], or the flag -loopback) needs none of those but Linux. It is
+// enough for a story that has only Go's clients, and no fault of a link, a disk or an owner.
+//
 // Three things differ from separate machines:
 //
 //   - Wall clocks are stepped by a file that only a broker with the build tag steppedclock reads. With

@@ -17,7 +17,7 @@ import (
 
 // A driver is a process that runs all clients of one library. It reads commands, one to a line:
 //
-//	NAME start ROLE BOOTSTRAP TOPIC PARTITION GROUP
+//	NAME start ROLE BOOTSTRAP TOPIC PARTITION GROUP [USER PASSWORD CA-FILE]
 //	NAME send VALUE MILLISECONDS
 //	NAME stop
 //
@@ -178,7 +178,7 @@ func (d *driver) failAll(err error) {
 }
 
 // add starts a client, and returns the channel for the outcomes of its sends.
-func (d *driver) add(c stage.Client, reporter stage.Reporter) (<-chan event, error) {
+func (d *driver) add(c stage.Client, caFile string, reporter stage.Reporter) (<-chan event, error) {
 	client := &drivenClient{reporter: reporter, outcomes: make(chan event, 1)}
 
 	d.mu.Lock()
@@ -190,7 +190,12 @@ func (d *driver) add(c stage.Client, reporter stage.Reporter) (<-chan event, err
 	if group == "" {
 		group = c.Name
 	}
-	return client.outcomes, d.tell(c.Name, "start", c.Role, strings.Join(c.Bootstrap, ","), c.Topic, c.Partition, group)
+
+	words := []any{c.Name, "start", c.Role, strings.Join(c.Bootstrap, ","), c.Topic, c.Partition, group}
+	if c.Login.TLS != nil {
+		words = append(words, c.Login.User, c.Login.Password, caFile)
+	}
+	return client.outcomes, d.tell(words...)
 }
 
 // remove stops a client.

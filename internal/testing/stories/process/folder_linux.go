@@ -46,6 +46,10 @@ func (s *Stage) MoveFolder(id int) error {
 
 // SetRootOwned gives a part of the data directory to root, or all of it back to the broker.
 func (s *Stage) SetRootOwned(id int, part story.Part) error {
+	if s.isOnLoopback() {
+		return errOnLoopback
+	}
+
 	return s.on(id, func(m *machine) error {
 		if part == "" {
 			return m.disk.atFullSpeed(m.folder.giveBack)
@@ -108,11 +112,11 @@ func find(parts ...string) []string {
 }
 
 func (f folder) wipe() error {
-	err := os.RemoveAll(f.path)
-	if err != nil {
-		return err
+	var errs []error
+	for _, path := range find(f.path, "*") {
+		errs = append(errs, os.RemoveAll(path))
 	}
-	return createFolder(f.path)
+	return errors.Join(errs...)
 }
 
 func (f folder) move() error {

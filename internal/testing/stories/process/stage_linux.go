@@ -20,16 +20,18 @@ import (
 // maxMachines is how many node ids a story and its operator can use.
 const maxMachines = 12
 
-// ports are those of every broker, since each has an address of its own.
-var ports = localcluster.Ports{Kafka: 9092, RPC: 33145, HTTP: 9644}
-
 // Stage is the machines and the clients of one story.
 type Stage struct {
 	programs Programs
 	dir      string
 	// canDelay is set if the frames between brokers pass through this process, which costs processor time.
 	canDelay bool
-	network  *machines.Network
+	// isSecure is set if the brokers are secure from their first start.
+	isSecure bool
+	logins   *logins
+	// ports are those of every broker, since each has an address of its own.
+	ports    localcluster.Ports
+	network  *machines.Network // nil on loopback
 	cluster  *localcluster.Cluster
 	machines []*machine // by their numbers, from 1
 
@@ -45,6 +47,11 @@ var _ stage.Stage = (*Stage)(nil)
 // New returns a stage for a story, on which nothing runs yet. The label goes into the name of its
 // directory.
 func New(programs Programs, text story.Story, label string) (*Stage, error) {
+	return newStage(programs, text, label, (*Stage).separateMachines)
+}
+
+// newStage returns a stage whose machines get their addresses from a function.
+func newStage(programs Programs, text story.Story, label string, connect func(*Stage) (hosts []string, err error)) (*Stage, error) {
 	dir, err := machines.TempDir(label)
 	if err != nil {
 		return nil, err
@@ -54,25 +61,24 @@ func New(programs Programs, text story.Story, label string) (*Stage, error) {
 		programs: programs,
 		dir:      dir,
 		canDelay: slices.ContainsFunc(text, func(step story.Step) bool { return step.Kind == story.Delay }),
+		isSecure: slices.ContainsFunc(text, func(step story.Step) bool { return step.Kind == story.UseSecurity }),
 		named:    map[int]*machine{},
 		delays:   map[machines.Link]time.Duration{},
 		drivers:  map[story.Library]*driver{},
 	}
 
-	err = s.build()
+	hosts, err := connect(s)
+	if err == nil {
+		err = s.build(text, hosts)
+	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close(false))
 	}
 	return s, nil
 }
 
-// build sets up the network and the machines. A machine gets its disk when it first needs one.
-func (s *Stage) build() error {
-	err := os.Chmod(s.dir, 0o755)
-	if err != nil {
-		return err
-	}
-
+// separateMachines sets up a network namespace for each machine, and returns their addresses.
+func (s *Stage) separateMachines() (hosts []string, err error) {
 	var delays machines.Delays
 	if s.canDelay {
 		delays = s.delayOf
@@ -80,7 +86,29 @@ func (s *Stage) build() error {
 
 	s.network, err = machines.NewNetwork(maxMachines, delays)
 	if err != nil {
+		return nil, err
+	}
+
+	s.ports = localcluster.StandardPorts()[0]
+	for number := 1; number <= maxMachines; number++ {
+		hosts = append(hosts, s.network.Address(number))
+	}
+	return hosts, nil
+}
+
+// build sets up the machines. A machine gets its disk when it first needs one.
+func (s *Stage) build(text story.Story, hosts []string) error {
+	err := s.prepareLogins(text, hosts)
+	if err != nil {
 		return err
+	}
+
+	if !s.isOnLoopback() {
+		// Brokers and commands read and write there.
+		err = folder{path: s.dir}.giveBack()
+		if err != nil {
+			return err
+		}
 	}
 
 	config := localcluster.Config{
@@ -88,10 +116,9 @@ func (s *Stage) build() error {
 		Dir:    s.dir,
 		Join:   func(number int) []string { return s.machines[number-1].broker.Join },
 		Wrap:   s.brokerCommand,
-	}
-	for number := 1; number <= maxMachines; number++ {
-		config.Ports = append(config.Ports, ports)
-		config.Hosts = append(config.Hosts, s.network.Address(number))
+		Hosts:  hosts,
+		Ports:  slices.Repeat([]localcluster.Ports{s.ports}, maxMachines),
+		Secure: s.isSecure,
 	}
 
 	s.cluster, err = localcluster.New(config)
@@ -104,6 +131,7 @@ func (s *Stage) build() error {
 		if err != nil {
 			return err
 		}
+		m.disk.isShared = s.isOnLoopback()
 		s.machines = append(s.machines, m)
 	}
 	return nil
@@ -189,10 +217,9 @@ func (s *Stage) Addresses(id int) stage.Addresses {
 	return stage.Addresses{Kafka: s.cluster.Addrs()[m.number-1], RPC: s.cluster.RPCAddr(m.number), DataDir: m.folder.path}
 }
 
-// Dial connects to a broker.
+// Dial connects to a broker, and logs in if the cluster has come to require that.
 func (s *Stage) Dial(ctx context.Context, address string) (net.Conn, error) {
-	var dialer net.Dialer
-	return dialer.DialContext(ctx, "tcp", address)
+	return s.logins.dial(ctx, address)
 }
 
 // losses has what the network loses in each state of a link.
@@ -205,6 +232,10 @@ var losses = map[stage.LinkState]int{
 
 // SetLink sets both directions of a link. Only the links between brokers can have a delay.
 func (s *Stage) SetLink(a, b int, link stage.Link) error {
+	if s.isOnLoopback() {
+		return errOnLoopback
+	}
+
 	isBetweenBrokers := a != stage.Outside && b != stage.Outside
 	if link.Delay > 0 && (!isBetweenBrokers || !s.canDelay) {
 		return fmt.Errorf("%w: it delays only packets between brokers, in a story with such a step", stage.ErrCannotPlay)

@@ -31,6 +31,8 @@ var (
 	traceFlag    = flag.Bool("trace", false, "also keep the files of stories that pass")
 	millraceFlag = flag.String("millrace", "", "the executable of the brokers and the commands")
 	previousFlag = flag.String("previous", "", "the executable of the previous release; without it, an upgrade is only a restart")
+	secureFlag   = flag.Bool("secure", false, "give the brokers of each story TLS, logins and ACLs")
+	loopbackFlag = flag.Bool("loopback", false, "play without root, with only Go's clients, and without faults of links and disks")
 	isolatedFlag = flag.Bool("isolated", false, "set by the test itself, once it has a network namespace of its own")
 )
 
@@ -39,10 +41,12 @@ func TestSeeds(t *testing.T) {
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	must(t, machines.Prepare())
-	if !*isolatedFlag {
-		runIsolated(ctx, t)
-		return
+	if !*loopbackFlag {
+		must(t, machines.Prepare())
+		if !*isolatedFlag {
+			runIsolated(ctx, t)
+			return
+		}
 	}
 
 	programs := installPrograms(t)
@@ -107,8 +111,10 @@ func installPrograms(t *testing.T) Programs {
 		must(t, err)
 	}
 
-	programs.Drivers, err = InstallDrivers(repositoryRoot(t), dir)
-	must(t, err)
+	if !*loopbackFlag {
+		programs.Drivers, err = InstallDrivers(repositoryRoot(t), dir)
+		must(t, err)
+	}
 	return programs
 }
 
@@ -128,7 +134,16 @@ func storyOf(t *testing.T, seed uint64) story.Story {
 
 // playSeed plays a story on a new stage, prints how it has turned out, and reports whether it has passed.
 func playSeed(ctx context.Context, t *testing.T, programs Programs, seed uint64, text story.Story) bool {
-	s, err := New(programs, text, fmt.Sprint("story-", seed))
+	if *secureFlag {
+		text = append(story.Story{{Kind: story.UseSecurity}}, text...)
+	}
+
+	newStage := New
+	if *loopbackFlag {
+		newStage = NewOnLoopback
+	}
+
+	s, err := newStage(programs, text, fmt.Sprint("story-", seed))
 	if err != nil {
 		t.Errorf("seed %d: set up the stage: %v", seed, err)
 		return false

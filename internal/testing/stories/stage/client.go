@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/millrace/millrace/internal/testing/localcluster"
 	"github.com/millrace/millrace/internal/testing/stories/story"
 )
 
@@ -40,6 +41,8 @@ type Client struct {
 	Role    Role
 	// Bootstrap are the Kafka addresses that it is given.
 	Bootstrap []string
+	// Login is filled in by a stage whose brokers require one.
+	Login localcluster.Login
 
 	Topic     string
 	Partition int

@@ -143,6 +143,7 @@ var Kinds = []Kind{
 	Cut, Reject, Narrow, Delay, MendLinks,
 	SlowDisk, FillDisk, MendDisk, Wipe, Corrupt, CopyFolder, MoveFolder, Disown,
 	Wait, Skip, SetClock,
+	UseSecurity,
 }
 
 var (

@@ -101,7 +101,7 @@ func (now *Situation) Take(step Step) error {
 
 // check returns why a step is not possible now, or nil.
 func (now *Situation) check(step Step) error {
-	isOpening := step.Kind == Begin || step.Kind == UsePrevious || step.Kind == KeepAll
+	isOpening := step.Kind == Begin || step.Kind == UsePrevious || step.Kind == KeepAll || step.Kind == UseSecurity
 	hasBegun := len(now.Brokers) > 0
 
 	switch {

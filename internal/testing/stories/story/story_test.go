@@ -76,7 +76,8 @@ start a worker clerk of orders in group clerks
 }
 
 func TestSeedsGiveStoriesWithAllKindsOfSteps(t *testing.T) {
-	unused := slices.Clone(Kinds)
+	// A flag puts UseSecurity before any story.
+	unused := slices.DeleteFunc(slices.Clone(Kinds), func(kind Kind) bool { return kind == UseSecurity })
 
 	for seed := range uint64(100) {
 		text := Generate(seed, Repertoire{}).String()

@@ -42,7 +42,7 @@ public final class Clients {
       switch (words[1]) {
         case "start" -> {
           var partition = new TopicPartition(words[4], Integer.parseInt(words[5]));
-          var client = new Client(name, words[2], words[3], partition, words[6]);
+          var client = new Client(name, words[2], words[3], partition, words[6], login(words));
           clients.put(name, client);
           client.start();
         }
@@ -55,20 +55,43 @@ public final class Clients {
     System.exit(0);
   }
 
+  /** Returns the settings with which the client of a start command logs in, if it must. */
+  private static Map<String, Object> login(String[] words) {
+    if (words.length == 7) {
+      return Map.of();
+    }
+
+    String module = "org.apache.kafka.common.security.scram.ScramLoginModule";
+    return Map.of(
+        "security.protocol", "SASL_SSL",
+        "ssl.truststore.type", "PEM",
+        "ssl.truststore.location", words[9],
+        "sasl.mechanism", "SCRAM-SHA-256",
+        "sasl.jaas.config", "%s required username=\"%s\" password=\"%s\";".formatted(module, words[7], words[8]));
+  }
+
   /** One client, which runs until it is interrupted. */
   private static final class Client extends Thread {
     private final String role;
     private final String bootstrap;
     private final TopicPartition partition;
     private final String group;
+    private final Map<String, Object> login;
     private final BlockingQueue<ProducerRecord<String, String>> records = new LinkedBlockingQueue<>();
 
-    Client(String name, String role, String bootstrap, TopicPartition partition, String group) {
+    Client(
+        String name,
+        String role,
+        String bootstrap,
+        TopicPartition partition,
+        String group,
+        Map<String, Object> login) {
       super(name);
       this.role = role;
       this.bootstrap = bootstrap;
       this.partition = partition;
       this.group = group;
+      this.login = login;
       setDaemon(true);
     }
 
@@ -101,6 +124,7 @@ public final class Clients {
 
     private Map<String, Object> settings(Map<String, Object> own) {
       var settings = new HashMap<>(own);
+      settings.putAll(login);
       settings.put("bootstrap.servers", bootstrap);
       settings.put("client.id", getName());
       return settings;

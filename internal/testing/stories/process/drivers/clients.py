@@ -40,12 +40,14 @@ class Client:
     topic: str
     partition: int
     group: str
+    # The settings with which it logs in, if it must.
+    login: dict[str, str]
     # The records to send. None follows the last one.
     records: SimpleQueue[Record | None] = field(default_factory=SimpleQueue)
     stopped: threading.Event = field(default_factory=threading.Event)
 
     def settings(self) -> dict[str, Any]:
-        return {"bootstrap.servers": self.bootstrap, "client.id": self.name}
+        return {"bootstrap.servers": self.bootstrap, "client.id": self.name, **self.login}
 
     def report(self, *words: object) -> None:
         line = " ".join(str(word) for word in (self.name, *words))
@@ -187,13 +189,27 @@ def consume(client: Client) -> None:
 ROLES = {"producer": produce, "transactor": transact, "reader": read, "consumer": consume}
 
 
+def login_settings(words: list[str]) -> dict[str, str]:
+    if not words:
+        return {}
+
+    user, password, ca_file = words
+    return {
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": ca_file,
+        "sasl.mechanism": "SCRAM-SHA-256",
+        "sasl.username": user,
+        "sasl.password": password,
+    }
+
+
 def main() -> None:
     clients: dict[str, Client] = {}
 
     for line in sys.stdin:
         match line.split():
-            case [name, "start", role, bootstrap, topic, partition, group]:
-                clients[name] = Client(name, bootstrap, topic, int(partition), group)
+            case [name, "start", role, bootstrap, topic, partition, group, *login]:
+                clients[name] = Client(name, bootstrap, topic, int(partition), group, login_settings(login))
                 threading.Thread(target=ROLES[role], args=[clients[name]], name=name).start()
             case [name, "send", value, timestamp]:
                 clients[name].records.put(Record(value, int(timestamp)))
