@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -25,7 +26,7 @@ type MetaConfig struct {
 	// the group.
 	Mux *transport.Mux
 	// Router leads raft's requests to the group.
-	Router *transport.Router
+	Router *raftgroup.Router
 	// Stores opens the storage; BoltStores if nil.
 	Stores StoreFactory
 	// Join are the RPC addresses of the cluster's first brokers, this one's

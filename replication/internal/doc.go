@@ -12,8 +12,8 @@
 //	storage      How do writes reach the disk? How much space is left?
 //	identity     What is in the data directory? May this process be this broker?
 //	state        Where do terms, votes and the metadata's log lie on disk?
-//	raftadapter  What exists only because of hashicorp/raft?
-//	network      How are the connections between brokers secured and paced?
+//	raftadapter  How do Raft groups use the connections? What does hashicorp/raft need?
+//	network      How do brokers connect? How is their traffic secured and paced?
 //	base         What do all of the above share?
 //
 // The areas build on ../metadata, the state machine of the metadata. In all of them, a node is

@@ -1,4 +1,4 @@
-// Package base has no code. The packages below it are shared by all areas, and by replication/internal/network/transport:
+// Package base has no code. The packages below it are shared by all areas:
 //
 //	awake     Was I paused? A clock that stops while the tick of the pings is late. A peer's silence, a
 //	          write that hangs, a symptom and a voter's absence are all measured by it.

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/health/clock"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
@@ -245,7 +246,7 @@ func (m *SpaceMonitor) HandleLogStart(r *transport.Request) {
 	var known []replica.LogStart
 	for _, s := range asked {
 		p, ok := m.config.Replicas.Get(s.Group)
-		if !ok || !p.Leadership().Ready || !slices.Contains(raftutil.ServerIDs(p.Assignment()), transport.ServerID(r.Peer.Node, s.Replica)) {
+		if !ok || !p.Leadership().Ready || !slices.Contains(raftutil.ServerIDs(p.Assignment()), raftgroup.ServerID(r.Peer.Node, s.Replica)) {
 			continue
 		}
 		l := p.Log()

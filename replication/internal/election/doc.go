@@ -15,6 +15,6 @@
 //	A follower on probation needs a term.   partition/replica/probation.go
 //	The metadata has a better leader.       metagroup/handover.go
 //
-// Package replication/internal/network/transport makes raft campaign when one of these asks it to (campaign.go), and
+// Package raftadapter/raftgroup makes raft campaign when one of these asks it to (campaign.go), and
 // has a leader step down that has lost its majority (stepdown.go).
 package election

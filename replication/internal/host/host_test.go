@@ -11,8 +11,8 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replicastore"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -40,7 +40,7 @@ func astray(c *hosttest.Cluster, topic *metadata.Topic) (led []string) {
 	c.Helper()
 	for p, partition := range topic.Partitions {
 		preferred := partition.Replicas[0]
-		if got, want := c.Leader(topic, int32(p)).ServerID(), transport.ServerID(preferred.Node, preferred.Incarnation); got != want {
+		if got, want := c.Leader(topic, int32(p)).ServerID(), raftgroup.ServerID(preferred.Node, preferred.Incarnation); got != want {
 			led = append(led, fmt.Sprintf("partition %d is led by %s, preferred is %s", p, got, want))
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicastore"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -29,7 +30,7 @@ import (
 // Network is the connections to the other brokers, and what this node learns through them.
 type Network struct {
 	Mux    *transport.Mux
-	Router *transport.Router
+	Router *raftgroup.Router
 	// Guard decides who may use the RPC port, and Links reports the outcome.
 	Guard *rpctls.Guard
 	Links *links.Reporter
@@ -46,7 +47,7 @@ type Network struct {
 	Health    *monitor.Monitor
 	Directory *leaders.Directory
 
-	heartbeats *transport.Heartbeats           // of the partitions
+	heartbeats *raftgroup.Heartbeats           // of the partitions
 	rounds     *rounds.Limiter                 // likewise
 	pipelines  *pipeline.Links                 // likewise
 	opened     atomic.Pointer[metagroup.Group] // Meta; see knownView
@@ -67,11 +68,11 @@ func (h *Host) openNetwork(ctx context.Context) (err error) {
 	h.disk = raftutil.NewDiskHealth(replicastore.TopicsDir(c.DataDir), h.Mux.Awake(), h.logger)
 	h.Links = links.New(links.Config{Node: h.Node.ID(), Peers: h.Mux, Guard: h.Guard, Pipelines: h.pipelines})
 	h.Mux.Handle(transport.MethodLinks, h.Links.Handler(h.knownView))
-	h.Router = transport.NewRouter(transport.RouterConfig{Server: h.Mux, OnGroupUp: func(from metadata.NodeID, up transport.GroupUp) {
+	h.Router = raftgroup.NewRouter(raftgroup.RouterConfig{Server: h.Mux, OnGroupUp: func(from metadata.NodeID, up raftgroup.GroupUp) {
 		h.Leaders.HandleGroupUp(from, up) // Leaders is set below, before the mux starts
 	}})
 	timings := raftutil.PartitionTimings(c.Timings)
-	h.heartbeats = transport.NewHeartbeats(h.Mux, timings.Heartbeat, timings.Beat)
+	h.heartbeats = raftgroup.NewHeartbeats(h.Mux, timings.Heartbeat, timings.Beat)
 	h.rounds = rounds.NewLimiter()
 	h.Order = priority.NewOrder(h.isInternal)
 	h.busyHint().Load()

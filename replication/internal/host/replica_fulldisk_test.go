@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
@@ -35,7 +35,7 @@ func TestFullDiskLeadsNothing(t *testing.T) {
 		if failed, handedOver := poisoned(); !failed || !handedOver {
 			t.Error("the leader did not look for a successor")
 		}
-		if n.Logs.Has("to campaign: " + transport.ErrGroupClosed.Error()) {
+		if n.Logs.Has("to campaign: " + raftgroup.ErrGroupClosed.Error()) {
 			t.Error("the leader could not ask for an election")
 		}
 		c.Produce(topic, 0, 21)

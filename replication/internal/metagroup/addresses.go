@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/identity/claim"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -145,7 +146,7 @@ func (b *addressBook) untried(view *metadata.View, nodes map[metadata.NodeID]boo
 
 // describeVoter names a missing voter for an operator.
 func (b *addressBook) describeVoter(id raft.ServerID) string {
-	node, _, err := transport.ParseServerID(id)
+	node, _, err := raftgroup.ParseServerID(id)
 	if err != nil {
 		return string(id)
 	}

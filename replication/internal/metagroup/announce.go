@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/identity/claim"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -138,7 +139,7 @@ func isMember(servers []raft.Server, id raft.ServerID) bool {
 func (m *Group) otherNodes(servers []raft.Server) map[metadata.NodeID]bool {
 	nodes := map[metadata.NodeID]bool{}
 	for _, s := range servers {
-		if node, _, err := transport.ParseServerID(s.ID); err == nil {
+		if node, _, err := raftgroup.ParseServerID(s.ID); err == nil {
 			nodes[node] = true
 		}
 	}
@@ -149,7 +150,7 @@ func (m *Group) otherNodes(servers []raft.Server) map[metadata.NodeID]bool {
 		nodes[p.Node] = true
 	}
 	for _, id := range m.peers.All() { // those that have sent a hello
-		if node, _, err := transport.ParseServerID(id); err == nil {
+		if node, _, err := raftgroup.ParseServerID(id); err == nil {
 			nodes[node] = true
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
@@ -27,7 +28,7 @@ type Config struct {
 	// Mux connects the nodes. Open starts it; the caller closes it, after the group.
 	Mux *transport.Mux
 	// Router dispatches Raft's requests to the group.
-	Router *transport.Router
+	Router *raftgroup.Router
 	// Stores opens the storage; BoltStores if nil.
 	Stores datadir.StoreFactory
 	// Join lists the RPC addresses of the cluster's first brokers, this one included. It is empty

@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
@@ -33,7 +33,7 @@ func TestSnapshotDuringAChange(t *testing.T) {
 		for _, n := range others {
 			net.network.Drop(transporttest.Host(leader.address), transporttest.Host(n.address))
 		}
-		in, stranger := leader.group.current(), transport.ServerID(9, 9)
+		in, stranger := leader.group.current(), raftgroup.ServerID(9, 9)
 		in.raft.AddNonvoter(stranger, raft.ServerAddress(stranger), 0, 0)
 		testutil.Eventually(t, "the change to be appended", func() bool {
 			_, learners := leader.voters()

@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/identity/claim"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -178,7 +178,7 @@ func (m *Group) Leader() (metadata.NodeID, bool) {
 	if in == nil {
 		return raftutil.NoLeader, false
 	}
-	node, _, err := transport.ParseServerID(in.leader())
+	node, _, err := raftgroup.ParseServerID(in.leader())
 	if err != nil {
 		return raftutil.NoLeader, false
 	}
@@ -194,7 +194,7 @@ func (m *Group) liveLeader() (metadata.NodeID, bool) {
 		return raftutil.NoLeader, false
 	}
 	id := in.leader()
-	node, _, err := transport.ParseServerID(id)
+	node, _, err := raftgroup.ParseServerID(id)
 	if err != nil || !m.connected(id) {
 		return raftutil.NoLeader, false
 	}
@@ -225,7 +225,7 @@ func (m *Group) Close() error {
 
 // serverID returns this node's Raft id in the group.
 func (m *Group) serverID() raft.ServerID {
-	return transport.ServerID(m.node.ID(), uint64(m.node.Incarnation()))
+	return raftgroup.ServerID(m.node.ID(), uint64(m.node.Incarnation()))
 }
 
 // Session identifies this process in the broker's registration. Each incarnation has a new one.
@@ -242,7 +242,7 @@ func (m *Group) Raft() *raft.Raft { return m.current().raft }
 
 // connected reports whether this exact incarnation of a broker is connected, or is this node.
 func (m *Group) connected(id raft.ServerID) bool {
-	node, incarnation, err := transport.ParseServerID(id)
+	node, incarnation, err := raftgroup.ParseServerID(id)
 	if err != nil {
 		return false
 	}

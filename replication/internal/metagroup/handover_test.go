@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -43,7 +43,7 @@ func TestStoppingNodeDoesNotCampaign(t *testing.T) {
 		campaigns := func() bool {
 			for _, s := range in.raft.GetConfiguration().Configuration().Servers {
 				if s.ID != in.id {
-					m.peers.Record(transport.GroupUp{Replica: s.ID, LastTerm: own.LastTerm})
+					m.peers.Record(raftgroup.GroupUp{Replica: s.ID, LastTerm: own.LastTerm})
 				}
 			}
 			return m.campaignIfFirst(in)

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -58,7 +59,7 @@ type testNode struct {
 	mu     sync.Mutex
 	node   *datadir.Node
 	mux    *transport.Mux
-	router *transport.Router
+	router *raftgroup.Router
 	group  *Group
 	fatal  error
 }
@@ -136,7 +137,7 @@ func (n *testNode) tryStart() (err error) {
 		return errors.Join(err, node.Close())
 	}
 	mux := transport.New(transport.Config{Listener: listener, Dial: n.net.dialer(n.address), Identity: node.Identity, Logger: logger})
-	router := transport.NewRouter(transport.RouterConfig{Server: mux})
+	router := raftgroup.NewRouter(raftgroup.RouterConfig{Server: mux})
 	stores := n.stores
 	if stores == nil {
 		stores = modelStores

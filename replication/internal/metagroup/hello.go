@@ -7,8 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/identity/claim"
-	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/history"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -86,10 +87,10 @@ func (m *Group) learnFromHello(peer transport.Peer, theirs claim.Hello) history.
 
 // learnLogEnd records the state of a broker's replica of the metadata group, if that runs.
 func (m *Group) learnLogEnd(peer transport.Peer, theirs claim.Hello) {
-	if theirs.Up == nil || theirs.Up.Replica != string(transport.ServerID(peer.Node, uint64(peer.Incarnation))) {
+	if theirs.Up == nil || theirs.Up.Replica != string(raftgroup.ServerID(peer.Node, uint64(peer.Incarnation))) {
 		return
 	}
-	news := m.peers.Record(transport.GroupUp{Replica: raft.ServerID(theirs.Up.Replica), LastTerm: segment.Term(theirs.Up.LastTerm),
+	news := m.peers.Record(raftgroup.GroupUp{Replica: raft.ServerID(theirs.Up.Replica), LastTerm: segment.Term(theirs.Up.LastTerm),
 		LastIndex: segment.Index(theirs.Up.LastIndex), Leader: raft.ServerID(theirs.Up.Leader)})
 	if in := m.current(); in != nil && news {
 		in.wakeAnnouncer()

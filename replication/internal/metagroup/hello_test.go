@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/internal/identity/claim"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 )
 
 func FuzzDecodeHello(f *testing.F) {
@@ -20,7 +20,7 @@ func TestHelloMakesItsSenderKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestCluster(t).add(1).start()
 		n.serves()
-		n.group.peers.Record(transport.GroupUp{Replica: transport.ServerID(9, 1)})
+		n.group.peers.Record(raftgroup.GroupUp{Replica: raftgroup.ServerID(9, 1)})
 		if !n.group.otherNodes(nil)[9] {
 			t.Error("a broker that introduced itself is not told that this replica runs")
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/metadata"
@@ -25,7 +25,7 @@ type instance struct {
 	id        raft.ServerID
 	logger    *slog.Logger
 	raft      *raft.Raft
-	transport *transport.GroupTransport
+	transport *raftgroup.Transport
 	stores    datadir.MetaStores
 	stopped   chan struct{}  // closed when stop begins
 	abandoned chan struct{}  // closed when Raft will complete no more futures
@@ -78,7 +78,7 @@ func (m *Group) startInstance(stores datadir.MetaStores) error {
 	watch := raftutil.NewStoreWatch(m.disk.health, func() uint64 { return 0 }, func() { m.onDiskHang(in) })
 	watch.Usual = m.disk.ownWriteTime
 
-	trans, err := transport.NewGroupTransport(transport.GroupConfig{LocalID: id, Network: m.config.Mux, Logger: m.logger, Storing: watch.Storing,
+	trans, err := raftgroup.NewTransport(raftgroup.Config{LocalID: id, Network: m.config.Mux, Logger: m.logger, Storing: watch.Storing,
 		// the handshake rejects all other brokers
 		Belongs: func(raft.ServerID) bool { return true }})
 	if err != nil {
@@ -226,13 +226,13 @@ func (in *instance) voters() []raft.ServerID {
 }
 
 // groupUp returns this replica's log end, term and leader.
-func (in *instance) groupUp() (transport.GroupUp, error) {
+func (in *instance) groupUp() (raftgroup.GroupUp, error) {
 	last := in.raft.LastIndex()
 	term, err := termOf(in.stores, last)
 	if err != nil {
-		return transport.GroupUp{}, err
+		return raftgroup.GroupUp{}, err
 	}
-	return transport.GroupUp{Replica: in.id, LastTerm: segment.Term(term), LastIndex: segment.Index(last),
+	return raftgroup.GroupUp{Replica: in.id, LastTerm: segment.Term(term), LastIndex: segment.Index(last),
 		Term: segment.Term(in.raft.CurrentTerm()), Leader: in.leader()}, nil
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -166,7 +166,7 @@ func (l *leaderTerm) absentTooLong(id raft.ServerID) bool {
 		return false
 	}
 
-	node, _, err := transport.ParseServerID(id)
+	node, _, err := raftgroup.ParseServerID(id)
 	broker, registered := l.group.View().Broker(node)
 	return err == nil && registered && config.Gone(broker)
 }

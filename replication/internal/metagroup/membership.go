@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -19,7 +19,7 @@ type membership struct {
 	self          raft.ServerID
 	servers       []raft.Server // in order of the configuration
 	view          *metadata.View
-	matches       map[raft.ServerID]transport.Match
+	matches       map[raft.ServerID]raftgroup.Match
 	commit        segment.Index
 	connected     func(raft.ServerID) bool // this incarnation of the broker is connected
 	running       func(raft.ServerID) bool // it has announced that its replica of the group runs
@@ -93,7 +93,7 @@ func (g *membership) bootstrapComplete() bool {
 // removal returns the step that removes a replaced or unregistered member, or nil.
 func (g *membership) removal(voters []raft.ServerID) *memberStep {
 	for _, s := range g.servers {
-		node, incarnation, err := transport.ParseServerID(s.ID)
+		node, incarnation, err := raftgroup.ParseServerID(s.ID)
 		if err != nil || s.ID == g.self {
 			continue
 		}
@@ -120,11 +120,11 @@ func (g *membership) removal(voters []raft.ServerID) *memberStep {
 
 // brokerID returns the Raft id of a broker's registered incarnation.
 func brokerID(b *metadata.Broker) raft.ServerID {
-	return transport.ServerID(b.Node, uint64(b.Incarnation))
+	return raftgroup.ServerID(b.Node, uint64(b.Incarnation))
 }
 
 func (g *membership) registered(id raft.ServerID) bool {
-	node, _, err := transport.ParseServerID(id)
+	node, _, err := raftgroup.ParseServerID(id)
 	b, ok := g.view.Broker(node)
 	return err == nil && ok && brokerID(b) == id
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -38,7 +38,7 @@ func TestUnregisteredBroker(t *testing.T) {
 		gone.logs = &testutil.LogBuffer{}
 		gone.start()
 		net.settled()
-		before := transport.ServerID(3, uint64(old))
+		before := raftgroup.ServerID(3, uint64(old))
 		if gone.node.Incarnation() == old || gone.ranAs(before) {
 			t.Errorf("it was incarnation %s again", old)
 		}
@@ -71,7 +71,7 @@ func TestNextMember(t *testing.T) {
 	apply(&metadata.RegisterBroker{Node: 3, Incarnation: 0x33, Replaces: 3, Start: 1, Session: 2})
 	apply(&metadata.RegisterBroker{Node: 8, Incarnation: 8, Start: 1, Session: 1})
 	apply(&metadata.UnregisterBroker{Node: 8, Incarnation: 8})
-	id := func(n metadata.NodeID, incarnation uint64) raft.ServerID { return transport.ServerID(n, incarnation) }
+	id := func(n metadata.NodeID, incarnation uint64) raft.ServerID { return raftgroup.ServerID(n, incarnation) }
 	rows := []struct {
 		name             string
 		voters, others   []raft.ServerID
@@ -98,7 +98,7 @@ func TestNextMember(t *testing.T) {
 		{name: "unregistered without a vote", voters: []raft.ServerID{id(1, 1)}, others: []raft.ServerID{id(2, 2), id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7), id(8, 8)}, want: "removing the unregistered broker 8/0000000000000008"},
 	}
 	for _, row := range rows {
-		g := membership{self: id(1, 1), view: state.View(), matches: map[raft.ServerID]transport.Match{}, commit: 10,
+		g := membership{self: id(1, 1), view: state.View(), matches: map[raft.ServerID]raftgroup.Match{}, commit: 10,
 			connected: func(id raft.ServerID) bool { return !slices.Contains(row.silent, id) }, running: func(raft.ServerID) bool { return true },
 			absentTooLong: func(raft.ServerID) bool { return false }}
 		for _, v := range row.voters {
@@ -108,7 +108,7 @@ func TestNextMember(t *testing.T) {
 			g.servers = append(g.servers, raft.Server{Suffrage: raft.Nonvoter, ID: o})
 		}
 		for _, c := range row.caughtUp {
-			g.matches[c] = transport.Match{Index: 10}
+			g.matches[c] = raftgroup.Match{Index: 10}
 		}
 		got := ""
 		if step := g.next(); step != nil {

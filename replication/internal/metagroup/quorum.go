@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/rules/margin"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -69,7 +70,7 @@ func (m *Group) Voters() (nodes []metadata.NodeID) {
 	}
 
 	for _, id := range in.voters() {
-		node, _, err := transport.ParseServerID(id)
+		node, _, err := raftgroup.ParseServerID(id)
 		if err == nil {
 			nodes = append(nodes, node)
 		}
@@ -83,7 +84,7 @@ func (m *Group) Voters() (nodes []metadata.NodeID) {
 func (m *Group) Voting() margin.Group {
 	var g margin.Group
 	for _, id := range m.knownVoters() {
-		node, _, err := transport.ParseServerID(id)
+		node, _, err := raftgroup.ParseServerID(id)
 		if err != nil {
 			continue
 		}
@@ -113,7 +114,7 @@ func (m *Group) serveQuorum(ctx context.Context, _ transport.Peer, _ []byte) ([]
 	matches := in.transport.Matches(q.Term)
 	last := segment.Index(in.raft.LastIndex())
 	for _, s := range future.Configuration().Servers {
-		node, incarnation, err := transport.ParseServerID(s.ID)
+		node, incarnation, err := raftgroup.ParseServerID(s.ID)
 		if err != nil {
 			return nil, fmt.Errorf("member %s of the metadata group: %w", s.ID, err)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/state/metadb"
 	"github.com/millrace/millrace/replication/internal/state/votes"
@@ -173,7 +173,7 @@ func (s *MetadataSurvivor) listMembers(voters []raft.ServerID) {
 		s.Members = append(s.Members, MetadataMember{Node: b.Node, Address: b.RPCAddress})
 	}
 	for _, id := range voters {
-		node, _, err := transport.ParseServerID(id)
+		node, _, err := raftgroup.ParseServerID(id)
 		if err != nil {
 			continue
 		}
@@ -256,7 +256,7 @@ const RecoveryTerms = 1000
 
 // recoveryEntries returns the entries that Recover appends to the survivor's log.
 func (s *MetadataSurvivor) recoveryEntries(term uint64, gone []metadata.NodeID) ([]*raft.Log, error) {
-	id := transport.ServerID(s.Node, uint64(s.node.Incarnation()))
+	id := raftgroup.ServerID(s.Node, uint64(s.node.Incarnation()))
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}}
 	entries := []*raft.Log{{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)}}
 	commands := skipIDs(s.view, s.Node)

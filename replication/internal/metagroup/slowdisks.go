@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 )
 
@@ -149,14 +149,14 @@ func (in *instance) setElectionTimeout(wanted, usual time.Duration) error {
 
 // timedVotes is the group's transport as Raft uses it. It measures how long the voters take.
 type timedVotes struct {
-	*transport.GroupTransport
+	*raftgroup.Transport
 	group *Group
 }
 
 // RequestVote implements raft.Transport.
 func (t timedVotes) RequestVote(id raft.ServerID, address raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	began := time.Now()
-	err := t.GroupTransport.RequestVote(id, address, args, resp)
+	err := t.Transport.RequestVote(id, address, args, resp)
 
 	// A vote that comes after the election was won has held nothing up.
 	_, led := t.group.liveLeader()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/identity/claim"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/metadata"
@@ -115,7 +115,7 @@ func rewriteFiles(fsys vfs.FS, dir string) error {
 // storedVoters reads the voters from the stores of a member, without running Raft.
 func (m *Group) storedVoters(stores datadir.MetaStores) ([]raft.ServerID, error) {
 	id := m.serverID()
-	trans, err := transport.NewGroupTransport(transport.GroupConfig{LocalID: id, Network: m.config.Mux, Logger: m.logger})
+	trans, err := raftgroup.NewTransport(raftgroup.Config{LocalID: id, Network: m.config.Mux, Logger: m.logger})
 	if err != nil {
 		return nil, err
 	}

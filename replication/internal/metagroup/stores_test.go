@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/identity/claim"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/state/metadb"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -199,7 +200,7 @@ func TestGroupOnRealFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		mux := transport.New(transport.Config{Listener: listener, Dial: network.Dialer("host1"), Identity: node.Identity, Logger: testutil.Discard()})
-		router := transport.NewRouter(transport.RouterConfig{Server: mux})
+		router := raftgroup.NewRouter(raftgroup.RouterConfig{Server: mux})
 		group, err := Open(context.Background(), Config{FS: vfs.OS(), Dir: filepath.Join(dir, "metadata"), Node: node, Mux: mux, Router: router,
 			RPCAddress: "host1:1", Logger: testutil.Discard(), Fatal: func(err error) { t.Errorf("fatal: %v", err) }})
 		if err != nil {

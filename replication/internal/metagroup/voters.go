@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/rules/margin"
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 )
 
@@ -85,7 +85,7 @@ func (g *membership) candidates() (all []candidate) {
 func (g *membership) candidateOf(s raft.Server) candidate {
 	c := candidate{id: s.ID, votes: s.Suffrage == raft.Voter}
 
-	node, _, _ := transport.ParseServerID(s.ID) // only brokers' ids get into the configuration
+	node, _, _ := raftgroup.ParseServerID(s.ID) // only brokers' ids get into the configuration
 	if broker, registered := g.view.Broker(node); registered {
 		c.rack = broker.Rack
 	}

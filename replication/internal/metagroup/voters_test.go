@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -79,13 +79,13 @@ func TestWhoVotes(t *testing.T) {
 		if row.founders > 0 {
 			apply(&metadata.BootstrapCluster{ClusterID: "c", Founders: row.founders})
 		}
-		id := func(n metadata.NodeID) raft.ServerID { return transport.ServerID(n, uint64(n)) }
+		id := func(n metadata.NodeID) raft.ServerID { return raftgroup.ServerID(n, uint64(n)) }
 		has := func(list nodes) func(raft.ServerID) bool {
 			return func(s raft.ServerID) bool {
 				return slices.ContainsFunc(list, func(n metadata.NodeID) bool { return id(n) == s })
 			}
 		}
-		g := membership{self: id(1), matches: map[raft.ServerID]transport.Match{}, commit: 10,
+		g := membership{self: id(1), matches: map[raft.ServerID]raftgroup.Match{}, commit: 10,
 			connected: func(raft.ServerID) bool { return true }, running: func(raft.ServerID) bool { return true }, absentTooLong: has(row.gone)}
 		for i, n := range slices.Concat(row.voters, row.others) {
 			registration := &metadata.RegisterBroker{Node: n, Incarnation: metadata.Incarnation(n), Start: 1, Session: 1}
@@ -102,13 +102,13 @@ func TestWhoVotes(t *testing.T) {
 			}
 			g.servers = append(g.servers, raft.Server{Suffrage: suffrage, ID: id(n)})
 			if !slices.Contains(row.behind, n) {
-				g.matches[id(n)] = transport.Match{Index: 10}
+				g.matches[id(n)] = raftgroup.Match{Index: 10}
 			}
 		}
 		g.view = state.View()
 		got := ""
 		if step := g.next(); step != nil {
-			node, _, _ := transport.ParseServerID(step.id)
+			node, _, _ := raftgroup.ParseServerID(step.id)
 			got = step.what + " " + fmt.Sprint(node)
 		}
 		if got != row.want {
@@ -122,14 +122,14 @@ func TestAbsence(t *testing.T) {
 	now := time.Hour
 	a := newAbsences(now)
 	g := membership{self: "1", commit: 10, servers: []raft.Server{{ID: "1"}, {ID: "2"}, {ID: "3"}},
-		matches: map[raft.ServerID]transport.Match{"2": {Index: 10}, "3": {Index: 9}}, connected: func(raft.ServerID) bool { return true }}
+		matches: map[raft.ServerID]raftgroup.Match{"2": {Index: 10}, "3": {Index: 9}}, connected: func(raft.ServerID) bool { return true }}
 	look := func(passed time.Duration) { now += passed; a.update(now, &g) }
 	look(100 * time.Millisecond)
 	look(300 * time.Millisecond)
 	if got := a.of["3"]; got != 400*time.Millisecond || len(a.of) != 1 {
 		t.Errorf("away: %v", a.of)
 	}
-	g.matches["3"] = transport.Match{Index: 10}
+	g.matches["3"] = raftgroup.Match{Index: 10}
 	look(time.Millisecond)
 	if len(a.of) != 0 {
 		t.Errorf("back, and away: %v", a.of)
@@ -156,7 +156,7 @@ func (net *testCluster) votesAre(what string, wanted func([]metadata.NodeID) boo
 			var got []metadata.NodeID
 			voters, _ := n.voters()
 			for _, v := range voters {
-				node, _, _ := transport.ParseServerID(v)
+				node, _, _ := raftgroup.ParseServerID(v)
 				got = append(got, node)
 			}
 			slices.Sort(got)

@@ -13,7 +13,7 @@ var leftOut = []struct{ numbers, why string }{
 	{"C10 with two versions", "make upgrade"},
 	{"C11", "a kill for lack of memory is a SIGKILL: C1; 50 GB of log do not fit into a round"},
 	{"D1 D2 D5-D9 D11-D14 D18-D23", "faults inside of files and of single system calls: tests on the fault file system"},
-	{"N9", "replayed frames: make simulate, and TestDuplicatedAndReordered of replication/internal/network/transport"},
+	{"N9", "replayed frames: make simulate, and TestDuplicatedAndReordered of replication/internal/raftadapter/raftgroup"},
 	{"N10 M1-M3", "copies of segments cut at every byte: tests of log and replication/internal/partition/seeding"},
 	{"T1 T4", "a process cannot be given a wall clock of its own; tests of retention with fake clocks"},
 	{"M10", "snapshots during a change of the members: TestUncommittedConfiguration and TestSegmentHeaders of log, TestSnapshotDuringAChange of replication; " +

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/internal/election/priority"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -68,7 +69,7 @@ type fakeReplica struct {
 
 func hostName(id metadata.NodeID) string { return fmt.Sprintf("n%d", id) }
 
-func serverID(id metadata.NodeID) raft.ServerID { return transport.ServerID(id, uint64(id)) }
+func serverID(id metadata.NodeID) raft.ServerID { return raftgroup.ServerID(id, uint64(id)) }
 
 // newTestCluster starts nodes that all have a replica of each group; node 1 leads.
 func newTestCluster(t *testing.T, count, groups int, ordered bool) *testCluster {
@@ -107,7 +108,7 @@ func (w *testCluster) start(id metadata.NodeID, count, groups int) {
 		voters = append(voters, serverID(metadata.NodeID(voter+1)))
 	}
 	for g := range int32(groups) {
-		up := transport.GroupUp{Group: transport.GroupID{Partition: g}, Replica: serverID(id), Leader: serverID(1), LastTerm: 5, LastIndex: 9}
+		up := raftgroup.GroupUp{Group: transport.GroupID{Partition: g}, Replica: serverID(id), Leader: serverID(1), LastTerm: 5, LastIndex: 9}
 		n.replicas = append(n.replicas, &fakeReplica{node: n, state: raftutil.VoterState{GroupUp: up, Voters: voters, LastLeader: serverID(1)}})
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -167,7 +167,7 @@ func TestWhoAgrees(t *testing.T) {
 		"without a vote":              {func(r *fakeReplica) { r.silent = true }, false},
 		"under another leader":        {func(r *fakeReplica) { r.state.Leader = serverID(3) }, false},
 		"under the node that polls":   {func(r *fakeReplica) { r.state.Leader = serverID(2) }, true},
-		"another disk than the voter": {func(r *fakeReplica) { r.state.Replica = transport.ServerID(3, 99) }, false},
+		"another disk than the voter": {func(r *fakeReplica) { r.state.Replica = raftgroup.ServerID(3, 99) }, false},
 		"speaks for a third":          {func(r *fakeReplica) { r.state.Replica = serverID(1) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -240,7 +240,7 @@ func TestThousandGroupsAreOnePoll(t *testing.T) {
 
 // The poll is split into several messages.
 func TestMoreGroupsThanAMessageHolds(t *testing.T) {
-	groups := transport.MaxSuspicions + 1
+	groups := raftgroup.MaxSuspicions + 1
 	inBubble(t, 3, groups, func(w *testCluster) {
 		w.fault(func() { w.kill(1) })
 		w.pass(time.Second)
@@ -271,7 +271,7 @@ func TestNodeThatDiesAgain(t *testing.T) {
 // A peer that lists its replica twice does not make a majority.
 func TestAVoterCountsOnce(t *testing.T) {
 	s := &groupPoll{VoterState: raftutil.VoterState{Voters: []raft.ServerID{serverID(2), serverID(3)}}}
-	agreement := transport.Agreement{Replica: serverID(3)}
+	agreement := raftgroup.Agreement{Replica: serverID(3)}
 	if !s.counts(3, agreement) || s.counts(4, agreement) {
 		t.Error("it speaks for the replica of another node, or not for its own")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
@@ -60,7 +61,7 @@ func TestLostElectionIsRepeated(t *testing.T) {
 		for range 3 { // the group-up messages of the start may repair one
 			led, candidate := c.Leader(topic, 0), (*replica.Replica)(nil)
 			term := led.Leadership().Term
-			var others []*transport.GroupTransport
+			var others []*raftgroup.Transport
 			for _, n := range c.Nodes {
 				p, ok := n.Host.Partition(topic.ID, 0)
 				if !ok {

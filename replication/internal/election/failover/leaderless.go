@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -55,7 +56,7 @@ func (l *leaderless) affected() []affectedGroup { return slices.Clone(*l.overdue
 // applies is true of a replica without a leader, unless the probe of a dead node handles its group.
 func (l *leaderless) applies(st raftutil.VoterState) (raft.ServerID, bool) {
 	d := l.detector
-	last, _, err := transport.ParseServerID(d.lastLeader(st))
+	last, _, err := raftgroup.ParseServerID(d.lastLeader(st))
 	lostWithNode := err == nil && d.peers.Liveness(last) != transport.Present
 	return "", !d.hasLeader(st) && !lostWithNode
 }
@@ -135,11 +136,11 @@ func (d *Detector) findLeaderless() map[transport.GroupID]Candidate {
 // handleLeaderless responds to a peer whose replicas know no leader.
 func (d *Detector) handleLeaderless(r *transport.Request) {
 	wakeOwnProbe := sync.OnceFunc(func() { d.wakeProbe(noNode, r.Peer.Node) })
-	d.respond(r, func(from metadata.NodeID, _ transport.Suspicion, st raftutil.VoterState) bool {
+	d.respond(r, func(from metadata.NodeID, _ raftgroup.Suspicion, st raftutil.VoterState) bool {
 		wakeOwnProbe()
 
 		// The peer may have restarted, and does not know whom to suspect until a probe polls it.
-		if last, _, err := transport.ParseServerID(d.lastLeader(st)); err == nil {
+		if last, _, err := raftgroup.ParseServerID(d.lastLeader(st)); err == nil {
 			d.hurryWithoutMajority(last, st.Group)
 		}
 		return !d.hasLeader(st) || polledByLeader(st, from)

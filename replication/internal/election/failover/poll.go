@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/network/rpccode"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -31,15 +32,15 @@ type groupPoll struct {
 	candidate           Candidate
 	raftutil.VoterState                       // of the candidate, before the poll
 	suspect             raft.ServerID         // the suspected leader; empty for a leaderless group
-	agreements          []transport.Agreement // the local replica first, then the voters that agree
+	agreements          []raftgroup.Agreement // the local replica first, then the voters that agree
 }
 
 func newGroupPoll(c Candidate, st raftutil.VoterState, leader raft.ServerID) *groupPoll {
-	return &groupPoll{candidate: c, VoterState: st, suspect: leader, agreements: []transport.Agreement{agreement(st)}}
+	return &groupPoll{candidate: c, VoterState: st, suspect: leader, agreements: []raftgroup.Agreement{agreement(st)}}
 }
 
-func agreement(st raftutil.VoterState) transport.Agreement {
-	return transport.Agreement{Group: st.Group, Replica: st.Replica, LastTerm: st.LastTerm, LastIndex: st.LastIndex}
+func agreement(st raftutil.VoterState) raftgroup.Agreement {
+	return raftgroup.Agreement{Group: st.Group, Replica: st.Replica, LastTerm: st.LastTerm, LastIndex: st.LastIndex}
 }
 
 // poll asks the other voters of the groups, all nodes concurrently, and adds their agreements to
@@ -49,12 +50,12 @@ func (d *Detector) poll(ctx context.Context, polls map[transport.GroupID]*groupP
 	groups := slices.SortedFunc(maps.Keys(polls), raftutil.CompareGroups)
 	d.order.Sort(groups)
 
-	questions := map[metadata.NodeID][]transport.Suspicion{}
+	questions := map[metadata.NodeID][]raftgroup.Suspicion{}
 	for _, group := range groups {
 		s := polls[group]
 		for _, voter := range s.Voters {
-			if node, _, err := transport.ParseServerID(voter); err == nil && voter != s.Replica && voter != s.suspect {
-				questions[node] = append(questions[node], transport.Suspicion{Group: s.Group, Leader: s.suspect})
+			if node, _, err := raftgroup.ParseServerID(voter); err == nil && voter != s.Replica && voter != s.suspect {
+				questions[node] = append(questions[node], raftgroup.Suspicion{Group: s.Group, Leader: s.suspect})
 			}
 		}
 	}
@@ -68,7 +69,7 @@ func (d *Detector) poll(ctx context.Context, polls map[transport.GroupID]*groupP
 		if d.peers.Liveness(node) != transport.Present {
 			continue // it would not respond, and the poll would wait for it
 		}
-		for part := range slices.Chunk(suspicions, transport.MaxSuspicions) {
+		for part := range slices.Chunk(suspicions, raftgroup.MaxSuspicions) {
 			work.Go(func() {
 				agreements := d.pollNode(ctx, node, method, part)
 				mu.Lock()
@@ -93,13 +94,13 @@ func (d *Detector) poll(ctx context.Context, polls map[transport.GroupID]*groupP
 }
 
 // pollNode sends one message to one peer, and returns its agreements.
-func (d *Detector) pollNode(ctx context.Context, node metadata.NodeID, method transport.Method, suspicions []transport.Suspicion) []transport.Agreement {
-	reply, err := d.peers.Call(ctx, node, transport.Control, method, transport.EncodeSuspicions(suspicions))
+func (d *Detector) pollNode(ctx context.Context, node metadata.NodeID, method transport.Method, suspicions []raftgroup.Suspicion) []raftgroup.Agreement {
+	reply, err := d.peers.Call(ctx, node, transport.Control, method, raftgroup.EncodeSuspicions(suspicions))
 	if err != nil {
 		d.logger.Debug("no opinion of a leader", "peer", int32(node), "groups", len(suspicions), "err", err)
 		return nil
 	}
-	agreements, err := transport.DecodeAgreements(reply)
+	agreements, err := raftgroup.DecodeAgreements(reply)
 	if err != nil {
 		d.logger.Warn("a peer's opinion of a leader is malformed", "peer", int32(node), "err", err)
 		return nil
@@ -109,9 +110,9 @@ func (d *Detector) pollNode(ctx context.Context, node metadata.NodeID, method tr
 
 // counts reports whether an agreement is the first from a voter, and comes from that voter's node.
 // A replica that has lost its disk does not count as the voter that it was.
-func (s *groupPoll) counts(from metadata.NodeID, a transport.Agreement) bool {
-	node, _, err := transport.ParseServerID(a.Replica)
-	counted := slices.ContainsFunc(s.agreements, func(c transport.Agreement) bool { return c.Replica == a.Replica })
+func (s *groupPoll) counts(from metadata.NodeID, a raftgroup.Agreement) bool {
+	node, _, err := raftgroup.ParseServerID(a.Replica)
+	counted := slices.ContainsFunc(s.agreements, func(c raftgroup.Agreement) bool { return c.Replica == a.Replica })
 	return err == nil && node == from && slices.Contains(s.Voters, a.Replica) && !counted
 }
 
@@ -149,24 +150,24 @@ func (s *groupPoll) place(rank raftutil.Rank) (place int) {
 }
 
 // ahead reports whether a's log is longer than b's, in raft's order.
-func ahead(a, b transport.Agreement) bool {
-	return raftutil.Longer(transport.GroupUp{LastTerm: a.LastTerm, LastIndex: a.LastIndex}, transport.GroupUp{LastTerm: b.LastTerm, LastIndex: b.LastIndex})
+func ahead(a, b raftgroup.Agreement) bool {
+	return raftutil.Longer(raftgroup.GroupUp{LastTerm: a.LastTerm, LastIndex: a.LastIndex}, raftgroup.GroupUp{LastTerm: b.LastTerm, LastIndex: b.LastIndex})
 }
 
 // respond sends a peer the agreements of the local voters for which agrees is true. It rejects a
 // peer that is not a known broker of this cluster. Such a peer has no replica in any group, and
 // rejecting it bounds the record of who has polled by the size of the cluster.
-func (d *Detector) respond(r *transport.Request, agrees func(from metadata.NodeID, s transport.Suspicion, st raftutil.VoterState) bool) {
+func (d *Detector) respond(r *transport.Request, agrees func(from metadata.NodeID, s raftgroup.Suspicion, st raftutil.VoterState) bool) {
 	if _, known := d.peers.Status(r.Peer.Node); !known || r.Peer.Cluster == "" {
 		r.ReplyError(&transport.RemoteError{Code: rpccode.UnknownBroker, Message: fmt.Sprintf("node %d is no broker that is known here", r.Peer.Node)})
 		return
 	}
-	suspicions, err := transport.DecodeSuspicions(r.Body)
+	suspicions, err := raftgroup.DecodeSuspicions(r.Body)
 	if err != nil {
 		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()})
 		return
 	}
-	agreed := make([]transport.Agreement, 0, len(suspicions))
+	agreed := make([]raftgroup.Agreement, 0, len(suspicions))
 	for _, s := range suspicions {
 		for _, e := range d.candidates(&s.Group) {
 			st, isVoter := e.VoterState()
@@ -175,5 +176,5 @@ func (d *Detector) respond(r *transport.Request, agrees func(from metadata.NodeI
 			}
 		}
 	}
-	r.Reply(transport.EncodeAgreements(agreed))
+	r.Reply(raftgroup.EncodeAgreements(agreed))
 }

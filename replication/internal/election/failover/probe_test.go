@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/network/rpccode"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 )
 
 // Node 1 led two groups and dies. Node 3 has no vote in one of them, and node 2 none in the other,
@@ -42,7 +43,7 @@ func TestUnknownPeersAreRejected(t *testing.T) {
 		w.nodes[2].replicas[0].silent = true // so that the probe continues
 		w.mu.Unlock()
 		w.pass(time.Second)
-		question := transport.EncodeSuspicions([]transport.Suspicion{{Leader: serverID(1)}})
+		question := raftgroup.EncodeSuspicions([]raftgroup.Suspicion{{Leader: serverID(1)}})
 		for _, peer := range []transport.Identity{
 			{Node: 9, Incarnation: 9, Cluster: "c"},
 			{Node: 3, Incarnation: 33},

@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -51,7 +52,7 @@ func (d *Detector) findReplacedLeaders() {
 				continue
 			}
 
-			leader, _, err := transport.ParseServerID(st.Leader)
+			leader, _, err := raftgroup.ParseServerID(st.Leader)
 			if err != nil {
 				continue // it knows no leader
 			}
@@ -72,7 +73,7 @@ func polledByLeader(st raftutil.VoterState, from metadata.NodeID) bool {
 // hasLiveLeader reports whether a replica follows a leader that is neither suspected nor known to
 // have stepped down.
 func (d *Detector) hasLiveLeader(st raftutil.VoterState) bool {
-	node, _, err := transport.ParseServerID(st.Leader)
+	node, _, err := raftgroup.ParseServerID(st.Leader)
 	if err != nil {
 		return false // it knows no leader
 	}
@@ -81,7 +82,7 @@ func (d *Detector) hasLiveLeader(st raftutil.VoterState) bool {
 
 // hasLeader reports whether a replica follows a leader that is not known to have stepped down.
 func (d *Detector) hasLeader(st raftutil.VoterState) bool {
-	node, _, err := transport.ParseServerID(st.Leader)
+	node, _, err := raftgroup.ParseServerID(st.Leader)
 	if err != nil {
 		return false // it knows no leader
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -33,7 +33,7 @@ func TestWhichVotesAreSplit(t *testing.T) {
 			s.Voters = append(s.Voters, serverID(id+1))
 		}
 		for _, voter := range s.Voters[:c.agreeing] {
-			s.agreements = append(s.agreements, transport.Agreement{Replica: voter})
+			s.agreements = append(s.agreements, raftgroup.Agreement{Replica: voter})
 		}
 
 		if got := s.isSplit(); got != c.split {

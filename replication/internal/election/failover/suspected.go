@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -63,8 +64,8 @@ func (s suspectedNode) log(groups, agreed, elections int) {
 // the same leader, and its replica has no other leader that is live.
 func (d *Detector) handleSuspect(r *transport.Request) {
 	suspected := map[metadata.NodeID]bool{}
-	d.respond(r, func(from metadata.NodeID, s transport.Suspicion, st raftutil.VoterState) bool {
-		node, _, err := transport.ParseServerID(s.Leader)
+	d.respond(r, func(from metadata.NodeID, s raftgroup.Suspicion, st raftutil.VoterState) bool {
+		node, _, err := raftgroup.ParseServerID(s.Leader)
 		if err != nil {
 			return false
 		}

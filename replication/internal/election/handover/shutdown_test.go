@@ -6,8 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
@@ -68,7 +68,7 @@ func TestRetiredReplicaIsTheLastChoice(t *testing.T) {
 		c := hosttest.New(t, 3)
 		topic := c.Create("orders", 1)
 		c.AwaitInSync(topic, 0)
-		var ends []transport.GroupUp
+		var ends []raftgroup.GroupUp
 		for i, n := range c.Nodes {
 			p := hosttest.PartitionOn(t, n, topic)
 			if i == 0 { // the preferred

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -12,7 +13,7 @@ import (
 // HandleGroupUp passes a peer's group-up message to the local replica. If the message was new, it
 // responds with the local replica's own, because the peer's replica may have started later. The
 // peer's next message is then not new, which ends the exchange.
-func (t *Tracker) HandleGroupUp(from metadata.NodeID, up transport.GroupUp) {
+func (t *Tracker) HandleGroupUp(from metadata.NodeID, up raftgroup.GroupUp) {
 	if up.Withholds && up.Leader == "" { // it started without a vote, so it does not lead
 		t.config.NotLeader(up.Group, from, up.Term)
 	}
@@ -28,7 +29,7 @@ func (t *Tracker) HandleGroupUp(from metadata.NodeID, up transport.GroupUp) {
 	// A member's last entry comes from the leader of its term. A replica that a forced recovery has
 	// left out says nothing about this group's terms.
 	member, shared := p.ReplicaOn(from)
-	if shared && transport.ServerID(member.Node, member.Incarnation) == up.Replica {
+	if shared && raftgroup.ServerID(member.Node, member.Incarnation) == up.Replica {
 		t.config.Elected(up.Group, up.LastTerm)
 	}
 

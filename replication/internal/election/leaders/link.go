@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -112,7 +113,7 @@ func (l *link) sendReports(ctx context.Context, groups []transport.GroupID) {
 
 func (l *link) sendGroupUps(ctx context.Context, groups []transport.GroupID) {
 	c := &l.tracker.config
-	var ups []transport.GroupUp
+	var ups []raftgroup.GroupUp
 	for _, g := range groups {
 		if p, ok := c.Replicas.Get(g); ok {
 			if up, running := p.Status(); running {

@@ -25,6 +25,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/election/priority"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -41,9 +42,9 @@ type Peers interface {
 	WatchPeers(ch chan<- struct{}) (cancel func())
 }
 
-// Router sends group-up messages. *transport.Router implements it.
+// Router sends group-up messages. *raftgroup.Router implements it.
 type Router interface {
-	Announce(ctx context.Context, node metadata.NodeID, ups ...transport.GroupUp) error
+	Announce(ctx context.Context, node metadata.NodeID, ups ...raftgroup.GroupUp) error
 }
 
 // Replicas is the set of replicas that run on this node.

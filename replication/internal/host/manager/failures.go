@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
 	"github.com/millrace/millrace/replication/internal/partition/replicastore"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -60,7 +61,7 @@ func (r *Reconciler) stopLost(view *metadata.View, topics []*metadata.Topic) {
 	})
 	for p, topic := range c.Replicas.OfTopics(topics) {
 		now, assigned := topic.Partitions[p.ID().Partition].On(c.Node.ID())
-		if assigned && transport.ServerID(now.Node, now.Incarnation) != p.ServerID() && !slices.Contains(stopped, p) {
+		if assigned && raftgroup.ServerID(now.Node, now.Incarnation) != p.ServerID() && !slices.Contains(stopped, p) {
 			stopped = append(stopped, p)
 		}
 	}

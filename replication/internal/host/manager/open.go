@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -68,7 +68,7 @@ func (r *Reconciler) start(a datadir.Assignment) (_ *replica.Replica, err error)
 	}
 	partition, config := a.Topic.Partitions[a.Partition], r.config.Replica
 	config.Group, config.Topic, config.Internal = a.Group(), a.Topic.Name, a.Topic.HoldsState()
-	config.Local = transport.ServerID(a.Replica.Node, a.Replica.Incarnation)
+	config.Local = raftgroup.ServerID(a.Replica.Node, a.Replica.Incarnation)
 	config.Replicas, config.Recovery = partition.Members(), replica.LastRecovery(partition)
 	config.Log, config.Options = l, r.config.Store.LogOptions(a)
 	config.Stable = r.config.Votes.Group(a.Group())

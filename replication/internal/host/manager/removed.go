@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/metadata"
@@ -233,7 +234,7 @@ func (r *Reconciler) trackIfRemoved(view *metadata.View, topicName string, group
 	}
 
 	voter, _ := r.config.Votes.Incarnation(group)
-	id := transport.ServerID(node.ID(), identity.Incarnation)
+	id := raftgroup.ServerID(node.ID(), identity.Incarnation)
 	r.removed.set(group, removedReplica{id: id, discovered: true, foreign: voter != identity.Incarnation})
 	return true
 }

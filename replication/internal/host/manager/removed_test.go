@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/placement/membership"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
@@ -85,7 +86,7 @@ func TestMemberThatTheMetadataForgotIsKept(t *testing.T) {
 			Topic: topic.Name, TopicID: topic.ID, Incarnation: 7}})
 		testutil.Must(t, err)
 		testutil.Must(t, l.Close())
-		id, group := transport.ServerID(3, 7), c.Leader(topic, 0)
+		id, group := raftgroup.ServerID(3, 7), c.Leader(topic, 0)
 		testutil.Must(t, replica.Inspect(group).Raft().AddNonvoter(id, raft.ServerAddress(id), 0, 0).Error())
 		n.Start()
 		c.AwaitReady()

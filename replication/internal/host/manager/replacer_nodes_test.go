@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
@@ -273,7 +273,7 @@ func TestLostWhileItLeads(t *testing.T) {
 	topic := c.CreateOn("orders", 1, 2, 3)
 	c.ProduceMany(topic, 0, 10)
 	leader := c.Leader(topic, 0)
-	node, _, err := transport.ParseServerID(leader.ServerID())
+	node, _, err := raftgroup.ParseServerID(leader.ServerID())
 	testutil.Must(t, err)
 	n := c.Nodes[node-1]
 	old := c.Incarnation(topic, node)

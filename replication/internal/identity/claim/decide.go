@@ -10,8 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/history"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -221,7 +222,7 @@ func (f facts) awaitedByRestore() []string {
 
 	var missing []string
 	for _, voter := range f.voters {
-		node, _, _ := transport.ParseServerID(voter)
+		node, _, _ := raftgroup.ParseServerID(voter)
 		if !known[node] {
 			missing = append(missing, fmt.Sprintf("node %d", node))
 		}
@@ -254,7 +255,7 @@ func (f facts) mayRunAlone() bool {
 
 // ServerID returns a node's Raft id in the metadata group.
 func ServerID(peer transport.Peer) raft.ServerID {
-	return transport.ServerID(peer.Node, uint64(peer.Incarnation))
+	return raftgroup.ServerID(peer.Node, uint64(peer.Incarnation))
 }
 
 // refusalByPeer returns the refusal if err says that a peer has refused this node for a reason, or nil.

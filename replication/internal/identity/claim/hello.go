@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/history"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/segment"
@@ -64,7 +64,7 @@ type knownRegistration struct {
 	Session datadir.HexNumber `json:"session,omitempty"`
 }
 
-// ReplicaUp is transport.GroupUp for the metadata group, as JSON.
+// ReplicaUp is raftgroup.GroupUp for the metadata group, as JSON.
 type ReplicaUp struct {
 	Replica       string `json:"replica"`
 	LastTerm      uint64 `json:"last_term"`

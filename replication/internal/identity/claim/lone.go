@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/history"
 )
 
 // The first broker of a grown cluster was started without --join. On a new disk it would found another

@@ -3,7 +3,7 @@ package datadir
 import (
 	"slices"
 
-	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/history"
 	"github.com/millrace/millrace/replication/metadata"
 )
 

@@ -1,9 +1,9 @@
 // Package pipeline decides when a leader sends a follower further entries before the response to
-// the last ones, and puts such requests back in order on the follower. It does no I/O and reads no
-// clock; package transport does both (docs/internals/pipelining.md).
+// the last ones. It does no I/O and reads no clock; package raftgroup does both, and puts such requests
+// back in order on the follower (docs/internals/pipelining.md).
 //
 // A [Link] is the way to another broker, which all partitions share. A [Window] is what one
-// partition has in flight to one follower. A [Queue] is the follower's side.
+// partition has in flight to one follower.
 package pipeline
 
 import (

@@ -9,13 +9,20 @@ import (
 	"time"
 )
 
+// minAcceptPause and maxAcceptPause bound the backoff that keeps a listener without descriptors from
+// causing a busy loop.
+const (
+	minAcceptPause = 5 * time.Millisecond
+	maxAcceptPause = time.Second
+)
+
 // accept runs the listener's loop.
 func (m *Mux) accept() {
-	backoff := retryPause
+	backoff := minAcceptPause
 	for {
 		nc, err := m.config.Listener.Accept()
 		if err == nil {
-			backoff = retryPause
+			backoff = minAcceptPause
 			m.admit(nc)
 			continue
 		}
@@ -29,7 +36,7 @@ func (m *Mux) accept() {
 		case <-m.ctx.Done():
 		}
 		timer.Stop()
-		backoff = min(2*backoff, maxRetryPause)
+		backoff = min(2*backoff, maxAcceptPause)
 	}
 }
 

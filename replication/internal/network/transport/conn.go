@@ -40,7 +40,7 @@ type conn struct {
 	fallback error  // why a dialed connection has no TLS, if that was tried
 
 	out    *outbox
-	budget *budget // of an accepted connection
+	budget *Budget // of an accepted connection
 
 	ctx    context.Context // of the handlers; ends with the connection
 	cancel context.CancelFunc
@@ -82,14 +82,14 @@ func (m *Mux) newConn(nc net.Conn, peer Peer, own Identity, class Class, dialed 
 	c.ctx, c.cancel = context.WithCancel(m.ctx)
 	c.heard.Store(int64(m.awake.Elapsed()))
 	if !dialed {
-		c.budget = newBudget(c.limits.memory)
+		c.budget = NewBudget(c.limits.memory)
 	}
 	return c
 }
 
 // call sends a request and waits for its response.
 func (c *conn) call(ctx context.Context, method Method, bodies [][]byte) ([]byte, error) {
-	if size := totalLength(bodies); size > int64(c.limits.frame) {
+	if size := TotalLength(bodies); size > int64(c.limits.frame) {
 		return nil, c.tooLarge(size)
 	}
 	id, result, err := c.register()
@@ -316,13 +316,13 @@ func (c *conn) serve(r *bufio.Reader, h frameHeader) error {
 	}
 	body, err := c.receiveBody(r, h)
 	if err != nil {
-		c.budget.release(cost)
+		c.budget.Release(cost)
 		return err
 	}
 	request := &Request{Peer: c.peer, Class: c.class, Method: h.method, Body: body, ctx: c.ctx}
 	request.respond = func(bodies [][]byte, err error) { c.reply(h.id, cost, bodies, err) }
 	if !c.mux.spawn(func() { c.handle(request) }) {
-		c.budget.release(cost)
+		c.budget.Release(cost)
 		return ErrClosed
 	}
 	return nil
@@ -349,7 +349,7 @@ func (c *conn) handle(r *Request) {
 // reply queues the response to request id. The request's cost is released once that is written.
 func (c *conn) reply(id uint64, cost int64, bodies [][]byte, err error) {
 	h := frameHeader{kind: frameReply, id: id}
-	if size := totalLength(bodies); err == nil && size > int64(c.limits.frame) {
+	if size := TotalLength(bodies); err == nil && size > int64(c.limits.frame) {
 		err = asRemote(&RemoteError{Code: CodeTooLarge, Message: fmt.Sprintf("the answer has %d bytes", size)})
 	}
 	if err != nil {
@@ -357,9 +357,9 @@ func (c *conn) reply(id uint64, cost int64, bodies [][]byte, err error) {
 		h.kind, h.code = frameError, remote.Code
 		bodies = [][]byte{[]byte(remote.Message)}
 	}
-	size := totalLength(bodies)
+	size := TotalLength(bodies)
 	within := c.budget.add(size, 2*int64(c.limits.frame))
-	c.out.push(newFrame(h, bodies, func() { c.budget.release(cost + size) }))
+	c.out.push(newFrame(h, bodies, func() { c.budget.Release(cost + size) }))
 	if !within {
 		c.fail(errors.New("the peer asks and does not read the answers"))
 	}

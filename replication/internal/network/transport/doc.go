@@ -1,27 +1,16 @@
-// Package transport carries all traffic between the nodes of a cluster. It has two layers. A [Mux]
-// connects one node to all others and runs calls between them. On top of it, a [GroupTransport]
-// implements raft.Transport for one raft group, and the node's [Router] delivers incoming requests
-// to the right group.
-//
-// The package is kept compatible, but it is a building block of the broker. Programs should use
-// packages client, millracetest and server instead.
+// Package transport has the connections between the nodes of a cluster. A [Mux] connects one node to
+// all others, runs calls between them, and tells whether a peer is silent. It knows the number of each
+// [Method], and nothing of what a call means. Raft's messages are in package raftadapter/raftgroup.
 //
 // # Usage
 //
 // Error handling is left out. Once for each node:
 //
 //	mux := transport.New(transport.Config{Listener: listener, Identity: identity})
-//	router := transport.NewRouter(transport.RouterConfig{Server: mux})
+//	mux.Handle(method, handler)
 //	mux.SetAddress(peer, address)
 //	mux.Start()
-//
-// For each raft instance:
-//
-//	t, err := transport.NewGroupTransport(
-//		transport.GroupConfig{Group: group, LocalID: id, Network: mux})
-//	err = router.Register(t)
-//	instance, err := raft.NewRaft(config, fsm, logs, stable, snapshots, t)
-//	t.Bind(instance)
+//	reply, err := mux.Call(ctx, peer, transport.Control, method, body)
 //
 // The caller must:
 //
@@ -29,10 +18,7 @@
 //     after Call has returned because its context ended. An incoming body belongs to the handler or
 //     caller.
 //   - Reply to each request exactly once, and return from a handler soon after its context ends.
-//   - Call [Router.Announce] after each start of a raft instance, and [GroupTransport.CommitMoved]
-//     when the commit index may have moved.
-//   - Close each GroupTransport before it waits for raft's shutdown (see [GroupTransport.Close]),
-//     and close the Router and the Mux at the end.
+//   - Close the Mux at the end.
 //   - Require TLS (Config.TLS), or keep the port on a private network. The handshake detects
 //     misconfiguration, but does not authenticate.
 //
@@ -84,14 +70,4 @@
 //
 // Lock order: Mux.mu (addresses, connections, handlers) may be held while a connection's own lock
 // is taken, never the other way around. No lock is held during I/O, a handler, or Config.Identity.
-//
-// # Group transports
-//
-// A GroupTransport adds what docs/internals/transport.md requires beyond carrying requests: entries
-// are read from the log as it is on disk, commit indexes are clamped, calls to unavailable peers
-// are held, match indexes are tracked within the leader's own term, and followers that lag far
-// behind are throttled. Heartbeats are the main cost of idle groups, so those of many groups travel
-// to a node in one message ([Heartbeats]), and a follower with nothing to learn is sent nothing
-// else. A leader that has lost its majority steps down without waiting for raft to notice. A
-// replica that was away votes for candidates that joined its group meanwhile.
 package transport

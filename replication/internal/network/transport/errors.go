@@ -87,7 +87,7 @@ func (e *RefusedError) Unwrap() error { return ErrRefusedIdentity }
 // never changes its meaning.
 type Code uint16
 
-// The mux's own codes are below 64. Those of GroupTransport begin at FirstFacadeCode, those of the
+// The mux's own codes are below 64. Those of package raftgroup begin at FirstGroupCode, those of the
 // metadata group and of bootstrap at FirstMetaCode, and all others at FirstHostCode.
 const (
 	// CodeInternal is an error that has no code of its own.
@@ -101,8 +101,8 @@ const (
 	// CodeBadRequest is a request body that a handler could not decode.
 	CodeBadRequest Code = 5
 
-	// FirstFacadeCode is the lowest code of GroupTransport and Router.
-	FirstFacadeCode Code = 64
+	// FirstGroupCode is the lowest code of package raftgroup.
+	FirstGroupCode Code = 64
 	// FirstMetaCode is the lowest code of the metadata group and of bootstrap.
 	FirstMetaCode Code = 128
 	// FirstHostCode is the lowest code of the higher layers.

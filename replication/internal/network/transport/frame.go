@@ -120,7 +120,7 @@ func (h frameHeader) check(maxBody int) error {
 
 const (
 	// unbudgetedBody is how many bytes of an incoming body any connection may hold without a shared
-	// budget. It exceeds the default GroupConfig.MaxEntriesBytes plus overhead, so that replication
+	// budget. It exceeds the default raftgroup.Config.MaxEntriesBytes plus overhead, so that replication
 	// never waits for that budget.
 	unbudgetedBody = 2 << 20
 	// bodyGrowth bounds the buffer of a body above unbudgetedBody, as a multiple of the bytes
@@ -183,7 +183,7 @@ type outFrame struct {
 // newFrame builds a frame around the buffers of its body. The caller has checked
 // that they are at most math.MaxUint32 bytes together.
 func newFrame(h frameHeader, bodies [][]byte, done func()) *outFrame {
-	length := totalLength(bodies)
+	length := TotalLength(bodies)
 	h.length = uint32(length)
 	h.bodyCRC = checksum(bodies)
 	f := &outFrame{size: frameHeaderSize + length, done: done}
@@ -209,8 +209,8 @@ func (f *outFrame) finish() {
 	}
 }
 
-// totalLength returns the bytes of all buffers together.
-func totalLength(buffers [][]byte) int64 {
+// TotalLength returns the bytes of all buffers together.
+func TotalLength(buffers [][]byte) int64 {
 	var n int64
 	for _, b := range buffers {
 		n += int64(len(b))

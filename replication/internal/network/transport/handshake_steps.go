@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/history"
 	"github.com/millrace/millrace/replication/internal/network/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/planted"
-	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/history"
 	"github.com/millrace/millrace/replication/metadata"
 )
 

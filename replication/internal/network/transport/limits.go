@@ -125,20 +125,20 @@ func (c *conn) tooLarge(size int64) error {
 }
 
 // recvBudgets holds the memory budgets for incoming bodies above unbudgetedBody, by class.
-type recvBudgets struct{ members, unregistered [classes]*budget }
+type recvBudgets struct{ members, unregistered [classes]*Budget }
 
 // newRecvBudgets returns the budgets for bodies of at most maxFrame bytes.
 func newRecvBudgets(maxFrame int) recvBudgets {
 	var r recvBudgets
 	for class := range classes {
-		r.members[class] = newBudget(memberRecvBodies * int64(maxFrame))
-		r.unregistered[class] = newBudget(unregisteredRecvBodies * int64(maxFrame))
+		r.members[class] = NewBudget(memberRecvBodies * int64(maxFrame))
+		r.unregistered[class] = NewBudget(unregisteredRecvBodies * int64(maxFrame))
 	}
 	return r
 }
 
 // of returns the budget for a connection's bodies above unbudgetedBody.
-func (r *recvBudgets) of(c *conn) *budget {
+func (r *recvBudgets) of(c *conn) *Budget {
 	if c.member.Load() {
 		return r.members[c.class]
 	}
@@ -150,7 +150,7 @@ func (r *recvBudgets) of(c *conn) *budget {
 // only on other bodies in transit, which have a deadline.
 func (c *conn) receiveBody(r *bufio.Reader, h frameHeader) ([]byte, error) {
 	size := int64(h.length)
-	var shared *budget // once claimed
+	var shared *Budget // once claimed
 	claim := func() error {
 		from := c.mux.recvBudgets.of(c)
 		if err := c.wait(from, size); err != nil {
@@ -163,7 +163,7 @@ func (c *conn) receiveBody(r *bufio.Reader, h frameHeader) ([]byte, error) {
 	if shared == nil {
 		return body, err
 	}
-	shared.release(size)
+	shared.Release(size)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = fmt.Errorf("a request of %d bytes comes too slowly: %w", size, err)
 	}
@@ -174,7 +174,7 @@ func (c *conn) receiveBody(r *bufio.Reader, h frameHeader) ([]byte, error) {
 }
 
 // wait acquires n bytes from a budget. It fails only if the connection ends.
-func (c *conn) wait(b *budget, n int64) error {
+func (c *conn) wait(b *Budget, n int64) error {
 	c.stalled.Store(true)
 	ok := b.acquire(n, c.done)
 	c.noteHeard() // before stalled is cleared: the wait was not silence

@@ -298,7 +298,7 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 		}
 		slow := request(Bulk, 3)
 		synctest.Wait()
-		if _, ok := nodes[1].recvBudgets.unregistered[Bulk].tryAcquire(1); ok {
+		if _, ok := nodes[1].recvBudgets.unregistered[Bulk].TryAcquire(1); ok {
 			t.Fatal("a body that arrives takes nothing of the budget")
 		}
 		var trickle sync.WaitGroup

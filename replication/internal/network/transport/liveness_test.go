@@ -2,6 +2,7 @@ package transport
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -264,7 +265,7 @@ func TestStoppedProcessMissesNobody(t *testing.T) {
 func TestStoppedProcessClosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		own := Identity{Node: 1}
-		m := New(Config{Identity: func() Identity { return own }, Logger: quiet})
+		m := New(Config{Identity: func() Identity { return own }, Logger: slog.New(slog.DiscardHandler)})
 		here, there := net.Pipe()
 		defer there.Close()
 		c := m.newConn(here, Peer{Node: 2}, own, Control, true)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/base/awake"
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/identity/history"
+	"github.com/millrace/millrace/replication/internal/network/history"
 	"github.com/millrace/millrace/replication/internal/network/pipeline"
 	"github.com/millrace/millrace/replication/internal/network/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
@@ -55,6 +55,20 @@ const (
 	// maxFrameLimit is the largest MaxFrame that may be configured.
 	maxFrameLimit = 1 << 30
 )
+
+// Network is what a caller of peers needs from the mux. *Mux implements it.
+type Network interface {
+	// Call sends a request to a node and waits for the response until ctx ends. It fails at once
+	// with ErrPeerDown if the node is down, with ErrConnectionLost if it goes down before the
+	// response, and with a *RemoteError if it responds with an error. The parts of the body are
+	// sent in order without a copy, perhaps even after ctx has ended, so they must never be
+	// modified, whatever Call returns.
+	Call(ctx context.Context, node metadata.NodeID, class Class, method Method, body ...[]byte) ([]byte, error)
+	// Up reports whether the node can be called now.
+	Up(node metadata.NodeID) bool
+	// Silence returns how long nothing has arrived from the node, which sends ten times a second.
+	Silence(node metadata.NodeID) time.Duration
+}
 
 // Mux holds the connections between one node and all others. It is safe for concurrent use.
 type Mux struct {
@@ -278,7 +292,7 @@ func (m *Mux) callNode(ctx context.Context, node metadata.NodeID, class Class, m
 
 // checkBody rejects requests that the peer would close the connection for.
 func (m *Mux) checkBody(method Method, body [][]byte) error {
-	if size := totalLength(body); size > int64(m.config.MaxFrame) {
+	if size := TotalLength(body); size > int64(m.config.MaxFrame) {
 		return fmt.Errorf("%w: a request of %d bytes", ErrTooLarge, size)
 	}
 	if method == 0 {

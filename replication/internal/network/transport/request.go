@@ -59,24 +59,24 @@ func (r *Request) ReplyError(err error) {
 // and its bookkeeping. It bounds the number of requests being handled.
 const requestOverhead = 4 << 10
 
-// budget bounds bytes: those of requests being handled, and of their responses not yet written, for
-// one connection; or those of the large bodies that arrive on several.
-type budget struct {
+// Budget bounds the bytes that are in use at a time: those of one connection's requests and unsent
+// responses, those of the large bodies that arrive on several, or those that a caller has in flight.
+type Budget struct {
 	mu    sync.Mutex
 	limit int64
 	used  int64
 	free  chan struct{} // closed when used falls or limit rises; nil unless somebody waits
 }
 
-// newBudget allows limit bytes, or one larger request alone.
-func newBudget(limit int64) *budget {
-	return &budget{limit: limit}
+// NewBudget allows limit bytes, or one larger request alone.
+func NewBudget(limit int64) *Budget {
+	return &Budget{limit: limit}
 }
 
 // acquire waits for n bytes and takes them. It reports false if stop fires first.
-func (b *budget) acquire(n int64, stop <-chan struct{}) bool {
+func (b *Budget) acquire(n int64, stop <-chan struct{}) bool {
 	for {
-		free, ok := b.tryAcquire(n)
+		free, ok := b.TryAcquire(n)
 		if ok {
 			return true
 		}
@@ -88,9 +88,9 @@ func (b *budget) acquire(n int64, stop <-chan struct{}) bool {
 	}
 }
 
-// tryAcquire takes n bytes if they are free. Otherwise it returns a channel that signals when to
+// TryAcquire takes n bytes if they are free. Otherwise it returns a channel that signals when to
 // retry.
-func (b *budget) tryAcquire(n int64) (<-chan struct{}, bool) {
+func (b *Budget) TryAcquire(n int64) (<-chan struct{}, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.used > 0 && b.used+n > b.limit {
@@ -105,7 +105,7 @@ func (b *budget) tryAcquire(n int64) (<-chan struct{}, bool) {
 
 // add counts n bytes that are already allocated, for a response. It reports whether the total is
 // within the limit plus grace.
-func (b *budget) add(n, grace int64) bool {
+func (b *Budget) add(n, grace int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used += n
@@ -113,15 +113,15 @@ func (b *budget) add(n, grace int64) bool {
 }
 
 // raise allows limit bytes from now on.
-func (b *budget) raise(limit int64) {
+func (b *Budget) raise(limit int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.limit = limit
 	wakeAll(&b.free)
 }
 
-// release returns n bytes.
-func (b *budget) release(n int64) {
+// Release returns n bytes.
+func (b *Budget) Release(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used -= n

@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -28,7 +28,7 @@ func BootstrapLog(l *log.Log, a datadir.Assignment) error {
 	slices.SortFunc(first, func(a, b metadata.Replica) int { return cmp.Compare(a.Node, b.Node) })
 	var members raft.Configuration
 	for _, r := range first {
-		id := transport.ServerID(r.Node, r.Incarnation)
+		id := raftgroup.ServerID(r.Node, r.Incarnation)
 		members.Servers = append(members.Servers, raft.Server{
 			Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)})
 	}

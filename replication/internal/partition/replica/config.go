@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/network/pipeline"
 	"github.com/millrace/millrace/replication/internal/network/rounds"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/metadata"
@@ -38,14 +39,14 @@ type Config struct {
 	Space      *diskspace.Tracker
 	Throttle   *Throttle
 	Network    transport.Network
-	Heartbeats *transport.Heartbeats // optional; without it raft keeps its own time
+	Heartbeats *raftgroup.Heartbeats // optional; without it raft keeps its own time
 	Rounds     *rounds.Limiter       // optional
 	Links      *pipeline.Links       // optional; without it no request is pipelined
 	Observer   Observer              // optional
 	Logger     *slog.Logger
 
 	// Register routes the group's messages to the transport of a new raft instance.
-	Register func(*transport.GroupTransport) error
+	Register func(*raftgroup.Transport) error
 	// SyncQueued is vfs.Scheduled.Queued of the log's file system. It is optional.
 	SyncQueued func(dir string, since time.Time) bool
 	// SyncTime returns how long a sync takes if the cluster's disks are slow, and otherwise 0. It is optional.

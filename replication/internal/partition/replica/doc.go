@@ -46,7 +46,7 @@
 //
 // An idle partition costs one heartbeat to each follower every four seconds, batched with those of
 // other groups, and the leader's raft goroutines, which sleep. A follower with nothing to learn gets no
-// other request (transport/idle.go), and its raft is suspended (package suspend).
+// other request (raftgroup/idle.go), and its raft is suspended (package suspend).
 // This package keeps no goroutine waiting for a group (roleWatch,
 // Replica.drain), and no file open. A timer for each partition, or a scan of all partitions, is
 // paid for ten thousand times; "make idle" measures the cost.

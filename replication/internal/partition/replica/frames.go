@@ -5,33 +5,33 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/segment"
 )
 
 // frames lets the transport read a partition's stored frames, which raft itself never carries.
 type frames struct{ log *log.Log }
 
-var _ transport.Source = frames{}
+var _ raftgroup.Source = frames{}
 
-// ReadEntries implements transport.Source.
-func (f frames) ReadEntries(first segment.Index, count, maxBytes int) ([]byte, []transport.EntryHeader, error) {
+// ReadEntries implements raftgroup.Source.
+func (f frames) ReadEntries(first segment.Index, count, maxBytes int) ([]byte, []raftgroup.EntryHeader, error) {
 	parts, headers, err := f.ReadEntryParts(first, count, maxBytes)
 	return slices.Concat(parts...), headers, err
 }
 
 // ReadEntryParts is what the transport calls in place of ReadEntries.
-func (f frames) ReadEntryParts(first segment.Index, count, maxBytes int) ([][]byte, []transport.EntryHeader, error) {
+func (f frames) ReadEntryParts(first segment.Index, count, maxBytes int) ([][]byte, []raftgroup.EntryHeader, error) {
 	parts, infos, err := f.log.ReadEntryParts(first, count, maxBytes)
 	if errors.Is(err, log.ErrNotFound) && first <= f.log.ReplayBase() {
-		return nil, nil, transport.ErrTrimmed
+		return nil, nil, raftgroup.ErrTrimmed
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	headers := make([]transport.EntryHeader, len(infos))
+	headers := make([]raftgroup.EntryHeader, len(infos))
 	for i, info := range infos {
-		headers[i] = transport.EntryHeader{Index: info.Index, Term: info.Term, Kind: info.Kind, Size: info.Size}
+		headers[i] = raftgroup.EntryHeader{Index: info.Index, Term: info.Term, Kind: info.Kind, Size: info.Size}
 	}
 	return parts, headers, nil
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -21,12 +21,12 @@ import (
 // ranks break ties, and then the order of preference.
 
 // Status returns this replica's group-up message, or false while it has no instance.
-func (p *Replica) Status() (transport.GroupUp, bool) {
+func (p *Replica) Status() (raftgroup.GroupUp, bool) {
 	in := p.current()
 	if in == nil {
-		return transport.GroupUp{}, false
+		return raftgroup.GroupUp{}, false
 	}
-	return transport.GroupUp{
+	return raftgroup.GroupUp{
 		Group:     p.config.Group,
 		Replica:   p.config.Local,
 		LastTerm:  p.Log().LastTerm(),
@@ -40,7 +40,7 @@ func (p *Replica) Status() (transport.GroupUp, bool) {
 
 // PeerUp records a peer's status and campaigns if it is this replica's turn. It reports whether the
 // caller should send this replica's status back to the peer.
-func (p *Replica) PeerUp(s transport.GroupUp) bool {
+func (p *Replica) PeerUp(s raftgroup.GroupUp) bool {
 	reply := p.peers.Record(s)
 	if reply && p.Leadership().Ready { // the peer may have begun or ceased to vote
 		p.config.OnRoleChange(p)
@@ -83,13 +83,13 @@ func (p *Replica) peerGrace() time.Duration {
 // Connected reports whether a replica's node is connected, so that the replica will send a group-up
 // message as soon as it runs.
 func (p *Replica) Connected(id raft.ServerID) bool {
-	node, _, err := transport.ParseServerID(id)
+	node, _, err := raftgroup.ParseServerID(id)
 	return err == nil && p.config.Up(node) && !p.isReplaced(id)
 }
 
 // isReplaced reports whether a replica has been replaced, and so will never report again.
 func (p *Replica) isReplaced(id raft.ServerID) bool {
-	node, incarnation, err := transport.ParseServerID(id)
+	node, incarnation, err := raftgroup.ParseServerID(id)
 	return err == nil && p.isLost(metadata.Replica{Node: node, Incarnation: incarnation})
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/segment"
 )
@@ -38,7 +38,7 @@ func TestStuckGroupHoldsUpNoOther(t *testing.T) {
 		for index := range segment.Index(5) {
 			for _, peer := range g.nodes {
 				if peer != n {
-					p.PeerUp(transport.GroupUp{Group: g.id, Replica: g.replicaID(peer), LastIndex: index})
+					p.PeerUp(raftgroup.GroupUp{Group: g.id, Replica: g.replicaID(peer), LastIndex: index})
 				}
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
@@ -55,7 +56,7 @@ type testNode struct {
 
 	mu        sync.Mutex
 	mux       *transport.Mux
-	router    *transport.Router
+	router    *raftgroup.Router
 	votes     *votes.File
 	partition *Replica
 	fatal     error
@@ -172,7 +173,7 @@ func (n *testNode) start() {
 	identity := transport.Identity{Cluster: "c", Node: n.id, Incarnation: n.replica.NodeIncarnation}
 	mux := transport.New(transport.Config{Listener: listener, Dial: n.group.network.Dialer(transporttest.Host(n.address)),
 		Identity: func() transport.Identity { return identity }, Logger: slog.New(slog.DiscardHandler)})
-	router := transport.NewRouter(transport.RouterConfig{Server: mux, OnGroupUp: n.onGroupUp})
+	router := raftgroup.NewRouter(raftgroup.RouterConfig{Server: mux, OnGroupUp: n.onGroupUp})
 	copying := NewThrottle(1 << 30)
 	ServeSnapshots(mux.Handle, copying, func(transport.GroupID) *Replica {
 		n.mu.Lock()
@@ -184,13 +185,13 @@ func (n *testNode) start() {
 		logger = slog.New(slog.NewTextHandler(n.logs, nil))
 	}
 	timings := raftutil.PartitionTimings(n.group.timings)
-	beats := transport.NewHeartbeats(mux, timings.Heartbeat, timings.Beat)
+	beats := raftgroup.NewHeartbeats(mux, timings.Heartbeat, timings.Beat)
 	t.Cleanup(beats.Close)
 	if n.group.raftKeepsTime {
 		beats = nil
 	}
 	p, err := Start(Config{
-		Group: n.group.id, Topic: "events", Local: transport.ServerID(n.id, n.replica.Incarnation),
+		Group: n.group.id, Topic: "events", Local: raftgroup.ServerID(n.id, n.replica.Incarnation),
 		Replicas: n.group.topic.Partitions[0].Replicas, Log: l, Options: n.logOptions(disk), Stable: stored.Group(n.group.id),
 		Timings: timings, Heartbeats: beats, Logger: logger, Network: mux, RetentionWait: cmp.Or(n.group.retentionWait, time.Hour), Throttle: copying,
 		Register: router.Register, Space: diskspace.NewTracker(disk, "", n.id, 0),
@@ -254,7 +255,7 @@ func (n *testNode) sendStatus(peer *testNode) {
 }
 
 // onGroupUp handles a peer's group-up message as a node does.
-func (n *testNode) onGroupUp(from metadata.NodeID, up transport.GroupUp) {
+func (n *testNode) onGroupUp(from metadata.NodeID, up raftgroup.GroupUp) {
 	n.mu.Lock()
 	p := n.partition
 	n.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/segment"
 )
@@ -86,7 +86,7 @@ func (in *instance) findSuccessor() (elect func()) {
 func (p *Replica) electable() bool {
 	up, voters := 0, p.Voters()
 	for _, r := range voters {
-		if transport.ServerID(r.Node, r.Incarnation) != p.config.Local && p.config.Up(r.Node) && !p.isLost(r) {
+		if raftgroup.ServerID(r.Node, r.Incarnation) != p.config.Local && p.config.Up(r.Node) && !p.isLost(r) {
 			up++
 		}
 	}
@@ -94,7 +94,7 @@ func (p *Replica) electable() bool {
 }
 
 // successors returns the other voters by descending match index, then by rank and preference.
-func (p *Replica) successors(matches map[raft.ServerID]transport.Match) []raft.ServerID {
+func (p *Replica) successors(matches map[raft.ServerID]raftgroup.Match) []raft.ServerID {
 	others := slices.DeleteFunc(p.members(), func(id raft.ServerID) bool { return id == p.config.Local })
 	p.config.Rank.LongestFirst(others, matches)
 	return others

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -43,7 +43,7 @@ func (i Inspector) Suspended() bool {
 }
 
 // Transport returns the transport of the running raft instance.
-func (i Inspector) Transport() *transport.GroupTransport { return i.p.current().transport }
+func (i Inspector) Transport() *raftgroup.Transport { return i.p.current().transport }
 
 // OnProbation reports whether the end of the log is in doubt.
 func (i Inspector) OnProbation() bool { return i.p.probation.doubtTerm() != 0 }

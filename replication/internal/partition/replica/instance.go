@@ -16,7 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/network/pipeline"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/raftadapter/suspend"
 	"github.com/millrace/millrace/replication/internal/raftadapter/timeouts"
@@ -53,7 +53,7 @@ func raftConfig(id raft.ServerID, t raftutil.Timings, logger hclog.Logger) *raft
 type instance struct {
 	replica   *Replica
 	raft      *suspend.Raft
-	transport *transport.GroupTransport
+	transport *raftgroup.Transport
 	store     *logStore
 
 	gate    sync.Mutex // guards closing and inside, and the closing of left and quiet
@@ -343,8 +343,8 @@ func (in *instance) completeAll() {
 }
 
 // newTransport creates the transport of one raft instance on l.
-func (p *Replica) newTransport(l *log.Log, clock *timeouts.Group, roleChanged func()) (*transport.GroupTransport, error) {
-	return transport.NewGroupTransport(transport.GroupConfig{
+func (p *Replica) newTransport(l *log.Log, clock *timeouts.Group, roleChanged func()) (*raftgroup.Transport, error) {
+	return raftgroup.NewTransport(raftgroup.Config{
 		Group: p.config.Group, LocalID: p.config.Local, Logger: p.config.Logger,
 		Network: p.config.Network, Heartbeats: p.config.Heartbeats, Catchup: p.config.Throttle.catchup,
 		CopyRate: p.config.Throttle.Automatic, CatchupIn: p.config.Throttle.entriesIn.from,

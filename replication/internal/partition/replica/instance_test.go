@@ -17,7 +17,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/segment"
@@ -274,7 +274,7 @@ func TestCorruptionAtTheNextInstanceStopsTheReplica(t *testing.T) {
 		g := newTestGroup(t)
 		n := g.leader()
 		p := n.partition
-		p.config.Register = func(*transport.GroupTransport) error {
+		p.config.Register = func(*raftgroup.Transport) error {
 			return fmt.Errorf("read its log: %w", &log.CorruptionError{File: "00000000000000000000.log"})
 		}
 		p.replaceInstance(log.ErrNoSpace)
@@ -364,7 +364,7 @@ func TestNewInstanceIsTriedAgain(t *testing.T) {
 		g := newTestGroup(t)
 		p := g.leader().partition
 		register, tries := p.config.Register, 0
-		p.config.Register = func(f *transport.GroupTransport) error {
+		p.config.Register = func(f *raftgroup.Transport) error {
 			if tries++; tries == 1 {
 				return syscall.EMFILE
 			}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -22,7 +22,7 @@ func (p *Replica) InSyncNodes(up func(metadata.NodeID) bool) []metadata.NodeID {
 		if p.isLost(r) {
 			continue // it no longer has what it acknowledged
 		}
-		id := transport.ServerID(r.Node, r.Incarnation)
+		id := raftgroup.ServerID(r.Node, r.Incarnation)
 		if id == p.config.Local {
 			nodes = append(nodes, r.Node)
 			continue
@@ -60,7 +60,7 @@ func (p *Replica) InSync(up func(metadata.NodeID) bool) int {
 
 	count := 0
 	for _, r := range p.Voters() {
-		runs := up(r.Node) && !p.isLost(r) && p.peers.Has(transport.ServerID(r.Node, r.Incarnation))
+		runs := up(r.Node) && !p.isLost(r) && p.peers.Has(raftgroup.ServerID(r.Node, r.Incarnation))
 		if runs || slices.Contains(nodes, r.Node) {
 			count++
 		}
@@ -80,7 +80,7 @@ func (p *Replica) FollowerLag() (most int64) {
 		return 0 // the matches are already discarded
 	}
 	for _, r := range p.Assignment() {
-		id := transport.ServerID(r.Node, r.Incarnation)
+		id := raftgroup.ServerID(r.Node, r.Incarnation)
 		if match, known := matches[id]; known {
 			most = max(most, l.RecordsBehind(match.Index))
 		} else if id != p.config.Local {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/internal/invariants"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/state/votes"
 )
@@ -46,7 +46,7 @@ type resignation struct {
 }
 
 func newChecker(p *Replica) *checker {
-	if node, _, err := transport.ParseServerID(p.config.Local); err == nil {
+	if node, _, err := raftgroup.ParseServerID(p.config.Local); err == nil {
 		invariants.NameBroker(p.Log().Identity().Incarnation, int32(node))
 	}
 

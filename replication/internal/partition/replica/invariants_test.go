@@ -11,15 +11,15 @@ import (
 	"github.com/millrace/millrace/internal/invariants"
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 )
 
 var (
-	checkedID = transport.ServerID(1, 0x11)
-	secondID  = transport.ServerID(2, 0x22)
-	thirdID   = transport.ServerID(3, 0x33)
+	checkedID = raftgroup.ServerID(1, 0x11)
+	secondID  = raftgroup.ServerID(2, 0x22)
+	thirdID   = raftgroup.ServerID(3, 0x33)
 )
 
 // checkedReplica stores what raft would, for one of three voters in term 5.

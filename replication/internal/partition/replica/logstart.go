@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -71,7 +72,7 @@ func FetchLogStarts(ctx context.Context, node metadata.NodeID, of ...*Replica) [
 
 // discardLog frees the space of a log whose entries the leader has all removed, by installing an
 // empty snapshot at the leader's base. It is the fallback when the real snapshot does not fit.
-func (p *Replica) discardLog(ctx context.Context, r transport.SeedRequest) error {
+func (p *Replica) discardLog(ctx context.Context, r raftgroup.SeedRequest) error {
 	for _, s := range FetchLogStarts(ctx, r.Node, p) {
 		if s.Group == p.config.Group && s.Base > p.Log().LastIndex() && s.Base < r.Index {
 			r.Index, r.IndexTerm = s.Base, s.BaseTerm

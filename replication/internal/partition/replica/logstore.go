@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/invariants"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
@@ -85,7 +85,7 @@ func (s *logStore) GetLog(index uint64, entry *raft.Log) error {
 	if err != nil {
 		return fmt.Errorf("read entry %d: %w", index, err)
 	}
-	*entry = raft.Log{Index: index, Term: uint64(info.Term), Type: transport.RaftType(info.Kind)}
+	*entry = raft.Log{Index: index, Term: uint64(info.Term), Type: raftgroup.RaftType(info.Kind)}
 	if entry.Type != raft.LogConfiguration {
 		return nil
 	}
@@ -183,7 +183,7 @@ func (s *logStore) stage(batch *log.Append, entry *raft.Log) (*Proposal, error) 
 	var p *Proposal
 	switch {
 	case entry.Type != raft.LogCommand:
-		kind, err := transport.SegmentKind(entry.Type)
+		kind, err := raftgroup.SegmentKind(entry.Type)
 		if err != nil {
 			return nil, err
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -34,7 +34,7 @@ type Membership struct {
 
 	in            *instance
 	index, commit segment.Index // of the configuration's entry; a commit index at or above it
-	matches       map[raft.ServerID]transport.Match
+	matches       map[raft.ServerID]raftgroup.Match
 }
 
 // Membership returns false while the latest configuration is not known to be committed.
@@ -149,7 +149,7 @@ func (p *Replica) Assign(replicas []metadata.Replica) bool {
 
 // ForgetPeer discards what another replica has reported, after its connection was lost.
 func (p *Replica) ForgetPeer(r metadata.Replica) {
-	id := transport.ServerID(r.Node, r.Incarnation)
+	id := raftgroup.ServerID(r.Node, r.Incarnation)
 	p.peers.Forget(id)
 	if in := p.current(); in != nil {
 		in.transport.Disconnected(id)
@@ -199,8 +199,8 @@ func (p *Replica) CommittedIDs() (ids []raft.ServerID) {
 // follows reports whether a follower holds everything that is committed, or lags only briefly. A
 // follower that was absent at the last request, or has long been silent, does not count: its broker
 // may be running without it, and in an idle partition its old match index still looks current.
-func follows(m transport.Match, commit segment.Index) bool {
-	return !m.Away && time.Since(m.At) < transport.InSyncLag && (m.Index >= commit || time.Since(m.CaughtUpAt) < memberLag)
+func follows(m raftgroup.Match, commit segment.Index) bool {
+	return !m.Away && time.Since(m.At) < raftgroup.InSyncLag && (m.Index >= commit || time.Since(m.CaughtUpAt) < memberLag)
 }
 
 // Assignment returns the replicas that the partition should have, in preference order, followed by
@@ -219,7 +219,7 @@ func (p *Replica) Voters() []metadata.Replica {
 	}
 	ids := raftutil.VoterIDs(config.Configuration().Servers)
 	return slices.DeleteFunc(slices.Clone(p.Assignment()), func(r metadata.Replica) bool {
-		return !slices.Contains(ids, transport.ServerID(r.Node, r.Incarnation))
+		return !slices.Contains(ids, raftgroup.ServerID(r.Node, r.Incarnation))
 	})
 }
 
@@ -261,6 +261,6 @@ func LastRecovery(p metadata.Partition) uint64 {
 // replica; it then shows no configuration reached since the replica was added.
 func (p *Replica) ReleasedBy(now metadata.Partition) bool {
 	return !now.IsRecovering() && slices.ContainsFunc(p.Assignment(), func(r metadata.Replica) bool {
-		return transport.ServerID(r.Node, r.Incarnation) == p.config.Local && r.Index < now.Reached
+		return raftgroup.ServerID(r.Node, r.Incarnation) == p.config.Local && r.Index < now.Reached
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -39,12 +40,12 @@ func TestPoisonedFollowerSaysNothing(t *testing.T) {
 		var vote raft.RequestVoteResponse
 		var remote *transport.RemoteError
 		err := facade.RequestVote(id, raft.ServerAddress(id), &raft.RequestVoteRequest{RPCHeader: header, Term: term}, &vote)
-		if !errors.As(err, &remote) || remote.Code != transport.CodeGroupUnknown {
+		if !errors.As(err, &remote) || remote.Code != raftgroup.CodeGroupUnknown {
 			t.Errorf("a vote of the poisoned follower: %+v, %v, want the answer of a group that is not here", vote, err)
 		}
 		var preVote raft.RequestPreVoteResponse
 		err = facade.RequestPreVote(id, raft.ServerAddress(id), &raft.RequestPreVoteRequest{RPCHeader: header, Term: term + 1}, &preVote)
-		if !errors.As(err, &remote) || remote.Code != transport.CodeGroupUnknown {
+		if !errors.As(err, &remote) || remote.Code != raftgroup.CodeGroupUnknown {
 			t.Errorf("a pre-vote of the poisoned follower: %+v, %v", preVote, err)
 		}
 		acknowledged := make(chan error, 1)

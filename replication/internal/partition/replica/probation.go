@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/invariants"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/metadata"
@@ -122,7 +122,7 @@ type leaderLogEnd struct {
 }
 
 // observe records a replica's report if that replica leads.
-func (w *leaderLogEnd) observe(s transport.GroupUp) {
+func (w *leaderLogEnd) observe(s raftgroup.GroupUp) {
 	if s.Leader != s.Replica || s.Term < w.term {
 		return
 	}
@@ -140,7 +140,7 @@ func (w *leaderLogEnd) reached(leader raft.ServerID, term segment.Term, commit s
 }
 
 // observe records a leader's report while the log is in doubt.
-func (b *probation) observe(s transport.GroupUp) {
+func (b *probation) observe(s raftgroup.GroupUp) {
 	if b.doubtTerm() == 0 {
 		return
 	}
@@ -163,7 +163,7 @@ func (b *probation) admits(end raftutil.LogEnd) bool {
 }
 
 // applyTo tells a transport which votes it may carry.
-func (b *probation) applyTo(f *transport.GroupTransport) {
+func (b *probation) applyTo(f *raftgroup.Transport) {
 	end := b.longest.Load()
 	switch {
 	case b.since.Load() == 0 || b.waived.Load():
@@ -393,12 +393,12 @@ func (p *Replica) lostVoters(in *instance) []raft.ServerID {
 
 // transferForProbation transfers leadership if a replica on probation reports that this leader's
 // match index for it may be too high. At most one such transfer is in flight.
-func (p *Replica) transferForProbation(s transport.GroupUp) {
+func (p *Replica) transferForProbation(s raftgroup.GroupUp) {
 	role := p.Leadership()
 	if s.Probation == 0 || !role.Leader || s.Probation < role.Term {
 		return
 	}
-	waiting, _, err := transport.ParseServerID(s.Replica)
+	waiting, _, err := raftgroup.ParseServerID(s.Replica)
 	if err != nil || !p.probation.transferring.CompareAndSwap(false, true) {
 		return
 	}

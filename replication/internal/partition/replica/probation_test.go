@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/segment"
 )
@@ -151,23 +151,23 @@ func TestProbationUnderTheLeaderInOffice(t *testing.T) {
 
 // TestLeaderLogEnd: when a leader's report of its log end is recent enough, and what it covers.
 func TestLeaderLogEnd(t *testing.T) {
-	says := func(replica, leader raft.ServerID, term segment.Term, last segment.Index) transport.GroupUp {
-		return transport.GroupUp{Replica: replica, Leader: leader, Term: term, LastIndex: last}
+	says := func(replica, leader raft.ServerID, term segment.Term, last segment.Index) raftgroup.GroupUp {
+		return raftgroup.GroupUp{Replica: replica, Leader: leader, Term: term, LastIndex: last}
 	}
 	for name, row := range map[string]struct {
-		heard  []transport.GroupUp
+		heard  []raftgroup.GroupUp
 		commit segment.Index
 		want   bool
 	}{
 		"nothing":                 {nil, 10, false},
-		"one word may be old":     {[]transport.GroupUp{says("1/1", "1/1", 5, 10)}, 10, false},
-		"two":                     {[]transport.GroupUp{says("1/1", "1/1", 5, 8), says("1/1", "1/1", 5, 10)}, 10, true},
-		"not all":                 {[]transport.GroupUp{says("1/1", "1/1", 5, 8), says("1/1", "1/1", 5, 10)}, 9, false},
-		"the older one is late":   {[]transport.GroupUp{says("1/1", "1/1", 5, 10), says("1/1", "1/1", 5, 8)}, 9, false},
-		"of another term":         {[]transport.GroupUp{says("1/1", "1/1", 4, 8), says("1/1", "1/1", 5, 10)}, 10, false},
-		"of two terms ago":        {[]transport.GroupUp{says("1/1", "1/1", 4, 8), says("1/1", "1/1", 4, 8)}, 10, false},
-		"a follower says nothing": {[]transport.GroupUp{says("3/3", "1/1", 5, 8), says("3/3", "1/1", 5, 8)}, 10, false},
-		"another led before":      {[]transport.GroupUp{says("3/3", "3/3", 4, 8), says("1/1", "1/1", 5, 9), says("1/1", "1/1", 5, 9)}, 9, true},
+		"one word may be old":     {[]raftgroup.GroupUp{says("1/1", "1/1", 5, 10)}, 10, false},
+		"two":                     {[]raftgroup.GroupUp{says("1/1", "1/1", 5, 8), says("1/1", "1/1", 5, 10)}, 10, true},
+		"not all":                 {[]raftgroup.GroupUp{says("1/1", "1/1", 5, 8), says("1/1", "1/1", 5, 10)}, 9, false},
+		"the older one is late":   {[]raftgroup.GroupUp{says("1/1", "1/1", 5, 10), says("1/1", "1/1", 5, 8)}, 9, false},
+		"of another term":         {[]raftgroup.GroupUp{says("1/1", "1/1", 4, 8), says("1/1", "1/1", 5, 10)}, 10, false},
+		"of two terms ago":        {[]raftgroup.GroupUp{says("1/1", "1/1", 4, 8), says("1/1", "1/1", 4, 8)}, 10, false},
+		"a follower says nothing": {[]raftgroup.GroupUp{says("3/3", "1/1", 5, 8), says("3/3", "1/1", 5, 8)}, 10, false},
+		"another led before":      {[]raftgroup.GroupUp{says("3/3", "3/3", 4, 8), says("1/1", "1/1", 5, 9), says("1/1", "1/1", 5, 9)}, 9, true},
 	} {
 		var w leaderLogEnd
 		for _, s := range row.heard {

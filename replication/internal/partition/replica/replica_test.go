@@ -13,7 +13,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/transporttest"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/segment"
@@ -79,7 +79,7 @@ func TestTransfersUnderLoad(t *testing.T) {
 }
 
 func (g *testGroup) replicaID(n *testNode) raft.ServerID {
-	return transport.ServerID(n.replica.Node, n.replica.Incarnation)
+	return raftgroup.ServerID(n.replica.Node, n.replica.Incarnation)
 }
 
 // TestTransferMovesLeadership: the way leadership is moved in production.

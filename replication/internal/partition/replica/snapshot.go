@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/seeding"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/segment"
@@ -56,7 +57,7 @@ var errNoInstance = errors.New("the replica is between two raft instances")
 // snapshotJob is one attempt to receive a snapshot. It is canceled when no request waits for it any
 // more; the files copied so far are kept for the next attempt.
 type snapshotJob struct {
-	request transport.SeedRequest
+	request raftgroup.SeedRequest
 	cancel  context.CancelFunc
 	done    chan struct{}
 	err     error // valid once done is closed
@@ -69,7 +70,7 @@ type snapshotJob struct {
 
 // receiveSnapshot makes this replica hold everything up to the entry that a leader names. It runs
 // in the leader's request. If ctx ends first, the leader's next request calls it again.
-func (p *Replica) receiveSnapshot(ctx context.Context, r transport.SeedRequest) error {
+func (p *Replica) receiveSnapshot(ctx context.Context, r raftgroup.SeedRequest) error {
 	if p.holds(r) {
 		return nil
 	}
@@ -90,7 +91,7 @@ func (p *Replica) receiveSnapshot(ctx context.Context, r transport.SeedRequest) 
 }
 
 // holds reports whether the log holds everything up to S.
-func (p *Replica) holds(r transport.SeedRequest) bool {
+func (p *Replica) holds(r raftgroup.SeedRequest) bool {
 	l := p.Log()
 	committed := l.Applied()
 	if in := p.current(); in != nil {
@@ -105,7 +106,7 @@ func (p *Replica) holds(r transport.SeedRequest) bool {
 
 // joinSnapshotJob returns the job that serves a leader's request. It starts one if necessary, and
 // cancels a job that the request supersedes.
-func (p *Replica) joinSnapshotJob(r transport.SeedRequest) (*snapshotJob, error) {
+func (p *Replica) joinSnapshotJob(r raftgroup.SeedRequest) (*snapshotJob, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old := p.snapshot.job

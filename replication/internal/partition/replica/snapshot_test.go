@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/segment"
@@ -213,7 +213,7 @@ func TestUnneededSnapshotIsNotCopied(t *testing.T) {
 		}
 		before := follower.partition.Log()
 		last := before.LastIndex()
-		for _, r := range []transport.SeedRequest{
+		for _, r := range []raftgroup.SeedRequest{
 			{Node: leader.id, Term: leader.role().Term, Index: index, IndexTerm: term},
 			{Node: leader.id, Term: leader.role().Term, Index: last, IndexTerm: before.LastTerm()},
 			{Node: leader.id, Term: leader.role().Term, Index: 1, IndexTerm: term + 7}, // committed here, whatever it says
@@ -290,9 +290,9 @@ func TestSnapshotIsCheckedAgainAfterTheCopy(t *testing.T) {
 		source, err := leader.partition.Log().OpenSeed(0)
 		testutil.Must(t, err)
 		seed := source.Seed()
-		for name, change := range map[string]func(*transport.SeedRequest){
-			"it holds S": func(*transport.SeedRequest) {},
-			"a later leader": func(r *transport.SeedRequest) {
+		for name, change := range map[string]func(*raftgroup.SeedRequest){
+			"it holds S": func(*raftgroup.SeedRequest) {},
+			"a later leader": func(r *raftgroup.SeedRequest) {
 				r.Term, r.Index = r.Term-1, n.partition.Log().LastIndex()+1000 // which it does not hold
 			},
 		} {
@@ -306,7 +306,7 @@ func TestSnapshotIsCheckedAgainAfterTheCopy(t *testing.T) {
 				}
 				testutil.Must(t, staging.Write(b))
 			}
-			r := transport.SeedRequest{Node: leader.id, Term: leader.role().Term, Index: seed.Index, IndexTerm: seed.Term}
+			r := raftgroup.SeedRequest{Node: leader.id, Term: leader.role().Term, Index: seed.Index, IndexTerm: seed.Term}
 			change(&r)
 			last, old := before.LastIndex(), p.current()
 			switched, err := p.installSnapshot(&snapshotJob{request: r}, staging)

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/replication/internal/network/copyrate"
-	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/seeding"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -26,7 +26,7 @@ type Throttle struct {
 	Automatic *copyrate.Rate
 
 	slots      chan struct{}
-	catchup    *transport.Catchup
+	catchup    *raftgroup.Catchup
 	entriesIn  entryLimits
 	verifyRate atomic.Int64
 }
@@ -37,7 +37,7 @@ func NewThrottle(bytesPerSecond int64) *Throttle {
 		In: seeding.NewThrottle(bytesPerSecond), Out: seeding.NewThrottle(bytesPerSecond), Automatic: copyrate.New(),
 		slots: make(chan struct{}, snapshotSlots), entriesIn: entryLimits{limit: copyrate.Highest},
 	}
-	c.catchup = transport.NewCatchup(c.Out)
+	c.catchup = raftgroup.NewCatchup(c.Out)
 	c.verifyRate.Store(bytesPerSecond)
 	return c
 }

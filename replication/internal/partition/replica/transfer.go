@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/network/rpccode"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -53,7 +54,7 @@ func (p *Replica) Transfer(ctx context.Context, to metadata.NodeID, up func(meta
 		if to != raftutil.NoLeader || !errors.As(err, &rejection) {
 			return TransferError(err)
 		}
-		node, _, err := transport.ParseServerID(target)
+		node, _, err := raftgroup.ParseServerID(target)
 		if err != nil {
 			return err
 		}
@@ -150,7 +151,7 @@ func (in *instance) awaitOwnWrites(ctx context.Context) {
 // transferTargets returns the other voters that could take over, by rank and then by preference.
 func (p *Replica) transferTargets(to metadata.NodeID, up func(metadata.NodeID) bool) (ids []raft.ServerID) {
 	for _, r := range p.Voters() {
-		id := transport.ServerID(r.Node, r.Incarnation)
+		id := raftgroup.ServerID(r.Node, r.Incarnation)
 		if id != p.config.Local && up(r.Node) && (to == raftutil.NoLeader || to == r.Node) {
 			ids = append(ids, id)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -54,7 +55,7 @@ func TestMembersAreHeldToo(t *testing.T) {
 		p := newTimedTestGroup(t, testutil.LongTimings).leader().partition
 		before := p.Log().ConfigurationIndex()
 		members, _ := p.Membership()
-		add := func() error { return members.AddNonvoter(transport.ServerID(9, 9)) }
+		add := func() error { return members.AddNonvoter(raftgroup.ServerID(9, 9)) }
 		testutil.Must(t, p.holdQueue(t.Context())) // as Transfer does
 		if err := add(); err == nil || p.Log().ConfigurationIndex() != before {
 			t.Errorf("a member was added during a transfer (%v)", err)

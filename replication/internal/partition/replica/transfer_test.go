@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -18,7 +19,7 @@ import (
 // TestLeaderWaitsForWhoMayCampaign: the leader resumes only once the successor has declined or can
 // no longer start, whatever happens to the response or the caller.
 func TestLeaderWaitsForWhoMayCampaign(t *testing.T) {
-	refused := &transport.RemoteError{Code: transport.CodeStaleRequest}
+	refused := &transport.RemoteError{Code: raftgroup.CodeStaleRequest}
 	for _, c := range []struct {
 		name     string
 		cancel   time.Duration // of the caller

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 )
 
@@ -15,7 +15,7 @@ func TestTrimWaitsForLearners(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.SteadyTimings)
 		testutil.Must(t, g.leader().append(1))
 		g.awaitInSync()
-		learner := transport.ServerID(9, 9)
+		learner := raftgroup.ServerID(9, 9)
 		testutil.Eventually(t, "the learner to hold everything back", func() bool {
 			n := g.ready()
 			if n == nil {

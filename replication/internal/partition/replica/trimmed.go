@@ -5,7 +5,7 @@ import (
 
 	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -80,7 +80,7 @@ func (p *Replica) lagsBehind(index segment.Index) (metadata.NodeID, bool) {
 		return 0, false
 	}
 
-	node, _, err := transport.ParseServerID(slowest)
+	node, _, err := raftgroup.ParseServerID(slowest)
 	if err != nil {
 		// The leader is alone, and has not committed the last entries yet.
 		return 0, false

@@ -8,8 +8,8 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/segment"
 )
@@ -66,7 +66,7 @@ func (s *Store) appendSoleVoter(a datadir.Assignment, survivor uint64, term segm
 		return s.checkFatal(err)
 	}
 	if l.LastTerm() != term {
-		id := transport.ServerID(a.Replica.Node, a.Replica.Incarnation)
+		id := raftgroup.ServerID(a.Replica.Node, a.Replica.Incarnation)
 		alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}}
 		err = replica.AppendConfiguration(l, term, alone)
 	}

@@ -44,6 +44,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -269,7 +270,7 @@ func (c *Controller) apply(ctx context.Context, p *replica.Replica, target metad
 // transfer moves the leadership to the preferred replica, or failing that to another target
 // replica.
 func (c *Controller) transfer(ctx context.Context, p *replica.Replica, target metadata.Partition, preferred raft.ServerID) error {
-	node, _, err := transport.ParseServerID(preferred)
+	node, _, err := raftgroup.ParseServerID(preferred)
 	if err != nil {
 		return err
 	}

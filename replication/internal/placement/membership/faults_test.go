@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
 	"github.com/millrace/millrace/replication/internal/placement/membership"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
@@ -181,7 +182,7 @@ func TestDriftedGroupIsCorrected(t *testing.T) {
 		c.ProduceMany(topic, 0, 10)
 		c.MoveLeaderTo(topic, 1)
 		leader := replica.Inspect(c.Leader(topic, 0)).Raft()
-		stranger := transport.ServerID(4, 4)
+		stranger := raftgroup.ServerID(4, 4)
 		testutil.Must(t, leader.RemoveServer(raftutil.ServerIDs(topic.Partitions[0].Replicas)[2], 0, 0).Error(),
 			leader.AddNonvoter(stranger, raft.ServerAddress(stranger), 0, 0).Error())
 		time.Sleep(2 * membership.DriftInterval)
@@ -292,7 +293,7 @@ func TestNoChangeBeforeTheFirstCommit(t *testing.T) {
 		if !committed {
 			t.Fatal("the new leader does not know that the configuration is committed")
 		}
-		err := members.AddNonvoter(transport.ServerID(9, 9))
+		err := members.AddNonvoter(raftgroup.ServerID(9, 9))
 		if p.Leadership().Ready {
 			t.Fatal("the leader is ready without its follower")
 		}

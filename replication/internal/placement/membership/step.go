@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -145,7 +145,7 @@ func successorIDs(p metadata.Partition) map[raft.ServerID]raft.ServerID {
 	successors := map[raft.ServerID]raft.ServerID{}
 	for _, lost := range p.Leaving {
 		if next, ok := p.Successor(lost); ok {
-			successors[transport.ServerID(lost.Node, lost.Incarnation)] = transport.ServerID(next.Node, next.Incarnation)
+			successors[raftgroup.ServerID(lost.Node, lost.Incarnation)] = raftgroup.ServerID(next.Node, next.Incarnation)
 		}
 	}
 	return successors

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -17,7 +17,7 @@ import (
 // giving each timing.PeerGrace to be elected. A successor that has voted in a later term rejects the
 // request, so it deposes no new leader. The request carries the resigned term, not the caller's
 // current one: the disk may recover meanwhile, and the caller may follow the next leader.
-func ElectOneOf(trans *transport.GroupTransport, stop <-chan struct{}, term segment.Term, successors []raft.ServerID, failed func(raft.ServerID, error)) {
+func ElectOneOf(trans *raftgroup.Transport, stop <-chan struct{}, term segment.Term, successors []raft.ServerID, failed func(raft.ServerID, error)) {
 	var asked sync.WaitGroup
 	defer asked.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), timing.Campaign)
@@ -38,7 +38,7 @@ func ElectOneOf(trans *transport.GroupTransport, stop <-chan struct{}, term segm
 
 // VoterState is a voter's term, log end and configuration.
 type VoterState struct {
-	transport.GroupUp
+	raftgroup.GroupUp
 	Voters     []raft.ServerID // voters of the latest configuration, in preference order
 	LastLeader raft.ServerID   // the leader that it follows or last followed
 	Refusals   []raft.ServerID // voters that have refused it a vote in its term, or were refused one

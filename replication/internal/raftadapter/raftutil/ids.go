@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -19,7 +20,7 @@ func CompareGroups(a, b transport.GroupID) int {
 
 // RunsOn reports whether a replica belongs to a node.
 func RunsOn(id raft.ServerID, node metadata.NodeID) bool {
-	on, _, err := transport.ParseServerID(id)
+	on, _, err := raftgroup.ParseServerID(id)
 	return err == nil && on == node
 }
 
@@ -49,7 +50,7 @@ func VoterIDs(servers []raft.Server) []raft.ServerID {
 func ServerIDs(replicas []metadata.Replica) []raft.ServerID {
 	ids := make([]raft.ServerID, len(replicas))
 	for i, r := range replicas {
-		ids[i] = transport.ServerID(r.Node, r.Incarnation)
+		ids[i] = raftgroup.ServerID(r.Node, r.Incarnation)
 	}
 	return ids
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -26,7 +26,7 @@ type PeerStates struct {
 
 // peerState is the last report of one peer.
 type peerState struct {
-	status    transport.GroupUp
+	status    raftgroup.GroupUp
 	connected bool // the report is still valid
 	heardAt   time.Time
 	repliedAt time.Time // when Record last asked for a reply
@@ -62,11 +62,11 @@ func (u *PeerStates) entryLocked(id raft.ServerID) *peerState {
 }
 
 // statusLocked returns a peer's last report, if the peer is connected.
-func (u *PeerStates) statusLocked(id raft.ServerID) (status transport.GroupUp, known bool) {
+func (u *PeerStates) statusLocked(id raft.ServerID) (status raftgroup.GroupUp, known bool) {
 	if p := u.findLocked(id); p != nil && p.connected {
 		return p.status, true
 	}
-	return transport.GroupUp{}, false
+	return raftgroup.GroupUp{}, false
 }
 
 // replyInterval is the minimum time between two replies to a peer that reports nothing new.
@@ -81,7 +81,7 @@ const replyInterval = time.Second
 // A peer on probation gets a reply even without a change, at most once in replyInterval. It repeats
 // its status because it waits for reports from all others, which it may have discarded when it lost
 // a connection that this node still considered up.
-func (u *PeerStates) Record(s transport.GroupUp) bool {
+func (u *PeerStates) Record(s raftgroup.GroupUp) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	now, p := time.Now(), u.entryLocked(s.Replica)
@@ -153,7 +153,7 @@ func (u *PeerStates) MayCampaign(term segment.Term, candidate bool) bool {
 // given in preference order. It should if a majority is up, none of it knows a leader, and no log
 // among them is longer, or equally long and preferred. It waits for any member that is expected to
 // report soon.
-func (u *PeerStates) ShouldCampaign(own transport.GroupUp, members []raft.ServerID, expected func(raft.ServerID) bool) bool {
+func (u *PeerStates) ShouldCampaign(own raftgroup.GroupUp, members []raft.ServerID, expected func(raft.ServerID) bool) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if own.Leader != "" {
@@ -188,7 +188,7 @@ func (u *PeerStates) ShouldCampaign(own transport.GroupUp, members []raft.Server
 }
 
 // Longer reports whether a's log is more up to date than b's.
-func Longer(a, b transport.GroupUp) bool {
+func Longer(a, b raftgroup.GroupUp) bool {
 	return LogEnd{a.LastTerm, a.LastIndex}.After(LogEnd{b.LastTerm, b.LastIndex})
 }
 
@@ -229,13 +229,13 @@ func (e LogEnd) After(other LogEnd) bool {
 // FollowsLeader reports whether a replica follows a leader that may still be one. A leader that has
 // reported a later term and no leader of its own is not. Raft finds that out only after its long
 // timeout, and grants no vote until then.
-func (u *PeerStates) FollowsLeader(s transport.GroupUp) bool {
+func (u *PeerStates) FollowsLeader(s raftgroup.GroupUp) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.followsLeaderLocked(s)
 }
 
-func (u *PeerStates) followsLeaderLocked(s transport.GroupUp) bool {
+func (u *PeerStates) followsLeaderLocked(s raftgroup.GroupUp) bool {
 	leader, known := u.statusLocked(s.Leader)
 	return s.Leader != "" && !(known && s.Leader != s.Replica && leader.Leader == "" && leader.Term > s.Term)
 }
@@ -244,7 +244,7 @@ func (u *PeerStates) followsLeaderLocked(s transport.GroupUp) bool {
 // unless every voter has reported since the given time and follows no leader, and the voters that
 // are not in doubt are no majority. Voters for which silent is true never report again and are not
 // waited for.
-func (u *PeerStates) Longest(own transport.GroupUp, voters []raft.ServerID, silent func(raft.ServerID) bool, since time.Time) *LogEnd {
+func (u *PeerStates) Longest(own raftgroup.GroupUp, voters []raft.ServerID, silent func(raft.ServerID) bool, since time.Time) *LogEnd {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.followsLeaderLocked(own) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -19,7 +19,7 @@ func (r Rank) Of(id raft.ServerID) int {
 	if r == nil {
 		return 0
 	}
-	node, _, _ := transport.ParseServerID(id) // only brokers' ids get into a configuration
+	node, _, _ := raftgroup.ParseServerID(id) // only brokers' ids get into a configuration
 	return r(node)
 }
 
@@ -29,7 +29,7 @@ func (r Rank) Sort(ids []raft.ServerID) {
 }
 
 // LongestFirst sorts replicas by descending match index, and equal logs by rank.
-func (r Rank) LongestFirst(ids []raft.ServerID, matches map[raft.ServerID]transport.Match) {
+func (r Rank) LongestFirst(ids []raft.ServerID, matches map[raft.ServerID]raftgroup.Match) {
 	r.Sort(ids)
 	slices.SortStableFunc(ids, func(a, b raft.ServerID) int { return cmp.Compare(matches[b].Index, matches[a].Index) })
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/internal/storage/journal"
 	"github.com/millrace/millrace/replication/metadata"
@@ -160,7 +161,7 @@ func (r *FolderRepair) logOptions(a datadir.Assignment) log.Options {
 func (r *FolderRepair) planReplica(ctx context.Context, a datadir.Assignment, noGoodCopy bool) bool {
 	o := r.logOptions(a)
 	var alone []byte
-	if id := transport.ServerID(a.Replica.Node, a.Replica.Incarnation); a.IsOnlyReplica() || noGoodCopy {
+	if id := raftgroup.ServerID(a.Replica.Node, a.Replica.Incarnation); a.IsOnlyReplica() || noGoodCopy {
 		alone = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}})
 	}
 	repair, err := log.PlanRepair(ctx, o, alone)

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
 	"github.com/millrace/millrace/replication/internal/partition/replicastore"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -135,7 +136,7 @@ func (s *StateService) lostID(group transport.GroupID) raft.ServerID {
 	if _, assigned := datadir.AssignmentOf(s.config.Metadata.View(), s.config.Node, group); !assigned || !failure.Lost() {
 		return ""
 	}
-	return transport.ServerID(s.config.Node, failure.Incarnation)
+	return raftgroup.ServerID(s.config.Node, failure.Incarnation)
 }
 
 // Handler returns the handler of transport.MethodReplicaState. A leader first has a majority
@@ -190,7 +191,7 @@ func (s *StateService) ConfirmedMembers(ctx context.Context, group transport.Gro
 // ReportsLost asks the broker of another replica whether that replica is lost together with its
 // log. It returns false if the broker does not respond within timing.PeerCall.
 func (s *StateService) ReportsLost(ctx context.Context, group transport.GroupID, id raft.ServerID) bool {
-	node, _, err := transport.ParseServerID(id)
+	node, _, err := raftgroup.ParseServerID(id)
 	if err != nil {
 		return false
 	}

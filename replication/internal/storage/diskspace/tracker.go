@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
-	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -70,7 +70,7 @@ func (s *Tracker) Low(node metadata.NodeID) bool { return s.LevelOf(node) != Eno
 
 // Full reports whether a group member's node is too full to accept records.
 func (s *Tracker) Full(id raft.ServerID) bool {
-	node, _, err := transport.ParseServerID(id)
+	node, _, err := raftgroup.ParseServerID(id)
 	return err == nil && s.LevelOf(node) == Full
 }
 

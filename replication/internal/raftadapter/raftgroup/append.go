@@ -1,0 +1,395 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/internal/planted"
+	"github.com/millrace/millrace/replication/internal/network/pipeline"
+	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+// AppendEntries implements raft.Transport. It shortens args.Entries in place to MaxEntriesBytes;
+// raft's bookkeeping follows, because it reads the slice after the call. A call to a peer that is
+// down, or does not know the group yet, is held (see hold). There is no timeout. The call ends when
+// the peer responds, when the peer is disconnected and has left the group, when this instance no
+// longer leads in the request's term, or when the transport closes.
+func (g *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	p, err := g.replica(id)
+	if err != nil {
+		return err
+	}
+	ctx, err := g.lead(args.Term)
+	if err != nil {
+		return err
+	}
+	if !isHeartbeat(args) {
+		if g.respondForIdle(p, args, resp) {
+			return nil
+		}
+		g.begin(p)
+		defer g.end(p)
+	}
+	if len(args.Entries) == 0 || g.config.Source == nil { // clients read the metadata from followers
+		return g.appendWithRetries(ctx, p, args, resp)
+	}
+	return g.replicate(ctx, p, args, resp)
+}
+
+// replicate brings a partition's entries to a follower, unless pipelined requests have done so. It
+// returns when raft may see the outcome, which is later for a follower that is deferred.
+func (g *Transport) replicate(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	g.beginRound(p, args)
+
+	requested := len(args.Entries)
+	outcome, err := g.runRound(ctx, p, args, resp)
+
+	outcome.partial = len(args.Entries) < requested || requested >= pipeline.MaxEntries
+	g.endRound(ctx, p, args, outcome)
+	return err
+}
+
+// runRound gets the follower's response to raft's request, from the window or by sending it.
+func (g *Transport) runRound(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (roundOutcome, error) {
+	accepted, pipelined := g.respondFromWindow(ctx, p, args, resp)
+	if pipelined {
+		return roundOutcome{accepted: true, bytes: accepted.Bytes, took: accepted.Took}, nil
+	}
+
+	begun := time.Now()
+	err := g.appendWithRetries(ctx, p, args, resp)
+	return roundOutcome{accepted: err == nil && resp.Success, bytes: p.sentBytes.Load(), took: time.Since(begun)}, err
+}
+
+// appendWithRetries sends a request until the follower responds, or raft has to see an error.
+func (g *Transport) appendWithRetries(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	id := p.id
+	if asked, err := g.seedFirst(id, args, resp); asked || err != nil {
+		return err
+	}
+	for failures := 0; ; {
+		known := g.announcements(p)
+		err := g.sendAppend(ctx, p, args, resp)
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if errors.Is(err, ErrTrimmed) {
+			// After a rejection raft rereads its log at once, from the first entry, and finds that
+			// the follower needs a snapshot. After an error it would only wait.
+			*resp = raft.AppendEntriesResponse{RPCHeader: rpcHeader(id), Term: args.Term, NoRetryBackoff: true}
+			return nil
+		}
+		gone, ok := holdReasonOf(err, known)
+		if !ok && failures >= maxAttempts {
+			return fmt.Errorf("append to %s: %w", id, err)
+		}
+		if !ok { // retry here: raft would wait for its long CommitTimeout
+			failures++
+			pause(ctx, failures+1)
+			continue
+		}
+		g.missed(p, gone)
+		waited, err := g.hold(ctx, p, gone)
+		if err != nil {
+			return fmt.Errorf("append to %s: %w", id, err)
+		}
+		if failures++; waited {
+			failures = 0
+		}
+		pause(ctx, failures)
+	}
+}
+
+// isHeartbeat recognizes raft's heartbeat as raft's own transport does (net_transport.go:673). A
+// heartbeat announces the leader and proves nothing about a log.
+func isHeartbeat(args *raft.AppendEntriesRequest) bool {
+	return args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0
+}
+
+// lead returns the context for calls in a term in which this instance leads. A new term cancels the
+// previous term's calls and forgets its acknowledgements.
+func (g *Transport) lead(term uint64) (context.Context, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.isClosed {
+		return nil, ErrGroupClosed
+	}
+	if term > g.leading.term {
+		g.endTermLocked()
+		ctx, cancel := context.WithCancelCause(g.ctx)
+		g.leading = leaderTerm{term: term, ctx: ctx, cancel: cancel}
+	}
+	if term < g.leading.term || term <= g.resigned || !g.leads(term) {
+		return nil, ErrNotLeading
+	}
+	return g.leading.ctx, nil
+}
+
+// leads reports whether the instance leads in term. Once true, it stays true until the instance
+// steps down for good, since a term is led only once. Before Bind it trusts raft and reports true.
+func (g *Transport) leads(term uint64) bool {
+	instance := g.instance()
+	return instance == nil || instance.State() == raft.Leader && instance.CurrentTerm() == term
+}
+
+// endTermLocked cancels all calls of the leader term and forgets its acknowledgements.
+func (g *Transport) endTermLocked() {
+	g.leading.cancel(ErrNotLeading)
+	g.deferrals.last, g.deferrals.streak = 0, 0
+	for _, p := range g.replicas {
+		p.progress = progress{}
+		p.need = followerNeeded
+	}
+}
+
+// LeadershipChanged makes the transport recheck its instance: calls of a term that it no longer
+// leads end, and held calls continue or end. The transport calls it itself when raft reports a
+// change of role or membership, and extra calls are harmless. It does not block.
+func (g *Transport) LeadershipChanged() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.leading.term > 0 && !g.leads(g.leading.term) {
+		g.endTermLocked()
+	}
+	g.wakeLocked()
+}
+
+// sendAppend sends one AppendEntries and records what the response proves.
+func (g *Transport) sendAppend(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if !g.config.Network.Up(p.node) {
+		return transport.ErrPeerDown // before anything is read from the log
+	}
+	body, class := make([][]byte, 1, 2), transport.Control
+	var table []entryMeta
+	if len(args.Entries) > 0 {
+		data, entries, way, err := g.takeEntries(ctx, p, args)
+		if err != nil {
+			return fmt.Errorf("read entries: %w", err)
+		}
+		defer way.release()
+
+		body = append(body, data...)
+		table, class = entries, way.class
+		p.sentBytes.Store(transport.TotalLength(data))
+	}
+	body[0] = encodeAppend(g.envelope(p.id), args, g.form(), table)
+	if isHeartbeat(args) && g.config.Heartbeats != nil {
+		if reply := g.config.Heartbeats.send(ctx, p.node, g.config.Group, body[0]); reply != nil {
+			err := decodeAppendReply(reply, p.id, resp)
+			if err == nil {
+				g.noteContact(p, args.Term, resp)
+			}
+			return err
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+	if len(args.Entries) > 0 {
+		return g.callWithWindow(ctx, p, class, args, resp, body)
+	}
+	return g.callAppend(ctx, p, class, args, resp, body)
+}
+
+// callWithWindow is callAppend for entries that pipelined requests may follow.
+func (g *Transport) callWithWindow(ctx context.Context, p *replica, class transport.Class, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, body [][]byte) error {
+	last, lastTerm := lastEntry(args)
+	request := pipeline.Request{Last: last, LastTerm: lastTerm, Bytes: p.sentBytes.Load(), SentAt: time.Now()}
+	window := g.openWindow(p, args, request)
+
+	err := g.callAppend(ctx, p, class, args, resp, body)
+	if window != nil {
+		g.recordFirstResponse(p, window, request, err == nil && resp.Success && resp.Term == args.Term)
+	}
+	return err
+}
+
+// callAppend sends an encoded AppendEntries, and records what the response proves.
+func (g *Transport) callAppend(ctx context.Context, p *replica, class transport.Class, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, body [][]byte) error {
+	g.mark(p)
+	begun := time.Now()
+	reply, err := g.config.Network.Call(ctx, p.node, class, transport.MethodRaftAppend, body...)
+	if err != nil {
+		return err
+	}
+	if class == transport.Bulk && g.config.Source != nil {
+		p.link.NoteResponse(p.sentBytes.Load(), begun, time.Now())
+	}
+
+	if err := decodeAppendReply(reply, p.id, resp); err != nil {
+		return err
+	}
+	if err := g.awaitSync(ctx, args); err != nil {
+		return err
+	}
+
+	g.acknowledge(p, args, resp)
+	g.keepToBase(args, resp)
+	return nil
+}
+
+// awaitSync waits until the local log has synced the entries that a request vouches for. Raft counts
+// them as stored here, both when a follower acknowledges them and when a later leader asks.
+func (g *Transport) awaitSync(ctx context.Context, args *raft.AppendEntriesRequest) error {
+	return g.awaitSyncThrough(ctx, args.PrevLogEntry+uint64(len(args.Entries)))
+}
+
+// awaitSyncThrough waits until the local log has synced the entries up to an index.
+func (g *Transport) awaitSyncThrough(ctx context.Context, index uint64) error {
+	if g.config.AwaitSync == nil || planted.NoLeaderSyncWait {
+		return nil
+	}
+	return g.config.AwaitSync(ctx, segment.Index(index))
+}
+
+// keepToBase raises the hint in a follower's rejection to the base of the local log. After a
+// restart a follower knows only that its checkpoint is committed, which may be far below what it
+// acknowledged, and its hint says so. Raft would look for an entry there that has since been
+// trimmed, and fall back to a snapshot, forever. A follower that really lacks the base rejects that
+// too, and is then believed.
+func (g *Transport) keepToBase(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	if resp.Success || g.config.Base == nil {
+		return
+	}
+	if base := uint64(g.config.Base()); args.PrevLogEntry > base {
+		resp.LastLog = max(resp.LastLog, base)
+	}
+}
+
+// form returns what the entries of this group carry: frames or raft's own data.
+func (g *Transport) form() uint8 {
+	if g.config.Source != nil {
+		return formFrames
+	}
+	return formData
+}
+
+// readEntries shortens args.Entries to what fits into a request, and returns their data.
+func (g *Transport) readEntries(args *raft.AppendEntriesRequest) ([][]byte, []entryMeta, error) {
+	first := segment.Index(args.Entries[0].Index)
+	if uint64(first) != args.PrevLogEntry+1 {
+		// Indexes are not sent.
+		return nil, nil, fmt.Errorf("entry %d behind entry %d", first, args.PrevLogEntry)
+	}
+	if g.config.Source == nil {
+		data, table := limitEntries(args, g.config.MaxEntriesBytes)
+		return data, table, nil
+	}
+	frames, headers, err := g.readSource(first, len(args.Entries))
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(headers) == 0 || len(headers) > len(args.Entries) {
+		return nil, nil, fmt.Errorf("asked for %d entries from %d on, got %d", len(args.Entries), first, len(headers))
+	}
+	size := 0
+	for i, h := range headers {
+		// The log may have been truncated and rewritten since raft read it. These would then not be
+		// the entries that raft records as acknowledged.
+		want := args.Entries[i]
+		if uint64(h.Index) != want.Index || uint64(h.Term) != want.Term || RaftType(h.Kind) != want.Type {
+			return nil, nil, fmt.Errorf("wanted entry %d of term %d, got entry %d of term %d (%s)", want.Index, want.Term, h.Index, h.Term, h.Kind)
+		}
+		size += h.Size
+	}
+	if int64(size) != transport.TotalLength(frames) {
+		return nil, nil, fmt.Errorf("%d bytes of entries from %d on, their frames have %d", transport.TotalLength(frames), first, size)
+	}
+	args.Entries = args.Entries[:len(headers)]
+	return frames, tableOf(headers), nil
+}
+
+// partsSource is a Source that need not copy its frames into one buffer.
+type partsSource interface {
+	ReadEntryParts(first segment.Index, count, maxBytes int) ([][]byte, []EntryHeader, error)
+}
+
+// readSource reads as many of count entries as fit into a request.
+func (g *Transport) readSource(first segment.Index, count int) (frames [][]byte, _ []EntryHeader, _ error) {
+	if source, hasParts := g.config.Source.(partsSource); hasParts {
+		return source.ReadEntryParts(first, count, g.config.MaxEntriesBytes)
+	}
+
+	joined, headers, err := g.config.Source.ReadEntries(first, count, g.config.MaxEntriesBytes)
+	return [][]byte{joined}, headers, err
+}
+
+// tableOf returns what a request says about stored entries, beside their frames.
+func tableOf(headers []EntryHeader) []entryMeta {
+	table := make([]entryMeta, len(headers))
+	for i, header := range headers {
+		table[i] = entryMeta{term: uint64(header.Term), kind: RaftType(header.Kind), size: header.Size}
+	}
+	return table
+}
+
+// limitEntries bounds the size of entries that carry their own data. It always keeps the first.
+func limitEntries(args *raft.AppendEntriesRequest, limit int) (data [][]byte, table []entryMeta) {
+	size, n := 0, 0
+	for _, entry := range args.Entries {
+		if size += len(entry.Data); n > 0 && size > limit {
+			break
+		}
+		n++
+	}
+	args.Entries = args.Entries[:n]
+	for _, entry := range args.Entries {
+		table = append(table, entryMeta{term: entry.Term, kind: entry.Type, size: len(entry.Data)})
+		if len(entry.Data) > 0 {
+			data = append(data, entry.Data)
+		}
+	}
+	return data, table
+}
+
+// retryPause and maxRetryPause bound the backoff that keeps a repeated error from causing a busy loop:
+// that of a peer that seems up but fails.
+const (
+	retryPause    = 5 * time.Millisecond
+	maxRetryPause = time.Second
+	// maxAttempts is how often a peer that responds with an error is retried, within a second and a
+	// half, before raft sees the error.
+	maxAttempts = 8
+)
+
+// pause backs off from the second consecutive failure on.
+func pause(ctx context.Context, failures int) {
+	if failures < 2 {
+		return
+	}
+	timer := time.NewTimer(min(retryPause<<min(failures-2, 10), maxRetryPause))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}
+
+// holdReasonOf reports whether a failed call means that the replica is unavailable, and what to
+// wait for. known is the number of its GroupUp announcements before the call.
+func holdReasonOf(err error, known uint64) (holdReason, bool) {
+	var remote *transport.RemoteError
+	switch {
+	case errors.Is(err, transport.ErrPeerDown), errors.Is(err, transport.ErrConnectionLost):
+		return holdReason{}, true
+	case !errors.As(err, &remote):
+		return holdReason{}, false
+	}
+	switch remote.Code {
+	case CodeNoSpace:
+		return holdReason{unknown: true, full: true, announced: known}, true
+	case CodeGroupUnknown, CodeOtherReplica, transport.CodeUnknownMethod:
+		// The last: a node that is just starting.
+		return holdReason{unknown: true, announced: known}, true
+	default:
+		return holdReason{}, false
+	}
+}
