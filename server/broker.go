@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/internal/api"
 	"github.com/millrace/millrace/server/internal/archiver"
@@ -248,7 +249,7 @@ func (b *Broker) Kill() error { return b.close(false) }
 func (b *Broker) close(graceful bool) error {
 	b.closeOnce.Do(func() {
 		b.stop() // /readyz fails from now on
-		if graceful {
+		if graceful && !planted.NoHandOver {
 			b.closeErr = b.closeGracefully()
 		} else {
 			b.listeners.kill()

@@ -47,6 +47,9 @@ const (
 	SizeWaitsForClock  = false
 	AbsentReaderPassed = false
 
+	NoHandOver          = false
+	FinalKeepsPlaintext = false
+
 	SickBrokerLeads = false
 	RandomVerdicts  = false
 

@@ -11,7 +11,7 @@ func Chosen() bool {
 	return EndlessDeferral || NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
 		NoJournalSync || NoJournalRelease || NoIdleWake || NoImportGuard || InTransactions() || InShareGroups() || InArchive() ||
 		NoKeyOverlay || NoClaimsAfterLoad || FailedRequestCounted || InCopies() || InMistakes() || SickBrokerLeads ||
-		InStories()
+		InStories() || NoHandOver || FinalKeepsPlaintext
 }
 
 // InStories reports whether a bug is enabled that only the stories can show.
@@ -82,6 +82,9 @@ var (
 	RacksNotRestored   = chosen == NameRacksNotRestored
 	SizeWaitsForClock  = chosen == NameSizeWaitsForClock
 	AbsentReaderPassed = chosen == NameAbsentReaderPassed
+
+	NoHandOver          = chosen == NameNoHandOver
+	FinalKeepsPlaintext = chosen == NameFinalKeepsPlaintext
 
 	SickBrokerLeads = chosen == NameSickBrokerLeads
 	RandomVerdicts  = chosen == NameRandomVerdicts

@@ -131,6 +131,14 @@ const (
 	NameAbsentReaderPassed = "absent-reader-passed"
 )
 
+// Names of the bugs that the stories of an operator's routines find.
+const (
+	// NameNoHandOver has a broker that is told to stop keep its leaderships and its clients to the end.
+	NameNoHandOver = "stop-hands-nothing-over"
+	// NameFinalKeepsPlaintext leaves the old listener in the last settings of a cluster that is being secured.
+	NameFinalKeepsPlaintext = "final-keeps-plaintext"
+)
+
 // Names of the bugs in the verdict on a broker.
 const (
 	// NameSickBrokerLeads lets an impaired broker keep its leaderships.

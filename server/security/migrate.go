@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/protocol"
 )
 
@@ -147,7 +148,9 @@ func (b *Broker) setListeners(listeners []configs.Listener) {
 func (b Broker) final() Broker {
 	listeners, _ := b.listeners() // the caller has checked them
 	b.Migrating = false
-	b.setListeners(slices.DeleteFunc(slices.Clone(listeners), func(l configs.Listener) bool { return !l.Protocol.TLS() }))
+	if !planted.FinalKeepsPlaintext {
+		b.setListeners(slices.DeleteFunc(slices.Clone(listeners), func(l configs.Listener) bool { return !l.Protocol.TLS() }))
+	}
 	maps.DeleteFunc(b.Settings, func(key, _ string) bool {
 		ofDropped := func(l configs.Listener) bool { return !l.Protocol.TLS() && strings.HasPrefix(key, l.Key("")) }
 		isSecuredAtEnd := key == protocol.AuthorizerKey || key == configs.MetricsLoginKey
