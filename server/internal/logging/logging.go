@@ -25,10 +25,11 @@ func New(logger *slog.Logger, node int32) *slog.Logger {
 
 // ownComponents are the internal packages, with those below them, that do not log as their top folder.
 var ownComponents = map[string]string{
-	"internal/configs":                       "server", // the command line reads its table too, but only a broker logs
-	"server/internal/coordinator":            "groups",
-	"server/internal/groups":                 "groups",
-	"replication/internal/network/transport": "transport",
+	"internal/configs":                           "server", // the command line reads its table too, but only a broker logs
+	"server/internal/coordinator":                "groups",
+	"server/internal/groups":                     "groups",
+	"replication/internal/network/transport":     "transport",
+	"replication/internal/raftadapter/raftgroup": "transport",
 }
 
 // componentOf returns the component of the package with that import path. It is the package's name,

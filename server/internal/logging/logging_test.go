@@ -22,7 +22,8 @@ func TestInternalPackagesKeepTheirOwnersComponent(t *testing.T) {
 		"replication/internal/partition/replica.(*Replica).Propose": "replication",
 		"replication/internal/coordinator.Run":                      "replication",
 		"replication/internal/network/transport.(*Mux).accept":      "transport",
-		"log.(*Log).Append":                                         "log",
+		"replication/internal/raftadapter/raftgroup.NewTransport":   "transport",
+		"log.(*Log).Append": "log",
 	} {
 		if got := componentOf(packageOf("github.com/millrace/millrace/" + function)); got != want {
 			t.Errorf("%s logs as %q, want %q", function, got, want)
