@@ -17,6 +17,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server"
@@ -170,7 +171,7 @@ func TestCheckWritesFindsAFullDisk(t *testing.T) {
 	t.Parallel()
 	disk := &gaugedDisk{FS: vfs.OS()}
 	disk.free.Store(7e8)
-	broker := testbroker.Start(t, nil, func(c *server.Config) { c.FS = disk })
+	broker := testbroker.Start(t, nil, func(c *server.Config) { hook.Of(c).FS = disk })
 	c, err := client.Open(limited(t), []string{broker.KafkaAddr()})
 	if err != nil {
 		t.Fatal(err)

@@ -41,7 +41,7 @@ func PlanNodeReset(fsys vfs.FS, dir string, node metadata.NodeID) (*NodeReset, e
 }
 
 // OpenMetadataSurvivor locks the data directory of a stopped broker and reads its metadata, for a
-// forced recovery. stores is BoltStores if nil.
+// forced recovery. stores may be nil.
 func OpenMetadataSurvivor(fsys vfs.FS, dir string, stores StoreFactory) (*MetadataSurvivor, error) {
 	return metagroup.OpenMetadataSurvivor(fsys, dir, stores)
 }
@@ -66,7 +66,7 @@ type MetadataMember = metagroup.MetadataMember
 
 // AcceptRestore lets a stopped broker go on from its data directory, although other brokers have seen
 // it at a later point. It is for a cluster whose disks were all restored, from different moments. The
-// broker then starts once all voters of the metadata are there. stores is BoltStores if nil.
+// broker then starts once all voters of the metadata are there. stores may be nil.
 func AcceptRestore(fsys vfs.FS, dir string, stores StoreFactory) (AcceptedRestore, error) {
 	return offline.AcceptRestore(fsys, dir, stores)
 }

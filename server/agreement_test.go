@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
@@ -47,7 +48,7 @@ func onOddBrokerScene(t *testing.T, test func(*oddBrokerScene)) {
 
 // skewThird makes the wall clock of broker 3 wrong from its next start on.
 func (s *oddBrokerScene) skewThird(skew time.Duration) {
-	s.configs[2].OpenHost = func(ctx context.Context, config replication.Config) (*replication.Host, error) {
+	hook.Of(&s.configs[2]).OpenHost = func(ctx context.Context, config replication.Config) (*replication.Host, error) {
 		config.WallClock = func() time.Time { return time.Now().Add(skew) }
 		return replication.Open(ctx, config)
 	}

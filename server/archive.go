@@ -39,7 +39,7 @@ func (c *Config) openStore(ctx context.Context) (store.Store, error) {
 	} else if s := store.Substituted(ctx); s != nil {
 		return s, nil
 	}
-	s, err := store.Open(c.Archive, store.Options{Credentials: c.ArchiveCredentials, Getenv: os.Getenv, Unsynced: unsynced.Is(c.FS)})
+	s, err := store.Open(c.Archive, store.Options{Credentials: c.ArchiveCredentials, Getenv: os.Getenv, Unsynced: unsynced.Is(c.blocks().FS)})
 	if err != nil {
 		return nil, err
 	}

@@ -146,7 +146,7 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	b.certifyListeners(ctx)
 
 	stopAnswering := monitoring.ServeOpening(sockets.http, monitoring.Config{TLS: b.httpTLS(), Logger: b.config.Logger})
-	b.host, err = b.config.OpenHost(ctx, b.hostConfig(sockets, settings))
+	b.host, err = b.config.blocks().OpenHost(ctx, b.hostConfig(sockets, settings))
 	stopAnswering()
 	if err != nil {
 		b.cancel()

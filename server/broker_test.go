@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/unsynced"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server/internal/api/apitest"
@@ -29,9 +30,12 @@ import (
 
 // testConfig configures a broker with free ports and a temporary data directory.
 func testConfig(t testing.TB) Config {
-	return Config{FS: testFS(t), NodeID: 1, DataDir: t.TempDir(), KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0",
-		Version: "test", Logger: slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	return onTestFS(t, Config{NodeID: 1, DataDir: t.TempDir(), KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0",
+		Version: "test", Logger: slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 }
+
+// onTestFS returns the configuration with testFS as its file system.
+func onTestFS(t testing.TB, c Config) Config { return hook.With(c, hook.Blocks{FS: testFS(t)}) }
 
 // testFS syncs only for benchmarks. The tests of this package would sync some 100,000 times, which takes
 // half an hour on some laptops. Those of durability cut the power on a model of the disk.

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment/vfs"
@@ -94,21 +95,11 @@ type Config struct {
 	// version can open the data directories. A new cluster starts at the newest level without it.
 	FinalizeUpgrades bool
 
-	// FS is the file system of the data directory. Default vfs.OS().
-	FS vfs.FS
 	// Listen opens the broker's listeners. The default is like net.Listen, but refuses client
 	// connections until the broker has metadata; with a custom Listen they wait instead.
 	Listen func(network, address string) (net.Listener, error)
 	// Dial connects to other brokers. Default TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// MetaStores opens the storage of the metadata group. Default raft-boltdb in the data
-	// directory.
-	MetaStores replication.StoreFactory
-	// OpenHost opens the replication layer, so that a simulator can change its configuration and
-	// keep hold of it. The broker closes it. Default replication.Open.
-	OpenHost func(context.Context, replication.Config) (*replication.Host, error)
-	// Timings are Raft's timeouts and intervals; zero values mean the defaults.
-	Timings replication.Timings
 	// Logger receives the broker's log, each line with node and component. Default: discarded.
 	Logger *slog.Logger
 	// OnFatal is called once, on a goroutine of its own, when the disk can no
@@ -116,12 +107,29 @@ type Config struct {
 	// else should exit with an error at once. Default: nothing.
 	OnFatal func(error)
 
+	blockSlot // see package hook
+
 	merged    configs.Startup                                              // from withSettings; its Setting reads keys of the whole broker
 	listeners []configs.Listener                                           // for clients, the main one first
 	reserve   func(network, address string) (net.Listener, error)          // Listen for clients
 	ownListen bool                                                         // Listen is the caller's, and resolves names itself
 	lookup    func(ctx context.Context, name string) ([]net.IPAddr, error) // tests replace DNS
 	hostname  string                                                       // tests replace the machine's name
+}
+
+// blockSlot gives the embedded field a name that is not exported.
+type blockSlot = hook.Slot
+
+// blocks returns the building blocks, with the defaults for those that were not replaced.
+func (c *Config) blocks() hook.Blocks {
+	blocks := *hook.Of(c)
+	if blocks.FS == nil {
+		blocks.FS = vfs.OS()
+	}
+	if blocks.OpenHost == nil {
+		blocks.OpenHost = replication.Open
+	}
+	return blocks
 }
 
 // MinMemory is the least Config.Memory that a broker stays within, in bytes. With less it has the
@@ -170,14 +178,8 @@ func (c Config) withDefaults() Config {
 	text(&c.HTTPAddr, "127.0.0.1:9644")
 	text(&c.Version, "unknown")
 	c.Settings = maps.Clone(c.Settings)
-	if c.FS == nil {
-		c.FS = vfs.OS()
-	}
 	if c.Dial == nil {
 		c.Dial = peerdial.New().Dial
-	}
-	if c.OpenHost == nil {
-		c.OpenHost = replication.Open
 	}
 	if c.lookup == nil {
 		c.lookup = net.DefaultResolver.LookupIPAddr

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server"
@@ -59,11 +60,11 @@ func threeBrokers(b *testing.B, syncs *atomic.Int64) *kgo.Client {
 	for id := 1; id <= 3; id++ {
 		host := fmt.Sprintf("n%d", id)
 		seeds = append(seeds, host+":9092")
-		broker, err := server.Open(context.Background(), server.Config{
+		broker, err := server.Open(context.Background(), hook.With(server.Config{
 			DataDir: filepath.Join(dir, host), NodeID: int32(id), KafkaAddr: host + ":9092", RPCAddr: host + ":33145", HTTPAddr: "none",
-			Join: []string{"n1:33145", "n2:33145", "n3:33145"}, FS: countingFS{vfs.OS(), syncs},
+			Join:   []string{"n1:33145", "n2:33145", "n3:33145"},
 			Listen: func(_, address string) (net.Listener, error) { return network.Listen(address) }, Dial: network.Dialer(host),
-		})
+		}, hook.Blocks{FS: countingFS{vfs.OS(), syncs}}))
 		if err != nil {
 			b.Fatal(err)
 		}

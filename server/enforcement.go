@@ -21,7 +21,7 @@ func (c *Config) enforcementPath() string { return filepath.Join(c.DataDir, enfo
 
 // hasEnforced reports whether an earlier start has left enforcementFile.
 func (c *Config) hasEnforced() bool {
-	_, err := c.FS.Stat(c.enforcementPath())
+	_, err := c.blocks().FS.Stat(c.enforcementPath())
 	return err == nil
 }
 
@@ -49,10 +49,10 @@ func (c *Config) recordEnforcement(settings *configs.Broker) {
 
 	var err error
 	if enforces {
-		err = vfs.WriteFile(c.FS, c.enforcementPath(), nil)
+		err = vfs.WriteFile(c.blocks().FS, c.enforcementPath(), nil)
 	} else {
 		// If a crash undoes the removal, the broker only stays stricter.
-		err = c.FS.Remove(c.enforcementPath())
+		err = c.blocks().FS.Remove(c.enforcementPath())
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.Logger.Warn("cannot record the mode of the authorizer, so give "+protocol.AuthorizerKey+" at the next start too", "err", err)

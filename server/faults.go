@@ -12,7 +12,7 @@ import (
 // faults returns what keeps this broker from serving clients although it replicates. They are facts for
 // the cluster's verdict. It may be called before the broker is assembled.
 func (b *Broker) faults(now time.Time) (all []tags.Impairment) {
-	readsRealFiles := b.config.FS == vfs.OS()
+	readsRealFiles := b.config.blocks().FS == vfs.OS()
 	if readsRealFiles && readwatch.Process.Hangs() {
 		all = append(all, tags.HungDisk)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/metamodel"
 	"github.com/millrace/millrace/replication"
@@ -23,8 +24,8 @@ import (
 func TestReadyzNamesAHungDisk(t *testing.T) {
 	fsys := crashfs.New(1)
 	config := testConfig(t)
-	config.FS, config.DataDir = fsys, "/data"
-	config.MetaStores = func(f vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(f, dir) }
+	hook.Of(&config).FS, config.DataDir = fsys, "/data"
+	hook.Of(&config).MetaStores = func(f vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(f, dir) }
 	b := openBroker(t, config)
 	client := apitest.NewClient(t, []string{b.KafkaAddr()})
 	createTopic1(t, client, "events", 1, 1)

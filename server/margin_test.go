@@ -39,12 +39,12 @@ func openZones(t *testing.T, racks string) *zones {
 
 	for i, id := range ids {
 		host := fmt.Sprint("host", id)
-		z.configs = append(z.configs, Config{
-			NodeID: id, Rack: strings.Trim(racks[i:i+1], "-"), DataDir: t.TempDir(), FS: testFS(t), Join: join,
+		z.configs = append(z.configs, onTestFS(t, Config{
+			NodeID: id, Rack: strings.Trim(racks[i:i+1], "-"), DataDir: t.TempDir(), Join: join,
 			KafkaAddr: host + ":1", RPCAddr: host + ":2", HTTPAddr: noHTTP, Dial: z.network.Dialer(host),
 			Listen:   func(_, address string) (net.Listener, error) { return z.network.Listen(address) },
 			Settings: map[string]string{"millrace.rebalance.replace.after.ms": "5000", "millrace.rebalance.quiet.ms": "1000"},
-		})
+		}))
 	}
 
 	z.start(ids...)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/metamodel"
 	"github.com/millrace/millrace/internal/unsynced"
@@ -215,7 +216,7 @@ func (s scraper) names() {
 // volume grows, and then hangs.
 func (s scraper) volume() {
 	config, disk := testConfig(s), &stickyFS{FS: unsynced.OS()}
-	config.FS = disk
+	hook.Of(&config).FS = disk
 	disk.total.Store(1e9)
 	b := openBroker(s, config)
 	was := s.reach(series{"storage_disk_total_bytes": 1e9}, b)
@@ -232,8 +233,8 @@ func (s scraper) volume() {
 // hungReads shows that only a new position makes a scrape read, and that the rest is told if that hangs.
 func (s scraper) hungReads() {
 	config, disk, begin := s.config(), crashfs.New(1), time.Now().Add(-100*time.Hour)
-	config.FS, config.DataDir = disk, "/data"
-	config.MetaStores = func(f vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(f, dir) }
+	hook.Of(&config).FS, config.DataDir = disk, "/data"
+	hook.Of(&config).MetaStores = func(f vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(f, dir) }
 	b := openBroker(s, config)
 	s.create(b, "t", []int32{1}, []int32{1})
 	s.write(b, "t", 0, hourly(begin, 10))

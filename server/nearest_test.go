@@ -27,8 +27,8 @@ func openRacks(t testing.TB, network *transporttest.Network) (brokers []*Broker,
 		rpc = []string{lastingAddress(t), lastingAddress(t), lastingAddress(t)}
 	}
 	for i := range rpc {
-		c := Config{FS: testFS(t), DataDir: t.TempDir(), NodeID: int32(i + 1), Rack: fmt.Sprint("n", i+1), KafkaAddr: "127.0.0.1:0", RPCAddr: rpc[i], Join: rpc,
-			HTTPAddr: "none", Settings: map[string]string{"replica.selector.class": configs.RackAwareSelector, "auto.leader.rebalance.enable": "false"}}
+		c := onTestFS(t, Config{DataDir: t.TempDir(), NodeID: int32(i + 1), Rack: fmt.Sprint("n", i+1), KafkaAddr: "127.0.0.1:0", RPCAddr: rpc[i], Join: rpc,
+			HTTPAddr: "none", Settings: map[string]string{"replica.selector.class": configs.RackAwareSelector, "auto.leader.rebalance.enable": "false"}})
 		if network != nil {
 			c.KafkaAddr, c.Dial = c.Rack+":9092", network.Dialer(c.Rack)
 			c.Listen = func(_, address string) (net.Listener, error) { return network.Listen(address) }

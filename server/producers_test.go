@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/unsynced"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
@@ -40,7 +41,7 @@ func TestProducerExpirationSetting(t *testing.T) {
 func TestDuplicatesComeBeforeRejections(t *testing.T) {
 	t.Parallel()
 	config, disk := testConfig(t), &gaugedFS{FS: unsynced.OS()}
-	config.FS = disk
+	hook.Of(&config).FS = disk
 	disk.free.Store(7e8)
 	addr := openBroker(t, config).KafkaAddr()
 	client, w := apitest.NewClient(t, []string{addr}), apitest.Dial(t, addr)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/unsynced"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/apierror"
@@ -88,7 +89,7 @@ func TestReadCommittedAcrossALeaderChange(t *testing.T) {
 
 func TestTransactionEndsOnAFullDisk(t *testing.T) {
 	config, disk := testConfig(t), &gaugedFS{FS: unsynced.OS()}
-	config.FS, config.Settings = disk, map[string]string{"transaction.state.log.num.partitions": "1"}
+	hook.Of(&config).FS, config.Settings = disk, map[string]string{"transaction.state.log.num.partitions": "1"}
 	disk.free.Store(7e8)
 	b := openBroker(t, config)
 	c := apitest.NewClient(t, []string{b.KafkaAddr()}, kgo.TransactionalID("id"), kgo.TransactionTimeout(10*time.Minute))

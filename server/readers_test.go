@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
@@ -33,7 +34,7 @@ func onWeeksScene(t *testing.T, test func(*steppedScene)) {
 	onSteppedScene(t, func(s *steppedScene) {
 		for i, config := range s.configs {
 			config.Settings["log.roll.ms"] = "1"
-			s.configs[i].FS = &fillingFS{FS: config.FS}
+			hook.Of(&s.configs[i]).FS = &fillingFS{FS: hook.Of(&config).FS}
 		}
 		test(s)
 	})
@@ -208,7 +209,7 @@ func (f *fillingFS) Space(string) (vfs.Space, error) {
 
 // fillVolume sets how much of a broker's volume is used.
 func (s *steppedScene) fillVolume(index int, percent int64) {
-	s.configs[index].FS.(*fillingFS).percentUsed.Store(percent)
+	hook.Of(&s.configs[index]).FS.(*fillingFS).percentUsed.Store(percent)
 }
 
 func TestWaitForReadersFillsNoVolume(t *testing.T) {

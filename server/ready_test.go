@@ -18,11 +18,11 @@ func virtualFounders(t *testing.T) (configs []Config) {
 	network := transporttest.New()
 	for id := int32(1); id <= 3; id++ {
 		host := fmt.Sprintf("host%d", id)
-		configs = append(configs, Config{
-			NodeID: id, DataDir: t.TempDir(), FS: testFS(t), KafkaAddr: host + ":1", RPCAddr: host + ":2", HTTPAddr: noHTTP,
+		configs = append(configs, onTestFS(t, Config{
+			NodeID: id, DataDir: t.TempDir(), KafkaAddr: host + ":1", RPCAddr: host + ":2", HTTPAddr: noHTTP,
 			Join: []string{"host1:2", "host2:2", "host3:2"}, Dial: network.Dialer(host),
 			Listen: func(_, address string) (net.Listener, error) { return network.Listen(address) },
-		})
+		}))
 	}
 	return configs
 }

@@ -19,7 +19,7 @@ type setupFacts struct {
 // fixedSetup returns the part of a tags.Setup that is fixed at the start. The file system is looked up only
 // then, because a status must not wait for a disk that hangs.
 func (c *Config) fixedSetup(settings *configs.Broker, s *sockets) tags.Setup {
-	setup := tags.Setup{CustomFiles: c.FS != vfs.OS(), AllowsIfNoACL: settings.AllowsIfNoACL()}
+	setup := tags.Setup{CustomFiles: c.blocks().FS != vfs.OS(), AllowsIfNoACL: settings.AllowsIfNoACL()}
 	if !setup.CustomFiles {
 		setup.FileSystem = fstype.Of(c.DataDir)
 	}

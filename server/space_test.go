@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/unsynced"
 	"github.com/millrace/millrace/segment/vfs"
@@ -31,7 +32,7 @@ func (g *gaugedFS) Space(string) (vfs.Space, error) {
 // its reserve.
 func TestDiskSpaceIsReported(t *testing.T) {
 	config, disk := testConfig(t), &gaugedFS{FS: unsynced.OS()}
-	config.FS = disk
+	hook.Of(&config).FS = disk
 	disk.free.Store(4e7)
 	b := openBroker(t, config)
 	client := apitest.NewClient(t, []string{b.KafkaAddr()})

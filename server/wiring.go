@@ -29,9 +29,9 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 	rpc, kafka := b.advertiser.defaults()
 	live := configs.NewDynamic(metadata.NodeID(c.NodeID), settings)
 	config := replication.Config{
-		FS: c.FS, DataDir: c.DataDir, Node: metadata.NodeID(c.NodeID), Listener: s.rpc, Dial: c.Dial,
+		FS: c.blocks().FS, DataDir: c.DataDir, Node: metadata.NodeID(c.NodeID), Listener: s.rpc, Dial: c.Dial,
 		RPCAddress: rpc, KafkaAddress: kafka, Listeners: b.advertiser.published, Rack: c.Rack, Version: c.Version,
-		Join: c.Join, FoundWithout: c.FoundWithout, Alone: c.isAlone(), ExpectCluster: c.ExpectCluster, MetaStores: c.MetaStores, Timings: c.Timings,
+		Join: c.Join, FoundWithout: c.FoundWithout, Alone: c.isAlone(), ExpectCluster: c.ExpectCluster, MetaStores: c.blocks().MetaStores, Timings: c.blocks().Timings,
 		OpenFiles: network.MaxOpenSegments(network.FileLimit()), Balance: settings.Balance, Rebalance: settings.Rebalance, Scrub: settings.Scrub, Logger: c.Logger,
 		Policy:            live.Policy,
 		Cleaner:           func(v *metadata.View) replication.Cleaner { return live.At(v).Cleaner() },

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
@@ -66,7 +67,7 @@ func (s *oddBrokerScene) openWithStore(objects store.Store) {
 func (s *steppedScene) startWith(settings map[string]string, topicConfigs ...string) {
 	for i := range s.configs {
 		maps.Copy(s.configs[i].Settings, settings)
-		s.configs[i].OpenHost = func(ctx context.Context, host replication.Config) (*replication.Host, error) {
+		hook.Of(&s.configs[i]).OpenHost = func(ctx context.Context, host replication.Config) (*replication.Host, error) {
 			host.WallClock = func() time.Time { return time.Now().Add(time.Duration(s.skews[i].Load())) }
 			host.ClockPause = shortPause
 			return replication.Open(ctx, host)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
@@ -38,7 +39,7 @@ func onWrongMachines(t *testing.T, test func(wrongMachineScene)) {
 			onOddBrokerScene(t, func(odd *oddBrokerScene) {
 				s := wrongMachineScene{oddBrokerScene: odd, ahead: ahead}
 				for i := range 2 {
-					s.configs[i].OpenHost = s.openWithTrueTime
+					hook.Of(&s.configs[i]).OpenHost = s.openWithTrueTime
 				}
 				s.configs[2].HTTPAddr = "host3:4"
 				s.configs[2].Settings["millrace.http.api"] = "open"

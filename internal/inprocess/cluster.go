@@ -25,6 +25,7 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/internal/configs"
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/unsynced"
 	"github.com/millrace/millrace/server"
 )
@@ -172,7 +173,7 @@ func (n *Node) Start(ctx context.Context) error {
 		Alone: true, // it is no broker of a real cluster, whoever had its port before
 	}
 	if !c.config.Durable {
-		config.FS = unsynced.OS()
+		hook.Of(&config).FS = unsynced.OS()
 	}
 	// With a Listen function clients wait for a starting broker, so that a test need not. One that a
 	// partition may keep from starting refuses them instead, and they turn to the other brokers.

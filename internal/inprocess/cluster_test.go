@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/unsynced"
 	"github.com/millrace/millrace/server"
 )
@@ -23,8 +24,8 @@ func TestOptionsReachEveryStart(t *testing.T) {
 	for _, on := range []bool{false, true} {
 		dir, partitions := t.TempDir(), ""
 		c, err := Listen(Config{Dir: dir, Nodes: 1, HTTP: on, Durable: on, OnConfig: func(b *server.Config) {
-			if unsynced.Is(b.FS) == on || (b.HTTPAddr == "none") == on || b.DataDir != filepath.Join(dir, "n1") {
-				t.Errorf("with HTTP and Durable %t: files of %T in %s, HTTP at %s", on, b.FS, b.DataDir, b.HTTPAddr)
+			if unsynced.Is(hook.Of(b).FS) == on || (b.HTTPAddr == "none") == on || b.DataDir != filepath.Join(dir, "n1") {
+				t.Errorf("with HTTP and Durable %t: files of %T in %s, HTTP at %s", on, hook.Of(b).FS, b.DataDir, b.HTTPAddr)
 			}
 			b.Settings = map[string]string{"num.partitions": partitions}
 		}})

@@ -38,6 +38,10 @@ var deliberateBreaks = []deliberateBreak{
 		statements: `\S+/client\.Table pointer method (Get|All) `,
 		reason:     "no table answers from its old state once it has stopped following",
 	},
+	{
+		statements: `\S+/server\.Config field (FS|MetaStores|OpenHost|Timings)\b`,
+		reason:     "a broker's configuration shows none of its building blocks, which change freely",
+	},
 }
 
 // reportBroken fails for each statement about the last release that no deliberate break excuses.

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/metamodel"
 	"github.com/millrace/millrace/internal/testing/transporttest"
@@ -173,12 +174,9 @@ func (n *node) tryStart() error {
 	}
 	expected := &atomic.Bool{}
 	n.expected = expected
-	broker, err := server.Open(context.Background(), server.Config{
-		DataDir: dataDir, NodeID: int32(n.id), KafkaAddr: n.kafka(), RPCAddr: n.rpc(), HTTPAddr: "none", Join: join,
-		Settings: map[string]string{"offsets.topic.num.partitions": "2", "group.initial.rebalance.delay.ms": "0"},
-		FS:       n.cluster.mount(bootFS{n.disk.Mount(), fmt.Sprintf("boot %d", n.boots)}),
-		Listen:   func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
-		Dial:     n.cluster.network.Dialer(n.host()), Timings: quick,
+	blocks := hook.Blocks{
+		FS:      n.cluster.mount(bootFS{n.disk.Mount(), fmt.Sprintf("boot %d", n.boots)}),
+		Timings: quick,
 		MetaStores: func(fsys vfs.FS, dir string) (replication.MetaStores, error) {
 			stores, err := metamodel.Open(fsys, dir)
 			if err != nil {
@@ -186,13 +184,19 @@ func (n *node) tryStart() error {
 			}
 			return stores, nil
 		},
-		Logger: slog.New(slog.NewTextHandler(&n.logs, &slog.HandlerOptions{ReplaceAttr: brief})).With("node", n.id),
+	}
+	broker, err := server.Open(context.Background(), hook.With(server.Config{
+		DataDir: dataDir, NodeID: int32(n.id), KafkaAddr: n.kafka(), RPCAddr: n.rpc(), HTTPAddr: "none", Join: join,
+		Settings: map[string]string{"offsets.topic.num.partitions": "2", "group.initial.rebalance.delay.ms": "0"},
+		Listen:   func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
+		Dial:     n.cluster.network.Dialer(n.host()),
+		Logger:   slog.New(slog.NewTextHandler(&n.logs, &slog.HandlerOptions{ReplaceAttr: brief})).With("node", n.id),
 		OnFatal: func(err error) {
 			if !expected.Load() {
 				n.cluster.faults.Add(CE, "broker %d stopped by itself: %v", n.id, err)
 			}
 		},
-	})
+	}, blocks))
 	n.broker = broker
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/replication"
@@ -58,18 +59,20 @@ func (n *node) openAsSetUp(p *process, config replication.Config) (err error) {
 		config.Timings = replication.Timings{}
 	}
 
-	p.broker, err = server.Open(context.Background(), server.Config{
+	p.broker, err = server.Open(context.Background(), hook.With(server.Config{
 		DataDir: dataDir, NodeID: int32(n.id), KafkaAddr: config.KafkaAddress, RPCAddr: config.RPCAddress, HTTPAddr: "none",
 		Join: n.setup.join, Settings: maps.Clone(n.setup.settings),
-		FS: config.FS, Dial: config.Dial, MetaStores: config.MetaStores, Timings: config.Timings, Logger: p.logger,
+		Dial: config.Dial, Logger: p.logger,
 		Listen: func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
+	}, hook.Blocks{
+		FS: config.FS, MetaStores: config.MetaStores, Timings: config.Timings,
 		OpenHost: func(ctx context.Context, given replication.Config) (_ *replication.Host, err error) {
 			given.WallClock = n.setup.wallClock
 			given.Fatal = func(err error) { n.exit(p, err) }
 			p.host, err = replication.Open(ctx, given)
 			return p.host, err
 		},
-	})
+	}))
 	return err
 }
 

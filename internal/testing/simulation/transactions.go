@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/queueload"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
@@ -24,7 +25,7 @@ func transactional(seed uint64) bool { return seed%11 >= 8 }
 
 // openBroker starts a whole broker around the replication layer that config describes.
 func (n *node) openBroker(p *process, config replication.Config) (err error) {
-	p.broker, err = server.Open(n.cluster.withArchive(server.Config{
+	p.broker, err = server.Open(n.cluster.withArchive(hook.With(server.Config{
 		DataDir: dataDir, NodeID: int32(n.id), KafkaAddr: config.KafkaAddress, RPCAddr: config.RPCAddress, HTTPAddr: "none",
 		Join: config.Join, Logger: p.logger,
 		Settings: map[string]string{
@@ -32,6 +33,7 @@ func (n *node) openBroker(p *process, config replication.Config) (err error) {
 			queueload.MinLockKey: fmt.Sprint(queueLock.Milliseconds()),
 		},
 		Listen: func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
+	}, hook.Blocks{
 		OpenHost: func(ctx context.Context, given replication.Config) (_ *replication.Host, err error) {
 			config.Listener = given.Listener
 			if n.cluster.keyed { // compaction and the balancer wait for the key indexes
@@ -43,7 +45,7 @@ func (n *node) openBroker(p *process, config replication.Config) (err error) {
 			p.host, err = replication.Open(ctx, config)
 			return p.host, err
 		},
-	}))
+	})))
 	return err
 }
 

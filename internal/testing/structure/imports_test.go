@@ -29,7 +29,7 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	{"internal/rawjson", "internal/configs", "internal/deadletter"},
+	{"internal/rawjson", "internal/configs", "internal/deadletter", "internal/inprocess/hook"},
 	{"internal/recordtext", "internal/recordfilter"},
 	{"internal/search"},
 	{"internal/search/scan"},

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/rules/fileerr"
 	"github.com/millrace/millrace/internal/rules/oserr"
 	"github.com/millrace/millrace/replication"
@@ -145,7 +146,7 @@ func (o *serverOptions) run(ctx context.Context) error {
 	o.config.PlainHTTP = !o.httpTLS
 	o.config.Version = o.app.Version
 	o.config.Logger = logger
-	o.config.OpenHost = openHost
+	hook.Of(&o.config).OpenHost = openHost
 	o.config.OnFatal = func(err error) { failed <- err }
 	hangups := make(chan os.Signal, 1)
 	if o.app.Notify != nil { // before Open, which may take long

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/stories/stage"
 	"github.com/millrace/millrace/internal/testing/transporttest"
@@ -134,10 +135,9 @@ func (m *machine) config(p *process, b stage.Broker) server.Config {
 	addresses := m.stage.Addresses(m.id)
 	network := m.stage.network
 
-	return server.Config{
+	return hook.With(server.Config{
 		DataDir: dataDir, NodeID: int32(m.id), Rack: b.Rack, Join: b.Join, Settings: maps.Clone(b.Settings),
 		KafkaAddr: addresses.Kafka, RPCAddr: addresses.RPC, HTTPAddr: "none",
-		FS: m.disk.mount(), MetaStores: m.disk.openMetaStores,
 		Logger: slog.New(slog.NewTextHandler(m.stage.logs, nil)),
 
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
@@ -152,13 +152,15 @@ func (m *machine) config(p *process, b stage.Broker) server.Config {
 			}
 			return network.Listen(address)
 		},
+	}, hook.Blocks{
+		FS: m.disk.mount(), MetaStores: m.disk.openMetaStores,
 		OpenHost: func(ctx context.Context, config replication.Config) (*replication.Host, error) {
 			config.WallClock = m.wallClock
 			config.ClockPause = ClockPause
 			config.Fatal = func(err error) { m.exit(p, err) }
 			return replication.Open(ctx, config)
 		},
-	}
+	})
 }
 
 func (m *machine) wallClock() time.Time {
