@@ -1,0 +1,46 @@
+// Lint runs the checks of go vet and of staticcheck on the packages that its arguments name, and on
+// their tests:
+//
+//	lint [-tags TAGS] [-vet] PACKAGE...
+//
+// Those two programs would each compile and analyze all libraries first, which takes many minutes,
+// and again for each GOOS. This one compiles nothing, and reads the source once for both. It is a
+// module of its own, so that Millrace's does not depend on the analyzers.
+//
+// A file that begins with "//lint:file-ignore CHECK reason" is exempt from that check.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+)
+
+func main() {
+	tags := flag.String("tags", "", "build tags, with commas between them")
+	onlyVet := flag.Bool("vet", false, "run only the checks of go vet")
+	flag.Parse()
+
+	findings, err := lint(".", *tags, *onlyVet, flag.Args())
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "lint:", err)
+		os.Exit(2)
+	}
+
+	for _, f := range findings {
+		fmt.Println(f)
+	}
+	if len(findings) > 0 {
+		os.Exit(1)
+	}
+}
+
+// lint returns what the checks find in the packages that some patterns name in a directory.
+func lint(dir, tags string, onlyVet bool, patterns []string) ([]string, error) {
+	roots, err := load(dir, tags, patterns)
+	if err != nil {
+		return nil, err
+	}
+
+	return analyze(roots, chooseAnalyzers(onlyVet))
+}
