@@ -3,39 +3,35 @@
 GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERSION)
-STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # The build tags of the tests that make test leaves to other targets.
-TEST_TAGS := azure,chart,compat,deb,debezium,differential,emulated,external,failover,install,interop,invariants,keycloak,mounts,movein,realstories,s3,slowdisk,stories,tablebench,trino
+TEST_TAGS := azure,bugsearch,chart,compat,deb,debezium,differential,emulated,external,failover,install,interop,invariants,keycloak,mounts,movein,plantedbug,realstories,s3,slowdisk,stories,tablebench,trino
 # The second tag makes channels of the locks in franz-go, so that a wait for one does not stop virtual time.
 STORY_TAGS := stories synctests
-# The outbox and the examples have no code for one system, and their SQLite driver takes a minute to
-# check for each.
-WITHOUT_SQLITE = $$($(GO) list ./... | grep -vE '/client/(outbox|examples)')
+# These folders are modules of their own, so that Millrace's does not depend on their libraries.
+OTHER_MODULES := client/millraceotel $(addprefix internal/testing/,browsertest interop/drivers/go lint peerbench)
 
 PACKAGES   ?= ./...
 FUZZTIME   ?= 10s
-RACETIME   ?= 3600
 PARTITIONS ?= 1000
 POSTGRES   ?= 18.6
 SEEDS      ?= 1000
 SEED       ?= 0
 SYSTEMS    ?= darwin windows
-BUGS       ?= $(SURE_BUGS) commit-clamp-off incarnation-check-off counted-before-seeded \
-              stamp-guard-off aborts-not-checkpointed markers-not-sent-again leader-sync-not-awaited deferral-never-ends failed-request-counted \
-              journal-not-synced journal-not-released idle-call-not-woken import-guard-off trimmed-before-archived newer-objects-swept \
-              redrive-not-awaited $(COPY_BUGS) $(STORY_BUGS) $(ACCESS_BUGS)
+BUGS       ?= $(ALL_BUGS)
 STEPS      ?= 20
 
-# The simulator finds these planted bugs within a few seeds, wherever it starts. .ci/run searches for one.
-SURE_BUGS = sync-left-out check-before-apply acks-not-awaited locks-not-stored key-overlay-off claims-not-sent-again \
-            copy-admitted empty-disk-trusted restore-unnoticed second-cluster-serves own-clock-deletes own-default-deletes \
-            space-held-for-absent growth-forgotten sick-broker-leads
-
-# The model check of copies and the stories find these planted bugs, and the simulator the others.
+# The planted bugs, by what finds them: the simulator, the model check of copies, and the stories.
+SIMULATOR_BUGS = sync-left-out check-before-apply acks-not-awaited locks-not-stored key-overlay-off claims-not-sent-again \
+                 copy-admitted empty-disk-trusted restore-unnoticed second-cluster-serves own-clock-deletes own-default-deletes \
+                 space-held-for-absent growth-forgotten sick-broker-leads commit-clamp-off incarnation-check-off counted-before-seeded \
+                 stamp-guard-off aborts-not-checkpointed markers-not-sent-again leader-sync-not-awaited deferral-never-ends \
+                 failed-request-counted journal-not-synced journal-not-released idle-call-not-woken import-guard-off \
+                 trimmed-before-archived newer-objects-swept redrive-not-awaited
 COPY_BUGS  = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-range-not-reported
 STORY_BUGS = cut-off-broker-keeps-clients warnings-say-wait racks-not-restored size-waits-for-clock absent-reader-passed
 # The test of all ways to take access away finds this one.
 ACCESS_BUGS = old-password-reads-on
+ALL_BUGS    = $(SIMULATOR_BUGS) $(COPY_BUGS) $(STORY_BUGS) $(ACCESS_BUGS)
 
 # SECURE=1 gives a cluster TLS on all ports, a login and ACLs.
 SECURE_FLAG = $(if $(filter-out 0 no false,$(SECURE)),-secure)
@@ -54,8 +50,8 @@ COMMON_FLAGS := $(shell $(GO) env GOFLAGS) -trimpath -pgo=off -gcflags=all=-dwar
 
 # A quick build has no profile and little inlining, so it compiles sooner and runs more slowly. These
 # targets share one; QUICK=1 and QUICK= decide for any target.
-demo cluster cluster-down cluster-clean test test-slow lint docs test-external external-capture external-tables external-others test-postgres test-tables test-archive test-chart browser-test \
-  test-arm64 test-slow-disk test-windows compat interop schemas simulate stories copy-check planted compile-ahead recent-files: QUICK ?= 1
+demo cluster cluster-down cluster-clean test test-slow docs test-external test-postgres test-tables test-chart browser-test \
+  test-arm64 test-slow-disk test-windows compat interop simulate stories copy-check planted: QUICK ?= 1
 # It still inlines where tests spend their time or count allocations.
 MODULE      := github.com/millrace/millrace
 INLINED     := std github.com/klauspost/... $(MODULE)/segment/... $(MODULE)/log/... $(MODULE)/internal/schema/schemaformat/... \
@@ -63,14 +59,20 @@ INLINED     := std github.com/klauspost/... $(MODULE)/segment/... $(MODULE)/log/
 QUICK_FLAGS := "-gcflags=all=-dwarf=false -l" $(INLINED:%=-gcflags=%=-dwarf=false)
 export GOFLAGS = $(COMMON_FLAGS) $(if $(QUICK),$(QUICK_FLAGS)) $(if $(CHECKS),-tags=$(CHECKS))
 
-# With the tag invariants each replica checks itself. Every quick build has it, since a second quick
-# build would compile most of the broker again. What is installed or released never has it.
+# With the tag invariants each replica checks itself, and with plantedbug a variable of the environment
+# can switch on a bug. Every quick build has both, since a second quick build would compile most of the
+# broker again. What is installed or released has neither.
 # A command's own -tags replaces the one in GOFLAGS, so such a command uses $(call tags,NAME...).
-CHECKS = $(if $(QUICK),invariants)
-test test-slow test-long race race-core race-recent shaken simulate stories planted checked-broker: CHECKS = invariants
+CHECKS = $(if $(QUICK),invariants$(comma)plantedbug)
+test test-slow test-long race shaken simulate stories planted checked-broker: CHECKS = invariants,plantedbug
 install dist: CHECKS =
 comma := ,
 tags   = -tags $(subst $() ,$(comma),$(strip $(1) $(CHECKS)))
+
+# A target with several parts names the chosen ones in PARTS. $(call part,NAME) turns a line of any other
+# part off, and $(call known,NAME...) fails if PARTS is empty or has another name.
+part  = $(if $(filter $(1),$(PARTS)),,@exit 0;)
+known = $(if $(and $(PARTS),$(if $(filter-out $(1),$(PARTS)),,yes)),:,echo 'set ONLY to some of: $(1)' >&2; exit 2)
 
 # PGO=off leaves the profile out of the other builds of the broker.
 PGO ?= auto
@@ -113,8 +115,7 @@ help: ## show this list
 
 ##@ Develop and release
 
-.PHONY: lab test-slow lint docs race race-core race-recent test-external test-archive test-chart browser-test test-keycloak compat test-install test-arm64 test-slow-disk test-windows pgo dist
-.PHONY: external-others external-capture external-tables compile-ahead recent-files sure-bugs
+.PHONY: lab test-slow lint docs race test-external test-chart browser-test test-keycloak compat test-install test-arm64 test-slow-disk test-windows pgo dist
 
 lab: ## build bin/lab, the program behind make cluster and most long tests
 	@$(GO) build -buildvcs=false -o bin/lab ./internal/testing/lab
@@ -126,60 +127,42 @@ test-slow: ## run the tests that make test leaves out, with a sample of each cam
 	$(GO) -C internal/testing/peerbench test -vet=off $(GOTESTFLAGS) .
 
 # The analyzers spend much of their time collecting garbage.
-lint: export GOGC = 400
-lint: export GOMEMLIMIT = 4GiB
-lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
+lint: export GOGC = 200
+lint: LINT = '$(CURDIR)/bin/lint'
+lint: ## gofmt, the checks of go vet and staticcheck, and vet again for each of SYSTEMS (darwin, windows)
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
-	$(GO) vet -tags $(TEST_TAGS) ./... ./testdata/oauthtest
-	$(GO) vet -tags nolinkname ./segment/vfs
-	$(GO) vet -tags steppedclock ./cmd/internal/cli/serve
-	$(GO) -C internal/testing/interop/drivers/go vet .
-	$(GO) -C client/millraceotel vet .
-	$(GO) -C internal/testing/crossvet vet .
-	$(GO) -C internal/testing/browsertest vet -tags keycloak .
-	$(GO) -C internal/testing/peerbench vet .
-	$(GO) -C internal/testing/crossvet build -o '$(CURDIR)/bin/crossvet' .
-	set -e; for system in $(SYSTEMS); do GOOS=$$system bin/crossvet $(WITHOUT_SQLITE); done
-	$(GO) run $(STATICCHECK) -tags $(TEST_TAGS) ./... ./testdata/oauthtest
-	$(GO) -C client/millraceotel run $(STATICCHECK) .
-	$(GO) -C internal/testing/browsertest run $(STATICCHECK) -tags keycloak .
-	$(GO) -C internal/testing/peerbench run $(STATICCHECK) .
+	$(GO) -C internal/testing/lint build -buildvcs=false -o $(LINT) .
+	$(LINT) -tags $(TEST_TAGS) $(PACKAGES) ./testdata/oauthtest
+	$(LINT) -tags nolinkname,steppedclock ./segment/vfs ./cmd/internal/cli/serve ./internal/planted ./internal/invariants
+	set -e; for dir in $(OTHER_MODULES); do (cd $$dir && $(LINT) -tags keycloak .); done
+	set -e; for system in $(SYSTEMS); do GOOS=$$system $(LINT) -vet $(PACKAGES); done
 
 docs: ## generate docs/reference from the code
 	$(GO) test -count=1 -run '^TestReference' ./internal/testing/differential ./server ./server/internal/api ./internal/configs ./server/internal/http/rest ./cmd/internal/cli ./cmd/internal/cli/apply -update
 
-race race-core: export CGO_ENABLED = 1
-race: ## run the tests of PACKAGES under the race detector (needs a C compiler)
+race: export CGO_ENABLED = 1
+race: ## run the tests of PACKAGES under the race detector; ONLY=core: what make test runs in replication, log and segment (needs a C compiler)
+ifeq ($(ONLY),core)
+	@$(GO) run ./internal/testing/suite race $(GOTESTFLAGS)
+else
 	$(GO) test -count=1 -race -exec "'$(CURDIR)/testdata/scripts/race-exec'" -parallel 2 -timeout 30m $(GOTESTFLAGS) $(PACKAGES)
-
-race-core: ## the same for what make test runs in replication, log and segment
-	@$(GO) run ./internal/testing/suite race-core $(GOTESTFLAGS)
-
-race-recent: ## the same for the other packages: those that recent commits changed, and a sample
-	@$(GO) run ./internal/testing/suite race $(RACETIME) $(GOTESTFLAGS)
+endif
 
 # These tests mostly wait, so more of them run at once than there are cores.
 CAPTURE_TESTS = $(GO) test ./cmd/internal/connector/postgres -count=1 -vet=off -run '^TestExternal' -parallel 8
 TABLE_TESTS   = $(GO) test ./cmd/internal/connector/iceberg -count=1 -vet=off -run '^Test(External|S3)' -parallel 8
 
-test-external: ## the outbox and change capture on PostgreSQL, top in tmux, alerts in promtool, files in OpenSSL and zstd, webhooks and tables in Python (needs those, and pip)
-test-external: external-others external-capture external-tables
-
-external-others:
-	$(GO) test -count=1 -vet=off $(call tags,external) -run '^TestExternal' $(GOTESTFLAGS) \
+test-external: PARTS = $(or $(ONLY),programs capture tables stores)
+test-external: ## tests with other programs; ONLY=programs, capture, tables or stores (needs PostgreSQL, tmux, promtool, zstd, pip, npm; for stores micromamba)
+	@$(call known,programs capture tables stores)
+	$(call part,programs) $(GO) test -count=1 -vet=off $(call tags,external) -run '^TestExternal' $(GOTESTFLAGS) \
 	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./cmd/internal/manual ./cmd/internal/cli/connector ./cmd/internal/connector/webhook ./server/internal/auth/certs ./segment \
 	  ./internal/schema/schemaformat ./internal/testing/stories/process
-
-external-capture:
-	$(CAPTURE_TESTS) $(call tags,external) $(GOTESTFLAGS)
-
-external-tables:
-	$(GO) test -count=1 -vet=off $(call tags,external) -run '^TestExternal' $(GOTESTFLAGS) ./internal/testing/testlake
-	$(TABLE_TESTS) $(call tags,external) $(GOTESTFLAGS)
-
-test-archive: ## the store's contract, a backup and a restore on a real S3 server and on Azurite, there also tiering and a table (needs micromamba, npm, pip)
-	$(GO) test -count=1 -vet=off $(call tags,s3 azure) -run '^Test(S3|Azurite)' $(GOTESTFLAGS) ./internal/archive/store
-	$(GO) test -count=1 -vet=off $(call tags,external azure) -run '^TestAzurite' $(GOTESTFLAGS) ./cmd/internal/connector/iceberg
+	$(call part,capture) $(CAPTURE_TESTS) $(call tags,external) $(GOTESTFLAGS)
+	$(call part,tables) $(GO) test -count=1 -vet=off $(call tags,external) -run '^TestExternal' $(GOTESTFLAGS) ./internal/testing/testlake
+	$(call part,tables) $(TABLE_TESTS) $(call tags,external) $(GOTESTFLAGS)
+	$(call part,stores) $(GO) test -count=1 -vet=off $(call tags,s3 azure) -run '^Test(S3|Azurite)' $(GOTESTFLAGS) ./internal/archive/store
+	$(call part,stores) $(GO) test -count=1 -vet=off $(call tags,external azure) -run '^TestAzurite' $(GOTESTFLAGS) ./cmd/internal/connector/iceberg
 
 test-chart: ## the Helm chart and the image on a Kubernetes API server (Linux, root, iproute2, micromamba, PostgreSQL)
 	$(GO) test -count=1 -vet=off $(call tags,chart) -timeout 30m -v $(GOTESTFLAGS) ./internal/testing/charttest
@@ -230,44 +213,23 @@ pgo: build lab ## renew the profile by which the compiler optimizes the broker (
 dist: ## write archives, Debian packages, the image, the Helm chart and checksums to dist/
 	@GOFLAGS='$(GOFLAGS) -pgo=$(PGO)' $(GO) run ./cmd/internal/release -version '$(VERSION)' -out dist
 
-# The next three targets serve .ci/run. This one compiles what compat and planted will need.
-compile-ahead:
-	$(GO) test -count=1 -vet=off $(call tags,compat) -run '^$$' -timeout 0 ./internal/testing/compat
-	$(GO) build $(call tags,plantedbug) ./internal/testing/simulation
-
-recent-files:
-	@$(GO) run ./internal/testing/suite recent
-
-sure-bugs:
-	@echo $(SURE_BUGS)
-
 ##@ Compare with Kafka and its clients
 
-.PHONY: differential test-debezium move-in interop schemas
+.PHONY: differential move-in interop
 
 differential: ## send the same requests to Apache Kafka and Millrace (needs Java, Maven)
 	$(GO) test -count=1 $(call tags,differential) -timeout 30m -v ./internal/testing/differential $(GOTESTFLAGS)
 
-test-debezium: QUICK ?= 1
-test-debezium: ## the PostgreSQL connector's records beside Debezium's; ARGS=-update (Linux, Java, Maven, micromamba, locales)
-	set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; chmod a+rx "$$dir"; \
-	micromamba create -y -q -p "$$dir/env" -c conda-forge postgresql=18 postgis pgvector; \
-	MILLRACE_TEST_POSTGRES_BIN="$$dir/env/bin" \
-	  $(GO) test -count=1 -vet=off $(call tags,debezium) -timeout 30m -skip TestSpeed $(GOTESTFLAGS) ./internal/testing/debezium $(ARGS)
-
 move-in: ## move from Apache Kafka under load, with kills, and check each record (needs Java, Maven)
 	$(GO) test -count=1 -vet=off $(call tags,movein) -v -run TestMoveIn ./internal/testing/movein $(GOTESTFLAGS)
 
-interop: $(if $(value ONLY),,schemas)
-interop: ## install and try Kafka clients and programs (ONLY=regexp selects)
+interop: ## install and try Kafka clients and programs, and compare all APIs with those in Kafka's jar (ONLY=regexp selects clients)
+	$(if $(value ONLY),@exit 0;) $(GO) test -count=1 -vet=off $(call tags,interop) -run TestSchemas -v ./server/internal/api
 	$(GO) -C internal/testing/interop test -count=1 -vet=off $(call tags,interop) -timeout 60m $(GOTESTFLAGS) -clients '$(value ONLY)'
-
-schemas: ## compare all APIs with the definitions in Kafka's client jar (needs Maven)
-	$(GO) test -count=1 $(call tags,interop) -run TestSchemas -v ./server/internal/api
 
 ##@ Long tests
 
-.PHONY: test-long test-postgres test-tables simulate stories copy-check planted checked-broker soak chaos rolling upgrade migrate slow-clients memory storage-torture proof strace-proof fuzz shaken
+.PHONY: test-long test-postgres test-tables simulate stories copy-check planted checked-broker soak chaos rolling upgrade migrate memory storage-torture proof fuzz shaken
 
 test-long: export MILLRACE_TEST_LONG = 1
 test-long: ## run the tests with every campaign in full
@@ -276,11 +238,17 @@ test-long: ## run the tests with every campaign in full
 # Failover slots came with version 17. Under root the server runs as nobody, who cannot enter root's cache.
 test-postgres: export MILLRACE_TEST_LONG = 1
 test-postgres: TAGS = $(if $(filter 14% 15% 16%,$(POSTGRES)),external,external failover)
-test-postgres: ## change capture on the version POSTGRES (18.6), with failovers and the full campaign (needs micromamba, pip)
-	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; chmod 755 "$$dir"; \
+test-postgres: PARTS = $(or $(ONLY),campaign debezium)
+test-postgres: ## change capture; ONLY=campaign: with failovers, on the version POSTGRES (18.6); ONLY=debezium: its records beside Debezium's (Linux, micromamba, pip, Java, Maven, locales)
+	@$(call known,campaign debezium)
+	$(call part,campaign) set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; chmod 755 "$$dir"; \
 	micromamba create -qy -p "$$dir/postgresql" -c conda-forge 'postgresql=$(POSTGRES)'; \
 	"$$dir/postgresql/bin/postgres" --version; \
 	MILLRACE_TEST_POSTGRES_BIN="$$dir/postgresql/bin" $(CAPTURE_TESTS) $(call tags,$(TAGS)) -timeout 60m $(GOTESTFLAGS)
+	$(call part,debezium) set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; chmod 755 "$$dir"; \
+	micromamba create -qy -p "$$dir/env" -c conda-forge postgresql=18 postgis pgvector; \
+	MILLRACE_TEST_POSTGRES_BIN="$$dir/env/bin" \
+	  $(GO) test -count=1 -vet=off $(call tags,debezium) -timeout 30m -skip TestSpeed $(GOTESTFLAGS) ./internal/testing/debezium $(ARGS)
 
 test-tables: export MILLRACE_TEST_LONG = 1
 test-tables: ## Iceberg tables in DuckDB, PyIceberg, Spark and Trino, also on S3, the view of a captured table, and the full campaign (needs pip, Java 17 and 25, Maven, micromamba, PostgreSQL)
@@ -305,20 +273,21 @@ copy-check: ## mirror, backup, restore and archive against a model: SEEDS (30), 
 	$(GO) test -count=1 -timeout 0 -parallel 4 -v -run TestSeeds ./internal/testing/copycheck -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) $(ARGS)
 
 planted: ## put each of the planted BUGS into the product and let the simulator, the model check or the stories find it
-	@set -e; for bug in $(filter-out $(COPY_BUGS) $(STORY_BUGS) $(ACCESS_BUGS),$(BUGS)); do \
+	$(if $(filter-out $(ALL_BUGS),$(BUGS)),$(error there is no planted bug $(filter-out $(ALL_BUGS),$(BUGS))))
+	@set -e; for bug in $(filter $(SIMULATOR_BUGS),$(BUGS)); do \
 	  MILLRACE_PLANTED_BUG=$$bug GOMAXPROCS=1 GODEBUG=asyncpreemptoff=1 \
-	    $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,plantedbug) -run TestPlantedBugIsFound ./internal/testing/simulation -seed 1; \
+	    $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,bugsearch) -run TestPlantedBugIsFound ./internal/testing/simulation -seed 1; \
 	done
 	@set -e; for bug in $(filter $(COPY_BUGS),$(BUGS)); do \
-	  $(GO) build $(call tags,plantedbug) -o bin/millrace-planted ./cmd/millrace; \
-	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,plantedbug) -run TestPlantedBugIsFound ./internal/testing/copycheck \
+	  $(GO) build -o bin/millrace-planted ./cmd/millrace; \
+	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,bugsearch) -run TestPlantedBugIsFound ./internal/testing/copycheck \
 	    -millrace '$(CURDIR)/bin/millrace-planted' -steps $(STEPS); \
 	done
 	@set -e; for bug in $(filter $(STORY_BUGS),$(BUGS)); do \
-	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,plantedbug $(STORY_TAGS)) -run TestPlantedBugIsFound ./internal/testing/stories/virtual; \
+	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,bugsearch $(STORY_TAGS)) -run TestPlantedBugIsFound ./internal/testing/stories/virtual; \
 	done
 	@set -e; for bug in $(filter $(ACCESS_BUGS),$(BUGS)); do \
-	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -v $(call tags,plantedbug) -run TestPlantedBugIsFound ./cmd/internal/cli; \
+	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -v $(call tags,bugsearch) -run TestPlantedBugIsFound ./cmd/internal/cli; \
 	done
 
 # It has a name of its own, so that nothing measures it by mistake.
@@ -340,21 +309,17 @@ upgrade: ## roll from the last release forward, back and forward under load, wit
 migrate: build lab ## secure a running cluster under load, with a kill in each step
 	@bin/lab migrate -millrace bin/millrace
 
-slow-clients: build lab ## 5,000 clients that trickle or never read; too few descriptors (Linux)
-	@bin/lab stress -millrace bin/millrace $(SECURE_FLAG) $(if $(ONLY),-only '$(ONLY)') crowds descriptors
-
-memory: build lab ## producers, stalled consumers and HTTP clients at once stay within --memory 256MB (Linux)
+memory: build lab ## brokers stay within --memory under all kinds of load, and beside 5,000 slow clients or with too few descriptors (Linux)
 	@bin/lab stress -millrace bin/millrace -brokers 1 memory
 	@bin/lab stress -millrace bin/millrace -brokers 3 memory
+	@bin/lab stress -millrace bin/millrace $(SECURE_FLAG) crowds descriptors
 
 storage-torture: lab ## crash the storage engine at every point; leave out each sync in turn
 	@GO=$(GO) bin/lab torture $(if $(ONLY),-only '$(ONLY)')
 
-proof: ## produce a gigabyte and prove that the segment files are the log
-	$(GO) test -count=1 -run TestSegmentsAreTheLog -v ./internal/testing/durability -proof-megabytes 1024
-
-strace-proof: build ## show by system calls: a sync before each response, sendfile for consumers
+proof: build ## show that a sync precedes each response, and with a gigabyte that the segment files are the log (Linux, strace)
 	@testdata/scripts/strace-proof bin/millrace
+	$(GO) test -count=1 -run TestSegmentsAreTheLog -v ./internal/testing/durability -proof-megabytes 1024
 
 fuzz: ## run each fuzz target for FUZZTIME (10s)
 	@set -e; for pkg in $$($(GO) list ./...); do \
@@ -369,41 +334,26 @@ shaken: ## fuzz the scheduler: run PACKAGES while goroutines are delayed at rand
 
 ##@ Measure
 
-.PHONY: idle starts catchup ratios sdk-ratios webhook-ratio bench-peers bench-mirror bench-postgres bench-tables bench-copies
+.PHONY: idle bench-peers bench
 
 idle: build lab ## what PARTITIONS (1000) idle partitions cost three brokers (Linux)
 	@bin/lab idle -millrace bin/millrace -partitions $(PARTITIONS)
-
-starts: build lab ## how long a start takes with 2, 5 and 10 GB (15 GB of disk)
-	@bin/lab starts -millrace bin/millrace
-
-catchup: build lab ## what a replica that lags by 10 GB costs the producers (40 GB of disk)
-	@bin/lab catchup -millrace bin/millrace
-
-ratios: ## the speed of the storage beside the bare disk, sendfile, CRC and codecs
-	$(GO) test -p 1 -run '^$$' -bench Ratio -benchtime 100x ./segment ./log ./server/internal/network
-	$(GO) test -run '^$$' -bench RetentionStall -benchtime 1x ./log
-
-sdk-ratios: ## the speed of typed sends and of Run beside bare franz-go, of 64 workers beside one, and the memory of a backlog
-	$(GO) test -run '^$$' -bench 'TypedSend|RunRatio' -benchtime 10x ./client
-	$(GO) test -run '^$$' -bench ByKeyRatio -benchtime 2x ./client
-	$(GO) test -p 1 -run '^$$' -bench BacklogMemory -benchtime 2x ./client ./cmd/internal/cli
-
-webhook-ratio: ## the speed of a webhook connector beside a bare HTTP loop
-	$(GO) test -run '^$$' -bench WebhookRatio -benchtime 5x ./cmd/internal/connector/webhook
 
 bench-peers: build ## the same loads on Kafka, JetStream and Millrace, for hours; ARGS=-h (Linux, Java, Maven)
 	@$(GO) -C internal/testing/peerbench build -buildvcs=false -o '$(CURDIR)/bin/peerbench' .
 	@exec bin/peerbench $(ARGS)
 
-bench-mirror: build ## the mirror beside MirrorMaker 2; ARGS='-megabytes 1000' (Linux, Java, Maven)
-	$(GO) test -count=1 -vet=off -tags movein -timeout 2h -v -run TestSpeed ./internal/testing/movein -millrace '$(CURDIR)/bin/millrace' $(ARGS)
-
-bench-postgres: build ## the PostgreSQL connector beside Debezium and pg_recvlogical; ARGS='-rows 1000000' (Linux, Java, Maven, PostgreSQL)
-	$(GO) test -count=1 -vet=off -tags debezium -timeout 1h -v -run TestSpeed ./internal/testing/debezium -millrace '$(CURDIR)/bin/millrace' $(ARGS)
-
-bench-tables: build ## the iceberg connector's rate and memory beside consume; ARGS='-scale 0.1' (Linux, Python, 25 GB of disk)
-	$(GO) test -count=1 -vet=off -tags tablebench -timeout 1h -v ./cmd/internal/connector/iceberg/tablebench -millrace '$(CURDIR)/bin/millrace' $(ARGS)
-
-bench-copies: build ## mirror, backup, restore and tiered reads beside another build; BASE=its executable (Linux)
-	$(GO) test -count=1 -vet=off -tags movein -timeout 1h -v -run TestCompareBuilds ./internal/testing/movein -millrace '$(CURDIR)/bin/millrace' -base '$(abspath $(BASE))' $(ARGS)
+bench: PARTS = $(ONLY)
+bench: BROKER = -millrace '$(CURDIR)/bin/millrace'
+bench: build ## one part's speed beside its yardstick: ONLY=storage, sdk, webhook, mirror, copies, postgres or tables (docs/internals/costs.md)
+	@$(call known,storage sdk webhook mirror copies postgres tables)
+	$(call part,storage) $(GO) test -p 1 -run '^$$' -bench Ratio -benchtime 100x ./segment ./log ./server/internal/network
+	$(call part,storage) $(GO) test -run '^$$' -bench RetentionStall -benchtime 1x ./log
+	$(call part,sdk) $(GO) test -run '^$$' -bench 'TypedSend|RunRatio' -benchtime 10x ./client
+	$(call part,sdk) $(GO) test -run '^$$' -bench ByKeyRatio -benchtime 2x ./client
+	$(call part,sdk) $(GO) test -p 1 -run '^$$' -bench BacklogMemory -benchtime 2x ./client ./cmd/internal/cli
+	$(call part,webhook) $(GO) test -run '^$$' -bench WebhookRatio -benchtime 5x ./cmd/internal/connector/webhook
+	$(call part,mirror) $(GO) test -count=1 -vet=off -tags movein -timeout 2h -v -run TestSpeed ./internal/testing/movein $(BROKER) $(ARGS)
+	$(call part,copies) $(GO) test -count=1 -vet=off -tags movein -timeout 1h -v -run TestCompareBuilds ./internal/testing/movein $(BROKER) -base '$(abspath $(BASE))' $(ARGS)
+	$(call part,postgres) $(GO) test -count=1 -vet=off -tags debezium -timeout 1h -v -run TestSpeed ./internal/testing/debezium $(BROKER) $(ARGS)
+	$(call part,tables) $(GO) test -count=1 -vet=off -tags tablebench -timeout 1h -v ./cmd/internal/connector/iceberg/tablebench $(BROKER) $(ARGS)

@@ -2,6 +2,6 @@
 // tests have the build tag movein, and those with Kafka need Java and Maven.
 //
 //	make move-in                               # under load, with kills, through the cutover
-//	make bench-mirror ARGS='-megabytes 1000'   # beside MirrorMaker 2 (Linux)
-//	make bench-copies BASE=/path/to/millrace   # beside another build, without Kafka (Linux)
+//	make bench ONLY=mirror ARGS='-megabytes 1000'   # beside MirrorMaker 2 (Linux)
+//	make bench ONLY=copies BASE=/path/to/millrace   # beside another build, without Kafka (Linux)
 package movein

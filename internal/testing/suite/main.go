@@ -4,12 +4,9 @@
 //	suite slow [FLAG...]           make test-slow: what slow.txt lists
 //	suite storage [FLAG...]        make test-arm64: the quick tests of what stores data
 //	suite windows [FLAG...]        make test-windows: the same, built for Windows
-//	suite race-core [FLAG...]      make race-core: the tests of make test in replication, log and segment
-//	suite race SECONDS [FLAG...]   make race-recent: what has changed, and a sample of the rest
-//	suite recent                   make recent-files: the files that count as changed
+//	suite race [FLAG...]           make race ONLY=core: the tests of make test in replication, log and segment
 //
-// The race detector leaves out the single tests that slow.txt lists. The flags go to go test. Run it
-// at the top of the repository.
+// The flags go to go test. Run it at the top of the repository.
 package main
 
 import (
@@ -17,11 +14,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 )
 
-var errUsage = errors.New("usage: suite quick|slow|storage|windows|recent|race-core|race SECONDS [flags of go test]")
+var errUsage = errors.New("usage: suite quick|slow|storage|windows|race [flags of go test]")
 
 // commonFlags leave go vet to make lint. Many tests wait for timers, so more of them run at a time
 // than a small machine has processors.
@@ -45,9 +43,6 @@ func run(args []string) error {
 		return errUsage
 	}
 	command, flags := args[0], args[1:]
-	if command == "until" { // go test calls this for suite race, in the folder of a package
-		return runUntil(args[1:])
-	}
 
 	packages, err := readPackages(".")
 	if err != nil {
@@ -71,12 +66,8 @@ func run(args []string) error {
 			return err
 		}
 		return runStorage(tiers, flags)
-	case "race-core":
-		return runRaceCore(tiers, flags)
 	case "race":
-		return runRace(packages, tiers.core().quick, append(flags, "-skip="+patternOf(tiers.slowTests)))
-	case "recent":
-		return printRecentFiles()
+		return runRace(tiers, flags)
 	default:
 		return errUsage
 	}
@@ -103,6 +94,20 @@ func runSlow(t tiers, flags []string) error {
 // runStorage runs the quick tests of storagePackages.
 func runStorage(t tiers, flags []string) error {
 	return goTest(storagePackages, append(flags, "-skip="+patternOf(t.slowTests)))
+}
+
+// runRace runs the tests that make test has in replication, log and segment under the race detector.
+func runRace(t tiers, flags []string) error {
+	raceExec, err := filepath.Abs("testdata/scripts/race-exec")
+	if err != nil {
+		return err
+	}
+
+	flags = slices.Concat([]string{"-race", "-p=3", "-parallel=2", "-timeout=30m", "-exec='" + raceExec + "'"}, flags)
+	core := t.core()
+	ofQuickPackages := goTest(core.quick, append(flags, "-skip="+patternOf(core.slowTests)))
+	ofFeatures := goTest(core.withKeptTests, append(flags, "-run="+patternOf(core.keptTests)))
+	return errors.Join(ofQuickPackages, ofFeatures)
 }
 
 // goTest runs the tests of the packages in dirs, and shows their output.

@@ -91,3 +91,15 @@ func TestAFeatureWithoutAQuickTestIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCoreIsWhatMakeTestRunsOfIt(t *testing.T) {
+	all := tiers{
+		quick:         []string{"server", "log", "logging", "replication/internal/host", "segment/vfs"},
+		withKeptTests: []string{"client", "replication/internal/repair/scrub"},
+	}
+
+	core := all.core()
+
+	expect(t, "whole packages", core.quick, "log", "replication/internal/host", "segment/vfs")
+	expect(t, "packages with a feature's test", core.withKeptTests, "replication/internal/repair/scrub")
+}

@@ -1,5 +1,5 @@
 // Package catchup measures what a replica that lags by gigabytes costs the producers (scenario O6
-// of the fault catalog). It is behind make catchup:
+// of the fault catalog):
 //
 //	lab catchup -megabytes 2000 -apart /mnt/other
 //

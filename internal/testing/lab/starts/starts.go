@@ -1,5 +1,4 @@
-// Package starts measures how long a broker takes to become ready as its logs grow. It is behind
-// make starts:
+// Package starts measures how long a broker takes to become ready as its logs grow:
 //
 //	lab starts -megabytes 1000 -partitions 4
 //

@@ -44,7 +44,7 @@ const randomTests = "TestModel"
 var syncNames = []string{"Sync", "SyncDir", "Fsync", "Fdatasync", "Syncfs"}
 
 // systemCalls are the syncs of the real file system, which the crashing one replaces. See
-// vfs.TestSyncsReachTheKernel and make strace-proof.
+// vfs.TestSyncsReachTheKernel and make proof.
 var systemCalls = []string{"vfs.syncData Fdatasync", "vfs.syncData Sync", "vfs.syncDir Sync", "vfs.osVolume.Sync Syncfs"}
 
 // helpers sync on behalf of their callers. A site is a sync together with the calls that lead to it

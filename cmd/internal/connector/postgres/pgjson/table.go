@@ -8,7 +8,7 @@
 // Rows come from pgoutput or from a query in text format, on a connection with [SessionSettings].
 //
 // Encoding cannot fail: a value that has no form in Debezium's JSON becomes a string with
-// PostgreSQL's text. docs/postgres-types.md lists the forms, and make test-debezium compares them
+// PostgreSQL's text. docs/postgres-types.md lists the forms, and make test-postgres compares them
 // with Debezium's.
 package pgjson
 

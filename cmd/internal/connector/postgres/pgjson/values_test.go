@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// expectation is a line of testdata/values.jsonl, which make test-debezium writes. Its JSON is what
+// expectation is a line of testdata/values.jsonl, which make test-postgres writes. Its JSON is what
 // Debezium wrote, except in the places that the line lists under "differs".
 type expectation struct {
 	Type     string
