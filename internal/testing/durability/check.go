@@ -2,7 +2,9 @@ package durability
 
 import (
 	"hash/maphash"
+	"maps"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/millrace/millrace/segment"
@@ -15,15 +17,22 @@ var contentSeed = maphash.MakeSeed()
 // beginning would yield one for each event.
 const maxCheckFaults = 100
 
-// check is one walk over a replica.
+// check is one walk over a partition, as a replica has it or as a consumer gets it.
 type check struct {
-	ledger  *Ledger
-	replica Replica
-	limit   int64
-	next    map[streamKey]int64          // for ordered streams: the next expected sequence
-	seen    map[streamKey]map[int64]bool // for the other streams
-	faults  int
-	content Content
+	ledger       *Ledger
+	name         string // of what is walked, for messages
+	partition    int32
+	begin, limit int64
+	next         map[streamKey]int64          // for ordered streams: the next expected sequence
+	seen         map[streamKey]map[int64]bool // for the other streams
+	faults       int
+}
+
+func (l *Ledger) newCheck(name string, partition int32, begin, limit int64) *check {
+	return &check{
+		ledger: l, name: name, partition: partition, begin: begin, limit: limit,
+		next: map[streamKey]int64{}, seen: map[streamKey]map[int64]bool{},
+	}
 }
 
 // Check reads a replica up to an offset and checks it against the ledger. The offset is the high
@@ -32,59 +41,84 @@ type check struct {
 // stored. It is also a violation if the replica ends below the offset, or begins above the highest
 // requested trim.
 func (l *Ledger) Check(r Replica, limit int64) *Content {
-	c := &check{
-		ledger: l, replica: r, limit: limit,
-		next: map[streamKey]int64{}, seen: map[streamKey]map[int64]bool{}, content: Content{replica: r},
-	}
+	content := &Content{replica: r}
 	begin, err := l.begin(r)
 	if err != nil {
 		l.faults.Add(OI, "%v", err)
-		return &c.content
+		return content
 	}
-	c.content.Begin = begin
-	end, err := r.walk(begin, limit, func(h segment.Header, frame []byte) error {
-		c.content.add(contentSeed, h, frame)
+	content.Begin = begin
+
+	c := l.newCheck(r.String(), r.Partition, begin, limit)
+	content.End, err = r.walk(begin, limit, func(h segment.Header, frame []byte) error {
+		content.add(contentSeed, h, frame)
+
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return frameEvents(l.run, frame, c.event)
+		return frameEvents(l.decode, h, frame, func(offset int64, e Event) {
+			content.Records++
+			c.event(offset, e)
+		})
 	})
-	c.content.End = end
 	if err != nil {
 		l.faults.Add(OI, "%v", err)
-		return &c.content
+		return content
 	}
-	if end < limit {
-		l.faults.Add(NL, "%s ends at offset %d, the high watermark is %d", r, end, limit)
+	if content.End < limit {
+		l.faults.Add(NL, "%s ends at offset %d, the high watermark is %d", r, content.End, limit)
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for key, s := range l.streams {
-		if key.partition == r.Partition {
+	c.finish()
+	return content
+}
+
+// CheckServed is Check for the values, by offset, that one consumer has got from a whole partition. begin is
+// where the log starts after that.
+func (l *Ledger) CheckServed(partition int32, begin int64, values map[int64]string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	c := l.newCheck("the log that is served", partition, begin, math.MaxInt64)
+	for _, offset := range slices.Sorted(maps.Keys(values)) {
+		e, err := l.decode([]byte(values[offset]))
+		if err != nil {
+			c.fault(OI, "%s: offset %d: %v", c.name, offset, err)
+			continue
+		}
+		c.event(offset, e)
+	}
+	c.finish()
+}
+
+// finish looks for the acknowledged events that the walk has not met. The caller holds the ledger's lock.
+func (c *check) finish() {
+	for key, s := range c.ledger.streams {
+		if key.partition == c.partition {
 			c.missing(key, s, c.next[key], int64(len(s.outcomes)))
 		}
 	}
-	return &c.content
 }
 
 // event checks an event of the log. The caller holds the ledger's lock.
 func (c *check) event(offset int64, e Event) {
 	l := c.ledger
-	c.content.Records++
-	if e.Partition != c.replica.Partition {
-		c.fault(OI, "%s holds %s at offset %d", c.replica, e, offset)
+	if e.Partition != c.partition {
+		c.fault(OI, "%s holds %s at offset %d", c.name, e, offset)
 		return
 	}
-	l.judge(e, offset, c.replica.String())
+	l.judge(e, offset, c.name)
 	if id := l.reading(e.Partition, offset); id != 0 && id != e.id() {
-		c.fault(OI, "%s holds %s at offset %d, where a consumer read %s", c.replica, e, offset, eventOf(id))
+		c.fault(OI, "%s holds %s at offset %d, where a consumer read %s", c.name, e, offset, eventOf(id))
 	}
 	key := streamKey{e.Producer, e.Partition}
 	s := l.streams[key]
 	switch {
 	case s == nil: // judge has reported it
-	case s.ordered:
+	case s.promise == InOrder:
 		if next := c.next[key]; e.Sequence < next {
-			c.fault(ND, "%s holds %s at offset %d after number %d of the same producer", c.replica, e, offset, next-1)
+			c.fault(ND, "%s holds %s at offset %d after number %d of the same producer", c.name, e, offset, next-1)
 			return
 		}
 		c.missing(key, s, c.next[key], e.Sequence)
@@ -95,8 +129,13 @@ func (c *check) event(offset int64, e Event) {
 			seen = map[int64]bool{}
 			c.seen[key] = seen
 		}
+		if s.promise == Repeated {
+			// Only the copy at the acknowledged offset counts.
+			seen[e.Sequence] = seen[e.Sequence] || e.Sequence < int64(len(s.outcomes)) && s.outcomes[e.Sequence] == uint64(offset)+1
+			return
+		}
 		if seen[e.Sequence] {
-			c.fault(ND, "%s holds %s twice, again at offset %d", c.replica, e, offset)
+			c.fault(ND, "%s holds %s twice, again at offset %d", c.name, e, offset)
 		}
 		seen[e.Sequence] = true
 	}
@@ -107,10 +146,10 @@ func (c *check) event(offset int64, e Event) {
 func (c *check) missing(key streamKey, s *stream, from, to int64) {
 	for sequence := from; sequence < min(to, int64(len(s.outcomes))); sequence++ {
 		o := s.outcomes[sequence]
-		if o == untold || o == refused || int64(o-1) < c.content.Begin || int64(o-1) >= c.limit || c.seen[key][sequence] {
+		if o == untold || o == refused || int64(o-1) < c.begin || int64(o-1) >= c.limit || c.seen[key][sequence] {
 			continue
 		}
-		c.fault(NL, "%s lacks %s, which was acknowledged at %s", c.replica, Event{key.producer, key.partition, sequence}, told(o))
+		c.fault(NL, "%s lacks %s, which was acknowledged at %s", c.name, Event{key.producer, key.partition, sequence}, told(o))
 	}
 }
 
@@ -146,7 +185,7 @@ func (l *Ledger) CheckMajority(partition int32, replicas []Replica, voters int) 
 			l.faults.Add(OI, "after the power cut: %v", err)
 			continue
 		}
-		_, err = r.events(l.run, begins[i], math.MaxInt64, func(offset int64, e Event) {
+		_, err = r.events(l.decode, begins[i], math.MaxInt64, func(offset int64, e Event) {
 			held[i] = grown(held[i], offset)
 			held[i][offset] = e.id()
 		})

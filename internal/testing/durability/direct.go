@@ -5,13 +5,7 @@ import (
 	"math"
 )
 
-// Open starts the stream of a producer in a partition, for a load that proposes its batches to
-// replicas directly. ordered says that the producer is idempotent.
-func (l *Ledger) Open(producer int, partition int32, ordered bool) {
-	l.open(producer, partition, ordered)
-}
-
-// Broken records a violation that such a load has found itself.
+// Broken records a violation that a load has found itself.
 func (l *Ledger) Broken(m Mark, format string, args ...any) { l.faults.Add(m, format, args...) }
 
 // Value returns the record value for an event of a run. It is size bytes long, at least MinValue.
@@ -27,10 +21,10 @@ func EventOf(run uint32, value []byte) (Event, error) {
 }
 
 // Walk visits every event that a replica's files hold, committed or not.
-func (r Replica) Walk(run uint32, visit func(offset int64, e Event)) error {
+func (l *Ledger) Walk(r Replica, visit func(offset int64, e Event)) error {
 	begin, err := r.begin(true)
 	if err == nil {
-		_, err = r.events(run, begin, math.MaxInt64, visit)
+		_, err = r.events(l.decode, begin, math.MaxInt64, visit)
 	}
 	return err
 }
@@ -39,7 +33,7 @@ func (r Replica) Walk(run uint32, visit func(offset int64, e Event)) error {
 // their offsets. It records no violation, so the caller decides whether a loss is allowed.
 func (l *Ledger) Lacking(r Replica) (int, error) {
 	held := map[Event]int64{}
-	err := r.Walk(l.run, func(offset int64, e Event) { held[e] = offset })
+	err := l.Walk(r, func(offset int64, e Event) { held[e] = offset })
 	if err != nil {
 		return 0, err
 	}

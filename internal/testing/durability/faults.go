@@ -68,6 +68,18 @@ func (f *Faults) Counts() map[Mark]int {
 	return maps.Clone(f.counts)
 }
 
+// First describes the first violation of each property.
+func (f *Faults) First() map[Mark]string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	first := map[Mark]string{}
+	for m, examples := range f.examples {
+		first[m] = examples[0]
+	}
+	return first
+}
+
 // Err describes all violations. It is nil if there is none.
 func (f *Faults) Err() error {
 	f.mu.Lock()

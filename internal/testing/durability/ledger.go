@@ -15,6 +15,7 @@ const (
 // at its offset. Its methods may be called concurrently.
 type Ledger struct {
 	run    uint32
+	decode Decoder
 	faults *Faults
 
 	mu        sync.Mutex
@@ -40,25 +41,51 @@ type streamKey struct {
 	partition int32
 }
 
+// A Promise is what a producer is promised about its events of one partition.
+type Promise int
+
+const (
+	// InOrder is for an idempotent producer: each event is stored at most once, and after the earlier ones.
+	InOrder Promise = iota
+	// Once says that each event is stored at most once.
+	Once
+	// Repeated is for a producer that retries without idempotence. An event may have copies beside the
+	// one that was acknowledged.
+	Repeated
+)
+
+// A Decoder returns the event that a record's value stands for.
+type Decoder func(value []byte) (Event, error)
+
 // stream is the events of one producer in one partition.
 type stream struct {
-	ordered  bool // of an idempotent producer
+	promise  Promise
 	outcomes []uint64
 }
 
 // NewLedger makes an empty ledger. run marks the values of this run; violations go
 // to faults.
 func NewLedger(run uint32, faults *Faults) *Ledger {
-	return &Ledger{run: run, faults: faults, streams: map[streamKey]*stream{}}
+	l := NewLedgerOf(func(value []byte) (Event, error) { return decode(run, value) }, faults)
+	l.run = run
+	return l
 }
 
-// open begins the stream of a producer in a partition.
-func (l *Ledger) open(producer int, partition int32, ordered bool) *stream {
+// NewLedgerOf makes an empty ledger for clients whose values have a form of their own.
+func NewLedgerOf(decode Decoder, faults *Faults) *Ledger {
+	return &Ledger{decode: decode, faults: faults, streams: map[streamKey]*stream{}}
+}
+
+// Open begins the stream of a producer in a partition. If it has begun already, only its promise changes.
+func (l *Ledger) Open(producer int, partition int32, promise Promise) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := &stream{ordered: ordered}
-	l.streams[streamKey{producer, partition}] = s
-	return s
+
+	key := streamKey{producer, partition}
+	if l.streams[key] == nil {
+		l.streams[key] = &stream{}
+	}
+	l.streams[key].promise = promise
 }
 
 // outcome returns where an event's outcome is stored. The caller holds mu.
@@ -130,7 +157,7 @@ func (l *Ledger) AckedEnd(partition int32) int64 {
 
 // Read records that a consumer received a value at an offset.
 func (l *Ledger) Read(partition int32, offset int64, value []byte) {
-	e, err := decode(l.run, value)
+	e, err := l.decode(value)
 	if err != nil || e.Partition != partition || offset < 0 {
 		l.faults.Add(OI, "partition %d offset %d: %v: %.40q", partition, offset, err, value)
 		return
@@ -149,6 +176,21 @@ func (l *Ledger) Read(partition int32, offset int64, value []byte) {
 	*slot = e.id()
 }
 
+// CheckReadings compares all that consumers have received with the outcomes. Call it at the end: an event
+// may be read before its producer is told that it has failed, and be trimmed before a replica is checked.
+func (l *Ledger) CheckReadings() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for _, ids := range l.readings {
+		for offset, id := range ids {
+			if id != 0 {
+				l.judge(eventOf(id), int64(offset), "a consumer")
+			}
+		}
+	}
+}
+
 // judge compares an event found at an offset with what its client was told; the
 // caller holds mu.
 func (l *Ledger) judge(e Event, offset int64, who string) {
@@ -164,7 +206,7 @@ func (l *Ledger) judge(e Event, offset int64, who string) {
 	case o == untold:
 	case o == refused:
 		l.faults.Add(NP, "%s found %s at offset %d, whose produce got a definite error", who, e, offset)
-	case o != uint64(offset)+1:
+	case o != uint64(offset)+1 && s.promise != Repeated:
 		l.faults.Add(ND, "%s found %s at offset %d; it was acknowledged at %s", who, e, offset, told(o))
 	}
 }

@@ -26,6 +26,8 @@ type Target struct {
 	MaxMessageBytes int
 	// Rate bounds what one Producer sends, in records a second; 0: no bound.
 	Rate int
+	// Pause slows Plain and Watch to one request in this time, for a cluster on virtual time.
+	Pause time.Duration
 	// CommitInterval is how often the members of a group commit; 0 means 100 ms. It must be
 	// longer than a commit takes: franz-go queues them without a bound.
 	CommitInterval time.Duration

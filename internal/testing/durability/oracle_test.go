@@ -58,8 +58,8 @@ func logOf(t testing.TB, node int, events ...Event) Replica {
 func newTestLedger() (*Ledger, *Faults) {
 	f := NewFaults()
 	l := NewLedger(testRun, f)
-	l.open(0, 0, true)
-	l.open(1, 0, false)
+	l.Open(0, 0, InOrder)
+	l.Open(1, 0, Once)
 	return l, f
 }
 

@@ -15,7 +15,7 @@ import (
 const (
 	// plainTimeout bounds a produce request of a plain producer at the broker.
 	plainTimeout = 2 * time.Second
-	// plainPause is the pause between two of its batches.
+	// plainPause is the least pause between two of its batches.
 	plainPause = 2 * time.Millisecond
 	// everyCorrupt and everyLarge say how often it sends a batch that must be rejected.
 	everyCorrupt = 13
@@ -33,7 +33,7 @@ func (l *Load) Plain() error {
 	p := &plain{load: l, client: client, id: l.next}
 	l.next++
 	for partition := range l.target.Partitions {
-		l.ledger.open(p.id, partition, false)
+		l.ledger.Open(p.id, partition, Once)
 	}
 	l.producers.Go(p.run)
 	return nil
@@ -49,7 +49,7 @@ type plain struct {
 
 func (p *plain) run() {
 	defer p.client.Close()
-	for n := int64(0); timeutil.Sleep(p.load.producing, plainPause); n++ {
+	for n := int64(0); timeutil.Sleep(p.load.producing, max(plainPause, p.load.target.Pause)); n++ {
 		e := Event{Producer: p.id, Partition: int32(n % int64(p.load.target.Partitions)), Sequence: n / int64(p.load.target.Partitions)}
 		p.load.sent.Add(1)
 		p.load.gate.RLock()

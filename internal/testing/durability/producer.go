@@ -30,7 +30,7 @@ func (l *Load) Producer() error {
 	p := &producer{load: l, client: client, id: l.next}
 	l.next++
 	for partition := range l.target.Partitions {
-		l.ledger.open(p.id, partition, true)
+		l.ledger.Open(p.id, partition, InOrder)
 	}
 	l.producers.Go(p.run)
 	return nil

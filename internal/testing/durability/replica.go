@@ -172,7 +172,12 @@ func zerosFrom(file io.ReaderAt, from, size int64) bool {
 // Reaches reports whether a replica holds everything below an offset. It may be
 // written to meanwhile.
 func (r Replica) Reaches(limit int64) bool {
-	end, err := r.walk(0, limit, func(segment.Header, []byte) error { return nil })
+	begin, err := r.Begin()
+	if err != nil {
+		return false
+	}
+
+	end, err := r.walk(begin, limit, func(segment.Header, []byte) error { return nil })
 	return err == nil && end >= limit
 }
 
@@ -198,20 +203,24 @@ func (r Replica) Tail() (t Tail, err error) {
 }
 
 // events visits every event of a replica between two offsets.
-func (r Replica) events(run uint32, begin, limit int64, visit func(offset int64, e Event)) (end int64, err error) {
-	return r.walk(begin, limit, func(_ segment.Header, frame []byte) error {
-		return frameEvents(run, frame, visit)
+func (r Replica) events(decode Decoder, begin, limit int64, visit func(offset int64, e Event)) (end int64, err error) {
+	return r.walk(begin, limit, func(h segment.Header, frame []byte) error {
+		return frameEvents(decode, h, frame, visit)
 	})
 }
 
-// frameEvents visits the events of a frame; internal frames have none.
-func frameEvents(run uint32, frame []byte, visit func(offset int64, e Event)) error {
+// frameEvents visits the events of a frame. Internal frames and the markers of transactions have none.
+func frameEvents(decode Decoder, h segment.Header, frame []byte, visit func(offset int64, e Event)) error {
+	if h.Attributes.Control() {
+		return nil
+	}
+
 	records, err := segment.Records(frame, maxInflated)
 	if err != nil {
 		return err
 	}
 	for _, record := range records {
-		e, err := decode(run, record.Value)
+		e, err := decode(record.Value)
 		if err != nil {
 			return fmt.Errorf("offset %d: %w", record.Offset, err)
 		}

@@ -39,6 +39,9 @@ func (l *Ledger) begin(r Replica) (int64, error) {
 	return begin, err
 }
 
+// Begin returns the offset at which the files of a replica begin that may have been trimmed.
+func (r Replica) Begin() (int64, error) { return r.begin(true) }
+
 // begin returns the offset at which a replica's files begin, which is 0 until it is trimmed. After
 // a trim, a power loss may bring back any of the removed files. The replica then begins after the
 // last gap, because the manifest lists nothing before it.

@@ -26,7 +26,7 @@ func (l *Load) Watch(group *Group) error {
 	w := &watch{load: l, group: group, admin: kadm.NewClient(client), ends: make([]int64, l.target.Partitions), positions: make([]int64, l.target.Partitions)}
 	l.others.Go(func() {
 		defer client.Close()
-		for timeutil.Sleep(l.context, watchInterval) {
+		for timeutil.Sleep(l.context, max(watchInterval, l.target.Pause)) {
 			var both sync.WaitGroup
 			both.Go(w.pollEnds)
 			both.Go(w.pollPositions)

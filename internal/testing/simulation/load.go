@@ -188,7 +188,7 @@ func (c *client) batch(e durability.Event, producer *segment.Producer) []byte {
 // idempotent keeps several batches in flight. After a failure it resends all unacknowledged ones in
 // order. It returns when it was told to finish and has all responses.
 func (c *client) idempotent(partition int32) {
-	c.ledger.Open(c.id, partition, true)
+	c.ledger.Open(c.id, partition, durability.InOrder)
 	var window []durability.Event
 	for !closed(c.giveUp) {
 		for len(window) < inFlight && !closed(c.finish) {
@@ -238,7 +238,7 @@ func (c *client) send(partition int32, window []durability.Event) (settled int) 
 
 // plain sends each batch only once, so that a definite error can be checked against the log.
 func (c *client) plain(partition int32) {
-	c.ledger.Open(c.id, partition, false)
+	c.ledger.Open(c.id, partition, durability.Once)
 	for !closed(c.finish) {
 		c.pause()
 		r, _ := c.target(partition)

@@ -457,7 +457,7 @@ func (s *simulation) replicas() ([][]durability.Replica, error) {
 	for p, replicas := range byPartition {
 		found := s.load.histories[p].sightings()
 		if len(replicas) > 0 {
-			if err := replicas[0].Walk(s.load.run, func(offset int64, e durability.Event) { found[value(e)] = offset }); err != nil {
+			if err := s.ledger.Walk(replicas[0], func(offset int64, e durability.Event) { found[value(e)] = offset }); err != nil {
 				return nil, err
 			}
 		}

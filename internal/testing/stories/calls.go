@@ -28,12 +28,10 @@ type calls struct {
 	// open has the calls without an outcome, by the names of their records.
 	open         map[string]*call
 	acknowledged []*call
-	// neverStored has the error of each record that was said not to be stored, by the record's name.
-	neverStored map[string]error
 }
 
 func newCalls() *calls {
-	return &calls{open: map[string]*call{}, neverStored: map[string]error{}}
+	return &calls{open: map[string]*call{}}
 }
 
 // begin notes a call that is about to be made.
@@ -62,13 +60,13 @@ func (w *world) endCall(c *client, made stage.Call, outcome stage.Outcome, now t
 	}
 	delete(c.calls.open, made.Value)
 
+	h := w.history(partitionID{c.Topic, done.Partition})
 	switch {
 	case outcome.Err == nil:
 		c.calls.acknowledge(done, outcome.Offset, now)
-		h := w.history(partitionID{c.Topic, done.Partition})
-		h.acknowledged = append(h.acknowledged, acknowledgement{offset: outcome.Offset, name: done.Value, key: done.Caller, at: now, sent: done.began})
+		h.acknowledge(acknowledgement{offset: outcome.Offset, name: done.Value, key: done.Caller, at: now, sent: done.began})
 	case !outcome.MayBeStored:
-		c.calls.neverStored[done.Value] = outcome.Err
+		h.ledger.Refused(h.eventOf(done.Value))
 	}
 
 	return done.judge(outcome, now.Sub(done.began.at), c.Grace)
@@ -101,25 +99,6 @@ func (w *world) stallsOfService(c *client) []stall {
 		}
 	}
 	return all
-}
-
-// judgeFailures returns a violation if a record that a service was told is not stored is in a partition,
-// or was read from it before it expired.
-func (l *ledger) judgeFailures(service *client, id partitionID, stored map[int64]string) []Violation {
-	seen := maps.Clone(stored)
-	for _, c := range l.clients {
-		if c.Topic == id.topic {
-			maps.Insert(seen, maps.All(c.reading.names[id.partition]))
-		}
-	}
-
-	for _, offset := range slices.Sorted(maps.Keys(seen)) {
-		err := service.calls.neverStored[seen[offset]]
-		if err != nil {
-			return []Violation{violation(FailureIsTrue, "%s is at offset %d of %s, but its caller was told: %v", seen[offset], offset, id, err)}
-		}
-	}
-	return nil
 }
 
 // judgeOrder returns a violation if a caller's acknowledged records are not in the order of its calls.

@@ -92,7 +92,7 @@ func TestOutcomesAreComparedWithTheRecords(t *testing.T) {
 
 	w := worldOf("", "", "")
 	w.call(w.start("shop", stage.Service), stage.Call{Value: "shop:1"}, notSent, 0)
-	w.start("reader", stage.Reader).reading.consume(0, 0, "shop:1", opening)
+	w.consume(w.start("reader", stage.Reader), 0, 0, "shop:1", opening)
 	expectRules(t, "not sent, read and expired", w.judgeRecords(orders, never), FailureIsTrue)
 }
 

@@ -83,7 +83,7 @@ func (p *player) stopClients() {
 	stops.Wait()
 }
 
-// A reporter writes what one client sees into the ledger.
+// A reporter writes what one client sees into the world.
 type reporter struct {
 	player *player
 	client *client
@@ -94,7 +94,7 @@ func (r reporter) Acknowledged(partition int, offset int64, value string) {
 	r.player.locked(func(w *world) {
 		// The client has sent this record after it had the outcome of the one before.
 		h := w.history(partitionID{r.client.Topic, partition})
-		h.acknowledged = append(h.acknowledged, acknowledgement{offset: offset, name: recordName(value), at: time.Now(), sent: r.client.progressed})
+		h.acknowledge(acknowledgement{offset: offset, name: recordName(value), at: time.Now(), sent: r.client.progressed})
 
 		r.client.progressed = w.now()
 		r.player.result.Acknowledged++
@@ -103,7 +103,7 @@ func (r reporter) Acknowledged(partition int, offset int64, value string) {
 
 // Consumed implements [stage.Reporter].
 func (r reporter) Consumed(partition int, offset int64, value string) {
-	r.player.locked(func(*world) { r.client.reading.consume(partition, offset, recordName(value), time.Now()) })
+	r.player.locked(func(w *world) { w.consume(r.client, partition, offset, recordName(value), time.Now()) })
 }
 
 // Called implements [stage.Reporter].

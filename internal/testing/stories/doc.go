@@ -10,7 +10,8 @@
 //
 //	facts.go      what the story has done to the machines, and which of them can work together
 //	groups.go     where the partitions and the metadata are, and whether they have majorities
-//	ledger.go     what the clients have reported
+//	reports.go    what the clients have reported, and when
+//	books.go      Records: what goes into the ledger of package durability, and which rule its marks are
 //	calls.go      Calls: whether a service's callers were told the truth
 //	handlings.go  Handlers: which worker had which partition when
 //	progress.go   Progress: which client is overdue
@@ -31,6 +32,8 @@
 //	operator.go  following the remedies of cluster health
 //	watch.go     asking the brokers every two seconds, and judging the properties
 //	records.go   writing a backlog, and reading everything at the end
+//	replicas.go  comparing the segment files of all replicas with the ledger
+//	loads.go     starting and judging loads, which are in workloads.go
 //
 // To add a kind of step, give it a form in package story, a case in steps.go, and an event in the
 // generator. If it is a fault, facts.go must know whether a broker can work with it.

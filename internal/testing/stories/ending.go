@@ -52,7 +52,7 @@ func (p *player) testMargin(ctx context.Context) error {
 
 	// New clients need the metadata, which those that run may do without.
 	for _, g := range ask(p, (*world).allGroups) {
-		if !g.id.isInternal() {
+		if p.partitions[g.id.topic] > 0 && p.loadOn(g.id.topic) == nil {
 			step := story.Step{Library: story.FranzGo, Topic: g.id.topic, Partition: g.id.partition}
 			err = errors.Join(err, p.startClient(step, stage.Producer))
 		}

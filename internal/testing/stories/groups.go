@@ -83,7 +83,7 @@ func (g *group) downtimeSince(since time.Time) (sum time.Duration) {
 // A world is all that the player knows. Its methods decide, and do no I/O.
 type world struct {
 	facts
-	ledger
+	reports
 	choices
 	groups map[partitionID]*group
 	limits map[string]*limit
@@ -217,6 +217,9 @@ func (w *world) isBeyondRepair(g *group) bool {
 func (w *world) mayHaveLost() bool {
 	return slices.ContainsFunc(w.allGroups(), func(g *group) bool { return g.mayLose })
 }
+
+// mayLoseRecords reports whether the story has destroyed a majority of a group, or of the metadata.
+func (w *world) mayLoseRecords(g *group) bool { return g.mayLose || w.group(theMetadata).mayLose }
 
 // calmSince returns since when some groups have had their majorities and nothing has happened to the
 // machines. It reports false if one of them has no majority.

@@ -60,7 +60,7 @@ func (h *handlings) judgeOverlap(worker string, id partitionID) []Violation {
 // noteHandling notes a call of a worker's handler that has returned now, and judges it.
 func (w *world) noteHandling(c *client, handling stage.Handling, now time.Time) []Violation {
 	if handling.IsFinished {
-		c.reading.consume(handling.Partition, handling.Offset, recordName(handling.Value), now)
+		w.consume(c, handling.Partition, handling.Offset, recordName(handling.Value), now)
 	}
 
 	// The backlog of a worker that is disconnected must not hide that the others stand still.

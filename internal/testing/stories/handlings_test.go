@@ -55,6 +55,7 @@ func TestWorkersPassOnlyTheRecordsOfOtherKeys(t *testing.T) {
 		w := worldOf("", "", "")
 		w.history(orders).acknowledged = []acknowledgement{{offset: 0, name: "shop:1", key: key}, {offset: 1, name: "shop:2", key: "same"}}
 
+		w.start("shop", stage.Service)
 		worker := w.start("a", stage.Worker)
 		w.noteHandling(worker, stage.Handling{Offset: 0, Value: "shop:1", Began: opening}, opening)
 		w.noteHandling(worker, stage.Handling{Offset: 1, Value: "shop:2", Began: opening, IsFinished: true}, opening)

@@ -2,6 +2,7 @@ package stories
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -108,6 +109,7 @@ func (p *player) startBroker(id int) error {
 	}
 
 	flags := settings()
+	maps.Copy(flags, settingsOfLoads(p.text))
 	if ask(p, func(w *world) bool { return w.keepsAll }) && !m.forgetsFlag {
 		flags["log.retention.ms"] = "-1"
 	}

@@ -154,14 +154,15 @@ func TestRecordsAreComparedWithTheLedger(t *testing.T) {
 	reader := w.newClient(stage.Client{Name: "reader", Role: stage.Reader, Topic: orders.topic}, moment{})
 	w.clients = []*client{writer, reader}
 
-	w.history(orders).acknowledged = []acknowledgement{{offset: 0, name: "writer:1"}, {offset: 1, name: "writer:2"}}
-	reader.reading.consume(0, 1, "writer:2", opening)
+	w.history(orders).acknowledge(acknowledgement{offset: 0, name: "writer:1"})
+	w.history(orders).acknowledge(acknowledgement{offset: 1, name: "writer:2"})
+	w.consume(reader, 0, 1, "writer:2", opening)
 
 	var got []Rule
 	for _, v := range w.judgeRecords(orders, map[int64]string{1: "writer:2", 2: "writer:2"}) {
 		got = append(got, v.Rule)
 	}
-	if want := []Rule{NothingLost, NothingDoubled, NothingSkipped}; !slices.Equal(got, want) {
+	if want := []Rule{NothingDoubled, NothingLost, NothingSkipped}; !slices.Equal(got, want) {
 		t.Errorf("found %v, want %v", got, want)
 	}
 }

@@ -59,6 +59,7 @@ var errAbandoned = errors.New("the story cannot go on")
 type player struct {
 	stage   stage.Stage
 	options Options
+	text    story.Story
 	began   time.Time
 	abandon context.CancelCauseFunc
 
@@ -82,6 +83,7 @@ type player struct {
 	mu     sync.Mutex
 	world  world
 	result Result
+	loads  []*startedLoad
 
 	// logMu keeps the lines of the log apart.
 	logMu sync.Mutex
@@ -97,6 +99,7 @@ func Play(ctx context.Context, s stage.Stage, text story.Story, options Options)
 
 	p := &player{stage: s, options: options, began: time.Now(), abandon: abandon, partitions: map[string]int{}, world: newWorld()}
 	p.compacted = map[string]bool{}
+	p.text = text
 	p.world.clockPause = cmp.Or(options.ClockPause, time.Hour)
 
 	var watcher sync.WaitGroup
@@ -110,6 +113,7 @@ func Play(ctx context.Context, s stage.Stage, text story.Story, options Options)
 	abandon(nil)
 	watcher.Wait()
 	p.stopClients()
+	p.closeLoads()
 
 	if !errors.Is(err, errAbandoned) {
 		p.result.Err = err
@@ -121,7 +125,7 @@ func Play(ctx context.Context, s stage.Stage, text story.Story, options Options)
 func newWorld() world {
 	return world{
 		facts:   facts{machines: map[int]*machine{}, links: map[pair]stage.Link{}},
-		ledger:  ledger{histories: map[partitionID]*history{}},
+		reports: reports{histories: map[partitionID]*history{}},
 		choices: choices{grows: map[string]bool{}},
 		groups:  map[partitionID]*group{},
 		limits:  map[string]*limit{},
@@ -146,7 +150,7 @@ func (p *player) playAll(ctx context.Context, text story.Story) error {
 	}
 
 	p.logf("the story ends")
-	for _, act := range []func(context.Context) error{p.reconnectClients, p.callOperator, p.finishWork, p.testMargin, p.readAll} {
+	for _, act := range []func(context.Context) error{p.reconnectClients, p.callOperator, p.finishWork, p.finishLoads, p.testMargin, p.readAll, p.compareReplicas} {
 		err := act(ctx)
 		if err != nil {
 			return err

@@ -22,8 +22,9 @@ const (
 	// readTimeout is how long the reading of one partition may take. It outlasts a transaction that
 	// a stopped client has left open.
 	readTimeout = 2 * time.Minute
-	// earliest is the timestamp that asks ListOffsets for the start of a log.
-	earliest = -2
+	// These timestamps ask ListOffsets for the start of a log, and for its high watermark.
+	earliest      = -2
+	highWatermark = -1
 )
 
 // connect returns a client of the player's own, which gives up all its requests when ctx ends.
@@ -68,8 +69,12 @@ func (p *player) writeBacklog(ctx context.Context, id partitionID, bytes int64) 
 	}
 	defer writer.Close()
 
-	setup := stage.Client{Name: fmt.Sprintf("backlog-%d", time.Since(p.began).Microseconds()), Topic: id.topic}
-	report := reporter{p, &client{Client: setup, progressed: ask(p, (*world).now)}}
+	setup := stage.Client{Name: fmt.Sprintf("backlog-%d", time.Since(p.began).Microseconds()), Role: stage.Producer, Topic: id.topic}
+	report := reporter{p, ask(p, func(w *world) *client {
+		c := w.newClient(setup, w.now())
+		c.Idempotent = true
+		return c
+	})}
 	noise := rand.NewChaCha8([32]byte{})
 
 	for n := 1; bytes > 0; n++ {
@@ -125,8 +130,7 @@ func (p *player) readAll(ctx context.Context) error {
 
 	for _, g := range ask(p, (*world).allGroups) {
 		last := ask(p, func(w *world) int64 { return w.history(g.id).lastOffset() })
-		mayLose := ask(p, func(w *world) bool { return g.mayLose || w.group(theMetadata).mayLose })
-		if last < 0 || mayLose {
+		if last < 0 || ask(p, func(w *world) bool { return w.mayLoseRecords(g) }) {
 			continue
 		}
 
@@ -162,7 +166,7 @@ func (p *player) read(ctx context.Context, id partitionID, last int64) (stored m
 	for ctx.Err() == nil {
 		poll, endPoll := context.WithTimeout(ctx, watchInterval)
 		for _, record := range reader.PollFetches(poll).Records() {
-			stored[record.Offset] = recordName(string(record.Value[:min(len(record.Value), 64)]))
+			stored[record.Offset] = recordName(string(record.Value[:min(len(record.Value), longestName)]))
 			next = record.Offset + 1
 		}
 		endPoll()

@@ -3,6 +3,7 @@ package stories
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/stories/stage"
@@ -26,6 +27,10 @@ var (
 
 // play plays one step.
 func (p *player) play(ctx context.Context, step story.Step) error {
+	if slices.Contains(story.LoadKinds, step.Kind) {
+		return p.playLoad(ctx, step)
+	}
+
 	switch step.Kind {
 	case story.UsePrevious:
 		p.usesPrevious = true

@@ -31,10 +31,20 @@ const (
 	FollowerReturns Rule = "Bounds/follower"
 	MemoryIsBounded Rule = "Bounds/memory"
 
-	// Records: what was acknowledged stays until it expires, once, and consumers get it.
+	// Records: what was acknowledged stays until it expires, once and on every replica, and consumers get it.
+	OneValue       Rule = "Records/conflict"
 	NothingLost    Rule = "Records/lost"
 	NothingDoubled Rule = "Records/duplicate"
 	NothingSkipped Rule = "Records/skipped"
+
+	// Loads: what the checker of a load demands, and that the load can go on and finish.
+	TransactionsHold Rule = "Loads/transactions"
+	QueueHolds       Rule = "Loads/queue"
+	KeysHold         Rule = "Loads/keys"
+	SchedulesHold    Rule = "Loads/schedules"
+	ArchiveHolds     Rule = "Loads/archive"
+	LoadGoesOn       Rule = "Loads/stuck"
+	NoStrangeError   Rule = "Loads/error"
 
 	// Choice: a record that is gone was deleted by somebody's choice, or by the default that the manual states.
 	DeletionIsChosen Rule = "Choice/deleted"

@@ -46,6 +46,7 @@ func (p *player) watch(ctx context.Context) {
 		o.lookAtStarts(ctx)
 		o.lookAtSizes()
 		o.lookAtMemory()
+		o.lookAtLoads()
 
 		o.report(ask(p, func(w *world) []Violation {
 			now := time.Now()

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/machines"
 	"github.com/millrace/millrace/internal/testing/stories/stage"
 	"github.com/millrace/millrace/internal/testing/stories/story"
+	"github.com/millrace/millrace/segment/vfs"
 )
 
 // A folder is a broker's data directory, and the place of its copy, which is on no broker's disk.
@@ -76,6 +77,9 @@ func (s *Stage) Corrupt(id int, topic string, partition int) error {
 		return m.disk.atFullSpeed(func() error { return machines.FlipBit(largest, 0.5) })
 	})
 }
+
+// Files returns this machine's file system, in which all disks are mounted.
+func (s *Stage) Files(int) vfs.FS { return vfs.OS() }
 
 // ReplicaBytes returns the length of a replica's segment files.
 func (s *Stage) ReplicaBytes(id int, topic string, partition int) (int64, error) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/stories/story"
+	"github.com/millrace/millrace/segment/vfs"
 )
 
 // ErrCannotPlay is returned by a stage that lacks the means for something, and has changed nothing.
@@ -50,6 +51,8 @@ type Processes interface {
 	// SetFrozen suspends a broker, or lets it go on.
 	SetFrozen(id int, frozen bool) error
 
+	// Files returns the file system that has a machine's data directory. It is only for reading.
+	Files(id int) vfs.FS
 	// ReplicaBytes returns the length of the segment files that a machine has of a partition.
 	ReplicaBytes(id int, topic string, partition int) (int64, error)
 	// Memory returns how much a broker uses, and how much it was given.

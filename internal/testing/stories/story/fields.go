@@ -41,6 +41,8 @@ func (s Step) formatField(field string) string {
 		return s.Group
 	case "name":
 		return s.Name
+	case "move":
+		return s.Move
 	case "seed":
 		return strconv.Itoa(s.Seed)
 	case "part":
@@ -76,6 +78,8 @@ func (s *Step) parseField(field, text string) (err error) {
 		s.Group = text
 	case "name":
 		s.Name, err = parseName(text)
+	case "move":
+		s.Move, err = parseChoice(text, Moves)
 	case "seed":
 		s.Seed, err = parseNumber(text, 0)
 	case "part":

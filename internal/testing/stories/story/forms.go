@@ -133,7 +133,7 @@ const (
 )
 
 // Kinds lists all kinds of steps.
-var Kinds = []Kind{
+var Kinds = slices.Concat(LoadKinds, []Kind{
 	UsePrevious, Begin, CreateTopic, LimitSize, LimitAge,
 	KeepAll, ForgetFlag, CreateGrowing, LeaveTopic, Compact, Recreate,
 	StartProducer, StartTransactor, StartReader, StartConsumer, Write,
@@ -144,7 +144,7 @@ var Kinds = []Kind{
 	SlowDisk, FillDisk, MendDisk, Wipe, Corrupt, CopyFolder, MoveFolder, Disown,
 	Wait, Skip, SetClock,
 	UseSecurity,
-}
+})
 
 var (
 	fieldInForm  = regexp.MustCompile(`\{(\w+)\}`)

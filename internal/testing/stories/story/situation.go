@@ -37,6 +37,8 @@ type Topic struct {
 	MaxAge   time.Duration
 	// HasClients is set once a client was started on it.
 	HasClients bool
+	// HasLoad is set once a load of records was started on it, which has it to itself.
+	HasLoad bool
 }
 
 // A Situation decides which steps can come next. It follows from the steps alone, so a text is a
@@ -46,6 +48,8 @@ type Situation struct {
 	Topics  map[string]*Topic
 	// Programs has the step that started each service and each worker, by name.
 	Programs map[string]Step
+	// Loads has the steps that started the loads that run.
+	Loads []Step
 	// Previous is set while the brokers run the previous release.
 	Previous bool
 	// KeepsAll is set if the brokers were given that flag.
@@ -93,6 +97,7 @@ func (now *Situation) Take(step Step) error {
 
 	now.changeBrokers(step)
 	now.changeTopics(step)
+	now.changeLoads(step)
 	if step.startsProgram() {
 		now.Programs[step.Name] = step
 	}
@@ -121,7 +126,7 @@ func (now *Situation) check(step Step) error {
 		return fmt.Errorf("%d brokers need as many racks, with %s for none", len(step.Newcomers()), noRack)
 	}
 
-	return errors.Join(now.checkBrokers(step), now.checkTopic(step), now.checkProgram(step))
+	return errors.Join(now.checkBrokers(step), now.checkTopic(step), now.checkProgram(step), now.checkLoad(step))
 }
 
 // Newcomers returns the brokers that a step brings in.

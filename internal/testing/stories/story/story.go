@@ -70,6 +70,8 @@ type Step struct {
 	// Name is that of a service or a worker, and Seed decides what a service draws.
 	Name string
 	Seed int
+	// Move is one of [Moves].
+	Move string
 
 	Duration time.Duration
 	Bytes    int64

@@ -76,8 +76,8 @@ start a worker clerk of orders in group clerks
 }
 
 func TestSeedsGiveStoriesWithAllKindsOfSteps(t *testing.T) {
-	// A flag puts UseSecurity before any story.
-	unused := slices.DeleteFunc(slices.Clone(Kinds), func(kind Kind) bool { return kind == UseSecurity })
+	// A flag puts UseSecurity before any story, and only Soak draws loads.
+	unused := slices.DeleteFunc(slices.Clone(Kinds), func(kind Kind) bool { return kind == UseSecurity || slices.Contains(LoadKinds, kind) })
 
 	for seed := range uint64(100) {
 		text := Generate(seed, Repertoire{}).String()

@@ -13,6 +13,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
+// Files implements [stage.Stage].
+func (s *Stage) Files(id int) vfs.FS { return s.machine(id).disk.files() }
+
 // ReplicaBytes implements [stage.Stage].
 func (s *Stage) ReplicaBytes(id int, topic string, partition int) (int64, error) {
 	files := s.machine(id).disk.files()

@@ -27,6 +27,8 @@ type moment struct {
 
 // A history is what clients have seen of one partition.
 type history struct {
+	// book judges the records. What follows serves the rules that depend on time.
+	*book
 	// acknowledged is in the order of the reports.
 	acknowledged []acknowledgement
 	// start is the highest log start that a leader has named.
@@ -65,15 +67,20 @@ type reading struct {
 	joined time.Time
 }
 
-// A ledger is what the clients have reported.
-type ledger struct {
-	clients   []*client
+// reports is what the clients have reported.
+type reports struct {
+	clients []*client
+	// writers are all that have written, also those of backlogs.
+	writers   []*client
 	histories map[partitionID]*history
 	// lastBacklog is when the last record of a backlog was sent.
 	lastBacklog time.Time
 	// clientsHaveStopped is set at the story's end.
 	clientsHaveStopped bool
 }
+
+// longestName bounds the length of a record's name.
+const longestName = 64
 
 // recordName returns what tells a record from all others: its value up to the first space. That is
 // the name of its client, a colon and a number.
@@ -82,15 +89,25 @@ func recordName(value string) string {
 	return name
 }
 
-func (l *ledger) history(id partitionID) *history {
-	if l.histories[id] == nil {
-		l.histories[id] = &history{}
+// history returns that of a partition, which begins empty.
+func (l *reports) history(id partitionID) *history {
+	if l.histories[id] != nil {
+		return l.histories[id]
 	}
-	return l.histories[id]
+
+	h := &history{book: newBook(id.partition)}
+	for _, c := range l.writers {
+		if c.Topic == id.topic {
+			h.open(c)
+		}
+	}
+
+	l.histories[id] = h
+	return h
 }
 
 // newClient returns a client that starts now. A member shares what its group has consumed.
-func (l *ledger) newClient(setup stage.Client, now moment) *client {
+func (l *reports) newClient(setup stage.Client, now moment) *client {
 	c := &client{Client: setup, progressed: now}
 	c.reading = &reading{names: map[int]map[int64]string{}, next: map[int]int64{}, advanced: map[int]time.Time{}}
 
@@ -108,8 +125,22 @@ func (l *ledger) newClient(setup stage.Client, now moment) *client {
 		}
 	}
 
+	if c.writes() {
+		l.writers = append(l.writers, c)
+		l.openBooks(c)
+	}
+
 	c.reading.joined = now.at
 	return c
+}
+
+// openBooks enters a writer into the books that its topic has so far.
+func (l *reports) openBooks(writer *client) {
+	for id, h := range l.histories {
+		if id.topic == writer.Topic {
+			h.open(writer)
+		}
+	}
 }
 
 // writes reports whether the client produces, and otherwise it consumes.
@@ -121,7 +152,7 @@ func (c *client) writes() bool {
 func (c *client) isMember() bool { return c.Role == stage.Consumer || c.Role == stage.Worker }
 
 // named returns the client of a name, which must have been started.
-func (l *ledger) named(name string) *client {
+func (l *reports) named(name string) *client {
 	return l.clients[slices.IndexFunc(l.clients, func(c *client) bool { return c.Name == name })]
 }
 
@@ -136,6 +167,18 @@ func (r *reading) consume(partition int, offset int64, name string, now time.Tim
 		r.next[partition] = offset + 1
 		r.advanced[partition] = now
 	}
+}
+
+// acknowledge notes a record that a client was told is written.
+func (h *history) acknowledge(a acknowledgement) {
+	h.acknowledged = append(h.acknowledged, a)
+	h.ledger.Acked(h.eventOf(a.name), a.offset)
+}
+
+// consume notes a record that a client has read.
+func (l *reports) consume(c *client, partition int, offset int64, name string, now time.Time) {
+	c.reading.consume(partition, offset, name, now)
+	l.history(partitionID{c.Topic, partition}).ledger.Read(int32(partition), offset, []byte(name))
 }
 
 // firstFrom returns the oldest acknowledgement of a record that the log still has, at or above an offset.
@@ -157,17 +200,15 @@ func (h *history) lastOffset() int64 {
 	return last
 }
 
-// judgeRecords compares the records that a partition has, by offset, with what the clients have reported.
-func (l *ledger) judgeRecords(id partitionID, stored map[int64]string) []Violation {
+// judgeRecords compares the records that a consumer has got from a whole partition, by offset, with what the
+// clients have reported.
+func (l *reports) judgeRecords(id partitionID, stored map[int64]string) []Violation {
 	h := l.history(id)
+	h.holdToPromises()
+	h.ledger.CheckServed(int32(id.partition), h.start, stored)
+	h.ledger.CheckReadings()
 
-	var found []Violation
-	for _, a := range h.acknowledged {
-		if a.offset >= h.start && stored[a.offset] != a.name {
-			found = append(found, violation(NothingLost, "%s was acknowledged at offset %d of %s, which has %q", a.name, a.offset, id, stored[a.offset]))
-		}
-	}
-
+	found := h.violations(id)
 	for _, c := range l.clients {
 		if c.Topic != id.topic {
 			continue
@@ -175,33 +216,14 @@ func (l *ledger) judgeRecords(id partitionID, stored map[int64]string) []Violati
 
 		switch {
 		case c.Role == stage.Service:
-			found = slices.Concat(found, c.judgeDuplicates(id, stored), l.judgeFailures(c, id, stored), c.calls.judgeOrder(id))
-		case c.writes():
-			found = append(found, c.judgeDuplicates(id, stored)...)
+			found = append(found, c.calls.judgeOrder(id)...)
 		case c.Role == stage.Worker:
 			found = append(found, c.judgeHandled(id, h)...)
-		default:
+		case !c.writes():
 			found = append(found, c.judgeReading(id, h)...)
 		}
 	}
 	return found
-}
-
-// judgeDuplicates returns a violation if a record of an idempotent client is stored twice.
-func (c *client) judgeDuplicates(id partitionID, stored map[int64]string) []Violation {
-	offsets := map[string]int64{}
-	for offset, name := range stored {
-		if !c.Idempotent || !strings.HasPrefix(name, c.Name+":") {
-			continue
-		}
-
-		other, isDouble := offsets[name]
-		if isDouble {
-			return []Violation{violation(NothingDoubled, "%s has %s at the offsets %d and %d", id, name, other, offset)}
-		}
-		offsets[name] = offset
-	}
-	return nil
 }
 
 // judgeReading returns a violation if a client has passed an acknowledged record that has not expired,
