@@ -61,6 +61,7 @@ func TestCallDependsOnlyOnItsOwnContext(t *testing.T) {
 		"a long, patient wait": {stage.Call{}, stage.Outcome{}, time.Hour, nil},
 	} {
 		w := worldOf("", "", "")
+		c.call.Value = "shop:1"
 		expectRules(t, name, w.call(w.start("shop", stage.Service), c.call, c.outcome, c.took), c.want...)
 	}
 }
