@@ -2,15 +2,11 @@ package replication
 
 import (
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/replication/internal/health/monitor"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
-
-// Responses says how a cluster responds to brokers that are impaired or down.
-type Responses = monitor.Settings
 
 // Health is for package server. It is a node's view of the brokers: see docs/internals/health.md. Its
 // methods ask neither the disk nor a peer.

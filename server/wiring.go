@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api"
 	"github.com/millrace/millrace/server/internal/archiver"
@@ -34,8 +35,8 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 		Join: c.Join, FoundWithout: c.FoundWithout, Alone: c.isAlone(), ExpectCluster: c.ExpectCluster, MetaStores: c.blocks().MetaStores, Timings: c.blocks().Timings,
 		OpenFiles: network.MaxOpenSegments(network.FileLimit()), Balance: settings.Balance, Rebalance: settings.Rebalance, Scrub: settings.Scrub, Logger: c.Logger,
 		Policy:            live.Policy,
-		Cleaner:           func(v *metadata.View) replication.Cleaner { return live.At(v).Cleaner() },
-		Responses:         func(v *metadata.View) replication.Responses { return live.At(v).Responses(v) },
+		Cleaner:           func(v *metadata.View) policies.Cleaner { return live.At(v).Cleaner() },
+		Responses:         func(v *metadata.View) policies.Responses { return live.At(v).Responses(v) },
 		Defaults:          live.Published,
 		RetentionInterval: settings.RetentionCheck, RetentionWait: settings.RetentionWait,
 		ProducerExpiration:         func(v *metadata.View) time.Duration { return live.At(v).ProducerExpiration },

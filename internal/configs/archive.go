@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol"
-	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // HasArchiveKey is true on a broker with --archive, which sets it.
@@ -121,7 +121,7 @@ func (s *Broker) CheckTiering(view *metadata.View, before *metadata.Topic, after
 
 // tier adds the local retention to the policy of a tiered topic. Only whole segments leave the
 // disk, so they roll at its age too. For its size, see Policy.LargestSegment.
-func tier(p *replication.Policy, t *metadata.Topic, millis, bytes int64) {
+func tier(p *policies.Topic, t *metadata.Topic, millis, bytes int64) {
 	p.Compaction = nil
 	if !p.Delete {
 		// The cluster's default has changed since CheckTiering, so the archive keeps everything.

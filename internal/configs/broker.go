@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol"
-	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 const selectorKey = "replica.selector.class"
@@ -49,9 +49,9 @@ type Broker struct {
 	SessionSlots       int           // max.incremental.fetch.session.cache.slots
 	OffsetPartitions   int32         // offsets.topic.num.partitions
 	OffsetReplicas     int16         // offsets.topic.replication.factor
-	Balance            replication.Balance
-	Rebalance          replication.Rebalance
-	Scrub              replication.Scrub
+	Balance            policies.Balance
+	Rebalance          policies.Rebalance
+	Scrub              policies.Scrub
 
 	group          GroupSettings // of a group without configs
 	share          ShareGroup
@@ -129,7 +129,7 @@ func (s *Broker) parse() {
 	s.ProducerExpiration = s.duration("producer.id.expiration.ms")
 	s.ProducerMemory = s.Number(ProducerMemoryKey)
 	s.ProducerCheck = s.duration("producer.id.expiration.check.interval.ms")
-	s.Scrub = replication.Scrub{Interval: s.duration("millrace.scrub.interval.ms"), Rate: s.Number("millrace.scrub.rate")}
+	s.Scrub = policies.Scrub{Interval: s.duration("millrace.scrub.interval.ms"), Rate: s.Number("millrace.scrub.rate")}
 	if s.static[seedRateKey] != "" {
 		s.seedRate = s.Number(seedRateKey)
 	}
@@ -143,11 +143,11 @@ func (s *Broker) parse() {
 	s.OffsetPartitions = int32(s.Number("offsets.topic.num.partitions"))
 	s.OffsetReplicas = int16(s.Number("offsets.topic.replication.factor"))
 	if s.text("auto.leader.rebalance.enable") == "true" {
-		s.Balance = replication.Balance{Interval: time.Duration(s.Number("leader.imbalance.check.interval.seconds")) * time.Second,
+		s.Balance = policies.Balance{Interval: time.Duration(s.Number("leader.imbalance.check.interval.seconds")) * time.Second,
 			Percentage: int(s.Number("leader.imbalance.per.broker.percentage"))}
 	}
 	if s.text("millrace.rebalance.enable") == "true" {
-		s.Rebalance = replication.Rebalance{Fill: true, InternalFactor: s.internalFactor(), DefaultFactor: s.defaultFactor(),
+		s.Rebalance = policies.Rebalance{Fill: true, InternalFactor: s.internalFactor(), DefaultFactor: s.defaultFactor(),
 			Quiet: s.duration("millrace.rebalance.quiet.ms"), Bytes: s.Number("millrace.rebalance.bytes"), BytesPerBroker: s.static["millrace.rebalance.bytes"] == ""}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 func TestBrokerSettings(t *testing.T) {
@@ -28,11 +28,11 @@ func TestBrokerSettings(t *testing.T) {
 func TestBalanceSettings(t *testing.T) {
 	for _, row := range []struct {
 		set  map[string]string
-		want replication.Balance
+		want policies.Balance
 	}{
-		{nil, replication.Balance{Interval: 5 * time.Minute, Percentage: 10}},
-		{map[string]string{"leader.imbalance.check.interval.seconds": "7", "leader.imbalance.per.broker.percentage": "0"}, replication.Balance{Interval: 7 * time.Second}},
-		{map[string]string{"auto.leader.rebalance.enable": "false"}, replication.Balance{}},
+		{nil, policies.Balance{Interval: 5 * time.Minute, Percentage: 10}},
+		{map[string]string{"leader.imbalance.check.interval.seconds": "7", "leader.imbalance.per.broker.percentage": "0"}, policies.Balance{Interval: 7 * time.Second}},
+		{map[string]string{"auto.leader.rebalance.enable": "false"}, policies.Balance{}},
 	} {
 		s, err := NewBroker(row.set)
 		if err != nil || s.Balance != row.want {
@@ -42,17 +42,17 @@ func TestBalanceSettings(t *testing.T) {
 }
 
 func TestRebalanceSettings(t *testing.T) {
-	usual := replication.Rebalance{Fill: true, InternalFactor: 3, DefaultFactor: 3, Quiet: 30 * time.Second, Bytes: 1 << 30, BytesPerBroker: true}
-	with := func(change func(*replication.Rebalance)) replication.Rebalance { r := usual; change(&r); return r }
+	usual := policies.Rebalance{Fill: true, InternalFactor: 3, DefaultFactor: 3, Quiet: 30 * time.Second, Bytes: 1 << 30, BytesPerBroker: true}
+	with := func(change func(*policies.Rebalance)) policies.Rebalance { r := usual; change(&r); return r }
 	for _, row := range []struct {
 		key, value string
-		want       replication.Rebalance
+		want       policies.Rebalance
 	}{
 		{"num.partitions", "1", usual},
-		{"millrace.rebalance.enable", "false", replication.Rebalance{}},
-		{"millrace.rebalance.bytes", "5", with(func(r *replication.Rebalance) { r.Bytes, r.BytesPerBroker = 5, false })},
-		{"default.replication.factor", "1", with(func(r *replication.Rebalance) { r.InternalFactor, r.DefaultFactor = 1, 1 })},
-		{"offsets.topic.replication.factor", "5", with(func(r *replication.Rebalance) { r.InternalFactor = 5 })},
+		{"millrace.rebalance.enable", "false", policies.Rebalance{}},
+		{"millrace.rebalance.bytes", "5", with(func(r *policies.Rebalance) { r.Bytes, r.BytesPerBroker = 5, false })},
+		{"default.replication.factor", "1", with(func(r *policies.Rebalance) { r.InternalFactor, r.DefaultFactor = 1, 1 })},
+		{"offsets.topic.replication.factor", "5", with(func(r *policies.Rebalance) { r.InternalFactor = 5 })},
 	} {
 		s, err := NewBroker(map[string]string{row.key: row.value})
 		if err != nil || s.Rebalance != row.want {

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 const (
@@ -30,7 +30,7 @@ const (
 
 // compactionOf returns the compaction settings for a topic with that policy, or nil if the topic is
 // not compacted. The coordinators' topics always are.
-func compactionOf(topic *metadata.Topic, broker *Broker, policy replication.Policy) *log.Compaction {
+func compactionOf(topic *metadata.Topic, broker *Broker, policy policies.Topic) *log.Compaction {
 	get := func(name string) string { return topicValue(name, topic.Configs, broker) } // checked: it can be parsed
 	enabled := broker.text("log.cleaner.enable") == "true" && broker.Number("log.cleaner.threads") > 0
 	if !topic.HoldsState() && (!enabled || !slices.Contains(SplitList(get(protocol.CleanupPolicyKey)), "compact")) {
@@ -60,7 +60,7 @@ func compactionOf(topic *metadata.Topic, broker *Broker, policy replication.Poli
 }
 
 // Policy is [Broker.Policy] in a view, with the rules that depend on the cluster's level.
-func (d *Dynamic) Policy(view *metadata.View, topic *metadata.Topic) replication.Policy {
+func (d *Dynamic) Policy(view *metadata.View, topic *metadata.Topic) policies.Topic {
 	policy := d.At(view).Policy(topic)
 	if policy.Compaction != nil {
 		// Each replica compacts by itself, so all must drop these records while one may run 0.6.0.
@@ -81,8 +81,8 @@ func checkLags(configs map[string]string, broker *Broker) error {
 }
 
 // Cleaner returns the broker's compaction settings.
-func (s *Broker) Cleaner() replication.Cleaner {
-	return replication.Cleaner{
+func (s *Broker) Cleaner() policies.Cleaner {
+	return policies.Cleaner{
 		Interval: max(s.duration("log.cleaner.backoff.ms"), time.Millisecond), // 0 would keep a processor busy
 		Horizons: s.duration("millrace.cleaner.horizon.interval.ms"),
 		Rate:     s.Number("log.cleaner.io.max.bytes.per.second"),

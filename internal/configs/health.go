@@ -3,8 +3,8 @@ package configs
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 const (
@@ -13,8 +13,8 @@ const (
 )
 
 // Responses returns how the cluster responds to brokers that are impaired or down.
-func (s *Broker) Responses(view *metadata.View) replication.Responses {
-	responses := replication.Responses{AvoidImpaired: s.text(avoidImpairedKey) == "true"}
+func (s *Broker) Responses(view *metadata.View) policies.Responses {
+	responses := policies.Responses{AvoidImpaired: s.text(avoidImpairedKey) == "true"}
 
 	after := s.Number(replaceAfterKey)
 	if after >= 0 && s.Rebalance.Fill && !s.keepsOldReplacement(view) {

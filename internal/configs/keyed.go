@@ -8,8 +8,8 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -97,7 +97,7 @@ func (s *Broker) keyRetention(configs map[string]string) time.Duration {
 }
 
 // adaptToKeyExpiry changes the policy of a topic whose keys expire after a retention.
-func adaptToKeyExpiry(policy *replication.Policy, retention time.Duration) {
+func adaptToKeyExpiry(policy *policies.Topic, retention time.Duration) {
 	const (
 		segmentsPerRetention = 20
 		minSegmentAge        = 10 * time.Second

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -95,7 +95,7 @@ func EffectiveMinInSync(set, replicas int) int { return min(max(set, replicas/2+
 
 // Policy returns a topic's configuration as its logs need it. Nothing expires from a coordinator's
 // topic: a record there is valid until a newer one replaces it.
-func (s *Broker) Policy(topic *metadata.Topic) replication.Policy {
+func (s *Broker) Policy(topic *metadata.Topic) policies.Topic {
 	number := func(name string) int64 {
 		n, err := strconv.ParseInt(topicValue(name, topic.Configs, s), 10, 64)
 		if err != nil {
@@ -103,7 +103,7 @@ func (s *Broker) Policy(topic *metadata.Topic) replication.Policy {
 		}
 		return n
 	}
-	policy := replication.Policy{
+	policy := policies.Topic{
 		SegmentBytes: number("segment.bytes"),
 		SegmentAge:   milliseconds(number("segment.ms")),
 		Retention:    log.Retention{Age: s.retentionAge(topic.Configs), Bytes: number(protocol.RetentionBytesKey)},

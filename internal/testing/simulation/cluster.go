@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server"
@@ -131,8 +132,8 @@ func (n *node) kafkaAddress() string { return n.host() + ":9092" }
 func (n *node) String() string { return fmt.Sprintf("%s %d", cmp.Or(n.alias, "node"), n.id) }
 
 // policy translates the few topic configurations that the simulator uses.
-func policy(_ *metadata.View, t *metadata.Topic) replication.Policy {
-	p := replication.Policy{SegmentBytes: 1 << 30}
+func policy(_ *metadata.View, t *metadata.Topic) policies.Topic {
+	p := policies.Topic{SegmentBytes: 1 << 30}
 	if size, err := strconv.ParseInt(t.Configs["segment.bytes"], 10, 64); err == nil {
 		p.SegmentBytes = size
 	}
@@ -242,9 +243,9 @@ func (n *node) config(p *process, fsys vfs.FS) replication.Config {
 		RPCAddress: n.address(), KafkaAddress: n.kafkaAddress(), Join: list,
 		MetaStores: func(fsys vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(fsys, dir) },
 		Timings:    timings,
-		Cleaner:    func(*metadata.View) replication.Cleaner { return cleaner },
+		Cleaner:    func(*metadata.View) policies.Cleaner { return cleaner },
 		Policy:     policy,
-		Responses:  func(*metadata.View) replication.Responses { return replication.Responses{AvoidImpaired: true} },
+		Responses:  func(*metadata.View) policies.Responses { return policies.Responses{AvoidImpaired: true} },
 		Logger:     p.logger,
 		Fatal: func(err error) {
 			switch {

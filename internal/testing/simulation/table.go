@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -30,7 +31,7 @@ var (
 	// eagerly is how tableTopic and positionsTopic are compacted.
 	eagerly = log.Compaction{MaxLag: time.Second, DeleteRetention: 200 * time.Millisecond, MergeBytes: 2 << 10}
 	// cleaner has room for fewer keys than there are.
-	cleaner = replication.Cleaner{Interval: 300 * time.Millisecond, Horizons: time.Second, MapBytes: 256}
+	cleaner = policies.Cleaner{Interval: 300 * time.Millisecond, Horizons: time.Second, MapBytes: 256}
 )
 
 // row returns the record at an offset. A key is set, set again, deleted and never used again, so

@@ -15,7 +15,7 @@ var layers = [][]string{
 	{"segment", "internal/invariants", "internal/unsynced", "internal/fstype"},
 	{"log"},
 
-	slices.Concat(under("replication", "metadata"), under("replication/internal", "state/witness", "base/syncutil", "raftadapter/assumptions", "base/awake", "base/timing")),
+	slices.Concat(under("replication", "metadata", "policies"), under("replication/internal", "state/witness", "base/syncutil", "raftadapter/assumptions", "base/awake", "base/timing")),
 	under("replication/internal", "network/rpctls", "network/notices", "network/rounds", "raftadapter/timeouts", "raftadapter/suspend", "network/pipeline", "network/copyrate", "network/history", "health/clock", "health/verdict", "health/events"),
 	under("replication/internal", "network/transport", "state/metadb"),
 	under("replication/internal", "state/votes", "raftadapter/raftgroup"),
@@ -153,6 +153,8 @@ func objection(from, to string) string {
 		}
 	}
 	switch {
+	case goesUpFromInternal(from, to):
+		return "below internal, only the test rig and inprocess link the broker"
 	case withinAny(to, shared...), within(to, "github.com/twmb/franz-go"):
 		return ""
 	case withinAny(from, shared...):
@@ -207,6 +209,19 @@ func objection(from, to string) string {
 	return ""
 }
 
+// goesUpFromInternal reports whether a package below internal links server or replication, and does not exist
+// to run brokers. Two packages of replication do not count, since they hold only values. Nor does
+// server/admin, which is a client; the compiler lets only admin's own imports reach server/internal.
+func goesUpFromInternal(from, to string) bool {
+	runsBrokers := withinAny(from, "internal/testing", "internal/inprocess", toolsTest)
+	if !within(from, "internal") || runsBrokers {
+		return false
+	}
+
+	allowed := withinAny(to, "replication/metadata", "replication/policies", "server/admin", "server/internal")
+	return withinAny(to, "server", "replication") && !allowed
+}
+
 // icebergObjection returns why one package of the iceberg connector may not link another, or "".
 func icebergObjection(from, to string) string {
 	fromPart, fromRow := icebergPartOf(from)
@@ -246,9 +261,6 @@ func toolObjection(from, to string) string {
 		return "a tool imports only lower ones: move what two share to transfer"
 	case from == copier && !withinAny(to, "segment", "internal/archive", "internal/planted"):
 		return "the copier knows only batches, and the archive's pieces"
-	case within(to, "server") && !withinAny(to, "server/admin", "server/internal"):
-		// The compiler keeps a tool from server/internal, so it links only what admin imports of that.
-		return "a tool is a client, and links no broker"
 	}
 	return ""
 }
@@ -324,6 +336,8 @@ func TestImportRulesObject(t *testing.T) {
 		{"internal/tools/unlisted", "segment"},
 		{"internal/testing/lab", "testdata/oauthtest"},
 		{"server/admin", "replication"},
+		{"internal/configs", "replication"},
+		{"internal/tools/backup", "replication"},
 		{"client", "segment"},
 		{"internal/rules", "segment"},
 		{"internal/ops", "github.com/spf13/cobra"},

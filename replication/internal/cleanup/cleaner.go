@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -39,20 +40,6 @@ import (
 //
 // So a node that is short of space need not wait for the horizon, and needs no other's consent. It
 // compacts all that it has applied, however little that frees, and looks for more every second.
-
-// CleanerSettings say how a node compacts; zero values stand for the defaults.
-type CleanerSettings struct {
-	// Interval is the time between two rounds, in which all compacted partitions get a turn; 15 seconds.
-	Interval time.Duration
-	// Horizons is the least time between two clean horizons that a replica proposes; a minute.
-	Horizons time.Duration
-	// Rate bounds what is read and written together, in bytes a second; 128 MiB.
-	Rate int64
-	// MapBytes bounds the memory for keys, of all compactions together; see log.Cleaning. 128 MiB.
-	MapBytes int64
-	// Threads is how many logs are compacted at a time, beside one of an internal topic; 1.
-	Threads int
-}
 
 const (
 	defaultCleanerInterval = 15 * time.Second
@@ -85,7 +72,7 @@ type CleanerConfig struct {
 	Space    *diskspace.Tracker
 	Clock    *clock.Clock
 	// Settings returns the settings in force, and must not block. Nil stands for the defaults.
-	Settings func(*metadata.View) CleanerSettings
+	Settings func(*metadata.View) policies.Cleaner
 	Logger   *slog.Logger
 	// Fatal is called when the disk can no longer be trusted.
 	Fatal func(error)
@@ -137,12 +124,12 @@ func NewCleaner(config CleanerConfig) *Cleaner {
 }
 
 // settings returns the settings in force, with the defaults filled in.
-func (c *Cleaner) settings() CleanerSettings {
-	var s CleanerSettings
+func (c *Cleaner) settings() policies.Cleaner {
+	var s policies.Cleaner
 	if c.config.Settings != nil {
 		s = c.config.Settings(c.config.Policies.meta.View())
 	}
-	return CleanerSettings{
+	return policies.Cleaner{
 		Interval: cmp.Or(s.Interval, defaultCleanerInterval), Horizons: cmp.Or(s.Horizons, defaultHorizons),
 		Rate: cmp.Or(s.Rate, defaultCleanerRate), MapBytes: cmp.Or(s.MapBytes, defaultCleanerMap),
 		Threads: max(s.Threads, 1),
@@ -210,7 +197,7 @@ func (c *Cleaner) enqueue(p *replica.Replica, kind topicKind, policy log.Compact
 func (c *Cleaner) admit() (jobs []compaction) {
 	settings := c.settings()
 	for kind := range topicKinds {
-		allowed := settings.allowanceOf(kind)
+		allowed := allowanceOf(settings, kind)
 		if c.volume.Short {
 			// The reserve has room for few unfinished segments.
 			allowed.threads = 1
@@ -331,7 +318,7 @@ func (c *Cleaner) compact(ctx context.Context, job compaction) (backoff time.Dur
 			if c.limit(p) < 0 {
 				return errServesSnapshot
 			}
-			if job.mapBytes > c.settings().allowanceOf(job.kind).bytesEach {
+			if job.mapBytes > allowanceOf(c.settings(), job.kind).bytesEach {
 				return errMapTooLarge
 			}
 			// The policy is confirmed only here, once it is known that there is work, and up to

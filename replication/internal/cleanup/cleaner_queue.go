@@ -4,6 +4,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // topicKind says in which queue a log waits for compaction. Internal topics have their own, because
@@ -34,7 +35,7 @@ type allowance struct {
 }
 
 // allowanceOf divides the threads and the memory for keys.
-func (s CleanerSettings) allowanceOf(kind topicKind) allowance {
+func allowanceOf(s policies.Cleaner, kind topicKind) allowance {
 	internal := s.MapBytes / internalMapShare
 	if kind == internalTopic {
 		return allowance{threads: 1, bytes: internal, bytesEach: internal}

@@ -1,14 +1,18 @@
 package cleanup
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/millrace/millrace/replication/policies"
+)
 
 func TestAllThreadsTogetherKeepToTheMemoryForKeys(t *testing.T) {
 	for threads := 1; threads <= 16; threads++ {
-		settings := CleanerSettings{Threads: threads, MapBytes: defaultCleanerMap}
+		settings := policies.Cleaner{Threads: threads, MapBytes: defaultCleanerMap}
 
 		total := int64(0)
 		for kind := range topicKinds {
-			allowed := settings.allowanceOf(kind)
+			allowed := allowanceOf(settings, kind)
 			total += int64(allowed.threads) * allowed.bytesEach
 		}
 

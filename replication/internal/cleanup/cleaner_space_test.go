@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -26,9 +27,9 @@ type smallTable struct {
 	writes uint64
 }
 
-func compactedPolicy(*metadata.Topic) replica.Policy {
+func compactedPolicy(*metadata.Topic) policies.Topic {
 	compaction := &log.Compaction{DirtyRatio: 0.5, DeleteRetention: 24 * time.Hour, MergeBytes: 1 << 30}
-	return replica.Policy{SegmentBytes: 1 << 30, Compaction: compaction}
+	return policies.Topic{SegmentBytes: 1 << 30, Compaction: compaction}
 }
 
 // onSmallTable runs a test in virtual time, with one node for each size in MiB. Node 1 leads.

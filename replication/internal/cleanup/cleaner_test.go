@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -31,8 +32,8 @@ type compacted struct {
 func newCompacted(t *testing.T, nodes int, retention time.Duration) *compacted {
 	c := &compacted{Cluster: hosttest.NewWithTimings(t, nodes, raftutil.Timings{})}
 	for _, n := range c.Nodes {
-		c.Policy = func(*metadata.Topic) replica.Policy {
-			return replica.Policy{SegmentBytes: 700 * int64(n.ID), Compaction: &log.Compaction{MaxLag: time.Second, DeleteRetention: retention, MergeBytes: 4 << 10}}
+		c.Policy = func(*metadata.Topic) policies.Topic {
+			return policies.Topic{SegmentBytes: 700 * int64(n.ID), Compaction: &log.Compaction{MaxLag: time.Second, DeleteRetention: retention, MergeBytes: 4 << 10}}
 		}
 		n.Stop()
 		n.Start()
@@ -260,8 +261,8 @@ func TestLeaderRepeatsWhatFollowerHasCompacted(t *testing.T) {
 		_, err := testutil.Await(t.Context(), replica.Inspect(p).Propose(t.Context(), term, segment.EncodeHorizon(0, segment.Horizon{Through: p.Log().LastIndex()})))
 		testutil.Must(t, err)
 
-		c.Policy = func(*metadata.Topic) replica.Policy {
-			return replica.Policy{SegmentBytes: 1000, Compaction: &log.Compaction{}}
+		c.Policy = func(*metadata.Topic) policies.Topic {
+			return policies.Topic{SegmentBytes: 1000, Compaction: &log.Compaction{}}
 		}
 		follower.FS.Inject(crashfs.Fault{Op: crashfs.OpCreate, PathContains: ".idx", Do: func() { // it rolls, amid the entries
 			c.Network.Drop("broker3", "broker1")

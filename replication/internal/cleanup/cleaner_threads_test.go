@@ -9,13 +9,12 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/internal/cleanup"
 	"github.com/millrace/millrace/replication/internal/host"
-	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -31,14 +30,14 @@ type busyCleaner struct {
 func newBusyCleaner(t *testing.T, threads int64) *busyCleaner {
 	c := &busyCleaner{Cluster: hosttest.NewWithTimings(t, 1, raftutil.Timings{})}
 	c.threads.Store(threads)
-	c.Policy = func(*metadata.Topic) replica.Policy {
-		return replica.Policy{Compaction: &log.Compaction{MaxLag: time.Second}}
+	c.Policy = func(*metadata.Topic) policies.Topic {
+		return policies.Topic{Compaction: &log.Compaction{MaxLag: time.Second}}
 	}
 
 	c.Nodes[0].Stop()
 	testutil.Must(t, c.Nodes[0].TryStart(func(config *host.Config) {
-		config.Cleaner = func(*metadata.View) cleanup.CleanerSettings {
-			return cleanup.CleanerSettings{Interval: time.Second, Horizons: time.Second, Threads: int(c.threads.Load())}
+		config.Cleaner = func(*metadata.View) policies.Cleaner {
+			return policies.Cleaner{Interval: time.Second, Horizons: time.Second, Threads: int(c.threads.Load())}
 		}
 	}))
 	c.AwaitReady()

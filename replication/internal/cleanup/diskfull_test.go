@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -205,8 +206,8 @@ func TestVolumeThatOthersFill(t *testing.T) {
 		"retention after an election": func(c *hosttest.Cluster, topic *metadata.Topic) {
 			c.Nodes[0].Stop()
 			c.RetentionInterval = time.Second
-			c.Policy = func(*metadata.Topic) replica.Policy {
-				return replica.Policy{SegmentBytes: 1 << 30, Delete: true, Retention: log.Retention{Age: time.Second, Bytes: -1}}
+			c.Policy = func(*metadata.Topic) policies.Topic {
+				return policies.Topic{SegmentBytes: 1 << 30, Delete: true, Retention: log.Retention{Age: time.Second, Bytes: -1}}
 			}
 			c.Nodes[0].Start()
 		},

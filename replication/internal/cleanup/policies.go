@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // Policies gives retention and compaction the topics' configurations.
@@ -25,14 +26,14 @@ type Policies struct {
 	meta Metadata
 	// of takes a topic and the view that it came from: an old topic under new defaults would be a
 	// policy that no operator has set.
-	of     func(*metadata.View, *metadata.Topic) replica.Policy
+	of     func(*metadata.View, *metadata.Topic) policies.Topic
 	logger *slog.Logger
 
 	unconfirmed atomic.Bool // the last confirmation failed, which has been logged
 }
 
 // NewPolicies returns the policies that of derives from the metadata.
-func NewPolicies(meta Metadata, of func(*metadata.View, *metadata.Topic) replica.Policy, logger *slog.Logger) *Policies {
+func NewPolicies(meta Metadata, of func(*metadata.View, *metadata.Topic) policies.Topic, logger *slog.Logger) *Policies {
 	return &Policies{meta: meta, of: of, logger: logger}
 }
 

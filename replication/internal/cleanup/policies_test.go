@@ -8,28 +8,27 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/internal/cleanup"
 	"github.com/millrace/millrace/replication/internal/host"
-	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // removing is a cluster whose third node has the only replica of a table, of which half is
 // outdated. The policy holds unless keep says otherwise.
-func removing(t *testing.T, policy replica.Policy, keep func(*metadata.View) bool) (c *compacted, start func()) {
+func removing(t *testing.T, policy policies.Topic, keep func(*metadata.View) bool) (c *compacted, start func()) {
 	c = &compacted{Cluster: hosttest.NewWithTimings(t, 3, raftutil.Timings{})}
 	start = func() {
 		testutil.Must(t, c.Nodes[2].TryStart(func(config *host.Config) {
 			config.RetentionInterval = time.Second
-			config.Cleaner = func(*metadata.View) cleanup.CleanerSettings {
-				return cleanup.CleanerSettings{Interval: time.Second, Horizons: time.Second}
+			config.Cleaner = func(*metadata.View) policies.Cleaner {
+				return policies.Cleaner{Interval: time.Second, Horizons: time.Second}
 			}
-			config.Policy = func(view *metadata.View, _ *metadata.Topic) replica.Policy {
+			config.Policy = func(view *metadata.View, _ *metadata.Topic) policies.Topic {
 				if keep(view) {
-					return replica.Policy{}
+					return policies.Topic{}
 				}
 				return policy
 			}
@@ -48,7 +47,7 @@ func removing(t *testing.T, policy replica.Policy, keep func(*metadata.View) boo
 // leads a partition all the time, is cut off; and then it starts with that old metadata.
 func TestNothingIsRemovedByAnOldPolicy(t *testing.T) {
 	const due = 20 * time.Second
-	for name, policy := range map[string]replica.Policy{
+	for name, policy := range map[string]policies.Topic{
 		"retention":  {Delete: true, Retention: log.Retention{Age: due, Bytes: -1}},
 		"compaction": {Compaction: &log.Compaction{MaxLag: due}},
 	} {
@@ -88,7 +87,7 @@ func TestNothingIsRemovedByAnOldPolicy(t *testing.T) {
 func TestCompactionEndsWithItsPolicy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var keep atomic.Bool
-		c, _ := removing(t, replica.Policy{Compaction: &log.Compaction{MaxLag: 2 * time.Second}}, func(*metadata.View) bool { return keep.Load() })
+		c, _ := removing(t, policies.Topic{Compaction: &log.Compaction{MaxLag: 2 * time.Second}}, func(*metadata.View) bool { return keep.Load() })
 		c.Nodes[2].FS.Inject(crashfs.Fault{Op: crashfs.OpCreate, PathContains: "00000000000000000000.log", Do: func() { keep.Store(true) }})
 		c.until("a compaction", keep.Load)
 		if time.Sleep(time.Second); !c.have(10, 3) {

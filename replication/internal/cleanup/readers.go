@@ -7,6 +7,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -28,7 +29,7 @@ type Expiry struct {
 }
 
 // ExpiryOf returns what has expired in a log, or false if nothing has.
-func ExpiryOf(id transport.GroupID, l *log.Log, policy replica.Policy, now time.Time) (_ Expiry, found bool) {
+func ExpiryOf(id transport.GroupID, l *log.Log, policy policies.Topic, now time.Time) (_ Expiry, found bool) {
 	e := Expiry{ID: id, Start: l.StartOffset()}
 	e.End, _ = l.Expired(policy.Retention, now, l.LastIndex())
 	if e.End <= e.Start {
@@ -47,7 +48,7 @@ func ExpiryOf(id transport.GroupID, l *log.Log, policy replica.Policy, now time.
 // trim is what one check of retention is to do in a partition.
 type trim struct {
 	replica *replica.Replica
-	policy  replica.Policy
+	policy  policies.Topic
 	// needed is the first offset that the archive or a reader still needs.
 	needed segment.Offset
 }

@@ -11,14 +11,15 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // keptForADay is a replica with one record, which expires after a day.
 func keptForADay(t *testing.T) (*host.Host, *replica.Replica) {
 	t.Helper()
 	c := hosttest.New(t, 1)
-	c.Policy = func(*metadata.Topic) replica.Policy {
-		return replica.Policy{SegmentBytes: 1 << 20, Delete: true, Retention: log.Retention{Age: 24 * time.Hour, Bytes: -1}}
+	c.Policy = func(*metadata.Topic) policies.Topic {
+		return policies.Topic{SegmentBytes: 1 << 20, Delete: true, Retention: log.Retention{Age: 24 * time.Hour, Bytes: -1}}
 	}
 	c.Nodes[0].Stop() // it starts with the policy
 	c.Nodes[0].Start()
@@ -88,8 +89,8 @@ func TestRetentionOfANode(t *testing.T) {
 			n.Stop()
 		}
 		c.RetentionInterval = 10 * time.Millisecond
-		c.Policy = func(topic *metadata.Topic) replica.Policy {
-			return replica.Policy{SegmentBytes: 1 << 20, Delete: topic.Name != "kept", Retention: log.Retention{Age: 0, Bytes: -1}}
+		c.Policy = func(topic *metadata.Topic) policies.Topic {
+			return policies.Topic{SegmentBytes: 1 << 20, Delete: topic.Name != "kept", Retention: log.Retention{Age: 0, Bytes: -1}}
 		}
 		for _, n := range c.Nodes {
 			n.Start()

@@ -10,11 +10,11 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -35,8 +35,8 @@ type smallVolumes struct {
 func onVolumes(t *testing.T, retention log.Retention, sizes []int64, test func(*smallVolumes)) {
 	retain := func(c *smallVolumes) {
 		c.retention.Store(&retention)
-		c.Policy = func(*metadata.Topic) replica.Policy {
-			return replica.Policy{SegmentBytes: 1 << 30, Delete: true, Retention: *c.retention.Load()}
+		c.Policy = func(*metadata.Topic) policies.Topic {
+			return policies.Topic{SegmentBytes: 1 << 30, Delete: true, Retention: *c.retention.Load()}
 		}
 	}
 	onVolumesWith(t, sizes, retain, test)

@@ -8,10 +8,10 @@ import (
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/host"
-	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 func monthAhead(config *host.Config) {
@@ -21,8 +21,8 @@ func monthAhead(config *host.Config) {
 // keptFor makes the nodes that start from now on check each second for records of some age.
 func keptFor(c *hosttest.Cluster, age time.Duration) {
 	c.RetentionInterval = time.Second
-	c.Policy = func(*metadata.Topic) replica.Policy {
-		return replica.Policy{SegmentBytes: 1 << 20, Delete: true, Retention: log.Retention{Age: age, Bytes: -1}}
+	c.Policy = func(*metadata.Topic) policies.Topic {
+		return policies.Topic{SegmentBytes: 1 << 20, Delete: true, Retention: log.Retention{Age: age, Bytes: -1}}
 	}
 }
 

@@ -16,10 +16,10 @@ import (
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/repair/offline"
-	"github.com/millrace/millrace/replication/internal/repair/scrub"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -95,7 +95,7 @@ func requireNamed(n *hosttest.Node, path string) {
 func TestBlockedFileIsNotCorrupt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.NewSmallSegments(t, 3)
-		c.Scrub = scrub.Scrub{Interval: time.Second, Rate: 1 << 30}
+		c.Scrub = policies.Scrub{Interval: time.Second, Rate: 1 << 30}
 		n, topic := c.Nodes[2], c.CreateOn("orders", 1, 2, 3)
 		c.ProduceMany(topic, 0, blockedValues)
 		c.AwaitEqualLogs(topic, 0, blockedValues, 1, 2, 3)

@@ -9,16 +9,13 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/internal/cleanup"
-	"github.com/millrace/millrace/replication/internal/election/handover"
-	"github.com/millrace/millrace/replication/internal/health/monitor"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/rpctls"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
-	"github.com/millrace/millrace/replication/internal/placement/balancer"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/internal/repair/scrub"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -86,7 +83,7 @@ type Config struct {
 	ClockPause time.Duration
 	// Policy says when a topic's logs roll and what they keep; the view has the defaults. If nil,
 	// segments have the topic's segment.bytes and everything is kept.
-	Policy func(*metadata.View, *metadata.Topic) replica.Policy
+	Policy func(*metadata.View, *metadata.Topic) policies.Topic
 	// RetentionInterval is how often retention checks for expired records; 5 minutes if 0.
 	RetentionInterval time.Duration
 	// RetentionWait is how long trims keep files for a member that acknowledges nothing; it then
@@ -101,7 +98,7 @@ type Config struct {
 	// is called often and must not block. If nil, only each log's count of producers is bounded.
 	ProducerMemory func(*metadata.View) int64
 	// Cleaner says how logs are compacted. It is called often and must not block; may be nil.
-	Cleaner func(*metadata.View) cleanup.CleanerSettings
+	Cleaner func(*metadata.View) policies.Cleaner
 	// Archive may be nil. Tiered topics then keep all their records on the disks.
 	Archive Archive
 	// Readers is asked about expired records, and TombstoneReaders about expired tombstones. Either may be
@@ -128,14 +125,14 @@ type Config struct {
 	// seconds if 0.
 	LookInterval time.Duration
 	// Scrub says how often all replicas are verified; never with the zero value.
-	Scrub scrub.Scrub
+	Scrub policies.Scrub
 	// Balance says when leadership returns to preferred replicas; never with the zero value.
-	Balance handover.Balance
+	Balance policies.Balance
 	// Rebalance says which replicas move without a command; none with the zero value.
-	Rebalance balancer.Rebalance
+	Rebalance policies.Rebalance
 	// Responses says how the cluster responds to sick brokers, and replaces Rebalance.ReplaceAfter. It
 	// must not block. If nil, the node measures nothing, and no broker is ever impaired.
-	Responses func(*metadata.View) monitor.Settings
+	Responses func(*metadata.View) policies.Responses
 	// Observer is told what the partitions do; may be nil.
 	Observer replica.Observer
 	// Logger is required.
@@ -153,9 +150,9 @@ const (
 )
 
 // policy returns the policy of a topic, which must come from the view.
-func (h *Host) policy(view *metadata.View, topic *metadata.Topic) replica.Policy {
+func (h *Host) policy(view *metadata.View, topic *metadata.Topic) policies.Topic {
 	if h.config.Policy == nil {
-		return replica.Policy{SegmentBytes: segmentBytes(topic)}
+		return policies.Topic{SegmentBytes: segmentBytes(topic)}
 	}
 	return h.config.Policy(view, topic)
 }

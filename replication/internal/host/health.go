@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/health/monitor"
 	"github.com/millrace/millrace/replication/internal/health/verdict"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // newMonitor builds the node's health monitor.
@@ -15,7 +16,9 @@ func (h *Host) newMonitor() *monitor.Monitor {
 	c := &h.config
 	settings := c.Responses
 	if settings == nil {
-		settings = func(*metadata.View) monitor.Settings { return monitor.Settings{ReplaceAfter: c.Rebalance.ReplaceAfter} }
+		settings = func(*metadata.View) policies.Responses {
+			return policies.Responses{ReplaceAfter: c.Rebalance.ReplaceAfter}
+		}
 	}
 
 	return monitor.New(monitor.Config{

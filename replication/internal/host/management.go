@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/repair/recovery"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -81,14 +82,14 @@ func (h *Host) wireManagement() {
 
 // cachedPolicy returns a function for a topic's current policy. It keeps its recent results, because
 // the store asks several times for each partition, and opens those of several topics at once.
-func (h *Host) cachedPolicy() func(*metadata.Topic) replica.Policy {
+func (h *Host) cachedPolicy() func(*metadata.Topic) policies.Topic {
 	type result struct {
 		viewIndex uint64
 		topic     *metadata.Topic
-		policy    replica.Policy
+		policy    policies.Topic
 	}
 	var recent [256]atomic.Pointer[result]
-	return func(topic *metadata.Topic) replica.Policy {
+	return func(topic *metadata.Topic) policies.Topic {
 		slot := &recent[topic.ID[0]]
 		r := slot.Load()
 		view := h.Meta.View()

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // rebuildRate copies a partition to an empty broker that is 40 ms away, with no producers, and returns the
@@ -23,7 +24,7 @@ func rebuildRate(t *testing.T, segmentBytes, setRate int64) (rate float64) {
 
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.NewWithTimings(t, 2, testutil.SteadyTimings)
-		c.Policy = func(*metadata.Topic) replica.Policy { return replica.Policy{SegmentBytes: segmentBytes} }
+		c.Policy = func(*metadata.Topic) policies.Topic { return policies.Topic{SegmentBytes: segmentBytes} }
 		setRoundTrip(c, c.Nodes[1], 40*time.Millisecond, 64<<20)
 		for _, n := range c.Nodes {
 			n.Stop()

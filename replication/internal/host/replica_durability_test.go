@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -21,8 +22,8 @@ func TestDurabilityOfATopic(t *testing.T) {
 		c := hosttest.New(t, 1)
 		n := c.Nodes[0]
 		n.Stop()
-		c.Policy = func(topic *metadata.Topic) replica.Policy {
-			policy := replica.Policy{SegmentBytes: 1 << 20}
+		c.Policy = func(topic *metadata.Topic) policies.Topic {
+			policy := policies.Topic{SegmentBytes: 1 << 20}
 			if topic.Configs["millrace.durability"] == "replicated" {
 				policy.FlushInterval = time.Hour
 			}
@@ -80,8 +81,8 @@ func TestFlushOfALostReplica(t *testing.T) {
 		c := hosttest.New(t, 1)
 		n := c.Nodes[0]
 		n.Stop()
-		c.Policy = func(topic *metadata.Topic) replica.Policy {
-			policy := replica.Policy{SegmentBytes: 1 << 20}
+		c.Policy = func(topic *metadata.Topic) policies.Topic {
+			policy := policies.Topic{SegmentBytes: 1 << 20}
 			if topic.Configs["millrace.durability"] != "fsync" {
 				policy.FlushInterval = time.Hour
 			}

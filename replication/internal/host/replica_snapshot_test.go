@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // TestSeedsOfANode: a broker that was away while retention ran, for longer than it is
@@ -27,8 +28,8 @@ func TestSeedsOfANode(t *testing.T) {
 				c.Produce(topic, p, 1)
 			}
 		}
-		c.Policy = func(*metadata.Topic) replica.Policy {
-			return replica.Policy{SegmentBytes: 4 << 10, Delete: true, Retention: log.Retention{Age: -1, Bytes: 8 << 10}}
+		c.Policy = func(*metadata.Topic) policies.Topic {
+			return policies.Topic{SegmentBytes: 4 << 10, Delete: true, Retention: log.Retention{Age: -1, Bytes: 8 << 10}}
 		}
 		c.RetentionInterval, c.RetentionWait = 10*time.Millisecond, 50*time.Millisecond
 		for _, n := range c.Nodes {

@@ -11,13 +11,13 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/replication/internal/health/monitor"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // slowCluster is three nodes with the default timeouts, of which some have slow disks.
@@ -51,7 +51,7 @@ func (c slowCluster) startAll() {
 	for _, n := range c.Nodes {
 		starts.Go(func() {
 			err := n.TryStart(func(config *host.Config) {
-				config.Responses = func(*metadata.View) monitor.Settings { return monitor.Settings{AvoidImpaired: true} }
+				config.Responses = func(*metadata.View) policies.Responses { return policies.Responses{AvoidImpaired: true} }
 			})
 			if err != nil {
 				c.Error(err)

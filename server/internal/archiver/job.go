@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -31,7 +32,7 @@ type job struct {
 	upload  *upload
 	report  report // as of the job's creation, without an entry
 	topic   *metadata.Topic
-	policy  *replication.Policy
+	policy  *policies.Topic
 	replica *replication.Partition
 	log     *log.Log
 	stable  int64 // the offset to reach

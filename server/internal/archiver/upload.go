@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 const (
@@ -73,7 +74,7 @@ func (u *upload) newJobs(view *metadata.View, r uploadRequest) []*job {
 	return jobs
 }
 
-func (u *upload) newJob(t *metadata.Topic, partition int32, policy *replication.Policy) (_ *job, leads bool) {
+func (u *upload) newJob(t *metadata.Topic, partition int32, policy *policies.Topic) (_ *job, leads bool) {
 	replica, runs := u.broker.Host.Partition(t.ID, partition)
 	if !runs {
 		return nil, false

@@ -3,7 +3,6 @@ package handover
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"github.com/millrace/millrace/replication/internal/election/leaders"
 	"github.com/millrace/millrace/replication/internal/election/priority"
@@ -11,17 +10,9 @@ import (
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
-
-// Balance says when leadership returns to preferred replicas.
-type Balance struct {
-	// Interval is how often a leader checks; 0: never.
-	Interval time.Duration
-	// Percentage of the partitions of which a broker is the preferred leader may be led
-	// by others before anything is moved to it.
-	Percentage int
-}
 
 // Replicas are the replicas that run on this node.
 type Replicas interface {
@@ -61,7 +52,7 @@ type Config struct {
 	// RankChanges signal when this broker's rank may have become worse. So does [Mover.Wake].
 	RankChanges []Watcher
 	Order       *priority.Order
-	Balance     Balance
+	Balance     policies.Balance
 	// CorruptOn asks a node whether its replica is corrupt.
 	CorruptOn func(context.Context, metadata.NodeID, transport.GroupID) bool
 	// LoadingOn asks a node whether its replica could not serve clients yet. It is optional.

@@ -6,18 +6,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/replication/internal/election/handover"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // TestBalanceAfterRestart: a broker that was killed and comes back under load leads
 // again what it should, and no write fails for it but with an error after which it is
 // certain not to be there.
 func TestBalanceAfterRestart(t *testing.T) {
-	c := hosttest.NewBalancing(t, 3, testutil.QuickTimings, handover.Balance{Interval: 50 * time.Millisecond})
+	c := hosttest.NewBalancing(t, 3, testutil.QuickTimings, policies.Balance{Interval: 50 * time.Millisecond})
 	topic := c.Create("orders", 6)
 	for p := range int32(6) {
 		c.AwaitLedBy(topic, p, metadata.NodeID(1+p%3))

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/replication/internal/health/monitor"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
@@ -15,6 +14,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // TestEveryWayOfLosingALeaderPassesOverADrainedBroker: node 2 is next in the order of the replicas,
@@ -114,7 +114,7 @@ func TestMetadataStaysWithTheOnlyBrokerThatReachesAll(t *testing.T) {
 		for _, n := range c.Nodes {
 			n.Stop()
 			testutil.Must(t, n.TryStart(func(config *host.Config) {
-				config.Responses = func(*metadata.View) monitor.Settings { return monitor.Settings{AvoidImpaired: true} }
+				config.Responses = func(*metadata.View) policies.Responses { return policies.Responses{AvoidImpaired: true} }
 			}))
 		}
 		c.AwaitReady()

@@ -9,13 +9,13 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/replication/internal/health/monitor"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // workedRound is how soon the cluster must have responded.
@@ -25,7 +25,7 @@ const workedRound = 15 * time.Second
 func startCluster(t *testing.T, avoid bool, partitions int, changes ...func(*host.Config)) (*hosttest.Cluster, *metadata.Topic) {
 	c := hosttest.NewWithTimings(t, 3, raftutil.Timings{})
 	changes = append(changes, func(config *host.Config) {
-		config.Responses = func(*metadata.View) monitor.Settings { return monitor.Settings{AvoidImpaired: avoid} }
+		config.Responses = func(*metadata.View) policies.Responses { return policies.Responses{AvoidImpaired: avoid} }
 	})
 	for _, n := range c.Nodes {
 		n.Stop()
@@ -213,7 +213,7 @@ func TestFullBrokerComparesClocksOverASlowLink(t *testing.T) {
 		for _, n := range c.Nodes {
 			n.FS.SetFree(1 << 30)
 			testutil.Must(t, n.TryStart(func(config *host.Config) {
-				config.Responses = func(*metadata.View) monitor.Settings { return monitor.Settings{} }
+				config.Responses = func(*metadata.View) policies.Responses { return policies.Responses{} }
 				if n != full {
 					config.WallClock = func() time.Time { return time.Now().Add(time.Duration(drift.Load())) }
 				}

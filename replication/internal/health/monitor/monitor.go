@@ -25,6 +25,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -49,14 +50,6 @@ type Metadata interface {
 	Voters() []metadata.NodeID
 }
 
-// Settings say how the cluster responds to a verdict.
-type Settings struct {
-	// AvoidImpaired keeps leaderships and new replicas away from impaired brokers.
-	AvoidImpaired bool
-	// ReplaceAfter is how long a broker must be down until it is gone; 0: never.
-	ReplaceAfter time.Duration
-}
-
 // Config is what a Monitor needs of its node. The functions must not block.
 type Config struct {
 	Node    metadata.NodeID
@@ -72,7 +65,7 @@ type Config struct {
 	Known func() verdict.Facts
 	// Appended returns how many bytes the node has appended since its start.
 	Appended func() int64
-	Settings func(*metadata.View) Settings
+	Settings func(*metadata.View) policies.Responses
 	Logger   *slog.Logger
 }
 

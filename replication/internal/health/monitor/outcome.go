@@ -8,18 +8,19 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/health/verdict"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // outcome is the result of one round. It is immutable.
 type outcome struct {
 	verdict  verdict.Verdict
-	settings Settings
+	settings policies.Responses
 	// avoided says since when each broker has been avoided.
 	avoided map[metadata.NodeID]time.Time
 }
 
 // publish replaces the outcome, and logs what has changed.
-func (m *Monitor) publish(v verdict.Verdict, settings Settings) {
+func (m *Monitor) publish(v verdict.Verdict, settings policies.Responses) {
 	before := m.outcome.Load()
 	if planted.RandomVerdicts {
 		v = randomize(v, before.verdict)

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/replication/internal/health/monitor"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // atOnce is far less than the time between two rounds.
@@ -30,7 +30,7 @@ func startPair(t *testing.T, level metadata.Level, measure bool) (first, second 
 		testutil.Must(t, n.TryStart(func(config *host.Config) {
 			config.Version = metadata.JoinVersion("test", level)
 			if measure {
-				config.Responses = func(*metadata.View) monitor.Settings { return monitor.Settings{} }
+				config.Responses = func(*metadata.View) policies.Responses { return policies.Responses{} }
 			}
 		}))
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -84,7 +85,7 @@ type Config struct {
 	// Startup is passed by the Reconciler once the metadata has caught up.
 	Startup *StartupBarrier
 	// Policy returns the policy of a topic, with the defaults of the view.
-	Policy func(*metadata.View, *metadata.Topic) replica.Policy
+	Policy func(*metadata.View, *metadata.Topic) policies.Topic
 	// Replica holds the settings that all replicas share. The Reconciler adds those of each one.
 	// Replica.OnReclaimable is also called once for each started replica.
 	Replica replica.Config
@@ -310,7 +311,7 @@ func (r *Reconciler) applyAssignments(topics []*metadata.Topic) {
 
 // applyPolicies passes the topics' configuration to the running replicas.
 func (r *Reconciler) applyPolicies(view *metadata.View, topics []*metadata.Topic) {
-	policies := map[*metadata.Topic]replica.Policy{}
+	policies := map[*metadata.Topic]policies.Topic{}
 	for p, topic := range r.config.Replicas.OfTopics(topics) {
 		if _, known := policies[topic]; !known {
 			policies[topic] = r.config.Policy(view, topic)

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -264,7 +265,7 @@ func TestReplacementSurvivesCrashes(t *testing.T) {
 // disk's fault: only that replica stops, another one leads, and it is replaced.
 func TestLostWhileItLeads(t *testing.T) {
 	c := hosttest.New(t, 3)
-	c.Policy = func(*metadata.Topic) replica.Policy { return replica.Policy{SegmentBytes: 4 << 10} }
+	c.Policy = func(*metadata.Topic) policies.Topic { return policies.Topic{SegmentBytes: 4 << 10} }
 	for _, n := range c.Nodes {
 		n.Stop()
 		n.Start()

@@ -7,61 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
-
-// Policy is the part of a topic's configuration that its logs need.
-type Policy struct {
-	// SegmentBytes is the size in bytes at which a segment is rolled (segment.bytes).
-	SegmentBytes int64
-	// SegmentAge is the age at which a segment is rolled (segment.ms), or 0 for never.
-	SegmentAge time.Duration
-	// SegmentJitter is the most that is randomly subtracted from that age (segment.jitter.ms).
-	SegmentJitter time.Duration
-	// FlushInterval is the longest time from a record's acknowledgement to its sync
-	// (millrace.durability=replicated and flush.ms). With 0 the sync comes first.
-	FlushInterval time.Duration
-	// Delete enables the removal of old records according to Retention (cleanup.policy).
-	Delete bool
-	// Retention says which records are kept (retention.ms and retention.bytes).
-	Retention log.Retention
-	// ReaderWait is 0 unless nobody has chosen Retention.Age. Records that a known reader has yet to
-	// finish then stay up to this age.
-	ReaderWait time.Duration
-	// Compaction is nil unless the topic is compacted (cleanup.policy).
-	Compaction *log.Compaction
-	// Local is nil unless the topic is tiered. It then says which records stay on the disks
-	// (local.retention.ms and local.retention.bytes), and the archive applies Retention.
-	Local *log.Retention
-	// Importing lets Local go by timestamps alone, or years of records would have to fit on the disks.
-	Importing bool
-}
-
-// ExpiredLocally is log.Log.Expired for Local, which must not be nil.
-func (p Policy) ExpiredLocally(l *log.Log, now time.Time, through segment.Index) (start segment.Offset, held bool) {
-	if p.Importing {
-		return l.ExpiredByTimestamp(*p.Local, now, through)
-	}
-	return l.Expired(*p.Local, now, through)
-}
-
-// WithoutAgeLimits returns the policy with only its limits of size, which need no clock.
-func (p Policy) WithoutAgeLimits() Policy {
-	p.Retention.Age = -1
-	p.ReaderWait = 0
-	if p.Local != nil {
-		p.Local = &log.Retention{Age: -1, Bytes: p.Local.Bytes}
-	}
-	return p
-}
-
-// Unconditional returns the retention that waits for no reader.
-func (p Policy) Unconditional() log.Retention {
-	if p.ReaderWait == 0 {
-		return p.Retention
-	}
-	return log.Retention{Age: p.ReaderWait, Bytes: p.Retention.Bytes}
-}
 
 // retentionState is what ApplyRetention remembers between calls.
 type retentionState struct {
@@ -82,14 +30,14 @@ func (s *retentionState) isProposed(start segment.Offset) bool {
 //
 // Records expire whether or not every member has them; only their files wait (see Reclaim). It
 // returns the member for which files have been kept since the previous call, if any.
-func (p *Replica) ApplyRetention(policy Policy, now time.Time, needed segment.Offset) (waitsFor raft.ServerID, waiting bool) {
+func (p *Replica) ApplyRetention(policy policies.Topic, now time.Time, needed segment.Offset) (waitsFor raft.ServerID, waiting bool) {
 	role := p.Leadership()
 	if !role.Ready {
 		return "", false
 	}
 
 	l := p.Log()
-	start := policy.logStart(l, now, needed)
+	start := policy.LogStart(l, now, needed)
 	through, slowest := p.acknowledged(role.Term)
 	freesFiles := l.Trimmable(through) || l.BeginsBeyondTrims(through)
 	if (start > l.StartOffset() || freesFiles) && !p.retention.isProposed(start) {
@@ -105,18 +53,18 @@ func (p *Replica) ApplyRetention(policy Policy, now time.Time, needed segment.Of
 }
 
 // RollIfDue has all replicas seal their active segment, if this one leads and the segment has reached
-// the policy's rollAge. It does not block; the next call retries if the roll does not succeed.
+// the policy's RollAge. It does not block; the next call retries if the roll does not succeed.
 //
 // A restart or a move forgets when the active segment was last written, and only a seal stores that
 // time. Without a roll, a quiet partition's records would begin their retention again and again.
-func (p *Replica) RollIfDue(policy Policy, now time.Time) {
+func (p *Replica) RollIfDue(policy policies.Topic, now time.Time) {
 	role := p.Leadership()
 	if !role.Ready {
 		return
 	}
 
 	l := p.Log()
-	limit, limited := policy.rollAge()
+	limit, limited := policy.RollAge()
 	age, hasRecords := l.ActiveAge(now)
 	if !limited || !hasRecords || age < limit {
 		return
@@ -129,37 +77,6 @@ func (p *Replica) RollIfDue(policy Policy, now time.Time) {
 	p.ProposeHorizon(role.Term, segment.Horizon{Roll: true})
 }
 
-// rollAge returns the lesser of SegmentAge and the retention by age, or false if there is neither.
-func (p Policy) rollAge() (age time.Duration, limited bool) {
-	expires := p.Delete && p.Retention.Age >= 0
-	switch {
-	case expires && p.SegmentAge > 0:
-		return min(p.SegmentAge, p.Retention.Age), true
-	case expires:
-		return p.Retention.Age, true
-	}
-	return p.SegmentAge, p.SegmentAge > 0
-}
-
-// logStart returns where a log starts under the policy. That is at most its high watermark.
-func (p Policy) logStart(l *log.Log, now time.Time, needed segment.Offset) segment.Offset {
-	if !p.Delete {
-		return l.StartOffset()
-	}
-	if p.Local != nil {
-		expired, _ := p.ExpiredLocally(l, now, l.LastIndex())
-		return max(l.StartOffset(), min(expired, needed))
-	}
-
-	start, _ := l.Expired(p.Unconditional(), now, l.LastIndex())
-	if p.ReaderWait == 0 || needed <= start {
-		return start
-	}
-
-	expired, _ := l.Expired(p.Retention, now, l.LastIndex())
-	return min(expired, needed)
-}
-
 // logSettings are the parts of a Policy that a replica applies itself.
 type logSettings struct {
 	flushInterval time.Duration
@@ -169,7 +86,7 @@ type logSettings struct {
 }
 
 // SetPolicy makes the log follow a policy from now on. Only one goroutine may call it.
-func (p *Replica) SetPolicy(policy Policy) {
+func (p *Replica) SetPolicy(policy policies.Topic) {
 	next := logSettings{
 		flushInterval: policy.FlushInterval,
 		rolling:       log.Rolling{Bytes: policy.LargestSegment(), Age: policy.SegmentAge, Jitter: policy.SegmentJitter},

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -58,7 +59,7 @@ func (g *testGroup) fill(count int) {
 func (g *testGroup) trimPast(last segment.Index, keep segment.Offset) {
 	g.t.Helper()
 	g.fill(300)
-	policy := Policy{Delete: true, Retention: log.Retention{Age: -1, Bytes: int64(keep) * 100}}
+	policy := policies.Topic{Delete: true, Retention: log.Retention{Age: -1, Bytes: int64(keep) * 100}}
 	testutil.Eventually(g.t, "the log to be trimmed", func() bool {
 		n := g.ready()
 		if n == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -105,7 +106,7 @@ func TestTrimByALeaderThatIsNotReady(t *testing.T) {
 				t.Errorf("trim to %d: %v", start, err)
 			}
 		}
-		p.ApplyRetention(Policy{Delete: true, Retention: log.Retention{Age: 0, Bytes: -1}}, time.Now().Add(time.Hour), 0)
+		p.ApplyRetention(policies.Topic{Delete: true, Retention: log.Retention{Age: 0, Bytes: -1}}, time.Now().Add(time.Hour), 0)
 		if p.retention.lastTrim.Load() != nil || p.Log().StartOffset() != 0 {
 			t.Error("a trim was proposed")
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -227,7 +228,7 @@ func TestTrimWaitsForMembers(t *testing.T) {
 		if first := p.Log().FirstIndex(); first == 1 || first > held+3 {
 			t.Errorf("first index %d, all members held %d", first, held)
 		}
-		policy := Policy{Delete: true, Retention: log.Retention{Age: 0, Bytes: -1}}
+		policy := policies.Topic{Delete: true, Retention: log.Retention{Age: 0, Bytes: -1}}
 		produce(p)
 		for _, want := range []bool{false, true} {
 			member, waiting := p.ApplyRetention(policy, time.Now().Add(time.Hour), 0)

@@ -27,11 +27,11 @@ import (
 	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
 	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -57,7 +57,7 @@ type Config struct {
 	// Loaded reports whether the node has opened the replicas that it had at its start.
 	Loaded func() bool
 	// Policy returns the current policy of a topic.
-	Policy func(*metadata.Topic) replica.Policy
+	Policy func(*metadata.Topic) policies.Topic
 	// CheckEnd compares the end of a log that was just opened with what is recorded outside it.
 	CheckEnd func(datadir.Assignment, *log.Log) error
 	Logger   *slog.Logger

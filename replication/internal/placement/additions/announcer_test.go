@@ -14,11 +14,11 @@ import (
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
 	"github.com/millrace/millrace/replication/internal/placement/additions"
-	"github.com/millrace/millrace/replication/internal/placement/balancer"
 	"github.com/millrace/millrace/replication/internal/placement/membership"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // addOn gives a topic one more partition, with replicas on these nodes.
@@ -249,7 +249,7 @@ func TestAddedPartitionsAreRebalanced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.New(t, 1)
 		c.Nodes[0].Stop()
-		c.Rebalance = balancer.Rebalance{Fill: true, Quiet: 200 * time.Millisecond, Bytes: 1}
+		c.Rebalance = policies.Rebalance{Fill: true, Quiet: 200 * time.Millisecond, Bytes: 1}
 		c.Nodes[0].Start()
 		c.AwaitReady()
 		topic := c.CreateOn("orders", 1)

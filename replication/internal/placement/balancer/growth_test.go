@@ -7,10 +7,11 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
-var growSoon = Rebalance{Fill: true, DefaultFactor: 3, Quiet: 10 * time.Second, Bytes: 1 << 30}
+var growSoon = policies.Rebalance{Fill: true, DefaultFactor: 3, Quiet: 10 * time.Second, Bytes: 1 << 30}
 
 // newGrownShelf returns a cluster to which brokers 2 and 3 have just been added. Broker 1 has a topic that
 // was created without a number of replicas.

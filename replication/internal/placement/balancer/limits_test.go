@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // requireMovesTo requires that each of the brokers receives so many moves now.
@@ -52,7 +53,7 @@ func TestByteBudgetOfEachBroker(t *testing.T) {
 		return replicaMove{cause: goneBroker, adding: []metadata.NodeID{node}, bytes: bytes}
 	}
 	r := planner{
-		Rebalance: Rebalance{Bytes: 100, BytesPerBroker: true},
+		Rebalance: policies.Rebalance{Bytes: 100, BytesPerBroker: true},
 		inFlight:  map[transport.GroupID]replicaMove{{}: moveTo(4, 500)},
 	}
 

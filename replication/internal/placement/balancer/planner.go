@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -22,7 +23,7 @@ const (
 // planner decides when the Rebalancer moves replicas, and a round decides which. The planner holds
 // what one leader of the metadata group remembers.
 type planner struct {
-	Rebalance
+	policies.Rebalance
 	leader func(segment.TopicID, int32) (leaders.Info, bool)
 	// size returns the bytes of a partition, or false if they cannot be learned now.
 	size func(transport.GroupID) (int64, bool)

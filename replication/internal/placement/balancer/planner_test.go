@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -37,13 +38,13 @@ type shelf struct {
 }
 
 // newShelf returns a cluster that was bootstrapped by so many brokers.
-func newShelf(t *testing.T, brokers int, config Rebalance) *shelf {
+func newShelf(t *testing.T, brokers int, config policies.Rebalance) *shelf {
 	return newShelfAt(t, brokers, config, metadata.HealthLevel, "")
 }
 
 const volumeBytes = 100 << 20
 
-func newShelfAt(t *testing.T, brokers int, config Rebalance, level metadata.Level, racks string) *shelf {
+func newShelfAt(t *testing.T, brokers int, config policies.Rebalance, level metadata.Level, racks string) *shelf {
 	s := &shelf{T: t, state: metadata.NewState(), now: time.Now(), down: map[metadata.NodeID]bool{}, behind: map[metadata.NodeID]bool{}}
 	s.r = planner{Rebalance: config, leader: s.leader, size: func(transport.GroupID) (int64, bool) { return s.partitionBytes, true }}
 	s.r.awake = func() time.Duration { return s.ran }
@@ -171,7 +172,7 @@ func (s *shelf) settle() {
 
 func (s *shelf) counts() map[metadata.NodeID]int { return s.state.View().ReplicaCounts() }
 
-var fillSoon = Rebalance{Fill: true, InternalFactor: 3, Quiet: 10 * time.Second, Bytes: 1 << 30}
+var fillSoon = policies.Rebalance{Fill: true, InternalFactor: 3, Quiet: 10 * time.Second, Bytes: 1 << 30}
 
 // TestNewBrokerGetsItsShare, a few partitions at a time, after a while of quiet, and once.
 func TestNewBrokerGetsItsShare(t *testing.T) {
@@ -280,7 +281,7 @@ func TestMovesThatAreTakenBack(t *testing.T) {
 
 // TestInternalTopicsGrow with the cluster, and users' topics do not.
 func TestInternalTopicsGrow(t *testing.T) {
-	s := newShelf(t, 1, Rebalance{InternalFactor: 3, Quiet: 5 * time.Second, Bytes: 1 << 30})
+	s := newShelf(t, 1, policies.Rebalance{InternalFactor: 3, Quiet: 5 * time.Second, Bytes: 1 << 30})
 	internal, users := s.create("__consumer_offsets", 16, 1), s.create("t", 4, 1)
 	for brokers := 2; brokers <= 4; brokers++ {
 		s.register(metadata.NodeID(brokers))
@@ -304,7 +305,7 @@ func TestInternalTopicsGrow(t *testing.T) {
 
 // TestInternalTopicsGrowAtOnce, whatever else is going on, but not what a client moves.
 func TestInternalTopicsGrowAtOnce(t *testing.T) {
-	s := newShelf(t, 1, Rebalance{Fill: true, InternalFactor: 3, Quiet: time.Hour, Bytes: 1 << 30})
+	s := newShelf(t, 1, policies.Rebalance{Fill: true, InternalFactor: 3, Quiet: time.Hour, Bytes: 1 << 30})
 	internal, users := s.create("__consumer_offsets", 2, 1), s.create("t", 1, 1)
 	s.register(2)
 	s.register(3)
@@ -412,7 +413,7 @@ func (s *shelf) finish() {
 
 // TestByteBudget: moves begin together only within the budget, and one that exceeds it alone.
 func TestByteBudget(t *testing.T) {
-	r := planner{Rebalance: Rebalance{Bytes: 100}, inFlight: map[transport.GroupID]replicaMove{}}
+	r := planner{Rebalance: policies.Rebalance{Bytes: 100}, inFlight: map[transport.GroupID]replicaMove{}}
 	for i, c := range []struct {
 		bytes int64
 		fits  bool

@@ -12,30 +12,8 @@ import (
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
-
-// Rebalance says which replicas move without an operator's command; with the zero value none do.
-type Rebalance struct {
-	// Fill gives a broker that was added to the cluster its share of the replicas. It also moves
-	// replicas that share a rack, or lie on a volume that is nearly full.
-	Fill bool
-	// InternalFactor is how many replicas internal topics get when there are brokers for
-	// them; 0: as many as they have.
-	InternalFactor int
-	// DefaultFactor is the same for the topics that have [metadata.Topic.DefaultReplicas].
-	DefaultFactor int
-	// ReplaceAfter is how long a broker must be down until its replicas are recreated on
-	// others; 0: never.
-	ReplaceAfter time.Duration
-	// Quiet is how long no broker must have come or gone, and no operator have moved replicas, before
-	// the moves of Fill and DefaultFactor begin.
-	Quiet time.Duration
-	// Bytes bounds the total size of the partitions that move concurrently; a larger partition
-	// moves alone.
-	Bytes int64
-	// BytesPerBroker makes Bytes hold for the moves to each broker, instead of for the whole cluster.
-	BytesPerBroker bool
-}
 
 const (
 	// rebalanceInterval is how often the metadata leader checks.
@@ -59,7 +37,7 @@ type Rebalancer struct {
 }
 
 // NewRebalancer returns the loop. awake returns how long the process has run.
-func NewRebalancer(config Config, settings Rebalance, awake func() time.Duration) *Rebalancer {
+func NewRebalancer(config Config, settings policies.Rebalance, awake func() time.Duration) *Rebalancer {
 	return &Rebalancer{
 		config:  config,
 		planner: planner{Rebalance: settings, leader: config.Leaders.Leader, awake: awake},

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/network/transport"
-	"github.com/millrace/millrace/replication/internal/placement/balancer"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -24,7 +24,7 @@ func TestGrowFromOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.New(t, 1)
 		c.Nodes[0].Stop()
-		c.Rebalance = balancer.Rebalance{Fill: true, InternalFactor: 3, Quiet: 200 * time.Millisecond, Bytes: 1}
+		c.Rebalance = policies.Rebalance{Fill: true, InternalFactor: 3, Quiet: 200 * time.Millisecond, Bytes: 1}
 		c.Nodes[0].Start()
 		c.AwaitReady()
 		internal := c.CreateOn("__internal", 1)

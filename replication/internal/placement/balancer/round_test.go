@@ -9,10 +9,11 @@ import (
 	"github.com/millrace/millrace/internal/rules/margin"
 	"github.com/millrace/millrace/replication/internal/health/verdict"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
-var repairSoon = Rebalance{Fill: true, InternalFactor: 3, ReplaceAfter: 20 * time.Second, Quiet: 10 * time.Second, Bytes: 1 << 30}
+var repairSoon = policies.Rebalance{Fill: true, InternalFactor: 3, ReplaceAfter: 20 * time.Second, Quiet: 10 * time.Second, Bytes: 1 << 30}
 
 // comeToRest runs the planner for some minutes, and requires that it has then stopped, and that no move
 // has taken a volume past the mark.

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 )
 
 // Under load, a partition moves to other nodes, and its leader is among those that leave. The new
@@ -128,8 +129,8 @@ func TestMoveSurvivesCrashes(t *testing.T) {
 func TestMoveOfATrimmedLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.New(t, 4)
-		c.Policy = func(*metadata.Topic) replica.Policy {
-			return replica.Policy{SegmentBytes: 4 << 10, Delete: true, Retention: log.Retention{Age: -1, Bytes: 8 << 10}}
+		c.Policy = func(*metadata.Topic) policies.Topic {
+			return policies.Topic{SegmentBytes: 4 << 10, Delete: true, Retention: log.Retention{Age: -1, Bytes: 8 << 10}}
 		}
 		c.RetentionInterval, c.RetentionWait = 10*time.Millisecond, 50*time.Millisecond
 		for _, n := range c.Nodes {

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -460,8 +461,8 @@ func TestRecoveredGroupGetsNewDisks(t *testing.T) {
 func TestRecoverOnProbation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.New(t, 3)
-		c.Policy = func(*metadata.Topic) replica.Policy {
-			return replica.Policy{SegmentBytes: 1 << 20, FlushInterval: time.Hour}
+		c.Policy = func(*metadata.Topic) policies.Topic {
+			return policies.Topic{SegmentBytes: 1 << 20, FlushInterval: time.Hour}
 		}
 		cut := func(back ...*hosttest.Node) {
 			for _, n := range c.Nodes {

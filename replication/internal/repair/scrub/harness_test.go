@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -61,7 +62,7 @@ func (w *corruptCluster) restart(how string, meanwhile func(), nodes ...*hosttes
 	}
 	meanwhile()
 	for _, n := range nodes {
-		w.Policy = func(*metadata.Topic) replica.Policy { return replica.Policy{SegmentBytes: 16_000 + 1100*int64(n.ID)} }
+		w.Policy = func(*metadata.Topic) policies.Topic { return policies.Topic{SegmentBytes: 16_000 + 1100*int64(n.ID)} }
 		n.Start()
 	}
 }

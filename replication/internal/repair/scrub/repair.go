@@ -47,6 +47,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/state/votes"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -87,7 +88,7 @@ type Config struct {
 	Peers    Peers
 	// Throttle bounds what repairs and verifications copy and read.
 	Throttle *replica.Throttle
-	Scrub    Scrub
+	Scrub    policies.Scrub
 	// View returns the current metadata.
 	View func() *metadata.View
 	// Leader returns a partition's leader, if one is known and connected.

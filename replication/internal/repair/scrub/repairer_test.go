@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/replication/internal/election/handover"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/repair/scrub"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -82,7 +82,7 @@ func TestLeaderThatCannotHealHandsOver(t *testing.T) {
 	withCorruptCluster(t, "no space", 3, func(w *corruptCluster) {
 		w.write(10)
 		n := w.Nodes[0]
-		w.Balance = handover.Balance{Interval: time.Second}
+		w.Balance = policies.Balance{Interval: time.Second}
 		w.restart("stopped", func() { w.flipRecordBit(n, 5, false) }, w.Nodes...)
 		w.MoveLeaderTo(w.topic, 1)
 		full := n.FS.Inject(crashfs.Fault{Op: crashfs.OpCreate, PathContains: ".mend", Repeat: true, Err: vfs.ErrNoSpace})
@@ -211,7 +211,7 @@ func TestScrubber(t *testing.T) {
 		w.write(100)
 		n := w.Nodes[0]
 		w.flipRecordBit(n, 90, false)
-		w.Scrub = scrub.Scrub{Interval: 10 * time.Minute, Rate: 4000}
+		w.Scrub = policies.Scrub{Interval: 10 * time.Minute, Rate: 4000}
 		runs := func(d time.Duration) int64 {
 			w.restart("killed", func() {}, n)
 			time.Sleep(d)

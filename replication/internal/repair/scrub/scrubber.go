@@ -14,15 +14,6 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Scrub says how a node reads its replicas to find corruption while other replicas still have
-// intact copies. Nothing else reads a follower's files, or old ones.
-type Scrub struct {
-	// Interval is the time from the start of one pass over everything to the next; 0: never.
-	Interval time.Duration
-	// Rate is how many bytes are read a second at most.
-	Rate int64
-}
-
 const (
 	scrubName = "scrub.state"
 	// scrubDelay leaves the disk to a broker that has just started.

@@ -11,15 +11,12 @@ import (
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/metamodel"
 	"github.com/millrace/millrace/internal/testing/transporttest"
-	"github.com/millrace/millrace/replication/internal/election/handover"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/internal/partition/replica"
-	"github.com/millrace/millrace/replication/internal/placement/balancer"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/internal/repair/scrub"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/policies"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -30,14 +27,14 @@ type Cluster struct {
 	Nodes   []*Node
 	timings raftutil.Timings // of the nodes that start
 	// Policy and RetentionInterval of all nodes, for starts to come.
-	Policy            func(*metadata.Topic) replica.Policy
+	Policy            func(*metadata.Topic) policies.Topic
 	RetentionInterval time.Duration
 	RetentionWait     time.Duration
 	LookInterval      time.Duration
-	Balance           handover.Balance
+	Balance           policies.Balance
 	reserve           int64
-	Scrub             scrub.Scrub
-	Rebalance         balancer.Rebalance
+	Scrub             policies.Scrub
+	Rebalance         policies.Rebalance
 }
 
 // Node is a disk, and the host that runs on it, if any.
@@ -54,16 +51,16 @@ func Address(id metadata.NodeID) string { return fmt.Sprintf("broker%d:1", id) }
 
 func New(t *testing.T, count int) *Cluster {
 	t.Helper()
-	return NewBalancing(t, count, testutil.QuickTimings, handover.Balance{})
+	return NewBalancing(t, count, testutil.QuickTimings, policies.Balance{})
 }
 
 // NewWithTimings is New with other raft timeouts.
 func NewWithTimings(t *testing.T, count int, timings raftutil.Timings) *Cluster {
 	t.Helper()
-	return NewBalancing(t, count, timings, handover.Balance{})
+	return NewBalancing(t, count, timings, policies.Balance{})
 }
 
-func NewBalancing(t *testing.T, count int, timings raftutil.Timings, balance handover.Balance) *Cluster {
+func NewBalancing(t *testing.T, count int, timings raftutil.Timings, balance policies.Balance) *Cluster {
 	t.Helper()
 	c := &Cluster{T: t, Network: transporttest.New(), timings: timings, Balance: balance}
 	for id := metadata.NodeID(1); id <= metadata.NodeID(count); id++ {
@@ -114,7 +111,7 @@ func (n *Node) TryStart(changes ...func(*host.Config)) error {
 		Fatal:        func(err error) { t.Logf("node %d: fatal: %v", n.ID, err) },
 	}
 	if policy := t.Policy; policy != nil {
-		config.Policy = func(_ *metadata.View, topic *metadata.Topic) replica.Policy { return policy(topic) }
+		config.Policy = func(_ *metadata.View, topic *metadata.Topic) policies.Topic { return policy(topic) }
 	}
 	for _, change := range changes {
 		change(&config)
@@ -181,8 +178,8 @@ func (c *Cluster) Join() *Node {
 
 // NewOnVolumes returns nodes on these disks, not started, with a reserve and the product's clocks.
 func NewOnVolumes(t *testing.T, segmentBytes int64, disks ...*crashfs.FS) *Cluster {
-	c := &Cluster{T: t, Network: transporttest.New(), reserve: DiskReserve, Balance: handover.Balance{Interval: time.Second},
-		Policy: func(*metadata.Topic) replica.Policy { return replica.Policy{SegmentBytes: segmentBytes} }}
+	c := &Cluster{T: t, Network: transporttest.New(), reserve: DiskReserve, Balance: policies.Balance{Interval: time.Second},
+		Policy: func(*metadata.Topic) policies.Topic { return policies.Topic{SegmentBytes: segmentBytes} }}
 	for i, disk := range disks {
 		n := &Node{Cluster: c, ID: metadata.NodeID(i + 1), FS: disk, Logs: &testutil.LogBuffer{}}
 		c.Nodes = append(c.Nodes, n)
@@ -201,7 +198,7 @@ const DiskReserve = 2 << 20
 func NewSmallSegments(t *testing.T, count int) *Cluster {
 	t.Helper()
 	c := New(t, count)
-	c.Policy = func(*metadata.Topic) replica.Policy { return replica.Policy{SegmentBytes: 4 << 10} }
+	c.Policy = func(*metadata.Topic) policies.Topic { return policies.Topic{SegmentBytes: 4 << 10} }
 	for _, n := range c.Nodes {
 		n.Stop()
 		n.Start()
