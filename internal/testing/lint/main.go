@@ -13,7 +13,13 @@ package main
 import (
 	"flag"
 	"fmt"
+	"go/token"
 	"os"
+	"runtime"
+	"slices"
+	"sync"
+
+	"golang.org/x/tools/go/packages"
 )
 
 func main() {
@@ -37,10 +43,51 @@ func main() {
 
 // lint returns what the checks find in the packages that some patterns name in a directory.
 func lint(dir, tags string, onlyVet bool, patterns []string) ([]string, error) {
-	roots, err := load(dir, tags, patterns)
+	roles, err := list(dir, tags, patterns)
 	if err != nil {
 		return nil, err
 	}
 
-	return analyze(roots, chooseAnalyzers(onlyVet))
+	var (
+		c         = newChecks(onlyVet)
+		positions = token.NewFileSet()
+		slots     = make(chan struct{}, runtime.GOMAXPROCS(0))
+		outcomes  = map[*packages.Package]func() ([]string, error){}
+	)
+
+	// Each package is examined once, after its imports. The slots bound the memory: the drivers of
+	// x/tools keep the syntax of all packages, which takes more than 10 GB here.
+	for p, r := range roles {
+		outcomes[p] = sync.OnceValues(func() ([]string, error) {
+			for _, imported := range p.Imports {
+				if _, err := outcomes[imported](); err != nil {
+					return nil, err
+				}
+			}
+
+			slots <- struct{}{}
+			defer func() { <-slots }()
+
+			s, err := read(positions, p, r)
+			if err != nil {
+				return nil, err
+			}
+			return c.examine(s, r)
+		})
+	}
+	for _, outcome := range outcomes {
+		go outcome()
+	}
+
+	var all []string
+	for _, outcome := range outcomes {
+		findings, err := outcome()
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, findings...)
+	}
+
+	slices.Sort(all)
+	return slices.Compact(all), nil
 }
