@@ -3,6 +3,7 @@ package machines
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"sync"
@@ -16,6 +17,8 @@ import (
 const (
 	// maxQueued is how many frames a link holds in each direction. It drops further ones.
 	maxQueued = 4096
+	// flipEvery is how many frames with data a corrupting link has for each one that it changes.
+	flipEvery = 500
 
 	// The device's frames begin with a virtio header, so that TCP segments of up to 64 KiB pass whole.
 	// An Ethernet header and an IPv4 packet follow. These are offsets in such a frame.
@@ -38,6 +41,10 @@ type delayer struct {
 	device *os.File
 	oneWay Delays
 
+	mu sync.Mutex
+	// untilFlip has, for each link that corrupts, how many frames with data pass before the next one changes.
+	untilFlip map[Link]int
+
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
@@ -57,7 +64,7 @@ func startDelayer(name string, oneWay Delays) (*delayer, error) {
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	delay := &delayer{device: device, oneWay: oneWay, cancel: cancel}
+	delay := &delayer{device: device, oneWay: oneWay, untilFlip: map[Link]int{}, cancel: cancel}
 	delay.running.Go(func() { delay.receive(ctx) })
 	return delay, nil
 }
@@ -114,6 +121,8 @@ func (d *delayer) receive(ctx context.Context) {
 			continue
 		}
 
+		d.corrupt(l, buffer[:length])
+
 		queue := queues[l]
 		if queue == nil {
 			queue = make(chan delayedFrame, maxQueued)
@@ -126,6 +135,53 @@ func (d *delayer) receive(ctx context.Context) {
 		default: // the link is full, and TCP will retransmit
 		}
 	}
+}
+
+// Corrupt has links flip a bit in some of their TCP data, or ends that. The network must have delays.
+func (w *Network) Corrupt(corrupts bool, links ...Link) {
+	if w.delayer == nil {
+		return
+	}
+
+	w.delayer.mu.Lock()
+	defer w.delayer.mu.Unlock()
+	for _, l := range links {
+		delete(w.delayer.untilFlip, l)
+		if corrupts {
+			w.delayer.untilFlip[l] = 0
+		}
+	}
+}
+
+// corrupt flips a bit in a frame if it is its turn. The receiver's kernel does not notice, since the sender has
+// left the checksum to a device, and a frame from this machine counts as checked.
+func (d *delayer) corrupt(l Link, frame []byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	left, corrupts := d.untilFlip[l]
+	data := dataOf(frame)
+	if !corrupts || len(data) == 0 {
+		return
+	}
+
+	if left == 0 {
+		data[rand.IntN(len(data))] ^= 1 << rand.IntN(8)
+		left = flipEvery
+	}
+	d.untilFlip[l] = left - 1
+}
+
+// dataOf returns what follows the TCP header in an IPv4 frame, or nil.
+func dataOf(frame []byte) []byte {
+	const protocolByte, dataOffsetByte = 9, 12
+
+	// Both headers have their lengths in words of four bytes.
+	segment := ipHeader + 4*int(frame[ipHeader]&0x0f)
+	if frame[ipHeader+protocolByte] != unix.IPPROTO_TCP || len(frame) <= segment+dataOffsetByte {
+		return nil
+	}
+	return frame[min(len(frame), segment+4*int(frame[segment+dataOffsetByte]>>4)):]
 }
 
 // linkOf returns the link of an IPv4 frame that was sent to the delayer. The bridge also floods others.

@@ -34,7 +34,30 @@
 //	records.go   writing a backlog, and reading everything at the end
 //	replicas.go  comparing the segment files of all replicas with the ledger
 //	loads.go     starting and judging loads, which are in workloads.go
+//	script.go    the order of steps: what happens meanwhile, and which broker has which number
+//	faults.go    the steps of the stories of faults, whose requests are in requests.go
+//	expect.go    expectations, with expect_*.go and the questions.go that they ask
 //
-// To add a kind of step, give it a form in package story, a case in steps.go, and an event in the
-// generator. If it is a fault, facts.go must know whether a broker can work with it.
+// # Adding a fault
+//
+// Copy a story in the folder faults, and name it by a new id, which docs/internals/fault-tests.md lists:
+//
+//	# A leader is cut off from its followers, while clients still reach it.
+//	begin with 3 brokers
+//	put orders with 3 replicas under load, with pauses of 10ms
+//	start a load of transactions with pauses of 100ms
+//
+//	let broker 1 be the leader of orders/0
+//	cut brokers 1 from 2,3
+//	expect writes within 5s
+//
+// The loads and the ending judge the records of any story, so it needs to expect only what is special to
+// its fault. Package story lists the steps. Play it with make chaos ONLY=N1, and see it fail once: if a planted
+// bug does that, add the pair to virtual/planted_test.go.
+//
+// # Adding a step
+//
+// Give it a form in package story, and a case in steps.go or faults.go, or a method in expect.go. A step that
+// seeds are to draw needs an event in the generator. If it is a fault, facts.go must know whether a broker
+// can work with it, and a stage that lacks the means must return [stage.ErrCannotPlay].
 package stories

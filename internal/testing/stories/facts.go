@@ -41,6 +41,8 @@ type machine struct {
 	started  time.Time
 	join     []string
 	previous bool
+	// flags are those that the story has added.
+	flags []string
 	// forgetsFlag is set if it starts without the flag that keeps all records.
 	forgetsFlag bool
 	// startedUnsound says that the machine had a fault then.
@@ -56,12 +58,16 @@ type machine struct {
 	disk       stage.Disk
 	rootOwned  story.Part
 	clockError time.Duration
+	// isUnmounted is set while it has an empty directory in place of its volume.
+	isUnmounted bool
 	// lostDisk is when it last lost all its data, or zero.
 	lostDisk time.Time
 }
 
 // isSound reports whether nothing keeps the machine's broker from storing records. It may be slow.
-func (m *machine) isSound() bool { return m.process == running && !m.disk.Full && m.rootOwned == "" }
+func (m *machine) isSound() bool {
+	return m.process == running && !m.disk.Full && !m.disk.Hung && !m.isUnmounted && m.rootOwned == ""
+}
 
 // A pair is the two ends of a link, the lower node id first.
 type pair [2]int
@@ -167,6 +173,9 @@ func (f *facts) sicknesses() []string {
 		}
 		if m.disk.Full {
 			add("the disk of broker %d is full", id)
+		}
+		if m.disk.Hung {
+			add("the disk of broker %d hangs", id)
 		}
 		if m.disk.SyncTime > 0 {
 			add("the syncs of broker %d take %v", id, m.disk.SyncTime)

@@ -61,6 +61,8 @@ type group struct {
 
 	// pinned is set once an operator has chosen the members.
 	pinned bool
+	// assigned are the members that the last Reassign has asked for.
+	assigned []int
 	// mayLose is set once no majority of the members has had the data. Records may then be lost.
 	mayLose bool
 	// availableSince is since when it has had a majority together with the metadata, or zero.

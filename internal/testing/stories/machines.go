@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -103,18 +104,35 @@ func (p *player) startBroker(id int) error {
 		m.join = p.addresses(members, rpcAddress)
 	}
 
+	return p.startJoining(id, m.join)
+}
+
+// settingsOf returns those of one broker.
+func (p *player) settingsOf(id int) map[string]string {
+	flags := settings()
+	maps.Copy(flags, settingsOfLoads(p.text))
+	if ask(p, func(w *world) bool { return w.keepsAll }) && !p.machine(id).forgetsFlag {
+		flags["log.retention.ms"] = "-1"
+	}
+
+	for _, step := range p.text {
+		if step.Kind == story.Configure {
+			key, value, _ := strings.Cut(step.Text, "=")
+			flags[key] = value
+		}
+	}
+	return flags
+}
+
+// startJoining starts a stopped broker with some addresses for --join.
+func (p *player) startJoining(id int, join []string) error {
 	err := p.setPower(id, true)
 	if err != nil {
 		return err
 	}
 
-	flags := settings()
-	maps.Copy(flags, settingsOfLoads(p.text))
-	if ask(p, func(w *world) bool { return w.keepsAll }) && !m.forgetsFlag {
-		flags["log.retention.ms"] = "-1"
-	}
-
-	err = p.stage.Start(stage.Broker{ID: id, Rack: m.rack, Join: m.join, Settings: flags, Previous: m.previous})
+	m := p.machine(id)
+	err = p.stage.Start(stage.Broker{ID: id, Rack: m.rack, Join: join, Settings: p.settingsOf(id), Flags: m.flags, Previous: m.previous})
 	if err != nil {
 		return err
 	}
@@ -122,7 +140,7 @@ func (p *player) startBroker(id int) error {
 	p.changeMachine(id, func(started *machine) {
 		started.process = running
 		started.started = time.Now()
-		started.join = m.join
+		started.join = join
 		started.lastWords = ""
 		started.startedUnsound = !started.isSound()
 	})
@@ -192,6 +210,7 @@ func (p *player) wipe(id int) error {
 	p.changeMachine(id, func(m *machine) {
 		m.lostDisk = time.Now()
 		m.rootOwned = ""
+		m.isUnmounted = false
 	})
 	return p.stage.Wipe(id)
 }

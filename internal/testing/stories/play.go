@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/stories/stage"
@@ -22,6 +23,8 @@ type Options struct {
 	Verbose bool
 	// StopAt ends the run at the first violation of this rule. Otherwise it goes on as far as it can.
 	StopAt Rule
+	// LeavesNothingOut makes a step that the stage cannot play an error.
+	LeavesNothingOut bool
 	// ClockPause is how long the brokers let nothing expire by age after a jump of the clocks, or 0 for
 	// their default of an hour.
 	ClockPause time.Duration
@@ -79,6 +82,12 @@ type player struct {
 	// said is what health has said last. The same goroutine uses it.
 	said string
 
+	script script
+	notes  notes
+	// breaksReads is set by the step of that name, and elected counts the leaders that Elect has changed.
+	breaksReads atomic.Bool
+	elected     atomic.Int64
+
 	// mu guards what follows. Nobody waits for the stage while holding it.
 	mu     sync.Mutex
 	world  world
@@ -100,6 +109,8 @@ func Play(ctx context.Context, s stage.Stage, text story.Story, options Options)
 	p := &player{stage: s, options: options, began: time.Now(), abandon: abandon, partitions: map[string]int{}, world: newWorld()}
 	p.compacted = map[string]bool{}
 	p.text = text
+	p.script.nodeIDs = map[int]int{}
+	p.notes = notes{records: map[string][]acknowledgement{}, gaps: map[string][]time.Duration{}}
 	p.world.clockPause = cmp.Or(options.ClockPause, time.Hour)
 
 	var watcher sync.WaitGroup
@@ -112,6 +123,7 @@ func Play(ctx context.Context, s stage.Stage, text story.Story, options Options)
 
 	abandon(nil)
 	watcher.Wait()
+	p.script.ceaseBlocks()
 	p.stopClients()
 	p.closeLoads()
 
@@ -136,12 +148,12 @@ func newWorld() world {
 func (p *player) playAll(ctx context.Context, text story.Story) error {
 	for _, step := range text {
 		p.logf("%s", step)
-		err := p.play(ctx, step)
+		err := p.playLine(ctx, step)
 
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case errors.Is(err, stage.ErrCannotPlay):
+		case errors.Is(err, stage.ErrCannotPlay) && !p.options.LeavesNothingOut:
 			p.logf("  left out: %v", err)
 			p.locked(func(*world) { p.result.LeftOut = append(p.result.LeftOut, step) })
 		case err != nil:

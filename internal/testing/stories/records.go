@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,12 +30,17 @@ const (
 
 // connect returns a client of the player's own, which gives up all its requests when ctx ends.
 func (p *player) connect(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
-	seeds := p.addresses(ask(p, (*world).running), kafkaAddress)
+	return p.connectTo(ctx, ask(p, (*world).running), options...)
+}
+
+// connectTo is connect for a client that is given only some brokers, or all if there are none.
+func (p *player) connectTo(ctx context.Context, ids []int, options ...kgo.Opt) (*kgo.Client, error) {
+	seeds := p.addresses(ids, kafkaAddress)
 	if len(seeds) == 0 {
 		seeds = p.bootstrap()
 	}
 
-	return kgo.NewClient(append(options, kgo.WithContext(ctx), kgo.SeedBrokers(seeds...),
+	return kgo.NewClient(append(slices.Clone(options), kgo.WithContext(ctx), kgo.SeedBrokers(seeds...),
 		kgo.Dialer(clients.Dial(p.stage.Dial).ForKgo()), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 }
 

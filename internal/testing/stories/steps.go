@@ -30,6 +30,9 @@ func (p *player) play(ctx context.Context, step story.Step) error {
 	if slices.Contains(story.LoadKinds, step.Kind) {
 		return p.playLoad(ctx, step)
 	}
+	if slices.Contains(story.FaultKinds, step.Kind) {
+		return p.playFault(ctx, step)
+	}
 
 	switch step.Kind {
 	case story.UsePrevious:

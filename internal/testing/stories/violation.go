@@ -49,6 +49,9 @@ const (
 	// Choice: a record that is gone was deleted by somebody's choice, or by the default that the manual states.
 	DeletionIsChosen Rule = "Choice/deleted"
 
+	// Story: what the text expects holds.
+	ExpectationHolds Rule = "Story/expectation"
+
 	// Calls: what a service's callers are told is true, and each depends only on its own context.
 	FailureIsTrue  Rule = "Calls/stored"
 	ReasonIsOwn    Rule = "Calls/reason"

@@ -30,14 +30,18 @@ type watcher struct {
 	rounds int
 }
 
+func (p *player) newWatcher() *watcher { return &watcher{player: p, conns: map[int]*clients.Conn{}} }
+
+func (o *watcher) close() {
+	for _, conn := range o.conns {
+		conn.Close()
+	}
+}
+
 // watch runs the watcher until ctx ends.
 func (p *player) watch(ctx context.Context) {
-	o := &watcher{player: p, conns: map[int]*clients.Conn{}}
-	defer func() {
-		for _, conn := range o.conns {
-			conn.Close()
-		}
-	}()
+	o := p.newWatcher()
+	defer o.close()
 
 	for sleep(ctx, watchInterval) == nil {
 		o.rounds++

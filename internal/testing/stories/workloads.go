@@ -2,20 +2,19 @@ package stories
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/keyedload"
 	"github.com/millrace/millrace/internal/testing/durability/queueload"
 	"github.com/millrace/millrace/internal/testing/durability/rawclient"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
-	"github.com/millrace/millrace/internal/testing/stories/clients"
 	"github.com/millrace/millrace/internal/testing/stories/story"
 )
 
@@ -88,7 +87,7 @@ func (p *player) startRecords(ctx context.Context, step story.Step, faults *dura
 	}
 
 	target := durability.Target{
-		Seeds: p.bootstrap(), Dial: []kgo.Opt{kgo.Dialer(clients.Dial(p.stage.Dial).ForKgo())},
+		Seeds: p.bootstrap(), Dial: p.optionsOfRecords(),
 		Topic: step.Topic, Partitions: int32(p.partitions[step.Topic]), ValueBytes: recordBytes, MaxMessageBytes: largestBatch,
 		Rate: max(1, int(recordsPerPause*time.Second/step.Duration)), Pause: step.Duration,
 		CommitInterval: max(100*time.Millisecond, 2*step.Duration), BothProtocols: true,
@@ -97,7 +96,7 @@ func (p *player) startRecords(ctx context.Context, step story.Step, faults *dura
 
 	l.crowd, err = l.Crowd("load-"+step.Topic, recordProducers)
 	if err == nil {
-		err = l.await(ctx)
+		err = errors.Join(l.await(ctx), l.awaitReaders(ctx))
 	}
 	if err != nil {
 		l.Close()
@@ -110,6 +109,18 @@ func (l *recordLoad) await(ctx context.Context) error {
 	_, quiet := l.Gaps().WaitResumed(ctx, time.Now())
 	if len(quiet) > 0 {
 		return fmt.Errorf("the partitions %v acknowledge nothing", quiet)
+	}
+	return nil
+}
+
+// awaitReaders waits until each reader has had a record of each partition. A reader from the end may need a
+// second to find that end, and would get nothing of a story that is over by then.
+func (l *recordLoad) awaitReaders(ctx context.Context) error {
+	for _, reader := range l.crowd.Readers {
+		_, quiet := reader.Given.WaitResumed(ctx, time.Time{})
+		if len(quiet) > 0 {
+			return fmt.Errorf("a reader gets no record of the partitions %v", quiet)
+		}
 	}
 	return nil
 }
@@ -140,7 +151,7 @@ type transactionLoad struct{ *txnload.Load }
 
 func (p *player) startTransactions(ctx context.Context, step story.Step, faults *durability.Faults) (load, error) {
 	config := txnload.Config{
-		Seeds: p.bootstrap(), Dial: p.stage.Dial, Seed: rand.Uint64(), Partitions: 3, Writers: 2,
+		Seeds: p.bootstrap(), Dial: p.dialForLoad, Seed: rand.Uint64(), Partitions: 3, Writers: 2,
 		Pause: step.Duration, Patience: loadPatience, Timeout: longestTransaction, Favor: moves[step.Move],
 	}
 
@@ -177,7 +188,7 @@ func (p *player) startQueue(ctx context.Context, step story.Step, faults *durabi
 	}
 
 	l, err := queueload.Start(ctx, queueload.Config{
-		Seeds: p.bootstrap(), Dial: p.stage.Dial, Seed: rand.Uint64(),
+		Seeds: p.bootstrap(), Dial: p.dialForLoad, Seed: rand.Uint64(),
 		Pause: step.Duration, Patience: loadPatience, Lock: queueLock, Redrive: true,
 	}, faults)
 	return queueLoad{l}, err
@@ -195,7 +206,7 @@ func (p *player) startKeys(ctx context.Context, step story.Step, faults *durabil
 		return nil, err
 	}
 
-	cluster := &rawclient.Cluster{Seeds: p.bootstrap(), Dial: p.stage.Dial, Seed: rand.Uint64(), Patience: loadPatience, Faults: faults}
+	cluster := &rawclient.Cluster{Seeds: p.bootstrap(), Dial: p.dialForLoad, Seed: rand.Uint64(), Patience: loadPatience, Faults: faults}
 	return keyedLoad{keyedload.Start(cluster, step.Duration)}, nil
 }
 

@@ -115,11 +115,17 @@ func (s *Stage) brokerCommand(number int, line []string) []string {
 	if m.broker.Rack != "" {
 		command = append(command, "--rack", m.broker.Rack)
 	}
-	for _, key := range slices.Sorted(maps.Keys(m.broker.Settings)) {
-		command = append(command, "-c", key+"="+m.broker.Settings[key])
-	}
+	command = slices.Concat(command, settingFlags(m.broker.Settings), m.broker.Flags)
 
 	return s.commandOn(number, command)
+}
+
+func settingFlags(settings map[string]string) []string {
+	var flags []string
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		flags = append(flags, "-c", key+"="+settings[key])
+	}
+	return flags
 }
 
 // asNobody makes a command run as that user. It still dies with this process.
@@ -169,6 +175,26 @@ func (s *Stage) Exited(id int) (message string, exited bool) {
 
 	lines := strings.Split(strings.TrimSpace(string(log)), "\n")
 	return strings.Join(lines[max(0, len(lines)-lastWords):], "\n"), true
+}
+
+// Status returns that of a broker, which is zero if the stage has no machine left.
+func (s *Stage) Status(id int) stage.Status {
+	m, err := s.machine(id)
+	if err != nil {
+		return stage.Status{}
+	}
+	return statusOf(s.cluster, m.number)
+}
+
+// Metrics returns a broker's page of metrics.
+func (s *Stage) Metrics(ctx context.Context, id int) (string, error) {
+	m, err := s.machine(id)
+	if err != nil {
+		return "", err
+	}
+
+	page, err := s.cluster.Admin().Get(ctx, s.cluster.HTTPAddr(m.number), "/metrics")
+	return string(page), err
 }
 
 // SetFrozen sends SIGSTOP or SIGCONT to a broker that runs.

@@ -31,7 +31,7 @@ type disk struct {
 	stopFreezing func() error
 }
 
-// SetDisk makes a machine's disk slow or full, or sound again.
+// SetDisk makes a machine's disk slow, full or hung, or sound again.
 func (s *Stage) SetDisk(id int, state stage.Disk) error {
 	return s.on(id, func(m *machine) error { return m.disk.set(state) })
 }
@@ -91,6 +91,10 @@ func (d *disk) set(state stage.Disk) error {
 	}
 
 	d.state = state
+	if state.Hung {
+		d.stopFreezing = d.volume.Thaw
+		return d.volume.Freeze()
+	}
 	if state.SyncTime > 0 {
 		d.beginSlowness(state.SyncTime)
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/internal/testing/machines"
@@ -44,6 +45,40 @@ func (s *Stage) MoveFolder(id int) error {
 		return m.disk.during(stage.Disk{}, m.folder.move)
 	})
 }
+
+// RestoreFolder replaces a stopped broker's data directory by its copy.
+func (s *Stage) RestoreFolder(id int) error {
+	return s.on(id, func(m *machine) error {
+		return errors.Join(m.folder.wipe(), copyOnto(m.folder.copy, m.folder.path))
+	})
+}
+
+// MountCopy mounts the copy in the mount namespace of a running broker, which has one of its own.
+func (s *Stage) MountCopy(id int) error {
+	if s.isOnLoopback() {
+		return errOnLoopback
+	}
+
+	return s.on(id, func(m *machine) error {
+		err := copyOnto(m.folder.copy, m.folder.beforeMount())
+		if err != nil {
+			return err
+		}
+
+		pid := strconv.Itoa(s.cluster.Pid(m.number))
+		return machines.Execute("", "nsenter", "--target", pid, "--mount", "mount", "--bind", m.folder.copy, m.folder.path)
+	})
+}
+
+// CheckCopy returns an error if the copy has changed since it was mounted.
+func (s *Stage) CheckCopy(id int) error {
+	return s.on(id, func(m *machine) error {
+		return machines.Execute("", "diff", "--recursive", "--brief", m.folder.beforeMount(), m.folder.copy)
+	})
+}
+
+// beforeMount returns where the copy is kept as it was before MountCopy.
+func (f folder) beforeMount() string { return f.copy + ".before" }
 
 // SetRootOwned gives a part of the data directory to root, or all of it back to the broker.
 func (s *Stage) SetRootOwned(id int, part story.Part) error {

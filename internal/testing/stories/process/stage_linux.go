@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"os"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -26,6 +28,8 @@ type Stage struct {
 	dir      string
 	// canDelay is set if the frames between brokers pass through this process, which costs processor time.
 	canDelay bool
+	// roundTrip is that of a sound link between brokers.
+	roundTrip time.Duration
 	// isSecure is set if the brokers are secure from their first start.
 	isSecure bool
 	logins   *logins
@@ -37,8 +41,9 @@ type Stage struct {
 
 	mu      sync.Mutex
 	named   map[int]*machine // by node id
-	delays  map[machines.Link]time.Duration
-	skipped time.Duration // how far the clients' clock is ahead of this machine's
+	links   map[machines.Link]stage.Link
+	twins   map[int]*localcluster.Cluster // by node id
+	skipped time.Duration                 // how far the clients' clock is ahead of this machine's
 	drivers map[story.Library]*driver
 }
 
@@ -58,13 +63,15 @@ func newStage(programs Programs, text story.Story, label string, connect func(*S
 	}
 
 	s := &Stage{
-		programs: programs,
-		dir:      dir,
-		canDelay: slices.ContainsFunc(text, func(step story.Step) bool { return step.Kind == story.Delay }),
-		isSecure: slices.ContainsFunc(text, func(step story.Step) bool { return step.Kind == story.UseSecurity }),
-		named:    map[int]*machine{},
-		delays:   map[machines.Link]time.Duration{},
-		drivers:  map[story.Library]*driver{},
+		programs:  programs,
+		dir:       dir,
+		canDelay:  text.Has(story.Delay, story.Jitter, story.FlipBits) || roundTripOf(text) > 0,
+		roundTrip: roundTripOf(text),
+		isSecure:  slices.ContainsFunc(text, func(step story.Step) bool { return step.Kind == story.UseSecurity }),
+		named:     map[int]*machine{},
+		links:     map[machines.Link]stage.Link{},
+		twins:     map[int]*localcluster.Cluster{},
+		drivers:   map[story.Library]*driver{},
 	}
 
 	hosts, err := connect(s)
@@ -147,7 +154,7 @@ func (s *Stage) Close(keep bool) error {
 		d.close()
 	}
 
-	var errs []error
+	errs := []error{s.KillTwins()}
 	for _, m := range s.machines {
 		// Not even SIGKILL ends a process that waits for a frozen disk.
 		errs = append(errs, m.disk.endSlowness(), s.cluster.Kill(m.number), m.disk.close(keep))
@@ -214,7 +221,10 @@ func (s *Stage) Addresses(id int) stage.Addresses {
 	if err != nil {
 		return stage.Addresses{}
 	}
-	return stage.Addresses{Kafka: s.cluster.Addrs()[m.number-1], RPC: s.cluster.RPCAddr(m.number), DataDir: m.folder.path}
+	rpc := s.cluster.RPCAddr(m.number)
+	host, _, _ := net.SplitHostPort(rpc) // It was made of a host and a port.
+	twin := net.JoinHostPort(host, strconv.Itoa(twinPorts.RPC))
+	return stage.Addresses{Kafka: s.cluster.Addrs()[m.number-1], RPC: rpc, DataDir: m.folder.path, TwinRPC: twin}
 }
 
 // Dial connects to a broker, and logs in if the cluster has come to require that.
@@ -237,12 +247,12 @@ func (s *Stage) SetLink(a, b int, link stage.Link) error {
 	}
 
 	isBetweenBrokers := a != stage.Outside && b != stage.Outside
-	if link.Delay > 0 && (!isBetweenBrokers || !s.canDelay) {
+	if (link.Delay > 0 || link.State == stage.Corrupting) && (!isBetweenBrokers || !s.canDelay) {
 		return fmt.Errorf("%w: it delays only packets between brokers, in a story with such a step", stage.ErrCannotPlay)
 	}
 
-	first, firstErr := s.numberOf(a)
-	second, secondErr := s.numberOf(b)
+	first, firstErr := s.numberOf(min(a, b))
+	second, secondErr := s.numberOf(max(a, b))
 	err := errors.Join(firstErr, secondErr)
 	if err != nil {
 		return err
@@ -251,10 +261,19 @@ func (s *Stage) SetLink(a, b int, link stage.Link) error {
 
 	s.mu.Lock()
 	for _, direction := range directions {
-		s.delays[direction] = link.Delay
+		s.links[direction] = link
 	}
 	s.mu.Unlock()
 
+	s.network.Corrupt(link.State == stage.Corrupting, directions...)
+
+	fromLower, fromHigher := directions[0], directions[1]
+	switch link.State {
+	case stage.SilentFromLower:
+		return errors.Join(s.network.Lose(100, fromLower), s.network.Lose(0, fromHigher))
+	case stage.SilentFromHigher:
+		return errors.Join(s.network.Lose(0, fromLower), s.network.Lose(100, fromHigher))
+	}
 	return s.network.Lose(losses[link.State], directions...)
 }
 
@@ -271,8 +290,27 @@ func (s *Stage) numberOf(id int) (int, error) {
 	return m.number, nil
 }
 
-func (s *Stage) delayOf(link machines.Link) time.Duration {
+// roundTripOf returns the round trip that a story's opening asks for.
+func roundTripOf(text story.Story) (roundTrip time.Duration) {
+	for _, step := range text {
+		if step.Kind == story.RoundTrip || step.Kind == story.NoDelay {
+			roundTrip = step.Duration
+		}
+	}
+	return roundTrip
+}
+
+// delayOf draws how long a frame takes in one direction. The frames behind it wait for it.
+func (s *Stage) delayOf(direction machines.Link) time.Duration {
+	const retransmission = 200 * time.Millisecond
+
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.delays[link]
+	link := s.links[direction]
+	s.mu.Unlock()
+
+	delay := s.roundTrip/2 + link.Delay - link.Jitter + rand.N(2*link.Jitter+1)
+	if rand.IntN(100) < link.Loss {
+		delay += retransmission
+	}
+	return delay
 }

@@ -38,18 +38,12 @@ var (
 
 // TestSeeds is what make stories REAL=1 runs.
 func TestSeeds(t *testing.T) {
-	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-
-	if !*loopbackFlag {
-		must(t, machines.Prepare())
-		if !*isolatedFlag {
-			runIsolated(ctx, t)
-			return
-		}
+	ctx, isPlayer := isolate(t, !*loopbackFlag)
+	if !isPlayer {
+		return
 	}
 
-	programs := installPrograms(t)
+	programs := installPrograms(t, !*loopbackFlag)
 	first := *seedFlag
 	if first == 0 {
 		first = uint64(time.Now().UnixNano()) % 1_000_000_000
@@ -65,7 +59,7 @@ func TestSeeds(t *testing.T) {
 
 		turns <- struct{}{}
 		players.Go(func() {
-			if playSeed(ctx, t, programs, seed, text) {
+			if playStory(ctx, t, programs, fmt.Sprint("seed-", seed), text, stories.Options{}) {
 				passed.Add(1)
 			}
 			<-turns
@@ -77,12 +71,26 @@ func TestSeeds(t *testing.T) {
 	must(t, ctx.Err())
 }
 
-// runIsolated installs the clients, and runs the test again in a new network namespace. So the stories
-// leave this machine's network alone, and their clients can reach nothing but their brokers.
-func runIsolated(ctx context.Context, t *testing.T) {
-	for _, name := range []string{confluentKafka, javaClient} {
-		_, err := installClient(repositoryRoot(t), name)
-		must(t, err)
+// isolate reports whether this process is to play the stories. Otherwise it has installed the clients, and
+// has run the test again in a new network namespace. So the stories leave this machine's network alone, and
+// their clients can reach nothing but their brokers. The context ends with a signal.
+func isolate(t *testing.T, needsDrivers bool) (_ context.Context, isPlayer bool) {
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
+	t.Cleanup(stop)
+	if *loopbackFlag {
+		return ctx, true
+	}
+
+	must(t, machines.Prepare())
+	if *isolatedFlag {
+		return ctx, true
+	}
+
+	if needsDrivers {
+		for _, name := range []string{confluentKafka, javaClient} {
+			_, err := installClient(repositoryRoot(t), name)
+			must(t, err)
+		}
 	}
 
 	child := exec.CommandContext(ctx, os.Args[0], append(os.Args[1:], "-isolated")...)
@@ -93,10 +101,11 @@ func runIsolated(ctx context.Context, t *testing.T) {
 	// The child must have the time to thaw and unmount its disks.
 	child.Cancel = func() error { return child.Process.Signal(syscall.SIGTERM) }
 	must(t, child.Run())
+	return ctx, false
 }
 
 // installPrograms puts the executables where the brokers' user can run them, and builds the drivers.
-func installPrograms(t *testing.T) Programs {
+func installPrograms(t *testing.T, needsDrivers bool) Programs {
 	dir, err := machines.TempDir("programs")
 	must(t, err)
 	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
@@ -111,7 +120,7 @@ func installPrograms(t *testing.T) Programs {
 		must(t, err)
 	}
 
-	if !*loopbackFlag {
+	if needsDrivers {
 		programs.Drivers, err = InstallDrivers(repositoryRoot(t), dir)
 		must(t, err)
 	}
@@ -132,8 +141,8 @@ func storyOf(t *testing.T, seed uint64) story.Story {
 	return parsed
 }
 
-// playSeed plays a story on a new stage, prints how it has turned out, and reports whether it has passed.
-func playSeed(ctx context.Context, t *testing.T, programs Programs, seed uint64, text story.Story) bool {
+// playStory plays a story on a new stage, prints how it has turned out, and reports whether it has passed.
+func playStory(ctx context.Context, t *testing.T, programs Programs, name string, text story.Story, options stories.Options) bool {
 	if *secureFlag {
 		text = append(story.Story{{Kind: story.UseSecurity}}, text...)
 	}
@@ -143,41 +152,41 @@ func playSeed(ctx context.Context, t *testing.T, programs Programs, seed uint64,
 		newStage = NewOnLoopback
 	}
 
-	s, err := newStage(programs, text, fmt.Sprint("story-", seed))
+	s, err := newStage(programs, text, name)
 	if err != nil {
-		t.Errorf("seed %d: set up the stage: %v", seed, err)
+		t.Errorf("%s: set up the stage: %v", name, err)
 		return false
 	}
 
-	result := playAndLog(ctx, s, text)
+	result := playAndLog(ctx, s, text, options)
 	keep := result.Failed() || *traceFlag
 	result.Err = errors.Join(result.Err, s.Close(keep))
 
 	for _, step := range result.LeftOut {
-		t.Logf("seed %d: left out: %s", seed, step)
+		t.Logf("%s: left out: %s", name, step)
 	}
 	for _, violation := range result.Violations {
-		t.Errorf("seed %d: %s", seed, violation)
+		t.Errorf("%s: %s", name, violation)
 	}
 	if result.Err != nil {
-		t.Errorf("seed %d: %v", seed, result.Err)
+		t.Errorf("%s: %v", name, result.Err)
 	}
 	if result.Unfinished != "" {
-		t.Errorf("seed %d: ends early, since it needs %s", seed, result.Unfinished)
+		t.Errorf("%s: ends early, since it needs %s", name, result.Unfinished)
 	}
 	if keep {
-		t.Logf("seed %d: the story, the logs and the data are in %s", seed, s.Dir())
+		t.Logf("%s: the story, the logs and the data are in %s", name, s.Dir())
 	}
 
 	passed := !result.Failed() && result.Unfinished == ""
 	if passed {
-		t.Logf("seed %d: ok, %d records in %v", seed, result.Acknowledged, result.Took.Round(time.Second))
+		t.Logf("%s: ok, %d records in %v", name, result.Acknowledged, result.Took.Round(time.Second))
 	}
 	return passed
 }
 
 // playAndLog plays a story, with its text and the player's log in the stage's directory.
-func playAndLog(ctx context.Context, s *Stage, text story.Story) stories.Result {
+func playAndLog(ctx context.Context, s *Stage, text story.Story, options stories.Options) stories.Result {
 	err := os.WriteFile(filepath.Join(s.Dir(), "story"), []byte(text.String()), 0o644)
 	if err != nil {
 		return stories.Result{Err: err}
@@ -191,5 +200,7 @@ func playAndLog(ctx context.Context, s *Stage, text story.Story) stories.Result 
 
 	// The player counts from now, and the logs of brokers and clients have the time of day.
 	fmt.Fprintln(log, "the story begins at", time.Now().Format("15:04:05.000"))
-	return stories.Play(ctx, s, text, stories.Options{Log: log, Verbose: true})
+	options.Log = log
+	options.Verbose = true
+	return stories.Play(ctx, s, text, options)
 }

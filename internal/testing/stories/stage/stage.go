@@ -26,6 +26,7 @@ const Outside = 0
 type Stage interface {
 	Processes
 	Faults
+	Twins
 
 	// Addresses returns those of a machine. They never change.
 	Addresses(id int) Addresses
@@ -48,10 +49,13 @@ type Processes interface {
 	Stop(id int, how Ending) error
 	// Exited returns the last words of a broker that has ended by itself since its last start.
 	Exited(id int) (message string, exited bool)
+	Status(id int) Status
+	// Metrics returns a broker's page of metrics.
+	Metrics(ctx context.Context, id int) (string, error)
 	// SetFrozen suspends a broker, or lets it go on.
 	SetFrozen(id int, frozen bool) error
 
-	// Files returns the file system that has a machine's data directory. It is only for reading.
+	// Files returns the file system that has a machine's data directory.
 	Files(id int) vfs.FS
 	// ReplicaBytes returns the length of the segment files that a machine has of a partition.
 	ReplicaBytes(id int, topic string, partition int) (int64, error)
@@ -75,6 +79,14 @@ type Faults interface {
 	Corrupt(id int, topic string, partition int) error
 	CopyFolder(id int) error
 	MoveFolder(id int) error
+	// RestoreFolder replaces a stopped broker's data directory by its copy.
+	RestoreFolder(id int) error
+	// MountCopy mounts the copy over the directory of a running broker, until that ends. CheckCopy returns an
+	// error if the copy has changed since.
+	MountCopy(id int) error
+	CheckCopy(id int) error
+	// ShareCore does what the step of that name says.
+	ShareCore(ctx context.Context, busyThreads int, d time.Duration) error
 	// SetRootOwned gives a part of the data directory to root. The part "" gives all back.
 	SetRootOwned(id int, part story.Part) error
 }
@@ -83,6 +95,8 @@ type Faults interface {
 type Addresses struct {
 	Kafka, RPC string
 	DataDir    string
+	// TwinRPC is the address of its twin.
+	TwinRPC string
 }
 
 // Broker is how a broker is started.
@@ -93,6 +107,8 @@ type Broker struct {
 	Join []string
 	// Settings are for -c.
 	Settings map[string]string
+	// Flags are further arguments.
+	Flags []string
 	// Previous asks for the previous release. A stage that lacks it starts the current one.
 	Previous bool
 }
@@ -122,6 +138,11 @@ const (
 	Rejecting
 	// Narrow drops the packets above about 1,500 bytes.
 	Narrow
+	// SilentFromLower drops the packets from the lower node id to the higher, and SilentFromHigher the others.
+	SilentFromLower
+	SilentFromHigher
+	// Corrupting flips a bit in one packet of 500, beginning with the first.
+	Corrupting
 )
 
 // Link is the state of the network between two machines. The zero value is a sound link.
@@ -129,6 +150,10 @@ type Link struct {
 	State LinkState
 	// Delay is added in each direction.
 	Delay time.Duration
+	// Jitter is how much shorter or longer that may be. Loss is the percentage of packets that arrive only
+	// when they are sent again.
+	Jitter time.Duration
+	Loss   int
 }
 
 // Disk is the state of a machine's volume. The zero value is a sound disk.
@@ -137,6 +162,8 @@ type Disk struct {
 	SyncTime time.Duration
 	// Full is set while another program takes all free space.
 	Full bool
+	// Hung is set while each write waits.
+	Hung bool
 }
 
 // Output is what a command has printed, and its exit code.

@@ -45,6 +45,18 @@ func (s Step) formatField(field string) string {
 		return s.Move
 	case "seed":
 		return strconv.Itoa(s.Seed)
+	case "number":
+		return strconv.Itoa(s.Number)
+	case "text":
+		return s.Text
+	case "pattern":
+		return s.Pattern
+	case "label":
+		return s.Label
+	case "who":
+		return s.Who
+	case "statistic":
+		return s.Statistic
 	case "part":
 		return string(s.Part)
 	case "duration":
@@ -82,6 +94,19 @@ func (s *Step) parseField(field, text string) (err error) {
 		s.Move, err = parseChoice(text, Moves)
 	case "seed":
 		s.Seed, err = parseNumber(text, 0)
+	case "number":
+		s.Number, err = parseLargeNumber(text)
+	case "text":
+		s.Text = text
+	case "pattern":
+		s.Pattern = text
+		_, err = regexp.Compile(text)
+	case "label":
+		s.Label, err = parseName(text)
+	case "who":
+		s.Who, err = parseChoice(text, []string{WhoBrokers, WhoTwins})
+	case "statistic":
+		s.Statistic, err = parseChoice(text, []string{Median, Longest})
 	case "part":
 		s.Part, err = parseChoice(text, Parts)
 	case "duration":
@@ -124,6 +149,14 @@ func parseNumber(text string, least int) (int, error) {
 		return 0, fmt.Errorf("%q is not a number from %d to %d", text, least, most)
 	}
 	return n, nil
+}
+
+func parseLargeNumber(text string) (int, error) {
+	n, err := strconv.ParseUint(text, 10, 16)
+	if err != nil {
+		return 0, fmt.Errorf("%q is not a number from 0 to 65535", text)
+	}
+	return int(n), nil
 }
 
 var validName = regexp.MustCompile(`^[a-z][a-z0-9]*$`)

@@ -133,7 +133,7 @@ const (
 )
 
 // Kinds lists all kinds of steps.
-var Kinds = slices.Concat(LoadKinds, []Kind{
+var Kinds = slices.Concat(LoadKinds, FaultKinds, ExpectationKinds, []Kind{
 	UsePrevious, Begin, CreateTopic, LimitSize, LimitAge,
 	KeepAll, ForgetFlag, CreateGrowing, LeaveTopic, Compact, Recreate,
 	StartProducer, StartTransactor, StartReader, StartConsumer, Write,
@@ -147,8 +147,9 @@ var Kinds = slices.Concat(LoadKinds, []Kind{
 })
 
 var (
-	fieldInForm  = regexp.MustCompile(`\{(\w+)\}`)
-	endingInForm = regexp.MustCompile(`\[(.*)\]`)
+	fieldInForm       = regexp.MustCompile(`\{(\w+)\}`)
+	quotedFieldInForm = regexp.MustCompile(`"\{(\w+)\}"`)
+	endingInForm      = regexp.MustCompile(`\[(.*)\]`)
 )
 
 // patterns has the expression that matches the lines of each kind, with a named group for each field.
@@ -158,6 +159,7 @@ func compilePatterns() map[Kind]*regexp.Regexp {
 	compiled := map[Kind]*regexp.Regexp{}
 	for _, kind := range Kinds {
 		pattern := endingInForm.ReplaceAllString(string(kind), `(?:$1)?`)
+		pattern = quotedFieldInForm.ReplaceAllString(pattern, `"(?P<$1>[^"]+)"`)
 		pattern = fieldInForm.ReplaceAllString(pattern, `(?P<$1>[^ /]+)`)
 		compiled[kind] = regexp.MustCompile("^" + pattern + "$")
 	}

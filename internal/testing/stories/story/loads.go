@@ -43,6 +43,9 @@ var LoadKinds = []Kind{
 // Moves are the unusual ways to end a transaction, which package txnload describes. A zombie cannot be favored.
 var Moves = []string{"abandon", "successor", "race", "late-end", "late-batch", "deadline", "zombie"}
 
+// transactionsInput is the topic of that load which a story may name.
+const transactionsInput = "txn-input"
+
 // has reports whether a load runs that a step of one of these kinds has started.
 func (now *Situation) has(kinds ...Kind) bool {
 	return slices.ContainsFunc(now.Loads, func(start Step) bool { return slices.Contains(kinds, start.Kind) })
@@ -78,7 +81,10 @@ func (now *Situation) changeLoads(step Step) {
 	case StartRecords:
 		now.Topics[step.Topic].HasLoad = true
 		now.Loads = append(now.Loads, step)
-	case StartTransactions, StartFavoring, StartQueue, StartKeys:
+	case StartTransactions, StartFavoring:
+		now.Topics[transactionsInput] = &Topic{Partitions: 3, HasLoad: true}
+		now.Loads = append(now.Loads, step)
+	case StartQueue, StartKeys:
 		now.Loads = append(now.Loads, step)
 	case FinishLoads:
 		now.Loads = nil

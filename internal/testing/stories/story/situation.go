@@ -54,6 +54,9 @@ type Situation struct {
 	Previous bool
 	// KeepsAll is set if the brokers were given that flag.
 	KeepsAll bool
+
+	// isInMeanwhile is set from a Meanwhile until its End, and needsCease until the next Cease.
+	isInMeanwhile, needsCease bool
 }
 
 // NewSituation returns the situation before the first step.
@@ -67,13 +70,15 @@ var neededStates = map[Kind][]State{
 	Kill: {Running, Frozen}, PowerOff: {Running, Frozen},
 	Thaw:  {Frozen},
 	Start: {Down}, Wipe: {Down}, Corrupt: {Down}, MoveFolder: {Down}, Disown: {Down},
+	StartAlone: {Down}, Unmount: {Down}, Restore: {Down}, StartStranger: {Down}, ExpectNothingStale: {Frozen},
+	Snapshot: {Running}, MountLate: {Running}, AwaitReady: {Running},
 }
 
 // nextStates has the kinds of steps that change the state of their brokers.
 var nextStates = map[Kind]State{
 	Stop: Down, Kill: Down, PowerOff: Down,
 	Destroy: Gone, Decommission: Gone,
-	Start: Running, Thaw: Running,
+	Start: Running, Thaw: Running, StartAlone: Running, Revive: Running, ExpectNothingStale: Running,
 	Freeze: Frozen,
 }
 
@@ -98,6 +103,7 @@ func (now *Situation) Take(step Step) error {
 	now.changeBrokers(step)
 	now.changeTopics(step)
 	now.changeLoads(step)
+	now.changeOrder(step)
 	if step.startsProgram() {
 		now.Programs[step.Name] = step
 	}
@@ -106,7 +112,7 @@ func (now *Situation) Take(step Step) error {
 
 // check returns why a step is not possible now, or nil.
 func (now *Situation) check(step Step) error {
-	isOpening := step.Kind == Begin || step.Kind == UsePrevious || step.Kind == KeepAll || step.Kind == UseSecurity
+	isOpening := slices.Contains([]Kind{Begin, UsePrevious, KeepAll, UseSecurity, RoundTrip, NoDelay, Configure}, step.Kind)
 	hasBegun := len(now.Brokers) > 0
 
 	switch {
@@ -126,7 +132,11 @@ func (now *Situation) check(step Step) error {
 		return fmt.Errorf("%d brokers need as many racks, with %s for none", len(step.Newcomers()), noRack)
 	}
 
-	return errors.Join(now.checkBrokers(step), now.checkTopic(step), now.checkProgram(step), now.checkLoad(step))
+	err := errors.Join(now.checkBrokers(step), now.checkTopic(step), now.checkProgram(step), now.checkLoad(step))
+	if err != nil {
+		return err
+	}
+	return now.checkFault(step)
 }
 
 // Newcomers returns the brokers that a step brings in.
@@ -176,7 +186,7 @@ func (now *Situation) checkTopic(step Step) error {
 
 	topic, exists := now.Topics[step.Topic]
 	brokers := len(now.In(Running, Frozen, Down))
-	creates := step.Kind == CreateTopic || step.Kind == CreateGrowing
+	creates := step.Kind == CreateTopic || step.Kind == CreateAside || step.Kind == CreateGrowing
 
 	switch {
 	case step.Replicas > brokers:
@@ -235,7 +245,7 @@ func (now *Situation) changeBrokers(step Step) {
 		}
 
 		switch step.Kind {
-		case CopyFolder:
+		case CopyFolder, Snapshot, Unmount:
 			broker.Copied = true
 		case MoveFolder, Wipe:
 			broker.Copied = false
@@ -260,7 +270,7 @@ func (now *Situation) changeBrokers(step Step) {
 // changeTopics notes what a step does to its topic.
 func (now *Situation) changeTopics(step Step) {
 	switch step.Kind {
-	case CreateTopic:
+	case CreateTopic, CreateAside:
 		now.Topics[step.Topic] = &Topic{Partitions: step.Count, Replicas: step.Replicas}
 	case CreateGrowing:
 		now.Topics[step.Topic] = &Topic{Partitions: step.Count}

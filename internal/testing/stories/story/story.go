@@ -8,12 +8,13 @@
 //	cut brokers 1 from 2,3
 //	wait 90s
 //
-// The table in forms.go lists all steps. A [Situation] says which steps can come next. The package
+// Each step is a [Kind], and blocks.go has the lines that stand for several steps. A [Situation] says which steps can come next. The package
 // does no I/O, and knows nothing of the product.
 package story
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -73,6 +74,11 @@ type Step struct {
 	// Move is one of [Moves].
 	Move string
 
+	// Text and Pattern stand in quotes. Label is a name for what a step notes.
+	Text, Pattern, Label string
+	Who, Statistic       string
+	Number               int
+
 	Duration time.Duration
 	Bytes    int64
 }
@@ -89,29 +95,37 @@ func (story Story) String() string {
 	return text.String()
 }
 
+// Has reports whether the story has a step of one of these kinds.
+func (story Story) Has(kinds ...Kind) bool {
+	return slices.ContainsFunc(story, func(step Step) bool { return slices.Contains(kinds, step.Kind) })
+}
+
 // Parse reads a story. It skips empty lines, and comments, which begin with #.
 func Parse(text string) (Story, error) {
 	var story Story
 	now := NewSituation()
 
-	for i, line := range strings.Split(text, "\n") {
-		line = strings.Join(strings.Fields(line), " ")
-		if line == "" || strings.HasPrefix(line, "#") {
-			continue
-		}
+	lines, err := linesOf(text)
+	if err != nil {
+		return nil, err
+	}
 
-		step, err := parseStep(line)
+	for _, line := range lines {
+		step, err := parseStep(line.words)
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", i+1, err)
+			return nil, fmt.Errorf("line %d: %w", line.number, err)
 		}
 
 		err = now.Take(step)
 		if err != nil {
-			return nil, fmt.Errorf("line %d: cannot %s: %w", i+1, step, err)
+			return nil, fmt.Errorf("line %d: cannot %s: %w", line.number, step, err)
 		}
 		story = append(story, step)
 	}
 
+	if now.isInMeanwhile || now.needsCease {
+		return nil, fmt.Errorf("%q needs an %q, and later %q", Meanwhile, End, Cease)
+	}
 	if len(now.Brokers) == 0 {
 		return nil, fmt.Errorf("the story has no cluster: it needs a line such as %q", "begin with 3 brokers")
 	}

@@ -77,7 +77,9 @@ start a worker clerk of orders in group clerks
 
 func TestSeedsGiveStoriesWithAllKindsOfSteps(t *testing.T) {
 	// A flag puts UseSecurity before any story, and only Soak draws loads.
-	unused := slices.DeleteFunc(slices.Clone(Kinds), func(kind Kind) bool { return kind == UseSecurity || slices.Contains(LoadKinds, kind) })
+	unused := slices.DeleteFunc(slices.Clone(Kinds), func(kind Kind) bool {
+		return kind == UseSecurity || slices.Contains(slices.Concat(LoadKinds, FaultKinds, ExpectationKinds), kind)
+	})
 
 	for seed := range uint64(100) {
 		text := Generate(seed, Repertoire{}).String()

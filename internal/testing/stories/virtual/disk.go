@@ -33,6 +33,10 @@ func newDisk(id int) *disk { return &disk{fs: crashfs.New(int64(id))} }
 
 // SetDisk implements [stage.Stage].
 func (s *Stage) SetDisk(id int, state stage.Disk) error {
+	if state.Hung {
+		return stage.ErrCannotPlay
+	}
+
 	d := s.machine(id).disk
 	d.mu.Lock()
 	defer d.mu.Unlock()

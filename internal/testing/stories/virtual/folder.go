@@ -91,6 +91,23 @@ func (s *Stage) MoveFolder(id int) error {
 	return nil
 }
 
+// RestoreFolder implements [stage.Stage].
+func (s *Stage) RestoreFolder(id int) error {
+	d := s.machine(id).disk
+	return errors.Join(s.Wipe(id), restoreAll(d.files(), d.copied))
+}
+
+// restoreAll writes the files of a copy.
+func restoreAll(files vfs.FS, copied map[string][]byte) error {
+	for name, content := range copied {
+		err := restoreFile(files, name, content)
+		if err != nil {
+			return fmt.Errorf("copy %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
 // restoreFile writes a file durably, with the directories that lead to it.
 func restoreFile(files vfs.FS, name string, content []byte) error {
 	err := files.MkdirAll(path.Dir(name))

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testing/stories/faults"
+
 	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/testing/stories"
 	"github.com/millrace/millrace/internal/testing/stories/story"
@@ -27,10 +29,49 @@ var bugs = map[string]struct {
 	planted.NameAbsentReaderPassed: {stories.DeletionIsChosen, story.LeaveTopic},
 }
 
+// faultsOfBugs has the id of a fault whose story must fail with each of these bugs.
+var faultsOfBugs = map[string]string{
+	planted.NameCopyAdmitted:        "I1",
+	planted.NameEmptyDiskTrusted:    "I3",
+	planted.NameSecondClusterServes: "I6",
+	planted.NameRestoreUnnoticed:    "I10",
+	planted.NameSickBrokerLeads:     "S1",
+	planted.NameNoCommitClamp:       "N1",
+	planted.NameNoMarkersAfterLoad:  "K5",
+}
+
+// faultTries is how often such a story is played, since it decides neither the elections nor the scheduling.
+const faultTries = 10
+
+// findWithFault requires that the story of a fault violates some rule.
+func findWithFault(t *testing.T, bug, id string) {
+	chosen, err := faults.Choose(id)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for range faultTries {
+		o := play(t.Context(), lightened(chosen[0].Story), "")
+		if len(o.Violations) > 0 {
+			t.Logf("%s is found by %s:\n%s", bug, chosen[0].Name, o.verdict())
+			return
+		}
+		if o.failed() {
+			t.Logf("a try has failed without a violation: %s", o.verdict())
+		}
+	}
+	t.Errorf("%s is not found by %d tries of %s", bug, faultTries, chosen[0].Name)
+}
+
 // TestPlantedBugIsFound plays random stories with the bug that MILLRACE_PLANTED_BUG names switched on,
-// and expects one to violate the bug's rule.
+// and expects one to violate the bug's rule. For some bugs it plays the story of a fault instead.
 func TestPlantedBugIsFound(t *testing.T) {
 	name := os.Getenv(planted.Variable)
+	if id, hasFault := faultsOfBugs[name]; hasFault {
+		findWithFault(t, name, id)
+		return
+	}
+
 	bug, known := bugs[name]
 	if !known {
 		t.Fatalf("%s=%q names no planted bug of the stories", planted.Variable, name)

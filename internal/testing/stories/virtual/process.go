@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -38,6 +39,8 @@ type process struct {
 	dead atomic.Bool
 	// lastWords is why it has ended by itself, or nil.
 	lastWords atomic.Pointer[error]
+	log       logs
+	isReady   atomic.Bool
 	// ended is closed when its goroutines have been joined.
 	ended chan struct{}
 }
@@ -48,7 +51,16 @@ func newMachine(s *Stage, id int) *machine {
 
 // Start implements [stage.Stage].
 func (s *Stage) Start(b stage.Broker) error {
-	m := s.machine(b.ID)
+	if len(b.Flags) > 0 {
+		return fmt.Errorf("%w: its brokers have no command line", stage.ErrCannotPlay)
+	}
+
+	s.machine(b.ID).start(b)
+	return nil
+}
+
+// start starts a process on the machine.
+func (m *machine) start(b stage.Broker) {
 	m.stop(stage.Kill) // This joins a broker that has exited, and resets what a power cut has left open.
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -60,7 +72,6 @@ func (s *Stage) Start(b stage.Broker) error {
 		defer close(p.ended)
 		m.run(ctx, p, config)
 	}()
-	return nil
 }
 
 // Stop implements [stage.Stage].
@@ -78,6 +89,23 @@ func (s *Stage) Exited(id int) (message string, exited bool) {
 	return (*p.lastWords.Load()).Error(), true
 }
 
+// Status implements [stage.Stage].
+func (s *Stage) Status(id int) stage.Status {
+	p := s.machine(id).process.Load()
+	if p == nil {
+		return stage.Status{}
+	}
+
+	lastWords, hasExited := s.Exited(id)
+	status := stage.Status{Log: p.log.String() + lastWords, IsReady: p.isReady.Load()}
+	select {
+	case <-p.ended:
+	default:
+		status.IsRunning = !hasExited
+	}
+	return status
+}
+
 // run is the main function of a process. It returns when ctx has ended and the broker is closed.
 func (m *machine) run(ctx context.Context, p *process, config server.Config) {
 	broker, err := server.Open(ctx, config)
@@ -87,6 +115,8 @@ func (m *machine) run(ctx context.Context, p *process, config server.Config) {
 		}
 		return
 	}
+
+	p.isReady.Store(broker.WaitReady(ctx) == nil)
 
 	<-ctx.Done()
 	if p.dead.Load() {
@@ -136,9 +166,9 @@ func (m *machine) config(p *process, b stage.Broker) server.Config {
 	network := m.stage.network
 
 	return hook.With(server.Config{
-		DataDir: dataDir, NodeID: int32(m.id), Rack: b.Rack, Join: b.Join, Settings: maps.Clone(b.Settings),
+		DataDir: dataDir, NodeID: int32(b.ID), Rack: b.Rack, Join: b.Join, Settings: maps.Clone(b.Settings),
 		KafkaAddr: addresses.Kafka, RPCAddr: addresses.RPC, HTTPAddr: "none",
-		Logger: slog.New(slog.NewTextHandler(m.stage.logs, nil)),
+		Logger: slog.New(slog.NewTextHandler(io.MultiWriter(m.stage.logs, &p.log), nil)),
 
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			if p.dead.Load() {

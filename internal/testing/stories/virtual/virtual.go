@@ -112,7 +112,7 @@ func (s *Stage) allMachines() []*machine {
 
 // Addresses implements [stage.Stage].
 func (s *Stage) Addresses(id int) stage.Addresses {
-	return stage.Addresses{Kafka: hostOf(id) + ":9092", RPC: hostOf(id) + ":33145", DataDir: dataDir}
+	return stage.Addresses{Kafka: hostOf(id) + ":9092", RPC: hostOf(id) + ":33145", DataDir: dataDir, TwinRPC: hostOf(firstTwin+id) + ":33145"}
 }
 
 // refusalTime is how long a dial takes that fails at once.
@@ -174,6 +174,10 @@ func (s *Stage) Run(ctx context.Context, id int, args []string) (stage.Output, e
 
 // SetLink implements [stage.Stage].
 func (s *Stage) SetLink(a, b int, link stage.Link) error {
+	if link.State == stage.Corrupting || link.Jitter > 0 || link.Loss > 0 {
+		return stage.ErrCannotPlay
+	}
+
 	for _, id := range []int{a, b} {
 		if id != stage.Outside {
 			s.machine(id) // A machine that came into being later would reset its links.
@@ -197,11 +201,11 @@ func (s *Stage) applyLink(a, b int, link stage.Link) {
 	case b:
 		s.outside.setLink(a, link)
 	default:
-		connect(s.network, hostOf(a), hostOf(b), link)
+		connect(s.network, hostOf(min(a, b)), hostOf(max(a, b)), link)
 	}
 }
 
-// connect sets both directions of the link between two hosts.
+// connect sets both directions of the link between two hosts. Of two brokers, a has the lower node id.
 func connect(network *transporttest.Network, a, b string, link stage.Link) {
 	for _, ends := range [][2]string{{a, b}, {b, a}} {
 		from := ends[0]
@@ -218,6 +222,13 @@ func connect(network *transporttest.Network, a, b string, link stage.Link) {
 		case stage.Narrow:
 			network.DropLarge(from, to, largestNarrowWrite)
 		}
+	}
+
+	switch link.State {
+	case stage.SilentFromLower:
+		network.Drop(a, b)
+	case stage.SilentFromHigher:
+		network.Drop(b, a)
 	}
 }
 

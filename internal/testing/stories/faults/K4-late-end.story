@@ -1,0 +1,19 @@
+# An EndTxn arrives during its producer's next transaction, while coordinators are killed.
+begin with 3 brokers
+put orders with 3 replicas under load, with pauses of 80ms
+start a load of transactions with pauses of 20ms that favors late-end
+wait for the loads
+
+repeat 4 times
+  wait 1s
+  let broker 1 be the next to commit a transaction
+  wait up to 100ms
+  kill brokers 1
+  wait for the loads
+  start brokers 1
+  wait until brokers 1 are ready
+end
+wait for 20 moves of late-end
+
+expect writes within 5s
+expect orders in sync within 1m

@@ -1,0 +1,20 @@
+# The metadata's leader has a slow disk. After 15 s new clients have their usual latency, and health names the
+# broker.
+begin with 3 brokers
+create the side topic latency with 6 partitions and 3 replicas
+put orders with 3 replicas under load, with pauses of 80ms
+start a load of transactions with pauses of 100ms
+wait for the loads
+
+note the latency of new clients
+let broker 1 be the leader of the metadata
+slow the syncs of brokers 1 to 400ms
+wait 15s
+
+expect the usual latency of new clients
+expect "cluster health" to print "its disk takes"
+expect "cluster events" to print "it is impaired"
+mend the disks of brokers 1
+
+expect writes within 5s
+expect orders in sync within 1m

@@ -1,0 +1,25 @@
+# The metadata's leader is stopped most of the time, as by a quota. After 15 s new clients have their usual
+# latency, and health names the broker.
+begin with 5 brokers
+create the side topic latency with 6 partitions and 3 replicas
+put orders with 3 replicas under load, with pauses of 80ms
+start a load of transactions with pauses of 100ms
+wait for the loads
+
+note the latency of new clients
+let broker 1 be the leader of the metadata
+meanwhile
+  freeze brokers 1
+  wait 700ms
+  thaw brokers 1
+  wait 50ms
+end
+wait 15s
+
+expect the usual latency of new clients
+expect "cluster health" to print "stalls"
+expect "cluster events" to print "it is impaired"
+cease
+
+expect writes within 5s
+expect orders in sync within 1m
