@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
@@ -116,35 +118,31 @@ func (a *Admin) Create(ctx context.Context, spec TopicSpec) error {
 		return fmt.Errorf("create topic: %w", ErrClosed)
 	}
 	// A number that the request cannot hold must not wrap around to one that the broker accepts.
-	partitions := int32(min(max(spec.Partitions, math.MinInt32), math.MaxInt32))
-	replicas := int16(min(max(spec.Replicas, math.MinInt16), math.MaxInt16))
-	if spec.Partitions == 0 {
-		partitions = -1
+	topic := ops.TopicSpec{
+		Name:       spec.Name,
+		Partitions: int32(min(max(cmp.Or(spec.Partitions, ops.BrokersDefault), math.MinInt32), math.MaxInt32)),
+		Replicas:   int16(min(max(cmp.Or(spec.Replicas, ops.BrokersDefault), math.MinInt16), math.MaxInt16)),
+		Configs:    map[string]string{},
 	}
-	if spec.Replicas == 0 {
-		replicas = -1
-	}
-	configs := make(map[string]*string, len(spec.Configs))
 	for key, value := range spec.allConfigs() {
 		plain, err := plainSetting(key, value)
 		if err != nil {
 			return fmt.Errorf("create topic %q: %w", spec.Name, err)
 		}
-		configs[key] = &plain
+		topic.Configs[key] = plain
 	}
 	guard := a.guardRepeat(kmsg.CreateTopics, kerr.TopicAlreadyExists)
-	answer, err := change(ctx, a.client, kmsg.CreateTopics, func(ctx context.Context) (kadm.CreateTopicResponses, error) {
-		return a.kadm.CreateTopics(ctx, partitions, replicas, configs, spec.Name)
+	created, err := change(ctx, a.client, kmsg.CreateTopics, func(ctx context.Context) (ops.Created, error) {
+		return ops.Creation{}.Create(ctx, a.client.kgo, topic)
 	})
+	if errors.Is(err, ops.ErrUnnamed) {
+		return fmt.Errorf("create topic %q: %w", spec.Name, ops.ErrUnnamed)
+	}
 	if err != nil {
 		return fmt.Errorf("create topic: %w", convert(err, spec.Name, -1))
 	}
-	created, ok := answer[spec.Name]
-	if !ok {
-		return fmt.Errorf("create topic %q: the broker's answer does not name it", spec.Name)
-	}
-	if created.Err != nil {
-		return fmt.Errorf("create topic: %w", guard(withMessage(created.Err, created.ErrMessage, spec.Name)))
+	if created.Err() != nil {
+		return fmt.Errorf("create topic: %w", guard(withMessage(created.Err(), created.Message(), spec.Name)))
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
@@ -125,17 +126,12 @@ func detailOf(err error) int {
 
 // byMetadataOf makes the whole check with what one broker says of the topics.
 func (w writeCheck) byMetadataOf(ctx context.Context, source kmsg.Requestor) error {
-	request := kmsg.NewPtrMetadataRequest()
-	request.IncludeTopicAuthorizedOperations = true
-	request.Topics = make([]kmsg.MetadataRequestTopic, len(w.topics)) // nil would be all
-	for i := range w.topics {
-		request.Topics[i].Topic = &w.topics[i]
-	}
+	query := ops.MetadataQuery{Topics: w.topics, Operations: true}
 	if len(w.topics) == 0 {
-		request.UnknownTags.Set(tags.WriteCheck, nil)
+		query.Tags = []uint32{tags.WriteCheck}
 	}
 
-	cluster, err := request.RequestWith(ctx, source)
+	cluster, err := query.Ask(ctx, source)
 	if err != nil {
 		return w.unanswered(err)
 	}
@@ -262,18 +258,16 @@ func (w writeCheck) askLeader(ctx context.Context, leader int32, led []ledPartit
 }
 
 func writeCheckRequest(led []ledPartitions) *kmsg.ListOffsetsRequest {
-	request := kmsg.NewPtrListOffsetsRequest()
+	query := ops.OffsetsQuery{Lookup: ops.HighWatermark}
 	for _, l := range led {
-		topic := kmsg.ListOffsetsRequestTopic{Topic: l.topic}
 		for _, p := range l.partitions {
-			partition := kmsg.NewListOffsetsRequestTopicPartition()
-			partition.Partition, partition.Timestamp = p.Partition, latestOffset
-			partition.UnknownTags.Set(tags.WriteCheck, nil)
-			topic.Partitions = append(topic.Partitions, partition)
+			query.Partitions = append(query.Partitions, ops.Partition{Topic: l.topic, Index: p.Partition})
 		}
-		request.Topics = append(request.Topics, topic)
 	}
-	return request
+	query.Adjust = func(_ ops.Partition, entry *kmsg.ListOffsetsRequestTopicPartition) {
+		entry.UnknownTags.Set(tags.WriteCheck, nil)
+	}
+	return query.Request()
 }
 
 // leaderVerdict reads a leader's answer for one partition, which may be nil. It also reports whether
@@ -306,10 +300,8 @@ func (w writeCheck) checkInSync(ctx context.Context, leader int32, l ledPartitio
 		return nil
 	}
 
-	request := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: l.topic, ConfigNames: []string{protocol.MinInSyncKey}},
-	}}
-	response, err := askBroker[*kmsg.DescribeConfigsResponse](ctx, w.client.Admin(), leader, request)
+	query := ops.ConfigsQuery{Kind: kmsg.ConfigResourceTypeTopic, Names: []string{l.topic}, Keys: []string{protocol.MinInSyncKey}}
+	response, err := askBroker[*kmsg.DescribeConfigsResponse](ctx, w.client.Admin(), leader, query.Request(ctx))
 	if err != nil {
 		return fmt.Errorf("topic %q: ask broker %d for min.insync.replicas: %w", l.topic, leader, err)
 	}

@@ -163,15 +163,13 @@ func (a *Admin) DescribeConfigs(ctx context.Context, r Resource) ([]Config, erro
 
 // describeConfigs asks once, for these keys or for all if none are given.
 func (a *Admin) describeConfigs(ctx context.Context, r Resource, keys ...string) ([]Config, error) {
-	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: true, IncludeDocumentation: true,
-		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: r.kind, ResourceName: r.name, ConfigNames: keys}}}
-	ops.MarkOptional(ctx, &request.Resources[0].UnknownTags)
-	answer, err := request.RequestWith(ctx, a.client.prompt())
+	query := ops.ConfigsQuery{Kind: r.kind, Names: []string{r.name}, Keys: keys, Synonyms: true, Documentation: true}
+	described, err := query.Ask(ctx, a.client.prompt())
 	if err != nil {
 		return nil, Typed(err)
 	}
 	var configs []Config
-	for _, resource := range answer.Resources {
+	for _, resource := range described {
 		if err := r.answered(resource.ErrorCode, resource.ErrorMessage); err != nil {
 			return nil, err
 		}

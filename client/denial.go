@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/rules"
 )
@@ -107,8 +108,7 @@ type rights kmsg.MetadataResponseTopic
 
 // rightsOn returns the zero value, which allows everything, if the cluster does not tell.
 func (c *Client) rightsOn(ctx context.Context, topic string) rights {
-	request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}, IncludeTopicAuthorizedOperations: true}
-	response, err := request.RequestWith(ctx, c.prompt())
+	response, err := ops.MetadataQuery{Topics: []string{topic}, Operations: true}.Ask(ctx, c.prompt())
 	if err != nil || len(response.Topics) != 1 {
 		return rights{}
 	}

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client/internal/hangup"
 	"github.com/millrace/millrace/client/internal/liveness"
 	"github.com/millrace/millrace/client/internal/reasons"
 	"github.com/millrace/millrace/client/internal/tlsdial"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/simnet"
 )
 
@@ -117,8 +117,7 @@ func (d *dialer) addresses() []string {
 	if client == nil || len(client.DiscoveredBrokers()) == 0 {
 		return addresses
 	}
-	noTopics := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
-	if cached, err := client.RequestCachedMetadata(client.Context(), noTopics, 0); err == nil {
+	if cached, err := (ops.MetadataQuery{}).AskCached(client.Context(), client); err == nil {
 		for _, b := range cached.Brokers {
 			addresses = append(addresses, addressOf(kgo.BrokerMetadata{Host: b.Host, Port: b.Port}))
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
@@ -34,35 +35,24 @@ func (a *Admin) askRecordTimes(ctx context.Context, probes []*probe) {
 
 // recordTimesRequest returns the request for sorted probes, and the probes of each partition.
 func recordTimesRequest(probes []*probe) (*kmsg.ListOffsetsRequest, map[topicPartition][]*probe) {
-	var partitions []topicPartition
+	query := ops.OffsetsQuery{Lookup: ops.HighWatermark}
 	byPartition := map[topicPartition][]*probe{}
 	for _, p := range probes {
 		tp := p.at.topicPartition
 		if byPartition[tp] == nil {
-			partitions = append(partitions, tp)
+			query.Partitions = append(query.Partitions, ops.Partition{Topic: tp.topic, Index: tp.partition})
 		}
 		byPartition[tp] = append(byPartition[tp], p)
 	}
 
-	request := kmsg.NewPtrListOffsetsRequest()
-	for i, tp := range partitions {
-		if i == 0 || tp.topic != partitions[i-1].topic {
-			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: tp.topic})
-		}
-
+	query.Adjust = func(partition ops.Partition, entry *kmsg.ListOffsetsRequestTopicPartition) {
 		var offsets []int64
-		for _, p := range byPartition[tp] {
+		for _, p := range byPartition[topicPartition{partition.Topic, partition.Index}] {
 			offsets = append(offsets, p.next)
 		}
-		wanted := kmsg.NewListOffsetsRequestTopicPartition()
-		wanted.Partition = tp.partition
-		wanted.Timestamp = latestOffset
-		wanted.UnknownTags.Set(tags.RecordTimes, tags.EncodeNumbers(offsets))
-
-		topic := &request.Topics[len(request.Topics)-1]
-		topic.Partitions = append(topic.Partitions, wanted)
+		entry.UnknownTags.Set(tags.RecordTimes, tags.EncodeNumbers(offsets))
 	}
-	return request, byPartition
+	return query.Request(), byPartition
 }
 
 // noteRecordTimes ends those probes of a partition for which its field has a timestamp.

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/ops"
 )
 
 // askAgainAfter is the pause before the sender repeats a question on which records wait.
@@ -38,8 +40,7 @@ func (s *sender) locate(t *topicQueue) (layout, error) {
 	ctx, cancel := context.WithTimeout(s.main.Context(), brokerPatience)
 	defer cancel()
 
-	request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &t.name}}, AllowAutoTopicCreation: s.createsTopics}
-	response, err := request.RequestWith(ctx, s.main)
+	response, err := ops.MetadataQuery{Topics: []string{t.name}, CreatesTopics: s.createsTopics}.Ask(ctx, s.main)
 	if err != nil {
 		return layout{}, err
 	}

@@ -11,10 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-)
 
-// earliestOffset is the protocol's name for the start of a partition.
-const earliestOffset = -2
+	"github.com/millrace/millrace/internal/ops"
+)
 
 // leaderPauses are the pauses before partitions are asked for again. They cover a leader that
 // hands over or has just been elected, not an election after a crash.
@@ -115,36 +114,31 @@ func (a *Admin) askLeaders(ctx context.Context, logs []*partitionLog) {
 	var asking sync.WaitGroup
 	for leader, led := range byLeader {
 		asking.Go(func() {
-			list := func(which int64, isolation int8, set func(*partitionLog, int64)) {
-				a.listOffsets(ctx, leader, led, which, isolation, set)
+			list := func(lookup ops.Lookup, set func(*partitionLog, int64)) {
+				a.listOffsets(ctx, leader, led, lookup, set)
 				led = slices.DeleteFunc(led, func(log *partitionLog) bool { return log.err != nil })
 			}
-			list(earliestOffset, readCommitted, func(log *partitionLog, offset int64) { log.start = offset })
+			list(ops.LogStart, func(log *partitionLog, offset int64) { log.start = offset })
 			// In the other order, records that arrive in between would look like an open transaction.
-			list(latestOffset, 0, func(log *partitionLog, high int64) { log.end = high })
-			list(latestOffset, readCommitted, func(log *partitionLog, stable int64) { log.end, log.unstable = stable, max(log.end-stable, 0) })
+			list(ops.HighWatermark, func(log *partitionLog, high int64) { log.end = high })
+			list(ops.StableEnd, func(log *partitionLog, stable int64) { log.end, log.unstable = stable, max(log.end-stable, 0) })
 		})
 	}
 	asking.Wait()
 }
 
-// listOffsets calls set for each log, or gives it an error. The logs of a topic are neighbors.
-func (a *Admin) listOffsets(ctx context.Context, leader int32, logs []*partitionLog, which int64, isolation int8, set func(*partitionLog, int64)) {
+// listOffsets calls set for each log, or gives it an error.
+func (a *Admin) listOffsets(ctx context.Context, leader int32, logs []*partitionLog, lookup ops.Lookup, set func(*partitionLog, int64)) {
 	if len(logs) == 0 {
 		return
 	}
-	request := kmsg.NewPtrListOffsetsRequest()
-	request.IsolationLevel = isolation
+	query := ops.OffsetsQuery{Lookup: lookup}
 	open := make(map[topicPartition]*partitionLog, len(logs))
-	for i, log := range logs {
-		if i == 0 || log.topic != logs[i-1].topic {
-			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: log.topic})
-		}
-		t, p := &request.Topics[len(request.Topics)-1], kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = log.partition, which
-		t.Partitions, open[log.topicPartition] = append(t.Partitions, p), log
+	for _, log := range logs {
+		query.Partitions = append(query.Partitions, ops.Partition{Topic: log.topic, Index: log.partition})
+		open[log.topicPartition] = log
 	}
-	answer, err := askBroker[*kmsg.ListOffsetsResponse](ctx, a, leader, request)
+	answer, err := askBroker[*kmsg.ListOffsetsResponse](ctx, a, leader, query.Request())
 	if err == nil {
 		err = errLeftOut
 		for _, t := range answer.Topics {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client/internal/liveness"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 // A question about many groups or partitions goes to many brokers in several steps. One broker that
@@ -78,14 +79,9 @@ func askBroker[R kmsg.Response](ctx context.Context, a *Admin, node int32, reque
 // metadata asks for the brokers and these topics, and turns to another broker if one is silent.
 func (a *Admin) metadata(ctx context.Context, topics []string) (*kmsg.MetadataResponse, error) {
 	return retry(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
-		request := kmsg.NewPtrMetadataRequest()
-		request.Topics = make([]kmsg.MetadataRequestTopic, len(topics)) // nil would be all
-		for i := range topics {
-			request.Topics[i].Topic = &topics[i]
-		}
 		ctx, cancel := patient(ctx, brokerPatience)
 		defer cancel()
-		answer, err := request.RequestWith(ctx, a.client.prompt())
+		answer, err := ops.MetadataQuery{Topics: topics}.Ask(ctx, a.client.prompt())
 		return answer, Typed(err)
 	})
 }

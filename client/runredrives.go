@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client/internal/dispatch"
-	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/timeutil"
 )
@@ -191,27 +191,24 @@ func (r *runner) findRetryTopics(ctx context.Context, candidates []stage) (found
 
 // describeStages asks for the topics of some stages in one request, and returns them by name.
 func (r *runner) describeStages(ctx context.Context, stages []stage) map[string]rights {
-	request := kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true}
-	request.UnknownTags.Set(tags.Optional, nil)
+	query := ops.MetadataQuery{Operations: true, Optional: true}
 	for _, s := range stages {
 		if name := r.topicOf(s); !slices.Contains(r.config.topics, name) {
-			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+			query.Topics = append(query.Topics, name)
 		}
 	}
-	if len(request.Topics) == 0 {
-		return nil // the request would be for all topics
+	if len(query.Topics) == 0 {
+		return nil
 	}
 
-	response, err := request.RequestWith(ctx, r.client.prompt())
+	response, err := query.Ask(ctx, r.client.prompt())
 	if err != nil {
 		return nil
 	}
 
 	described := map[string]rights{}
-	for _, topic := range response.Topics {
-		if topic.Topic != nil {
-			described[*topic.Topic] = rights(topic)
-		}
+	for name, topic := range ops.TopicsByName(response) {
+		described[name] = rights(topic)
 	}
 	return described
 }

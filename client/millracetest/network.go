@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/millrace/millrace/internal/inprocess"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 // Isolate cuts the broker with this id off from all others, which reach each other. It is
@@ -119,9 +120,7 @@ func (c *Cluster) askPartition(ctx context.Context, n *inprocess.Node, topic str
 		return p, false, err
 	}
 	defer cl.Close()
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	response, err := request.RequestWith(ctx, cl.SeedBrokers()[0])
+	response, err := ops.MetadataQuery{Topics: []string{topic}}.Ask(ctx, cl.SeedBrokers()[0])
 	if err != nil {
 		return p, false, err
 	}

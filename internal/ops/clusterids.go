@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // seedTimeout is how long an address may take to name its cluster.
@@ -34,10 +33,7 @@ func ClusterIDs(ctx context.Context, client *kgo.Client) []string {
 
 // clusterOf returns the id of a broker's cluster, or "" if it does not tell.
 func clusterOf(ctx context.Context, broker *kgo.Broker) string {
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all
-
-	response, err := request.RequestWith(ctx, broker)
+	response, err := MetadataQuery{}.Ask(ctx, broker)
 	if err != nil || response.ClusterID == nil {
 		return ""
 	}

@@ -17,9 +17,12 @@ func Optional(ctx context.Context) context.Context {
 	return context.WithValue(ctx, optionalKey{}, true)
 }
 
+// IsOptional reports whether ctx comes from [Optional].
+func IsOptional(ctx context.Context) bool { return ctx.Value(optionalKey{}) != nil }
+
 // MarkOptional sets [tags.Optional] in the fields of a request, if ctx comes from [Optional].
 func MarkOptional(ctx context.Context, fields *kmsg.Tags) {
-	if ctx.Value(optionalKey{}) != nil {
+	if IsOptional(ctx) {
 		fields.Set(tags.Optional, nil)
 	}
 }

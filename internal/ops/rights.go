@@ -3,7 +3,6 @@ package ops
 import (
 	"context"
 	"math"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,14 +29,12 @@ func (o Operations) With(operation kmsg.ACLOperation) Operations { return o | 1<
 // TopicOperations asks once what the caller may do on a topic, which need not exist. exists is false also
 // if the caller may not know.
 func TopicOperations(ctx context.Context, t Transport, topic string) (allowed Operations, exists bool, err error) {
-	request := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}, IncludeTopicAuthorizedOperations: true}
-	MarkOptional(ctx, &request.UnknownTags)
-	response, _, err := t.Request(ctx, request)
+	response, err := MetadataQuery{Topics: []string{topic}, Operations: true, Optional: IsOptional(ctx)}.Ask(ctx, AnyBroker(t))
 	if err != nil {
 		return 0, false, err
 	}
 
-	topics := response.(*kmsg.MetadataResponse).Topics
+	topics := response.Topics
 	if len(topics) != 1 {
 		return 0, false, ErrOmitted
 	}
@@ -54,16 +51,11 @@ func TopicOperations(ctx context.Context, t Transport, topic string) (allowed Op
 
 // MayCreateTopic asks once whether the caller has Create on a topic or on the cluster. It creates nothing.
 func MayCreateTopic(ctx context.Context, t Transport, topic string) (bool, error) {
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.ValidateOnly = true
-	request.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: 1, ReplicationFactor: -1}}
-	response, _, err := t.Request(ctx, request)
+	created, err := Creation{ValidateOnly: true}.Create(ctx, AnyBroker(t), TopicSpec{Name: topic, Partitions: 1, Replicas: BrokersDefault})
 	if err != nil {
 		return false, err
 	}
-
-	isDenied := func(t kmsg.CreateTopicsResponseTopic) bool { return t.ErrorCode == kerr.TopicAuthorizationFailed.Code }
-	return !slices.ContainsFunc(response.(*kmsg.CreateTopicsResponse).Topics, isDenied), nil
+	return created.ErrorCode != kerr.TopicAuthorizationFailed.Code, nil
 }
 
 // GroupOperations asks once what the caller may do on a group, which need not exist.
@@ -102,18 +94,17 @@ func (describeAnyGroup) MaxVersion() int16 { return 5 }
 // for granted. No API tells that, so it ends the transaction of a producer that cannot exist: any broker
 // checks the right first, and then rejects the request. That fences nobody, and stores nothing.
 func TransactionalIDOperations(ctx context.Context, t Transport, id string) (Operations, error) {
-	response, _, err := t.Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	cluster, err := MetadataQuery{}.Ask(ctx, AnyBroker(t))
 	if err != nil {
 		return 0, err
 	}
-
-	brokers := response.(*kmsg.MetadataResponse).Brokers
-	if len(brokers) == 0 {
+	if len(cluster.Brokers) == 0 {
 		return 0, ErrOmitted
 	}
 
+	var response kmsg.Response
 	request := &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: math.MaxInt64}
-	for _, broker := range brokers {
+	for _, broker := range cluster.Brokers {
 		response, err = t.RequestBroker(ctx, broker.NodeID, request)
 		if err == nil {
 			break

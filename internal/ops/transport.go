@@ -18,6 +18,14 @@ type Transport interface {
 	RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error)
 }
 
+// AnyBroker returns a Transport's Request as a [kmsg.Requestor].
+func AnyBroker(t Transport) kmsg.Requestor {
+	return RequestorFunc(func(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+		response, _, err := t.Request(ctx, request)
+		return response, err
+	})
+}
+
 // KgoTransport returns a Transport that uses a franz-go client, which the caller closes.
 func KgoTransport(client *kgo.Client) Transport { return kgoTransport{client} }
 

@@ -117,27 +117,23 @@ func (s *Service) probe(ctx context.Context, brokers brokerList) {
 	probes.Wait()
 }
 
-// describeConfigRequest asks for one configuration key of some brokers.
-func describeConfigRequest(ctx context.Context, key string, brokers ...Broker) *kmsg.DescribeConfigsRequest {
-	request := kmsg.NewPtrDescribeConfigsRequest()
+// brokersConfig is the query for one configuration key of some brokers.
+func brokersConfig(key string, brokers ...Broker) ops.ConfigsQuery {
+	query := ops.ConfigsQuery{Kind: kmsg.ConfigResourceTypeBroker, Keys: []string{key}}
 	for _, b := range brokers {
-		resource := kmsg.NewDescribeConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.ID))
-		resource.ConfigNames = []string{key}
-		ops.MarkOptional(ctx, &resource.UnknownTags)
-		request.Resources = append(request.Resources, resource)
+		query.Names = append(query.Names, strconv.Itoa(int(b.ID)))
 	}
-	return request
+	return query
 }
 
 // markDrained sets Drained. A cluster that does not know the key has no drained broker.
 func (s *Service) markDrained(ctx context.Context, brokers brokerList, send sendFunc) error {
-	response, err := describeConfigRequest(ctx, protocol.DrainedKey, brokers...).RequestWith(ctx, send)
+	described, err := brokersConfig(protocol.DrainedKey, brokers...).Ask(ctx, send)
 	if err != nil {
 		return failed("describe brokers", err)
 	}
 	drained := map[string]bool{}
-	for _, r := range response.Resources {
+	for _, r := range described {
 		for _, config := range r.Configs {
 			if config.Name == protocol.DrainedKey && config.Value != nil {
 				drained[r.ResourceName] = *config.Value == "true"

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
@@ -36,7 +37,5 @@ func (s *Service) KeepReplicas(ctx context.Context, topics ...string) error {
 
 // listTopics asks for all topics, and for which of them grow with the cluster.
 func (s *Service) listTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
-	request := kmsg.NewPtrMetadataRequest()
-	request.UnknownTags.Set(tags.DefaultReplicas, nil)
-	return request.RequestWith(ctx, s.routed())
+	return ops.MetadataQuery{AllTopics: true, Tags: []uint32{tags.DefaultReplicas}}.Ask(ctx, s.routed())
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/resources"
 	"github.com/millrace/millrace/internal/rules"
 )
@@ -87,13 +88,7 @@ func (r reassignments) annotate(partitions []Partition) {
 
 // listPartitions returns sorted partitions, without the fields that annotate sets.
 func listPartitions(ctx context.Context, send sendFunc, topics []string) ([]Partition, error) {
-	request := kmsg.NewPtrMetadataRequest()
-	for _, name := range topics {
-		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = &name
-		request.Topics = append(request.Topics, topic)
-	}
-	response, err := request.RequestWith(ctx, send)
+	response, err := ops.MetadataQuery{Topics: topics, AllTopics: len(topics) == 0}.Ask(ctx, send)
 	if err != nil {
 		return nil, failed("describe partitions", err)
 	}

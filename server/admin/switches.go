@@ -69,15 +69,13 @@ func (s *Service) clusterWide(ctx context.Context, keys ...string) (map[string]s
 	if err != nil {
 		return nil, err
 	}
-	request := kmsg.NewPtrDescribeConfigsRequest()
-	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ConfigNames: keys}}
-	ops.MarkOptional(ctx, &request.Resources[0].UnknownTags)
-	response, err := request.RequestWith(ctx, s.toAnyOf(brokers))
+	// The broker without a name stands for all.
+	described, err := ops.ConfigsQuery{Kind: kmsg.ConfigResourceTypeBroker, Names: []string{""}, Keys: keys}.Ask(ctx, s.toAnyOf(brokers))
 	if err != nil {
 		return nil, failed(op, err)
 	}
 	values := map[string]string{}
-	for _, r := range response.Resources {
+	for _, r := range described {
 		if r.ErrorCode != 0 {
 			return nil, rejected(op, "", r.ErrorCode, r.ErrorMessage)
 		}

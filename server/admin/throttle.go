@@ -52,11 +52,11 @@ func (s *Service) SetThrottle(ctx context.Context, rate int64) error {
 
 // throttle returns the rate that was set dynamically for a broker, or 0 if none is known.
 func (s *Service) throttle(ctx context.Context, broker Broker) int64 {
-	response, err := describeConfigRequest(ctx, protocol.LeaderRateKey, broker).RequestWith(ctx, s.to(broker.ID))
-	if err != nil || len(response.Resources) != 1 || len(response.Resources[0].Configs) != 1 {
+	described, err := brokersConfig(protocol.LeaderRateKey, broker).Ask(ctx, s.to(broker.ID))
+	if err != nil || len(described) != 1 || len(described[0].Configs) != 1 {
 		return 0
 	}
-	config := response.Resources[0].Configs[0]
+	config := described[0].Configs[0]
 	if config.Value == nil || config.Source != kmsg.ConfigSourceDynamicDefaultBrokerConfig && config.Source != kmsg.ConfigSourceDynamicBrokerConfig {
 		return 0
 	}

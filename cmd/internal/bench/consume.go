@@ -55,7 +55,7 @@ func (r *run) connectConsumers() (shares []share, err error) {
 	if err != nil {
 		return nil, err
 	}
-	filled := slices.DeleteFunc(slices.Sorted(maps.Keys(ends)), func(p int32) bool { return starts[p].Offset >= ends[p].Offset })
+	filled := slices.DeleteFunc(slices.Sorted(maps.Keys(ends)), func(p int32) bool { return starts[p] >= ends[p] })
 	if len(filled) == 0 {
 		return nil, ErrEmpty
 	}
@@ -68,7 +68,7 @@ func (r *run) connectConsumers() (shares []share, err error) {
 			shares = append(shares, share{c, map[int32]kgo.Offset{}, map[int32]int64{}})
 		}
 		s := shares[i%r.Clients]
-		s.from[partition], s.ends[partition] = kgo.NewOffset().At(starts[partition].Offset), ends[partition].Offset
+		s.from[partition], s.ends[partition] = kgo.NewOffset().At(starts[partition]), ends[partition]
 	}
 	return shares, nil
 }

@@ -89,7 +89,7 @@ func (r *run) connectProducers(readers int, options func(number int) []kgo.Opt) 
 	for range readers {
 		from := map[int32]kgo.Offset{}
 		for partition, end := range ends {
-			from[partition] = kgo.NewOffset().At(end.Offset)
+			from[partition] = kgo.NewOffset().At(end)
 		}
 		reading := []kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.Topic: from})}
 		if r.PerTransaction > 0 {

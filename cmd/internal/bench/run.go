@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/benchdata"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/timeutil"
 )
 
@@ -111,16 +111,16 @@ func (r *run) close() {
 }
 
 // bounds are the starts and ends of the topic's partitions, once all have a leader that answers.
-func (r *run) bounds(ctx context.Context) (starts, ends map[int32]kadm.ListedOffset, err error) {
+func (r *run) bounds(ctx context.Context) (starts, ends map[int32]int64, err error) {
 	c, err := r.connect(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	for admin := kadm.NewClient(c); ; {
-		first, errFirst := admin.ListStartOffsets(ctx, r.Topic)
-		last, errLast := admin.ListEndOffsets(ctx, r.Topic)
-		if err = client.Typed(cmp.Or(errFirst, errLast, first.Error(), last.Error())); err == nil {
-			return first[r.Topic], last[r.Topic], nil
+	for {
+		first := ops.OffsetsOfTopic(ctx, c, ops.LogStart, r.Topic)
+		last := ops.OffsetsOfTopic(ctx, c, ops.HighWatermark, r.Topic)
+		if err = client.Typed(cmp.Or(first.Err, last.Err)); err == nil {
+			return first.Found, last.Found, nil
 		}
 		if ctx.Err() != nil || errors.Is(err, client.ErrDenied) {
 			return nil, nil, fmt.Errorf("find the ends of topic %q: %w", r.Topic, err)

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 func must(t *testing.T, err error) {
@@ -105,10 +104,10 @@ func TestRedact(t *testing.T) {
 			t.Errorf("%s\n got %s\nwant %s", text, got, want)
 		}
 	}
-	got := string(Encode(settings([]kadm.Config{
-		{Key: "ssl.key.password", Value: new("hunter2")}, {Key: "odd", Value: new("hunter2"), Sensitive: true},
-		{Key: "url", Value: new("https://a:hunter2@b")}, {Key: "retention.ms", Value: new("1234")}, {Key: "unset"},
-	}, func(kadm.Config) bool { return true })))
+	got := string(Encode(settings([]config{
+		{Name: "ssl.key.password", Value: new("hunter2")}, {Name: "odd", Value: new("hunter2"), IsSensitive: true},
+		{Name: "url", Value: new("https://a:hunter2@b")}, {Name: "retention.ms", Value: new("1234")}, {Name: "unset"},
+	}, func(config) bool { return true })))
 	if strings.Contains(got, "hunter2") || !strings.Contains(got, "1234") {
 		t.Error(got)
 	}

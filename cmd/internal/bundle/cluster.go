@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/resources"
 )
 
 // Ask runs a function with a client of the cluster.
@@ -34,20 +38,22 @@ type setting struct {
 	Source string  `json:"source"`
 }
 
+type config = kmsg.DescribeConfigsResponseResourceConfig
+
 // settings are those of a resource by their keys, without secrets.
-func settings(configs []kadm.Config, wanted func(kadm.Config) bool) map[string]setting {
+func settings(configs []config, wanted func(config) bool) map[string]setting {
 	all := map[string]setting{}
 	for _, c := range configs {
 		switch {
 		case !wanted(c):
 			continue
 		case c.Value == nil:
-		case c.Sensitive || IsSecret(c.Key):
+		case c.IsSensitive || IsSecret(c.Name):
 			c.Value = new(Redacted)
 		default:
 			c.Value = new(string(Redact([]byte(*c.Value))))
 		}
-		all[c.Key] = setting{c.Value, c.Source.String()}
+		all[c.Name] = setting{c.Value, c.Source.String()}
 	}
 	return all
 }
@@ -55,12 +61,11 @@ func settings(configs []kadm.Config, wanted func(kadm.Config) bool) map[string]s
 // BrokerSettings are all settings of a broker.
 func BrokerSettings(name string, ask Ask, node int32) Item {
 	return asking(name, ask, func(ctx context.Context, c *client.Client) (map[string]setting, error) {
-		described, err := c.Admin().Kadm().DescribeBrokerConfigs(ctx, node)
+		described, err := resources.Configs(ctx, c.Kgo(), kmsg.ConfigResourceTypeBroker, []string{fmt.Sprint(node)}, resources.AllKeys)
 		if err != nil {
 			return nil, err
 		}
-		broker, err := described.On(fmt.Sprint(node), nil)
-		return settings(broker.Configs, func(kadm.Config) bool { return true }), cmp.Or(err, broker.Err)
+		return settings(described[0].Configs, func(config) bool { return true }), kerr.ErrorForCode(described[0].ErrorCode)
 	})
 }
 
@@ -69,13 +74,17 @@ func TopicSettings(name string, ask Ask) Item {
 	// A response has every key of every topic, a few kilobytes for each.
 	const topicsPerRequest = 500
 	return asking(name, ask, func(ctx context.Context, c *client.Client) (map[string]map[string]setting, error) {
-		topics, err := c.Admin().Kadm().ListTopicsWithInternal(ctx)
+		topics, err := ops.MetadataQuery{AllTopics: true}.AskCached(ctx, c.Kgo())
+		if err != nil {
+			return nil, err
+		}
+
 		all := map[string]map[string]setting{}
-		for names := range slices.Chunk(topics.Names(), topicsPerRequest) {
-			described, failed := c.Admin().Kadm().DescribeTopicConfigs(ctx, names...)
+		for names := range slices.Chunk(slices.Sorted(maps.Keys(ops.TopicsByName(topics))), topicsPerRequest) {
+			described, failed := ops.ConfigsQuery{Kind: kmsg.ConfigResourceTypeTopic, Names: names}.Ask(ctx, c.Kgo())
 			for _, t := range described {
-				if failed = cmp.Or(failed, t.Err); t.Err == nil {
-					all[t.Name] = settings(t.Configs, func(c kadm.Config) bool { return c.Source == kmsg.ConfigSourceDynamicTopicConfig })
+				if failed = cmp.Or(failed, kerr.ErrorForCode(t.ErrorCode)); t.ErrorCode == 0 {
+					all[t.ResourceName] = settings(t.Configs, func(c config) bool { return c.Source == kmsg.ConfigSourceDynamicTopicConfig })
 				}
 			}
 			err = cmp.Or(err, failed)

@@ -117,9 +117,7 @@ func addrPort(text string) netip.AddrPort {
 }
 
 func (p *probe) askMetadata(ctx context.Context, broker *kgo.Broker) error {
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{} // nil would be all
-	m, err := request.RequestWith(ctx, broker)
+	m, err := ops.MetadataQuery{}.Ask(ctx, broker)
 	if err != nil {
 		return err
 	}
@@ -154,19 +152,15 @@ func (p *probe) askStatus(ctx context.Context, broker *kgo.Broker) error {
 // askIdentity finds the id of a broker that sends no status: it describes no broker's settings
 // but its own.
 func (p *probe) askIdentity(ctx context.Context, broker *kgo.Broker) {
-	request := kmsg.NewPtrDescribeConfigsRequest()
+	query := ops.ConfigsQuery{Kind: kmsg.ConfigResourceTypeBroker, Keys: []string{"broker.id"}}
 	for _, node := range nodesOf(p.advertised) {
-		resource := kmsg.NewDescribeConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node))
-		resource.ConfigNames = []string{"broker.id"}
-		ops.MarkOptional(ctx, &resource.UnknownTags)
-		request.Resources = append(request.Resources, resource)
+		query.Names = append(query.Names, strconv.Itoa(int(node)))
 	}
-	response, err := request.RequestWith(ctx, broker)
+	described, err := query.Ask(ctx, broker)
 	if err != nil {
 		return // the report says that the id is not known
 	}
-	for _, resource := range response.Resources {
+	for _, resource := range described {
 		for _, c := range resource.Configs {
 			if c.Name != "broker.id" || c.Value == nil {
 				continue

@@ -14,8 +14,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/deadletter"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/requeue"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/rules"
@@ -86,11 +89,19 @@ type partition struct {
 func Open(ctx context.Context, c *client.Client, o Options) (*Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	topics, err := c.Admin().Kadm().ListTopicsWithInternal(ctx, o.Topic)
-	if err = cmp.Or(err, topics.Error()); err != nil {
+	response, err := ops.MetadataQuery{Topics: []string{o.Topic}}.AskCached(ctx, c.Kgo())
+	if err != nil {
 		return nil, client.Typed(err)
 	}
-	j := &Job{Options: o, client: c, topicID: topics[o.Topic].ID, targets: map[string]target{}, newRetryTopics: map[string]string{}}
+	topic, has := ops.TopicsByName(response)[o.Topic]
+	if !has {
+		return nil, ops.ErrOmitted
+	}
+	if topic.ErrorCode != 0 {
+		return nil, client.Typed(kerr.ErrorForCode(topic.ErrorCode))
+	}
+
+	j := &Job{Options: o, client: c, topicID: topic.TopicID, targets: map[string]target{}, newRetryTopics: map[string]string{}}
 	registry := schemaclient.OverKafka(c.Kgo()).Waiting(isRetryable).Within(o.Timeout)
 	j.codec = schemacodec.Codec{Registry: registry, Cache: new(schemacodec.Cache), BareStrings: true}
 	j.routes = deadletter.Routes{MayBeForged: j.mayBeForged, Trusted: append([]string{o.To}, o.Trusted...)}

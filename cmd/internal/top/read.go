@@ -150,7 +150,7 @@ func askLayout(ctx context.Context, broker *kgo.Broker) (l layout, err error) {
 	if err := kerr.ErrorForCode(l.cluster.ErrorCode); err != nil {
 		return l, err
 	}
-	if l.metadata, err = askTwice[*kmsg.MetadataResponse](ctx, broker, kmsg.NewPtrMetadataRequest()); err != nil {
+	if l.metadata, err = askTwice[*kmsg.MetadataResponse](ctx, broker, ops.MetadataQuery{AllTopics: true}.Request()); err != nil {
 		return l, err
 	}
 	for _, t := range l.metadata.Topics {
@@ -221,24 +221,18 @@ func (l layout) allowForMoves(partitions map[partitionKey]*partition) {
 
 // readEnds fills in the end offsets of the partitions that a broker leads, and touches no other.
 func readEnds(ctx context.Context, broker *kgo.Broker, node int32, topics []Topic, partitions map[partitionKey]*partition) {
-	request := kmsg.NewPtrListOffsetsRequest()
+	query := ops.OffsetsQuery{Lookup: ops.HighWatermark}
 	for _, t := range topics {
-		topic := kmsg.ListOffsetsRequestTopic{Topic: t.Name}
 		for i := range t.partitions {
 			if p := &t.partitions[i]; p.leader == node {
-				latest := kmsg.NewListOffsetsRequestTopicPartition()
-				latest.Partition, latest.Timestamp = p.id, -1
-				topic.Partitions = append(topic.Partitions, latest)
+				query.Partitions = append(query.Partitions, ops.Partition{Topic: t.Name, Index: p.id})
 			}
 		}
-		if len(topic.Partitions) > 0 {
-			request.Topics = append(request.Topics, topic)
-		}
 	}
-	if len(request.Topics) == 0 {
+	if len(query.Partitions) == 0 {
 		return
 	}
-	response, err := askTwice[*kmsg.ListOffsetsResponse](ctx, broker, request)
+	response, err := askTwice[*kmsg.ListOffsetsResponse](ctx, broker, query.Request())
 	if err != nil {
 		return
 	}

@@ -100,13 +100,13 @@ func (l *Log) topicsToRead(ctx context.Context, t ops.Transport) ([]string, erro
 		return append(shared, ReportsTopic(l.Of)), err
 	}
 
-	response, _, err := t.Request(ctx, &kmsg.MetadataRequest{})
+	response, err := ops.MetadataQuery{AllTopics: true}.Ask(ctx, ops.AnyBroker(t))
 	if err != nil {
 		return nil, err
 	}
 
 	var names []string
-	for _, topic := range response.(*kmsg.MetadataResponse).Topics {
+	for _, topic := range response.Topics {
 		if topic.Topic != nil && HasReports(*topic.Topic) {
 			names = append(names, *topic.Topic)
 		}
@@ -121,17 +121,12 @@ func readable(ctx context.Context, t ops.Transport, names []string) (allowed []s
 		return nil, nil
 	}
 
-	request := &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true}
-	ops.MarkOptional(ops.Optional(ctx), &request.UnknownTags)
-	for _, name := range names {
-		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-	response, _, err := t.Request(ctx, request)
+	response, err := ops.MetadataQuery{Topics: names, Operations: true, Optional: true}.Ask(ctx, ops.AnyBroker(t))
 	if err != nil {
 		return nil, err
 	}
 
-	for _, topic := range response.(*kmsg.MetadataResponse).Topics {
+	for _, topic := range response.Topics {
 		switch err := kerr.ErrorForCode(topic.ErrorCode); {
 		case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.TopicAuthorizationFailed):
 			// It has no reports for this caller.

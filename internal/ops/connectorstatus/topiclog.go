@@ -56,11 +56,11 @@ func (l *topicLog) update(ctx context.Context, t ops.Transport) (grew bool, err 
 		return false, err
 	}
 
-	start, err := listOffset(ctx, leader, l.name, earliest)
+	start, err := listOffset(ctx, leader, l.name, ops.LogStart)
 	if err != nil {
 		return false, err
 	}
-	end, err := listOffset(ctx, leader, l.name, latest)
+	end, err := listOffset(ctx, leader, l.name, ops.HighWatermark)
 	if err != nil {
 		return false, err
 	}
@@ -107,13 +107,12 @@ func (l *topicLog) readPage(ctx context.Context, leader kmsg.Requestor) error {
 
 // locate returns the topic's ID, and the leader of the partition that has the reports.
 func locate(ctx context.Context, t ops.Transport, name string) (topicID [16]byte, leader kmsg.Requestor, err error) {
-	request := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}}
-	response, _, err := t.Request(ctx, request)
+	response, err := ops.MetadataQuery{Topics: []string{name}}.Ask(ctx, ops.AnyBroker(t))
 	if err != nil {
 		return topicID, nil, err
 	}
 
-	for _, topic := range response.(*kmsg.MetadataResponse).Topics {
+	for _, topic := range response.Topics {
 		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
 			return topicID, nil, err
 		}
@@ -131,23 +130,7 @@ func locate(ctx context.Context, t ops.Transport, name string) (topicID [16]byte
 	return topicID, nil, kerr.LeaderNotAvailable
 }
 
-// The timestamps by which ListOffsets names the ends of a log.
-const earliest, latest = -2, -1
-
-func listOffset(ctx context.Context, leader kmsg.Requestor, topic string, timestamp int64) (int64, error) {
-	partition := kmsg.NewListOffsetsRequestTopicPartition()
-	partition.Timestamp = timestamp
-
-	request := kmsg.NewPtrListOffsetsRequest()
-	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{partition}}}
-	response, err := request.RequestWith(ctx, leader)
-	if err != nil {
-		return 0, err
-	}
-
-	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return 0, ops.ErrOmitted
-	}
-	listed := response.Topics[0].Partitions[0]
-	return listed.Offset, kerr.ErrorForCode(listed.ErrorCode)
+func listOffset(ctx context.Context, leader kmsg.Requestor, topic string, lookup ops.Lookup) (int64, error) {
+	listed := ops.OffsetsQuery{Lookup: lookup, Partitions: []ops.Partition{{Topic: topic}}}.Ask(ctx, leader)[0]
+	return listed.Offset, listed.Err
 }

@@ -104,14 +104,12 @@ func (t *Topic) describe(ctx context.Context) (*layout, error) {
 	if l := t.layout.Load(); l != nil {
 		return l, nil
 	}
-	request := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &t.name}}}
-	ops.MarkOptional(ctx, &request.UnknownTags)
-	request.UnknownTags.Set(tags.Keyed, nil)
-	response, _, err := t.transport.Request(ctx, request)
+	query := ops.MetadataQuery{Topics: []string{t.name}, Optional: ops.IsOptional(ctx), Tags: []uint32{tags.Keyed}}
+	response, err := query.Ask(ctx, ops.AnyBroker(t.transport))
 	if err != nil {
 		return nil, err
 	}
-	topics := response.(*kmsg.MetadataResponse).Topics
+	topics := response.Topics
 	if len(topics) != 1 {
 		return nil, errMalformed
 	} else if err := errorOf(topics[0].ErrorCode, nil); err != nil {

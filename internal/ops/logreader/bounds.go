@@ -4,32 +4,9 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/millrace/millrace/internal/ops"
 )
-
-// The special timestamps of ListOffsets, and its isolation levels.
-const (
-	latest, earliest               = -1, -2
-	readUncommitted, readCommitted = 0, 1
-)
-
-// Lookup is what a ListOffsets request asks about each of its partitions.
-type Lookup struct {
-	Timestamp int64
-	Isolation int8
-}
-
-// The lookups that do not depend on a query.
-var (
-	LogStart      = Lookup{earliest, readCommitted}
-	lastStable    = Lookup{latest, readCommitted}
-	highWatermark = Lookup{latest, readUncommitted}
-)
-
-// Listed is the response to a Lookup for one partition.
-type Listed struct {
-	Offset int64
-	Err    error
-}
 
 // Bounds is what a search has to read of one partition. With Err, the other fields mean nothing.
 type Bounds struct {
@@ -45,12 +22,12 @@ type Bounds struct {
 // time, which is zero for all. list asks that leader, and returns the partitions always in one order.
 //
 // A query's Until bounds no offset, because times can go backwards within a partition.
-func FindBounds(since time.Time, list func(Lookup) []Listed) []Bounds {
+func FindBounds(since time.Time, list func(ops.Lookup) []ops.Listed) []Bounds {
 	// In this order, a record that is written meanwhile neither suggests an open transaction nor is passed over.
-	highWatermarks := list(highWatermark)
+	highWatermarks := list(ops.HighWatermark)
 	bounds := make([]Bounds, len(highWatermarks))
 
-	succeeded := func(l Listed) bool { return l.Err == nil }
+	succeeded := func(l ops.Listed) bool { return l.Err == nil }
 	if !slices.ContainsFunc(highWatermarks, succeeded) {
 		// A leader that does not respond is waited for once, and not three times.
 		for i := range bounds {
@@ -59,7 +36,7 @@ func FindBounds(since time.Time, list func(Lookup) []Listed) []Bounds {
 		return bounds
 	}
 
-	ends := list(lastStable)
+	ends := list(ops.StableEnd)
 	starts := list(firstSince(since))
 	for i := range bounds {
 		bounds[i] = boundsOf(starts[i], ends[i], highWatermarks[i])
@@ -68,16 +45,16 @@ func FindBounds(since time.Time, list func(Lookup) []Listed) []Bounds {
 }
 
 // firstSince returns the lookup for the first record that a search may need.
-func firstSince(since time.Time) Lookup {
+func firstSince(since time.Time) ops.Lookup {
 	if since.UnixMilli() <= 0 {
 		// There is no bound, or one before 1970, whose number ListOffsets would take for a special one.
-		return LogStart
+		return ops.LogStart
 	}
-	return Lookup{since.UnixMilli(), readCommitted}
+	return ops.Lookup{Timestamp: since.UnixMilli(), Isolation: ops.ReadCommitted}
 }
 
 // boundsOf combines a leader's three responses about a partition.
-func boundsOf(start, end, high Listed) Bounds {
+func boundsOf(start, end, high ops.Listed) Bounds {
 	if err := cmp.Or(high.Err, end.Err, start.Err); err != nil {
 		return Bounds{Err: err}
 	}

@@ -139,7 +139,7 @@ func (j *job) findLeaders(ctx context.Context) {
 
 // findBounds asks where to begin and to end in each partition.
 func (j *job) findBounds(ctx context.Context) {
-	list := func(lookup Lookup) []Listed { return listOffsets(ctx, j, j.copies, lookup) }
+	list := func(lookup ops.Lookup) []ops.Listed { return listOffsets(ctx, j, j.copies, lookup) }
 
 	for i, b := range FindBounds(j.Since, list) {
 		if b.Err != nil {
@@ -180,7 +180,7 @@ func (j *job) fetch(ctx context.Context) {
 	mayBeEmpty := fetched.Response.ThrottleMillis > 0 || slices.ContainsFunc(fetched.Pages, hasBatches)
 
 	// One request serves all partitions that are out of range.
-	logStarts := sync.OnceValue(func() []Listed { return listOffsets(ctx, j, j.copies, LogStart) })
+	logStarts := sync.OnceValue(func() []ops.Listed { return listOffsets(ctx, j, j.copies, ops.LogStart) })
 
 	for i, page := range fetched.Pages {
 		c := j.copies[i]
@@ -202,7 +202,7 @@ func (j *job) fetch(ctx context.Context) {
 }
 
 // explainRange says why a leader lacks a cursor's offset, by the start of its log.
-func explainRange(c Cursor, start Listed) Result {
+func explainRange(c Cursor, start ops.Listed) Result {
 	if start.Err != nil {
 		return Result{Err: start.Err}
 	}
@@ -235,42 +235,10 @@ func (j *job) decodePart() {
 }
 
 // listOffsets returns the result of a lookup in each of the partitions, in their order.
-func listOffsets(ctx context.Context, leader kmsg.Requestor, partitions []Cursor, lookup Lookup) []Listed {
-	request := kmsg.NewPtrListOffsetsRequest()
-	request.IsolationLevel = lookup.Isolation
-	entryOf := map[string]int{}
+func listOffsets(ctx context.Context, leader kmsg.Requestor, partitions []Cursor, lookup ops.Lookup) []ops.Listed {
+	query := ops.OffsetsQuery{Lookup: lookup}
 	for _, p := range partitions {
-		if _, has := entryOf[p.Topic]; !has {
-			entryOf[p.Topic] = len(request.Topics)
-			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
-		}
-		entry := &request.Topics[entryOf[p.Topic]]
-		entry.Partitions = append(entry.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: -1, Timestamp: lookup.Timestamp})
+		query.Partitions = append(query.Partitions, ops.Partition{Topic: p.Topic, Index: p.Partition})
 	}
-
-	response, err := request.RequestWith(ctx, leader)
-	if err != nil {
-		return slices.Repeat([]Listed{{Err: err}}, len(partitions))
-	}
-
-	type name struct {
-		topic  string
-		number int32
-	}
-	found := map[name]Listed{}
-	for _, t := range response.Topics {
-		for _, p := range t.Partitions {
-			found[name{t.Topic, p.Partition}] = Listed{Offset: p.Offset, Err: kerr.ErrorForCode(p.ErrorCode)}
-		}
-	}
-
-	offsets := make([]Listed, len(partitions))
-	for i, p := range partitions {
-		l, has := found[name{p.Topic, p.Partition}]
-		if !has {
-			l.Err = ops.ErrOmitted
-		}
-		offsets[i] = l
-	}
-	return offsets
+	return query.Ask(ctx, leader)
 }

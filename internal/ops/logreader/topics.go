@@ -23,17 +23,13 @@ type Topic struct {
 
 // ListTopics returns the topics with these names, or without names all that the user may describe.
 func ListTopics(ctx context.Context, cluster ops.Transport, names ...string) ([]Topic, error) {
-	request := &kmsg.MetadataRequest{}
-	for _, name := range names {
-		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-	response, _, err := cluster.Request(ctx, request)
+	response, err := ops.MetadataQuery{Topics: names, AllTopics: len(names) == 0}.Ask(ctx, ops.AnyBroker(cluster))
 	if err != nil {
 		return nil, err
 	}
 
 	var topics []Topic
-	for _, t := range response.(*kmsg.MetadataResponse).Topics {
+	for _, t := range response.Topics {
 		if t.Topic != nil {
 			topics = append(topics, topicOf(t))
 		}

@@ -139,29 +139,18 @@ func (s sender) call(ctx context.Context, send ops.RequestorFunc, request kmsg.R
 
 // lookUp returns the metadata of the items' topics by name. It creates none.
 func (s sender) lookUp(ctx context.Context, items []*item) (map[string]kmsg.MetadataResponseTopic, error) {
-	request := &kmsg.MetadataRequest{}
+	var query ops.MetadataQuery
 	for i, it := range items {
 		if i == 0 || it.Topic != items[i-1].Topic {
-			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &it.Topic})
+			query.Topics = append(query.Topics, it.Topic)
 		}
 	}
 
-	toAnyBroker := func(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
-		response, _, err := s.transport.Request(ctx, request)
-		return response, err
-	}
-	response, err := s.call(ctx, toAnyBroker, request)
+	response, err := s.call(ctx, ops.AnyBroker(s.transport).Request, query.Request())
 	if err != nil {
 		return nil, fmt.Errorf("look up the leaders: %w", err)
 	}
-
-	topics := map[string]kmsg.MetadataResponseTopic{}
-	for _, t := range response.(*kmsg.MetadataResponse).Topics {
-		if t.Topic != nil {
-			topics[*t.Topic] = t
-		}
-	}
-	return topics, nil
+	return ops.TopicsByName(response.(*kmsg.MetadataResponse)), nil
 }
 
 // route returns the items by leader. Those that have none get their result here.

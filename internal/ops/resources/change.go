@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/internal/ops"
 )
 
 // Mode says whether a change is made, or only checked.
@@ -36,30 +37,23 @@ type NewTopic struct {
 
 // CreateTopics creates topics. The controller waits for their leaders for the given time at most.
 func CreateTopics(ctx context.Context, controller kmsg.Requestor, topics []NewTopic, how Mode, wait time.Duration) ([]Result, error) {
-	const brokersDefault = -1
-
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.ValidateOnly = bool(how)
-	request.TimeoutMillis = int32(min(wait.Milliseconds(), math.MaxInt32))
+	var specs []ops.TopicSpec
 	for _, t := range topics {
-		creation := kmsg.CreateTopicsRequestTopic{
-			Topic:             t.Name,
-			NumPartitions:     int32(cmp.Or(t.Partitions, brokersDefault)),
-			ReplicationFactor: int16(cmp.Or(t.Replicas, brokersDefault)),
-		}
-		for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
-			creation.Configs = append(creation.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(t.Configs[key])})
-		}
-		request.Topics = append(request.Topics, creation)
+		specs = append(specs, ops.TopicSpec{
+			Name:       t.Name,
+			Partitions: int32(cmp.Or(t.Partitions, ops.BrokersDefault)),
+			Replicas:   int16(cmp.Or(t.Replicas, ops.BrokersDefault)),
+			Configs:    t.Configs,
+		})
 	}
 
-	response, err := request.RequestWith(ctx, controller)
+	created, err := ops.Creation{ValidateOnly: bool(how), Wait: wait}.CreateAll(ctx, controller, specs)
 	if err != nil {
 		return nil, err
 	}
 
 	var results []Result
-	for _, t := range response.Topics {
+	for _, t := range created {
 		results = append(results, Result{t.Topic, t.ErrorCode, t.ErrorMessage})
 	}
 	return results, nil

@@ -64,16 +64,8 @@ func Group(ctx context.Context, broker kmsg.Requestor, name string) (*kmsg.Descr
 
 // Topics asks for the partitions of topics, and perhaps for what the caller may do on them. It creates none.
 func Topics(ctx context.Context, broker kmsg.Requestor, names []string, withOperations bool) ([]kmsg.MetadataResponseTopic, error) {
-	request := kmsg.NewPtrMetadataRequest()
-	request.AllowAutoTopicCreation = false
-	request.IncludeTopicAuthorizedOperations = withOperations
-	request.UnknownTags.Set(tags.DefaultReplicas, nil)
-	ops.MarkOptional(ctx, &request.UnknownTags)
-	for _, name := range names {
-		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-
-	response, err := request.RequestWith(ctx, broker)
+	query := ops.MetadataQuery{Topics: names, Operations: withOperations, Optional: ops.IsOptional(ctx), Tags: []uint32{tags.DefaultReplicas}}
+	response, err := query.Ask(ctx, broker)
 	if err != nil {
 		return nil, err
 	}
@@ -85,10 +77,7 @@ func Topics(ctx context.Context, broker kmsg.Requestor, names []string, withOper
 
 // KeepsAll reports whether a broker confirms that a topic is neither keyed nor compacted. Kafka and 0.4.0 never do.
 func KeepsAll(ctx context.Context, broker kmsg.Requestor, topic string) (bool, error) {
-	request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
-	request.UnknownTags.Set(tags.KeepsAll, nil)
-
-	response, err := request.RequestWith(ctx, broker)
+	response, err := ops.MetadataQuery{Topics: []string{topic}, Tags: []uint32{tags.KeepsAll}}.Ask(ctx, broker)
 	if err != nil {
 		return false, err
 	}
@@ -106,24 +95,14 @@ const (
 
 // Configs asks for the configurations of topics or of groups.
 func Configs(ctx context.Context, broker kmsg.Requestor, kind kmsg.ConfigResourceType, names []string, which KeySet) ([]kmsg.DescribeConfigsResponseResource, error) {
-	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: which == AllKeys}
-	for _, name := range names {
-		resource := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name}
-		if which == OwnKeys {
-			resource.UnknownTags.Set(tags.OwnConfigs, nil)
-		}
-		ops.MarkOptional(ctx, &resource.UnknownTags)
-		request.Resources = append(request.Resources, resource)
-	}
-
-	response, err := request.RequestWith(ctx, broker)
+	described, err := ops.ConfigsQuery{Kind: kind, Names: names, Synonyms: which == AllKeys, OwnKeys: which == OwnKeys}.Ask(ctx, broker)
 	if err != nil {
 		return nil, err
 	}
-	if len(response.Resources) != len(names) {
+	if len(described) != len(names) {
 		return nil, ErrIncomplete
 	}
-	return response.Resources, nil
+	return described, nil
 }
 
 // TopicKeys names some configurations of a topic.
@@ -134,11 +113,14 @@ type TopicKeys struct {
 
 // DocumentedConfigs asks for some keys of topics, with their synonyms and their documentation.
 func DocumentedConfigs(ctx context.Context, broker kmsg.Requestor, wanted []TopicKeys) ([]kmsg.DescribeConfigsResponseResource, error) {
-	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: true, IncludeDocumentation: true}
+	query := ops.ConfigsQuery{Kind: kmsg.ConfigResourceTypeTopic, Synonyms: true, Documentation: true}
 	for _, w := range wanted {
-		resource := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: w.Topic, ConfigNames: w.Keys}
-		ops.MarkOptional(ctx, &resource.UnknownTags)
-		request.Resources = append(request.Resources, resource)
+		query.Names = append(query.Names, w.Topic)
+	}
+
+	request := query.Request(ctx)
+	for i, w := range wanted {
+		request.Resources[i].ConfigNames = w.Keys
 	}
 
 	response, err := request.RequestWith(ctx, broker)

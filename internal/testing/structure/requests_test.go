@@ -7,6 +7,7 @@ import (
 	"go/types"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -17,8 +18,6 @@ var requestBuilders = []string{
 	"cmd/internal/cli/bench/setup.go",
 	"cmd/internal/cli/cluster/upgrade_finalize.go",
 	"cmd/internal/cli/debug/recover.go",
-	"cmd/internal/cli/records/consume_watch.go",
-	"cmd/internal/cli/security/existing.go",
 	"cmd/internal/cli/topic/storage.go",
 	"cmd/internal/doctor/probe.go",
 	"cmd/internal/top/read.go",
@@ -44,7 +43,8 @@ func isFrontEnd(pkg string) bool {
 // newRequest matches the type of a request and its constructors.
 var newRequest = regexp.MustCompile(`^(new\()?kmsg\.(\w+Request\)?$|New\w+Request\(|RequestForKey\()`)
 
-func buildsRequest(file *ast.File) bool {
+// builtRequests returns the types and constructors of the requests that a file builds.
+func builtRequests(file *ast.File) (built []string) {
 	for node := range ast.Preorder(file) {
 		var made ast.Expr
 		switch n := node.(type) {
@@ -55,12 +55,17 @@ func buildsRequest(file *ast.File) bool {
 		case *ast.CallExpr:
 			made = n
 		}
-		if made != nil && newRequest.MatchString(types.ExprString(made)) {
-			return true
+		if made == nil {
+			continue
+		}
+		if name := newRequest.FindString(types.ExprString(made)); name != "" {
+			built = append(built, name)
 		}
 	}
-	return false
+	return built
 }
+
+func buildsRequest(file *ast.File) bool { return len(builtRequests(file)) > 0 }
 
 func TestFrontEndsBuildNoNewRequests(t *testing.T) {
 	var found []string
@@ -79,6 +84,60 @@ func TestFrontEndsBuildNoNewRequests(t *testing.T) {
 	for _, name := range requestBuilders {
 		if !slices.Contains(found, name) {
 			t.Errorf("%s builds no Kafka request, or has moved: correct requestBuilders", name)
+		}
+	}
+}
+
+// commonRequests has the only file that may build each of the requests which many packages send.
+var commonRequests = map[string]string{
+	"Metadata":        "internal/ops/metadata.go",
+	"ListOffsets":     "internal/ops/offsets.go",
+	"DescribeConfigs": "internal/ops/configs.go",
+	"CreateTopics":    "internal/ops/create.go",
+}
+
+// isTestCode reports whether a package serves only tests, which build their own requests.
+func isTestCode(pkg string) bool {
+	return withinAny(pkg, "internal/testing", "cmd/lab", toolsTest) || withinAny(pkg, testSupport...)
+}
+
+func TestCommonRequestsAreBuiltOnce(t *testing.T) {
+	builders := map[string][]string{}
+	for _, p := range sourceTree(t) {
+		if isTestCode(p.dir) || !slices.Contains(p.imports, "github.com/twmb/franz-go/pkg/kmsg") {
+			continue
+		}
+		for _, f := range p.files {
+			built := strings.Join(builtRequests(f.syntax), " ")
+			for name := range commonRequests {
+				if strings.Contains(built, name+"Request") {
+					builders[name] = append(builders[name], f.name)
+				}
+			}
+		}
+	}
+
+	for name, builder := range commonRequests {
+		if found := builders[name]; !slices.Equal(found, []string{builder}) {
+			t.Errorf("%s is built in %q: only %s may do that, so call it", name, found, builder)
+		}
+	}
+}
+
+// commonKadmCall matches the methods of kadm that send one of the commonRequests.
+var commonKadmCall = regexp.MustCompile(`(?i:kadm)\(\)\.(Metadata|BrokerMetadata|ListBrokers|ListTopics\w*|List\w*Offsets\w*|Describe\w+Configs|(Validate)?CreateTopics?)$`)
+
+func TestCommonRequestsDoNotGoThroughKadm(t *testing.T) {
+	for _, p := range sourceTree(t) {
+		if isTestCode(p.dir) {
+			continue
+		}
+		for _, f := range p.files {
+			for node := range ast.Preorder(f.syntax) {
+				if method, ok := node.(*ast.SelectorExpr); ok && commonKadmCall.MatchString(types.ExprString(method)) {
+					t.Errorf("%s calls %s: use internal/ops", f.name, types.ExprString(method))
+				}
+			}
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/tools/transfer"
@@ -183,8 +184,7 @@ func checkReadable(name string, t *transfer.Listed) *transfer.Error {
 // user may not describe. It asks for the topic *, which only an ACL for all topics covers.
 func (s *saver) checkTopicsVisible(ctx context.Context) error {
 	return s.cluster.Do(ctx, "list the topics", func(ctx context.Context) error {
-		request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("*")}}}
-		response, err := request.RequestWith(ctx, s.cluster.Kgo())
+		response, err := ops.MetadataQuery{Topics: []string{"*"}}.Ask(ctx, s.cluster.Kgo())
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
@@ -111,11 +112,11 @@ func (s *saver) spansOf(ctx context.Context, topics topicSet) (map[partition]tra
 		partitions = append(partitions, partitionsOfTopic(name, topics[name].Partitions)...)
 	}
 
-	ends, err := s.cluster.Offsets(ctx, transfer.HighWatermark, partitions...)
+	ends, err := s.cluster.Offsets(ctx, ops.HighWatermark, partitions...)
 	if err != nil {
 		return nil, err
 	}
-	starts, err := s.cluster.Offsets(ctx, transfer.LogStart, partitions...)
+	starts, err := s.cluster.Offsets(ctx, ops.LogStart, partitions...)
 	if err != nil {
 		return nil, err
 	}

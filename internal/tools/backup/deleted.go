@@ -57,22 +57,20 @@ func (t task) isDeleted(ctx context.Context, topic topicRef) bool {
 	ctx, cancel := context.WithTimeout(ctx, t.cluster.Timeout)
 	defer cancel()
 
-	request := func() *kmsg.MetadataRequest {
-		return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic.name}}}
-	}
-	cluster, err := request().RequestWith(ctx, t.cluster.Kgo())
+	query := ops.MetadataQuery{Topics: []string{topic.name}}
+	cluster, err := query.Ask(ctx, t.cluster.Kgo())
 	if err != nil {
 		return false
 	}
 
 	deleted := false
 	for _, b := range cluster.Brokers {
-		response, err := ops.KgoTransport(t.cluster.Kgo()).RequestBroker(ctx, b.NodeID, request())
+		response, err := query.Ask(ctx, t.cluster.Kgo().Broker(int(b.NodeID)))
 		if err != nil {
 			// The broker is down, so the others decide.
 			continue
 		}
-		if !topic.isMissingIn(response.(*kmsg.MetadataResponse)) {
+		if !topic.isMissingIn(response) {
 			return false
 		}
 		deleted = true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/schema/schemacopy"
 	"github.com/millrace/millrace/internal/tools/copier"
@@ -249,7 +250,7 @@ func (p *partitionRestorer) acceptGap(piece archive.Piece) error {
 // noteExpired tells the user of restored records that the target has already deleted.
 func (r *Restore) noteExpired(ctx context.Context) error {
 	// With an error, these are the starts of some partitions.
-	starts, err := r.cluster.Offsets(ctx, transfer.LogStart, transfer.SortedPartitions(r.starts)...)
+	starts, err := r.cluster.Offsets(ctx, ops.LogStart, transfer.SortedPartitions(r.starts)...)
 	for _, p := range transfer.SortedPartitions(starts) {
 		if starts[p] > r.starts[p] {
 			r.notef("%s lacks %s, which its retention has removed", p, transfer.Span{Start: r.starts[p], End: starts[p]})

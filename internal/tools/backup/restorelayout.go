@@ -5,13 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/internal/archive"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
@@ -94,7 +95,7 @@ func (p *planner) planLayout(ctx context.Context, t *RestoredTopic) {
 	p.planMinInSync(t, keepsMinInSync(facts, t.Replicas))
 
 	for _, key := range inherited {
-		if value := defaults.Configs[key].Value; value != nil && *value == t.Settings[key] {
+		if value, isTold := defaults.Config(key); isTold && value == t.Settings[key] {
 			t.inherits = append(t.inherits, key)
 		}
 	}
@@ -132,16 +133,14 @@ func (p *planner) possibleReplicas(ctx context.Context, t *RestoredTopic, wanted
 }
 
 // tryCreate asks what the target would make of a topic without some of its settings. It creates nothing.
-func (p *planner) tryCreate(ctx context.Context, t *RestoredTopic, replicas int, without []string) (result kadm.CreateTopicResponse, _ error) {
-	settings := map[string]*string{protocol.ImportSourceKey: &t.CopyOf}
-	for key, value := range t.settingsWithout(without) {
-		settings[key] = &value
-	}
+func (p *planner) tryCreate(ctx context.Context, t *RestoredTopic, replicas int, without []string) (result ops.Created, _ error) {
+	spec := ops.TopicSpec{Name: t.Name, Partitions: t.Partitions, Replicas: int16(cmp.Or(replicas, ops.BrokersDefault))}
+	spec.Configs = map[string]string{protocol.ImportSourceKey: t.CopyOf}
+	maps.Copy(spec.Configs, t.settingsWithout(without))
 
-	err := p.cluster.Do(ctx, "create topic "+t.Name, func(ctx context.Context) error {
-		responses, err := p.cluster.Admin().Kadm().ValidateCreateTopics(ctx, t.Partitions, int16(cmp.Or(replicas, -1)), settings, t.Name)
-		result = responses[t.Name]
-		return cmp.Or(err, result.Err)
+	err := p.cluster.Do(ctx, "create topic "+t.Name, func(ctx context.Context) (err error) {
+		result, err = ops.Creation{ValidateOnly: true}.Create(ctx, p.cluster.Kgo(), spec)
+		return cmp.Or(err, result.Err())
 	})
 	return result, err
 }

@@ -207,7 +207,7 @@ func (p *planner) resume(ctx context.Context, t *RestoredTopic, there *transfer.
 	}
 	t.State = TopicBegun
 
-	starts, err := p.cluster.Offsets(ctx, transfer.LogStart, partitionsOfTopic(t.Name, t.Partitions)...)
+	starts, err := p.cluster.Offsets(ctx, ops.LogStart, partitionsOfTopic(t.Name, t.Partitions)...)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/tools/toolstest"
@@ -173,7 +174,7 @@ func TestAPartitionWithoutALeaderIsNamed(t *testing.T) {
 	// A new client has never known a leader.
 	task := r.on(cluster.Client())
 	task.cluster.Timeout = time.Second
-	_, err := task.cluster.Offsets(t.Context(), transfer.HighWatermark, partition{Topic: "t"})
+	_, err := task.cluster.Offsets(t.Context(), ops.HighWatermark, partition{Topic: "t"})
 	r.Fails(err, "no leader for t-0")
 	r.Fails(err, "--exclude t")
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/timeutil"
 )
 
@@ -63,19 +63,18 @@ func (c *Copier) sourceEnds(ctx context.Context, topic string) (map[Partition]in
 	} else if err != nil {
 		return nil, source.explain(err)
 	}
-	asked := kmsg.ListOffsetsRequestTopic{Topic: topic}
+	query := ops.OffsetsQuery{Lookup: ops.HighWatermark}
 	for index := range int32(found.counts[topic]) {
-		asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: index, CurrentLeaderEpoch: -1, Timestamp: latest})
-	}
-	response, err := (&kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{asked}}).RequestWith(ctx, c.clients[source])
-	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != len(asked.Partitions) {
-		return nil, source.explain(cmp.Or(err, errOmitted))
+		query.Partitions = append(query.Partitions, ops.Partition{Topic: topic, Index: index})
 	}
 	ends := map[Partition]int64{}
-	for _, p := range response.Topics[0].Partitions {
-		ends[Partition{topic, p.Partition}], err = p.Offset, cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
+	for i, end := range query.Ask(ctx, c.clients[source]) {
+		if end.Err != nil {
+			return nil, source.explain(end.Err)
+		}
+		ends[Partition(query.Partitions[i])] = end.Offset
 	}
-	return ends, source.explain(err)
+	return ends, nil
 }
 
 // dropReached deletes the ends that the target has reached.

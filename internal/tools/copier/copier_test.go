@@ -86,7 +86,7 @@ func (s *scene) stored(index int32) ([]string, int64) {
 	defer client.Close()
 	l := logReader{replica{Partition: Partition{"t", index}, epoch: -1}, client.SeedBrokers()[0]}
 	var all Page
-	start := must(l.scan(s.Context(), 0, must(l.offset(s.Context(), latest)), func(b batch) error {
+	start := must(l.scan(s.Context(), 0, must(l.offset(s.Context(), ops.HighWatermark)), func(b batch) error {
 		all.Batches = append(all.Batches, b.frame...)
 		return nil
 	}))

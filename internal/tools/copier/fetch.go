@@ -109,19 +109,17 @@ type logReader struct {
 }
 
 // ListOffsets takes these in place of a time.
-const latest, earliest = -1, -2
-
-func (l logReader) offset(ctx context.Context, which int64) (int64, error) {
-	request := kmsg.NewPtrListOffsetsRequest()
-	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: l.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
-		{Partition: l.Index, CurrentLeaderEpoch: l.epoch, Timestamp: which},
-	}}}
-	response, err := request.RequestWith(ctx, l.leader)
-	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return -1, cmp.Or(err, errOmitted)
+func (l logReader) offset(ctx context.Context, lookup ops.Lookup) (int64, error) {
+	query := ops.OffsetsQuery{Lookup: lookup, Partitions: []ops.Partition{{Topic: l.Topic, Index: l.Index}}}
+	query.Adjust = func(_ ops.Partition, entry *kmsg.ListOffsetsRequestTopicPartition) {
+		entry.CurrentLeaderEpoch = l.epoch
 	}
-	p := response.Topics[0].Partitions[0]
-	return p.Offset, kerr.ErrorForCode(p.ErrorCode)
+
+	listed := query.Ask(ctx, l.leader)[0]
+	if listed.Err != nil {
+		return -1, listed.Err
+	}
+	return listed.Offset, nil
 }
 
 // maxOmitted is how often page repeats a fetch that a quota has left without a result.
@@ -148,10 +146,10 @@ func (l logReader) page(ctx context.Context, offset int64, size int32) (Page, er
 
 // startAfter returns the log's start if that is why an offset is out of range, or else the reason.
 func (l logReader) startAfter(ctx context.Context, offset int64) (int64, error) {
-	if start, err := l.offset(ctx, earliest); err != nil || start > offset {
+	if start, err := l.offset(ctx, ops.LogStart); err != nil || start > offset {
 		return start, err
 	}
-	if end, err := l.offset(ctx, latest); err != nil || end < offset {
+	if end, err := l.offset(ctx, ops.HighWatermark); err != nil || end < offset {
 		return 0, cmp.Or(err, errBeyondEnd)
 	}
 	return 0, fmt.Errorf("the offset is within the log, so check the broker's remote storage: %w", kerr.OffsetOutOfRange)

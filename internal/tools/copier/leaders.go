@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -65,11 +67,7 @@ func findLeaders(ctx context.Context, cluster kmsg.Requestor, ids map[string][16
 	if len(ids) == 0 {
 		return leaders{}, nil
 	}
-	request := kmsg.NewPtrMetadataRequest()
-	for name := range ids {
-		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-	response, err := request.RequestWith(ctx, cluster)
+	response, err := ops.MetadataQuery{Topics: slices.Collect(maps.Keys(ids))}.Ask(ctx, cluster)
 	if err != nil {
 		return leaders{}, err
 	}

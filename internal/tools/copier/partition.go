@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
@@ -185,7 +186,7 @@ func (c *Copier) findEnd(a *attempt, inspect bool) (err error) {
 		return target.explain(err)
 	}
 	if inspect {
-		a.End, err = to.offset(a.ctx, latest)
+		a.End, err = to.offset(a.ctx, ops.HighWatermark)
 		return target.explain(err)
 	}
 	part := Part{Partition: a.Partition, ImportRequest: tags.ImportRequest{Source: a.source}}

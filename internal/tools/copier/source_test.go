@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -155,8 +156,9 @@ func (s *fakeSource) respond(request kmsg.Request) kmsg.Response {
 	case *kmsg.ListOffsetsResponse:
 		p := request.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0]
 		l := s.logs[p.Partition]
-		offset := map[int64]int64{earliest: l.start, latest: l.end + l.unstable}[p.Timestamp]
-		r.Topics = []kmsg.ListOffsetsResponseTopic{{Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: l.check(p.CurrentLeaderEpoch), Offset: offset}}}}
+		offset := map[int64]int64{ops.Earliest: l.start, ops.Latest: l.end + l.unstable}[p.Timestamp]
+		listed := kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, ErrorCode: l.check(p.CurrentLeaderEpoch), Offset: offset}
+		r.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: s.topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{listed}}}
 	case *kmsg.FetchResponse:
 		if s.fetches++; s.quota && s.fetches%2 == 0 {
 			break

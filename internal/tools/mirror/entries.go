@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
@@ -95,7 +96,7 @@ func (j *journal) runsOf(topics []*Topic) map[string]runEntry {
 
 // recordCreation records where the source's logs start as their copies begin.
 func (m *Mirror) recordCreation(ctx context.Context, created []*Topic) error {
-	starts, err := m.source.Offsets(ctx, transfer.LogStart, partitionsOf(created, (*Topic).all)...)
+	starts, err := m.source.Offsets(ctx, ops.LogStart, partitionsOf(created, (*Topic).all)...)
 	if err != nil {
 		// A partition that is away must not keep the others from being copied. They count as older copies.
 		return ctx.Err()

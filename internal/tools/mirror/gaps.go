@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
@@ -103,11 +104,11 @@ func (m *Mirror) findGaps(ctx context.Context, s *survey) (all []gapEntry, _ err
 
 	// A mirror that runs only raises the target's ends, so those are read last.
 	longer := slices.DeleteFunc(s.in(Copy), func(t *Topic) bool { return !m.keepsLonger(t) })
-	starts, err := m.source.Offsets(ctx, transfer.LogStart, partitionsOf(longer, (*Topic).shared)...)
+	starts, err := m.source.Offsets(ctx, ops.LogStart, partitionsOf(longer, (*Topic).shared)...)
 	if err != nil {
 		return nil, err
 	}
-	ends, err := m.target.Offsets(ctx, transfer.HighWatermark, partitionsOf(longer, (*Topic).shared)...)
+	ends, err := m.target.Offsets(ctx, ops.HighWatermark, partitionsOf(longer, (*Topic).shared)...)
 	if err != nil {
 		return nil, err
 	}

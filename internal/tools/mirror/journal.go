@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
@@ -64,8 +65,7 @@ func (j *journal) load(ctx context.Context) error {
 
 // find asks for the topic by name, since a listing omits one that the user may not see.
 func (j *journal) find(ctx context.Context) error {
-	request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(transfer.JournalTopic)}}}
-	response, err := request.RequestWith(ctx, j.target.Kgo())
+	response, err := ops.MetadataQuery{Topics: []string{transfer.JournalTopic}}.Ask(ctx, j.target.Kgo())
 	if err != nil {
 		return err
 	}
@@ -215,14 +215,15 @@ func (j *journal) write(ctx context.Context, records []*kgo.Record) error {
 }
 
 func (j *journal) create(ctx context.Context) error {
-	replicas := int16(-1) // the cluster's default
+	spec := ops.TopicSpec{Name: transfer.JournalTopic, Partitions: 1, Replicas: ops.BrokersDefault}
+	spec.Configs = map[string]string{protocol.CleanupPolicyKey: "compact", "segment.bytes": "4194304"}
 	if j.replicas > 1 {
 		// The journal must survive the failures that the copies survive.
-		replicas = int16(j.replicas)
+		spec.Replicas = int16(j.replicas)
 	}
 
-	settings := map[string]*string{protocol.CleanupPolicyKey: new("compact"), "segment.bytes": new("4194304")}
-	_, err := j.target.Admin().Kadm().CreateTopic(ctx, 1, replicas, settings, transfer.JournalTopic)
+	created, err := ops.Creation{}.Create(ctx, j.target.Kgo(), spec)
+	err = cmp.Or(err, created.Err())
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
@@ -23,7 +24,7 @@ func (m *Mirror) commitPosition(ctx context.Context, s *survey) error {
 		return err
 	}
 
-	ends, err := m.target.Offsets(ctx, transfer.HighWatermark, partitionsOf(s.in(Copy), (*Topic).all)...)
+	ends, err := m.target.Offsets(ctx, ops.HighWatermark, partitionsOf(s.in(Copy), (*Topic).all)...)
 	if err != nil || len(ends) == 0 {
 		return err
 	}

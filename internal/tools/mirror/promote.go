@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/copier"
 	"github.com/millrace/millrace/internal/tools/transfer"
@@ -207,7 +208,7 @@ func (m *Mirror) makeWritable(ctx context.Context, p *Promotion) error {
 		m.notef("%v; give the promotions of other topics --acls=false", err)
 	}
 
-	ends, err := m.source.Offsets(ctx, transfer.HighWatermark, transfer.SortedPartitions(p.rest.ends)...)
+	ends, err := m.source.Offsets(ctx, ops.HighWatermark, transfer.SortedPartitions(p.rest.ends)...)
 	if err != nil {
 		return transfer.AsError(err).Advise("the topics are promoted; see whether the source has got records since with: millrace mirror status")
 	}

@@ -5,8 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/tools/copier"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
@@ -101,13 +100,14 @@ func (m *Mirror) logStarts(ctx context.Context, copies []*Topic) map[partition]i
 
 	ctx, cancel := context.WithTimeout(ctx, m.config.Timeout)
 	defer cancel()
-	listed, _ := m.target.Admin().Kadm().ListStartOffsets(ctx, namesOf(copies)...)
 
-	listed.Each(func(o kadm.ListedOffset) {
-		if o.Err == nil && o.Offset >= 0 {
-			starts[partition{Topic: o.Topic, Index: o.Partition}] = o.Offset
+	for topic, listed := range ops.OffsetsOfTopics(ctx, m.target.Kgo(), ops.LogStart, namesOf(copies)...) {
+		for index, start := range listed.Found {
+			if start >= 0 {
+				starts[partition{Topic: topic, Index: index}] = start
+			}
 		}
-	})
+	}
 	return starts
 }
 

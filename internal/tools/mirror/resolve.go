@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
@@ -46,7 +47,7 @@ func (m *Mirror) planPresentOffsets(ctx context.Context) (offsetPlan, error) {
 	if err != nil {
 		return offsetPlan{}, err
 	}
-	ends, err := m.target.Offsets(ctx, transfer.HighWatermark, partitionsOf(copies, (*Topic).shared)...)
+	ends, err := m.target.Offsets(ctx, ops.HighWatermark, partitionsOf(copies, (*Topic).shared)...)
 	if err != nil {
 		return offsetPlan{}, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
@@ -23,10 +24,10 @@ func (m *Mirror) readRest(ctx context.Context, topics []*Topic) (r rest, err err
 		return r, err
 	}
 	partitions := partitionsOf(topics, (*Topic).all)
-	if r.ends, err = m.source.Offsets(ctx, transfer.HighWatermark, partitions...); err != nil {
+	if r.ends, err = m.source.Offsets(ctx, ops.HighWatermark, partitions...); err != nil {
 		return r, err
 	}
-	stable, err := m.source.Offsets(ctx, transfer.StableEnd, partitions...)
+	stable, err := m.source.Offsets(ctx, ops.StableEnd, partitions...)
 	if err != nil {
 		return r, err
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/copier"
@@ -203,7 +204,7 @@ func (r *Runner) hold(ctx context.Context, offsets *heldOffsets) error {
 	running := r.copier.Progress()
 	maps.DeleteFunc(running, func(_ partition, p copier.Progress) bool { return p.Stopped != nil })
 
-	ends, err := r.m.source.Offsets(ctx, transfer.HighWatermark, transfer.SortedPartitions(running)...)
+	ends, err := r.m.source.Offsets(ctx, ops.HighWatermark, transfer.SortedPartitions(running)...)
 	if err != nil {
 		return err
 	}

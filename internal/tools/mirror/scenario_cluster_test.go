@@ -297,7 +297,7 @@ func (tc *testCluster) records(c call) error {
 
 func (tc *testCluster) printEnd(c call) error {
 	p := partition{Topic: c.args[0]}
-	ends, err := tc.cluster().Offsets(c.ctx, transfer.HighWatermark, p)
+	ends, err := tc.cluster().Offsets(c.ctx, ops.HighWatermark, p)
 	c.printf("%d", ends[p])
 	return err
 }

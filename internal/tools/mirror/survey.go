@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/tools/copier"
@@ -235,7 +236,7 @@ func (m *Mirror) checkTarget(ctx context.Context) error {
 
 // measure sets the Lag of the topics.
 func (m *Mirror) measure(ctx context.Context, topics []*Topic) error {
-	ends, err := m.target.Offsets(ctx, transfer.HighWatermark, partitionsOf(topics, (*Topic).shared)...)
+	ends, err := m.target.Offsets(ctx, ops.HighWatermark, partitionsOf(topics, (*Topic).shared)...)
 	if err != nil {
 		return err
 	}

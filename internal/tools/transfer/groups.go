@@ -52,8 +52,7 @@ func (c *Cluster) CheckGroupsVisible(ctx context.Context) error {
 // describeEveryGroup asks about the group "*", which only a right on all groups covers. It asks any
 // broker: a search for the coordinator makes Kafka create its offsets topic.
 func (c *Cluster) describeEveryGroup(ctx context.Context) error {
-	onlyBrokers := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
-	cluster, err := onlyBrokers.RequestWith(ctx, c.Kgo())
+	cluster, err := ops.MetadataQuery{}.Ask(ctx, c.Kgo())
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 )
 
@@ -26,9 +27,9 @@ func (l *Listed) InheritedNotCopied(chosen CopySettings) (keys []string) {
 // DefaultReplicas returns how many replicas the cluster would give a topic that does not exist yet.
 func (c *Cluster) DefaultReplicas(ctx context.Context, topic string) (replicas int, _ error) {
 	err := c.Do(ctx, "ask for the default number of replicas", func(ctx context.Context) error {
-		responses, err := c.kadm().ValidateCreateTopics(ctx, 1, -1, nil, topic)
-		replicas = int(responses[topic].ReplicationFactor)
-		return cmp.Or(err, responses[topic].Err)
+		created, err := ops.Creation{ValidateOnly: true}.Create(ctx, c.Kgo(), ops.TopicSpec{Name: topic, Partitions: 1, Replicas: ops.BrokersDefault})
+		replicas = int(created.ReplicationFactor)
+		return cmp.Or(err, created.Err())
 	})
 	return max(replicas, 0), err
 }

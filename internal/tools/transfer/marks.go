@@ -8,29 +8,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops"
 )
 
-// Mark is an offset that ListOffsets can tell.
-type Mark struct {
-	timestamp int64
-	isolation int8
-}
-
-// ReadCommitted is the isolation level at which a request sees only committed records.
-const ReadCommitted = 1
-
-// The marks of a partition.
-var (
-	LogStart      = Mark{timestamp: -2}
-	StableEnd     = Mark{timestamp: -1, isolation: ReadCommitted}
-	HighWatermark = Mark{timestamp: -1}
-)
-
-// Offsets returns a mark of all the partitions, or with an error of some.
-func (c *Cluster) Offsets(ctx context.Context, at Mark, partitions ...partition) (map[partition]int64, error) {
+// Offsets returns an offset of all the partitions, or with an error of some.
+func (c *Cluster) Offsets(ctx context.Context, at ops.Lookup, partitions ...partition) (map[partition]int64, error) {
 	found := map[partition]int64{}
 	if len(partitions) == 0 {
 		return found, nil
@@ -48,9 +32,14 @@ func (c *Cluster) Offsets(ctx context.Context, at Mark, partitions ...partition)
 	return found, err
 }
 
-// listOffsets asks once for a mark of the partitions, and adds what it gets to found.
-func (c *Cluster) listOffsets(ctx context.Context, at Mark, partitions []partition, found map[partition]int64) error {
-	response, err := at.request(partitions).RequestWith(ctx, c.Kgo())
+// listOffsets asks once for an offset of the partitions, and adds what it gets to found.
+func (c *Cluster) listOffsets(ctx context.Context, at ops.Lookup, partitions []partition, found map[partition]int64) error {
+	query := ops.OffsetsQuery{Lookup: at}
+	for _, p := range partitions {
+		query.Partitions = append(query.Partitions, ops.Partition(p))
+	}
+
+	response, err := query.Request().RequestWith(ctx, c.Kgo())
 	if response == nil {
 		return err
 	}
@@ -82,11 +71,13 @@ func (c *Cluster) leaderless(ctx context.Context, partitions []partition) []part
 	ctx, cancel := context.WithTimeout(ctx, leaderLookupTimeout)
 	defer cancel()
 
-	var request kmsg.MetadataRequest
-	for _, t := range HighWatermark.request(partitions).Topics {
-		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &t.Topic})
+	var topics []string
+	for _, p := range partitions {
+		topics = append(topics, p.Topic)
 	}
-	response, err := request.RequestWith(ctx, c.Kgo())
+	slices.Sort(topics)
+
+	response, err := ops.MetadataQuery{Topics: slices.Compact(topics)}.Ask(ctx, c.Kgo())
 	if err != nil {
 		return nil
 	}
@@ -116,20 +107,6 @@ func (s Side) noLeader(partitions []partition) *Error {
 	return s.Failed("list offsets", cause).Advise(remedy)
 }
 
-// request asks for the mark of partitions that are in the order of their topics.
-func (at Mark) request(partitions []partition) *kmsg.ListOffsetsRequest {
-	request := kmsg.NewPtrListOffsetsRequest()
-	request.IsolationLevel = at.isolation
-	for i, p := range partitions {
-		if i == 0 || p.Topic != partitions[i-1].Topic {
-			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
-		}
-		t := &request.Topics[len(request.Topics)-1]
-		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Index, CurrentLeaderEpoch: -1, Timestamp: at.timestamp})
-	}
-	return request
-}
-
 // Span is the offsets from Start on, and below End.
 type Span struct{ Start, End int64 }
 
@@ -142,12 +119,12 @@ func (s Span) String() string {
 
 // Spans returns what a consumer of committed records can read, or with an error some of it.
 func (c *Cluster) Spans(ctx context.Context, partitions ...partition) (map[partition]Span, error) {
-	starts, err := c.Offsets(ctx, LogStart, partitions...)
+	starts, err := c.Offsets(ctx, ops.LogStart, partitions...)
 	if err != nil {
 		return nil, err
 	}
 
-	ends, err := c.Offsets(ctx, StableEnd, partitions...)
+	ends, err := c.Offsets(ctx, ops.StableEnd, partitions...)
 	spans := map[partition]Span{}
 	for p, end := range ends {
 		spans[p] = Span{starts[p], end}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 )
@@ -81,13 +82,13 @@ func (d *DefaultRetention) For(ctx context.Context, name string, source, there *
 	// If this trial fails, so will the creation of the copy, which then tells why.
 	d.ofNewTopics = map[string]string{}
 	_ = d.Target.Do(ctx, "ask for the default retention", func(ctx context.Context) error {
-		responses, err := d.Target.kadm().ValidateCreateTopics(ctx, 1, 1, nil, name)
+		created, err := ops.Creation{ValidateOnly: true}.Create(ctx, d.Target.Kgo(), ops.TopicSpec{Name: name, Partitions: 1, Replicas: 1})
 		for key := range builtInRetentions {
-			if value := responses[name].Configs[key].Value; value != nil {
-				d.ofNewTopics[key] = *value
+			if value, isTold := created.Config(key); isTold {
+				d.ofNewTopics[key] = value
 			}
 		}
-		return cmp.Or(err, responses[name].Err)
+		return cmp.Or(err, created.Err())
 	})
 	return d.ofNewTopics
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 )
 
@@ -33,15 +34,15 @@ func (c *Cluster) NoteHiddenSchedules(ctx context.Context, s Selection, listed L
 // withHiddenSchedules returns the topics whose selected schedule the user may not describe, whether or
 // not that exists.
 func (c *Cluster) withHiddenSchedules(ctx context.Context, s Selection, listed Listing) (owners []string, _ error) {
-	var request kmsg.MetadataRequest
+	var query ops.MetadataQuery
 	for name := range listed.Topics {
 		_, isSchedule := protocol.ScheduleTarget(name)
 		schedule := protocol.SchedulePrefix + name
 		if !isSchedule && s.Selects(schedule) && listed.Topics[schedule] == nil {
-			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &schedule})
+			query.Topics = append(query.Topics, schedule)
 		}
 	}
-	if len(request.Topics) == 0 {
+	if len(query.Topics) == 0 {
 		return nil, nil
 	}
 
@@ -52,7 +53,7 @@ func (c *Cluster) withHiddenSchedules(ctx context.Context, s Selection, listed L
 
 	var response *kmsg.MetadataResponse
 	err = c.Do(ctx, "look for schedules", func(ctx context.Context) (err error) {
-		response, err = request.RequestWith(ctx, c.Kgo())
+		response, err = query.Ask(ctx, c.Kgo())
 		return err
 	})
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
@@ -73,8 +75,7 @@ func (l *Listed) Lacks(side Side, name string, operations ...kmsg.ACLOperation) 
 // List returns the selected topics without their settings.
 func (c *Cluster) List(ctx context.Context, selects func(string) bool) (l Listing, err error) {
 	err = c.Do(ctx, "list the topics", func(ctx context.Context) error {
-		request := kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true}
-		response, err := request.RequestWith(ctx, c.Kgo())
+		response, err := ops.MetadataQuery{AllTopics: true, Operations: true}.Ask(ctx, c.Kgo())
 		if err != nil {
 			return err
 		}
@@ -119,17 +120,13 @@ func (c *Cluster) Describe(ctx context.Context, selects func(string) bool, keys 
 
 // addSettings fills in the settings of some of a listing's topics.
 func (c *Cluster) addSettings(ctx context.Context, l Listing, names, keys []string) error {
-	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: c.Side == Target}
-	for _, name := range names {
-		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{
-			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: keys})
-	}
-	response, err := request.RequestWith(ctx, c.Kgo())
+	query := ops.ConfigsQuery{Kind: kmsg.ConfigResourceTypeTopic, Names: names, Keys: keys, Synonyms: c.Side == Target}
+	described, err := query.Ask(ctx, c.Kgo())
 	if err != nil {
 		return err
 	}
 
-	for _, r := range response.Resources {
+	for _, r := range described {
 		t := l.Topics[r.ResourceName]
 		err := Rejection(kerr.ErrorForCode(r.ErrorCode), "")
 		switch {
@@ -181,26 +178,24 @@ type CopySpec struct {
 // CreateCopy creates a copy, or with validate only asks whether the cluster would. A topic that exists
 // is no error: its import key tells whose it is.
 func (c *Cluster) CreateCopy(ctx context.Context, spec CopySpec, validate bool) error {
-	settings := map[string]*string{protocol.ImportSourceKey: &spec.CopyOf}
-	for key, value := range spec.Settings {
-		settings[key] = &value
-	}
-	send := c.kadm().CreateTopics
-	if validate {
-		send = c.kadm().ValidateCreateTopics
-	}
+	topic := ops.TopicSpec{Name: spec.Name, Partitions: spec.Partitions, Replicas: int16(cmp.Or(spec.Replicas, ops.BrokersDefault))}
+	topic.Configs = map[string]string{protocol.ImportSourceKey: spec.CopyOf}
+	maps.Copy(topic.Configs, spec.Settings)
 
 	return c.Do(ctx, "create topic "+spec.Name, func(ctx context.Context) error {
-		responses, err := send(ctx, spec.Partitions, int16(cmp.Or(spec.Replicas, -1)), settings, spec.Name)
+		created, err := ops.Creation{ValidateOnly: validate}.Create(ctx, c.Kgo(), topic)
 		if err != nil {
 			return err
 		}
-		if r := responses[spec.Name]; r.Err != nil && !errors.Is(r.Err, kerr.TopicAlreadyExists) {
-			return Rejection(r.Err, r.ErrMessage)
+		if err := created.Err(); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+			return Rejection(err, created.Message())
 		}
 
 		// The right to create a topic does not include seeing it, and a listing would just omit it.
-		_, err = c.kadm().DescribeTopicConfigs(ctx, spec.Name)
+		described, err := ops.ConfigsQuery{Kind: kmsg.ConfigResourceTypeTopic, Names: []string{spec.Name}}.Ask(ctx, c.Kgo())
+		if len(described) == 1 && described[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			return kerr.TopicAuthorizationFailed
+		}
 		return err
 	})
 }

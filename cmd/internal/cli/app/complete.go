@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 // Shell completion. A command sets ValidArgsFunction, and calls CompleteFlag for its flags:
@@ -45,8 +46,8 @@ func (a *App) CompleteGroups(cmd *cobra.Command, args []string, typed string) ([
 // CompleteNodes offers the ids of the brokers.
 func (a *App) CompleteNodes(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	return Offer(a.AskCluster(cmd, func(ctx context.Context, c *client.Client) []string {
-		brokers, _ := c.Admin().Kadm().ListBrokers(ctx)
-		return strings.Split(Join(brokers.NodeIDs()), ",")
+		brokers, _ := ops.BrokerIDs(ctx, c.Kgo())
+		return strings.Split(Join(brokers), ",")
 	}), args, typed)
 }
 

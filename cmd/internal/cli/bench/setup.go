@@ -22,11 +22,11 @@ import (
 // benchSetup says what measures, and asks what is measured. Beside an error it has the first.
 func benchSetup(ctx context.Context, a *app.App, c *client.Client) (benchreport.Setup, error) {
 	setup := benchreport.Setup{Program: a.VersionLine(), Cores: runtime.NumCPU()}
-	cluster, err := c.Admin().Kadm().BrokerMetadata(ctx)
+	brokers, err := ops.BrokerIDs(ctx, c.Kgo())
 	if err != nil {
 		return setup, fmt.Errorf("list the brokers: %w", client.Typed(err))
 	}
-	setup.Brokers, setup.Software = len(cluster.Brokers), brokerSoftware(ctx, c)
+	setup.Brokers, setup.Software = len(brokers), brokerSoftware(ctx, c)
 	return setup, nil
 }
 

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
@@ -37,14 +39,14 @@ func (o *consumeOptions) watchDamage(ctx context.Context, c *client.Client) (sto
 				return
 			}
 			topics := o.topics.all()
-			m, _ := c.Admin().Kadm().Metadata(ctx, topics...) // without it nobody is asked
-			if w, found := archiveFailure(ctx, c, m.Brokers.NodeIDs(), topics); found {
+			brokers, _ := ops.BrokerIDs(ctx, c.Kgo()) // without them nobody is asked
+			if w, found := archiveFailure(ctx, c, brokers, topics); found {
 				fmt.Fprintf(o.app.Err, "note: %s\nnote: reading waits there; %s\n", app.Escape(w.Message), app.Escape(w.Hint))
 				return
 			}
-			for _, d := range app.Service(c).DiskFaults(ctx, m.Brokers.NodeIDs()).Corrupt {
+			for _, d := range app.Service(c).DiskFaults(ctx, brokers).Corrupt {
 				read := slices.Contains(topics, d.Topic) && (len(o.partitions) == 0 || slices.Contains(o.partitions, d.Partition))
-				if read && m.Topics[d.Topic].Partitions[d.Partition].Leader == d.Broker {
+				if read && leads(ctx, c, d.Broker, d.Topic, d.Partition) {
 					fmt.Fprintf(o.app.Err, "note: %v\nnote: reading waits at damaged records; %s\n", probe.ToDamagedReplica(d), probe.HintDamage)
 					return
 				}
@@ -73,4 +75,15 @@ func archiveFailure(ctx context.Context, c *client.Client, brokers []int32, topi
 		}
 	}
 	return tags.Warning{}, false
+}
+
+// leads reports whether a broker is known to lead a partition.
+func leads(ctx context.Context, c *client.Client, broker int32, topic string, partition int32) bool {
+	response, err := ops.MetadataQuery{Topics: []string{topic}}.AskCached(ctx, c.Kgo())
+	if err != nil {
+		return false
+	}
+	return slices.ContainsFunc(ops.TopicsByName(response)[topic].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+		return p.Partition == partition && p.Leader == broker
+	})
 }

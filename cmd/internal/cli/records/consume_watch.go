@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/opentxn"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 const (
@@ -186,16 +187,12 @@ func (w *silenceWatch) metadata(ctx context.Context) *kmsg.MetadataResponse {
 func (w *silenceWatch) askAny(ctx context.Context, brokers ...*kgo.Broker) (first *kmsg.MetadataResponse) {
 	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
+	query := ops.MetadataQuery{Topics: w.options.topics.all()}
 	var probes sync.WaitGroup
 	var once sync.Once
 	for _, broker := range brokers {
 		probes.Go(func() {
-			request := kmsg.NewPtrMetadataRequest()
-			request.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all
-			for _, topic := range w.options.topics.all() {
-				request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
-			}
-			if response, err := request.RequestWith(ctx, broker); err == nil {
+			if response, err := query.Ask(ctx, broker); err == nil {
 				once.Do(func() { first, w.responsive = response, broker })
 			}
 		})

@@ -17,8 +17,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
@@ -339,7 +340,7 @@ func (o *produceOptions) describe(ctx context.Context, c *client.Client, to *des
 	// A user may be allowed to write without being allowed to read configurations. The broker
 	// enforces them either way, and would warn of the attempt.
 	var configs map[string]string
-	if probe.May(ctx, o.app, c, kadm.OpDescribeConfigs, o.topic) {
+	if probe.May(ctx, o.app, c, kmsg.ACLOperationDescribeConfigs, o.topic) {
 		configs, _ = c.Admin().Configs(ops.Optional(ctx), o.topic)
 	}
 	if limit, err := strconv.Atoi(configs[protocol.MaxMessageBytesKey]); err == nil {

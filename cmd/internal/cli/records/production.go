@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 const (
@@ -341,8 +342,8 @@ func blameDisk(ctx context.Context, c *client.Client, err error) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
-	brokers, _ := c.Admin().Kadm().ListBrokers(ctx) // without them the error stays as it is
-	if low := app.Service(c).DiskFaults(ctx, brokers.NodeIDs()).Full; len(low) > 0 {
+	brokers, _ := ops.BrokerIDs(ctx, c.Kgo()) // without them the error stays as it is
+	if low := app.Service(c).DiskFaults(ctx, brokers).Full; len(low) > 0 {
 		disk := probe.ToLowDisk(low[0])
 		return app.Advise(fmt.Errorf("%v; %w", disk, err), disk.Hint())
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
@@ -125,15 +126,14 @@ func checkMigration(node int32, r *tags.BrokerStatus) error {
 
 // askStartup fills in the data directory, the rack and the settings with which a broker was started.
 func askStartup(ctx context.Context, c *client.Client, b *security.Broker) error {
-	request := kmsg.NewPtrDescribeConfigsRequest()
-	request.IncludeSynonyms = true // a value that was altered since hides the one of the start
-	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(b.ID))}}
-	response, err := request.RequestWith(ctx, c.Kgo().Broker(int(b.ID)))
+	// A value that was altered since hides the one of the start, which only the synonyms show.
+	query := ops.ConfigsQuery{Kind: kmsg.ConfigResourceTypeBroker, Names: []string{strconv.Itoa(int(b.ID))}, Synonyms: true}
+	described, err := query.Ask(ctx, c.Kgo().Broker(int(b.ID)))
 	if err != nil {
 		return err
 	}
 	b.Settings = map[string]string{}
-	for _, resource := range response.Resources {
+	for _, resource := range described {
 		if err := kerr.ErrorForCode(resource.ErrorCode); err != nil {
 			return app.Refused("", resource.ErrorMessage, err)
 		}

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
@@ -123,14 +122,16 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 			out.Set[config.Key] = config.Value
 		}
 	}
-	starts, ends := offsetsOf(ctx, admin.Kadm(), o.name)
+	// A partition without a leader has no offsets, which must not keep the rest from being shown.
+	starts := ops.OffsetsOfTopic(ctx, c.Kgo(), ops.LogStart, o.name)
+	ends := ops.OffsetsOfTopic(ctx, c.Kgo(), ops.HighWatermark, o.name)
 	dirs, denied := dirsOf(ctx, c, topic)
 	if denied {
 		out.Denied = append(out.Denied, app.DescribeOnCluster)
 		defer o.app.NoteDenied("no sizes", app.DescribeOnCluster)
 	}
 	// It is asked for after the high watermark, so that it is lower only if a transaction is open.
-	stables, _ := admin.Kadm().ListCommittedOffsets(ctx, o.name)
+	stables := ops.OffsetsOfTopic(ctx, c.Kgo(), ops.StableEnd, o.name)
 	write := func(w io.Writer, out DescribeOutput) { o.write(w, out, configs) }
 	if o.storage {
 		addStorage(ctx, c, o.name, dirs)
@@ -140,8 +141,8 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 		out.Partitions = append(out.Partitions, partitionOutput{
 			Partition: p.ID, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
 			Replicas: app.OrEmpty(p.Replicas), ISR: app.OrEmpty(p.ISR),
-			LogStartOffset: probe.OffsetOr(starts, o.name, p.ID), HighWatermark: probe.OffsetOr(ends, o.name, p.ID),
-			Dirs: app.OrEmpty(dirs[p.ID]), LastStableOffset: min(probe.OffsetOr(stables, o.name, p.ID), probe.OffsetOr(ends, o.name, p.ID)),
+			LogStartOffset: starts.Of(p.ID), HighWatermark: ends.Of(p.ID),
+			Dirs: app.OrEmpty(dirs[p.ID]), LastStableOffset: min(stables.Of(p.ID), ends.Of(p.ID)),
 		})
 	}
 	out.addUp()
@@ -176,14 +177,6 @@ func (out *DescribeOutput) addUp() {
 			out.Records += p.HighWatermark - p.LogStartOffset
 		}
 	}
-}
-
-// offsetsOf asks for the ends of all partitions. A partition without a leader
-// has none; that must not keep the rest from being shown.
-func offsetsOf(ctx context.Context, adm *kadm.Client, topic string) (starts, ends kadm.ListedOffsets) {
-	starts, _ = adm.ListStartOffsets(ctx, topic)
-	ends, _ = adm.ListEndOffsets(ctx, topic)
-	return starts, ends
 }
 
 // keptBy are the keys that decide how long records stay. People ask for them, set or not.

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/connector/postgres/pgdb"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 const (
@@ -169,14 +170,15 @@ func (c *capture) watchTopics(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, topicsTimeout)
 	defer cancel()
 
-	found, err := c.client.Admin().Kadm().ListTopics(ctx, c.topics()...)
+	response, err := ops.MetadataQuery{Topics: c.topics()}.AskCached(ctx, c.client.Kgo())
 	if err != nil {
 		// The next commit waits for the cluster, and fails if that takes too long.
 		return nil
 	}
 
+	described := ops.TopicsByName(response)
 	for _, t := range c.captured {
-		if t.topic.wasDeleted(found[t.topic.name]) {
+		if found, has := described[t.topic.name]; has && t.topic.wasDeleted(found) {
 			return connector.Transient(fmt.Errorf("the topic %s was deleted, so its table gets a new snapshot", t.topic.name))
 		}
 	}

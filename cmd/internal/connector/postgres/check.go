@@ -1,12 +1,10 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
@@ -113,8 +111,7 @@ func (s *source) advise(env *connector.Env, found catalog) {
 
 // checkPosition returns what is stored, if the connector can stream from there.
 func (s *source) checkPosition(ctx context.Context, env *connector.Env, conns connections) (stored, error) {
-	admin := conns.client.Admin().Kadm()
-	committedEnd, err := endOf(ctx, admin.ListCommittedOffsets, s.positionTopic())
+	committedEnd, err := endOf(ctx, conns.client, ops.StableEnd, s.positionTopic())
 	if err != nil {
 		return stored{}, err
 	}
@@ -135,7 +132,7 @@ func (s *source) checkPosition(ctx context.Context, env *connector.Env, conns co
 		return found, checkFreeSlot(conns.db.Server, u.slot)
 	}
 
-	writtenEnd, err := endOf(ctx, admin.ListEndOffsets, s.positionTopic())
+	writtenEnd, err := endOf(ctx, conns.client, ops.HighWatermark, s.positionTopic())
 	if err != nil {
 		return stored{}, err
 	}
@@ -148,9 +145,9 @@ func (s *source) checkPosition(ctx context.Context, env *connector.Env, conns co
 }
 
 // endOf returns an end of the position topic, which is 0 if that does not exist.
-func endOf(ctx context.Context, list func(context.Context, ...string) (kadm.ListedOffsets, error), topic string) (int64, error) {
-	ends, err := list(ctx, topic)
-	err = client.Typed(cmp.Or(err, ends.Error()))
+func endOf(ctx context.Context, c *client.Client, lookup ops.Lookup, topic string) (int64, error) {
+	ends := ops.OffsetsOfTopic(ctx, c.Kgo(), lookup, topic)
+	err := client.Typed(ends.Err)
 
 	if errors.Is(err, client.ErrUnknownTopic) {
 		return 0, nil
@@ -158,7 +155,7 @@ func endOf(ctx context.Context, list func(context.Context, ...string) (kadm.List
 	if err != nil {
 		return 0, connector.Transient(fmt.Errorf("read the position: %w", err))
 	}
-	return ends[topic][0].Offset, nil
+	return ends.Found[0], nil
 }
 
 // inspect reads what both sides have of the connector, and disturbs no copy that runs.

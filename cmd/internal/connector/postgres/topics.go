@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/configs"
@@ -40,11 +41,11 @@ type limits struct {
 }
 
 // wasDeleted reports whether the topic is missing from a broker's response, or another has its name.
-func (t *topic) wasDeleted(found kadm.TopicDetail) bool {
-	if found.Err != nil {
-		return errors.Is(found.Err, kerr.UnknownTopicOrPartition)
+func (t *topic) wasDeleted(found kmsg.MetadataResponseTopic) bool {
+	if found.ErrorCode != 0 {
+		return found.ErrorCode == kerr.UnknownTopicOrPartition.Code
 	}
-	return base64.RawURLEncoding.EncodeToString(found.ID[:]) != t.id
+	return base64.RawURLEncoding.EncodeToString(found.TopicID[:]) != t.id
 }
 
 // openTopic creates a topic for records, unless it exists.

@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector"
 	"github.com/millrace/millrace/cmd/internal/connector/postgres/pgdb"
 	"github.com/millrace/millrace/cmd/internal/connector/postgres/pgjson"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/timeutil"
 )
 
@@ -192,22 +192,21 @@ func (c *capture) readLiveKeys(ctx context.Context, t *table) ([]string, error) 
 
 // awaitMarkers waits until readers see all that was committed to a topic. A commit returns before that.
 func (c *capture) awaitMarkers(ctx context.Context, topic string) error {
-	admin := c.client.Admin().Kadm()
-	written, err := admin.ListEndOffsets(ctx, topic)
-	if err := client.Typed(cmp.Or(err, written.Error())); err != nil {
-		return err
+	written := ops.OffsetsOfTopic(ctx, c.client.Kgo(), ops.HighWatermark, topic)
+	if written.Err != nil {
+		return client.Typed(written.Err)
 	}
 
 	giveUpAt := time.Now().Add(markerTimeout)
 	for time.Now().Before(giveUpAt) {
-		stable, err := admin.ListCommittedOffsets(ctx, topic)
-		if err := client.Typed(cmp.Or(err, stable.Error())); err != nil {
-			return err
+		stable := ops.OffsetsOfTopic(ctx, c.client.Kgo(), ops.StableEnd, topic)
+		if stable.Err != nil {
+			return client.Typed(stable.Err)
 		}
 
 		isVisible := true
-		for partition, end := range written[topic] {
-			isVisible = isVisible && stable[topic][partition].Offset >= end.Offset
+		for partition, end := range written.Found {
+			isVisible = isVisible && stable.Found[partition] >= end
 		}
 		if isVisible {
 			return nil
@@ -219,13 +218,13 @@ func (c *capture) awaitMarkers(ctx context.Context, topic string) error {
 
 // warnOfExpiredKeys warns if retention has deleted records of a table, whose keys nobody knows any more.
 func (c *capture) warnOfExpiredKeys(ctx context.Context, t *table) error {
-	starts, err := c.client.Admin().Kadm().ListStartOffsets(ctx, t.topic.name)
-	if err := client.Typed(cmp.Or(err, starts.Error())); err != nil {
-		return err
+	starts := ops.OffsetsOfTopic(ctx, c.client.Kgo(), ops.LogStart, t.topic.name)
+	if starts.Err != nil {
+		return client.Typed(starts.Err)
 	}
 
-	for _, start := range starts[t.topic.name] {
-		if start.Offset > 0 {
+	for _, start := range starts.Found {
+		if start > 0 {
 			c.warn(t, tableTruncated, "was truncated, and the rows whose records its topic had deleted by then got no tombstone; "+
 				"clear what consumers have of those, and give the topic cleanup.policy=compact")
 		}

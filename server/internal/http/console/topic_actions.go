@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
@@ -36,22 +37,21 @@ func createTopic(p *page) (*change, error) {
 	c.plan = func() (*plan, error) {
 		partitions, badPartitions := number[int32]("number of partitions", p.word("partitions"))
 		replicas, badReplicas := number[int16]("number of replicas", p.word("replicas"))
-		t := kmsg.CreateTopicsRequestTopic{Topic: p.word("name"), NumPartitions: partitions, ReplicationFactor: replicas}
+		t := ops.TopicSpec{Name: p.word("name"), Partitions: partitions, Replicas: replicas, Configs: map[string]string{}}
 		if key, value, given := strings.Cut(p.word("keep"), "="); given {
-			t.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: key, Value: &value}}
+			t.Configs[key] = value
 		}
 		flags := given("-p", p.word("partitions"), "-r", p.word("replicas"), "-c", p.word("keep"))
 		if p.word("keyed") == "true" {
-			t.Configs, flags = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: protocol.KeyedKey, Value: new("true")}), append(flags, "--keyed")
+			t.Configs[protocol.KeyedKey] = "true"
+			flags = append(flags, "--keyed")
 		}
 		return &plan{
-			command: commandOn("topic create", t.Topic, flags...),
-			done:    "Topic " + t.Topic + " is created", next: p.topicHref(t.Topic),
+			command: commandOn("topic create", t.Name, flags...),
+			done:    "Topic " + t.Name + " is created", next: p.topicHref(t.Name),
 			apply: func() error {
-				return send(p, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: changeMillis},
-					func(r *kmsg.CreateTopicsResponse) error {
-						return gateway.Check(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
-					})
+				created, err := ops.Creation{Wait: changeMillis * time.Millisecond}.Create(p.ctx, ops.AnyBroker(p.client()), t)
+				return cmp.Or(err, gateway.Check(created.ErrorCode, created.ErrorMessage))
 			},
 		}, cmp.Or(badPartitions, badReplicas)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 )
@@ -75,11 +76,10 @@ func (c Client) GroupConfigs(ctx context.Context, group string) ([]kmsg.Describe
 }
 
 func (c Client) configs(ctx context.Context, kind kmsg.ConfigResourceType, name string) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
-	response, _, err := c.Request(ctx, &kmsg.DescribeConfigsRequest{IncludeSynonyms: true, IncludeDocumentation: true,
-		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name}}})
+	query := ops.ConfigsQuery{Kind: kind, Names: []string{name}, Synonyms: true, Documentation: true}
+	described, err := query.Ask(ctx, ops.AnyBroker(c))
 	if err != nil {
 		return nil, err
 	}
-	described := response.(*kmsg.DescribeConfigsResponse).Resources[0]
-	return described.Configs, Check(described.ErrorCode, described.ErrorMessage)
+	return described[0].Configs, Check(described[0].ErrorCode, described[0].ErrorMessage)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -72,10 +73,7 @@ func (g *Gateway) partitionsByLeader(topics []*metadata.Topic) map[metadata.Node
 func (c caller) sumOffsets(ctx context.Context, leader metadata.NodeID, led map[string][]int32) map[string]offsetSum {
 	sums := map[string]offsetSum{}
 	for _, bound := range []struct{ timestamp, sign int64 }{{earliest, -1}, {latest, 1}} {
-		request := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: -1, IsolationLevel: readUncommitted}
-		for name, partitions := range led {
-			request.Topics = append(request.Topics, listedTopic(name, bound.timestamp, partitions))
-		}
+		request := offsetsRequest(ops.Lookup{Timestamp: bound.timestamp}, led)
 		response, err := c.request(ctx, leader, request, maxResponse)
 		if err != nil {
 			return nil

@@ -10,13 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
 // The special timestamps of ListOffsets, and the isolation levels. All reads are readCommitted.
 const (
-	latest, earliest               = -1, -2
-	readUncommitted, readCommitted = 0, 1
+	latest, earliest               = ops.Latest, ops.Earliest
+	readUncommitted, readCommitted = ops.ReadUncommitted, ops.ReadCommitted
 )
 
 const (
@@ -101,9 +102,7 @@ func (t *Topic) sendLookups(ctx context.Context, lookups []*lookup, timestamp in
 	senders.SetLimit(lookupsAtOnce)
 	for _, l := range lookups {
 		senders.Go(func() error {
-			topics := []kmsg.ListOffsetsRequestTopic{listedTopic(t.Name(), timestamp, l.partitions)}
-			request := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: -1, IsolationLevel: isolation, Topics: topics}
-
+			request := offsetsRequest(ops.Lookup{Timestamp: timestamp, Isolation: isolation}, map[string][]int32{t.Name(): l.partitions})
 			response, err := t.request(ctx, l.leader, request, maxResponse)
 			if err != nil {
 				return unreachable(l.partitions[0], err)
@@ -117,12 +116,18 @@ func (t *Topic) sendLookups(ctx context.Context, lookups []*lookup, timestamp in
 	return unanswered
 }
 
-func listedTopic(name string, timestamp int64, partitions []int32) kmsg.ListOffsetsRequestTopic {
-	topic := kmsg.ListOffsetsRequestTopic{Topic: name}
-	for _, p := range partitions {
-		topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, CurrentLeaderEpoch: -1, Timestamp: timestamp})
+// offsetsRequest returns the request for some partitions of each topic, in a version that all brokers have.
+func offsetsRequest(lookup ops.Lookup, byTopic map[string][]int32) *kmsg.ListOffsetsRequest {
+	query := ops.OffsetsQuery{Lookup: lookup}
+	for topic, partitions := range byTopic {
+		for _, p := range partitions {
+			query.Partitions = append(query.Partitions, ops.Partition{Topic: topic, Index: p})
+		}
 	}
-	return topic
+
+	request := query.Request()
+	request.Version = 7
+	return request
 }
 
 // read takes an offset or a failure for each of the lookup's partitions from the response.

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/logreader"
 	"github.com/millrace/millrace/internal/search"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -147,9 +148,9 @@ func (t *Topic) findBounds(ctx context.Context, partition int32, since time.Time
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 
-	list := func(lookup logreader.Lookup) []logreader.Listed {
+	list := func(lookup ops.Lookup) []ops.Listed {
 		offset, err := t.listOffset(ctx, partition, lookup.Timestamp, lookup.Isolation)
-		return []logreader.Listed{{Offset: offset, Err: err}}
+		return []ops.Listed{{Offset: offset, Err: err}}
 	}
 	return logreader.FindBounds(since, list)[0]
 }

@@ -3,11 +3,12 @@ package opentxn
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/ops"
 )
 
 // UnstableLog is a partition in which an open transaction keeps records from consumers with
@@ -20,16 +21,15 @@ type UnstableLog struct {
 // FindUnstable returns the partitions of these topics that have an open transaction, sorted. It
 // leaves out those whose leader does not respond.
 func FindUnstable(ctx context.Context, c *client.Client, topics ...string) (all []UnstableLog) {
-	if len(topics) == 0 {
-		return nil // kadm would ask for all
-	}
 	// In the other order, records that arrive in between would look like an open transaction.
-	highs, _ := c.Admin().Kadm().ListEndOffsets(ctx, topics...)
-	stables, _ := c.Admin().Kadm().ListCommittedOffsets(ctx, topics...)
-	for _, o := range highs.Offsets().Sorted() {
-		stable, high := probe.OffsetOr(stables, o.Topic, o.Partition), probe.OffsetOr(highs, o.Topic, o.Partition)
-		if stable >= 0 && stable < high {
-			all = append(all, UnstableLog{app.PartitionOfTopic{Topic: o.Topic, Partition: o.Partition}, stable, high})
+	highs := ops.OffsetsOfTopics(ctx, c.Kgo(), ops.HighWatermark, topics...)
+	stables := ops.OffsetsOfTopics(ctx, c.Kgo(), ops.StableEnd, topics...)
+	for _, topic := range slices.Sorted(maps.Keys(highs)) {
+		for _, partition := range slices.Sorted(maps.Keys(highs[topic].Found)) {
+			stable, high := stables[topic].Of(partition), highs[topic].Of(partition)
+			if stable >= 0 && stable < high {
+				all = append(all, UnstableLog{app.PartitionOfTopic{Topic: topic, Partition: partition}, stable, high})
+			}
 		}
 	}
 	return all

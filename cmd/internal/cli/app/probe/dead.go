@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
@@ -124,21 +123,11 @@ func letterTopicIn(configs []kmsg.DescribeConfigsResponseResourceConfig) string 
 func emptyTopics(ctx context.Context, c *client.Client, topics []string, timeout time.Duration) map[string]bool {
 	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
 	topics = slices.DeleteFunc(topics, func(topic string) bool { return topic == "" })
-	if len(topics) == 0 {
-		// A request without names would be about all topics.
-		return nil
-	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	starts, err := c.Admin().Kadm().ListStartOffsets(ctx, topics...)
-	if err != nil {
-		return nil
-	}
-	ends, err := c.Admin().Kadm().ListEndOffsets(ctx, topics...)
-	if err != nil {
-		return nil
-	}
+	starts := ops.OffsetsOfTopics(ctx, c.Kgo(), ops.LogStart, topics...)
+	ends := ops.OffsetsOfTopics(ctx, c.Kgo(), ops.HighWatermark, topics...)
 
 	empty := map[string]bool{}
 	for _, topic := range topics {
@@ -148,17 +137,15 @@ func emptyTopics(ctx context.Context, c *client.Client, topics []string, timeout
 }
 
 // isEmpty reports whether the offsets of a topic's partitions prove that it has no records.
-func isEmpty(starts, ends map[int32]kadm.ListedOffset) bool {
-	// kadm lists a topic that does not exist with the single partition -1.
-	if errors.Is(ends[-1].Err, kerr.UnknownTopicOrPartition) {
+func isEmpty(starts, ends ops.TopicOffsets) bool {
+	if ends.Found == nil && errors.Is(ends.Err, kerr.UnknownTopicOrPartition) {
 		return true
 	}
 
-	for partition, end := range ends {
-		start, listed := starts[partition]
-		if !listed || start.Err != nil || end.Err != nil || start.Offset < end.Offset {
+	for partition, end := range ends.Found {
+		if starts.Of(partition) < end {
 			return false
 		}
 	}
-	return len(ends) > 0
+	return ends.Err == nil && len(ends.Found) > 0
 }

@@ -40,12 +40,12 @@ func IsHiddenTopic(ctx context.Context, c *client.Client, topic string) bool {
 
 // isHiddenGroup reports whether a broker says that the client may not describe a group.
 func isHiddenGroup(ctx context.Context, c *client.Client, group string) bool {
-	cluster, err := c.Admin().Kadm().BrokerMetadata(ctx)
+	cluster, err := ops.MetadataQuery{}.AskCached(ctx, c.Kgo())
 	if err != nil {
 		return false
 	}
 
 	// franz-go would drop the mark on its way to the coordinator. The controller is a broker that is up.
-	described, err := resources.Group(ops.Optional(ctx), c.Kgo().Broker(int(cluster.Controller)), group)
+	described, err := resources.Group(ops.Optional(ctx), c.Kgo().Broker(int(cluster.ControllerID)), group)
 	return err == nil && described.ErrorCode == kerr.GroupAuthorizationFailed.Code
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -50,13 +49,13 @@ func MayDescribeCluster(ctx context.Context, c *client.Client) bool {
 }
 
 // May is MayDescribeCluster for an operation on a topic. It asks only a secured cluster.
-func May(ctx context.Context, a *app.App, c *client.Client, operation kadm.ACLOperation, topic string) bool {
+func May(ctx context.Context, a *app.App, c *client.Client, operation kmsg.ACLOperation, topic string) bool {
 	if !a.Secure() {
 		return true
 	}
-	topics, _ := c.Admin().Kadm().ListTopics(kadm.WithAuthorizedOps(ctx), topic)
-	operations := topics[topic].AuthorizedOperations // empty if they are not told
-	return len(operations) == 0 || slices.Contains(operations, operation)
+	allowed, _, err := ops.TopicOperations(ctx, ops.KgoTransport(c.Kgo()), topic)
+	isTold := err == nil && allowed != 0
+	return !isTold || allowed.Allow(operation)
 }
 
 // StayingReplicas counts the replicas of some topics, or of all, without those that leave in a move.
@@ -72,12 +71,4 @@ func StayingReplicas(ctx context.Context, a *app.App, c *client.Client, topics .
 		replicas[p.Topic] = replicas[p.Topic].With(len(staying))
 	}
 	return replicas, app.ExplainAdmin(ctx, c, err)
-}
-
-// OffsetOr returns the listed offset of a partition, or -1.
-func OffsetOr(all kadm.ListedOffsets, topic string, partition int32) int64 {
-	if l, ok := all.Lookup(topic, partition); ok && l.Err == nil {
-		return l.Offset
-	}
-	return -1
 }

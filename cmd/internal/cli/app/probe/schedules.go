@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/ops"
@@ -36,8 +38,11 @@ func Schedules(ctx context.Context, a *app.App, c *client.Client, targets ...str
 	ctx, cancel := context.WithTimeout(ops.Optional(ctx), a.Left/4)
 	defer cancel()
 	if a.Secure() { // a broker would warn of a question about a hidden topic
-		visible, _ := c.Admin().Kadm().ListTopics(ctx)
-		targets = slices.DeleteFunc(slices.Clone(targets), func(t string) bool { return !visible.Has(protocol.SchedulePrefix + t) })
+		var visible map[string]kmsg.MetadataResponseTopic
+		if all, err := (ops.MetadataQuery{AllTopics: true}).AskCached(ctx, c.Kgo()); err == nil {
+			visible = ops.TopicsByName(all)
+		}
+		targets = slices.DeleteFunc(slices.Clone(targets), func(t string) bool { return len(visible[protocol.SchedulePrefix+t].Partitions) == 0 })
 	}
 	found := map[string]*Schedule{}
 	for _, target := range targets {

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/rows"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/source"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schema/schemaformat/typed"
@@ -161,17 +162,11 @@ func (f *Follower) endsOf(ctx context.Context, topic string) (map[int32]int64, e
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 
-	listed, err := f.Cluster.Admin().Kadm().ListEndOffsets(ctx, topic)
-	err = cmp.Or(err, listed.Error())
-	if err != nil {
-		return nil, connector.Transient(fmt.Errorf("find the end of %s, which the connector %s writes: %w", topic, f.Captured.Connector, err))
+	ends := ops.OffsetsOfTopic(ctx, f.Cluster.Kgo(), ops.HighWatermark, topic)
+	if ends.Err != nil {
+		return nil, connector.Transient(fmt.Errorf("find the end of %s, which the connector %s writes: %w", topic, f.Captured.Connector, ends.Err))
 	}
-
-	ends := map[int32]int64{}
-	for partition, end := range listed[topic] {
-		ends[partition] = end.Offset
-	}
-	return ends, nil
+	return ends.Found, nil
 }
 
 // Prepare returns once [Follower.ReaderAt] knows the records of an update.
