@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/bom"
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/recordtext"
@@ -163,7 +164,10 @@ func (b *Broker) newSignOn(client configs.OIDCClient) (*oauth.CodeFlow, error) {
 	var secret string
 	if client.SecretFile != "" {
 		content, err := os.ReadFile(client.SecretFile)
-		if secret = strings.TrimSpace(strings.TrimPrefix(string(content), "\ufeff")); secret == "" || recordtext.EscapeExcept(secret, "") != secret {
+		if err == nil {
+			content, err = bom.Decode(content)
+		}
+		if secret = strings.TrimSpace(string(content)); err != nil || secret == "" || recordtext.EscapeExcept(secret, "") != secret {
 			return nil, fmt.Errorf("%s: %w", configs.OIDCSecretKey, cmp.Or(err, errors.New("the file must have one line of UTF-8 text")))
 		}
 	}

@@ -1,18 +1,16 @@
 package credentials
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/cmd/internal/textfile"
+	"github.com/millrace/millrace/internal/bom"
 )
 
 // maxSecretBytes is the most that a broker reads of a login by default.
@@ -59,8 +57,13 @@ func readLines(r io.Reader) (string, error) {
 	if len(saved) > maxSecretBytes {
 		return "", fmt.Errorf("it is larger than %d KiB", maxSecretBytes>>10)
 	}
+	decoded, err := bom.Decode(saved)
+	if err != nil {
+		return "", err
+	}
+
 	var lines []string
-	for line := range strings.FieldsFuncSeq(decode(saved), func(r rune) bool { return r == '\n' || r == '\r' }) {
+	for line := range strings.FieldsFuncSeq(strings.TrimLeft(string(decoded), "\ufeff"), func(r rune) bool { return r == '\n' || r == '\r' }) {
 		if strings.TrimSpace(line) != "" {
 			lines = append(lines, line)
 		}
@@ -70,28 +73,12 @@ func readLines(r io.Reader) (string, error) {
 	switch {
 	case len(lines) == 0:
 		return "", errors.New("it is empty")
-	case strings.Contains(text, "\x00"):
-		return "", errors.New("it has zero bytes, as UTF-16 without a byte order mark has: save it as UTF-8")
 	case !utf8.ValidString(text):
 		return "", errors.New("it is not UTF-8: save it as UTF-8")
 	case strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && r != '\t' && r != '\n' }):
 		return "", errors.New("it has a control character")
 	}
 	return text, nil
-}
-
-// decode returns a text without its byte order marks. Windows PowerShell saves UTF-16.
-func decode(saved []byte) string {
-	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
-		if bytes.HasPrefix(saved, []byte(mark)) && len(saved)%2 == 0 {
-			units := make([]uint16, len(saved)/2)
-			for i := range units {
-				units[i] = order.Uint16(saved[2*i:])
-			}
-			return strings.TrimLeft(string(utf16.Decode(units)), "\ufeff")
-		}
-	}
-	return strings.TrimLeft(string(saved), "\ufeff")
 }
 
 // Token returns the token of a line, which people often copy with the word before it.

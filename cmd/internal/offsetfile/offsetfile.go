@@ -9,11 +9,11 @@ package offsetfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"unicode/utf16"
+
+	"github.com/millrace/millrace/internal/bom"
 )
 
 // maxBytes is enough for the JSON of more than 200,000 partitions.
@@ -56,22 +56,13 @@ func Read(r io.Reader, group string) ([]Entry, error) {
 	return distinct(entries)
 }
 
-// decode gives UTF-8 with line feeds. Windows PowerShell redirects output into UTF-16.
-func decode(text []byte) ([]byte, error) {
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if len(text) < 2 || order.Uint16(text) != 0xfeff {
-			continue
-		}
-		units := make([]uint16, len(text)/2)
-		if _, err := binary.Decode(text, order, units); err != nil || len(text)%2 != 0 {
-			return nil, errors.New("it is UTF-16 that ends within a character")
-		}
-		text = []byte(string(utf16.Decode(units)))
+// decode gives UTF-8 with line feeds.
+func decode(saved []byte) ([]byte, error) {
+	text, err := bom.Decode(saved)
+	if err != nil {
+		return nil, err
 	}
-	if bytes.IndexByte(text, 0) >= 0 {
-		return nil, errors.New("it has zero bytes, so it is no text, or UTF-16 without a byte order mark: save it as UTF-8")
-	}
-	text = bytes.ReplaceAll(text, []byte("\ufeff"), nil) // also where two files were joined
+	text = bytes.ReplaceAll(text, []byte("\ufeff"), nil) // where two files were joined
 	return bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n")), nil
 }
 

@@ -69,7 +69,7 @@ func TestRefusals(t *testing.T) {
 		"a 0 1\n\na 0 2\n":              `line 3: topic "a" partition 0 has offset 2 here and 1 in line 1`,
 		"x,a,0,1\ny,a,0,1\n":            `2 groups, and "billing" is none`,
 		inUTF16("a 0 1\n", false):       "UTF-16 without a byte order mark",
-		"\xff\xfea":                     "ends within a character",
+		"\xff\xfea":                     "UTF-16 that is cut off",
 		"[1]":                           "not the output of group describe",
 		`{"offsets": 1}`:                "not the output of group describe",
 		described[:100]:                 "line 5: not one JSON document",

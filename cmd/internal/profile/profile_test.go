@@ -121,7 +121,7 @@ func TestFaultsHaveLineAndCause(t *testing.T) {
 		"profiles:\n  a: \"x\n":                     "not valid YAML",
 		"profiles:\n  a: *b\n":                      "2: not valid YAML: unknown anchor",
 		"profiles:\n  caf\xe9:\n":                   "2: this line is not UTF-8",
-		"p\x00r\x00":                                "1: the file has zero bytes",
+		"p\x00r\x00":                                "1: it has zero bytes",
 		"profiles:\n---\ncurrent: a\n":              "3: a second YAML document",
 		"profiles:\n  a:\n":                         `2: profile "a": it has no brokers`,
 		"profiles:\n  a: &a\n    <<: *a\n":          `2: profile "a": it has no brokers`,

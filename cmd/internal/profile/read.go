@@ -2,7 +2,6 @@ package profile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -14,10 +13,11 @@ import (
 	"strings"
 	"syscall"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/millrace/millrace/internal/bom"
 )
 
 // maxBytes bounds the file, which may be a link to something else by mistake.
@@ -124,21 +124,15 @@ func parse(path string, saved []byte) (*File, error) {
 
 // plainText gives the file as UTF-8 with line feeds, however it was saved. The YAML library would
 // read most of these forms, but garble the comments.
-func (f *File) plainText(text []byte) ([]byte, error) {
-	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
-		if rest, ok := bytes.CutPrefix(text, []byte(mark)); ok && len(rest)%2 == 0 {
-			units := make([]uint16, len(rest)/2)
-			for i := range units {
-				units[i] = order.Uint16(rest[2*i:])
-			}
-			text = []byte(string(utf16.Decode(units)))
-		}
+func (f *File) plainText(saved []byte) ([]byte, error) {
+	text, err := bom.Decode(saved)
+	if err != nil {
+		return nil, &Error{f.Path, 1, err.Error()}
 	}
+
 	plain := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimLeft(string(text), "\ufeff"))
 	for i, line := range strings.Split(plain, "\n") {
 		switch {
-		case strings.Contains(line, "\x00"):
-			return nil, &Error{f.Path, i + 1, "the file has zero bytes, as UTF-16 without a byte order mark has: save it as UTF-8"}
 		case !utf8.ValidString(line):
 			return nil, &Error{f.Path, i + 1, "this line is not UTF-8: save the file as UTF-8"}
 		case strings.ContainsFunc(line, func(r rune) bool { return unicode.IsControl(r) && r != '\t' }):

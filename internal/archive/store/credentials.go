@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 	"gopkg.in/ini.v1"
+
+	"github.com/millrace/millrace/internal/bom"
 )
 
 // keys returns the one source of keys that the user has chosen. It never falls back on another: the
@@ -114,11 +114,20 @@ func readText(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(transform.NewReader(file, unicode.BOMOverride(transform.Nop)), limit+1))
-	if len(text) > limit || slices.Contains(text, 0) {
+
+	saved, err := io.ReadAll(io.LimitReader(file, limit+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(saved) > limit {
 		return nil, fmt.Errorf("%s is no text of up to 1 MiB; save it as UTF-8", path)
 	}
-	return []byte(strings.ReplaceAll(string(text), "\r", "\n")), err
+
+	text, err := bom.Decode(saved)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return []byte(strings.ReplaceAll(string(text), "\r", "\n")), nil
 }
 
 // readAtStart is readText for a file that may be on a mount that hangs, or a pipe without a writer.

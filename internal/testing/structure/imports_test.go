@@ -57,7 +57,7 @@ var areas = slices.Concat(under("server/internal", "http", "auth", "queue"), []s
 	under(core, "base", "network", "raftadapter", "state", "identity", "storage", "health", "partition", "election", "placement", "repair", "testing"))
 
 // shared are the packages that the SDK and the broker both import, with those below them.
-var shared = under("internal", "protocol", "rules", "ops", "timeutil", "plural", "readwatch", "httpguard")
+var shared = under("internal", "protocol", "rules", "ops", "timeutil", "plural", "readwatch", "httpguard", "bom")
 
 // schemaPackages are shared too, but link the libraries of the formats.
 var schemaPackages = under("internal/schema", "schemaformat", "schemacodec", "schemacopy")
@@ -156,6 +156,8 @@ func objection(from, to string) string {
 	case goesUpFromInternal(from, to):
 		return "below internal, only the test rig and inprocess link the broker"
 	case withinAny(to, shared...), within(to, "github.com/twmb/franz-go"):
+		return ""
+	case from == "internal/bom" && within(to, "golang.org/x/text"):
 		return ""
 	case withinAny(from, shared...):
 		return "what the SDK and the broker share imports only the standard library and franz-go"

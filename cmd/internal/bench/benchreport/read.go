@@ -10,8 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/millrace/millrace/internal/bom"
 )
 
 const (
@@ -24,14 +23,17 @@ const (
 // Read returns the runs in what bench has written with --format json: at least one. Several outputs
 // may follow each other. file names the runs where nothing else tells them apart.
 func Read(r io.Reader, file string) (runs []Run, err error) {
-	// Windows PowerShell redirects output into UTF-16.
-	text, err := io.ReadAll(io.LimitReader(transform.NewReader(r, unicode.BOMOverride(transform.Nop)), maxBytes+1))
+	text, err := io.ReadAll(io.LimitReader(r, maxBytes+1))
 	if err != nil {
 		return nil, err
 	}
 	if len(text) > maxBytes {
 		return nil, fmt.Errorf("it is larger than %d MiB", maxBytes>>20)
 	}
+	if text, err = bom.Decode(text); err != nil {
+		return nil, err
+	}
+
 	for decoder := json.NewDecoder(bytes.NewReader(text)); ; {
 		var document struct {
 			Run

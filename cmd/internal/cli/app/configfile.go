@@ -18,8 +18,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/millrace/millrace/cmd/internal/textfile"
 	"github.com/millrace/millrace/cmd/internal/yamlfile"
+	"github.com/millrace/millrace/internal/bom"
 )
 
 // maxConfigBytes bounds the file of --config, which may be a device or a data file by mistake.
@@ -52,6 +52,10 @@ func readConfigFile(name, namedBy string, root *cobra.Command) (*configFile, err
 	case len(text) > maxConfigBytes:
 		return nil, Usagef("%s: %s is larger than %d bytes", namedBy, name, maxConfigBytes)
 	}
+	if text, err = bom.Decode(text); err != nil {
+		return nil, Usagef("%s:1: %s", name, err)
+	}
+
 	known := flagsOfAll(root)
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var document yaml.Node
@@ -100,9 +104,6 @@ const SyntaxHint = `each line is "key: value", indented with spaces; ` +
 
 // syntaxError gives an error of the parser its line, and advice.
 func (c *configFile) syntaxError(text []byte, err error) error {
-	if encoding := textfile.UnmarkedUTF16(text); encoding != "" {
-		return Usagef("%s:1: the file is %s without a byte order mark", c.name, encoding).WithHint("save it as UTF-8")
-	}
 	message := yamlPrefix.ReplaceAllString(err.Error(), "")
 	line, hint := 1, SyntaxHint
 	lineOf := func(offset int) int { return 1 + bytes.Count(text[:max(offset, 0)], []byte("\n")) }

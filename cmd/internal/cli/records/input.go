@@ -14,7 +14,6 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/cmd/internal/textfile"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
@@ -161,12 +160,34 @@ func (in *input) checkEncoding(r *bufio.Reader, lines bool) error {
 		}
 	}
 	if start, _ := r.Peek(r.Buffered()); lines {
-		if name := textfile.UnmarkedUTF16(start); name != "" {
+		if name := unmarkedUTF16(start); name != "" {
 			return reject(name, "iconv -f "+name+" -t UTF-8")
 		}
 	}
 	skipPrefix(r, byteOrderMark)
 	return nil
+}
+
+// unmarkedUTF16 names the encoding if the text begins with ASCII characters in UTF-16. A zero byte alone
+// is no reason to refuse input, since a value may be binary.
+func unmarkedUTF16(text []byte) string {
+	const least, most = 8, 16
+	if len(text) < least {
+		return ""
+	}
+	printable := func(c byte) bool { return c >= ' ' && c <= '~' || c == '\t' || c == '\n' || c == '\r' }
+	little, big := true, true
+	for i := 0; i+1 < min(len(text), most); i += 2 {
+		little = little && printable(text[i]) && text[i+1] == 0
+		big = big && text[i] == 0 && printable(text[i+1])
+	}
+	switch {
+	case little:
+		return "UTF-16LE"
+	case big:
+		return "UTF-16BE"
+	}
+	return ""
 }
 
 // skipPrefix discards prefix if the input goes on with it.

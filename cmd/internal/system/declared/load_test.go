@@ -51,7 +51,6 @@ func TestSpellingsGiveOneSystem(t *testing.T) {
 		"CRLF":            strings.ReplaceAll(plain, "\n", "\r\n"),
 		"byte order mark": "\ufeff" + plain,
 		"UTF-16":          utf16Of("\ufeff" + plain),
-		"unmarked UTF-16": utf16Of(plain),
 		"leading zero":    strings.Replace(plain, "10", "010", 1),
 		"quotes":          strings.NewReplacer("10", `"10"`, "true", "'Yes'", "1d", "'24h'").Replace(plain),
 		"a list":          strings.Replace(plain, "compact,delete", "[compact, delete]", 1),

@@ -58,7 +58,8 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"openssl's comments":    replace("-----BEGIN", "Bag Attributes\n    friendlyName: é\n-----BEGIN"),
 		"SEC 1 key":             replace(string(own.KeyPEM), block("EC PARAMETERS", []byte{6, 0})+block("EC PRIVATE KEY", sec1)),
 		"UTF-16LE":              func(s string) string { return inUTF16(binary.LittleEndian, "\ufeff"+s) },
-		"UTF-16BE without BOM":  func(s string) string { return inUTF16(binary.BigEndian, s) },
+		"UTF-16BE":              func(s string) string { return inUTF16(binary.BigEndian, "\ufeff"+s) },
+		"a last zero byte":      func(s string) string { return s + "\x00" },
 	} {
 		files := certs.InDir(t.TempDir())
 		files.Key = ""

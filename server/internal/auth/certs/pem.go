@@ -6,7 +6,6 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/asn1"
-	"encoding/binary"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -16,7 +15,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf16"
+
+	"github.com/millrace/millrace/internal/bom"
 )
 
 const (
@@ -206,7 +206,11 @@ func (f file) blocks() ([]*pem.Block, error) {
 	if problem := f.binaryFormat(); problem != "" {
 		return nil, f.errorf("%s", problem)
 	}
-	text := boundary.ReplaceAllString(decodeText(f.bytes), "\n$0\n")
+
+	// Bytes that are no text do no harm outside the blocks, as the zero byte with which some tools end a file.
+	decoded, notText := bom.Decode(f.bytes)
+	text := strings.ReplaceAll(string(decoded), "\ufeff", "") // where two files were joined
+	text = boundary.ReplaceAllString(text, "\n$0\n")
 	var rest []byte
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\r' || r == '\n' }) {
 		if line = strings.TrimSpace(line); line != "" {
@@ -224,6 +228,8 @@ func (f file) blocks() ([]*pem.Block, error) {
 	switch begun := max(strings.Count(text, "-----BEGIN"), strings.Count(text, "-----END")); {
 	case begun == 0 && bytes.HasPrefix(rest, []byte("LS0tLS1CRUdJT")):
 		return nil, f.errorf("it is PEM that was encoded in base64 once more: decode it with `base64 -d`")
+	case begun == 0 && notText != nil:
+		return nil, f.errorf("%v", notText)
 	case begun == 0:
 		return nil, f.errorf("it is not in the PEM format, whose blocks start with -----BEGIN: check the path")
 	case begun > len(blocks) && strings.Contains(text, `\n`):
@@ -254,25 +260,4 @@ func (f file) binaryFormat() string {
 		return fmt.Sprintf("it is in the DER format, and only PEM is read: convert it with `openssl pkey -inform DER -in %s -out new.key %s`%s", f.word(), oldCiphers, olderOpenSSL)
 	}
 	return fmt.Sprintf("it is in the DER format, and only PEM is read: convert it with `openssl x509 -inform DER -in %s -out new.pem`", f.word())
-}
-
-// decodeText returns the text of a file in UTF-8 or UTF-16, without byte order marks.
-func decodeText(b []byte) string {
-	var order binary.ByteOrder
-	switch {
-	case len(b) < 2:
-	case b[0] == 0xff && b[1] == 0xfe, b[0] != 0 && b[1] == 0:
-		order = binary.LittleEndian
-	case b[0] == 0xfe && b[1] == 0xff, b[0] == 0 && b[1] != 0:
-		order = binary.BigEndian
-	}
-	text := string(b)
-	if order != nil {
-		units := make([]uint16, len(b)/2)
-		for i := range units {
-			units[i] = order.Uint16(b[2*i:])
-		}
-		text = string(utf16.Decode(units))
-	}
-	return strings.ReplaceAll(text, "\ufeff", "")
 }

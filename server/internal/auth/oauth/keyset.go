@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/millrace/millrace/internal/bom"
 )
 
 var (
@@ -44,12 +46,15 @@ type keySet struct {
 // parseKeys returns the keys of a JSON Web Key Set that can check signatures. It skips the others,
 // as RFC 7517 asks. Its errors quote only ids, since a file may hold a private key by mistake.
 func parseKeys(document []byte) (found keySet, err error) {
+	text, err := bom.Decode(document)
+	if err != nil {
+		return found, err
+	}
+
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
-	switch err := json.Unmarshal(bytes.TrimPrefix(document, []byte("\uFEFF")), &set); {
-	case err != nil && bytes.IndexByte(document[:min(4, len(document))], 0) >= 0:
-		return found, errors.New("it is UTF-16 text; save it as UTF-8")
+	switch err := json.Unmarshal(text, &set); {
 	case err != nil || set.Keys == nil:
 		return found, errors.New(`it is no JSON Web Key Set: want {"keys": [...]}, as at the provider's jwks_uri`)
 	case len(set.Keys) > maxKeys:

@@ -1,7 +1,6 @@
 package users
 
 import (
-	"bytes"
 	"crypto/pbkdf2"
 	"crypto/sha512"
 	"encoding/base64"
@@ -13,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/millrace/millrace/internal/bom"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/auth/sasl"
 )
@@ -149,15 +149,18 @@ func Parse(data []byte) (*Bootstrap, error) {
 
 // parseLines returns the values of a file, none of them empty, by their keys in lower case.
 func parseLines(data []byte) (map[string]string, error) {
-	switch {
-	case len(data) > maxFile:
+	if len(data) > maxFile {
 		return nil, fmt.Errorf("it has more than %d bytes: want the lines user=NAME and password=PASSWORD", maxFile)
-	case bytes.IndexByte(data, 0) >= 0:
-		return nil, errors.New("it is UTF-16 or binary: save it as UTF-8 text")
-	case !utf8.Valid(data):
+	}
+	data, err := bom.Decode(data)
+	if err != nil {
+		return nil, err
+	}
+	if !utf8.Valid(data) {
 		return nil, errors.New("it is not UTF-8: save it as UTF-8 text")
 	}
-	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(string(data), "\ufeff"))
+
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(data))
 	values := map[string]string{}
 	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {

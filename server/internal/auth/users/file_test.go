@@ -68,7 +68,7 @@ var badFiles = map[string]string{
 	"user=a\nSCRAM-SHA-256=MARKED\n":               "want ITERATIONS:SALT",
 	"user=a\nSCRAM-SHA-512=4096:cw==$cw==:cw==\n":  "SCRAM-SHA-512 has 64",
 	"user=a\nSCRAM-SHA-512=1:cw==$cw==:cw==\n":     "want 4096 to 16384",
-	"\xff\xfeu\x00s\x00e\x00r\x00=\x00a\x00":       "UTF-16",
+	"u\x00s\x00e\x00r\x00=\x00a\x00":               "UTF-16",
 	"user=a\npassword=MARKED\xe4\n":                "not UTF-8",
 	"user=a\npassword=" + strings.Repeat("x", 1e5): "more than 16384 bytes",
 }
