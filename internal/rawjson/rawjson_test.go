@@ -3,7 +3,9 @@ package rawjson
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 	"unicode/utf8"
 
@@ -24,4 +26,40 @@ func FuzzWalk(f *testing.F) {
 			t.Errorf("%s has %d elements, and is the key %s", text, n, jsonkey.AsJackson(text))
 		}
 	})
+}
+
+func FuzzWalkObjectAgreesWithValid(f *testing.F) {
+	for _, seed := range []string{`{}`, ` {"a":1,"a":"\ud800"} `, `{"a":1}{}`, `{"a":1,}`, `{"a":[1}`, `{"a"}`, `{1:2}`, `{"a":1`, `[]`, ``, "{\"\xff\":0}"} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		original := bytes.Clone(text)
+		want := json.Valid(text) && bytes.TrimSpace(text)[0] == '{'
+		if got := WalkObject(text, func(_, _ []byte) bool { return true }); got != want {
+			t.Errorf("%q: valid is %t, want %t", original, got, want)
+		}
+		if !bytes.Equal(text, original) {
+			t.Errorf("%q has become %q", original, text)
+		}
+	})
+}
+
+func TestValuesOutlastTheirIterator(t *testing.T) {
+	values := slices.Collect(Elements([]byte(`[ "a" , {"b": 1},2]`)))
+	Len([]byte(`[3,4,5,6,7,8,9,10,11,12]`))
+	if got, want := string(bytes.Join(values, []byte("|"))), `"a"|{"b": 1}|2`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestHalfOfASurrogatePairIsNamed(t *testing.T) {
+	for text, half := range map[string]string{
+		`"\ud83d\ude00"`: "", `"\\ud800"`: "", `{"a":"\u0041","a":1}`: "",
+		`"\uD800"`: `\ud800`, `"\ud800\n"`: `\ud800`, `["x","\udc00\ud800"]`: `\udc00`, `{"a":1,"a":{"\ud800\u0041":1}}`: `\ud800`,
+	} {
+		err := CheckStrings([]byte(text))
+		if half == "" && err != nil || half != "" && fmt.Sprint(err) != half+" is half a character" {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -149,13 +150,19 @@ func TestTextThatIsRight(t *testing.T) {
 	}
 }
 
-func FuzzIsJSON(f *testing.F) {
-	for _, seed := range []string{`{"a":[1,-0.5e+3,true,null,"\u00e9\n"],"b":{}}`, `[1,]`, `{"a":01}`, `{"a":-}`, `[1.]`, `{} {}`, "\"\t\"", `"\x"`} {
+func FuzzParseJSONTakesOnlyJSON(f *testing.F) {
+	for _, seed := range []string{`{"value":[1,-0.5e+3,true,null,"\u00e9\n"],"key":{}}`, `[1,]`, `{"value":01}`, `{"value":-}`, `{"a":1,"value":1.}`, `{"value":1} {}`, "\"\t\"", `"\x"`} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, line []byte) {
-		if got := isJSON(line); got != json.Valid(line) {
-			t.Errorf("%q: %v", line, got)
+		text := bytes.TrimSpace(bytes.TrimPrefix(line, []byte(byteOrderMark)))
+		if len(text) == 0 || !utf8.Valid(text) {
+			return
+		}
+
+		_, err := ParseJSON(line)
+		if isRefused := err != nil && strings.HasPrefix(err.Error(), "not JSON: "); isRefused == json.Valid(text) {
+			t.Errorf("%q: %v", line, err)
 		}
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/tidwall/gjson"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
@@ -66,10 +65,12 @@ func ParseJSON(line []byte) (*Input, error) {
 	if !utf8.Valid(line) {
 		return nil, errors.New(`not UTF-8: convert the file, or give such bytes as base64, with "encoding":"base64"`)
 	}
-	if !isJSON(line) {
+
+	// Splitting the line also checks its syntax, but may stop at another fault first.
+	fields, err := objectFields(line, "a record", recordFields, decoderFields)
+	if err != nil && !json.Valid(line) {
 		return nil, syntaxError(line)
 	}
-	fields, err := objectFields(line, "a record", recordFields, decoderFields)
 	if err != nil {
 		return nil, err
 	}
@@ -98,13 +99,6 @@ func ParseJSON(line []byte) (*Input, error) {
 	return r, fields.readCoordinates(r)
 }
 
-// isJSON is json.Valid, which would take half the time of a produce over HTTP. Package gjson is faster,
-// but recurses without a limit, so it gets only lines too short to exceed that of package json.
-func isJSON(line []byte) bool {
-	const maxDepth = 10_000
-	return len(line) <= maxDepth && gjson.ValidBytes(line) || json.Valid(line)
-}
-
 // syntaxError says why line is not JSON.
 func syntaxError(line []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(line))
@@ -127,7 +121,7 @@ func objectFields(object json.RawMessage, what string, known, unlisted []string)
 	if object[0] != '{' {
 		return nil, fmt.Errorf("%s is an object, this is %s", what, jsonKind(object))
 	}
-	fields := make(jsonFields, len(known))
+	fields := jsonFields{}
 	return fields, eachMember(object, func(name string, value json.RawMessage) error {
 		lower := strings.ToLower(name)
 		switch {
@@ -141,18 +135,19 @@ func objectFields(object json.RawMessage, what string, known, unlisted []string)
 	})
 }
 
-// eachMember visits the members of a valid object in their order.
-func eachMember(object json.RawMessage, visit func(name string, value json.RawMessage) error) error {
-	for quoted, value := range rawjson.Members(object) {
-		name, err := jsonBytes(quoted)
-		if err != nil {
-			return err
+// eachMember visits the members of an object in their order. It fails if the object is not valid JSON.
+func eachMember(object json.RawMessage, visit func(name string, value json.RawMessage) error) (err error) {
+	isValid := rawjson.WalkObject(object, func(quoted, value []byte) bool {
+		var name []byte
+		if name, err = jsonBytes(quoted); err == nil {
+			err = visit(string(name), value)
 		}
-		if err := visit(string(name), value); err != nil {
-			return err
-		}
+		return err == nil
+	})
+	if err == nil && !isValid {
+		return errors.New("not JSON")
 	}
-	return nil
+	return err
 }
 
 func isNull(value json.RawMessage) bool { return value == nil || value[0] == 'n' }
@@ -185,7 +180,7 @@ func jsonBytes(value json.RawMessage) ([]byte, error) {
 	case !bytes.Contains(value, []byte(`\`)):
 		return value[1 : len(value)-1], nil
 	}
-	if err := CheckEscapes(value); err != nil {
+	if err := rawjson.CheckStrings(value); err != nil {
 		return nil, fmt.Errorf(`%w: give such bytes as base64, with "encoding":"base64"`, err)
 	}
 	return rawjson.Text(value), nil
@@ -293,7 +288,3 @@ func parseJSONHeader(object json.RawMessage) (kgo.RecordHeader, error) {
 	}
 	return kgo.RecordHeader{Key: string(key), Value: value}, nil
 }
-
-// CheckEscapes rejects the escape of half a surrogate pair, which the decoder would replace with
-// U+FFFD.
-func CheckEscapes(line []byte) error { return rules.CheckEscapes(line) }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol/jsonkey"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/rawjson"
 	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
 
@@ -124,7 +124,7 @@ func (e *Encoder) encodeAsTyped(part schemas.Part, text []byte) ([]byte, error) 
 	}
 
 	// Only JSON has escapes. In a string without quotes, a backslash is a character like any other.
-	return payload, cmp.Or(err, rules.CheckEscapes(text))
+	return payload, cmp.Or(err, rawjson.CheckStrings(text))
 }
 
 // mayBeBareString reports whether a text may be meant as a string without its quotes.

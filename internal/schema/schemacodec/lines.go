@@ -11,7 +11,7 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol/jsonkey"
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/rawjson"
 	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
 
@@ -239,7 +239,7 @@ func (e *LineEncoder) payload(part schemas.Part, text []byte, shown schemas.Show
 	}
 
 	payload, err := codec.convert(schema.Encode, text, message)
-	if err := cmp.Or(err, rules.CheckEscapes(text)); err != nil {
+	if err := cmp.Or(err, rawjson.CheckStrings(text)); err != nil {
 		return nil, invalid("the %s does not match schema %d: %v", part, id, err)
 	}
 

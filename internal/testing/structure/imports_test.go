@@ -29,7 +29,7 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	{"internal/rawjson", "internal/configs", "internal/deadletter", "internal/inprocess/hook"},
+	{"internal/configs", "internal/deadletter", "internal/inprocess/hook"},
 	{"internal/recordtext", "internal/recordfilter"},
 	{"internal/search"},
 	{"internal/search/scan"},
@@ -57,7 +57,7 @@ var areas = slices.Concat(under("server/internal", "http", "auth", "queue"), []s
 	under(core, "base", "network", "raftadapter", "state", "identity", "storage", "health", "partition", "election", "placement", "repair", "testing"))
 
 // shared are the packages that the SDK and the broker both import, with those below them.
-var shared = under("internal", "protocol", "rules", "ops", "timeutil", "plural", "readwatch", "httpguard", "bom")
+var shared = under("internal", "protocol", "rules", "ops", "timeutil", "plural", "readwatch", "httpguard", "bom", "rawjson")
 
 // schemaPackages are shared too, but link the libraries of the formats.
 var schemaPackages = under("internal/schema", "schemaformat", "schemacodec", "schemacopy")
@@ -131,7 +131,7 @@ func withinAny(pkg string, dirs ...string) bool {
 
 func isBroker(pkg string) bool {
 	return withinAny(pkg, "server", "replication", "log", "segment", "internal/configs", "internal/deadletter", "internal/search", "internal/inprocess",
-		"internal/rawjson", "internal/recordfilter", "internal/recordtext", "internal/invariants", "internal/unsynced", "internal/fstype", "internal/planted")
+		"internal/recordfilter", "internal/recordtext", "internal/invariants", "internal/unsynced", "internal/fstype", "internal/planted")
 }
 
 const cli = "cmd/internal/cli"

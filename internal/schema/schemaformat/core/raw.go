@@ -5,7 +5,7 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/rawjson"
 )
 
 // RawJSON is one valid JSON value without white space. Encoders take it apart level by level, because
@@ -23,7 +23,7 @@ func NewRawJSON(text []byte) (RawJSON, error) {
 		return "", err
 	}
 
-	if err := rules.CheckEscapes(text); err != nil {
+	if err := rawjson.CheckStrings(text); err != nil {
 		return "", err
 	}
 	return RawJSON(compact), CheckNames(text)

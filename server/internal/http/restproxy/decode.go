@@ -14,7 +14,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/internal/rawjson"
-	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/http/web"
 )
@@ -110,7 +109,7 @@ func text(to *string) reader {
 func textOf(value []byte) (string, error) {
 	if value[0] == '{' || value[0] == '[' || value[0] == 'n' {
 		return "", isNot(value, "a string")
-	} else if err := recordtext.CheckEscapes(value); err != nil {
+	} else if err := rawjson.CheckStrings(value); err != nil {
 		return "", unprocessable("%v", err)
 	}
 	return string(rawjson.Text(value)), nil

@@ -40,7 +40,7 @@ func (f format) bytesOf(member []byte) ([]byte, error) {
 	case f == asJSON, schemaTypes[f] != "":
 		return recordtext.OnOneLine(member, true), nil
 	case f == asString && member[0] == '"':
-		if err := recordtext.CheckEscapes(member); err != nil {
+		if err := rawjson.CheckStrings(member); err != nil {
 			return nil, unprocessable("%v: send such bytes with the type BINARY", err)
 		}
 		return rawjson.Text(member), nil

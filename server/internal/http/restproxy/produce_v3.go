@@ -1,6 +1,7 @@
 package restproxy
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -76,6 +77,9 @@ func (p *partV3) describe(data []byte) object {
 	return object{"type": p.kind, "size": len(data)}
 }
 
+// betweenRecords are the characters that may separate the records of a body.
+const betweenRecords = " \t\r\n,:"
+
 // readV3 reads records that follow each other. One that is wrong, but JSON, fails alone.
 func readV3(c *web.Call, topic *gateway.Topic, batch *web.Batch, with encoders) (all []*recordV3, _ error) {
 	rest, err := textBody(c)
@@ -85,7 +89,7 @@ func readV3(c *web.Call, topic *gateway.Topic, batch *web.Batch, with encoders) 
 
 	for len(rest) > 0 {
 		var record []byte
-		record, rest = rawjson.Cut(rest)
+		record, rest = rawjson.Cut(bytes.TrimLeft(rest, betweenRecords))
 		if err := checkJSON(record); err != nil {
 			return nil, fmt.Errorf("record %d: %w", len(all)+1, err)
 		}
