@@ -84,7 +84,7 @@ func TestConfigFile(t *testing.T) {
 		{"key: a\n---\nkey: b", "produce", "", "FILE:3: a second YAML document begins here"},
 		{"\nkey: *star", "produce", "", "FILE:2: unknown anchor 'star' referenced"},
 		{"\n\nkey: caf\xe9 noir", "produce", "", "FILE:3: invalid trailing UTF-8 octet"},
-		{"k\x00e\x00y\x00:\x00 \x00a\x00", "produce", "", "FILE:1: it has zero bytes"},
+		{"k\x00e\x00y\x00:\x00 \x00a\x00", "produce", "", "FILE:1: it has zero bytes, so it is compressed, binary, UTF-32, or UTF-16 without a byte order mark: save it as UTF-8"},
 		{"\nformat: xml", "produce", "", `--format "xml" is not one of text, json and yaml (--format is set by FILE:2)`},
 	}
 	for _, test := range tests {
