@@ -195,15 +195,6 @@ func TestANewQueueBacksOffAndShowsItsLosses(t *testing.T) {
 			c.acknowledge("release", c.receive(2, delivery), 200)
 		}
 		c.want("GET", queueOfT, "", 200, `"delayed":2`)
-		old := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "q"}}}
-		old.UnknownTags.Set(tags.Queue, []byte{1})
-		var text string
-		for _, b := range cluster.brokers { // one is the coordinator
-			text += string(b.api.Share().DescribeOffsets(t.Context(), old).AppendTo(nil))
-		}
-		if !strings.Contains(text, `"waiting":2`) {
-			t.Errorf("UntilEmpty of 0.2.0 would end before the retries: %q", text)
-		}
 		c.acknowledge("reject", c.receive(2, 6), 200)
 		c.awaitPage("/ui/", "Queue q has 2 dead records")
 		preview, _ := c.want("GET", "/ui/redrive?id=q", "", 200, "dlq.q")

@@ -24,9 +24,6 @@ func (m *Memory) NewClaim(a *Account, pool Pool) Claim {
 // Pool returns the pool that the claim draws on.
 func (c *Claim) Pool() Pool { return c.pool }
 
-// Held returns the bytes that the claim has taken from its pool.
-func (c *Claim) Held() int64 { return c.bytes }
-
 // Reserve makes the claim good for at least n bytes in all, blocking if needed. After an error the
 // caller must close the connection.
 func (c *Claim) Reserve(ctx context.Context, n int64) (err error) {
@@ -152,9 +149,6 @@ func (r *ResponseClaim) Needed() int64 { return r.needed }
 func (r *ResponseClaim) ReservePaced(ctx context.Context, n int64) error {
 	return r.claim.ReservePaced(ctx, n)
 }
-
-// Held returns the bytes that the claim has taken from its pool.
-func (r *ResponseClaim) Held() int64 { return r.claim.Held() }
 
 // Trim releases what the pieces do not use.
 func (r *ResponseClaim) Trim() { r.claim.Shrink(r.used) }

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
-	"github.com/millrace/millrace/server/internal/groups"
+	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
 // A replica that believes it leads returns no leader-only state unless a majority confirms that. A
@@ -120,9 +120,9 @@ func TestUnconfirmedCoordinator(t *testing.T) {
 		want      error
 	}{
 		{"confirmed", 0, 5, false, nil},
-		{"another term", 0, 4, false, groups.ErrNotCoordinator},
-		{"overtaken", 0, 5, true, groups.ErrNotCoordinator},
-		{"no such partition", 7, 5, false, groups.ErrNotCoordinator},
+		{"another term", 0, 4, false, coordinator.ErrNotCoordinator},
+		{"overtaken", 0, 5, true, coordinator.ErrNotCoordinator},
+		{"no such partition", 7, 5, false, coordinator.ErrNotCoordinator},
 	} {
 		p.Deposed.Store(row.overtaken)
 		if err := store.Confirm(t.Context(), row.number, row.term); !errors.Is(err, row.want) {

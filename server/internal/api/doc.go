@@ -16,7 +16,8 @@
 //	authenticate ─► throttle ─► authorize ─► meter ─► handler
 //
 // A handler is a method of a small struct that holds only what its group of APIs needs. Produce and
-// Fetch have packages of their own.
+// Fetch have packages of their own. Most APIs of consumer groups have no handler here: their rows
+// forward to package groups.
 //
 // # Adding an API
 //

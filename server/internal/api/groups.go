@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
@@ -160,3 +161,18 @@ func (r coordinatorReplica) Propose(ctx context.Context, frame []byte, guard rep
 }
 
 func (r coordinatorReplica) Log() coordinator.Log { return r.Partition.Log() }
+
+// offsetsVerifier returns groups.Config.VerifyTransaction.
+func offsetsVerifier(meta *metadataClient, rpc *txnrpc.Client) func(context.Context, *kmsg.TxnOffsetCommitRequest, int32) (segment.TxnStamp, int16) {
+	return func(ctx context.Context, r *kmsg.TxnOffsetCommitRequest, partition int32) (segment.TxnStamp, int16) {
+		topic, exists := meta.View().TopicNamed(protocol.OffsetsTopic)
+		if !exists {
+			return segment.TxnStamp{}, kerr.CoordinatorNotAvailable.Code
+		}
+		response := rpc.Verify(ctx, txnrpc.VerifyRequest{
+			TransactionalID: r.TransactionalID, ProducerID: r.ProducerID, Epoch: r.ProducerEpoch, Add: r.Version >= 5,
+			Partitions: []txnrpc.Partition{{Topic: protocol.OffsetsTopic, TopicID: topic.ID, Number: partition}},
+		})
+		return response.Stamp, response.Codes[0]
+	}
+}

@@ -26,7 +26,7 @@ func TestLoadFollowsTheEnd(t *testing.T) {
 		p.Records.Append(segment.Build([]segment.Record{{Key: []byte("k")}}, segment.BuildOptions{}), term)
 	}
 	commit()
-	apitest.Must(t, offsetsStore(n.Cluster).Load(t.Context(), 0, term, func(segment.Record) error {
+	apitest.Must(t, offsetsStore(n.Cluster).Replay(t.Context(), 0, term, func(segment.Header, segment.Record) error {
 		if seen++; seen == 1 {
 			commit()
 		}

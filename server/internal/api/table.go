@@ -49,7 +49,8 @@ type row struct {
 // connection, so a client's mistake belongs in the response as an error code.
 type handler func(context.Context, *request) (*network.Response, error)
 
-// table lists the APIs in the order of their keys. Each has a file named after its key.
+// table lists the APIs in the order of their keys. Each has a file named after its key: here, or in
+// package groups if the row only forwards to that.
 type table []row
 
 // newTable binds the rows to their handlers.
@@ -65,21 +66,21 @@ func newTable(h handlers) table {
 			access: access.Metadata, idempotent: true},
 		{key: 8, name: "OffsetCommit", min: 0, max: 10, handle: encoded(h.groups.offsetCommit),
 			access: access.OffsetCommit, large: true},
-		{key: 9, name: "OffsetFetch", min: 0, max: 10, handle: encoded(h.groups.offsetFetch),
+		{key: 9, name: "OffsetFetch", min: 0, max: 10, handle: encoded(h.groups.forward),
 			access: access.OffsetFetch, idempotent: true},
 		{key: 10, name: "FindCoordinator", min: 0, max: 6, handle: encoded(h.metadata.findCoordinator),
 			access: access.FindCoordinator},
-		{key: 11, name: "JoinGroup", min: 0, max: 9, handle: encoded(h.groups.joinGroup),
+		{key: 11, name: "JoinGroup", min: 0, max: 9, handle: encoded(h.groups.forwardAndWait),
 			access: access.JoinGroup, large: true},
-		{key: 12, name: "Heartbeat", min: 0, max: 4, handle: encoded(h.groups.heartbeat),
+		{key: 12, name: "Heartbeat", min: 0, max: 4, handle: encoded(h.groups.forward),
 			access: access.Heartbeat},
-		{key: 13, name: "LeaveGroup", min: 0, max: 5, handle: encoded(h.groups.leaveGroup),
+		{key: 13, name: "LeaveGroup", min: 0, max: 5, handle: encoded(h.groups.forward),
 			access: access.LeaveGroup},
-		{key: 14, name: "SyncGroup", min: 0, max: 5, handle: encoded(h.groups.syncGroup),
+		{key: 14, name: "SyncGroup", min: 0, max: 5, handle: encoded(h.groups.forwardAndWait),
 			access: access.SyncGroup, large: true},
 		{key: 15, name: "DescribeGroups", min: 0, max: 6, handle: encoded(h.groups.describeGroups),
 			access: access.DescribeGroups, idempotent: true},
-		{key: 16, name: "ListGroups", min: 0, max: 5, handle: encoded(h.groups.listGroups),
+		{key: 16, name: "ListGroups", min: 0, max: 5, handle: encoded(h.groups.forward),
 			access: access.ListGroups, idempotent: true},
 		{key: 18, name: "ApiVersions", min: 0, max: 5, handle: encoded(h.versions.apiVersions),
 			access: access.Anyone, preAuth: true},
@@ -111,7 +112,7 @@ func newTable(h handlers) table {
 			access: access.AlterPartitionReassignments},
 		{key: 46, name: "ListPartitionReassignments", min: 0, max: 0, handle: encoded(h.partitions.listPartitionReassignments),
 			access: access.ListPartitionReassignments, idempotent: true},
-		{key: 47, name: "OffsetDelete", min: 0, max: 0, handle: encoded(h.groups.offsetDelete),
+		{key: 47, name: "OffsetDelete", min: 0, max: 0, handle: encoded(h.groups.forward),
 			access: access.OffsetDelete},
 		{key: 55, name: "DescribeQuorum", min: 0, max: 2, handle: encoded(h.cluster.describeQuorum),
 			access: access.DescribeQuorum, idempotent: true},
@@ -134,7 +135,7 @@ func newTable(h handlers) table {
 // consumerGroupRows returns the rows of the APIs of KIP-848.
 func consumerGroupRows(h handlers) table {
 	return table{
-		{key: 68, name: "ConsumerGroupHeartbeat", min: 0, max: 1, handle: encoded(h.groups.consumerGroupHeartbeat),
+		{key: 68, name: "ConsumerGroupHeartbeat", min: 0, max: 1, handle: encoded(h.groups.forward),
 			access: access.ConsumerGroupHeartbeat, level: metadata.ConsumerGroupsLevel},
 		{key: 69, name: "ConsumerGroupDescribe", min: 0, max: 1, handle: encoded(h.groups.consumerGroupDescribe),
 			access: access.ConsumerGroupDescribe, idempotent: true, level: metadata.ConsumerGroupsLevel},
@@ -205,7 +206,7 @@ func transactionRows(h handlers) table {
 			access: access.EndTxn, level: metadata.TransactionsLevel},
 		{key: 27, name: "WriteTxnMarkers", min: 0, max: 2, level: metadata.TransactionsLevel, handle: encoded(h.markers.writeTxnMarkers),
 			access: access.WriteTxnMarkers},
-		{key: 28, name: "TxnOffsetCommit", min: 0, max: 5, handle: encoded(h.groups.txnOffsetCommit),
+		{key: 28, name: "TxnOffsetCommit", min: 0, max: 5, handle: encoded(h.groups.forward),
 			access: access.TxnOffsetCommit, large: true, level: metadata.TransactionsLevel},
 		{key: 61, name: "DescribeProducers", min: 0, max: 0, level: metadata.TransactionsLevel, handle: encoded(h.logs.describeProducers),
 			access: access.DescribeProducers},

@@ -15,18 +15,25 @@ import (
 	"github.com/millrace/millrace/server/internal/network"
 )
 
-// The table and the files are the same list: one file an API key.
+// The table and the files are the same list. A key has its file here, in package groups, or in both.
 func TestOneFileForEachKey(t *testing.T) {
 	files, err := filepath.Glob("[0-9][0-9]_*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+	forwarded, err := filepath.Glob("../groups/[0-9][0-9]_*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
 	var got, want []string
-	for _, f := range files {
+	for _, f := range slices.Concat(files, forwarded) {
 		if !strings.HasSuffix(f, "_test.go") {
-			got = append(got, f[:2])
+			got = append(got, filepath.Base(f)[:2])
 		}
 	}
+	slices.Sort(got)
+	got = slices.Compact(got)
+
 	last := int16(-1)
 	for _, row := range apis {
 		want = append(want, fmt.Sprintf("%02d", row.key))

@@ -3,10 +3,8 @@ package coordinator
 import (
 	"context"
 	"errors"
-	"slices"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
@@ -87,30 +85,4 @@ func TestAppendEachProposesAllBeforeItWaits(t *testing.T) {
 			t.Errorf("a void gives %v", err)
 		}
 	})
-}
-
-func TestLoadDeliversOnlyWhatIsCommitted(t *testing.T) {
-	r, store := newOneReplica(t)
-	data := func(producer int64, value string) Batch {
-		return Batch{Records: []segment.Record{record(value)}, Transaction: &Transaction{ProducerID: producer}}
-	}
-	marker := func(producer int64, commit bool) Batch {
-		return Batch{Transaction: &Transaction{Marker: &segment.Marker{ProducerID: producer, Commit: commit}}}
-	}
-	for i, b := range []Batch{
-		data(1, "aborted"), data(2, "first"), {Records: []segment.Record{record("plain")}}, marker(1, false),
-		data(1, "second"), marker(1, true), marker(2, true), data(2, "open"),
-	} {
-		frame := b.Encode(time.UnixMilli(1))
-		segment.Stamp(frame, segment.Offset(i), 5)
-		r.batches = append(r.batches, frame)
-	}
-	var got []string
-	err := store.Load(t.Context(), 0, 5, func(r segment.Record) error {
-		got = append(got, string(r.Value))
-		return nil
-	})
-	if want := []string{"first", "plain", "second"}; err != nil || !slices.Equal(got, want) {
-		t.Errorf("loaded %q, %v; want %q", got, err, want)
-	}
 }

@@ -31,8 +31,7 @@ type Batch struct {
 	Transaction *Transaction
 }
 
-// The errors of a Store, which may wrap them. Package groups has released these values, so their
-// texts keep its prefix.
+// The errors of a Store, which may wrap them.
 var (
 	// ErrNotCoordinator reports that this broker does not lead the partition in the given term.
 	// Nothing was written.

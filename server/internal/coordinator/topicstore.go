@@ -75,12 +75,6 @@ func (s *TopicStore) Confirm(ctx context.Context, partition int32, term segment.
 	return nil
 }
 
-// Append is AppendBatch for plain records, without the offset.
-func (s *TopicStore) Append(ctx context.Context, partition int32, term segment.Term, records []segment.Record) error {
-	_, err := s.AppendBatch(ctx, partition, term, Batch{Records: records})
-	return err
-}
-
 // AppendBatch implements Store.
 func (s *TopicStore) AppendBatch(ctx context.Context, partition int32, term segment.Term, b Batch) (segment.Offset, error) {
 	outcome := s.AppendEach(ctx, partition, term, []Batch{b})[0]
@@ -181,34 +175,6 @@ func (s *TopicStore) Replay(ctx context.Context, partition int32, term segment.T
 	}
 	_, err = s.leader(partition, term) // so that all of it was this term's log
 	return err
-}
-
-// Load is Replay for a reader that knows no transactions. It delivers plain records and those of
-// committed transactions, which a first pass over the log finds.
-func (s *TopicStore) Load(ctx context.Context, partition int32, term segment.Term, each func(segment.Record) error) error {
-	open, committed := map[int64][]segment.Offset{}, map[segment.Offset]bool{}
-	err := s.Replay(ctx, partition, term, func(h segment.Header, r segment.Record) error {
-		if h.Attributes.Control() {
-			if m, err := segment.MarkerOf(h, r); err == nil && m.Commit {
-				for _, offset := range open[h.ProducerID] {
-					committed[offset] = true
-				}
-			}
-			delete(open, h.ProducerID)
-		} else if h.Attributes.Transactional() {
-			open[h.ProducerID] = append(open[h.ProducerID], r.Offset)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return s.Replay(ctx, partition, term, func(h segment.Header, r segment.Record) error {
-		if h.Attributes.Transactional() && !committed[r.Offset] {
-			return nil
-		}
-		return each(r)
-	})
 }
 
 // replaySlice delivers the records of one read and returns the offset at which to continue.

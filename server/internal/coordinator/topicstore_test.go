@@ -89,17 +89,17 @@ func TestAppendTellsDefiniteFromUnknownOutcomes(t *testing.T) {
 		{errors.New("other"), ErrUnknownOutcome},
 	} {
 		r.outcome = tt.outcome
-		if err := store.Append(t.Context(), 0, 5, records); !errors.Is(err, tt.want) || r.guard.Term != 5 {
+		if _, err := store.AppendBatch(t.Context(), 0, 5, Batch{Records: records}); !errors.Is(err, tt.want) || r.guard.Term != 5 {
 			t.Errorf("%v: got %v with a guard of term %d, want %v", tt.outcome, err, r.guard.Term, tt.want)
 		}
 	}
 	r.outcome, r.done = nil, nil
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := store.Append(ctx, 0, 5, records); !errors.Is(err, ErrUnknownOutcome) {
+	if _, err := store.AppendBatch(ctx, 0, 5, Batch{Records: records}); !errors.Is(err, ErrUnknownOutcome) {
 		t.Errorf("canceled: %v", err)
 	}
-	if err := store.Append(ctx, 0, 4, records); !errors.Is(err, ErrNotCoordinator) {
+	if _, err := store.AppendBatch(ctx, 0, 4, Batch{Records: records}); !errors.Is(err, ErrNotCoordinator) {
 		t.Errorf("in an old term: %v", err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
 // The Kafka error codes that this package responds with.
@@ -47,7 +48,7 @@ func writeCode(err error, tooLarge int16) int16 {
 	switch {
 	case err == nil:
 		return codeNone
-	case errors.Is(err, ErrNotCoordinator):
+	case errors.Is(err, coordinator.ErrNotCoordinator):
 		return codeNotCoordinator
 	case errors.Is(err, errTooLarge):
 		return tooLarge

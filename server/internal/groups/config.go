@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/consumergroup"
+	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/queue/sharegroup"
 	"github.com/millrace/millrace/server/internal/wire"
 )
@@ -31,7 +32,7 @@ const (
 // Config configures a Coordinator. New copies it.
 type Config struct {
 	// Store is the replicated log. Required.
-	Store Store
+	Store coordinator.Store
 	// Partitions returns the number of partitions of __consumer_offsets, or 0 while the topic does
 	// not exist. It must be the same on every broker. Required.
 	Partitions func() int32
@@ -91,7 +92,7 @@ type Config struct {
 	// Like Kafka, the coordinator counts UTF-16 code units. 0 is 4096; negative allows no text.
 	// No text may have more than 32767 bytes.
 	MaxMetadataBytes int
-	// MaxAppendBytes bounds the records of one Append, and so those of one commit. The Store must
+	// MaxAppendBytes bounds the records of one batch, and so those of one commit. The Store must
 	// accept a batch of that size. Default 1 MiB less 16 KiB.
 	MaxAppendBytes int
 	// MaxQueuedBytes is how much may wait for an Append in one partition before further writes are

@@ -55,7 +55,7 @@ func New(cfg Config) *Coordinator {
 	c := &Coordinator{cfg: cfg, consumers: newConsumerBroker(&cfg)}
 	c.warnings = logging.Limiter{Period: warningPeriod, Lines: warningGroups, OncePerSubject: true}
 	c.runtime = coordinator.New(coordinator.Config{
-		Store: runtimeStore(cfg.Store), Partitions: cfg.Partitions, Barrier: barrierRecord,
+		Store: cfg.Store, Partitions: cfg.Partitions, Barrier: barrierRecord,
 		Now: cfg.Now, Logger: cfg.Logger, Topic: offsetsTopic, LogName: "offsets log",
 		MaxAppendBytes: cfg.MaxAppendBytes, MaxQueuedBytes: cfg.MaxQueuedBytes,
 		AppendTimeout: cfg.AppendTimeout, RetryDelay: cfg.RetryDelay,

@@ -1,8 +1,7 @@
 // Package groups coordinates consumer groups: Kafka's classic group protocol (JoinGroup, SyncGroup,
 // Heartbeat, LeaveGroup) with static members, and the committed offsets of groups and of consumers
-// outside any group. In a broker it also holds the consumer groups of KIP-848, whose state machine
-// is server/internal/consumergroup. The package is kept compatible, but programs should use client,
-// millracetest and server.
+// outside any group. It also holds the consumer groups of KIP-848, whose state machine
+// is server/internal/consumergroup.
 //
 // A [Coordinator] serves the groups of all partitions of __consumer_offsets that a broker leads:
 //
@@ -66,7 +65,7 @@
 //
 // # Assumptions
 //
-// The [Store] keeps its contract: it rejects a batch when the term has changed, and a later Load
+// The [coordinator.Store] keeps its contract: it rejects a batch when the term has changed, and a later Replay
 // delivers a confirmed batch. Timeouts are local to the leader and need no agreement between
 // clocks. Kafka's behavior is the reference for everything that a client can see; where this
 // package differs, the code says why.

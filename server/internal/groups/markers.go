@@ -56,11 +56,11 @@ func markerError(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, ErrNotCoordinator):
+	case errors.Is(err, coordinator.ErrNotCoordinator):
 		return replication.ErrNotLeader
 	case errors.As(err, &void):
 		return void
-	case errors.Is(err, ErrRefused):
+	case errors.Is(err, coordinator.ErrRejected):
 		return err
 	default:
 		return fmt.Errorf("%w: %v", replication.ErrUnknownOutcome, err)

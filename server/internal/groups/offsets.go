@@ -28,11 +28,6 @@ type CommittedOffset struct {
 	Committed time.Time
 }
 
-// Position is the former name of CommittedOffset.
-//
-// Deprecated: Use CommittedOffset.
-type Position = CommittedOffset
-
 // Offsets returns the durable offsets of a group, sorted by topic and partition; none for an
 // unknown group. It fails with a *kerr.Error if this broker does not coordinate the group, or has
 // not loaded it.

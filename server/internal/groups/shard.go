@@ -30,7 +30,7 @@ func (c *Coordinator) newShard(s *coordinator.Shard) *shard {
 // look for the coordinator again.
 func (s *shard) Drop(err error) {
 	code := codeNotAvailable
-	if errors.Is(err, ErrNotCoordinator) {
+	if errors.Is(err, coordinator.ErrNotCoordinator) {
 		code = codeNotCoordinator
 	}
 	for _, g := range s.groups {

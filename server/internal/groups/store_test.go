@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
 // memStore is a Store in memory whose appends can be made to end as those of a
@@ -62,6 +63,16 @@ func (s *memStore) failLoad(err error) {
 	s.loads = append(s.loads, err)
 }
 
+func (s *memStore) AppendBatch(ctx context.Context, partition int32, term segment.Term, b coordinator.Batch) (segment.Offset, error) {
+	return -1, s.Append(ctx, partition, term, b.Records)
+}
+
+// Replay delivers the records as if no batch had a producer.
+func (s *memStore) Replay(ctx context.Context, partition int32, term segment.Term, each func(segment.Header, segment.Record) error) error {
+	header := segment.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
+	return s.Load(ctx, partition, term, func(r segment.Record) error { return each(header, r) })
+}
+
 func (s *memStore) Append(ctx context.Context, partition int32, term segment.Term, records []segment.Record) error {
 	s.mu.Lock()
 	gate := s.gate
@@ -69,13 +80,13 @@ func (s *memStore) Append(ctx context.Context, partition int32, term segment.Ter
 	select {
 	case <-gate:
 	case <-ctx.Done():
-		return errors.Join(ErrUnknownOutcome, ctx.Err())
+		return errors.Join(coordinator.ErrUnknownOutcome, ctx.Err())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.appends++
 	if s.terms[partition] != term {
-		return ErrNotCoordinator
+		return coordinator.ErrNotCoordinator
 	}
 	outcome := "ok"
 	if len(s.outcomes) > 0 {
@@ -83,20 +94,20 @@ func (s *memStore) Append(ctx context.Context, partition int32, term segment.Ter
 	}
 	switch outcome {
 	case "refused":
-		return ErrRefused
+		return coordinator.ErrRejected
 	case "deposed":
-		return ErrNotCoordinator
+		return coordinator.ErrNotCoordinator
 	case "lost":
-		return ErrUnknownOutcome
+		return coordinator.ErrUnknownOutcome
 	case "late":
 		s.late[partition] = append(s.late[partition], records...)
-		return ErrUnknownOutcome
+		return coordinator.ErrUnknownOutcome
 	}
 	// What was proposed before comes before.
 	s.log[partition] = append(append(s.log[partition], s.late[partition]...), records...)
 	delete(s.late, partition)
 	if outcome == "landed" {
-		return ErrUnknownOutcome
+		return coordinator.ErrUnknownOutcome
 	}
 	return nil
 }
@@ -117,7 +128,7 @@ func (s *memStore) Load(ctx context.Context, partition int32, term segment.Term,
 		return ctx.Err()
 	}
 	if current != term {
-		return ErrNotCoordinator
+		return coordinator.ErrNotCoordinator
 	}
 	for _, r := range log {
 		r.Key, r.Value = bytes.Clone(r.Key), bytes.Clone(r.Value)

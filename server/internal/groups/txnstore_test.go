@@ -54,7 +54,7 @@ func (s *txnStore) AppendBatch(ctx context.Context, partition int32, term segmen
 	void := pop(&s.voids)
 	s.mu.Unlock()
 	if void != 0 {
-		return 0, errors.Join(ErrRefused, &replication.VoidError{Void: segment.Void{Code: void}})
+		return 0, errors.Join(coordinator.ErrRejected, &replication.VoidError{Void: segment.Void{Code: void}})
 	}
 	frame := b.Encode(time.Now())
 	records, err := segment.Records(frame, 1<<20)

@@ -31,13 +31,7 @@ func (h *Handler) DescribeOffsets(ctx context.Context, r *kmsg.DescribeShareGrou
 		}
 	}
 	standings, failures := h.Standings(ctx, ids)
-	var oldSDK bool
-	r.UnknownTags.Each(func(tag uint32, value []byte) { oldSDK = oldSDK || tag == tags.Queue && len(value) > 0 })
 	for _, s := range standings {
-		// UntilEmpty of 0.2.0 ends once nothing is waiting, and expects no delay unless one was set.
-		if oldSDK && s.Delayed > 0 && h.deps.Configs.ShareGroup(s.Group).DefaultBackoff {
-			s.Waiting, s.Delayed = s.Waiting+s.Delayed, 0
-		}
 		byGroup[s.Group] = append(byGroup[s.Group], s)
 	}
 	resp, tagged := kmsg.NewPtrDescribeShareGroupOffsetsResponse(), tags.Has(&r.UnknownTags, tags.Queue)

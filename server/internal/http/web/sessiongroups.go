@@ -22,13 +22,6 @@ func packGroups(clusterSecret []byte, groups []string) (packed []byte) {
 
 // unpackGroups returns the groups of a session, whose signature the caller has checked.
 func (s *Sessions) unpackGroups(of *session) principals.TokenGroups {
-	switch {
-	case of.isEarlier() && of.EarlierGroups == nil:
-		return principals.WithoutClaim()
-	case of.isEarlier():
-		return principals.TokenGroups{Names: of.EarlierGroups}
-	}
-
 	groups := principals.TokenGroups{Unknown: of.GroupsUnknown, NoClaim: of.NoClaim}
 	for packed := range slices.Chunk(of.digests, digestBytes) {
 		groups.Digests = append(groups.Digests, binary.BigEndian.Uint64(packed))

@@ -60,15 +60,10 @@ type session struct {
 	// GroupsUnknown and NoClaim are those of a token's principals.TokenGroups.
 	GroupsUnknown bool `json:"groups_unknown,omitempty"`
 	NoClaim       bool `json:"no_claim,omitempty"`
-	// EarlierGroups are a token's groups as release 0.5.0 has written them. They are nil if unknown.
-	EarlierGroups []string `json:"groups,omitzero"`
 
 	digests   []byte // of a token's groups; see packGroups
 	signature []byte
 }
-
-// isEarlier reports whether a release up to 0.5.0 has begun the session for a token. Those name no key.
-func (s *session) isEarlier() bool { return !s.ByPassword && s.Key == "" }
 
 // encode returns the value of a cookie: the signature, the JSON, and perhaps a line break and the digests.
 func (s *session) encode() string {
@@ -145,30 +140,19 @@ func (s *Sessions) sign(of *session) []byte {
 	mac := hmac.New(sha256.New, view.ClusterSecret())
 	fmt.Fprintf(mac, "cookie\x00%q %t %d", of.Name, of.ByPassword, of.Issued)
 
-	switch {
-	case of.ByPassword:
+	if of.ByPassword {
 		for _, c := range user.Credentials {
 			fmt.Fprintf(mac, " %d %x", user.Created, c.StoredKey)
 		}
-	case !of.isEarlier():
-		// Earlier releases sign other fields, so they reject the cookie instead of overlooking its groups.
+	} else {
 		fmt.Fprintf(mac, " token %q %t %t %x", of.Key, of.GroupsUnknown, of.NoClaim, of.digests)
-	case of.EarlierGroups != nil:
-		fmt.Fprintf(mac, " groups %+q", of.EarlierGroups)
 	}
 	return mac.Sum(nil)
 }
 
 // keyHolds reports whether the key that has signed a session's token still counts.
 func (s *Sessions) keyHolds(c *Call, of *session) bool {
-	switch {
-	case of.ByPassword:
-		return true
-	case of.isEarlier():
-		// No withdrawal could end such a session, so it counts only while brokers of that release may run.
-		return s.cluster.View().Level() < metadata.SessionKeysLevel
-	}
-	return login.TrustsKey(c.R.Context(), c.Server.Guard.Tokens, of.Key)
+	return of.ByPassword || login.TrustsKey(c.R.Context(), c.Server.Guard.Tokens, of.Key)
 }
 
 // resume logs a call in by its cookie, and reports whether it has a valid one.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol/principals"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/auth/users"
@@ -27,8 +26,8 @@ func earlierCookie(secret []byte, signed, fields string) string {
 	return base64.RawURLEncoding.EncodeToString(content)
 }
 
-func TestSessionOfAnEarlierReleaseLastsUntilTheUpgradeIsFinal(t *testing.T) {
-	cluster := apitest.NewRackedCluster(t, metadata.SessionKeysLevel-1, "")
+func TestSessionOfAnEarlierReleaseIsRejected(t *testing.T) {
+	cluster := apitest.NewCluster(t, 1)
 	apitest.Must(t, users.EnsureSecret(t.Context(), cluster))
 	secret := cluster.View().ClusterSecret()
 
@@ -46,22 +45,6 @@ func TestSessionOfAnEarlierReleaseLastsUntilTheUpgradeIsFinal(t *testing.T) {
 	}
 
 	withGroups := earlierCookie(secret, ` groups ["guests" "staff"]`, `,"groups":["guests","staff"]`)
-	groups, accepted := resume(withGroups)
-	if !accepted || !groups.Equal(principals.TokenGroups{Names: []string{"guests", "staff"}}) {
-		t.Errorf("with groups: got %+v, %t", groups, accepted)
-	}
-
-	groups, accepted = resume(earlierCookie(secret, "", ""))
-	if !accepted || !groups.Unknown {
-		t.Errorf("without groups: got %+v, %t, want unknown groups", groups, accepted)
-	}
-
-	if _, accepted := resume(earlierCookie(secret, ` groups ["guests" "staff"]`, `,"groups":["staff"]`)); accepted {
-		t.Error("a cookie that has lost a group is accepted")
-	}
-
-	cluster.MustChange(&metadata.SetLevel{Level: metadata.SessionKeysLevel})
-	cluster.MustChange(&metadata.ConfirmLevel{Node: 1, Incarnation: 1, Level: metadata.SessionKeysLevel})
 	if _, accepted := resume(withGroups); accepted {
 		t.Error("the cookie is accepted after the upgrade")
 	}
