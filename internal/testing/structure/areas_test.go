@@ -81,3 +81,28 @@ func TestAreasListTheirPackages(t *testing.T) {
 		}
 	}
 }
+
+// listingFolders have a doc.go that names exactly the folders in them.
+var listingFolders = []string{
+	"cmd/internal", "internal", "server/internal", "server/internal/auth", "server/internal/http", "server/internal/queue",
+}
+
+func TestFoldersListWhatIsInThem(t *testing.T) {
+	for _, dir := range listingFolders {
+		var found []string
+		for _, p := range sourceTree(t) {
+			if rest, below := strings.CutPrefix(p.dir, dir+"/"); below {
+				name, _, _ := strings.Cut(rest, "/")
+				found = append(found, name)
+			}
+		}
+		slices.Sort(found)
+		found = slices.Compact(found)
+
+		listed := listedIn(t, dir)
+		slices.Sort(listed)
+		if !slices.Equal(listed, found) {
+			t.Errorf("%s/doc.go lists\n%v\nbut the folder has\n%v", dir, listed, found)
+		}
+	}
+}

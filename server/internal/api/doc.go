@@ -19,6 +19,9 @@
 // Fetch have packages of their own. Most APIs of consumer groups have no handler here: their rows
 // forward to package groups.
 //
+// Package access says what each request needs. Packages acls and share serve the APIs about ACLs and share
+// groups, and markers appends the markers that end transactions.
+//
 // # Adding an API
 //
 // Add a row to table.go, a file named after the key with the handler, the request's schema to

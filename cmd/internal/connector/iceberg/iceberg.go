@@ -4,6 +4,9 @@
 // Package source reads the records, rows converts them, datafile writes Parquet, and table commits. This
 // package joins them: open.go finds the table, batch.go collects the rows of a commit, and writer.go does what
 // schedule.go says. docs/internals/tables.md has the rules.
+//
+// Package columns has a table's schema, follow makes the view of a captured table, and catalog serves the
+// tables over HTTP.
 package iceberg
 
 import (
