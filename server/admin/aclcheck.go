@@ -39,7 +39,7 @@ type ACLDecision struct {
 	// ACL is the deciding rule, or nil if none has decided.
 	ACL *ACL `json:"acl"`
 	// Mode is that of the broker that was asked.
-	Mode metadata.AuthorizerMode `json:"mode"`
+	Mode AuthorizerMode `json:"mode"`
 	// Superuser is true if the principal is one, so that no ACL applies to it.
 	Superuser bool `json:"-"`
 	// DenyWithoutClaim is a group's deny that stops a token of this name only if it has no groups claim,
@@ -125,7 +125,7 @@ type ACLSuggestions struct {
 	// Suggestions are sorted by principal, and leave out what another of them includes.
 	Suggestions []ACLSuggestion `json:"suggestions"`
 	// Mode is the least strict mode of the brokers that were asked. One that is off records nothing.
-	Mode metadata.AuthorizerMode `json:"mode"`
+	Mode AuthorizerMode `json:"mode"`
 	// Dropped counts the denials for which a broker's table had no room. Creating ACLs makes room.
 	Dropped int64 `json:"dropped"`
 	// Down lists the brokers that could not be asked, and whose clients may be missing.

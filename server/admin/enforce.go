@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol"
-	"github.com/millrace/millrace/replication/metadata"
 )
 
 // RequireRPCTLS makes all brokers reject plaintext between each other, for good and whatever their
@@ -21,7 +20,7 @@ func (s *Service) RequireRPCTLS(ctx context.Context, validateOnly bool) error {
 }
 
 // CheckAuthorizer returns the error that [Service.SetAuthorizer] would, and changes nothing.
-func (s *Service) CheckAuthorizer(ctx context.Context, mode metadata.AuthorizerMode) error {
+func (s *Service) CheckAuthorizer(ctx context.Context, mode AuthorizerMode) error {
 	return s.checkMark(ctx, "set the authorizer", protocol.AuthorizerKey, mode.String())
 }
 

@@ -15,7 +15,7 @@ import (
 
 // Switches returns the cluster's security switches. A broker that was started with stricter
 // settings goes by those.
-func (s *Service) Switches(ctx context.Context) (metadata.Switches, error) {
+func (s *Service) Switches(ctx context.Context) (Switches, error) {
 	values, err := s.clusterWide(ctx, protocol.AuthorizerKey, protocol.RPCTLSKey)
 	switches := metadata.Switches{RPCTLSRequired: values[protocol.RPCTLSKey] == protocol.RPCTLSRequired}
 	if mode, set := values[protocol.AuthorizerKey]; set {
@@ -25,8 +25,8 @@ func (s *Service) Switches(ctx context.Context) (metadata.Switches, error) {
 }
 
 // SetAuthorizer sets what all brokers do with ACLs, and returns once the reachable ones follow it.
-// They reject [metadata.AuthorizerEnforce] while there is no superuser.
-func (s *Service) SetAuthorizer(ctx context.Context, mode metadata.AuthorizerMode) error {
+// They reject [AuthorizerEnforce] while there is no superuser.
+func (s *Service) SetAuthorizer(ctx context.Context, mode AuthorizerMode) error {
 	return s.alterMark(ctx, "set the authorizer", protocol.AuthorizerKey, kmsg.IncrementalAlterConfigOpSet, mode.String())
 }
 

@@ -33,7 +33,7 @@ type User struct {
 // Credential describes a stored password, and tells nothing of it.
 type Credential struct {
 	// Mechanism is the SCRAM mechanism. Its String method returns the name.
-	Mechanism metadata.Mechanism
+	Mechanism Mechanism
 	// Iterations is how often the password is hashed.
 	Iterations int32
 }
