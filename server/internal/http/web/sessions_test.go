@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol/principals"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/auth/users"
@@ -27,7 +28,7 @@ func earlierCookie(secret []byte, signed, fields string) string {
 }
 
 func TestSessionOfAnEarlierReleaseIsRejected(t *testing.T) {
-	cluster := apitest.NewCluster(t, 1)
+	cluster := apitest.NewRackedCluster(t, metadata.MinLevel, "")
 	apitest.Must(t, users.EnsureSecret(t.Context(), cluster))
 	secret := cluster.View().ClusterSecret()
 
@@ -46,6 +47,6 @@ func TestSessionOfAnEarlierReleaseIsRejected(t *testing.T) {
 
 	withGroups := earlierCookie(secret, ` groups ["guests" "staff"]`, `,"groups":["guests","staff"]`)
 	if _, accepted := resume(withGroups); accepted {
-		t.Error("the cookie is accepted after the upgrade")
+		t.Error("the cookie is accepted")
 	}
 }
