@@ -1,13 +1,15 @@
 // Package internal has no code. The folders below it are what several top folders share. Of them, only
 // inprocess and the packages for tests link the broker.
 //
-// The SDK may import these, which import only the standard library, franz-go and each other:
+// The SDK may import these, which link nothing of the broker:
 //
 //	protocol   the names on which brokers and clients agree; tags has our fields in Kafka's messages
 //	rules      decisions that the SDK, the commands and the broker must make alike
-//	ops        builds Kafka requests and reads their responses
+//	ops        builds Kafka requests and reads their responses, once for all front ends
 //	httpguard  the limits of an HTTP address that strangers may reach
 //	readwatch  notices reads of files that hang or fail
+//	bom        turns a saved text into UTF-8, by its byte order mark
+//	rawjson    walks JSON without copying it
 //	plural     numbers of things in words
 //	timeutil   waiting with a context
 //
@@ -20,7 +22,6 @@
 //	search        what a search across topics matches and keeps; scan reads for the command line
 //	recordfilter  filter expressions
 //	recordtext    records as lines of JSON
-//	rawjson       walks JSON without copying it
 //	fstype        the type of a directory's file system
 //
 // These are clients of a cluster:
