@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -30,21 +29,14 @@ type zones struct {
 // openZones starts a broker for each letter, in the rack of that name. "-" stands for none.
 func openZones(t *testing.T, racks string) *zones {
 	z := &zones{T: t, network: transporttest.New(), brokers: make([]*Broker, len(racks))}
-	var join []string
-	var ids []int32
-	for i := range racks {
-		join = append(join, fmt.Sprintf("host%d:2", i+1))
-		ids = append(ids, int32(i+1))
-	}
+	z.configs = foundersOn(t, z.network, len(racks))
 
-	for i, id := range ids {
-		host := fmt.Sprint("host", id)
-		z.configs = append(z.configs, onTestFS(t, Config{
-			NodeID: id, Rack: strings.Trim(racks[i:i+1], "-"), DataDir: t.TempDir(), Join: join,
-			KafkaAddr: host + ":1", RPCAddr: host + ":2", HTTPAddr: noHTTP, Dial: z.network.Dialer(host),
-			Listen:   func(_, address string) (net.Listener, error) { return z.network.Listen(address) },
-			Settings: map[string]string{"millrace.rebalance.replace.after.ms": "5000", "millrace.rebalance.quiet.ms": "1000"},
-		}))
+	var ids []int32
+	for i := range z.configs {
+		config := &z.configs[i]
+		config.Rack = strings.Trim(racks[i:i+1], "-")
+		config.Settings = map[string]string{"millrace.rebalance.replace.after.ms": "5000", "millrace.rebalance.quiet.ms": "1000"}
+		ids = append(ids, config.NodeID)
 	}
 
 	z.start(ids...)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,13 +15,20 @@ import (
 )
 
 // virtualFounders are the configurations of three brokers for a synctest bubble.
-func virtualFounders(t *testing.T) (configs []Config) {
-	network := transporttest.New()
-	for id := int32(1); id <= 3; id++ {
+func virtualFounders(t *testing.T) []Config { return foundersOn(t, transporttest.New(), 3) }
+
+// foundersOn returns the configurations of brokers that found a cluster on a network in memory.
+func foundersOn(t *testing.T, network *transporttest.Network, brokers int) (configs []Config) {
+	var join []string
+	for i := range brokers {
+		join = append(join, fmt.Sprintf("host%d:2", i+1))
+	}
+
+	for id := int32(1); int(id) <= brokers; id++ {
 		host := fmt.Sprintf("host%d", id)
 		configs = append(configs, onTestFS(t, Config{
 			NodeID: id, DataDir: t.TempDir(), KafkaAddr: host + ":1", RPCAddr: host + ":2", HTTPAddr: noHTTP,
-			Join: []string{"host1:2", "host2:2", "host3:2"}, Dial: network.Dialer(host),
+			Join: slices.Clone(join), Dial: network.Dialer(host),
 			Listen: func(_, address string) (net.Listener, error) { return network.Listen(address) },
 		}))
 	}

@@ -22,7 +22,7 @@ import (
 
 	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/internal/testing/metamodel"
+	"github.com/millrace/millrace/internal/testing/inmemory"
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/log"
@@ -34,7 +34,7 @@ import (
 const (
 	testTopic      = "events"
 	testPartitions = 3
-	dataDir        = "/data"
+	dataDir        = inmemory.DataDir
 	// waitLimit bounds every wait of these tests; it is no verdict.
 	waitLimit = 60 * time.Second
 )
@@ -49,37 +49,28 @@ type cluster struct {
 	seed    int64
 	network *transporttest.Network
 	nodes   []*node
-	mount   func(bootFS) vfs.FS // what the brokers see of their disks
+	mount   func(inmemory.Booted) vfs.FS // what the brokers see of their disks
 	faults  *Faults
 }
 
 // node is one machine.
 type node struct {
+	*inmemory.Machine
 	cluster *cluster
 	id      int
-	disk    *crashfs.FS
-	boots   int
 	broker  *server.Broker
 	logs    lockedBuffer
 	// expected is set when the test itself ended the broker.
 	expected *atomic.Bool
 }
 
-// bootFS names the boot of the machine that a disk is mounted in.
-type bootFS struct {
-	*crashfs.Mount
-	boot string
-}
-
-// BootID changes with each power cut.
-func (b bootFS) BootID() string { return b.boot }
-
 // newCluster starts three brokers and makes the topic.
-func newCluster(t *testing.T, seed int64, mount func(bootFS) vfs.FS, faults *Faults) *cluster {
+func newCluster(t *testing.T, seed int64, mount func(inmemory.Booted) vfs.FS, faults *Faults) *cluster {
 	t.Helper()
 	c := &cluster{t: t, seed: seed, network: transporttest.New(), mount: mount, faults: faults}
 	for id := 1; id <= 3; id++ {
-		c.nodes = append(c.nodes, &node{cluster: c, id: id, disk: crashfs.New(seed*10 + int64(id))})
+		machine := inmemory.NewMachine(c.network, fmt.Sprint("n", id), crashfs.New(seed*10+int64(id)))
+		c.nodes = append(c.nodes, &node{Machine: machine, cluster: c, id: id})
 	}
 	t.Cleanup(c.stop)
 	for _, n := range c.nodes {
@@ -108,7 +99,7 @@ func must(t *testing.T, err error) {
 func (c *cluster) seeds() []string {
 	var seeds []string
 	for _, n := range c.nodes {
-		seeds = append(seeds, n.kafka())
+		seeds = append(seeds, n.KafkaAddr())
 	}
 	return seeds
 }
@@ -157,10 +148,6 @@ func (c *cluster) target() Target {
 	return Target{Seeds: c.seeds(), Dial: c.dial(), Topic: testTopic, Partitions: testPartitions, ValueBytes: 300, MaxMessageBytes: 65536, Rate: 6000}
 }
 
-func (n *node) host() string  { return fmt.Sprintf("n%d", n.id) }
-func (n *node) kafka() string { return n.host() + ":9092" }
-func (n *node) rpc() string   { return n.host() + ":33145" }
-
 // start runs a broker on what the disk holds.
 func (n *node) start() {
 	n.cluster.t.Helper()
@@ -170,33 +157,25 @@ func (n *node) start() {
 func (n *node) tryStart() error {
 	var join []string
 	for _, other := range n.cluster.nodes {
-		join = append(join, other.rpc())
+		join = append(join, other.RPCAddr())
 	}
 	expected := &atomic.Bool{}
 	n.expected = expected
-	blocks := hook.Blocks{
-		FS:      n.cluster.mount(bootFS{n.disk.Mount(), fmt.Sprintf("boot %d", n.boots)}),
-		Timings: quick,
-		MetaStores: func(fsys vfs.FS, dir string) (replication.MetaStores, error) {
-			stores, err := metamodel.Open(fsys, dir)
-			if err != nil {
-				return nil, err
-			}
-			return stores, nil
-		},
+
+	config := n.Config(int32(n.id), join)
+	config.Settings = map[string]string{"offsets.topic.num.partitions": "2", "group.initial.rebalance.delay.ms": "0"}
+	config.Logger = slog.New(slog.NewTextHandler(&n.logs, &slog.HandlerOptions{ReplaceAttr: brief})).With("node", n.id)
+	config.OnFatal = func(err error) {
+		if !expected.Load() {
+			n.cluster.faults.Add(CE, "broker %d stopped by itself: %v", n.id, err)
+		}
 	}
-	broker, err := server.Open(context.Background(), hook.With(server.Config{
-		DataDir: dataDir, NodeID: int32(n.id), KafkaAddr: n.kafka(), RPCAddr: n.rpc(), HTTPAddr: "none", Join: join,
-		Settings: map[string]string{"offsets.topic.num.partitions": "2", "group.initial.rebalance.delay.ms": "0"},
-		Listen:   func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
-		Dial:     n.cluster.network.Dialer(n.host()),
-		Logger:   slog.New(slog.NewTextHandler(&n.logs, &slog.HandlerOptions{ReplaceAttr: brief})).With("node", n.id),
-		OnFatal: func(err error) {
-			if !expected.Load() {
-				n.cluster.faults.Add(CE, "broker %d stopped by itself: %v", n.id, err)
-			}
-		},
-	}, blocks))
+
+	blocks := hook.Of(&config)
+	blocks.FS = n.cluster.mount(n.Mount())
+	blocks.Timings = quick
+
+	broker, err := server.Open(context.Background(), config)
 	n.broker = broker
 	return err
 }
@@ -219,15 +198,12 @@ func (n *node) awaitReady() time.Time {
 // is stored. keep says how much unsynced data survives.
 func (n *node) freeze(keep crashfs.Keep) {
 	n.expected.Store(true)
-	n.disk.Crash(crashfs.CrashOptions{Keep: keep})
-	if keep != crashfs.KeepEverything {
-		n.boots++
-	}
+	n.CrashDisk(crashfs.CrashOptions{Keep: keep})
 }
 
 // reap stops what is left of a node whose disk is frozen.
 func (n *node) reap() {
-	n.cluster.network.Kill(n.host())
+	n.cluster.network.Kill(n.Host())
 	_ = n.broker.Kill() // it may report that its disk is gone
 	n.broker = nil
 }
@@ -238,7 +214,7 @@ func (n *node) stopGracefully() {
 		n.cluster.faults.Add(CE, "broker %d: graceful stop: %v", n.id, err)
 	}
 	n.expected.Store(true)
-	n.cluster.network.Kill(n.host())
+	n.cluster.network.Kill(n.Host())
 	n.broker = nil
 }
 
@@ -340,7 +316,7 @@ func (c *cluster) recovered() map[int32][]Replica {
 	c.t.Helper()
 	copies := map[*node]*crashfs.FS{}
 	for _, n := range c.nodes {
-		copies[n] = n.disk.Clone(c.seed)
+		copies[n] = n.Disk().Clone(c.seed)
 		must(c.t, replication.ReplayJournal(copies[n], dataDir, slog.New(slog.DiscardHandler)))
 	}
 	found := c.replicas(func(n *node) vfs.FS { return copies[n] })

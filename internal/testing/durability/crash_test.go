@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
+	"github.com/millrace/millrace/internal/testing/inmemory"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -45,7 +46,7 @@ type crashRun struct {
 }
 
 // newCrashRun starts everything.
-func newCrashRun(t *testing.T, seed int64, mount func(bootFS) vfs.FS) *crashRun {
+func newCrashRun(t *testing.T, seed int64, mount func(inmemory.Booted) vfs.FS) *crashRun {
 	t.Helper()
 	faults := NewFaults()
 	c := newCluster(t, seed, mount, faults)
@@ -156,7 +157,7 @@ func (r *crashRun) crashStarts(keep crashfs.Keep, n *node) {
 			n.freeze(keep)
 			close(hit)
 		})
-		armed := n.disk.Inject(crashfs.Fault{Op: crashfs.OpChange, Nth: 1 + r.rng.IntN(40), Do: freeze})
+		armed := n.Disk().Inject(crashfs.Fault{Op: crashfs.OpChange, Nth: 1 + r.rng.IntN(40), Do: freeze})
 		err := n.tryStart()
 		patience, cancel := context.WithTimeout(context.Background(), trapLimit)
 		select {
@@ -171,7 +172,7 @@ func (r *crashRun) crashStarts(keep crashfs.Keep, n *node) {
 			n.reap()
 		case errors.Is(err, crashfs.ErrCrashed):
 			n.broker = nil
-			r.network.Kill(n.host())
+			r.network.Kill(n.Host())
 		default:
 			r.faults.Add(CE, "broker %d does not start: %v", n.id, err)
 		}
@@ -187,9 +188,9 @@ func (r *crashRun) cutOff(victim *node, f fault) {
 		if other == victim {
 			continue
 		}
-		r.network.Drop(other.host(), victim.host())
+		r.network.Drop(other.Host(), victim.Host())
 		if !f.deaf {
-			r.network.Drop(victim.host(), other.host())
+			r.network.Drop(victim.Host(), other.Host())
 		}
 	}
 	r.resumed(since, f.name)
@@ -203,7 +204,7 @@ func (r *crashRun) cutOff(victim *node, f fault) {
 func (r *crashRun) resetClients() {
 	for range 50 {
 		timeutil.Sleep(context.Background(), time.Duration(1+r.rng.IntN(20))*time.Millisecond)
-		r.network.Reset("client", r.nodes[r.rng.IntN(len(r.nodes))].host())
+		r.network.Reset("client", r.nodes[r.rng.IntN(len(r.nodes))].Host())
 	}
 	r.resumed(time.Now(), "connections of clients reset")
 	r.check()
@@ -238,7 +239,7 @@ func (r *crashRun) strike(keep crashfs.Keep, nodes []*node) {
 		trap.Do, trap.After = nil, freeze
 		where = "after" + where[len("before"):]
 	}
-	armed := nodes[0].disk.Inject(trap)
+	armed := nodes[0].Disk().Inject(trap)
 	patience, cancel := context.WithTimeout(context.Background(), trapLimit)
 	select {
 	case <-hit:
@@ -262,7 +263,7 @@ func (r *crashRun) check() (onProbation []string) {
 	defer cancel()
 	ends, err := r.load.Ends(ctx)
 	must(r.t, err)
-	for partition, replicas := range r.replicas(func(n *node) vfs.FS { return n.disk.Mount() }) {
+	for partition, replicas := range r.replicas(func(n *node) vfs.FS { return n.Disk().Mount() }) {
 		replicas = slices.DeleteFunc(replicas, func(replica Replica) bool {
 			if !replica.Doubtful() {
 				return false
@@ -302,7 +303,7 @@ func (r *crashRun) finish() {
 	for _, i := range r.rng.Perm(len(r.nodes)) {
 		r.nodes[i].stopGracefully()
 	}
-	for partition, replicas := range r.replicas(func(n *node) vfs.FS { return n.disk.Mount() }) {
+	for partition, replicas := range r.replicas(func(n *node) vfs.FS { return n.Disk().Mount() }) {
 		// One whose probation has ended since was not waited for, and may still be behind.
 		replicas = slices.DeleteFunc(replicas, func(replica Replica) bool {
 			return slices.Contains(onProbation, replica.String())
@@ -324,16 +325,16 @@ func (r *crashRun) finish() {
 }
 
 // honest is a disk as it should be.
-func honest(fs bootFS) vfs.FS { return fs }
+func honest(fs inmemory.Booted) vfs.FS { return fs }
 
 // lyingFS acknowledges each sync of a segment file or the journal without performing it.
-type lyingFS struct{ bootFS }
+type lyingFS struct{ inmemory.Booted }
 
 // Create implements vfs.FS.
-func (l lyingFS) Create(name string) (vfs.File, error) { return lying(name)(l.bootFS.Create(name)) }
+func (l lyingFS) Create(name string) (vfs.File, error) { return lying(name)(l.Booted.Create(name)) }
 
 // Open implements vfs.FS.
-func (l lyingFS) Open(name string) (vfs.File, error) { return lying(name)(l.bootFS.Open(name)) }
+func (l lyingFS) Open(name string) (vfs.File, error) { return lying(name)(l.Booted.Open(name)) }
 
 func lying(name string) func(f vfs.File, err error) (vfs.File, error) {
 	return func(f vfs.File, err error) (vfs.File, error) {
@@ -352,7 +353,7 @@ func (lyingFile) Sync() error { return nil }
 // TestOracleSeesLyingDisks: a broker that acknowledges what is not on the disk is
 // found out by the first power cut. Without this, the other tests prove nothing.
 func TestOracleSeesLyingDisks(t *testing.T) {
-	r := newCrashRun(t, seedOf(t), func(fs bootFS) vfs.FS { return lyingFS{fs} })
+	r := newCrashRun(t, seedOf(t), func(fs inmemory.Booted) vfs.FS { return lyingFS{fs} })
 	timeutil.Sleep(t.Context(), 300*time.Millisecond)
 	for _, n := range r.nodes {
 		n.freeze(crashfs.KeepNothing)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs"
 )
 
 const testRun = 7
@@ -273,5 +272,3 @@ func ExampleFaults() {
 	// promises broken: NL broken 1 times:
 	//   node 2 lacks event 7
 }
-
-var _ vfs.FS = bootFS{}

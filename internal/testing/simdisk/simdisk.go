@@ -8,16 +8,6 @@ import (
 	"github.com/millrace/millrace/internal/testing/crashfs"
 )
 
-// Booted is a mounted disk with the boot ID of its machine.
-type Booted struct {
-	*crashfs.Mount
-	// Boot changes with each power loss.
-	Boot string
-}
-
-// BootID returns Boot. A broker asks its file system for it.
-func (b Booted) BootID() string { return b.Boot }
-
 // SlowSyncs makes every sync of a broker's segments and journal take d, until the returned function is
 // called. Other files are spared: a goroutine that waits for a sync.Mutex stops the virtual clock,
 // and both an index and the model of the metadata store hold one while they sync.

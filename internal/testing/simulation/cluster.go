@@ -17,8 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/durability/txnload"
-	"github.com/millrace/millrace/internal/testing/metamodel"
-	"github.com/millrace/millrace/internal/testing/simdisk"
+	"github.com/millrace/millrace/internal/testing/inmemory"
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
@@ -33,7 +32,7 @@ const (
 	// members is the replication factor. Every third cluster has one more node, so that replicas
 	// can move.
 	members = 3
-	dataDir = "/data"
+	dataDir = inmemory.DataDir
 	topic   = "events"
 	// flushInterval is how long after an append a replicated topic's logs are synced.
 	flushInterval = time.Second
@@ -66,10 +65,10 @@ type cluster struct {
 
 // node is a machine: its disk, and the process that runs on it, if any.
 type node struct {
+	*inmemory.Machine
 	cluster  *cluster
 	id       metadata.NodeID
-	alias    string // what kind of stranger it is, such as "copy"; empty for a member
-	disk     *crashfs.FS
+	alias    string      // what kind of stranger it is, such as "copy"; empty for a member
 	full     atomic.Bool // the disk is full, so a process may fail
 	lostData bool        // it has lost its disk, replica directories or votes in this run
 	setup    *setup      // nil except in a run with a mistake
@@ -80,7 +79,6 @@ type node struct {
 	process *process // the process that clients reach
 	running *process // the process that uses the disk, also while it starts and stops
 	logs    []*logBuffer
-	boots   int       // counts the machine's power losses
 	down    time.Time // the time of the last power loss
 }
 
@@ -122,11 +120,11 @@ func (l *logBuffer) String() string {
 	return l.b.String()
 }
 
-func (n *node) host() string { return fmt.Sprintf("%s%d", cmp.Or(n.alias, "broker"), n.id) }
-
-func (n *node) address() string { return n.host() + ":1" }
-
-func (n *node) kafkaAddress() string { return n.host() + ":9092" }
+// newNode returns a machine with a disk. Only a stranger has an alias.
+func (c *cluster) newNode(alias string, id metadata.NodeID, disk *crashfs.FS) *node {
+	host := fmt.Sprintf("%s%d", cmp.Or(alias, "broker"), id)
+	return &node{Machine: inmemory.NewMachine(c.network, host, disk), cluster: c, id: id, alias: alias}
+}
 
 // String names the node in traces.
 func (n *node) String() string { return fmt.Sprintf("%s %d", cmp.Or(n.alias, "node"), n.id) }
@@ -160,14 +158,14 @@ func newCluster(seed uint64, tr *trace, faults *durability.Faults) *cluster {
 		size++
 	}
 	for id := metadata.NodeID(1); id <= size; id++ {
-		c.nodes = append(c.nodes, &node{cluster: c, id: id, disk: crashfs.New(int64(seed)<<3 + int64(id))})
+		c.nodes = append(c.nodes, c.newNode("", id, crashfs.New(int64(seed)<<3+int64(id))))
 	}
 	return c
 }
 
 func (c *cluster) kafkaAddresses() (addresses []string) {
 	for _, n := range c.nodes {
-		addresses = append(addresses, n.kafkaAddress())
+		addresses = append(addresses, n.KafkaAddr())
 	}
 	return addresses
 }
@@ -214,7 +212,7 @@ func (n *node) start() error {
 
 // openHost starts a replication layer, and the group coordinators on top of it.
 func (n *node) openHost(p *process, config replication.Config) (err error) {
-	if config.Listener, err = n.cluster.network.Listen(n.address()); err != nil {
+	if config.Listener, err = n.cluster.network.Listen(n.RPCAddr()); err != nil {
 		return err
 	}
 	if p.host, err = replication.Open(context.Background(), config); err != nil {
@@ -229,19 +227,19 @@ func (n *node) mount(p *process) vfs.FS {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.running, n.logs = p, append(n.logs, p.log)
-	return simdisk.Booted{Mount: n.disk.Mount(), Boot: strconv.Itoa(n.boots)}
+	return n.Mount()
 }
 
 // config returns the configuration of a process.
 func (n *node) config(p *process, fsys vfs.FS) replication.Config {
 	var list []string
 	for _, peer := range n.cluster.nodes {
-		list = append(list, peer.address())
+		list = append(list, peer.RPCAddr())
 	}
 	return replication.Config{
 		FS: fsys, DataDir: dataDir, Node: n.id, Dial: n.dialer(p),
-		RPCAddress: n.address(), KafkaAddress: n.kafkaAddress(), Join: list,
-		MetaStores: func(fsys vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(fsys, dir) },
+		RPCAddress: n.RPCAddr(), KafkaAddress: n.KafkaAddr(), Join: list,
+		MetaStores: inmemory.OpenMetaStores,
 		Timings:    timings,
 		Cleaner:    func(*metadata.View) policies.Cleaner { return cleaner },
 		Policy:     policy,
@@ -264,7 +262,7 @@ func (n *node) config(p *process, fsys vfs.FS) replication.Config {
 // dialer returns a process's dial function. It fails once the process is dead, which the process's
 // goroutines may not have noticed yet.
 func (n *node) dialer(p *process) func(context.Context, string) (net.Conn, error) {
-	dial := n.cluster.network.Dialer(n.host())
+	dial := n.cluster.network.Dialer(n.Host())
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := dial(ctx, address)
 		if err == nil && p.dead.Load() {
@@ -285,7 +283,7 @@ func (n *node) crash(o crashfs.CrashOptions) {
 	if p == nil {
 		return
 	}
-	n.cluster.network.Kill(n.host())
+	n.cluster.network.Kill(n.Host())
 	n.crashDisk(o)
 	p.close()
 }
@@ -294,11 +292,10 @@ func (n *node) crash(o crashfs.CrashOptions) {
 func (n *node) crashDisk(o crashfs.CrashOptions) {
 	if o.Keep != crashfs.KeepEverything {
 		n.mu.Lock()
-		n.boots++
 		n.down = time.Now()
 		n.mu.Unlock()
 	}
-	n.disk.Crash(o)
+	n.CrashDisk(o)
 }
 
 // lastDown returns the time of the node's last power loss.
@@ -353,7 +350,7 @@ func (n *node) shutdown() error {
 	err := p.shutdown()
 	n.detach()
 	p.dead.Store(true)
-	n.cluster.network.Kill(n.host())
+	n.cluster.network.Kill(n.Host())
 	return err
 }
 

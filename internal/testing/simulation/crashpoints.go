@@ -45,7 +45,7 @@ func (m *nemesis) arm(n *node) (disarm func()) {
 	if f.Do = die; m.rng.IntN(2) == 0 {
 		when, f.Do, f.After = "after", nil, die
 	}
-	return n.disk.Inject(f).Remove
+	return n.Disk().Inject(f).Remove
 }
 
 // crashInIO ends the running process from within one of its own disk operations, and returns false
@@ -64,7 +64,7 @@ func (n *node) crashInIO(o crashfs.CrashOptions) bool {
 	}
 	n.process, n.running = nil, nil
 	n.mu.Unlock()
-	n.cluster.network.Kill(n.host())
+	n.cluster.network.Kill(n.Host())
 	n.crashDisk(o)
 	return true
 }

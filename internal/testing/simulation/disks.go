@@ -8,7 +8,7 @@ import (
 )
 
 // slowSyncs makes the syncs of a node take d, until the returned function is called.
-func (n *node) slowSyncs(d time.Duration) (remove func()) { return simdisk.SlowSyncs(n.disk, d) }
+func (n *node) slowSyncs(d time.Duration) (remove func()) { return simdisk.SlowSyncs(n.Disk(), d) }
 
 // slowDisk makes the syncs of one node slow, sometimes so slow that the disk counts as hung.
 func (m *nemesis) slowDisk() error {
@@ -43,7 +43,7 @@ func (m *nemesis) loseUnsyncedLeader() error {
 	ahead, behind := followers[0], followers[1]
 
 	m.trace.add("%s leads, syncs slowly and does not reach %s", leader, behind)
-	m.network.Drop(leader.host(), behind.host())
+	m.network.Drop(leader.Host(), behind.Host())
 	restoreDisk := leader.slowSyncs(400 * time.Millisecond)
 	m.sleep(100, 380)
 
@@ -67,13 +67,13 @@ func (m *nemesis) fullDisk() error {
 	free := int64(m.rng.IntN(64 << 10))
 	m.trace.add("%s has space for %d more bytes", n, free)
 	n.full.Store(true)
-	n.disk.SetFree(free)
+	n.Disk().SetFree(free)
 	m.load.burst.Store(true)
 	m.sleep(200, 4000)
 	if m.rng.IntN(3) == 0 {
 		m.end(n)
 	}
-	n.disk.SetFree(-1)
+	n.Disk().SetFree(-1)
 	n.full.Store(false)
 	m.trace.add("%s has space again", n)
 	if p := n.current(); p != nil && p.failed.Load() {

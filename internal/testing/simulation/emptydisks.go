@@ -118,6 +118,6 @@ func (o *operator) expectExit(n *node, text string) error {
 		return fmt.Errorf("%s stops without naming %s: %w", n, text, cause)
 	}
 	o.trace.add("%s does not serve: %v", n, cause)
-	o.network.Kill(n.host())
+	o.network.Kill(n.Host())
 	return nil
 }

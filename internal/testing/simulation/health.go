@@ -23,7 +23,7 @@ const noticeWithin = 30 * time.Second
 // respond has none.
 func (n *node) warnings() []tags.Warning {
 	dial := n.cluster.network.Dialer("client")
-	client, err := kgo.NewClient(kgo.SeedBrokers(n.kafkaAddress()),
+	client, err := kgo.NewClient(kgo.SeedBrokers(n.KafkaAddr()),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }))
 	if err != nil {
 		panic(err) // The options are constant.
@@ -132,7 +132,7 @@ func (noted identities) kept() error {
 		}
 
 		registered, ok := p.host.Meta().View().Broker(n.id)
-		if !ok || registered.Incarnation != incarnation || registered.RPCAddress != n.address() {
+		if !ok || registered.Incarnation != incarnation || registered.RPCAddress != n.RPCAddr() {
 			return fmt.Errorf("%s has lost its place in the metadata to %+v", n, registered)
 		}
 	}

@@ -85,7 +85,7 @@ func (m *nemesis) takeAway(n *node, names ...string) func() error {
 		for _, name := range names {
 			path := filepath.Join(dataDir, name)
 			m.trace.add("%s loses %s", n, path)
-			remove := func() error { return errors.Join(n.disk.RemoveAll(path), n.disk.SyncDir(filepath.Dir(path))) }
+			remove := func() error { return errors.Join(n.Disk().RemoveAll(path), n.Disk().SyncDir(filepath.Dir(path))) }
 			err := remove()
 			if errors.Is(err, crashfs.ErrCrashed) { // a crash point counts these calls too, and fires once
 				err = remove()
@@ -106,7 +106,7 @@ func (m *nemesis) rollBack(n *node) (take func() error, err error) {
 	m.disarm()
 	m.end(n)
 	n.crashing.Wait()
-	old := n.disk.Clone(m.rng.Int64())
+	old := n.Disk().Clone(m.rng.Int64())
 	m.trace.add("the disk of %s is copied", n)
 	m.heal()
 	if err := errors.Join(m.startAll(), m.ready(recovery)); err != nil {
@@ -115,7 +115,7 @@ func (m *nemesis) rollBack(n *node) (take func() error, err error) {
 	m.sleep(100, 5000)
 	return func() error {
 		m.trace.add("%s gets the old copy of its disk", n)
-		n.disk = old
+		n.SetDisk(old)
 		return nil
 	}, nil
 }

@@ -75,7 +75,7 @@ func newOperator(seed uint64, brokers int) *operator {
 	o := &operator{sim: s, nemesis: &nemesis{cluster: s.cluster, steps: crashes, rng: s.rng, count: s.steps}}
 
 	for id := metadata.NodeID(1); int(id) <= brokers; id++ {
-		o.nodes = append(o.nodes, &node{cluster: s.cluster, id: id, disk: o.emptyDisk()})
+		o.nodes = append(o.nodes, s.cluster.newNode("", id, o.emptyDisk()))
 	}
 	for _, n := range o.nodes {
 		n.setup = newSetup(o.nodes)

@@ -197,7 +197,7 @@ func (c *cluster) crashAll(o crashfs.CrashOptions) {
 	var stopped []*process
 	for _, n := range c.nodes {
 		stopped = append(stopped, n.detach())
-		c.network.Kill(n.host())
+		c.network.Kill(n.Host())
 	}
 	for _, n := range c.nodes {
 		n.crashDisk(o)
@@ -224,8 +224,8 @@ func (m *nemesis) isolate() error {
 	n := m.victim()
 	m.trace.add("%s is isolated", n)
 	for _, o := range m.others(n) {
-		m.network.Drop(n.host(), o.host())
-		m.network.Drop(o.host(), n.host())
+		m.network.Drop(n.Host(), o.Host())
+		m.network.Drop(o.Host(), n.Host())
 	}
 	m.sleep(100, 3000)
 	m.maybeHeal()
@@ -243,9 +243,9 @@ func (m *nemesis) oneWay() error {
 	m.trace.add("%s is cut off one way: %v, inward %v", n, to, inward)
 	for _, o := range to {
 		if inward {
-			m.network.Drop(o.host(), n.host())
+			m.network.Drop(o.Host(), n.Host())
 		} else {
-			m.network.Drop(n.host(), o.host())
+			m.network.Drop(n.Host(), o.Host())
 		}
 	}
 	m.sleep(100, 3000)
@@ -258,8 +258,8 @@ func (m *nemesis) cut() error {
 	n := m.victim()
 	o := m.others(n)[m.rng.IntN(2)]
 	m.trace.add("%s and %s refuse each other", n, o)
-	m.network.Cut(n.host(), o.host())
-	m.network.Cut(o.host(), n.host())
+	m.network.Cut(n.Host(), o.Host())
+	m.network.Cut(o.Host(), n.Host())
 	m.sleep(100, 3000)
 	m.maybeHeal()
 	return nil
@@ -270,7 +270,7 @@ func (m *nemesis) reset() error {
 		n := m.victim()
 		o := m.others(n)[m.rng.IntN(2)]
 		m.trace.add("connections of %s and %s are reset", n, o)
-		m.network.Reset(n.host(), o.host())
+		m.network.Reset(n.Host(), o.Host())
 		m.sleep(1, 200)
 	}
 	return nil
@@ -284,7 +284,7 @@ func (m *nemesis) jitter() error {
 	for range 20 {
 		for _, n := range m.nodes {
 			for _, o := range m.others(n) {
-				m.network.Delay(n.host(), o.host(), time.Duration(m.rng.IntN(most))*time.Millisecond)
+				m.network.Delay(n.Host(), o.Host(), time.Duration(m.rng.IntN(most))*time.Millisecond)
 			}
 		}
 		m.sleep(5, 100)
@@ -299,7 +299,7 @@ func (m *nemesis) flipBits() error {
 	o := m.others(n)[m.rng.IntN(2)]
 	m.trace.add("bits flip between %s and %s", n, o)
 	for range 3 {
-		m.network.Corrupt(n.host(), o.host())
+		m.network.Corrupt(n.Host(), o.Host())
 		m.sleep(10, 200)
 	}
 	m.maybeHeal()
@@ -316,8 +316,8 @@ func (m *nemesis) oldLeader() error {
 	m.trace.add("%s leads, hears nobody and is written to", n)
 	m.load.burst.Store(true)
 	for _, o := range m.others(n) {
-		m.network.Drop(n.host(), o.host())
-		m.network.Drop(o.host(), n.host())
+		m.network.Drop(n.Host(), o.Host())
+		m.network.Drop(o.Host(), n.Host())
 	}
 	m.sleep(20, 500)
 	m.trace.add("%s: the process is killed", n)
@@ -345,7 +345,7 @@ func (m *nemesis) heal() {
 func (c *cluster) latency() {
 	for _, n := range c.machines() {
 		for _, o := range c.machines() {
-			c.network.Delay(n.host(), o.host(), time.Millisecond)
+			c.network.Delay(n.Host(), o.Host(), time.Millisecond)
 		}
 	}
 }

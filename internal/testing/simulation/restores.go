@@ -12,9 +12,8 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/durability"
-	"github.com/millrace/millrace/internal/testing/metamodel"
+	"github.com/millrace/millrace/internal/testing/inmemory"
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/segment/vfs"
 )
 
 // A copy of a disk is noticed only if a surviving broker saw the start counter advance after it was
@@ -99,9 +98,8 @@ func (o *operator) restoreAllDisks() error {
 func (o *operator) acceptRestore() error {
 	o.trace.add("all nodes are stopped, and their disks accepted as one restore")
 	o.crashAll(crashfs.CrashOptions{Keep: crashfs.KeepEverything})
-	stores := func(fsys vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(fsys, dir) }
 	for _, n := range o.nodes {
-		if _, err := replication.AcceptRestore(n.disk.Mount(), dataDir, stores); err != nil {
+		if _, err := replication.AcceptRestore(n.Disk().Mount(), dataDir, inmemory.OpenMetaStores); err != nil {
 			return fmt.Errorf("accept the disk of %s: %w", n, err)
 		}
 	}
@@ -190,7 +188,8 @@ func (o *operator) restoreToBeforeGrowth() error {
 
 // addLeadingBroker lets a new node join, take over a replica of the partition, and lead it.
 func (o *operator) addLeadingBroker() (*node, error) {
-	added := &node{cluster: o.cluster, id: members + 1, disk: o.emptyDisk(), setup: newSetup(o.nodes)}
+	added := o.newNode("", members+1, o.emptyDisk())
+	added.setup = newSetup(o.nodes)
 	replicas := o.shuffled()
 	replicas[0] = added
 
@@ -249,7 +248,7 @@ func (o *operator) rescue(keeper *node) error {
 // resetNode runs debug reset-node on a stopped node.
 func (o *operator) resetNode(n *node) error {
 	o.trace.add("%s is reset", n)
-	reset, err := replication.PlanNodeReset(n.disk.Mount(), dataDir, n.id)
+	reset, err := replication.PlanNodeReset(n.Disk().Mount(), dataDir, n.id)
 	if err != nil {
 		return err
 	}

@@ -439,7 +439,7 @@ func (s *simulation) replicas() ([][]durability.Replica, error) {
 		if !slices.ContainsFunc(s.holders, func(holders []*node) bool { return slices.Contains(holders, n) }) {
 			continue
 		}
-		disk := n.disk.Clone(0) // so that the node replays its journal too
+		disk := n.Disk().Clone(0) // so that the node replays its journal too
 		if err := replication.ReplayJournal(disk, dataDir, slog.New(slog.DiscardHandler)); err != nil {
 			return nil, err
 		}
@@ -495,7 +495,7 @@ func (s *simulation) stop() {
 func (s *simulation) stopNodes() {
 	for _, n := range s.cluster.machines() {
 		if p := n.detach(); p != nil {
-			s.cluster.network.Kill(n.host())
+			s.cluster.network.Kill(n.Host())
 			p.close()
 		}
 		n.crashing.Wait()

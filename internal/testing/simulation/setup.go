@@ -3,7 +3,6 @@ package simulation
 import (
 	"context"
 	"maps"
-	"net"
 	"slices"
 	"sync/atomic"
 	"testing/synctest"
@@ -39,7 +38,7 @@ func newSetup(nodes []*node) *setup {
 // rpcAddresses returns the --join list that names these nodes.
 func rpcAddresses(nodes []*node) (addresses []string) {
 	for _, n := range nodes {
-		addresses = append(addresses, n.address())
+		addresses = append(addresses, n.RPCAddr())
 	}
 	return addresses
 }
@@ -59,20 +58,22 @@ func (n *node) openAsSetUp(p *process, config replication.Config) (err error) {
 		config.Timings = replication.Timings{}
 	}
 
-	p.broker, err = server.Open(context.Background(), hook.With(server.Config{
-		DataDir: dataDir, NodeID: int32(n.id), KafkaAddr: config.KafkaAddress, RPCAddr: config.RPCAddress, HTTPAddr: "none",
-		Join: n.setup.join, Settings: maps.Clone(n.setup.settings),
-		Dial: config.Dial, Logger: p.logger,
-		Listen: func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
-	}, hook.Blocks{
-		FS: config.FS, MetaStores: config.MetaStores, Timings: config.Timings,
-		OpenHost: func(ctx context.Context, given replication.Config) (_ *replication.Host, err error) {
-			given.WallClock = n.setup.wallClock
-			given.Fatal = func(err error) { n.exit(p, err) }
-			p.host, err = replication.Open(ctx, given)
-			return p.host, err
-		},
-	}))
+	whole := n.Config(int32(n.id), n.setup.join)
+	whole.Settings = maps.Clone(n.setup.settings)
+	whole.Dial = config.Dial
+	whole.Logger = p.logger
+
+	blocks := hook.Of(&whole)
+	blocks.FS = config.FS
+	blocks.Timings = config.Timings
+	blocks.OpenHost = func(ctx context.Context, given replication.Config) (_ *replication.Host, err error) {
+		given.WallClock = n.setup.wallClock
+		given.Fatal = func(err error) { n.exit(p, err) }
+		p.host, err = replication.Open(ctx, given)
+		return p.host, err
+	}
+
+	p.broker, err = server.Open(context.Background(), whole)
 	return err
 }
 
@@ -93,7 +94,7 @@ func (n *node) exit(p *process, err error) {
 // readDisk returns a copy of all that is on a node's disk. The node may be running.
 func (o *operator) readDisk(n *node) *crashfs.FS {
 	synctest.Wait() // Clone must not race with a call to the disk.
-	return n.disk.Clone(o.rng.Int64())
+	return n.Disk().Clone(o.rng.Int64())
 }
 
 // snapshot copies a node's disk as a snapshot of its volume does, which may lack unsynced data.
@@ -109,19 +110,16 @@ func (o *operator) swapDisk(n *node, disk *crashfs.FS, what string) (previous *c
 	o.trace.add("%s gets %s", n, what)
 	n.crashing.Wait()
 
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.boots++ // The page cache holds nothing of this disk.
-	previous, n.disk = n.disk, disk
+	previous = n.Disk()
+	n.SetDisk(disk)
+	n.Reboot() // The page cache holds nothing of this disk.
 	return previous
 }
 
 // addStranger adds a machine that has the node id of an original, and other addresses. The caller
 // sets it up.
 func (o *operator) addStranger(alias string, original *node, disk *crashfs.FS) *node {
-	const otherBoots = 1000 // No member counts that far, so the two machines never share a boot id.
-
-	stranger := &node{cluster: o.cluster, id: original.id, alias: alias, disk: disk, boots: otherBoots}
+	stranger := o.newNode(alias, original.id, disk)
 	o.strangers = append(o.strangers, stranger)
 	o.latency()
 	return stranger

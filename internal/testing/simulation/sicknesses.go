@@ -134,7 +134,7 @@ func (o *operator) measure() (latency.Medians, error) {
 	var seeds []string
 	for _, n := range o.nodes {
 		if n.current() != nil {
-			seeds = append(seeds, n.kafkaAddress())
+			seeds = append(seeds, n.KafkaAddr())
 		}
 	}
 
@@ -152,8 +152,8 @@ func (o *operator) slowDown(n *node) (cure func(), err error) {
 func (o *operator) narrowLinks(n *node) (cure func(), err error) {
 	const mtu = 1500
 	for _, other := range o.others(n) {
-		o.network.DropLarge(n.host(), other.host(), mtu)
-		o.network.DropLarge(other.host(), n.host(), mtu)
+		o.network.DropLarge(n.Host(), other.Host(), mtu)
+		o.network.DropLarge(other.Host(), n.Host(), mtu)
 	}
 	return nil, nil
 }
@@ -162,7 +162,7 @@ func (o *operator) breakLink(n *node) (cure func(), err error) {
 	others := o.others(n)
 	other := others[o.rng.IntN(len(others))]
 	o.trace.add("it does not reach %s", other)
-	o.network.Drop(n.host(), other.host())
+	o.network.Drop(n.Host(), other.Host())
 	return nil, nil
 }
 

@@ -70,7 +70,7 @@ func (o *operator) startCopiedCluster() error {
 	copies := o.copyDisks(members - 1)
 	for _, n := range copies {
 		for _, original := range o.nodes {
-			o.network.Cut(n.host(), original.host())
+			o.network.Cut(n.Host(), original.Host())
 		}
 	}
 
@@ -114,7 +114,7 @@ func (o *operator) reuseNodeID() error {
 		return err
 	}
 
-	if err := o.awaitWarning(o.nodes, newcomer.address()); err != nil {
+	if err := o.awaitWarning(o.nodes, newcomer.RPCAddr()); err != nil {
 		return err
 	}
 	if err := o.restartBesideStrangers(owner, originals); err != nil {

@@ -3,7 +3,6 @@ package simulation
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -25,27 +24,26 @@ func transactional(seed uint64) bool { return seed%11 >= 8 }
 
 // openBroker starts a whole broker around the replication layer that config describes.
 func (n *node) openBroker(p *process, config replication.Config) (err error) {
-	p.broker, err = server.Open(n.cluster.withArchive(hook.With(server.Config{
-		DataDir: dataDir, NodeID: int32(n.id), KafkaAddr: config.KafkaAddress, RPCAddr: config.RPCAddress, HTTPAddr: "none",
-		Join: config.Join, Logger: p.logger,
-		Settings: map[string]string{
-			"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
-			queueload.MinLockKey: fmt.Sprint(queueLock.Milliseconds()),
-		},
-		Listen: func(_, address string) (net.Listener, error) { return n.cluster.network.Listen(address) },
-	}, hook.Blocks{
-		OpenHost: func(ctx context.Context, given replication.Config) (_ *replication.Host, err error) {
-			config.Listener = given.Listener
-			if n.cluster.keyed { // compaction and the balancer wait for the key indexes
-				config.Archive, config.LoadingOn = given.Archive, given.LoadingOn
-			}
-			if n.cluster.store != nil {
-				config.Archive, config.RetentionInterval = given.Archive, 300*time.Millisecond
-			}
-			p.host, err = replication.Open(ctx, config)
-			return p.host, err
-		},
-	})))
+	whole := n.Config(int32(n.id), config.Join)
+	whole.Logger = p.logger
+	whole.Settings = map[string]string{
+		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
+		queueload.MinLockKey: fmt.Sprint(queueLock.Milliseconds()),
+	}
+
+	openHost := func(ctx context.Context, given replication.Config) (_ *replication.Host, err error) {
+		config.Listener = given.Listener
+		if n.cluster.keyed { // compaction and the balancer wait for the key indexes
+			config.Archive, config.LoadingOn = given.Archive, given.LoadingOn
+		}
+		if n.cluster.store != nil {
+			config.Archive, config.RetentionInterval = given.Archive, 300*time.Millisecond
+		}
+		p.host, err = replication.Open(ctx, config)
+		return p.host, err
+	}
+
+	p.broker, err = server.Open(n.cluster.withArchive(hook.With(whole, hook.Blocks{OpenHost: openHost})))
 	return err
 }
 

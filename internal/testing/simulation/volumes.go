@@ -39,7 +39,7 @@ func (o *operator) shrinkVolumes() error {
 
 	o.trace.add("each volume has %d bytes free, and %s has %v", smallVolume, bulkTopic, configs)
 	for _, n := range o.nodes {
-		n.disk.SetFree(smallVolume)
+		n.Disk().SetFree(smallVolume)
 	}
 
 	nodes := o.shuffled()

@@ -1,14 +1,13 @@
 package virtual
 
 import (
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/internal/testing/metamodel"
+	"github.com/millrace/millrace/internal/testing/inmemory"
 	"github.com/millrace/millrace/internal/testing/simdisk"
 	"github.com/millrace/millrace/internal/testing/stories/stage"
 	"github.com/millrace/millrace/replication"
@@ -17,19 +16,16 @@ import (
 
 // A disk is the volume of one machine. It is safe for concurrent use.
 type disk struct {
-	owners owners
+	machine *inmemory.Machine
+	owners  owners
 
 	mu    sync.Mutex
-	fs    *crashfs.FS
-	boots int // counts the times that the page cache was lost
 	state stage.Disk
-	// removeSlowness ends the slow syncs of fs. It is nil while there are none.
+	// removeSlowness ends the slow syncs of the disk. It is nil while there are none.
 	removeSlowness func()
 	// copied has the files of the last copy of the data directory, by path.
 	copied map[string][]byte
 }
-
-func newDisk(id int) *disk { return &disk{fs: crashfs.New(int64(id))} }
 
 // SetDisk implements [stage.Stage].
 func (s *Stage) SetDisk(id int, state stage.Disk) error {
@@ -54,8 +50,8 @@ func (s *Stage) Wipe(id int) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	d.boots++
-	d.fs = crashfs.New(int64(id))
+	d.machine.SetDisk(crashfs.New(int64(id)))
+	d.machine.Reboot()
 	d.applyState()
 	return nil
 }
@@ -67,41 +63,19 @@ func (d *disk) applyState() {
 		d.removeSlowness = nil
 	}
 	if d.state.SyncTime > 0 {
-		d.removeSlowness = simdisk.SlowSyncs(d.fs, d.state.SyncTime)
+		d.removeSlowness = simdisk.SlowSyncs(d.files(), d.state.SyncTime)
 	}
 
 	const noLimit = -1
 	if d.state.Full {
-		d.fs.SetFree(0)
+		d.files().SetFree(0)
 	} else {
-		d.fs.SetFree(noLimit)
+		d.files().SetFree(noLimit)
 	}
 }
 
 // files returns the file system as root sees it.
-func (d *disk) files() *crashfs.FS {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.fs
-}
-
-// mount returns the file system as a broker sees it, until the next crash.
-func (d *disk) mount() vfs.FS {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return userFS{simdisk.Booted{Mount: d.fs.Mount(), Boot: strconv.Itoa(d.boots)}, &d.owners}
-}
-
-// crash ends all mounts, and keeps so much of what was not synced.
-func (d *disk) crash(keep crashfs.Keep) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	if keep != crashfs.KeepEverything {
-		d.boots++
-	}
-	d.fs.Crash(crashfs.CrashOptions{Keep: keep})
-}
+func (d *disk) files() *crashfs.FS { return d.machine.Disk() }
 
 // awaitSync waits for as long as a sync takes.
 func (d *disk) awaitSync() {
@@ -114,7 +88,7 @@ func (d *disk) awaitSync() {
 
 // openMetaStores opens the model of the metadata's stores on this disk.
 func (d *disk) openMetaStores(fsys vfs.FS, dir string) (replication.MetaStores, error) {
-	stores, err := metamodel.Open(fsys, dir)
+	stores, err := inmemory.OpenMetaStores(fsys, dir)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/millrace/millrace/internal/testing/simdisk"
+	"github.com/millrace/millrace/internal/testing/inmemory"
 	"github.com/millrace/millrace/internal/testing/stories/story"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -66,7 +66,7 @@ func (s *Stage) SetRootOwned(id int, part story.Part) error {
 
 // userFS is a file system as a user other than root sees it.
 type userFS struct {
-	simdisk.Booted
+	inmemory.Booted
 	owners *owners
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/crashfs"
+	"github.com/millrace/millrace/internal/testing/inmemory"
 	"github.com/millrace/millrace/internal/testing/stories/stage"
 	"github.com/millrace/millrace/internal/testing/transporttest"
 	"github.com/millrace/millrace/replication"
@@ -22,6 +23,7 @@ import (
 // A machine is a disk, a clock, and the broker that runs on them, if one does. Only one goroutine at
 // a time starts or stops that.
 type machine struct {
+	*inmemory.Machine
 	stage *Stage
 	id    int
 	disk  *disk
@@ -46,7 +48,8 @@ type process struct {
 }
 
 func newMachine(s *Stage, id int) *machine {
-	return &machine{stage: s, id: id, disk: newDisk(id)}
+	m := inmemory.NewMachine(s.network, hostOf(id), crashfs.New(int64(id)))
+	return &machine{Machine: m, stage: s, id: id, disk: &disk{machine: m}}
 }
 
 // Start implements [stage.Stage].
@@ -133,8 +136,8 @@ func (m *machine) exit(p *process, err error) {
 	}
 
 	p.lastWords.Store(&err)
-	m.stage.network.Kill(hostOf(m.id))
-	m.disk.crash(crashfs.KeepEverything)
+	m.stage.network.Kill(m.Host())
+	m.CrashDisk(crashfs.CrashOptions{Keep: crashfs.KeepEverything})
 	p.signal()
 }
 
@@ -148,12 +151,12 @@ func (m *machine) stop(how stage.Ending) {
 	switch how {
 	case stage.Kill:
 		p.dead.Store(true)
-		m.stage.network.Kill(hostOf(m.id))
-		m.disk.crash(crashfs.KeepEverything)
+		m.stage.network.Kill(m.Host())
+		m.CrashDisk(crashfs.CrashOptions{Keep: crashfs.KeepEverything})
 	case stage.PowerCut:
 		// No kernel is left to reset the connections.
 		p.dead.Store(true)
-		m.disk.crash(crashfs.KeepRandom)
+		m.CrashDisk(crashfs.CrashOptions{Keep: crashfs.KeepRandom})
 	}
 
 	p.signal()
@@ -162,28 +165,28 @@ func (m *machine) stop(how stage.Ending) {
 
 // config returns the configuration of a real broker, on this machine's disk, network and clock.
 func (m *machine) config(p *process, b stage.Broker) server.Config {
-	addresses := m.stage.Addresses(m.id)
+	config := m.Config(int32(b.ID), b.Join)
+	config.Rack = b.Rack
+	config.Settings = maps.Clone(b.Settings)
+	config.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(m.stage.logs, &p.log), nil))
+
 	network := m.stage.network
+	config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+		if p.dead.Load() {
+			return nil, fmt.Errorf("broker %d has ended", m.id)
+		}
+		return network.Dial(ctx, m.Host(), address)
+	}
+	config.Listen = func(_, address string) (net.Listener, error) {
+		if address == m.KafkaAddr() {
+			return &reservation{network: network, address: address}, nil
+		}
+		return network.Listen(address)
+	}
 
-	return hook.With(server.Config{
-		DataDir: dataDir, NodeID: int32(b.ID), Rack: b.Rack, Join: b.Join, Settings: maps.Clone(b.Settings),
-		KafkaAddr: addresses.Kafka, RPCAddr: addresses.RPC, HTTPAddr: "none",
-		Logger: slog.New(slog.NewTextHandler(io.MultiWriter(m.stage.logs, &p.log), nil)),
-
-		Dial: func(ctx context.Context, address string) (net.Conn, error) {
-			if p.dead.Load() {
-				return nil, fmt.Errorf("broker %d has ended", m.id)
-			}
-			return network.Dial(ctx, hostOf(m.id), address)
-		},
-		Listen: func(_, address string) (net.Listener, error) {
-			if address == addresses.Kafka {
-				return &reservation{network: network, address: address}, nil
-			}
-			return network.Listen(address)
-		},
-	}, hook.Blocks{
-		FS: m.disk.mount(), MetaStores: m.disk.openMetaStores,
+	return hook.With(config, hook.Blocks{
+		FS:         userFS{m.Mount(), &m.disk.owners},
+		MetaStores: m.disk.openMetaStores,
 		OpenHost: func(ctx context.Context, config replication.Config) (*replication.Host, error) {
 			config.WallClock = m.wallClock
 			config.ClockPause = ClockPause

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/commandline"
+	"github.com/millrace/millrace/internal/testing/inmemory"
 	"github.com/millrace/millrace/internal/testing/stories/clients"
 	"github.com/millrace/millrace/internal/testing/stories/stage"
 	"github.com/millrace/millrace/internal/testing/stories/story"
@@ -32,7 +33,7 @@ import (
 )
 
 const (
-	dataDir = "/data"
+	dataDir = inmemory.DataDir
 	// latency is the delay of a sound link. Without any, a client that retries at once would keep
 	// virtual time from advancing.
 	latency = 200 * time.Microsecond
@@ -112,7 +113,8 @@ func (s *Stage) allMachines() []*machine {
 
 // Addresses implements [stage.Stage].
 func (s *Stage) Addresses(id int) stage.Addresses {
-	return stage.Addresses{Kafka: hostOf(id) + ":9092", RPC: hostOf(id) + ":33145", DataDir: dataDir, TwinRPC: hostOf(firstTwin+id) + ":33145"}
+	m := s.machine(id)
+	return stage.Addresses{Kafka: m.KafkaAddr(), RPC: m.RPCAddr(), DataDir: dataDir, TwinRPC: hostOf(firstTwin+id) + ":33145"}
 }
 
 // refusalTime is how long a dial takes that fails at once.
