@@ -48,6 +48,9 @@ func (m *MetaGroup) RestartReason() string { return m.inner().Guard().RestartRea
 // Waiting says what keeps this node from being a member, empty if nothing does.
 func (m *MetaGroup) Waiting() string { return m.inner().Waiting() }
 
+// BelowFloor says why this node waits for its cluster's level, and what the operator can do, or returns "".
+func (m *MetaGroup) BelowFloor() string { return m.inner().BelowFloor() }
+
 // Watch makes a non-blocking send on ch whenever the view changes.
 func (m *MetaGroup) Watch(ch chan<- struct{}) (cancel func()) { return m.inner().Watch(ch) }
 

@@ -50,6 +50,9 @@ type Config struct {
 	Join []string
 	// FoundWithout is the RPC address of a bootstrap broker that will never join.
 	FoundWithout string
+	// UpgradeWithout are the ids of brokers that are gone for good. A cluster whose level is too low for this
+	// version is finalized without them, and they keep their replicas. Give it to all brokers that run.
+	UpgradeWithout []int32
 	// Alone lets a single broker serve although another cluster dials RPCAddr for its own broker with
 	// this NodeID. Without it the broker stops then, since it is probably that broker on a new disk.
 	Alone bool
@@ -208,7 +211,7 @@ func (c *Config) validate() (*configs.Broker, error) {
 		faults = append(faults, fmt.Errorf("memory %d: want a number of bytes, or 0 for no limit", c.Memory))
 	}
 	faults = append(faults, c.addressFaults()...)
-	faults = append(faults, c.checkExpectCluster())
+	faults = append(faults, c.checkExpectCluster(), c.checkVersion(), c.checkUpgradeWithout())
 	if !slices.Contains([]string{"", "off", "optional", "required"}, c.RPCTLS) {
 		faults = append(faults, fmt.Errorf("--rpc-tls %q: want off, optional or required", c.RPCTLS))
 	}

@@ -49,6 +49,9 @@ func (b *Broker) waitingFor() string {
 	if leader, known := meta.Leader(); !known || !b.host.Up(leader) {
 		return "the metadata group has no leader; it needs a majority of the brokers"
 	}
+	if text := meta.BelowFloor(); text != "" {
+		return text
+	}
 	here := func(r metadata.Replica) bool { return r.Node == b.host.Node() }
 	first, count := "", 0
 	for topic := range view.Topics() {

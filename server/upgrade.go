@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -10,6 +11,36 @@ import (
 // finalizeRetry is the pause after the leader has rejected a finalization, as it does while a
 // broker is away.
 const finalizeRetry = time.Second
+
+// checkVersion rejects a version that names its levels, and lacks the one from which a broker serves.
+func (c *Config) checkVersion() error {
+	release, highest := metadata.SplitVersion(c.Version)
+	if release != c.Version && highest < metadata.MinLevel {
+		return fmt.Errorf("version %q: a broker serves only from cluster level %d on", c.Version, metadata.MinLevel)
+	}
+	return nil
+}
+
+// checkUpgradeWithout rejects the ids that cannot be those of another broker.
+func (c *Config) checkUpgradeWithout() error {
+	for _, node := range c.UpgradeWithout {
+		switch {
+		case node < 0:
+			return fmt.Errorf("--upgrade-without %d: want the id of a broker, 0 or more", node)
+		case node == c.NodeID:
+			return fmt.Errorf("--upgrade-without %d names this broker: remove the flag, since the broker is not gone", node)
+		}
+	}
+	return nil
+}
+
+// goneBrokers returns Config.UpgradeWithout as the replication layer takes it.
+func (c *Config) goneBrokers() (nodes []metadata.NodeID) {
+	for _, node := range c.UpgradeWithout {
+		nodes = append(nodes, metadata.NodeID(node))
+	}
+	return nodes
+}
 
 // finalizeUpgrades implements [Config.FinalizeUpgrades]. It runs until ctx ends.
 func (b *Broker) finalizeUpgrades(ctx context.Context) {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,6 +39,19 @@ func TestFinalizeUpgrades(t *testing.T) {
 		case <-changed:
 		case <-ctx.Done():
 			t.Fatal("the upgrade was not finalized")
+		}
+	}
+}
+
+func TestBadValuesForTheFloorAreRejected(t *testing.T) {
+	for want, config := range map[string]Config{
+		"--upgrade-without 2 names this broker": {NodeID: 2, UpgradeWithout: []int32{3, 2}},
+		"--upgrade-without -1: want the id":     {NodeID: 2, UpgradeWithout: []int32{-1}},
+		"serves only from cluster level":        {Version: metadata.JoinVersion("old", metadata.MinLevel-1)},
+	} {
+		config = config.withDefaults()
+		if _, err := config.validate(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 }

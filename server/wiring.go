@@ -46,6 +46,7 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 		DiskReserve:                settings.Number("millrace.disk.reserve"),
 		CacheBytes:                 settings.Budgets().Cache,
 		PeerMemory:                 settings.Budgets().Peer,
+		UpgradeWithout:             c.goneBrokers(),
 		MendOwnFiles:               true,
 		Faults:                     b.faults,
 		Observer:                   b.meters,
@@ -192,6 +193,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) monito
 		ReaderWaits: b.readers.Waits, Now: b.host.Clock().Now,
 		Producers:     b.host.ProducerUsage,
 		RestartReason: b.host.Meta().RestartReason,
+		BelowFloor:    b.host.Meta().BelowFloor,
 		MinInSync: func(t *metadata.Topic, needed int) int {
 			return configs.EffectiveMinInSync(live.Topic(t).MinInSync, needed)
 		},

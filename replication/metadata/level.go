@@ -61,6 +61,8 @@ const (
 	// MinLevel is the lowest level at which a broker serves: that of the previous release. Below it, a
 	// broker only takes part in the metadata's group, until the cluster has finalized to it.
 	MinLevel Level = 10
+	// MinRelease is the first release that supports [MinLevel], for messages.
+	MinRelease = "0.6.0"
 	// NewestLevel is the highest level that this build supports.
 	NewestLevel Level = 11
 )

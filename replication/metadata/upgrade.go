@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -37,9 +38,11 @@ func (s *SetLevel) apply(d *draft) Result {
 		return levelFalls(s.Level, d.TargetLevel())
 	}
 
-	// The bootstrap sets the first level before any topic exists.
+	// The bootstrap sets the first level before any topic exists. Several founders begin at the
+	// floor, and raise that level once all have joined.
 	isFounding := d.TargetLevel() == BaseLevel && d.TopicCount() == 0
-	if isFounding && s.Level >= HealthLevel {
+	isRaisedByFounders := d.founders > 0 && s.Level >= SafeDefaultsLevel
+	if isFounding && s.Level >= HealthLevel || isRaisedByFounders {
 		d.firstLevel = s.Level
 	}
 
@@ -104,8 +107,9 @@ func (v *View) Confirmed(b *Broker) bool {
 
 // CheckUpgrade returns a *[Refusal] unless the cluster can be finalized at a level: [InvalidLevel]
 // if that is below the target or some broker lacks it, and [BrokerAway] if up is false for some
-// broker. The target level itself always passes, so that finalizing can be repeated.
-func (v *View) CheckUpgrade(level Level, up func(*Broker) bool) error {
+// broker. The target level itself always passes, so that finalizing can be repeated. The brokers in
+// without are not checked.
+func (v *View) CheckUpgrade(level Level, up func(*Broker) bool, without ...NodeID) error {
 	switch {
 	case level < v.TargetLevel():
 		return levelFalls(level, v.TargetLevel()).Err()
@@ -117,6 +121,9 @@ func (v *View) CheckUpgrade(level Level, up func(*Broker) bool) error {
 	}
 	var old, away []NodeID
 	for b := range v.Brokers() {
+		if slices.Contains(without, b.Node) {
+			continue
+		}
 		if _, highest := SplitVersion(b.Version); highest < level {
 			old = append(old, b.Node)
 		} else if !up(b) {

@@ -44,11 +44,11 @@ type Config struct {
 	// of RPCAddress and KafkaAddress. self is the address of Join at which the node has reached
 	// itself; while it is empty, Advertise is called after each round of hellos.
 	Advertise func(ctx context.Context, self string) (rpc, kafka string)
-	// Listeners returns the listeners that the broker publishes as soon as the cluster's level allows.
+	// Listeners returns the listeners that the broker publishes.
 	// It is called whenever the metadata changes and must not block. If nil, there are none.
 	Listeners func() []metadata.Listener
-	// Defaults returns this broker's values of the settings that delete data, which it publishes as
-	// soon as the cluster's level allows. They may depend on those that the view has. May be nil.
+	// Defaults returns this broker's values of the settings that delete data, which it publishes.
+	// They may depend on those that the view has. May be nil.
 	Defaults func(*metadata.View) map[string]string
 	// BootstrapSwitches are the security switches of a cluster that this node bootstraps.
 	BootstrapSwitches metadata.Switches
@@ -61,6 +61,8 @@ type Config struct {
 	Join []string
 	// FoundWithout is an address of Join that bootstrap does not wait for.
 	FoundWithout string
+	// UpgradeWithout are brokers that are gone for good, and do not keep the cluster below metadata.MinLevel.
+	UpgradeWithout []metadata.NodeID
 	// Alone lets a single node serve although another cluster dials it as its own member. Without it,
 	// such a node stops, and each of its starts listens for 300 ms first.
 	Alone bool

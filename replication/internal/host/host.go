@@ -58,11 +58,23 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	h.checkpointer.Opened = h.Reconciler.Loaded()
 	h.Mux.Handle(transport.MethodReplicaState, h.States.Handler(h.context))
 
+	h.Start(h.Detector.Run, func(ctx context.Context) { h.Leaders.Run(ctx, h.Meta) }, h.watchDataDir)
+	h.Start(h.startAtFloor)
+	return h, nil
+}
+
+// startAtFloor starts all loops that the metadata group does not need, once the cluster has the level
+// that they assume. Until then the node opens no replica.
+func (h *Host) startAtFloor(ctx context.Context) {
+	if h.Meta.AwaitFloor(ctx) != nil {
+		return
+	}
+
+	config := &h.config
 	h.Start(h.runMonitor)
 	if config.Responses != nil {
 		h.Start(h.Directory.Run)
 	}
-	h.Start(h.Detector.Run, func(ctx context.Context) { h.Leaders.Run(ctx, h.Meta) })
 	if config.CopyRates != nil {
 		h.Start(h.followCopyRates)
 	}
@@ -70,7 +82,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	h.Start(
 		func(ctx context.Context) { h.flusher.Run(ctx.Done(), h.Replacer.SyncFailed) },
 		func(ctx context.Context) { h.checkpointer.Run(ctx.Done(), h.Replacer.SyncFailed) },
-		h.closeIdleFiles, h.watchDataDir, h.journal.Run, h.busyHint().Run,
+		h.closeIdleFiles, h.journal.Run, h.busyHint().Run,
 	)
 	h.Start(h.Repair.Run, h.Mover.Run, h.Rebalancer.Run, h.Retention.Run, h.Cleaner.Run)
 	if config.MendOwnFiles {
@@ -79,7 +91,6 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	if config.DiskReserve != 0 {
 		h.Start(h.SpaceMonitor.Run)
 	}
-	return h, nil
 }
 
 // Start runs each loop on its own goroutine until the host closes.

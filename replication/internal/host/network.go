@@ -96,7 +96,7 @@ func (h *Host) openNetwork(ctx context.Context) (err error) {
 	})
 	h.Meta, err = metagroup.Open(ctx, metagroup.Config{
 		FS: c.FS, Dir: h.Node.Path(datadir.MetadataName), Node: h.Node, Mux: h.Mux, Router: h.Router,
-		Stores: c.MetaStores, Join: c.Join, FoundWithout: c.FoundWithout, RPCAddress: c.RPCAddress,
+		Stores: c.MetaStores, Join: c.Join, FoundWithout: c.FoundWithout, UpgradeWithout: c.UpgradeWithout, RPCAddress: c.RPCAddress,
 		KafkaAddress: c.KafkaAddress, Advertise: c.Advertise, Rack: c.Rack, Version: c.Version, Timings: c.Timings,
 		Alone: c.Alone, Written: h.disk.TakeWritten, Gone: h.Health.Gone, Rank: h.Ranking.ForMetadata, SyncTime: h.Health.SyncTime,
 		Listeners: c.Listeners, Defaults: c.Defaults, BootstrapSwitches: c.BootstrapSwitches, ExpectCluster: c.ExpectCluster,

@@ -11,13 +11,9 @@ import (
 )
 
 // AwaitApplied returns when every connected broker has applied an index of the log, or after
-// timing.MajorityCall. A broker that is cut off goes by what it knew last, so there is no error. Below
-// metadata.SecurityLevel it returns at once.
+// timing.MajorityCall. A broker that is cut off goes by what it knew last, so there is no error.
 func (m *Group) AwaitApplied(ctx context.Context, index uint64) {
 	view := m.View()
-	if view.Level() < metadata.SecurityLevel {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, timing.MajorityCall)
 	defer cancel()
 	body := binary.BigEndian.AppendUint64(nil, index)
@@ -34,7 +30,7 @@ func (m *Group) AwaitApplied(ctx context.Context, index uint64) {
 }
 
 // SharesView reports whether another node confirms, before ctx ends, that it has applied all of this
-// node's current view. It needs metadata.SecurityLevel.
+// node's current view.
 func (m *Group) SharesView(ctx context.Context, node metadata.NodeID) bool {
 	body := binary.BigEndian.AppendUint64(nil, m.View().Index())
 	_, err := m.config.Mux.Call(ctx, node, transport.Control, transport.MethodApplied, body)

@@ -35,7 +35,7 @@ func (m *Group) applyChange(ctx context.Context, sender transport.Peer, command 
 	case *metadata.RegisterBroker:
 		result, err = m.admit(ctx, in, cmd)
 	case *metadata.SetLevel:
-		result, err = m.finalize(ctx, in, cmd.Level)
+		result, err = m.serveSetLevel(ctx, in, cmd.Level)
 	default:
 		result, err = m.apply(ctx, in, command)
 	}

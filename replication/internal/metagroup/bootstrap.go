@@ -254,11 +254,11 @@ func (m *Group) bootstrapWithout() {
 		m.logger.Warn("the cluster is founded: remove --found-without, with which brokers on empty folders could found a second one")
 		return
 	}
-	_, _, err := m.Change(m.ctx, &metadata.BootstrapWithout{Founders: uint32(max(len(m.config.Join)-1, 1))})
+	_, _, err := m.commit(m.ctx, &metadata.BootstrapWithout{Founders: uint32(max(len(m.config.Join)-1, 1))})
 	if err == nil && m.View().Founders() == 0 {
-		// A bootstrap by one broker ends at once, and the leader sets no level. A rejection leaves
+		// A bootstrap by one broker ends at once, and the leader raises no level. A rejection leaves
 		// that to the operator.
-		_, _, _ = m.Change(m.ctx, &metadata.SetLevel{Level: highestLevel(m.config.Version)})
+		_, _, _ = m.commit(m.ctx, &metadata.SetLevel{Level: highestLevel(m.config.Version)})
 	}
 	switch {
 	case m.ctx.Err() != nil:

@@ -36,6 +36,8 @@ type Config struct {
 	Join []string
 	// FoundWithout is an address of Join that bootstrap does not wait for; empty for none.
 	FoundWithout string
+	// UpgradeWithout are brokers that are gone for good, for which package floor does not wait.
+	UpgradeWithout []metadata.NodeID
 	// Alone lets a single node serve although another cluster dials it as its own member.
 	Alone bool
 	// Written reports whether this node has stored entries of a partition since the last call. It must
@@ -51,11 +53,11 @@ type Config struct {
 	// Advertise, if not nil, chooses both addresses instead. self is the address of Join at which
 	// this node reached itself, or empty if it has not. It may block to resolve names.
 	Advertise func(ctx context.Context, self string) (rpc, kafka string)
-	// Listeners returns the listeners that the broker publishes as soon as the cluster's level allows.
+	// Listeners returns the listeners that the broker publishes.
 	// It is called whenever the metadata changes and must not block. If nil, there are none.
 	Listeners func() []metadata.Listener
-	// Defaults returns this broker's values of the settings that delete data, which it publishes as
-	// soon as the cluster's level allows. They may depend on those that the view has. May be nil.
+	// Defaults returns this broker's values of the settings that delete data, which it publishes.
+	// They may depend on those that the view has. May be nil.
 	Defaults func(*metadata.View) map[string]string
 	// BootstrapSwitches are the security switches of a cluster that this node bootstraps.
 	BootstrapSwitches metadata.Switches

@@ -20,6 +20,7 @@
 //   - Whether a broker is admitted, or replaces another disk: the leader, in admit.go.
 //   - Who is a member, and who votes: the leader, by the plan in membership.go and voters.go.
 //   - When the cluster level rises: the leader, in level.go.
+//   - Whether the level lets this broker serve, and how an older cluster gets there: package floor.
 //   - What this broker commits unasked (defaults, listeners, switches, its level): entries.go.
 //   - When this member campaigns, hands over or resigns: election.go, handover.go and hungdisk.go.
 //   - At which address a peer is dialed: addresses.go.
@@ -31,6 +32,7 @@
 //   - stop the node when Config.Fatal is called;
 //   - run no replica before the view has the Group's Session. Until then the Group draws a new
 //     incarnation if the disk turns out to be an old copy or to have lost its stores;
+//   - run nothing that serves or stores before [Group.AwaitFloor] has returned;
 //   - close the Group before the mux and the node.
 //
 // [MetadataSurvivor] works on the directory of a stopped broker instead. It forces the group to

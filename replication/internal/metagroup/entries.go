@@ -23,10 +23,11 @@ type ownEntries struct {
 }
 
 // due returns the commands for all that a view lacks. The view must have this process's registration.
+// Below the floor, a broker owes only what brings a target level into force.
 func (e *ownEntries) due(view *metadata.View) (commands []metadata.Command) {
 	saved := e.switches.Load() // after the view, so it is not older
 	lost := saved.Version > view.SwitchesVersion() || saved.Switches != view.Switches()
-	if lost && view.Level() >= metadata.SecurityLevel {
+	if lost && view.Level() >= metadata.MinLevel {
 		commands = append(commands, &metadata.SetSwitches{Switches: saved.Switches, Restores: max(saved.Version, view.SwitchesVersion()+1)})
 	}
 
@@ -47,19 +48,17 @@ func (e *ownEntries) due(view *metadata.View) (commands []metadata.Command) {
 }
 
 func (e *ownEntries) defaultsIn(view *metadata.View) bool {
-	return view.TargetLevel() < metadata.IdentityLevel || maps.Equal(e.defaults(view), view.Defaults(e.node))
+	return view.TargetLevel() < metadata.MinLevel || maps.Equal(e.defaults(view), view.Defaults(e.node))
 }
 
 func (e *ownEntries) listenersIn(view *metadata.View) bool {
-	return view.Level() < metadata.SecurityLevel || slices.Equal(e.listeners(), view.Listeners(e.node))
+	return view.Level() < metadata.MinLevel || slices.Equal(e.listeners(), view.Listeners(e.node))
 }
 
-// DefaultsPublished reports whether the metadata has this broker's Config.Defaults, or cannot hold
-// any at its level.
+// DefaultsPublished reports whether the metadata has this broker's Config.Defaults, or is below the floor.
 func (m *Group) DefaultsPublished() bool { return m.entries.defaultsIn(m.View()) }
 
-// ListenersPublished reports whether the metadata has this broker's listeners, or cannot hold any
-// at its level.
+// ListenersPublished reports whether the metadata has this broker's listeners, or is below the floor.
 func (m *Group) ListenersPublished() bool { return m.entries.listenersIn(m.View()) }
 
 // keepEntries commits what this broker owes the metadata, until Close: first what a start owes once,
@@ -94,7 +93,7 @@ func (m *Group) keepEntries() {
 			}
 
 			ctx, cancel := context.WithTimeout(m.ctx, m.disk.stretch(timing.MetadataChange))
-			_, _, err := m.Change(ctx, command)
+			_, _, err := m.commit(ctx, command)
 			cancel()
 
 			failed = failed || err != nil

@@ -19,6 +19,7 @@ const recoveryProducerIDs = 1000 * metadata.ProducerIDBlock
 func skipIDs(view *metadata.View, node metadata.NodeID) []metadata.Command {
 	commands := []metadata.Command{&metadata.AllocateProducerIDs{Node: node, Count: recoveryProducerIDs}}
 	if view.Level() < metadata.SchemasLevel {
+		// A recovery or a restore may come before the floor, and this level has no schemas.
 		return commands
 	}
 

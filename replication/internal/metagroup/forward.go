@@ -74,7 +74,7 @@ func (t *callTable) end(sequence uint64) {
 
 // Change commits a command from any node, and returns its result and log index. It retries at the
 // group's leader until that responds or ctx ends; the command takes effect at most once. Change
-// returns after this node's own view has applied the index.
+// returns after this node's own view has applied the index. It waits while the cluster is below the floor.
 //
 // A *metadata.Refusal means that nothing was changed. ErrMetadataUnavailable leaves the outcome
 // unknown. So does ErrControllerResigned, which is returned without retries.
@@ -82,10 +82,13 @@ func (m *Group) Change(ctx context.Context, cmd metadata.Command) (metadata.Resu
 	if err := m.awaitSkippedIDs(ctx); err != nil {
 		return metadata.Result{}, 0, err
 	}
+	if err := m.AwaitFloor(ctx); err != nil {
+		return metadata.Result{}, 0, err
+	}
 	return m.commit(ctx, cmd)
 }
 
-// commit does the work of Change, also before a restored disk has skipped its ids.
+// commit does the work of Change, also below the floor, and before a restored disk has skipped its ids.
 func (m *Group) commit(ctx context.Context, cmd metadata.Command) (metadata.Result, uint64, error) {
 	var none metadata.Result
 	if err := m.WaitView(ctx, m.registeredIn); err != nil {

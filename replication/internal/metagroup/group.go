@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/identity/claim"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
+	"github.com/millrace/millrace/replication/internal/metagroup/floor"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -27,6 +28,7 @@ type Group struct {
 	dir     storeDir
 	guard   *claim.Guard // says whether this process may be this broker
 	counter claim.Counter
+	floor   *floor.Keeper // says whether the cluster's level lets this broker serve
 	disk    diskState
 	ctx     context.Context // ends at Close
 	cancel  context.CancelFunc
@@ -94,6 +96,7 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	}, newSession())
 	m.counter = claim.Counter{Guard: m.guard, Written: config.Written, Store: m.raiseCounter, Register: m.registerCounter}
 	m.view.Store(&metadata.View{})
+	m.floor = m.newFloor()
 	m.entries = ownEntries{node: m.node.ID(), defaults: config.Defaults, listeners: config.Listeners}
 	m.entries.switches.Store(new(m.node.State().Switches))
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -111,6 +114,7 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	m.work.Go(m.syncPeers)
 	m.work.Go(m.findPeers)
 	m.work.Go(m.keepEntries)
+	m.work.Go(func() { m.floor.Run(m.ctx) })
 	m.work.Go(func() { m.counter.Run(m.ctx, checkInterval) })
 	m.work.Go(func() { m.run(first) })
 	m.work.Go(func() { LogWaiting(m.ctx, m.logger, m.WaitReason) })

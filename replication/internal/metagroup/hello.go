@@ -77,7 +77,7 @@ func (m *Group) learnFromHello(peer transport.Peer, theirs claim.Hello) history.
 		m.addresses.dialAt(peer.Node, theirs.Address)
 	}
 
-	// A voter that joined after this disk's snapshot says so itself. Releases up to 0.4.0 never do.
+	// A voter that joined after this disk's snapshot says so itself.
 	if theirs.Voter || slices.Contains(m.knownVoters(), claim.ServerID(peer)) {
 		m.restored.note(theirs.LogEnd())
 	}

@@ -96,7 +96,7 @@ func (m *Group) becomeReady(in *instance) error {
 		if err := in.await(m.ctx, in.raft.Barrier(0)); err != nil {
 			return err
 		}
-		return m.bootstrapAlone(in)
+		return m.setFirstLevel(in)
 	}
 	identity, err := datadir.ReadIdentity(in.stores)
 	if err != nil {
@@ -105,7 +105,7 @@ func (m *Group) becomeReady(in *instance) error {
 	if err := m.commitOwn(m.ctx, in, &metadata.BootstrapCluster{ClusterID: m.node.ClusterID(), Founders: uint32(identity.Founders)}); err != nil {
 		return fmt.Errorf("name the cluster: %w", err)
 	}
-	return m.bootstrapAlone(in)
+	return m.setFirstLevel(in)
 }
 
 // leaderTerm is the state of the leader's loop during one term. Only that loop uses it.

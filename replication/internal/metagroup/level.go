@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/identity/claim"
+	"github.com/millrace/millrace/replication/internal/metagroup/floor"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/storage/diskerr"
@@ -47,7 +49,7 @@ func highestLevel(version string) metadata.Level {
 	return highest
 }
 
-// checkPeerVersion rejects the hello of a broker that lacks the cluster's level. Release 0.1.0
+// checkPeerVersion rejects the hello of a broker that lacks the cluster's level. That broker
 // then waits, and logs the reason, before it runs Raft or a replica. A normal reply might tell it
 // that its disk is an old copy, and it would give up its replicas although it cannot rejoin.
 func (m *Group) checkPeerVersion(peer transport.Peer, version string) error {
@@ -70,7 +72,7 @@ func (m *Group) checkSetLevel(ctx context.Context, cmd metadata.Command) error {
 	if !ok {
 		return nil
 	}
-	if err := m.CaughtUp(ctx); err != nil {
+	if err := m.catchUp(ctx); err != nil {
 		return err
 	}
 	return m.View().CheckUpgrade(set.Level, func(*metadata.Broker) bool { return true })
@@ -79,17 +81,20 @@ func (m *Group) checkSetLevel(ctx context.Context, cmd metadata.Command) error {
 // allRegistrations is the weight of Group.registering that excludes every registration.
 const allRegistrations = math.MaxInt64
 
-// finalize handles SetLevel as the leader. Even a rejected SetLevel in the log would
-// stop the brokers of an earlier release, so all checks come first.
-func (m *Group) finalize(ctx context.Context, in *instance, level metadata.Level) (metadata.Result, error) {
-	silent := m.probeBrokers(ctx, level)
-	err := m.setLevel(ctx, in, level, func(b *metadata.Broker) bool {
-		return m.connected(brokerID(b)) && !silent[b.Incarnation]
-	})
-	if err != nil {
+// serveSetLevel handles SetLevel as the leader.
+func (m *Group) serveSetLevel(ctx context.Context, in *instance, level metadata.Level) (metadata.Result, error) {
+	if err := m.finalize(ctx, in, level, nil); err != nil {
 		return resultOf(err)
 	}
 	return metadata.Result{Index: m.View().Index()}, nil
+}
+
+// finalize sets a level as the leader, if all brokers but those in without respond and support it. Even a
+// rejected SetLevel in the log would stop the brokers of an earlier release, so all checks come first.
+func (m *Group) finalize(ctx context.Context, in *instance, level metadata.Level, without []metadata.NodeID) error {
+	silent := m.probeBrokers(ctx, level, without)
+	responds := func(b *metadata.Broker) bool { return m.connected(brokerID(b)) && !silent[b.Incarnation] }
+	return m.setLevel(ctx, in, level, responds, without...)
 }
 
 // resultOf returns a *metadata.Refusal as a result, and any other error as it is.
@@ -103,14 +108,14 @@ func resultOf(err error) (metadata.Result, error) {
 // probeBrokers returns the other brokers that do not state now that they support a level above the
 // target. A connection alone does not tell: the broker may be frozen, or may have gone back to an
 // earlier release and not have registered yet.
-func (m *Group) probeBrokers(ctx context.Context, level metadata.Level) map[metadata.Incarnation]bool {
+func (m *Group) probeBrokers(ctx context.Context, level metadata.Level, without []metadata.NodeID) map[metadata.Incarnation]bool {
 	ctx, cancel := context.WithTimeout(ctx, claim.HelloTimeout)
 	defer cancel()
 	view, silent := m.View(), map[metadata.Incarnation]bool{}
 	var mu sync.Mutex
 	var probes sync.WaitGroup
 	for b := range view.Brokers() {
-		if b.Node == m.node.ID() || level <= view.TargetLevel() {
+		if b.Node == m.node.ID() || level <= view.TargetLevel() || slices.Contains(without, b.Node) {
 			continue
 		}
 		probes.Go(func() {
@@ -127,7 +132,7 @@ func (m *Group) probeBrokers(ctx context.Context, level metadata.Level) map[meta
 // setLevel commits SetLevel as the leader, unless View.CheckUpgrade rejects the level or it is the
 // target already. The barrier applies the registrations that are in the log, and the lock keeps new
 // ones out until the command is there too, so each is either checked here or rejected after it.
-func (m *Group) setLevel(ctx context.Context, in *instance, level metadata.Level, up func(*metadata.Broker) bool) error {
+func (m *Group) setLevel(ctx context.Context, in *instance, level metadata.Level, up func(*metadata.Broker) bool, without ...metadata.NodeID) error {
 	if err := m.registering.Acquire(ctx, allRegistrations); err != nil {
 		return err
 	}
@@ -136,21 +141,27 @@ func (m *Group) setLevel(ctx context.Context, in *instance, level metadata.Level
 		return m.notLeader()
 	}
 	view := m.View()
-	if err := view.CheckUpgrade(level, up); err != nil || level == view.TargetLevel() {
+	if err := view.CheckUpgrade(level, up, without...); err != nil || level == view.TargetLevel() {
 		return err
 	}
 	return m.commitOwn(ctx, in, &metadata.SetLevel{Level: level})
 }
 
-// bootstrapAlone gives a cluster that one broker bootstraps the newest level. The leader calls it
-// before it admits any registration, its own included, so a crash in between is made up for. A
-// cluster that starts with security switches gets its level here too, however many brokers
-// bootstrap it: the switches need the level, and must hold before any broker serves.
-func (m *Group) bootstrapAlone(in *instance) error {
-	view, level := m.View(), highestLevel(m.config.Version)
-	if view.BrokerCount() > 0 || view.Founders() > 0 && m.config.BootstrapSwitches == (metadata.Switches{}) {
+// setFirstLevel gives a new cluster its level. The leader calls it before it admits any registration, its
+// own included, so a crash in between is made up for, and no broker sees the cluster below the floor.
+func (m *Group) setFirstLevel(in *instance) error {
+	view := m.View()
+	if view.BrokerCount() > 0 {
 		return nil
 	}
+
+	// The other founders may run the previous release, so bootstrapTogether chooses the final level. A
+	// cluster with security switches does not wait for that: they must hold before any broker serves.
+	level := highestLevel(m.config.Version)
+	if view.Founders() > 0 && m.config.BootstrapSwitches == (metadata.Switches{}) {
+		level = m.floor.Level()
+	}
+
 	if level > view.TargetLevel() {
 		if err := m.commitOwn(m.ctx, in, &metadata.SetLevel{Level: level}); err != nil {
 			return err
@@ -230,8 +241,14 @@ func keepLevel(view *metadata.View, level metadata.Level, placeholders []*metada
 // placeholderVersion returns a version with which a placeholder for a broker can register at a
 // level. The broker itself may have gone back while the upgrade was finalized.
 func placeholderVersion(b *metadata.Broker, level metadata.Level) string {
-	if release, highest := metadata.SplitVersion(b.Version); highest < level {
-		return metadata.JoinVersion(release, level)
+	version := b.Version
+	if release, highest := metadata.SplitVersion(version); highest < level {
+		version = metadata.JoinVersion(release, level)
 	}
-	return b.Version
+
+	if level < metadata.MinLevel {
+		// The recovery leaves the level alone, since the survivors may still run their old release.
+		return floor.MarkGone(version)
+	}
+	return version
 }

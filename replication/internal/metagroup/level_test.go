@@ -19,13 +19,14 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// oldVersion makes a node stand in for a release that supports only level 1. Package compat has
+// oldVersion makes a node stand in for a release that supports only the floor. Package compat has
 // the same cases with the real one.
-var oldVersion = metadata.JoinVersion("old", 1)
+var oldVersion = metadata.JoinVersion("old", previous)
 
 const (
 	newest     = metadata.NewestLevel
-	lacksLevel = "runs a version that supports only up to level 1"
+	previous   = metadata.MinLevel
+	lacksLevel = "runs a version that supports only up to level"
 )
 
 // restartAs restarts the node with a version; "" is that of this build.
@@ -34,7 +35,7 @@ func (n *testNode) restartAs(version string) *testNode {
 	return n.start()
 }
 
-// upgraded returns a cluster of three at level 1 whose nodes all support the newest level.
+// upgraded returns a cluster of three at the previous level whose nodes all support the newest level.
 func (net *testCluster) upgraded() []*testNode {
 	nodes := net.bootstrapNodes(3)
 	for _, n := range nodes {
@@ -74,19 +75,21 @@ func (net *testCluster) wantLevel(level metadata.Level) {
 	}
 }
 
-// wantLogOfLevel1 fails if a log holds a command that would stop an old release.
-func (net *testCluster) wantLogOfLevel1() {
+// wantLogOfPreviousLevel fails if a log holds a command that would stop an old release.
+func (net *testCluster) wantLogOfPreviousLevel() {
 	net.Helper()
-	net.wantLevel(1)
+	net.wantLevel(previous)
 	stores := net.leader().group.current().stores
 	last, err := stores.LastIndex()
 	testutil.Must(net.T, err)
 	var entry raft.Log
 	for index := last; index > 0 && stores.GetLog(index, &entry) == nil; index-- {
 		_, cmd, _, _ := metadata.DecodeCommand(entry.Data)
-		switch cmd.(type) {
-		case *metadata.SetLevel, *metadata.ConfirmLevel:
-			net.Fatalf("entry %d is a %T", index, cmd)
+		if set, ok := cmd.(*metadata.SetLevel); ok && set.Level > previous {
+			net.Fatalf("entry %d sets level %d", index, set.Level)
+		}
+		if confirm, ok := cmd.(*metadata.ConfirmLevel); ok && confirm.Level > previous {
+			net.Fatalf("entry %d confirms level %d", index, confirm.Level)
 		}
 	}
 }
@@ -108,8 +111,8 @@ func TestNewClusterStartsAtTheLevelOfAllItsBrokers(t *testing.T) {
 		versions []string
 		want     metadata.Level
 	}{
-		{[]string{""}, newest}, {[]string{oldVersion}, 1}, {[]string{"", ""}, newest}, {[]string{"", "", ""}, newest},
-		{[]string{"", "", oldVersion}, 1}, {[]string{oldVersion, "", ""}, 1},
+		{[]string{""}, newest}, {[]string{oldVersion}, previous}, {[]string{"", ""}, newest}, {[]string{"", "", ""}, newest},
+		{[]string{"", "", oldVersion}, previous}, {[]string{oldVersion, "", ""}, previous},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			net := newTestCluster(t)
@@ -122,8 +125,8 @@ func TestNewClusterStartsAtTheLevelOfAllItsBrokers(t *testing.T) {
 				first = v
 				return v.BrokerCount() > 0 && v.Founders() == 0
 			}))
-			if first.Level() != tt.want {
-				t.Errorf("%q: bootstrap ends at level %d, want %d", tt.versions, first.Level(), tt.want)
+			if first.Level() != tt.want || first.FirstLevel() != tt.want {
+				t.Errorf("%q: bootstrap ends at level %d with the first level %d, want %d", tt.versions, first.Level(), first.FirstLevel(), tt.want)
 			}
 			net.wantLevel(tt.want)
 		})
@@ -136,7 +139,7 @@ func TestSingleNodeKeepsItsLevel(t *testing.T) {
 		n := net.add(1)
 		for _, version := range []string{oldVersion, "", oldVersion, ""} {
 			n.restartAs(version)
-			net.wantLogOfLevel1()
+			net.wantLogOfPreviousLevel()
 		}
 		testutil.Must(t, n.setLevel(newest))
 		net.wantLevel(newest)
@@ -161,7 +164,7 @@ func TestJoiningBrokerTakesTheLevelOfTheCluster(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.upgraded()
 		fourth := net.add(4, nodes[0].address).start()
-		net.wantLogOfLevel1()
+		net.wantLogOfPreviousLevel()
 		fourth.restartAs(oldVersion).serves()
 		fourth.restartAs("").serves()
 		net.settled()
@@ -188,22 +191,22 @@ func TestRejectedFinalizationChangesNothing(t *testing.T) {
 		nodes := net.upgraded()
 		wantRefusal(t, nodes[0].setLevel(99), metadata.InvalidLevel, "level 99 is unknown")
 		wantRefusal(t, nodes[0].setLevel(0), metadata.InvalidLevel, "never falls")
-		testutil.Must(t, nodes[0].setLevel(1))
-		_, err := nodes[0].change(&metadata.ConfirmLevel{Node: 1, Level: newest})
+		testutil.Must(t, nodes[0].setLevel(previous))
+		_, err := nodes[0].change(&metadata.LogOut{})
 		wantRefusal(t, err, metadata.LevelTooLow, "millrace cluster upgrade finalize")
 
 		nodes[2].kill() // at once, while it may still count as connected
 		wantRefusal(t, nodes[0].setLevel(newest), metadata.BrokerAway, "no response from broker 3")
 		nodes[2].restartAs(oldVersion).serves()
 		wantRefusal(t, nodes[0].setLevel(newest), metadata.InvalidLevel, "not supported by broker 3")
-		net.wantLogOfLevel1()
+		net.wantLogOfPreviousLevel()
 
 		nodes[2].restartAs("").serves()
 		net.settled()
 		testutil.Must(t, nodes[0].setLevel(newest))
 		net.wantLevel(newest)
 		testutil.Must(t, nodes[1].setLevel(newest))
-		wantRefusal(t, nodes[1].setLevel(1), metadata.InvalidLevel, "never falls")
+		wantRefusal(t, nodes[1].setLevel(previous), metadata.InvalidLevel, "never falls")
 		net.wantLevel(newest)
 	})
 }
@@ -260,7 +263,7 @@ func TestCrashWhileFinalizing(t *testing.T) {
 
 				victim.start()
 				net.settled()
-				if other.group.View().TargetLevel() == 1 { // else it goes on by itself
+				if other.group.View().TargetLevel() == previous { // else it goes on by itself
 					testutil.Must(t, other.setLevel(newest))
 				}
 				net.wantLevel(newest)
@@ -282,7 +285,7 @@ func TestFormatWaitsForSpace(t *testing.T) {
 		fault := full.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "FORMAT", Repeat: true, Err: vfs.ErrNoSpace})
 		testutil.Must(t, leader.setLevel(newest))
 		testutil.Eventually(t, "the reason in the log", func() bool { return full.logs.Has("cannot be raised to cluster level") })
-		if leader.group.View().Level() != 1 || full.group.View().TargetLevel() != 1 || full.fatalError() != nil {
+		if leader.group.View().Level() != previous || full.group.View().TargetLevel() != previous || full.fatalError() != nil {
 			t.Fatalf("the level did not wait for FORMAT, or the node ended: %v", full.fatalError())
 		}
 		fault.Remove()
@@ -313,15 +316,15 @@ func TestFinalizationRacesABrokerThatGoesBack(t *testing.T) {
 			back.kill().restartAs(oldVersion)
 			if err := <-finalized; err != nil {
 				outcomes["rejected"]++
-				net.wantLogOfLevel1()
+				net.wantLogOfPreviousLevel()
 				return
 			}
 			testutil.Eventually(t, "the old release to stop or wait", func() bool {
 				return back.logs.Has(lacksLevel) || strings.Contains(fmt.Sprint(back.fatalError()), lacksLevel)
 			})
-			if back.stop().dirLevel() == 1 {
+			if back.stop().dirLevel() == previous {
 				outcomes["waited"]++
-				if leader.group.View().Level() != 1 {
+				if leader.group.View().Level() != previous {
 					t.Fatal("the level is in force without the broker that went back")
 				}
 			}
@@ -355,7 +358,7 @@ func TestOldReleaseCannotJoinAFinalizedCluster(t *testing.T) {
 		for _, n := range []*testNode{third, fourth} {
 			n.restartAs(oldVersion)
 			testutil.Eventually(t, "the reason in the log", func() bool { return n.logs.Count(lacksLevel) > 1 })
-			if n.group.current() != nil || n.dirLevel() != 1 {
+			if n.group.current() != nil || n.dirLevel() > previous {
 				t.Errorf("node %d runs raft, or has raised FORMAT", n.id)
 			}
 		}
@@ -384,7 +387,7 @@ func TestRecoveryOfTheMetadataKeepsTheLevel(t *testing.T) {
 		prepare func(nodes []*testNode)
 		want    metadata.Level
 	}{
-		"not finalized": {func([]*testNode) {}, 1},
+		"not finalized": {func([]*testNode) {}, previous},
 		"finalized": {func(nodes []*testNode) {
 			testutil.Must(nodes[0].net.T, nodes[0].setLevel(newest))
 			nodes[0].net.wantLevel(newest)

@@ -10,12 +10,20 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// CaughtUp returns once this node's view holds every change that was acknowledged before the call.
+// CaughtUp returns once this node's view holds every change that was acknowledged before the call,
+// and the cluster has reached the floor.
 func (m *Group) CaughtUp(ctx context.Context) error {
 	if err := m.awaitSkippedIDs(ctx); err != nil {
 		return err
 	}
+	if err := m.catchUp(ctx); err != nil {
+		return err
+	}
+	return m.AwaitFloor(ctx)
+}
 
+// catchUp does the work of CaughtUp, also below the floor.
+func (m *Group) catchUp(ctx context.Context) error {
 	var index uint64
 	err := m.retry(ctx, func(ctx context.Context) error {
 		reply, err := m.callLeader(ctx, transport.MethodReadIndex, nil, m.serveReadIndex)

@@ -1,6 +1,7 @@
 package metagroup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -49,7 +50,7 @@ func (m *Group) WaitReason() (text string, grace int) {
 		text = m.quorumStatus()
 	}
 	if text == "" {
-		text = m.bootstrapStatus()
+		text = cmp.Or(m.bootstrapStatus(), m.BelowFloor())
 	}
 	return text, LeaderlessGrace
 }

@@ -40,7 +40,7 @@ func (m *Group) followSwitches(view *metadata.View) error {
 // seen the cluster without them.
 func (m *Group) bootstrapSwitches(in *instance) error {
 	view := m.View()
-	if m.config.BootstrapSwitches == (metadata.Switches{}) || view.SwitchesVersion() > 0 || view.Level() < metadata.SecurityLevel {
+	if m.config.BootstrapSwitches == (metadata.Switches{}) || view.SwitchesVersion() > 0 {
 		return nil
 	}
 	return m.commitOwn(m.ctx, in, &metadata.SetSwitches{Switches: m.config.BootstrapSwitches})

@@ -137,18 +137,19 @@ func TestAwaitApplied(t *testing.T) {
 	})
 }
 
-func TestListenersArePublishedOnceTheLevelAllows(t *testing.T) {
+func TestListenersArePublishedAtTheFloor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		n := net.add(1)
-		n.restartAs(oldVersion).serves()
+		belowFloor := metadata.JoinVersion("old", metadata.MinLevel-1)
+		n.restartAs(belowFloor).serves()
 		own := []metadata.Listener{{Name: "OUT", Protocol: "SSL", Address: "a:1"}}
 		n.configure = func(c *Config) { c.Listeners = func() []metadata.Listener { return own } }
-		n.restartAs("").serves()
+		n.restartAs(belowFloor).serves()
 		if !n.group.ListenersPublished() || n.group.View().Listeners(1) != nil {
-			t.Fatal("below the level the listeners were written, or are waited for")
+			t.Fatal("below the floor the listeners were written, or are waited for")
 		}
-		testutil.Must(t, n.setLevel(newest))
+		n.restartAs("").serves()
 		testutil.Eventually(t, "the listeners", func() bool { return slices.Equal(n.group.View().Listeners(1), own) })
 		n.configure = nil
 		n.restartAs("").serves()

@@ -88,6 +88,7 @@ files and the keys for tokens again.`,
 	flags.StringVar(&o.config.HTTPAddr, "http-addr", "127.0.0.1:9644", "console, HTTP API, readiness and metrics; none: nowhere")
 	flags.StringSliceVar(&o.config.Join, "join", nil, "RPC addresses of all nodes of the cluster, this one's included")
 	flags.StringVar(&o.config.FoundWithout, "found-without", "", "the RPC address of a founder that will never come")
+	flags.Int32SliceVar(&o.config.UpgradeWithout, "upgrade-without", nil, "the `ids` of brokers that are gone for good, if the log asks for them after an upgrade")
 	flags.BoolVar(&o.config.Alone, "alone", false, "serve as a single broker although another cluster dials this address")
 	flags.StringVar(&o.config.ExpectCluster, "expect-cluster", "", "the `id` of this node's cluster: found none, and join no other")
 	flags.StringVar(&o.config.Rack, "rack", "", "the failure domain of this node")

@@ -52,6 +52,8 @@ type Config struct {
 	Ready, Stopping <-chan struct{}
 	// RestartReason says why only a restart can help the broker, or returns ""; may be nil.
 	RestartReason func() string
+	// BelowFloor says why the cluster's level keeps the broker from serving, or returns ""; may be nil.
+	BelowFloor func() string
 
 	Cluster Cluster
 	Storage Storage

@@ -55,6 +55,10 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 		{Name: "not_stopping", OK: !isClosed(s.config.Stopping)},
 		s.checkDisks(),
 	}
+	belowFloor := s.belowFloor()
+	if belowFloor != "" {
+		checks = append(checks, Check{Name: "cluster_level", Detail: belowFloor})
+	}
 	if r.URL.Query().Has("synced") {
 		checks = append(checks, s.updateSynced(r.Context()))
 	}
@@ -70,11 +74,22 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, status, map[string]any{"ready": status == http.StatusOK, "checks": checks})
 		return
 	}
-	text := "ok\n"
-	if status != http.StatusOK {
-		text = "not ready\n"
+	switch {
+	case belowFloor != "":
+		writeText(w, status, "not ready: "+belowFloor+"\n")
+	case status != http.StatusOK:
+		writeText(w, status, "not ready\n")
+	default:
+		writeText(w, status, "ok\n")
 	}
-	writeText(w, status, text)
+}
+
+// belowFloor says why the cluster's level keeps the broker from serving, or returns "".
+func (s *Server) belowFloor() string {
+	if s.config.BelowFloor == nil {
+		return ""
+	}
+	return s.config.BelowFloor()
 }
 
 // Health is the body of /healthz.
