@@ -20,6 +20,8 @@
 //     folder of the first release.
 //   - upgrade_test.go lets a release write fresh data, and the working tree take it over.
 //     ledger_test.go holds what was written, and compares it with what a broker serves.
+//   - floor_test.go does that with three brokers, of which one goes back or is lost. Below the floor of
+//     cluster levels, they wait and say why. dev_test.go takes over the directory of "millrace dev --keep".
 //   - connectors_test.go hands a running PostgreSQL connector over in the same way.
 //
 // The last release writes that fresh data. With -release (make compat RELEASE=0.3.0), an older one is

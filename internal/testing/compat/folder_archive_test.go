@@ -144,7 +144,7 @@ func restoreFolder(t *testing.T, released build, golden fs.FS) {
 	if released.hasCluster() {
 		f.checkUserGroups()
 	}
-	if released.hasMarks() {
+	if released.hasLimits() {
 		f.checkCompleteGroups()
 	}
 

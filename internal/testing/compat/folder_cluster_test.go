@@ -105,7 +105,7 @@ func writeCluster(t *testing.T, released build, dir string) {
 	}
 }
 
-// fillEvents lets broker 3 be gone and return, and leaves a dynamic setting of level 9.
+// fillEvents lets broker 3 be gone and return, and leaves a dynamic setting.
 func (c storedCluster) fillEvents() {
 	c.runLine("cluster config set millrace.impaired.avoid.enable=false", "")
 	c.runLine("cluster config set millrace.rebalance.replace.after.ms=5000", "")
@@ -165,18 +165,26 @@ func startCounter(t *testing.T, dir string) uint64 {
 	return node.Starts
 }
 
+// unpackCluster prepares brokers of a build on the stored cluster's data directories.
+func unpackCluster(t *testing.T, b build, golden fs.FS) storedCluster {
+	c := newStoredCluster(t, b)
+	for _, n := range []int{1, 2, 3} {
+		unpack(t, golden, clusterDir+"/"+storedDir(n), c.DataDir(n))
+	}
+	return c
+}
+
 // openCluster starts the working tree on the stored cluster, and expects it to know all that the
 // release has known.
 func openCluster(t *testing.T, released build, golden fs.FS) {
-	c := newStoredCluster(t, current)
+	c := unpackCluster(t, current, golden)
 	incarnations := map[int]string{}
 	for _, n := range []int{1, 2, 3} {
-		unpack(t, golden, clusterDir+"/"+storedDir(n), c.DataDir(n))
 		incarnations[n] = c.incarnation(n)
 	}
 
 	// While broker 3 is down, only the metadata has its defaults.
-	c.startOnly(1, 2)
+	c.startWithoutThird(released)
 	c.awaitLargestDefault(c.client(), automaticTopic, 1, 2)
 	c.checkEvents(golden)
 	c.checkSettings()
@@ -189,7 +197,7 @@ func openCluster(t *testing.T, released build, golden fs.FS) {
 
 	must(t, c.Close(c.context()))
 	for _, n := range []int{1, 2, 4} { // broker 3 has set its old copy aside
-		c.wantFormat(n, released)
+		c.wantFloor(n)
 		c.verify(n, readersOf(released)...)
 	}
 }

@@ -43,8 +43,8 @@ func (b build) hasTools() bool { return b.isAtLeast("0.4.0") }
 // follows a captured one.
 func (b build) hasCluster() bool { return b.isAtLeast("0.5.0") }
 
-// hasMarks reports whether it has what fillMarks stores.
-func (b build) hasMarks() bool { return b.isAtLeast("0.6.0") }
+// hasLimits reports whether it has what fillLimits and fillCompleteGroups store.
+func (b build) hasLimits() bool { return b.isAtLeast("0.6.0") }
 
 // TestGoldenFolder opens the data directories that the binary of a release has left. A zip file
 // never changes. The package comment says how to add one.
@@ -71,6 +71,12 @@ func TestGoldenFolder(t *testing.T) {
 				openFolder(t, released, golden, end)
 			})
 		}
+		if released.isBelowFloor() {
+			t.Run(released.name+"/unfinalized", func(t *testing.T) {
+				t.Parallel()
+				openFolder(t, released, golden, killed, last)
+			})
+		}
 		if released.hasArchive() {
 			t.Run(released.name+"/restored", func(t *testing.T) {
 				t.Parallel()
@@ -88,16 +94,32 @@ func TestGoldenFolder(t *testing.T) {
 				t.Parallel()
 				openCluster(t, released, golden)
 			})
+			t.Run(released.name+"/dev", func(t *testing.T) {
+				t.Parallel()
+				openClusterAsDev(t, golden)
+			})
+		}
+		if released.hasCluster() && released.isBelowFloor() {
+			t.Run(released.name+"/rolled", func(t *testing.T) {
+				t.Parallel()
+				rollUnfinalizedCluster(t, released, golden)
+			})
 		}
 	}
 }
 
-// openFolder starts the working tree on a data directory of the zip file, and checks its content.
-func openFolder(t *testing.T, released build, golden fs.FS, end string) {
+// openFolder starts the working tree on a data directory of the zip file, and checks its content. The
+// builds in between have run on it before, without finalizing, and were killed.
+func openFolder(t *testing.T, released build, golden fs.FS, end string, between ...build) {
 	f := newFolderFor(t, current, released)
 	unpack(t, golden, end, f.DataDir(1))
 	if released.hasArchive() {
 		unpack(t, golden, end+archiveSuffix, f.archive)
+	}
+	for _, b := range between {
+		f.startWith(1, b)
+		must(t, f.Kill(1))
+		f.wantFormat(1, released)
 	}
 	f.startWith(1, current)
 
@@ -106,7 +128,7 @@ func openFolder(t *testing.T, released build, golden fs.FS, end string) {
 		f.checkUserGroups()
 		f.checkDeclaredQueue()
 	}
-	if released.hasMarks() {
+	if released.hasLimits() {
 		f.checkCompleteGroups()
 		f.checkLimits()
 	}
@@ -116,7 +138,7 @@ func openFolder(t *testing.T, released build, golden fs.FS, end string) {
 		f.continueArchive(released)
 	}
 
-	f.wantFormat(1, released)
+	f.wantFloor(1)
 	f.stopAndVerify(readersOf(released)...)
 
 	// The data must also outlast the rise to the newest level.
@@ -257,7 +279,8 @@ func (f folder) write(name string) {
 	f.fill()
 	f.fillUserGroups()
 	f.fillDeclaredQueue()
-	f.fillMarks()
+	f.fillCompleteGroups()
+	f.fillLimits()
 	f.fillArchived(dir)
 	f.fillTransactions() // last, since the archive would wait for the open one
 

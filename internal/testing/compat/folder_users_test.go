@@ -31,3 +31,16 @@ func (f folder) checkUserGroups() {
 		}
 	}
 }
+
+// fillCompleteGroups leaves a name whose groups are marked as complete. It goes on from fillUserGroups.
+func (f folder) fillCompleteGroups() {
+	f.do("user alter complete --member-of staff --groups-complete", "")
+}
+
+// checkCompleteGroups expects only the marked name to escape the deny for interns, if its token lacks the
+// claim of groups.
+func (f folder) checkCompleteGroups() {
+	const withoutClaim = " --member-of= --operation read --topic salaries"
+	f.do("acl check complete"+withoutClaim, "")
+	f.wantProblem("acl check certified"+withoutClaim, "denied")
+}

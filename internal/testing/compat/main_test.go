@@ -66,6 +66,9 @@ func place(name string) int {
 // isAtLeast reports whether a release is the named one or a later one.
 func (b build) isAtLeast(name string) bool { return place(b.name) >= place(name) }
 
+// isBelowFloor reports whether the working tree has to finalize a release's cluster before it serves.
+func (b build) isBelowFloor() bool { return b.level < metadata.MinLevel }
+
 // readersOf returns the builds that must read a release's data after the working tree has added to it.
 // Only the last release is promised a way back.
 func readersOf(released build) []build {
