@@ -12,7 +12,7 @@
 //	storage      How do writes reach the disk? How much space is left?
 //	identity     What is in the data directory? May this process be this broker?
 //	state        Where do terms, votes and the metadata's log lie on disk?
-//	raftadapter  How do Raft groups use the connections? What does hashicorp/raft need?
+//	raftadapter  What do Raft groups send? When is a follower in sync? What does hashicorp/raft need?
 //	network      How do brokers connect? How is their traffic secured and paced?
 //	base         What do all of the above share?
 //

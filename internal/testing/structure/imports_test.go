@@ -14,7 +14,7 @@ var layers = [][]string{
 	{"log"},
 
 	slices.Concat(under("replication", "metadata", "policies"), under("replication/internal", "state/witness", "base/syncutil", "raftadapter/assumptions", "base/awake", "base/timing")),
-	under("replication/internal", "network/rpctls", "network/notices", "network/rounds", "raftadapter/timeouts", "raftadapter/suspend", "network/pipeline", "network/copyrate", "network/history", "health/clock", "health/verdict", "health/events", "metagroup/floor"),
+	under("replication/internal", "network/rpctls", "network/notices", "network/rounds", "raftadapter/timeouts", "raftadapter/suspend", "raftadapter/progress", "network/pipeline", "network/copyrate", "network/history", "health/clock", "health/verdict", "health/events", "metagroup/floor"),
 	under("replication/internal", "network/transport", "state/metadb"),
 	under("replication/internal", "state/votes", "raftadapter/raftgroup"),
 	under("replication/internal", "partition/seeding", "network/rpccode", "raftadapter/raftutil", "identity/datadir", "storage/diskspace", "network/links"),

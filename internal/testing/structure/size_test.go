@@ -2,6 +2,7 @@ package structure
 
 import (
 	"go/ast"
+	"go/types"
 	"slices"
 	"strings"
 	"testing"
@@ -43,6 +44,44 @@ func unexportedFields(spec *ast.TypeSpec) (count int) {
 		}
 	}
 	return count
+}
+
+// maxGroupMethods bounds the methods of a type in package raftgroup, where each part of a group's
+// transport has a type of its own.
+const maxGroupMethods = 60
+
+func TestNoPartOfARaftGroupDoesEverything(t *testing.T) {
+	const dir = core + "/raftadapter/raftgroup"
+
+	methods := map[string]int{}
+	for _, p := range sourceTree(t) {
+		if p.dir != dir {
+			continue
+		}
+		for _, f := range p.files {
+			countMethods(f.syntax, methods)
+		}
+	}
+
+	if methods["Transport"] == 0 {
+		t.Fatalf("%s has no Transport with methods", dir)
+	}
+	for name, count := range methods {
+		if count > maxGroupMethods {
+			t.Errorf("%s: %s has %d methods, more than %d: give each part its own type", dir, name, count, maxGroupMethods)
+		}
+	}
+}
+
+// countMethods adds a file's methods to the counts of their types.
+func countMethods(file *ast.File, counts map[string]int) {
+	for _, declaration := range file.Decls {
+		function, ok := declaration.(*ast.FuncDecl)
+		if ok && function.Recv != nil {
+			receiver := types.ExprString(function.Recv.List[0].Type)
+			counts[strings.TrimPrefix(receiver, "*")]++
+		}
+	}
 }
 
 func TestPackagesHaveAComment(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/health/clock"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
-	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/policies"
@@ -279,7 +279,7 @@ func (c *Cleaner) proposeHorizon(p *replica.Replica, _ topicKind, policy log.Com
 	}
 
 	// However soon tombstones expire, a member is not skipped between two heartbeats.
-	patience := max(policy.DeleteRetention, raftgroup.InSyncLag)
+	patience := max(policy.DeleteRetention, progress.InSyncLag)
 	through, _ := p.HeldByAll(role.Term, func(_ raft.ServerID, silent time.Duration) bool { return short || silent > patience })
 	adapted, now := c.adapt(policy, c.volume)
 	horizon, due := l.NextHorizon(adapted, now, through)

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
-	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
@@ -85,7 +85,7 @@ func TestTrimWaitsForNobodyWhoIsAway(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newTrimmable(t)
 				leave(c)
-				testutil.Must(t, c.trim(raftgroup.InSyncLag/2))
+				testutil.Must(t, c.trim(progress.InSyncLag/2))
 				c.Network.RestoreAll()
 			})
 		})

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
@@ -102,7 +102,7 @@ func TestIdleFollowersAreInSync(t *testing.T) {
 		n := follower(c, topic)
 		n.Stop()
 		testutil.Eventually(t, "the follower to be missed", func() bool { return countInSync(c, topic) == 2 })
-		time.Sleep(2 * raftgroup.InSyncLag)
+		time.Sleep(2 * progress.InSyncLag)
 		n.Start()
 		knows(n, topic, 0, 1)
 		began := time.Now()

@@ -84,7 +84,7 @@ func (m *Group) handOver(in *instance, candidates []raft.ServerID) {
 	}
 
 	term, last := segment.Term(in.raft.CurrentTerm()), segment.Index(in.raft.LastIndex())
-	holdsAll := func(id raft.ServerID) bool { return in.transport.Matches(term)[id].Index >= last }
+	holdsAll := func(id raft.ServerID) bool { return in.transport.Matches(term)[id].InSyncForHandover(last) }
 	for len(candidates) > 0 {
 		// The first to catch up is asked, so that a voter that lags does not use up the time.
 		var ready int

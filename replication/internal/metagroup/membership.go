@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -19,7 +20,7 @@ type membership struct {
 	self          raft.ServerID
 	servers       []raft.Server // in order of the configuration
 	view          *metadata.View
-	matches       map[raft.ServerID]raftgroup.Match
+	matches       map[raft.ServerID]progress.Match
 	commit        segment.Index
 	connected     func(raft.ServerID) bool // this incarnation of the broker is connected
 	running       func(raft.ServerID) bool // it has announced that its replica of the group runs
@@ -39,8 +40,7 @@ func (g *membership) caughtUp(id raft.ServerID) bool {
 	if id == g.self {
 		return true
 	}
-	match, ok := g.matches[id]
-	return ok && match.Index >= g.commit && g.connected(id)
+	return g.matches[id].InSyncForMetadata(g.commit) && g.connected(id)
 }
 
 // hasQuorum reports whether a majority of these voters is connected and caught up.

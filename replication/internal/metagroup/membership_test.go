@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -98,7 +99,7 @@ func TestNextMember(t *testing.T) {
 		{name: "unregistered without a vote", voters: []raft.ServerID{id(1, 1)}, others: []raft.ServerID{id(2, 2), id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7), id(8, 8)}, want: "removing the unregistered broker 8/0000000000000008"},
 	}
 	for _, row := range rows {
-		g := membership{self: id(1, 1), view: state.View(), matches: map[raft.ServerID]raftgroup.Match{}, commit: 10,
+		g := membership{self: id(1, 1), view: state.View(), matches: map[raft.ServerID]progress.Match{}, commit: 10,
 			connected: func(id raft.ServerID) bool { return !slices.Contains(row.silent, id) }, running: func(raft.ServerID) bool { return true },
 			absentTooLong: func(raft.ServerID) bool { return false }}
 		for _, v := range row.voters {
@@ -108,7 +109,7 @@ func TestNextMember(t *testing.T) {
 			g.servers = append(g.servers, raft.Server{Suffrage: raft.Nonvoter, ID: o})
 		}
 		for _, c := range row.caughtUp {
-			g.matches[c] = raftgroup.Match{Index: 10}
+			g.matches[c] = progress.Match{Index: 10}
 		}
 		got := ""
 		if step := g.next(); step != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/testing/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -85,7 +86,7 @@ func TestWhoVotes(t *testing.T) {
 				return slices.ContainsFunc(list, func(n metadata.NodeID) bool { return id(n) == s })
 			}
 		}
-		g := membership{self: id(1), matches: map[raft.ServerID]raftgroup.Match{}, commit: 10,
+		g := membership{self: id(1), matches: map[raft.ServerID]progress.Match{}, commit: 10,
 			connected: func(raft.ServerID) bool { return true }, running: func(raft.ServerID) bool { return true }, absentTooLong: has(row.gone)}
 		for i, n := range slices.Concat(row.voters, row.others) {
 			registration := &metadata.RegisterBroker{Node: n, Incarnation: metadata.Incarnation(n), Start: 1, Session: 1}
@@ -102,7 +103,7 @@ func TestWhoVotes(t *testing.T) {
 			}
 			g.servers = append(g.servers, raft.Server{Suffrage: suffrage, ID: id(n)})
 			if !slices.Contains(row.behind, n) {
-				g.matches[id(n)] = raftgroup.Match{Index: 10}
+				g.matches[id(n)] = progress.Match{Index: 10}
 			}
 		}
 		g.view = state.View()
@@ -122,14 +123,14 @@ func TestAbsence(t *testing.T) {
 	now := time.Hour
 	a := newAbsences(now)
 	g := membership{self: "1", commit: 10, servers: []raft.Server{{ID: "1"}, {ID: "2"}, {ID: "3"}},
-		matches: map[raft.ServerID]raftgroup.Match{"2": {Index: 10}, "3": {Index: 9}}, connected: func(raft.ServerID) bool { return true }}
+		matches: map[raft.ServerID]progress.Match{"2": {Index: 10}, "3": {Index: 9}}, connected: func(raft.ServerID) bool { return true }}
 	look := func(passed time.Duration) { now += passed; a.update(now, &g) }
 	look(100 * time.Millisecond)
 	look(300 * time.Millisecond)
 	if got := a.of["3"]; got != 400*time.Millisecond || len(a.of) != 1 {
 		t.Errorf("away: %v", a.of)
 	}
-	g.matches["3"] = raftgroup.Match{Index: 10}
+	g.matches["3"] = progress.Match{Index: 10}
 	look(time.Millisecond)
 	if len(a.of) != 0 {
 		t.Errorf("back, and away: %v", a.of)

@@ -6,5 +6,6 @@
 //	seeding       the copy of a log to a replica that is new or far behind
 //	backlog       how many records follow a committed offset, for the metrics of lag
 //
-// Package host/manager decides which replicas run.
+// Package host/manager decides which replicas run. Package raftadapter/progress says when a follower is
+// in sync.
 package partition

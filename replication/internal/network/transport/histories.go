@@ -16,7 +16,8 @@ import (
 
 // Brokers that remember different pasts of a disk must not exchange Raft's messages, because one
 // would overwrite what the other has acknowledged. So they compare their histories in the handshake.
-// The text of a message that refuses nothing is free for that, and releases up to 0.4.0 ignore it:
+// The text of a message that refuses nothing is free for that, and a broker that keeps no history
+// ignores it:
 //
 //	hello         "to=N"     the dialer expects node N, and can read a report
 //	response      "history"  a report follows, and one follows the confirmation too
@@ -27,10 +28,10 @@ const (
 	reportFollows  = "history"
 )
 
-// SetKeeper is for the broker's own use. Without a keeper, the mux compares no histories.
+// SetKeeper sets the source of this node's history. Without a keeper, the mux compares no histories.
 func (m *Mux) SetKeeper(keeper history.Keeper) { m.keeper.Store(&keeper) }
 
-// CompareAgain is for the broker's own use. It closes the connections with a node, whose next handshake
+// CompareAgain closes the connections with a node, whose next handshake
 // then compares the histories as they are by now.
 func (m *Mux) CompareAgain(node metadata.NodeID) {
 	m.mu.Lock()

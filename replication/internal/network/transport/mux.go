@@ -44,7 +44,7 @@ type Config struct {
 	PeerMemory int64
 	// TLS decides which connections must have TLS, and verifies their peers. Nil: plaintext.
 	TLS *rpctls.Guard
-	// Links is for the broker's own use. It is told the round trips of pings. May be nil.
+	// Links is told the round trips of pings. May be nil.
 	Links *pipeline.Links
 }
 
@@ -150,7 +150,7 @@ func New(config Config) *Mux {
 // now returns the time since the mux was made, by the monotonic clock.
 func (m *Mux) now() time.Duration { return time.Since(m.epoch) }
 
-// Awake is for the broker's own use. It returns the clock that counts only while the process runs,
+// Awake returns the clock that counts only while the process runs,
 // which advances from Start to Close.
 func (m *Mux) Awake() *awake.Clock { return m.awake }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/segment"
@@ -94,7 +95,7 @@ func (p *Replica) electable() bool {
 }
 
 // successors returns the other voters by descending match index, then by rank and preference.
-func (p *Replica) successors(matches map[raft.ServerID]raftgroup.Match) []raft.ServerID {
+func (p *Replica) successors(matches map[raft.ServerID]progress.Match) []raft.ServerID {
 	others := slices.DeleteFunc(p.members(), func(id raft.ServerID) bool { return id == p.config.Local })
 	p.config.Rank.LongestFirst(others, matches)
 	return others

@@ -28,7 +28,7 @@ func (p *Replica) InSyncNodes(up func(metadata.NodeID) bool) []metadata.NodeID {
 			continue
 		}
 		match, known := matches[id]
-		if known && up(r.Node) && match.InSync(time.Now()) && p.peers.Votes(id) {
+		if known && up(r.Node) && match.InSyncForClients(time.Now()) && p.peers.Votes(id) {
 			nodes = append(nodes, r.Node)
 		}
 	}

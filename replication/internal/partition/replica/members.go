@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -18,10 +19,6 @@ const (
 	// memberEnqueue bounds how long raft's main goroutine may take to accept a configuration
 	// change. It is short because other groups wait for their changes too.
 	memberEnqueue = 200 * time.Millisecond
-	// memberLag is how recently a follower must have been caught up to count as caught up now.
-	// While a partition is written to, a follower with a slower disk than the others never holds,
-	// at any one moment, everything that is committed at that moment.
-	memberLag = 2 * time.Second
 )
 
 // Membership is a group's committed configuration, as its leader saw it at one moment. Its methods
@@ -34,7 +31,7 @@ type Membership struct {
 
 	in            *instance
 	index, commit segment.Index // of the configuration's entry; a commit index at or above it
-	matches       map[raft.ServerID]raftgroup.Match
+	matches       map[raft.ServerID]progress.Match
 }
 
 // Membership returns false while the latest configuration is not known to be committed.
@@ -76,7 +73,9 @@ func (p *Replica) CommitConfiguration() {
 }
 
 // CaughtUp reports whether a follower holds everything that is committed, or lags only briefly.
-func (m Membership) CaughtUp(id raft.ServerID) bool { return follows(m.matches[id], m.commit) }
+func (m Membership) CaughtUp(id raft.ServerID) bool {
+	return m.matches[id].InSyncForMembership(m.commit, time.Now())
+}
 
 // AwaitResponse sends the followers an entry, and waits until one of them has responded since the call.
 func (m Membership) AwaitResponse(ctx context.Context, id raft.ServerID) error {
@@ -194,13 +193,6 @@ func (p *Replica) CommittedIDs() (ids []raft.ServerID) {
 		ids = append(ids, s.ID)
 	}
 	return ids
-}
-
-// follows reports whether a follower holds everything that is committed, or lags only briefly. A
-// follower that was absent at the last request, or has long been silent, does not count: its broker
-// may be running without it, and in an idle partition its old match index still looks current.
-func follows(m raftgroup.Match, commit segment.Index) bool {
-	return !m.Away && time.Since(m.At) < raftgroup.InSyncLag && (m.Index >= commit || time.Since(m.CaughtUpAt) < memberLag)
 }
 
 // Assignment returns the replicas that the partition should have, in preference order, followed by

@@ -15,7 +15,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment"
 )
 
 // ErrNoSuccessor means that no other replica holds everything that this leader does.
@@ -165,8 +164,7 @@ func (p *Replica) transferTargets(to metadata.NodeID, up func(metadata.NodeID) b
 func (p *Replica) firstCaughtUp(in *instance, followers []raft.ServerID) raft.ServerID {
 	matches := in.transport.Matches(p.Leadership().Term)
 	for _, id := range followers {
-		match, known := matches[id]
-		if known && segment.Index(match.Index) >= p.Log().LastIndex() {
+		if matches[id].InSyncForHandover(p.Log().LastIndex()) {
 			return id
 		}
 	}

@@ -9,8 +9,8 @@ import (
 
 // admitLeader returns once this replica may take the entries of a request; see Config.AdmitLeader.
 // The request is held instead of rejected, since raft would back off for up to ten seconds.
-func (g *Transport) admitLeader(ctx context.Context, args *raft.AppendEntriesRequest) error {
-	if g.config.AdmitLeader == nil || len(args.Entries) == 0 || g.admittedTerm.Load() == args.Term {
+func (in *receiver) admitLeader(ctx context.Context, args *raft.AppendEntriesRequest) error {
+	if in.local.config.AdmitLeader == nil || len(args.Entries) == 0 || in.admittedTerm.Load() == args.Term {
 		return nil
 	}
 
@@ -21,11 +21,11 @@ func (g *Transport) admitLeader(ctx context.Context, args *raft.AppendEntriesReq
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(g.ctx, cancel)()
-	if err := g.config.AdmitLeader(ctx, node); err != nil {
+	defer context.AfterFunc(in.local.ctx, cancel)()
+	if err := in.local.config.AdmitLeader(ctx, node); err != nil {
 		return err
 	}
 
-	g.admittedTerm.Store(args.Term)
+	in.admittedTerm.Store(args.Term)
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/replication/internal/network/pipeline"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/segment"
@@ -20,61 +19,66 @@ import (
 // the peer responds, when the peer is disconnected and has left the group, when this instance no
 // longer leads in the request's term, or when the transport closes.
 func (g *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	p, err := g.replica(id)
+	return g.leadership.appendEntries(id, args, resp)
+}
+
+// appendEntries implements Transport.AppendEntries.
+func (l *leadership) appendEntries(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	f, err := l.follower(id)
 	if err != nil {
 		return err
 	}
-	ctx, err := g.lead(args.Term)
+	ctx, err := l.lead(args.Term)
 	if err != nil {
 		return err
 	}
 	if !isHeartbeat(args) {
-		if g.respondForIdle(p, args, resp) {
+		if f.respondForIdle(args, resp) {
 			return nil
 		}
-		g.begin(p)
-		defer g.end(p)
+		f.beginAppend()
+		defer f.endAppend()
 	}
-	if len(args.Entries) == 0 || g.config.Source == nil { // clients read the metadata from followers
-		return g.appendWithRetries(ctx, p, args, resp)
+	if len(args.Entries) == 0 || l.local.config.Source == nil { // clients read the metadata from followers
+		return f.appendWithRetries(ctx, args, resp)
 	}
-	return g.replicate(ctx, p, args, resp)
+	return f.replicate(ctx, args, resp)
 }
 
 // replicate brings a partition's entries to a follower, unless pipelined requests have done so. It
 // returns when raft may see the outcome, which is later for a follower that is deferred.
-func (g *Transport) replicate(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	g.beginRound(p, args)
+func (f *follower) replicate(ctx context.Context, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	f.leadership.deferrals.beginRound(f, args)
 
 	requested := len(args.Entries)
-	outcome, err := g.runRound(ctx, p, args, resp)
+	outcome, err := f.runRound(ctx, args, resp)
 
 	outcome.partial = len(args.Entries) < requested || requested >= pipeline.MaxEntries
-	g.endRound(ctx, p, args, outcome)
+	f.leadership.deferrals.endRound(ctx, f, args, outcome)
 	return err
 }
 
 // runRound gets the follower's response to raft's request, from the window or by sending it.
-func (g *Transport) runRound(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (roundOutcome, error) {
-	accepted, pipelined := g.respondFromWindow(ctx, p, args, resp)
+func (f *follower) runRound(ctx context.Context, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (roundOutcome, error) {
+	accepted, pipelined := f.respondFromWindow(ctx, args, resp)
 	if pipelined {
 		return roundOutcome{accepted: true, bytes: accepted.Bytes, took: accepted.Took}, nil
 	}
 
 	begun := time.Now()
-	err := g.appendWithRetries(ctx, p, args, resp)
-	return roundOutcome{accepted: err == nil && resp.Success, bytes: p.sentBytes.Load(), took: time.Since(begun)}, err
+	err := f.appendWithRetries(ctx, args, resp)
+	return roundOutcome{accepted: err == nil && resp.Success, bytes: f.sentBytes.Load(), took: time.Since(begun)}, err
 }
 
 // appendWithRetries sends a request until the follower responds, or raft has to see an error.
-func (g *Transport) appendWithRetries(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	id := p.id
-	if asked, err := g.seedFirst(id, args, resp); asked || err != nil {
+func (f *follower) appendWithRetries(ctx context.Context, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	id := f.id
+	if asked, err := f.seedFirst(args, resp); asked || err != nil {
 		return err
 	}
 	for failures := 0; ; {
-		known := g.announcements(p)
-		err := g.sendAppend(ctx, p, args, resp)
+		known := f.announcements()
+		err := f.sendAppend(ctx, args, resp)
 		if err == nil {
 			return nil
 		}
@@ -96,8 +100,8 @@ func (g *Transport) appendWithRetries(ctx context.Context, p *replica, args *raf
 			pause(ctx, failures+1)
 			continue
 		}
-		g.missed(p, gone)
-		waited, err := g.hold(ctx, p, gone)
+		f.missed(gone)
+		waited, err := f.hold(ctx, gone)
 		if err != nil {
 			return fmt.Errorf("append to %s: %w", id, err)
 		}
@@ -114,63 +118,15 @@ func isHeartbeat(args *raft.AppendEntriesRequest) bool {
 	return args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0
 }
 
-// lead returns the context for calls in a term in which this instance leads. A new term cancels the
-// previous term's calls and forgets its acknowledgements.
-func (g *Transport) lead(term uint64) (context.Context, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.isClosed {
-		return nil, ErrGroupClosed
-	}
-	if term > g.leading.term {
-		g.endTermLocked()
-		ctx, cancel := context.WithCancelCause(g.ctx)
-		g.leading = leaderTerm{term: term, ctx: ctx, cancel: cancel}
-	}
-	if term < g.leading.term || term <= g.resigned || !g.leads(term) {
-		return nil, ErrNotLeading
-	}
-	return g.leading.ctx, nil
-}
-
-// leads reports whether the instance leads in term. Once true, it stays true until the instance
-// steps down for good, since a term is led only once. Before Bind it trusts raft and reports true.
-func (g *Transport) leads(term uint64) bool {
-	instance := g.instance()
-	return instance == nil || instance.State() == raft.Leader && instance.CurrentTerm() == term
-}
-
-// endTermLocked cancels all calls of the leader term and forgets its acknowledgements.
-func (g *Transport) endTermLocked() {
-	g.leading.cancel(ErrNotLeading)
-	g.deferrals.last, g.deferrals.streak = 0, 0
-	for _, p := range g.replicas {
-		p.progress = progress{}
-		p.need = followerNeeded
-	}
-}
-
-// LeadershipChanged makes the transport recheck its instance: calls of a term that it no longer
-// leads end, and held calls continue or end. The transport calls it itself when raft reports a
-// change of role or membership, and extra calls are harmless. It does not block.
-func (g *Transport) LeadershipChanged() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.leading.term > 0 && !g.leads(g.leading.term) {
-		g.endTermLocked()
-	}
-	g.wakeLocked()
-}
-
 // sendAppend sends one AppendEntries and records what the response proves.
-func (g *Transport) sendAppend(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if !g.config.Network.Up(p.node) {
+func (f *follower) sendAppend(ctx context.Context, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if !f.isUp() {
 		return transport.ErrPeerDown // before anything is read from the log
 	}
 	body, class := make([][]byte, 1, 2), transport.Control
 	var table []entryMeta
 	if len(args.Entries) > 0 {
-		data, entries, way, err := g.takeEntries(ctx, p, args)
+		data, entries, way, err := f.takeEntries(ctx, args)
 		if err != nil {
 			return fmt.Errorf("read entries: %w", err)
 		}
@@ -178,14 +134,14 @@ func (g *Transport) sendAppend(ctx context.Context, p *replica, args *raft.Appen
 
 		body = append(body, data...)
 		table, class = entries, way.class
-		p.sentBytes.Store(transport.TotalLength(data))
+		f.sentBytes.Store(transport.TotalLength(data))
 	}
-	body[0] = encodeAppend(g.envelope(p.id), args, g.form(), table)
-	if isHeartbeat(args) && g.config.Heartbeats != nil {
-		if reply := g.config.Heartbeats.send(ctx, p.node, g.config.Group, body[0]); reply != nil {
-			err := decodeAppendReply(reply, p.id, resp)
+	body[0] = encodeAppend(f.local.envelope(f.id), args, f.local.form(), table)
+	if isHeartbeat(args) && f.local.config.Heartbeats != nil {
+		if reply := f.local.config.Heartbeats.send(ctx, f.node, f.local.config.Group, body[0]); reply != nil {
+			err := decodeAppendReply(reply, f.id, resp)
 			if err == nil {
-				g.noteContact(p, args.Term, resp)
+				f.noteContact(args.Term, resp)
 			}
 			return err
 		}
@@ -194,60 +150,46 @@ func (g *Transport) sendAppend(ctx context.Context, p *replica, args *raft.Appen
 		}
 	}
 	if len(args.Entries) > 0 {
-		return g.callWithWindow(ctx, p, class, args, resp, body)
+		return f.callWithWindow(ctx, class, args, resp, body)
 	}
-	return g.callAppend(ctx, p, class, args, resp, body)
+	return f.callAppend(ctx, class, args, resp, body)
 }
 
 // callWithWindow is callAppend for entries that pipelined requests may follow.
-func (g *Transport) callWithWindow(ctx context.Context, p *replica, class transport.Class, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, body [][]byte) error {
+func (f *follower) callWithWindow(ctx context.Context, class transport.Class, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, body [][]byte) error {
 	last, lastTerm := lastEntry(args)
-	request := pipeline.Request{Last: last, LastTerm: lastTerm, Bytes: p.sentBytes.Load(), SentAt: time.Now()}
-	window := g.openWindow(p, args, request)
+	request := pipeline.Request{Last: last, LastTerm: lastTerm, Bytes: f.sentBytes.Load(), SentAt: time.Now()}
+	window := f.openWindow(args, request)
 
-	err := g.callAppend(ctx, p, class, args, resp, body)
+	err := f.callAppend(ctx, class, args, resp, body)
 	if window != nil {
-		g.recordFirstResponse(p, window, request, err == nil && resp.Success && resp.Term == args.Term)
+		f.recordFirstResponse(window, request, err == nil && resp.Success && resp.Term == args.Term)
 	}
 	return err
 }
 
 // callAppend sends an encoded AppendEntries, and records what the response proves.
-func (g *Transport) callAppend(ctx context.Context, p *replica, class transport.Class, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, body [][]byte) error {
-	g.mark(p)
+func (f *follower) callAppend(ctx context.Context, class transport.Class, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, body [][]byte) error {
+	f.mark()
 	begun := time.Now()
-	reply, err := g.config.Network.Call(ctx, p.node, class, transport.MethodRaftAppend, body...)
+	reply, err := f.local.config.Network.Call(ctx, f.node, class, transport.MethodRaftAppend, body...)
 	if err != nil {
 		return err
 	}
-	if class == transport.Bulk && g.config.Source != nil {
-		p.link.NoteResponse(p.sentBytes.Load(), begun, time.Now())
+	if class == transport.Bulk && f.local.config.Source != nil {
+		f.link.NoteResponse(f.sentBytes.Load(), begun, time.Now())
 	}
 
-	if err := decodeAppendReply(reply, p.id, resp); err != nil {
+	if err := decodeAppendReply(reply, f.id, resp); err != nil {
 		return err
 	}
-	if err := g.awaitSync(ctx, args); err != nil {
+	if err := f.local.awaitSync(ctx, args); err != nil {
 		return err
 	}
 
-	g.acknowledge(p, args, resp)
-	g.keepToBase(args, resp)
+	f.acknowledge(args, resp)
+	f.keepToBase(args, resp)
 	return nil
-}
-
-// awaitSync waits until the local log has synced the entries that a request vouches for. Raft counts
-// them as stored here, both when a follower acknowledges them and when a later leader asks.
-func (g *Transport) awaitSync(ctx context.Context, args *raft.AppendEntriesRequest) error {
-	return g.awaitSyncThrough(ctx, args.PrevLogEntry+uint64(len(args.Entries)))
-}
-
-// awaitSyncThrough waits until the local log has synced the entries up to an index.
-func (g *Transport) awaitSyncThrough(ctx context.Context, index uint64) error {
-	if g.config.AwaitSync == nil || planted.NoLeaderSyncWait {
-		return nil
-	}
-	return g.config.AwaitSync(ctx, segment.Index(index))
 }
 
 // keepToBase raises the hint in a follower's rejection to the base of the local log. After a
@@ -255,35 +197,27 @@ func (g *Transport) awaitSyncThrough(ctx context.Context, index uint64) error {
 // acknowledged, and its hint says so. Raft would look for an entry there that has since been
 // trimmed, and fall back to a snapshot, forever. A follower that really lacks the base rejects that
 // too, and is then believed.
-func (g *Transport) keepToBase(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-	if resp.Success || g.config.Base == nil {
+func (f *follower) keepToBase(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	if resp.Success || f.local.config.Base == nil {
 		return
 	}
-	if base := uint64(g.config.Base()); args.PrevLogEntry > base {
+	if base := uint64(f.local.config.Base()); args.PrevLogEntry > base {
 		resp.LastLog = max(resp.LastLog, base)
 	}
 }
 
-// form returns what the entries of this group carry: frames or raft's own data.
-func (g *Transport) form() uint8 {
-	if g.config.Source != nil {
-		return formFrames
-	}
-	return formData
-}
-
 // readEntries shortens args.Entries to what fits into a request, and returns their data.
-func (g *Transport) readEntries(args *raft.AppendEntriesRequest) ([][]byte, []entryMeta, error) {
+func (l *localReplica) readEntries(args *raft.AppendEntriesRequest) ([][]byte, []entryMeta, error) {
 	first := segment.Index(args.Entries[0].Index)
 	if uint64(first) != args.PrevLogEntry+1 {
 		// Indexes are not sent.
 		return nil, nil, fmt.Errorf("entry %d behind entry %d", first, args.PrevLogEntry)
 	}
-	if g.config.Source == nil {
-		data, table := limitEntries(args, g.config.MaxEntriesBytes)
+	if l.config.Source == nil {
+		data, table := limitEntries(args, l.config.MaxEntriesBytes)
 		return data, table, nil
 	}
-	frames, headers, err := g.readSource(first, len(args.Entries))
+	frames, headers, err := l.readSource(first, len(args.Entries))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -313,12 +247,12 @@ type partsSource interface {
 }
 
 // readSource reads as many of count entries as fit into a request.
-func (g *Transport) readSource(first segment.Index, count int) (frames [][]byte, _ []EntryHeader, _ error) {
-	if source, hasParts := g.config.Source.(partsSource); hasParts {
-		return source.ReadEntryParts(first, count, g.config.MaxEntriesBytes)
+func (l *localReplica) readSource(first segment.Index, count int) (frames [][]byte, _ []EntryHeader, _ error) {
+	if source, hasParts := l.config.Source.(partsSource); hasParts {
+		return source.ReadEntryParts(first, count, l.config.MaxEntriesBytes)
 	}
 
-	joined, headers, err := g.config.Source.ReadEntries(first, count, g.config.MaxEntriesBytes)
+	joined, headers, err := l.config.Source.ReadEntries(first, count, l.config.MaxEntriesBytes)
 	return [][]byte{joined}, headers, err
 }
 

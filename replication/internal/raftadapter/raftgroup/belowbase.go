@@ -13,18 +13,18 @@ import (
 //
 // It does so only if the last skipped entry has the same term here. By Raft's log matching property
 // everything before it then matches too, whichever leader sent it.
-func (g *Transport) skipBelowBase(args *raft.AppendEntriesRequest) {
-	if g.config.Base == nil || g.config.TermOf == nil || isHeartbeat(args) {
+func (in *receiver) skipBelowBase(args *raft.AppendEntriesRequest) {
+	if in.local.config.Base == nil || in.local.config.TermOf == nil || isHeartbeat(args) {
 		return
 	}
-	base := uint64(g.config.Base())
+	base := uint64(in.local.config.Base())
 	if args.PrevLogEntry >= base {
 		return
 	}
 	below := *args
 	below.Entries = args.Entries[:min(base-args.PrevLogEntry, uint64(len(args.Entries)))]
 	index, term := lastEntry(&below)
-	if own, known := g.config.TermOf(segment.Index(index)); !known || uint64(own) != term {
+	if own, known := in.local.config.TermOf(segment.Index(index)); !known || uint64(own) != term {
 		return
 	}
 	args.PrevLogEntry, args.PrevLogTerm, args.Entries = index, term, args.Entries[len(below.Entries):]

@@ -9,9 +9,9 @@ import (
 )
 
 func TestSkipBelowBase(t *testing.T) {
-	var f Transport
-	f.config.Base = func() segment.Index { return 10 }
-	f.config.TermOf = func(segment.Index) (segment.Term, bool) { return 3, true }
+	f := &receiver{local: &localReplica{}}
+	f.local.config.Base = func() segment.Index { return 10 }
+	f.local.config.TermOf = func(segment.Index) (segment.Term, bool) { return 3, true }
 	for name, tt := range map[string]struct{ prev, term, entries, wantPrev, wantEntries uint64 }{
 		"at the base":     {10, 3, 2, 10, 2},
 		"across it":       {7, 3, 5, 10, 2},

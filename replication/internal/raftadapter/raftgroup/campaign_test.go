@@ -196,11 +196,11 @@ func TestMarkCountsOnce(t *testing.T) {
 		}
 	})
 	e := newEndpoint(t, newFakeNetwork(t), 2, Config{})
-	first, second := e.issueToken(), e.issueToken()
-	if _, ok := e.redeemToken(first); ok || first == second {
+	first, second := e.elections.issueToken(), e.elections.issueToken()
+	if _, ok := e.elections.redeemToken(first); ok || first == second {
 		t.Error("the first mark counts, though a second was given out")
 	}
-	if _, ok := e.redeemToken(second); !ok {
+	if _, ok := e.elections.redeemToken(second); !ok {
 		t.Error("the second mark does not count")
 	}
 }
@@ -213,7 +213,7 @@ func TestOlderBroker(t *testing.T) {
 		b.node.Handle(transport.MethodRaftHandOver, nil)
 		a.Bind(leading(5, 10))
 		b.Bind(&fakeRaft{state: raft.Follower, term: 5, servers: testConfiguration(3).Servers})
-		old := encodeTimeoutNow(a.envelope(testID(2)), 5)
+		old := encodeTimeoutNow(a.local.envelope(testID(2)), 5)
 		start := time.Now()
 		if _, err := a.call(2, transport.MethodRaftTimeoutNow, old); err == nil || time.Since(start) > legacyCampaignWait {
 			t.Errorf("while raft is busy: %v after %v", err, time.Since(start))

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -27,20 +28,6 @@ import (
 // against the rate limit; otherwise a follower would never catch up with a leader that is written
 // to faster than the limit.
 
-const (
-	// farBehind is the lag in bytes at which throttled catch-up starts, and closeBehind the lag at
-	// which it ends. The gap is hysteresis: a follower near a single threshold would switch
-	// connections with every request.
-	farBehind   = 16 << 20
-	closeBehind = 2 << 20
-	// maxExempt bounds the new writes that are made up for at once. More than that has piled up while the
-	// follower was away, and is throttled.
-	maxExempt = 256 << 20
-	// ackTimeout is how long a voter that lacks entries may go without acknowledging before it is
-	// no longer relied on.
-	ackTimeout = time.Second
-)
-
 // Catchup throttles what all groups of a node send to followers that lag far behind.
 type Catchup struct {
 	budget *rate.Limiter
@@ -56,14 +43,14 @@ func NewCatchup(budget *rate.Limiter) *Catchup {
 
 // windowTo returns the window of a follower's broker. Each broker has its own, so that a slow one holds
 // up no other.
-func (c *Catchup) windowTo(p *replica) *catchupWindow {
+func (c *Catchup) windowTo(f *follower) *catchupWindow {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if c.windows[p.node] == nil {
-		c.windows[p.node] = &catchupWindow{room: transport.NewBudget(p.link.MaxBytes())}
+	if c.windows[f.node] == nil {
+		c.windows[f.node] = &catchupWindow{room: transport.NewBudget(f.link.MaxBytes())}
 	}
-	return c.windows[p.node]
+	return c.windows[f.node]
 }
 
 // entryReader reads the entries of a request, and returns their size.
@@ -71,14 +58,14 @@ type entryReader func() (bytes int64, err error)
 
 // takeEntries reads the entries of a request of raft's (see readEntries), in catch-up if the follower
 // needs that. After a success the caller releases the route.
-func (g *Transport) takeEntries(ctx context.Context, p *replica, args *raft.AppendEntriesRequest) (data [][]byte, table []entryMeta, way route, err error) {
+func (f *follower) takeEntries(ctx context.Context, args *raft.AppendEntriesRequest) (data [][]byte, table []entryMeta, way route, err error) {
 	read := func() (int64, error) {
 		var err error
-		data, table, err = g.readEntries(args)
+		data, table, err = f.local.readEntries(args)
 		return transport.TotalLength(data), err
 	}
 
-	way, err = g.readForCatchup(ctx, p, args.PrevLogEntry, read)
+	way, err = f.readForCatchup(ctx, args.PrevLogEntry, read)
 	if errors.Is(err, errNoCatchup) {
 		way = unlimited
 		_, err = read()
@@ -91,18 +78,18 @@ var errNoCatchup = errors.New("the follower is not in catch-up")
 
 // readForCatchup calls read for the entries after an index when it is the follower's turn, and returns
 // when they may be sent. After errNoCatchup it has not called read.
-func (g *Transport) readForCatchup(ctx context.Context, p *replica, after uint64, read entryReader) (route, error) {
-	behind, far := g.farBehind(p, after)
+func (f *follower) readForCatchup(ctx context.Context, after uint64, read entryReader) (route, error) {
+	behind, far := f.farBehind(after)
 	if !far {
 		return route{}, errNoCatchup
 	}
 
-	window := g.config.Catchup.windowTo(p)
+	window := f.local.config.Catchup.windowTo(f)
 	place := window.queue()
 	defer window.leave(place)
 
-	expected := int64(g.config.MaxEntriesBytes)
-	err := g.awaitRoom(ctx, p, window, place, expected)
+	expected := int64(f.local.config.MaxEntriesBytes)
+	err := f.awaitRoom(ctx, window, place, expected)
 	if err != nil {
 		return route{}, err
 	}
@@ -115,9 +102,9 @@ func (g *Transport) readForCatchup(ctx context.Context, p *replica, after uint64
 	// The difference is negative for a batch that is larger than a usual request.
 	window.room.Release(expected - bytes)
 
-	progress := g.netProgress(p, behind, bytes)
-	g.config.CopyRate.NoteSent(progress)
-	err = g.throttle(ctx, p, progress)
+	charged := f.charge(behind, bytes)
+	f.local.config.CopyRate.NoteSent(charged)
+	err = f.throttle(ctx, charged)
 	if err != nil {
 		window.room.Release(bytes)
 		return route{}, err
@@ -127,9 +114,9 @@ func (g *Transport) readForCatchup(ctx context.Context, p *replica, after uint64
 
 // awaitRoom waits for the turn of a place in a window's queue, and then takes bytes of the window. It
 // fails with errNoCatchup as soon as writers depend on the follower.
-func (g *Transport) awaitRoom(ctx context.Context, p *replica, window *catchupWindow, place <-chan struct{}, bytes int64) error {
+func (f *follower) awaitRoom(ctx context.Context, window *catchupWindow, place <-chan struct{}, bytes int64) error {
 	for ready := place; ; {
-		waited, err := unlessNeeded(ctx, g, p, ready)
+		waited, err := f.unlessNeeded(ctx, ready)
 		if err != nil {
 			return err
 		}
@@ -147,65 +134,48 @@ func (g *Transport) awaitRoom(ctx context.Context, p *replica, window *catchupWi
 
 // farBehind returns the bytes that follow an entry, and whether a follower that gets them next needs
 // throttled catch-up.
-func (g *Transport) farBehind(p *replica, after uint64) (bytes int64, far bool) {
-	if g.config.Catchup == nil || g.config.Behind == nil {
+func (f *follower) farBehind(after uint64) (bytes int64, far bool) {
+	if f.local.config.Catchup == nil || f.local.config.Behind == nil {
 		return 0, false
 	}
-	bytes = g.config.Behind(segment.Index(after))
-	isCopy := after < g.copyEnd(p)
+	bytes = f.local.config.Behind(segment.Index(after))
+	f.beginCatchup()
 
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	limit := int64(farBehind)
-	if p.progress.far {
-		limit = closeBehind
-	}
-	p.progress.far = bytes > limit || isCopy
-	if !p.progress.far {
-		p.progress.left = 0
-	}
-	return bytes, p.progress.far
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
+	return bytes, f.progress.Catchup.Measure(segment.Index(after), bytes)
 }
 
-// copyEnd returns the last entry that the log had when this leader began to send it to a new replica,
-// or 0 for a follower that was a voter then.
-func (g *Transport) copyEnd(p *replica) uint64 {
-	g.mu.Lock()
-	known := p.progress.copyEnd
-	g.mu.Unlock()
-	if known != nil {
-		return *known
+// beginCatchup tells the progress, once in a term, whether the follower is a new replica, and where its
+// copy ends.
+func (f *follower) beginCatchup() {
+	f.local.mu.Lock()
+	begun := f.progress.Catchup.Begun()
+	f.local.mu.Unlock()
+	if begun {
+		return
 	}
 
-	var end uint64
-	if role, isMember := g.suffrage(p.id); isMember && role != raft.Voter {
-		end = g.instance().LastIndex()
+	var copyEnd segment.Index
+	if role, isMember := f.local.suffrage(f.id); isMember && role != raft.Voter {
+		copyEnd = segment.Index(f.local.instance().LastIndex())
 	}
 
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	p.progress.copyEnd = new(end)
-	return end
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
+	f.progress.Catchup.Begin(copyEnd)
 }
 
-// netProgress returns how far a request of size bytes takes a follower's lag below its lowest so far.
-// The rest only makes up for new writes, which may fill many requests while one waits for the rate
-// limit. A repeated request makes no progress.
-func (g *Transport) netProgress(p *replica, behind, size int64) int64 {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-
-	lowest := behind
-	if p.progress.left > 0 {
-		lowest = min(behind, max(p.progress.left, behind-maxExempt))
-	}
-	p.progress.left = min(lowest, max(0, behind-size))
-	return lowest - p.progress.left
+// charge returns the bytes of a request that count against the rate limit.
+func (f *follower) charge(behind, size int64) int64 {
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
+	return f.progress.Catchup.Charge(behind, size)
 }
 
 // throttle waits for bytes from the rate limit, unless writers start to depend on the follower.
-func (g *Transport) throttle(ctx context.Context, p *replica, bytes int64) error {
-	budget := g.config.Catchup.budget
+func (f *follower) throttle(ctx context.Context, bytes int64) error {
+	budget := f.local.config.Catchup.budget
 	for bytes > 0 {
 		part := min(bytes, int64(budget.Burst()))
 		bytes -= part
@@ -215,7 +185,7 @@ func (g *Transport) throttle(ctx context.Context, p *replica, bytes int64) error
 			continue
 		}
 		timer := time.NewTimer(delay)
-		waited, err := unlessNeeded(ctx, g, p, timer.C)
+		waited, err := f.unlessNeeded(ctx, timer.C)
 		timer.Stop()
 		if !waited {
 			reserved.Cancel()
@@ -226,22 +196,17 @@ func (g *Transport) throttle(ctx context.Context, p *replica, bytes int64) error
 }
 
 // unlessNeeded waits until ready fires. It reports false as soon as writers depend on the follower.
-func unlessNeeded[T any](ctx context.Context, g *Transport, p *replica, ready <-chan T) (bool, error) {
-	g.mu.Lock()
-	g.waiters++
-	g.mu.Unlock()
-	defer func() {
-		g.mu.Lock()
-		g.waiters--
-		g.mu.Unlock()
-	}()
-	look := time.NewTicker(ackTimeout) // a voter may fall silent without an event
+func (f *follower) unlessNeeded[T any](ctx context.Context, ready <-chan T) (bool, error) {
+	f.leadership.addWaiter()
+	defer f.leadership.removeWaiter()
+
+	look := time.NewTicker(progress.AckTimeout) // a voter may fall silent without an event
 	defer look.Stop()
 	for {
-		g.mu.Lock()
-		changed := g.changed // before the check, so that a later change closes it
-		g.mu.Unlock()
-		if g.needed(p) {
+		f.local.mu.Lock()
+		changed := f.leadership.changed // before the check, so that a later change closes it
+		f.local.mu.Unlock()
+		if f.isNeeded() {
 			return false, nil
 		}
 		select {
@@ -255,39 +220,33 @@ func unlessNeeded[T any](ctx context.Context, g *Transport, p *replica, ready <-
 	}
 }
 
-// needed reports whether a majority depends on this follower: without it, too few voters are
+// isNeeded reports whether a majority depends on this follower: without it, too few voters are
 // connected, responsive and up to the commit index.
-func (g *Transport) needed(p *replica) bool {
-	instance := g.instance()
+func (f *follower) isNeeded() bool {
+	instance := f.local.instance()
 	if instance == nil {
 		return true
 	}
 	// Read these before the match indexes, which only grow and from which the commit index derives.
-	commit, last := instance.CommitIndex(), instance.LastIndex()
+	commit, last := segment.Index(instance.CommitIndex()), segment.Index(instance.LastIndex())
 	servers, now := instance.GetConfiguration().Configuration().Servers, time.Now()
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
 	voters, with, votes := 0, 0, false
 	for _, server := range servers {
 		if server.Suffrage != raft.Voter {
 			continue
 		}
 		voters++
-		other := g.replicas[server.ID]
+		other := f.leadership.followers[server.ID]
 		switch {
-		case server.ID == p.id:
+		case server.ID == f.id:
 			votes = true
-		case server.ID == g.config.LocalID:
+		case server.ID == f.local.config.LocalID:
 			with++
-		case other != nil && g.config.Network.Up(other.node) && other.progress.match.keepsUp(commit, last, now):
+		case other != nil && other.isUp() && other.progress.Match().InSyncForCommits(commit, last, now):
 			with++
 		}
 	}
 	return votes && with <= voters/2
-}
-
-// keepsUp reports whether a follower holds all committed entries, and either holds everything or
-// has responded recently.
-func (m *Match) keepsUp(commit, last uint64, now time.Time) bool {
-	return uint64(m.Index) >= commit && (uint64(m.Index) >= last || now.Sub(m.At) < ackTimeout)
 }

@@ -25,7 +25,7 @@ type catchupPace struct {
 	written uint64
 }
 
-// netBytes returns the part of a request that reduces the follower's lag. Like the leader's netProgress it
+// netBytes returns the part of a request that reduces the follower's lag. Like the leader's charge it
 // leaves out what only makes up for new writes, but a follower can count those only in entries.
 func (c *catchupPace) netBytes(args *raft.AppendEntriesRequest, now time.Time) int64 {
 	c.mu.Lock()
@@ -71,28 +71,28 @@ func (c *catchupPace) pauseLeft() time.Duration {
 // the leader does not see what a copy costs the producers here. After each request it also leaves the
 // disk to their syncs. The follower pauses, and not the leader, because only the follower can tell its
 // disk's time from the network's.
-func (g *Transport) deliverCatchup(ctx context.Context, args *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
-	bytes := g.pace.netBytes(args, time.Now())
-	g.config.CopyRate.NoteReceived(bytes)
+func (in *receiver) deliverCatchup(ctx context.Context, args *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	bytes := in.pace.netBytes(args, time.Now())
+	in.local.config.CopyRate.NoteReceived(bytes)
 
-	delay, err := g.reserveCatchup(raft.ServerID(args.ID), bytes)
+	delay, err := in.reserveCatchup(raft.ServerID(args.ID), bytes)
 	if err != nil {
 		return nil, err
 	}
-	err = g.sleep(ctx, max(delay, g.pace.pauseLeft()))
+	err = in.local.sleep(ctx, max(delay, in.pace.pauseLeft()))
 	if err != nil {
 		return nil, err
 	}
 
 	begun := time.Now()
-	resp, err := g.deliverAppend(ctx, args)
-	g.pace.pause(g.config.CopyRate.PauseAfter(time.Since(begun)))
+	resp, err := in.deliverAppend(ctx, args)
+	in.pace.pause(in.local.config.CopyRate.PauseAfter(time.Since(begun)))
 	return resp, err
 }
 
 // reserveCatchup takes bytes from the limit on what a leader sends, and returns how long to wait for them.
-func (g *Transport) reserveCatchup(leader raft.ServerID, bytes int64) (delay time.Duration, err error) {
-	if g.config.CatchupIn == nil {
+func (in *receiver) reserveCatchup(leader raft.ServerID, bytes int64) (delay time.Duration, err error) {
+	if in.local.config.CatchupIn == nil {
 		return 0, nil
 	}
 	node, _, err := ParseServerID(leader)
@@ -100,29 +100,11 @@ func (g *Transport) reserveCatchup(leader raft.ServerID, bytes int64) (delay tim
 		return 0, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
 
-	limit := g.config.CatchupIn(node)
+	limit := in.local.config.CatchupIn(node)
 	for bytes > 0 {
 		part := min(bytes, int64(limit.Burst()))
 		delay = limit.ReserveN(time.Now(), int(part)).Delay()
 		bytes -= part
 	}
 	return delay, nil
-}
-
-// sleep waits for a time, unless ctx ends or the transport closes.
-func (g *Transport) sleep(ctx context.Context, length time.Duration) error {
-	if length <= 0 {
-		return nil
-	}
-
-	timer := time.NewTimer(length)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-g.ctx.Done():
-		return ErrGroupClosed
-	}
 }

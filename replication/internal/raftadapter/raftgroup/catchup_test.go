@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -83,7 +84,7 @@ func TestFarBehindHasItsOwnConnection(t *testing.T) {
 	for i, step := range []struct {
 		behind int64
 		want   transport.Class
-	}{{closeBehind + 1, transport.Bulk}, {farBehind, transport.Bulk}, {farBehind + 1, transport.Seed}, {farBehind - 1, transport.Seed}, {closeBehind + 1, transport.Seed}, {closeBehind, transport.Bulk}, {farBehind, transport.Bulk}} {
+	}{{progress.CloseBehind + 1, transport.Bulk}, {progress.FarBehind, transport.Bulk}, {progress.FarBehind + 1, transport.Seed}, {progress.FarBehind - 1, transport.Seed}, {progress.CloseBehind + 1, transport.Seed}, {progress.CloseBehind, transport.Bulk}, {progress.FarBehind, transport.Bulk}} {
 		x.behind.Store(step.behind)
 		x.send(2)
 		if got := x.last(); got != step.want {
@@ -98,16 +99,16 @@ func TestCatchupKeepsToItsBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		size := int(newTrailing(t, nil).size)
 		x := newTrailing(t, NewCatchup(budgetOf(size))) // a request a second
-		x.behind.Store(closeBehind)
+		x.behind.Store(progress.CloseBehind)
 		if took := x.send(2) + x.send(3); took > 0 {
 			t.Errorf("followers that are close waited %v", took)
 		}
-		for left := int64(farBehind + 1); left > farBehind-10*x.size; left -= x.size {
+		for left := int64(progress.FarBehind + 1); left > progress.FarBehind-10*x.size; left -= x.size {
 			x.behind.Store(left)
 			if took := x.send(2); took.Round(time.Millisecond) != time.Second {
 				t.Fatalf("%d bytes behind: a request took %v", left, took)
 			}
-			if took := x.send(3); took > 0 && x.behind.Load() <= closeBehind {
+			if took := x.send(3); took > 0 && x.behind.Load() <= progress.CloseBehind {
 				t.Errorf("the writers' follower waited %v", took)
 			}
 		}
@@ -118,7 +119,7 @@ func TestSmallLogOfANewReplicaKeepsToTheBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		size := newTrailing(t, nil).size
 		x := newTrailing(t, NewCatchup(budgetOf(int(size))))
-		x.leader.instance().(*fakeRaft).change(func(r *fakeRaft) { r.servers[1].Suffrage = raft.Nonvoter })
+		x.leader.local.instance().(*fakeRaft).change(func(r *fakeRaft) { r.servers[1].Suffrage = raft.Nonvoter })
 
 		x.behind.Store(size)
 		if took := x.send(2); took.Round(time.Millisecond) != time.Second {
@@ -133,7 +134,7 @@ func TestCatchupIsFasterThanTheWriters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		size := int(newTrailing(t, nil).size)
 		x := newTrailing(t, NewCatchup(budgetOf(size)))
-		x.behind.Store(farBehind + 1)
+		x.behind.Store(progress.FarBehind + 1)
 		x.send(2)
 		for _, step := range []struct {
 			written int64
@@ -159,21 +160,21 @@ func TestCatchupIsFasterThanTheWriters(t *testing.T) {
 func TestWritersNeedNoBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newTrailing(t, NewCatchup(budgetOf(1))) // years
-		x.behind.Store(farBehind + 1)
+		x.behind.Store(progress.FarBehind + 1)
 		x.network.setLink(1, 3, false)
 		if took := x.send(2); took > 0 || x.last() != transport.Bulk {
 			t.Errorf("took %v on connection %v", took, x.last())
 		}
 		for name, turn := range map[string]bool{"for the budget": false, "for its turn": true} {
 			x.network.setLink(1, 3, true)
-			window := x.leader.config.Catchup.windows[2]
+			window := x.leader.local.config.Catchup.windows[2]
 			var first chan struct{}
 			if turn {
 				first = window.queue()
 			}
 			time.AfterFunc(time.Minute, func() {
 				x.network.setLink(1, 3, false)
-				x.leader.peersChanged()
+				x.leader.leadership.peersChanged()
 			})
 			if took := x.send(2); took < time.Minute || took > time.Minute+time.Second {
 				t.Errorf("it waited %s %v", name, took)
@@ -184,8 +185,8 @@ func TestWritersNeedNoBudget(t *testing.T) {
 		}
 		// The other voter is connected, and its disk hangs: it acknowledges nothing.
 		x.network.setLink(1, 3, true)
-		time.Sleep(2 * ackTimeout)
-		x.leader.instance().(*fakeRaft).change(func(r *fakeRaft) { r.last++ })
+		time.Sleep(2 * progress.AckTimeout)
+		x.leader.local.instance().(*fakeRaft).change(func(r *fakeRaft) { r.last++ })
 		x.behind.Add(-x.size) // else it would be the same request again
 		if took := x.send(2); took > 0 {
 			t.Errorf("with a silent voter it took %v", took)
@@ -198,7 +199,7 @@ func TestCatchupDoesNotPauseForTheNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newTrailing(t, NewCatchup(rate.NewLimiter(rate.Inf, 1)))
 		x.network.deliveries = func(_, _ metadata.NodeID, _ transport.Method) []time.Duration { return []time.Duration{time.Second} }
-		x.behind.Store(farBehind + 1)
+		x.behind.Store(progress.FarBehind + 1)
 
 		for i := range 3 {
 			took := x.send(2)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/network/pipeline"
 	"github.com/millrace/millrace/replication/internal/network/transport"
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -17,7 +18,7 @@ const (
 	backlogRecordSize = 66000
 	backlogRequests   = backlogRecords
 	// catchupRequests of them are sent before the follower is close.
-	catchupRequests = (backlogRecords*backlogRecordSize - closeBehind) / backlogRecordSize
+	catchupRequests = (backlogRecords*backlogRecordSize - progress.CloseBehind) / backlogRecordSize
 
 	longRoundTrip = 40 * time.Millisecond
 )

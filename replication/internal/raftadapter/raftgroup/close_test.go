@@ -122,7 +122,7 @@ func TestSilence(t *testing.T) {
 		return &raft.RequestVoteResponse{Term: 5, Granted: true}
 	})
 	ask := func(from, to *endpoint) error {
-		return from.RequestVote(to.config.LocalID, "", &raft.RequestVoteRequest{Term: 5}, &raft.RequestVoteResponse{})
+		return from.RequestVote(to.local.config.LocalID, "", &raft.RequestVoteRequest{Term: 5}, &raft.RequestVoteResponse{})
 	}
 	for range 2 {
 		if err := ask(a, b); code(err) != CodeGroupUnknown {
@@ -142,7 +142,7 @@ func TestSilence(t *testing.T) {
 func TestNextInstance(t *testing.T) {
 	network := newFakeNetwork(t)
 	a := newEndpoint(t, network, 1, Config{})
-	next, err := NewTransport(a.config)
+	next, err := NewTransport(a.local.config)
 	if err != nil {
 		t.Fatal(err)
 	}

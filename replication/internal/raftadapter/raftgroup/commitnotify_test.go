@@ -170,9 +170,9 @@ func TestNoCommitNoticeWithoutMatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, instance, r := nudged(t)
 		instance.change(func(r *fakeRaft) { r.state = raft.Follower })
-		a.LeadershipChanged()
+		a.leadership.recheck()
 		instance.change(func(r *fakeRaft) { r.state, r.term, r.commit = raft.Leader, 9, 3 })
-		a.LeadershipChanged()
+		a.leadership.recheck()
 		if _, err := a.appendTo(2, &raft.AppendEntriesRequest{Term: 9}); err != nil { // a heartbeat
 			t.Fatal(err)
 		}

@@ -16,9 +16,12 @@ import (
 // unavailable, or know a later term. Test with errors.Is.
 var ErrUnconfirmed = errors.New("no majority of the group confirms the leadership")
 
-// confirming batches the rounds of Confirm. One round is in flight at a time, and all callers that
+// confirmer batches the rounds of Confirm. One round is in flight at a time, and all callers that
 // arrived before it began share it.
-type confirming struct {
+type confirmer struct {
+	local      *localReplica
+	leadership *leadership
+
 	begun  atomic.Uint64 // rounds that have begun
 	slot   chan struct{} // semaphore of 1, held during a round; guards what follows
 	proved uint64        // the last round that a majority confirmed
@@ -36,21 +39,25 @@ type confirming struct {
 // sent before the call, and after a pause of this process all responses are late
 // (docs/internals/failover.md#leader-confirmation).
 func (g *Transport) Confirm(ctx context.Context, term segment.Term) error {
-	arrived := g.confirming.begun.Load()
+	return g.confirmer.confirm(ctx, term)
+}
+
+// confirm implements Transport.Confirm.
+func (c *confirmer) confirm(ctx context.Context, term segment.Term) error {
+	arrived := c.begun.Load()
 	select {
-	case g.confirming.slot <- struct{}{}:
-		defer func() { <-g.confirming.slot }()
-	case <-g.ctx.Done():
+	case c.slot <- struct{}{}:
+		defer func() { <-c.slot }()
+	case <-c.local.ctx.Done():
 		return ErrGroupClosed
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %s: %w", ErrUnconfirmed, g.config.Group, context.Cause(ctx))
+		return fmt.Errorf("%w: %s: %w", ErrUnconfirmed, c.local.config.Group, context.Cause(ctx))
 	}
-	c := &g.confirming
 	if c.proved > arrived && c.term == uint64(term) {
 		return nil // by a round that began after the call
 	}
 	round := c.begun.Add(1)
-	if err := g.askVoters(ctx, uint64(term)); err != nil {
+	if err := c.askVoters(ctx, uint64(term)); err != nil {
 		return err
 	}
 	c.proved, c.term = round, uint64(term)
@@ -58,25 +65,25 @@ func (g *Transport) Confirm(ctx context.Context, term segment.Term) error {
 }
 
 // askVoters runs one round.
-func (g *Transport) askVoters(ctx context.Context, term uint64) error {
-	if !g.leads(term) {
+func (c *confirmer) askVoters(ctx context.Context, term uint64) error {
+	if !c.local.leads(term) {
 		return ErrNotLeading // lead would end the current term for one that has not begun
 	}
-	termCtx, err := g.lead(term)
+	termCtx, err := c.leadership.lead(term)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(termCtx, func() { cancel(context.Cause(termCtx)) })()
-	peers, missing := g.otherVoters()
+	peers, missing := c.local.otherVoters()
 	answers := make(chan bool, len(peers)) // buffered, so that no sender blocks
-	if err := g.ask(ctx, peers, term, answers); err != nil {
+	if err := c.ask(ctx, peers, term, answers); err != nil {
 		return err
 	}
 	for left := len(peers); missing > 0; left-- {
 		if left < missing {
-			return fmt.Errorf("%w: %s in term %d", ErrUnconfirmed, g.config.Group, term)
+			return fmt.Errorf("%w: %s in term %d", ErrUnconfirmed, c.local.config.Group, term)
 		}
 		select {
 		case yes := <-answers:
@@ -84,51 +91,28 @@ func (g *Transport) askVoters(ctx context.Context, term uint64) error {
 				missing--
 			}
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %s in term %d: %w", ErrUnconfirmed, g.config.Group, term, context.Cause(ctx))
+			return fmt.Errorf("%w: %s in term %d: %w", ErrUnconfirmed, c.local.config.Group, term, context.Cause(ctx))
 		}
 	}
 	// This replica counts toward the majority only if it is still in term, which is checked after
 	// the others have responded.
-	_, err = g.lead(term)
+	_, err = c.leadership.lead(term)
 	return err
-}
-
-// otherVoters returns the group's other voters, and how many of them form a majority with this
-// replica.
-func (g *Transport) otherVoters() (others []raft.ServerID, needed int) {
-	instance := g.instance()
-	if instance == nil {
-		return nil, 1 // no voter is known, so there is no majority
-	}
-	count := 0
-	for _, server := range instance.GetConfiguration().Configuration().Servers {
-		if server.Suffrage != raft.Voter {
-			continue
-		}
-		if count++; server.ID != g.config.LocalID {
-			others = append(others, server.ID)
-		}
-	}
-	needed = count/2 + 1
-	if len(others) < count {
-		needed-- // this replica votes
-	}
-	return others, needed
 }
 
 // ask sends a heartbeat to each peer, and reports on the channel, once per peer, whether it was
 // accepted.
-func (g *Transport) ask(ctx context.Context, peers []raft.ServerID, term uint64, answers chan<- bool) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.isClosed {
+func (c *confirmer) ask(ctx context.Context, peers []raft.ServerID, term uint64, answers chan<- bool) error {
+	c.local.mu.Lock()
+	defer c.local.mu.Unlock()
+	if c.local.isClosed {
 		return ErrGroupClosed
 	}
 	for _, id := range peers {
-		g.work.Go(func() {
-			accepted, err := g.askVoter(ctx, id, term)
+		c.local.work.Go(func() {
+			accepted, err := c.askVoter(ctx, id, term)
 			if err != nil {
-				g.config.Logger.Debug("leadership not confirmed", "raft_group", g.config.Group.String(), "by", string(id), "err", err)
+				c.local.config.Logger.Debug("leadership not confirmed", "raft_group", c.local.config.Group.String(), "by", string(id), "err", err)
 			}
 			answers <- accepted
 		})
@@ -138,9 +122,9 @@ func (g *Transport) ask(ctx context.Context, peers []raft.ServerID, term uint64,
 
 // askVoter sends one heartbeat. The call's response belongs to this heartbeat, never to an earlier
 // one.
-func (g *Transport) askVoter(ctx context.Context, id raft.ServerID, term uint64) (accepted bool, err error) {
-	args := &raft.AppendEntriesRequest{RPCHeader: rpcHeader(g.config.LocalID), Term: term}
-	reply, err := g.callWithTimeout(ctx, id, transport.MethodRaftAppend, encodeAppend(g.envelope(id), args, g.form(), nil))
+func (c *confirmer) askVoter(ctx context.Context, id raft.ServerID, term uint64) (accepted bool, err error) {
+	args := &raft.AppendEntriesRequest{RPCHeader: rpcHeader(c.local.config.LocalID), Term: term}
+	reply, err := c.leadership.callWithTimeout(ctx, id, transport.MethodRaftAppend, encodeAppend(c.local.envelope(id), args, c.local.form(), nil))
 	if err != nil {
 		return false, err
 	}

@@ -44,8 +44,11 @@ const (
 	followerDeferred
 )
 
-// deferrals is a leader's state for deferring followers. Transport.mu guards it.
+// deferrals is a leader's state for deferring followers. local.mu guards it.
 type deferrals struct {
+	local      *localReplica
+	leadership *leadership
+
 	resume    chan struct{} // closed to end all deferrals; nil while there is none
 	last      uint64        // the newest entry that was sent to any follower
 	lastAt    time.Time
@@ -55,61 +58,70 @@ type deferrals struct {
 	roundTrip time.Duration // a moving average, of the responses that commits have waited for
 }
 
+// endTermLocked forgets the rounds of a term.
+func (d *deferrals) endTermLocked() {
+	d.last, d.streak = 0, 0
+}
+
 // ResumeFollowers has every follower sent at once what it lacks, for a caller that waits for all.
 func (g *Transport) ResumeFollowers() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.deferrals.streak = 0
-	g.needAllLocked()
+	g.leadership.deferrals.resumeAll()
+}
+
+// resumeAll implements Transport.ResumeFollowers.
+func (d *deferrals) resumeAll() {
+	d.local.mu.Lock()
+	defer d.local.mu.Unlock()
+	d.streak = 0
+	d.needAllLocked()
 }
 
 // needAllLocked ends the deferrals because somebody waits for the deferred followers.
-func (g *Transport) needAllLocked() {
-	g.resumeLocked()
-	for _, p := range g.replicas {
-		g.setNeedLocked(p, followerNeeded)
+func (d *deferrals) needAllLocked() {
+	d.resumeLocked()
+	for _, f := range d.leadership.followers {
+		f.setNeedLocked(followerNeeded)
 	}
 }
 
 // setNeedLocked changes a follower's state. One that is needed gets the entries that it has waited for.
-func (g *Transport) setNeedLocked(p *replica, need followerNeed) {
-	p.need = need
-	g.extendWindowLocked(p)
+func (f *follower) setNeedLocked(need followerNeed) {
+	f.need = need
+	f.extendWindowLocked()
 }
 
 // resumeLocked lets raft see the responses of the deferred followers.
-func (g *Transport) resumeLocked() {
-	if d := &g.deferrals; d.resume != nil {
+func (d *deferrals) resumeLocked() {
+	if d.resume != nil {
 		close(d.resume)
 		d.resume = nil
 	}
 }
 
 // beginRound notes a request with entries. While followers are deferred, commits depend on it.
-func (g *Transport) beginRound(p *replica, args *raft.AppendEntriesRequest) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	d := &g.deferrals
+func (d *deferrals) beginRound(f *follower, args *raft.AppendEntriesRequest) {
+	d.local.mu.Lock()
+	defer d.local.mu.Unlock()
 	now := time.Now()
 
-	p.sentAt = now
-	if sentAt, found := p.progress.window.OldestSentAt(); found { // raft will wait for a pipelined request
-		p.sentAt = sentAt
+	f.sentAt = now
+	if sentAt, found := f.window.OldestSentAt(); found { // raft will wait for a pipelined request
+		f.sentAt = sentAt
 	}
 
 	if last, _ := lastEntry(args); last > d.last {
-		d.streak = nextStreak(d.streak, now.Sub(d.lastAt), p.link.Pipelines(now))
+		d.streak = nextStreak(d.streak, now.Sub(d.lastAt), f.link.Pipelines(now))
 		d.last, d.lastAt = last, now
 	}
 
 	for _, entry := range args.Entries {
 		if entry.Type != raft.LogCommand { // a configuration may change the majority
 			d.streak = 0
-			g.needAllLocked()
+			d.needAllLocked()
 		}
 	}
 	if d.resume != nil {
-		g.watchLocked(p)
+		d.watchLocked(f)
 	}
 }
 
@@ -126,16 +138,16 @@ func nextStreak(streak int, gap time.Duration, pipelines bool) int {
 }
 
 // watchLocked ends the deferrals if the request in flight to a follower takes unusually long.
-func (g *Transport) watchLocked(p *replica) {
-	left := max(slowFactor*g.deferrals.roundTrip, minSlow) - time.Since(p.sentAt)
-	if p.slow != nil {
-		p.slow.Reset(left)
+func (d *deferrals) watchLocked(f *follower) {
+	left := max(slowFactor*d.roundTrip, minSlow) - time.Since(f.sentAt)
+	if f.slow != nil {
+		f.slow.Reset(left)
 		return
 	}
-	p.slow = time.AfterFunc(left, func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.needAllLocked()
+	f.slow = time.AfterFunc(left, func() {
+		d.local.mu.Lock()
+		defer d.local.mu.Unlock()
+		d.needAllLocked()
 	})
 }
 
@@ -150,8 +162,8 @@ type roundOutcome struct {
 }
 
 // endRound follows beginRound, and returns when raft may see the outcome.
-func (g *Transport) endRound(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, outcome roundOutcome) {
-	resume := g.deferral(p, args, outcome)
+func (d *deferrals) endRound(ctx context.Context, f *follower, args *raft.AppendEntriesRequest, outcome roundOutcome) {
+	resume := d.decide(f, args, outcome)
 	if resume == nil {
 		return
 	}
@@ -165,49 +177,48 @@ func (g *Transport) endRound(ctx context.Context, p *replica, args *raft.AppendE
 	case <-resume:
 	case <-ctx.Done():
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if p.need == followerDeferred {
-		p.need = followerSpare
+	d.local.mu.Lock()
+	defer d.local.mu.Unlock()
+	if f.need == followerDeferred {
+		f.need = followerSpare
 	}
-	if g.deferrals.resume == resume {
-		g.resumeLocked()
+	if d.resume == resume {
+		d.resumeLocked()
 	}
 }
 
-// deferral decides whether a follower is deferred, and if so returns the channel that ends that.
-func (g *Transport) deferral(p *replica, args *raft.AppendEntriesRequest, outcome roundOutcome) chan struct{} {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.countRoundLocked(p, args, outcome)
+// decide decides whether a follower is deferred, and if so returns the channel that ends that.
+func (d *deferrals) decide(f *follower, args *raft.AppendEntriesRequest, outcome roundOutcome) chan struct{} {
+	d.local.mu.Lock()
+	defer d.local.mu.Unlock()
+	d.countRoundLocked(f, args, outcome)
 
 	last, _ := lastEntry(args)
-	g.setNeedLocked(p, g.needAfterLocked(p, last, outcome))
-	if p.need != followerDeferred {
+	f.setNeedLocked(d.needAfterLocked(f, last, outcome))
+	if f.need != followerDeferred {
 		return nil
 	}
-	return g.beginDeferralLocked()
+	return d.beginDeferralLocked()
 }
 
 // needAfterLocked returns the state of a follower after a round that ended with the entry last. It
 // also records the time of a response that a commit has waited for.
-func (g *Transport) needAfterLocked(p *replica, last uint64, outcome roundOutcome) followerNeed {
-	d := &g.deferrals
+func (d *deferrals) needAfterLocked(f *follower, last uint64, outcome roundOutcome) followerNeed {
 	switch {
 	case !outcome.accepted:
 		return followerNeeded
-	case !g.spareLocked(p, last):
+	case !d.spareLocked(f, last):
 		d.roundTrip += (min(outcome.took, maxDeferral) - d.roundTrip) / 4
 		return followerNeeded
 	case d.streak < busyRounds: // a deferral would gather nothing
 		return followerNeeded
-	case p.expedited(): // its readers wait
+	case f.expedited(): // its readers wait
 		return followerNeeded
 	case outcome.bytes >= 2*fullRoundBytes, d.last-last >= fullRoundEntries: // its rounds are large already
 		return followerNeeded
 	case outcome.took < d.roundTrip/2: // it may well respond first next time, and then the other is deferred
 		return followerNeeded
-	case p.progress.window.GoesBeyond(last): // commits may need the responses that are on their way
+	case f.window.GoesBeyond(last): // commits may need the responses that are on their way
 		return followerSpare
 	case outcome.partial: // newer entries would wait for this deferral, and then for the next
 		return followerSpare
@@ -217,20 +228,19 @@ func (g *Transport) needAfterLocked(p *replica, last uint64, outcome roundOutcom
 }
 
 // countRoundLocked records that a follower's round is over, and ends the deferrals if that calls for it.
-func (g *Transport) countRoundLocked(p *replica, args *raft.AppendEntriesRequest, outcome roundOutcome) {
-	p.sentAt = time.Time{}
-	if p.slow != nil {
-		p.slow.Stop()
+func (d *deferrals) countRoundLocked(f *follower, args *raft.AppendEntriesRequest, outcome roundOutcome) {
+	f.sentAt = time.Time{}
+	if f.slow != nil {
+		f.slow.Stop()
 	}
 
-	d := &g.deferrals
 	d.bytes += outcome.bytes
 	d.entries += uint64(len(args.Entries))
 	switch {
 	case !outcome.accepted:
-		g.needAllLocked()
+		d.needAllLocked()
 	case d.bytes >= fullRoundBytes || d.entries >= fullRoundEntries:
-		g.resumeLocked()
+		d.resumeLocked()
 	}
 
 	if outcome.took > maxDeferral { // the follower lags enough as it is
@@ -239,15 +249,14 @@ func (g *Transport) countRoundLocked(p *replica, args *raft.AppendEntriesRequest
 }
 
 // beginDeferralLocked watches the other followers, and returns the channel that ends a deferral.
-func (g *Transport) beginDeferralLocked() chan struct{} {
-	d := &g.deferrals
+func (d *deferrals) beginDeferralLocked() chan struct{} {
 	if d.resume == nil {
 		d.resume, d.bytes, d.entries = make(chan struct{}), 0, 0
 	}
 
-	for _, other := range g.replicas {
-		if !other.sentAt.IsZero() && !other.progress.match.Away {
-			g.watchLocked(other)
+	for _, other := range d.leadership.followers {
+		if !other.sentAt.IsZero() && !other.progress.IsAway() {
+			d.watchLocked(other)
 		}
 	}
 	return d.resume
@@ -255,8 +264,8 @@ func (g *Transport) beginDeferralLocked() chan struct{} {
 
 // spareLocked reports whether a follower votes, and a majority has an entry without it and without
 // those that are spare already. A learner is never spare, since its promotion waits for it to catch up.
-func (g *Transport) spareLocked(p *replica, index uint64) bool {
-	instance := g.instance()
+func (d *deferrals) spareLocked(f *follower, index uint64) bool {
+	instance := d.local.instance()
 	if instance == nil {
 		return false
 	}
@@ -266,11 +275,11 @@ func (g *Transport) spareLocked(p *replica, index uint64) bool {
 			continue
 		}
 		voters++
-		switch other := g.replicas[server.ID]; {
-		case other == p:
+		switch other := d.leadership.followers[server.ID]; {
+		case other == f:
 			votes = true
-		case server.ID == g.config.LocalID,
-			other != nil && other.need == followerNeeded && !other.progress.match.Away && uint64(other.progress.match.Index) >= index:
+		case server.ID == d.local.config.LocalID,
+			other != nil && other.need == followerNeeded && !other.progress.IsAway() && uint64(other.progress.Match().Index) >= index:
 			have++
 		}
 	}

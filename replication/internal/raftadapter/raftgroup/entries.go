@@ -115,3 +115,17 @@ func checkConfiguration(encoded []byte) (err error) {
 	raft.DecodeConfiguration(encoded)
 	return nil
 }
+
+// lastEntry returns the index and term of the last entry that a request proves.
+func lastEntry(args *raft.AppendEntriesRequest) (index, term uint64) {
+	if n := len(args.Entries); n > 0 {
+		return args.Entries[n-1].Index, args.Entries[n-1].Term
+	}
+	return args.PrevLogEntry, args.PrevLogTerm
+}
+
+// rejectsPrevEntry reports whether a follower of this leader lacks the entry before those of a
+// request.
+func rejectsPrevEntry(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
+	return !resp.Success && resp.Term == args.Term && args.PrevLogEntry > 0
+}

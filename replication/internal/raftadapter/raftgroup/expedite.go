@@ -7,40 +7,45 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Expedite is for the broker's own use. For the time d, the leader does not defer the follower on a
-// node, and tells it of each commit at once, because consumers wait there. It returns the last entry
-// that the follower has acknowledged in this term, or 0.
+// Expedite keeps the leader from deferring the follower on a node for the time d, and has that follower
+// told of each commit at once, because consumers wait there. It returns the last entry that the follower
+// has acknowledged in this term, or 0.
 func (g *Transport) Expedite(node metadata.NodeID, d time.Duration) (match segment.Index) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, p := range g.replicas {
-		if p.node != node || !g.isMember(p.id) {
+	return g.leadership.expedite(node, d)
+}
+
+// expedite implements Transport.Expedite.
+func (l *leadership) expedite(node metadata.NodeID, d time.Duration) (match segment.Index) {
+	l.local.mu.Lock()
+	defer l.local.mu.Unlock()
+	for _, f := range l.followers {
+		if f.node != node || !l.local.isMember(f.id) {
 			continue
 		}
-		p.expeditedUntil, match = time.Now().Add(d), p.progress.match.Index
-		g.notifier.expedites = true
-		if p.need != followerNeeded {
-			g.needAllLocked()
+		f.expeditedUntil, match = time.Now().Add(d), f.progress.Match().Index
+		l.notifier.expedites = true
+		if f.need != followerNeeded {
+			l.deferrals.needAllLocked()
 		}
 	}
-	g.notifyExpeditedLocked()
+	l.notifier.notifyExpeditedLocked()
 	return match
 }
 
-func (p *replica) expedited() bool {
-	return !p.expeditedUntil.IsZero() && time.Now().Before(p.expeditedUntil)
+func (f *follower) expedited() bool {
+	return !f.expeditedUntil.IsZero() && time.Now().Before(f.expeditedUntil)
 }
 
 // notifyExpeditedLocked sends the commit notices that must not wait for the next round.
-func (g *Transport) notifyExpeditedLocked() {
-	if !g.notifier.expedites {
+func (n *commitNotifier) notifyExpeditedLocked() {
+	if !n.expedites {
 		return
 	}
-	g.notifier.expedites = false
-	for _, p := range g.replicas {
-		if p.expedited() {
-			g.notifier.expedites = true
-			g.notifyLocked(p)
+	n.expedites = false
+	for _, f := range n.leadership.followers {
+		if f.expedited() {
+			n.expedites = true
+			f.notifyLocked()
 		}
 	}
 }

@@ -123,7 +123,7 @@ func (e *endpoint) answer(t *testing.T, f func(command any) any) {
 				default:
 					rpc.Respond(response, nil)
 				}
-			case <-e.ctx.Done():
+			case <-e.local.ctx.Done():
 				return
 			}
 		}

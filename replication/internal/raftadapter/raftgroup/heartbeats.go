@@ -56,7 +56,7 @@ type Heartbeats struct {
 	started bool // run has been started
 	// Both are indexed by tick within the period.
 	waiting []heartbeatsByNode
-	visited [][]*Transport
+	visited [][]*timekeeper
 }
 
 type heartbeatsByNode map[metadata.NodeID][]*heartbeat
@@ -68,8 +68,7 @@ type heartbeat struct {
 	response chan []byte     // capacity 1; nil means no response
 
 	// A transport's own heartbeat has these in place of response, and serves for a whole term.
-	from     *Transport
-	to       *replica
+	to       *follower
 	term     uint64
 	inFlight atomic.Bool
 }
@@ -82,7 +81,7 @@ func NewHeartbeats(network transport.Network, timeout, period time.Duration) *He
 	ctx, cancel := context.WithCancel(context.Background())
 	ticks := max(1, int(period/heartbeatTick))
 	return &Heartbeats{network: network, period: period, tick: period / time.Duration(ticks), interval: timeout/5 + period, begun: time.Now(),
-		ctx: ctx, cancel: cancel, timeout: timeout, waiting: make([]heartbeatsByNode, ticks), visited: make([][]*Transport, ticks),
+		ctx: ctx, cancel: cancel, timeout: timeout, waiting: make([]heartbeatsByNode, ticks), visited: make([][]*timekeeper, ticks),
 		notices: notices.NewBudget()}
 }
 
@@ -129,11 +128,11 @@ func (h *Heartbeats) send(ctx context.Context, node metadata.NodeID, group trans
 }
 
 // add has a transport visited once per period, until it is closed.
-func (h *Heartbeats) add(g *Transport) {
+func (h *Heartbeats) add(k *timekeeper) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if place := h.place(g.config.Group); h.startLocked() {
-		h.visited[place] = append(h.visited[place], g)
+	if place := h.place(k.local.config.Group); h.startLocked() {
+		h.visited[place] = append(h.visited[place], k)
 	}
 }
 
@@ -169,7 +168,7 @@ func (h *Heartbeats) run(next int64) {
 // flush visits the groups of a tick, and sends their heartbeats.
 func (h *Heartbeats) flush(place int) {
 	h.mu.Lock()
-	h.visited[place] = slices.DeleteFunc(h.visited[place], func(g *Transport) bool { return g.ctx.Err() != nil })
+	h.visited[place] = slices.DeleteFunc(h.visited[place], func(k *timekeeper) bool { return k.local.ctx.Err() != nil })
 	groups, out := h.visited[place], h.waiting[place]
 	h.waiting[place] = nil
 	h.mu.Unlock()
@@ -177,8 +176,8 @@ func (h *Heartbeats) flush(place int) {
 		out = heartbeatsByNode{}
 	}
 	now := time.Now()
-	for _, g := range groups {
-		g.visit(now, out)
+	for _, k := range groups {
+		k.visit(now, out)
 	}
 	for node, all := range out {
 		// Their terms have ended.
@@ -204,8 +203,8 @@ func (h *Heartbeats) exchange(node metadata.NodeID, sent []*heartbeat) {
 		if i < len(answers) && len(answers[i]) > 0 {
 			reply = answers[i]
 		}
-		if b.from != nil {
-			b.from.heartbeatEnded(b, reply)
+		if b.to != nil {
+			b.to.heartbeatEnded(b, reply)
 		} else {
 			b.response <- reply
 		}
@@ -248,11 +247,11 @@ func (r *Router) handleHeartbeats(req *transport.Request) {
 		req.ReplyError(coded(err))
 		return
 	}
-	transports, answers := make([]*Transport, len(bodies)), make([]chan raft.RPCResponse, len(bodies))
+	receivers, answers := make([]*receiver, len(bodies)), make([]chan raft.RPCResponse, len(bodies))
 	replies, late := make([][]byte, len(bodies)), false
 	for i, body := range bodies {
 		if replies[i] = r.acceptRepeat(req.Peer.Node, body); replies[i] == nil {
-			transports[i], answers[i] = r.offer(req.Peer, body)
+			receivers[i], answers[i] = r.offer(req.Peer, body)
 		}
 	}
 	grace := time.NewTimer(heartbeatGrace)
@@ -264,7 +263,7 @@ func (r *Router) handleHeartbeats(req *transport.Request) {
 		if !late {
 			select {
 			case a := <-answer:
-				replies[i] = transports[i].heartbeatReply(a)
+				replies[i] = receivers[i].heartbeatReply(a)
 				continue
 			case <-grace.C:
 				late = true
@@ -272,52 +271,61 @@ func (r *Router) handleHeartbeats(req *transport.Request) {
 		}
 		select {
 		case a := <-answer:
-			replies[i] = transports[i].heartbeatReply(a)
+			replies[i] = receivers[i].heartbeatReply(a)
 		default:
 		}
 	}
 	req.Reply(encodeHeartbeats(replies))
 }
 
-// offer hands a heartbeat to its group's raft, if that is idle and would learn from it.
-func (r *Router) offer(from transport.Peer, body []byte) (*Transport, chan raft.RPCResponse) {
+// offer hands a heartbeat to its group's receiver. The channel for raft's response is nil if the
+// heartbeat must be resent by itself.
+func (r *Router) offer(from transport.Peer, body []byte) (*receiver, chan raft.RPCResponse) {
 	message := &wireReader{rest: body}
 	e := readEnvelope(message)
 	if message.err != nil || sentBy(from, e.sender) != nil {
 		return nil, nil
 	}
 	g := r.lookup(e.group)
-	if g == nil || e.target != g.config.LocalID || g.ctx.Err() != nil {
+	if g == nil || e.target != g.local.config.LocalID || g.local.ctx.Err() != nil {
 		return nil, nil
 	}
 	args, form, err := decodeAppend(message, e.sender)
-	if err != nil || form != g.form() || !isHeartbeat(args) {
+	if err != nil || form != g.local.form() || !isHeartbeat(args) {
 		return nil, nil
-	}
-	g.clock.last.Store(&knownHeartbeat{from.Node, slices.Clone(body), e.sender, args.Term})
-	answer := make(chan raft.RPCResponse, 1) // raft must not wait for us
-	if resp, accepted := g.acceptForRaft(e.sender, args.Term); accepted {
-		answer <- raft.RPCResponse{Response: &resp}
-		return g, answer
 	}
 
-	if !g.tryAcquire() {
-		return nil, nil
+	known := &knownHeartbeat{from.Node, slices.Clone(body), e.sender, args.Term}
+	return &g.receiver, g.receiver.offer(known, args)
+}
+
+// offer hands a checked heartbeat to raft, if that is idle and would learn from it. It returns the
+// channel for the response, or nil.
+func (in *receiver) offer(known *knownHeartbeat, args *raft.AppendEntriesRequest) chan raft.RPCResponse {
+	in.lastHeartbeat.Store(known)
+	answer := make(chan raft.RPCResponse, 1) // raft must not wait for us
+	if resp, accepted := in.acceptForRaft(known.sender, args.Term); accepted {
+		answer <- raft.RPCResponse{Response: &resp}
+		return answer
 	}
-	defer g.release()
+
+	if !in.local.tryAcquire() {
+		return nil
+	}
+	defer in.local.release()
 
 	select {
-	case g.consumer <- raft.RPC{Command: args, RespChan: answer}:
-		return g, answer
+	case in.local.consumer <- raft.RPC{Command: args, RespChan: answer}:
+		return answer
 	default:
-		return nil, nil
+		return nil
 	}
 }
 
 // heartbeatReply encodes raft's response, or returns nil if it must not count; see serve.
-func (g *Transport) heartbeatReply(answer raft.RPCResponse) []byte {
+func (in *receiver) heartbeatReply(answer raft.RPCResponse) []byte {
 	resp, ok := answer.Response.(*raft.AppendEntriesResponse)
-	if !ok || answer.Error != nil || g.ctx.Err() != nil {
+	if !ok || answer.Error != nil || in.local.ctx.Err() != nil {
 		return nil
 	}
 	return encodeAppendReply(resp)

@@ -29,7 +29,7 @@ func TestAnnouncementOvertakesRefusal(t *testing.T) {
 		node.Handle(transport.MethodRaftAppend, func(req *transport.Request) {
 			if !refused {
 				refused = true
-				a.groupUp(testID(2)) // the instance starts and says so before this answer arrives
+				a.leadership.groupUp(testID(2)) // the instance starts and says so before this answer arrives
 				req.ReplyError(unknownGroup(testGroup))
 				return
 			}
@@ -75,7 +75,7 @@ func TestOldAnnouncement(t *testing.T) {
 			if attempts != n {
 				t.Fatalf("%d attempts after %d announcements", attempts, n-1)
 			}
-			a.groupUp(testID(2))
+			a.leadership.groupUp(testID(2))
 		}
 		if err := <-done; err != nil {
 			t.Fatal(err)
@@ -128,9 +128,9 @@ func TestRemovedMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventually(t, time.Second, "nothing is held", func() bool {
-			leader.facade.mu.Lock()
-			defer leader.facade.mu.Unlock()
-			return leader.facade.waiters == 0
+			leader.facade.local.mu.Lock()
+			defer leader.facade.local.mu.Unlock()
+			return leader.facade.leadership.waiters == 0
 		})
 	})
 }
@@ -188,7 +188,7 @@ func TestOtherIncarnationIsHeld(t *testing.T) {
 			t.Fatal(<-done)
 		}
 		instance.change(func(r *fakeRaft) { r.servers = append(r.servers[:1:1], r.servers[2]) })
-		a.LeadershipChanged()
+		a.leadership.recheck()
 		if err := <-done; !errors.Is(err, ErrPeerLeft) {
 			t.Fatalf("error %v", err)
 		}

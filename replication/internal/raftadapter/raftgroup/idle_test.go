@@ -69,10 +69,10 @@ func (g *idling) beat() {
 // changed what it would answer has it asked.
 func TestIdleFollowerIsNotAsked(t *testing.T) {
 	for name, change := range map[string]func(*idling){
-		"has started again": func(g *idling) { g.leader.groupUp(testID(2)) },
+		"has started again": func(g *idling) { g.leader.leadership.groupUp(testID(2)) },
 		"was away": func(g *idling) {
 			g.network.setLink(1, 2, false)
-			g.leader.peersChanged()
+			g.leader.leadership.peersChanged()
 			g.network.setLink(1, 2, true)
 		},
 		"is in a later term": func(g *idling) {
@@ -95,7 +95,7 @@ func TestIdleFollowerIsNotAsked(t *testing.T) {
 						t.Fatal("asked, though nothing has happened")
 					}
 				}
-				if !g.leader.Matches(5)[testID(2)].InSync(time.Now()) {
+				if !g.leader.Matches(5)[testID(2)].InSyncForClients(time.Now()) {
 					t.Error("an idle follower is not in sync")
 				}
 				change(g)
@@ -116,10 +116,10 @@ func TestLaggingFollowerIsNoIdleOne(t *testing.T) {
 			<-time.After(time.Second)
 			g.beat()
 		}
-		if g.leader.Matches(5)[testID(2)].InSync(time.Now()) {
+		if g.leader.Matches(5)[testID(2)].InSyncForClients(time.Now()) {
 			t.Error("in sync without the last entry")
 		}
-		if g.leader.groupUp(testID(2)); !g.ask() {
+		if g.leader.leadership.groupUp(testID(2)); !g.ask() {
 			t.Error("not asked")
 		}
 	})
@@ -131,18 +131,18 @@ func TestLaggingFollowerIsNoIdleOne(t *testing.T) {
 func TestFollowerIsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newIdling(t)
-		p, err := g.leader.replica(testID(2))
+		p, err := g.leader.leadership.follower(testID(2))
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.leader.missed(p, holdReason{unknown: true})
-		if g.leader.Matches(5)[testID(2)].InSync(time.Now()) {
+		p.missed(holdReason{unknown: true})
+		if g.leader.Matches(5)[testID(2)].InSyncForClients(time.Now()) {
 			t.Error("in sync though it is away")
 		}
 		g.beat()
 		<-time.After(5 * time.Millisecond)
 		synctest.Wait()
-		if !g.leader.Matches(5)[testID(2)].InSync(time.Now()) {
+		if !g.leader.Matches(5)[testID(2)].InSyncForClients(time.Now()) {
 			t.Error("not in sync though it is back")
 		}
 	})
@@ -155,7 +155,7 @@ func TestFollowerThatLostItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newIdling(t)
 		told := 0
-		g.leader.config.OnLoss = func() { told++ }
+		g.leader.local.config.OnLoss = func() { told++ }
 		held := uint64(2)
 		g.answers(func(command any) any {
 			args := command.(*raft.AppendEntriesRequest)
@@ -166,7 +166,7 @@ func TestFollowerThatLostItsEnd(t *testing.T) {
 			}
 			return resp
 		})
-		g.leader.groupUp(testID(2))
+		g.leader.leadership.groupUp(testID(2))
 		<-time.After(5 * time.Millisecond)
 		synctest.Wait()
 		if told != 1 {
@@ -175,7 +175,7 @@ func TestFollowerThatLostItsEnd(t *testing.T) {
 		if _, err := g.leader.appendTo(2, &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 2, PrevLogTerm: 4}); err != nil {
 			t.Fatal(err)
 		}
-		if m := g.leader.Matches(5)[testID(2)]; m.Index != 2 || m.InSync(time.Now()) {
+		if m := g.leader.Matches(5)[testID(2)]; m.Index != 2 || m.InSyncForClients(time.Now()) {
 			t.Errorf("with entry 2 of 3: %+v", m)
 		}
 	})
@@ -187,7 +187,7 @@ func TestFormerMemberIsLeftAlone(t *testing.T) {
 		g := newIdling(t)
 		g.instance.change(func(r *fakeRaft) { r.servers = []raft.Server{{Suffrage: raft.Voter, ID: testID(1)}} })
 		g.sent.take()
-		g.leader.groupUp(testID(2))
+		g.leader.leadership.groupUp(testID(2))
 		<-time.After(5 * time.Second)
 		synctest.Wait()
 		if n := len(g.sent.take()); n > 0 {
@@ -202,11 +202,11 @@ func TestShortBreakOfAConnection(t *testing.T) {
 		g := newIdling(t)
 		for _, up := range []bool{false, true} {
 			g.network.setLink(1, 2, up)
-			g.leader.peersChanged()
+			g.leader.leadership.peersChanged()
 		}
 		<-time.After(5 * time.Millisecond)
 		synctest.Wait()
-		if !g.leader.Matches(5)[testID(2)].InSync(time.Now()) {
+		if !g.leader.Matches(5)[testID(2)].InSyncForClients(time.Now()) {
 			t.Error("not in sync, though it has everything")
 		}
 	})

@@ -8,12 +8,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A returningFollower was in sync with 100 entries, and has been away for much less than InSyncLag.
+// A returningFollower was in sync with 100 entries, and has been away for much less than progress.InSyncLag.
 type returningFollower struct {
 	t        *testing.T
 	leader   *Transport
 	instance *fakeRaft
-	replica  *replica
+	replica  *follower
 	notices  int // calls of OnInSync since it left
 }
 
@@ -29,13 +29,13 @@ func newReturningFollower(t *testing.T) *returningFollower {
 		t.Fatal(err)
 	}
 	f.leader = leader.Transport
-	f.replica, err = leader.replica(testID(2))
+	f.replica, err = leader.leadership.follower(testID(2))
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.expectInSync(true, "before it left")
 
-	f.leader.mark(f.replica) // a request that gets no response
+	f.replica.mark() // a request that gets no response
 	f.leader.Disconnected(testID(2))
 	f.notices = 0
 	<-time.After(time.Second)
@@ -50,14 +50,14 @@ func (f *returningFollower) growLeader(last uint64) {
 // respond has the follower say whether it has the log up to an index.
 func (f *returningFollower) respond(index uint64, has bool) {
 	request := &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: index, PrevLogTerm: 5}
-	f.leader.mark(f.replica)
-	f.leader.acknowledge(f.replica, request, &raft.AppendEntriesResponse{Term: 5, Success: has})
+	f.replica.mark()
+	f.replica.acknowledge(request, &raft.AppendEntriesResponse{Term: 5, Success: has})
 }
 
 // expectInSync checks both the follower's state and that the leader was notified of it.
 func (f *returningFollower) expectInSync(want bool, when string) {
 	f.t.Helper()
-	got := f.leader.Matches(5)[testID(2)].InSync(time.Now())
+	got := f.leader.Matches(5)[testID(2)].InSyncForClients(time.Now())
 	notified := f.notices > 0
 	if got != want || notified != want {
 		f.t.Fatalf("%s: in sync %v, notified %v, want %v", when, got, notified, want)

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -32,13 +33,13 @@ func TestMatches(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		expect := func(term segment.Term, want map[raft.ServerID]Match) {
+		expect := func(term segment.Term, want map[raft.ServerID]progress.Match) {
 			t.Helper()
 			if diff := cmp.Diff(want, a.Matches(term)); diff != "" {
 				t.Fatal(diff)
 			}
 		}
-		none := map[raft.ServerID]Match{}
+		none := map[raft.ServerID]progress.Match{}
 
 		expect(5, none)
 		success = false
@@ -49,24 +50,24 @@ func TestMatches(t *testing.T) {
 		expect(5, none) // a heartbeat
 		t0 := time.Now()
 		send(5, 1, entry(2, 2, raft.LogNoop))
-		expect(5, map[raft.ServerID]Match{testID(2): {Index: 2, Term: 2, At: t0}})
+		expect(5, map[raft.ServerID]progress.Match{testID(2): {State: progress.Replicating, Index: 2, Term: 2, At: t0}})
 		<-time.After(time.Second)
 		t1 := time.Now()
 		send(5, 1) // an earlier entry does not lower it
-		expect(5, map[raft.ServerID]Match{testID(2): {Index: 2, Term: 2, At: t1}})
+		expect(5, map[raft.ServerID]progress.Match{testID(2): {State: progress.Replicating, Index: 2, Term: 2, At: t1}})
 		expect(4, none)
 		expect(6, none)
 
 		instance.change(func(r *fakeRaft) { r.state = raft.Follower })
 		expect(5, none) // even before anybody was told
-		a.LeadershipChanged()
+		a.leadership.recheck()
 		instance.change(func(r *fakeRaft) { r.state, r.term = raft.Leader, 7 })
-		a.LeadershipChanged()
+		a.leadership.recheck()
 		expect(5, none)
 		expect(7, none)
 		send(7, 1)
 		expect(5, none)
-		expect(7, map[raft.ServerID]Match{testID(2): {Index: 1, Term: 1, At: t1}})
+		expect(7, map[raft.ServerID]progress.Match{testID(2): {State: progress.Replicating, Index: 1, Term: 1, At: t1}})
 		if told > 0 {
 			t.Fatal("in sync without the last entry")
 		}
@@ -109,18 +110,18 @@ func TestLateAnswer(t *testing.T) {
 func TestResponseOfAnEarlierTerm(t *testing.T) {
 	a, instance := newEndpoint(t, newFakeNetwork(t), 1, Config{}), leading(5, 4)
 	a.Bind(instance)
-	p, err := a.replica(testID(2))
+	p, err := a.leadership.follower(testID(2))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.lead(5); err != nil {
+	if _, err := a.leadership.lead(5); err != nil {
 		t.Fatal(err)
 	}
 	instance.change(func(r *fakeRaft) { r.term = 7 })
-	if _, err := a.lead(7); err != nil {
+	if _, err := a.leadership.lead(7); err != nil {
 		t.Fatal(err)
 	}
-	a.acknowledge(p, proving(5), &raft.AppendEntriesResponse{Term: 5, Success: true})
+	p.acknowledge(proving(5), &raft.AppendEntriesResponse{Term: 5, Success: true})
 	if got := a.Matches(7); len(got) > 0 {
 		t.Fatalf("%v", got)
 	}
@@ -136,7 +137,7 @@ func TestCaughtUp(t *testing.T) {
 		a, instance := newEndpoint(t, network, 1, Config{OnInSync: func() { back++ }}), leading(5, 100)
 		a.Bind(instance)
 		newEndpoint(t, network, 2, Config{}).answer(t, accepts)
-		inSync := func() bool { return a.Matches(5)[testID(2)].InSync(time.Now()) }
+		inSync := func() bool { return a.Matches(5)[testID(2)].InSyncForClients(time.Now()) }
 		send := func(prev uint64) {
 			t.Helper()
 			if _, err := a.appendTo(2, &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: prev, PrevLogTerm: 5}); err != nil {
@@ -173,7 +174,7 @@ func TestCaughtUp(t *testing.T) {
 		if !inSync() {
 			t.Fatal("not in sync again")
 		}
-		<-time.After(InSyncLag)
+		<-time.After(progress.InSyncLag)
 		if inSync() {
 			t.Fatal("in sync without a word")
 		}

@@ -19,21 +19,21 @@ var errNoPredecessor = &transport.RemoteError{Code: CodeGroupBusy, Message: "the
 
 // receivePipelined handles a leader's pipelined request. Raft gets it once the log has the entries
 // before it, together with the requests that follow it and have arrived by then.
-func (g *Transport) receivePipelined(ctx context.Context, class transport.Class, sender raft.ServerID, r *wireReader) ([]byte, error) {
-	args, err := g.readAppend(sender, r)
+func (in *receiver) receivePipelined(ctx context.Context, class transport.Class, sender raft.ServerID, r *wireReader) ([]byte, error) {
+	args, err := in.readAppend(sender, r)
 	if err != nil {
 		return nil, err
 	}
 
-	instance := g.instance()
+	instance := in.local.instance()
 	if instance == nil {
 		return nil, ErrNotStarted
 	}
 
-	arrival := g.arrivals.Add(args)
-	defer g.arrivals.Remove(arrival)
+	arrival := in.arrivals.Add(args)
+	defer in.arrivals.Remove(arrival)
 
-	outcome := g.awaitOutcome(ctx, class, instance, arrival)
+	outcome := in.awaitOutcome(ctx, class, instance, arrival)
 	if outcome.Err != nil {
 		return nil, outcome.Err
 	}
@@ -41,21 +41,21 @@ func (g *Transport) receivePipelined(ctx context.Context, class transport.Class,
 }
 
 // awaitOutcome stores a request when it is next, or waits until an earlier one's batch has stored it.
-func (g *Transport) awaitOutcome(ctx context.Context, class transport.Class, instance Instance, arrival *queuedRequest) batchOutcome {
-	limits := batchLimits{Entries: pipeline.MaxEntries, Bytes: g.config.MaxEntriesBytes}
+func (in *receiver) awaitOutcome(ctx context.Context, class transport.Class, instance Instance, arrival *queuedRequest) batchOutcome {
+	limits := batchLimits{Entries: pipeline.MaxEntries, Bytes: in.local.config.MaxEntriesBytes}
 	var timeout <-chan time.Time
 	var timedFrom uint64 // the log's last index when the timeout began
 
 	for {
 		last := instance.LastIndex()
-		batch := g.arrivals.Take(arrival, last, limits)
+		batch := in.arrivals.Take(arrival, last, limits)
 		if batch != nil {
-			response, err := g.storeAppend(ctx, class, batch.Request)
+			response, err := in.storeAppend(ctx, class, batch.Request)
 			batch.Finish(batchOutcome{Response: response, Err: err})
 			return <-arrival.outcome
 		}
 
-		if g.arrivals.InVain(arrival, instance.CurrentTerm()) && g.arrivals.Remove(arrival) {
+		if in.arrivals.InVain(arrival, instance.CurrentTerm()) && in.arrivals.Remove(arrival) {
 			return batchOutcome{Err: errNoPredecessor}
 		}
 
@@ -70,13 +70,13 @@ func (g *Transport) awaitOutcome(ctx context.Context, class transport.Class, ins
 			return outcome
 		case <-arrival.Retry:
 		case <-timeout:
-			if g.arrivals.Remove(arrival) {
+			if in.arrivals.Remove(arrival) {
 				return batchOutcome{Err: errNoPredecessor}
 			}
 			// A batch has the request, and waits for the disk.
 		case <-ctx.Done():
 			return batchOutcome{Err: ctx.Err()}
-		case <-g.ctx.Done():
+		case <-in.local.ctx.Done():
 			return batchOutcome{Err: ErrGroupClosed}
 		}
 	}

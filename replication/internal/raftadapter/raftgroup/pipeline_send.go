@@ -24,68 +24,73 @@ const unpacedBytes = 256 << 10
 // errNotNow means that a pipelined request would exceed its link's limit.
 var errNotNow = errors.New("the entries are left to a later request")
 
-// EntriesStored is for the broker's own use. It reports that the leader's log now ends at last. It
+// EntriesStored reports that the leader's log now ends at last. It
 // does not block.
 func (g *Transport) EntriesStored(last segment.Index) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	g.leadership.entriesStored(last)
+}
 
-	g.leading.stored = uint64(last)
-	for _, p := range g.replicas {
-		g.extendWindowLocked(p)
+// entriesStored implements Transport.EntriesStored.
+func (l *leadership) entriesStored(last segment.Index) {
+	l.local.mu.Lock()
+	defer l.local.mu.Unlock()
+
+	l.current.stored = uint64(last)
+	for _, f := range l.followers {
+		f.extendWindowLocked()
 	}
 }
 
 // openWindow lets pipelined requests follow a request of raft's that is about to be sent. It returns
 // nil on a short link, and unless the follower is known to have the entry before, and to take more.
-func (g *Transport) openWindow(p *replica, args *raft.AppendEntriesRequest, request pipeline.Request) *pipeline.Window {
-	if g.config.Source == nil || !p.link.Pipelines(request.SentAt) {
+func (f *follower) openWindow(args *raft.AppendEntriesRequest, request pipeline.Request) *pipeline.Window {
+	if f.local.config.Source == nil || !f.link.Pipelines(request.SentAt) {
 		return nil
 	}
 
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	match := p.progress.match
-	if g.leading.term != args.Term || match.Away || uint64(match.Index) < args.PrevLogEntry {
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
+	match := f.progress.Match()
+	if f.leadership.current.term != args.Term || f.progress.IsAway() || uint64(match.Index) < args.PrevLogEntry {
 		return nil
 	}
 
 	// A follower that is behind lacks entries from before this term, which EntriesStored has not reported.
-	instance := g.instance()
+	instance := f.local.instance()
 	if instance != nil {
-		g.leading.stored = max(g.leading.stored, instance.LastIndex())
+		f.leadership.current.stored = max(f.leadership.current.stored, instance.LastIndex())
 	}
 
-	p.progress.window = pipeline.NewWindow(request)
-	g.extendWindowLocked(p)
-	return p.progress.window
+	f.window = pipeline.NewWindow(request)
+	f.extendWindowLocked()
+	return f.window
 }
 
 // extendWindowLocked begins a pipelined request to a follower, if there are entries and room for it.
-func (g *Transport) extendWindowLocked(p *replica) {
-	window := p.progress.window
+func (f *follower) extendWindowLocked() {
+	window := f.window
 	switch {
-	case g.isClosed || !window.WantsRequest(g.leading.stored):
+	case f.local.isClosed || !window.WantsRequest(f.leadership.current.stored):
 		return
-	case p.need != followerNeeded: // commits do not wait for it, so it gets fewer and larger requests
+	case f.need != followerNeeded: // commits do not wait for it, so it gets fewer and larger requests
 		return
-	case p.pipelined >= pipeline.MaxRequests:
+	case f.pipelined >= pipeline.MaxRequests:
 		return
-	case !p.progress.far && !p.link.HasRoom(): // catch-up has a window of its own
+	case !f.progress.Catchup.Throttled() && !f.link.HasRoom(): // catch-up has a window of its own
 		return
-	case !g.isMember(p.id):
+	case !f.local.isMember(f.id):
 		return
 	}
 
-	p.pipelined++
-	call := &pipelinedCall{follower: p, window: window, previous: window.Prepare(), term: g.leading.term}
-	ctx := g.leading.ctx
-	g.work.Go(func() { g.sendPipelined(ctx, call) })
+	f.pipelined++
+	call := &pipelinedCall{follower: f, window: window, previous: window.Prepare(), term: f.leadership.current.term}
+	ctx := f.leadership.current.ctx
+	f.local.work.Go(func() { call.run(ctx) })
 }
 
 // pipelinedCall is one pipelined request on the leader.
 type pipelinedCall struct {
-	follower *replica
+	follower *follower
 	window   *pipeline.Window
 	previous pipeline.Request // the request that this one follows
 	term     uint64
@@ -97,38 +102,39 @@ type pipelinedCall struct {
 	route   route
 }
 
-// sendPipelined makes one pipelined request, and records its outcome in its window.
-func (g *Transport) sendPipelined(ctx context.Context, call *pipelinedCall) {
-	p := call.follower
-	g.awaitInterval(ctx, call)
+// run makes one pipelined request, and records its outcome in its window.
+func (call *pipelinedCall) run(ctx context.Context) {
+	f := call.follower
+	call.awaitInterval(ctx)
 
-	err := g.preparePipelined(ctx, call)
+	err := call.prepare(ctx)
 	if err != nil {
-		g.abandonPipelined(call, err)
+		call.abandon(err)
 		return
 	}
 
 	accepted := false
-	if g.addToWindow(call) {
-		accepted = g.callPipelined(ctx, call)
+	if call.addToWindow() {
+		accepted = call.send(ctx)
 	}
 	call.route.release()
 
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	p.pipelined--
-	g.recordResponseLocked(p, call.window, call.request, accepted)
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
+	f.pipelined--
+	f.recordResponseLocked(call.window, call.request, accepted)
 }
 
 // awaitInterval lets a small request wait for more entries, until its link's interval has passed
 // since the previous one, or no request is in flight.
-func (g *Transport) awaitInterval(ctx context.Context, call *pipelinedCall) {
-	left := call.follower.link.Interval() - time.Since(call.previous.SentAt)
+func (call *pipelinedCall) awaitInterval(ctx context.Context) {
+	f := call.follower
+	left := f.link.Interval() - time.Since(call.previous.SentAt)
 	if left <= 0 {
 		return
 	}
 
-	entries, bytes := g.unsent(call)
+	entries, bytes := call.unsent()
 	if entries == pipeline.MaxEntries || bytes >= unpacedBytes {
 		return
 	}
@@ -136,41 +142,43 @@ func (g *Transport) awaitInterval(ctx context.Context, call *pipelinedCall) {
 	interval, cancel := context.WithTimeout(ctx, left)
 	defer cancel()
 
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
 	for interval.Err() == nil && call.window.HasInFlight() {
-		g.awaitChangeLocked(interval, call.window)
+		f.awaitChangeLocked(interval, call.window)
 	}
 }
 
 // unsent returns how many entries a pipelined request may have, and about how many bytes follow the
 // previous request in the log.
-func (g *Transport) unsent(call *pipelinedCall) (entries int, bytes int64) {
-	g.mu.Lock()
-	stored := g.leading.stored
-	g.mu.Unlock()
+func (call *pipelinedCall) unsent() (entries int, bytes int64) {
+	f := call.follower
+	f.local.mu.Lock()
+	stored := f.leadership.current.stored
+	f.local.mu.Unlock()
 
 	entries = int(min(stored-call.previous.Last, pipeline.MaxEntries))
-	bytes = g.config.Behind(segment.Index(call.previous.Last))
+	bytes = f.local.config.Behind(segment.Index(call.previous.Last))
 	return entries, bytes
 }
 
-// preparePipelined reads and encodes a request. After a success the caller releases its route.
-func (g *Transport) preparePipelined(ctx context.Context, call *pipelinedCall) error {
-	entries, behind := g.unsent(call)
+// prepare reads and encodes a request. After a success the caller releases its route.
+func (call *pipelinedCall) prepare(ctx context.Context) error {
+	f := call.follower
+	entries, behind := call.unsent()
 	if ctx.Err() != nil { // after unsent, which would otherwise have seen a later term's entries
 		return ErrNotLeading
 	}
 
 	read := func() (int64, error) {
-		err := g.readPipelined(call, entries)
+		err := call.read(entries)
 		return call.request.Bytes, err
 	}
 
-	way, err := g.readForCatchup(ctx, call.follower, call.previous.Last, read)
+	way, err := f.readForCatchup(ctx, call.previous.Last, read)
 	if errors.Is(err, errNoCatchup) {
-		expected := min(behind, int64(g.config.MaxEntriesBytes))
-		way, err = readWithinLimit(call.follower.link, expected, read)
+		expected := min(behind, int64(f.local.config.MaxEntriesBytes))
+		way, err = readWithinLimit(f.link, expected, read)
 	}
 	if err != nil {
 		return err
@@ -199,26 +207,27 @@ func readWithinLimit(link *pipeline.Link, expected int64, read entryReader) (rou
 	return route{class: transport.Bulk, release: func() { link.Release(bytes) }}, nil
 }
 
-// readPipelined fills in a call with up to count entries that follow its previous request.
-func (g *Transport) readPipelined(call *pipelinedCall, count int) error {
+// read fills in a call with up to count entries that follow its previous request.
+func (call *pipelinedCall) read(count int) error {
+	f := call.follower
 	previous := call.previous
-	frames, headers, err := g.readSource(segment.Index(previous.Last+1), count)
+	frames, headers, err := f.local.readSource(segment.Index(previous.Last+1), count)
 	if err != nil {
 		return fmt.Errorf("read entries: %w", err)
 	}
 	if len(headers) == 0 {
 		return fmt.Errorf("no entry after %d", previous.Last)
 	}
-	commit := g.instance().CommitIndex()
+	commit := f.local.instance().CommitIndex()
 
 	// Check the role after both reads. A leader truncates nothing, but a former leader may have the
 	// entries and the commit index of its successor, which it must not send in its own term.
-	if !g.leads(call.term) {
+	if !f.local.leads(call.term) {
 		return ErrNotLeading
 	}
 
 	call.args = &raft.AppendEntriesRequest{Term: call.term, PrevLogEntry: previous.Last, PrevLogTerm: previous.LastTerm, LeaderCommitIndex: commit}
-	head := encodeAppend(g.envelope(call.follower.id), call.args, formFrames, tableOf(headers))
+	head := encodeAppend(f.local.envelope(f.id), call.args, formFrames, tableOf(headers))
 	call.body = append([][]byte{head}, frames...)
 
 	last := headers[len(headers)-1]
@@ -226,13 +235,14 @@ func (g *Transport) readPipelined(call *pipelinedCall, count int) error {
 	return nil
 }
 
-// abandonPipelined ends a call whose request could not be prepared. After a failure the
+// abandon ends a call whose request could not be prepared. After a failure the
 // window ends, and its entries are left to raft.
-func (g *Transport) abandonPipelined(call *pipelinedCall, cause error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (call *pipelinedCall) abandon(cause error) {
+	f := call.follower
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
 
-	call.follower.pipelined--
+	f.pipelined--
 	if errors.Is(cause, errNotNow) {
 		call.window.Cancel()
 	} else {
@@ -242,50 +252,51 @@ func (g *Transport) abandonPipelined(call *pipelinedCall, cause error) {
 
 // addToWindow counts a prepared request as in flight, and begins the next. It reports false if the
 // window has ended meanwhile.
-func (g *Transport) addToWindow(call *pipelinedCall) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (call *pipelinedCall) addToWindow() bool {
+	f := call.follower
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
 
 	if !call.window.Add(call.request) {
 		return false
 	}
-	g.extendWindowLocked(call.follower)
+	f.extendWindowLocked()
 	return true
 }
 
-// callPipelined sends a prepared request, and reports whether both logs have synced its entries.
+// send sends a prepared request, and reports whether both logs have synced its entries.
 // It neither retries nor interprets a rejection: raft's own request meets the same failure.
-func (g *Transport) callPipelined(ctx context.Context, call *pipelinedCall) bool {
-	p := call.follower
+func (call *pipelinedCall) send(ctx context.Context) bool {
+	f := call.follower
 	request := call.request
-	g.mark(p)
+	f.mark()
 
-	reply, err := g.config.Network.Call(ctx, p.node, call.route.class, transport.MethodRaftAppendPipelined, call.body...)
+	reply, err := f.local.config.Network.Call(ctx, f.node, call.route.class, transport.MethodRaftAppendPipelined, call.body...)
 	call.adjustLink(err)
 
 	var remote *transport.RemoteError
 	if errors.As(err, &remote) && remote.Code == transport.CodeUnknownMethod {
-		p.link.NoteUnsupported(time.Now())
+		f.link.NoteUnsupported(time.Now())
 	}
 	if err != nil {
 		return false
 	}
 
 	var resp raft.AppendEntriesResponse
-	err = decodeAppendReply(reply, p.id, &resp)
+	err = decodeAppendReply(reply, f.id, &resp)
 	if err != nil || !resp.Success || resp.Term != call.term {
 		return false
 	}
-	p.link.NoteAccepted()
+	f.link.NoteAccepted()
 
-	err = g.awaitSyncThrough(ctx, request.Last)
+	err = f.local.awaitSyncThrough(ctx, request.Last)
 	if err != nil {
 		return false
 	}
 
-	g.update(p, call.term, func(pr *progress, now time.Time) {
-		if pr.window == call.window { // else the follower may have failed since, or lost the entries
-			g.advanceReplicaLocked(p, now, request.Last, request.LastTerm, call.args.LeaderCommitIndex)
+	f.update(call.term, func(now time.Time) {
+		if f.window == call.window { // else the follower may have failed since, or lost the entries
+			f.advanceLocked(now, request.Last, request.LastTerm, call.args.LeaderCommitIndex)
 		}
 	})
 	return true
@@ -307,66 +318,66 @@ func (call *pipelinedCall) adjustLink(err error) {
 }
 
 // recordFirstResponse records the outcome of the request that opened a window.
-func (g *Transport) recordFirstResponse(p *replica, window *pipeline.Window, request pipeline.Request, accepted bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (f *follower) recordFirstResponse(window *pipeline.Window, request pipeline.Request, accepted bool) {
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
 
-	g.recordResponseLocked(p, window, request, accepted)
+	f.recordResponseLocked(window, request, accepted)
 	window.Report() // raft gets this response itself
 }
 
 // recordResponseLocked records the outcome of a request in its window, which may make room for another.
-func (g *Transport) recordResponseLocked(p *replica, window *pipeline.Window, request pipeline.Request, accepted bool) {
+func (f *follower) recordResponseLocked(window *pipeline.Window, request pipeline.Request, accepted bool) {
 	if accepted {
 		window.Acknowledge(request, time.Now())
 	} else {
 		window.Fail()
 	}
-	g.extendWindowLocked(p)
+	f.extendWindowLocked()
 }
 
 // respondFromWindow responds to a request of raft's whose first entry was pipelined, as soon as the
 // follower has acknowledged that. Like AppendEntries it shortens the request, to what is acknowledged.
 // It reports false if the request must be sent.
-func (g *Transport) respondFromWindow(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (pipeline.Accepted, bool) {
-	acknowledged, accepted, found := g.awaitAcknowledgement(ctx, p, args)
+func (f *follower) respondFromWindow(ctx context.Context, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (pipeline.Accepted, bool) {
+	acknowledged, accepted, found := f.awaitAcknowledgement(ctx, args)
 	if !found {
 		return pipeline.Accepted{}, false
 	}
 
 	count := min(acknowledged-args.PrevLogEntry, uint64(len(args.Entries)))
 	args.Entries = args.Entries[:count]
-	*resp = raft.AppendEntriesResponse{RPCHeader: rpcHeader(p.id), Term: args.Term, LastLog: acknowledged, Success: true}
+	*resp = raft.AppendEntriesResponse{RPCHeader: rpcHeader(f.id), Term: args.Term, LastLog: acknowledged, Success: true}
 	return accepted, true
 }
 
 // awaitAcknowledgement waits until the follower has acknowledged the first entry of raft's request,
 // and returns its window's report. It reports false, and drops the window, if that will not happen.
-func (g *Transport) awaitAcknowledgement(ctx context.Context, p *replica, args *raft.AppendEntriesRequest) (uint64, pipeline.Accepted, bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (f *follower) awaitAcknowledgement(ctx context.Context, args *raft.AppendEntriesRequest) (uint64, pipeline.Accepted, bool) {
+	f.local.mu.Lock()
+	defer f.local.mu.Unlock()
 
 	for ctx.Err() == nil { // else the window may be a later term's
-		window := p.progress.window
+		window := f.window
 		switch window.StepFor(args.PrevLogEntry + 1) {
 		case pipeline.Respond:
 			acknowledged, accepted := window.Report()
 			return acknowledged, accepted, true
 		case pipeline.Send:
-			p.progress.dropWindow()
+			f.dropWindowLocked()
 			return 0, pipeline.Accepted{}, false
 		case pipeline.Wait:
-			g.awaitChangeLocked(ctx, window)
+			f.awaitChangeLocked(ctx, window)
 		}
 	}
 	return 0, pipeline.Accepted{}, false
 }
 
 // awaitChangeLocked gives up the transport's lock until a window has changed or ctx has ended.
-func (g *Transport) awaitChangeLocked(ctx context.Context, window *pipeline.Window) {
+func (f *follower) awaitChangeLocked(ctx context.Context, window *pipeline.Window) {
 	changed := window.Changed()
-	g.mu.Unlock()
-	defer g.mu.Lock()
+	f.local.mu.Unlock()
+	defer f.local.mu.Lock()
 
 	select {
 	case <-changed:
@@ -374,10 +385,10 @@ func (g *Transport) awaitChangeLocked(ctx context.Context, window *pipeline.Wind
 	}
 }
 
-// dropWindow forgets the pipelined requests to a follower. Raft learns nothing from their responses.
-func (pr *progress) dropWindow() {
-	if pr.window != nil {
-		pr.window.End()
-		pr.window = nil
+// dropWindowLocked forgets the pipelined requests to a follower. Raft learns nothing from their responses.
+func (f *follower) dropWindowLocked() {
+	if f.window != nil {
+		f.window.End()
+		f.window = nil
 	}
 }

@@ -289,7 +289,7 @@ func TestFollowerWithAFullDiskHoldsNoRequests(t *testing.T) {
 
 		wantAtMost(t, g.write(50, small, writeGap), oneTrip)
 		calls := g.leader.pipelinedTo(3)
-		if waiting := g.members[2].facade.inbound.Load(); calls == 0 || waiting > 0 {
+		if waiting := g.members[2].facade.local.inbound.Load(); calls == 0 || waiting > 0 {
 			t.Errorf("%d of %d pipelined requests wait for refused entries", waiting, calls)
 		}
 
@@ -321,7 +321,7 @@ func TestLateResponseDoesNotPutAFullFollowerBackInSync(t *testing.T) {
 
 		leader := g.members[0]
 		match := leader.facade.Matches(segment.Term(leader.raft.CurrentTerm()))[testID(3)]
-		if match.InSync(time.Now()) {
+		if match.InSyncForClients(time.Now()) {
 			t.Errorf("the full follower is in sync: %+v", match)
 		}
 	})

@@ -1,11 +1,10 @@
 package raftgroup
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -43,6 +42,19 @@ const (
 // pipeline.MaxRequests more. Any excess is left over from connections that broke while raft was busy.
 const maxInbound = 64
 
+// receiver is the receiving side of a transport. It checks each request of a peer, hands it to raft or
+// to the elections, and responds. It is safe for concurrent use.
+type receiver struct {
+	local      *localReplica
+	elections  *elections
+	timekeeper *timekeeper
+
+	admittedTerm  atomic.Uint64 // the last whose leader has passed Config.AdmitLeader
+	arrivals      arrivalQueue
+	pace          catchupPace
+	lastHeartbeat atomic.Pointer[knownHeartbeat]
+}
+
 // unknownGroup returns the response for a group that is not here.
 func unknownGroup(g transport.GroupID) error {
 	return &transport.RemoteError{Code: CodeGroupUnknown, Message: fmt.Sprintf("group %s is not running here", g)}
@@ -51,37 +63,37 @@ func unknownGroup(g transport.GroupID) error {
 // serve handles a peer's request. It returns when raft has responded, when ctx ends because the
 // peer no longer waits, or when the transport closes, since raft may never respond during its
 // shutdown.
-func (g *Transport) serve(ctx context.Context, class transport.Class, method transport.Method, sender raft.ServerID, r *wireReader) ([]byte, error) {
-	if g.inbound.Add(1) > maxInbound {
-		g.inbound.Add(-1)
-		return nil, &transport.RemoteError{Code: CodeGroupBusy, Message: fmt.Sprintf("%d requests wait for group %s", maxInbound, g.config.Group)}
+func (in *receiver) serve(ctx context.Context, class transport.Class, method transport.Method, sender raft.ServerID, r *wireReader) ([]byte, error) {
+	if in.local.inbound.Add(1) > maxInbound {
+		in.local.inbound.Add(-1)
+		return nil, &transport.RemoteError{Code: CodeGroupBusy, Message: fmt.Sprintf("%d requests wait for group %s", maxInbound, in.local.config.Group)}
 	}
-	defer g.inbound.Add(-1)
-	reply, err := g.dispatch(ctx, class, method, sender, r)
-	if g.ctx.Err() != nil {
+	defer in.local.inbound.Add(-1)
+	reply, err := in.dispatch(ctx, class, method, sender, r)
+	if in.local.ctx.Err() != nil {
 		// Whatever raft responded, the instance may have failed to store it.
-		return nil, unknownGroup(g.config.Group)
+		return nil, unknownGroup(in.local.config.Group)
 	}
 	return reply, coded(err)
 }
 
 // dispatch calls the receiver of a method.
-func (g *Transport) dispatch(ctx context.Context, class transport.Class, method transport.Method, sender raft.ServerID, r *wireReader) ([]byte, error) {
+func (in *receiver) dispatch(ctx context.Context, class transport.Class, method transport.Method, sender raft.ServerID, r *wireReader) ([]byte, error) {
 	switch method {
 	case transport.MethodRaftAppend:
-		return g.receiveAppend(ctx, class, sender, r)
+		return in.receiveAppend(ctx, class, sender, r)
 	case transport.MethodRaftAppendPipelined:
-		return g.receivePipelined(ctx, class, sender, r)
+		return in.receivePipelined(ctx, class, sender, r)
 	case transport.MethodRaftVote:
-		return g.receiveVote(ctx, sender, r)
+		return in.elections.receiveVote(ctx, sender, r)
 	case transport.MethodRaftPreVote:
-		return g.receivePreVote(ctx, sender, r)
+		return in.elections.receivePreVote(ctx, sender, r)
 	case transport.MethodRaftTimeoutNow:
-		return g.receiveTimeoutNow(ctx, r)
+		return in.elections.receiveTimeoutNow(ctx, r)
 	case transport.MethodRaftSnapshot:
-		return g.receiveSnapshot(ctx, sender, r)
+		return in.receiveSnapshot(ctx, sender, r)
 	case transport.MethodRaftHandOver:
-		return g.receiveHandOver(ctx, r)
+		return in.elections.receiveHandOver(ctx, r)
 	default:
 		return nil, &transport.RemoteError{Code: transport.CodeUnknownMethod, Message: fmt.Sprintf("%s is not raft's", method)}
 	}
@@ -106,43 +118,14 @@ func coded(err error) error {
 	return err
 }
 
-// deliver hands a request to raft and returns its response.
-func (g *Transport) deliver(ctx context.Context, rpc raft.RPC) (any, error) {
-	answers := make(chan raft.RPCResponse, 1) // raft must not wait for us
-	rpc.RespChan = answers
-	if ctx.Err() != nil { // if raft were ready too, select would choose at random
-		return nil, ctx.Err()
-	}
-	if err := g.acquire(ctx); err != nil {
-		return nil, err
-	}
-	defer g.release()
-
-	select {
-	case g.consumer <- rpc:
-	case <-g.ctx.Done():
-		return nil, ErrGroupClosed
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	select {
-	case answer := <-answers:
-		return answer.Response, answer.Error
-	case <-g.ctx.Done():
-		return nil, ErrGroupClosed
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
 // receiveAppend handles a leader's AppendEntries or heartbeat.
-func (g *Transport) receiveAppend(ctx context.Context, class transport.Class, sender raft.ServerID, r *wireReader) ([]byte, error) {
-	args, err := g.readAppend(sender, r)
+func (in *receiver) receiveAppend(ctx context.Context, class transport.Class, sender raft.ServerID, r *wireReader) ([]byte, error) {
+	args, err := in.readAppend(sender, r)
 	if err != nil {
 		return nil, err
 	}
 
-	resp, err := g.storeAppend(ctx, class, args)
+	resp, err := in.storeAppend(ctx, class, args)
 	if err != nil {
 		return nil, err
 	}
@@ -150,13 +133,13 @@ func (g *Transport) receiveAppend(ctx context.Context, class transport.Class, se
 }
 
 // readAppend decodes an AppendEntries, and verifies its entries.
-func (g *Transport) readAppend(sender raft.ServerID, r *wireReader) (*raft.AppendEntriesRequest, error) {
+func (in *receiver) readAppend(sender raft.ServerID, r *wireReader) (*raft.AppendEntriesRequest, error) {
 	args, form, err := decodeAppend(r, sender)
 	if err != nil {
 		return nil, err
 	}
-	if form != g.form() {
-		return nil, fmt.Errorf("%w: entries of form %d, this group has %d", ErrMalformed, form, g.form())
+	if form != in.local.form() {
+		return nil, fmt.Errorf("%w: entries of form %d, this group has %d", ErrMalformed, form, in.local.form())
 	}
 
 	check := checkData
@@ -164,51 +147,51 @@ func (g *Transport) readAppend(sender raft.ServerID, r *wireReader) (*raft.Appen
 		check = checkFrames
 	}
 	if err := check(args.Entries); err != nil {
-		g.config.Logger.Warn("entries refused", "raft_group", g.config.Group.String(), "from", string(sender), "err", err)
+		in.local.config.Logger.Warn("entries refused", "raft_group", in.local.config.Group.String(), "from", string(sender), "err", err)
 		return nil, &transport.RemoteError{Code: CodeBadEntries, Message: err.Error()}
 	}
 	return args, nil
 }
 
 // storeAppend handles a verified AppendEntries, and tells the pipelined requests that may wait for it.
-func (g *Transport) storeAppend(ctx context.Context, class transport.Class, args *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
-	deliver := g.deliverAppend
+func (in *receiver) storeAppend(ctx context.Context, class transport.Class, args *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	deliver := in.deliverAppend
 	if class == transport.Seed {
-		deliver = g.deliverCatchup
+		deliver = in.deliverCatchup
 	}
 
 	hasEntries := len(args.Entries) > 0
 	resp, err := deliver(ctx, args)
 	if hasEntries {
-		g.arrivals.NoteAppend(args.Term, err == nil && resp.Success)
+		in.arrivals.NoteAppend(args.Term, err == nil && resp.Success)
 	}
 	return resp, err
 }
 
 // deliverAppend hands an AppendEntries to raft, if there is space for it, and returns the response
 // for the leader.
-func (g *Transport) deliverAppend(ctx context.Context, args *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
-	if resp := g.acceptForSuspended(args); resp != nil {
+func (in *receiver) deliverAppend(ctx context.Context, args *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	if resp := in.acceptForSuspended(args); resp != nil {
 		return resp, nil
 	}
-	if err := g.admitLeader(ctx, args); err != nil {
+	if err := in.admitLeader(ctx, args); err != nil {
 		return nil, err
 	}
-	if g.config.Admit != nil && len(args.Entries) > 0 {
+	if in.local.config.Admit != nil && len(args.Entries) > 0 {
 		last, _ := lastEntry(args)
-		stored, ok := g.config.Admit(args.Entries, last <= args.LeaderCommitIndex)
+		stored, ok := in.local.config.Admit(args.Entries, last <= args.LeaderCommitIndex)
 		if !ok {
 			return nil, &transport.RemoteError{Code: CodeNoSpace, Message: "the volume is full"}
 		}
 		defer stored()
 	}
-	if err := g.awaitSync(ctx, args); err != nil {
+	if err := in.local.awaitSync(ctx, args); err != nil {
 		return nil, err
 	}
 
 	clampCommit(args)
-	g.skipBelowBase(args)
-	answer, err := g.deliverToRaft(ctx, args)
+	in.skipBelowBase(args)
+	answer, err := in.deliverToRaft(ctx, args)
 	if err != nil {
 		return nil, err
 	}
@@ -217,8 +200,8 @@ func (g *Transport) deliverAppend(ctx context.Context, args *raft.AppendEntriesR
 	if !ok {
 		return nil, fmt.Errorf("raft answered an AppendEntries with %T", answer)
 	}
-	g.noteCommitted(args, resp)
-	g.hint(args, resp)
+	in.noteCommitted(args, resp)
+	in.hint(args, resp)
 	return resp, nil
 }
 
@@ -226,11 +209,11 @@ func (g *Transport) deliverAppend(ctx context.Context, args *raft.AppendEntriesR
 // Raft applies entries in another goroutine, and until then the log would not know which
 // truncations to reject. A rejected request proves nothing, not even if its term's leader and this
 // log agree. And what a silenced instance accepts may depend on entries that it no longer has.
-func (g *Transport) noteCommitted(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-	if g.config.OnCommitted == nil || g.ctx.Err() != nil || !resp.Success || resp.Term != args.Term || args.LeaderCommitIndex == 0 {
+func (in *receiver) noteCommitted(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	if in.local.config.OnCommitted == nil || in.local.ctx.Err() != nil || !resp.Success || resp.Term != args.Term || args.LeaderCommitIndex == 0 {
 		return
 	}
-	g.config.OnCommitted(segment.Index(args.LeaderCommitIndex))
+	in.local.config.OnCommitted(segment.Index(args.LeaderCommitIndex))
 }
 
 // clampCommit bounds a request's commit index by what the request proves. Raft applies up to
@@ -247,94 +230,16 @@ func clampCommit(args *raft.AppendEntriesRequest) {
 // hint replaces the last index in a rejection by one up to which the logs certainly agree, unless
 // the leader's previous entry is past the end of our log. The leader's raft then jumps there,
 // instead of stepping back one entry per round trip (replication.go:256).
-func (g *Transport) hint(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-	instance := g.instance()
+func (in *receiver) hint(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	instance := in.local.instance()
 	if resp.Success || resp.Term != args.Term || args.PrevLogEntry > resp.LastLog || instance == nil {
 		return
 	}
 	agreed := max(instance.CommitIndex(), instance.AppliedIndex())
-	if g.config.LastKnownCommitted != nil {
-		agreed = max(agreed, uint64(g.config.LastKnownCommitted()))
+	if in.local.config.LastKnownCommitted != nil {
+		agreed = max(agreed, uint64(in.local.config.LastKnownCommitted()))
 	}
 	resp.LastLog = min(resp.LastLog, agreed)
-}
-
-// receiveVote handles a candidate's RequestVote.
-func (g *Transport) receiveVote(ctx context.Context, sender raft.ServerID, r *wireReader) ([]byte, error) {
-	args, err := decodeVote(r, sender)
-	if err != nil {
-		return nil, err
-	}
-	defer g.campaigned(sender)
-	g.admitVote(args, sender)
-	answer, err := g.deliverVote(ctx, args, args)
-	if err != nil {
-		return nil, err
-	}
-	resp, ok := answer.(*raft.RequestVoteResponse)
-	if !ok {
-		return nil, fmt.Errorf("raft answered a RequestVote with %T", answer)
-	}
-	if !resp.Granted {
-		g.refusals.note(sender, args.Term)
-	}
-	return encodeVoteReply(resp.Term, resp.Granted), nil
-}
-
-// receivePreVote handles a RequestPreVote.
-func (g *Transport) receivePreVote(ctx context.Context, sender raft.ServerID, r *wireReader) ([]byte, error) {
-	vote, err := decodeVote(r, sender)
-	if err != nil {
-		return nil, err
-	}
-	args := &raft.RequestPreVoteRequest{RPCHeader: vote.RPCHeader, Term: vote.Term, LastLogIndex: vote.LastLogIndex, LastLogTerm: vote.LastLogTerm}
-	g.admitPreVote(args, sender)
-	answer, err := g.deliverVote(ctx, vote, args)
-	if err != nil {
-		return nil, err
-	}
-	resp, ok := answer.(*raft.RequestPreVoteResponse)
-	if !ok {
-		return nil, fmt.Errorf("raft answered a RequestPreVote with %T", answer)
-	}
-	return encodeVoteReply(resp.Term, resp.Granted), nil
-}
-
-// deliverVote is deliver for a candidate's requests, which probation may withhold.
-func (g *Transport) deliverVote(ctx context.Context, from *raft.RequestVoteRequest, command any) (any, error) {
-	if g.withholds(from.LastLogTerm, from.LastLogIndex) {
-		return nil, ErrVotesWithheld
-	}
-	answer, err := g.deliver(ctx, raft.RPC{Command: command})
-	if g.withholds(from.LastLogTerm, from.LastLogIndex) {
-		return nil, ErrVotesWithheld
-	}
-	return answer, err
-}
-
-// receiveSnapshot handles a leader's InstallSnapshot. Raft's own installation must never run on a
-// partition, because it truncates and counts entries that it should not
-// (docs/internals/raft.md#snapshot-transfer, hashicorp/raft #697).
-func (g *Transport) receiveSnapshot(ctx context.Context, sender raft.ServerID, r *wireReader) ([]byte, error) {
-	args, data, err := decodeSnapshot(r, sender)
-	if err != nil {
-		return nil, err
-	}
-	if g.config.Source != nil {
-		return g.receiveSeed(ctx, sender, args)
-	}
-	if err := checkConfiguration(args.Configuration); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
-	}
-	answer, err := g.deliver(ctx, raft.RPC{Command: args, Reader: io.Reader(bytes.NewReader(data))})
-	if err != nil {
-		return nil, err
-	}
-	resp, ok := answer.(*raft.InstallSnapshotResponse)
-	if !ok {
-		return nil, fmt.Errorf("raft answered an InstallSnapshot with %T", answer)
-	}
-	return encodeSnapshotReply(resp), nil
 }
 
 // The interfaces between a Transport and raft.

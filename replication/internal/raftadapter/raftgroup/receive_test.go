@@ -248,7 +248,7 @@ func TestOtherIncarnation(t *testing.T) {
 	if err := a.RequestVote(testID(2), "", &raft.RequestVoteRequest{Term: 1}, &vote); code(err) != CodeOtherReplica {
 		t.Fatalf("vote: %v", err)
 	}
-	if _, err := a.call(2, transport.MethodRaftAppend, encodeAppend(a.envelope(testID(2)), &raft.AppendEntriesRequest{Term: 1}, formData, nil)); code(err) != CodeOtherReplica {
+	if _, err := a.call(2, transport.MethodRaftAppend, encodeAppend(a.local.envelope(testID(2)), &raft.AppendEntriesRequest{Term: 1}, formData, nil)); code(err) != CodeOtherReplica {
 		t.Fatalf("append: %v", err)
 	}
 }
@@ -292,7 +292,7 @@ func TestVotesWithheld(t *testing.T) {
 	b.Bind(instance)
 	ask := func(from, to *endpoint) []error {
 		votes := make([]error, 3)
-		id := to.config.LocalID
+		id := to.local.config.LocalID
 		votes[0] = from.RequestVote(id, "", &raft.RequestVoteRequest{Term: 4}, &raft.RequestVoteResponse{})
 		votes[1] = from.RequestPreVote(id, "", &raft.RequestPreVoteRequest{Term: 4}, &raft.RequestPreVoteResponse{})
 		votes[2] = from.RequestCampaign(t.Context(), id, 0)
@@ -333,7 +333,7 @@ func TestProbationBeginsBehindTheQuestion(t *testing.T) {
 		candidate.WithholdVotes(true)
 		return &raft.RequestVoteResponse{Term: 4, Granted: true}
 	})
-	err := candidate.RequestVote(voter.config.LocalID, "", &raft.RequestVoteRequest{Term: 4}, &raft.RequestVoteResponse{})
+	err := candidate.RequestVote(voter.local.config.LocalID, "", &raft.RequestVoteRequest{Term: 4}, &raft.RequestVoteResponse{})
 	if !errors.Is(err, ErrVotesWithheld) {
 		t.Errorf("the vote: %v", err)
 	}

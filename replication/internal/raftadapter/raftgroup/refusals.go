@@ -48,5 +48,5 @@ func (r *refusals) in(term uint64) []raft.ServerID {
 // Refusals returns the voters that have refused this replica their vote in a term, or were refused
 // this one's. It remembers only the latest term with a refusal.
 func (g *Transport) Refusals(term segment.Term) []raft.ServerID {
-	return g.refusals.in(uint64(term))
+	return g.elections.refusals.in(uint64(term))
 }

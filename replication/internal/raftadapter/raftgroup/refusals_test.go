@@ -21,7 +21,7 @@ func TestRefusalsOfATerm(t *testing.T) {
 	})
 	ask := func(term uint64) {
 		t.Helper()
-		err := candidate.RequestVote(voter.config.LocalID, "", &raft.RequestVoteRequest{Term: term}, &raft.RequestVoteResponse{})
+		err := candidate.RequestVote(voter.local.config.LocalID, "", &raft.RequestVoteRequest{Term: term}, &raft.RequestVoteResponse{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -29,7 +29,7 @@ func TestRefusalsOfATerm(t *testing.T) {
 	want := func(e *endpoint, term segment.Term, voters ...raft.ServerID) {
 		t.Helper()
 		if got := e.Refusals(term); !slices.Equal(got, voters) {
-			t.Errorf("%s has the refusals %v in term %d, want %v", e.config.LocalID, got, term, voters)
+			t.Errorf("%s has the refusals %v in term %d, want %v", e.local.config.LocalID, got, term, voters)
 		}
 	}
 
@@ -40,7 +40,7 @@ func TestRefusalsOfATerm(t *testing.T) {
 	ask(refusedIn)
 	ask(refusedIn)
 	ask(grantedIn - 1) // a late request, which is refused too
-	want(candidate, refusedIn, voter.config.LocalID)
-	want(voter, refusedIn, candidate.config.LocalID)
+	want(candidate, refusedIn, voter.local.config.LocalID)
+	want(voter, refusedIn, candidate.local.config.LocalID)
 	want(candidate, refusedIn+1)
 }

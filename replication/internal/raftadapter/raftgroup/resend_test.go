@@ -74,9 +74,9 @@ func TestLostCommitNoticeIsResent(t *testing.T) {
 				if diff := cmp.Diff(nudgeOf(3), got[len(got)-1]); diff != "" {
 					t.Fatal(diff)
 				}
-				a.mu.Lock()
-				heard := a.replicas[testID(2)].progress.commit
-				a.mu.Unlock()
+				a.local.mu.Lock()
+				heard := uint64(a.leadership.followers[testID(2)].progress.Commit())
+				a.local.mu.Unlock()
 				if heard != 3 {
 					t.Errorf("the follower has heard of commit index %d, not 3", heard)
 				}
@@ -96,7 +96,7 @@ func TestRestartedFollowerGetsCommitNotice(t *testing.T) {
 		if got := r.take(); len(got) != 1 {
 			t.Fatalf("%d nudges before the restart", len(got))
 		}
-		a.groupUp(testID(2))
+		a.leadership.groupUp(testID(2))
 		<-time.After(50 * time.Millisecond)
 		synctest.Wait()
 		if diff := cmp.Diff([]raft.AppendEntriesRequest{nudgeOf(3)}, r.take()); diff != "" {

@@ -9,7 +9,7 @@ import (
 // Leading reports whether the instance leads, and in which term. It does not block, so it works
 // while raft's main goroutine waits for the disk.
 func (g *Transport) Leading() (term segment.Term, leads bool) {
-	instance := g.instance()
+	instance := g.local.instance()
 	if instance == nil || instance.State() != raft.Leader {
 		return 0, false
 	}
@@ -25,11 +25,16 @@ func (g *Transport) Leading() (term segment.Term, leads bool) {
 // When raft resumes, it learns of the next leader or finds that its lease has expired. It may lead
 // again in a later term.
 func (g *Transport) Resign(term segment.Term) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.resigned = max(g.resigned, uint64(term))
-	if g.leading.term <= g.resigned {
-		g.endTermLocked()
+	g.leadership.resign(term)
+}
+
+// resign implements Transport.Resign.
+func (l *leadership) resign(term segment.Term) {
+	l.local.mu.Lock()
+	defer l.local.mu.Unlock()
+	l.resigned = max(l.resigned, uint64(term))
+	if l.current.term <= l.resigned {
+		l.endTermLocked()
 	}
-	g.wakeLocked()
+	l.wakeLocked()
 }

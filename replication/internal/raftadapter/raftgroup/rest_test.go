@@ -76,8 +76,8 @@ func TestIdleGroupTimesOutWithoutHeartbeats(t *testing.T) {
 func TestIdleFollowerRejectsAnOldTerm(t *testing.T) {
 	rested(t, func(t *testing.T, g *group, leader *member) {
 		follower := g.members[1].facade
-		_, first := follower.acceptForRaft(testID(1), 1)
-		_, second := follower.acceptForRaft(testID(3), 2)
+		_, first := follower.receiver.acceptForRaft(testID(1), 1)
+		_, second := follower.receiver.acceptForRaft(testID(3), 2)
 		if first || second {
 			t.Error("the transport accepted a heartbeat that raft must see")
 		}

@@ -59,8 +59,8 @@ type RouterConfig struct {
 
 // raftMethods are the methods whose requests go to a group's transport.
 var raftMethods = [...]transport.Method{
-	transport.MethodRaftAppend, transport.MethodRaftAppendPipelined, transport.MethodRaftVote, transport.MethodRaftPreVote, transport.MethodRaftTimeoutNow, transport.MethodRaftSnapshot,
-	transport.MethodRaftHandOver,
+	transport.MethodRaftAppend, transport.MethodRaftAppendPipelined, transport.MethodRaftVote, transport.MethodRaftPreVote,
+	transport.MethodRaftTimeoutNow, transport.MethodRaftSnapshot, transport.MethodRaftHandOver,
 }
 
 // Router delivers the raft requests that arrive at a node to the transports of its groups. It has
@@ -109,18 +109,18 @@ func (r *Router) Close() error {
 // Register routes requests to the transport until that is closed. Requests that arrive before its
 // raft instance runs wait for it.
 func (r *Router) Register(g *Transport) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.isClosed {
+	g.local.mu.Lock()
+	defer g.local.mu.Unlock()
+	if g.local.isClosed {
 		return ErrGroupClosed
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.groups[g.config.Group] != nil {
-		return fmt.Errorf("%w: %s", ErrGroupRegistered, g.config.Group)
+	if r.groups[g.local.config.Group] != nil {
+		return fmt.Errorf("%w: %s", ErrGroupRegistered, g.local.config.Group)
 	}
-	r.groups[g.config.Group] = g
-	g.onClose = func() { r.remove(g.config.Group) }
+	r.groups[g.local.config.Group] = g
+	g.onClose = func() { r.remove(g.local.config.Group) }
 	return nil
 }
 
@@ -153,7 +153,7 @@ func (r *Router) watch(changes <-chan struct{}) {
 		}
 		r.mu.RUnlock()
 		for _, g := range transports {
-			g.peersChanged()
+			g.leadership.peersChanged()
 		}
 	}
 }
@@ -183,12 +183,12 @@ func (r *Router) route(req *transport.Request) ([]byte, error) {
 	if g == nil {
 		return nil, unknownGroup(e.group)
 	}
-	if e.target != g.config.LocalID {
+	if e.target != g.local.config.LocalID {
 		// A replica that lost its disk is another server. It must not vote or acknowledge as the
 		// intended one (docs/internals/repair.md#replica-identity).
-		return nil, &transport.RemoteError{Code: CodeOtherReplica, Message: fmt.Sprintf("group %s has replica %s here, not %s", e.group, g.config.LocalID, e.target)}
+		return nil, &transport.RemoteError{Code: CodeOtherReplica, Message: fmt.Sprintf("group %s has replica %s here, not %s", e.group, g.local.config.LocalID, e.target)}
 	}
-	return g.serve(req.Context(), req.Class, req.Method, e.sender, message)
+	return g.receiver.serve(req.Context(), req.Class, req.Method, e.sender, message)
 }
 
 // sentBy checks that a message's sender is a replica on the node that it came from.
@@ -215,7 +215,7 @@ func (r *Router) handleGroupUp(req *transport.Request) {
 	}
 	for _, up := range ups {
 		if g := r.lookup(up.Group); g != nil {
-			g.groupUp(up.Replica)
+			g.leadership.groupUp(up.Replica)
 		}
 		if r.config.OnGroupUp != nil {
 			r.config.OnGroupUp(req.Peer.Node, up)

@@ -101,7 +101,7 @@ func TestHeartbeatsReachTheirTarget(t *testing.T) {
 			}
 			return len(answers[0]) > 0
 		}
-		beat, meant := raft.AppendEntriesRequest{Term: 5}, leader.envelope(testID(2))
+		beat, meant := raft.AppendEntriesRequest{Term: 5}, leader.local.envelope(testID(2))
 		if !answered(meant, beat) {
 			t.Fatal("no answer to an ordinary one: the test proves nothing")
 		}

@@ -42,16 +42,16 @@ type SeedRequest struct {
 // Raft is told that its entries were accepted. As always it reads args.Entries after the call, and
 // finds S there. The follower holds everything up to S, which is exactly what accepting entry S
 // means.
-func (g *Transport) seedFirst(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (asked bool, err error) {
-	if g.config.SeedEnd == nil || args.PrevLogEntry > 0 || len(args.Entries) == 0 {
+func (f *follower) seedFirst(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (asked bool, err error) {
+	if f.local.config.SeedEnd == nil || args.PrevLogEntry > 0 || len(args.Entries) == 0 {
 		return false, nil
 	}
-	index, term, found := g.config.SeedEnd()
+	index, term, found := f.local.config.SeedEnd()
 	if !found {
 		return false, nil // the log is short
 	}
 	var seeded raft.InstallSnapshotResponse
-	err = g.askToSeed(id, &raft.InstallSnapshotRequest{RPCHeader: args.RPCHeader, SnapshotVersion: raft.SnapshotVersionMax, Term: args.Term,
+	err = f.leadership.askToSeed(f.id, &raft.InstallSnapshotRequest{RPCHeader: args.RPCHeader, SnapshotVersion: raft.SnapshotVersionMax, Term: args.Term,
 		LastLogIndex: uint64(index), LastLogTerm: uint64(term)}, &seeded)
 	if err != nil {
 		return true, err
@@ -68,26 +68,26 @@ func (g *Transport) seedFirst(id raft.ServerID, args *raft.AppendEntriesRequest,
 // takes, for days if necessary. Meanwhile raft sends this follower only heartbeats. The follower
 // may disappear during the call, as it always does when it restarts its raft instance on the new
 // data. The request is then repeated, and the new instance finds the work done.
-func (g *Transport) askToSeed(id raft.ServerID, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse) error {
+func (l *leadership) askToSeed(id raft.ServerID, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse) error {
 	if args.Size != 0 {
 		return ErrSnapshotRefused
 	}
-	p, err := g.replica(id)
+	f, err := l.follower(id)
 	if err != nil {
 		return err
 	}
-	ctx, err := g.lead(args.Term)
+	ctx, err := l.lead(args.Term)
 	if err != nil {
 		return err
 	}
-	body := encodeSnapshot(g.envelope(id), args)
+	body := encodeSnapshot(l.local.envelope(id), args)
 	for failures := 0; ; {
-		known := g.announcements(p)
-		reply, err := g.config.Network.Call(ctx, p.node, transport.Seed, transport.MethodRaftSnapshot, body)
+		known := f.announcements()
+		reply, err := l.local.config.Network.Call(ctx, f.node, transport.Seed, transport.MethodRaftSnapshot, body)
 		if err == nil {
 			err = decodeSnapshotReply(reply, id, resp)
 			if err == nil && resp.Success && resp.Term == args.Term {
-				g.advance(p, args.Term, args.LastLogIndex, args.LastLogTerm, 0)
+				f.advance(args.Term, args.LastLogIndex, args.LastLogTerm, 0)
 			}
 			return err
 		}
@@ -98,11 +98,11 @@ func (g *Transport) askToSeed(id raft.ServerID, args *raft.InstallSnapshotReques
 		if !ok {
 			// After a rejection raft retries by itself, with backoff. After an error it would wait
 			// for the next write or its CommitTimeout.
-			g.config.Logger.Debug("a follower was not seeded", "raft_group", g.config.Group.String(), "replica", string(id), "err", err)
+			l.local.config.Logger.Debug("a follower was not seeded", "raft_group", l.local.config.Group.String(), "replica", string(id), "err", err)
 			*resp = raft.InstallSnapshotResponse{RPCHeader: rpcHeader(id), Term: args.Term}
 			return nil
 		}
-		waited, err := g.hold(ctx, p, gone)
+		waited, err := f.hold(ctx, gone)
 		if err != nil {
 			return fmt.Errorf("seed %s: %w", id, err)
 		}
@@ -117,8 +117,8 @@ func (g *Transport) askToSeed(id raft.ServerID, args *raft.InstallSnapshotReques
 // rejected with the current term, so that its sender steps down. That is checked both before and
 // after the copy, which may take long. Success only says that the log holds the committed entry S,
 // so raft's term need not be raised first; the leader's next heartbeat does that.
-func (g *Transport) receiveSeed(ctx context.Context, sender raft.ServerID, args *raft.InstallSnapshotRequest) ([]byte, error) {
-	if args.Size != 0 || g.config.Seed == nil {
+func (in *receiver) receiveSeed(ctx context.Context, sender raft.ServerID, args *raft.InstallSnapshotRequest) ([]byte, error) {
+	if args.Size != 0 || in.local.config.Seed == nil {
 		return nil, ErrSnapshotRefused
 	}
 	if args.LastLogIndex == 0 || args.LastLogTerm == 0 || args.LastLogTerm > args.Term {
@@ -128,7 +128,7 @@ func (g *Transport) receiveSeed(ctx context.Context, sender raft.ServerID, args 
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	instance := g.instance()
+	instance := in.local.instance()
 	if instance == nil {
 		return nil, ErrNotStarted
 	}
@@ -137,10 +137,10 @@ func (g *Transport) receiveSeed(ctx context.Context, sender raft.ServerID, args 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(g.ctx, cancel)()
-	err = g.config.Seed(ctx, SeedRequest{Leader: sender, Node: node, Term: segment.Term(args.Term),
+	defer context.AfterFunc(in.local.ctx, cancel)()
+	err = in.local.config.Seed(ctx, SeedRequest{Leader: sender, Node: node, Term: segment.Term(args.Term),
 		Index: segment.Index(args.LastLogIndex), IndexTerm: segment.Term(args.LastLogTerm)})
-	if errors.Is(err, context.Canceled) && g.ctx.Err() != nil {
+	if errors.Is(err, context.Canceled) && in.local.ctx.Err() != nil {
 		return nil, ErrGroupClosed
 	}
 	if err != nil {

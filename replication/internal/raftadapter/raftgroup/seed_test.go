@@ -61,7 +61,7 @@ func TestSeedOfAnOlderTerm(t *testing.T) {
 	}
 	var follower *endpoint
 	leader, follower = seeds(t, 4, func(context.Context, SeedRequest) error {
-		follower.instance().(*fakeRaft).change(func(r *fakeRaft) { r.term = 9 })
+		follower.local.instance().(*fakeRaft).change(func(r *fakeRaft) { r.term = 9 })
 		return nil
 	})
 	if resp, err := askSeed(leader); err != nil || resp.Success || resp.Term != 9 {
@@ -81,7 +81,7 @@ func TestSeedIsAskedForAgain(t *testing.T) {
 	var follower *endpoint
 	leader, follower := seeds(t, 4, nil)
 	next := make(chan struct{})
-	follower.config.Seed = func(ctx context.Context, _ SeedRequest) error {
+	follower.local.config.Seed = func(ctx context.Context, _ SeedRequest) error {
 		asked++
 		follower.Silence()
 		close(next)
@@ -108,7 +108,7 @@ func TestSeedIsAskedForAgain(t *testing.T) {
 	if err := follower.router.Register(again); err != nil {
 		t.Fatal(err)
 	}
-	leader.groupUp(testID(2))
+	leader.leadership.groupUp(testID(2))
 	if err := <-answered; err != nil || asked != 2 {
 		t.Errorf("%v, asked %d times", err, asked)
 	}
@@ -124,7 +124,7 @@ func TestSeedRefusesWhatIsNone(t *testing.T) {
 	} {
 		args := seedArgs()
 		spoil(args)
-		if _, err := leader.node.Call(t.Context(), 2, transport.Seed, transport.MethodRaftSnapshot, encodeSnapshot(leader.envelope(testID(2)), args)); code(err) != transport.CodeBadRequest {
+		if _, err := leader.node.Call(t.Context(), 2, transport.Seed, transport.MethodRaftSnapshot, encodeSnapshot(leader.local.envelope(testID(2)), args)); code(err) != transport.CodeBadRequest {
 			t.Errorf("%+v: %v", args, err)
 		}
 	}

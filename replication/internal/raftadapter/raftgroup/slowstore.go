@@ -15,27 +15,27 @@ const heartbeatPatience = 200 * time.Millisecond
 //
 // The response is as true as raft's: raft raises its term before it votes in a later one, so a
 // replica that is still in the heartbeat's term has helped elect no other leader.
-func (g *Transport) deliverHeartbeat(ctx context.Context, args *raft.AppendEntriesRequest) (any, error) {
+func (in *receiver) deliverHeartbeat(ctx context.Context, args *raft.AppendEntriesRequest) (any, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, heartbeatPatience)
-		answer, err := g.deliver(attempt, raft.RPC{Command: args})
+		answer, err := in.local.deliver(attempt, raft.RPC{Command: args})
 		raftIsBusy := err != nil && attempt.Err() != nil && ctx.Err() == nil
 		cancel()
 		if !raftIsBusy {
 			return answer, err
 		}
 
-		instance := g.instance()
-		if instance != nil && g.config.Storing() && instance.State() == raft.Follower && instance.CurrentTerm() == args.Term {
+		instance := in.local.instance()
+		if instance != nil && in.local.config.Storing() && instance.State() == raft.Follower && instance.CurrentTerm() == args.Term {
 			return &raft.AppendEntriesResponse{Term: args.Term, LastLog: instance.LastIndex(), Success: true}, nil
 		}
 	}
 }
 
 // deliverToRaft hands an AppendEntries to raft, and returns the response.
-func (g *Transport) deliverToRaft(ctx context.Context, args *raft.AppendEntriesRequest) (any, error) {
-	if g.config.Storing != nil && isHeartbeat(args) {
-		return g.deliverHeartbeat(ctx, args)
+func (in *receiver) deliverToRaft(ctx context.Context, args *raft.AppendEntriesRequest) (any, error) {
+	if in.local.config.Storing != nil && isHeartbeat(args) {
+		return in.deliverHeartbeat(ctx, args)
 	}
-	return g.deliver(ctx, raft.RPC{Command: args})
+	return in.local.deliver(ctx, raft.RPC{Command: args})
 }

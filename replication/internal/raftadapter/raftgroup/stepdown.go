@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
-	"github.com/millrace/millrace/replication/metadata"
 )
 
 // Raft makes a leader step down when an AppendEntries response shows a later term, or when it has
@@ -19,65 +18,65 @@ import (
 // other role, because a term has at most one leader.
 
 // stepDownLocked ends the leadership of a term.
-func (g *Transport) stepDownLocked(term uint64, why string) {
-	if g.isClosed || g.leading.term != term || g.leading.ctx.Err() != nil || !g.leads(term) {
+func (l *leadership) stepDownLocked(term uint64, why string) {
+	if l.local.isClosed || !l.isCurrentLocked(term) || !l.local.leads(term) {
 		return
 	}
-	g.config.Logger.Debug("this replica gives up leading its group: "+why, "raft_group", g.config.Group.String(), "term", term)
-	g.work.Go(func() {
-		ctx, cancel := context.WithTimeout(g.ctx, g.config.VoteTimeout)
+	l.local.config.Logger.Debug("this replica gives up leading its group: "+why, "raft_group", l.local.config.Group.String(), "term", term)
+	l.local.work.Go(func() {
+		ctx, cancel := context.WithTimeout(l.local.ctx, l.local.config.VoteTimeout)
 		defer cancel()
 		request := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: protocolVersion}, Term: term}
-		if _, err := g.deliver(ctx, raft.RPC{Command: request}); err != nil {
+		if _, err := l.local.deliver(ctx, raft.RPC{Command: request}); err != nil {
 			// Its lease will expire anyway.
-			g.config.Logger.Debug("raft was not told to step down", "raft_group", g.config.Group.String(), "err", err)
+			l.local.config.Logger.Debug("raft was not told to step down", "raft_group", l.local.config.Group.String(), "err", err)
 		}
 	})
 }
 
 // checkMajorityLocked is called whenever a follower may have become unavailable. If too few remain,
 // and they do not return, the leader steps down.
-func (g *Transport) checkMajorityLocked() {
-	if g.isClosed || g.awaitingMajority || g.hasMajorityLocked() {
+func (l *leadership) checkMajorityLocked() {
+	if l.local.isClosed || l.awaitingMajority || l.hasMajorityLocked() {
 		return
 	}
-	g.awaitingMajority = true
-	g.work.Go(g.awaitMajority)
+	l.awaitingMajority = true
+	l.local.work.Go(l.awaitMajority)
 }
 
 // awaitMajority steps down if there is no majority for a while.
-func (g *Transport) awaitMajority() {
+func (l *leadership) awaitMajority() {
 	const looks = 5
 	tick := time.NewTicker(timing.QuorumLoss / looks)
 	defer tick.Stop()
 	for look := 1; ; look++ {
 		select {
 		case <-tick.C:
-		case <-g.ctx.Done():
+		case <-l.local.ctx.Done():
 			return
 		}
-		g.mu.Lock()
-		if g.hasMajorityLocked() {
-			g.awaitingMajority = false
-			g.mu.Unlock()
+		l.local.mu.Lock()
+		if l.hasMajorityLocked() {
+			l.awaitingMajority = false
+			l.local.mu.Unlock()
 			return
 		}
 		if look >= looks {
-			g.awaitingMajority = false
-			g.stepDownLocked(g.leading.term, "it reaches no majority")
-			g.mu.Unlock()
+			l.awaitingMajority = false
+			l.stepDownLocked(l.current.term, "it reaches no majority")
+			l.local.mu.Unlock()
 			return
 		}
-		g.mu.Unlock()
+		l.local.mu.Unlock()
 	}
 }
 
 // hasMajorityLocked reports whether this replica forms a majority with the voters whose nodes are
 // reachable and have not denied having a replica. It is always true on a replica that does not
 // lead.
-func (g *Transport) hasMajorityLocked() bool {
-	instance := g.instance()
-	if instance == nil || g.leading.ctx.Err() != nil || !g.leads(g.leading.term) {
+func (l *leadership) hasMajorityLocked() bool {
+	instance := l.local.instance()
+	if instance == nil || l.current.ctx.Err() != nil || !l.local.leads(l.current.term) {
 		return true
 	}
 	voters, there := 0, 0
@@ -86,15 +85,10 @@ func (g *Transport) hasMajorityLocked() bool {
 			continue
 		}
 		voters++
-		p := g.replicas[server.ID]
-		if server.ID == g.config.LocalID || p == nil || !p.unknown && g.reaches(p.node) {
+		f := l.followers[server.ID]
+		if server.ID == l.local.config.LocalID || f == nil || !f.unknown && l.local.reaches(f.node) {
 			there++ // a replica that was never called is assumed present
 		}
 	}
 	return there > voters/2
-}
-
-// reaches reports whether a node is connected, and was heard lately.
-func (g *Transport) reaches(node metadata.NodeID) bool {
-	return g.config.Network.Up(node) && g.config.Network.Silence(node) < timing.Silence
 }

@@ -39,7 +39,7 @@ func TestLeaderStepsDown(t *testing.T) {
 			}
 			<-time.After(timing.QuorumLoss / 2)
 			g.answers(accepts)
-			g.leader.groupUp(testID(3))
+			g.leader.leadership.groupUp(testID(3))
 		}, false},
 		"nobody is heard": {func(g *idling) {
 			g.network.mu.Lock()
@@ -53,7 +53,7 @@ func TestLeaderStepsDown(t *testing.T) {
 		}, true},
 		"a follower campaigns, and wins nobody": {func(g *idling) {
 			g.answers(func(any) any { return &raft.AppendEntriesResponse{Term: 6} })
-			g.leader.campaigned(testID(2))
+			g.leader.leadership.campaigned(testID(2))
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestLeaderStepsDown(t *testing.T) {
 				g.leader.answer(t, func(command any) any {
 					told = append(told, command)
 					g.instance.change(func(r *fakeRaft) { r.state = raft.Follower })
-					g.leader.LeadershipChanged()
+					g.leader.leadership.recheck()
 					return accepts(command)
 				})
 				row.happens(g)

@@ -12,32 +12,32 @@ import (
 // puts into raft's queue, it puts there between acquire and release.
 
 // suspendable returns the instance if it can be suspended, and otherwise nil.
-func (g *Transport) suspendable() *suspend.Raft {
-	r, _ := g.instance().(*suspend.Raft)
+func (l *localReplica) suspendable() *suspend.Raft {
+	r, _ := l.instance().(*suspend.Raft)
 	return r
 }
 
 // suspendIfIdle suspends a follower that has had nothing to do since the last visit. It does not block.
-func (g *Transport) suspendIfIdle() {
-	r := g.suspendable()
+func (k *timekeeper) suspendIfIdle() {
+	r := k.local.suspendable()
 	if r == nil {
 		return
 	}
 
 	// Raft would wait for its requests for votes before it ends, and take no entries meanwhile.
 	idle := r.Tick()
-	if idle && g.asking.Load() == 0 {
-		g.spawn(r.Suspend)
+	if idle && k.elections.asking.Load() == 0 {
+		k.local.spawn(r.Suspend)
 	}
 }
 
 // acquire resumes a suspended instance, and keeps it running until release.
-func (g *Transport) acquire(ctx context.Context) error {
-	r := g.suspendable()
+func (l *localReplica) acquire(ctx context.Context) error {
+	r := l.suspendable()
 	if r == nil {
 		return nil
 	}
-	if g.ctx.Err() != nil {
+	if l.ctx.Err() != nil {
 		return ErrGroupClosed
 	}
 
@@ -46,8 +46,8 @@ func (g *Transport) acquire(ctx context.Context) error {
 }
 
 // tryAcquire is acquire for an instance that runs, and reports whether it does.
-func (g *Transport) tryAcquire() bool {
-	r := g.suspendable()
+func (l *localReplica) tryAcquire() bool {
+	r := l.suspendable()
 	if r == nil {
 		return true
 	}
@@ -55,16 +55,16 @@ func (g *Transport) tryAcquire() bool {
 	return runs
 }
 
-func (g *Transport) release() {
-	if r := g.suspendable(); r != nil {
+func (l *localReplica) release() {
+	if r := l.suspendable(); r != nil {
 		r.Release()
 	}
 }
 
 // acceptForSuspended returns the response to a request that need not resume the instance, or nil.
 // Otherwise a monitor that asks for the end of each log would keep all followers running.
-func (g *Transport) acceptForSuspended(args *raft.AppendEntriesRequest) *raft.AppendEntriesResponse {
-	r := g.suspendable()
+func (in *receiver) acceptForSuspended(args *raft.AppendEntriesRequest) *raft.AppendEntriesResponse {
+	r := in.local.suspendable()
 	if r == nil {
 		return nil
 	}
@@ -73,6 +73,6 @@ func (g *Transport) acceptForSuspended(args *raft.AppendEntriesRequest) *raft.Ap
 		return nil
 	}
 
-	g.restartTimeout()
+	in.timekeeper.restartTimeout()
 	return &raft.AppendEntriesResponse{Term: args.Term, LastLog: lastIndex, Success: true}
 }

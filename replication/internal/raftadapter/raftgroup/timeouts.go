@@ -15,12 +15,15 @@ import (
 // instead, and the transport does what raft would have done when a timeout expires. The argument is
 // in docs/internals/transport.md#idle-groups.
 
-// groupClock is the state of a transport that keeps time for raft.
-type groupClock struct {
+// timekeeper keeps raft's timeouts in its place. It is safe for concurrent use.
+type timekeeper struct {
+	local      *localReplica
+	leadership *leadership
+	elections  *elections
+
 	// restarted is when the timeout last began anew, as time since Heartbeats.begun.
 	restarted atomic.Int64
 	watching  atomic.Bool // awaitTimeout is running
-	last      atomic.Pointer[knownHeartbeat]
 }
 
 // timedInstance is an Instance whose time a transport can keep.
@@ -31,55 +34,37 @@ type timedInstance interface {
 	LastContact() time.Time
 }
 
-// timed returns the raft instance if the transport keeps its time, and otherwise nil.
-func (g *Transport) timed() timedInstance {
-	if g.config.Timeouts == nil {
-		return nil
-	}
-	r, _ := g.instance().(timedInstance)
-	return r
-}
-
 // restartTimeout gives the instance a whole timeout from now on.
-func (g *Transport) restartTimeout() {
-	if g.config.Timeouts != nil {
-		g.clock.restarted.Store(int64(time.Since(g.config.Heartbeats.begun)))
+func (k *timekeeper) restartTimeout() {
+	if k.local.config.Timeouts != nil {
+		k.restarted.Store(int64(time.Since(k.local.config.Heartbeats.begun)))
 	}
 }
 
 // visit adds a leader's heartbeats to out, suspends an idle follower, and watches a timeout that may
 // expire before the next visit. It does not block.
-func (g *Transport) visit(now time.Time, out heartbeatsByNode) {
-	r, next := g.timed(), now.Add(g.config.Heartbeats.period)
-	if term := r.CurrentTerm(); g.leads(term) {
-		g.addHeartbeats(r, term, now, out)
+func (k *timekeeper) visit(now time.Time, out heartbeatsByNode) {
+	r, next := k.local.timed(), now.Add(k.local.config.Heartbeats.period)
+	if term := r.CurrentTerm(); k.local.leads(term) {
+		k.leadership.addHeartbeats(r, term, now, out)
 	} else {
-		g.suspendIfIdle()
+		k.suspendIfIdle()
 	}
-	if g.deadline(r, 0).Before(next) && g.clock.watching.CompareAndSwap(false, true) {
-		g.spawn(func() { g.awaitTimeout(r) })
-	}
-}
-
-// spawn runs f in a goroutine that Close joins, unless the transport is closed.
-func (g *Transport) spawn(f func()) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !g.isClosed {
-		g.work.Go(f)
+	if k.deadline(r, 0).Before(next) && k.watching.CompareAndSwap(false, true) {
+		k.local.spawn(func() { k.awaitTimeout(r) })
 	}
 }
 
 // deadline returns when the timeout of the instance's role expires. Except for a leader, that is
 // longer by the fraction jitter, so that the replicas do not campaign together.
-func (g *Transport) deadline(r timedInstance, jitter float64) time.Time {
-	h, state := g.config.Heartbeats, r.State()
-	since, timeout := h.begun.Add(time.Duration(g.clock.restarted.Load())), h.timeout
+func (k *timekeeper) deadline(r timedInstance, jitter float64) time.Time {
+	h, state := k.local.config.Heartbeats, r.State()
+	since, timeout := h.begun.Add(time.Duration(k.restarted.Load())), h.timeout
 	if state == raft.Leader {
-		return later(since, g.majorityContact(r)).Add(g.config.Timeouts.Lease)
+		return later(since, k.leadership.majorityContact(r)).Add(k.local.config.Timeouts.Lease)
 	}
 	if state == raft.Candidate {
-		timeout = g.config.Timeouts.Election
+		timeout = k.local.config.Timeouts.Election
 	}
 	return later(since, r.LastContact()).Add(timeout + time.Duration(jitter*float64(timeout)))
 }
@@ -92,19 +77,19 @@ func later(a, b time.Time) time.Time {
 }
 
 // majorityContact returns the latest time since which a majority has responded to this leader.
-func (g *Transport) majorityContact(r timedInstance) time.Time {
+func (l *leadership) majorityContact(r timedInstance) time.Time {
 	contacts := make([]time.Time, 0, 8)
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	l.local.mu.Lock()
+	defer l.local.mu.Unlock()
 	for _, server := range r.GetConfiguration().Configuration().Servers {
-		switch p := g.replicas[server.ID]; {
+		switch f := l.followers[server.ID]; {
 		case server.Suffrage != raft.Voter:
-		case server.ID == g.config.LocalID:
+		case server.ID == l.local.config.LocalID:
 			contacts = append(contacts, time.Now())
-		case p == nil:
+		case f == nil:
 			contacts = append(contacts, time.Time{})
 		default:
-			contacts = append(contacts, p.progress.accepted)
+			contacts = append(contacts, f.progress.Contact())
 		}
 	}
 	if len(contacts) == 0 {
@@ -115,19 +100,19 @@ func (g *Transport) majorityContact(r timedInstance) time.Time {
 }
 
 // awaitTimeout acts when the deadline has passed. It returns if a later visit comes soon enough.
-func (g *Transport) awaitTimeout(r timedInstance) {
-	defer g.clock.watching.Store(false)
-	period, jitter := g.config.Heartbeats.period, rand.Float64()
-	for time.Until(g.deadline(r, 0)) < period {
+func (k *timekeeper) awaitTimeout(r timedInstance) {
+	defer k.watching.Store(false)
+	period, jitter := k.local.config.Heartbeats.period, rand.Float64()
+	for time.Until(k.deadline(r, 0)) < period {
 		term := r.CurrentTerm() // before the deadline, which a later term has moved
-		wait := time.Until(g.deadline(r, jitter))
+		wait := time.Until(k.deadline(r, jitter))
 		if wait <= 0 {
-			g.timeOut(r, term)
+			k.timeOut(r, term)
 			return
 		}
 		select {
 		case <-time.After(min(wait, period)):
-		case <-g.ctx.Done():
+		case <-k.local.ctx.Done():
 			return
 		}
 	}
@@ -135,58 +120,23 @@ func (g *Transport) awaitTimeout(r timedInstance) {
 
 // timeOut makes a leader step down. Any other replica forgets its leader, so that it grants votes,
 // and campaigns if a majority would elect it.
-func (g *Transport) timeOut(r timedInstance, term uint64) {
+func (k *timekeeper) timeOut(r timedInstance, term uint64) {
 	leads := r.State() == raft.Leader
-	if !leads && g.inbound.Load() > 0 {
+	if !leads && k.local.inbound.Load() > 0 {
 		return // raft may be waiting for the disk, with the leader's requests in its queue
 	}
-	ctx, cancel := context.WithTimeout(g.ctx, g.config.VoteTimeout)
+	ctx, cancel := context.WithTimeout(k.local.ctx, k.local.config.VoteTimeout)
 	defer cancel()
-	g.config.Logger.Debug("a timeout has expired", "raft_group", g.config.Group.String(), "term", term, "leads", leads)
+	k.local.config.Logger.Debug("a timeout has expired", "raft_group", k.local.config.Group.String(), "term", term, "leads", leads)
 	// In the current term this request only ends a leadership, or the knowledge of one.
-	if r.Leader() != "" && g.cancelCandidacy(ctx, term) != nil || leads {
+	if r.Leader() != "" && k.elections.cancelCandidacy(ctx, term) != nil || leads {
 		return
 	}
-	g.restartTimeout()
-	if role, _ := g.suffrage(g.config.LocalID); role != raft.Voter {
+	k.restartTimeout()
+	if role, _ := k.local.suffrage(k.local.config.LocalID); role != raft.Voter {
 		return
 	}
-	if g.winsPreVote(ctx, r, term+1) && r.CurrentTerm() == term && r.Leader() == "" {
-		_ = g.campaign(ctx, r) // the next timeout tries again
+	if k.elections.winsPreVote(ctx, r, term+1) && r.CurrentTerm() == term && r.Leader() == "" {
+		_ = k.elections.campaign(ctx, r) // the next timeout tries again
 	}
-}
-
-// winsPreVote reports whether a majority would vote for this replica in term. If a voter is beyond
-// that term, raft moves on to the voter's.
-func (g *Transport) winsPreVote(ctx context.Context, r timedInstance, term uint64) bool {
-	// A voter that does not respond must not delay the next attempt.
-	ctx, cancel := context.WithTimeout(ctx, g.config.Timeouts.Election)
-	defer cancel()
-	voters, missing := g.otherVoters()
-	args := &raft.RequestPreVoteRequest{Term: term, LastLogIndex: r.LastIndex(), LastLogTerm: uint64(g.config.Timeouts.LastTerm())}
-	votes := make(chan raft.RequestPreVoteResponse, len(voters))
-	for _, id := range voters {
-		g.spawn(func() {
-			var vote raft.RequestPreVoteResponse
-			_ = g.RequestPreVote(id, "", args, &vote) // an error grants nothing
-			votes <- vote
-		})
-	}
-	for left := len(voters); left > 0 && missing > 0; left-- {
-		select {
-		case <-ctx.Done():
-			return false
-		case vote := <-votes:
-			if vote.Term > term {
-				if vote.Term > r.CurrentTerm() {
-					_ = g.cancelCandidacy(ctx, vote.Term) // the next timeout tries again
-				}
-				return false
-			}
-			if vote.Granted {
-				missing--
-			}
-		}
-	}
-	return missing <= 0
 }

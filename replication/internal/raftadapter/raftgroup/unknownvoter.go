@@ -18,8 +18,8 @@ import (
 // admitVote makes raft evaluate a candidate by its log alone, if the candidate belongs to the group
 // but raft does not know it as a voter. Raft skips the configuration check for a request without an
 // ID.
-func (g *Transport) admitVote(vote *raft.RequestVoteRequest, candidate raft.ServerID) {
-	if g.isUnknownVoter(candidate) {
+func (e *elections) admitVote(vote *raft.RequestVoteRequest, candidate raft.ServerID) {
+	if e.isUnknownVoter(candidate) {
 		vote.ID = nil
 	}
 }
@@ -27,11 +27,11 @@ func (g *Transport) admitVote(vote *raft.RequestVoteRequest, candidate raft.Serv
 // admitPreVote does the same for a pre-vote. Raft always checks the configuration there, so the
 // request is given the ID of a known voter. A pre-vote stores nothing, and the response goes to the
 // real candidate.
-func (g *Transport) admitPreVote(vote *raft.RequestPreVoteRequest, candidate raft.ServerID) {
-	if !g.isUnknownVoter(candidate) {
+func (e *elections) admitPreVote(vote *raft.RequestPreVoteRequest, candidate raft.ServerID) {
+	if !e.isUnknownVoter(candidate) {
 		return
 	}
-	for _, server := range g.instance().GetConfiguration().Configuration().Servers {
+	for _, server := range e.local.instance().GetConfiguration().Configuration().Servers {
 		if server.Suffrage == raft.Voter {
 			vote.ID = []byte(server.ID)
 			return
@@ -41,10 +41,10 @@ func (g *Transport) admitPreVote(vote *raft.RequestPreVoteRequest, candidate raf
 
 // isUnknownVoter reports whether a replica belongs to the group, while this one has not learned
 // that it is a voter.
-func (g *Transport) isUnknownVoter(id raft.ServerID) bool {
-	if g.instance() == nil || g.config.Belongs == nil || !g.config.Belongs(id) {
+func (e *elections) isUnknownVoter(id raft.ServerID) bool {
+	if e.local.instance() == nil || e.local.config.Belongs == nil || !e.local.config.Belongs(id) {
 		return false
 	}
-	role, known := g.suffrage(id)
+	role, known := e.local.suffrage(id)
 	return !known || role != raft.Voter
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/raftadapter/progress"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -29,7 +30,7 @@ func (r Rank) Sort(ids []raft.ServerID) {
 }
 
 // LongestFirst sorts replicas by descending match index, and equal logs by rank.
-func (r Rank) LongestFirst(ids []raft.ServerID, matches map[raft.ServerID]raftgroup.Match) {
+func (r Rank) LongestFirst(ids []raft.ServerID, matches map[raft.ServerID]progress.Match) {
 	r.Sort(ids)
 	slices.SortStableFunc(ids, func(a, b raft.ServerID) int { return cmp.Compare(matches[b].Index, matches[a].Index) })
 }
