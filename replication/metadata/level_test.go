@@ -21,7 +21,6 @@ const addALevel = "add it to a new row of the table of levels, see docs/internal
 // optionalMethods need no level: they store nothing new, and their caller does the same by an older
 // method when a broker rejects them as unknown. Each has a test of that.
 var optionalMethods = []uint8{
-	61, // RaftAppendPipelined; TestFollowerOfAnEarlierReleaseGetsRaftsRequests in package transport
 	70, // SlowestReaders, without which retention waits; TestNoAnswerMeansWait in package readers
 }
 

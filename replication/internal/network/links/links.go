@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/millrace/millrace/replication/internal/base/timing"
 	"github.com/millrace/millrace/replication/internal/network/pipeline"
@@ -103,7 +102,7 @@ func (r *Reporter) Local(view *metadata.View) Report {
 
 func (r *Reporter) describe(node metadata.NodeID, open []transport.Link) Link {
 	link := Link{Node: node, Protocol: TLS}
-	link.Pipeline = r.config.Pipelines.To(node).Stats(time.Now())
+	link.Pipeline = r.config.Pipelines.To(node).Stats()
 
 	if status, _ := r.config.Peers.Status(node); !status.Up {
 		link.Protocol = Down

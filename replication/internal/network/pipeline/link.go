@@ -37,10 +37,6 @@ const (
 	minGrowth = 4 * requestOverhead
 	// untriedLimit is how far the limit grows however little is in flight.
 	untriedLimit = 256 << 10
-
-	// unsupportedTime is how long a broker of an earlier release is sent no pipelined request. It may
-	// have been upgraded by then.
-	unsupportedTime = 30 * time.Second
 )
 
 // Links has a broker's link to each other broker. It is safe for concurrent use.
@@ -86,11 +82,10 @@ type Link struct {
 	quickest     time.Duration // of the pings in this period; 0 before the first
 	lastQuickest time.Duration // of those in the period before
 
-	limit            int64
-	halvedAt         time.Time
-	inFlight         int64
-	unsupportedUntil time.Time
-	accepted         int64
+	limit    int64
+	halvedAt time.Time
+	inFlight int64
+	accepted int64
 }
 
 // MaxBytes returns the highest that the limit may become. The requests of catch-up may take as much
@@ -110,12 +105,12 @@ type Stats struct {
 }
 
 // Stats returns the link's figures.
-func (l *Link) Stats(now time.Time) Stats {
+func (l *Link) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	stats := Stats{RoundTrip: l.roundTripLocked(), Accepted: l.accepted}
-	if l.pipelinesLocked(now) {
+	if l.pipelinesLocked() {
 		stats.Limit = l.limit
 	}
 	return stats
@@ -159,16 +154,16 @@ func (l *Link) roundTripLocked() time.Duration {
 	return min(l.quickest, l.lastQuickest)
 }
 
-// Pipelines reports whether the broker is far enough for pipelining, and takes such requests.
-func (l *Link) Pipelines(now time.Time) bool {
+// Pipelines reports whether the broker is far enough for pipelining.
+func (l *Link) Pipelines() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.pipelinesLocked(now)
+	return l.pipelinesLocked()
 }
 
 // pipelinesLocked is Pipelines for a caller that holds the lock.
-func (l *Link) pipelinesLocked(now time.Time) bool {
-	return l.roundTripLocked() >= minRoundTrip && !now.Before(l.unsupportedUntil)
+func (l *Link) pipelinesLocked() bool {
+	return l.roundTripLocked() >= minRoundTrip
 }
 
 // Interval returns the least time between two small requests of one partition.
@@ -216,13 +211,6 @@ func (l *Link) halveLocked(sentAt, now time.Time) {
 	}
 	l.limit /= 2
 	l.halvedAt = now
-}
-
-// NoteUnsupported records that the broker does not know pipelined requests.
-func (l *Link) NoteUnsupported(now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.unsupportedUntil = now.Add(unsupportedTime)
 }
 
 // HasRoom reports whether the smallest request would be within the limit.

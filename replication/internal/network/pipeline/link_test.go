@@ -29,19 +29,19 @@ func room(link *Link) (requests int) {
 
 func TestSlowPingsOfABusyBrokerDoNotMakeALinkLong(t *testing.T) {
 	var link Link
-	if link.Pipelines(start) {
+	if link.Pipelines() {
 		t.Error("a link pipelines before its first ping")
 	}
 
 	link.NotePing(100*time.Microsecond, start)
 	link.NotePing(time.Second, start.Add(time.Second))
 	link.NotePing(20*time.Millisecond, start.Add(pingPeriod))
-	if link.Pipelines(start) {
+	if link.Pipelines() {
 		t.Error("a link pipelines in the period after a quick ping")
 	}
 
 	link.NotePing(20*time.Millisecond, start.Add(2*pingPeriod))
-	if !link.Pipelines(start) || link.Interval() != 2500*time.Microsecond {
+	if !link.Pipelines() || link.Interval() != 2500*time.Microsecond {
 		t.Errorf("a link that has become long does not pipeline, or at intervals of %v", link.Interval())
 	}
 }
@@ -83,7 +83,7 @@ func TestLimitGrowsOnlyToTwiceWhatIsInFlight(t *testing.T) {
 	for range 10_000 {
 		link.NoteResponse(100, start, start)
 	}
-	if got := link.Stats(start).Limit; got != untriedLimit {
+	if got := link.Stats().Limit; got != untriedLimit {
 		t.Errorf("after small writes the limit is %d", got)
 	}
 
@@ -127,17 +127,5 @@ func TestEntryThatIsLargerThanExpectedFillsTheLink(t *testing.T) {
 	link.Release(2 * MaxLinkBytes)
 	if got := room(link); got != 16 {
 		t.Errorf("afterward there is room for %d MiB", got)
-	}
-}
-
-func TestBrokerOfAnEarlierReleaseIsTriedAgain(t *testing.T) {
-	link := distantLink()
-	link.NoteUnsupported(start)
-
-	if link.Pipelines(start.Add(unsupportedTime - 1)) {
-		t.Error("the link pipelines at once")
-	}
-	if !link.Pipelines(start.Add(unsupportedTime)) {
-		t.Error("the link does not pipeline again")
 	}
 }

@@ -148,17 +148,3 @@ func TestCatchupSurvivesLostRequests(t *testing.T) {
 		wantEmptyWindow(t, g)
 	})
 }
-
-func TestCatchupFromAReleaseWithoutPipelining(t *testing.T) {
-	withBacklog(t, transport.DefaultPeerMemory, func(t *testing.T, g *distantGroup) {
-		g.setFault(func(metadata.NodeID, int, sendCall) ([]byte, error) {
-			return nil, &transport.RemoteError{Code: transport.CodeUnknownMethod}
-		})
-		took := g.catchUp()
-
-		want := backlogRequests * longRoundTrip
-		if took > want*11/10 {
-			t.Errorf("it took %v, want one request in a round trip: %v", took, want)
-		}
-	})
-}

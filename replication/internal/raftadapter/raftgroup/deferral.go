@@ -110,7 +110,7 @@ func (d *deferrals) beginRound(f *follower, args *raft.AppendEntriesRequest) {
 	}
 
 	if last, _ := lastEntry(args); last > d.last {
-		d.streak = nextStreak(d.streak, now.Sub(d.lastAt), f.link.Pipelines(now))
+		d.streak = nextStreak(d.streak, now.Sub(d.lastAt), f.link.Pipelines())
 		d.last, d.lastAt = last, now
 	}
 

@@ -44,7 +44,7 @@ func (l *leadership) entriesStored(last segment.Index) {
 // openWindow lets pipelined requests follow a request of raft's that is about to be sent. It returns
 // nil on a short link, and unless the follower is known to have the entry before, and to take more.
 func (f *follower) openWindow(args *raft.AppendEntriesRequest, request pipeline.Request) *pipeline.Window {
-	if f.local.config.Source == nil || !f.link.Pipelines(request.SentAt) {
+	if f.local.config.Source == nil || !f.link.Pipelines() {
 		return nil
 	}
 
@@ -273,11 +273,6 @@ func (call *pipelinedCall) send(ctx context.Context) bool {
 
 	reply, err := f.local.config.Network.Call(ctx, f.node, call.route.class, transport.MethodRaftAppendPipelined, call.body...)
 	call.adjustLink(err)
-
-	var remote *transport.RemoteError
-	if errors.As(err, &remote) && remote.Code == transport.CodeUnknownMethod {
-		f.link.NoteUnsupported(time.Now())
-	}
 	if err != nil {
 		return false
 	}

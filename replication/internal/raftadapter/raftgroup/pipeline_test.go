@@ -221,20 +221,6 @@ func TestDeferredFollowerTakesOverFromAStalledLink(t *testing.T) {
 	})
 }
 
-func TestFollowerOfAnEarlierReleaseGetsRaftsRequests(t *testing.T) {
-	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
-		g.onlySecond()
-		g.members[1].server.Handle(transport.MethodRaftAppendPipelined, nil)
-
-		wantAtMost(t, g.write(500, small, writeGap), 3*zoneTrip)
-
-		if calls := g.leader.pipelinedTo(2); calls > pipeline.MaxRequests {
-			t.Errorf("it was sent %d pipelined requests", calls)
-		}
-		g.converge()
-	})
-}
-
 func TestRequestsOfADeposedLeaderChangeNothing(t *testing.T) {
 	withDistantGroup(t, zoneTrip, zoneTrip, func(t *testing.T, g *distantGroup) {
 		arrival := time.Now().Add(10 * zoneTrip)
