@@ -71,9 +71,9 @@ func (e unhandledError) Unwrap() error { return e.error }
 // all the same, as when the partition gets a new leader, the handler's context ends and the record is
 // delivered again.
 //
-// A new queue begins with the oldest record, unless its group has share.auto.offset.reset. From
-// cluster level 6 on it has safe defaults: it reads only committed records, retries one for 17
-// minutes, and keeps dead ones in the topic dlq.GROUP. A queue that exists keeps its settings.
+// A new queue begins with the oldest record, unless its group has share.auto.offset.reset. It
+// has safe defaults: it reads only committed records, retries one for 17 minutes, and keeps dead
+// ones in the topic dlq.GROUP. A queue that exists keeps its settings.
 // With Kafka it has Kafka's defaults, and begins after the newest record.
 //
 // When ctx ends, RunQueue handles the records that it has fetched, for at most [DrainTimeout], and

@@ -200,7 +200,7 @@ func (a *Admin) checkQueue(ctx context.Context, group string) error {
 	if a.client.isClosed() {
 		return ErrClosed
 	}
-	if err := a.client.require(ctx, kmsg.ShareFetch, "queues (share groups)", 5); err != nil {
+	if err := a.client.require(ctx, kmsg.ShareFetch, "queues (share groups)"); err != nil {
 		return err
 	}
 	if groups, err := a.Groups(ctx, group); err == nil && !groups[0].IsQueue() {
@@ -262,7 +262,7 @@ func (a *Admin) addQueuePartitions(ctx context.Context, lags []GroupLag) {
 	for node, queues := range byCoordinator {
 		asking.Go(func() {
 			request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-			request.UnknownTags.Set(tags.Queue, nil) // with a value, the brokers take it for 0.2.0
+			request.UnknownTags.Set(tags.Queue, nil)
 			for _, g := range queues {
 				request.Groups = append(request.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: g.Name})
 			}

@@ -69,7 +69,7 @@ func (c *Client) subscribe(ctx context.Context, cfg subscribeConfig, t tracker, 
 	opts = append(opts, kgo.KeepControlRecords()) // they move the position, too
 	if cfg.has("ConsumerProtocol") {
 		// franz-go would use the classic protocol without saying so.
-		if err := c.require(ctx, kmsg.ConsumerGroupHeartbeat, "groups of KIP-848", 3); err != nil {
+		if err := c.require(ctx, kmsg.ConsumerGroupHeartbeat, "groups of KIP-848"); err != nil {
 			return nil, fmt.Errorf("subscribe: ConsumerProtocol: %w", err)
 		}
 		if err := c.setGroupSession(ctx, &cfg); err != nil {

@@ -504,8 +504,8 @@ func TestTransactionAdmin(t *testing.T) {
 	wantLines(t, readAll(t, c, topic))
 }
 
-// TestClusterBelowLevel3 hides the requests that such a cluster does not advertise.
-func TestClusterBelowLevel3(t *testing.T) {
+// TestClusterWithoutTheRequests hides them in what the cluster advertises.
+func TestClusterWithoutTheRequests(t *testing.T) {
 	t.Parallel()
 	c := open(t, wire{rewrite: func(key kmsg.Key, response []byte) {
 		for _, hidden := range []kmsg.Key{kmsg.EndTxn, kmsg.DescribeTransactions, kmsg.ConsumerGroupHeartbeat} {
@@ -520,7 +520,7 @@ func TestClusterBelowLevel3(t *testing.T) {
 	_, subscription := c.Subscribe(limited(t), client.Topics(topic), client.Group(topic), client.ConsumerProtocol())
 	run := c.Run(limited(t), copying(c, topic), client.Topics(topic), client.Group(topic), client.ExactlyOnce())
 	for _, err := range []error{transactor, listing, subscription, run} {
-		if wantErrorWith(t, err, "level 3", "upgrade finalize"); !errors.Is(err, errors.ErrUnsupported) {
+		if wantErrorWith(t, err, "the cluster has no "); !errors.Is(err, errors.ErrUnsupported) {
 			t.Errorf("error is %v", err)
 		}
 	}

@@ -79,7 +79,7 @@ func (a *Admin) requireTransactions(ctx context.Context) error {
 	if a.client.isClosed() {
 		return ErrClosed
 	}
-	return a.client.require(ctx, kmsg.DescribeTransactions, "transactions", 3)
+	return a.client.require(ctx, kmsg.DescribeTransactions, "transactions")
 }
 
 func firstTransient(errs []error) error {

@@ -62,7 +62,7 @@ func (p *txnProducer) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _
 }
 
 // require fails with errors.ErrUnsupported unless the cluster has the request.
-func (c *Client) require(ctx context.Context, key kmsg.Key, what string, level int) error {
+func (c *Client) require(ctx context.Context, key kmsg.Key, what string) error {
 	response, err := retry(ctx, func(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
 		request := kmsg.NewPtrApiVersionsRequest()
 		request.ClientSoftwareName, request.ClientSoftwareVersion = protocol.SDKSoftware, "1"
@@ -75,13 +75,12 @@ func (c *Client) require(ctx context.Context, key kmsg.Key, what string, level i
 	if err != nil || kversion.FromApiVersionsResponse(response).HasKey(int16(key)) {
 		return err
 	}
-	return fmt.Errorf("%w: the cluster has no %s, which need cluster level %d; "+
-		"upgrade all brokers, then run: millrace cluster upgrade finalize", errors.ErrUnsupported, what, level)
+	return fmt.Errorf("%w: the cluster has no %s", errors.ErrUnsupported, what)
 }
 
 // open takes over the transactional id.
 func (p *txnProducer) open(ctx context.Context) error {
-	if err := p.client.require(ctx, kmsg.EndTxn, "transactions", 3); err != nil {
+	if err := p.client.require(ctx, kmsg.EndTxn, "transactions"); err != nil {
 		return err
 	}
 	return p.explain(p.connect(ctx))

@@ -353,7 +353,7 @@ func TestRollAtAborts(t *testing.T) {
 	wantSealed([]segment.Offset{0, 4, 6})
 }
 
-// TestNoNewFormatWithoutTransactions: a cluster below level 3 can go back to an older version.
+// TestNoNewFormatWithoutTransactions: a log keeps the lowest format that holds its content.
 func TestNoNewFormatWithoutTransactions(t *testing.T) {
 	o := smallOptions(crashfs.New(1).Mount())
 	l := create(t, o)

@@ -25,7 +25,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 }
 
 // AwaitApplied returns when every reachable broker has applied an index of the metadata log, and
-// after 2 seconds at most. Below [metadata.SecurityLevel] it returns at once.
+// after 2 seconds at most.
 func (h *Host) AwaitApplied(ctx context.Context, index uint64) { h.inner.Meta.AwaitApplied(ctx, index) }
 
 // Backlogs returns how many records follow each committed offset, asking the partitions' leaders.

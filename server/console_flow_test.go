@@ -94,7 +94,7 @@ func TestConsoleGivesTheCauseOfAStuckGroup(t *testing.T) {
 		c.want("GET", "/ui/groups?internal=on", "", 200, cause)
 		c.want("GET", "/ui/flow?problems=on", "", 200, ">Stuck<", "Webhook connector", "It is retrying: status 503")
 
-		// The report names no topic, like one of 0.4.0.
+		// The report names no topic, as a stored one may.
 		c.wantWithout("/ui/flow", "Not connected", "millrace-connector.crm")
 	})
 }

@@ -13,12 +13,7 @@ func (b *Broker) listenerWarnings() (all []tags.Warning) {
 	view := b.host.Meta().View()
 	for _, gap := range b.router.Gaps(view) {
 		name := gap.Listener.Name
-		switch {
-		case view.Level() < metadata.SecurityLevel:
-			all = append(all, tags.Warning{Name: "listeners",
-				Message: fmt.Sprintf("clients of listener %s cannot reach the other brokers below cluster level %d", name, metadata.SecurityLevel),
-			}.WithRemedy(tags.Run("", tags.Millrace("cluster", "upgrade", "finalize").Asking()).OnlyIf("all brokers run this version")))
-		case len(gap.Missing) > 0:
+		if len(gap.Missing) > 0 {
 			all = append(all, tags.Warning{Name: "listeners",
 				Message: fmt.Sprintf("listener %s is missing on %s, which its clients therefore cannot use", name, tags.NameBrokers(gap.Missing)),
 			}.WithRemedy(tags.Fix(tags.CauseSetting, "start all brokers with the same names in listeners")))

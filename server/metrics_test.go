@@ -104,10 +104,10 @@ func (s scraper) traffic() {
 	s.lacks(s.rose(was, series{"cluster_topics": -1}, b), `topic_size_bytes{topic="t"}`)
 }
 
-// levels upgrades a broker of level 1, and then finalizes the upgrade.
+// levels upgrades a broker of the previous release, and then finalizes the upgrade.
 func (s scraper) levels() {
-	config, newest := s.config(), float64(metadata.NewestLevel)
-	config.Version = metadata.JoinVersion("old", 1)
+	config, floor, newest := s.config(), float64(metadata.MinLevel), float64(metadata.NewestLevel)
+	config.Version = metadata.JoinVersion("old", metadata.MinLevel)
 	b := openBroker(s, config)
 	awaitReady(s, b)
 	s.ok(b.Close())
@@ -115,10 +115,10 @@ func (s scraper) levels() {
 	config.Version = "new"
 	b = openBroker(s, config)
 	awaitReady(s, b)
-	was := s.rose(nil, series{"cluster_level": 1, "cluster_level_supported": newest}, b)
+	was := s.rose(nil, series{"cluster_level": floor, "cluster_level_supported": newest}, b)
 	_, _, err := b.host.Meta().Change(s.Context(), &metadata.SetLevel{Level: metadata.NewestLevel})
 	s.ok(err)
-	s.rose(was, series{"cluster_level": newest - 1}, b)
+	s.rose(was, series{"cluster_level": newest - floor}, b)
 	apitest.Dial(s, b.KafkaAddr()).MustEdit(s, "", "millrace.max.groups=1000007")
 	s.rose(was, series{`limit_max{setting="millrace.max.groups"}`: 7}, b)
 

@@ -20,7 +20,7 @@ func TestAnotherBrokerFinishesASealedDeletion(t *testing.T) {
 		deleting, other := cluster.brokers[2], cluster.brokers[0]
 		apitest.Must(t, deleting.host.Meta().CaughtUp(t.Context()))
 
-		// One seal is from a time at which broker 2 ran 0.3.0, so its topic may have taken writes.
+		// One seal is from a time at which broker 2 ignored fences, so its topic may have taken writes.
 		starts := deleting.host.Meta().View().Starts()
 		rolledBack := maps.Clone(starts)
 		rolledBack[2] = 0

@@ -134,30 +134,6 @@ func TestNoUserWhileRPCTLSIsOptional(t *testing.T) {
 	})
 }
 
-// Trap 14
-func TestNoUserBelowTheLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newUserCluster(t)
-		for i := range c.configs {
-			c.configs[i].Settings["listeners"] = fmt.Sprintf("PLAINTEXT://host%d:1", i+1)
-		}
-		c.configs[2].Version = metadata.JoinVersion("old", metadata.SecurityLevel-1)
-		c.open(0, 1, 2)
-		err := admin.New(admin.KgoTransport(c.client())).CreateUser(t.Context(), "alice", "hers", admin.UserOptions{})
-		c.wantCode(err, kerr.UnsupportedVersion, "needs cluster level 4, and the cluster is at level 3; upgrade all brokers")
-
-		c.configs[2].Version = ""
-		c.restart(2)
-		meta, changed := c.brokers[0].host.Meta(), make(chan struct{}, 1)
-		defer meta.Watch(changed)()
-		_, _, err = meta.Change(t.Context(), &metadata.SetLevel{Level: metadata.SecurityLevel})
-		c.ok(err)
-		for !meta.View().HasSuperuser() { // the bootstrap file is applied without another restart
-			<-changed
-		}
-	})
-}
-
 func TestBadBootstrapUserFileStopsTheStart(t *testing.T) {
 	config := testConfig(t)
 	config.BootstrapUserFile = filepath.Join(t.TempDir(), "missing")

@@ -18,14 +18,13 @@ func TestFinalizeUpgrades(t *testing.T) {
 		awaitReady(t, b)
 		return b
 	}
-	// This version stands in for a release of level 1.
-	if err := open(metadata.JoinVersion("old", 1), true).Close(); err != nil {
+	// This version stands in for the previous release.
+	if err := open(metadata.JoinVersion("old", metadata.MinLevel), true).Close(); err != nil {
 		t.Fatal(err)
 	}
 	b := open("new", false)
-	apiClient{TB: t, broker: b}.want("GET", recordsOfT, "", 400, "cluster level 4")
 	level := b.host.Meta().View().TargetLevel()
-	if err := b.Close(); err != nil || level != 1 {
+	if err := b.Close(); err != nil || level != metadata.MinLevel {
 		t.Fatalf("level %d without the option (%v)", level, err)
 	}
 

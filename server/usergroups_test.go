@@ -23,7 +23,6 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol/principals"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -75,9 +74,6 @@ func (c *staffCluster) open(t testing.TB, settings map[string]string, rpc ...str
 	}
 	for _, b := range c.brokers {
 		awaitReady(t, b)
-		apitest.Eventually(t, "the level of groups is in force", func() bool {
-			return hostCluster{b.host}.View().Level() >= metadata.CompleteGroupsLevel
-		})
 	}
 
 	root := c.withToken(t, c.token("root"))

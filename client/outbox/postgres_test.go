@@ -122,7 +122,7 @@ func TestExternalPostgreSQLTenants(t *testing.T) {
 	if n := tablesOf("fresh"); n != 4 {
 		t.Errorf("a new tenant has %d tables", n)
 	}
-	f.exec("COMMENT ON TABLE public.millrace_outbox IS NULL; COMMENT ON TABLE public.millrace_inbox IS NULL") // as 0.2.0 made them
+	f.exec("COMMENT ON TABLE public.millrace_outbox IS NULL; COMMENT ON TABLE public.millrace_inbox IS NULL") // they may be shared
 	if n := tablesOf("upgraded"); n != 0 {
 		t.Errorf("%d new tables hide those in use", n)
 	}

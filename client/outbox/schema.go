@@ -62,8 +62,8 @@ var inboxSchema = schema{last: "_age", statements: []string{
 const creationLock = 0x6d696c6c72616365
 
 // ownSchemaOnly is the comment on a table that CreateTables does not take for that of a session
-// with another current schema. Releases up to 0.2.0 took any table on the search_path, so one
-// without the comment may hold the events of such a session.
+// with another current schema. A table without the comment may be shared by all sessions that have it on
+// their search_path, and so hold the events of such a session.
 const ownSchemaOnly = "millrace: for this schema only"
 
 func (s schema) text(d *database) string { return d.sql(strings.Join(s.statements, ";\n") + ";\n") }

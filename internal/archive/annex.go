@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-// annex is a second JSON value in the document of a state or a root. A reader of 0.3.0 rejects an unknown field, but
+// annex is a second JSON value in the document of a state or a root. A reader without annexes rejects an unknown field, but
 // stops after the first value. So the annex has only what a restore can do without, and its own
 // unknown fields are ignored.
 type annex struct {
@@ -43,7 +43,7 @@ func (s State) annex() annex {
 	return a
 }
 
-// HasLayout reports whether the point has the topic's Replicas and Own. Those of 0.3.0 have neither.
+// HasLayout reports whether the point has the topic's Replicas and Own. One without an annex has neither.
 func (t Topic) HasLayout() bool { return t.Replicas > 0 }
 
 // Digest tells states apart, also by their annexes.
@@ -84,7 +84,7 @@ func readAnnex(d *json.Decoder, document any) error {
 	var text json.RawMessage
 	err := d.Decode(&text)
 	if errors.Is(err, io.EOF) {
-		// 0.3.0 has written the document.
+		// The document has no annex.
 		return nil
 	}
 	if err != nil {

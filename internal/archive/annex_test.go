@@ -23,12 +23,12 @@ func TestAnnexIsHiddenFromOlderReaders(t *testing.T) {
 		t.Error("the digest ignores the annex, so a round would not upload a change of it")
 	}
 
-	// 0.3.0 reads one value, and rejects unknown fields.
+	// A reader without annexes reads one value, and rejects unknown fields.
 	older := json.NewDecoder(bytes.NewReader(document[8 : len(document)-4]))
 	older.DisallowUnknownFields()
 	var seen State
 	if err := older.Decode(&seen); err != nil || !reflect.DeepEqual(seen, plain) {
-		t.Errorf("0.3.0 reads %+v, %v; want %+v", seen, err, plain)
+		t.Errorf("a reader without annexes gets %+v, %v; want %+v", seen, err, plain)
 	}
 }
 
@@ -46,6 +46,6 @@ func TestARootsAnnexHasTheCompleteDeletions(t *testing.T) {
 	older.DisallowUnknownFields()
 	var seen Root
 	if err := older.Decode(&seen); err != nil || !reflect.DeepEqual(seen, plain) {
-		t.Errorf("0.3.0 reads %+v, %v; want %+v", seen, err, plain)
+		t.Errorf("a reader without annexes gets %+v, %v; want %+v", seen, err, plain)
 	}
 }

@@ -242,13 +242,11 @@ type Security struct {
 	Quotas []Quota           `json:"quotas"`
 	// MemberOf has the groups of each name. If it is nil, the members of the ACLs' groups are unknown.
 	MemberOf map[string][]string `json:"member_of,omitzero"`
-	// GroupsComplete are the names whose groups are marked as complete. Releases up to 0.5.0 read no backup
-	// that has any.
+	// GroupsComplete are the names whose groups are marked as complete.
 	GroupsComplete []string `json:"groups_complete,omitempty"`
 }
 
-// SetMemberOf sets MemberOf, after the ACLs. It leaves the field out if no group is in use, since
-// release 0.4.0 reads no backup that has it.
+// SetMemberOf sets MemberOf, after the ACLs. It leaves the field out if no group is in use.
 func (s *Security) SetMemberOf(groups map[string][]string) {
 	isForGroup := func(a ACL) bool { return principals.IsGroup(a.Principal) }
 	if len(groups) > 0 || slices.ContainsFunc(s.ACLs, isForGroup) {

@@ -27,8 +27,8 @@ const (
 
 var archiveKeys = []configKey{
 	{name: HasArchiveKey, kind: typeBoolean, value: "false", doc: "Whether topics can be tiered. It is true with --archive, and only then."},
-	{name: protocol.BackupKey, kind: typeBoolean, value: "true", level: metadata.ArchiveLevel, doc: "Default of the topic key of this name."},
-	{name: intervalKey, kind: typeLong, value: "60000", low: 10, high: 86_400_000, dynamic: true, level: metadata.ArchiveLevel,
+	{name: protocol.BackupKey, kind: typeBoolean, value: "true", doc: "Default of the topic key of this name."},
+	{name: intervalKey, kind: typeLong, value: "60000", low: 10, high: 86_400_000, dynamic: true,
 		doc: "The time between two points of the archive, in milliseconds."},
 	{name: keepKey, kind: typeLong, value: "604800000", low: 1000, most: capAt(forever),
 		doc: "How far back a restore from the archive reaches, in milliseconds. Deleted records stay in it at least so long: compacted ones about twice as long, and trimmed ones until the rest of their chunk is deleted too. No client can alter it."},
@@ -95,7 +95,7 @@ func PortableSettings(view *metadata.View) map[string]string {
 }
 
 // CheckTiering returns an error if a topic's configs cannot change so. before is nil for a new topic.
-func (s *Broker) CheckTiering(view *metadata.View, before *metadata.Topic, after map[string]string) error {
+func (s *Broker) CheckTiering(before *metadata.Topic, after map[string]string) error {
 	get := func(name string) string { return topicValue(name, after, s) }
 	switch was, is := before != nil && before.Tiered(), get(protocol.TieredKey) == "true"; {
 	case was && !is && get("remote.log.delete.on.disable") != "true":
@@ -116,7 +116,7 @@ func (s *Broker) CheckTiering(view *metadata.View, before *metadata.Topic, after
 			return fmt.Errorf("local.%s=%d: want at most %[1]s, which is %[3]d and includes the archive", key, local, total)
 		}
 	}
-	return view.Level().Require(metadata.ArchiveLevel, protocol.TieredKey+"=true")
+	return nil
 }
 
 // tier adds the local retention to the policy of a tiered topic. Only whole segments leave the

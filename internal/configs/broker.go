@@ -14,7 +14,7 @@ import (
 const selectorKey = "replica.selector.class"
 
 // RackAwareSelector is the one value of replica.selector.class that has an effect. Others only cause
-// a warning, because earlier releases started with any.
+// a warning, so that a broker's file from Kafka can stay as it is.
 const RackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 // Broker is an immutable snapshot of a broker's configuration. Its exported fields hold parsed

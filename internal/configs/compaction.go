@@ -63,7 +63,7 @@ func compactionOf(topic *metadata.Topic, broker *Broker, policy policies.Topic) 
 func (d *Dynamic) Policy(view *metadata.View, topic *metadata.Topic) policies.Topic {
 	policy := d.At(view).Policy(topic)
 	if policy.Compaction != nil {
-		// Each replica compacts by itself, so all must drop these records while one may run 0.6.0.
+		// Each replica compacts by itself, so all must drop these records while one may lack this level.
 		policy.Compaction.DropsKeyless = view.Level() < metadata.SafeDefaultsLevel
 	}
 	return policy

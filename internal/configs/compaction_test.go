@@ -72,7 +72,7 @@ func TestCleanerThreads(t *testing.T) {
 }
 
 func TestRecordsWithoutAKeyStayFromTheirLevelOn(t *testing.T) {
-	c := startBrokers(t, nil).finalize()
+	c := startBrokers(t, nil)
 	topic := &metadata.Topic{Configs: map[string]string{protocol.CleanupPolicyKey: "compact"}}
 	drops := func() bool { return c.all[0].Policy(c.state.View(), topic).Compaction.DropsKeyless }
 	if !drops() {

@@ -106,10 +106,6 @@ func (d *Dynamic) Disagreements(view *metadata.View) (all []Disagreement) {
 
 // compareBrokers compares the brokers of a view in each key that deletes. own are the defaults of self.
 func compareBrokers(view *metadata.View, self metadata.NodeID, own map[string]string) (all []Disagreement) {
-	if view.Level() < metadata.IdentityLevel {
-		return nil
-	}
-
 	defaults := map[metadata.NodeID]map[string]string{}
 	for b := range view.Brokers() {
 		defaults[b.Node] = view.Defaults(b.Node)

@@ -15,8 +15,7 @@ type brokersWith struct {
 	all   []*Live
 }
 
-// startBrokers registers a broker for each static configuration, and publishes its defaults. The
-// cluster's level waits for finalize.
+// startBrokers registers a broker for each static configuration, and publishes its defaults.
 func startBrokers(t *testing.T, statics ...map[string]string) *brokersWith {
 	c := &brokersWith{T: t, state: metadata.NewState()}
 	for i, set := range statics {
@@ -29,16 +28,10 @@ func startBrokers(t *testing.T, statics ...map[string]string) *brokersWith {
 		c.apply(&metadata.RegisterBroker{Node: node, Incarnation: metadata.Incarnation(node), Session: 1, Version: metadata.CurrentVersion("test")})
 	}
 
-	c.apply(&metadata.SetLevel{Level: metadata.IdentityLevel})
+	c.apply(&metadata.SetLevel{Level: metadata.MinLevel})
 	for _, live := range c.all {
 		c.apply(&metadata.SetDefaults{Node: live.node, Values: live.Published(c.state.View())})
-	}
-	return c
-}
-
-func (c *brokersWith) finalize() *brokersWith {
-	for _, live := range c.all {
-		c.apply(&metadata.ConfirmLevel{Node: live.node, Incarnation: metadata.Incarnation(live.node), Level: metadata.IdentityLevel})
+		c.apply(&metadata.ConfirmLevel{Node: live.node, Incarnation: metadata.Incarnation(live.node), Level: metadata.MinLevel})
 	}
 	return c
 }
@@ -86,7 +79,7 @@ func TestValueThatKeepsMostApplies(t *testing.T) {
 		"backups":           {set{protocol.BackupKey: "false"}, nil, protocol.BackupKey, "true"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cluster := startBrokers(t, c.first, c.second).finalize()
+			cluster := startBrokers(t, c.first, c.second)
 			for _, live := range cluster.all {
 				if got := live.Broker().DeletingDefaults()[c.key]; got != c.want {
 					t.Errorf("broker %d goes by %q, want %q", live.node, got, c.want)
@@ -104,7 +97,7 @@ func TestOtherSpellingsAreNoDisagreement(t *testing.T) {
 	c := startBrokers(t,
 		map[string]string{"log.retention.hours": "1", "log.retention.bytes": "-5", "log.cleanup.policy": "delete,compact"},
 		map[string]string{"log.retention.ms": "3600000", "log.cleanup.policy": "compact, delete"},
-	).finalize()
+	)
 
 	if found := c.all[0].Disagreements(c.state.View()); found != nil {
 		t.Errorf("the brokers differ in %+v", found)
@@ -113,9 +106,6 @@ func TestOtherSpellingsAreNoDisagreement(t *testing.T) {
 
 func TestDisagreementFollowsTheMetadata(t *testing.T) {
 	c := startBrokers(t, map[string]string{"log.retention.minutes": "1"}, map[string]string{"log.retention.hours": "1"})
-	c.expectRetention(time.Minute, time.Hour)
-
-	c.finalize()
 	c.expectRetention(time.Hour, time.Hour)
 
 	own := &metadata.Topic{Configs: map[string]string{protocol.RetentionMsKey: "1000"}}

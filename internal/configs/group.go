@@ -49,7 +49,7 @@ func (l *Live) GroupForSDK(id string) GroupSettings {
 	return GroupSettings{session, min(g.HeartbeatInterval, interval)}
 }
 
-// parseGroup resolves a group's configs. Release 0.1.0 started with any values of the broker keys,
+// parseGroup resolves a group's configs. A broker starts with any values of its own keys,
 // so an interval that would expire every member is lowered and not rejected.
 func (s *Broker) parseGroup(kind string, configs map[string]string) GroupSettings {
 	g := GroupSettings{

@@ -85,7 +85,7 @@ func TestSafeDefaultsOutlastAnOutageAndYieldToSettings(t *testing.T) {
 
 func stateWithGroup(t *testing.T, group string, set map[string]string) *metadata.State {
 	state := metadata.NewState()
-	for i, cmd := range []metadata.Command{&metadata.SetLevel{Level: 3}, &metadata.ReplaceGroupConfigs{Group: group, Configs: set}} {
+	for i, cmd := range []metadata.Command{&metadata.SetLevel{Level: metadata.MinLevel}, &metadata.ReplaceGroupConfigs{Group: group, Configs: set}} {
 		command, err := state.View().EncodeCommand(metadata.Origin{}, cmd)
 		if err == nil {
 			_, err = state.Apply(uint64(i+1), command)

@@ -23,8 +23,8 @@ func (s *Broker) Responses(view *metadata.View) policies.Responses {
 	return responses
 }
 
-// keepsOldReplacement reports whether replaceAfterKey has the default of earlier releases, which is
-// never. An upgrade must not begin to copy a broker's data that nobody has planned for.
+// keepsOldReplacement reports whether replaceAfterKey defaults to never, as it does in a cluster that was
+// founded without the key. An upgrade must not begin to copy a broker's data that nobody has planned for.
 func (s *Broker) keepsOldReplacement(view *metadata.View) bool {
 	key, _ := findKey(brokerKeys, replaceAfterKey)
 	return s.resolve(key).source == kmsg.ConfigSourceDefaultConfig && view.FirstLevel() < metadata.HealthLevel

@@ -11,7 +11,7 @@ func TestOnlyNewClustersReplaceBrokersByDefault(t *testing.T) {
 	founded := startBrokers(t).state.View()
 	old := &brokersWith{T: t, state: metadata.NewState()}
 	old.apply(&metadata.SetLevel{Level: metadata.HealthLevel - 1})
-	old.apply(&metadata.SetLevel{Level: metadata.HealthLevel})
+	old.apply(&metadata.SetLevel{Level: metadata.MinLevel})
 	upgraded := old.state.View()
 
 	for _, c := range []struct {

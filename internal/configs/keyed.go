@@ -21,16 +21,16 @@ const KeyedMemoryHint = "tombstones and schedule cancel free keys, and retention
 	"for more memory run: millrace cluster config set " + KeyedMemoryKey + "=BYTES"
 
 var keyedBrokerKeys = []configKey{
-	{name: KeyedMemoryKey, kind: typeLong, value: "1073741824", low: 1, dynamic: true, level: metadata.KeyedLevel,
+	{name: KeyedMemoryKey, kind: typeLong, value: "1073741824", low: 1, dynamic: true,
 		doc: "The memory for the indexes of keyed topics and schedules. At the limit, leaders reject records that would need more."},
 }
 
 var keyedTopicKeys = []configKey{
-	{name: protocol.KeyedKey, kind: typeBoolean, value: "false", hidden: true, level: metadata.KeyedLevel,
+	{name: protocol.KeyedKey, kind: typeBoolean, value: "false", hidden: true,
 		doc: "Whether the topic has conditional appends and reads by key. Chosen when the topic is created."},
-	{name: protocol.ScheduleKey, kind: typeBoolean, value: "false", hidden: true, level: metadata.KeyedLevel,
+	{name: protocol.ScheduleKey, kind: typeBoolean, value: "false", hidden: true,
 		doc: "Whether the topic holds the scheduled records of another. millrace schedule enable creates such a topic."},
-	{name: protocol.SchedulePausedKey, kind: typeBoolean, value: "false", hidden: true, level: metadata.KeyedLevel,
+	{name: protocol.SchedulePausedKey, kind: typeBoolean, value: "false", hidden: true,
 		doc: "Whether a schedule holds back its due records."},
 }
 

@@ -1,8 +1,6 @@
 package configs
 
 import (
-	"cmp"
-
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -26,7 +24,7 @@ func CheckGroupLevel(view *metadata.View, before, after map[string]string) error
 			return err
 		}
 	}
-	return cmp.Or(checkLevel(view, groupKeys, before, after), view.Require(metadata.ConsumerGroupsLevel, "the configuration of a group"))
+	return checkLevel(view, groupKeys, before, after)
 }
 
 // checkLevel rejects keys that a broker of an earlier release would silently ignore. Keeping or

@@ -267,8 +267,7 @@ func (p *listenerPlan) checkBetweenBrokers() error {
 }
 
 // mainFirst moves the main listener to the front: PLAINTEXT, else the first of that protocol, else
-// the first. Its address is the only one that brokers know of each other below the level of
-// listeners, and the only one that an earlier version reads. Their clients speak plaintext.
+// the first. Its address is the one in the broker's registration.
 func mainFirst(all []Listener) []Listener {
 	i := slices.IndexFunc(all, func(l Listener) bool { return l.Protocol == Plaintext && l.Name == string(Plaintext) })
 	if i < 0 {

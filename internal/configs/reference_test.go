@@ -40,8 +40,7 @@ Values read back as in Kafka: as they were set, in the usual spelling of their t
 const groupIntro = `
 ## Group keys
 
-The keys 'consumer.*' are for consumer groups of KIP-848, and need
-[level 3](../operations/upgrades.md#cluster-levels). The others are for share groups, and need level 5.
+The keys 'consumer.*' are for consumer groups of KIP-848. The others are for share groups.
 Members of classic groups choose their own timings. A group need not exist to be configured, and
 keeps its keys when it is deleted. At most 10,000 groups can have keys.`
 

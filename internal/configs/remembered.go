@@ -16,8 +16,8 @@ import (
 // Only a value that the built-in one would undercut is remembered. Otherwise a short retention would
 // go on deleting after its flag was removed.
 
-// Beside a value that is not the built-in one, a broker publishes where that comes from. Release 0.6.0
-// stores these entries without reading them, and publishes none.
+// Beside a value that is not the built-in one, a broker publishes where that comes from. Below
+// [metadata.SafeDefaultsLevel], a broker may store these entries without reading them, and publish none.
 const (
 	originSuffix     = "/origin"
 	originGiven      = "given"

@@ -57,7 +57,7 @@ func TestForgottenFlagDeletesNothing(t *testing.T) {
 	} {
 		t.Run(key, func(t *testing.T) {
 			flags := map[string]string{key: value}
-			c := startBrokers(t, flags, flags).finalize()
+			c := startBrokers(t, flags, flags)
 
 			for range 2 {
 				c.restart(1, nil)
@@ -75,7 +75,7 @@ func TestForgottenFlagDeletesNothing(t *testing.T) {
 }
 
 func TestValueThatAnEarlierReleaseHasPublishedIsRemembered(t *testing.T) {
-	c := startBrokers(t, nil).finalize()
+	c := startBrokers(t, nil)
 	published := maps.Clone(builtInDefaults())
 	published["log.retention.ms"] = "2592000000"
 	c.apply(&metadata.SetDefaults{Node: 1, Values: published})
@@ -85,7 +85,7 @@ func TestValueThatAnEarlierReleaseHasPublishedIsRemembered(t *testing.T) {
 }
 
 func TestGivenValueReplacesARememberedOne(t *testing.T) {
-	c := startBrokers(t, map[string]string{"log.retention.hours": "-1"}).finalize()
+	c := startBrokers(t, map[string]string{"log.retention.hours": "-1"})
 	c.restart(1, nil)
 	c.publish()
 	c.expectRetention(-1)
@@ -107,7 +107,7 @@ func TestValueThatDeletesMoreEndsWithItsFlag(t *testing.T) {
 		"offsets.retention.minutes": "1",
 		protocol.BackupKey:          "false",
 	} {
-		c := startBrokers(t, map[string]string{key: value}).finalize()
+		c := startBrokers(t, map[string]string{key: value})
 		c.restart(1, nil)
 		c.expectValue("without the flag", key, builtInDefaults()[key])
 	}
@@ -129,7 +129,7 @@ func TestWhetherARetentionIsChosen(t *testing.T) {
 		"an hour and seven days":    {first: hour, second: week, want: true},
 		"remembered":                {first: set{"log.retention.hours": "720"}, forgetsFlags: true, want: true},
 	} {
-		c := startBrokers(t, test.first, test.second).finalize()
+		c := startBrokers(t, test.first, test.second)
 		if test.forgetsFlags {
 			c.restart(1, nil)
 			c.publish()
@@ -160,7 +160,7 @@ func TestValueOutlastsItsBroker(t *testing.T) {
 		"the leaving broker deletes more": {leaving: set{key: "1000"}, want: week},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := startBrokers(t, test.first, test.second, test.leaving).finalize()
+			c := startBrokers(t, test.first, test.second, test.leaving)
 			commands := HandOver(c.state.View(), 3)
 			if len(commands) != test.handedTo {
 				t.Errorf("%d brokers are to remember a value, want %d", len(commands), test.handedTo)

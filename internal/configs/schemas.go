@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/replication/metadata"
 )
 
 // SchemasMaxBytesKey bounds the registry, which is part of a metadata snapshot.
@@ -30,23 +29,23 @@ var (
 )
 
 var schemaBrokerKeys = []configKey{
-	{name: SchemasMaxBytesKey, kind: typeLong, value: "16777216", low: 0, high: 32 << 20, dynamic: true, level: metadata.SchemasLevel,
+	{name: SchemasMaxBytesKey, kind: typeLong, value: "16777216", low: 0, high: 32 << 20, dynamic: true,
 		doc: "The size of all schemas in the registry. Each id, version and setting counts 256 bytes."},
 }
 
 func schemaTopicKeys() []configKey {
 	keys := []configKey{
-		{name: validationDepthKey, kind: typeString, value: "id", oneOf: []string{"id", "payload"}, level: metadata.SchemasLevel,
+		{name: validationDepthKey, kind: typeString, value: "id", oneOf: []string{"id", "payload"},
 			doc: "What schema validation checks: only the id, or also that the bytes match the schema."},
-		{name: validationActionKey, kind: typeString, value: "reject", oneOf: []string{"reject", "count"}, level: metadata.SchemasLevel,
+		{name: validationActionKey, kind: typeString, value: "reject", oneOf: []string{"reject", "count"},
 			doc: "Whether a record that fails schema validation is rejected with its batch, or stored and only counted."},
 	}
 	for _, part := range schemas.Parts {
 		keys = append(keys,
-			configKey{name: validationKeys[part], kind: typeBoolean, value: "false", level: metadata.SchemasLevel,
+			configKey{name: validationKeys[part], kind: typeBoolean, value: "false",
 				doc: "Whether each " + part.String() + " must name a schema of its subject."},
 			configKey{name: strategyKeys[part], kind: typeString, value: ByTopicName, oneOf: []string{ByTopicName, ByRecordName, ByTopicRecordName},
-				level: metadata.SchemasLevel, doc: "How schema validation names the subject of a " + part.String() + "."})
+				doc: "How schema validation names the subject of a " + part.String() + "."})
 	}
 	return keys
 }

@@ -19,9 +19,9 @@ const (
 
 var switchKeys = []configKey{
 	{name: authorizerClassKey, kind: typeString, validate: checkAuthorizerClass, doc: "Kafka's StandardAuthorizer, the only one, stands for millrace.authorizer=enforce on this broker."},
-	{name: protocol.AuthorizerKey, kind: typeString, value: "off", oneOf: []string{"off", "log", "enforce"}, dynamic: true, level: metadata.SecurityLevel, doc: "What brokers do with ACLs: off allows everything, log also records what it would deny, enforce denies it. Altered for the whole cluster; a stricter -c wins on its broker."},
-	{name: protocol.RevokedKey, kind: typeList, dynamic: true, level: metadata.SecurityLevel, doc: "The serial numbers of revoked certificates, in hexadecimal. Kept in the cluster's metadata; altered for the whole cluster."},
-	{name: protocol.RPCTLSKey, kind: typeString, nullable: true, validate: checkRPCTLS, dynamic: true, level: metadata.SecurityLevel, doc: "Set to required, no broker speaks plaintext to another, whatever its --rpc-tls says. Altered for the whole cluster, and for good."},
+	{name: protocol.AuthorizerKey, kind: typeString, value: "off", oneOf: []string{"off", "log", "enforce"}, dynamic: true, doc: "What brokers do with ACLs: off allows everything, log also records what it would deny, enforce denies it. Altered for the whole cluster; a stricter -c wins on its broker."},
+	{name: protocol.RevokedKey, kind: typeList, dynamic: true, doc: "The serial numbers of revoked certificates, in hexadecimal. Kept in the cluster's metadata; altered for the whole cluster."},
+	{name: protocol.RPCTLSKey, kind: typeString, nullable: true, validate: checkRPCTLS, dynamic: true, doc: "Set to required, no broker speaks plaintext to another, whatever its --rpc-tls says. Altered for the whole cluster, and for good."},
 }
 
 func checkAuthorizerClass(value string) error {

@@ -19,8 +19,7 @@ func trimValue(value string) string {
 	return strings.TrimFunc(value, func(r rune) bool { return r <= ' ' || unicode.IsSpace(r) })
 }
 
-// stored returns a valid value in the form that the metadata stores. A broker of version 0.1.0 uses
-// the default for a value that it cannot parse, and the default of these keys deletes records.
+// stored returns a valid value in the form that the metadata stores, and in which it reads back.
 func (k *configKey) stored(value string) string {
 	switch {
 	case k.name == "log.retention.ms" && k.uncapped(value) < -1:

@@ -69,7 +69,7 @@ func (r *Routes) lookUp(ctx context.Context, route tags.LetterRoute) (forged boo
 	return forged, nil
 }
 
-// AskAboutRoute is [Routes.MayBeForged] for a client. Kafka and older brokers find no fault with any route.
+// AskAboutRoute is [Routes.MayBeForged] for a client. Kafka finds no fault with any route.
 func AskAboutRoute(ctx context.Context, brokers kmsg.Requestor, route tags.LetterRoute) (forged bool, _ error) {
 	versions, err := resources.Versions(ctx, brokers)
 	if err != nil {

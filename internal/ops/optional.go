@@ -11,8 +11,8 @@ import (
 type optionalKey struct{}
 
 // Optional returns a context for questions that the caller can do without. A broker denies them as any
-// other, but does not record that, so that "acl suggest" advises no right that nobody needs. Kafka and
-// Millrace up to 0.5.0 record them all the same.
+// other, but does not record that, so that "acl suggest" advises no right that nobody needs. Kafka
+// records them all the same.
 func Optional(ctx context.Context) context.Context {
 	return context.WithValue(ctx, optionalKey{}, true)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
-// Status asks one broker for its status, which is nil from Kafka and from Millrace 0.1.0. The
+// Status asks one broker for its status, which is nil from Kafka. The
 // response lists the fenced brokers too. It also comes with a *kerr.Error, for its ErrorMessage.
 func Status(ctx context.Context, broker kmsg.Requestor) (*tags.BrokerStatus, *kmsg.DescribeClusterResponse, error) {
 	response, err := describeCluster(ctx, broker, tags.Status)
@@ -44,7 +44,7 @@ func Events(ctx context.Context, broker kmsg.Requestor) ([]tags.Event, error) {
 
 	var events []tags.Event
 	if json.Unmarshal(tags.Get(&response.UnknownTags, tags.Events), &events) != nil {
-		return nil, errors.New("this cluster records no events: upgrade all brokers, then run: millrace cluster upgrade finalize")
+		return nil, errors.New("this cluster records no events, as only Millrace does")
 	}
 	return events, nil
 }

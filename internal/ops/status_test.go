@@ -37,7 +37,7 @@ func TestStatusKeepsItsJSONNames(t *testing.T) {
 	const sent = `{"node":1,"version":"v1","go":"go1","platform":"linux/amd64","cpus":2,"started":"2026-01-02T03:04:05Z",
 		"level":3,"target_level":4,"max_level":5,"rpc_listen":":1","http":":2","https":true,"local":":3","remote":":4",
 		"memory":{"limit":1,"minimum":2,"requests":3,"http":4,"cache":5,"replicas":6},"file_limit":7,"open_segments":8,"replicas":9,
-		"limits":[{"key":"k","of":"topics","used":1,"max":2,"partial":true,"hint":"h"}],"hung_disks":["d"],
+		"limits":[{"key":"k","of":"topics","used":1,"max":2,"hint":"h"}],"hung_disks":["d"],
 		"brokers":[{"node":2,"version":"v2","rpc":":5","reached":true,"max_level":5,"confirmed":true}],
 		"security":{"listeners":[{"name":"n","protocol":"SSL","address":":6","login":true,"connections":1}],
 			"rpc":{"mode":"optional","problem":"p","links":[{"node":2,"protocol":"tls","problem":"q"}],"tls_connections":1,"plaintext_connections":2},

@@ -11,7 +11,7 @@ import (
 )
 
 // TrimEffects asks one broker what log starts would mean for its replicas of a topic. Both maps are
-// by partition. The result is empty from Kafka, and from Millrace up to 0.4.0.
+// by partition. The result is empty from Kafka.
 func TrimEffects(ctx context.Context, broker kmsg.Requestor, topic string, starts map[int32]int64) (map[int32]tags.TrimEffect, error) {
 	asked := kmsg.DescribeLogDirsRequestTopic{Topic: topic}
 	for partition := range starts {

@@ -57,7 +57,7 @@ func (z *zonelessTimes) Visit(node *ast.Node) {
 }
 
 // check rejects a time that is in the future in UTC, as a flag does. It lets the language's own form
-// pass, which filters of earlier releases have.
+// pass, which stored filters may have.
 func (z zonelessTimes) check(now func() time.Time) error {
 	for _, text := range z {
 		if _, err := builtinDate(text); err == nil {

@@ -17,7 +17,7 @@ func TestAFutureTimeWithoutAZoneIsRejectedAsInAFlag(t *testing.T) {
 func TestTimesWithoutAZoneAreListed(t *testing.T) {
 	for source, want := range map[string][]string{
 		`timestamp > date("2026-11-24T11:30")`:                            {"2026-11-24T11:30"},
-		`timestamp < date("2026-11-24 12:30:00")`:                         {"2026-11-24 12:30:00"}, // release 0.3.0 takes it
+		`timestamp < date("2026-11-24 12:30:00")`:                         {"2026-11-24 12:30:00"}, // a stored filter may have it
 		`timestamp < date("2026-11-25")`:                                  nil,
 		`timestamp < date("2026-11-24T12:30:00Z")`:                        nil,
 		`timestamp < date("2026-11-24 12:30", "2006-01-02 15:04", "UTC")`: nil,

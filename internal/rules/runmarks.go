@@ -6,7 +6,7 @@ import (
 )
 
 // The metadata of the SDK's commits is a list of fields. That of FirstPartitionsMetadata stays the
-// first, since older releases look for it only there.
+// first, since some readers look for it only there.
 const (
 	metadataSeparator = ";"
 	deadLetterField   = "millrace.dead-letter="

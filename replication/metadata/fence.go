@@ -11,7 +11,7 @@ import (
 
 // The fence ends the writes to a topic before it is deleted, so that the archive's last point has all
 // its records (docs/internals/archive.md#deleting-a-topic). It is a configuration that no client can
-// see or set. Release 0.3.0 stores it without reading it.
+// see or set.
 const (
 	fenceKey = "millrace.deletion.fence"
 	// sealPrefix begins the value of a sealed fence, and the brokers' Starts follow as JSON. Any other
@@ -20,7 +20,7 @@ const (
 )
 
 // fencesSuffix follows the release in the registered version of a broker that obeys fences. The level
-// cannot tell, since 0.3.0 has the same. Earlier releases take the suffix for a part of the release.
+// cannot tell, since brokers of both kinds have supported level 8.
 const fencesSuffix = "+fences"
 
 // CurrentVersion returns the text for [RegisterBroker.Version] of a release with all that this build

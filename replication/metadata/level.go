@@ -15,32 +15,20 @@ import (
 type Level int32
 
 const (
-	// BaseLevel is that of release 0.1.0, and of every cluster that has applied no [SetLevel].
+	// BaseLevel is that of every cluster that has applied no [SetLevel].
 	BaseLevel Level = 1
-	// TransactionsLevel brings transactions.
-	TransactionsLevel Level = 3
 	// ConsumerGroupsLevel brings the consumer groups of KIP-848, and configurations of groups.
 	ConsumerGroupsLevel Level = 3
 	// SecurityLevel brings users, ACLs, quotas, revoked certificates, the switches and named listeners.
 	SecurityLevel Level = 4
 	// JournalLevel brings the journal in each data directory.
 	JournalLevel Level = 4
-	// RelayLevel brings the requests that brokers relay for the HTTP API.
-	RelayLevel Level = 4
-	// ShareGroupsLevel brings share groups.
-	ShareGroupsLevel Level = 5
-	// LimitsLevel brings limits of groups and transactions that can be altered while brokers run.
-	LimitsLevel Level = 6
-	// QueueDefaultsLevel brings the safe defaults of share groups, and their count of missed records.
-	QueueDefaultsLevel Level = 6
 	// ImportLevel brings topics that are copies, with the offsets of their source.
 	ImportLevel Level = 7
 	// ArchiveLevel brings the continuous archive and tiered topics.
 	ArchiveLevel Level = 8
 	// SchemasLevel brings the schema registry.
 	SchemasLevel Level = 8
-	// KeyedLevel brings keyed topics and schedules.
-	KeyedLevel Level = 8
 	// IdentityLevel brings what brokers tell each other about their disks, clocks and defaults.
 	IdentityLevel Level = 9
 	// HealthLevel brings the verdict on each broker, events, and the mark of automatic placement.
@@ -49,12 +37,8 @@ const (
 	UserGroupsLevel Level = 9
 	// MarginLevel brings replacements that end an operator's placement, and leaders that report their voters.
 	MarginLevel Level = 10
-	// RankingLevel brings elections that pass over a drained or impaired broker, if another has an equal log.
-	RankingLevel Level = 10
 	// CompleteGroupsLevel brings the mark that the stored groups of a name are complete.
 	CompleteGroupsLevel Level = 10
-	// SessionKeysLevel ends the console's sessions whose cookies do not name the key of their token.
-	SessionKeysLevel Level = 10
 	// SafeDefaultsLevel brings the safe defaults that all brokers must apply alike, or that store something new.
 	SafeDefaultsLevel Level = 11
 
@@ -205,7 +189,7 @@ func (l Level) layout(n number) (version uint8, needed Level) {
 }
 
 // levelsSuffix precedes the highest supported level in a registered version. Brokers announce
-// their levels in that text because release 0.1.0 stores it without reading it.
+// their levels in that text because a broker of any level stores it, also without reading it.
 const levelsSuffix = " levels=1-"
 
 // JoinVersion returns the text for [RegisterBroker.Version] of a release that supports the levels

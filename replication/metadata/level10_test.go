@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Release 0.6.0 may still run at level 10, and stops at a layout that it does not know.
+// The previous release may still run at level 10, and stops at a layout that it does not know.
 func TestLevel10WritesTheCommandsOfItsRelease(t *testing.T) {
 	view := &View{level: 10, targetLevel: 10}
 	for _, name := range []string{"create_topic_v2", "alter_assignment_v3"} {

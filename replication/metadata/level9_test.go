@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestLevel9WritesTheCommandsOfItsRelease keeps later layouts out of a cluster in which release 0.5.0
+// TestLevel9WritesTheCommandsOfItsRelease keeps later layouts out of a cluster in which a broker of that level
 // may still run. It reads each golden command of that release, and writes it again at level 9.
 func TestLevel9WritesTheCommandsOfItsRelease(t *testing.T) {
 	view := &View{level: 9, targetLevel: 9}
@@ -35,7 +35,7 @@ func TestLevel9WritesTheCommandsOfItsRelease(t *testing.T) {
 	}
 }
 
-// TestSnapshotOfLevel9 reads a snapshot that release 0.5.0 wrote with all that its level brought.
+// TestSnapshotOfLevel9 reads a snapshot that was written at level 9, with all that the level brought.
 func TestSnapshotOfLevel9(t *testing.T) {
 	released := goldenBytes(t, "snapshot_level9")
 	m := newMachine(t)

@@ -18,6 +18,9 @@ import (
 
 const addALevel = "add it to a new row of the table of levels, see docs/internals/metadata.md#adding-a-level"
 
+// retiredMethods are not sent from MinLevel on. Their numbers must not be used again.
+var retiredMethods = []uint8{40, 62, 64}
+
 // optionalMethods need no level: they store nothing new, and their caller does the same by an older
 // method when a broker rejects them as unknown. Each has a test of that.
 var optionalMethods = []uint8{
@@ -49,6 +52,7 @@ func TestEverythingHasALevel(t *testing.T) {
 	for _, row := range levels {
 		listed = append(listed, row.methods...)
 	}
+	listed = slices.DeleteFunc(listed, func(method uint8) bool { return slices.Contains(retiredMethods, method) })
 	slices.Sort(listed)
 	if declared := declaredMethods(t); !slices.Equal(declared, listed) {
 		t.Errorf("the RPC methods are %v, and those with a level %v: %s", declared, listed, addALevel)
@@ -57,7 +61,7 @@ func TestEverythingHasALevel(t *testing.T) {
 
 // declaredMethods reads the source of package transport, which imports this package.
 func declaredMethods(t *testing.T) (numbers []uint8) {
-	files, _ := filepath.Glob("../transport/*.go")
+	files, _ := filepath.Glob("../internal/network/transport/*.go")
 	for _, file := range files {
 		source, err := os.ReadFile(file)
 		if err != nil {
@@ -105,7 +109,7 @@ func TestEveryLevelRaisesTheFormat(t *testing.T) {
 	}
 }
 
-// TestBaseLevelWritesTheBytesOfTheFirstRelease compares with the golden files of 0.1.0. Package
+// TestBaseLevelWritesTheBytesOfTheFirstRelease compares with the golden files of that release. Package
 // compat checks that those are still the files of that release.
 func TestBaseLevelWritesTheBytesOfTheFirstRelease(t *testing.T) {
 	m := recovering(t)

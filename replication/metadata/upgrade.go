@@ -147,7 +147,7 @@ func (l Level) CheckVersion(node NodeID, version string) error {
 	return l.checkVersion(node, version).Err()
 }
 
-// checkVersion rejects with Malformed, on which release 0.1.0 logs the text and retries. Retired
+// checkVersion rejects with Malformed, on which a broker of any level logs the text and retries. Retired
 // or RolledBack would make it give up its incarnation, and with that every replica.
 func (l Level) checkVersion(node NodeID, version string) Result {
 	if _, highest := SplitVersion(version); highest < l {

@@ -123,7 +123,7 @@ func (s *Service) describeACLs(ctx context.Context, op string, send sendFunc, re
 	resp, err := req.RequestWith(ctx, send)
 	switch {
 	case err != nil:
-		return nil, s.failedAtLevel(ctx, op, "an ACL", err)
+		return nil, failed(op, err)
 	case resp.ErrorCode != 0:
 		return nil, rejected(op, "", resp.ErrorCode, resp.ErrorMessage)
 	}
@@ -152,7 +152,7 @@ func (s *Service) CreateACLs(ctx context.Context, acls ...ACL) error {
 
 	resp, err := req.RequestWith(ctx, s.routed())
 	if err != nil {
-		return s.failedAtLevel(ctx, op, "an ACL", err)
+		return failed(op, err)
 	}
 	for _, result := range resp.Results {
 		if result.ErrorCode != 0 {
@@ -172,7 +172,7 @@ func (s *Service) DeleteACLs(ctx context.Context, filters ...ACLFilter) (deleted
 	}
 	resp, err := req.RequestWith(ctx, s.routed())
 	if err != nil {
-		return nil, s.failedAtLevel(ctx, op, "an ACL", err)
+		return nil, failed(op, err)
 	}
 	for _, result := range resp.Results {
 		if result.ErrorCode != 0 && err == nil {

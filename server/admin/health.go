@@ -42,7 +42,7 @@ type Health struct {
 	Stalled []StalledPartition
 
 	// Survives is the margin, and Shortfalls say why it is not larger. Healthy does not depend on it. It is
-	// empty if Partial is true, and with brokers up to 0.5.0.
+	// empty if Partial is true.
 	Survives   Survival
 	Shortfalls []Shortfall
 
@@ -82,7 +82,7 @@ type FullDisk struct {
 	Broker int32
 	// Detail is one line of text with the figures.
 	Detail string
-	// Advice says what takes the room, and how to free it. Brokers up to 0.4.0 omit it.
+	// Advice says what takes the room, and how to free it.
 	Advice string
 }
 

@@ -13,8 +13,8 @@ import (
 
 // BytesLeft estimates how many bytes the moves still have to copy: what the leader's log holds after
 // the end of each new replica's log. known is false if no broker with an old replica responds. A new
-// replica on a broker that does not respond counts as empty. Brokers up to 0.5.0 tell only sizes, so
-// with them it is what each new replica holds less than the old one.
+// replica on a broker that does not respond counts as empty. Apache Kafka tells only sizes, so
+// there it is what each new replica holds less than the old one.
 //
 // It asks the brokers involved twice and may take some seconds, so call it only to show the result.
 func (s *Service) BytesLeft(ctx context.Context, moves []Move) (left int64, known bool) {
@@ -49,7 +49,7 @@ func (s *Service) tryDescribeCluster(ctx context.Context) (brokerList, error) {
 // replicaReport is what a broker says about one of its replicas.
 type replicaReport struct {
 	size int64
-	// progress is nil from a broker up to 0.5.0.
+	// progress is nil if the broker tells none.
 	progress *tags.ReplicaProgress
 }
 

@@ -63,7 +63,7 @@ func (s *Service) Quotas(ctx context.Context, filter QuotaEntity) ([]Quota, erro
 	}
 	response, err := request.RequestWith(ctx, s.routed())
 	if err != nil {
-		return nil, s.failedAtLevel(ctx, op, "a quota", err)
+		return nil, failed(op, err)
 	}
 	if response.ErrorCode != 0 {
 		return nil, rejected(op, "", response.ErrorCode, response.ErrorMessage)
@@ -117,7 +117,7 @@ func (s *Service) AlterQuotas(ctx context.Context, change QuotaChange) error {
 	response, err := request.RequestWith(ctx, s.routed())
 	switch {
 	case err != nil:
-		return s.failedAtLevel(ctx, op, "a quota", err)
+		return failed(op, err)
 	case len(response.Entries) != 1:
 		return failed(op, errors.New("the response does not name the entity"))
 	case response.Entries[0].ErrorCode != 0:

@@ -11,7 +11,7 @@ import (
 // State is the cluster's verdict on a broker.
 type State struct {
 	// Name is "fit", "impaired", "down" or "gone". It is empty for a broker that is up if the client
-	// lacks Describe on the cluster, and with brokers up to 0.4.0.
+	// lacks Describe on the cluster.
 	Name string
 	// Reason says in one word why it is impaired, such as "slow_disk".
 	Reason string

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -86,24 +85,6 @@ func (s *Service) clusterWide(ctx context.Context, keys ...string) (map[string]s
 		}
 	}
 	return values, nil
-}
-
-// failedAtLevel is failed for an API of metadata.SecurityLevel. Brokers do not offer those below the
-// level, and the transport can only say that they are too old, so this asks for the level and says
-// what to do. what names the feature.
-func (s *Service) failedAtLevel(ctx context.Context, op, what string, cause error) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	features, err := s.features(ctx)
-	level, millrace := features[protocol.LevelFeature]
-	if err != nil || !millrace && len(features) > 0 {
-		return failed(op, cause)
-	}
-	level = max(level, metadata.BaseLevel) // release 0.1.0 names none
-	if tooLow, ok := errors.AsType[*metadata.Refusal](level.Require(metadata.SecurityLevel, what)); ok {
-		return &Error{Op: op, Code: kerr.UnsupportedVersion, Message: tooLow.Detail}
-	}
-	return failed(op, cause)
 }
 
 // features returns the levels of the cluster's finalized features.

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -42,24 +41,14 @@ func (s *Service) Memberships(ctx context.Context, names ...string) (map[string]
 
 // SetGroupsComplete sets or clears the mark that a name is in no other groups than those that the cluster
 // stores for it, which may be none. A token without a groups claim gets the denies of all groups, unless
-// its name has this mark. The mark stays when the groups change, and needs cluster level 10.
+// its name has this mark. The mark stays when the groups change.
 func (s *Service) SetGroupsComplete(ctx context.Context, name string, complete bool) error {
 	return s.markGroups(ctx, tags.UserOptions{Name: name, GroupsComplete: &complete})
 }
 
 // SetGroups is [Service.SetMemberOf] and [Service.SetGroupsComplete] in one step, so that the mark never
-// vouches for other groups than were meant. If complete is false, it works below level 10 too.
+// vouches for other groups than were meant.
 func (s *Service) SetGroups(ctx context.Context, name string, groups []string, complete bool) error {
-	if !complete {
-		stored, err := s.StoredGroups(ctx, name)
-		if err != nil {
-			return err
-		}
-		if stored.Complete == nil {
-			// This cluster has no mark to clear.
-			return s.SetMemberOf(ctx, name, groups...)
-		}
-	}
 	return s.markGroups(ctx, tags.UserOptions{Name: name, MemberOf: principals.GroupSet(groups), GroupsComplete: &complete})
 }
 
@@ -69,7 +58,7 @@ func (s *Service) markGroups(ctx context.Context, options tags.UserOptions) erro
 	if principals.IsGroup(principals.Parse(name)) {
 		return &Error{Op: op, Code: kerr.InvalidRequest, Message: "a group has no groups; name each of its users"}
 	}
-	if err := s.requireGroupsAt(ctx, op, metadata.CompleteGroupsLevel, "marking groups as complete"); err != nil {
+	if err := s.requireGroups(ctx, op); err != nil {
 		return err
 	}
 	return s.alterUser(ctx, "alter", kmsg.NewPtrAlterUserSCRAMCredentialsRequest(), options)
@@ -123,24 +112,13 @@ func (s *Service) checkMemberOf(ctx context.Context, op, name string, groups []s
 // requireGroups returns an error unless the cluster has groups of users. Others may accept a request
 // that names one, and ignore the group.
 func (s *Service) requireGroups(ctx context.Context, op string) error {
-	return s.requireGroupsAt(ctx, op, metadata.UserGroupsLevel, "a group of users")
-}
-
-// requireGroupsAt is requireGroups for a feature of groups that needs some level.
-func (s *Service) requireGroupsAt(ctx context.Context, op string, needed metadata.Level, feature string) error {
 	features, err := s.features(ctx)
 	if err != nil {
 		return failed(op, err)
 	}
 
-	level, isMillrace := features[protocol.LevelFeature]
-	if !isMillrace {
+	if features[protocol.LevelFeature] < metadata.MinLevel {
 		return &Error{Op: op, Code: kerr.InvalidRequest, Message: "groups of users need Millrace, and this cluster may ignore them; name each user in the ACLs"}
 	}
-
-	err = level.Require(needed, feature)
-	if tooLow, ok := errors.AsType[*metadata.Refusal](err); ok {
-		return &Error{Op: op, Code: kerr.UnsupportedVersion, Message: tooLow.Detail}
-	}
-	return err
+	return nil
 }

@@ -78,7 +78,7 @@ func (s *Service) describeUsers(ctx context.Context, names []string) ([]kmsg.Des
 
 	response, err := request.RequestWith(ctx, s.routed())
 	if err != nil {
-		return nil, StoredGroups{}, s.failedAtLevel(ctx, op, "a user", err)
+		return nil, StoredGroups{}, failed(op, err)
 	}
 	if response.ErrorCode != 0 {
 		return nil, StoredGroups{}, rejected(op, "", response.ErrorCode, response.ErrorMessage)
@@ -219,7 +219,7 @@ func (s *Service) checkKafkaUser(ctx context.Context, op string, options tags.Us
 func (s *Service) sendAlteration(ctx context.Context, op string, request *kmsg.AlterUserSCRAMCredentialsRequest) error {
 	response, err := request.RequestWith(ctx, s.routed())
 	if err != nil {
-		return s.failedAtLevel(ctx, op, "a user", err)
+		return failed(op, err)
 	}
 	if len(response.Results) == 0 {
 		return failed(op, errors.New("the response has no result"))

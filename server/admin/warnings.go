@@ -21,7 +21,7 @@ type Warning struct {
 	Message, Hint string
 	// Since is about when it began, if that is known.
 	Since time.Time
-	// Remedy is Hint as data. It is nil from a broker up to 0.5.0.
+	// Remedy is Hint as data.
 	Remedy *Remedy
 }
 

@@ -10,10 +10,10 @@ import (
 	"github.com/millrace/millrace/server"
 )
 
-// TestUpgradeGolden finalizes a broker whose data directory is from a release of level 1.
+// TestUpgradeGolden finalizes a broker whose data directory is from the previous release.
 func TestUpgradeGolden(t *testing.T) {
 	data := testbroker.In(t.TempDir())
-	old := testbroker.Start(t, nil, data, func(c *server.Config) { c.Version = metadata.JoinVersion("v0.1.0", 1) })
+	old := testbroker.Start(t, nil, data, func(c *server.Config) { c.Version = metadata.JoinVersion("v0.1.0", metadata.MinLevel) })
 	check(t, old.Close())
 	broker := testbroker.Start(t, nil, data, func(c *server.Config) { c.Version = "v0.2.0" })
 	var story outcome
@@ -24,8 +24,6 @@ func TestUpgradeGolden(t *testing.T) {
 	}
 	do("", "cluster upgrade status")
 	do("", "cluster upgrade status --format json")
-	do("", "cluster config set millrace.max.topics=5")
-	do("", "consume t -g q --share")
 	do("", "cluster upgrade finalize --dry-run")
 	do("", "cluster upgrade finalize")
 	do(terminal("n\n"), "cluster upgrade finalize")
@@ -34,6 +32,5 @@ func TestUpgradeGolden(t *testing.T) {
 	do("", "cluster upgrade status")
 	do("", "cluster upgrade finalize")
 	do("", "cluster upgrade finalize --format json")
-	do("", "cluster config set millrace.max.topics=5")
 	golden(t, "cluster-upgrade-story.text", story)
 }

@@ -177,7 +177,7 @@ func TestGroupRedriveGoesThroughTheRetryTopic(t *testing.T) {
 		t.Errorf("a warning stays: %s", got.err)
 	}
 
-	// A Run of an older release has a retry topic, and no mark.
+	// A Run may have a retry topic, and no mark.
 	b.want("", "topic create t.plain.retry.1 -c cleanup.policy=compact", app.ExitOK)
 	b.want("", "group redrive plain -y", app.ExitError, "--dead-letter")
 	b.want("", "group redrive plain --dead-letter dead -y", app.ExitError, "it is compacted", "set its cleanup.policy to delete")

@@ -40,7 +40,7 @@ type Deletion struct {
 
 	declared *Declared
 	reports  []connectorstatus.Report
-	// shared are its reports in the topic of 0.6.0, and reportsTopic is its own, if it has one.
+	// shared are its reports in the shared topic, and reportsTopic is its own, if it has one.
 	shared       []connectorstatus.Report
 	reportsTopic string
 }

@@ -27,7 +27,7 @@ var errDeposed = errors.New("the instance has lost its place in the group, and j
 
 var errOlderInstances = errors.New("instances of 0.6.0 or older still run this connector; this one starts when they have stopped")
 
-// electionBalancer is the usual balancer under another name. Copies of 0.6.0 compete for the partition of the
+// electionBalancer is the usual balancer under another name. Copies with the usual one compete for the partition of the
 // shared topic, so a group of both kinds would elect two. A coordinator admits no member with another balancer.
 type electionBalancer struct{ kgo.GroupBalancer }
 

@@ -238,7 +238,7 @@ func (r *reporter) reportAndRead(ctx context.Context) ([]connectorstatus.Connect
 	connectors := r.seen.Connectors(r.seen.Newest())
 	r.env.inheritPosition(connectors)
 
-	// Once no copy of 0.6.0 is alive, the shared topic has nothing more to tell, and others may write there.
+	// Once no live copy reports in the shared topic, that has nothing more to tell, and others may write there.
 	if !slices.ContainsFunc(named(r.env.Name, connectors).Copies, isShared) {
 		r.supersedes = true
 	}

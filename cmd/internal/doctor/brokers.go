@@ -82,7 +82,7 @@ func (s *survey) checkBrokers(ownVersion string) (checks []Check) {
 			checks = append(checks, c.deniedBy(denied))
 		}
 		if nodes := unknown(mute); len(nodes) > 0 {
-			checks = append(checks, c.is(NotChecked, "%s: Kafka and Millrace 0.1.0 do not tell this", brokerList(nodes)))
+			checks = append(checks, c.is(NotChecked, "%s: only Millrace tells this", brokerList(nodes)))
 		}
 	}
 	return checks
@@ -147,8 +147,6 @@ func checkMemory(node int32, s *tags.BrokerStatus) Check {
 	c, m, size := newCheck(areaLimits, "memory").of(node), s.Memory, rules.MeasuredSize
 	budgets := fmt.Sprintf("%s for requests, %s for HTTP, %s of cache", size(m.Requests), size(m.HTTP), size(m.Cache))
 	switch {
-	case m.Requests == 0:
-		return c.is(NotChecked, "broker %d is too old to tell its memory", node)
 	case cgroupHasShrunk(m):
 		return c.is(Warning, "the memory limit of broker %d's cgroup has changed from %s to %s since its start, so it may be killed or throttled",
 			node, cgroupSize(m.CgroupAtStart), cgroupSize(m.CgroupNow)).
@@ -227,8 +225,6 @@ func checkLimits(members []member) (checks []Check) {
 			c = c.is(Failure, "%s, so broker %d takes no more", text, u.node).hint("%s", hint)
 		case percent(u) >= nearPercent:
 			c = c.is(Warning, "%s on broker %d", text, u.node).hint("%s", hint)
-		case u.Partial:
-			c = c.is(NotChecked, "%s and more: broker %d has too many to count in time", text, u.node)
 		default:
 			c = c.is(OK, "%s", text)
 		}
@@ -323,7 +319,7 @@ func checkClocks(members []member) (checks []Check) {
 	return checks
 }
 
-// versionsOf also has the brokers that are down or too old to tell: the others know with which
+// versionsOf also has the brokers that are down: the others know with which
 // version they registered.
 func versionsOf(members []member) map[int32]string {
 	versions := map[int32]string{}

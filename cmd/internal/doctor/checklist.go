@@ -155,7 +155,7 @@ func (item Item) judged(checks []Check, answered bool) Item {
 	if len(checks) == 0 {
 		reason := "no broker answered"
 		if answered {
-			reason = "the brokers are too old to tell this"
+			reason = "the brokers do not tell this"
 		}
 		item.Checks = []Check{newCheck(item.Name, "brokers").is(NotChecked, "%s", reason)}
 	}

@@ -40,7 +40,7 @@ type probe struct {
 	cluster    string
 	node       int32
 	advertised []endpoint
-	status     *tags.BrokerStatus // nil from Kafka and from Millrace 0.1.0
+	status     *tags.BrokerStatus // nil from Kafka
 	statusText json.RawMessage    // the status as it was sent
 	statusErr  error              // the request for the status failed
 	clock      *clock

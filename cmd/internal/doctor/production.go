@@ -19,8 +19,8 @@ const recentScrape = 5 * time.Minute
 type roll struct {
 	// told are those that have sent a status.
 	told []member
-	// The others have not answered, have refused, or are too old to have a status.
-	silent, denied, old []int32
+	// The others have not answered, have refused, or have answered without a whole status, as Kafka does.
+	silent, denied, mute []int32
 }
 
 func (s *survey) roll() (r roll) {
@@ -31,28 +31,15 @@ func (s *survey) roll() (r roll) {
 			r.silent = append(r.silent, node)
 		case errors.Is(p.statusErr, kerr.ClusterAuthorizationFailed):
 			r.denied = append(r.denied, node)
-		case p.status != nil:
+		case p.status != nil && p.status.Setup != nil && p.status.Security != nil:
 			r.told = append(r.told, member{node, p})
 		case p.statusErr != nil:
 			r.silent = append(r.silent, node)
 		default:
-			r.old = append(r.old, node)
+			r.mute = append(r.mute, node)
 		}
 	}
 	return r
-}
-
-// requiring returns the roll in which a broker counts as too old unless its status has something.
-func (r roll) requiring(has func(*tags.BrokerStatus) bool) roll {
-	narrowed := roll{silent: r.silent, denied: r.denied, old: slices.Clone(r.old)}
-	for _, m := range r.told {
-		if has(m.status) {
-			narrowed.told = append(narrowed.told, m)
-		} else {
-			narrowed.old = append(narrowed.old, m.id)
-		}
-	}
-	return narrowed
 }
 
 // gaps says which brokers could not be checked for an item, and why.
@@ -64,8 +51,8 @@ func (r roll) gaps(item string) (checks []Check) {
 	if len(r.denied) > 0 {
 		checks = append(checks, c.deniedBy(r.denied))
 	}
-	if len(r.old) > 0 {
-		checks = append(checks, c.is(NotChecked, "%s: too old to tell this", brokerList(r.old)).hint("upgrade to the version of this program"))
+	if len(r.mute) > 0 {
+		checks = append(checks, c.is(NotChecked, "%s: only Millrace tells this", brokerList(r.mute)))
 	}
 	return checks
 }
@@ -93,21 +80,18 @@ func (r roll) each(item string, judge func(*tags.BrokerStatus) Check) []Check {
 // checkProduction makes the checks that the usual report lacks. The area of each is its item.
 func (s *survey) checkProduction(health Health, p Production) []Check {
 	all := s.roll()
-	current := all.requiring(func(s *tags.BrokerStatus) bool { return s.Setup != nil })
-	withMembership := all.requiring(func(s *tags.BrokerStatus) bool { return s.Membership != nil })
-	withSecurity := all.requiring(func(s *tags.BrokerStatus) bool { return s.Security != nil })
 
 	checks := slices.Concat(
 		all.gaps(areaAddresses),
 		checkMargin(health.Margin, all),
-		withMembership.gaps(itemMembership),
+		all.gaps(itemMembership),
 		checkHasArchive(all),
-		checkNextSecurityStep(withSecurity, p.NextSecurityStep),
-		current.each(itemSecurity, checkACLDefault),
-		current.each(areaDisk, checkBrokerFileSystem),
-		current.each(itemHTTP, checkHTTP),
-		current.each(itemMetrics, checkScrape),
-		checkSyncs(current),
+		checkNextSecurityStep(all, p.NextSecurityStep),
+		all.each(itemSecurity, checkACLDefault),
+		all.each(areaDisk, checkBrokerFileSystem),
+		all.each(itemHTTP, checkHTTP),
+		all.each(itemMetrics, checkScrape),
+		checkSyncs(all),
 		checkTopics(all, p),
 	)
 	if len(nodesOf(s.endpoints)) == 1 {
@@ -143,9 +127,8 @@ func checkMargin(margin tags.Margin, all roll) []Check {
 		return []Check{replicas, racks.is(NotChecked, "this needs the item replicas first")}
 	}
 
-	withMargin := all.requiring(func(s *tags.BrokerStatus) bool { return s.Margin != nil })
-	if len(withMargin.told) == 0 {
-		return slices.Concat(withMargin.gaps(itemReplicas), withMargin.gaps(itemRacks))
+	if len(all.told) == 0 {
+		return slices.Concat(all.gaps(itemReplicas), all.gaps(itemRacks))
 	}
 	const unknown = "the cluster did not tell its health"
 	return []Check{replicas.is(NotChecked, unknown), racks.is(NotChecked, unknown)}

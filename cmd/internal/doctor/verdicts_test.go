@@ -102,7 +102,7 @@ func TestBrokerVerdicts(t *testing.T) {
 		want   []string
 	}{
 		"Kafka": {func(w world) { w.each(func(p *probe) { p.status, p.clock = nil, nil }) },
-			[]string{"!failure", "!warning", "versions brokers not_checked: brokers 1, 2 and 3: Kafka", "free_space ok", "!disk brokers"}},
+			[]string{"!failure", "!warning", "versions brokers not_checked: brokers 1, 2 and 3: only Millrace", "free_space ok", "!disk brokers"}},
 		"upgrade": {func(w world) {
 			w.each(func(p *probe) { p.status.Brokers[2].Version = "v0" })
 			w.broker(3).status = nil

@@ -216,7 +216,7 @@ func (j *Job) Plan(ctx context.Context) (*Plan, error) {
 		return nil, err
 	}
 
-	// Only a selection that needs it is stored as decoded, since older releases cannot repeat those.
+	// Only a selection that needs it is stored as decoded.
 	j.Selection.Decoded = selected.hasDecoded
 
 	plan.Check = check.found

@@ -29,16 +29,16 @@ func (a azureAddress) abfssURL(host string) string {
 	return "abfss://" + a.name + "@" + path.Join(host, a.prefix)
 }
 
-// FormerlyForReaders returns what earlier releases began a table's paths with, in place of [ForReaders].
+// FormerlyForReaders returns the other form with which a stored table's paths may begin, in place of [ForReaders].
 func FormerlyForReaders(s Store) string {
 	c, isContainer := s.(*container)
 	if !isContainer {
-		// Release 0.4.0 wrote no scheme in a directory, and s3:// at Google.
+		// That form has no scheme in a directory, and s3:// at Google.
 		return s.String()
 	}
 
 	if strings.HasPrefix(c.endpoint.Host, c.account+"-") {
-		// Release 0.5.0 did not recognize the account in such a host.
+		// That form ignores the account in such a host.
 		return c.inPublicCloud()
 	}
 	return c.ForReaders()

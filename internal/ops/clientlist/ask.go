@@ -23,7 +23,7 @@ import (
 )
 
 // ErrNoList reports a cluster in which no broker lists its clients.
-var ErrNoList = errors.New("these brokers do not list their clients: they are not Millrace, or of release 0.5.0 or earlier")
+var ErrNoList = errors.New("these brokers do not list their clients, as only Millrace does")
 
 // List holds the clients of a cluster, ordered by id, user and host.
 type List struct {
@@ -37,7 +37,7 @@ type List struct {
 	Young []int32 `json:"young_brokers"`
 	// Cut holds the brokers that have had no room for all their clients.
 	Cut []int32 `json:"cut_at"`
-	// Silent holds the brokers that did not respond, and Outdated those whose release has no list.
+	// Silent holds the brokers that did not respond, and Outdated those that have no list.
 	Silent   []int32 `json:"silent_brokers"`
 	Outdated []int32 `json:"outdated_brokers"`
 }
@@ -155,7 +155,7 @@ func (l List) Faults() (gaps []string) {
 		gaps = append(gaps, "the list lacks the clients of "+nameBrokers(l.Silent)+", which did not respond")
 	}
 	if len(l.Outdated) > 0 {
-		gaps = append(gaps, "the list lacks the clients of "+nameBrokers(l.Outdated)+", whose release has no list")
+		gaps = append(gaps, "the list lacks the clients of "+nameBrokers(l.Outdated)+", which sent none")
 	}
 	if len(l.Cut) > 0 {
 		gaps = append(gaps, "the list is cut: within the last hour, "+nameBrokers(l.Cut)+" had no room for all clients and their topics")

@@ -73,7 +73,7 @@ func TestAskJoinsTheBrokers(t *testing.T) {
 	}
 
 	gaps := strings.Join(got.Gaps(), "\n")
-	for _, words := range []string{"broker 4, which did not respond", "broker 3, whose release", "the list is cut"} {
+	for _, words := range []string{"broker 4, which did not respond", "broker 3, which sent none", "the list is cut"} {
 		if !strings.Contains(gaps, words) {
 			t.Errorf("the gaps lack %q:\n%s", words, gaps)
 		}
@@ -83,7 +83,7 @@ func TestAskJoinsTheBrokers(t *testing.T) {
 func TestAskFailsWithoutAnyList(t *testing.T) {
 	_, err := Ask(t.Context(), cluster{1: nil}.request, []int32{1, 2}, tags.ClientQuery{})
 	if !errors.Is(err, ErrNoList) {
-		t.Errorf("a cluster of an old release: %v", err)
+		t.Errorf("a cluster of Kafka: %v", err)
 	}
 
 	_, err = Ask(t.Context(), cluster{}.request, []int32{1}, tags.ClientQuery{})

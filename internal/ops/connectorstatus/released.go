@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// The reports of 0.4.0 have no resource and no figures, and that of a stopped connector stays for good. So
-// readers know those of its types. A later type has no place here.
+// A stored report of a PostgreSQL or an Iceberg connector may have no resource and no figures, and that of a
+// stopped connector stays for good. So readers know those of these two types. Another type has no place here.
 
 // PostgresType is the type of the connectors that have a position topic and a slot.
 const PostgresType = "postgres"
@@ -68,7 +68,7 @@ func TableFigures() []Figure {
 	}
 }
 
-// upgrade adds what a report of 0.4.0 lacks.
+// upgrade adds the resource and the figures to a report that lacks them.
 func (r *Report) upgrade() {
 	switch r.Type {
 	case PostgresType:

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// Topic is the one that all connectors shared up to 0.6.0. Its reports count for a connector until
+	// Topic is the one that connectors without a topic of their own share. Its reports count for a connector until
 	// one in the connector's own topic supersedes them.
 	Topic = protocol.ConnectorsTopic
 	// Interval is the longest time between two reports of a copy.
@@ -96,7 +96,7 @@ const (
 	Lost State = "lost"
 )
 
-// Topics are the user's topics that a connector works on. The reports of 0.4.0 have none.
+// Topics are the user's topics that a connector works on. A stored report may have none.
 type Topics struct {
 	Reads       string   `json:"reads,omitempty"`
 	Writes      []string `json:"writes,omitempty"`
@@ -107,7 +107,7 @@ type Topics struct {
 type Views struct {
 	// View is for DuckDB.
 	View string `json:"view,omitempty"`
-	// StandardView is in standard SQL. The reports of 0.5.0 have none.
+	// StandardView is in standard SQL. A stored report may have none.
 	StandardView string `json:"standard_view,omitempty"`
 }
 

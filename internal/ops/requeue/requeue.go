@@ -28,7 +28,7 @@ type Original struct {
 	Offset    int64
 
 	// A letter gives the hash of its record. If the leader could not read that, it gives the id of the
-	// topic. One without a copy that Kafka or a broker of 0.3.0 or earlier has written gives neither.
+	// topic. One without a copy may give neither, as those of Kafka do.
 	hashed  bool
 	hash    [sha256.Size]byte
 	topicID string
@@ -119,7 +119,7 @@ var (
 	ErrGone       = errors.New("the record is no longer in its topic")
 	ErrOtherTopic = errors.New("the letter has neither a copy nor a hash of its record, and its topic has another id now, " +
 		"as after a restore, a mirror or a deletion")
-	ErrUnsupported = errors.New("the partition's leader cannot redrive a queue; that needs Millrace 0.4.0 or later on every broker")
+	ErrUnsupported = errors.New("the partition's leader cannot redrive a queue; that needs Millrace")
 	ErrUnreadable  = errors.New("the partition's leader cannot read the record; see: millrace cluster health")
 	ErrNoOffsets   = errors.New("the queue has no offsets in the record's partition; start a worker for that topic, and try again")
 	ErrArchiving   = errors.New("the record has died again, and its new dead letter is not written yet; see: millrace doctor")

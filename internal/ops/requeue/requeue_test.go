@@ -108,10 +108,10 @@ func TestWhatIsRetriedAndWhatIsReported(t *testing.T) {
 		"never a response":   {replies: []reply{{lost: true}}, want: Result{Unknown, io.ErrUnexpectedEOF}, waits: true},
 		"a check without it": {replies: []reply{{lost: true}}, checkOnly: true, want: Result{Failed, io.ErrUnexpectedEOF}, waits: true},
 
-		"trimmed":         {replies: []reply{{outcome: tags.OriginalGone}}, want: Result{Gone, ErrGone}},
-		"an older broker": {replies: []reply{{}}, want: Result{Failed, ErrUnsupported}},
-		"Kafka":           {replies: []reply{{ofWhole: kerr.ShareSessionNotFound}}, want: Result{Failed, ErrUnsupported}},
-		"no group":        {replies: []reply{{code: kerr.GroupIDNotFound}}, want: Result{Failed, kerr.GroupIDNotFound}},
+		"trimmed":        {replies: []reply{{outcome: tags.OriginalGone}}, want: Result{Gone, ErrGone}},
+		"an ignored tag": {replies: []reply{{}}, want: Result{Failed, ErrUnsupported}},
+		"Kafka":          {replies: []reply{{ofWhole: kerr.ShareSessionNotFound}}, want: Result{Failed, ErrUnsupported}},
+		"no group":       {replies: []reply{{code: kerr.GroupIDNotFound}}, want: Result{Failed, kerr.GroupIDNotFound}},
 		"unconfirmed, then denied": {
 			replies: []reply{{code: kerr.RequestTimedOut}, {ofWhole: kerr.GroupAuthorizationFailed}},
 			want:    Result{Unknown, kerr.GroupAuthorizationFailed},

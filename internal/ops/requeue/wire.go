@@ -95,7 +95,7 @@ func (p part) outcomesIn(response *kmsg.ShareAcknowledgeResponse) ([]tags.Redriv
 	var result tags.RedriveResult
 	err = json.Unmarshal(tags.Get(&partition.UnknownTags, tags.Originals), &result)
 	if err != nil || len(result.Outcomes) != len(p) {
-		// An older broker confirms the request as one without acknowledgments.
+		// The broker has confirmed the request as one without acknowledgments.
 		return nil, ErrUnsupported
 	}
 	return result.Outcomes, nil

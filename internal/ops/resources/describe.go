@@ -75,7 +75,7 @@ func Topics(ctx context.Context, broker kmsg.Requestor, names []string, withOper
 	return response.Topics, nil
 }
 
-// KeepsAll reports whether a broker confirms that a topic is neither keyed nor compacted. Kafka and 0.4.0 never do.
+// KeepsAll reports whether a broker confirms that a topic is neither keyed nor compacted. Kafka never does.
 func KeepsAll(ctx context.Context, broker kmsg.Requestor, topic string) (bool, error) {
 	response, err := ops.MetadataQuery{Topics: []string{topic}, Tags: []uint32{tags.KeepsAll}}.Ask(ctx, broker)
 	if err != nil {

@@ -102,8 +102,8 @@ func (c Client) WithUnchecked() Client {
 	}
 }
 
-// ErrNoDryRun means that a broker of an earlier release has got a dry run. It has changed nothing.
-var ErrNoDryRun = errors.New("the broker is too old to check modes, rights and limits in a dry run")
+// ErrNoDryRun means that another registry than ours has got a dry run. It has changed nothing.
+var ErrNoDryRun = errors.New("this registry cannot check modes, rights and limits in a dry run")
 
 // DryRun returns a client whose changes fail where they would, and otherwise are not made.
 func (c Client) DryRun() Client {

@@ -58,7 +58,7 @@ type Version struct {
 	RuleSet  Feature `json:"ruleSet,omitzero"`
 	// Unchecked names the parts of the schema that no record is checked against. A response has it
 	// only for a request with [WithUnchecked], since strict clients reject unknown fields. It is then
-	// empty if everything is checked, and nil if the broker is too old to tell.
+	// empty if everything is checked, and nil from another registry than ours.
 	Unchecked []string `json:"unchecked,omitzero"`
 	// Warnings say what a new version would misread in the records of earlier ones. Only the response to a
 	// registration or its dry run has them, and only with [WithUnchecked].

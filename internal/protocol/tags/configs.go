@@ -1,5 +1,5 @@
 package tags
 
 // OwnConfigs on a topic in a DescribeConfigs request asks for only the keys that are set on the topic.
-// Kafka and earlier releases respond with all keys.
+// Kafka responds with all keys.
 const OwnConfigs uint32 = 10_000

@@ -2,7 +2,7 @@ package tags
 
 // CheckRoute in a DescribeCluster request holds a [LetterRoute] as JSON. The broker responds with
 // POLICY_VIOLATION if somebody who may write dead letters could not have caused that write alone. It needs
-// Read on the dead-letter topic. Kafka and brokers before 0.6.0 ignore it.
+// Read on the dead-letter topic. Kafka ignores it.
 const CheckRoute = 10_030
 
 // LetterRoute is a write that the headers of a dead letter ask of a redrive.

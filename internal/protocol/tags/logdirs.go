@@ -18,10 +18,10 @@ const (
 	Trim uint32 = 10_019
 	// Progress on a topic of a DescribeLogDirs request holds a list of Raft indexes, which may be
 	// empty, for some of its partitions, as a JSON object. The response has a ReplicaProgress in the
-	// same field of each of those, as JSON. Brokers up to 0.5.0 omit it.
+	// same field of each of those, as JSON.
 	Progress uint32 = 10_020
 	// Reserve on a directory of DescribeLogDirs holds how many of its usable bytes the broker keeps
-	// free, as a decimal number. Brokers up to 0.5.0 omit it, and so does one that keeps none.
+	// free, as a decimal number. One that keeps none omits it.
 	Reserve uint32 = 10_021
 )
 
@@ -65,6 +65,6 @@ type UnhealedReplica struct {
 	Partition int32 `json:"partition"`
 	// Detail is why the last attempt failed, a line for people.
 	Detail string `json:"detail"`
-	// Stopped says that the replica cannot be opened, and so does not vote. Brokers up to 0.4.0 omit it.
+	// Stopped says that the replica cannot be opened, and so does not vote.
 	Stopped bool `json:"stopped,omitempty"`
 }

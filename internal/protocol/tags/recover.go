@@ -14,7 +14,7 @@ const RecoverElection int8 = 100
 const Recover uint32 = 10_000
 
 // FromEmptyLog in place of a broker asks for the longest log, or for an empty one if no broker that runs
-// has any. Brokers up to 0.5.0 refuse it.
+// has any.
 const FromEmptyLog = -2
 
 // RecoverRequest holds the operator's decisions. It names brokers by id.

@@ -22,8 +22,7 @@ const (
 	// batch releases wait that long, instead of the queue's backoff.
 	RetryDelay uint32 = 10_002
 	// Queue in a DescribeShareGroupOffsets request asks for QueueFigures. The response has them in the same
-	// field of each partition whose leader has responded, as JSON. In the request it is empty, except
-	// from the SDK of 0.2.0.
+	// field of each partition whose leader has responded, as JSON. In the request it is empty.
 	Queue uint32 = 10_000
 )
 

@@ -45,12 +45,12 @@ type BrokerStatus struct {
 	HungDisks    []string `json:"hung_disks"` // directories in which a write does not return
 	Brokers      []Peer   `json:"brokers"`    // all registered ones, this one included
 
-	Membership *Membership `json:"membership,omitempty"` // nil from a broker up to 0.4.0
-	Conditions []Condition `json:"conditions,omitempty"` // likewise
+	Membership *Membership `json:"membership,omitempty"`
+	Conditions []Condition `json:"conditions,omitempty"`
 
-	Metadata *MetadataGroup `json:"metadata,omitempty"` // nil from a broker up to 0.5.0
-	Margin   *Margin        `json:"margin,omitempty"`   // likewise
-	Setup    *Setup         `json:"setup,omitempty"`    // likewise
+	Metadata *MetadataGroup `json:"metadata,omitempty"`
+	Margin   *Margin        `json:"margin,omitempty"`
+	Setup    *Setup         `json:"setup,omitempty"`
 	// Lost are its replicas that have lost their files or their votes, and have no leader to copy from.
 	Lost []LostReplica `json:"lost,omitempty"`
 
@@ -86,11 +86,11 @@ type LostReplica struct {
 type Membership struct {
 	Joins          bool `json:"joins"`           // it has --join
 	ExpectsCluster bool `json:"expects_cluster"` // it has --expect-cluster
-	// Join is the value of --join. Brokers up to 0.5.0 omit it.
+	// Join is the value of --join.
 	Join []string `json:"join,omitempty"`
 }
 
-// Memory is the broker's memory and its largest budgets, in bytes. Brokers up to 0.2.0 omit it.
+// Memory is the broker's memory and its largest budgets, in bytes.
 type Memory struct {
 	Limit    int64 `json:"limit"` // 0 for none
 	Minimum  int64 `json:"minimum"`
@@ -98,7 +98,7 @@ type Memory struct {
 	HTTP     int64 `json:"http"`
 	Cache    int64 `json:"cache"`
 	Replicas int64 `json:"replicas"` // an estimate of what they take
-	// The limit of its cgroup, or 0 for none. Brokers up to 0.3.0 omit both.
+	// The limit of its cgroup, or 0 for none.
 	CgroupAtStart int64 `json:"cgroup_at_start,omitempty"`
 	CgroupNow     int64 `json:"cgroup_now,omitempty"`
 }
@@ -123,8 +123,7 @@ type Warning struct {
 	// Name says what kind of warning it is, for scripts.
 	Name    string `json:"name"`
 	Message string `json:"message"`
-	// Hint says what to do, and Remedy is the same as data. [Warning.WithRemedy] sets both. Brokers up
-	// to 0.5.0 send only the hint.
+	// Hint says what to do, and Remedy is the same as data. [Warning.WithRemedy] sets both.
 	Hint   string  `json:"hint"`
 	Remedy *Remedy `json:"remedy,omitempty"`
 	// Failure says that clients or brokers are affected already.
@@ -163,11 +162,10 @@ const (
 
 // Limit is an entry of "limits" in a broker's status: a count and the setting that bounds it.
 type Limit struct {
-	Key     string `json:"key"`
-	Of      string `json:"of"` // what is counted, in the plural
-	Used    int64  `json:"used"`
-	Max     int64  `json:"max"`
-	Partial bool   `json:"partial"` // the broker stopped counting; only older brokers do
+	Key  string `json:"key"`
+	Of   string `json:"of"` // what is counted, in the plural
+	Used int64  `json:"used"`
+	Max  int64  `json:"max"`
 	// Hint says what to do, if the limit is near. It is made from Remedy, which stays in the broker.
 	Hint   string  `json:"hint,omitempty"`
 	Remedy *Remedy `json:"-"`

@@ -44,13 +44,12 @@ type UserOptions struct {
 	Superuser *bool `json:"superuser,omitempty"`
 	// Exists, unless nil, says whether the user must exist already or must not.
 	Exists *bool `json:"exists,omitempty"`
-	// MemberOf, unless nil, replaces the groups of the name. Brokers of release 0.4.0 ignore it.
+	// MemberOf, unless nil, replaces the groups of the name.
 	MemberOf []string `json:"member_of,omitzero"`
 	// GroupsComplete, unless nil, sets or clears the mark that the stored groups of the name are complete.
-	// Brokers up to release 0.5.0 ignore it.
 	GroupsComplete *bool `json:"groups_complete,omitempty"`
 	// SaltedAsStored has, by mechanism, the new password under the salt that is stored. If that is the
-	// user's password already, nothing changes. Brokers up to release 0.6.0 ignore it.
+	// user's password already, nothing changes. Below cluster level 11, a broker may ignore it.
 	SaltedAsStored map[int8][]byte `json:"salted_as_stored,omitempty"`
 }
 

@@ -12,7 +12,7 @@ import (
 type Metadata struct {
 	// Leaderless says that the broker which was asked knows no leader.
 	Leaderless bool
-	// Views has the group as each broker that has answered sees it. Brokers up to 0.5.0 tell none.
+	// Views has the group as each broker that has answered sees it.
 	Views map[int32]tags.MetadataGroup
 }
 

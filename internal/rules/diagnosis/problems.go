@@ -25,7 +25,7 @@ type Problem struct {
 	// Message says what is wrong, and Hint what to do. Each is one line of text.
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
-	// Remedy is Hint as data. It is nil for a warning of a broker up to 0.5.0.
+	// Remedy is Hint as data. It is nil for a warning that came without one.
 	Remedy *tags.Remedy `json:"remedy,omitempty"`
 	// Symptom says that the remedy is that of another problem, and has to be followed only once.
 	Symptom bool `json:"symptom,omitempty"`

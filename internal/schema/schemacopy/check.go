@@ -24,7 +24,7 @@ func Check(ctx context.Context, source *schemas.Dump, target schemaclient.Client
 		readable[v.ID] = there.Meanings[v.ID].Identity
 	}
 
-	plan := &Plan{Notes: []string{}, Tried: true}
+	plan := &Plan{Notes: []string{}}
 	lacksOthers := false
 	for _, v := range source.Versions {
 		identity, has := readable[v.ID]

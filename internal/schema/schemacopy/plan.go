@@ -4,7 +4,6 @@ package schemacopy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -23,8 +22,6 @@ type Plan struct {
 	// Unchecked and LeftOut are filled only by an import.
 	Unchecked []Unchecked `json:"-"`
 	LeftOut   []Omission  `json:"-"`
-	// Tried is false if the target is too old to say whether its rights and limits allow the copy.
-	Tried bool `json:"-"`
 	// Denied says that the user may plan the copy, and not carry it out.
 	Denied bool `json:"denied,omitzero"`
 
@@ -144,7 +141,6 @@ func (p *planner) clashf(format string, args ...any) {
 
 // try has the target check the first step in a dry run, and with it the rights and the room for all.
 func (p *planner) try(ctx context.Context, target schemaclient.Client) error {
-	p.Tried = true
 	if len(p.steps) == 0 {
 		return nil
 	}
@@ -157,16 +153,13 @@ func (p *planner) try(ctx context.Context, target schemaclient.Client) error {
 	}
 
 	_, err := schemaclient.Call[any](ctx, target.DryRun(), http.MethodPost, schemas.DumpPath, first)
-	switch {
-	case errors.Is(err, schemaclient.ErrNoDryRun):
-		p.Tried = false
-	case schemas.Has(err, schemas.Denied):
-		// Making a plan needs only the right to read.
-		p.Denied = true
-		p.notef("this user may not copy schemas, so the room for them is not checked: %v", err)
-	default:
+	if !schemas.Has(err, schemas.Denied) {
 		return err
 	}
+
+	// Making a plan needs only the right to read.
+	p.Denied = true
+	p.notef("this user may not copy schemas, so the room for them is not checked: %v", err)
 	return nil
 }
 

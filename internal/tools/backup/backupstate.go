@@ -199,7 +199,7 @@ func (s *saver) settingsOfGroups(ctx context.Context, names []string) (map[strin
 
 // readSchemas returns the registry, or nil if the backup has none.
 func (s *saver) readSchemas(ctx context.Context) (*schemas.Dump, error) {
-	has, err := s.cluster.HasRegistry(ctx)
+	has, err := s.cluster.IsMillrace(ctx)
 	if err != nil {
 		return nil, err
 	}

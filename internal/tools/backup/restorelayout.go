@@ -37,7 +37,7 @@ func wantedReplicas(f replicaFacts) int {
 		// The other cluster's operator may ask for more.
 		return max(f.saved, f.targetDefault)
 	case f.minInSync > 1:
-		// 0.3.0 has written the point. The topic had at least so many.
+		// The point has no layout. The topic had at least so many.
 		return max(f.minInSync, f.targetDefault)
 	}
 	return f.targetDefault

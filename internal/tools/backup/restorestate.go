@@ -177,21 +177,11 @@ func (p *planner) planACLs(saved *archive.Security, existing transfer.StoredAcce
 // planMemberships fills in the groups that names lack on the target. A user who exists there gets them
 // too, since it also gets the backup's allows.
 func (p *planner) planMemberships(saved, existing transfer.Memberships) {
-	if existing == nil && len(saved) > 0 {
-		p.addNote("the groups of users are not restored, since the target's cluster level has none")
-		return
-	}
 	p.plan.MemberOf = addedMemberships(saved, existing)
 }
 
 // planMarks fills in the marks of complete groups that names lack on the target. It follows planMemberships.
 func (p *planner) planMarks(saved *archive.Security, existing admin.StoredGroups) {
-	if existing.Complete == nil && len(saved.GroupsComplete) > 0 {
-		p.addNote("the marks of complete groups are not restored, since the target's cluster level has none; " +
-			"tokens without a groups claim get the denies of all groups there")
-		return
-	}
-
 	p.plan.GroupsComplete = map[string]bool{}
 	for _, name := range saved.GroupsComplete {
 		both := principals.GroupSet(slices.Concat(saved.MemberOf[name], existing.MemberOf[name]))
@@ -320,7 +310,7 @@ func (r *Restore) addUsers(ctx context.Context, users []tags.StoredUser) error {
 func checkUsersAdded(results []kmsg.AlterUserSCRAMCredentialsResponseResult) error {
 	if len(results) == 0 {
 		// The broker has ignored the tagged field.
-		return errors.New("the brokers cannot restore users; upgrade them")
+		return errors.New("the brokers cannot restore users")
 	}
 
 	for _, result := range results {

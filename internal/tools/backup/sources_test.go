@@ -22,7 +22,7 @@ import (
 	"github.com/millrace/millrace/server/admin"
 )
 
-// 0.3.0 has stored Redpanda's settings as they were reported, and no replicas.
+// A point without an annex has Redpanda's settings as they were reported, and no replicas.
 func TestRestoreOfRedpandasSettings(t *testing.T) {
 	r := newRig(t)
 	topic := func(name string, settings map[string]string) archive.Topic {
@@ -107,8 +107,8 @@ func TestReplicasOfARestoredTopic(t *testing.T) {
 		"an undelete keeps fewer than the default": {replicaFacts{saved: 1, targetDefault: 3, sameCluster: true}, 1},
 		"another cluster asks for more":            {replicaFacts{saved: 1, targetDefault: 3}, 3},
 		"another cluster asks for fewer":           {replicaFacts{saved: 3, targetDefault: 1}, 3},
-		"0.3.0 has only min.insync.replicas":       {replicaFacts{minInSync: 3, targetDefault: 1, sameCluster: true}, 3},
-		"0.3.0 has nothing":                        {replicaFacts{targetDefault: 2}, 2},
+		"no layout, only min.insync.replicas":      {replicaFacts{minInSync: 3, targetDefault: 1, sameCluster: true}, 3},
+		"no layout":                                {replicaFacts{targetDefault: 2}, 2},
 	} {
 		if have := wantedReplicas(c.facts); have != c.want {
 			t.Errorf("%s: %d replicas, want %d", name, have, c.want)

@@ -99,10 +99,7 @@ func (a *Access) rightsChange() transfer.RightsChange {
 // compareMemberships gives each name the groups that it has on the source, whether or not the target
 // has its user yet. If the source cannot have groups, the target's stay.
 func (a *Access) compareMemberships(source, target transfer.Memberships) {
-	if target == nil && len(source) > 0 {
-		a.Notes = append(a.Notes, "the groups of users are not copied, since the target's cluster level has none")
-	}
-	if source == nil || target == nil {
+	if source == nil {
 		return
 	}
 
@@ -115,13 +112,9 @@ func (a *Access) compareMemberships(source, target transfer.Memberships) {
 }
 
 // compareMarks marks a name's groups as complete if the source does, and only then. It follows
-// compareMemberships. A source whose level lacks the mark has it for nobody.
+// compareMemberships.
 func (a *Access) compareMarks(source, target admin.StoredGroups) {
-	if target.Complete == nil && len(source.Complete) > 0 {
-		a.Notes = append(a.Notes, "the marks of complete groups are not copied, since the target's cluster level has none; "+
-			"tokens without a groups claim get the denies of all groups there")
-	}
-	if source.MemberOf == nil || target.Complete == nil {
+	if source.MemberOf == nil {
 		return
 	}
 

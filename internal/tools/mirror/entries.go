@@ -38,7 +38,7 @@ type copyEntry struct {
 	// Partitions is their number on the source, as that run saw it last.
 	Partitions int32 `json:"partitions,omitempty"`
 	// Starts are the source's log starts when the copy was created. They are nil for a copy that is
-	// older than its entry, as one by release 0.3.0 is.
+	// older than its entry.
 	Starts []int64 `json:"starts,omitempty"`
 	// Delivers is true for a schedule that was not paused on the source when that run saw it last.
 	Delivers bool `json:"delivers,omitempty"`

@@ -95,27 +95,6 @@ func (g *followedGroup) hasForeignOffset(p partition) bool {
 	return g.histories[p.Topic] == recorded && have.Offset != g.wanted(p).Offset
 }
 
-// mayBeRewound reports whether the target's offset is lower than the source's, and nothing shows
-// whether a mirror has written it or somebody has chosen it.
-func (g *followedGroup) mayBeRewound(p partition) bool {
-	have, onTarget := g.target.Commits[p]
-	_, known := g.checkpoints[p]
-	if known || !onTarget || have.Offset >= g.wanted(p).Offset {
-		return false
-	}
-
-	switch g.histories[p.Topic] {
-	case lost:
-		return true
-	case unrecorded:
-		// Release 0.3.0 raised any offset in each round, so a group that nobody has used has its offsets.
-		return g.target.Active || g.target.HadConsumers
-	}
-
-	// The group came to the target before the mirror had written its first offsets.
-	return false
-}
-
 // actions decides for each partition.
 func (g *followedGroup) actions() map[partition]action {
 	hasRun := g.hasRunOnTarget()

@@ -8,8 +8,7 @@ import (
 )
 
 // journalSuffix ends the millrace.import.source of a copy that was created by a mirror with a journal.
-// It outlasts the journal, and so tells a deleted one from that of release 0.3.0, which never had any.
-// That release reads it as a restore's point without a name, which is no point.
+// It outlasts the journal, and so tells a copy whose journal was deleted from one that never had any.
 const journalSuffix = "@"
 
 func importKey(t *transfer.Listed) string { return t.Values[protocol.ImportSourceKey] }
@@ -42,6 +41,27 @@ func (j *journal) historyOf(t *Topic) history {
 	return unrecorded
 }
 
+// mayBeRewound reports whether the target's offset is lower than the source's, and nothing shows
+// whether a mirror has written it or somebody has chosen it.
+func (g *followedGroup) mayBeRewound(p partition) bool {
+	have, onTarget := g.target.Commits[p]
+	_, known := g.checkpoints[p]
+	if known || !onTarget || have.Offset >= g.wanted(p).Offset {
+		return false
+	}
+
+	switch g.histories[p.Topic] {
+	case lost:
+		return true
+	case unrecorded:
+		// A mirror without a journal raises any offset in each round, so a group that nobody has used has its offsets.
+		return g.target.Active || g.target.HadConsumers
+	}
+
+	// The group came to the target before the mirror had written its first offsets.
+	return false
+}
+
 // noteUnknownCopies tells the user of copies that the journal does not know.
 func (m *Mirror) noteUnknownCopies(s *survey) {
 	if m.journal.whyUnavailable() != nil {
@@ -62,7 +82,7 @@ func (m *Mirror) noteUnknownCopies(s *survey) {
 			"and a group whose offsets are lower on the target waits for: millrace mirror resolve", transfer.JournalTopic, transfer.Some(names))
 	}
 	if names := unknown[unrecorded]; len(names) > 0 {
-		m.notef("%s has nothing about the copies of %s, which release 0.3.0 has made: earlier gaps are unknown, "+
+		m.notef("%s has nothing about the copies of %s, which a mirror without a journal has made: earlier gaps are unknown, "+
 			"and a group that has never had a consumer on the target gets the source's offsets", transfer.JournalTopic, transfer.Some(names))
 	}
 }

@@ -190,7 +190,7 @@ func (m *Mirror) schemaDifferences(ctx context.Context, s *survey) ([]*transfer.
 // latestSchemaDifferences names the copies' subjects whose latest schema is another on the target. That
 // happens if the target had the subject before the mirror came, since the mirror only adds to those.
 func (m *Mirror) latestSchemaDifferences(ctx context.Context, s *survey) (all []*transfer.Error, _ error) {
-	has, err := m.source.HasRegistry(ctx)
+	has, err := m.source.IsMillrace(ctx)
 	if err != nil || !has || m.config.NoSchemas {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol"
@@ -17,7 +16,7 @@ const otherRegistry = "the source has no schema registry of its own; if its clie
 
 // planSchemas fills in the schemas of a run's plan.
 func (m *Mirror) planSchemas(ctx context.Context, p *Plan) error {
-	has, err := m.source.HasRegistry(ctx)
+	has, err := m.source.IsMillrace(ctx)
 	if err != nil || m.config.NoSchemas {
 		return err
 	}
@@ -37,17 +36,16 @@ func (m *Mirror) planSchemas(ctx context.Context, p *Plan) error {
 // schemaFollower keeps the target's registry up to date. An ops.Shared serializes its calls.
 type schemaFollower struct {
 	m           *Mirror
+	asked       bool // whether the source has a registry
 	hasRegistry bool
-	asked       time.Time // whether the source has one, which an upgrade can bring
-	revision    uint64    // the source's, as of the last copy
+	revision    uint64 // the source's, as of the last copy
 }
 
 func (f *schemaFollower) follow(ctx context.Context) (err error) {
 	m := f.m
-	if !f.hasRegistry && !m.config.NoSchemas && time.Since(f.asked) > m.round {
-		if f.hasRegistry, err = m.source.HasRegistry(ctx); err == nil {
-			f.asked = time.Now()
-		}
+	if !f.asked && !m.config.NoSchemas {
+		f.hasRegistry, err = m.source.IsMillrace(ctx)
+		f.asked = err == nil
 	}
 	if !f.hasRegistry {
 		return err
@@ -70,7 +68,7 @@ func (f *schemaFollower) follow(ctx context.Context) (err error) {
 // reserveIDs keeps the target from assigning the ids that a source without schemas will assign first.
 // A mirror that may not do so goes on, and finds a clash if there ever is one.
 func (m *Mirror) reserveIDs(ctx context.Context) {
-	if has, _ := m.source.HasRegistry(ctx); has && !m.config.NoSchemas {
+	if has, _ := m.source.IsMillrace(ctx); has && !m.config.NoSchemas {
 		_, _ = schemaclient.Call[any](ctx, m.target.Registry(), http.MethodPost, schemas.DumpPath, schemas.Entry{LastID: schemas.IDGap})
 	}
 }
@@ -78,7 +76,7 @@ func (m *Mirror) reserveIDs(ctx context.Context) {
 // promoteSchemas makes the subjects of some copies writable, and with a source's last copy all of its
 // subjects. It comes before the topics' promotion, since a repeated command would not know those.
 func (m *Mirror) promoteSchemas(ctx context.Context, topics []*Topic) error {
-	if has, err := m.target.HasRegistry(ctx); m.config.NoSchemas || !has {
+	if has, err := m.target.IsMillrace(ctx); m.config.NoSchemas || !has {
 		return err
 	}
 	target, err := m.target.Describe(ctx, func(name string) bool { return !strings.HasPrefix(name, "__") || m.selection.Selects(name) }, protocol.ImportSourceKey)

@@ -432,7 +432,7 @@ func (s *scenario) restore(c call) error {
 	return r.Run(c.ctx, new(transfer.Work))
 }
 
-// createOldCopy creates the empty copy of a source's topic, with the key that release 0.3.0 gives it.
+// createOldCopy creates the empty copy of a source's topic, with the key that a mirror without a journal gives it.
 func (s *scenario) createOldCopy(c call) error {
 	topic := c.args[0]
 	source, err := s.source.cluster().List(c.ctx, func(name string) bool { return name == topic })

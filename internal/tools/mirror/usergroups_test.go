@@ -59,17 +59,4 @@ func TestMarksOfCompleteGroupsAreCopied(t *testing.T) {
 	if again := got(m.planAccess(ctx, &survey{})); !again.isEmpty() {
 		t.Errorf("a second pass would change %+v", again)
 	}
-
-	atLevel9 := admin.StoredGroups{MemberOf: transfer.Memberships{}}
-	toOlder := Access{MemberOf: transfer.Memberships{}}
-	toOlder.compareMarks(copied, atLevel9)
-	if !toOlder.isEmpty() || len(toOlder.Notes) != 1 {
-		t.Errorf("a target at level 9 gets %+v, want only a note", toOlder)
-	}
-
-	fromOlder := Access{MemberOf: transfer.Memberships{}}
-	fromOlder.compareMarks(atLevel9, copied)
-	if !maps.Equal(fromOlder.GroupsComplete, map[string]bool{"job": false}) {
-		t.Errorf("a source at level 9 leads to %+v, want the mark cleared", fromOlder)
-	}
 }

@@ -70,7 +70,7 @@ func (m *Mirror) planUsers(ctx context.Context, s *survey, principal string) (Us
 
 // sourceUsers returns the source's users, and whether those are all who may log in there by password.
 func (m *Mirror) sourceUsers(ctx context.Context) (_ []tags.StoredUser, complete bool, _ error) {
-	stores, err := m.source.StoresUsers(ctx)
+	stores, err := m.source.IsMillrace(ctx)
 	if err != nil || !stores {
 		return nil, false, err
 	}

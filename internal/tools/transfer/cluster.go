@@ -80,30 +80,49 @@ func (c *Cluster) HasAPI(ctx context.Context, key kmsg.Key) (bool, error) {
 	return slices.ContainsFunc(response.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == key.Int16() }), nil
 }
 
-// level returns the cluster level. Kafka has none, nor do the first releases of Millrace.
-func (c *Cluster) level(ctx context.Context) (_ metadata.Level, has bool, _ error) {
+// level asks for the cluster level. See levelIn.
+func (c *Cluster) level(ctx context.Context) (metadata.Level, error) {
 	response, err := c.Versions(ctx)
 	if err != nil {
-		return 0, false, err
+		return 0, err
 	}
+	return levelIn(response)
+}
 
+// levelIn returns the cluster level, or 0 for Kafka. It fails below [metadata.MinLevel], since such a
+// cluster may silently ignore parts of a request.
+func levelIn(response *kmsg.ApiVersionsResponse) (metadata.Level, error) {
 	for _, f := range response.FinalizedFeatures {
-		if f.Name == protocol.LevelFeature {
-			return metadata.Level(f.MaxVersionLevel), true, nil
+		if f.Name != protocol.LevelFeature {
+			continue
 		}
+
+		level := metadata.Level(f.MaxVersionLevel)
+		if level < metadata.MinLevel {
+			return 0, Problemf("the cluster is at level %d, and this program needs level %d", level, metadata.MinLevel).
+				Advise("upgrade its brokers, or use the millrace that they run")
+		}
+		return level, nil
 	}
-	return 0, false, nil
+	return 0, nil
+}
+
+// IsMillrace reports whether the cluster is a Millrace, and so keeps schemas, users and revoked certificates.
+// Kafka may know those who log in from elsewhere, and hands out no credentials.
+func (c *Cluster) IsMillrace(ctx context.Context) (bool, error) {
+	level, err := c.level(ctx)
+	return level > 0, err
 }
 
 // WaitsForGroups reports whether the cluster's default retention waits for its groups.
 func (c *Cluster) WaitsForGroups(ctx context.Context) (bool, error) {
-	level, _, err := c.level(ctx)
+	level, err := c.level(ctx)
 	return level >= metadata.SafeDefaultsLevel, err
 }
 
 // KeepsKeyless reports whether the cluster's compaction keeps the records that have no key.
 func (c *Cluster) KeepsKeyless(ctx context.Context) (bool, error) {
-	level, _, err := c.level(ctx)
+	level, err := c.level(ctx)
 	return level >= metadata.SafeDefaultsLevel, err
 }
 
@@ -113,15 +132,9 @@ const NameATarget = "name a Millrace cluster with -b or -P"
 // CheckTakesImports rejects a target that would take an import for an ordinary write. The remedy is
 // for one that is not Millrace.
 func (c *Cluster) CheckTakesImports(ctx context.Context, remedy string) error {
-	level, has, err := c.level(ctx)
-	switch {
-	case err != nil:
+	isMillrace, err := c.IsMillrace(ctx)
+	if err != nil || isMillrace {
 		return err
-	case !has:
-		return Problemf("the target is not Millrace, or a release that cannot take copies").Advise(remedy)
-	case level < metadata.ImportLevel:
-		return Problemf("the target is at cluster level %d, and a copy needs level %d", level, metadata.ImportLevel).
-			Advise("upgrade the target and finalize that; see: millrace cluster upgrade status")
 	}
-	return nil
+	return Problemf("the target is not Millrace").Advise(remedy)
 }

@@ -6,15 +6,13 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/millrace/millrace/replication/metadata"
 )
 
 // RevokedSerials returns the serial numbers of the certificates that the cluster has revoked. Kafka
 // keeps no such list, and is not asked for it.
 func (c *Cluster) RevokedSerials(ctx context.Context) (serials []string, _ error) {
-	level, _, err := c.level(ctx)
-	if err != nil || level < metadata.SecurityLevel {
+	isMillrace, err := c.IsMillrace(ctx)
+	if err != nil || !isMillrace {
 		return nil, err
 	}
 

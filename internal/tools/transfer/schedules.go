@@ -46,7 +46,7 @@ func (c *Cluster) withHiddenSchedules(ctx context.Context, s Selection, listed L
 		return nil, nil
 	}
 
-	_, isMillrace, err := c.level(ctx)
+	isMillrace, err := c.IsMillrace(ctx)
 	if err != nil || !isMillrace {
 		return nil, err
 	}

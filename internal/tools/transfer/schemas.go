@@ -13,19 +13,11 @@ import (
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemacopy"
-	"github.com/millrace/millrace/replication/metadata"
 )
 
 // Registry returns a client of the cluster's schemas, whose requests each have the timeout.
 func (c *Cluster) Registry() schemaclient.Client {
 	return schemaclient.OverKafka(c.Kgo()).Waiting(client.Retryable).Within(c.Timeout)
-}
-
-// HasRegistry reports whether the cluster keeps schemas. It asks for the cluster's level, so that Kafka
-// gets no request to alter anything.
-func (c *Cluster) HasRegistry(ctx context.Context) (bool, error) {
-	level, has, err := c.level(ctx)
-	return has && level >= metadata.SchemasLevel, err
 }
 
 // WithoutSchemas ends a remedy. Records keep the ids of their schemas, so the flag alone is no way out.

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/internal/protocol/principals"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -16,8 +15,8 @@ type Memberships = map[string][]string
 
 // ReadGroups returns the groups of users that the cluster stores, or the zero value if it cannot have any.
 func (c *Cluster) ReadGroups(ctx context.Context) (all admin.StoredGroups, _ error) {
-	level, _, err := c.level(ctx)
-	if err != nil || level < metadata.UserGroupsLevel {
+	isMillrace, err := c.IsMillrace(ctx)
+	if err != nil || !isMillrace {
 		return all, err
 	}
 
@@ -35,7 +34,7 @@ func CheckCopy(acl admin.ACL, source, target Memberships) error {
 	case !principals.IsGroup(acl.Principal):
 		return acl.Validate()
 	case target == nil:
-		return errors.New("the target has no groups of users; upgrade it, and run: millrace cluster upgrade finalize")
+		return errors.New("the target has no groups of users")
 	case source == nil:
 		return errors.New("the source does not tell who is in the group; give the target the members and this ACL yourself")
 	}

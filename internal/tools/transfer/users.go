@@ -10,15 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/replication/metadata"
 )
-
-// StoresUsers reports whether the cluster is a Millrace that can have users. Kafka may know those who
-// log in from elsewhere, and hands out no credentials.
-func (c *Cluster) StoresUsers(ctx context.Context) (bool, error) {
-	level, _, err := c.level(ctx)
-	return level >= metadata.SecurityLevel, err
-}
 
 // Users returns the stored users without their credentials.
 func (c *Cluster) Users(ctx context.Context) ([]tags.StoredUser, error) {

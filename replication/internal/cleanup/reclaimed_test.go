@@ -123,7 +123,7 @@ func TestQuestionsAboutTrims(t *testing.T) {
 }
 
 // TestTrimAsksAgainWhoDoesNotAnswer: a request without a response says nothing about the files
-// of a follower that stays in sync. A broker of an earlier build will never serve it.
+// of a follower that stays in sync. A broker that rejects the request will never serve it.
 func TestTrimAsksAgainWhoDoesNotAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTrimmable(t)

@@ -320,11 +320,6 @@ func (r *Retention) saveClock() error {
 		return nil
 	}
 
-	// An earlier release would trust the stored time, since it does not know of the stored pause.
-	if pause > 0 && c.Policies.meta.View().Level() < metadata.MarginLevel {
-		return nil
-	}
-
 	timeMoved := now.Sub(c.Node.Clock()).Abs() > clock.JumpTolerance
 	pauseMoved := (pause - c.Node.ClockPause()).Abs() >= pauseResolution
 	pauseEnded := pause == 0 && c.Node.ClockPause() > 0

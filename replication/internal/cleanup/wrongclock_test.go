@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/testing/hosttest"
@@ -77,32 +76,5 @@ func TestBrokerWithoutAVoteFollowsTheVoter(t *testing.T) {
 
 		voter.Start()
 		testutil.Eventually(t, "the follower to have the voter's time", func() bool { return onTime(follower) })
-	})
-}
-
-// TestClocksAreNotComparedBelowTheLevel, since an earlier release does not tell its time.
-func TestClocksAreNotComparedBelowTheLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := hosttest.NewOnVolumes(t, 1<<20, crashfs.New(1), crashfs.New(2), crashfs.New(3))
-		earlier := func(config *host.Config) { config.Version = metadata.JoinVersion("earlier", metadata.IdentityLevel-1) }
-		testutil.Must(t, c.Nodes[0].TryStart(earlier))
-		c.Nodes[1].Start()
-		testutil.Must(t, c.Nodes[2].TryStart(monthAhead))
-		c.AwaitReady()
-
-		fast := c.Nodes[2].Host
-		<-fast.Health.FirstComparison()
-		if reached, _ := fast.Clock.Reached(); time.Until(reached) < 24*time.Hour {
-			t.Fatalf("below the level, the broker has reached %v and not its own time", reached)
-		}
-
-		c.Nodes[0].Stop()
-		c.Nodes[0].Start()
-		c.AwaitReady()
-		testutil.Eventually(t, "the upgrade to be finalized", func() bool {
-			_, _, err := fast.Meta.Change(c.BoundedContext(), &metadata.SetLevel{Level: metadata.IdentityLevel})
-			return err == nil
-		})
-		testutil.Eventually(t, "the majority to contradict the clock", func() bool { return fast.Clock.Skew() > 0 })
 	})
 }

@@ -122,7 +122,7 @@ func (h *Host) replicaConfig() replica.Config {
 		Register:      h.Router.Register,
 		Up:            h.Mux.Up,
 		Rank:          h.Ranking.Of,
-		ElectionRank:  h.Ranking.InElections(h.Ranking.Of),
+		ElectionRank:  h.Ranking.Of,
 		OnRestart:     h.Leaders.TellPeers,
 		OnReclaimable: func(p *replica.Replica) { h.Retention.Reclaim(p) },
 		OnWrite:       h.Order.Written,

@@ -80,7 +80,7 @@ func (h *Host) openNetwork(ctx context.Context) (err error) {
 	h.Ranking = &ranking.Ranking{View: h.knownView, Health: h.Health, LowOnSpace: h.Space.Low}
 	h.Detector = failover.New(failover.Config{
 		Peers: h.Mux, Order: h.Order, Impaired: h.Health, Candidates: h.candidates, Logger: h.logger,
-		Rank: h.Ranking.InElections(h.Ranking.Of), MetadataRank: h.Ranking.InElections(h.Ranking.ForMetadata),
+		Rank: h.Ranking.Of, MetadataRank: h.Ranking.ForMetadata,
 		VoteLatency: h.Votes.Pace, SyncTime: h.Health.SyncTime,
 		Leaderless: func() []failover.Candidate { return h.withMeta(h.Replicas.Leaderless()) },
 	})

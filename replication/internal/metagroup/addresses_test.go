@@ -31,8 +31,7 @@ func (n *testCluster) dialer(from string) func(context.Context, string) (net.Con
 
 func serviceName(id metadata.NodeID) string { return fmt.Sprintf("m%d.svc:1", id) }
 
-// namedNodes returns three nodes whose --join list has names. They advertise their addresses, as
-// version 0.1.0 does.
+// namedNodes returns three nodes whose --join list has names. They advertise their addresses.
 func (n *testCluster) namedNodes() (nodes []*testNode) {
 	for id := metadata.NodeID(1); id <= 3; id++ {
 		nodes = append(nodes, n.add(id, serviceName(1), serviceName(2), serviceName(3)))

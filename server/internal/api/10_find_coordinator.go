@@ -70,10 +70,6 @@ func (h *metadataHandlers) coordinatorTopic(ctx context.Context, c *client, kind
 	case kind == transactionCoordinator && len(key) > transactions.MaxIDBytes:
 		return nil, apierror.New(kerr.InvalidRequest, fmt.Sprintf("the transactional id has %d bytes, and may have %d", len(key), transactions.MaxIDBytes))
 	case kind == transactionCoordinator:
-		if failure := h.meta.requireTransactions(ctx); failure != nil {
-			h.logger.Info("rejected a transactional producer", "transactional_id", key, "client", c.RemoteAddr, "reason", failure.Message)
-			return nil, failure
-		}
 		internal = topics.Transactions
 	case kind != groupCoordinator:
 		return nil, apierror.New(kerr.InvalidRequest, "there are coordinators for groups and transactions only; a share group has a group coordinator")

@@ -35,9 +35,6 @@ func (h *versionsHandler) apiVersions(_ context.Context, r *request) (kmsg.Respo
 	resp := kmsg.NewPtrApiVersionsResponse()
 	view := h.meta.View()
 	for _, row := range h.table {
-		if row.level > view.Level() {
-			continue
-		}
 		k := kmsg.NewApiVersionsResponseApiKey()
 		k.ApiKey, k.MinVersion, k.MaxVersion = row.key, row.min, row.max
 		resp.ApiKeys = append(resp.ApiKeys, k)

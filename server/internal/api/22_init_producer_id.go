@@ -33,9 +33,6 @@ func (h *transactionHandlers) initProducerID(ctx context.Context, r *request) (k
 		r.client.disconnectIfCutOff(resp.ErrorCode == 0, h.router)
 		return resp, nil
 	}
-	if failure := h.meta.requireTransactions(ctx); failure != nil {
-		return &kmsg.InitProducerIDResponse{ErrorCode: failure.Code, ProducerID: -1, ProducerEpoch: -1}, nil
-	}
 	return h.coordinator.InitProducerID(ctx, body), nil
 }
 

@@ -3,7 +3,6 @@ package api
 import (
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -23,10 +22,5 @@ func TestInitProducerID(t *testing.T) {
 			t.Fatalf("%+v, seen before: %v", got, seen[got.ProducerID])
 		}
 		seen[got.ProducerID] = true
-	}
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID = kmsg.StringPtr("x")
-	if got := c.Request(t, req).(*kmsg.InitProducerIDResponse); got.ErrorCode != kerr.TransactionalIDAuthorizationFailed.Code || got.ProducerID != -1 {
-		t.Fatalf("transactional: %+v", got)
 	}
 }

@@ -59,7 +59,7 @@ func (h *clusterHandlers) handOverDefaults(ctx context.Context, id metadata.Node
 	}
 
 	for _, command := range configs.HandOver(view, id) {
-		// A leader of 0.6.0 takes a broker's defaults only from that broker.
+		// Below this level, the leader may take a broker's defaults only from that broker.
 		if view.Level() < metadata.SafeDefaultsLevel {
 			return apierror.New(kerr.InvalidRequest, fmt.Sprintf("only a setting of broker %d keeps records that the others would delete; "+
 				"millrace cluster health names it: start the others with a value for it, or finalize the upgrade", id))

@@ -96,7 +96,7 @@ func (h *configHandlers) planReset(view *metadata.View, id metadata.NodeID, edit
 	}
 
 	for _, reset := range configs.ResetRemembered(view, edits) {
-		// A leader of 0.6.0 takes a broker's defaults only from that broker.
+		// Below this level, the leader may take a broker's defaults only from that broker.
 		err := view.Require(metadata.SafeDefaultsLevel, fmt.Sprintf("resetting a value that broker %d remembers", reset.Node))
 		if err != nil && reset.Node != h.meta.Node() {
 			return nil, apierror.FromLevel(err, kerr.InvalidConfig)

@@ -239,7 +239,7 @@ func (h *configHandlers) planTopicConfigs(view *metadata.View, a alteration) ([]
 
 	edited, err := h.configs.At(view).EditTopic(t, a.edits, a.whole)
 	if err == nil {
-		err = h.configs.At(view).CheckTiering(view, t, edited)
+		err = h.configs.At(view).CheckTiering(t, edited)
 	}
 	if err != nil {
 		return nil, apierror.New(kerr.InvalidConfig, err.Error())

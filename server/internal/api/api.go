@@ -198,7 +198,6 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	rpc.Serve(txnrpc.Handlers{Verify: d.transactions.verify, WriteMarkers: h.markers.Write})
 	deps.Cluster.Handle(replication.MethodKeyForms, txnrpc.Bounded(stored.serve))
 	d.table = newTable(h)
-	d.table.requireLevels(meta)
 	h.versions.table = d.table
 	return d, h
 }

@@ -26,7 +26,7 @@ func TestFirstRequestsWaitForTheBroker(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := unregisteredNode(t)
 			time.AfterFunc(time.Second, func() {
-				n.Cluster.MustChange(&metadata.RegisterBroker{Node: 1, Incarnation: 1, Session: 1, Start: 1, RPCAddress: "host:1", KafkaAddress: "host:2"})
+				n.Cluster.MustChange(&metadata.RegisterBroker{Node: 1, Incarnation: 1, Session: 1, Start: 1, RPCAddress: "host:1", KafkaAddress: "host:2", Version: metadata.CurrentVersion("")})
 			})
 			if resp := n.Call(t, row.req); !row.served(resp) {
 				t.Errorf("%T: %+v", row.req, resp)

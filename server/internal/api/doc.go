@@ -27,7 +27,7 @@
 // Add a row to table.go, a file named after the key with the handler, the request's schema to
 // package wire, and a script to testdata/apis. The tests play each script in every version, and
 // fail unless it shows what each field does or says why the field does nothing. The row names
-// the cluster level that brings the API, and its rule in package access, which the tests hold
-// against every version without further work. For the level, see "Adding a level" in
+// its rule in package access, which the tests hold against every version without further work. If
+// the API stores something new, its handler requires a level: see "Adding a level" in
 // docs/internals/metadata.md. Then run make docs.
 package api

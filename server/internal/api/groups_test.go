@@ -146,7 +146,7 @@ func (n *testNode) leadAgain(p *apitest.Partition, term segment.Term) {
 	for _, l := range []replication.Leadership{{Term: term - 1}, {Leader: true, Ready: true, Term: term}} {
 		p.Role.Store(&l)
 		n.Cluster.MustChange(&metadata.RegisterBroker{Node: 1, Incarnation: 1, Session: uint64(l.Term), Start: uint64(l.Term),
-			RPCAddress: "host1:33145", KafkaAddress: "host1:9092"}) // wakes who watches
+			RPCAddress: "host1:33145", KafkaAddress: "host1:9092", Version: metadata.CurrentVersion("")}) // wakes who watches
 	}
 }
 

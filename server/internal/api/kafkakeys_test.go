@@ -123,8 +123,7 @@ func TestValuesReadBackAsInKafka(t *testing.T) {
 	}
 }
 
-// A broker of version 0.1.0 would take the other spellings for the defaults, and delete records.
-func TestRetentionIsStoredAsOlderBrokersReadIt(t *testing.T) {
+func TestRetentionIsStoredInOneSpelling(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	const policy = "compact\x00,"
 	n.Call(t, apitest.CreateRequest("created", 1, 1, "cleanup.policy", policy))
@@ -190,7 +189,7 @@ func TestPromisesAreRejectedAndSecretsNotEchoed(t *testing.T) {
 			t.Errorf("something was stored, or logged:\n%s", n.Log())
 		}
 	})
-	if err := new(configs.Broker).CheckTiering(nil, nil, map[string]string{"remote.storage.enable": "true"}); err == nil || !strings.Contains(err.Error(), "needs an archive") {
+	if err := new(configs.Broker).CheckTiering(nil, map[string]string{"remote.storage.enable": "true"}); err == nil || !strings.Contains(err.Error(), "needs an archive") {
 		t.Errorf("remote.storage.enable=true: %v", err)
 	}
 }

@@ -15,9 +15,8 @@ import (
 
 // listenerNode is broker 1 of 2, with those listeners. Clients arrive at the one named via. Broker
 // 2 has published the listeners theirs, each NAME or NAME:PROTOCOL, and leads the topic t.
-func listenerNode(t *testing.T, level metadata.Level, own, via, theirs string) *testNode {
+func listenerNode(t *testing.T, own, via, theirs string) *testNode {
 	n := newNode(t, apitest.Options{Brokers: 2, Advertised: "own:1", Listeners: strings.Fields(own)}, nil)
-	n.Cluster.MustChange(&metadata.SetLevel{Level: level})
 	published := &metadata.SetListeners{Node: 2}
 	for entry := range strings.FieldsSeq(theirs) {
 		name, protocol, _ := strings.Cut(entry+":PLAINTEXT", ":")
@@ -36,28 +35,24 @@ func listenerNode(t *testing.T, level metadata.Level, own, via, theirs string) *
 
 // Every response that names another broker gives its address for the client's listener, or none.
 func TestRoutingByListener(t *testing.T) {
-	const level = metadata.SecurityLevel
 	for _, row := range []struct {
-		level                  metadata.Level
 		own, via, theirs, want string
 	}{
-		{level, "IN OUT", "IN", "IN OUT", "IN"},
-		{level, "IN OUT", "OUT", "IN OUT", "OUT"},
-		{level, "IN OUT", "IN", "OUT IN", "IN"},
-		{level, "IN OUT", "OUT", "IN", ""},
-		{level, "IN OUT", "IN", "OUT", ""},
-		{level, "IN OUT", "IN", "A B", ""},
+		{"IN OUT", "IN", "IN OUT", "IN"},
+		{"IN OUT", "OUT", "IN OUT", "OUT"},
+		{"IN OUT", "IN", "OUT IN", "IN"},
+		{"IN OUT", "OUT", "IN", ""},
+		{"IN OUT", "IN", "OUT", ""},
+		{"IN OUT", "IN", "A B", ""},
 		// A rolling restart that adds a listener, and may rename the old one.
-		{level, "PLAINTEXT NEW", "PLAINTEXT", "", "host2"},
-		{level, "PLAINTEXT NEW", "NEW", "", ""},
-		{level, "IN OUT", "IN", "", "host2"},
-		{level, "PLAINTEXT", "PLAINTEXT", "IN OUT", "IN"},
-		{level, "PLAINTEXT", "PLAINTEXT", "SASL_SSL:SASL_SSL", ""},
-		{level - 1, "IN OUT", "IN", "", "host2"},
-		{level - 1, "IN OUT", "OUT", "", ""},
+		{"PLAINTEXT NEW", "PLAINTEXT", "", "host2"},
+		{"PLAINTEXT NEW", "NEW", "", ""},
+		{"IN OUT", "IN", "", "host2"},
+		{"PLAINTEXT", "PLAINTEXT", "IN OUT", "IN"},
+		{"PLAINTEXT", "PLAINTEXT", "SASL_SSL:SASL_SSL", ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := listenerNode(t, row.level, row.own, row.via, row.theirs)
+			n := listenerNode(t, row.own, row.via, row.theirs)
 			c, got := n.Dial(), map[string]string{}
 			note := func(api string, node int32, host string) {
 				if node == 2 {
@@ -95,7 +90,7 @@ func TestRoutingByListener(t *testing.T) {
 
 func TestLeaderWithoutTheListener(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := listenerNode(t, metadata.SecurityLevel, "IN OUT", "OUT", "IN")
+		n := listenerNode(t, "IN OUT", "OUT", "IN")
 		c := n.Dial()
 		for version, want := range map[int16]*kerr.Error{5: kerr.LeaderNotAvailable, 6: kerr.ListenerNotFound} {
 			resp := c.Request(t, &kmsg.MetadataRequest{Version: version, Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}}).(*kmsg.MetadataResponse)

@@ -53,7 +53,6 @@ func newLoginNode(t *testing.T, files int64, settings map[string]string) *loginN
 // listenWithLogin makes Dial reach a new listener with SASL.
 func (n *testNode) listenWithLogin(t *testing.T, files int64) *loginNode {
 	l := &loginNode{n, t, login.New(login.Deps{Metadata: n.Cluster, Logger: n.Logger, Draining: n.Draining})}
-	n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.SecurityLevel})
 	l.change(l.creation("alice"), l.creation("bob"))
 	config := n.listener
 	config.Name, config.Protocol = "IN", "SASL_PLAINTEXT"

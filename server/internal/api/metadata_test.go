@@ -1,20 +1,16 @@
 package api
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"net/http/httptest"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
@@ -135,24 +131,9 @@ func TestFindCoordinator(t *testing.T) {
 	if !ok || len(topic.Partitions) != 3 || !topic.Internal || topic.Configs["cleanup.policy"] != "compact" {
 		t.Fatalf("%+v", topic)
 	}
-	req.CoordinatorType = transactionCoordinator
-	if got := n.Call(t, req).(*kmsg.FindCoordinatorResponse).Coordinators[0]; got.ErrorCode != kerr.TransactionalIDAuthorizationFailed.Code || !strings.HasSuffix(apitest.Text(got.ErrorMessage), "millrace cluster upgrade finalize") {
-		t.Fatalf("transactions: %+v", got)
-	}
 	req.CoordinatorType = 2 // share groups
 	if got := n.Call(t, req).(*kmsg.FindCoordinatorResponse).Coordinators[0]; got.ErrorCode != kerr.InvalidRequest.Code {
 		t.Fatalf("share groups: %+v", got)
-	}
-}
-
-// Below its level a transactional producer fails at once instead of asking again and again.
-func TestTransactionalProducersAreRejectedAtOnce(t *testing.T) {
-	n := newTestNode(t, 1, nil)
-	c := apitest.NewClient(t, []string{n.Addr}, kgo.TransactionalID("t"))
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-	defer cancel()
-	if _, _, err := c.ProducerID(ctx); !errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
-		t.Fatalf("%v", err)
 	}
 }
 
@@ -205,7 +186,7 @@ func racked(t *testing.T, racks ...string) *testNode {
 	for i, rack := range racks {
 		id := i + 1
 		n.Cluster.MustChange(&metadata.RegisterBroker{Node: metadata.NodeID(id), Incarnation: metadata.Incarnation(id), Session: uint64(id), Start: 2,
-			RPCAddress: fmt.Sprintf("host%d:33145", id), KafkaAddress: fmt.Sprintf("host%d:9092", id), Rack: rack})
+			RPCAddress: fmt.Sprintf("host%d:33145", id), KafkaAddress: fmt.Sprintf("host%d:9092", id), Rack: rack, Version: metadata.CurrentVersion("")})
 	}
 	return n
 }

@@ -22,7 +22,7 @@ func checkPromotion(view *metadata.View, t *metadata.Topic, edits []configs.Edit
 		return nil
 	}
 	if view.Level() < metadata.SafeDefaultsLevel {
-		// The tools of the earlier release send no mark, and must work until the upgrade is final.
+		// Below this level, tools may send no mark, and must work until the upgrade is final.
 		return nil
 	}
 	if slices.ContainsFunc(edits, func(e configs.Edit) bool { return tags.Has(&e.UnknownTags, tags.Promote) }) {

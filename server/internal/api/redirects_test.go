@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
@@ -71,10 +70,6 @@ func TestClientThatIgnoresNotCoordinatorIsDisconnected(t *testing.T) {
 		t.Run(kmsg.NameForKey(request.Key()), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := runningNode(t, 3, nil)
-				n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.TransactionsLevel})
-				for node := range metadata.NodeID(3) {
-					n.Cluster.MustChange(&metadata.ConfirmLevel{Node: node + 1, Incarnation: metadata.Incarnation(node + 1), Level: metadata.TransactionsLevel})
-				}
 				n.Topic(t, "own", 1, nil, 1)
 				n.findTransactionCoordinator(t, id)
 				n.Call(t, &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"})

@@ -16,7 +16,7 @@ func checkResumption(view *metadata.View, t *metadata.Topic, edited map[string]s
 		return nil
 	}
 	if view.Level() < metadata.SafeDefaultsLevel {
-		// The earlier release's command deletes the key, and must work until the upgrade is final.
+		// Below this level, the command may delete the key, and must work until the upgrade is final.
 		return nil
 	}
 

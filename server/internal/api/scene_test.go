@@ -200,7 +200,7 @@ func (s *scene) act(line string) error {
 		s.fake.Mu.Lock()
 		defer s.fake.Mu.Unlock()
 		s.fake.Up[4], s.fake.Up[5] = true, true
-	case "transaction-coordinator": // at its level, for every id
+	case "transaction-coordinator": // for every id
 		s.node.coordinateTransactions(s.t)
 	case "sasl": // a new connection, to the listener of a loginNode
 		s.conn.Close()
@@ -216,14 +216,8 @@ func (s *scene) act(line string) error {
 		s.fake.Unconfirmed = metadata.NodeID(node)
 		s.fake.Mu.Unlock()
 		if verb == "confirmed" {
-			s.fake.MustChange(&metadata.ConfirmLevel{Node: metadata.NodeID(node), Incarnation: metadata.Incarnation(node), Level: 2})
+			s.fake.MustChange(&metadata.ConfirmLevel{Node: metadata.NodeID(node), Incarnation: metadata.Incarnation(node), Level: metadata.NewestLevel})
 		}
-	case "consumer-groups", "security", "share-groups": // their level
-		s.fake.Mu.Lock()
-		s.fake.Up[4], s.fake.Up[5] = true, true
-		s.fake.Mu.Unlock()
-		s.fake.MustChange(&metadata.SetLevel{Level: map[string]metadata.Level{"consumer-groups": metadata.ConsumerGroupsLevel,
-			"security": metadata.SecurityLevel, "share-groups": metadata.ShareGroupsLevel}[verb]})
 	case "took": // the last response
 		if s.took.String() != argument {
 			return fmt.Errorf("it took %v", s.took)

@@ -71,7 +71,7 @@ func (r *statusReporter) addTags(asked, response *kmsg.Tags, c *client) {
 		case tag == tags.Status:
 			text, _ := json.Marshal(filter.Status(r.status(c))) // strings and numbers cannot fail
 			response.Set(tag, text)
-		case tag == tags.Events && r.router.View().Level() >= metadata.HealthLevel:
+		case tag == tags.Events:
 			text, _ := json.Marshal(eventsOf(filter.Events())) // likewise
 			response.Set(tag, text)
 		}

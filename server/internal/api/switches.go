@@ -33,9 +33,6 @@ func (h *configHandlers) planBroker(view *metadata.View, c *client, a alteration
 	case len(marks)+len(others) > 1: // of which only one might be applied
 		return nil, apierror.New(kerr.InvalidRequest, edits[0].Name+" cannot be altered together with other keys")
 	}
-	if err := view.Require(metadata.SecurityLevel, edits[0].Name); err != nil {
-		return nil, apierror.FromLevel(err, kerr.InvalidConfig)
-	}
 	if err := view.Try(marks[0]); err != nil {
 		return nil, apierror.FromChange(err)
 	}

@@ -29,8 +29,6 @@ func (n *testNode) wantDescribed(t *testing.T, resource, key, want string) {
 func TestSecurityMarks(t *testing.T) {
 	const authorizer, rpc, revoked = "millrace.authorizer", "millrace.rpc.tls", "millrace.revoked.serials"
 	n := newTestNode(t, 1, map[string]string{"super.users": "User:ANONYMOUS"})
-	n.wantAltered(t, "", "INVALID_CONFIG: millrace.authorizer needs cluster level 4", authorizer+"=log")
-	n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.SecurityLevel})
 	n.wantAltered(t, "1", "belongs to the whole cluster", authorizer+"=log")
 	n.wantAltered(t, "", "want one of off, log, enforce", authorizer+"=on")
 	n.wantAltered(t, "", "is no list", authorizer+"+=log")
@@ -66,7 +64,6 @@ func TestSecurityMarks(t *testing.T) {
 
 func TestEnforcingNeedsASuperuser(t *testing.T) {
 	n := newTestNode(t, 1, nil)
-	n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.SecurityLevel})
 	n.wantAltered(t, "", "would lock everybody out", "millrace.authorizer=enforce")
 	n.wantAltered(t, "", "OK", "millrace.authorizer=log")
 }
@@ -76,7 +73,6 @@ func TestStricterSettingWins(t *testing.T) {
 		"millrace.authorizer": "enforce", "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 	} {
 		n := newTestNode(t, 1, map[string]string{key: value, "super.users": "User:ANONYMOUS"})
-		n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.SecurityLevel})
 		n.wantAltered(t, "", "OK", "millrace.authorizer=log")
 		n.wantDescribed(t, "", "millrace.authorizer", "log@cluster")
 		n.wantDescribed(t, "1", "millrace.authorizer", "enforce@static")

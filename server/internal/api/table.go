@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/share"
 	"github.com/millrace/millrace/server/internal/network"
@@ -22,8 +21,6 @@ type row struct {
 	min, max int16
 	// served is the lowest version that is served, if that is above min.
 	served int16
-	// level is the lowest cluster level at which the API is advertised and served; 0 means every level.
-	level metadata.Level
 
 	// access is what a principal needs for the request. Every row must have it. A handler that is not
 	// wrapped by encoded must ask the connection's access.Caller itself.
@@ -136,9 +133,9 @@ func newTable(h handlers) table {
 func consumerGroupRows(h handlers) table {
 	return table{
 		{key: 68, name: "ConsumerGroupHeartbeat", min: 0, max: 1, handle: encoded(h.groups.forward),
-			access: access.ConsumerGroupHeartbeat, level: metadata.ConsumerGroupsLevel},
+			access: access.ConsumerGroupHeartbeat},
 		{key: 69, name: "ConsumerGroupDescribe", min: 0, max: 1, handle: encoded(h.groups.consumerGroupDescribe),
-			access: access.ConsumerGroupDescribe, idempotent: true, level: metadata.ConsumerGroupsLevel},
+			access: access.ConsumerGroupDescribe, idempotent: true},
 	}
 }
 
@@ -147,22 +144,21 @@ type shareHandlers struct{ *share.Handler }
 
 // shareRows returns the rows of the APIs of share groups.
 func shareRows(h handlers) table {
-	const level = metadata.ShareGroupsLevel
 	return table{
 		{key: 76, name: "ShareGroupHeartbeat", min: 1, max: 1, handle: encoded(h.share.shareGroupHeartbeat),
-			access: access.ShareGroupHeartbeat, level: level},
+			access: access.ShareGroupHeartbeat},
 		{key: 77, name: "ShareGroupDescribe", min: 1, max: 1, handle: encoded(h.share.shareGroupDescribe),
-			access: access.ShareGroupDescribe, idempotent: true, level: level},
+			access: access.ShareGroupDescribe, idempotent: true},
 		{key: 78, name: "ShareFetch", min: 1, max: 2, handle: h.share.shareFetch,
-			access: access.ShareFetch, mode: network.LongPoll, level: level},
+			access: access.ShareFetch, mode: network.LongPoll},
 		{key: 79, name: "ShareAcknowledge", min: 1, max: 2, handle: encoded(h.share.shareAcknowledge),
-			access: access.ShareAcknowledge, level: level},
+			access: access.ShareAcknowledge},
 		{key: 90, name: "DescribeShareGroupOffsets", min: 0, max: 1, handle: encoded(h.share.describeShareGroupOffsets),
-			access: access.DescribeShareGroupOffsets, idempotent: true, level: level},
+			access: access.DescribeShareGroupOffsets, idempotent: true},
 		{key: 91, name: "AlterShareGroupOffsets", min: 0, max: 0, handle: encoded(h.share.alterShareGroupOffsets),
-			access: access.AlterShareGroupOffsets, level: level},
+			access: access.AlterShareGroupOffsets},
 		{key: 92, name: "DeleteShareGroupOffsets", min: 0, max: 0, handle: encoded(h.share.deleteShareGroupOffsets),
-			access: access.DeleteShareGroupOffsets, level: level},
+			access: access.DeleteShareGroupOffsets},
 	}
 }
 
@@ -170,28 +166,27 @@ func shareRows(h handlers) table {
 func aclRows(h handlers) table {
 	return table{
 		{key: 29, name: "DescribeAcls", min: 0, max: 3, handle: encoded(h.acls.describeACLs),
-			access: access.DescribeACLs, idempotent: true, level: metadata.SecurityLevel},
+			access: access.DescribeACLs, idempotent: true},
 		{key: 30, name: "CreateAcls", min: 0, max: 3, handle: encoded(h.acls.createACLs),
-			access: access.CreateACLs, level: metadata.SecurityLevel},
+			access: access.CreateACLs},
 		{key: 31, name: "DeleteAcls", min: 0, max: 3, handle: encoded(h.acls.deleteACLs),
-			access: access.DeleteACLs, level: metadata.SecurityLevel},
+			access: access.DeleteACLs},
 	}
 }
 
 // userRows returns the rows of the APIs of users, and of those that only give a fixed error.
 func userRows(h handlers) table {
-	const level = metadata.SecurityLevel
 	return table{
 		{key: 34, name: "AlterReplicaLogDirs", min: 0, max: 2, handle: encoded(h.logDirs.alterReplicaLogDirs),
-			access: access.AlterReplicaLogDirs, level: level},
-		{key: 38, name: "CreateDelegationToken", min: 0, max: 3, handle: encoded(createDelegationToken), access: access.Anyone, level: level},
-		{key: 39, name: "RenewDelegationToken", min: 0, max: 2, handle: encoded(renewDelegationToken), access: access.Anyone, level: level},
-		{key: 40, name: "ExpireDelegationToken", min: 0, max: 2, handle: encoded(expireDelegationToken), access: access.Anyone, level: level},
-		{key: 41, name: "DescribeDelegationToken", min: 0, max: 3, handle: encoded(describeDelegationToken), access: access.Anyone, level: level},
+			access: access.AlterReplicaLogDirs},
+		{key: 38, name: "CreateDelegationToken", min: 0, max: 3, handle: encoded(createDelegationToken), access: access.Anyone},
+		{key: 39, name: "RenewDelegationToken", min: 0, max: 2, handle: encoded(renewDelegationToken), access: access.Anyone},
+		{key: 40, name: "ExpireDelegationToken", min: 0, max: 2, handle: encoded(expireDelegationToken), access: access.Anyone},
+		{key: 41, name: "DescribeDelegationToken", min: 0, max: 3, handle: encoded(describeDelegationToken), access: access.Anyone},
 		{key: 50, name: "DescribeUserScramCredentials", min: 0, max: 0, handle: encoded(h.users.describeUsers),
-			access: access.DescribeUserSCRAMCredentials, idempotent: true, level: level},
+			access: access.DescribeUserSCRAMCredentials, idempotent: true},
 		{key: 51, name: "AlterUserScramCredentials", min: 0, max: 0, handle: encoded(h.users.alterUsers),
-			access: access.AlterUserSCRAMCredentials, level: level},
+			access: access.AlterUserSCRAMCredentials},
 	}
 }
 
@@ -199,21 +194,21 @@ func userRows(h handlers) table {
 func transactionRows(h handlers) table {
 	return table{
 		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 5, handle: encoded(h.transactions.addPartitionsToTxn),
-			access: access.AddPartitionsToTxn, level: metadata.TransactionsLevel},
+			access: access.AddPartitionsToTxn},
 		{key: 25, name: "AddOffsetsToTxn", min: 0, max: 4, handle: encoded(h.transactions.addOffsetsToTxn),
-			access: access.AddOffsetsToTxn, level: metadata.TransactionsLevel},
+			access: access.AddOffsetsToTxn},
 		{key: 26, name: "EndTxn", min: 0, max: 5, handle: encoded(h.transactions.endTxn),
-			access: access.EndTxn, level: metadata.TransactionsLevel},
-		{key: 27, name: "WriteTxnMarkers", min: 0, max: 2, level: metadata.TransactionsLevel, handle: encoded(h.markers.writeTxnMarkers),
+			access: access.EndTxn},
+		{key: 27, name: "WriteTxnMarkers", min: 0, max: 2, handle: encoded(h.markers.writeTxnMarkers),
 			access: access.WriteTxnMarkers},
 		{key: 28, name: "TxnOffsetCommit", min: 0, max: 5, handle: encoded(h.groups.forward),
-			access: access.TxnOffsetCommit, large: true, level: metadata.TransactionsLevel},
-		{key: 61, name: "DescribeProducers", min: 0, max: 0, level: metadata.TransactionsLevel, handle: encoded(h.logs.describeProducers),
+			access: access.TxnOffsetCommit, large: true},
+		{key: 61, name: "DescribeProducers", min: 0, max: 0, handle: encoded(h.logs.describeProducers),
 			access: access.DescribeProducers},
 		{key: 65, name: "DescribeTransactions", min: 0, max: 0, handle: encoded(h.transactions.describeTransactions),
-			access: access.DescribeTransactions, idempotent: true, level: metadata.TransactionsLevel},
+			access: access.DescribeTransactions, idempotent: true},
 		{key: 66, name: "ListTransactions", min: 0, max: 2, handle: encoded(h.transactions.listTransactions),
-			access: access.ListTransactions, idempotent: true, level: metadata.TransactionsLevel},
+			access: access.ListTransactions, idempotent: true},
 	}
 }
 
@@ -221,9 +216,9 @@ func transactionRows(h handlers) table {
 func quotaRows(h handlers) table {
 	return table{
 		{key: 48, name: "DescribeClientQuotas", min: 0, max: 1, handle: encoded(h.quotas.describeClientQuotas),
-			access: access.DescribeClientQuotas, idempotent: true, level: metadata.SecurityLevel},
+			access: access.DescribeClientQuotas, idempotent: true},
 		{key: 49, name: "AlterClientQuotas", min: 0, max: 1, handle: encoded(h.quotas.alterClientQuotas),
-			access: access.AlterClientQuotas, level: metadata.SecurityLevel},
+			access: access.AlterClientQuotas},
 	}
 }
 

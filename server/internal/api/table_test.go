@@ -84,9 +84,6 @@ func TestEveryRowDeclaresItsPolicy(t *testing.T) {
 		if row.access == nil {
 			t.Fatalf("%s has no access rule", row.name)
 		}
-		if row.level > metadata.NewestLevel {
-			t.Errorf("%s needs level %d, which no cluster can reach", row.name, row.level)
-		}
 		// The connection may drop the first response without releasing it, and call the handler again.
 		if row.idempotent && row.mode != network.Ordered {
 			t.Errorf("%s cannot be idempotent in mode %d", row.name, row.mode)

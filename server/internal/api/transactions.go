@@ -4,12 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/routing"
 	"github.com/millrace/millrace/server/internal/topics"
@@ -100,20 +96,6 @@ func (h *transactionHandlers) hasCoordinator(group string) bool {
 
 	leader, known := h.router.Leader(topic.ID, coordinator.PartitionFor(group, int32(len(topic.Partitions))))
 	return known && leader.Node != replication.NoLeader && h.router.Serving(leader.Node)
-}
-
-// requireTransactions rejects a transactional id below the level that brings transactions. The code
-// is the only one after which all clients give up at once. While the level waits for confirmations
-// the code is retriable.
-func (m *metadataClient) requireTransactions(ctx context.Context) *apierror.Error {
-	if m.View().Level() >= metadata.TransactionsLevel {
-		return nil
-	}
-	f := apierror.FromLevel(m.recentView(ctx).Require(metadata.TransactionsLevel, "a transactional id"), kerr.TransactionalIDAuthorizationFailed)
-	if f != nil && f.Code != kerr.TransactionalIDAuthorizationFailed.Code {
-		return apierror.New(kerr.CoordinatorNotAvailable, f.Message)
-	}
-	return f
 }
 
 // connection describes the client's connection to the transaction coordinator.

@@ -16,14 +16,8 @@ import (
 	"github.com/millrace/millrace/server/internal/topics"
 )
 
-// coordinateTransactions raises the level, and makes this broker the coordinator of every id.
+// coordinateTransactions makes this broker the coordinator of every id.
 func (n *testNode) coordinateTransactions(t testing.TB) {
-	n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.TransactionsLevel})
-	for b := range n.Cluster.View().Brokers() {
-		if !n.Cluster.View().Confirmed(b) {
-			n.Cluster.MustChange(&metadata.ConfirmLevel{Node: b.Node, Incarnation: b.Incarnation, Level: metadata.TransactionsLevel})
-		}
-	}
 	_, failure := n.h.topics.creator.Create(t.Context(), &topics.Spec{Name: protocol.TransactionsTopic, Internal: topics.Transactions, Assignment: [][]metadata.NodeID{{1}}})
 	if failure != nil {
 		t.Fatal(failure)
@@ -56,24 +50,9 @@ func wantCode(t *testing.T, code int16, want *kerr.Error) {
 	}
 }
 
-func TestTransactionsWaitForTheirLevel(t *testing.T) {
+func TestFirstTransactionalIDCreatesTheTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := runningNode(t, 2, nil)
-		check := func(want *kerr.Error, advice string) {
-			t.Helper()
-			found := n.findTransactionCoordinator(t, "x")
-			wantCode(t, found.ErrorCode, want)
-			wantCode(t, n.initTransactional(t, "x", 1000).ErrorCode, want)
-			if !strings.HasSuffix(*found.ErrorMessage, advice) || n.Cluster.View().TopicCount() != 0 {
-				t.Fatalf("%q, and %d topics", *found.ErrorMessage, n.Cluster.View().TopicCount())
-			}
-		}
-		check(kerr.TransactionalIDAuthorizationFailed, "millrace cluster upgrade finalize")
-		n.Cluster.Unconfirmed = 2
-		n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.TransactionsLevel})
-		check(kerr.CoordinatorNotAvailable, "millrace cluster upgrade status")
-
-		n.Cluster.MustChange(&metadata.ConfirmLevel{Node: 2, Incarnation: 2, Level: metadata.TransactionsLevel})
 		wantCode(t, n.findTransactionCoordinator(t, strings.Repeat("x", 1<<15)).ErrorCode, kerr.InvalidRequest)
 		wantCode(t, n.findTransactionCoordinator(t, "x").ErrorCode, nil)
 		topic, own := topics.Transactions.Find(n.Cluster.View())
@@ -88,7 +67,6 @@ func TestTransactionStateOfAClientIsReplaced(t *testing.T) {
 		n := runningNode(t, 1, map[string]string{"transaction.state.log.num.partitions": "3"})
 		n.Cluster.MustChange(&metadata.CreateTopic{Name: protocol.TransactionsTopic, ID: segment.NewTopicID(), Internal: true,
 			Partitions: []metadata.Partition{{Replicas: []metadata.Replica{{Node: 1, Incarnation: 1, NodeIncarnation: 1}}}}})
-		n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.TransactionsLevel})
 		synctest.Wait()
 		wantCode(t, n.initTransactional(t, "x", 1000).ErrorCode, kerr.CoordinatorNotAvailable) // nothing is written to it
 
@@ -112,7 +90,6 @@ func TestTransactionStateOfAClientIsReplaced(t *testing.T) {
 func TestTransactionStateThatCannotBeCreatedIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := runningNode(t, 1, map[string]string{"transaction.state.log.replication.factor": "3"})
-		n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.TransactionsLevel})
 		wantCode(t, n.findTransactionCoordinator(t, "x").ErrorCode, kerr.CoordinatorNotAvailable)
 		if log := n.Log(); !strings.Contains(log, "no transaction can be served") || !strings.Contains(log, "only 1 broker(s)") {
 			t.Errorf("the log is %s", log)

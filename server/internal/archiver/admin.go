@@ -101,8 +101,7 @@ func (a *Admin) Protects(view *metadata.View, t *metadata.Topic) bool {
 		return true
 	}
 
-	archives := a.archiver.expected() && view.Level() >= metadata.ArchiveLevel
-	return archives && a.archiver.Configs.At(view).Archived(t)
+	return a.archiver.expected() && a.archiver.Configs.At(view).Archived(t)
 }
 
 // DeleteTopics ends the writes to some topics, waits for a point with all their records, and deletes

@@ -82,9 +82,6 @@ func (c *controller) startOver() {
 func (c *controller) adoptStore(ctx context.Context, view *metadata.View, dryRun bool) (plan string, _ *metadata.PublishPoint, _ error) {
 	seen := view.Archive().Index
 	plan = fmt.Sprintf("begin anew in %s, which has no readable point of this cluster; tiered records that have left the disks are lost", c.store)
-	if err := view.Require(metadata.ArchiveLevel, "--archive"); err != nil {
-		return plan, nil, err
-	}
 
 	timed := timedStore{Store: c.store, limit: readTimeout}
 	last, _ := archive.PointOf(timed, c.Host.ClusterID(), 0, nil) // there is nothing to decode

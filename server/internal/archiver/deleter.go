@@ -75,30 +75,13 @@ func (d *deleter) deleteAll(ctx context.Context, topics []*metadata.Topic, accep
 		targets = append(targets, &target{topic: t, before: starts})
 	}
 
-	if node, found := d.peers.findEarlierRelease(view); found {
-		d.deleteUnfenced(ctx, targets, node)
-	} else {
-		d.deleteFenced(ctx, waiting, targets, accepted)
-	}
+	d.deleteFenced(ctx, waiting, targets, accepted)
 
 	var results []Deletion
 	for _, t := range targets {
 		results = append(results, Deletion{Err: t.err, LastPoint: t.progress.lastPoint()})
 	}
 	return results
-}
-
-// deleteUnfenced deletes topics at once, as the earlier release on some broker would.
-func (d *deleter) deleteUnfenced(ctx context.Context, targets []*target, earlier metadata.NodeID) {
-	forEach(targets, func(t *target) error {
-		t.progress = ignoredBy(earlier)
-		if err := d.deleteTopic(ctx, t.topic); err != nil {
-			return err
-		}
-
-		d.noteDeleted(t)
-		return nil
-	})
 }
 
 // deleteFenced takes topics through all steps. It begins anew with those whose fence another broker has
@@ -280,7 +263,6 @@ func (d *deleter) finish(ctx context.Context, t *target, accepted tags.Loss) err
 		return err
 	}
 
-	t.progress = t.progress.afterDeletion(t.before, d.view())
 	d.noteDeleted(t)
 	return nil
 }

@@ -1,7 +1,6 @@
 package archiver
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -46,28 +45,8 @@ func findUnfencedMajority(t *metadata.Topic, fenced nodeSet) (partition int, fou
 	return 0, false
 }
 
-// ignoredBy returns the progress of a topic whose fence a broker of an earlier release ignores.
-func ignoredBy(node metadata.NodeID) progress {
-	cause := fmt.Sprintf("broker %d was started with an earlier release, which takes writes until the topic is gone", node)
-	return progress{Stage: unfenced, Cause: cause}
-}
-
-// afterDeletion returns what the archive has of a topic, given the brokers' starts from before its fence,
-// and a view with its deletion. A broker that does not respond counts too, since it may only be cut off.
-func (p progress) afterDeletion(before metadata.Starts, after *metadata.View) progress {
-	node, certain, found := after.FindIgnoringFences(before)
-
-	switch {
-	case !found || !p.hasRecords():
-		return p
-	case certain:
-		return ignoredBy(node)
-	}
-	return progress{Stage: unfenced, Cause: fmt.Sprintf("broker %d was started several times meanwhile, perhaps with an earlier release", node)}
-}
-
-// sealHolds reports whether a topic is sealed, and has taken no writes since. After a rollback to 0.3.0
-// it may have been in use for any time, so its interrupted deletion must not be finished.
+// sealHolds reports whether a topic is sealed, and has taken no writes since. If the metadata names a broker that
+// ignores fences, the topic may have been in use for any time, so its interrupted deletion must not be finished.
 func sealHolds(view *metadata.View, t *metadata.Topic) bool {
 	if !t.Sealed() {
 		return false

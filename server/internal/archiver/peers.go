@@ -26,7 +26,7 @@ type peerState struct {
 	Deleting []segment.TopicID
 }
 
-// peers asks all brokers, this one included, about themselves. Release 0.3.0 does not respond.
+// peers asks all brokers, this one included, about themselves.
 type peers struct {
 	*broker
 	state relay.Service[uint64, peerState]
@@ -89,16 +89,6 @@ func (p *peers) isDeleting(id segment.TopicID) bool {
 // isUp reports whether a broker is connected, and has not gone silent.
 func (p *peers) isUp(node metadata.NodeID) bool {
 	return node == p.Host.Node() || p.Host.Reachable(node) && !p.Host.Missed(node)
-}
-
-// findEarlierRelease returns a running broker that ignores fences, if there is one.
-func (p *peers) findEarlierRelease(view *metadata.View) (_ metadata.NodeID, found bool) {
-	for b := range view.Brokers() {
-		if !b.ObeysFences() && p.isUp(b.Node) {
-			return b.Node, true
-		}
-	}
-	return 0, false
 }
 
 // askApplied returns the brokers that confirm that they have applied a metadata index.

@@ -30,8 +30,8 @@ const (
 	failing
 	// unavailable means that a partition has no leader, or a broker does not confirm the fence.
 	unavailable
-	// unfenced means that a broker of an earlier release goes on taking writes.
-	unfenced
+	// The numbers travel between brokers, and this one is not used.
+	_
 	// recordsArchived means that a point has all acknowledged records, with older offsets of the groups.
 	recordsArchived
 	// allArchived means that it also has offsets from after the fence.
@@ -68,7 +68,7 @@ func (p progress) worthWaiting(unchanged time.Duration) bool {
 // allowsDeletion reports whether a topic is deleted when the wait has ended.
 func (p progress) allowsDeletion(accepted tags.Loss) bool {
 	switch p.Stage {
-	case recordsArchived, allArchived, unfenced:
+	case recordsArchived, allArchived:
 		return true
 	}
 	return accepted == tags.LossAlways

@@ -26,7 +26,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/tools/backup"
 	"github.com/millrace/millrace/internal/tools/transfer"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server"
 )
 
@@ -38,8 +37,6 @@ type rig struct {
 	store  *storetest.Memory
 	client *client.Client
 	other  string // see about
-	// version is what the next broker starts with, unless it is empty.
-	version string
 }
 
 func newRig(t *testing.T, nodes int, settings ...string) *rig {
@@ -61,14 +58,10 @@ func pairs(settings ...string) map[string]string {
 // archiveOnlyOn is a setting of the rig itself: the one broker that gets --archive.
 const archiveOnlyOn = "archive-only-on"
 
-// foundedBy is another one: the release that has founded the cluster, which stays at its level 8.
-const foundedBy = "founded-by"
-
 func startRig(t testing.TB, dir string, s *storetest.Memory, nodes int, settings ...string) *rig {
 	r := &rig{TB: t, dir: dir, store: s}
 	_, durable := t.(*testing.B)
 	r.Cluster = got(inprocess.Listen(inprocess.Config{Dir: dir, Nodes: nodes, HTTP: true, Durable: durable, OnConfig: func(c *server.Config) {
-		c.Version = cmp.Or(r.version, c.Version)
 		if r.store != nil {
 			c.Archive = "memory"
 		}
@@ -80,16 +73,9 @@ func startRig(t testing.TB, dir string, s *storetest.Memory, nodes int, settings
 			c.Archive = ""
 		}
 		delete(c.Settings, archiveOnlyOn)
-		delete(c.Settings, foundedBy)
 	}}))
 	t.Cleanup(func() { r.KillAll() })
 
-	if release := pairs(settings...)[foundedBy]; release != "" {
-		r.version = metadata.JoinVersion(release, metadata.ArchiveLevel)
-		r.must(r.StartAll(r.ctx()))
-		r.must(r.StopAll())
-		r.version = ""
-	}
 	r.start()
 	return r
 }

@@ -109,10 +109,6 @@ func (r *round) nothingToArchive() bool {
 // loadBase finishes a point that an earlier round has proposed, and prepares the one after it.
 func (r *round) loadBase(ctx context.Context) (err error) {
 	c := r.controller
-	if err := r.view.Require(metadata.ArchiveLevel, "--archive"); err != nil {
-		return err
-	}
-
 	r.base, err = c.publish(ctx)
 	if err != nil {
 		return err

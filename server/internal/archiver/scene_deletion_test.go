@@ -22,7 +22,6 @@ import (
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/tools/backup"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/http/monitoring"
 )
@@ -39,7 +38,6 @@ func init() {
 		"reject":               (*scene).reject,
 		"auto-create":          (*scene).autoCreate,
 		"start-adding-archive": (*scene).startAddingArchive,
-		"start-broker-as":      (*scene).startBrokerAs,
 		"url-via":              (*scene).urlVia,
 		"healthz":              (*scene).healthz,
 		"status-via":           (*scene).statusVia,
@@ -314,20 +312,6 @@ func (s *scene) urlVia(args []string) (string, error) {
 		return "", fmt.Errorf("the URL is %q", status.URL)
 	}
 	return "right", nil
-}
-
-// startBrokerAs takes "RELEASE ID". The broker registers as that release does, and is ready on return.
-func (s *scene) startBrokerAs(args []string) (string, error) {
-	r := s.cluster
-	if release := args[0]; release != "current" {
-		r.version = metadata.JoinVersion(release, metadata.ArchiveLevel)
-		defer func() { r.version = "" }()
-	}
-
-	if _, err := s.startBroker(args[1:]); err != nil {
-		return "", err
-	}
-	return "", r.Nodes()[number(args[1])-1].WaitReady(r.ctx())
 }
 
 func (s *scene) healthz([]string) (string, error) {

@@ -72,7 +72,7 @@ func (a *Archiver) Trim(ctx context.Context, p *replication.Partition, start seg
 // raiseRecordedStart raises a partition's start in the metadata, if the cluster has an archive.
 func (a *Archiver) raiseRecordedStart(ctx context.Context, id replication.GroupID, start segment.Offset) error {
 	view := a.view()
-	if !a.expected() || view.Level() < metadata.ArchiveLevel {
+	if !a.expected() {
 		return nil
 	}
 	if start <= view.ArchiveStart(id.Topic, id.Partition).Start {

@@ -61,7 +61,7 @@ func (l *Lag) countIn(whole replication.Backlog) {
 
 	// What an open transaction withholds lies at the end of the log.
 	unread := l.end - l.Next
-	l.Withheld = min(max(whole.Withheld, 0), unread)
+	l.Withheld = min(whole.Withheld, unread)
 	l.Records = unread - l.Withheld
 }
 

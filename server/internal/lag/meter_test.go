@@ -42,7 +42,6 @@ func TestMeter(t *testing.T) {
 			"passed by retention":     {oneLeader{&replication.Backlog{From: 7, Records: 1}, at(now - 1000)}, 2, 6, 1},
 			"only markers":            {oneLeader{six, &replication.Backlog{}}, 0, 0, 0},
 			"at an open transaction":  {oneLeader{&replication.Backlog{From: 4, Records: 6, Withheld: 6}, nil}, 0, 0, 0},
-			"leader of 0.4.0":         {oneLeader{&replication.Backlog{From: 4, Records: 6, Withheld: -1}, at(now - 1000)}, 12, 0, 1},
 			"timestamp in the future": {oneLeader{six, at(now + 1000)}, 12, 0, 0.001},
 			"no timestamp":            {oneLeader{six, at(-1)}, 12, 0, -1},
 			"hung disk":               {oneLeader{six, nil}, 12, 0, -1},

@@ -45,9 +45,6 @@ func New(router *routing.Router, peers Peers, rackAware bool) *Selector {
 	return s
 }
 
-// inForce reports whether all brokers serve as followers, and know the RPC.
-func (s *Selector) inForce() bool { return s.router.View().Level() >= metadata.ImportLevel }
-
 func (s *Selector) inRack(node metadata.NodeID, rack string) bool {
 	b, found := s.router.View().Broker(node)
 	return found && b.Rack == rack
@@ -55,7 +52,7 @@ func (s *Selector) inRack(node metadata.NodeID, rack string) bool {
 
 // Choose returns the follower to which the leader p sends a reader whose offset is in range.
 func (s *Selector) Choose(r Reader, p routing.Partition) (metadata.NodeID, bool) {
-	if !s.rackAware || !s.inForce() || s.inRack(s.router.Node(), r.Rack) {
+	if !s.rackAware || s.inRack(s.router.Node(), r.Rack) {
 		return 0, false
 	}
 	leader, _ := s.router.Leader(r.Topic, r.Partition)
@@ -80,7 +77,7 @@ func (s *Selector) Choose(r Reader, p routing.Partition) (metadata.NodeID, bool)
 // come by mistake.
 func (s *Selector) Sent(r Reader) bool {
 	leader, _ := s.router.Leader(r.Topic, r.Partition)
-	return s.inForce() && (s.rackAware || r.Epoch == int32(leader.Term))
+	return s.rackAware || r.Epoch == int32(leader.Term)
 }
 
 // Leader returns where a follower sends a reader back to, or NoLeader if the reader must refresh

@@ -23,8 +23,8 @@ func (s sent) Call(_ context.Context, _ metadata.NodeID, _ replication.Class, _ 
 }
 
 // start runs broker 1 in rack a; 2 and 3 are in b. The first of nodes leads the reader's partition.
-func start(t *testing.T, level metadata.Level, rack string, nodes ...metadata.NodeID) (*Selector, Reader, *apitest.Partition) {
-	n := apitest.NewNode(t, apitest.Options{Cluster: apitest.NewRackedCluster(t, level, "a", "b", "b")})
+func start(t *testing.T, rack string, nodes ...metadata.NodeID) (*Selector, Reader, *apitest.Partition) {
+	n := apitest.NewNode(t, apitest.Options{Cluster: apitest.NewRackedCluster(t, "a", "b", "b")})
 	s, topic := New(n.Router, make(sent, 10), true), n.Topic(t, "t", 1, nil, nodes...)
 	go s.Run(t.Context())
 	return s, Reader{PartitionID: routing.PartitionID{Topic: topic.ID}, Epoch: 5, Rack: rack, Session: &network.Session{}}, n.Cluster.Replica("t", 0)
@@ -32,16 +32,9 @@ func start(t *testing.T, level metadata.Level, rack string, nodes ...metadata.No
 
 func encoded(r Reader, serves byte) []byte { return append(r.Topic[:], 0, 0, 0, 0, serves) }
 
-func TestNothingChangesBelowTheLevel(t *testing.T) {
-	s, r, p := start(t, metadata.ImportLevel-1, "b", 1, 2, 3)
-	if _, found := s.Choose(r, p); found || s.Sent(r) || p.Expedited.Load() != 0 {
-		t.Error("followers of an earlier release would get readers")
-	}
-}
-
 func TestFollowerReportsOnceAnInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, r, p := start(t, metadata.ImportLevel, "a", 2, 1, 3)
+		s, r, p := start(t, "a", 2, 1, 3)
 		expect := func(serves byte) {
 			t.Helper()
 			s.Follow(r)
@@ -61,7 +54,7 @@ func TestFollowerReportsOnceAnInterval(t *testing.T) {
 
 func TestLeaderActsOnReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, r, p := start(t, metadata.ImportLevel, "b", 1, 2, 3)
+		s, r, p := start(t, "b", 1, 2, 3)
 		if s.receive(3, encoded(r, 1)[1:]) || s.receive(3, make([]byte, 21*(maxReports+1))) {
 			t.Error("a malformed request was accepted")
 		}

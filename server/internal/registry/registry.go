@@ -4,7 +4,6 @@ package registry
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -187,8 +186,7 @@ func (c *call) commit(cmd *metadata.AlterSchemas, changes ...string) (id int32, 
 	c.changes = append([]string{}, changes...)
 
 	// A command that is sure to fail stays out of the log, where it could take a megabyte.
-	view := c.deps.Meta.View()
-	err = cmp.Or(view.Require(metadata.SchemasLevel, "the schema registry"), view.Try(cmd))
+	err = c.deps.Meta.View().Try(cmd)
 	if err != nil || c.dryRun {
 		return 0, asRejection(err)
 	}

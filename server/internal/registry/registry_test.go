@@ -57,7 +57,7 @@ type rig struct {
 
 func newRig(t *testing.T) rig {
 	g := &group{State: metadata.NewState()}
-	_, badLevel := g.Change(t.Context(), &metadata.SetLevel{Level: metadata.SchemasLevel})
+	_, badLevel := g.Change(t.Context(), &metadata.SetLevel{Level: metadata.MinLevel})
 	settings, err := configs.NewBroker(map[string]string{configs.SchemasMaxBytesKey: "100000"})
 	if err = cmp.Or(badLevel, err); err != nil {
 		t.Fatal(err)

@@ -89,7 +89,7 @@ func TestChangedMeaningGetsAWarningUnderNone(t *testing.T) {
 	}
 }
 
-// Earlier releases have registered such versions. A copy brings them, and their producers still find them.
+// A registry may hold such versions. A copy brings them, and their producers still find them.
 func TestChangedMeaningIsCopied(t *testing.T) {
 	for _, row := range changesOfMeaning {
 		r := newRig(t)

@@ -127,7 +127,7 @@ func (r *Relay) Request(ctx context.Context, node metadata.NodeID, who acl.Subje
 	}
 	frame := framed[4:] // without its length
 
-	// Brokers up to 0.5.0 read no digests, and a stream outlasts the ACLs by which its groups were named.
+	// A stream outlasts the ACLs by which its groups were named.
 	who.Groups = r.groups.Resolve(r.peers.View(), who.Groups)
 
 	from := caller{Principal: []byte(who.Principal), ByPassword: who.ByPassword, Groups: who.Groups, Client: who.Client, Listener: who.Listener, Limit: limit}
@@ -167,7 +167,7 @@ func (r *Relay) call(ctx context.Context, node metadata.NodeID, from caller, fra
 	case remote != nil && remote.Code == replication.CodeTooLarge:
 		return nil, ErrTooLarge
 	case remote != nil && remote.Code == replication.CodeUnknownMethod:
-		return nil, fmt.Errorf("%w: it is starting, or its version has no HTTP API", ErrNotSent)
+		return nil, fmt.Errorf("%w: it is starting", ErrNotSent)
 	}
 	return reply, err
 }

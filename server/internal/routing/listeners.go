@@ -34,16 +34,12 @@ func (r *Router) listenerNamed(name string) int {
 // counterpart returns the listener of another broker that serves the clients of this broker's
 // listener i: the one of the same name.
 //
-// Two cases keep clients going while listeners are added or renamed in a rolling restart. Below the
-// level at which brokers publish their listeners, the one address of each is that of its main
-// listener. And if one of two brokers has a single listener, their main listeners correspond,
-// provided that they have the same protocol, and neither broker uses the other's name otherwise.
+// One exception keeps clients going while listeners are added or renamed in a rolling restart. If one
+// of two brokers has a single listener, their main listeners correspond, provided that they have the
+// same protocol, and neither broker uses the other's name otherwise.
 func (r *Router) counterpart(view *metadata.View, b *metadata.Broker, i int) (metadata.Listener, bool) {
 	own, theirs := r.listeners[i], view.Listeners(b.Node)
 	if len(theirs) == 0 {
-		if view.Level() < metadata.SecurityLevel {
-			return metadata.Listener{Name: own.Name, Protocol: own.Protocol, Address: b.KafkaAddress}, i == 0
-		}
 		theirs = []metadata.Listener{{Name: Plaintext, Protocol: Plaintext, Address: b.KafkaAddress}}
 	}
 	for _, l := range theirs {

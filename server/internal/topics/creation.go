@@ -146,7 +146,7 @@ func hasDefaultReplicas(view *metadata.View, spec *Spec) bool {
 
 // CheckNewConfigs rejects a configuration that a new topic cannot have.
 func (c *Creator) CheckNewConfigs(view *metadata.View, values map[string]string) *apierror.Error {
-	if err := cmp.Or(c.deps.Configs.At(view).CheckNewTopic(values), c.deps.Configs.At(view).CheckTiering(view, nil, values)); err != nil {
+	if err := cmp.Or(c.deps.Configs.At(view).CheckNewTopic(values), c.deps.Configs.At(view).CheckTiering(nil, values)); err != nil {
 		return apierror.New(kerr.InvalidConfig, err.Error())
 	}
 	return apierror.FromLevel(configs.CheckTopicLevel(view, nil, values), kerr.InvalidConfig)

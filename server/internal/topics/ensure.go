@@ -25,9 +25,6 @@ func (c *Creator) Ensure(ctx context.Context, i *Internal) (*metadata.Topic, *ap
 			return nil, f
 		}
 	}
-	if f := apierror.FromLevel(c.deps.Meta.View().Require(i.level, i.user), kerr.InvalidRequest); f != nil {
-		return nil, f
-	}
 	if t != nil {
 		if f := c.deleteForeign(ctx, t); f != nil {
 			return nil, f

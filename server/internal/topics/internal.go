@@ -13,8 +13,6 @@ import (
 // produce to it or delete it, and it is exempt from the cluster's limits.
 type Internal struct {
 	name string
-	// level is the cluster level below which no broker creates the topic.
-	level metadata.Level
 	// enabled, unless nil, reports whether the topic's feature is on. While it is off, clients may
 	// use the name.
 	enabled func(*configs.Broker) bool
@@ -25,7 +23,7 @@ type Internal struct {
 	ifTaken conflict
 
 	// These complete messages.
-	user       string // "... needs cluster level 4"
+	user       string // "... needs the topic"
 	createdFor string // "the broker creates it for ..."
 	holds      string // "it holds ..."
 	serves     string // "no ... can be served", for [Creator.EnsureOrWarn]
@@ -43,8 +41,8 @@ const (
 	atStart
 )
 
-// conflict says what the broker does with a topic of that name that a client has created, under an
-// earlier release or while the feature was off.
+// conflict says what the broker does with a topic of that name that a client has created while the
+// name was free.
 type conflict int
 
 const (
@@ -73,10 +71,10 @@ var (
 		user: "a group", serves: "consumer group", holds: "the positions of all groups",
 		createdFor: "the first consumer group, with offsets.topic.num.partitions and offsets.topic.replication.factor",
 	})
-	// Under version 0.1.0 any client could create this topic, with any number of partitions and any
-	// configuration, but nobody could write to it.
+	// A client's topic of this name may have any number of partitions and any configuration, but
+	// no records.
 	Transactions = row(Internal{
-		name: protocol.TransactionsTopic, level: metadata.TransactionsLevel, created: whenNeeded, ifTaken: replace, configs: coordinatorTopicConfigs,
+		name: protocol.TransactionsTopic, created: whenNeeded, ifTaken: replace, configs: coordinatorTopicConfigs,
 		size: func(b *configs.Broker) (int32, int16) {
 			factor := max(int16(b.Number("transaction.state.log.replication.factor")), 0)
 			return int32(b.Number("transaction.state.log.num.partitions")), cmp.Or(factor, b.OffsetReplicas)
@@ -85,9 +83,8 @@ var (
 		user: "a transactional id", serves: "transaction", holds: "the state of all transactions",
 		createdFor: "the first transactional producer",
 	})
-	// Brokers below its level would compact this topic.
 	Audit = row(Internal{
-		name: protocol.AuditTopic, level: metadata.SecurityLevel, created: atStart, ifTaken: leave, configs: configs.AuditTopicConfigs,
+		name: protocol.AuditTopic, created: atStart, ifTaken: leave, configs: configs.AuditTopicConfigs,
 		enabled: func(b *configs.Broker) bool { on, _ := b.Audit(); return on },
 		size:    func(b *configs.Broker) (int32, int16) { return 1, b.OffsetReplicas },
 

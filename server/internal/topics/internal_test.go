@@ -27,11 +27,6 @@ func TestARowMakesAnInternalTopic(t *testing.T) {
 			if _, f := c.Letters(t.Context(), strings.Replace(name, "_", ".", 1), "g", nil); f == nil || !strings.Contains(f.Message, name) {
 				t.Errorf("a dead-letter topic whose name collides: %v", f)
 			}
-			if i.level > metadata.BaseLevel {
-				_, f := c.Ensure(t.Context(), i)
-				wantFailure(t, f, kerr.InvalidRequest, i.user+" needs cluster level")
-				n.Cluster.MustChange(&metadata.SetLevel{Level: i.level})
-			}
 			topic, f := c.Ensure(t.Context(), i)
 			if f != nil || !topic.Internal {
 				t.Fatalf("%+v, %v", topic, f)

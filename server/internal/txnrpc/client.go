@@ -7,8 +7,7 @@
 //	rpc.Serve(txnrpc.Handlers{Verify: coordinator.Verify, WriteMarkers: writer.Write})
 //	response := rpc.Verify(ctx, request)
 //
-// Results are Kafka's error codes. The client never retries. The caller must make these calls only
-// at [metadata.TransactionsLevel].
+// Results are Kafka's error codes. The client never retries.
 package txnrpc
 
 import (

@@ -60,7 +60,7 @@ func (g Group) tellApart(detail func(n Named, nth int) string) {
 // Notes are what must be known before the group's figures are compared, a sentence each.
 func (g Group) Notes() (notes []string) {
 	first := g.Runs[0]
-	differs := func(n Named) bool { // the results of release 0.1.0 have no command
+	differs := func(n Named) bool { // a stored result may have no command
 		return n.Settings() != first.Settings() || n.Command != first.Command && n.Command != "" && first.Command != ""
 	}
 	if slices.ContainsFunc(g.Runs, differs) {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// released is a result as release 0.1.0 wrote it.
+// released is a result in its first form.
 const released = `{"mode": "e2e", "complete": true, "topic": {"name": "t", "partitions": 6, "replicas": 3}, "clients": 1, "rate": 1000,
 "records": 2000, "bytes": 2048000, "seconds": 2, "records_per_second": 1000, "bytes_per_second": 1024000,
 "latency_ms": {"end_to_end": {"count": 2000, "mean": 2, "p50": 1, "p90": 2, "p99": 10, "p999": 50, "max": 100}}}

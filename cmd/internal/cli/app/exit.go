@@ -215,7 +215,7 @@ func (a *App) HintFor(err error) string {
 		return "see: " + a.Command + " --help"
 	case errors.As(err, &rejected):
 		return a.RejectionHint(rejected)
-	case strings.Contains(err.Error(), " needs cluster level "), strings.Contains(err.Error(), " need cluster level "): // whichever command met it
+	case strings.Contains(err.Error(), " needs cluster level "): // whichever command met it
 		return "see where the upgrade stands: " + SeeUpgrade
 	case errors.As(err, &advised) && advised.Hint != "":
 		return advised.Hint

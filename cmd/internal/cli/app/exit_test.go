@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/replication/metadata"
 )
 
 func TestExitCodes(t *testing.T) {
@@ -50,9 +51,8 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-// TestHintAboutTransactions: the SDK finds out by itself that the cluster level is too low.
-func TestHintAboutTransactions(t *testing.T) {
-	err := fmt.Errorf("%w: the cluster has no transactions, which need cluster level 3", errors.ErrUnsupported)
+func TestHintAboutTheLevel(t *testing.T) {
+	err := metadata.MinLevel.Require(metadata.NewestLevel, "a feature")
 	const want = "see where the upgrade stands: " + SeeUpgrade
 	if got := (&App{}).HintFor(err); got != want {
 		t.Errorf("hint is %q, want %q", got, want)

@@ -33,7 +33,7 @@ func NewCmd(a *app.App) *cobra.Command {
 func ask(ctx context.Context, c *client.Client, query tags.ClientQuery) (clientlist.List, error) {
 	list, err := probe.Clients(ctx, c, query)
 	if errors.Is(err, clientlist.ErrNoList) {
-		return list, app.Advise(err, "upgrade the brokers; a group's members are in: millrace group describe GROUP")
+		return list, app.Advise(err, "a group's members are in: millrace group describe GROUP")
 	}
 	return list, err
 }

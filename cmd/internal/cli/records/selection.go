@@ -47,8 +47,8 @@ func (s *selection) addFlags(c *cobra.Command) {
 	app.CommandLineOnly(c, "grep", "filter")
 }
 
-// addHeadersFlag adds --grep-headers. redrive lacks it: it stores its selection with its progress, and
-// an older release would take that for one without headers.
+// addHeadersFlag adds --grep-headers. redrive lacks it, since the selection that it stores with its
+// progress has no field for that.
 func (s *selection) addHeadersFlag(c *cobra.Command) {
 	c.Flags().BoolVar(&s.GrepHeaders, "grep-headers", false, "with --grep: search the names and values of headers too")
 	app.CommandLineOnly(c, "grep-headers")

@@ -19,7 +19,6 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
-	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/schema/schemacopy"
 )
 
@@ -204,27 +203,15 @@ func (o *importing) run(ctx context.Context, registry schemaclient.Client, selec
 
 	if !o.dryRun {
 		if err := plan.Apply(ctx, registry); err != nil {
-			return app.Advise(err, hintForStopped(plan, err))
+			return app.Advise(err, "mend that and repeat the command, which goes on where it has stopped")
 		}
 	}
 	return o.report(o.resultOf(selected, plan))
 }
 
-func hintForStopped(plan *schemacopy.Plan, err error) string {
-	remedy := "mend that"
-	if !plan.Tried && schemas.Has(err, schemas.InvalidSchema) {
-		// A broker of an earlier release stores only what it parses.
-		remedy = "upgrade the brokers"
-	}
-	return remedy + " and repeat the command, which goes on where it has stopped"
-}
-
 func (o *importing) resultOf(selected schemacopy.Selected, plan *schemacopy.Plan) importResult {
 	leftOut := slices.Concat(selected.LeftOut, plan.LeftOut)
 	notes := slices.Concat(selected.Notes, plan.Notes)
-	if o.dryRun && !plan.Tried {
-		notes = append(notes, schemaclient.ErrNoDryRun.Error())
-	}
 
 	return importResult{
 		Added:      plan.Added,

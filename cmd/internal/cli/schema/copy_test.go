@@ -123,7 +123,7 @@ func TestImportKeepsTheIDsOfUnreadSubjectsFree(t *testing.T) {
 	}
 }
 
-func TestEarlierBrokerMakesNoDryRun(t *testing.T) {
+func TestOtherRegistryMakesNoDryRun(t *testing.T) {
 	_, err := schemaclient.Client(otherRegistry).DryRun().Register(t.Context(), schemas.Version{Subject: "orders"})
 	if !errors.Is(err, schemaclient.ErrNoDryRun) {
 		t.Errorf("error = %v, want ErrNoDryRun", err)

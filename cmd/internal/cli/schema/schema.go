@@ -74,7 +74,7 @@ func isMistakenTopic(ctx context.Context, c *client.Client, subject string) bool
 // noteUnchecked names the parts of a schema that no record is checked against.
 func (s commands) noteUnchecked(v schemas.Version) {
 	if v.Unchecked == nil {
-		s.app.Notef("this broker is too old to say which parts of the schema it does not check")
+		s.app.Notef("this registry does not say which parts of the schema it does not check")
 	}
 	for _, part := range v.Unchecked {
 		s.app.Notef("%s", part)

@@ -2,12 +2,10 @@ package security
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
@@ -127,10 +125,6 @@ func (o *aclOptions) noteClusterRight(ctx context.Context, c *client.Client, den
 		Principal: denied.Principal, Host: o.host, Operation: denied.Operation,
 		ResourceType: kmsg.ACLResourceTypeCluster, Resource: aclrule.ClusterName,
 	}, o.tokenGroups)
-	if errors.Is(err, kerr.InvalidRequest) {
-		// A broker of release 0.3.0 takes no question about Delete on the cluster.
-		return nil
-	}
 	if err != nil || !onCluster.Allowed {
 		return err
 	}

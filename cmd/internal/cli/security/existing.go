@@ -20,7 +20,6 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/security"
 )
@@ -113,11 +112,6 @@ func checkMigration(node int32, r *tags.BrokerStatus) error {
 	case r == nil:
 		return app.Advise(fmt.Errorf("broker %d does not respond, and only it knows its settings", node),
 			"start it, or decommission it if it is gone; see: millrace cluster health")
-	case r.Security == nil || r.RPCListen == "":
-		return app.Advise(fmt.Errorf("broker %d runs a version without TLS", node), "upgrade all brokers first; see: "+app.SeeUpgrade)
-	case r.Level < int(metadata.SecurityLevel):
-		return app.Advise(fmt.Errorf("the cluster is at level %d, and users need level %d", r.Level, metadata.SecurityLevel),
-			"run: millrace cluster upgrade finalize")
 	case !r.CertificatesExpire.IsZero():
 		return app.Advise(fmt.Errorf("broker %d has certificates already, and would not trust a second CA", node), "see the next step: "+seeSecurity)
 	}

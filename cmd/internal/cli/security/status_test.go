@@ -10,7 +10,6 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/replication/metadata"
 )
 
 // TestSecurityStatusNamesEachStep follows the reports of two brokers through a migration.
@@ -20,7 +19,7 @@ func TestSecurityStatusNamesEachStep(t *testing.T) {
 	report := func(status string, nodes ...int32) {
 		for _, node := range nodes {
 			if reports[node] == nil {
-				reports[node] = &tags.BrokerStatus{Level: int(metadata.SecurityLevel) - 1, HTTP: ":9644"}
+				reports[node] = &tags.BrokerStatus{HTTP: ":9644"}
 			}
 			if err := json.Unmarshal([]byte(strings.ReplaceAll(status, "OTHER", fmt.Sprint(3-node))), reports[node]); err != nil {
 				t.Fatal(err)
@@ -41,7 +40,6 @@ func TestSecurityStatusNamesEachStep(t *testing.T) {
 		{`{}`, []int32{2}, false},
 		{`{"brokers":[{"node":1,"rpc":"a:33145"},{"node":2,"rpc":"b:33145"}],
 			"security":{"listeners":[` + plain + `],"rpc":{"mode":"off","links":[{"node":OTHER,"protocol":"plaintext"}]}}}`, []int32{1, 2}, false},
-		{`{"level":4}`, []int32{1, 2}, false},
 		{`{"certificates_expire":"2031-01-02T03:04:05Z","security":{"rpc":{"mode":"optional"}}}`, []int32{1}, false},
 		{`{"security":{"rpc":{"mode":"optional","problem":"its certificate is wrong"}}}`, []int32{2}, true},
 		{`{"security":{"rpc":{"problem":"","links":[{"node":OTHER,"protocol":"tls"}]}}}`, []int32{1, 2}, false},

@@ -51,7 +51,7 @@ func addExpectedSpace(ctx context.Context, c *client.Client, topic string, plan 
 }
 
 // askTrimEffects asks the brokers of the replicas what the planned log starts mean for their
-// segments. It leaves out a broker that does not answer, denies the request, or is too old for it.
+// segments. It leaves out a broker that does not answer, or denies the request.
 func askTrimEffects(ctx context.Context, c *client.Client, topic string, plan []topicTrimResult) map[int32]trimEffects {
 	timeout := probe.Timeout
 	if deadline, ok := ctx.Deadline(); ok {

@@ -77,7 +77,7 @@ func (u *undo) add(name string, settings []client.Config, status *tags.ArchiveSt
 }
 
 // syncArchive tries to bring the archive up to date, and returns its last status or nil. That uploads a
-// backlog while the topics still take writes. With brokers of 0.3.0, it makes their last point.
+// backlog while the topics still take writes.
 func (o *topicDeleteOptions) syncArchive(ctx context.Context) (status *tags.ArchiveStatus) {
 	_ = o.aside(ctx, func(ctx context.Context, c *client.Client) (err error) { // the deletion tells what counts
 		ctx, giveUp := context.WithCancel(ctx)
@@ -141,7 +141,7 @@ func (u undo) lastPoint(name string, result ops.TopicDeletion) (_ tags.LastPoint
 	case result.LastPoint != nil:
 		return *result.LastPoint, true
 	}
-	return tags.LastPoint{Cause: "the broker did not end the writes first; it runs an earlier release, or its archive has not begun"}, slices.Contains(u.in, name)
+	return tags.LastPoint{Cause: "the broker did not end the writes first, since its archive has not begun"}, slices.Contains(u.in, name)
 }
 
 func (u undo) writeComplete(w io.Writer, point tags.LastPoint, topics []string) {

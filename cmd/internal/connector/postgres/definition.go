@@ -21,7 +21,7 @@ type definition struct {
 	// Parts has the table and each partition, by their OIDs.
 	Parts map[uint32]storage `json:"parts"`
 
-	// A definition that 0.4.0 has stored lacks the rest.
+	// A stored definition may lack all the rest.
 
 	// Sent and Excluded have the names and numbers of columns. LastColumn is the highest number of all.
 	Sent       map[string]int `json:"sent,omitempty"`
@@ -101,7 +101,7 @@ func (d definition) equal(other definition) bool {
 // they were rewritten.
 func (d definition) keepsValuesOf(was definition) bool {
 	if was.Sent == nil {
-		// It is from 0.4.0, and does not tell.
+		// It was stored without its columns, and does not tell.
 		return false
 	}
 

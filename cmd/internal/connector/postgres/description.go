@@ -51,7 +51,7 @@ func (d *description) beginSnapshot(at captured.Clock) {
 // endSnapshot makes the records from before the snapshot obsolete.
 func (d *description) endSnapshot() {
 	if d.SnapshotBegan == 0 {
-		// It has skipped the rows, or 0.4.0 has begun it.
+		// It has skipped the rows, or its beginning was not stored.
 		return
 	}
 

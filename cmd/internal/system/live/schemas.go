@@ -52,7 +52,7 @@ func (c *Cluster) validateSchema(ctx context.Context, v schemas.Version) error {
 	return err
 }
 
-// lacksRoute reports whether an error is that of another registry than ours, or of an earlier release.
+// lacksRoute reports whether an error is that of another registry than ours.
 func lacksRoute(err error) bool {
 	return schemaclient.LacksRoute(err) || errors.Is(err, schemaclient.ErrNoDryRun)
 }

@@ -6,11 +6,10 @@ import (
 	"github.com/millrace/millrace/cmd/internal/aclrule"
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/internal/protocol/principals"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/admin"
 )
 
-const lacksUserGroups = "this cluster has no groups of users; they need Millrace, and after an upgrade: millrace cluster upgrade finalize"
+const lacksUserGroups = "this cluster has no groups of users; they need Millrace"
 
 // planMemberships sets the declared groups that differ. It comes before planACLs, so that a caller who
 // moves to another group does so before the old one loses its rights.
@@ -27,9 +26,6 @@ func (p *planner) planMemberships(want []declared.User) {
 			// The groups are as declared.
 		case p.actual.MemberOf == nil:
 			p.refusals.Add(u.At, "user %s has member_of, but %s", u.Name, lacksUserGroups)
-		case p.changesMark(u) && p.actual.GroupsComplete == nil:
-			p.refusals.Add(u.At, "user %s has groups_complete, which needs cluster level %d; after an upgrade: millrace cluster upgrade finalize",
-				u.Name, metadata.CompleteGroupsLevel)
 		case exists:
 			p.setMemberOf(u)
 		case u.Password != nil && p.changesMark(u):

@@ -83,7 +83,7 @@ type Config struct {
 	Patience time.Duration
 	// Lock is the group's share.record.lock.duration.ms.
 	Lock time.Duration
-	// Redrive has dead records redriven, which no broker of 0.3.0 or earlier can do.
+	// Redrive has dead records redriven.
 	Redrive bool
 }
 

@@ -31,8 +31,7 @@ func (t *Tracker) Demand(groups []transport.GroupID) {
 	}
 }
 
-// sendDemand does not retry, because a client that still waits asks again. It needs no cluster level
-// either: an earlier release rejects the call, and has no order to change.
+// sendDemand does not retry, because a client that still waits asks again.
 func (l *link) sendDemand(ctx context.Context, groups []transport.GroupID) {
 	slices.SortFunc(groups, raftutil.CompareGroups)
 	for part := range slices.Chunk(groups, maxDemand) {

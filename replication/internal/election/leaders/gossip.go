@@ -42,7 +42,7 @@ func (t *Tracker) HandleGroupUp(from metadata.NodeID, up raftgroup.GroupUp) {
 }
 
 // handleGossip applies a peer's reports. One invalid report rejects the whole message. The
-// response lists the echoed claims that no longer hold. Up to release 0.2.0 it is empty, and unread.
+// response lists the echoed claims that no longer hold.
 func (t *Tracker) handleGossip(r *transport.Request) {
 	self := t.config.Node
 	reports, err := decodeReports(r.Body)

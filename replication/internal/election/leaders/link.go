@@ -107,7 +107,7 @@ func (l *link) sendReports(ctx context.Context, groups []transport.GroupID) {
 		l.retry(ctx, err, func() { l.queueReports(groups...) })
 		return
 	}
-	denied, _ := decodeReports(response) // an earlier release denies nothing
+	denied, _ := decodeReports(response) // a response that cannot be read denies nothing
 	t.table.settle(l.peer, reports, denied)
 }
 

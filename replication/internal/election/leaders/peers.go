@@ -20,7 +20,6 @@ func (t *Tracker) followPeers(ctx context.Context, meta Metadata, workers *sync.
 	seen := map[metadata.NodeID]uint64{} // each peer's connection number, 0 for none
 	for {
 		view := meta.View()
-		t.level.Store(int32(view.Level()))
 		for _, link := range t.updateLinks(view) {
 			workers.Go(func() { link.run(ctx) })
 		}

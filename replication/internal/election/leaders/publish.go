@@ -49,7 +49,7 @@ func (t *Tracker) recordRole(p role) bool {
 	switch {
 	case l.Ready:
 		info.InSync = p.InSyncNodes(t.config.Peers.Up)
-		info.Voters = t.votersToReport(p)
+		info.Voters = votingNodes(p)
 	case !l.Leader:
 		// Report the end of a leadership even if it was never ready, and so never published. The
 		// other replicas follow it, and would do so until raft's timeout.
@@ -66,13 +66,8 @@ func (t *Tracker) recordRole(p role) bool {
 	return t.table.publish(self, group, info)
 }
 
-// votersToReport returns the nodes that vote in a leader's group, or none as long as a broker of an
-// earlier release may get the report.
-func (t *Tracker) votersToReport(p role) []metadata.NodeID {
-	if metadata.Level(t.level.Load()) < metadata.MarginLevel {
-		return nil
-	}
-
+// votingNodes returns the nodes that vote in a leader's group, in ascending order.
+func votingNodes(p role) []metadata.NodeID {
 	nodes := raftutil.NodesOf(p.Voters())
 	slices.Sort(nodes)
 	return slices.Compact(nodes)

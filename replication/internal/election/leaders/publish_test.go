@@ -91,18 +91,12 @@ func TestLostLeadershipIsNotOverwritten(t *testing.T) {
 	}
 }
 
-// A broker of an earlier release rejects a message in which a report names voters.
-func TestVotersAreReportedFromTheirLevelOn(t *testing.T) {
+func TestLeaderReportsItsVoters(t *testing.T) {
 	tracker := New(Config{Node: 1, Peers: noPeers{}})
 	p := &fakeReplica{leadership: replica.Leadership{Leader: true, Ready: true, Term: 3}}
+	tracker.recordRole(p)
 
-	for _, level := range []metadata.Level{metadata.MarginLevel - 1, metadata.MarginLevel} {
-		tracker.level.Store(int32(level))
-		tracker.recordRole(p)
-
-		info, _ := tracker.table.get(p.ID())
-		if isReported := len(info.Voters) > 0; isReported != (level == metadata.MarginLevel) {
-			t.Errorf("at level %d the voters are %v", level, info.Voters)
-		}
+	if info, _ := tracker.table.get(p.ID()); len(info.Voters) == 0 {
+		t.Errorf("the report has no voters: %+v", info)
 	}
 }

@@ -40,7 +40,7 @@ const (
 	reportSize = 42
 	// maxInSync bounds the in-sync set of a report, and its voters.
 	maxInSync = 1024
-	// votersFollow marks a report that names the voters. Brokers up to 0.5.0 reject it.
+	// votersFollow marks a report that names the voters.
 	votersFollow = 1 << 15
 )
 

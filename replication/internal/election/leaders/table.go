@@ -21,8 +21,8 @@ type Info struct {
 	// InSync lists the nodes whose replicas hold every acknowledged record, the leader included, in
 	// ascending order.
 	InSync []metadata.NodeID
-	// Voters lists the nodes whose replicas have a vote, in ascending order. It is empty below
-	// [metadata.MarginLevel]. [Info.VotersOf] has an answer at every level.
+	// Voters lists the nodes whose replicas have a vote, in ascending order. It is empty if the leader has
+	// not reported them. [Info.VotersOf] always has an answer.
 	Voters []metadata.NodeID
 }
 

@@ -19,7 +19,6 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/election/priority"
@@ -84,7 +83,6 @@ type Tracker struct {
 	config   Config
 	table    *table
 	watchers syncutil.Notifier
-	level    atomic.Int32 // the cluster's metadata.Level, or 0 before Run
 
 	// publishing is a striped lock over partitions. It is held while a replica's role is read and
 	// written to the table.

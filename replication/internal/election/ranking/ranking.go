@@ -41,18 +41,6 @@ func (r *Ranking) Of(node metadata.NodeID) int {
 	return rank
 }
 
-// InElections adapts Of or ForMetadata to elections, in which each voter works out its own turn. Brokers
-// of earlier releases go by the order of the replicas alone, and two first choices would split the vote.
-// So all brokers rank alike while such a broker may run.
-func (r *Ranking) InElections(rank func(metadata.NodeID) int) func(metadata.NodeID) int {
-	return func(node metadata.NodeID) int {
-		if r.View().Level() < metadata.RankingLevel {
-			return Fit
-		}
-		return rank(node)
-	}
-}
-
 // ForMetadata returns a broker's rank as the leader of the metadata group. That leader must also reach
 // every broker, since one that it misses learns of no change.
 func (r *Ranking) ForMetadata(node metadata.NodeID) int {

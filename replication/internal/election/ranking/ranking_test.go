@@ -10,7 +10,6 @@ import (
 
 // cluster says what is wrong with which of six brokers.
 type cluster struct {
-	level                             metadata.Level
 	low, impaired, drained, cutOffEnd []metadata.NodeID
 }
 
@@ -18,7 +17,7 @@ func (c cluster) Avoids(node metadata.NodeID) bool     { return slices.Contains(
 func (c cluster) ReachesAll(node metadata.NodeID) bool { return !slices.Contains(c.cutOffEnd, node) }
 
 func (c cluster) ranking(t *testing.T) *Ranking {
-	commands := []metadata.Command{&metadata.BootstrapCluster{ClusterID: "c", Founders: 6}, &metadata.SetLevel{Level: c.level}}
+	commands := []metadata.Command{&metadata.BootstrapCluster{ClusterID: "c", Founders: 6}, &metadata.SetLevel{Level: metadata.MinLevel}}
 	for node := metadata.NodeID(1); node <= 6; node++ {
 		version := metadata.JoinVersion("test", metadata.NewestLevel)
 		commands = append(commands, &metadata.RegisterBroker{Node: node, Incarnation: metadata.Incarnation(node), Start: 1, Session: 1, Version: version})
@@ -50,23 +49,13 @@ func requireOrder(t *testing.T, rank func(metadata.NodeID) int, bestFirst ...met
 func TestOrder(t *testing.T) {
 	const fit, low, sick, drained, lowAndSick, cutOff = 1, 2, 3, 4, 5, 6
 	r := cluster{
-		level: metadata.RankingLevel, low: []metadata.NodeID{low, lowAndSick}, impaired: []metadata.NodeID{sick, lowAndSick},
+		low: []metadata.NodeID{low, lowAndSick}, impaired: []metadata.NodeID{sick, lowAndSick},
 		drained: []metadata.NodeID{drained}, cutOffEnd: []metadata.NodeID{cutOff},
 	}.ranking(t)
 
 	requireOrder(t, r.Of, fit, low, drained, sick, lowAndSick)
-	requireOrder(t, r.InElections(r.Of), fit, low, drained, sick, lowAndSick)
 	requireOrder(t, r.ForMetadata, fit, low, drained, cutOff, sick)
 	if r.Of(fit) != Fit || r.Of(cutOff) != Fit {
 		t.Errorf("brokers that should keep their partitions have the ranks %d and %d", r.Of(fit), r.Of(cutOff))
 	}
-}
-
-func TestElectionsIgnoreRanksBesideEarlierReleases(t *testing.T) {
-	r := cluster{level: metadata.RankingLevel - 1, drained: []metadata.NodeID{1}}.ranking(t)
-	rank := r.InElections(r.Of)
-	if rank(1) != rank(2) {
-		t.Error("this broker would choose another candidate than one of an earlier release")
-	}
-	requireOrder(t, r.Of, 2, 1)
 }

@@ -39,12 +39,8 @@ type change struct {
 	state tags.BrokerState
 }
 
-// Record commits one event, if the cluster's level has events. Nothing depends on it, so a failure is
-// only logged.
+// Record commits one event. Nothing depends on it, so a failure is only logged.
 func (r *Recorder) Record(ctx context.Context, kind string, node metadata.NodeID, message string) {
-	if r.Metadata.View().Level() < metadata.HealthLevel {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, timing.MetadataChange)
 	defer cancel()
 

@@ -22,7 +22,7 @@ type timeQuestion struct {
 }
 
 // timeAnswer is a broker's own wall clock and its [clock.Clock.Steady], in Unix microseconds. Steady is
-// absent during a pause, and from brokers of 0.5.0.
+// absent during a pause.
 type timeAnswer struct {
 	Clock  int64 `json:"clock"`
 	Steady int64 `json:"steady,omitempty"`
@@ -52,14 +52,6 @@ func (m *Monitor) awaitMetadata(ctx context.Context, meta Metadata) {
 	m.compared <- false
 }
 
-// clockVoters returns the brokers whose clocks count. Below the level that is this one alone.
-func (m *Monitor) clockVoters(meta Metadata) []metadata.NodeID {
-	if meta.View().Level() < metadata.IdentityLevel {
-		return []metadata.NodeID{m.config.Node}
-	}
-	return meta.Voters()
-}
-
 // beginComparison starts a comparison if one is wanted and may begin, and returns the voters that it
 // asks. Its exchanges also carry what is needed besides.
 func (m *Monitor) beginComparison(ctx context.Context, meta Metadata, need needs) []metadata.NodeID {
@@ -67,7 +59,7 @@ func (m *Monitor) beginComparison(ctx context.Context, meta Metadata, need needs
 		return nil
 	}
 
-	voters := m.clockVoters(meta)
+	voters := meta.Voters()
 	m.clocks = comparisons{running: true, due: time.Now().Add(compareInterval), voters: voters}
 	m.calls.Go(func() {
 		enough := m.compare(ctx, meta.View(), voters, need)

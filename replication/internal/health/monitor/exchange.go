@@ -88,14 +88,6 @@ func (m *Monitor) exchange(ctx context.Context, view *metadata.View, peer metada
 	ctx, cancel := context.WithTimeout(ctx, timing.PeerCall)
 	defer cancel()
 
-	if view.Level() < oneReportLevel {
-		return m.exchangeAsReleased(ctx, view, peer, need)
-	}
-	return m.exchangeReports(ctx, view, peer, need)
-}
-
-// exchangeReports calls transport.MethodReports.
-func (m *Monitor) exchangeReports(ctx context.Context, view *metadata.View, peer metadata.NodeID, need needs) timeAnswer {
 	request := m.compose(nil)
 	request.AskTime = need.clock
 	if need.level {

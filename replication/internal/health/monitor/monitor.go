@@ -115,9 +115,6 @@ func New(config Config) *Monitor {
 	m.outcome.Store(&outcome{})
 
 	config.Peers.Handle(transport.MethodReports, m.handleReports)
-	config.Peers.Handle(transport.MethodFacts, m.handleFacts)
-	config.Peers.Handle(transport.MethodSpaceLevel, m.handleSpaceLevel)
-	config.Peers.Handle(transport.MethodVolumeSize, m.handleVolumeSize)
 	config.Peers.Handle(transport.MethodLinkProbe, func(r *transport.Request) { r.Reply() })
 	return m
 }
@@ -159,7 +156,7 @@ func (m *Monitor) Run(ctx context.Context, meta Metadata, afterRound func(contex
 		case <-m.config.Clock.Stepped():
 			m.clocks.wanted = true
 		case <-viewChanged:
-			m.clocks.wanted = m.clocks.wanted || !slices.Equal(m.clocks.voters, m.clockVoters(meta))
+			m.clocks.wanted = m.clocks.wanted || !slices.Equal(m.clocks.voters, meta.Voters())
 		case enough := <-m.compared:
 			m.clocks.running = false
 			if !enough {
@@ -223,35 +220,33 @@ func (m *Monitor) round(ctx context.Context, meta Metadata, in verdict.Input) ne
 	}
 
 	m.reportOwn()
-	judges := c.Measure && view.Level() >= metadata.HealthLevel
-	if judges {
+	if c.Measure {
 		in.Facts = m.reports.fresh(in.Brokers)
 	}
 	m.publish(m.judge.Step(in), c.Settings(view))
 	m.reportOwn() // The step may have changed the opinions.
 
-	if judges {
+	if c.Measure {
 		m.probe(ctx, view, len(in.Brokers))
 	}
 	if c.Measure && !c.Space.KeepsReserve() {
 		// Without a reserve, nothing else measures the volume for the report.
 		m.refreshing.start(&m.calls, func() { c.Space.Refresh() })
 	}
-	return m.dueNeeds(view, judges)
+	return m.dueNeeds()
 }
 
 // dueNeeds returns the reasons for the exchanges of a round, and notes what is due by the time.
-func (m *Monitor) dueNeeds(view *metadata.View, judges bool) needs {
+func (m *Monitor) dueNeeds() needs {
 	space := m.config.Space
 	now := time.Now()
-	need := needs{facts: judges, level: space.Low(m.config.Node)}
+	need := needs{facts: m.config.Measure, level: space.Low(m.config.Node)}
 	if !now.Before(m.clocks.due) {
 		m.clocks.wanted = true
 	}
 
 	// Only a node that keeps a reserve fits its segments to the volumes of others.
-	usesSizes := space.KeepsReserve() && view.Level() >= metadata.IdentityLevel
-	if usesSizes && !now.Before(m.sizesDue) {
+	if space.KeepsReserve() && !now.Before(m.sizesDue) {
 		need.size = true
 		m.sizesDue = now.Add(sizeInterval)
 	}

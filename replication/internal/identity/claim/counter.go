@@ -71,7 +71,7 @@ func (c *Counter) Run(ctx context.Context, interval time.Duration) {
 // writesNeedRaise reports whether the counter is due because of writes, given its age.
 func (c *Counter) writesNeedRaise(age time.Duration) bool {
 	view := c.config.View()
-	if c.Written == nil || view.Level() < metadata.IdentityLevel || view.BrokerCount() < 2 {
+	if c.Written == nil || view.BrokerCount() < 2 {
 		return false
 	}
 
@@ -128,7 +128,8 @@ func (g *Guard) noteCopied(node metadata.NodeID) {
 // outdateCopy has a broker raise its counter, because a copy of its disk has turned up. The histories
 // then tell the two apart, also in an idle cluster and after restarts.
 func (c *Counter) outdateCopy(ctx context.Context, node metadata.NodeID) {
-	if c.config.View().Level() < metadata.IdentityLevel {
+	if c.config.View().Level() < metadata.MinLevel {
+		// The broker waits for its cluster's level, and must leave its files as its peers can read them.
 		return
 	}
 

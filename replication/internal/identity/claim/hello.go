@@ -14,13 +14,13 @@ import (
 
 // Hello is what two nodes exchange whenever one of them starts: both the request and the
 // response of transport.MethodFounding. Node id, incarnation and cluster are in the handshake. The
-// rest is here, as JSON, because it is sent rarely and newer versions add fields.
+// rest is here, as JSON, because it is sent rarely and newer versions add fields. A node exchanges it before it
+// knows its cluster's level, so a peer below [metadata.MinLevel] may omit Version, History and all after that.
 type Hello struct {
 	// Address is the sender's RPC address; empty while the sender does not know it, and in the probes of
 	// a member that does not run yet.
 	Address string `json:"address"`
 	// Version is the sender's release and the levels that it supports, as it registers them.
-	// Release 0.1.0 sends none.
 	Version string `json:"version,omitempty"`
 	// List is the sender's --join list, sorted; empty for none.
 	List []string `json:"list,omitempty"`
@@ -30,7 +30,7 @@ type Hello struct {
 	Receiver *knownRegistration `json:"you,omitempty"`
 	// Up is the state of the sender's replica of the metadata group; nil while that does not run.
 	Up *ReplicaUp `json:"up,omitempty"`
-	// History is the sender's history.Report. Releases up to 0.4.0 send neither it nor the next three.
+	// History is the sender's history.Report.
 	History []byte `json:"history,omitempty"`
 	// Doubt is why the sender does not start, if it waits for an operator or for a leader.
 	Doubt State `json:"doubt,omitempty"`
@@ -38,8 +38,7 @@ type Hello struct {
 	Restored *raftutil.LogEnd `json:"restored,omitempty"`
 	// Voter is set if the sender votes in the metadata group, according to its own log.
 	Voter bool `json:"voter,omitempty"`
-	// Owner is the state of the broker that is registered under the receiver's node id. Releases up to
-	// 0.5.0 send none.
+	// Owner is the state of the broker that is registered under the receiver's node id.
 	Owner ownerState `json:"owner,omitempty"`
 }
 

@@ -139,7 +139,7 @@ func (g *Guard) compareWith(peer transport.Peer, theirs Hello) history.Finding {
 		return history.Compare(own, report)
 	}
 
-	// An earlier release tells only the last registration that it knows of this node. Its own start is
+	// A peer without a history tells only the last registration that it knows of this node. Its own start is
 	// unknown, so its report claims no value that anybody can have seen.
 	report = history.Report{Disk: history.Disk{Node: peer.Node, Incarnation: peer.Incarnation}, First: math.MaxUint64}
 	known := theirs.Receiver

@@ -51,7 +51,7 @@ func (g *Guard) CheckOwner() error {
 	return nil
 }
 
-// YieldToOwner makes final that a running broker has this node's id. Releases up to 0.4.0 say that also
+// YieldToOwner makes final that a running broker has this node's id. A peer without a history says that also
 // of a broker that has just ended, so beside one of those the node tries again.
 func (g *Guard) YieldToOwner(members []Probe, rejection metadata.Result) {
 	earlierRelease := func(a Probe) bool { return len(a.Hello.History) == 0 }

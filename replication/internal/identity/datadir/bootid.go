@@ -17,8 +17,7 @@ const bootIDFile = "/proc/sys/kernel/random/boot_id"
 // bootID identifies the page cache that holds a data directory's unsynced writes: the current boot
 // of the machine, and the current mount of each volume that holds a part of the directory. A
 // detached volume loses those writes as it would in a power cut. The id is empty if any of this is
-// unknown, which counts as a different boot. So does the bare boot id that version 0.1.0 records,
-// and so does this id to that version.
+// unknown, which counts as a different boot. So does a stored id that is the bare boot id.
 //
 // A file system other than the machine's own, such as the crashing one of tests, may supply its own
 // id.

@@ -97,8 +97,6 @@ const (
 	MethodFrames Method = 32
 	// MethodVouch asks a replica to verify its log.
 	MethodVouch Method = 33
-	// MethodSpaceLevel says how short of disk space a node is. From cluster level 10 on, MethodReports does that.
-	MethodSpaceLevel Method = 40
 	// MethodLogStart asks the leader of partitions where their logs begin.
 	MethodLogStart Method = 41
 	// MethodBacklogs asks the leader of partitions for the lag after consumers' committed offsets.
@@ -126,12 +124,8 @@ const (
 	MethodKeyIndex Method = 60
 	// MethodRaftAppendPipelined is an AppendEntries that may arrive before the entries that it follows.
 	MethodRaftAppendPipelined Method = 61
-	// MethodFacts asks a broker for its clock. From cluster level 10 on, MethodReports does that.
-	MethodFacts Method = 62
 	// MethodStartCounter tells a peer how far the caller's start counter has risen, or asks it to raise its own.
 	MethodStartCounter Method = 63
-	// MethodVolumeSize asks a node for the size of its volume. From cluster level 10 on, MethodReports does that.
-	MethodVolumeSize Method = 64
 	// MethodReports exchanges what brokers report about their health.
 	MethodReports Method = 65
 	// MethodLinkProbe is a large frame that only asks to be answered.
@@ -155,8 +149,7 @@ var methodNames = [...]string{
 	MethodRaftTimeoutNow: "RaftTimeoutNow", MethodRaftSnapshot: "RaftSnapshot", MethodGroupUp: "GroupUp",
 	MethodGossip: "Gossip", MethodGossipPull: "GossipPull", MethodForward: "Forward",
 	MethodMoveLeader: "MoveLeader", MethodQuorum: "Quorum", MethodSuspect: "Suspect",
-	MethodSpaceLevel: "SpaceLevel", MethodLogStart: "LogStart", MethodBacklogs: "Backlogs", MethodReclaimed: "Reclaimed",
-	MethodVolumeSize:   "VolumeSize",
+	MethodLogStart: "LogStart", MethodBacklogs: "Backlogs", MethodReclaimed: "Reclaimed",
 	MethodSeedDescribe: "SeedDescribe", MethodSeedRead: "SeedRead",
 	MethodRaftHandOver: "RaftHandOver", MethodLogSize: "LogSize", MethodReplicaState: "ReplicaState",
 	MethodFrames: "Frames", MethodVouch: "Vouch",
@@ -164,7 +157,6 @@ var methodNames = [...]string{
 	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers", MethodApplied: "Applied", MethodAudit: "Audit",
 	MethodRelay: "Relay", MethodShare: "Share", MethodReaders: "Readers", MethodKeyIndex: "KeyIndex",
 	MethodRaftAppendPipelined: "RaftAppendPipelined",
-	MethodFacts:               "Facts",
 	MethodStartCounter:        "StartCounter",
 	MethodReports:             "Reports",
 	MethodLinkProbe:           "LinkProbe",

@@ -61,7 +61,7 @@ type Backlog struct {
 	// it was not asked for.
 	Timestamp int64
 	// Withheld is how many of the Records wait behind an open transaction. It is -1 if timestamps
-	// were asked for, and from a leader of 0.4.0 or older.
+	// were asked for.
 	Withheld int64
 }
 
@@ -215,7 +215,7 @@ func (s *Service) local(ctx context.Context, asked []Backlog, timestamps bool) (
 //	36   8  records    0 in a request
 //	44   8  timestamp  0 in a request
 //
-// Without timestamps the last field is Withheld. Releases up to 0.4.0 send -1 there, and ignore it.
+// Without timestamps the last field is Withheld.
 const backlogSize = 52
 
 // lastField returns the field with which the encoding of a backlog ends.

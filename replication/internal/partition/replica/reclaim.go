@@ -63,7 +63,7 @@ func (p *Replica) stillHolds(ctx context.Context, node metadata.NodeID, start se
 	response, err := p.config.Network.Call(call, node, transport.Control, transport.MethodReclaimed, request)
 	if err != nil {
 		// Without a response nothing is known, and a follower that stays silent leaves the in-sync
-		// set. A rejection is final: a broker of an earlier build does not know the method.
+		// set. A rejection is final.
 		return !errors.As(err, new(*transport.RemoteError))
 	}
 	return !slices.Equal(response, []byte{1})

@@ -16,7 +16,10 @@ var growSoon = policies.Rebalance{Fill: true, DefaultFactor: 3, Quiet: 10 * time
 // newGrownShelf returns a cluster to which brokers 2 and 3 have just been added. Broker 1 has a topic that
 // was created without a number of replicas.
 func newGrownShelf(t *testing.T, partitions int) (*shelf, segment.TopicID) {
-	s := newShelfAt(t, 1, growSoon, metadata.SafeDefaultsLevel, "")
+	s := newRackedShelf(t, 1, growSoon, "")
+	s.apply(&metadata.SetLevel{Level: metadata.SafeDefaultsLevel})
+	s.apply(&metadata.ConfirmLevel{Node: 1, Incarnation: 1, Level: metadata.SafeDefaultsLevel})
+
 	topic := &metadata.CreateTopic{Name: "t", ID: segment.NewTopicID(), DefaultReplicas: true}
 	for range partitions {
 		replica := metadata.Replica{Node: 1, Incarnation: uint64(datadir.NewIncarnation()), NodeIncarnation: 1}

@@ -45,11 +45,10 @@ func (r *round) replacementRule(takesImpaired bool) rule {
 // improvementRule is for the moves that can wait. They fill a volume up to a mark.
 func (r *round) improvementRule(mark float64) rule {
 	return func(a metadata.Assigned, to metadata.NodeID) obstacle {
-		isMarked := r.view.Level() >= metadata.HealthLevel
 		switch {
 		case !r.isFree(a), r.planner.broker(to).impaired:
 			return excluded
-		case isMarked && !r.stateOf(a).Automatic && !r.overrules:
+		case !r.stateOf(a).Automatic && !r.overrules:
 			return placedByOperator
 		case !r.isSound(a):
 			return notYet

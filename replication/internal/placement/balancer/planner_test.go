@@ -39,18 +39,18 @@ type shelf struct {
 
 // newShelf returns a cluster that was bootstrapped by so many brokers.
 func newShelf(t *testing.T, brokers int, config policies.Rebalance) *shelf {
-	return newShelfAt(t, brokers, config, metadata.HealthLevel, "")
+	return newRackedShelf(t, brokers, config, "")
 }
 
 const volumeBytes = 100 << 20
 
-func newShelfAt(t *testing.T, brokers int, config policies.Rebalance, level metadata.Level, racks string) *shelf {
+func newRackedShelf(t *testing.T, brokers int, config policies.Rebalance, racks string) *shelf {
 	s := &shelf{T: t, state: metadata.NewState(), now: time.Now(), down: map[metadata.NodeID]bool{}, behind: map[metadata.NodeID]bool{}}
 	s.r = planner{Rebalance: config, leader: s.leader, size: func(transport.GroupID) (int64, bool) { return s.partitionBytes, true }}
 	s.r.awake = func() time.Duration { return s.ran }
 	s.downFor, s.foreign, s.racks = map[metadata.NodeID]time.Duration{}, map[metadata.NodeID]int64{}, racks
 	s.apply(&metadata.BootstrapCluster{ClusterID: "c", Founders: uint32(brokers)})
-	s.apply(&metadata.SetLevel{Level: level})
+	s.apply(&metadata.SetLevel{Level: metadata.MinLevel})
 	for n := range brokers {
 		s.register(metadata.NodeID(n + 1))
 	}

@@ -144,7 +144,7 @@ func (m replicaMove) command(view *metadata.View) *metadata.AlterAssignment {
 // renewShares has each gone broker get a share again if it returns.
 func (r *Rebalancer) renewShares(ctx context.Context, view *metadata.View) {
 	for b := range view.Brokers() {
-		if !b.Filled || !r.planner.broker(b.Node).gone || view.Level() < metadata.HealthLevel {
+		if !b.Filled || !r.planner.broker(b.Node).gone {
 			continue
 		}
 

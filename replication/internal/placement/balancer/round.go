@@ -93,8 +93,7 @@ func (r *round) planImprovements() {
 	// Growth comes first, or the share of a new broker would be made of single copies.
 	r.growDefault()
 
-	// Below the level, the metadata does not say what an operator has placed.
-	if r.planner.Fill && r.view.Level() >= metadata.HealthLevel {
+	if r.planner.Fill {
 		r.spreadRacks()
 		for _, b := range r.planner.brokers {
 			r.relieve(b)

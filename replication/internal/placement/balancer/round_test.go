@@ -71,7 +71,7 @@ func TestImpairedBrokerGetsOnlyWhatNoOtherCanTake(t *testing.T) {
 }
 
 func TestRackGetsItsReplicasWhenItIsBack(t *testing.T) {
-	s := newShelfAt(t, 5, fillSoon, metadata.HealthLevel, "aabbc")
+	s := newRackedShelf(t, 5, fillSoon, "aabbc")
 	s.down[5] = true
 	s.create("t", 7, 1, 2, 3)
 	manual := s.create("manual", 2, 1, 3, 4)
@@ -106,24 +106,22 @@ func (s *shelf) spreadOf(id segment.TopicID) margin.Level {
 }
 
 func TestOperatorsPartitionsReturnToARackThatWasAway(t *testing.T) {
-	for level, want := range map[metadata.Level]margin.Level{metadata.MarginLevel: margin.AnyRack, metadata.HealthLevel: margin.AnyBroker} {
-		s := newShelfAt(t, 5, repairSoon, level, "aabbc")
-		id := s.create("manual", 4, 1, 3, 5)
+	s := newRackedShelf(t, 5, repairSoon, "aabbc")
+	id := s.create("manual", 4, 1, 3, 5)
 
-		s.down[3], s.down[4] = true, true
-		s.comeToRest()
-		s.requireReplicas(2, 4)
+	s.down[3], s.down[4] = true, true
+	s.comeToRest()
+	s.requireReplicas(2, 4)
 
-		s.down[3], s.down[4] = false, false
-		s.comeToRest()
-		if got := s.spreadOf(id); got != want {
-			t.Errorf("at level %d the topic's margin is %d, want %d", level, got, want)
-		}
+	s.down[3], s.down[4] = false, false
+	s.comeToRest()
+	if got := s.spreadOf(id); got != margin.AnyRack {
+		t.Errorf("the topic's margin is %d, want %d", got, margin.AnyRack)
 	}
 }
 
 func TestReplacementWithinARackKeepsAnOperatorsPlacement(t *testing.T) {
-	s := newShelfAt(t, 5, repairSoon, metadata.MarginLevel, "aabbc")
+	s := newRackedShelf(t, 5, repairSoon, "aabbc")
 	s.create("manual", 4, 1, 3, 5)
 	s.down[3] = true
 	s.comeToRest()
@@ -134,7 +132,7 @@ func TestReplacementWithinARackKeepsAnOperatorsPlacement(t *testing.T) {
 }
 
 func TestBrokerWithoutARackLeavesRacksOn(t *testing.T) {
-	s := newShelfAt(t, 5, fillSoon, metadata.MarginLevel, "aabb-")
+	s := newRackedShelf(t, 5, fillSoon, "aabb-")
 	id := s.create("t", 6, 1, 2, 3)
 	s.comeToRest()
 	if got := s.spreadOf(id); got != margin.AnyRack {
@@ -143,7 +141,7 @@ func TestBrokerWithoutARackLeavesRacksOn(t *testing.T) {
 }
 
 func TestPlannedMovesOfAnOperatorEndTheQuiet(t *testing.T) {
-	s := newShelfAt(t, 5, fillSoon, metadata.MarginLevel, "aabbc")
+	s := newRackedShelf(t, 5, fillSoon, "aabbc")
 	id := s.create("t", 4, 1, 2, 3)
 	s.check(time.Second)
 
@@ -157,7 +155,7 @@ func TestPlannedMovesOfAnOperatorEndTheQuiet(t *testing.T) {
 func TestRandomOutagesLeaveTheMargin(t *testing.T) {
 	for seed := range uint64(12) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		s := newShelfAt(t, 6, repairSoon, metadata.MarginLevel, []string{"abcabc", "abcaab", "abcaaa", "abca-b"}[seed%4])
+		s := newRackedShelf(t, 6, repairSoon, []string{"abcabc", "abcaab", "abcaaa", "abca-b"}[seed%4])
 		topics := []segment.TopicID{s.create("t", 3, 1, 2, 3), s.create("manual", 3, 1, 2, 3)}
 
 		for range 3 {
@@ -175,12 +173,6 @@ func TestRandomOutagesLeaveTheMargin(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestRacksStayBelowTheLevel(t *testing.T) {
-	s := newShelfAt(t, 5, fillSoon, metadata.HealthLevel-1, "aabbc")
-	s.create("t", 7, 1, 2, 3)
-	s.none(60, "the metadata cannot tell who has placed it")
 }
 
 func TestNewBrokerRelievesTheFullOneFirst(t *testing.T) {
@@ -233,7 +225,7 @@ func TestEmptyNewBrokerIsNamedIfOperatorsHavePlacedAll(t *testing.T) {
 }
 
 func TestHeldMoveIsNamedOnceItsReplicasAreInSync(t *testing.T) {
-	s := newShelfAt(t, 4, fillSoon, metadata.MarginLevel, "aabc")
+	s := newRackedShelf(t, 4, fillSoon, "aabc")
 	s.create("manual", 1, 1, 2, 3)
 	s.behind[2] = true
 	s.none(60, "an operator has placed it")
@@ -265,7 +257,7 @@ func (s *shelf) checkFor(seconds int) {
 }
 
 func TestReplacementWaitsForNoOtherMove(t *testing.T) {
-	s := newShelfAt(t, 5, repairSoon, metadata.HealthLevel, "aabbc")
+	s := newRackedShelf(t, 5, repairSoon, "aabbc")
 	s.create("t", 9, 1, 2, 3)
 	s.create("u", 2, 1, 4, 5)
 	s.checkFor(15)
@@ -277,7 +269,7 @@ func TestReplacementWaitsForNoOtherMove(t *testing.T) {
 }
 
 func TestCancelledMoveStaysCancelledButIsStillReplaced(t *testing.T) {
-	s := newShelfAt(t, 5, repairSoon, metadata.HealthLevel, "aabbc")
+	s := newRackedShelf(t, 5, repairSoon, "aabbc")
 	id := s.create("t", 1, 1, 2, 3)
 	s.checkFor(15)
 	topic, _ := s.state.View().Topic(id)
@@ -328,7 +320,7 @@ func TestRandomClustersComeToRest(t *testing.T) {
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		racks := []string{"", "aabbcc", "aaabbc", "ababab"}[rng.IntN(4)]
-		s := newShelfAt(t, 5, repairSoon, metadata.HealthLevel, racks)
+		s := newRackedShelf(t, 5, repairSoon, racks)
 		s.partitionBytes = int64(1+rng.IntN(4)) << 20
 		s.create("t", 6, 1, 2, 5)
 		s.create("u", 6, 2, 3, 4)

@@ -80,7 +80,7 @@ type Config struct {
 // failed. Reset returns it if the decision is an operator's.
 func Reset(ctx context.Context, c Config, cause error) error {
 	format, err := datadir.CheckFormat(c.FS, c.DataDir)
-	if err != nil || format < metadata.HealthLevel.Format() {
+	if err != nil || format < metadata.MinLevel.Format() {
 		return cause
 	}
 

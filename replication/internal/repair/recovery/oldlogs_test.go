@@ -122,8 +122,8 @@ func TestRecoveryWaitsForTheLogOfItsPlan(t *testing.T) {
 	})
 }
 
-// A broker of an older release cannot say where its log ends before the recovery has begun.
-func TestOldLogOnAnOlderRelease(t *testing.T) {
+// A recovery also works if the brokers do not say beforehand where their logs end.
+func TestOldLogWithAnUnknownEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, topic := givenUpDisks(t)
 		for _, n := range c.Nodes[1:] {

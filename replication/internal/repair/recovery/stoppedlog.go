@@ -12,7 +12,7 @@ import (
 
 // readLogSuffix follows the body of a transport.MethodReplicaState request that asks where the log
 // of a replica that does not run ends. That is a question of its own, because the answer is read
-// from the disk, and only an operator needs it. A broker of release 0.4 or before rejects it.
+// from the disk, and only an operator needs it.
 const readLogSuffix = "read log"
 
 // setEnd records where the replica's log ends.

@@ -9,7 +9,7 @@
 //	l, err := log.Open(log.Options{FS: labeled, Dir: dir, Durable: labeled.Has})
 //
 // The label belongs to the file and not to its name, and these files never change in place. So a file
-// has none if an earlier release or an offline tool has replaced it, and a label needs no sync: one
+// has none if a program without this layer has replaced it, and a label needs no sync: one
 // that is lost only costs the rewrite.
 package durable
 

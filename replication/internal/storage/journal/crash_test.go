@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -26,7 +25,7 @@ func seeds(quick, long uint64) uint64 {
 func TestCrashAtEveryPoint(t *testing.T) {
 	cases, laps := 0, uint64(0)
 	for seed := range seeds(3, 20) {
-		r := newRig(t, seed, smallRing, metadata.JournalLevel)
+		r := newRig(t, seed, smallRing)
 		for step := range 80 {
 			before := r.snapshot()
 			for _, w := range r.disk.Wrecks(2, func() { must(t, r.step()) }) {
@@ -51,7 +50,7 @@ func TestCrashAtEveryPoint(t *testing.T) {
 // A crash must not keep the node.json that announces a journal, and lose the journal's name. Few
 // mixtures of the unsynced changes would, so this draws many.
 func TestCrashInTheFirstCommit(t *testing.T) {
-	r := newRig(t, 1, smallRing, metadata.JournalLevel)
+	r := newRig(t, 1, smallRing)
 	for i := 0; !r.journal.config.Node.State().Journal; i++ {
 		before := r.snapshot()
 		for _, w := range r.disk.Wrecks(100, func() { must(t, r.append(i%testFiles, 100)) }) {

@@ -52,12 +52,12 @@ type rig struct {
 	fatal   error
 }
 
-func newRig(t *testing.T, seed, capacity uint64, level metadata.Level) *rig {
+func newRig(t *testing.T, seed, capacity uint64) *rig {
 	r := &rig{T: t, disk: crashfs.New(int64(seed)), rng: rand.New(rand.NewPCG(seed, 0)), model: contents{}}
 	mount := r.disk.Mount()
 	node, err := datadir.Open(mount, dataDir, 1)
 	must(t, err)
-	must(t, node.RaiseLevel(level))
+	must(t, node.RaiseLevel(metadata.MinLevel))
 	r.journal = New(Config{FS: mount, Node: node, Failed: func(err error) { r.fatal = err }, capacity: capacity})
 	r.fsys = r.journal.Wrap(mount)
 	for i := range r.files {
@@ -68,7 +68,7 @@ func newRig(t *testing.T, seed, capacity uint64, level metadata.Level) *rig {
 
 // busyRig returns a rig in which every file has a record.
 func busyRig(t *testing.T, seed, capacity uint64) *rig {
-	r := newRig(t, seed, capacity, metadata.JournalLevel)
+	r := newRig(t, seed, capacity)
 	for i := range 2 * testFiles {
 		must(t, r.append(i%testFiles, 100))
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/base/syncutil"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -78,7 +77,7 @@ func New(config Config) *Journal {
 
 // active reports whether small syncs go to the journal now.
 func (j *Journal) active() bool {
-	return j.busy.Load() && !j.stopped.Load() && j.config.Node.Level() >= metadata.JournalLevel
+	return j.busy.Load() && !j.stopped.Load()
 }
 
 // noteSmallSync counts a sync that the journal could serve.

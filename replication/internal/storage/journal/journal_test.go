@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -54,16 +53,14 @@ func TestWhatArrivesDuringASyncSharesTheNext(t *testing.T) {
 
 func TestFilesSyncThemselves(t *testing.T) {
 	for why, c := range map[string]struct {
-		level       metadata.Level
 		files, size int
 		free        int64
 	}{
-		"below the level":  {metadata.JournalLevel - 1, testFiles, 100, -1},
-		"few files":        {metadata.JournalLevel, busyFiles - 1, 100, -1},
-		"large writes":     {metadata.JournalLevel, testFiles, maxWrite + 1, -1},
-		"a volume is full": {metadata.JournalLevel, testFiles, 100, 64 << 20},
+		"few files":        {busyFiles - 1, 100, -1},
+		"large writes":     {testFiles, maxWrite + 1, -1},
+		"a volume is full": {testFiles, 100, 64 << 20},
 	} {
-		r := newRig(t, 1, 0, c.level)
+		r := newRig(t, 1, 0)
 		r.disk.SetFree(c.free)
 		got := r.syncsOf(func() {
 			for i := range 12 {

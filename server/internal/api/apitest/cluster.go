@@ -48,17 +48,13 @@ type Cluster struct {
 	watchers      map[chan<- struct{}]struct{}
 }
 
-// NewCluster returns a cluster with brokers 1 to brokers, all alive.
-func NewCluster(t testing.TB, brokers int) *Cluster { return newCluster(t, make([]string, brokers)) }
-
-// NewRackedCluster returns a cluster at a level, with a broker in each of the racks.
-func NewRackedCluster(t testing.TB, level metadata.Level, racks ...string) *Cluster {
-	c := newCluster(t, racks)
-	c.MustChange(&metadata.SetLevel{Level: level})
-	return c
+// NewCluster returns a cluster at [metadata.MinLevel] with brokers 1 to brokers, all alive.
+func NewCluster(t testing.TB, brokers int) *Cluster {
+	return NewRackedCluster(t, make([]string, brokers)...)
 }
 
-func newCluster(t testing.TB, racks []string) *Cluster {
+// NewRackedCluster is NewCluster with a broker in each of the racks.
+func NewRackedCluster(t testing.TB, racks ...string) *Cluster {
 	c := &Cluster{t: t, state: metadata.NewState(), Up: map[metadata.NodeID]bool{}, silent: map[metadata.NodeID]bool{},
 		Leaders: map[string]replication.LeaderInfo{}, partitions: map[string]*Partition{}, watchers: map[chan<- struct{}]struct{}{}}
 	c.MustChange(&metadata.BootstrapCluster{ClusterID: "test-cluster"})
@@ -68,6 +64,7 @@ func newCluster(t testing.TB, racks []string) *Cluster {
 			Rack: racks[i-1], Version: metadata.JoinVersion("", metadata.NewestLevel)})
 		c.Up[metadata.NodeID(i)] = true
 	}
+	c.MustChange(&metadata.SetLevel{Level: metadata.MinLevel})
 	return c
 }
 

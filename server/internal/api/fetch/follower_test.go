@@ -29,7 +29,7 @@ type racked struct {
 }
 
 func newRacked(t *testing.T, selector string, leader metadata.NodeID, rack string) *racked {
-	n := &racked{testNode: newNode(t, apitest.Options{Cluster: apitest.NewRackedCluster(t, metadata.NewestLevel, "r1", "r2", "r3"),
+	n := &racked{testNode: newNode(t, apitest.Options{Cluster: apitest.NewRackedCluster(t, "r1", "r2", "r3"),
 		Settings: map[string]string{"replica.selector.class": selector}})}
 	n.ListenOnPipes(t, n.listener, 1024)
 	n.topic = n.Topic(t, "t", 1, nil, leader, leader%3+1, (leader+1)%3+1)

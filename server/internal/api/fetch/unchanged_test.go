@@ -110,7 +110,7 @@ type modelConsumer struct {
 }
 
 func newModel(t *testing.T, seed uint64) *model {
-	cluster := apitest.NewRackedCluster(t, metadata.NewestLevel, "r1", "r2", "r3")
+	cluster := apitest.NewRackedCluster(t, "r1", "r2", "r3")
 	settings := map[string]string{"replica.selector.class": configs.RackAwareSelector}
 	m := &model{
 		Node: apitest.NewNode(t, apitest.Options{Cluster: cluster, Settings: settings}),

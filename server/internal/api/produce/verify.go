@@ -2,12 +2,10 @@ package produce
 
 import (
 	"context"
-	"errors"
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
@@ -65,9 +63,6 @@ func (p *Request) verify(ctx context.Context) {
 // checkTransactional returns why the request may not write its transactional batches, or nil. The
 // codes are Kafka's.
 func (p *Request) checkTransactional(ctx context.Context, items []*produceItem) *apierror.Error {
-	if failure := p.requireLevel(ctx); failure != nil {
-		return failure
-	}
 	if p.body.TransactionID == nil {
 		return apierror.New(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a request with a transactional id")
 	}
@@ -81,24 +76,6 @@ func (p *Request) checkTransactional(ctx context.Context, items []*produceItem) 
 		}
 	}
 	return nil
-}
-
-// requireLevel returns nil if the cluster level allows transactions. The producer may have seen
-// that level on another broker, so only metadata that has caught up justifies a final rejection.
-func (p *Request) requireLevel(ctx context.Context) *apierror.Error {
-	if p.view.Level() >= metadata.TransactionsLevel {
-		return nil
-	}
-	lagging := p.handler.caughtUp(ctx) != nil
-	rejected, ok := errors.AsType[*metadata.Refusal](p.handler.router.View().Require(metadata.TransactionsLevel, "a transactional batch"))
-	switch {
-	case !ok:
-		return nil
-	case lagging || rejected.Code == metadata.LevelPending:
-		return apierror.New(kerr.NotEnoughReplicas, rejected.Detail)
-	}
-	// This is the only code after which every client gives up at once.
-	return apierror.New(kerr.TransactionalIDAuthorizationFailed, rejected.Detail)
 }
 
 // ask verifies the batches of one producer with its coordinator.

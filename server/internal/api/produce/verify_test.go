@@ -2,7 +2,6 @@ package produce
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/txnrpc"
@@ -59,13 +57,6 @@ func (c *fakeCoordinator) asked() []txnrpc.VerifyRequest {
 	return slices.Clone(c.questions)
 }
 
-// newTransactionalNode is a piped node at the level of transactions.
-func newTransactionalNode(t *testing.T, settings map[string]string) *testNode {
-	n := newPipedNode(t, 1024, settings)
-	n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.TransactionsLevel})
-	return n
-}
-
 // transactionalRequest writes a batch to each of the first partitions of t.
 func transactionalRequest(version int16, frames ...[]byte) *kmsg.ProduceRequest {
 	req := apitest.ProduceRequest("t", 0, frames...)
@@ -88,7 +79,7 @@ func (n *testNode) guardsOf(number int32) (guards []replication.Guard) {
 func TestOneQuestionForThePartitionsThatARequestOpens(t *testing.T) {
 	for _, version := range []int16{3, 11, 12} {
 		synctest.Test(t, func(t *testing.T) {
-			n := newTransactionalNode(t, nil)
+			n := newPipedNode(t, 1024, nil)
 			topic, adds := n.Topic(t, "t", 5, nil), version >= 12
 			n.Cluster.Replica("t", 0).Fill(apitest.Batch(1), apitest.Batch(2))
 			n.Cluster.Replica("t", 1).Fill(batchAt(0))                               // open
@@ -117,7 +108,7 @@ func TestOneQuestionForThePartitionsThatARequestOpens(t *testing.T) {
 // The log can tell that a response is outdated only if the guard describes the time before it.
 func TestGuardIsFromBeforeTheQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newTransactionalNode(t, nil)
+		n := newPipedNode(t, 1024, nil)
 		n.Topic(t, "t", 1, nil)
 		p := n.Cluster.Replica("t", 0)
 		n.coordinator.set(func(context.Context, int) *kerr.Error {
@@ -134,7 +125,7 @@ func TestGuardIsFromBeforeTheQuestion(t *testing.T) {
 
 func TestCodesOfTransactionalBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newTransactionalNode(t, nil)
+		n := newPipedNode(t, 1024, nil)
 		n.Topic(t, "t", 2, nil)
 		expect := func(what any, req *kmsg.ProduceRequest, want *kerr.Error) {
 			t.Helper()
@@ -193,43 +184,10 @@ func TestCodesOfTransactionalBatches(t *testing.T) {
 	})
 }
 
-func TestTransactionalBatchWaitsForTheLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNode(t, apitest.Options{Brokers: 2})
-		var catchUp func() error
-		n.handler.caughtUp = func(context.Context) error { return catchUp() }
-		n.ListenOnPipes(t, n.listener, 0)
-		n.Topic(t, "t", 1, nil)
-		expect := func(what string, want *kerr.Error, text string) {
-			t.Helper()
-			got := n.ProduceOne(t, transactionalRequest(12, batchAt(0)))
-			if kerr.TypedErrorForCode(got.ErrorCode) != want || !strings.HasSuffix(apitest.Text(got.ErrorMessage), text) {
-				t.Fatalf("%s: %v, %s", what, kerr.ErrorForCode(got.ErrorCode), apitest.Text(got.ErrorMessage))
-			}
-		}
-		catchUp = func() error { return nil }
-		expect("too low", kerr.TransactionalIDAuthorizationFailed, "millrace cluster upgrade finalize")
-		catchUp = func() error { return errors.New("no leader") }
-		expect("this broker may lag", kerr.NotEnoughReplicas, "")
-		n.Cluster.Unconfirmed = 2
-		n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.TransactionsLevel})
-		catchUp = func() error { return nil }
-		expect("pending", kerr.NotEnoughReplicas, "millrace cluster upgrade status")
-		if len(n.coordinator.asked())+len(n.guardsOf(0)) > 0 {
-			t.Error("a batch got through below the level")
-		}
-		catchUp = func() error {
-			n.Cluster.MustChange(&metadata.ConfirmLevel{Node: 2, Incarnation: 2, Level: metadata.TransactionsLevel})
-			return nil
-		}
-		expect("in force once this broker has caught up", nil, "")
-	})
-}
-
 // The coordinator responds to the second question at once, and later says no to the first.
 func TestVerificationKeepsTheOrderOfTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newTransactionalNode(t, nil)
+		n := newPipedNode(t, 1024, nil)
 		n.Topic(t, "t", 1, nil)
 		n.coordinator.set(func(ctx context.Context, question int) *kerr.Error {
 			if question > 0 {
@@ -263,7 +221,7 @@ func TestVerificationKeepsTheOrderOfTheConnection(t *testing.T) {
 
 func TestTransactionalRequestsDoNotLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := apitest.NewPipeliner(t, newTransactionalNode(t, lingering).Node, 2*time.Millisecond)
+		p := apitest.NewPipeliner(t, newPipedNode(t, 1024, lingering).Node, 2*time.Millisecond)
 		for range 30 {
 			p.Burst(t, 5, 100, time.Millisecond/2)
 		}
@@ -285,7 +243,7 @@ func TestRecompressedBatchStaysInItsTransaction(t *testing.T) {
 		bytes int
 	}{{"producer", 1000}, {"gzip", 1000}, {"uncompressed", 1000}, {"uncompressed", 1_000_000}} {
 		synctest.Test(t, func(t *testing.T) {
-			n := newTransactionalNode(t, nil)
+			n := newPipedNode(t, 1024, nil)
 			n.Topic(t, "t", 1, map[string]string{"compression.type": row.codec, "message.timestamp.type": "LogAppendTime"})
 			frame := apitest.TransactionalBatch(1, 2, 0, string(make([]byte, row.bytes)))
 			if row.codec == "uncompressed" {

@@ -56,10 +56,6 @@ func (h *Handler) defaultsOfNewGroup(own bool) string {
 
 // setDefaults stores the defaults of a new group, unless somebody has chosen them.
 func (h *Handler) setDefaults(ctx context.Context, id, defaults string) error {
-	if h.deps.Router.View().Level() < metadata.QueueDefaultsLevel {
-		h.warnOfDefaults(id, "the upgrade is not finalized; run: millrace cluster upgrade finalize")
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, defaultsWait)
 	defer cancel()
 	view := h.deps.RecentView(ctx)

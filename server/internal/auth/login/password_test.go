@@ -14,7 +14,6 @@ import (
 func TestAPasswordThatIsReplacedDuringTheDelayFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := apitest.NewCluster(t, 1)
-		cluster.MustChange(&metadata.SetLevel{Level: metadata.SecurityLevel})
 		setPassword := func(password string) {
 			credential, err := sasl.NewCredential(metadata.ScramSHA256, password, sasl.DefaultIterations)
 			apitest.Must(t, err)

@@ -29,8 +29,8 @@ func newUsers(t testing.TB) testUsers {
 	u.change(&metadata.BootstrapCluster{ClusterID: "test"})
 	u.change(&metadata.RegisterBroker{Node: 1, Incarnation: 1, Session: 1, Start: 1, RPCAddress: "host:1", KafkaAddress: "host:2",
 		Version: metadata.JoinVersion("", metadata.NewestLevel)})
-	u.change(&metadata.SetLevel{Level: metadata.SecurityLevel})
-	u.change(&metadata.ConfirmLevel{Node: 1, Incarnation: 1, Level: metadata.SecurityLevel})
+	u.change(&metadata.SetLevel{Level: metadata.MinLevel})
+	u.change(&metadata.ConfirmLevel{Node: 1, Incarnation: 1, Level: metadata.MinLevel})
 	return u
 }
 

@@ -14,7 +14,6 @@ import (
 
 func newService(t testing.TB, superusers ...string) *Service {
 	cluster := apitest.NewCluster(t, 1)
-	cluster.MustChange(&metadata.SetLevel{Level: metadata.SecurityLevel})
 	return New(Config{Cluster: cluster, Switches: func() metadata.Switches { return cluster.View().Switches() },
 		Superusers: superusers, Logger: slog.New(slog.DiscardHandler)})
 }

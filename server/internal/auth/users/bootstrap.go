@@ -39,7 +39,6 @@ func (s *Service) RunBootstrap(ctx context.Context, settled chan<- struct{}) {
 				return
 			}
 			retry = time.After(retryPause)
-		case view.Founders() > 0 && view.Level() < metadata.SecurityLevel: // the level comes by itself
 		case obstacle != logged:
 			logged = obstacle
 			s.config.Logger.Warn("--bootstrap-user-file is not applied yet", "reason", obstacle)
@@ -56,9 +55,6 @@ func (s *Service) RunBootstrap(ctx context.Context, settled chan<- struct{}) {
 
 // obstacle says why no user can be made now, or returns "".
 func (s *Service) obstacle(view *metadata.View) string {
-	if rejected, ok := errors.AsType[*metadata.Refusal](view.Require(metadata.SecurityLevel, "a user")); ok {
-		return rejected.Detail
-	}
 	if failure := s.checkRPC(); failure != nil {
 		return failure.Message
 	}

@@ -39,13 +39,12 @@ func Describe(view *metadata.View, req *kmsg.DescribeUserSCRAMCredentialsRequest
 		place[want.Name], resp.Results = len(resp.Results), append(resp.Results, result)
 	}
 
-	if tags.Has(&req.UnknownTags, tags.MemberOf) && view.Level() >= metadata.UserGroupsLevel {
-		field, _ := json.Marshal(memberships(view, req.Users)) // texts cannot fail
-		resp.UnknownTags.Set(tags.MemberOf, field)
-	}
-	if tags.Has(&req.UnknownTags, tags.MemberOf) && view.Level() >= metadata.CompleteGroupsLevel {
-		field, _ := json.Marshal(completeNames(view, req.Users)) // likewise
-		resp.UnknownTags.Set(tags.GroupsComplete, field)
+	if tags.Has(&req.UnknownTags, tags.MemberOf) {
+		groups, _ := json.Marshal(memberships(view, req.Users)) // texts cannot fail
+		resp.UnknownTags.Set(tags.MemberOf, groups)
+
+		complete, _ := json.Marshal(completeNames(view, req.Users)) // likewise
+		resp.UnknownTags.Set(tags.GroupsComplete, complete)
 	}
 	return resp
 }

@@ -163,11 +163,7 @@ func (c *Console) handle(audience web.Audience, r route) {
 		ctx, cancel := context.WithTimeout(call.R.Context(), pageTimeout)
 		defer cancel()
 		p := c.newPage(ctx, call, r.section)
-		err := c.config.Server.Gateway.CheckLevel()
-		if err == nil {
-			err = r.serve(p)
-		}
-		if err != nil {
+		if err := r.serve(p); err != nil {
 			p.fail(web.ProblemOf(err))
 		}
 		p.render()

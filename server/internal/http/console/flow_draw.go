@@ -223,7 +223,7 @@ func (d *drawing) addConnector(c connectorstatus.Connector) {
 	reads := c.Topics.Reads
 	lags := d.lagsOf(connectorstatus.Group(c.Name))
 	if reads == "" && len(lags) > 0 {
-		// The reports of 0.4.0 name no topics.
+		// A stored report may name no topics.
 		reads = lags[0].Topic
 	}
 

@@ -64,7 +64,7 @@ func (g *group) queueState() cell {
 	switch {
 	case g.lag.Queue.Problem != "":
 		return badge("Problem", bad)
-	case g.workers().Any() || g.lag.Queue.InFlight > 0: // a broker of 0.4.0 does not report HTTP workers
+	case g.workers().Any() || g.lag.Queue.InFlight > 0:
 		return badge("Active", good)
 	}
 	return badge("Idle", neutral)

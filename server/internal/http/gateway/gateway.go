@@ -158,21 +158,9 @@ type Topic struct {
 	compresses bool
 }
 
-// CheckLevel returns an error while some broker may be unable to serve relayed requests. The target
-// level is enough: every broker then has the method, and nothing new is stored.
-func (g *Gateway) CheckLevel() error {
-	if err := g.config.Cluster.View().TargetLevel().Require(metadata.RelayLevel, "access over HTTP"); err != nil {
-		return errorf(kerr.UnsupportedVersion, "%v", err)
-	}
-	return nil
-}
-
 // Open finds a topic for an operation. The leaders authorize each request; Open does so too,
 // so that a caller without rights does not learn whether the topic exists.
 func (g *Gateway) Open(ctx context.Context, who acl.Subject, operation kmsg.ACLOperation, name string) (*Topic, error) {
-	if err := g.CheckLevel(); err != nil {
-		return nil, err
-	}
 	// Allowed is asked first, since in mode log the leaders report what is missing.
 	if action := (acl.Action{Operation: operation, Type: acl.Topic, Name: name}); !g.config.Authorizer.Allowed(who, action) {
 		if denial := g.config.Authorizer.Authorize(who, action); denial != nil {

@@ -43,9 +43,6 @@ type Queue struct {
 
 // Queue returns the topic as a share group sees it. The brokers authorize the group.
 func (t *Topic) Queue(group string) (*Queue, error) {
-	if err := t.gateway.config.Cluster.View().Level().Require(metadata.ShareGroupsLevel, "a queue"); err != nil {
-		return nil, errorf(kerr.UnsupportedVersion, "%v", err)
-	}
 	if strings.TrimSpace(group) == "" || len(group) > sharegroup.MaxID {
 		return nil, errorf(kerr.InvalidGroupID, "the id of a share group has 1 to %d bytes", sharegroup.MaxID)
 	}

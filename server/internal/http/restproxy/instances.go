@@ -86,7 +86,7 @@ func idOf(c *web.Call, name string) consumerID {
 
 func (p *Proxy) createConsumer(c *web.Call) (any, error) {
 	config, err := readConsumerConfig(c)
-	if err := cmp.Or(err, p.server.Gateway.CheckLevel()); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	created := &consumer{proxy: p, id: idOf(c, cmp.Or(config.ID, config.Name, "rest-consumer-"+rand.Text())), who: c.Subject, used: time.Now(), member: gateway.NoMember}

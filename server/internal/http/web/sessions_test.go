@@ -10,13 +10,12 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/protocol/principals"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/auth/login"
 	"github.com/millrace/millrace/server/internal/auth/users"
 )
 
-// earlierCookie returns the cookie that release 0.5.0 gives alice for a token. It takes what follows the
+// earlierCookie returns the cookie without a key that alice has for a token. It takes what follows the
 // time of issue in the signed text and in the JSON.
 func earlierCookie(secret []byte, signed, fields string) string {
 	now := time.Now().UnixMilli()
@@ -28,7 +27,7 @@ func earlierCookie(secret []byte, signed, fields string) string {
 }
 
 func TestSessionOfAnEarlierReleaseIsRejected(t *testing.T) {
-	cluster := apitest.NewRackedCluster(t, metadata.MinLevel, "")
+	cluster := apitest.NewCluster(t, 1)
 	apitest.Must(t, users.EnsureSecret(t.Context(), cluster))
 	secret := cluster.View().ClusterSecret()
 

@@ -219,7 +219,6 @@ func (p *Partition) follow(now time.Time) {
 				p.state.ClampDelays(now)
 			}
 		}
-		p.state.Policy.StoreMissed = view.Level() >= metadata.QueueDefaultsLevel
 	}
 	if missed := p.state.Trim(int64(p.replica.Log().StartOffset()), now); missed > 0 {
 		p.warnLimited("records were deleted before a share group had finished them; see retention.ms and retention.bytes of the topic", "records", missed)

@@ -2,8 +2,7 @@
 // writes its state at the group's coordinator, and sends dead letters to their leader. The coordinator asks
 // the leaders for figures, and has them resume dead letters.
 //
-// A [Client] calls its own [Handlers] directly where the other broker is this one, and never retries. The
-// caller must use it only at [metadata.ShareGroupsLevel].
+// A [Client] calls its own [Handlers] directly where the other broker is this one, and never retries.
 package sharerpc
 
 import (

@@ -31,8 +31,6 @@ type Policy struct {
 	Backoff, MaxBackoff time.Duration
 	// DeadLetters keeps a dead record as archiving until [State.Archived].
 	DeadLetters bool
-	// StoreMissed says that every broker can read a head with missed records.
-	StoreMissed bool
 }
 
 // delay returns how long a record waits after so many deliveries.

@@ -43,7 +43,7 @@ func (s *State) Changed() bool { return s.changed }
 // Changes returns what has changed since the last call.
 func (s *State) Changes() Stored {
 	c := Stored{Head: appendNumbers(nil, storedVersion, s.next, s.dead), Buckets: map[uint16][]byte{}}
-	if s.missed.count > 0 && s.Policy.StoreMissed {
+	if s.missed.count > 0 {
 		c.Head = appendNumbers(nil, missedVersion, s.next, s.dead, s.missed.count, s.missed.last)
 	}
 	if s.givenUp > 0 {

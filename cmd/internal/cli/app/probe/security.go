@@ -25,8 +25,6 @@ type Security struct {
 	HasSuperuser   bool                    `json:"has_superuser"`
 	NextStep       string                  `json:"next_step"`
 	Brokers        []BrokerSecurity        `json:"brokers"`
-
-	Level metadata.Level `json:"-"`
 }
 
 // BrokerSecurity is one broker's part of a [Security].
@@ -77,7 +75,6 @@ func SummarizeSecurity(reports map[int32]*tags.BrokerStatus) (out Security) {
 
 			out.RPCTLSRecorded = out.RPCTLSRecorded || s.RPCTLSRecorded
 			out.HasSuperuser = out.HasSuperuser || s.HasSuperuser
-			out.Level = max(out.Level, metadata.Level(r.Level))
 			for _, peer := range r.Brokers {
 				addresses[peer.Node] = peer.RPC
 			}
@@ -153,9 +150,7 @@ func (s Security) nextForBrokers() string {
 	case len(away) > 0:
 		return fmt.Sprintf("start %s, or decommission %s if gone for good", NameBrokers(away), app.Plural(len(away), "it", "them"))
 	case len(silent) > 0:
-		return fmt.Sprintf("%s did not report: upgrade %s", NameBrokers(silent), app.Plural(len(silent), "it", "them"))
-	case s.Level < metadata.SecurityLevel:
-		return "finish the upgrade: " + app.SeeUpgrade
+		return fmt.Sprintf("%s did not report; see: millrace cluster health", NameBrokers(silent))
 	case len(off) == len(s.Brokers):
 		return "write certificates and settings: millrace security init --existing --help"
 	case len(off) > 0:

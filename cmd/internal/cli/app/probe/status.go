@@ -14,11 +14,10 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/replication/metadata"
 )
 
-// FirstRelease is the only version that sends no status.
-const FirstRelease = "0.1.0"
+// errNoStatus is the error of a broker that responds without a status, as Kafka does.
+var errNoStatus = fmt.Errorf("%w: the broker tells no status, as only Millrace does", errors.ErrUnsupported)
 
 // AskEach asks all brokers that are up for their status, at once. The result has nil for the others.
 // It needs no metadata quorum. A denial is an error, or it would look like a broker that is away.
@@ -30,7 +29,7 @@ func AskEach(ctx context.Context, c *client.Client) (map[int32]*tags.BrokerStatu
 	probing, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	reports := map[int32]*tags.BrokerStatus{}
-	var denial error
+	var refusal error
 	var mu sync.Mutex
 	var probes sync.WaitGroup
 	for _, b := range brokers {
@@ -42,13 +41,13 @@ func AskEach(ctx context.Context, c *client.Client) (map[int32]*tags.BrokerStatu
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if reports[b.ID] = report; errors.Is(err, client.ErrDenied) {
-				denial = err
+			if reports[b.ID] = report; errors.Is(err, client.ErrDenied) || errors.Is(err, errNoStatus) {
+				refusal = err
 			}
 		})
 	}
-	if probes.Wait(); denial != nil {
-		return nil, fmt.Errorf("ask for the brokers' status: %w", denial)
+	if probes.Wait(); refusal != nil {
+		return nil, fmt.Errorf("ask for the brokers' status: %w", refusal)
 	}
 	for _, report := range reports {
 		if report != nil {
@@ -58,7 +57,7 @@ func AskEach(ctx context.Context, c *client.Client) (map[int32]*tags.BrokerStatu
 	return nil, fmt.Errorf("no broker responds at its advertised address: %w", client.ErrUnreachable)
 }
 
-// askStatus takes a broker that sends no status for one of the first release.
+// askStatus returns a broker's status, or errNoStatus.
 func askStatus(ctx context.Context, c *client.Client, node int32) (*tags.BrokerStatus, error) {
 	status, response, err := ops.Status(ctx, c.Kgo().Broker(int(node)))
 	if response == nil {
@@ -67,11 +66,10 @@ func askStatus(ctx context.Context, c *client.Client, node int32) (*tags.BrokerS
 	if denied := kerr.ClusterAuthorizationFailed; errors.Is(err, denied) {
 		return nil, &client.KafkaError{Code: denied.Code, Name: denied.Message, Message: *cmp.Or(response.ErrorMessage, &denied.Description), Partition: -1}
 	}
-	if status == nil && tags.Get(&response.UnknownTags, tags.Status) != nil {
-		return nil, fmt.Errorf("the status of broker %d cannot be read", node)
+	if status == nil {
+		return nil, cmp.Or(err, errNoStatus)
 	}
-	const base = int(metadata.BaseLevel)
-	return cmp.Or(status, &tags.BrokerStatus{Version: FirstRelease, Level: base, TargetLevel: base, MaxLevel: base}), nil
+	return status, nil
 }
 
 // NameBrokers returns "broker 1" or "brokers 1, 2".

@@ -76,7 +76,7 @@ func (c *capture) takeRecord(record *kgo.Record) (err error) {
 
 // readerAt returns the reader for a record with some timestamp.
 //
-// Records can be older than all layouts, if 0.4.0 or a deleted connector has written them. They are read with the
+// Records can be older than all layouts, if their connector stored none or was deleted. They are read with the
 // oldest columns that are known. The description warns of them, or a snapshot makes them obsolete.
 func (c *capture) readerAt(timestamp time.Time) typed.Reader {
 	if len(c.layouts) == 0 {

@@ -40,7 +40,7 @@ func TestDebeziumInfinityIsUnfit(t *testing.T) {
 }
 
 func TestDebeziumTimesGoOnFillingPlainColumns(t *testing.T) {
-	// These are the columns that release 0.4.0 gave such fields.
+	// These are the columns that stored tables have for such fields.
 	r := newRig(t)
 	r.avro("after " + avroRecord("Value", "days "+avroArray(`"int"`), `millis "long"`, `zoned "string"`))
 	r.start(nil, r.options)

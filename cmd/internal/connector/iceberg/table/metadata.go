@@ -16,9 +16,9 @@ const (
 	// so the release that has created it can still write it.
 	formatProperty = "millrace.format"
 	firstFormat    = "1"
-	// followingFormat keeps 0.4.0 from a table that follows a captured one, whose columns it would leave null.
+	// followingFormat is that of a table that follows a captured one. A writer of the first would leave its columns null.
 	followingFormat = "2"
-	// sortOrderFormat is that of all new tables. Its manifests have sort_order_id, which 0.5.0 takes for damage.
+	// sortOrderFormat is that of all new tables. Its manifests have sort_order_id, which the lower formats forbid.
 	sortOrderFormat = "3"
 
 	// versionProperty repeats the number of the version file. Another program's commit leaves it as it was.

@@ -133,7 +133,7 @@ func TestPositionAndTotalsOutliveACompaction(t *testing.T) {
 	}
 }
 
-// Release 0.5.0 cannot read a manifest with sort_order_id, and must be able to go on with its own tables.
+// A table keeps its format, and the lower ones forbid sort_order_id in a manifest.
 func TestATableKeepsTheManifestsOfItsFormat(t *testing.T) {
 	for _, format := range []string{firstFormat, followingFormat, sortOrderFormat} {
 		r := newRig(t)

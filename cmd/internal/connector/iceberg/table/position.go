@@ -92,7 +92,7 @@ func (m *metadata) position() (Position, error) {
 		return Position{}, fmt.Errorf("%s: %w", lastRecordsProperty, err)
 	}
 
-	// A table from an earlier release lacks this property.
+	// A stored table may lack this property.
 	compaction := cmp.Or(m.Properties[compactionProperty], "{}")
 	if err := json.Unmarshal([]byte(compaction), &p.Compaction); err != nil {
 		return Position{}, fmt.Errorf("%s: %w", compactionProperty, err)

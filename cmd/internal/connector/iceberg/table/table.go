@@ -134,7 +134,7 @@ func (t *Table) load(ctx context.Context, listed metadataListing) error {
 		return err
 	}
 
-	// A table from an earlier release keeps the form of its paths.
+	// A table keeps the form of its paths.
 	if t.metadata.Location != locationOf(t.Store) && t.metadata.Location != store.FormerlyForReaders(t.Store) {
 		// A directory is named by its path, as in the connector's file.
 		writtenAt := ospath.FromURL(t.metadata.Location)
