@@ -29,9 +29,11 @@ SIMULATOR_BUGS = sync-left-out check-before-apply acks-not-awaited locks-not-sto
                  trimmed-before-archived newer-objects-swept redrive-not-awaited
 COPY_BUGS  = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-range-not-reported
 STORY_BUGS = cut-off-broker-keeps-clients warnings-say-wait racks-not-restored size-waits-for-clock absent-reader-passed
+# The stories of make rolling and make migrate find these.
+ROUTINE_BUGS = stop-hands-nothing-over final-keeps-plaintext
 # The test of all ways to take access away finds this one.
 ACCESS_BUGS = old-password-reads-on
-ALL_BUGS    = $(SIMULATOR_BUGS) $(COPY_BUGS) $(STORY_BUGS) $(ACCESS_BUGS)
+ALL_BUGS    = $(SIMULATOR_BUGS) $(COPY_BUGS) $(STORY_BUGS) $(ROUTINE_BUGS) $(ACCESS_BUGS)
 
 # SECURE=1 gives a cluster TLS on all ports, a login and ACLs.
 SECURE_FLAG = $(if $(filter-out 0 no false,$(SECURE)),-secure)
@@ -286,6 +288,11 @@ planted: ## put each of the planted BUGS into the product and let the simulator,
 	@set -e; for bug in $(filter $(STORY_BUGS),$(BUGS)); do \
 	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,bugsearch $(STORY_TAGS)) -run TestPlantedBugIsFound ./internal/testing/stories/virtual; \
 	done
+	@set -e; for bug in $(filter $(ROUTINE_BUGS),$(BUGS)); do \
+	  $(GO) build -o bin/millrace-planted ./cmd/millrace; \
+	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,bugsearch realstories) -run TestPlantedBugIsFound ./internal/testing/stories/process \
+	    -millrace '$(CURDIR)/bin/millrace-planted'; \
+	done
 	@set -e; for bug in $(filter $(ACCESS_BUGS),$(BUGS)); do \
 	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -v $(call tags,bugsearch) -run TestPlantedBugIsFound ./cmd/internal/cli; \
 	done
@@ -300,14 +307,18 @@ soak: checked-broker lab ## kill, pause, stop and restart brokers under load, fo
 chaos: checked-broker lab ## network, disk and process faults, about 30 minutes (Linux, root, nftables)
 	@bin/lab chaos -millrace bin/millrace-checked $(SECURE_FLAG) $(RTT_FLAG) $(if $(ONLY),-only $(ONLY))
 
-rolling: build lab ## ten rolling restarts under load: no client error, no gap above 1 s
-	@bin/lab stress -millrace bin/millrace $(SECURE_FLAG) rolling
+# This plays the story with the target's name.
+PLAY_ROUTINE = $(GO) test -count=1 -vet=off -timeout 30m -v $(call tags,realstories) -run TestSeeds ./internal/testing/stories/process \
+  -millrace '$(CURDIR)/bin/millrace' -loopback -story testdata/$@.story
+
+rolling: build ## ten rolling restarts under load: no client error, no gap above 1 s (Linux)
+	$(PLAY_ROUTINE) $(SECURE_FLAG)
 
 upgrade: ## roll from the last release forward, back and forward under load, with kills; finalize with crashes
 	$(GO) test -count=1 -vet=off -timeout 60m $(call tags,compat) -v -run 'Upgrade|Bootstrap' $(GOTESTFLAGS) ./internal/testing/compat -full
 
-migrate: build lab ## secure a running cluster under load, with a kill in each step
-	@bin/lab migrate -millrace bin/millrace
+migrate: build ## secure a running cluster under load, with a kill in each step (Linux)
+	$(PLAY_ROUTINE)
 
 memory: build lab ## brokers stay within --memory under all kinds of load, and beside 5,000 slow clients or with too few descriptors (Linux)
 	@bin/lab stress -millrace bin/millrace -brokers 1 memory

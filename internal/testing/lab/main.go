@@ -15,7 +15,6 @@ import (
 	"github.com/millrace/millrace/internal/testing/lab/cluster"
 	"github.com/millrace/millrace/internal/testing/lab/command"
 	"github.com/millrace/millrace/internal/testing/lab/idle"
-	"github.com/millrace/millrace/internal/testing/lab/migrate"
 	"github.com/millrace/millrace/internal/testing/lab/queuebench"
 	"github.com/millrace/millrace/internal/testing/lab/soak"
 	"github.com/millrace/millrace/internal/testing/lab/starts"
@@ -28,7 +27,7 @@ var commands = []command.Command{
 	chaos.Command,
 	cluster.Command,
 	idle.Command,
-	migrate.Command,
+
 	queuebench.Command,
 	soak.Command,
 	starts.Command,

@@ -23,6 +23,9 @@ const (
 // run runs a command against the cluster. Its error tells of any exit code but 0.
 func (p *player) run(ctx context.Context, timeout time.Duration, args ...string) (stage.Output, error) {
 	flags := []string{"--brokers", strings.Join(p.bootstrap(), ","), "--timeout", timeout.String()}
+	if profile := ask(p, func(*world) string { return p.profile }); profile != "" {
+		flags = []string{"--profile", profile, "--timeout", timeout.String()}
+	}
 
 	out, err := p.stage.Run(ctx, stage.Outside, slices.Concat(flags, args))
 	if err == nil && out.Code != 0 {

@@ -34,6 +34,8 @@
 //	records.go   writing a backlog, and reading everything at the end
 //	replicas.go  comparing the segment files of all replicas with the ledger
 //	loads.go     starting and judging loads, which are in workloads.go
+//	stock.go     the load of clients with their defaults, and its gaps
+//	security.go  the steps of a secure cluster, and of securing one
 //	script.go    the order of steps: what happens meanwhile, and which broker has which number
 //	faults.go    the steps of the stories of faults, whose requests are in requests.go
 //	expect.go    expectations, with expect_*.go and the questions.go that they ask

@@ -40,6 +40,7 @@ type expecter struct {
 var expectations = map[story.Kind]func(expecter, context.Context) error{
 	story.ExpectCommits:      expecter.commits,
 	story.ExpectElected:      expecter.someElected,
+	story.ExpectNoGap:        expecter.noGap,
 	story.NoteGap:            expecter.noteGap,
 	story.ExpectGaps:         expecter.gaps,
 	story.ExpectGapsBeyond:   expecter.gaps,
@@ -60,6 +61,7 @@ var expectations = map[story.Kind]func(expecter, context.Context) error{
 	story.ExpectQuarantined: expecter.quarantined,
 
 	story.ExpectOutput:     expecter.output,
+	story.ExpectDenial:     expecter.strangerFails,
 	story.ExpectRareOutput: expecter.rareOutput,
 	story.ExpectLog:        expecter.logs,
 	story.ExpectExit:       expecter.exits,

@@ -43,6 +43,8 @@ type machine struct {
 	previous bool
 	// flags are those that the story has added.
 	flags []string
+	// file is the name of the file that has replaced its flags, or "".
+	file string
 	// forgetsFlag is set if it starts without the flag that keeps all records.
 	forgetsFlag bool
 	// startedUnsound says that the machine had a fault then.

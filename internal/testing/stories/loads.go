@@ -36,6 +36,7 @@ type starter func(p *player, ctx context.Context, step story.Step, faults *durab
 
 var starters = map[story.Kind]starter{
 	story.StartRecords:      (*player).startRecords,
+	story.StartStock:        (*player).startStock,
 	story.StartTransactions: (*player).startTransactions,
 	story.StartFavoring:     (*player).startTransactions,
 	story.StartQueue:        (*player).startQueue,

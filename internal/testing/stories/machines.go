@@ -132,7 +132,7 @@ func (p *player) startJoining(id int, join []string) error {
 	}
 
 	m := p.machine(id)
-	err = p.stage.Start(stage.Broker{ID: id, Rack: m.rack, Join: join, Settings: p.settingsOf(id), Flags: m.flags, Previous: m.previous})
+	err = p.stage.Start(stage.Broker{ID: id, Rack: m.rack, Join: join, Settings: p.settingsOf(id), Flags: m.flags, File: m.file, Previous: m.previous})
 	if err != nil {
 		return err
 	}

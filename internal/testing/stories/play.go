@@ -92,7 +92,9 @@ type player struct {
 	mu     sync.Mutex
 	world  world
 	result Result
-	loads  []*startedLoad
+	// profile is the one that the operator uses in place of the brokers' addresses, or "".
+	profile string
+	loads   []*startedLoad
 
 	// logMu keeps the lines of the log apart.
 	logMu sync.Mutex

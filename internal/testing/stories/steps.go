@@ -33,13 +33,14 @@ func (p *player) play(ctx context.Context, step story.Step) error {
 	if slices.Contains(story.FaultKinds, step.Kind) {
 		return p.playFault(ctx, step)
 	}
+	if slices.Contains(story.SecurityKinds, step.Kind) {
+		return p.playSecurity(ctx, step)
+	}
 
 	switch step.Kind {
 	case story.UsePrevious:
 		p.usesPrevious = true
 		return nil
-	case story.UseSecurity:
-		return p.useSecurity()
 	case story.Begin:
 		return p.begin(ctx, step)
 	case story.Add:

@@ -117,7 +117,7 @@ func crowds(ctx context.Context, o options, c *localcluster.Cluster) error {
 		return fmt.Errorf("no crowd has %q in its name", o.only)
 	}
 	return judge(trials, func(h behavior) (alone, there delays, err error) {
-		if err := restart(ctx, c, 1, 0); err != nil {
+		if err := restart(ctx, c, 1); err != nil {
 			return nil, nil, err
 		}
 		return measureCrowd(ctx, o, c, user, h)

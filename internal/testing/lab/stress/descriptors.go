@@ -24,7 +24,7 @@ func withFewFiles(_ int, line []string) []string {
 
 // descriptors floods all three ports of a broker while it keeps rolling segments.
 func descriptors(ctx context.Context, _ options, c *localcluster.Cluster) error {
-	return underLoad(ctx, c, func(s *stock) error {
+	return underLoad(ctx, c, func(checkGaps func() error) error {
 		var flood crowd
 		defer flood.leave()
 		// Strangers give way to new connections, so only clients that log in can use them up.
@@ -46,7 +46,9 @@ func descriptors(ctx context.Context, _ options, c *localcluster.Cluster) error 
 			}
 			most = max(most, len(files))
 		}
-		s.judge(ctx, fmt.Sprintf("%d connections", len(flood.conns)))
+		if err := checkGaps(); err != nil {
+			return fmt.Errorf("with %d connections: %w", len(flood.conns), err)
+		}
 		fmt.Printf("at most %d of %d descriptors were in use\n", most, fewFiles)
 		log, err := os.ReadFile(c.LogFile(1))
 		if most >= fewFiles || !strings.Contains(string(log), "descriptors are running out") {

@@ -1,7 +1,6 @@
 // Package stress measures what well-behaved clients see of broker processes under stress. It is
-// behind make rolling, make slow-clients and make memory. Its arguments name campaigns:
+// behind make memory. Its arguments name campaigns:
 //
-//	lab stress rolling       # all three brokers are restarted, again and again
 //	lab stress crowds        # thousands of clients trickle, stall, or never read
 //	lab stress descriptors   # more connections arrive than the process may open files
 //	lab stress memory        # all kinds of load at once, on brokers with little memory
@@ -10,7 +9,7 @@
 //
 // Each prints its figures and ends with the line "NAME: ok" or "NAME: FAILED ...". The data of a
 // failed campaign is kept. The verdicts depend on timing, so the machine should be otherwise idle.
-// The last three campaigns need Linux.
+// The campaigns need Linux.
 package stress
 
 import (
@@ -26,7 +25,6 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/lab/command"
 	"github.com/millrace/millrace/internal/testing/localcluster"
-	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // campaignLimit bounds a campaign, in case it hangs.
@@ -35,7 +33,6 @@ const campaignLimit = 20 * time.Minute
 // options are the flags.
 type options struct {
 	binary    string
-	rounds    int
 	clients   int
 	only      string
 	secure    bool
@@ -52,25 +49,23 @@ type campaign struct {
 }
 
 var campaigns = map[string]campaign{
-	"rolling":     {brokers: 3, play: rolling},
 	"crowds":      {brokers: 1, play: crowds},
 	"descriptors": {brokers: 1, wrap: withFewFiles, play: descriptors},
 	"memory":      {limited: true, play: withinMemory},
 }
 
-var errNoCampaign = errors.New("name a campaign: rolling, crowds, descriptors or memory")
+var errNoCampaign = errors.New("name a campaign: crowds, descriptors or memory")
 
 // Command is lab stress.
 var Command = command.Command{
-	Name: "stress", Summary: "measure what clients see of restarts, slow clients and too few descriptors",
-	Operands: "rolling|crowds|descriptors|memory...", Setup: setup,
+	Name: "stress", Summary: "measure what clients see of slow clients and too few descriptors",
+	Operands: "crowds|descriptors|memory...", Setup: setup,
 }
 
 func setup(flags *flag.FlagSet) command.Run {
 	var o options
 	command.BinaryFlag(flags, &o.binary)
 	command.SecureFlag(flags, &o.secure)
-	flags.IntVar(&o.rounds, "rounds", 10, "how often all brokers are restarted")
 	flags.IntVar(&o.clients, "clients", 5000, "the size of a crowd")
 	flags.Int64Var(&o.megabytes, "megabytes", 256, "the memory of each broker, in the campaign memory")
 	flags.IntVar(&o.brokers, "brokers", 3, "the number of brokers, in the campaign memory")
@@ -137,11 +132,10 @@ func createTopic(ctx context.Context, c *localcluster.Cluster, name string, part
 }
 
 // restart stops a broker with SIGTERM, starts it and waits until it is ready.
-func restart(ctx context.Context, c *localcluster.Cluster, n int, away time.Duration) error {
+func restart(ctx context.Context, c *localcluster.Cluster, n int) error {
 	if err := c.Stop(ctx, n); err != nil {
 		return err
 	}
-	timeutil.Sleep(ctx, away)
 	if err := c.StartNode(n); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/testing/stories/stage"
 )
 
@@ -106,7 +107,12 @@ func (s *Stage) executableOf(broker stage.Broker) Executable {
 func (s *Stage) brokerCommand(number int, line []string) []string {
 	m := s.machines[number-1]
 
-	command := []string{"env", "STEPPED_CLOCK_FILE=" + m.clock.file, s.executableOf(m.broker).Path}
+	command := []string{"env", "STEPPED_CLOCK_FILE=" + m.clock.file, plantedBug(), s.executableOf(m.broker).Path}
+	if m.broker.File != "" {
+		file := filepath.Join(s.logins.files.Node(int32(m.broker.ID)), m.broker.File)
+		return s.commandOn(number, append(command, "server", "--config", file, "--memory", strconv.Itoa(memoryLimit)))
+	}
+
 	command = append(command, line[1:]...)
 	command = append(command, "--node-id", strconv.Itoa(m.broker.ID), "--data-dir", m.folder.path, "--memory", strconv.Itoa(memoryLimit))
 	if s.isSecure {
@@ -119,6 +125,9 @@ func (s *Stage) brokerCommand(number int, line []string) []string {
 
 	return s.commandOn(number, command)
 }
+
+// plantedBug returns the variable that passes this process's planted bug on, if it has one.
+func plantedBug() string { return planted.Variable + "=" + os.Getenv(planted.Variable) }
 
 func settingFlags(settings map[string]string) []string {
 	var flags []string
@@ -145,12 +154,13 @@ func (s *Stage) Stop(id int, how stage.Ending) error {
 		ctx, cancel := context.WithTimeout(context.Background(), stopLimit)
 		defer cancel()
 
+		mustSucceed := s.isOnLoopback() && statusOf(s.cluster, m.number).IsReady
 		err := s.cluster.Stop(ctx, m.number)
-		if s.cluster.Running(m.number) {
+		if mustSucceed || s.cluster.Running(m.number) {
 			return err
 		}
 
-		// A broker whose disk is full may exit with an error. It has ended all the same.
+		// A broker that is still starting, or whose disk has a fault, may exit with an error. It has ended all the same.
 		return nil
 	})
 }
@@ -193,7 +203,13 @@ func (s *Stage) Metrics(ctx context.Context, id int) (string, error) {
 		return "", err
 	}
 
-	page, err := s.cluster.Admin().Get(ctx, s.cluster.HTTPAddr(m.number), "/metrics")
+	login := s.cluster.Admin()
+	if !s.isSecure {
+		// The story may have secured it.
+		login = s.logins.ofDial()
+	}
+
+	page, err := login.Get(ctx, s.cluster.HTTPAddr(m.number), "/metrics")
 	return string(page), err
 }
 
@@ -254,7 +270,7 @@ func (s *Stage) Run(ctx context.Context, id int, args []string) (stage.Output, e
 	var stdout, stderr bytes.Buffer
 	command := exec.CommandContext(ctx, line[0], line[1:]...)
 	command.Dir = s.dir
-	command.Env = []string{"HOME=" + s.dir, "PATH=" + os.Getenv("PATH")}
+	command.Env = []string{"HOME=" + s.dir, "PATH=" + os.Getenv("PATH"), plantedBug()}
 	command.Stdout = &stdout
 	command.Stderr = &stderr
 

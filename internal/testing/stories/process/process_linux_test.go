@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/internal/testing/stories/story"
 )
 
 func TestEventsOfADriver(t *testing.T) {
@@ -61,6 +63,22 @@ func TestRepositoryHasTheDrivers(t *testing.T) {
 		_, err := os.Stat(filepath.Join(repositoryRoot(t), driverSources, name))
 		must(t, err)
 	}
+}
+
+func TestRoutinesAreStories(t *testing.T) {
+	for _, name := range []string{"rolling", "migrate"} {
+		readStory(t, "testdata/"+name+".story")
+	}
+}
+
+func readStory(t *testing.T, file string) story.Story {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	must(t, err)
+
+	parsed, err := story.Parse(string(text))
+	must(t, err)
+	return parsed
 }
 
 func writeAt(t *testing.T, path string, modified time.Time) {

@@ -134,12 +134,16 @@ func (l *logins) apply(c stage.Client) stage.Client {
 	return c
 }
 
+// ofDial returns the present login of Dial.
+func (l *logins) ofDial() localcluster.Login {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.ofDials
+}
+
 // dial returns a connection that is ready for any request.
 func (l *logins) dial(ctx context.Context, address string) (net.Conn, error) {
-	l.mu.Lock()
-	login := l.ofDials
-	l.mu.Unlock()
-
+	login := l.ofDial()
 	if login.TLS != nil {
 		return login.Dial(ctx, l.listenerOf(address))
 	}

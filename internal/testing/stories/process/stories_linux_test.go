@@ -132,13 +132,7 @@ func storyOf(t *testing.T, seed uint64) story.Story {
 	if *storyFlag == "" {
 		return story.Generate(seed, story.Repertoire{Events: *eventsFlag})
 	}
-
-	text, err := os.ReadFile(*storyFlag)
-	must(t, err)
-
-	parsed, err := story.Parse(string(text))
-	must(t, err)
-	return parsed
+	return readStory(t, *storyFlag)
 }
 
 // playStory plays a story on a new stage, prints how it has turned out, and reports whether it has passed.

@@ -109,6 +109,8 @@ type Broker struct {
 	Settings map[string]string
 	// Flags are further arguments.
 	Flags []string
+	// File replaces all of that, on a stage with [Logins]. It is in the broker's folder of millrace security init.
+	File string
 	// Previous asks for the previous release. A stage that lacks it starts the current one.
 	Previous bool
 }

@@ -5,6 +5,9 @@ import "slices"
 // What clients and their records must show. The time of "within" counts from the end of the last step
 // that is not in this file, so the shortest limit comes first.
 const (
+	// ExpectNoGap waits until the producers, a reader, the group and its commits have gone on in each partition
+	// of a load of records. None of them may have stood still for longer since the last such step.
+	ExpectNoGap Kind = "expect no gap above {duration}"
 	// ExpectCommits is about the group of each load of records.
 	ExpectCommits   Kind = "expect commits within {duration}"
 	ExpectNewClient Kind = "expect a new client of brokers {brokers} to write to {topic}/{partition} within {duration}"
@@ -31,6 +34,8 @@ const (
 // What processes must show. {who} is "brokers" or "twins", and {pattern} is a regular expression.
 const (
 	ExpectOutput Kind = `expect "{text}" to print "{pattern}"`
+	// ExpectDenial runs its command once, without the operator's profile.
+	ExpectDenial Kind = `expect "{text}" without a login to fail with "{pattern}"`
 	// ExpectRareOutput does not wait, and its command must succeed.
 	ExpectRareOutput Kind = `expect "{text}" to print "{pattern}" at most {number} times`
 	ExpectLog        Kind = `expect {who} {brokers} to log "{pattern}"`
@@ -82,6 +87,7 @@ var ExpectationKinds = []Kind{
 	ExpectCommits, ExpectNewClient,
 	ExpectRecords, ExpectQuarantined, ExpectNothingStale, ExpectElected,
 	ExpectLeaders, ExpectReplicas, ExpectInSync, ExpectEqualLogs,
+	ExpectNoGap, ExpectDenial,
 	ExpectOutput, ExpectRareOutput, ExpectLog, ExpectExit, ExpectRunning, ExpectWaiting, ExpectMetrics, ExpectUntouched,
 	NoteElections, ExpectElections, NoteIdentities, ExpectIdentities, NoteLogs, ExpectEntries,
 	NoteLatency, ExpectLatency, NoteGap, ExpectGaps, ExpectGapsBeyond,

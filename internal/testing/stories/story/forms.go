@@ -133,7 +133,7 @@ const (
 )
 
 // Kinds lists all kinds of steps.
-var Kinds = slices.Concat(LoadKinds, FaultKinds, ExpectationKinds, []Kind{
+var Kinds = slices.Concat(LoadKinds, FaultKinds, ExpectationKinds, SecurityKinds, []Kind{
 	UsePrevious, Begin, CreateTopic, LimitSize, LimitAge,
 	KeepAll, ForgetFlag, CreateGrowing, LeaveTopic, Compact, Recreate,
 	StartProducer, StartTransactor, StartReader, StartConsumer, Write,
@@ -143,7 +143,6 @@ var Kinds = slices.Concat(LoadKinds, FaultKinds, ExpectationKinds, []Kind{
 	Cut, Reject, Narrow, Delay, MendLinks,
 	SlowDisk, FillDisk, MendDisk, Wipe, Corrupt, CopyFolder, MoveFolder, Disown,
 	Wait, Skip, SetClock,
-	UseSecurity,
 })
 
 var (

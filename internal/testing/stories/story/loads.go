@@ -13,6 +13,9 @@ const (
 	// and a watch of high watermarks and committed offsets. Each producer sends 12 records for each pause. The
 	// load has its topic to itself, and none of its records may expire.
 	StartRecords Kind = "start a load of records on {topic} with pauses of {duration}"
+	// StartStock starts a load of records at full speed, with the clients of an ordinary application. They have
+	// their library's defaults, and any error that they show is a violation.
+	StartStock Kind = "start a load of stock clients on {topic}"
 
 	// The other loads create their own topics, so all brokers must run. In StartFavoring, a third of the
 	// transactions make one move.
@@ -36,7 +39,7 @@ const (
 
 // LoadKinds lists the steps of loads. [Generate] draws none of them.
 var LoadKinds = []Kind{
-	StartRecords, StartTransactions, StartFavoring, StartQueue, StartKeys,
+	StartRecords, StartStock, StartTransactions, StartFavoring, StartQueue, StartKeys,
 	ExpectWrites, AwaitLoads, AwaitMoves, FinishLoads,
 }
 
@@ -54,14 +57,14 @@ func (now *Situation) has(kinds ...Kind) bool {
 // checkLoad returns an error unless the loads are as a step needs them.
 func (now *Situation) checkLoad(step Step) error {
 	topic := now.Topics[step.Topic]
-	changesRecords := slices.Contains([]Kind{Write, LimitSize, LimitAge, Compact, Recreate, LeaveTopic, StartRecords}, step.Kind)
+	changesRecords := slices.Contains([]Kind{Write, LimitSize, LimitAge, Compact, Recreate, LeaveTopic, StartRecords, StartStock}, step.Kind)
 	startsClient := step.Kind.Has("library") || step.startsProgram()
 	hasTransactions := now.has(StartTransactions, StartFavoring)
 
 	switch {
 	case topic != nil && topic.HasLoad && (changesRecords || startsClient):
 		return fmt.Errorf("a load has %s to itself", step.Topic)
-	case step.Kind == StartRecords && topic != nil && topic.HasClients:
+	case (step.Kind == StartRecords || step.Kind == StartStock) && topic != nil && topic.HasClients:
 		return fmt.Errorf("%s has clients", step.Topic)
 	case step.Kind == StartFavoring && step.Move == "zombie":
 		return errors.New("a zombie cannot be favored")
@@ -78,7 +81,7 @@ func (now *Situation) checkLoad(step Step) error {
 // changeLoads notes what a step does to the loads.
 func (now *Situation) changeLoads(step Step) {
 	switch step.Kind {
-	case StartRecords:
+	case StartRecords, StartStock:
 		now.Topics[step.Topic].HasLoad = true
 		now.Loads = append(now.Loads, step)
 	case StartTransactions, StartFavoring:

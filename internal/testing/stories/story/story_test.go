@@ -76,9 +76,9 @@ start a worker clerk of orders in group clerks
 }
 
 func TestSeedsGiveStoriesWithAllKindsOfSteps(t *testing.T) {
-	// A flag puts UseSecurity before any story, and only Soak draws loads.
+	// Only Soak draws loads, and only fixed stories have the other kinds.
 	unused := slices.DeleteFunc(slices.Clone(Kinds), func(kind Kind) bool {
-		return kind == UseSecurity || slices.Contains(slices.Concat(LoadKinds, FaultKinds, ExpectationKinds), kind)
+		return slices.Contains(slices.Concat(SecurityKinds, LoadKinds, FaultKinds, ExpectationKinds), kind)
 	})
 
 	for seed := range uint64(100) {
