@@ -85,9 +85,11 @@ func TestUpgradeAfterLosingABroker(t *testing.T) {
 	t.Parallel()
 	l := populate(startCluster(t, writer, 3))
 	incarnation := l.incarnation(3)
-	for n := 1; n <= 3; n++ {
-		must(t, l.Kill(n))
-	}
+	must(t, l.Kill(3))
+
+	// A kill of the first release counts as a power loss, after which a topic that is only replicated would
+	// wait for broker 3. The stored cluster has brokers that were killed.
+	must(t, l.Close(l.context()))
 
 	l.startWithoutThird(writer)
 	l.checkAndContinue()
