@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"encoding/binary"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
@@ -168,26 +171,42 @@ func (in *input) checkEncoding(r *bufio.Reader, lines bool) error {
 	return nil
 }
 
-// unmarkedUTF16 names the encoding if the text begins with ASCII characters in UTF-16. A zero byte alone
+// unmarkedUTF16 names the encoding if the start of the input is lines of text in UTF-16. A zero byte alone
 // is no reason to refuse input, since a value may be binary.
-func unmarkedUTF16(text []byte) string {
-	const least, most = 8, 16
-	if len(text) < least {
-		return ""
-	}
-	printable := func(c byte) bool { return c >= ' ' && c <= '~' || c == '\t' || c == '\n' || c == '\r' }
-	little, big := true, true
-	for i := 0; i+1 < min(len(text), most); i += 2 {
-		little = little && printable(text[i]) && text[i+1] == 0
-		big = big && text[i] == 0 && printable(text[i+1])
-	}
+func unmarkedUTF16(start []byte) string {
 	switch {
-	case little:
+	case isUTF16(start, binary.LittleEndian):
 		return "UTF-16LE"
-	case big:
+	case isUTF16(start, binary.BigEndian):
 		return "UTF-16BE"
 	}
 	return ""
+}
+
+// isUTF16 reports whether start, read in pairs of bytes, begins with ASCII, or has several lines and no
+// control characters.
+func isUTF16(start []byte, order binary.ByteOrder) bool {
+	const leastASCII, enoughASCII = 4, 8
+
+	var units []uint16
+	for pair := range slices.Chunk(start[:len(start)&^1], 2) {
+		units = append(units, order.Uint16(pair))
+	}
+	isControl := func(unit uint16) bool { return unit < ' ' && unit != '\t' && unit != '\n' && unit != '\r' }
+	isNotASCII := func(unit uint16) bool { return unit > '~' || isControl(unit) }
+	if len(units) >= leastASCII && !slices.ContainsFunc(units[:min(len(units), enoughASCII)], isNotASCII) {
+		return true
+	}
+
+	// In binary values, a line feed stands beside a zero byte only now and then.
+	lines := 0
+	for _, unit := range units {
+		if unit == '\n' {
+			lines++
+		}
+	}
+	isEveryFeedAUnit := lines == bytes.Count(start[:2*len(units)], []byte("\n"))
+	return lines > 1 && isEveryFeedAUnit && !slices.ContainsFunc(units, isControl)
 }
 
 // skipPrefix discards prefix if the input goes on with it.

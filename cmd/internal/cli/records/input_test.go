@@ -128,8 +128,26 @@ func TestInput(t *testing.T) {
 }
 
 func TestUTF16WithoutMark(t *testing.T) {
-	if _, _, err := readInput(`%v\n`, strings.NewReader("o\x00n\x00e\x00\n\x00")); err == nil || !strings.Contains(err.Error(), "UTF-16LE") {
-		t.Errorf("error is %v", err)
+	for input, encoding := range map[string]string{
+		"o\x00n\x00e\x00\n\x00":        "UTF-16LE",
+		"\xe9\x00\n\x00\x34\x04\n\x00": "UTF-16LE",
+		"\x00\xe9\x00\n\x04\x34\x00\n": "UTF-16BE",
+	} {
+		if _, _, err := readInput(`%v\n`, strings.NewReader(input)); err == nil || !strings.Contains(err.Error(), encoding) {
+			t.Errorf("%q: got %v, want a refusal of %s", input, err, encoding)
+		}
+	}
+}
+
+func TestZeroBytesInLinesAreNoUTF16(t *testing.T) {
+	for _, input := range []string{
+		"abcdef\x00\n",
+		"ab\x00\ncd\x00\nefg\x00\nh",
+		"\x00\x00\x00\x00\x01a\n\x00\x00\x00\x00\x01\n\x00",
+	} {
+		if _, _, err := readInput(`%v\n`, strings.NewReader(input)); err != nil {
+			t.Errorf("%q: %v", input, err)
+		}
 	}
 }
 
