@@ -149,7 +149,7 @@ var levels = [NewestLevel + 1]levelSpec{
 			numberSetDefaults: 1, numberRecordEvent: 1, numberRenewShare: 1,
 			numberCreateTopic: 2, numberAddPartitions: 2, numberAlterAssignment: 2, numberAlterUsers: 2,
 		},
-		methods:   []uint8{61, 62, 63, 64, 65, 66, 67, 68, 69},
+		methods:   []uint8{62, 63, 64, 65, 66, 67, 68, 69},
 		frameKind: 6,
 		voidCode:  12,
 	},

@@ -24,6 +24,7 @@ var retiredMethods = []uint8{40, 62, 64}
 // optionalMethods need no level: they store nothing new, and their caller does the same by an older
 // method when a broker rejects them as unknown. Each has a test of that.
 var optionalMethods = []uint8{
+	61, // RaftAppendPipelined; TestRandomFaultsOfPipelinedRequests in package raftgroup
 	70, // SlowestReaders, without which retention waits; TestNoAnswerMeansWait in package readers
 }
 
