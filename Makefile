@@ -31,6 +31,8 @@ COPY_BUGS  = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-
 STORY_BUGS = cut-off-broker-keeps-clients warnings-say-wait racks-not-restored size-waits-for-clock absent-reader-passed
 # The stories of make rolling and make migrate find these.
 ROUTINE_BUGS = stop-hands-nothing-over final-keeps-plaintext
+# The stories of faults find these bugs of the simulator too.
+FAULT_BUGS = copy-admitted empty-disk-trusted restore-unnoticed second-cluster-serves markers-not-sent-again
 # The test of all ways to take access away finds this one.
 ACCESS_BUGS = old-password-reads-on
 ALL_BUGS    = $(SIMULATOR_BUGS) $(COPY_BUGS) $(STORY_BUGS) $(ROUTINE_BUGS) $(ACCESS_BUGS)
@@ -285,7 +287,7 @@ planted: ## put each of the planted BUGS into the product and let the simulator,
 	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,bugsearch) -run TestPlantedBugIsFound ./internal/testing/copycheck \
 	    -millrace '$(CURDIR)/bin/millrace-planted' -steps $(STEPS); \
 	done
-	@set -e; for bug in $(filter $(STORY_BUGS),$(BUGS)); do \
+	@set -e; for bug in $(filter $(STORY_BUGS) $(FAULT_BUGS),$(BUGS)); do \
 	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,bugsearch $(STORY_TAGS)) -run TestPlantedBugIsFound ./internal/testing/stories/virtual; \
 	done
 	@set -e; for bug in $(filter $(ROUTINE_BUGS),$(BUGS)); do \
@@ -304,8 +306,9 @@ checked-broker:
 soak: checked-broker lab ## kill, pause, stop and restart brokers under load, for 10 minutes or more
 	bin/lab soak -millrace bin/millrace-checked $(SECURE_FLAG) $(RTT_FLAG)
 
-chaos: checked-broker lab ## network, disk and process faults, about 30 minutes (Linux, root, nftables)
-	@bin/lab chaos -millrace bin/millrace-checked $(SECURE_FLAG) $(RTT_FLAG) $(if $(ONLY),-only $(ONLY))
+chaos: checked-broker ## the stories of network, disk and process faults, about an hour (Linux, root, nftables); ONLY=N1,I2
+	$(GO) test -count=1 -vet=off -timeout 0 -v $(call tags,realstories) -run TestFaults ./internal/testing/stories/process \
+	  -millrace '$(CURDIR)/bin/millrace-checked' $(SECURE_FLAG) $(RTT_FLAG) $(if $(ONLY),-only $(ONLY)) $(ARGS)
 
 # This plays the story with the target's name.
 PLAY_ROUTINE = $(GO) test -count=1 -vet=off -timeout 30m -v $(call tags,realstories) -run TestSeeds ./internal/testing/stories/process \

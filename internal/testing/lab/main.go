@@ -11,7 +11,6 @@ import (
 	"os"
 
 	"github.com/millrace/millrace/internal/testing/lab/catchup"
-	"github.com/millrace/millrace/internal/testing/lab/chaos"
 	"github.com/millrace/millrace/internal/testing/lab/cluster"
 	"github.com/millrace/millrace/internal/testing/lab/command"
 	"github.com/millrace/millrace/internal/testing/lab/idle"
@@ -24,7 +23,6 @@ import (
 
 var commands = []command.Command{
 	catchup.Command,
-	chaos.Command,
 	cluster.Command,
 	idle.Command,
 

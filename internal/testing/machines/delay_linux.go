@@ -42,8 +42,8 @@ type delayer struct {
 	oneWay Delays
 
 	mu sync.Mutex
-	// untilFlip has, for each link that corrupts, how many frames with data pass before the next one changes.
-	untilFlip map[Link]int
+	// corrupting counts the frames with data of each link that corrupts.
+	corrupting map[Link]int
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -64,7 +64,7 @@ func startDelayer(name string, oneWay Delays) (*delayer, error) {
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	delay := &delayer{device: device, oneWay: oneWay, untilFlip: map[Link]int{}, cancel: cancel}
+	delay := &delayer{device: device, oneWay: oneWay, corrupting: map[Link]int{}, cancel: cancel}
 	delay.running.Go(func() { delay.receive(ctx) })
 	return delay, nil
 }
@@ -137,20 +137,29 @@ func (d *delayer) receive(ctx context.Context) {
 	}
 }
 
-// Corrupt has links flip a bit in some of their TCP data, or ends that. The network must have delays.
-func (w *Network) Corrupt(corrupts bool, links ...Link) {
+// Corrupt has links flip a bit in some of their TCP data, or ends that. The network must have delays. It is an
+// error if a link has then flipped none, since its fault has shown nothing.
+func (w *Network) Corrupt(corrupts bool, links ...Link) (err error) {
 	if w.delayer == nil {
-		return
+		return nil
 	}
 
 	w.delayer.mu.Lock()
 	defer w.delayer.mu.Unlock()
+
 	for _, l := range links {
-		delete(w.delayer.untilFlip, l)
+		frames, hasCorrupted := w.delayer.corrupting[l]
 		if corrupts {
-			w.delayer.untilFlip[l] = 0
+			w.delayer.corrupting[l] = frames
+			continue
+		}
+
+		delete(w.delayer.corrupting, l)
+		if hasCorrupted && frames == 0 {
+			err = fmt.Errorf("no bit was flipped between brokers %d and %d", l.From, l.To)
 		}
 	}
+	return err
 }
 
 // corrupt flips a bit in a frame if it is its turn. The receiver's kernel does not notice, since the sender has
@@ -159,17 +168,16 @@ func (d *delayer) corrupt(l Link, frame []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	left, corrupts := d.untilFlip[l]
+	frames, corrupts := d.corrupting[l]
 	data := dataOf(frame)
 	if !corrupts || len(data) == 0 {
 		return
 	}
 
-	if left == 0 {
+	if frames%flipEvery == 0 {
 		data[rand.IntN(len(data))] ^= 1 << rand.IntN(8)
-		left = flipEvery
 	}
-	d.untilFlip[l] = left - 1
+	d.corrupting[l] = frames + 1
 }
 
 // dataOf returns what follows the TCP header in an IPv4 frame, or nil.

@@ -1,5 +1,5 @@
 // Package machines gives each broker process what a machine of its own would: an address whose links
-// can be cut or delayed, and a disk that can fill up or hang. make chaos and the stories on real
+// can be cut or delayed, and a disk that can fill up or hang. The stories on real
 // processes use it.
 //
 //	err := machines.Prepare()

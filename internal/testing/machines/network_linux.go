@@ -63,7 +63,7 @@ func NewNetwork(brokers int, delays Delays) (*Network, error) {
 	steps := [][]string{
 		{"ip", "link", "add", w.bridge, "type", "bridge"},
 		{"ip", "link", "set", w.bridge, "address", hardware(Host).String()},
-		{"ip", "addr", "add", w.HostAddress() + "/24", "dev", w.bridge},
+		{"ip", "addr", "add", w.Address(Host) + "/24", "dev", w.bridge},
 		{"ip", "link", "set", w.bridge, "up"},
 	}
 
@@ -95,7 +95,7 @@ func NewNetwork(brokers int, delays Delays) (*Network, error) {
 				steps = append(steps, []string{"ip", "-n", ns, "neigh", "replace", w.Address(other), "lladdr", w.nextHop(other).String(), "nud", "permanent", "dev", "eth0"})
 			}
 		}
-		steps = append(steps, []string{"ip", "-n", ns, "neigh", "replace", w.HostAddress(), "lladdr", hardware(Host).String(), "nud", "permanent", "dev", "eth0"})
+		steps = append(steps, []string{"ip", "-n", ns, "neigh", "replace", w.Address(Host), "lladdr", hardware(Host).String(), "nud", "permanent", "dev", "eth0"})
 	}
 	for _, step := range steps {
 		if err := Execute("", step...); err != nil {
@@ -110,9 +110,6 @@ func (w *Network) namespace(n int) string { return fmt.Sprintf("%s-%d", w.bridge
 
 // Address returns the IP address of a broker.
 func (w *Network) Address(n int) string { return fmt.Sprintf("%s.%d", w.net, n) }
-
-// HostAddress returns the IP address of this process.
-func (w *Network) HostAddress() string { return w.Address(Host) }
 
 // Host stands for this process and its clients, where a broker's number is expected.
 const Host = 254
@@ -216,33 +213,6 @@ func lossRule(percent int) string {
 	default:
 		return fmt.Sprintf("numgen random mod 100 < %d drop", percent)
 	}
-}
-
-// HealAll ends all losses, and plugs every cable in.
-func (w *Network) HealAll() error {
-	w.mu.Lock()
-	links := make([]Link, 0, len(w.losses))
-	for l := range w.losses {
-		links = append(links, l)
-	}
-	w.mu.Unlock()
-	var faults []error
-	if len(links) > 0 {
-		faults = append(faults, w.Lose(0, links...))
-	}
-	for n := 1; n <= w.brokers; n++ {
-		faults = append(faults, w.Plug(n, true))
-	}
-	return errors.Join(faults...)
-}
-
-// Plug sets a broker's link up or down. While it is down, neither brokers nor clients reach it.
-func (w *Network) Plug(n int, in bool) error {
-	state := "down"
-	if in {
-		state = "up"
-	}
-	return Execute("", "ip", "link", "set", w.namespace(n), state)
 }
 
 // Close removes everything. No process may still run in the namespaces.

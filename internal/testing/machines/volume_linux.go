@@ -155,9 +155,6 @@ func (v *Volume) Slow(ctx context.Context, frozen, thawed time.Duration) error {
 	return nil
 }
 
-// Mounted reports whether the disk has not been closed.
-func (v *Volume) Mounted() bool { return v.mounted }
-
 // Close unmounts the disk; keep moves what is on it to where it was mounted first.
 func (v *Volume) Close(keep bool) error {
 	if !v.mounted {

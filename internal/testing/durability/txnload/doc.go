@@ -1,5 +1,5 @@
 // Package txnload puts a cluster under a load of transactions, and has checker.Transactions judge
-// what its readers get. The simulator, lab soak, lab chaos and make upgrade share it.
+// what its readers get. The simulator, the stories and make upgrade share it.
 //
 //	load := txnload.Start(config, faults) // the topics of txnload.Topics exist
 //	defer load.Close()

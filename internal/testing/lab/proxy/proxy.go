@@ -1,4 +1,4 @@
-// Package proxy delays and corrupts the connections between brokers, for lab chaos and lab soak.
+// Package proxy delays and corrupts the connections between brokers, for lab soak.
 package proxy
 
 import (

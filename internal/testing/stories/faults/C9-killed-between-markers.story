@@ -1,5 +1,6 @@
 # A transaction's coordinator is killed when its decision is durable, and none or some of its markers are. A
 # marker for another broker's partition crosses a link four times.
+give the brokers the setting "transaction.state.log.num.partitions=3"
 begin with 3 brokers
 put orders with 3 replicas under load, with pauses of 80ms
 start a load of transactions with pauses of 20ms

@@ -4,8 +4,8 @@ begin with 3 brokers
 create the side topic side with 1 partitions and 3 replicas
 
 write the records all to side/0 for 1s
-take snapshots of brokers 2
 stop brokers 3
+take snapshots of brokers 2
 # The brokers' start counters advance within this time.
 write the records all to side/0 for 15s
 

@@ -1,5 +1,6 @@
 # Fenced instances of producers go on while coordinators are killed, and so does a member that has missed a
 # rebalance.
+give the brokers the setting "transaction.state.log.num.partitions=3"
 begin with 3 brokers
 put orders with 3 replicas under load, with pauses of 80ms
 start a load of transactions with pauses of 20ms that favors successor

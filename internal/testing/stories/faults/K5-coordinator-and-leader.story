@@ -1,5 +1,6 @@
 # A coordinator is killed at a commit, and with it the leader of a partition that its markers go to. If one
 # broker is both, another dies with it.
+give the brokers the setting "transaction.state.log.num.partitions=3"
 begin with 3 brokers
 put orders with 3 replicas under load, with pauses of 80ms
 start a load of transactions with pauses of 20ms

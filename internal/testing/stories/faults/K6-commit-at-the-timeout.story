@@ -1,4 +1,5 @@
 # Commits race their transactions' time-outs, while coordinators are killed.
+give the brokers the setting "transaction.state.log.num.partitions=3"
 begin with 3 brokers
 put orders with 3 replicas under load, with pauses of 80ms
 start a load of transactions with pauses of 20ms that favors deadline

@@ -1,5 +1,7 @@
 # The metadata's leader cannot send to one other broker. After 15 s new clients have their usual latency, and
 # health names the broker.
+give the brokers the setting "offsets.topic.num.partitions=3"
+give the brokers the setting "transaction.state.log.num.partitions=3"
 begin with 3 brokers
 create the side topic latency with 6 partitions and 3 replicas
 put orders with 3 replicas under load, with pauses of 80ms

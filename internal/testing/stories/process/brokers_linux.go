@@ -154,7 +154,7 @@ func (s *Stage) Stop(id int, how stage.Ending) error {
 		ctx, cancel := context.WithTimeout(context.Background(), stopLimit)
 		defer cancel()
 
-		mustSucceed := s.isOnLoopback() && statusOf(s.cluster, m.number).IsReady
+		mustSucceed := s.hasSoundDisks && statusOf(s.cluster, m.number).IsReady
 		err := s.cluster.Stop(ctx, m.number)
 		if mustSucceed || s.cluster.Running(m.number) {
 			return err

@@ -28,6 +28,8 @@ type Stage struct {
 	dir      string
 	// canDelay is set if the frames between brokers pass through this process, which costs processor time.
 	canDelay bool
+	// hasSoundDisks is set if no step keeps a broker from writing.
+	hasSoundDisks bool
 	// roundTrip is that of a sound link between brokers.
 	roundTrip time.Duration
 	// isSecure is set if the brokers are secure from their first start.
@@ -63,15 +65,16 @@ func newStage(programs Programs, text story.Story, label string, connect func(*S
 	}
 
 	s := &Stage{
-		programs:  programs,
-		dir:       dir,
-		canDelay:  text.Has(story.Delay, story.Jitter, story.FlipBits) || roundTripOf(text) > 0,
-		roundTrip: roundTripOf(text),
-		isSecure:  slices.ContainsFunc(text, func(step story.Step) bool { return step.Kind == story.UseSecurity }),
-		named:     map[int]*machine{},
-		links:     map[machines.Link]stage.Link{},
-		twins:     map[int]*localcluster.Cluster{},
-		drivers:   map[story.Library]*driver{},
+		programs:      programs,
+		dir:           dir,
+		canDelay:      text.Has(story.Delay, story.Jitter, story.FlipBits) || roundTripOf(text) > 0,
+		hasSoundDisks: !text.Has(story.FillDisk, story.HangDisk, story.Disown),
+		roundTrip:     roundTripOf(text),
+		isSecure:      slices.ContainsFunc(text, func(step story.Step) bool { return step.Kind == story.UseSecurity }),
+		named:         map[int]*machine{},
+		links:         map[machines.Link]stage.Link{},
+		twins:         map[int]*localcluster.Cluster{},
+		drivers:       map[story.Library]*driver{},
 	}
 
 	hosts, err := connect(s)
@@ -265,7 +268,10 @@ func (s *Stage) SetLink(a, b int, link stage.Link) error {
 	}
 	s.mu.Unlock()
 
-	s.network.Corrupt(link.State == stage.Corrupting, directions...)
+	err = s.network.Corrupt(link.State == stage.Corrupting, directions...)
+	if err != nil {
+		return err
+	}
 
 	fromLower, fromHigher := directions[0], directions[1]
 	switch link.State {

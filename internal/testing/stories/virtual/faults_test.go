@@ -18,9 +18,10 @@ var onlyFlag = flag.String("only", "", "the ids of the faults that TestFaults pl
 // quickFaults are those that TestFaults plays unless it is told others.
 const quickFaults = "N1,I2,I3,M6"
 
-// needProcesses are the kinds of steps that this stage cannot play.
+// needProcesses are the kinds of steps that this stage cannot play. Under these loads, a slow sync may
+// hold a mutex that another goroutine waits for, which stops the virtual clock.
 var needProcesses = []story.Kind{
-	story.Freeze, story.HangDisk, story.Jitter, story.FlipBits, story.ShareCore,
+	story.Freeze, story.SlowDisk, story.HangDisk, story.Jitter, story.FlipBits, story.ShareCore,
 	story.MountLate, story.StartStranger, story.AddFlags, story.CommandOn, story.ExpectMetrics,
 }
 

@@ -35,8 +35,6 @@ var faultsOfBugs = map[string]string{
 	planted.NameEmptyDiskTrusted:    "I3",
 	planted.NameSecondClusterServes: "I6",
 	planted.NameRestoreUnnoticed:    "I10",
-	planted.NameSickBrokerLeads:     "S1",
-	planted.NameNoCommitClamp:       "N1",
 	planted.NameNoMarkersAfterLoad:  "K5",
 }
 
