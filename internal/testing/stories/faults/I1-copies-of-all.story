@@ -12,7 +12,7 @@ expect twins 1,2,3 to log "is a copy of a running broker"
 expect "cluster health" to print "runs on a copy of broker"
 expect twins 1,2,3 to keep waiting
 expect writes within 5s
-kill the twins
+end the twins
 expect the same identities
 
 expect writes within 5s

@@ -11,7 +11,7 @@ expect twins 2 to log "is a copy of a running broker"
 expect "cluster health" to print "runs on a copy of broker"
 expect twins 2 to keep waiting
 expect writes within 5s
-kill the twins
+end the twins
 expect the same identities
 
 expect writes within 5s

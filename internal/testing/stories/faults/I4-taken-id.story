@@ -13,7 +13,7 @@ stop brokers 1
 expect twins 1 to keep waiting
 start brokers 1
 wait until brokers 1 are ready
-kill the twins
+end the twins
 expect the same identities
 
 expect writes within 5s

@@ -14,7 +14,7 @@ expect the leaders of orders among brokers 1,2 within 1s
 expect writes within 5s
 expect twins 3 to run
 
-kill the twins
+end the twins
 start brokers 3
 wait until brokers 3 are ready
 

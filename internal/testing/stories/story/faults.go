@@ -76,7 +76,7 @@ const (
 	// StartStranger starts a cluster of its own where the other brokers expect a stopped one.
 	StartStranger Kind = "start a stranger in place of broker {brokers}"
 	// KillTwins also kills a stranger.
-	KillTwins Kind = "kill the twins"
+	KillTwins Kind = "end the twins"
 )
 
 // What an operator or a client does, and which must succeed. In quotes, $FOUND is what the last pattern
