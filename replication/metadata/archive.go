@@ -86,8 +86,8 @@ func (p *ProposePoint) fields(c *coder) {
 }
 
 func (p *ProposePoint) apply(d *draft) Result {
-	if d.TargetLevel() < ArchiveLevel {
-		return reject(LevelTooLow, "an archive needs cluster level %d", ArchiveLevel)
+	if d.TargetLevel() < archiveLevel {
+		return reject(LevelTooLow, "an archive needs cluster level %d", archiveLevel)
 	}
 	if p.Seen != d.Archive().Index || len(d.Archive().Proposed) > 0 && !bytes.Equal(d.Archive().Proposed, p.Content) {
 		return reject(ConfigsChanged, "another point was proposed meanwhile")
@@ -161,8 +161,8 @@ func (*RaiseStarts) number() number { return numberRaiseStarts }
 func (r *RaiseStarts) fields(c *coder) { list(c, &r.Starts, archiveStartSize, codeArchiveStart) }
 
 func (r *RaiseStarts) apply(d *draft) Result {
-	if d.TargetLevel() < ArchiveLevel { // a snapshot of that level would lose them
-		return reject(LevelTooLow, "an archive needs cluster level %d", ArchiveLevel)
+	if d.TargetLevel() < archiveLevel { // a snapshot of that level would lose them
+		return reject(LevelTooLow, "an archive needs cluster level %d", archiveLevel)
 	}
 	for _, s := range r.Starts {
 		if t, ok := d.Topic(s.Topic); ok && s.Partition >= 0 && int(s.Partition) < len(t.Partitions) {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestArchiveFencesAndSurvivesASnapshot(t *testing.T) {
-	id, d := segment.TopicID{1}, draft{View{level: ArchiveLevel, targetLevel: ArchiveLevel}}
+	id, d := segment.TopicID{1}, draft{View{level: archiveLevel, targetLevel: archiveLevel}}
 	d.putTopic(&Topic{Name: "t", ID: id, Configs: map[string]string{"remote.storage.enable": "true"}, Partitions: []Partition{{Replicas: []Replica{{}}}}})
 	at := func(start segment.Offset) []ArchiveStart { return []ArchiveStart{{id, 0, start, true}} }
 	for i, step := range []struct {

@@ -6,8 +6,7 @@ import "github.com/millrace/millrace/internal/protocol"
 // too: see [Topic.HoldsAudit].
 const AuditTopic = protocol.AuditTopic // __audit
 
-// HoldsAudit reports whether t is the [AuditTopic] that a broker has created, which none does below
-// [SecurityLevel].
+// HoldsAudit reports whether t is the [AuditTopic] that a broker has created.
 func (t *Topic) HoldsAudit() bool { return t.Internal && t.Name == AuditTopic }
 
 // HoldsState reports whether t is the internal topic of a coordinator. Such a topic is compacted,

@@ -78,13 +78,12 @@ func (v *View) BrokerConfigs(node NodeID) map[string]string {
 // configurations.
 type ConfigsVersion struct {
 	configs, defaults table[map[string]string]
-	defaultsCount     bool
 }
 
 // BrokerConfigsVersion returns a value that changes whenever a broker configuration does, or
 // the defaults of a broker.
 func (v *View) BrokerConfigsVersion() ConfigsVersion {
-	return ConfigsVersion{configs: v.configs, defaults: v.defaults, defaultsCount: v.Level() >= IdentityLevel}
+	return ConfigsVersion{configs: v.configs, defaults: v.defaults}
 }
 
 // brokerConfigs are the configurations of a broker in snapshots.

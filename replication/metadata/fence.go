@@ -46,30 +46,17 @@ func (v *View) Starts() Starts {
 }
 
 // FindIgnoringFences returns a broker that may have ignored fences since an earlier view, if there is
-// one. A broker registers before it runs a replica, so none is missed. certain is false for one that has
-// started several times, since neither view has the release in between.
-func (v *View) FindIgnoringFences(since Starts) (_ NodeID, certain, found bool) {
-	now := v.Starts()
-
-	for _, starts := range []Starts{since, now} {
+// one. A broker registers before it runs a replica, so none is missed. Such a broker ran below the floor.
+func (v *View) FindIgnoringFences(since Starts) (_ NodeID, found bool) {
+	for _, starts := range []Starts{since, v.Starts()} {
 		for _, node := range slices.Sorted(maps.Keys(starts)) {
 			if starts[node] == 0 {
-				return node, true, true
+				return node, true
 			}
 		}
 	}
 
-	// From this level on, the counter also rises with writes, and no broker that ignores fences can run.
-	if v.Level() >= IdentityLevel {
-		return 0, false, false
-	}
-
-	for _, node := range slices.Sorted(maps.Keys(since)) {
-		if now[node] > since[node]+1 {
-			return node, false, true
-		}
-	}
-	return 0, false, false
+	return 0, false
 }
 
 // Fenced reports whether a deletion has ended the topic's writes.

@@ -36,8 +36,8 @@ func (r *ReplaceGroupConfigs) fields(c *coder) {
 func (r *ReplaceGroupConfigs) apply(d *draft) Result {
 	present := d.GroupConfigs(r.Group)
 	switch {
-	case d.TargetLevel() < ConsumerGroupsLevel: // a snapshot of that level would lose them
-		return reject(LevelTooLow, "the configuration of a group needs cluster level %d", ConsumerGroupsLevel)
+	case d.TargetLevel() < consumerGroupsLevel: // a snapshot of that level would lose them
+		return reject(LevelTooLow, "the configuration of a group needs cluster level %d", consumerGroupsLevel)
 	case r.Group == "" || len(r.Group) > maxConfiguredGroupID:
 		return reject(Malformed, "a group id of %d bytes cannot have configurations: want 1 to %d", len(r.Group), maxConfiguredGroupID)
 	case len(r.Configs) > MaxConfigs:

@@ -17,28 +17,24 @@ type Level int32
 const (
 	// BaseLevel is that of every cluster that has applied no [SetLevel].
 	BaseLevel Level = 1
-	// ConsumerGroupsLevel brings the consumer groups of KIP-848, and configurations of groups.
-	ConsumerGroupsLevel Level = 3
+	// consumerGroupsLevel brings the consumer groups of KIP-848, and configurations of groups.
+	consumerGroupsLevel Level = 3
 	// SecurityLevel brings users, ACLs, quotas, revoked certificates, the switches and named listeners.
 	SecurityLevel Level = 4
-	// JournalLevel brings the journal in each data directory.
-	JournalLevel Level = 4
-	// ImportLevel brings topics that are copies, with the offsets of their source.
-	ImportLevel Level = 7
-	// ArchiveLevel brings the continuous archive and tiered topics.
-	ArchiveLevel Level = 8
+	// importLevel brings topics that are copies, with the offsets of their source.
+	importLevel Level = 7
+	// archiveLevel brings the continuous archive and tiered topics.
+	archiveLevel Level = 8
 	// SchemasLevel brings the schema registry.
 	SchemasLevel Level = 8
 	// IdentityLevel brings what brokers tell each other about their disks, clocks and defaults.
 	IdentityLevel Level = 9
 	// HealthLevel brings the verdict on each broker, events, and the mark of automatic placement.
 	HealthLevel Level = 9
-	// UserGroupsLevel brings groups of users, and ACLs for them.
-	UserGroupsLevel Level = 9
-	// MarginLevel brings replacements that end an operator's placement, and leaders that report their voters.
-	MarginLevel Level = 10
-	// CompleteGroupsLevel brings the mark that the stored groups of a name are complete.
-	CompleteGroupsLevel Level = 10
+	// userGroupsLevel brings groups of users, and ACLs for them.
+	userGroupsLevel Level = 9
+	// completeGroupsLevel brings the mark that the stored groups of a name are complete.
+	completeGroupsLevel Level = 10
 	// SafeDefaultsLevel brings the safe defaults that all brokers must apply alike, or that store something new.
 	SafeDefaultsLevel Level = 11
 
@@ -68,7 +64,7 @@ type levelSpec struct {
 }
 
 // levels is the table of levels. A row never changes once it is released. Kafka APIs and
-// configuration keys name their level in their own tables.
+// configuration keys name a level above [MinLevel] in their own tables.
 var levels = [NewestLevel + 1]levelSpec{
 	1: {
 		format:   segment.FormatSnapshot9,
@@ -250,7 +246,7 @@ func (l Level) Require(level Level, what string) error {
 // [View.Require] for a command that the level lacks, since such a command would stop every broker
 // of an earlier release. Levels never fall, so a view that lags errs on the safe side.
 func (v *View) EncodeCommand(o Origin, cmd Command) ([]byte, error) {
-	if err := v.RequireGroupsFor(cmd); err != nil {
+	if err := v.requireGroupsFor(cmd); err != nil {
 		return nil, err
 	}
 

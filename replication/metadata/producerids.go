@@ -45,7 +45,7 @@ func (a *AllocateProducerIDs) apply(d *draft) Result {
 // producer that survives the move keeps its id, and the records of a second producer with that id
 // would pass for duplicates. The ids stay below 2^53, which JSON holds exactly.
 func (d *draft) raiseProducerIDs(t *Topic) {
-	if t.Configs[protocol.ImportSourceKey] != "" && d.TargetLevel() >= ImportLevel && d.nextProducerID < protocol.RaisedProducerIDs {
+	if t.Configs[protocol.ImportSourceKey] != "" && d.TargetLevel() >= importLevel && d.nextProducerID < protocol.RaisedProducerIDs {
 		d.nextProducerID = protocol.RaisedProducerIDs | int64(binary.BigEndian.Uint64(t.ID[8:])%(1<<52))
 	}
 }

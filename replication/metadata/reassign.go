@@ -31,12 +31,12 @@ func (v *View) Reassign(topic *Topic, number int32, nodes []NodeID, draw func() 
 }
 
 // Relocate is Reassign for nodes that a plan has chosen, and not an operator. The partition keeps its
-// [Partition.Automatic], with one exception from [MarginLevel] on: a replacement that worsens the spread
+// [Partition.Automatic], with one exception: a replacement that worsens the spread
 // over racks ends an operator's placement, so that the cluster can restore the spread later.
 func (v *View) Relocate(topic *Topic, number int32, nodes []NodeID, draw func() uint64) *AlterAssignment {
 	p := topic.Partitions[number]
 	a := v.Reassign(topic, number, nodes, draw)
-	a.Unpins = !p.Automatic && v.Level() >= MarginLevel && v.worsensSpread(p, nodes)
+	a.Unpins = !p.Automatic && v.worsensSpread(p, nodes)
 	a.Automatic = p.Automatic || a.Unpins
 	return a
 }

@@ -10,7 +10,7 @@ import (
 // MaxMemberships is the most pairs of a name and one of its groups that a cluster holds.
 const MaxMemberships = 100_000
 
-// markingGroups names the feature of CompleteGroupsLevel in errors.
+// markingGroups names the feature of completeGroupsLevel in errors.
 const markingGroups = "marking groups as complete"
 
 // member is a name with its groups. Like ACLs, groups belong to the name and not to the [User]: a tool
@@ -50,8 +50,8 @@ func (u UserChange) OnlyGroups() bool {
 
 // setGroups replaces the groups of a name.
 func (d *draft) setGroups(name string, groups []string) Result {
-	if d.TargetLevel() < UserGroupsLevel {
-		return reject(LevelTooLow, "a group of users needs cluster level %d", UserGroupsLevel)
+	if d.TargetLevel() < userGroupsLevel {
+		return reject(LevelTooLow, "a group of users needs cluster level %d", userGroupsLevel)
 	}
 	if err := CheckUserName(name); err != nil {
 		return reject(Malformed, "%v", err)
@@ -72,8 +72,8 @@ func (d *draft) markGroups(name string, mark Mark) Result {
 	switch {
 	case mark == KeepMark:
 		return Result{}
-	case d.TargetLevel() < CompleteGroupsLevel:
-		return reject(LevelTooLow, "%s needs cluster level %d", markingGroups, CompleteGroupsLevel)
+	case d.TargetLevel() < completeGroupsLevel:
+		return reject(LevelTooLow, "%s needs cluster level %d", markingGroups, completeGroupsLevel)
 	case mark > ClearMark:
 		return reject(Malformed, "the mark %d of complete groups", mark)
 	}
@@ -144,16 +144,16 @@ func (v *View) NamesWithCompleteGroups() (names []string) {
 	return names
 }
 
-// RequireGroupsFor is [View.Require] for a command that may name groups of users. A broker of an
+// requireGroupsFor is [View.Require] for a command that may name groups of users. A broker of an
 // earlier release would store a group's deny, and ignore it.
-func (v *View) RequireGroupsFor(cmd Command) error {
+func (v *View) requireGroupsFor(cmd Command) error {
 	namesGroups := false
 	switch cmd := cmd.(type) {
 	case *CreateACLs:
 		namesGroups = slices.ContainsFunc(cmd.ACLs, func(a ACL) bool { return principals.IsGroup(a.Principal) })
 	case *AlterUsers:
 		if slices.ContainsFunc(cmd.Changes, func(u UserChange) bool { return u.GroupsComplete != KeepMark }) {
-			return v.Require(CompleteGroupsLevel, markingGroups)
+			return v.Require(completeGroupsLevel, markingGroups)
 		}
 		namesGroups = slices.ContainsFunc(cmd.Changes, func(u UserChange) bool { return u.SetGroups })
 	}
@@ -161,5 +161,5 @@ func (v *View) RequireGroupsFor(cmd Command) error {
 	if !namesGroups {
 		return nil
 	}
-	return v.Require(UserGroupsLevel, "a group of users")
+	return v.Require(userGroupsLevel, "a group of users")
 }

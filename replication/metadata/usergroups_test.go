@@ -28,7 +28,7 @@ func TestGroupsOfUsersNeedTheirLevel(t *testing.T) {
 
 func TestGroupsBelongToTheName(t *testing.T) {
 	m := trio(t)
-	m.want(OK, &SetLevel{Level: UserGroupsLevel})
+	m.want(OK, &SetLevel{Level: userGroupsLevel})
 	m.want(OK, setGroupsOf("alice", "b", "a", "b"))
 
 	// A tool replaces the password by deleting it first.
@@ -67,13 +67,13 @@ func TestCompleteGroupsNeedTheirLevel(t *testing.T) {
 	wantRefusal(t, err, LevelTooLow, "needs cluster level 10")
 
 	m := trio(t)
-	m.want(OK, &SetLevel{Level: UserGroupsLevel})
+	m.want(OK, &SetLevel{Level: userGroupsLevel})
 	m.want(LevelTooLow, markGroupsOf("job", SetMark))
 }
 
 func TestMarkOfCompleteGroupsBelongsToTheName(t *testing.T) {
 	m := trio(t)
-	m.want(OK, &SetLevel{Level: CompleteGroupsLevel})
+	m.want(OK, &SetLevel{Level: completeGroupsLevel})
 	m.want(Malformed, markGroupsOf("*", SetMark))
 	m.want(Malformed, markGroupsOf("job", ClearMark+1))
 

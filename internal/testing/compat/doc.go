@@ -30,7 +30,7 @@
 // # Rolling upgrades
 //
 // rolling_test.go rolls a cluster from the last release forward, back and forward again, and finalizes
-// it. The other files rolling_*.go have the loads that run meanwhile, and levels_test.go has the commands
+// it. The other files rolling_*.go have the loads that run meanwhile, and finalize_test.go has the commands
 // and the bad input of finalizing. With -full (make upgrade), it rolls once more with the builds of
 // instrumented_test.go, which take metadata snapshots all the time and crash between the steps of
 // finalizing.

@@ -52,6 +52,6 @@ func sealHolds(view *metadata.View, t *metadata.Topic) bool {
 		return false
 	}
 
-	_, _, ignored := view.FindIgnoringFences(t.SealedStarts())
+	_, ignored := view.FindIgnoringFences(t.SealedStarts())
 	return !ignored
 }

@@ -41,7 +41,8 @@ func (n *Node) Roster() history.Roster {
 }
 
 // SaveCluster saves what the node knows of its cluster, if that has changed: the other brokers, its
-// own registered address, and the history. The last two wait for metadata.IdentityLevel.
+// own registered address, and the history. The last two wait for metadata.IdentityLevel, since a broker
+// below the floor must leave a file that its old release reads.
 func (n *Node) SaveCluster(peers []Peer, address string, seen history.History) error {
 	if n.Level() < metadata.IdentityLevel {
 		return n.SetPeers(peers)

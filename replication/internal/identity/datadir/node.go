@@ -191,8 +191,7 @@ func (n *Node) ClockPause() time.Duration {
 }
 
 // RecordClock durably saves a reading of the wall clock, so that a jump of the clock can be detected
-// after a restart. pause is how much longer the reading is not to be trusted. It must be 0 below
-// metadata.MarginLevel.
+// after a restart. pause is how much longer the reading is not to be trusted.
 func (n *Node) RecordClock(now time.Time, pause time.Duration) error {
 	return n.update(func(f *NodeFile) {
 		f.Clock = now.UnixMilli()
@@ -204,13 +203,12 @@ func (n *Node) RecordClock(now time.Time, pause time.Duration) error {
 // that has them is published.
 func (n *Node) Switches() metadata.Switches { return n.State().Switches.Switches }
 
-// SaveSwitches saves the cluster's security switches. FORMAT must be at metadata.SecurityLevel.
+// SaveSwitches saves the cluster's security switches. FORMAT must be at a level that has them.
 func (n *Node) SaveSwitches(s SavedSwitches) error {
 	return n.update(func(f *NodeFile) { f.Switches = s })
 }
 
-// MarkJournal records whether DATA/journal may hold records, so that its loss is noticed. FORMAT
-// must be at metadata.JournalLevel before it is set.
+// MarkJournal records whether DATA/journal may hold records, so that its loss is noticed.
 func (n *Node) MarkJournal(inUse bool) error {
 	if n.State().Journal == inUse {
 		return nil

@@ -238,9 +238,6 @@ func (s *Service) check(view *metadata.View, cmd metadata.AlterUsers, change met
 	}
 
 	cmd.Changes = []metadata.UserChange{change}
-	if err := view.RequireGroupsFor(&cmd); err != nil {
-		return fromChange(err)
-	}
 	return fromChange(view.Try(&cmd))
 }
 
