@@ -37,4 +37,8 @@
 //
 // [MetadataSurvivor] works on the directory of a stopped broker instead. It forces the group to
 // continue after the majority of its voters is lost. See docs/internals/metadata.md for the design.
+//
+// One component lies below it:
+//
+//	floor  brings an older cluster to the lowest level at which a broker serves
 package metagroup

@@ -254,7 +254,7 @@ func TestBrokerThatIsGoneKeepsItsReplicas(t *testing.T) {
 			t.Error("the log does not ask to remove the flag")
 		}
 
-		// It learns the level from a snapshot, in which its own registration lacks that level.
+		// The others start from snapshots in which one registration lacks the level.
 		for _, n := range running {
 			n.LengthenMetadata(3)
 			n.SnapshotMetadata()
