@@ -2,9 +2,6 @@
 // disk, and the state about them in memory. The records that Kafka clients read and the entries
 // that raft replicates are the same bytes in the same files.
 //
-// The package is kept compatible, but it is a building block of the broker. Programs should use
-// packages client, millracetest and server instead.
-//
 // # Usage
 //
 // Error handling is left out:

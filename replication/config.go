@@ -8,7 +8,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
-	"github.com/millrace/millrace/replication/internal/storage/diskspace"
 	"github.com/millrace/millrace/replication/policies"
 )
 
@@ -34,6 +33,3 @@ func ExpiryOf(id GroupID, l *log.Log, policy policies.Topic, now time.Time) (_ E
 
 // Observer is told what the partitions do, for metrics.
 type Observer = replica.Observer
-
-// DefaultReserve as Config.DiskReserve is 5 GiB or 5% of the volume, whichever is smaller.
-const DefaultReserve = diskspace.DefaultReserve

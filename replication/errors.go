@@ -1,14 +1,11 @@
 package replication
 
 import (
-	"github.com/millrace/millrace/replication/internal/election/handover"
-	"github.com/millrace/millrace/replication/internal/host/manager"
 	"github.com/millrace/millrace/replication/internal/identity/claim"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/partition/replicaset"
-	"github.com/millrace/millrace/replication/internal/partition/replicastore"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
 	"github.com/millrace/millrace/replication/internal/repair/offline"
 	"github.com/millrace/millrace/replication/internal/repair/recovery"
@@ -24,11 +21,8 @@ var (
 
 // Errors of a leadership transfer.
 var (
-	ErrNoLeader    = handover.ErrNoLeader    // no ready leader is known
-	ErrNotInSync   = replica.ErrNotInSync    // the target is down or lags
-	ErrNoSuccessor = replica.ErrNoSuccessor  // no follower holds the last entry
-	ErrOtherLeader = handover.ErrOtherLeader // another replica than the target won
-	ErrStopping    = replica.ErrStopping     // the target is shutting down
+	ErrNotInSync   = replica.ErrNotInSync   // the target is down or lags
+	ErrNoSuccessor = replica.ErrNoSuccessor // no follower holds the last entry
 )
 
 // Errors of the metadata group.
@@ -58,10 +52,8 @@ var ErrFolderChanged = datadir.ErrChanged
 
 // Errors that keep a replica out of its group.
 var (
-	ErrLostReplica    = replicaset.ErrLostReplica    // its directory or vote record is missing
-	ErrVotesInDoubt   = replicastore.ErrVotesInDoubt // its last vote may be lost
-	ErrReplacedDisk   = manager.ErrReplacedDisk      // the disk is an old copy
-	ErrBeingRecovered = recovery.ErrBeingRecovered   // a forced recovery has stopped it
+	ErrLostReplica    = replicaset.ErrLostReplica  // its directory or vote record is missing
+	ErrBeingRecovered = recovery.ErrBeingRecovered // a forced recovery has stopped it
 )
 
 // Errors of the forced recovery of a partition.
@@ -76,8 +68,7 @@ var (
 
 // Errors of the tools for stopped brokers. Nothing was changed.
 var (
-	ErrHasQuorum = metagroup.ErrHasQuorum // the remaining brokers are a majority
-	ErrNoMember  = metagroup.ErrNoMember  // the directory holds no usable metadata
-	ErrNotHere   = offline.ErrNotHere     // the directory has no such replica
-	ErrWhichNode = offline.ErrWhichNode   // the directory's node id is unknown
+	ErrNoMember  = metagroup.ErrNoMember // the directory holds no usable metadata
+	ErrNotHere   = offline.ErrNotHere    // the directory has no such replica
+	ErrWhichNode = offline.ErrWhichNode  // the directory's node id is unknown
 )

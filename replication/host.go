@@ -57,11 +57,6 @@ func (h *Host) Handle(method Method, handler Handler) {
 	h.inner.Mux.Handle(method, handler)
 }
 
-// HandOver transfers the leadership of a partition that this node leads to another broker.
-func (h *Host) HandOver(ctx context.Context, p *Partition) error {
-	return h.inner.Mover.HandOver(ctx, p.inner())
-}
-
 // HandOverAll begins a shutdown: it transfers every leadership, as far as that works until ctx
 // ends, and from then on the node accepts none and starts no election in a partition.
 func (h *Host) HandOverAll(ctx context.Context) { h.inner.Mover.HandOverAll(ctx) }

@@ -24,9 +24,6 @@ func (m *MetaGroup) Change(ctx context.Context, cmd metadata.Command) (metadata.
 	return m.inner().Change(ctx, cmd)
 }
 
-// Close stops the member.
-func (m *MetaGroup) Close() error { return m.inner().Close() }
-
 // Leader returns the group's leader, if one is known.
 func (m *MetaGroup) Leader() (metadata.NodeID, bool) { return m.inner().Leader() }
 

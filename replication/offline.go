@@ -49,9 +49,6 @@ func OpenMetadataSurvivor(fsys vfs.FS, dir string, stores StoreFactory) (*Metada
 // FolderRepair is a plan to repair a data directory. Close it.
 type FolderRepair = offline.FolderRepair
 
-// RepairStep is one step of a FolderRepair.
-type RepairStep = offline.RepairStep
-
 // Unrepaired is corruption that a FolderRepair leaves.
 type Unrepaired = offline.Unrepaired
 

@@ -16,9 +16,6 @@ type Partition replica.Replica
 
 func (p *Partition) inner() *replica.Replica { return (*replica.Replica)(p) }
 
-// Close stops the replica and closes its log. The outcome of proposals in flight is unknown.
-func (p *Partition) Close() error { return p.inner().Close() }
-
 // Confirm returns nil once a majority has confirmed, after the call began, that this replica leads
 // in term; otherwise ErrNotLeader. Read first, then confirm, then respond.
 func (p *Partition) Confirm(ctx context.Context, term segment.Term) error {
@@ -71,12 +68,6 @@ func (p *Partition) Running() bool { return p.inner().Running() }
 
 // Topic returns the name of the topic.
 func (p *Partition) Topic() string { return p.inner().Topic() }
-
-// Transfer moves the leadership to the replica on a node, or with NoLeader to any that is caught
-// up.
-func (p *Partition) Transfer(ctx context.Context, to metadata.NodeID, up func(metadata.NodeID) bool) error {
-	return p.inner().Transfer(ctx, to, up)
-}
 
 // Trim moves the log start to an offset at or below the high watermark, on all replicas, and
 // returns the new log start. Its errors are those of a proposal.

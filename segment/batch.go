@@ -69,7 +69,6 @@ const (
 	attrAppendTime    Attributes = 0x08
 	attrTransactional Attributes = 0x10
 	attrControl       Attributes = 0x20
-	attrDeleteHorizon Attributes = 0x40
 	attrInternal      Attributes = -0x8000
 	// attrClient holds the bits that a producer may set. It excludes the delete horizon, which
 	// changes the meaning of the base timestamp; the bits that Kafka leaves unused; and bit 15,
@@ -88,10 +87,6 @@ func (a Attributes) Transactional() bool { return a&attrTransactional != 0 }
 
 // LogAppendTime reports whether all records have the batch's max timestamp.
 func (a Attributes) LogAppendTime() bool { return a&attrAppendTime != 0 }
-
-// DeleteHorizon reports whether the base timestamp is the time after which compaction may drop the
-// batch's tombstones (KIP-534).
-func (a Attributes) DeleteHorizon() bool { return a&attrDeleteHorizon != 0 }
 
 // Internal reports whether the frame is one of Millrace's own; see Kind.
 func (a Attributes) Internal() bool { return a&attrInternal != 0 }

@@ -3,9 +3,6 @@
 // segment, [Reader] finds and verifies them, and [Recover] reopens a segment after a crash. Package
 // log combines segments into a log.
 //
-// The package is kept compatible, but it is a building block of the broker. Programs should use
-// packages client, millracetest and server instead.
-//
 // # Usage
 //
 // Error handling is left out:

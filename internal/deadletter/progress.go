@@ -10,12 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 )
-
-// HeaderPrefix begins the names of the headers that a dead letter adds to its record.
-const HeaderPrefix = protocol.HeaderPrefix // __dlq.errors.
 
 // Group is the group that keeps the progress of a dead-letter topic.
 func Group(topic string) string { return rules.RedriveGroupPrefix + topic }

@@ -9,9 +9,6 @@
 // In an ordinary build the switches are false constants, and the compiler removes the guarded code.
 // With the build tag plantedbug, the environment variable MILLRACE_PLANTED_BUG enables the bug that
 // it names. No release is built with that tag.
-//
-// The package is kept compatible, but it exists for Millrace's own tests. Programs should use
-// packages client, millracetest and server instead.
 package planted
 
 // Variable is the environment variable that names the bug.

@@ -97,8 +97,5 @@ func (a *DeleteACLs) apply(d *draft) Result {
 // ACLs yields all ACLs, in an order that is the same on every broker.
 func (v *View) ACLs() iter.Seq[ACL] { return tableValues(v.security.acls) }
 
-// ACLCount returns the number of ACLs.
-func (v *View) ACLCount() int { return tableSize(v.security.acls) }
-
 // ACLsVersion returns a number that changes whenever the ACLs do.
 func (v *View) ACLsVersion() uint64 { return v.security.aclsVersion }

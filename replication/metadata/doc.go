@@ -1,6 +1,5 @@
 // Package metadata is the state machine of the metadata group: what a cluster knows about itself,
-// as a pure function of the commands in one Raft log. It is kept compatible, but programs should
-// use packages client, millracetest and server.
+// as a pure function of the commands in one Raft log.
 //
 // A [State] applies the log, and publishes an immutable [View] after each [Command]:
 //

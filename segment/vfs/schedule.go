@@ -140,8 +140,6 @@ func (s *Scheduled) Open(name string) (File, error) {
 
 // SyncDir makes the names in a directory durable; see FS. It waits for a slot only if the volume cannot
 // be synced as a whole. The others, ext4 and XFS, give concurrent calls one commit of their journal.
-//
-// The receiver is a value, since earlier releases had the method for values too.
 func (s Scheduled) SyncDir(dir string) error {
 	if s.scheduler == nil || s.syncsVolume() {
 		return s.FS.SyncDir(dir)

@@ -6,9 +6,6 @@
 // memory. It can cut the power, tear writes, fail or stall the nth operation and run out of space,
 // so that a whole broker can be crashed inside a test.
 //
-// The package is kept compatible, but it is a building block of the broker. Programs should use
-// packages client, millracetest and server instead.
-//
 // # Usage
 //
 // To create a durable file (error handling is left out):

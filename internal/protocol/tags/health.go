@@ -262,9 +262,6 @@ func (i Impairment) Remedy() Remedy {
 	return remedy
 }
 
-// Hint is Remedy in words.
-func (i Impairment) Hint() string { return i.Remedy().String() }
-
 // NameBrokers returns words such as "broker 1" or "brokers 1, 2".
 func NameBrokers[ID ~int32](ids []ID) string {
 	if len(ids) == 1 {

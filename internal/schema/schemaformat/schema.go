@@ -41,8 +41,6 @@ const (
 // Limits on a schema's text, on that text with its references, and on their number.
 const (
 	MaxSchemaBytes = core.MaxSchemaBytes
-	MaxTotalBytes  = core.MaxTotalBytes
-	MaxReferences  = core.MaxReferences
 )
 
 // MaxRecordBytes limits a record that is decoded or encoded, as bytes and as JSON.

@@ -2,9 +2,6 @@
 // whole brokers run on it, are cut off at any point, and restart on whatever a real disk could hold
 // at that moment.
 //
-// The package is kept compatible, but it exists for Millrace's own tests. Programs should use
-// packages client, millracetest and server instead.
-//
 // # Usage
 //
 // An [FS] is one disk. A cluster uses one for each broker.

@@ -3,9 +3,6 @@
 // second to second, so [Run] alternates between the two and reports the median ratio:
 //
 //	paired.Run(b, appendToLog, writeAndSync)
-//
-// The package is kept compatible, but it exists for Millrace's own benchmarks. Programs should use
-// packages client, millracetest and server instead.
 package paired
 
 import (

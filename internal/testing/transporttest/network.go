@@ -19,9 +19,6 @@
 //	Cut      the link is refused: connections are reset, and dials fail at once
 //	Delay    the link's bytes arrive later
 //	Corrupt  one bit of the link's next bytes is flipped
-//
-// The package is kept compatible, but it exists for Millrace's own tests. Programs should use
-// packages client, millracetest and server instead.
 package transporttest
 
 import (

@@ -7,7 +7,7 @@
 //
 // It also adds up what they know, for readiness and health. No component imports it: each receives
 // from here only what it needs.
-// Package replication offers a Host under the released names.
+// Package replication offers a Host to the server.
 //
 // One component lies below it:
 //

@@ -5,9 +5,6 @@
 // and Staging. A replica starts a transfer when a leader's log begins after the entries
 // that a follower needs.
 //
-// The package is kept compatible, but it is a building block of the broker. Programs should use
-// packages client, millracetest and server instead.
-//
 // # Usage
 //
 // Error handling is left out. On the sender:

@@ -3,9 +3,6 @@
 // snapshots do the writing and provide the crash safety: each call is one transaction, synced
 // before it returns.
 //
-// The package is kept compatible, but it is a building block of the broker. Programs should use
-// packages client, millracetest and server instead.
-//
 // # Usage
 //
 // Error handling is left out:

@@ -3,9 +3,6 @@
 // incarnation of each group's replica, which reveals a replica that has lost either its directory
 // or its votes.
 //
-// The package is kept compatible, but it is a building block of the broker. Programs should use
-// packages client, millracetest and server instead.
-//
 // # Usage
 //
 // Error handling is left out:

@@ -3,9 +3,6 @@
 // older copy or by another node's, or its end was truncated or zeroed. Such a file is valid by
 // itself, and a node that trusted it could vote twice in a term.
 //
-// The package is kept compatible, but it is a building block of the broker. Programs should use
-// packages client, millracetest and server instead.
-//
 // # Usage
 //
 // The caller must write the [Mark] after each sync of the file, before it acknowledges anything,
