@@ -44,6 +44,24 @@ type Survivors = recovery.Candidates
 // ReplicaState is what is left of one replica.
 type ReplicaState = recovery.ReplicaState
 
+// RecoverReport is the state of a partition that is to be recovered.
+type RecoverReport struct {
+	// Leader is the partition's leader, or -1. With a leader there is nothing to recover.
+	Leader int32 `json:"leader"`
+	// LeaderEpoch is the epoch of that leader after a recovery.
+	LeaderEpoch int32 `json:"leader_epoch"`
+	// Recovering reports that a recovery has begun and waits for the brokers in Waiting.
+	Recovering bool    `json:"recovering"`
+	Waiting    []int32 `json:"waiting"`
+	// Replicas lists all replicas of the partition.
+	Replicas []ReplicaState `json:"replicas"`
+	// Best is the broker with the longest known log, or -1.
+	Best int32 `json:"best"`
+	// MayRun lists the brokers whose replicas cannot be stopped from here. The operator must
+	// confirm that they are not running.
+	MayRun []int32 `json:"may_run"`
+}
+
 // OfflinePartition is a partition that has lost its majority with a broker's earlier disk.
 type OfflinePartition = recovery.OfflinePartition
 

@@ -9,7 +9,7 @@ import (
 // RecoverElection is the election type of an ElectLeaders request that has the field Recover.
 const RecoverElection int8 = 100
 
-// Recover holds a RecoverRequest in an ElectLeaders request, and a server.RecoverReport in the
+// Recover holds a RecoverRequest in an ElectLeaders request, and a replication.RecoverReport in the
 // partition of its response, both as JSON.
 const Recover uint32 = 10_000
 

@@ -42,6 +42,10 @@ var deliberateBreaks = []deliberateBreak{
 		statements: `\S+/server\.Config field (FS|MetaStores|OpenHost|Timings)\b`,
 		reason:     "a broker's configuration shows none of its building blocks, which change freely",
 	},
+	{
+		statements: `\S+/server\.((LowSpace|Unhealed|Usage|Recover)Tag|Recover(Election|Request|Report)) `,
+		reason:     "package server names no tagged field, which only our own commands read",
+	},
 }
 
 // reportBroken fails for each statement about the last release that no deliberate break excuses.

@@ -26,24 +26,6 @@ import (
 // start an unclean election if the command is sent to another cluster by mistake, not even with
 // --dry-run.
 
-// RecoverReport is the state of a partition that is to be recovered.
-type RecoverReport struct {
-	// Leader is the partition's leader, or -1. With a leader there is nothing to recover.
-	Leader int32 `json:"leader"`
-	// LeaderEpoch is the epoch of that leader after a recovery.
-	LeaderEpoch int32 `json:"leader_epoch"`
-	// Recovering reports that a recovery has begun and waits for the brokers in Waiting.
-	Recovering bool    `json:"recovering"`
-	Waiting    []int32 `json:"waiting"`
-	// Replicas lists all replicas of the partition.
-	Replicas []replication.ReplicaState `json:"replicas"`
-	// Best is the broker with the longest known log, or -1.
-	Best int32 `json:"best"`
-	// MayRun lists the brokers whose replicas cannot be stopped from here. The operator must
-	// confirm that they are not running.
-	MayRun []int32 `json:"may_run"`
-}
-
 // maxRecoverWait caps the timeout of a recovery.
 const maxRecoverWait = time.Minute
 
@@ -66,7 +48,7 @@ func (h *partitionHandlers) recoverPartition(ctx context.Context, body *kmsg.Ele
 		e.addTo(resp)
 		return
 	}
-	var report *RecoverReport
+	var report *replication.RecoverReport
 	report, e.failure = h.recoverOne(ctx, e, &asked)
 	e.addTo(resp)
 	if report == nil {
@@ -78,7 +60,7 @@ func (h *partitionHandlers) recoverPartition(ctx context.Context, body *kmsg.Ele
 }
 
 // recoverOne recovers a partition if the operator accepts data loss, and reports its state.
-func (h *partitionHandlers) recoverOne(ctx context.Context, e *election, asked *tags.RecoverRequest) (*RecoverReport, *apierror.Error) {
+func (h *partitionHandlers) recoverOne(ctx context.Context, e *election, asked *tags.RecoverRequest) (*replication.RecoverReport, *apierror.Error) {
 	var leader replication.LeaderInfo
 	if asked.AcceptDataLoss {
 		var gone []metadata.NodeID
@@ -94,7 +76,7 @@ func (h *partitionHandlers) recoverOne(ctx context.Context, e *election, asked *
 	if err != nil {
 		return nil, recoverFailure(err)
 	}
-	report := &RecoverReport{Leader: int32(s.Leader), LeaderEpoch: int32(leader.Term), Recovering: s.Recovering, Replicas: s.Replicas,
+	report := &replication.RecoverReport{Leader: int32(s.Leader), LeaderEpoch: int32(leader.Term), Recovering: s.Recovering, Replicas: s.Replicas,
 		Best: -1, Waiting: nodeIDs(s.Waiting), MayRun: nodeIDs(s.MayRun())}
 	if best, ok := s.Best(); ok {
 		report.Best = int32(best.Node)

@@ -46,7 +46,7 @@ func TestRecoverElection(t *testing.T) {
 			t.Errorf("%s: code %d", name, got.ErrorCode)
 		}
 	}
-	report := func(asked tags.RecoverRequest) (r RecoverReport) {
+	report := func(asked tags.RecoverRequest) (r replication.RecoverReport) {
 		t.Helper()
 		got := n.Call(t, recoverRequest(t, asked, one)).(*kmsg.ElectLeadersResponse)
 		if lines := elected(got); len(lines) != 1 || lines[0] != "t/1 OK" {
@@ -64,7 +64,7 @@ func TestRecoverElection(t *testing.T) {
 		defer n.Cluster.Mu.Unlock()
 		return fmt.Sprint(n.Cluster.Recovered)
 	}
-	want := RecoverReport{Leader: -1, Recovering: true, Waiting: []int32{3}, Replicas: n.Cluster.SurvivorState.Replicas, Best: 2, MayRun: []int32{3}}
+	want := replication.RecoverReport{Leader: -1, Recovering: true, Waiting: []int32{3}, Replicas: n.Cluster.SurvivorState.Replicas, Best: 2, MayRun: []int32{3}}
 	if diff := cmp.Diff(want, report(tags.RecoverRequest{From: -1})); diff != "" || recovered() != "[]" {
 		t.Errorf("recovered %s (-want +got):\n%s", recovered(), diff)
 	}

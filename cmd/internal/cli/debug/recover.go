@@ -20,7 +20,6 @@ import (
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server"
 )
 
 type debugRecoverOptions struct {
@@ -149,7 +148,7 @@ func (o *debugRecoverOptions) run(ctx context.Context, c *client.Client) error {
 }
 
 // output is a report in the words of this command.
-func (o *debugRecoverOptions) output(r *server.RecoverReport) RecoverOutput {
+func (o *debugRecoverOptions) output(r *replication.RecoverReport) RecoverOutput {
 	out := RecoverOutput{Topic: o.topic, Partition: o.partition, DryRun: o.dryRun, Leader: r.Leader, Take: r.Best, Highest: -1,
 		Waiting: app.OrEmpty(r.Waiting), Replicas: r.Replicas, MayRun: []int32{}}
 	for _, node := range r.MayRun {
@@ -286,7 +285,7 @@ func (o *debugRecoverOptions) writeCaveats(w io.Writer, out RecoverOutput) {
 const electAnswer = 500 * time.Millisecond
 
 // ask sends the request to a broker that answers: any of them can do it.
-func (o *debugRecoverOptions) ask(ctx context.Context, c *client.Client, decision tags.RecoverRequest) (*server.RecoverReport, error) {
+func (o *debugRecoverOptions) ask(ctx context.Context, c *client.Client, decision tags.RecoverRequest) (*replication.RecoverReport, error) {
 	content, err := json.Marshal(decision)
 	if err != nil {
 		return nil, err
@@ -308,7 +307,7 @@ func (o *debugRecoverOptions) ask(ctx context.Context, c *client.Client, decisio
 }
 
 // answer is the report in a response, or why there is none.
-func (o *debugRecoverOptions) answer(response *kmsg.ElectLeadersResponse) (*server.RecoverReport, error) {
+func (o *debugRecoverOptions) answer(response *kmsg.ElectLeadersResponse) (*replication.RecoverReport, error) {
 	if err := kerr.ErrorForCode(response.ErrorCode); err != nil {
 		return nil, app.Advise(fmt.Errorf("recover partition: %w", client.Typed(err)), "the broker knows no such request: is it another version, or none of Millrace's?")
 	}
@@ -323,7 +322,7 @@ func (o *debugRecoverOptions) answer(response *kmsg.ElectLeadersResponse) (*serv
 		}
 		return nil, refusal
 	}
-	var report *server.RecoverReport
+	var report *replication.RecoverReport
 	p.UnknownTags.Each(func(tag uint32, content []byte) {
 		if tag == tags.Recover {
 			_ = json.Unmarshal(content, &report) // none is an error below

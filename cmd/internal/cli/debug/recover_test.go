@@ -11,7 +11,6 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server"
 )
 
 // TestRecoverReports holds what an operator is shown in each state, and what is missing
@@ -25,20 +24,20 @@ func TestRecoverReports(t *testing.T) {
 	}
 	for name, row := range map[string]struct {
 		options debugRecoverOptions
-		report  server.RecoverReport
+		report  replication.RecoverReport
 	}{
 		"gone": {debugRecoverOptions{from: -1, accept: true},
-			server.RecoverReport{Leader: -1, Best: 1, Replicas: []replication.ReplicaState{runs(1, 900), silent(2), silent(3)}, MayRun: []int32{2, 3}}},
+			replication.RecoverReport{Leader: -1, Best: 1, Replicas: []replication.ReplicaState{runs(1, 900), silent(2), silent(3)}, MayRun: []int32{2, 3}}},
 		"vouched": {debugRecoverOptions{from: -1, gone: []int32{2, 3}},
-			server.RecoverReport{Leader: -1, Best: 1, Replicas: []replication.ReplicaState{runs(1, 900), silent(2), silent(3)}, MayRun: []int32{2, 3}}},
+			replication.RecoverReport{Leader: -1, Best: 1, Replicas: []replication.ReplicaState{runs(1, 900), silent(2), silent(3)}, MayRun: []int32{2, 3}}},
 		"shorter": {debugRecoverOptions{from: 2, gone: []int32{3}},
-			server.RecoverReport{Leader: -1, Best: 1, Replicas: []replication.ReplicaState{runs(1, 900), runs(2, 880), silent(3)}, MayRun: []int32{3}}},
+			replication.RecoverReport{Leader: -1, Best: 1, Replicas: []replication.ReplicaState{runs(1, 900), runs(2, 880), silent(3)}, MayRun: []int32{3}}},
 		"nothing": {debugRecoverOptions{from: -1, accept: true},
-			server.RecoverReport{Leader: -1, Best: -1, Replicas: []replication.ReplicaState{{Node: 1, Up: true, Missing: true, Failure: replication.ErrLostReplica.Error()}}}},
+			replication.RecoverReport{Leader: -1, Best: -1, Replicas: []replication.ReplicaState{{Node: 1, Up: true, Missing: true, Failure: replication.ErrLostReplica.Error()}}}},
 		"stopped": {debugRecoverOptions{from: -1, accept: true},
-			server.RecoverReport{Leader: -1, Best: -1, Replicas: []replication.ReplicaState{silent(2)}, MayRun: []int32{2}}},
+			replication.RecoverReport{Leader: -1, Best: -1, Replicas: []replication.ReplicaState{silent(2)}, MayRun: []int32{2}}},
 		"waits": {debugRecoverOptions{from: -1, accept: true},
-			server.RecoverReport{Leader: -1, Best: -1, Recovering: true, Waiting: []int32{3}, MayRun: []int32{3},
+			replication.RecoverReport{Leader: -1, Best: -1, Recovering: true, Waiting: []int32{3}, MayRun: []int32{3},
 				Replicas: []replication.ReplicaState{{Node: 1, Up: true, Failure: replication.ErrBeingRecovered.Error()}, silent(3)}}},
 	} {
 		for _, format := range []string{"text", "json"} {
@@ -63,7 +62,7 @@ func TestRecoverPromisesNoLostLog(t *testing.T) {
 		for from, replicas := range map[int32][]replication.ReplicaState{-1: {lost}, 2: {whole, lost}} {
 			var page strings.Builder
 			o := debugRecoverOptions{from: from}
-			o.write(&page, o.output(&server.RecoverReport{Leader: -1, Best: -1, Replicas: replicas}))
+			o.write(&page, o.output(&replication.RecoverReport{Leader: -1, Best: -1, Replicas: replicas}))
 			if strings.Contains(page.String(), "would go on") || strings.Contains(page.String(), "--allow-empty") != (from < 0) {
 				t.Errorf("--from %d of %+v:\n%s", from, replicas, &page)
 			}
