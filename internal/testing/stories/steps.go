@@ -27,16 +27,20 @@ var (
 
 // play plays one step.
 func (p *player) play(ctx context.Context, step story.Step) error {
-	if slices.Contains(story.LoadKinds, step.Kind) {
+	switch {
+	case slices.Contains(story.LoadKinds, step.Kind):
 		return p.playLoad(ctx, step)
-	}
-	if slices.Contains(story.FaultKinds, step.Kind) {
+	case slices.Contains(story.FaultKinds, step.Kind):
 		return p.playFault(ctx, step)
-	}
-	if slices.Contains(story.SecurityKinds, step.Kind) {
+	case slices.Contains(story.SecurityKinds, step.Kind):
 		return p.playSecurity(ctx, step)
+	default:
+		return p.playCommon(ctx, step)
 	}
+}
 
+// playCommon plays one of the steps in story/forms.go.
+func (p *player) playCommon(ctx context.Context, step story.Step) error {
 	switch step.Kind {
 	case story.UsePrevious:
 		p.usesPrevious = true
