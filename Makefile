@@ -31,8 +31,9 @@ COPY_BUGS  = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-
 STORY_BUGS = cut-off-broker-keeps-clients warnings-say-wait racks-not-restored size-waits-for-clock absent-reader-passed
 # The stories of make rolling and make migrate find these.
 ROUTINE_BUGS = stop-hands-nothing-over final-keeps-plaintext
-# The stories of faults find these bugs of the simulator too.
-FAULT_BUGS = copy-admitted empty-disk-trusted restore-unnoticed second-cluster-serves markers-not-sent-again
+# The fixed stories of faults and loads find these bugs of the simulator too.
+FAULT_BUGS = copy-admitted empty-disk-trusted restore-unnoticed second-cluster-serves markers-not-sent-again \
+             sync-left-out journal-not-synced acks-not-awaited key-overlay-off
 # The test of all ways to take access away finds this one.
 ACCESS_BUGS = old-password-reads-on
 ALL_BUGS    = $(SIMULATOR_BUGS) $(COPY_BUGS) $(STORY_BUGS) $(ROUTINE_BUGS) $(ACCESS_BUGS)
@@ -303,8 +304,9 @@ planted: ## put each of the planted BUGS into the product and let the simulator,
 checked-broker:
 	@testdata/scripts/build build -o=bin/millrace-checked $(BROKER_FLAGS) ./cmd/millrace
 
-soak: checked-broker lab ## kill, pause, stop and restart brokers under load, for 10 minutes or more
-	bin/lab soak -millrace bin/millrace-checked $(SECURE_FLAG) $(RTT_FLAG)
+soak: checked-broker ## kill, pause, stop and restart brokers under load, for 10 minutes or more (Linux, root, nftables)
+	$(GO) test -count=1 -vet=off -timeout 0 -v $(call tags,realstories) -run TestSoak ./internal/testing/stories/process \
+	  -millrace '$(CURDIR)/bin/millrace-checked' -seed $(SEED) $(SECURE_FLAG) $(RTT_FLAG) $(ARGS)
 
 chaos: checked-broker ## the stories of network, disk and process faults, about an hour (Linux, root, nftables); ONLY=N1,I2
 	$(GO) test -count=1 -vet=off -timeout 0 -v $(call tags,realstories) -run TestFaults ./internal/testing/stories/process \

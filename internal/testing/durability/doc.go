@@ -1,6 +1,5 @@
 // Package durability puts a cluster under load and checks what it did with the records. It serves
-// the campaigns of internal/testing/lab, the simulator, and this package's own tests, which cut the power under
-// whole brokers.
+// the stories, the simulator, and this package's own tests, which cut the power under whole brokers.
 //
 //	faults := durability.NewFaults()
 //	load := durability.NewLoad(target, durability.NewLedger(run, faults), faults)

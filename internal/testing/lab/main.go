@@ -2,7 +2,7 @@
 // test. Each subcommand is a package under internal/, and has a make target.
 //
 //	go run ./internal/testing/lab            # lists the subcommands
-//	go run ./internal/testing/lab soak -h    # lists the flags of one
+//	go run ./internal/testing/lab torture -h  # lists the flags of one
 //
 // Package command describes the exit codes, and how to write a subcommand.
 package main
@@ -15,7 +15,6 @@ import (
 	"github.com/millrace/millrace/internal/testing/lab/command"
 	"github.com/millrace/millrace/internal/testing/lab/idle"
 	"github.com/millrace/millrace/internal/testing/lab/queuebench"
-	"github.com/millrace/millrace/internal/testing/lab/soak"
 	"github.com/millrace/millrace/internal/testing/lab/starts"
 	"github.com/millrace/millrace/internal/testing/lab/stress"
 	"github.com/millrace/millrace/internal/testing/lab/torture"
@@ -27,7 +26,6 @@ var commands = []command.Command{
 	idle.Command,
 
 	queuebench.Command,
-	soak.Command,
 	starts.Command,
 	stress.Command,
 	torture.Command,

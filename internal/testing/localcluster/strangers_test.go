@@ -140,27 +140,6 @@ func rpcPorts(t *testing.T, n int) []int {
 	return ports
 }
 
-// TestTwoBrokersWithOneID: the second one waits and says what to do; the first keeps serving.
-func TestTwoBrokersWithOneID(t *testing.T) {
-	binary, port := testbinary.Build(t), rpcPorts(t, 4)
-	first := serve(t, binary, t.TempDir(), 1, port[0])
-	cluster := first.ready()
-	second := serve(t, binary, t.TempDir(), 2, port[1], port[0], port[1])
-	if second.ready() != cluster {
-		t.Fatal("the second broker did not join")
-	}
-	twin := serve(t, binary, t.TempDir(), 2, port[2], port[0], port[2])
-	twin.awaitLine("waiting", "node id 2 belongs to the running broker at "+loopback(port[1]), "give this broker another --node-id")
-	if twin.isReady() {
-		t.Error("two brokers are ready with one id")
-	}
-	twin.stop()
-	third := serve(t, binary, t.TempDir(), 3, port[3], port[0], port[3])
-	if third.ready() != cluster { // the cluster goes on
-		t.Error("the third broker did not join")
-	}
-}
-
 // TestTwoFoundersWithOneID: no cluster is bootstrapped.
 func TestTwoFoundersWithOneID(t *testing.T) {
 	binary, port := testbinary.Build(t), rpcPorts(t, 2)

@@ -10,7 +10,7 @@
 // to replicas and read from them as a broker's handlers do; the group coordinators are the real
 // ones (server/internal/groups). In two runs of seven there is also a compacted topic, and the committed
 // offsets are compacted too. Classic rebalances and processes are left to internal/testing/durability
-// and lab soak.
+// and the stories.
 //
 // In three runs of eleven the nodes are whole brokers instead, and most of the load is that of
 // package txnload: transactions and a KIP-848 group, over the Kafka protocol. Half of the victims

@@ -41,6 +41,7 @@ var starters = map[story.Kind]starter{
 	story.StartFavoring:     (*player).startTransactions,
 	story.StartQueue:        (*player).startQueue,
 	story.StartKeys:         (*player).startKeys,
+	story.StartArchiveCheck: (*player).startArchiveCheck,
 }
 
 // A startedLoad is a load of the story.
@@ -73,6 +74,8 @@ func (p *player) playLoad(ctx context.Context, step story.Step) error {
 		return p.awaitLoads(ctx)
 	case story.AwaitMoves:
 		return p.awaitMoves(ctx, moves[step.Move], step.Count)
+	case story.AwaitRecords:
+		return p.awaitRecords(ctx, int64(step.Count)*1_000_000)
 	case story.FinishLoads:
 		return p.finishLoads(ctx)
 	}
@@ -227,6 +230,32 @@ func (p *player) awaitMoves(ctx context.Context, move txnload.Move, times int) e
 	}
 }
 
+// awaitRecords waits until the loads of records have had so many acknowledged, for as long as they go on.
+func (p *player) awaitRecords(ctx context.Context, records int64) error {
+	for {
+		var acknowledged int64
+		for _, l := range p.runningLoads() {
+			if l.ledger == nil {
+				continue
+			}
+
+			err := p.withinLoadTimeout(ctx, l, l.await)
+			if err != nil {
+				return err
+			}
+			acknowledged += l.ledger.Counts().Acknowledged
+		}
+		if acknowledged >= records {
+			return nil
+		}
+
+		err := sleep(ctx, watchInterval)
+		if err != nil {
+			return err
+		}
+	}
+}
+
 // expectWrites requires that the loads of records go on within a time after a majority of the brokers serves.
 func (p *player) expectWrites(ctx context.Context, limit time.Duration) error {
 	waiting, cancel := context.WithTimeout(ctx, loadTimeout)
@@ -246,7 +275,10 @@ func (p *player) expectWrites(ctx context.Context, limit time.Duration) error {
 			continue
 		}
 
-		took, quiet := records.Gaps().WaitResumed(waiting, since)
+		// It waits beyond the limit, so that the next step finds a cluster that works.
+		resuming, stop := context.WithDeadline(ctx, since.Add(limit+commandTimeout))
+		took, quiet := records.Gaps().WaitResumed(resuming, since)
+		stop()
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

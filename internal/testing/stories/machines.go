@@ -131,8 +131,16 @@ func (p *player) startJoining(id int, join []string) error {
 		return err
 	}
 
+	_, archive, err := p.archive()
+	if err != nil {
+		return err
+	}
+
 	m := p.machine(id)
-	err = p.stage.Start(stage.Broker{ID: id, Rack: m.rack, Join: join, Settings: p.settingsOf(id), Flags: m.flags, File: m.file, Previous: m.previous})
+	err = p.stage.Start(stage.Broker{
+		ID: id, Rack: m.rack, Join: join, Previous: m.previous,
+		Settings: p.settingsOf(id), Flags: m.flags, File: m.file, Archive: archive,
+	})
 	if err != nil {
 		return err
 	}

@@ -211,7 +211,7 @@ func (p *player) report(violations ...Violation) {
 		if isFirst {
 			p.logf("VIOLATION %s", v)
 		}
-		if v.Rule == p.options.StopAt {
+		if v.Rule == p.options.StopAt || p.options.StopAt == AnyRule {
 			p.abandon(errAbandoned)
 		}
 	}

@@ -169,6 +169,14 @@ func (p *player) compare(c *comparison) {
 		c.ledger.Broken(durability.NL, "only %d of the %d replicas of %s are left", len(replicas), len(c.replicas), c.id)
 	}
 
+	// Only a power cut or a change from outside leaves a tail that may be either torn or corrupt.
+	mayBeInDoubt := p.text.Has(story.PowerOff, story.Corrupt, story.Rot, story.MoveFolder)
+	for _, r := range replicas {
+		if r.WasDoubtful() && !mayBeInDoubt {
+			c.ledger.Broken(durability.CE, "%s met an end that it could not judge, without a power cut", r)
+		}
+	}
+
 	if c.history != nil {
 		p.allowExpiry(c, replicas)
 		p.locked(func(*world) { c.history.holdToPromises() })

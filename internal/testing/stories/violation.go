@@ -8,6 +8,9 @@ import (
 // A Rule is one thing that must hold. Its name begins with that of its property.
 type Rule string
 
+// AnyRule stands for all rules in [Options.StopAt].
+const AnyRule Rule = "any"
+
 // The rules.
 const (
 	// Progress: while a partition and the metadata have majorities, clients go on.

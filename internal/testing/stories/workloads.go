@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strconv"
 	"time"
@@ -45,6 +46,8 @@ func settingsOfLoads(text story.Story) map[string]string {
 	needed := map[string]string{}
 	for _, step := range text {
 		switch step.Kind {
+		case story.StartArchiveCheck:
+			maps.Copy(needed, archiveSettings)
 		case story.StartQueue:
 			needed[queueload.MinLockKey] = milliseconds(queueLock)
 		case story.StartTransactions, story.StartFavoring, story.StartKeys:

@@ -1,4 +1,4 @@
-// Package archivecheck judges a cluster's archive (property AR), for the simulator and the soak.
+// Package archivecheck judges a cluster's archive (property AR), for the simulator and the stories.
 //
 // While faults are injected, a reader goes through a tiered partition from offset 0 again and again,
 // and must never miss one. At the end the newest point must have what consumers read.

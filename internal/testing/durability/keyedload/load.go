@@ -1,5 +1,5 @@
 // Package keyedload puts a cluster under conditional appends, reads by key and scheduled records,
-// through package keyed as every front end does. The simulator and lab soak share it.
+// through package keyed as every front end does. The simulator and the stories share it.
 //
 //	load := keyedload.Start(cluster, pause) // the topics of keyedload.Topics exist
 //	defer load.Close()

@@ -1,5 +1,5 @@
 // Package queueload puts a cluster under the load of a share group, and has checker.Queue judge
-// what its workers get. The simulator, lab soak and make upgrade share it.
+// what its workers get. The simulator and the stories share it.
 //
 //	load, err := queueload.Start(ctx, config, faults) // the topics of queueload.Topics exist
 //	defer load.Close()

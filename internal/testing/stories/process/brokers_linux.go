@@ -118,6 +118,9 @@ func (s *Stage) brokerCommand(number int, line []string) []string {
 	if s.isSecure {
 		command = append(command, "--config", s.logins.files.ConfigFile(int32(m.broker.ID)))
 	}
+	if m.broker.Archive != "" {
+		command = append(command, "--archive", m.broker.Archive)
+	}
 	if m.broker.Rack != "" {
 		command = append(command, "--rack", m.broker.Rack)
 	}

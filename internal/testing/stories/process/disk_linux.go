@@ -9,11 +9,13 @@ import (
 
 	"github.com/millrace/millrace/internal/testing/machines"
 	"github.com/millrace/millrace/internal/testing/stories/stage"
+	"github.com/millrace/millrace/internal/testing/stories/story"
 )
 
 const (
-	// diskBytes is the size of a machine's disk.
-	diskBytes = 1 << 30
+	// diskBytes is the size of a machine's disk, and largeDiskBytes that in a story with millions of records.
+	diskBytes      = 1 << 30
+	largeDiskBytes = 16 << 30
 	// thawTime is how long a slow disk takes writes between two freezes. It is too short for a write, its
 	// sync and the next write, so each such pair waits for a freeze of its own.
 	thawTime = time.Millisecond
@@ -21,6 +23,7 @@ const (
 
 // A disk is a machine's volume. The machine's lock guards it.
 type disk struct {
+	bytes      int64
 	mountPoint string
 	volume     *machines.Volume // nil until it is mounted
 	state      stage.Disk
@@ -49,7 +52,7 @@ func (d *disk) mount() error {
 		return nil
 	}
 
-	volume, err := machines.NewVolume(d.mountPoint, diskBytes)
+	volume, err := machines.NewVolume(d.mountPoint, d.bytes)
 	if err != nil {
 		return err
 	}
@@ -147,4 +150,12 @@ func (d *disk) close(keep bool) error {
 		return nil
 	}
 	return d.volume.Close(keep)
+}
+
+// diskBytesFor returns the size of the disks that a story needs.
+func diskBytesFor(text story.Story) int64 {
+	if text.Has(story.AwaitRecords) {
+		return largeDiskBytes
+	}
+	return diskBytes
 }

@@ -24,8 +24,9 @@ const maxMachines = 12
 
 // Stage is the machines and the clients of one story.
 type Stage struct {
-	programs Programs
-	dir      string
+	programs  Programs
+	dir       string
+	diskBytes int64
 	// canDelay is set if the frames between brokers pass through this process, which costs processor time.
 	canDelay bool
 	// hasSoundDisks is set if no step keeps a broker from writing.
@@ -67,6 +68,7 @@ func newStage(programs Programs, text story.Story, label string, connect func(*S
 	s := &Stage{
 		programs:      programs,
 		dir:           dir,
+		diskBytes:     diskBytesFor(text),
 		canDelay:      text.Has(story.Delay, story.Jitter, story.FlipBits) || roundTripOf(text) > 0,
 		hasSoundDisks: !text.Has(story.FillDisk, story.HangDisk, story.Disown),
 		roundTrip:     roundTripOf(text),
@@ -142,6 +144,7 @@ func (s *Stage) build(text story.Story, hosts []string) error {
 			return err
 		}
 		m.disk.isShared = s.isOnLoopback()
+		m.disk.bytes = s.diskBytes
 		s.machines = append(s.machines, m)
 	}
 	return nil

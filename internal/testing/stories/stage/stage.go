@@ -107,6 +107,8 @@ type Broker struct {
 	Join []string
 	// Settings are for -c.
 	Settings map[string]string
+	// Archive is for --archive, or empty.
+	Archive string
 	// Flags are further arguments.
 	Flags []string
 	// File replaces all of that, on a stage with [Logins]. It is in the broker's folder of millrace security init.

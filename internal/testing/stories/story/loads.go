@@ -24,6 +24,9 @@ const (
 	StartQueue        Kind = "start a load of queues with pauses of {duration}"
 	// StartKeys starts conditional appends, reads by key, and scheduled records.
 	StartKeys Kind = "start a load of keys with pauses of {duration}"
+	// StartArchiveCheck gives the brokers an archive from their first start. It tiers the topics of the loads
+	// of queues and transactions, and reads their old records. It is the last load to start, and so to finish.
+	StartArchiveCheck Kind = "start a check of the archive with pauses of {duration}"
 
 	// ExpectWrites waits until a majority of the brokers serves. Each partition with a load of records must then
 	// acknowledge one within the duration.
@@ -33,14 +36,16 @@ const (
 	AwaitLoads Kind = "wait for the loads"
 	// AwaitMoves waits until the load of transactions has made a move so often since its start.
 	AwaitMoves Kind = "wait for {count} moves of {move}"
+	// AwaitRecords waits until the loads of records have had so many acknowledged since their starts.
+	AwaitRecords Kind = "wait for {count} million records"
 	// FinishLoads ends all loads in order, and has their checkers judge them.
 	FinishLoads Kind = "finish the loads"
 )
 
 // LoadKinds lists the steps of loads. [Generate] draws none of them.
 var LoadKinds = []Kind{
-	StartRecords, StartStock, StartTransactions, StartFavoring, StartQueue, StartKeys,
-	ExpectWrites, AwaitLoads, AwaitMoves, FinishLoads,
+	StartRecords, StartStock, StartTransactions, StartFavoring, StartQueue, StartKeys, StartArchiveCheck,
+	ExpectWrites, AwaitLoads, AwaitMoves, AwaitRecords, FinishLoads,
 }
 
 // Moves are the unusual ways to end a transaction, which package txnload describes. A zombie cannot be favored.
@@ -70,7 +75,9 @@ func (now *Situation) checkLoad(step Step) error {
 		return errors.New("a zombie cannot be favored")
 	case step.Kind == AwaitMoves && !hasTransactions:
 		return errors.New("no load of transactions runs")
-	case step.Kind == ExpectWrites && !now.has(StartRecords):
+	case step.Kind == StartArchiveCheck && !now.has(StartQueue):
+		return errors.New("no load of queues runs")
+	case (step.Kind == ExpectWrites || step.Kind == AwaitRecords) && !now.has(StartRecords):
 		return errors.New("no load of records runs")
 	case (step.Kind == AwaitLoads || step.Kind == FinishLoads) && len(now.Loads) == 0:
 		return errors.New("no load runs")
@@ -87,7 +94,7 @@ func (now *Situation) changeLoads(step Step) {
 	case StartTransactions, StartFavoring:
 		now.Topics[transactionsInput] = &Topic{Partitions: 3, HasLoad: true}
 		now.Loads = append(now.Loads, step)
-	case StartQueue, StartKeys:
+	case StartQueue, StartKeys, StartArchiveCheck:
 		now.Loads = append(now.Loads, step)
 	case FinishLoads:
 		now.Loads = nil

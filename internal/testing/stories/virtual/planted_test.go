@@ -61,10 +61,41 @@ func findWithFault(t *testing.T, bug, id string) {
 	t.Errorf("%s is not found by %d tries of %s", bug, faultTries, chosen[0].Name)
 }
 
+// bugsOfLoads has the story in testdata that must find each of these bugs, and the rule that it must violate.
+var bugsOfLoads = map[string]struct {
+	story string
+	rule  stories.Rule
+}{
+	// The brokers notice what they have lost, and wait for an operator.
+	planted.NameNoSync:        {"power-cuts", stories.WriterGoesOn},
+	planted.NameNoJournalSync: {"power-cuts", stories.WriterGoesOn},
+	planted.NameNoAckWait:     {"slow-power-cuts", stories.QueueHolds},
+	planted.NameNoKeyOverlay:  {"slow-power-cuts", stories.KeysHold},
+}
+
+// findByLoad plays a fixed story until it violates a rule. The loads draw their own seeds.
+func findByLoad(t *testing.T, name string, rule stories.Rule) {
+	const enoughRuns = 10
+
+	text := readStory(t, "testdata/"+name+".story")
+	for run := 1; run <= enoughRuns; run++ {
+		o := play(t.Context(), text, rule)
+		if o.Violates(rule) {
+			t.Logf("run %d of %s finds the bug:\n%s", run, name, o.verdict())
+			return
+		}
+	}
+	t.Errorf("%d runs of %s do not violate %s", enoughRuns, name, rule)
+}
+
 // TestPlantedBugIsFound plays random stories with the bug that MILLRACE_PLANTED_BUG names switched on,
-// and expects one to violate the bug's rule. For some bugs it plays the story of a fault instead.
+// and expects one to violate the bug's rule. For some bugs it plays a fixed story instead.
 func TestPlantedBugIsFound(t *testing.T) {
 	name := os.Getenv(planted.Variable)
+	if bug, hasLoad := bugsOfLoads[name]; hasLoad {
+		findByLoad(t, bug.story, bug.rule)
+		return
+	}
 	if id, hasFault := faultsOfBugs[name]; hasFault {
 		findWithFault(t, name, id)
 		return

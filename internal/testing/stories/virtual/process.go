@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/archive/store"
 	"github.com/millrace/millrace/internal/inprocess/hook"
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/inmemory"
@@ -66,7 +67,7 @@ func (s *Stage) Start(b stage.Broker) error {
 func (m *machine) start(b stage.Broker) {
 	m.stop(stage.Kill) // This joins a broker that has exited, and resets what a power cut has left open.
 
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(store.Substitute(context.Background(), &m.stage.archive))
 	p := &process{signal: cancel, ended: make(chan struct{})}
 	m.process.Store(p)
 
@@ -167,6 +168,7 @@ func (m *machine) stop(how stage.Ending) {
 func (m *machine) config(p *process, b stage.Broker) server.Config {
 	config := m.Config(int32(b.ID), b.Join)
 	config.Rack = b.Rack
+	config.Archive = b.Archive
 	config.Settings = maps.Clone(b.Settings)
 	config.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(m.stage.logs, &p.log), nil))
 

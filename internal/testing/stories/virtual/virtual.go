@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/commandline"
+	"github.com/millrace/millrace/internal/archive/store/storetest"
 	"github.com/millrace/millrace/internal/testing/inmemory"
 	"github.com/millrace/millrace/internal/testing/stories/clients"
 	"github.com/millrace/millrace/internal/testing/stories/stage"
@@ -52,6 +53,7 @@ var opening = time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)
 type Stage struct {
 	network *transporttest.Network
 	logs    *logs
+	archive storetest.Memory
 	// skipped is how many nanoseconds all wall clocks are ahead.
 	skipped atomic.Int64
 

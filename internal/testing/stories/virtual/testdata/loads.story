@@ -5,6 +5,7 @@ start a load of records on events with pauses of 200ms
 start a load of transactions with pauses of 200ms
 start a load of queues with pauses of 200ms
 start a load of keys with pauses of 200ms
+start a check of the archive with pauses of 300ms
 wait 3s
 kill brokers 1
 expect writes within 5s
