@@ -37,29 +37,22 @@ type Faults struct {
 	mu       sync.Mutex
 	counts   map[Mark]int
 	examples map[Mark][]string
-	first    chan struct{}
 }
 
 // NewFaults returns an empty collection.
 func NewFaults() *Faults {
-	return &Faults{counts: map[Mark]int{}, examples: map[Mark][]string{}, first: make(chan struct{})}
+	return &Faults{counts: map[Mark]int{}, examples: map[Mark][]string{}}
 }
 
 // Add records a violation.
 func (f *Faults) Add(m Mark, format string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.counts) == 0 {
-		close(f.first)
-	}
 	f.counts[m]++
 	if len(f.examples[m]) < maxExamples {
 		f.examples[m] = append(f.examples[m], fmt.Sprintf(format, args...))
 	}
 }
-
-// Any returns a channel that is closed at the first violation.
-func (f *Faults) Any() <-chan struct{} { return f.first }
 
 // Counts returns how often each property was violated.
 func (f *Faults) Counts() map[Mark]int {

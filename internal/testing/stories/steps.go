@@ -95,7 +95,11 @@ func (p *player) playCommon(ctx context.Context, step story.Step) error {
 	case story.Skip:
 		return p.skip(step.Duration)
 	}
+	return p.playOnEach(ctx, step)
+}
 
+// playOnEach plays a step for each of its brokers.
+func (p *player) playOnEach(ctx context.Context, step story.Step) error {
 	for _, id := range step.Brokers {
 		// The operator may have retired a broker that the story still counts on.
 		if p.machine(id).fate != inService {

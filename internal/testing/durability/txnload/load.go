@@ -28,11 +28,6 @@ const (
 
 var output, table = checker.Partition{Topic: OutputTopic}, checker.Partition{Topic: TableTopic}
 
-// BrokerArgs make a broker process compact within a short run, and keep its internal topics small.
-var BrokerArgs = []string{
-	"-c", "transaction.state.log.num.partitions=3", "-c", "log.cleaner.backoff.ms=1000", "-c", "millrace.cleaner.horizon.interval.ms=1000",
-}
-
 // Config says where the load goes, and how heavy it is.
 type Config struct {
 	// Seeds are the Kafka addresses of the brokers.

@@ -38,7 +38,7 @@ func TestErrorsNameTheLineAndTheFault(t *testing.T) {
 		"":                                  "the story has no cluster",
 		"wait 1s":                           "line 1: cannot wait 1s: no step has begun a cluster",
 		"begin with 3 brokers in racks a,b": "3 brokers need as many racks",
-		opening + "kill 2":                  "line 2: \"kill 2\" is no step; write one of:\n\tkill brokers {brokers}",
+		opening + "wipe 2":                  "line 2: \"wipe 2\" is no step; write one of:\n\twipe the disks of brokers {brokers}",
 		opening + "kill brokers 4":          "there is no broker 4",
 		opening + "kill brokers 1,1":        "broker 1 is named twice",
 		opening + "start brokers 1":         "broker 1 is running",
