@@ -20,6 +20,9 @@ func TestHelloMakesItsSenderKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestCluster(t).add(1).start()
 		n.serves()
+
+		// The announcer forgets peers that are not connected, so it must be idle first.
+		synctest.Wait()
 		n.group.peers.Record(raftgroup.GroupUp{Replica: raftgroup.ServerID(9, 1)})
 		if !n.group.otherNodes(nil)[9] {
 			t.Error("a broker that introduced itself is not told that this replica runs")
