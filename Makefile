@@ -29,7 +29,7 @@ SIMULATOR_BUGS = sync-left-out check-before-apply acks-not-awaited locks-not-sto
                  trimmed-before-archived newer-objects-swept redrive-not-awaited
 COPY_BUGS  = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-range-not-reported
 STORY_BUGS = cut-off-broker-keeps-clients warnings-say-wait racks-not-restored size-waits-for-clock absent-reader-passed
-# The stories of make rolling and make migrate find these.
+# The stories of make routines ONLY=rolling and make migrate find these.
 ROUTINE_BUGS = stop-hands-nothing-over final-keeps-plaintext
 # The fixed stories of faults and loads find these bugs of the simulator too.
 FAULT_BUGS = copy-admitted empty-disk-trusted restore-unnoticed second-cluster-serves markers-not-sent-again \
@@ -69,7 +69,7 @@ export GOFLAGS = $(COMMON_FLAGS) $(if $(QUICK),$(QUICK_FLAGS)) $(if $(CHECKS),-t
 # broker again. What is installed or released has neither.
 # A command's own -tags replaces the one in GOFLAGS, so such a command uses $(call tags,NAME...).
 CHECKS = $(if $(QUICK),invariants$(comma)plantedbug)
-test test-slow test-long race shaken simulate stories planted checked-broker: CHECKS = invariants,plantedbug
+test test-slow test-long race shaken simulate stories planted soak chaos: CHECKS = invariants,plantedbug
 install dist: CHECKS =
 comma := ,
 tags   = -tags $(subst $() ,$(comma),$(strip $(1) $(CHECKS)))
@@ -137,6 +137,7 @@ lint: LINT = '$(CURDIR)/bin/lint'
 lint: ## gofmt, the checks of go vet and staticcheck, and vet again for each of SYSTEMS (darwin, windows)
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) -C internal/testing/lint build -buildvcs=false -o $(LINT) .
+	$(GO) -C internal/testing/lint test -vet=off .
 	$(LINT) -tags $(TEST_TAGS) $(PACKAGES) ./testdata/oauthtest
 	$(LINT) -tags nolinkname,steppedclock ./segment/vfs ./cmd/internal/cli/serve ./internal/planted ./internal/invariants
 	set -e; for dir in $(OTHER_MODULES); do (cd $$dir && $(LINT) -tags keycloak .); done
@@ -157,9 +158,9 @@ endif
 CAPTURE_TESTS = $(GO) test ./cmd/internal/connector/postgres -count=1 -vet=off -run '^TestExternal' -parallel 8
 TABLE_TESTS   = $(GO) test ./cmd/internal/connector/iceberg -count=1 -vet=off -run '^Test(External|S3)' -parallel 8
 
-test-external: PARTS = $(or $(ONLY),programs capture tables stores)
-test-external: ## tests with other programs; ONLY=programs, capture, tables or stores (needs PostgreSQL, tmux, promtool, zstd, pip, npm; for stores micromamba)
-	@$(call known,programs capture tables stores)
+test-external: PARTS = $(or $(ONLY),programs capture tables stores move-in)
+test-external: ## tests with other programs; ONLY=programs, capture, tables, stores or move-in (docs/testing.md says what each needs)
+	@$(call known,programs capture tables stores move-in)
 	$(call part,programs) $(GO) test -count=1 -vet=off $(call tags,external) -run '^TestExternal' $(GOTESTFLAGS) \
 	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate ./cmd/internal/manual ./cmd/internal/cli/connector ./cmd/internal/connector/webhook ./server/internal/auth/certs ./segment \
 	  ./internal/schema/schemaformat ./internal/testing/stories/process
@@ -168,6 +169,7 @@ test-external: ## tests with other programs; ONLY=programs, capture, tables or s
 	$(call part,tables) $(TABLE_TESTS) $(call tags,external) $(GOTESTFLAGS)
 	$(call part,stores) $(GO) test -count=1 -vet=off $(call tags,s3 azure) -run '^Test(S3|Azurite)' $(GOTESTFLAGS) ./internal/archive/store
 	$(call part,stores) $(GO) test -count=1 -vet=off $(call tags,external azure) -run '^TestAzurite' $(GOTESTFLAGS) ./cmd/internal/connector/iceberg
+	$(call part,move-in) $(GO) test -count=1 -vet=off $(call tags,movein) -v -run TestMoveIn ./internal/testing/movein $(GOTESTFLAGS)
 
 test-chart: ## the Helm chart and the image on a Kubernetes API server (Linux, root, iproute2, micromamba, PostgreSQL)
 	$(GO) test -count=1 -vet=off $(call tags,chart) -timeout 30m -v $(GOTESTFLAGS) ./internal/testing/charttest
@@ -220,13 +222,10 @@ dist: ## write archives, Debian packages, the image, the Helm chart and checksum
 
 ##@ Compare with Kafka and its clients
 
-.PHONY: differential move-in interop
+.PHONY: differential interop
 
 differential: ## send the same requests to Apache Kafka and Millrace (needs Java, Maven)
 	$(GO) test -count=1 $(call tags,differential) -timeout 30m -v ./internal/testing/differential $(GOTESTFLAGS)
-
-move-in: ## move from Apache Kafka under load, with kills, and check each record (needs Java, Maven)
-	$(GO) test -count=1 -vet=off $(call tags,movein) -v -run TestMoveIn ./internal/testing/movein $(GOTESTFLAGS)
 
 interop: ## install and try Kafka clients and programs, and compare all APIs with those in Kafka's jar (ONLY=regexp selects clients)
 	$(if $(value ONLY),@exit 0;) $(GO) test -count=1 -vet=off $(call tags,interop) -run TestSchemas -v ./server/internal/api
@@ -234,7 +233,7 @@ interop: ## install and try Kafka clients and programs, and compare all APIs wit
 
 ##@ Long tests
 
-.PHONY: test-long test-postgres test-tables simulate stories copy-check planted checked-broker soak chaos rolling upgrade migrate memory storage-torture proof fuzz shaken
+.PHONY: test-long test-postgres test-tables simulate stories copy-check planted soak chaos routines upgrade memory storage-torture proof fuzz shaken
 
 test-long: export MILLRACE_TEST_LONG = 1
 test-long: ## run the tests with every campaign in full
@@ -300,30 +299,27 @@ planted: ## put each of the planted BUGS into the product and let the simulator,
 	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -vet=off -v $(call tags,bugsearch) -run TestPlantedBugIsFound ./cmd/internal/cli; \
 	done
 
-# It has a name of its own, so that nothing measures it by mistake.
-checked-broker:
-	@testdata/scripts/build build -o=bin/millrace-checked $(BROKER_FLAGS) ./cmd/millrace
+# This broker checks its invariants. It has a name of its own, so that nothing measures it by mistake.
+BUILD_CHECKED = testdata/scripts/build build -o=bin/millrace-checked $(BROKER_FLAGS) ./cmd/millrace
+ON_PROCESSES  = $(GO) test -count=1 -vet=off -timeout 0 -v $(call tags,realstories) ./internal/testing/stories/process
 
-soak: checked-broker ## kill, pause, stop and restart brokers under load, for 10 minutes or more (Linux, root, nftables)
-	$(GO) test -count=1 -vet=off -timeout 0 -v $(call tags,realstories) -run TestSoak ./internal/testing/stories/process \
-	  -millrace '$(CURDIR)/bin/millrace-checked' -seed $(SEED) $(SECURE_FLAG) $(RTT_FLAG) $(ARGS)
+soak: ## a long random story: kill, pause, stop and restart brokers under load, for 10 minutes or more (Linux, root, nftables)
+	@$(BUILD_CHECKED)
+	$(ON_PROCESSES) -run TestSoak -millrace '$(CURDIR)/bin/millrace-checked' -seed $(SEED) $(SECURE_FLAG) $(RTT_FLAG) $(ARGS)
 
-chaos: checked-broker ## the stories of network, disk and process faults, about an hour (Linux, root, nftables); ONLY=N1,I2
-	$(GO) test -count=1 -vet=off -timeout 0 -v $(call tags,realstories) -run TestFaults ./internal/testing/stories/process \
-	  -millrace '$(CURDIR)/bin/millrace-checked' $(SECURE_FLAG) $(RTT_FLAG) $(if $(ONLY),-only $(ONLY)) $(ARGS)
+chaos: ## the stories of network, disk and process faults, about an hour; ONLY=N1,I2 (Linux, root, nftables)
+	@$(BUILD_CHECKED)
+	$(ON_PROCESSES) -run TestFaults -millrace '$(CURDIR)/bin/millrace-checked' $(SECURE_FLAG) $(RTT_FLAG) $(if $(ONLY),-only $(ONLY)) $(ARGS)
 
-# This plays the story with the target's name.
-PLAY_ROUTINE = $(GO) test -count=1 -vet=off -timeout 30m -v $(call tags,realstories) -run TestSeeds ./internal/testing/stories/process \
-  -millrace '$(CURDIR)/bin/millrace' -loopback -story testdata/$@.story
-
-rolling: build ## ten rolling restarts under load: no client error, no gap above 1 s (Linux)
-	$(PLAY_ROUTINE) $(SECURE_FLAG)
+routines: PARTS = $(or $(ONLY),rolling migrate)
+routines: PLAY = $(ON_PROCESSES) -run TestSeeds -millrace '$(CURDIR)/bin/millrace' -loopback -story
+routines: build ## under load, ONLY=rolling: ten rolling restarts; ONLY=migrate: secure a cluster, with a kill in each step (Linux)
+	@$(call known,rolling migrate)
+	$(call part,rolling) $(PLAY) testdata/rolling.story $(SECURE_FLAG)
+	$(call part,migrate) $(PLAY) testdata/migrate.story
 
 upgrade: ## roll from the last release forward, back and forward under load, with kills; finalize with crashes
 	$(GO) test -count=1 -vet=off -timeout 60m $(call tags,compat) -v -run 'Upgrade|Bootstrap' $(GOTESTFLAGS) ./internal/testing/compat -full
-
-migrate: build ## secure a running cluster under load, with a kill in each step (Linux)
-	$(PLAY_ROUTINE)
 
 memory: build lab ## brokers stay within --memory under all kinds of load, and beside 5,000 slow clients or with too few descriptors (Linux)
 	@bin/lab stress -millrace bin/millrace -brokers 1 memory
