@@ -33,7 +33,7 @@ STORY_BUGS = cut-off-broker-keeps-clients warnings-say-wait racks-not-restored s
 ROUTINE_BUGS = stop-hands-nothing-over final-keeps-plaintext
 # The fixed stories of faults and loads find these bugs of the simulator too.
 FAULT_BUGS = copy-admitted empty-disk-trusted restore-unnoticed second-cluster-serves markers-not-sent-again \
-             sync-left-out journal-not-synced acks-not-awaited key-overlay-off
+             sick-broker-leads sync-left-out journal-not-synced acks-not-awaited key-overlay-off
 # The test of all ways to take access away finds this one.
 ACCESS_BUGS = old-password-reads-on
 ALL_BUGS    = $(SIMULATOR_BUGS) $(COPY_BUGS) $(STORY_BUGS) $(ROUTINE_BUGS) $(ACCESS_BUGS)

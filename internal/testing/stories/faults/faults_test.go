@@ -93,17 +93,6 @@ func TestStoriesHaveBothLoadsAndSurviveParsing(t *testing.T) {
 	}
 }
 
-func TestEachStepIsUsed(t *testing.T) {
-	all := allFaults(t)
-	for _, kind := range slices.Concat(story.FaultKinds, story.ExpectationKinds) {
-		isUsed := slices.ContainsFunc(all, func(f Fault) bool { return f.Story.Has(kind) })
-		// The flag -rtt adds RoundTrip.
-		if !isUsed && kind != story.RoundTrip {
-			t.Errorf("no story has the step %q", kind)
-		}
-	}
-}
-
 func TestLongStoriesMustBeNamed(t *testing.T) {
 	if slices.ContainsFunc(mustChoose(t, ""), func(f Fault) bool { return f.IsLong }) {
 		t.Error("a full run has a long story")

@@ -35,6 +35,7 @@ var faultsOfBugs = map[string]string{
 	planted.NameEmptyDiskTrusted:    "I3",
 	planted.NameSecondClusterServes: "I6",
 	planted.NameRestoreUnnoticed:    "I10",
+	planted.NameSickBrokerLeads:     "S3",
 	planted.NameNoMarkersAfterLoad:  "K5",
 }
 
