@@ -151,14 +151,15 @@ func (p *Progress) CompareWithLeader(last segment.Index, now time.Time) {
 // It reports whether the follower had acknowledged the entry. Its machine then went down with unsynced
 // data, so it returns to Probing, and only its future acknowledgements count.
 func (p *Progress) RejectEntry(index segment.Index, now time.Time) (lost bool) {
+	// This comes first, since it drops the sample from before an absence only in Away.
+	p.Return()
+	p.contact = now
+
 	lost = index <= p.match.Index
 	if lost {
 		p.match = Match{State: Probing}
 		p.commit = 0
 	}
-
-	p.Return()
-	p.contact = now
 
 	// It lags by more than the rejected request has assumed.
 	p.Catchup.lowestLag = 0

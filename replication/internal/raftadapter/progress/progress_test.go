@@ -96,3 +96,24 @@ func TestThrottlingEndsAtALowerLagThanItStarts(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowerThatLostEntriesWhileAwayMustGetWhatItMissed(t *testing.T) {
+	var p Progress
+	acknowledges(10)(&p)
+	p.Send(12, now.Add(-time.Second))
+	p.Leave()
+
+	// The leader's log has grown to 20 meanwhile.
+	lacks(10)(&p)
+	p.Send(20, now)
+
+	acknowledges(12)(&p)
+	if p.Match().InSyncForClients(now) {
+		t.Error("it is in sync with only what the leader had before it left")
+	}
+
+	acknowledges(20)(&p)
+	if !p.Match().InSyncForClients(now) {
+		t.Error("it is not in sync with the whole log")
+	}
+}
