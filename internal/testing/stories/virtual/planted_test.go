@@ -1,4 +1,4 @@
-//go:build plantedbug && stories
+//go:build bugsearch && stories
 
 package virtual
 
