@@ -78,9 +78,6 @@ func (b bounds) rule() rules.Bounds {
 	return rules.Bounds{Start: b.start, End: b.end, High: b.end + b.unstable, Found: -1}
 }
 
-// readCommitted is the protocol's number for that isolation level.
-const readCommitted = 1
-
 // listEnds asks for the last stable offsets if committed is set, or else the high watermarks.
 func listEnds(ctx context.Context, adm *kadm.Client, topics []string, committed bool) (kadm.ListedOffsets, error) {
 	if committed {

@@ -125,7 +125,7 @@ type blockSlot = hook.Slot
 
 // blocks returns the building blocks, with the defaults for those that were not replaced.
 func (c *Config) blocks() hook.Blocks {
-	blocks := *hook.Of(c)
+	blocks := *hook.Of(&c.blockSlot)
 	if blocks.FS == nil {
 		blocks.FS = vfs.OS()
 	}

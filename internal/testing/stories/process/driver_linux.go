@@ -145,7 +145,7 @@ func (d *driver) read(output io.Reader) {
 		d.deliver(e)
 	}
 
-	d.failAll(errors.New("its driver has exited"))
+	d.failAll(errors.Join(errors.New("its driver has exited"), lines.Err()))
 }
 
 // deliver holds the lock while it reports, so that a client that was removed reports nothing more.
