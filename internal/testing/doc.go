@@ -29,8 +29,9 @@
 // # Where to add something
 //
 //   - A scenario is a file in stories/virtual/testdata. If it needs real processes, it goes to stories/faults.
-//   - A fault is a step: a form in stories/story, a case in the player, and a method of the stages. A fault
-//     within one write goes into the simulator's nemesis.
+//   - A fault is a step: a form in stories/story/faults.go, a case in stories/faults.go, and a field of
+//     stage.Disk or stage.Link, or else a method of stage.Faults. A fault within one write goes into the
+//     simulator's nemesis.
 //   - A load adds its violations to a durability.Faults. Give it a form in stories/story/loads.go, and implement
 //     the interface load of stories/loads.go.
 //   - A rule about records goes into durability.Ledger, so that all drivers have it. A rule about time, advice or
@@ -44,6 +45,7 @@
 //	differential  the responses of Apache Kafka
 //	interop       the clients of others
 //	structure     imports, and the sizes of files
+//	lint          the checks of go vet and staticcheck
 //	lab           measurements, and the omitted syncs
 //
 // Each other package serves one kind of test, which its comment names.

@@ -40,7 +40,7 @@
 //	faults.go    the steps of the stories of faults, whose requests are in requests.go
 //	expect.go    expectations, with expect_*.go and the questions.go that they ask
 //
-// # Adding a fault
+// # Adding a story of a fault
 //
 // Copy a story in the folder faults, and name it by a new id, which docs/internals/fault-tests.md lists:
 //
@@ -55,9 +55,9 @@
 //
 // The loads and the ending judge the records of any story, so it needs to expect only what is special to
 // its fault. Package story lists the steps. Play it with make chaos ONLY=N1, and see it fail once: if a planted
-// bug does that, add the pair to virtual/planted_test.go.
+// bug does that, add the pair to virtual/planted_test.go, and the bug to the Makefile's FAULT_BUGS.
 //
-// # Adding a step
+// # Adding a step, such as a new kind of fault
 //
 // Give it a form in package story, and a case in steps.go or faults.go, or a method in expect.go. A step that
 // seeds are to draw needs an event in the generator. If it is a fault, facts.go must know whether a broker

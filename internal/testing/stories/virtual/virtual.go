@@ -5,7 +5,7 @@
 //
 //	make stories SEED=1 SEEDS=100
 //
-// It cannot freeze a process, measure a broker's memory, or run a command on a data directory. Where
+// It cannot freeze a process, hang a disk, measure memory, or run a command on a data directory. Where
 // a story asks for the previous release it starts the current one. It has a model of librdkafka's
 // producer, and lets franz-go stand in for the other clients that are not written in Go.
 package virtual

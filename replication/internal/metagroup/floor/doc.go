@@ -15,4 +15,7 @@
 // decide.go says what is due and what the operator is told, from facts alone. keeper.go collects the
 // facts and acts. Package metagroup holds back its changes and reads until the level is in force, and
 // package host its loops. See docs/internals/metadata.md#the-floor.
+//
+// Each release raises the floor: set MinLevel and MinRelease in replication/metadata/level.go to those of
+// the release before it, and delete the branches on that level.
 package floor
