@@ -118,7 +118,7 @@ func (s *Service) requireGroups(ctx context.Context, op string) error {
 	}
 
 	if features[protocol.LevelFeature] < metadata.MinLevel {
-		return &Error{Op: op, Code: kerr.InvalidRequest, Message: "groups of users need Millrace, and this cluster may ignore them; name each user in the ACLs"}
+		return &Error{Op: op, Code: kerr.InvalidRequest, Message: "groups of users need Millrace with a finalized upgrade, and this cluster may ignore them; name each user in the ACLs"}
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func TestUpgradeAfterOneBrokerWentBack(t *testing.T) {
 // waitBesideOldBrokers starts the working tree as broker n of a cluster that is below the floor. The broker
 // must say what to do, and leave its replicas alone while the others serve.
 func (l *ledger) waitBesideOldBrokers(n int) {
-	advice := "roll through " + metadata.MinRelease + ", or stop all brokers and start all"
+	advice := "roll through " + metadata.MinRelease + ", beginning with this broker, or stop all brokers and start all"
 	l.use(current, n)
 	must(l.t, l.StartNode(n))
 	l.awaitLog(n, advice)

@@ -15,7 +15,7 @@ func (m *Group) newFloor() *floor.Keeper {
 		Node: m.node.ID(), Supports: highestLevel(m.config.Version), Without: m.config.UpgradeWithout,
 		View: m.View, Watch: m.Watch, Registered: m.registeredIn, Leader: m.liveLeader,
 		Connected: func(b *metadata.Broker) bool { return m.connected(brokerID(b)) }, Answers: m.answers,
-		AskLeader: m.askForFloor, FinalizeWithout: m.finalizeWithout, Logger: m.logger,
+		Commit: m.commitBelowFloor, FinalizeWithout: m.finalizeWithout, Logger: m.logger,
 	})
 }
 
@@ -33,12 +33,12 @@ func (m *Group) AwaitFloor(ctx context.Context) error {
 // BelowFloor says why this node waits for its cluster's level, and what the operator can do, or returns "".
 func (m *Group) BelowFloor() string { return m.floor.Reason() }
 
-// askForFloor has the leader finalize to metadata.MinLevel.
-func (m *Group) askForFloor(ctx context.Context) error {
+// commitBelowFloor has the leader apply a command, without the wait for the floor that Change has.
+func (m *Group) commitBelowFloor(ctx context.Context, cmd metadata.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, m.disk.stretch(timing.MetadataChange))
 	defer cancel()
 
-	_, _, err := m.commit(ctx, &metadata.SetLevel{Level: metadata.MinLevel})
+	_, _, err := m.commit(ctx, cmd)
 	return err
 }
 

@@ -11,6 +11,7 @@ const (
 	drained
 	missesBrokers // it counts only for the metadata
 	impaired
+	belowFloor // it counts only for the metadata
 )
 
 // Health is the node's verdict on the brokers. *monitor.Monitor implements it.
@@ -48,5 +49,20 @@ func (r *Ranking) ForMetadata(node metadata.NodeID) int {
 	if !r.Health.ReachesAll(node) {
 		rank |= missesBrokers
 	}
+	if waitsForFloor(r.View(), node) {
+		rank |= belowFloor
+	}
 	return rank
+}
+
+// waitsForFloor reports whether a broker serves nothing until the cluster has a higher level. As the
+// leader it would be the controller that no client reaches, while the older brokers still serve.
+func waitsForFloor(view *metadata.View, node metadata.NodeID) bool {
+	b, registered := view.Broker(node)
+	if !registered || view.TargetLevel() >= metadata.MinLevel {
+		return false
+	}
+
+	_, supports := metadata.SplitVersion(b.Version)
+	return supports > metadata.MinLevel
 }

@@ -35,7 +35,7 @@ const stored = 5
 // aWhile is long enough for a wait to be logged, and for many attempts to end it.
 const aWhile = 5 * time.Second
 
-const rollThrough = "roll through " + metadata.MinRelease + ", or stop all brokers and start all"
+const rollThrough = "roll through " + metadata.MinRelease + ", beginning with this broker, or stop all brokers and start all"
 
 // supporting lets a node stand in for the release of a level.
 func supporting(level metadata.Level) func(*host.Config) {
@@ -218,6 +218,50 @@ func TestBrokerWaitsBesideOldOnesAndCanGoBack(t *testing.T) {
 		c.restart(c.Nodes[:1], supporting(oldLevel))
 		c.wantWhole(oldLevel, 2*stored)
 	})
+}
+
+func TestWaitingBrokerLeavesTheMetadataToOldOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newOldCluster(t, 3, oldLevel)
+		waiting, old := c.Nodes[:2], c.Nodes[2:]
+
+		// Without the old broker, one of the others must lead.
+		c.stop(old...)
+		c.restart(waiting)
+		c.wantWaiting(waiting[0], "no response from broker 3")
+
+		c.restart(old, supporting(oldLevel))
+		time.Sleep(time.Minute)
+		if leader, _ := waiting[0].Host.Meta.Leader(); leader != old[0].ID {
+			t.Errorf("broker %d leads the metadata, and serves no client", leader)
+		}
+	})
+}
+
+// A release that ignores seals may have run between two starts, and taken writes for any time.
+func TestSealSurvivesTheFloorOnlyIfNoOtherReleaseCanHaveRun(t *testing.T) {
+	const levelOfBothKinds = metadata.IdentityLevel - 1
+
+	for _, ranBetween := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newOldCluster(t, 1, levelOfBothKinds)
+			n := c.Nodes[0]
+			b, _ := n.Host.Meta.View().Broker(n.ID)
+			c.Change(c.topic.Seal(metadata.Starts{n.ID: b.Start}))
+
+			if ranBetween {
+				c.restart(c.Nodes, supporting(levelOfBothKinds))
+				c.AwaitReady()
+			}
+			c.restart(c.Nodes, func(config *host.Config) { config.Version = metadata.CurrentVersion("this") })
+			c.AwaitReady()
+
+			topic, _ := n.Host.Meta.View().Topic(c.topic.ID)
+			if topic.Sealed() == ranBetween {
+				t.Errorf("another release ran: %t; the topic is sealed: %t", ranBetween, topic.Sealed())
+			}
+		})
+	}
 }
 
 // An operator rolls on although the first broker is not ready. The last restart ends the outage.

@@ -61,7 +61,7 @@ func decide(f facts) plan {
 
 	switch {
 	case len(held.old) > 0:
-		return f.explain(plan{step: wait}, fmt.Sprintf("an older version runs on %s: roll through %s, or stop all brokers and start all with this version",
+		return f.explain(plan{step: wait}, fmt.Sprintf("an older version runs on %s: roll through %s, beginning with this broker, or stop all brokers and start all with this version",
 			tags.NameBrokers(held.old), metadata.MinRelease))
 
 	case len(held.absent) > 0:

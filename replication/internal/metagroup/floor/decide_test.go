@@ -38,7 +38,7 @@ func TestDecide(t *testing.T) {
 		"all are upgraded":           {second: upgraded, third: upgraded, want: askLeader},
 		"the previous release leads": {second: previous, third: previous, leader: 2, want: askLeader},
 		"old releases run": {second: old, third: old,
-			says: []string{"runs on brokers 2, 3: roll through " + metadata.MinRelease + ", or stop all brokers and start all", goBack}},
+			says: []string{"runs on brokers 2, 3: roll through " + metadata.MinRelease + ", beginning with this broker, or stop all brokers and start all", goBack}},
 		"an old release runs, and another broker is named": {second: old, third: down, named: nodes{3}, says: []string{"runs on broker 2:"}},
 
 		"one is down":             {second: upgraded, third: down, says: []string{"no response from broker 3", "--upgrade-without 3", goBack}},

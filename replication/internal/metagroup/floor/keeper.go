@@ -43,9 +43,9 @@ type Config struct {
 	Connected func(*metadata.Broker) bool
 	Answers   func(context.Context, *metadata.Broker) bool
 
-	// AskLeader has the leader finalize to [metadata.MinLevel].
-	AskLeader func(context.Context) error
-	// FinalizeWithout does that as the leader, and confirms the level for some brokers. It can be repeated.
+	// Commit has the leader apply a command. Of SetLevel, the leader checks every broker itself.
+	Commit func(context.Context, metadata.Command) error
+	// FinalizeWithout sets [metadata.MinLevel] as the leader, and confirms the level for some brokers. It can be repeated.
 	FinalizeWithout func(context.Context, []metadata.NodeID) error
 
 	Logger *slog.Logger
@@ -125,23 +125,33 @@ func (k *Keeper) advance(ctx context.Context, view *metadata.View) {
 	next := decide(f)
 	k.reason.Store(&next.reason)
 
-	var err error
-	switch next.step {
-	case wait:
+	if next.step == wait {
 		return
-	case askLeader:
-		err = c.AskLeader(ctx)
-	case finalizeWithout:
-		err = c.FinalizeWithout(ctx, next.without)
 	}
 
-	if err != nil {
+	if err := k.finalize(ctx, view, next); err != nil {
 		k.reason.Store(new(fmt.Sprintf("%s (the last attempt failed: %v)", next.reason, err)))
 		return
 	}
 	if next.step == finalizeWithout || len(f.ignoredNames()) > 0 {
 		c.Logger.Warn(next.reason)
 	}
+}
+
+// finalize lifts the seals that the floor would make binding, and then raises the level.
+func (k *Keeper) finalize(ctx context.Context, view *metadata.View, next plan) error {
+	c := &k.config
+	for _, t := range doubtfulSeals(view) {
+		if err := c.Commit(ctx, t.LiftFence()); err != nil {
+			return err
+		}
+		c.Logger.Warn("a deletion was interrupted, so the topic stays and takes writes again", "topic", t.Name)
+	}
+
+	if next.step == finalizeWithout {
+		return c.FinalizeWithout(ctx, next.without)
+	}
+	return c.Commit(ctx, &metadata.SetLevel{Level: metadata.MinLevel})
 }
 
 // collect returns the facts for decide.
