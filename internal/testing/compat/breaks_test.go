@@ -46,6 +46,10 @@ var deliberateBreaks = []deliberateBreak{
 		statements: `\S+/server\.((LowSpace|Unhealed|Usage|Recover)Tag|Recover(Election|Request|Report)) `,
 		reason:     "package server names no tagged field, which only our own commands read",
 	},
+	{
+		statements: `a JSON field is named partial$`,
+		reason:     "a broker's limits have no field that is always false",
+	},
 }
 
 // reportBroken fails for each statement about the last release that no deliberate break excuses.

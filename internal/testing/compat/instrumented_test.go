@@ -37,7 +37,7 @@ var allPatches = []patch{
 	snapshotOften,
 	logRestore,
 	{`err := .*\.RaiseLevel\(level\) \}\)`, `crashAt("` + beforeFormat + `"); $0`},
-	{`_, _, err := m\.Change\(ctx, command\)`,
+	{`_, _, err := m\.commit\(ctx, command\)`,
 		`_, confirms := command.(*metadata.ConfirmLevel); if confirms { crashAt("` + beforeConfirm + `") }; ` +
 			`$0; if confirms && err == nil { crashAt("` + afterConfirm + `") }`},
 }

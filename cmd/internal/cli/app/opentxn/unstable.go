@@ -26,7 +26,8 @@ func FindUnstable(ctx context.Context, c *client.Client, topics ...string) (all 
 	stables := ops.OffsetsOfTopics(ctx, c.Kgo(), ops.StableEnd, topics...)
 	for _, topic := range slices.Sorted(maps.Keys(highs)) {
 		for _, partition := range slices.Sorted(maps.Keys(highs[topic].Found)) {
-			stable, high := stables[topic].Of(partition), highs[topic].Of(partition)
+			stable := stables[topic].Of(partition)
+			high := highs[topic].Of(partition)
 			if stable >= 0 && stable < high {
 				all = append(all, UnstableLog{app.PartitionOfTopic{Topic: topic, Partition: partition}, stable, high})
 			}
