@@ -253,7 +253,7 @@ func TestSealSurvivesTheFloorOnlyIfNoOtherReleaseCanHaveRun(t *testing.T) {
 				c.restart(c.Nodes, supporting(levelOfBothKinds))
 				c.AwaitReady()
 			}
-			c.restart(c.Nodes, func(config *host.Config) { config.Version = metadata.CurrentVersion("this") })
+			c.restart(c.Nodes)
 			c.AwaitReady()
 
 			topic, _ := n.Host.Meta.View().Topic(c.topic.ID)
