@@ -125,11 +125,14 @@ help: ## show this list
 lab: ## build bin/lab, the program behind make cluster and most long tests
 	@$(GO) build -buildvcs=false -o bin/lab ./internal/testing/lab
 
-test-slow: ## run the tests that make test leaves out, with a sample of each campaign
-	@$(GO) run ./internal/testing/suite slow $(GOTESTFLAGS)
-	$(GO) test -vet=off $(call tags,$(STORY_TAGS)) $(GOTESTFLAGS) ./internal/testing/stories/virtual
-	$(GO) -C client/millraceotel test -vet=off $(GOTESTFLAGS) .
-	$(GO) -C internal/testing/peerbench test -vet=off $(GOTESTFLAGS) .
+test-slow: PARTS = $(or $(ONLY),all)
+test-slow: ## run the tests that make test leaves out; ONLY=packages: without the long ones and the campaigns; ONLY=stories
+	@$(call known,all packages stories)
+	$(call part,all) $(GO) run ./internal/testing/suite slow $(GOTESTFLAGS)
+	$(call part,packages) $(GO) run ./internal/testing/suite packages $(GOTESTFLAGS)
+	$(call part,all packages) $(GO) -C client/millraceotel test -vet=off $(GOTESTFLAGS) .
+	$(call part,all stories) $(GO) test -vet=off $(call tags,$(STORY_TAGS)) $(GOTESTFLAGS) ./internal/testing/stories/virtual
+	$(call part,all) $(GO) -C internal/testing/peerbench test -vet=off $(GOTESTFLAGS) .
 
 # The analyzers spend much of their time collecting garbage.
 lint: export GOGC = 200

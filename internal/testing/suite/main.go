@@ -2,6 +2,7 @@
 //
 //	suite quick [FLAG...]          make test: what slow.txt does not list, and the tests in features.go
 //	suite slow [FLAG...]           make test-slow: what slow.txt lists
+//	suite packages [FLAG...]       make test-slow ONLY=packages: its whole packages, without campaigns
 //	suite storage [FLAG...]        make test-arm64: the quick tests of what stores data
 //	suite windows [FLAG...]        make test-windows: the same, built for Windows
 //	suite race [FLAG...]           make race ONLY=core: the tests of make test in replication, log and segment
@@ -19,7 +20,7 @@ import (
 	"strings"
 )
 
-var errUsage = errors.New("usage: suite quick|slow|storage|windows|race [flags of go test]")
+var errUsage = errors.New("usage: suite quick|slow|packages|storage|windows|race [flags of go test]")
 
 // commonFlags leave go vet to make lint. Many tests wait for timers, so more of them run at a time
 // than a small machine has processors.
@@ -58,6 +59,8 @@ func run(args []string) error {
 		return runQuick(tiers, flags)
 	case "slow":
 		return runSlow(tiers, flags)
+	case "packages":
+		return goTest(tiers.productPackages(), append(flags, "-skip="+patternOf(slices.Concat(tiers.slowTests, tiers.keptTests))))
 	case "storage":
 		return runStorage(tiers, flags)
 	case "windows":

@@ -49,6 +49,13 @@ func (t tiers) core() tiers {
 	}
 }
 
+// productPackages returns the slowPackages outside of the test rig, whose own tests are campaigns.
+func (t tiers) productPackages() []string {
+	return slices.DeleteFunc(slices.Clone(t.slowPackages), func(dir string) bool {
+		return dir == "cmd/demo" || strings.HasPrefix(dir, "internal/testing/")
+	})
+}
+
 // patternOf returns the pattern of go test that matches exactly the named tests.
 func patternOf(tests []string) string {
 	return "^(" + strings.Join(tests, "|") + ")$"
