@@ -1,6 +1,5 @@
-// Package planted holds switches for mutation testing: deliberate bugs that show whether the
-// simulator's oracle (internal/testing/simulation) or the model check of copies
-// (internal/testing/copycheck) detects them. Product code guards each mutant with a switch:
+// Package planted holds switches for mutation testing: deliberate bugs that show whether the tests in
+// internal/testing detect them. Product code guards each mutant with a switch:
 //
 //	if planted.NoSync {
 //		return nil // skip the sync
@@ -9,6 +8,10 @@
 // In an ordinary build the switches are false constants, and the compiler removes the guarded code.
 // With the build tag plantedbug, the environment variable MILLRACE_PLANTED_BUG enables the bug that
 // it names. No release is built with that tag.
+//
+// To add a bug, give it a name here, and a switch in on.go and off.go. Tell the TestPlantedBugIsFound of the
+// simulator, the stories or the model check what it must violate, and add it to their list of bugs in the
+// Makefile. Then run make planted BUGS=NAME.
 package planted
 
 // Variable is the environment variable that names the bug.
