@@ -50,6 +50,12 @@ func copyTwice(t *testing.T, end func(*hosttest.Node)) {
 	_, err := c.Leader(topic, 0).Trim(t.Context(), trimmed)
 	testutil.Must(t, err)
 	c.Remove(deleted)
+
+	// While the metadata still has the deletion, a start removes the topic's folder instead of setting it aside.
+	testutil.Eventually(t, "the deletion to be confirmed", func() bool {
+		_, pending := n.Host.Meta.View().Deletion(deleted.ID)
+		return !pending
+	})
 	testutil.Eventually(t, "the first segment to be deleted", func() bool {
 		return !testutil.IsOnDisk(n.FS, n.ReplicaDir(topic, 0)+"/"+segment.LogName(0))
 	})
