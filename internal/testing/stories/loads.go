@@ -169,11 +169,16 @@ func (p *player) finishLoads(ctx context.Context) error {
 		l.isFinished = true
 		p.logf("  %s: %s", l.step, l.load)
 
-		p.locked(func(w *world) {
+		isExcused := ask(p, func(w *world) bool { return w.excuses(l) })
+		if isExcused && p.options.LeavesNothingOut {
+			return fmt.Errorf("%q cannot be judged, since the story has destroyed a majority", l.step)
+		}
+
+		p.locked(func(*world) {
 			if l.ledger != nil {
 				p.result.Acknowledged += int(l.ledger.Counts().Acknowledged)
 			}
-			if w.excuses(l) {
+			if isExcused {
 				// Nothing has judged it, so it counts as not played.
 				p.result.LeftOut = append(p.result.LeftOut, l.step)
 			}

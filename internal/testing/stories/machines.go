@@ -159,6 +159,9 @@ func (p *player) startJoining(id int, join []string) error {
 func (p *player) stopBrokers(ids []int, how stage.Ending) error {
 	failures := make([]error, len(ids))
 	for i, id := range ids {
+		// The stop would hide a crash since the watcher's last look.
+		p.noticeExit(id)
+
 		p.changeMachine(id, func(m *machine) { m.process = stopped })
 		if how == stage.PowerCut {
 			failures[i] = p.setPower(id, false)
@@ -257,6 +260,7 @@ func (p *player) setFrozen(id int, isFrozen bool) error {
 }
 
 func (p *player) setDisk(id int, disk stage.Disk) error {
+	p.noticeExit(id) // An exit is judged by the disk that the broker had.
 	p.locked(func(w *world) { w.hadFullDisk = w.hadFullDisk || disk.Full })
 
 	err := p.stage.SetDisk(id, disk)
@@ -269,6 +273,8 @@ func (p *player) setDisk(id int, disk stage.Disk) error {
 }
 
 func (p *player) setRootOwned(id int, part story.Part) error {
+	p.noticeExit(id) // An exit is judged by the owners that the broker met.
+
 	err := p.stage.SetRootOwned(id, part)
 	if err != nil {
 		return err

@@ -23,7 +23,7 @@ type Options struct {
 	Verbose bool
 	// StopAt ends the run at the first violation of this rule. Otherwise it goes on as far as it can.
 	StopAt Rule
-	// LeavesNothingOut makes a step that the stage cannot play an error.
+	// LeavesNothingOut makes an error of a step that the stage cannot play, and of a load that is not judged.
 	LeavesNothingOut bool
 	// ClockPause is how long the brokers let nothing expire by age after a jump of the clocks, or 0 for
 	// their default of an hour.

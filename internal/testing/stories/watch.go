@@ -66,31 +66,40 @@ const failedStartNoticed = 2 * time.Second
 // noticeExits notes the brokers that have ended by themselves.
 func (p *player) noticeExits() {
 	for _, id := range ask(p, (*world).running) {
-		before := p.machine(id)
-		lastWords, exited := p.stage.Exited(id)
-		if !exited {
-			continue
+		p.noticeExit(id)
+	}
+}
+
+// noticeExit notes it if a broker has ended by itself. That is a violation unless its machine has a fault.
+func (p *player) noticeExit(id int) {
+	before := p.machine(id)
+	if before.process != running {
+		return
+	}
+
+	lastWords, exited := p.stage.Exited(id)
+	if !exited {
+		return
+	}
+
+	var isExcused bool
+	p.change(func(w *world) {
+		m := w.machines[id]
+		if m.process != running || !m.started.Equal(before.started) {
+			isExcused = true // The story has stopped or restarted it meanwhile.
+			return
 		}
 
-		var isExcused bool
-		p.change(func(w *world) {
-			m := w.machines[id]
-			if m.process != running || !m.started.Equal(before.started) {
-				isExcused = true // The story has stopped or restarted it meanwhile.
-				return
-			}
+		// The fault may have been mended between a start that failed and this look.
+		hasFailedToStart := m.startedUnsound && time.Since(m.started) < failedStartNoticed
+		isExcused = !m.isSound() || hasFailedToStart || w.mayHaveLost()
+		m.process = stopped
+		m.lastWords = lastWords
+	})
 
-			// The fault may have been mended between a start that failed and this look.
-			hasFailedToStart := m.startedUnsound && time.Since(m.started) < failedStartNoticed
-			isExcused = !m.isSound() || hasFailedToStart || w.mayHaveLost()
-			m.process = stopped
-			m.lastWords = lastWords
-		})
-
-		p.logf("  broker %d exits: %s", id, lastWords)
-		if !isExcused {
-			p.report(violation(BrokerStaysUp, "broker %d exits on a sound machine: %s", id, lastWords))
-		}
+	p.logf("  broker %d exits: %s", id, lastWords)
+	if !isExcused {
+		p.report(violation(BrokerStaysUp, "broker %d exits on a sound machine: %s", id, lastWords))
 	}
 }
 

@@ -25,8 +25,9 @@ const (
 	nobody = 65534
 	// memoryLimit is each broker's --memory.
 	memoryLimit = 512_000_000
-	// stopLimit bounds a graceful stop.
-	stopLimit = 2 * time.Minute
+	// stopLimit bounds a graceful stop, and slowStopLimit one that may meet any fault.
+	stopLimit     = 30 * time.Second
+	slowStopLimit = 2 * time.Minute
 	// lastWords is how many lines of its log show why a broker has exited.
 	lastWords = 4
 )
@@ -154,10 +155,16 @@ func (s *Stage) Stop(id int, how stage.Ending) error {
 			return s.cluster.Kill(m.number)
 		}
 
-		ctx, cancel := context.WithTimeout(context.Background(), stopLimit)
+		hasRecovered := s.expectsRecovery && m.disk.state == stage.Disk{}
+		limit := slowStopLimit
+		if hasRecovered {
+			limit = stopLimit
+		}
+
+		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
 
-		mustSucceed := s.hasSoundDisks && statusOf(s.cluster, m.number).IsReady
+		mustSucceed := (s.hasSoundDisks || hasRecovered) && statusOf(s.cluster, m.number).IsReady
 		err := s.cluster.Stop(ctx, m.number)
 		if mustSucceed || s.cluster.Running(m.number) {
 			return err

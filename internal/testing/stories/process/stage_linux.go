@@ -31,6 +31,9 @@ type Stage struct {
 	canDelay bool
 	// hasSoundDisks is set if no step keeps a broker from writing.
 	hasSoundDisks bool
+	// expectsRecovery is set if the story waits until its replicas are in sync. A broker must then stop as
+	// quickly and as cleanly as if there had been no fault.
+	expectsRecovery bool
 	// roundTrip is that of a sound link between brokers.
 	roundTrip time.Duration
 	// isSecure is set if the brokers are secure from their first start.
@@ -66,17 +69,18 @@ func newStage(programs Programs, text story.Story, label string, connect func(*S
 	}
 
 	s := &Stage{
-		programs:      programs,
-		dir:           dir,
-		diskBytes:     diskBytesFor(text),
-		canDelay:      text.Has(story.Delay, story.Jitter, story.FlipBits) || roundTripOf(text) > 0,
-		hasSoundDisks: !text.Has(story.FillDisk, story.HangDisk, story.Disown),
-		roundTrip:     roundTripOf(text),
-		isSecure:      slices.ContainsFunc(text, func(step story.Step) bool { return step.Kind == story.UseSecurity }),
-		named:         map[int]*machine{},
-		links:         map[machines.Link]stage.Link{},
-		twins:         map[int]*localcluster.Cluster{},
-		drivers:       map[story.Library]*driver{},
+		programs:        programs,
+		dir:             dir,
+		diskBytes:       diskBytesFor(text),
+		canDelay:        text.Has(story.Delay, story.Jitter, story.FlipBits) || roundTripOf(text) > 0,
+		hasSoundDisks:   !text.Has(story.FillDisk, story.HangDisk, story.Disown),
+		expectsRecovery: text.Has(story.ExpectInSync),
+		roundTrip:       roundTripOf(text),
+		isSecure:        slices.ContainsFunc(text, func(step story.Step) bool { return step.Kind == story.UseSecurity }),
+		named:           map[int]*machine{},
+		links:           map[machines.Link]stage.Link{},
+		twins:           map[int]*localcluster.Cluster{},
+		drivers:         map[story.Library]*driver{},
 	}
 
 	hosts, err := connect(s)

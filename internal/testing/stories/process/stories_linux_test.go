@@ -50,6 +50,9 @@ func TestSeeds(t *testing.T) {
 	}
 	t.Logf("seeds %d to %d, with %s", first, first+uint64(*seedsFlag)-1, programs.Current.Origin)
 
+	// A routine is written for this stage, so none of its steps may be left out.
+	options := stories.Options{LeavesNothingOut: filepath.Dir(*storyFlag) == "testdata"}
+
 	var passed atomic.Int64
 	var players sync.WaitGroup
 	turns := make(chan struct{}, *atOnceFlag)
@@ -59,7 +62,7 @@ func TestSeeds(t *testing.T) {
 
 		turns <- struct{}{}
 		players.Go(func() {
-			if playStory(ctx, t, programs, fmt.Sprint("seed-", seed), text, stories.Options{}) {
+			if playStory(ctx, t, programs, fmt.Sprint("seed-", seed), text, options) {
 				passed.Add(1)
 			}
 			<-turns
