@@ -6,7 +6,8 @@ put orders with 3 replicas under load, with pauses of 80ms
 start a load of transactions with pauses of 20ms that favors successor
 wait for the loads
 
-repeat 4 times
+for each n of 5 10 15 20
+  wait for $n moves of successor
   wait 1s
   let broker 1 be the next to commit a transaction
   wait up to 100ms
@@ -15,7 +16,6 @@ repeat 4 times
   start brokers 1
   wait until brokers 1 are ready
 end
-wait for 20 moves of successor
 wait for 1 moves of zombie
 
 expect writes within 5s

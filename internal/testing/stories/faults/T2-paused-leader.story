@@ -9,7 +9,7 @@ let broker 1 be the leader of orders/0
 freeze brokers 1
 expect the leaders of orders among brokers 2,3 within 2200ms
 expect writes within 8s
-wait 25s
+wait 30s
 thaw brokers 1 and expect no stale offsets of orders
 
 expect writes within 5s

@@ -19,7 +19,9 @@ const (
 	killsForZombie = 50
 )
 
-const soakOpening = `begin with 3 brokers
+// soakOpening gives each broker transactions to coordinate, so that each kill meets some.
+const soakOpening = `give the brokers the setting "transaction.state.log.num.partitions=3"
+begin with 3 brokers
 create topic soak with 6 partitions and 3 replicas
 run "topic alter soak -y --set segment.bytes=16MiB"
 start a load of records on soak with pauses of 2ms

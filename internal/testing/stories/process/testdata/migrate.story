@@ -1,6 +1,7 @@
 # The steps of docs/security/brokers.md secure a running cluster under load, with a kill in each. Nothing
 # acknowledged is lost, and no client gets an error that it cannot retry. After each step, security status
 # names the next.
+give the brokers the setting "transaction.state.log.num.partitions=3"
 begin with 3 brokers
 create topic old with 3 partitions and 3 replicas
 create topic new with 2 partitions and 3 replicas

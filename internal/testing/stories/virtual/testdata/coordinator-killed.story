@@ -9,6 +9,7 @@ repeat 3 times
   let broker 1 be the coordinator of group load-events
   kill brokers 1
   expect commits within 15s
+  expect no gap above 15s
   start brokers 1
   wait until brokers 1 are ready
 end
