@@ -131,7 +131,9 @@ func (c *check) event(offset int64, e Event) {
 		}
 		if s.promise == Repeated {
 			// Only the copy at the acknowledged offset counts.
-			seen[e.Sequence] = seen[e.Sequence] || e.Sequence < int64(len(s.outcomes)) && s.outcomes[e.Sequence] == uint64(offset)+1
+			if e.Sequence < int64(len(s.outcomes)) && s.outcomes[e.Sequence] == uint64(offset)+1 {
+				seen[e.Sequence] = true
+			}
 			return
 		}
 		if seen[e.Sequence] {
@@ -146,7 +148,12 @@ func (c *check) event(offset int64, e Event) {
 func (c *check) missing(key streamKey, s *stream, from, to int64) {
 	for sequence := from; sequence < min(to, int64(len(s.outcomes))); sequence++ {
 		o := s.outcomes[sequence]
-		if o == untold || o == refused || int64(o-1) < c.begin || int64(o-1) >= c.limit || c.seen[key][sequence] {
+		if o == untold || o == refused {
+			continue
+		}
+
+		offset := int64(o - 1)
+		if offset < c.begin || offset >= c.limit || c.seen[key][sequence] {
 			continue
 		}
 		c.fault(NL, "%s lacks %s, which was acknowledged at %s", c.name, Event{key.producer, key.partition, sequence}, told(o))

@@ -64,41 +64,14 @@ func (c *Cluster) AddUser(ctx context.Context, name string) (Login, error) {
 	return login, nil
 }
 
-// Options returns opts, and those with which franz-go logs in by SCRAM. To dial otherwise, use
-// [Login.OptionsWithDialer].
+// Options returns opts, and those with which franz-go logs in by SCRAM.
 func (l Login) Options(opts ...kgo.Opt) []kgo.Opt {
 	if l.TLS == nil {
 		return opts
 	}
-	return append([]kgo.Opt{kgo.DialTLSConfig(l.TLS), l.scram()}, opts...)
-}
 
-// OptionsWithDialer is [Login.Options] on the TCP connections that dial makes. limit bounds the
-// TLS handshake.
-func (l Login) OptionsWithDialer(limit time.Duration, dial func(ctx context.Context, address string) (net.Conn, error)) []kgo.Opt {
-	opts := []kgo.Opt{kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
-		conn, err := dial(ctx, address)
-		if err != nil || l.TLS == nil {
-			return conn, err
-		}
-		ctx, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		encrypted := l.Encrypt(conn, address).(abruptConn)
-		if err := encrypted.HandshakeContext(ctx); err != nil {
-			conn.Close()
-			// franz-go retries after a failed dial, and not after every error of TLS.
-			return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: conn.RemoteAddr(), Err: err}
-		}
-		return encrypted, nil
-	})}
-	if l.TLS != nil {
-		opts = append(opts, l.scram())
-	}
-	return opts
-}
-
-func (l Login) scram() kgo.Opt {
-	return kgo.SASL(scram.Auth{User: l.User, Pass: l.Password}.AsSha256Mechanism())
+	mechanism := scram.Auth{User: l.User, Pass: l.Password}.AsSha256Mechanism()
+	return append([]kgo.Opt{kgo.DialTLSConfig(l.TLS), kgo.SASL(mechanism)}, opts...)
 }
 
 // Encrypt puts TLS on a connection to address. The handshake is part of the first read or write.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -56,26 +55,6 @@ func TestBinaryFlagIsAbsolute(t *testing.T) {
 		err := flags.Parse(strings.Fields(args))
 		if want, _ = filepath.Abs(want); err != nil || path != want {
 			t.Errorf("%q: path %q, error %v; want %q", args, path, err, want)
-		}
-	}
-}
-
-func TestCampaignPrintsVerdict(t *testing.T) {
-	interrupted, cancel := context.WithCancel(t.Context())
-	cancel()
-	for _, tt := range []struct {
-		ctx       context.Context
-		err, want error
-		line      string
-	}{
-		{t.Context(), nil, nil, "x: ok"},
-		{t.Context(), errors.New("lost"), ErrReported, "x: FAILED seed=7 lost"},
-		{interrupted, nil, ErrReported, "x: FAILED seed=7 interrupted"},
-	} {
-		var out strings.Builder
-		err := Campaign(tt.ctx, &out, "x", new(int64(7)), func() (string, error) { return "x: ok", tt.err })
-		if err != tt.want || out.String() != fmt.Sprintln(tt.line) {
-			t.Errorf("printed %q and returned %v; want %q and %v", &out, err, tt.line, tt.want)
 		}
 	}
 }

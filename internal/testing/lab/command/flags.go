@@ -2,9 +2,7 @@ package command
 
 import (
 	"flag"
-	"fmt"
 	"path/filepath"
-	"time"
 )
 
 // defaultBinary is where make build puts the executable.
@@ -23,34 +21,6 @@ func BinaryFlag(flags *flag.FlagSet, path *string) {
 	}
 	_ = set(defaultBinary)
 	flags.Func("millrace", "the millrace `executable` (default "+defaultBinary+")", set)
-}
-
-// The round trip between brokers. Below the least they do not pipeline, and above the most a
-// campaign's time limits do not hold.
-const leastRoundTrip, defaultRoundTrip, mostRoundTrip = time.Millisecond, 4 * time.Millisecond, 100 * time.Millisecond
-
-// RoundTripFlag defines -rtt, the round trip between brokers.
-func RoundTripFlag(flags *flag.FlagSet, roundTrip *time.Duration) {
-	*roundTrip = defaultRoundTrip
-	usage := fmt.Sprintf("the round trip between brokers, a `duration` that makes them pipeline; 0 adds no delay (default %v)", defaultRoundTrip)
-
-	flags.Func("rtt", usage, func(value string) error {
-		d, err := time.ParseDuration(value)
-		if err != nil {
-			return err
-		}
-		if d != 0 && (d < leastRoundTrip || d > mostRoundTrip) {
-			return fmt.Errorf("use 0, or from %v to %v", leastRoundTrip, mostRoundTrip)
-		}
-
-		*roundTrip = d
-		return nil
-	})
-}
-
-// SeedFlag defines -seed, for Campaign.
-func SeedFlag(flags *flag.FlagSet, seed *int64) {
-	flags.Int64Var(seed, "seed", 0, "the seed of the random choices; 0 picks one")
 }
 
 // SecureFlag defines -secure, for localcluster.Config.Secure.

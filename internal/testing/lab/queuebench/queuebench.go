@@ -136,7 +136,8 @@ func (l load) awaitAssignments(ctx context.Context, c *kgo.Client, group string)
 
 // measure fills the queue, and then times the workers until their acknowledgments are confirmed.
 func (l load) measure(ctx context.Context, producer *kgo.Client, workers []*kgo.Client) (float64, error) {
-	corpus, produced := benchdata.Orders(l.size, 16<<20), kgo.AbortingFirstErrPromise(producer)
+	corpus := benchdata.Orders(l.size, 16<<20)
+	produced := kgo.AbortingFirstErrPromise(producer)
 	for i := range l.records {
 		producer.Produce(ctx, &kgo.Record{Value: corpus[i%len(corpus)]}, produced.Promise())
 	}
