@@ -124,7 +124,8 @@ func (e expecter) untouched(context.Context) error { return e.forEach(e.stage.Ch
 func (e expecter) identities() (map[int]string, error) {
 	all := map[int]string{}
 	for _, id := range ask(e.player, (*world).serving) {
-		text, err := readFile(e.stage.Files(id), filepath.Join(e.stage.Addresses(id).DataDir, "node.json"))
+		path := filepath.Join(e.stage.Addresses(id).DataDir, "node.json")
+		text, err := stage.ReadFile(e.stage.Files(id), path)
 		if err != nil {
 			return nil, err
 		}

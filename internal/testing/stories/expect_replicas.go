@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/internal/testing/durability"
+	"github.com/millrace/millrace/internal/testing/stories/stage"
 )
 
 func (e expecter) leaders(ctx context.Context) error {
@@ -237,12 +238,8 @@ func (e expecter) dumpQuarantine(ctx context.Context, id int) (string, error) {
 		if !strings.HasPrefix(dir, e.step.Topic+"-") {
 			continue
 		}
-		paths, err := segmentsIn(files, filepath.Join(quarantine, dir))
-		if err != nil {
-			return "", err
-		}
 
-		for _, path := range paths {
+		for _, path := range stage.SegmentsIn(files, filepath.Join(quarantine, dir)) {
 			printed, err := e.runOn(ctx, id, "debug", "dump-log", path, "--records")
 			if err != nil {
 				return "", err

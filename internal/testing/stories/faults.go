@@ -1,19 +1,15 @@
 package stories
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"path/filepath"
 	"strings"
 
 	"github.com/millrace/millrace/internal/testing/durability"
 	"github.com/millrace/millrace/internal/testing/stories/stage"
 	"github.com/millrace/millrace/internal/testing/stories/story"
-	"github.com/millrace/millrace/segment/vfs"
 )
 
 // playFault plays a step of [story.FaultKinds].
@@ -175,19 +171,6 @@ func (p *player) replicasOn(id int, topic string) ([]durability.Replica, error) 
 	return durability.FindReplicas(p.stage.Files(id), p.stage.Addresses(id).DataDir, id, topic)
 }
 
-// segmentsIn returns the paths of the segment files in a directory.
-func segmentsIn(files vfs.FS, dir string) ([]string, error) {
-	names, err := files.List(dir)
-
-	var paths []string
-	for _, name := range names {
-		if strings.HasSuffix(name, ".log") {
-			paths = append(paths, filepath.Join(dir, name))
-		}
-	}
-	return paths, err
-}
-
 // rot flips a bit in each segment that a machine has of a topic, after a percentage of its frames.
 func (p *player) rot(id int, topic string, percent int) error {
 	replicas, err := p.replicasOn(id, topic)
@@ -196,49 +179,14 @@ func (p *player) rot(id int, topic string, percent int) error {
 	}
 
 	for _, replica := range replicas {
-		paths, err := segmentsIn(replica.FS, replica.Dir)
-		for _, path := range paths {
-			err = errors.Join(err, flipBit(replica.FS, path, percent))
-		}
-		if err != nil {
-			return err
+		for _, path := range stage.SegmentsIn(replica.FS, replica.Dir) {
+			err := stage.FlipBit(replica.FS, path, percent)
+			if err != nil {
+				return err
+			}
 		}
 	}
 	return nil
-}
-
-func readFile(files vfs.FS, path string) ([]byte, error) {
-	file, err := files.OpenReadOnly(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-
-	size, err := file.Size()
-	if err != nil {
-		return nil, err
-	}
-	return io.ReadAll(io.NewSectionReader(file, 0, size))
-}
-
-func flipBit(files vfs.FS, path string, percent int) error {
-	content, err := readFile(files, path)
-	if err != nil {
-		return err
-	}
-
-	// An open segment ends in zeros that are only reserved.
-	at := len(bytes.TrimRight(content, "\x00")) * percent / 100
-	if at == 0 {
-		return nil
-	}
-
-	file, err := files.Open(path)
-	if err != nil {
-		return err
-	}
-	_, err = file.WriteAt([]byte{content[at] ^ 1}, int64(at))
-	return errors.Join(err, file.Close())
 }
 
 // argsOf returns the words of a step's text, with the values of its variables.

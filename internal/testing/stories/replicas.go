@@ -141,7 +141,7 @@ func (p *player) completeReplicas(id partitionID, end int64) ([]durability.Repli
 
 // replicaOn returns the directory that a machine has of a partition.
 func (p *player) replicaOn(machine int, id partitionID) (durability.Replica, error) {
-	found, err := durability.FindReplicas(p.stage.Files(machine), p.stage.Addresses(machine).DataDir, machine, id.topic)
+	found, err := p.replicasOn(machine, id.topic)
 	if err != nil {
 		return durability.Replica{}, err
 	}

@@ -10,12 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/internal/testing/stories/clients"
-
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/testing/stories/clients"
 	"github.com/millrace/millrace/internal/testing/stories/story"
 	"github.com/millrace/millrace/segment"
 )

@@ -2,7 +2,6 @@ package stories
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -259,18 +258,19 @@ func (o *watcher) lookAtStarts(ctx context.Context) {
 func (o *watcher) lookAtSizes() {
 	for _, g := range ask(o.player, (*world).allGroups) {
 		for _, member := range ask(o.player, func(w *world) []int { return w.boundedReplicas(g, time.Now()) }) {
-			bytes, err := o.stage.ReplicaBytes(member, g.id.topic, g.id.partition)
-			if errors.Is(err, stage.ErrCannotPlay) {
-				return
-			}
-			if err != nil {
-				o.abandon(fmt.Errorf("measure %s on broker %d: %w", g.id, member, err))
-				return
-			}
-
+			bytes := o.replicaBytes(member, g.id)
 			o.report(ask(o.player, func(w *world) []Violation { return w.judgeSize(g, member, bytes) })...)
 		}
 	}
+}
+
+// replicaBytes returns the length of the segment files that a machine has of a partition.
+func (p *player) replicaBytes(machine int, id partitionID) (bytes int64) {
+	files := p.stage.Files(machine)
+	for _, path := range stage.SegmentsOf(files, p.stage.Addresses(machine).DataDir, id.topic, id.partition) {
+		bytes += stage.SizeOf(files, path)
+	}
+	return bytes
 }
 
 // lookAtMemory measures the brokers' memory, if the stage can.

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/millrace/millrace/internal/testing/machines"
 	"github.com/millrace/millrace/internal/testing/stories/stage"
@@ -99,8 +98,8 @@ func (s *Stage) Corrupt(id int, topic string, partition int) error {
 	return s.on(id, func(m *machine) error {
 		var largest string
 		var most int64
-		for _, file := range m.folder.segments(topic, partition) {
-			size := sizeOf(file)
+		for _, file := range stage.SegmentsOf(vfs.OS(), m.folder.path, topic, partition) {
+			size := stage.SizeOf(vfs.OS(), file)
 			if size > most {
 				largest, most = file, size
 			}
@@ -109,40 +108,12 @@ func (s *Stage) Corrupt(id int, topic string, partition int) error {
 		if largest == "" {
 			return nil
 		}
-		return m.disk.atFullSpeed(func() error { return machines.FlipBit(largest, 0.5) })
+		return m.disk.atFullSpeed(func() error { return stage.FlipBit(vfs.OS(), largest, 50) })
 	})
 }
 
 // Files returns this machine's file system, in which all disks are mounted.
 func (s *Stage) Files(int) vfs.FS { return vfs.OS() }
-
-// ReplicaBytes returns the length of a replica's segment files.
-func (s *Stage) ReplicaBytes(id int, topic string, partition int) (int64, error) {
-	m, err := s.machine(id)
-	if err != nil {
-		return 0, err
-	}
-
-	var bytes int64
-	for _, file := range m.folder.segments(topic, partition) {
-		bytes += sizeOf(file)
-	}
-	return bytes, nil
-}
-
-// sizeOf returns the length of a file, or zero if the broker has just removed it.
-func sizeOf(file string) int64 {
-	info, err := os.Stat(file)
-	if err != nil {
-		return 0
-	}
-	return info.Size()
-}
-
-// segments returns the segment files of a replica.
-func (f folder) segments(topic string, partition int) []string {
-	return find(f.path, "topics", topic, fmt.Sprintf("%d-*", partition), "*.log")
-}
 
 // find returns the sorted paths that match the parts of a pattern.
 func find(parts ...string) []string {
@@ -206,7 +177,7 @@ func (f folder) giveToRoot(part story.Part) error {
 }
 
 func (f folder) pathsOf(part story.Part) []string {
-	replicas := find(f.path, "topics", "*", "*")
+	replicas := stage.ReplicaDirs(vfs.OS(), f.path)
 
 	switch part {
 	case story.Replicas:
@@ -214,21 +185,10 @@ func (f folder) pathsOf(part story.Part) []string {
 	case story.Segments:
 		var files []string
 		for _, replica := range replicas {
-			files = append(files, newestSegment(replica)...)
+			files = append(files, stage.NewestSegment(vfs.OS(), replica)...)
 		}
 		return files
 	default:
 		return find(f.path, "*")
 	}
-}
-
-// newestSegment returns the files of a replica's newest segment. Their names begin with its base offset.
-func newestSegment(replica string) []string {
-	logs := find(replica, "*.log")
-	if len(logs) == 0 {
-		return nil
-	}
-
-	stem := strings.TrimSuffix(logs[len(logs)-1], ".log")
-	return find(stem + ".*")
 }

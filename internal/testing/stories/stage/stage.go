@@ -57,8 +57,6 @@ type Processes interface {
 
 	// Files returns the file system that has a machine's data directory.
 	Files(id int) vfs.FS
-	// ReplicaBytes returns the length of the segment files that a machine has of a partition.
-	ReplicaBytes(id int, topic string, partition int) (int64, error)
 	// Memory returns how much a broker uses, and how much it was given.
 	Memory(id int) (used, limit int64, err error)
 }

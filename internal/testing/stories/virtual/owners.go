@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/millrace/millrace/internal/testing/inmemory"
+	"github.com/millrace/millrace/internal/testing/stories/stage"
 	"github.com/millrace/millrace/internal/testing/stories/story"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -51,12 +52,12 @@ func (s *Stage) SetRootOwned(id int, part story.Part) error {
 	var paths []string
 	switch part {
 	case story.Contents:
-		paths = children(files, dataDir)
+		paths = stage.Children(files, dataDir)
 	case story.Replicas:
-		paths = replicaDirs(files)
+		paths = stage.ReplicaDirs(files, dataDir)
 	case story.Segments:
-		for _, dir := range replicaDirs(files) {
-			paths = append(paths, newestSegment(files, dir)...)
+		for _, dir := range stage.ReplicaDirs(files, dataDir) {
+			paths = append(paths, stage.NewestSegment(files, dir)...)
 		}
 	}
 

@@ -7,10 +7,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/millrace/millrace/internal/testing/stories/faults"
-
 	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/testing/stories"
+	"github.com/millrace/millrace/internal/testing/stories/faults"
 	"github.com/millrace/millrace/internal/testing/stories/story"
 )
 
