@@ -7,8 +7,8 @@ start a load of records on events with pauses of 500ms
 add brokers 4,5
 wait until brokers 4,5 are ready
 wait 30s
-# Of the 21 replicas, each broker has four or five.
-expect "cluster brokers" to print "(?m)^ +4 .* [45]\n +5 .* [45]$"
+# Of the 21 replicas, each broker has four or five. It is the preferred leader of one or two partitions.
+expect "cluster brokers" to print "(?m)^ +4 .* [12] +[45]\n +5 .* [12] +[45]$"
 
 for each n of 1 2
   expect "cluster decommission $n" to print "is empty: stop it"
