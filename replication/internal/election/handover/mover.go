@@ -153,9 +153,9 @@ func (m *Mover) HandOver(ctx context.Context, p *replica.Replica) error {
 // A second call tries again.
 func (m *Mover) HandOverAll(ctx context.Context) {
 	c := &m.config
-	for _, method := range []transport.Method{transport.MethodRaftHandOver, transport.MethodRaftTimeoutNow} {
-		c.Peers.Handle(method, func(r *transport.Request) { r.ReplyError(replica.TransferRejection(replica.ErrStopping)) })
-	}
+	c.Peers.Handle(transport.MethodRaftHandOver, func(r *transport.Request) {
+		r.ReplyError(replica.TransferRejection(replica.ErrStopping))
+	})
 
 	m.handOverEach(ctx)
 	if repeated := m.stopping.Swap(true); repeated {

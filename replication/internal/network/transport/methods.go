@@ -43,7 +43,7 @@ func (c Class) String() string {
 // meaning and is never reused.
 type Method uint8
 
-// The methods, in the order they were added.
+// The methods, in the order they were added. A gap may be a retired number, so a new one goes at the end.
 const (
 	// MethodFounding asks a node that may have an empty disk for its identity, during bootstrap
 	// (CallAddress).
@@ -60,8 +60,6 @@ const (
 	MethodRaftVote Method = 6
 	// MethodRaftPreVote is raft's RequestPreVote of one group.
 	MethodRaftPreVote Method = 7
-	// MethodRaftTimeoutNow is raft's TimeoutNow of one group.
-	MethodRaftTimeoutNow Method = 8
 	// MethodRaftSnapshot is raft's InstallSnapshot of one group.
 	MethodRaftSnapshot Method = 9
 	// MethodGroupUp says that a replica's raft instance has started.
@@ -82,8 +80,7 @@ const (
 	MethodSeedDescribe Method = 17
 	// MethodSeedRead reads a part of a file of a seed.
 	MethodSeedRead Method = 18
-	// MethodRaftHandOver asks a replica to campaign within the time that the old leader waits. It
-	// replaces MethodRaftTimeoutNow, which has no deadline.
+	// MethodRaftHandOver asks a replica to campaign within the time that the old leader waits.
 	MethodRaftHandOver Method = 19
 	// MethodLogSize asks a replica how large its log is.
 	MethodLogSize Method = 24
@@ -146,7 +143,7 @@ const (
 var methodNames = [...]string{
 	MethodFounding: "Founding", MethodJoin: "Join", MethodMetaChange: "MetaChange", MethodReadIndex: "ReadIndex",
 	MethodRaftAppend: "RaftAppend", MethodRaftVote: "RaftVote", MethodRaftPreVote: "RaftPreVote",
-	MethodRaftTimeoutNow: "RaftTimeoutNow", MethodRaftSnapshot: "RaftSnapshot", MethodGroupUp: "GroupUp",
+	MethodRaftSnapshot: "RaftSnapshot", MethodGroupUp: "GroupUp",
 	MethodGossip: "Gossip", MethodGossipPull: "GossipPull", MethodForward: "Forward",
 	MethodMoveLeader: "MoveLeader", MethodQuorum: "Quorum", MethodSuspect: "Suspect",
 	MethodLogStart: "LogStart", MethodBacklogs: "Backlogs", MethodReclaimed: "Reclaimed",

@@ -205,33 +205,6 @@ func TestMarkCountsOnce(t *testing.T) {
 	}
 }
 
-// TestOlderBroker: it knows the old request only, and sends that.
-func TestOlderBroker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		network := newFakeNetwork(t)
-		a, b := newEndpoint(t, network, 1, Config{}), newEndpoint(t, network, 2, Config{})
-		b.node.Handle(transport.MethodRaftHandOver, nil)
-		a.Bind(leading(5, 10))
-		b.Bind(&fakeRaft{state: raft.Follower, term: 5, servers: testConfiguration(3).Servers})
-		old := encodeTimeoutNow(a.local.envelope(testID(2)), 5)
-		start := time.Now()
-		if _, err := a.call(2, transport.MethodRaftTimeoutNow, old); err == nil || time.Since(start) > legacyCampaignWait {
-			t.Errorf("while raft is busy: %v after %v", err, time.Since(start))
-		}
-		reached := 0
-		b.answer(t, func(any) any {
-			reached++
-			return &raft.TimeoutNowResponse{}
-		})
-		if err := a.RequestCampaign(t.Context(), testID(2), 5); err != nil {
-			t.Error(err)
-		}
-		if _, err := a.call(2, transport.MethodRaftTimeoutNow, old); err != nil || reached != 2 {
-			t.Errorf("%d campaigns, %v", reached, err)
-		}
-	})
-}
-
 // TestLateCampaign: a request to campaign that raft was too busy to take is not
 // taken once nobody waits for it any more.
 func TestLateCampaign(t *testing.T) {

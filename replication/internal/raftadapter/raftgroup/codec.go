@@ -38,12 +38,12 @@ import (
 // AppendEntries of which all but the term is zero. Extensions and append times of entries are not
 // sent. A pipelined request and its reply differ only in their method.
 //
-// RequestVote and RequestPreVote:   term (8) last index (8) last term (8) flags (1) TimeoutNow:
-// term of the sender (8) HandOver:                         term of the sender (8) mark (8)
-// milliseconds (4) InstallSnapshot:                  snapshot version (1) term (8) last index (8)
-// last term (8)
+// The other requests with an envelope:
 //
-//	configuration index (8) length (4) configuration, length (8) data
+//	RequestVote, RequestPreVote      term (8) last index (8) last term (8) flags (1)
+//	HandOver                         term of the sender (8) mark (8) milliseconds (4)
+//	InstallSnapshot                  snapshot version (1) term (8) last index (8) last term (8)
+//	                                 configuration index (8) length (4) configuration, length (8) data
 //
 // GroupUp has no envelope, because it is about many groups:
 //
@@ -67,7 +67,6 @@ import (
 //
 //	AppendEntries                    version (1) term (8) last log (8) flags (1)
 //	RequestVote, RequestPreVote      version (1) term (8) flags (1)
-//	TimeoutNow                       version (1)
 //	HandOver                         version (1) mark (8)
 //	InstallSnapshot                  version (1) term (8) flags (1)
 //	Suspect                          version (1) count (4), for each group that agrees:
@@ -230,18 +229,6 @@ func decodeVoteReply(b []byte) (term uint64, granted bool, err error) {
 	term = r.term()
 	granted = r.uint8()&flagGranted != 0
 	return term, granted, r.end()
-}
-
-// encodeTimeoutNow writes the request to campaign at once. The sender's term lets
-// the receiver drop one that was overtaken by an election.
-func encodeTimeoutNow(e envelope, term uint64) []byte {
-	return appendUint64s(e.append(8), term)
-}
-
-// decodeTimeoutNow reads a TimeoutNow after its envelope.
-func decodeTimeoutNow(r *wireReader) (term uint64, err error) {
-	term = r.term()
-	return term, r.end()
 }
 
 // handOver is a request to campaign; see Transport.RequestCampaign.

@@ -41,7 +41,6 @@ func goldenMessages() map[string][]byte {
 		"append-reply":     encodeAppendReply(&raft.AppendEntriesResponse{Term: 0x0102, LastLog: 0x0304, Success: true, NoRetryBackoff: true}),
 		"vote":             encodeVote(e, 0x0102, 0x0304, 0x0101, true),
 		"vote-reply":       encodeVoteReply(0x0102, true),
-		"timeout-now":      encodeTimeoutNow(e, 0x0102),
 		"hand-over":        encodeHandOver(e, handOver{term: 0x0102, token: 0x030405, within: 250*time.Millisecond + time.Microsecond}),
 		"hand-over-reply":  encodeHandOverReply(0x030405),
 		"snapshot":         append(encodeSnapshot(e, snapshot), "snapshot"...),
@@ -117,8 +116,6 @@ func TestDecodeGolden(t *testing.T) {
 	}
 	vote, err := decodeVote(envelopeOf("vote"), sender)
 	check("vote", &raft.RequestVoteRequest{RPCHeader: header, Candidate: []byte(sender), Term: 0x0102, LastLogIndex: 0x0304, LastLogTerm: 0x0101, LeadershipTransfer: true}, vote, err)
-	term, err := decodeTimeoutNow(envelopeOf("timeout-now"))
-	check("timeout-now", uint64(0x0102), term, err)
 	campaign, err := decodeHandOver(envelopeOf("hand-over"))
 	check("hand-over", true, campaign == handOver{term: 0x0102, token: 0x030405, within: 250 * time.Millisecond}, err)
 	mark, err := decodeHandOverReply(readGolden(t, "hand-over-reply"))
@@ -182,8 +179,6 @@ func decodeAny(name string, b []byte) error {
 	switch name {
 	case "vote":
 		_, err = decodeVote(r, e.sender)
-	case "timeout-now":
-		_, err = decodeTimeoutNow(r)
 	case "hand-over":
 		_, err = decodeHandOver(r)
 	case "snapshot":
@@ -295,7 +290,7 @@ func encodeAgain(name string, message []byte) []byte {
 // FuzzRaftMessage: no bytes from a peer make a decoder or the checks behind it
 // panic, and what decodes encodes to the same bytes.
 func FuzzRaftMessage(f *testing.F) {
-	names := []string{"append-frames", "append-reply", "vote", "vote-reply", "timeout-now", "snapshot", "snapshot-reply", "group-up", "suspect", "suspect-reply", "hand-over", "hand-over-reply"}
+	names := []string{"append-frames", "append-reply", "vote", "vote-reply", "hand-over", "snapshot", "snapshot-reply", "group-up", "suspect", "suspect-reply", "hand-over-reply"}
 	messages := goldenMessages()
 	for i, name := range names {
 		f.Add(uint8(i), messages[name])

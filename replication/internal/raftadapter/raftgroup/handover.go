@@ -2,7 +2,6 @@ package raftgroup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -53,35 +52,32 @@ func (g *Transport) RequestCampaign(ctx context.Context, target raft.ServerID, t
 func (e *elections) requestCampaign(ctx context.Context, target raft.ServerID, term segment.Term) error {
 	ctx, cancel := context.WithTimeout(ctx, e.local.config.VoteTimeout)
 	defer cancel()
+
 	request := handOver{term: uint64(term)}
 	token, err := e.callHandOver(ctx, target, request)
-	var remote *transport.RemoteError
-	if errors.As(err, &remote) && remote.Code == transport.CodeUnknownMethod { // an older broker
-		_, err = e.callEvenIfClosed(ctx, target, transport.MethodRaftTimeoutNow, encodeTimeoutNow(e.local.envelope(target), request.term))
-	} else if err == nil {
-		deadline, _ := ctx.Deadline()
-		request.token, request.within = token, max(0, time.Until(deadline)/2)
-		_, err = e.callHandOver(ctx, target, request)
-	}
 	if err != nil {
+		return fmt.Errorf("ask %s to campaign: %w", target, err)
+	}
+
+	deadline, _ := ctx.Deadline()
+	request.token = token
+	request.within = max(0, time.Until(deadline)/2)
+	if _, err := e.callHandOver(ctx, target, request); err != nil {
 		return fmt.Errorf("ask %s to campaign: %w", target, err)
 	}
 	return nil
 }
 
-// callEvenIfClosed makes a call until ctx ends, even if the transport was silenced. The call says
-// nothing about a log, and a leader that can no longer append must still find its successor.
-func (e *elections) callEvenIfClosed(ctx context.Context, id raft.ServerID, method transport.Method, body []byte) ([]byte, error) {
-	node, _, err := ParseServerID(id)
-	if err != nil {
-		return nil, err
-	}
-	return e.local.config.Network.Call(ctx, node, transport.Control, method, body)
-}
-
-// callHandOver makes one of RequestCampaign's two requests.
+// callHandOver makes one of RequestCampaign's two requests, even if the transport was silenced. The call
+// says nothing about a log, and a leader that can no longer append must still find its successor.
 func (e *elections) callHandOver(ctx context.Context, target raft.ServerID, request handOver) (token uint64, err error) {
-	reply, err := e.callEvenIfClosed(ctx, target, transport.MethodRaftHandOver, encodeHandOver(e.local.envelope(target), request))
+	node, _, err := ParseServerID(target)
+	if err != nil {
+		return 0, err
+	}
+
+	body := encodeHandOver(e.local.envelope(target), request)
+	reply, err := e.local.config.Network.Call(ctx, node, transport.Control, transport.MethodRaftHandOver, body)
 	if err != nil {
 		return 0, err
 	}
@@ -125,21 +121,6 @@ func (e *elections) redeemToken(token uint64) (given time.Time, ok bool) {
 	}
 	given, e.token = e.token.issued, handOverToken{}
 	return given, true
-}
-
-// legacyCampaignWait is how long an older broker, which sends TimeoutNow, waits for the election.
-const legacyCampaignWait = 500 * time.Millisecond
-
-// receiveTimeoutNow handles an older broker's request to campaign.
-func (e *elections) receiveTimeoutNow(ctx context.Context, r *wireReader) ([]byte, error) {
-	term, err := decodeTimeoutNow(r)
-	if err != nil {
-		return nil, err
-	}
-	if err := e.campaignFor(ctx, term, legacyCampaignWait); err != nil {
-		return nil, err
-	}
-	return []byte{wireVersion}, nil
 }
 
 // campaignFor campaigns at the request of the leader of a term. It rejects a request from an

@@ -88,8 +88,6 @@ func (in *receiver) dispatch(ctx context.Context, class transport.Class, method 
 		return in.elections.receiveVote(ctx, sender, r)
 	case transport.MethodRaftPreVote:
 		return in.elections.receivePreVote(ctx, sender, r)
-	case transport.MethodRaftTimeoutNow:
-		return in.elections.receiveTimeoutNow(ctx, r)
 	case transport.MethodRaftSnapshot:
 		return in.receiveSnapshot(ctx, sender, r)
 	case transport.MethodRaftHandOver:

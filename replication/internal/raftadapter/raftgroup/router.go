@@ -60,7 +60,7 @@ type RouterConfig struct {
 // raftMethods are the methods whose requests go to a group's transport.
 var raftMethods = [...]transport.Method{
 	transport.MethodRaftAppend, transport.MethodRaftAppendPipelined, transport.MethodRaftVote, transport.MethodRaftPreVote,
-	transport.MethodRaftTimeoutNow, transport.MethodRaftSnapshot, transport.MethodRaftHandOver,
+	transport.MethodRaftSnapshot, transport.MethodRaftHandOver,
 }
 
 // Router delivers the raft requests that arrive at a node to the transports of its groups. It has
