@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftgroup"
@@ -14,13 +13,7 @@ type frames struct{ log *log.Log }
 
 var _ raftgroup.Source = frames{}
 
-// ReadEntries implements raftgroup.Source.
-func (f frames) ReadEntries(first segment.Index, count, maxBytes int) ([]byte, []raftgroup.EntryHeader, error) {
-	parts, headers, err := f.ReadEntryParts(first, count, maxBytes)
-	return slices.Concat(parts...), headers, err
-}
-
-// ReadEntryParts is what the transport calls in place of ReadEntries.
+// ReadEntryParts implements raftgroup.Source.
 func (f frames) ReadEntryParts(first segment.Index, count, maxBytes int) ([][]byte, []raftgroup.EntryHeader, error) {
 	parts, infos, err := f.log.ReadEntryParts(first, count, maxBytes)
 	if errors.Is(err, log.ErrNotFound) && first <= f.log.ReplayBase() {

@@ -241,19 +241,9 @@ func (l *localReplica) readEntries(args *raft.AppendEntriesRequest) ([][]byte, [
 	return frames, tableOf(headers), nil
 }
 
-// partsSource is a Source that need not copy its frames into one buffer.
-type partsSource interface {
-	ReadEntryParts(first segment.Index, count, maxBytes int) ([][]byte, []EntryHeader, error)
-}
-
 // readSource reads as many of count entries as fit into a request.
 func (l *localReplica) readSource(first segment.Index, count int) (frames [][]byte, _ []EntryHeader, _ error) {
-	if source, hasParts := l.config.Source.(partsSource); hasParts {
-		return source.ReadEntryParts(first, count, l.config.MaxEntriesBytes)
-	}
-
-	joined, headers, err := l.config.Source.ReadEntries(first, count, l.config.MaxEntriesBytes)
-	return [][]byte{joined}, headers, err
+	return l.config.Source.ReadEntryParts(first, count, l.config.MaxEntriesBytes)
 }
 
 // tableOf returns what a request says about stored entries, beside their frames.

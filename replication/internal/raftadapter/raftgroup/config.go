@@ -19,15 +19,15 @@ import (
 // Source reads the frames of a partition's log for replication. Raft's own entries come without
 // their bytes (docs/internals/raft.md#adapters).
 type Source interface {
-	// ReadEntries returns the whole frames of up to count entries from first on, back to back. They
-	// take at most maxBytes, unless the first alone is larger. It returns at least one entry or an
-	// error. Each entry's index and term were checked after the read, and nothing was truncated
-	// meanwhile. The bytes must never be modified afterward, because the network may still send
-	// them after the call. ErrTrimmed means that the log now starts after first.
-	ReadEntries(first segment.Index, count, maxBytes int) (frames []byte, entries []EntryHeader, err error)
+	// ReadEntryParts returns the whole frames of up to count entries from first on, in one or more
+	// buffers. They take at most maxBytes, unless the first alone is larger. It returns at least one
+	// entry or an error. Each entry's index and term were checked after the read, and nothing was
+	// truncated meanwhile. The bytes must never be modified afterward, because the network may still
+	// send them after the call. ErrTrimmed means that the log now starts after first.
+	ReadEntryParts(first segment.Index, count, maxBytes int) (frames [][]byte, entries []EntryHeader, err error)
 }
 
-// EntryHeader describes one entry of Source.ReadEntries.
+// EntryHeader describes one entry of Source.ReadEntryParts.
 type EntryHeader struct {
 	// Index is the entry's Raft index.
 	Index segment.Index

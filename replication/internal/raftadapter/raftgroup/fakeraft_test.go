@@ -188,6 +188,7 @@ func (e *endpoint) call(to metadata.NodeID, method transport.Method, body ...[]b
 // sourceFunc is a Source.
 type sourceFunc func(first segment.Index, count, maxBytes int) ([]byte, []EntryHeader, error)
 
-func (f sourceFunc) ReadEntries(first segment.Index, count, maxBytes int) ([]byte, []EntryHeader, error) {
-	return f(first, count, maxBytes)
+func (f sourceFunc) ReadEntryParts(first segment.Index, count, maxBytes int) ([][]byte, []EntryHeader, error) {
+	frames, headers, err := f(first, count, maxBytes)
+	return [][]byte{frames}, headers, err
 }

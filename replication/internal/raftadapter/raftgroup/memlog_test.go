@@ -123,7 +123,12 @@ func (l *memLog) DeleteRange(first, _ uint64) error {
 	return nil
 }
 
-// ReadEntries implements Source.
+// ReadEntryParts implements Source.
+func (l *memLog) ReadEntryParts(first segment.Index, count, maxBytes int) ([][]byte, []EntryHeader, error) {
+	return sourceFunc(l.ReadEntries).ReadEntryParts(first, count, maxBytes)
+}
+
+// ReadEntries is ReadEntryParts with all frames in one buffer.
 func (l *memLog) ReadEntries(first segment.Index, count, maxBytes int) (frames []byte, headers []EntryHeader, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
