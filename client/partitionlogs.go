@@ -121,7 +121,10 @@ func (a *Admin) askLeaders(ctx context.Context, logs []*partitionLog) {
 			list(ops.LogStart, func(log *partitionLog, offset int64) { log.start = offset })
 			// In the other order, records that arrive in between would look like an open transaction.
 			list(ops.HighWatermark, func(log *partitionLog, high int64) { log.end = high })
-			list(ops.StableEnd, func(log *partitionLog, stable int64) { log.end, log.unstable = stable, max(log.end-stable, 0) })
+			list(ops.StableEnd, func(log *partitionLog, stable int64) {
+				log.unstable = max(log.end-stable, 0)
+				log.end = stable
+			})
 		})
 	}
 	asking.Wait()

@@ -68,7 +68,8 @@ func (r *run) connectConsumers() (shares []share, err error) {
 			shares = append(shares, share{c, map[int32]kgo.Offset{}, map[int32]int64{}})
 		}
 		s := shares[i%r.Clients]
-		s.from[partition], s.ends[partition] = kgo.NewOffset().At(starts[partition]), ends[partition]
+		s.from[partition] = kgo.NewOffset().At(starts[partition])
+		s.ends[partition] = ends[partition]
 	}
 	return shares, nil
 }

@@ -79,15 +79,18 @@ func TopicSettings(name string, ask Ask) Item {
 			return nil, err
 		}
 
+		isSetOnTopic := func(c config) bool { return c.Source == kmsg.ConfigSourceDynamicTopicConfig }
 		all := map[string]map[string]setting{}
 		for names := range slices.Chunk(slices.Sorted(maps.Keys(ops.TopicsByName(topics))), topicsPerRequest) {
 			described, failed := ops.ConfigsQuery{Kind: kmsg.ConfigResourceTypeTopic, Names: names}.Ask(ctx, c.Kgo())
+			err = cmp.Or(err, failed)
+
 			for _, t := range described {
-				if failed = cmp.Or(failed, kerr.ErrorForCode(t.ErrorCode)); t.ErrorCode == 0 {
-					all[t.ResourceName] = settings(t.Configs, func(c config) bool { return c.Source == kmsg.ConfigSourceDynamicTopicConfig })
+				err = cmp.Or(err, kerr.ErrorForCode(t.ErrorCode))
+				if t.ErrorCode == 0 {
+					all[t.ResourceName] = settings(t.Configs, isSetOnTopic)
 				}
 			}
-			err = cmp.Or(err, failed)
 		}
 		return all, err
 	})

@@ -144,8 +144,11 @@ func checkFileLimit(node int32, s *tags.BrokerStatus) Check {
 }
 
 func checkMemory(node int32, s *tags.BrokerStatus) Check {
-	c, m, size := newCheck(areaLimits, "memory").of(node), s.Memory, rules.MeasuredSize
+	c := newCheck(areaLimits, "memory").of(node)
+	m := s.Memory
+	size := rules.MeasuredSize
 	budgets := fmt.Sprintf("%s for requests, %s for HTTP, %s of cache", size(m.Requests), size(m.HTTP), size(m.Cache))
+
 	switch {
 	case cgroupHasShrunk(m):
 		return c.is(Warning, "the memory limit of broker %d's cgroup has changed from %s to %s since its start, so it may be killed or throttled",

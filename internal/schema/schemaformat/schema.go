@@ -38,10 +38,8 @@ const (
 	JSON     Type = "JSON"
 )
 
-// Limits on a schema's text, on that text with its references, and on their number.
-const (
-	MaxSchemaBytes = core.MaxSchemaBytes
-)
+// MaxSchemaBytes is the limit on a schema's text.
+const MaxSchemaBytes = core.MaxSchemaBytes
 
 // MaxRecordBytes limits a record that is decoded or encoded, as bytes and as JSON.
 const MaxRecordBytes = core.MaxRecordBytes

@@ -56,7 +56,9 @@ func (p *planner) planSecurity(ctx context.Context) error {
 	if err := p.planACLs(saved, existing); err != nil {
 		return err
 	}
-	p.planMemberships(saved.MemberOf, existing.MemberOf)
+
+	// A user who exists on the target gets the groups too, since it also gets the backup's allows.
+	p.plan.MemberOf = addedMemberships(saved.MemberOf, existing.MemberOf)
 	p.planMarks(saved, existing.Groups())
 	if err := p.planQuotas(ctx, saved.Quotas, existing.Quotas); err != nil {
 		return err
@@ -174,13 +176,7 @@ func (p *planner) planACLs(saved *archive.Security, existing transfer.StoredAcce
 	return nil
 }
 
-// planMemberships fills in the groups that names lack on the target. A user who exists there gets them
-// too, since it also gets the backup's allows.
-func (p *planner) planMemberships(saved, existing transfer.Memberships) {
-	p.plan.MemberOf = addedMemberships(saved, existing)
-}
-
-// planMarks fills in the marks of complete groups that names lack on the target. It follows planMemberships.
+// planMarks fills in the marks of complete groups that names lack on the target.
 func (p *planner) planMarks(saved *archive.Security, existing admin.StoredGroups) {
 	p.plan.GroupsComplete = map[string]bool{}
 	for _, name := range saved.GroupsComplete {

@@ -108,7 +108,7 @@ type logReader struct {
 	leader kmsg.Requestor
 }
 
-// ListOffsets takes these in place of a time.
+// offset makes a lookup in the log, under the leader epoch that the reader knows.
 func (l logReader) offset(ctx context.Context, lookup ops.Lookup) (int64, error) {
 	query := ops.OffsetsQuery{Lookup: lookup, Partitions: []ops.Partition{{Topic: l.Topic, Index: l.Index}}}
 	query.Adjust = func(_ ops.Partition, entry *kmsg.ListOffsetsRequestTopicPartition) {

@@ -26,7 +26,9 @@ func benchSetup(ctx context.Context, a *app.App, c *client.Client) (benchreport.
 	if err != nil {
 		return setup, fmt.Errorf("list the brokers: %w", client.Typed(err))
 	}
-	setup.Brokers, setup.Software = len(brokers), brokerSoftware(ctx, c)
+
+	setup.Brokers = len(brokers)
+	setup.Software = brokerSoftware(ctx, c)
 	return setup, nil
 }
 

@@ -123,7 +123,9 @@ func (f *follower) sendAppend(ctx context.Context, args *raft.AppendEntriesReque
 	if !f.isUp() {
 		return transport.ErrPeerDown // before anything is read from the log
 	}
-	body, class := make([][]byte, 1, 2), transport.Control
+
+	body := make([][]byte, 1, 2) // the first part is for the head
+	class := transport.Control
 	var table []entryMeta
 	if len(args.Entries) > 0 {
 		data, entries, way, err := f.takeEntries(ctx, args)
@@ -136,6 +138,7 @@ func (f *follower) sendAppend(ctx context.Context, args *raft.AppendEntriesReque
 		table, class = entries, way.class
 		f.sentBytes.Store(transport.TotalLength(data))
 	}
+
 	body[0] = encodeAppend(f.local.envelope(f.id), args, f.local.form(), table)
 	if isHeartbeat(args) && f.local.config.Heartbeats != nil {
 		if reply := f.local.config.Heartbeats.send(ctx, f.node, f.local.config.Group, body[0]); reply != nil {

@@ -227,9 +227,13 @@ func (f *follower) isNeeded() bool {
 	if instance == nil {
 		return true
 	}
+
 	// Read these before the match indexes, which only grow and from which the commit index derives.
-	commit, last := segment.Index(instance.CommitIndex()), segment.Index(instance.LastIndex())
-	servers, now := instance.GetConfiguration().Configuration().Servers, time.Now()
+	commit := segment.Index(instance.CommitIndex())
+	last := segment.Index(instance.LastIndex())
+	servers := instance.GetConfiguration().Configuration().Servers
+	now := time.Now()
+
 	f.local.mu.Lock()
 	defer f.local.mu.Unlock()
 	voters, with, votes := 0, 0, false

@@ -97,8 +97,10 @@ func (f *follower) notifyLocked() {
 	if !f.needsCommitNotice(commit) || !f.isUp() || !f.local.isMember(f.id) {
 		return
 	}
+
 	f.notifying = true
-	match, ctx := f.progress.Match(), f.leadership.current.ctx
+	match := f.progress.Match()
+	ctx := f.leadership.current.ctx
 	args := &raft.AppendEntriesRequest{
 		RPCHeader: rpcHeader(f.local.config.LocalID), Term: term,
 		PrevLogEntry: uint64(match.Index), PrevLogTerm: uint64(match.Term),

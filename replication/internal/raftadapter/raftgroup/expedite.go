@@ -22,7 +22,8 @@ func (l *leadership) expedite(node metadata.NodeID, d time.Duration) (match segm
 		if f.node != node || !l.local.isMember(f.id) {
 			continue
 		}
-		f.expeditedUntil, match = time.Now().Add(d), f.progress.Match().Index
+		match = f.progress.Match().Index
+		f.expeditedUntil = time.Now().Add(d)
 		l.notifier.expedites = true
 		if f.need != followerNeeded {
 			l.deferrals.needAllLocked()

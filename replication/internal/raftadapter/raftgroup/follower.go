@@ -59,7 +59,8 @@ func (f *follower) mark() {
 	if instance == nil {
 		return
 	}
-	now, last := time.Now(), instance.LastIndex()
+	now := time.Now()
+	last := instance.LastIndex()
 
 	f.local.mu.Lock()
 	defer f.local.mu.Unlock()

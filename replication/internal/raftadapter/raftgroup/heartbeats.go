@@ -247,15 +247,20 @@ func (r *Router) handleHeartbeats(req *transport.Request) {
 		req.ReplyError(coded(err))
 		return
 	}
-	receivers, answers := make([]*receiver, len(bodies)), make([]chan raft.RPCResponse, len(bodies))
-	replies, late := make([][]byte, len(bodies)), false
+
+	receivers := make([]*receiver, len(bodies))
+	answers := make([]chan raft.RPCResponse, len(bodies))
+	replies := make([][]byte, len(bodies))
 	for i, body := range bodies {
-		if replies[i] = r.acceptRepeat(req.Peer.Node, body); replies[i] == nil {
+		replies[i] = r.acceptRepeat(req.Peer.Node, body)
+		if replies[i] == nil {
 			receivers[i], answers[i] = r.offer(req.Peer, body)
 		}
 	}
+
 	grace := time.NewTimer(heartbeatGrace)
 	defer grace.Stop()
+	late := false
 	for i, answer := range answers {
 		if answer == nil {
 			continue
@@ -275,6 +280,7 @@ func (r *Router) handleHeartbeats(req *transport.Request) {
 		default:
 		}
 	}
+
 	req.Reply(encodeHeartbeats(replies))
 }
 

@@ -80,7 +80,8 @@ func (l *localReplica) otherVoters() (others []raft.ServerID, needed int) {
 		if server.Suffrage != raft.Voter {
 			continue
 		}
-		if count++; server.ID != l.config.LocalID {
+		count++
+		if server.ID != l.config.LocalID {
 			others = append(others, server.ID)
 		}
 	}

@@ -208,10 +208,15 @@ func (in *receiver) deliverAppend(ctx context.Context, args *raft.AppendEntriesR
 // truncations to reject. A rejected request proves nothing, not even if its term's leader and this
 // log agree. And what a silenced instance accepts may depend on entries that it no longer has.
 func (in *receiver) noteCommitted(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-	if in.local.config.OnCommitted == nil || in.local.ctx.Err() != nil || !resp.Success || resp.Term != args.Term || args.LeaderCommitIndex == 0 {
+	if in.local.config.OnCommitted == nil || args.LeaderCommitIndex == 0 {
 		return
 	}
-	in.local.config.OnCommitted(segment.Index(args.LeaderCommitIndex))
+
+	isAccepted := resp.Success && resp.Term == args.Term
+	isSilenced := in.local.ctx.Err() != nil
+	if isAccepted && !isSilenced {
+		in.local.config.OnCommitted(segment.Index(args.LeaderCommitIndex))
+	}
 }
 
 // clampCommit bounds a request's commit index by what the request proves. Raft applies up to

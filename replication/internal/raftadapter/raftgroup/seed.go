@@ -128,6 +128,7 @@ func (in *receiver) receiveSeed(ctx context.Context, sender raft.ServerID, args 
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
+
 	instance := in.local.instance()
 	if instance == nil {
 		return nil, ErrNotStarted
@@ -135,6 +136,7 @@ func (in *receiver) receiveSeed(ctx context.Context, sender raft.ServerID, args 
 	if term := instance.CurrentTerm(); term > args.Term {
 		return encodeSnapshotReply(&raft.InstallSnapshotResponse{Term: term}), nil
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(in.local.ctx, cancel)()
@@ -146,6 +148,7 @@ func (in *receiver) receiveSeed(ctx context.Context, sender raft.ServerID, args 
 	if err != nil {
 		return nil, err
 	}
+
 	if term := instance.CurrentTerm(); term > args.Term {
 		return encodeSnapshotReply(&raft.InstallSnapshotResponse{Term: term}), nil
 	}

@@ -44,13 +44,15 @@ func (k *timekeeper) restartTimeout() {
 // visit adds a leader's heartbeats to out, suspends an idle follower, and watches a timeout that may
 // expire before the next visit. It does not block.
 func (k *timekeeper) visit(now time.Time, out heartbeatsByNode) {
-	r, next := k.local.timed(), now.Add(k.local.config.Heartbeats.period)
+	r := k.local.timed()
 	if term := r.CurrentTerm(); k.local.leads(term) {
 		k.leadership.addHeartbeats(r, term, now, out)
 	} else {
 		k.suspendIfIdle()
 	}
-	if k.deadline(r, 0).Before(next) && k.watching.CompareAndSwap(false, true) {
+
+	nextVisit := now.Add(k.local.config.Heartbeats.period)
+	if k.deadline(r, 0).Before(nextVisit) && k.watching.CompareAndSwap(false, true) {
 		k.local.spawn(func() { k.awaitTimeout(r) })
 	}
 }
@@ -58,11 +60,14 @@ func (k *timekeeper) visit(now time.Time, out heartbeatsByNode) {
 // deadline returns when the timeout of the instance's role expires. Except for a leader, that is
 // longer by the fraction jitter, so that the replicas do not campaign together.
 func (k *timekeeper) deadline(r timedInstance, jitter float64) time.Time {
-	h, state := k.local.config.Heartbeats, r.State()
-	since, timeout := h.begun.Add(time.Duration(k.restarted.Load())), h.timeout
+	h := k.local.config.Heartbeats
+	state := r.State()
+	since := h.begun.Add(time.Duration(k.restarted.Load()))
 	if state == raft.Leader {
 		return later(since, k.leadership.majorityContact(r)).Add(k.local.config.Timeouts.Lease)
 	}
+
+	timeout := h.timeout
 	if state == raft.Candidate {
 		timeout = k.local.config.Timeouts.Election
 	}
@@ -102,7 +107,9 @@ func (l *leadership) majorityContact(r timedInstance) time.Time {
 // awaitTimeout acts when the deadline has passed. It returns if a later visit comes soon enough.
 func (k *timekeeper) awaitTimeout(r timedInstance) {
 	defer k.watching.Store(false)
-	period, jitter := k.local.config.Heartbeats.period, rand.Float64()
+
+	period := k.local.config.Heartbeats.period
+	jitter := rand.Float64()
 	for time.Until(k.deadline(r, 0)) < period {
 		term := r.CurrentTerm() // before the deadline, which a later term has moved
 		wait := time.Until(k.deadline(r, jitter))

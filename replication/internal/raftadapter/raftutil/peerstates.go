@@ -159,6 +159,7 @@ func (u *PeerStates) ShouldCampaign(own raftgroup.GroupUp, members []raft.Server
 	if own.Leader != "" {
 		return false
 	}
+
 	up, before := 0, true // before is true for members that precede own
 	for _, id := range members {
 		if id == own.Replica {
@@ -166,6 +167,7 @@ func (u *PeerStates) ShouldCampaign(own raftgroup.GroupUp, members []raft.Server
 			before = false
 			continue
 		}
+
 		peer, known := u.statusLocked(id)
 		if !known && expected(id) {
 			return false
@@ -176,6 +178,7 @@ func (u *PeerStates) ShouldCampaign(own raftgroup.GroupUp, members []raft.Server
 		if peer.Withholds && peer.Leader == "" {
 			continue // it neither votes nor campaigns
 		}
+
 		up++
 		if peer.Leader == own.Replica {
 			peer.Leader = "" // stale: this replica has restarted and does not lead
@@ -250,6 +253,7 @@ func (u *PeerStates) Longest(own raftgroup.GroupUp, voters []raft.ServerID, sile
 	if u.followsLeaderLocked(own) {
 		return nil
 	}
+
 	longest, doubtful, votes := own, 0, false
 	for _, id := range voters {
 		status, present := u.statusLocked(id)
@@ -264,6 +268,7 @@ func (u *PeerStates) Longest(own raftgroup.GroupUp, voters []raft.ServerID, sile
 		if !present {
 			return nil
 		}
+
 		if status.Probation != 0 {
 			doubtful++
 		}
@@ -271,6 +276,7 @@ func (u *PeerStates) Longest(own raftgroup.GroupUp, voters []raft.ServerID, sile
 			longest = status
 		}
 	}
+
 	if !votes || len(voters)-doubtful > len(voters)/2 {
 		return nil
 	}

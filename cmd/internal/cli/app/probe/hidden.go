@@ -19,7 +19,6 @@ func hiddenTopics(ctx context.Context, c *client.Client, topics ...string) map[s
 	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
 	topics = slices.DeleteFunc(topics, func(topic string) bool { return topic == "" })
 	if len(topics) == 0 {
-		// A request without names would be about all topics.
 		return nil
 	}
 

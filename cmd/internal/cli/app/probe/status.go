@@ -28,6 +28,7 @@ func AskEach(ctx context.Context, c *client.Client) (map[int32]*tags.BrokerStatu
 	}
 	probing, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
+
 	reports := map[int32]*tags.BrokerStatus{}
 	var refusal error
 	var mu sync.Mutex
@@ -39,14 +40,18 @@ func AskEach(ctx context.Context, c *client.Client) (map[int32]*tags.BrokerStatu
 			if b.Up {
 				report, err = askStatus(probing, c, b.ID)
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
-			if reports[b.ID] = report; errors.Is(err, client.ErrDenied) || errors.Is(err, errNoStatus) {
+			reports[b.ID] = report
+			if errors.Is(err, client.ErrDenied) || errors.Is(err, errNoStatus) {
 				refusal = err
 			}
 		})
 	}
-	if probes.Wait(); refusal != nil {
+	probes.Wait()
+
+	if refusal != nil {
 		return nil, fmt.Errorf("ask for the brokers' status: %w", refusal)
 	}
 	for _, report := range reports {
