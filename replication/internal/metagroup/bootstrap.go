@@ -254,12 +254,15 @@ func (m *Group) bootstrapWithout() {
 		m.logger.Warn("the cluster is founded: remove --found-without, with which brokers on empty folders could found a second one")
 		return
 	}
-	_, _, err := m.commit(m.ctx, &metadata.BootstrapWithout{Founders: uint32(max(len(m.config.Join)-1, 1))})
-	if err == nil && m.View().Founders() == 0 {
-		// A bootstrap by one broker ends at once, and the leader raises no level. A rejection leaves
-		// that to the operator.
+
+	founders := max(len(m.config.Join)-1, 1)
+	if founders == 1 {
+		// The next command ends the bootstrap at once, before the leader would raise the level. A rejection
+		// leaves that to the operator.
 		_, _, _ = m.commit(m.ctx, &metadata.SetLevel{Level: highestLevel(m.config.Version)})
 	}
+
+	_, _, err := m.commit(m.ctx, &metadata.BootstrapWithout{Founders: uint32(founders)})
 	switch {
 	case m.ctx.Err() != nil:
 	case err != nil:

@@ -278,6 +278,33 @@ func TestBrokerWipedDuringBootstrap(t *testing.T) {
 	})
 }
 
+// TestALoneFounderEndsTheBootstrapAtItsLevel gives up the second of two founders. The first clients, and a
+// crash, must not find the cluster founded at the floor.
+func TestALoneFounderEndsTheBootstrapAtItsLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		nodes := net.bootstrapNodes(2)
+		stop := nodes[1].emptyBroker()
+		lone := nodes[0].start()
+		lone.wantBootstrapProgress("1 of 2 founding brokers have joined")
+		stop()
+
+		lone.stop()
+		lone.without = nodes[1].address
+		lone.start()
+
+		var founded *metadata.View
+		testutil.Must(t, lone.group.WaitView(t.Context(), func(v *metadata.View) bool {
+			founded = v
+			return v.BrokerCount() > 0 && v.Founders() == 0
+		}))
+		if founded.TargetLevel() != newest || founded.FirstLevel() != newest {
+			t.Errorf("the bootstrap ends at level %d with the first level %d, want %d", founded.TargetLevel(), founded.FirstLevel(), newest)
+		}
+		net.wantLevel(newest)
+	})
+}
+
 // TestBootstrapWithoutABrokerThatNeverJoined checks that any broker may be given --found-without,
 // even one that is a member already.
 func TestBootstrapWithoutABrokerThatNeverJoined(t *testing.T) {
