@@ -150,6 +150,8 @@ func checkMemory(node int32, s *tags.BrokerStatus) Check {
 	budgets := fmt.Sprintf("%s for requests, %s for HTTP, %s of cache", size(m.Requests), size(m.HTTP), size(m.Cache))
 
 	switch {
+	case m.Requests == 0:
+		return c.is(NotChecked, "broker %d does not tell its memory", node)
 	case cgroupHasShrunk(m):
 		return c.is(Warning, "the memory limit of broker %d's cgroup has changed from %s to %s since its start, so it may be killed or throttled",
 			node, cgroupSize(m.CgroupAtStart), cgroupSize(m.CgroupNow)).

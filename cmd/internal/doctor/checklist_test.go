@@ -162,6 +162,8 @@ func TestChecklistIsNeverOKForWhatItCouldNotCheck(t *testing.T) {
 		"no health":       {func(s *site) { s.margin = tags.Margin{} }, notChecked("replicas", "racks"), "did not tell its health"},
 		"no volume":       {func(s *site) { s.broker(2).volumes[0].total = -1 }, notChecked("disk", "retention"), "size of its volume"},
 		"dev":             {func(s *site) { s.broker(2).status.Setup.CustomFiles = true }, notChecked("disk", "durability"), "may skip syncs"},
+		"part of a status": {func(s *site) { s.broker(2).status.Setup = nil },
+			notChecked("addresses", "membership", "durability", "archive", "disk", "retention", "security", "http", "metrics"), "broker 2: not Millrace, or too old"},
 		"denied": {func(s *site) {
 			s.each(func(p *probe) { p.status, p.statusErr = nil, kerr.ClusterAuthorizationFailed })
 		}, ofStatus, "needs Describe on the cluster"},

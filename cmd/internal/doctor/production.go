@@ -19,7 +19,7 @@ const recentScrape = 5 * time.Minute
 type roll struct {
 	// told are those that have sent a status.
 	told []member
-	// The others have not answered, have refused, or have answered without a whole status, as Kafka does.
+	// The others have not answered, have refused, or have answered without a whole status.
 	silent, denied, mute []int32
 }
 
@@ -52,7 +52,7 @@ func (r roll) gaps(item string) (checks []Check) {
 		checks = append(checks, c.deniedBy(r.denied))
 	}
 	if len(r.mute) > 0 {
-		checks = append(checks, c.is(NotChecked, "%s: only Millrace tells this", brokerList(r.mute)))
+		checks = append(checks, c.is(NotChecked, "%s: not Millrace, or too old to tell this", brokerList(r.mute)))
 	}
 	return checks
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // errNoStatus is the error of a broker that responds without a status, as Kafka does.
-var errNoStatus = fmt.Errorf("%w: the broker tells no status, as only Millrace does", errors.ErrUnsupported)
+var errNoStatus = fmt.Errorf("%w: the broker tells no status: it is not Millrace, or too old", errors.ErrUnsupported)
 
 // AskEach asks all brokers that are up for their status, at once. The result has nil for the others.
 // It needs no metadata quorum. A denial is an error, or it would look like a broker that is away.
