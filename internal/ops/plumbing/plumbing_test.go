@@ -59,6 +59,7 @@ func TestRolesOfGroups(t *testing.T) {
 		{"millrace-connector.retry", "mails", "instances of connector retry"},
 		{"millrace-connector.crm.retry", "mails.millrace-connector.crm.retry.1", "retries of connector crm"},
 		{"millrace-redrive.dead", "dead", "redrives from dead"},
+		{"millrace-redrive.dead/1", "dead", "redrives from dead"},
 		{"eu.billing.retry", "shop.orders.eu.billing.retry.1", "retries of group eu.billing"},
 		{"millrace-connector.unknown", "mails", users},
 		{"millrace-redrive.dead", "mails", users},
