@@ -29,7 +29,7 @@ SIMULATOR_BUGS = sync-left-out check-before-apply acks-not-awaited locks-not-sto
                  trimmed-before-archived newer-objects-swept redrive-not-awaited
 COPY_BUGS  = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-range-not-reported
 STORY_BUGS = cut-off-broker-keeps-clients warnings-say-wait racks-not-restored size-waits-for-clock absent-reader-passed
-# The stories of make routines ONLY=rolling and make migrate find these.
+# The stories of make routines find these.
 ROUTINE_BUGS = stop-hands-nothing-over final-keeps-plaintext
 # The fixed stories of faults and loads find these bugs of the simulator too.
 FAULT_BUGS = copy-admitted empty-disk-trusted restore-unnoticed second-cluster-serves markers-not-sent-again \
@@ -318,8 +318,8 @@ routines: PARTS = $(or $(ONLY),rolling migrate)
 routines: PLAY = $(ON_PROCESSES) -run TestSeeds -millrace '$(CURDIR)/bin/millrace' -loopback -story
 routines: build ## under load, ONLY=rolling: ten rolling restarts; ONLY=migrate: secure a cluster, with a kill in each step (Linux)
 	@$(call known,rolling migrate)
-	$(call part,rolling) $(PLAY) testdata/rolling.story $(SECURE_FLAG)
-	$(call part,migrate) $(PLAY) testdata/migrate.story
+	$(call part,rolling) $(PLAY) testdata/rolling.story $(SECURE_FLAG) $(ARGS)
+	$(call part,migrate) $(PLAY) testdata/migrate.story $(ARGS)
 
 upgrade: ## roll from the last release forward, back and forward under load, with kills; finalize with crashes
 	$(GO) test -count=1 -vet=off -timeout 60m $(call tags,compat) -v -run 'Upgrade|Bootstrap' $(GOTESTFLAGS) ./internal/testing/compat -full

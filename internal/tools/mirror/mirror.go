@@ -1,6 +1,6 @@
 // Package mirror copies topics from Kafka or Millrace into Millrace with their offsets, and with
 // their settings, their groups' offsets and, if asked, ACLs and quotas. It is a client of both
-// clusters, keeps its state on the target, and never writes to the source:
+// clusters, and keeps its state on the target. On the source it only commits how far it has copied:
 //
 //	m, err := mirror.New(mirror.Config{Source: kafka, Target: millrace, Timeout: timeout})
 //	plan, err := m.Plan(ctx)

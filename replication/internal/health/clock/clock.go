@@ -47,7 +47,7 @@ type basis int
 const (
 	// nothing: this start has not compared clocks yet. Reached has no value.
 	nothing basis = iota
-	// ownClock: the node is the only voter, or the cluster's level has no comparison.
+	// ownClock: the node is the only voter.
 	ownClock
 	// majority: a majority of the voters has told its time.
 	majority

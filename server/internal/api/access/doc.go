@@ -9,7 +9,7 @@
 // may be handled twice. It judges a resource by name before anything says whether it exists, and
 // rejects a topic id that it cannot resolve, because the handler might know it a moment later.
 //
-// Four handlers ask the Caller themselves. Produce and Fetch do so for speed, and because a fetch
-// session holds topics that its request does not name. Metadata and DescribeTopicPartitions do so
-// because what they create and where a page ends depend on it.
+// Some handlers ask the Caller themselves. Produce, Fetch, ShareFetch and ShareAcknowledge do so for
+// speed, and because a session holds topics that its request does not name. Metadata and
+// DescribeTopicPartitions do so because what they create and where a page ends depend on it.
 package access
