@@ -71,6 +71,18 @@ func TestConsoleUploadsAnExportInItsOrder(t *testing.T) {
 	}
 }
 
+func TestConsoleUploadsJoinedFilesWithoutTheirMarks(t *testing.T) {
+	t.Parallel()
+	c, _ := openAPIBroker(t, 1)
+
+	c.want("POST", "/ui/upload?topic=t", "file="+url.QueryEscape("\ufeffa\r\n\ufeffb\r\n"), 200, "2 records written")
+
+	stored := c.storedIn("t")
+	if len(stored) != 2 || string(stored[0].Value) != "a" || string(stored[1].Value) != "b" {
+		t.Errorf("the topic has %+v, want a and b", stored)
+	}
+}
+
 func TestConsoleSendsAnEditedRecordToItsKeysPartition(t *testing.T) {
 	t.Parallel()
 	c, _ := openAPIBroker(t, 2)

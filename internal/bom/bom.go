@@ -15,16 +15,19 @@ var (
 	errBroken    = errors.New("it is UTF-16 that is cut off or corrupt: save it as UTF-8")
 )
 
-// Decode returns a text in UTF-8 without its mark. Only UTF-16 is converted: all other bytes stay as they
-// are, also those that are not valid UTF-8. With an error, text is as much as could be made of saved.
+// Decode returns a text in UTF-8 without its mark, and without those that begin a line where files were
+// joined. Only UTF-16 is converted: all other bytes stay as they are, also those that are not valid UTF-8.
+// With an error, text is as much as could be made of saved.
 func Decode(saved []byte) (text []byte, err error) {
 	text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), saved)
 	if err != nil {
 		return nil, err
 	}
 
-	// The decoder puts U+FFFD in place of what it cannot read, which would change a password.
 	wasConverted := !bytes.HasSuffix(saved, text)
+	text = bytes.ReplaceAll(text, []byte("\n\ufeff"), []byte("\n"))
+
+	// The decoder puts U+FFFD in place of what it cannot read, which would change a password.
 	switch {
 	case bytes.IndexByte(text, 0) >= 0:
 		return text, errZeroBytes

@@ -10,6 +10,7 @@ func TestOnlyAMarkChangesTheText(t *testing.T) {
 		"\xff\xfe\xe9\x00":         "é",
 		"\xfe\xff\x00\xe9":         "é",
 		"\xff\xfe\x3d\xd8\x00\xde": "😀",
+		"\ufeffa\n\ufeffb\ufeff":   "a\nb\ufeff",
 		"caf\xe9":                  "caf\xe9",
 		"\ufeffcaf\xe9\ufffd":      "caf\xe9\ufffd",
 	} {

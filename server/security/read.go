@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/millrace/millrace/internal/bom"
 )
 
 // nodeID returns the id in the name of a broker's directory.
@@ -68,7 +70,12 @@ func (d Dir) brokers() (all []Broker, err error) {
 }
 
 // parseConfig reads from a millrace.yaml what a further broker or a client needs to know.
-func parseConfig(id int32, text []byte) (Broker, error) {
+func parseConfig(id int32, saved []byte) (Broker, error) {
+	text, err := bom.Decode(saved)
+	if err != nil {
+		return Broker{}, err
+	}
+
 	var keys struct {
 		DataDir      string    `yaml:"data-dir"`
 		KafkaAddr    string    `yaml:"kafka-addr"`
@@ -83,7 +90,6 @@ func parseConfig(id int32, text []byte) (Broker, error) {
 	}
 	b := Broker{ID: id, DataDir: keys.DataDir, KafkaAddr: keys.KafkaAddr, Advertise: keys.Advertise,
 		RPCAddr: cmp.Or(keys.RPCAddr, "127.0.0.1:33145"), RPCAdvertise: keys.RPCAdvertise, HTTPAddr: cmp.Or(keys.HTTPAddr, "127.0.0.1:9644")}
-	var err error
 	if b.Settings, err = parseSettings(&keys.Settings); err != nil {
 		return Broker{}, err
 	}

@@ -127,7 +127,15 @@ func newWorkloadIdentity(o Options) (*identity, error) {
 
 func readAssertion(path string) (string, error) {
 	text, err := readText(path)
-	return strings.TrimSpace(string(text)), err
+	if err != nil {
+		return "", err
+	}
+
+	assertion := strings.TrimSpace(string(text))
+	if assertion == "" {
+		return "", fmt.Errorf("%s is empty: want the token of the pod's service account", path)
+	}
+	return assertion, nil
 }
 
 // servicePrincipal is an application that logs in with a secret or a certificate.

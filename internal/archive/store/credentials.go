@@ -70,11 +70,18 @@ func keysIn(where string, lookup func(string) string) (credentials.Value, error)
 
 // readKeys reads a file of environment variables, or AWS's credentials file.
 func readKeys(path, wanted string) (credentials.Value, error) {
-	where, lookup, err := readVariables(path, wanted, "AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=... on two lines")
+	const example = "AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=... on two lines"
+
+	where, lookup, err := readVariables(path, wanted, example)
 	if err != nil {
 		return credentials.Value{}, err
 	}
-	return keysIn(where, lookup)
+
+	keys, err := keysIn(where, lookup)
+	if err != nil {
+		return credentials.Value{}, fmt.Errorf("%w: want %s, alone or under [NAME] as in AWS's file credentials, not config", err, example)
+	}
+	return keys, nil
 }
 
 // readVariables reads the NAME=VALUE lines of a file, or of its wanted profile. where names them in messages.

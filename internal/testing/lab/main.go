@@ -1,5 +1,5 @@
 // Lab runs the test campaigns and measurements that need broker processes or take too long for go
-// test. Each subcommand is a package below this one, and has a make target.
+// test. Each subcommand is a package below this one.
 //
 //	go run ./internal/testing/lab            # lists the subcommands
 //	go run ./internal/testing/lab torture -h  # lists the flags of one

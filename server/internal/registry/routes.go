@@ -162,7 +162,7 @@ func page[T any](c *call, all []T) []T {
 // decode reads the body.
 func (c *call) decode(into any) error {
 	body := bytes.TrimSpace(bytes.TrimPrefix(c.body, []byte("\ufeff")))
-	if !utf8.Valid(body) || !bytes.HasPrefix(body, []byte("{")) {
+	if !utf8.Valid(body) || bytes.IndexByte(body, 0) >= 0 || !bytes.HasPrefix(body, []byte("{")) {
 		return schemas.Errorf(http.StatusBadRequest, "the body must be a JSON object in UTF-8")
 	}
 	// An empty reference takes three bytes here, and forty once it is decoded.

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/bom"
 )
 
 // imageKafkaAddr is the value that cmd/millrace/Dockerfile gives MILLRACE_KAFKA_ADDR.
@@ -118,7 +119,12 @@ func readAddress(name string) (string, error) {
 		return "", err
 	}
 
-	address := strings.TrimSpace(string(content))
+	text, err := bom.Decode(content)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", name, err)
+	}
+
+	address := strings.TrimSpace(string(text))
 	if address != "" && !namesListeners(address) && !isHostAndPort(address) {
 		return "", fmt.Errorf("%s holds %.80q, which is not HOST:PORT", name, address)
 	}

@@ -54,7 +54,11 @@ func parseKeys(document []byte) (found keySet, err error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
-	switch err := json.Unmarshal(text, &set); {
+	err = json.Unmarshal(text, &set)
+	syntax, isNotJSON := errors.AsType[*json.SyntaxError](err)
+	switch {
+	case isNotJSON:
+		return found, fmt.Errorf(`it is no JSON Web Key Set, since it is not JSON at byte %d: want {"keys": [...]}, as at the provider's jwks_uri`, syntax.Offset)
 	case err != nil || set.Keys == nil:
 		return found, errors.New(`it is no JSON Web Key Set: want {"keys": [...]}, as at the provider's jwks_uri`)
 	case len(set.Keys) > maxKeys:

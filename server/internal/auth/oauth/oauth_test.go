@@ -277,7 +277,7 @@ func TestKindsOfKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for content, text := range map[string]string{"{\x00}\x00": "UTF-16", "-----BEGIN PUBLIC KEY-----": "no JSON Web Key Set", `{"keys":[]}`: "no public key"} {
+	for content, text := range map[string]string{"{\x00}\x00": "UTF-16", "-----BEGIN PUBLIC KEY-----": "no JSON Web Key Set", `{"keys":[]}`: "no public key", `{"keys":[],}`: "not JSON at byte"} {
 		write(content)
 		if _, err := New(c); !strings.Contains(fmt.Sprint(err), text) {
 			t.Errorf("%q: %v", content, err)

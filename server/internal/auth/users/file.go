@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -177,6 +178,8 @@ func parseLines(data []byte) (map[string]string, error) {
 			return nil, fmt.Errorf("line %d: %s is empty", i+1, key)
 		case quoted(value):
 			return nil, fmt.Errorf("line %d: the value of %s is in quotes, which would be part of it: remove them", i+1, key)
+		case slices.Contains(strings.Fields(value)[1:], "#"):
+			return nil, fmt.Errorf("line %d: a comment follows the value of %s, and would be part of it: put it on a line of its own", i+1, key)
 		}
 		values[key] = value
 	}

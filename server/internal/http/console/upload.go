@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/bom"
 	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/server/internal/http/gateway"
 	"github.com/millrace/millrace/server/internal/http/web"
@@ -95,7 +96,12 @@ func addValues(batch *web.Batch, text []byte) error {
 		return err
 	}
 
-	for value := range bytes.FieldsFuncSeq(bytes.TrimPrefix(text, []byte("\ufeff")), func(r rune) bool { return r == '\n' || r == '\r' }) {
+	text, err := bom.Decode(text)
+	if err != nil {
+		return err
+	}
+
+	for value := range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
 		number := len(batch.Records) + 1
 		if err := batch.Add(&kgo.Record{Value: value, Partition: gateway.AnyPartition}); err != nil {
 			return fmt.Errorf("record %d: %w", number, err)

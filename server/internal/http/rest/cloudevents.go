@@ -76,6 +76,10 @@ func (w *write) sendEvents(array []byte) error {
 }
 
 func notJSON(text []byte) error {
+	if bytes.IndexByte(text, 0) >= 0 {
+		return web.Invalid("the body is not UTF-8")
+	}
+
 	err := json.Unmarshal(text, new(struct{}))
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return web.Invalid("not JSON: %v, at byte %d", err, syntax.Offset)

@@ -157,6 +157,11 @@ func explainURL(address string) error {
 		return errors.New("url is not usable: its password or a parameter after that is wrong; write special characters as %XX, or use password_file")
 	}
 
+	// pgx reads this file itself, and has no type for the error.
+	if strings.Contains(refusal.Error(), "unable to add CA to cert pool") {
+		return errors.New("url is not usable: sslrootcert has no certificate; save it as PEM, in UTF-8 without a byte order mark")
+	}
+
 	refusal.ConnString = "url"
 	return fmt.Errorf("url is not usable: %w", cmp.Or(refusal.Unwrap(), err))
 }

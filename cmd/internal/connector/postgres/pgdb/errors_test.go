@@ -2,6 +2,9 @@ package pgdb
 
 import (
 	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -19,5 +22,17 @@ func TestAnUnusableURLIsExplainedWithoutItsPassword(t *testing.T) {
 		if !strings.Contains(got, want) || strings.Contains(got, "hunter2") || strings.Contains(got, "://") {
 			t.Errorf("%s: got %s, want %s", address, got, want)
 		}
+	}
+}
+
+func TestRootCertificateThatCannotBeReadIsExplained(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "ca.pem")
+	if err := os.WriteFile(file, []byte("\xff\xfe-\x00-\x00"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	_, err := Login{URL: "postgres://db/shop?sslmode=verify-full&sslrootcert=" + url.QueryEscape(file)}.config()
+	if err == nil || !strings.Contains(err.Error(), "sslrootcert has no certificate") {
+		t.Errorf("got %v", err)
 	}
 }
