@@ -22,6 +22,7 @@
 //	search        what a search across topics matches and keeps; scan reads for the command line
 //	recordfilter  filter expressions
 //	recordtext    records as lines of JSON
+//	versions      says whether its version keeps a broker from serving
 //	fstype        the type of a directory's file system
 //
 // These are clients of a cluster:

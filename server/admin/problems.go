@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules/diagnosis"
+	"github.com/millrace/millrace/internal/versions"
 )
 
 // Problem is something that is wrong with a cluster, and what ends it. docs/reference/health.md
@@ -136,6 +137,7 @@ func (v *survey) describeBroker(id int32) diagnosis.Broker {
 
 	for _, status := range v.statuses {
 		b.Answers = b.Answers || status.Node == id
+		b.VersionObstacle = cmp.Or(b.VersionObstacle, versions.Obstacle(status, id))
 		for _, peer := range status.Brokers {
 			if status.Node != id && peer.Node == id && peer.Reached {
 				b.Heard = true

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/millrace/millrace/internal/rules/oserr"
+	"github.com/millrace/millrace/internal/versions"
 )
 
 const hintAdvertise = "start broker %d with --advertise HOST:PORT, an address at which its clients reach it"
@@ -53,6 +54,8 @@ func (s *survey) checkAdvertised(e endpoint) Check {
 	switch {
 	case p.rejection != nil:
 		return c.is(Failure, "%s", p.rejection.Message).hint("%s", p.rejection.Hint)
+	case p.err != nil && s.versionObstacle(e.node) != "":
+		return c.is(Failure, "broker %d does not serve at %s", e.node, e.address).hint("%s", s.versionObstacle(e.node))
 	case loopback && !s.first.isLocal() && !s.works(e):
 		return c.is(Failure, "broker %d advertises %s, which leads clients on other machines to themselves", e.node, e.address).
 			hint(hintAdvertise, e.node)
@@ -88,6 +91,16 @@ func (s *survey) isAlive(node int32) bool {
 		}
 	}
 	return s.probeOf(node) != nil
+}
+
+// versionObstacle says what to do for a broker whose version cannot serve at the cluster's level, or returns "".
+func (s *survey) versionObstacle(node int32) string {
+	for _, p := range s.probes {
+		if s.isMember(p) && p.status != nil {
+			return versions.Obstacle(p.status, node)
+		}
+	}
+	return ""
 }
 
 // checkPeers reports the brokers that run but that another broker cannot reach. It goes by what the

@@ -46,6 +46,10 @@ func (d *diagnosis) withRemedyForDown(p Problem, b Broker) Problem {
 		return p.withRemedy(checkLinks(append([]int32{b.ID}, d.notReaching(b.ID)...)))
 	}
 
+	if b.Heard && b.VersionObstacle != "" {
+		return p.withRemedy(tags.Fix(tags.CauseSetting, b.VersionObstacle).On(b.ID))
+	}
+
 	if b.Heard {
 		remedy := tags.Fix(tags.CauseLink, "check that clients reach its advertised address").On(b.ID)
 		return p.withRemedy(remedy.WithNote("the cluster hears it, so it may also be about to start or to stop; millrace doctor checks the addresses"))

@@ -45,6 +45,8 @@ type Broker struct {
 	Down, Replaced bool
 	// Answers says that it has told its status, and Heard that the cluster is in touch with it.
 	Answers, Heard bool
+	// VersionObstacle says what to do if its version cannot serve at the cluster's level.
+	VersionObstacle string
 	// Unreached are the brokers to which it has no connection.
 	Unreached []int32
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/internal/versions"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -71,6 +72,14 @@ func (l *ledger) waitBesideOldBrokers(n int) {
 	l.wantResponse(n, "/readyz", http.StatusServiceUnavailable, advice)
 	l.wantResponse(n, "/readyz?verbose", http.StatusServiceUnavailable, `"cluster_level"`)
 
+	// The first release tells no status.
+	if writer.isAtLeast("0.2.0") {
+		l.awaitRefusal("waits for cluster level", "cluster", "health")
+		l.awaitRefusal("waits for cluster level", "doctor")
+	}
+	l.awaitRefusal(versions.WaysUp, "cluster", "upgrade", "finalize", "-y")
+	l.awaitRefusal(versions.WaysUp, "cluster", "pre-scale", "4", "--if-reachable")
+
 	// The start has replayed the journal, as that of the release would.
 	topics := filepath.Join(l.DataDir(n), "topics")
 	before := checksums(l.t, topics)
@@ -78,6 +87,18 @@ func (l *ledger) waitBesideOldBrokers(n int) {
 	if !maps.Equal(before, checksums(l.t, topics)) {
 		l.t.Fatalf("broker %d has changed its replicas below the floor", n)
 	}
+}
+
+// awaitRefusal waits until a command of the working tree fails with some advice.
+func (c *cluster) awaitRefusal(advice string, args ...string) {
+	c.t.Helper()
+	eventually(c.t, func() error {
+		_, err := c.cli(args...)
+		if err == nil || !strings.Contains(err.Error(), advice) {
+			return fmt.Errorf("millrace %s does not fail with %q: %v", strings.Join(args, " "), advice, err)
+		}
+		return nil
+	})
 }
 
 // Broker 3 is killed for good, as it seems. It returns with the release, and then with the working tree.

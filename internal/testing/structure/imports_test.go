@@ -27,7 +27,7 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	{"internal/configs", "internal/deadletter", "internal/inprocess/hook"},
+	{"internal/configs", "internal/versions", "internal/deadletter", "internal/inprocess/hook"},
 	{"internal/recordtext", "internal/recordfilter"},
 	{"internal/search"},
 	{"internal/search/scan"},

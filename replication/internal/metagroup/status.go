@@ -139,6 +139,9 @@ func (m *Group) quorumStatus() string {
 	if len(missing) > 0 {
 		text += ", missing: " + strings.Join(missing, ", ")
 	}
+	if reason := m.BelowFloor(); reason != "" {
+		text += "; " + reason
+	}
 	return text
 }
 

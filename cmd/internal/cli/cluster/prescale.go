@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -11,6 +13,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/versions"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -34,7 +38,8 @@ func newClusterPreScaleCmd(a *app.App) *cobra.Command {
 		Long: `Exit 1 unless the brokers with an id of COUNT or more can stop for good.
 
 The Helm chart, whose ids begin at 0, runs this before an upgrade or a rollback. It changes
-nothing. Each of those brokers must have been decommissioned, and only one may still be up.`,
+nothing. Each of those brokers must have been decommissioned, and only one may still be up.
+It also exits 1 if the cluster is too old to roll to this version.`,
 		Example: `  millrace cluster pre-scale 3
   millrace cluster pre-scale 3 --if-reachable`,
 		Args: app.Exactly(1, "the number of brokers that stay"),
@@ -61,6 +66,10 @@ func (o *clusterPreScaleOptions) run(ctx context.Context) error {
 		}
 
 		answered = true
+		if err := checkVersions(ctx, c); err != nil {
+			return err
+		}
+
 		leaving := slices.DeleteFunc(brokers, func(b admin.Broker) bool { return b.ID < o.count })
 		return checkLeaving(ctx, c, leaving)
 	})
@@ -78,6 +87,23 @@ func (o *clusterPreScaleOptions) run(ctx context.Context) error {
 	default:
 		return err
 	}
+}
+
+// checkVersions returns an error if a broker is known to be too old for a roll to this version.
+func checkVersions(ctx context.Context, c *client.Client) error {
+	reports, err := probe.AskEach(ctx, c)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+
+	// Any other failure may be what the upgrade is meant to repair.
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		if versions.IsTooOld(reports[node]) {
+			refusal := fmt.Errorf("broker %d runs %s, from which a cluster cannot roll to this version", node, app.Escape(reports[node].Version))
+			return app.Advise(refusal, versions.WaysUp)
+		}
+	}
+	return nil
 }
 
 // checkLeaving returns an error unless the cluster can do without these brokers.

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/versions"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -45,6 +46,8 @@ type upgradeOutput struct {
 	CanGoBack bool                  `json:"can_go_back"`
 	NextStep  string                `json:"next_step"`
 	Brokers   []upgradeBrokerOutput `json:"brokers"`
+
+	isTooOld bool // no broker can be restarted with this version while the others serve
 }
 
 // upgradeBrokerOutput is a broker in the JSON of cluster upgrade status.
@@ -108,6 +111,7 @@ func summarizeUpgrade(reports map[int32]*tags.BrokerStatus) upgradeOutput {
 		if own := reports[node]; own != nil {
 			b.Up, b.Version, b.MaxLevel = true, own.Version, metadata.Level(own.MaxLevel)
 		}
+		out.isTooOld = out.isTooOld || versions.IsTooOld(reports[node])
 		out.NewestLevel = max(out.NewestLevel, b.MaxLevel)
 		out.Brokers = append(out.Brokers, b)
 	}
@@ -129,6 +133,8 @@ func (u upgradeOutput) nextStep() (state, step string) {
 	}
 	stuck := u.nodes(func(b upgradeBrokerOutput) bool { return !b.Confirmed && !b.Up })
 	switch old, away := u.old(), u.away(); {
+	case u.isTooOld:
+		return upgradeRolling, fmt.Sprintf("this version serves from level %d on: %s", metadata.MinLevel, versions.WaysUp)
 	case u.Level < u.TargetLevel && len(stuck) > 0:
 		return upgradeFinalizing, start(stuck)
 	case u.Level < u.TargetLevel:

@@ -324,8 +324,14 @@ func TestFlagDoesNotPassOverOtherBrokers(t *testing.T) {
 			c.wantWaiting(n, "--upgrade-without 3 is ignored, since that broker runs")
 		}
 
-		c.stop(running...)
+		// A broker that has been seen may only be pausing.
 		third.Stop()
+		c.wantWaiting(running[0], "--upgrade-without 3 is ignored, since that broker ran")
+
+		c.stop(running...)
+		c.restart(running[:1], without(2, 3))
+		c.wantWaiting(running[0], "recover-metadata")
+
 		c.restart(running, without(7))
 		c.wantWaiting(running[0], "--upgrade-without 7 is ignored, since no such broker is registered")
 

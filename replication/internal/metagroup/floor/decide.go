@@ -25,6 +25,7 @@ type broker struct {
 	node      metadata.NodeID
 	supports  metadata.Level // by its last registration
 	up        bool
+	wasUp     bool // since this broker started
 	confirmed bool // the target level does not wait for it
 	givenUp   bool // by a recovery of the metadata
 }
@@ -52,7 +53,7 @@ type plan struct {
 type holdouts struct {
 	old    []metadata.NodeID // up, with a release that lacks the floor
 	absent []metadata.NodeID // not up, and expected back
-	gone   []metadata.NodeID // not up, and named or given up
+	gone   []metadata.NodeID // not up, and given up, or named and never seen
 }
 
 // decide returns the next step towards the floor.
@@ -65,12 +66,12 @@ func decide(f facts) plan {
 			tags.NameBrokers(held.old), metadata.MinRelease))
 
 	case len(held.absent) > 0:
-		return f.explain(plan{step: wait}, fmt.Sprintf("there is no response from %s: start all brokers with this version, or, to do without what is gone for good, restart the others with %s",
-			tags.NameBrokers(held.absent), flagFor(slices.Concat(held.absent, held.gone))))
+		return f.explain(plan{step: wait}, fmt.Sprintf("there is no response from %s: start all brokers, or, to do without what is gone for good, %s",
+			tags.NameBrokers(held.absent), restartWithout(slices.Concat(held.absent, held.gone))))
 
 	case len(held.gone) > 0 && f.leader != f.self:
-		return f.explain(plan{step: wait}, fmt.Sprintf("only the leader of the metadata can do without %s: broker %d must run this version with %s",
-			tags.NameBrokers(held.gone), f.leader, flagFor(held.gone)))
+		return f.explain(plan{step: wait}, fmt.Sprintf("only the leader of the metadata can do without %s, and that is broker %d: %s",
+			tags.NameBrokers(held.gone), f.leader, restartWithout(held.gone)))
 
 	case len(held.gone) > 0:
 		return f.explain(plan{step: finalizeWithout, without: held.gone}, "it is being finalized without "+tags.NameBrokers(held.gone))
@@ -91,7 +92,7 @@ func (f facts) holdouts() (held holdouts) {
 			held.old = append(held.old, b.node)
 		case b.up:
 			// It confirms the level by itself.
-		case b.givenUp || slices.Contains(f.named, b.node):
+		case b.givenUp || slices.Contains(f.named, b.node) && !b.wasUp:
 			held.gone = append(held.gone, b.node)
 		default:
 			held.absent = append(held.absent, b.node)
@@ -121,16 +122,19 @@ func (f facts) ignoredNames() (notes []string) {
 			notes = append(notes, fmt.Sprintf("%s %d is ignored, since no such broker is registered", flagName, node))
 		case f.brokers[i].up:
 			notes = append(notes, fmt.Sprintf("%s %d is ignored, since that broker runs", flagName, node))
+		case f.brokers[i].wasUp:
+			notes = append(notes, fmt.Sprintf("%s %d is ignored, since that broker ran after this one had started", flagName, node))
 		}
 	}
 	return notes
 }
 
-// flagFor returns the flag that names some brokers, as an operator types it.
-func flagFor(nodes []metadata.NodeID) string {
+// restartWithout says how to give up some brokers. A roll would not do: a broker that waits for the floor
+// hands the lead of the metadata to one that still serves, so the flag would work only after the last restart.
+func restartWithout(nodes []metadata.NodeID) string {
 	var ids []string
 	for _, node := range slices.Sorted(slices.Values(nodes)) {
 		ids = append(ids, fmt.Sprint(node))
 	}
-	return flagName + " " + strings.Join(ids, ",")
+	return "stop all brokers and start the remaining ones with this version and " + flagName + " " + strings.Join(ids, ",")
 }

@@ -46,7 +46,9 @@ func TestDecide(t *testing.T) {
 		"the one down is named":   {second: upgraded, third: down, named: nodes{3}, want: finalizeWithout, without: nodes{3}},
 		"a recovery gave them up": {second: givenUp, third: givenUp, want: finalizeWithout, without: nodes{2, 3}},
 		"another broker leads": {second: previous, third: down, named: nodes{3}, leader: 2,
-			says: []string{"broker 2 must run this version with --upgrade-without 3"}},
+			says: []string{"that is broker 2: stop all brokers and start the remaining ones with this version and --upgrade-without 3"}},
+		"the named one pauses": {second: upgraded, third: broker{supports: below, wasUp: true}, named: nodes{3},
+			says: []string{"no response from broker 3", "3 is ignored, since that broker ran", goBack}},
 
 		"the named one runs an old release": {second: upgraded, third: old, named: nodes{3},
 			says: []string{"runs on broker 3", "--upgrade-without 3 is ignored, since that broker runs"}},

@@ -8,7 +8,7 @@
 //
 // A broker that is gone for good would block that forever, and cannot be unregistered while it has
 // replicas. An operator names it with --upgrade-without, or has given it up in a recovery of the metadata
-// ([MarkGone]). The leader then sets the level without it, and confirms the level in its place. The broker
+// ([MarkGone]). A name counts only while this process has never seen that broker. The leader then sets the level without it, and confirms the level in its place. The broker
 // keeps its replicas. If it returns with a release that lacks the level, its hello is rejected. If it
 // returns upgraded, it raises its FORMAT while it catches up, before it opens a replica.
 //

@@ -15,6 +15,10 @@ import (
 // retryPause is the longest time between two looks at a cluster that is below the floor.
 const retryPause = 250 * time.Millisecond
 
+// needsMajority is the reason of a broker that has the flag, and knows no leader.
+const needsMajority = flagName + " needs a majority of the metadata's voters: start them, or, if a majority is gone for good, " +
+	"see millrace debug recover-metadata --help"
+
 // gonePrefix begins the registered version of a disk that a recovery of the metadata has given up.
 const gonePrefix = "gone: "
 
@@ -56,10 +60,14 @@ type Config struct {
 type Keeper struct {
 	config Config
 	reason atomic.Pointer[string] // see Reason
+	// wasUp has the brokers that Run has seen, so that one that only pauses is not taken for gone.
+	wasUp map[metadata.NodeID]bool
 }
 
 // NewKeeper returns a Keeper, which changes nothing before Run.
-func NewKeeper(config Config) *Keeper { return &Keeper{config: config} }
+func NewKeeper(config Config) *Keeper {
+	return &Keeper{config: config, wasUp: map[metadata.NodeID]bool{}}
+}
 
 // Level returns the level from which this broker serves. That is [metadata.MinLevel], unless a test lets
 // the broker stand in for a release that lacks it.
@@ -70,13 +78,19 @@ func (k *Keeper) Level() metadata.Level { return min(metadata.MinLevel, k.config
 func (k *Keeper) Reached(view *metadata.View) bool { return view.Level() >= k.Level() }
 
 // Reason says in one line why the cluster is below the floor, and what the operator can do. It is empty
-// unless this broker knows that the cluster is.
+// unless this broker knows that the cluster is, or the operator has said so with the flag.
 func (k *Keeper) Reason() string {
-	reason := k.reason.Load()
-	if reason == nil || k.Reached(k.config.View()) {
+	if k.Reached(k.config.View()) {
 		return ""
 	}
-	return *reason
+
+	if _, hasLeader := k.config.Leader(); !hasLeader && len(k.config.Without) > 0 {
+		return needsMajority
+	}
+	if reason := k.reason.Load(); reason != nil {
+		return *reason
+	}
+	return ""
 }
 
 // Run works until the cluster has reached the floor, or ctx ends.
@@ -162,10 +176,11 @@ func (k *Keeper) collect(ctx context.Context, view *metadata.View, leader metada
 	for b := range view.Brokers() {
 		// A broker that runs may not have connected yet, and must not be taken for gone.
 		up := c.Connected(b) || slices.Contains(c.Without, b.Node) && c.Answers(ctx, b)
+		k.wasUp[b.Node] = k.wasUp[b.Node] || up
 
 		_, supports := metadata.SplitVersion(b.Version)
 		f.brokers = append(f.brokers, broker{
-			node: b.Node, supports: supports, up: up,
+			node: b.Node, supports: supports, up: up, wasUp: k.wasUp[b.Node],
 			confirmed: view.Confirmed(b), givenUp: strings.HasPrefix(b.Version, gonePrefix),
 		})
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/versions"
 )
 
 // errNoStatus is the error of a broker that responds without a status, as Kafka does.
@@ -51,6 +52,9 @@ func AskEach(ctx context.Context, c *client.Client) (map[int32]*tags.BrokerStatu
 	}
 	probes.Wait()
 
+	if errors.Is(refusal, errNoStatus) {
+		return nil, app.Advise(fmt.Errorf("ask for the brokers' status: %w", refusal), "if it is an early Millrace, "+versions.WaysUp)
+	}
 	if refusal != nil {
 		return nil, fmt.Errorf("ask for the brokers' status: %w", refusal)
 	}
