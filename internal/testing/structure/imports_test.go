@@ -129,7 +129,7 @@ func withinAny(pkg string, dirs ...string) bool {
 
 func isBroker(pkg string) bool {
 	return withinAny(pkg, "server", "replication", "log", "segment", "internal/configs", "internal/deadletter", "internal/search", "internal/inprocess",
-		"internal/recordfilter", "internal/recordtext", "internal/invariants", "internal/unsynced", "internal/fstype", "internal/planted")
+		"internal/recordfilter", "internal/recordtext", "internal/invariants", "internal/unsynced", "internal/fstype", "internal/planted", "internal/versions")
 }
 
 const cli = "cmd/internal/cli"
