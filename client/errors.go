@@ -89,9 +89,9 @@ type UnreachableError struct {
 func (e *UnreachableError) hint() string {
 	if len(e.Addresses) > 1 {
 		return "are the brokers running and the addresses right? a broker that has started refuses clients " +
-			"until a majority of the cluster is up, and its log says what it waits for"
+			"until it is ready, and its log says what it waits for"
 	}
-	return "is the cluster running and the address right? start one with: millrace dev"
+	return "is the cluster running and the address right? if so, see the log of the broker; if not, start one with: millrace dev"
 }
 
 // Error names addresses and cause in one line.

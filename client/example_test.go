@@ -29,14 +29,14 @@ func ExampleOpen_unreachable() {
 	fmt.Println(client.Hint(err))
 	// Output:
 	// true true
-	// is the cluster running and the address right? start one with: millrace dev; a program that may start before its brokers opens its client with WithWaitForBrokers
+	// is the cluster running and the address right? if so, see the log of the broker; if not, start one with: millrace dev; a program that may start before its brokers opens its client with WithWaitForBrokers
 }
 
 func ExampleOpen_unreachableCluster() {
 	_, err := client.Open(context.Background(), []string{"127.0.0.1:1", "127.0.0.1:2"})
 	fmt.Println(client.Hint(err))
 	// Output:
-	// are the brokers running and the addresses right? a broker that has started refuses clients until a majority of the cluster is up, and its log says what it waits for; a program that may start before its brokers opens its client with WithWaitForBrokers
+	// are the brokers running and the addresses right? a broker that has started refuses clients until it is ready, and its log says what it waits for; a program that may start before its brokers opens its client with WithWaitForBrokers
 }
 
 func ExampleAdmin_Ensure() {

@@ -100,7 +100,7 @@ func levelIn(response *kmsg.ApiVersionsResponse) (metadata.Level, error) {
 		level := metadata.Level(f.MaxVersionLevel)
 		if level < metadata.MinLevel {
 			return 0, Problemf("the cluster is at level %d, and this program needs level %d", level, metadata.MinLevel).
-				Advise("upgrade its brokers and run \"millrace cluster upgrade finalize\", or use the millrace that they run")
+				Advise("use the millrace that its brokers run, or upgrade them as this says: millrace cluster upgrade status")
 		}
 		return level, nil
 	}

@@ -135,6 +135,10 @@ func (u upgradeOutput) nextStep() (state, step string) {
 	switch old, away := u.old(), u.away(); {
 	case u.isTooOld:
 		return upgradeRolling, fmt.Sprintf("this version serves from level %d on: %s", metadata.MinLevel, versions.WaysUp)
+	case u.Level < metadata.MinLevel && len(away) > 0: // one that is away may run this version, and wait for another
+		return upgradeRolling, fmt.Sprintf("this version serves from level %d on, which needs all brokers: start %s with %s, "+
+			"or, to do without what is gone for good, stop all brokers and start the remaining ones with this version and --upgrade-without ID",
+			metadata.MinLevel, probe.NameBrokers(away), metadata.MinRelease)
 	case u.Level < u.TargetLevel && len(stuck) > 0:
 		return upgradeFinalizing, start(stuck)
 	case u.Level < u.TargetLevel:

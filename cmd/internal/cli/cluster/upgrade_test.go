@@ -17,6 +17,7 @@ func TestUpgradeStatusOfMixedClusters(t *testing.T) {
 	const floor, newest = int(metadata.MinLevel), int(metadata.NewestLevel)
 	old := &tags.BrokerStatus{Version: "old", Level: floor, TargetLevel: floor, MaxLevel: floor}
 	tooOld := &tags.BrokerStatus{Version: "older", Level: floor - 1, TargetLevel: floor - 1, MaxLevel: floor - 1}
+	unfinalized := &tags.BrokerStatus{Version: "old", Level: floor - 1, TargetLevel: floor - 1, MaxLevel: floor}
 	// upgraded is the report of a new broker, which knows broker 3 with that highest level.
 	upgraded := func(level, target, ofThird int) *tags.BrokerStatus {
 		versions := map[int]string{floor: "old", newest: "new"}
@@ -31,6 +32,7 @@ func TestUpgradeStatusOfMixedClusters(t *testing.T) {
 	}{
 		{"all run the old version, and one is away", [3]*tags.BrokerStatus{old, nil, old}},
 		{"broker 1 waits beside brokers that are too old", [3]*tags.BrokerStatus{nil, tooOld, tooOld}},
+		{"broker 1 waits for broker 3, in a cluster that was never finalized", [3]*tags.BrokerStatus{nil, unfinalized, nil}},
 		{"broker 2 went back and has not registered yet", [3]*tags.BrokerStatus{upgraded(floor, floor, newest), old, upgraded(floor, floor, newest)}},
 		{"an old broker is away", [3]*tags.BrokerStatus{upgraded(floor, floor, floor), upgraded(floor, floor, floor), nil}},
 		{"a new broker is away", [3]*tags.BrokerStatus{upgraded(floor, floor, newest), upgraded(floor, floor, newest), nil}},
