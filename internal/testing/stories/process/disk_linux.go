@@ -16,9 +16,10 @@ const (
 	// diskBytes is the size of a machine's disk, and largeDiskBytes that in a story with millions of records.
 	diskBytes      = 1 << 30
 	largeDiskBytes = 16 << 30
-	// thawTime is how long a slow disk takes writes between two freezes. It is too short for a write, its
-	// sync and the next write, so each such pair waits for a freeze of its own.
-	thawTime = time.Millisecond
+	// thawTime is how long a slow disk takes writes between two freezes. It is too short for many
+	// writes with their syncs. If it were shorter, a waiting writer on a busy machine would miss one thaw
+	// after another, and the disk would hang instead of being slow.
+	thawTime = 5 * time.Millisecond
 )
 
 // A disk is a machine's volume. The machine's lock guards it.
