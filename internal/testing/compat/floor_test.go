@@ -148,7 +148,7 @@ func (c *cluster) startWithoutThird(released build) {
 		must(c.t, c.StartNode(n))
 	}
 	for _, n := range []int{1, 2} {
-		c.awaitLog(n, "restart the others with "+flag)
+		c.awaitLog(n, "start the remaining ones with this version and "+flag)
 	}
 
 	for _, n := range []int{1, 2} {
