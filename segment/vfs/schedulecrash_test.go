@@ -160,3 +160,25 @@ func TestSyncBesideAHangingVolumeIsDurable(t *testing.T) {
 		}
 	})
 }
+
+// Where the volume cannot be synced as a whole, as on macOS, a directory's sync goes through the scheduler.
+func TestScheduledSyncOfADirectoryIsDurable(t *testing.T) {
+	type withoutVolume struct{ vfs.FS }
+
+	for seed := range int64(20) {
+		disk := crashfs.New(seed)
+		scheduled, err := vfs.Schedule(withoutVolume{disk.Mount()}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if err := errors.Join(scheduled.MkdirAll("logs"), scheduled.SyncDir("")); err != nil {
+			t.Fatal(err)
+		}
+		disk.Crash(crashfs.CrashOptions{})
+
+		if _, err := disk.Stat("logs"); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+	}
+}
