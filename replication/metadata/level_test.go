@@ -19,7 +19,7 @@ import (
 const addALevel = "add it to a new row of the table of levels, see docs/internals/metadata.md#adding-a-level"
 
 // retiredMethods are not sent from MinLevel on. Their numbers must not be used again.
-var retiredMethods = []uint8{40, 62, 64}
+var retiredMethods = []uint8{8, 40, 62, 64}
 
 // optionalMethods need no level: they store nothing new, and their caller does the same by an older
 // method when a broker rejects them as unknown. Each has a test of that.
