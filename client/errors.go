@@ -91,7 +91,7 @@ func (e *UnreachableError) hint() string {
 		return "are the brokers running and the addresses right? a broker that has started refuses clients " +
 			"until it is ready, and its log says what it waits for"
 	}
-	return "is the cluster running and the address right? if so, see the log of the broker; if not, start one with: millrace dev"
+	return "is the cluster running and the address right? if so, its log says what it waits for; if not, start one with: millrace dev"
 }
 
 // Error names addresses and cause in one line.

@@ -29,7 +29,7 @@ func ExampleOpen_unreachable() {
 	fmt.Println(client.Hint(err))
 	// Output:
 	// true true
-	// is the cluster running and the address right? if so, see the log of the broker; if not, start one with: millrace dev; a program that may start before its brokers opens its client with WithWaitForBrokers
+	// is the cluster running and the address right? if so, its log says what it waits for; if not, start one with: millrace dev; a program that may start before its brokers opens its client with WithWaitForBrokers
 }
 
 func ExampleOpen_unreachableCluster() {
