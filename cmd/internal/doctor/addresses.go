@@ -54,7 +54,7 @@ func (s *survey) checkAdvertised(e endpoint) Check {
 	switch {
 	case p.rejection != nil:
 		return c.is(Failure, "%s", p.rejection.Message).hint("%s", p.rejection.Hint)
-	case p.err != nil && s.versionObstacle(e.node) != "":
+	case p.err != nil && s.isAlive(e.node) && s.versionObstacle(e.node) != "":
 		return c.is(Failure, "broker %d does not serve at %s", e.node, e.address).hint("%s", s.versionObstacle(e.node))
 	case loopback && !s.first.isLocal() && !s.works(e):
 		return c.is(Failure, "broker %d advertises %s, which leads clients on other machines to themselves", e.node, e.address).
