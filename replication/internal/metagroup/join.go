@@ -162,6 +162,9 @@ func (m *Group) register() error {
 		switch {
 		case err == nil && result.Err() != nil:
 			m.waiting.set("registering with cluster %s: %s", m.node.ClusterID(), rejectionText(result))
+		case err != nil && len(m.knownVoters()) == 0:
+			// The error would say that it knows no leader, although the group may have one.
+			m.waiting.set("%s", m.quorumStatus())
 		case err != nil:
 			m.waiting.set("%s (%s)", m.quorumStatus(), rpccode.Reason(err))
 		}

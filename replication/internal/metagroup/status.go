@@ -122,7 +122,10 @@ func (m *Group) quorumStatus() string {
 
 	voters := m.knownVoters()
 	if len(voters) == 0 {
-		return fmt.Sprintf("node %d is not yet a member of the metadata group of cluster %s", m.node.ID(), m.node.ClusterID())
+		// A broker becomes a member once the group's leader has dialed it.
+		address, _ := m.addresses.advertised()
+		return fmt.Sprintf("node %d is not yet a member of the metadata group of cluster %s, whose leader has not reached it at %s: "+
+			"if that lasts while a majority runs, correct its --rpc-advertise, or open that port", m.node.ID(), m.node.ClusterID(), address)
 	}
 	var missing []string
 	for _, id := range voters {
