@@ -54,6 +54,10 @@ var deliberateBreaks = []deliberateBreak{
 		statements: `millrace queue (dead-letters|redrive) |millrace topic redrive has --to-retry-topic `,
 		reason:     "group dead-letters and group redrive are the one way to a group's failed records",
 	},
+	{
+		statements: `cluster drain 1 --dry-run exits with 0`,
+		reason:     "no script that asks first goes on to stop a broker that writes need",
+	},
 }
 
 // reportBroken fails for each statement about the last release that no deliberate break excuses.

@@ -104,7 +104,7 @@ func (o *clusterDrainOptions) finish(status admin.DrainStatus, outcome admin.Dra
 	}
 
 	err := o.app.Print(out, func(w io.Writer) { out.write(w, outcome) })
-	if err == nil && !o.dryRun && !out.SafeToStop {
+	if err == nil && !out.SafeToStop {
 		return &app.Silent{Code: app.ExitError}
 	}
 	return err

@@ -1,4 +1,4 @@
--- exit 0 --
+-- exit 1 --
 -- out --
 broker: 1
 dry_run: true
