@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -136,6 +137,49 @@ func TestMarginAndDrainObeyMinInSync(t *testing.T) {
 		}
 		if status := z.drain(3); status.SafeToStop || status.MinInSync["t"] != 3 {
 			t.Errorf("the drain ends with %+v", status)
+		}
+
+		z.kill(3)
+		time.Sleep(15 * time.Second)
+		health = z.await(false, admin.SurvivesNone)
+		want := "3 partitions refusing writes, with fewer replicas in sync than min.insync.replicas, such as t/0, because of broker 3"
+		if !slices.ContainsFunc(health.Problems, func(p admin.Problem) bool { return p.Message == want }) {
+			t.Errorf("the problems are %q, without %q", health.Problems, want)
+		}
+	})
+}
+
+func TestDecommissionSaysThatItLosesARack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		z := openZones(t, "abca")
+		z.must(z.create("t", 3, nil))
+		time.Sleep(time.Second)
+
+		preview, err := z.service().PreviewDecommission(t.Context(), 4)
+		if err != nil || preview.RackCaution(4) != "" {
+			t.Errorf("for a broker whose rack has another: %+v, %v", preview, err)
+		}
+
+		preview, err = z.service().PreviewDecommission(t.Context(), 3)
+		if err != nil || !strings.Contains(preview.RackCaution(3), "3 partitions will no longer survive the loss of any rack") {
+			t.Errorf("for the last broker of a rack: %+v, %v", preview, err)
+		}
+	})
+}
+
+func TestUnreachedBrokerNamesItsAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		z := openZones(t, "-")
+		second := foundersOn(t, z.network, 2)[1]
+		second.Join = z.configs[0].Join
+		second.RPCAdvertise = "nowhere:2"
+		lost := openOnly(t, second)
+
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		err := lost.WaitReady(ctx)
+		if err == nil || !strings.Contains(err.Error(), "not reached it at nowhere:2") || strings.Contains(err.Error(), "no leader") {
+			t.Errorf("it waits with %v", err)
 		}
 	})
 }

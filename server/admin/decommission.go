@@ -10,8 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/plural"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules/margin"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -28,6 +30,17 @@ type DecommissionResult struct {
 	// MetadataQuorum is true if the metadata has a quorum without this broker and the other drained
 	// ones. Do not stop the broker otherwise.
 	MetadataQuorum bool
+	// NeedOneRack counts the partitions of Moves that survived the loss of any rack, and no longer do.
+	NeedOneRack int
+}
+
+// RackCaution says in one line what NeedOneRack means, or returns "" if that is 0.
+func (r DecommissionResult) RackCaution(broker int32) string {
+	if r.NeedOneRack == 0 {
+		return ""
+	}
+	return fmt.Sprintf("without broker %d, %s will no longer survive the loss of any rack; add a broker in its rack",
+		broker, plural.Count(r.NeedOneRack, "partition"))
 }
 
 // DrainedError is the error of a decommission whose replicas have nowhere to go while other brokers are
@@ -102,6 +115,38 @@ func (s *Service) planDecommission(ctx context.Context, broker int32) ([]Move, e
 	return append(leaving, moves...), nil
 }
 
+// PreviewDecommission returns the Moves and the NeedOneRack of a decommission, and changes nothing. It
+// fails as [Service.PlanDecommission] does.
+func (s *Service) PreviewDecommission(ctx context.Context, broker int32) (DecommissionResult, error) {
+	moves, err := s.PlanDecommission(ctx, broker)
+	if err != nil {
+		return DecommissionResult{}, err
+	}
+	return s.resultOf(ctx, moves)
+}
+
+// resultOf describes the moves of a decommission. The broker must still be registered, for its rack.
+func (s *Service) resultOf(ctx context.Context, moves []Move) (DecommissionResult, error) {
+	brokers, _, err := s.describeCluster(ctx)
+	if err != nil {
+		return DecommissionResult{}, err
+	}
+
+	racks := margin.Racks{}
+	for _, b := range brokers {
+		racks[b.ID] = b.Rack
+	}
+	survivesAnyRack := func(replicas []int32) bool { return margin.Whole(replicas).Survives(racks) == margin.AnyRack }
+
+	result := DecommissionResult{Moves: moves}
+	for _, m := range moves {
+		if survivesAnyRack(m.From) && !survivesAnyRack(m.To) {
+			result.NeedOneRack++
+		}
+	}
+	return result, nil
+}
+
 // Decommission drains a broker so that it gets no new replica at all, and moves its replicas away, as
 // [Service.Move] does. If the broker is down, it then unregisters it.
 // So for a broker that is up: call Decommission, stop the broker if MetadataQuorum is true, and call it again.
@@ -116,6 +161,11 @@ func (s *Service) Decommission(ctx context.Context, broker int32, options MoveOp
 	if err != nil {
 		return DecommissionResult{}, err
 	}
+	result, err := s.resultOf(ctx, moves)
+	if err != nil {
+		return DecommissionResult{}, err
+	}
+
 	up, err := s.isUp(ctx, broker)
 	if err != nil {
 		return DecommissionResult{}, err
@@ -123,7 +173,8 @@ func (s *Service) Decommission(ctx context.Context, broker int32, options MoveOp
 	if !up {
 		err := s.unregister(ctx, broker)
 		if err == nil {
-			return DecommissionResult{Moves: moves, Unregistered: true, MetadataQuorum: true}, nil
+			result.Unregistered, result.MetadataQuorum = true, true
+			return result, nil
 		}
 		if errors.Is(err, kerr.InvalidRequest) {
 			// The other brokers hear it. A metadata request teaches the transport its address.
@@ -144,7 +195,8 @@ func (s *Service) Decommission(ctx context.Context, broker int32, options MoveOp
 			return DecommissionResult{}, err
 		}
 	}
-	return DecommissionResult{Moves: moves, MetadataQuorum: quorum}, nil
+	result.MetadataQuorum = quorum
+	return result, nil
 }
 
 // evacuate cordons a broker and moves all its replicas away. Until the broker is cordoned it can get

@@ -11,17 +11,17 @@ func TestDecommissionUnregistersOnlyAStoppedBroker(t *testing.T) {
 	withCluster(t, [][]int32{{1, 2, 3}, {1, 2, 4}}, func(t *testing.T, c *cluster, s *Service) {
 		result, err := s.Decommission(t.Context(), 3, MoveOptions{})
 		check(t, err)
-		expect(t, result, "{[{t 0 [1 2 3] [1 2 4] true  true}] false true}")
+		expect(t, result, "{[{t 0 [1 2 3] [1 2 4] true  true}] false true 0}")
 
 		c.drained[2] = true // it may be stopped too
 		result, err = s.Decommission(t.Context(), 3, MoveOptions{})
 		check(t, err)
-		expect(t, result, "{[] false false}")
+		expect(t, result, "{[] false false 0}")
 
 		c.frozen, c.writes = []int32{3}, nil
 		result, err = s.Decommission(t.Context(), 3, MoveOptions{})
 		check(t, err)
-		expect(t, []any{result, c.writes}, "[{[] true true} [cordoned 3 unregister 3]]")
+		expect(t, []any{result, c.writes}, "[{[] true true 0} [cordoned 3 unregister 3]]")
 	})
 }
 

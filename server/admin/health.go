@@ -170,23 +170,41 @@ func (s *Service) survey(ctx context.Context) (*survey, error) {
 	}
 	if v.controller >= 0 {
 		v.cordons = s.tryCordons(ctx, v)
+		v.minInSync = s.tryMinInSync(ctx, v)
 	}
 	return v, nil
 }
 
+// tryMinInSync asks for the min.insync.replicas of the topics whose replicas lag. If it fails, their
+// partitions are still named, but not as refusing writes.
+func (s *Service) tryMinInSync(ctx context.Context, v *survey) minInSyncs {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+
+	lagging := slices.DeleteFunc(slices.Clone(v.partitions), func(p Partition) bool { return !p.UnderReplicated })
+	found := minInSyncs{}
+	_ = found.learn(ctx, s.toAnyOf(v.brokers), lagging)
+	return found
+}
+
 // replicaSizes asks the given brokers for the sizes of all their replicas.
 func (s *Service) replicaSizes(ctx context.Context, brokers []int32) replicaReports {
+	reports := replicaReports{}
+	for broker, dirs := range s.describeAllReplicas(ctx, brokers) {
+		reports[broker] = readReplicas(dirs)
+	}
+	return reports
+}
+
+// describeAllReplicas returns the directories of those of the given brokers that respond, with all topics.
+func (s *Service) describeAllReplicas(ctx context.Context, brokers []int32) map[int32][]kmsg.DescribeLogDirsResponseDir {
 	requests := map[int32][]kmsg.DescribeLogDirsRequestTopic{}
 	for _, broker := range brokers {
 		requests[broker] = nil // nil asks for all topics
 	}
-	responses, _ := s.describeLogDirs(ctx, requests)
 
-	reports := replicaReports{}
-	for broker, dirs := range responses {
-		reports[broker] = readReplicas(dirs)
-	}
-	return reports
+	responses, _ := s.describeLogDirs(ctx, requests)
+	return responses
 }
 
 // tryMarkDrained is markDrained for brokers that are down, and so cannot tell it themselves. If it

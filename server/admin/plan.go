@@ -57,7 +57,8 @@ func checkPartitions(topic string, partitions []int32, count int) error {
 
 // CheckMoves returns the error with which the brokers would reject the target of a move: it names a
 // broker that is not registered, names one twice, or puts a new replica on a drained one that the
-// partition can do without. It also fails if the moves do not fit on a broker's disk. It changes nothing.
+// partition can do without. It also fails as [Service.CheckShrinks] does, and if the moves do not fit
+// on a broker's disk. It changes nothing.
 func (s *Service) CheckMoves(ctx context.Context, moves []Move) error {
 	brokers, _, err := s.describeCluster(ctx)
 	if err != nil {
@@ -97,6 +98,10 @@ func (s *Service) CheckMoves(ctx context.Context, moves []Move) error {
 			}
 			return rejected("move "+m.Topic, m.Topic, kerr.InvalidReplicaAssignment.Code, &reason)
 		}
+	}
+
+	if err := s.CheckShrinks(ctx, moves, nil); err != nil {
+		return err
 	}
 	return s.checkRoom(ctx, moves)
 }

@@ -27,6 +27,8 @@ type survey struct {
 	disks diskReport
 	// replicas has the sizes of the brokers' replicas, if a disk is full.
 	replicas replicaReports
+	// minInSync has the topics whose partitions are under-replicated.
+	minInSync minInSyncs
 	statuses []*tags.BrokerStatus
 	// cordons has a value for each broker that is drained for its decommission.
 	cordons map[int32]string
@@ -66,7 +68,9 @@ func (v *survey) facts() diagnosis.Facts {
 
 	for _, p := range v.partitions {
 		if p.UnderReplicated {
-			f.UnderReplicated = append(f.UnderReplicated, p.facts())
+			partition := p.facts()
+			partition.MinInSync = v.minInSync[p.Topic]
+			f.UnderReplicated = append(f.UnderReplicated, partition)
 		}
 	}
 	return f

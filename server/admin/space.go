@@ -33,13 +33,13 @@ func (id partitionID) inRoom() room.Partition {
 
 // measureSpace asks the brokers that are up for the sizes of their volumes and replicas.
 func (s *Service) measureSpace(ctx context.Context, brokers brokerList, partitions []Partition, running reassignments) clusterSpace {
-	requests := map[int32][]kmsg.DescribeLogDirsRequestTopic{}
+	var up []int32
 	for _, b := range brokers {
 		if b.Up {
-			requests[b.ID] = nil // nil asks for all topics
+			up = append(up, b.ID)
 		}
 	}
-	responses, _ := s.describeLogDirs(ctx, requests)
+	responses := s.describeAllReplicas(ctx, up)
 
 	facts := room.Facts{
 		Volumes: map[int32]room.Volume{}, Replicas: map[int32]map[room.Partition]int64{},

@@ -71,7 +71,7 @@ func TestDrainAndUndrain(t *testing.T) {
 		return b.Drained && b.Leaders == 0 && b.Preferred == 2 && b.Replicas == 6
 	})
 	healthy()
-	wantOutcome(t, do("cluster", "drain", "3", "--dry-run"), app.ExitOK, "do not stop it", "millrace cluster undrain 2")
+	wantOutcome(t, do("cluster", "drain", "3", "--dry-run"), app.ExitError, "do not stop it", "millrace cluster undrain 2")
 	wantOutcome(t, do("cluster", "pre-stop", "--node-id", "3", "--timeout", "1m"), app.ExitOK, "broker 3 can stop")
 	clitest.PollUntil(t, func() bool { // a busy machine may be too slow for the hand-over's clocks
 		o := do("cluster", "leaders", "--elect", "preferred")
@@ -87,6 +87,9 @@ func TestDrainAndUndrain(t *testing.T) {
 	if o := do("cluster", "pre-stop", "--node-id", "2"); o.code != app.ExitError || !strings.Contains(o.err, "min.insync.replicas=3") {
 		t.Errorf("pre-stop while a write needs all replicas: exit %d\n%s%s", o.code, o.out, o.err)
 	}
+	do("topic", "alter", "u", "-r", "2", "--dry-run").expect(t, app.ExitError, "asks for 3 copies")
+	do("cluster", "move", "u", "--to", "1,3", "--dry-run").expect(t, app.ExitError, "asks for 3 copies")
+	do("topic", "alter", "u", "-r", "2", "-c", "min.insync.replicas=2", "--dry-run").expect(t, app.ExitOK)
 	if o := do("topic", "delete", "u", "--yes"); o.code != 0 {
 		t.Fatalf("exit %d\n%s", o.code, o.err)
 	}

@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules/margin"
 )
 
 // Facts is what is known of a cluster at one moment.
@@ -88,6 +89,8 @@ type Partition struct {
 	Arriving, Leaving []int32
 	// Lost are the brokers that run, but have lost the files or the votes of their replica.
 	Lost []int32
+	// MinInSync is its topic's min.insync.replicas, or 0 if that is unknown.
+	MinInSync int
 }
 
 // String returns a name such as "orders/3".
@@ -96,6 +99,13 @@ func (p Partition) String() string { return fmt.Sprintf("%s/%d", p.Topic, p.Numb
 // voters returns the brokers that had a vote before any move. An arriving replica gets one only when it
 // has caught up, and without a leader nobody can tell whether it has.
 func (p Partition) voters() []int32 { return without(p.Replicas, p.Arriving) }
+
+// lacksMinInSync reports whether min.insync.replicas refuses writes that a majority would take.
+func (p Partition) lacksMinInSync() bool {
+	replicas := len(p.voters())
+	needed := margin.WriteNeeds(replicas, p.MinInSync)
+	return needed > margin.WriteNeeds(replicas, 0) && len(p.InSync) < needed
+}
 
 // namesOf returns partitions as commands name them.
 func namesOf(partitions []Partition) (names []tags.PartitionName) {

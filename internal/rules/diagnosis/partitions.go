@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
@@ -182,12 +183,25 @@ func (d *diagnosis) underReplicated(damage damageReport) (all []Problem) {
 	}
 	led := slices.DeleteFunc(slices.Clone(d.UnderReplicated), func(p Partition) bool { return leaderless[p.id()] })
 
-	reasonOf := func(p Partition) reason { return d.whyUnderReplicated(p, damage) }
-	for _, g := range groupBy(led, reasonOf) {
-		p := fault(UnderReplicated, describe("with too few replicas in sync", g.partitions))
-		p.Severity = Warning
-		all = append(all, g.explain(p, tags.Wait("the replicas have caught up")))
+	var refusing, writable []Partition
+	for _, p := range led {
+		if p.lacksMinInSync() {
+			refusing = append(refusing, p)
+		} else {
+			writable = append(writable, p)
+		}
 	}
+
+	add := func(partitions []Partition, severity Severity, state string) {
+		reasonOf := func(p Partition) reason { return d.whyUnderReplicated(p, damage) }
+		for _, g := range groupBy(partitions, reasonOf) {
+			p := fault(UnderReplicated, describe(state, g.partitions))
+			p.Severity = severity
+			all = append(all, g.explain(p, tags.Wait("the replicas have caught up")))
+		}
+	}
+	add(refusing, Failure, "refusing writes, with fewer replicas in sync than "+protocol.MinInSyncKey)
+	add(writable, Warning, "with too few replicas in sync")
 	return all
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules/margin"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/rules/room"
 	"github.com/millrace/millrace/replication/metadata"
@@ -247,17 +248,17 @@ func planTarget(view *metadata.View, topic *metadata.Topic, want *wantedAssignme
 	return change, nil
 }
 
-// checkMinInSync rejects lowering a partition's replicas below its topic's own min.insync.replicas. A write
-// never needs more replicas than there are, so it would be acknowledged with fewer copies than were asked for.
+// checkMinInSync rejects fewer replicas than a topic's own min.insync.replicas. Internal topics ignore the key.
 func checkMinInSync(topic *metadata.Topic, before, after int) *apierror.Error {
 	asked, err := strconv.Atoi(topic.Configs[protocol.MinInSyncKey])
-	if err != nil || topic.Internal || after >= min(before, asked) {
+	if err != nil || topic.Internal {
 		return nil
 	}
 
-	lower := tags.WithOperands([]string{"topic", "alter"}, []string{topic.Name}, "--set", protocol.MinInSyncKey+"="+strconv.Itoa(after))
-	return apierror.New(kerr.InvalidReplicationFactor, fmt.Sprintf("the topic's %s asks for %d copies of each record, "+
-		"but the partition would have only %d; if that is enough, first run: %s", protocol.MinInSyncKey, asked, after, lower))
+	if err := margin.CheckShrink(topic.Name, asked, before, after); err != nil {
+		return apierror.New(kerr.InvalidReplicationFactor, err.Error())
+	}
+	return nil
 }
 
 // keepTarget returns the command that leaves a partition's target as it is.

@@ -112,7 +112,8 @@ func (h *configHandlers) planDrain(view *metadata.View, id metadata.NodeID, a al
 	edited := func(name string) bool {
 		return slices.ContainsFunc(a.edits, func(e configs.Edit) bool { return e.Name == name })
 	}
-	cordons, before := configs.SplitList(values[protocol.CordonedKey]), configs.PerBroker(view, id)
+	cordons := configs.SplitList(values[protocol.CordonedKey])
+	before := configs.PerBroker(view, id)
 	switch {
 	case id == metadata.EveryBroker && edited(protocol.DrainedKey):
 		return nil, apierror.New(kerr.InvalidRequest, protocol.DrainedKey+" belongs to one broker, and no broker id is given")

@@ -66,7 +66,7 @@ refused if they do not fit on the other brokers' disks.`,
 func (o *clusterDecommissionOptions) run(ctx context.Context, c *client.Client) (err error) {
 	var result admin.DecommissionResult
 	if o.dryRun {
-		result.Moves, err = app.Service(c).PlanDecommission(ctx, o.broker)
+		result, err = app.Service(c).PreviewDecommission(ctx, o.broker)
 	} else {
 		options := o.mover.MoveOptions(ctx, c, fmt.Sprintf("decommission broker %d", o.broker))
 		result, err = app.Service(c).Decommission(ctx, o.broker, options)
@@ -86,6 +86,11 @@ func (o *clusterDecommissionOptions) run(ctx context.Context, c *client.Client) 
 	if err != nil {
 		return o.mover.ExplainMoves(ctx, c, err)
 	}
+
+	if caution := result.RackCaution(o.broker); caution != "" {
+		o.app.Notef("%s", caution)
+	}
+
 	out := DecommissionOutput{o.broker, reassign.ToOutput(o.dryRun, result.Moves), result.Unregistered, result.MetadataQuorum}
 	return o.app.Print(out, func(w io.Writer) { o.write(w, out) })
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -265,8 +266,26 @@ func (o *topicAlterOptions) planReplicas(ctx context.Context, c *client.Client) 
 	if errors.Is(err, admin.ErrTooFewBrokers) {
 		return app.Advise(err, "add or undrain brokers, and see which are up with: millrace cluster brokers")
 	}
+	if err == nil {
+		err = app.Service(c).CheckShrinks(ctx, moves, o.pendingMinInSync())
+	}
 	o.moves, o.out.Output = moves, reassign.ToOutput(o.dryRun, moves)
 	return app.ExplainAdmin(ctx, c, err)
+}
+
+// pendingMinInSync returns the min.insync.replicas that the edits give each topic, or 0 if they delete it.
+func (o *topicAlterOptions) pendingMinInSync() map[string]int {
+	text, isSet := o.edits.Set.Values[protocol.MinInSyncKey]
+	if !isSet && !slices.Contains(o.edits.Delete, protocol.MinInSyncKey) {
+		return nil
+	}
+	value, _ := strconv.Atoi(text) // the cluster has checked what is set
+
+	pending := map[string]int{}
+	for _, t := range o.edited {
+		pending[t.Name] = value
+	}
+	return pending
 }
 
 func (o *topicAlterOptions) topicNames() (names []string) {

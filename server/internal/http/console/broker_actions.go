@@ -153,7 +153,7 @@ func decommission(p *page) (*change, error) {
 	p.Subtitle = "Drains the broker, moves its replicas away, and forgets it once it is down."
 	service := p.admin()
 	return p.brokerChange("Decommission", func(id int32) (*plan, error) {
-		moves, err := service.PlanDecommission(p.ctx, id)
+		preview, err := service.PreviewDecommission(p.ctx, id)
 		stuck, isStuck := errors.AsType[*admin.LeaderlessError](err)
 		switch {
 		case isStuck:
@@ -166,7 +166,7 @@ func decommission(p *page) (*change, error) {
 			return nil, err
 		}
 
-		planned, err := p.planMoves(moves, command("cluster", "decommission", id), func(ctx context.Context, options admin.MoveOptions) (notice, error) {
+		planned, err := p.planMoves(preview.Moves, command("cluster", "decommission", id), func(ctx context.Context, options admin.MoveOptions) (notice, error) {
 			switch result, err := service.Decommission(ctx, id, options); {
 			case result.Unregistered:
 				return notice{Tone: good, Text: fmt.Sprintf("Broker %d is removed from the cluster.", id)}, err
@@ -177,6 +177,9 @@ func decommission(p *page) (*change, error) {
 			}
 		})
 		planned.confirm = fmt.Sprint(id)
+		if caution := preview.RackCaution(id); caution != "" {
+			planned.preview = append(warning("This leaves fewer racks than before", sentence(caution)), planned.preview...)
+		}
 		return planned, err
 	}, throttleField)
 }

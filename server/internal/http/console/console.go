@@ -21,6 +21,7 @@ import (
 
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/archiver"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/auth/oauth"
@@ -51,6 +52,8 @@ type Config struct {
 	Conditions func() []tags.Condition
 	// Margin says which further failure the cluster survives.
 	Margin func() tags.Margin
+	// MinInSync returns the min.insync.replicas that writes to a topic obey.
+	MinInSync func(*metadata.Topic) int
 	// ReturnsLeadership is auto.leader.rebalance.enable.
 	ReturnsLeadership bool
 	// Archive returns nil without an archive.

@@ -60,7 +60,9 @@ func (p *page) facts(brokers []*metadata.Broker, partitions []partition, states 
 		case q.leaderless():
 			f.Leaderless = append(f.Leaderless, q.facts())
 		case q.underReplicated():
-			f.UnderReplicated = append(f.UnderReplicated, q.facts())
+			lagging := q.facts()
+			lagging.MinInSync = p.config.MinInSync(q.topic)
+			f.UnderReplicated = append(f.UnderReplicated, lagging)
 		}
 	}
 	return f
