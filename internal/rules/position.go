@@ -84,9 +84,17 @@ func SplitRange(text string, now time.Time) []string {
 
 		from := cmp.Or(text[:i], "start")
 		until := cmp.Or(text[i+1:], "end")
-		if isPosition(from) && isPosition(until) {
+		if isPosition(from) && isPosition(until) && !continuesTimeOfDay(from, until) {
 			return []string{from, until}
 		}
 	}
 	return nil
+}
+
+// continuesTimeOfDay reports whether the end of a range reads like the minutes or seconds of its
+// beginning, as in @0:30 and @2026-11-01T10:00:11:30. Nobody means an offset by those.
+func continuesTimeOfDay(from, until string) bool {
+	isTwoDigits := len(until) == 2 && strings.Trim(until, "0123456789") == ""
+	_, endsInTimeOfDay := ParseZoneless(from)
+	return isTwoDigits && (endsInTimeOfDay || from == "@0")
 }

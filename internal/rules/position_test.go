@@ -48,6 +48,10 @@ func TestParseRange(t *testing.T) {
 		{"@2026-11-01T10:00:00+02:00", at("2026-11-01T08:00:00Z"), nil},
 		{"@1700000000", when(time.Unix(1_700_000_000, 0)), nil},
 		{"@1700000000123", when(time.UnixMilli(1_700_000_000_123)), nil},
+		{"@0", when(time.Unix(0, 0)), nil},
+		{"@999999999", when(time.Unix(999_999_999, 0)), nil},
+		{"@9999999999", when(time.Unix(9_999_999_999, 0)), nil},
+		{"@1700000000:50", when(time.Unix(1_700_000_000, 0)), new(Position{AtOffset, 50})},
 		{"@-1h", when(now.Add(-time.Hour)), nil},
 		{"@-2d", when(now.Add(-48 * time.Hour)), nil},
 		{"-1h30m", when(now.Add(-90 * time.Minute)), nil},
@@ -73,6 +77,19 @@ func TestParseRange(t *testing.T) {
 	for _, text := range []string{"", "foo", "start:foo", "1:2:3", "@", "@foo", "--5", "+1h", "--1h", "@--1h", "@9999999999999999999", "-x", "99999999999999999999"} {
 		if got, _, ok := ParseRange(text, now); ok {
 			t.Errorf("%q is %v, want an error", text, got)
+		}
+	}
+}
+
+func TestADateOrATimeOfDayIsNoUnixTime(t *testing.T) {
+	now := time.Date(2027, 1, 9, 12, 0, 0, 0, time.UTC)
+	for _, text := range []string{
+		"@2027", "@20270108", "@2027010810", "@202701081030", "@20270108103000", "@20270108:@20270109",
+		"@10:30", "@0:30", "@00:30", "@10:30:00", "@10:30:@11:00", "@2027-01-08T10:00:11:30",
+		"@1700000000000000",
+	} {
+		if from, until, ok := ParseRange(text, now); ok {
+			t.Errorf("%q is read as %v to %v", text, from, until)
 		}
 	}
 }

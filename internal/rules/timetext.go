@@ -36,6 +36,8 @@ func ParseTimestamp(text string) (time.Time, error) {
 			return time.Time{}, fmt.Errorf("the timestamp %.40s is too large: %s", text, timestampForms)
 		case LooksLikeSeconds(int64(millis)):
 			return time.Time{}, fmt.Errorf("the timestamp %.40s looks like seconds: %s", text, timestampForms)
+		case isCompactDate("20060102", text):
+			return time.Time{}, fmt.Errorf("the timestamp %.40s looks like a date: %s", text, timestampForms)
 		case millis == math.Trunc(millis):
 			t := time.UnixMilli(int64(millis))
 			return t, CheckTimestamp(t)
@@ -68,8 +70,7 @@ func TimestampInJSON(t time.Time) any {
 	return t.UnixMilli()
 }
 
-// ParseTime reads a date, a time, a time span before now, or, if numbers are
-// allowed, a Unix time in seconds or, with 13 digits, milliseconds.
+// ParseTime reads a date, a time, a time span before now, or, if numbers are allowed, a Unix time.
 func ParseTime(text string, now time.Time, numbers bool) (time.Time, bool) {
 	text = strings.TrimSpace(text)
 	if t, ok := ParseZoned(text); ok {
@@ -81,13 +82,42 @@ func ParseTime(text string, now time.Time, numbers bool) (time.Time, bool) {
 	if age, ok := ParseAge(text); ok {
 		return now.Add(-age), true
 	}
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && numbers && n >= 0 {
-		if len(text) >= 13 {
-			return time.UnixMilli(n), true
-		}
-		return time.Unix(n, 0), true
+	if numbers {
+		return parseUnixTime(text, now)
 	}
 	return time.Time{}, false
+}
+
+// parseUnixTime reads 0, seconds with 9 or 10 digits, or milliseconds with 13. Any other number would be
+// before 1973 or after 2286, and is more likely a date, an hour or another unit.
+func parseUnixTime(text string, now time.Time) (time.Time, bool) {
+	n, err := strconv.ParseUint(text, 10, 63)
+	if err != nil {
+		return time.Time{}, false
+	}
+
+	switch {
+	case text == "0":
+		return time.Unix(0, 0), true
+	case n >= 1e12 && n < 1e13:
+		return time.UnixMilli(int64(n)), true
+	case n < 1e8 || n >= 1e10:
+		return time.Time{}, false
+	}
+
+	// A date with its hour, such as 2027010810, has ten digits too, and as seconds it is years ahead.
+	t := time.Unix(int64(n), 0)
+	isYearsAhead := t.After(now.AddDate(1, 0, 0))
+	if isYearsAhead && isCompactDate("2006010215", text) {
+		return time.Time{}, false
+	}
+	return t, true
+}
+
+// isCompactDate reports whether digits are a date of this century in a layout without separators.
+func isCompactDate(layout, digits string) bool {
+	_, err := time.Parse(layout, digits)
+	return err == nil && strings.HasPrefix(digits, "20")
 }
 
 // ParseAge reads a time span before now. The minus may be left out, so 1h and -1h are both an hour ago.

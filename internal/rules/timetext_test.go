@@ -14,7 +14,7 @@ func TestParseTimestamp(t *testing.T) {
 		"1793527200": "looks like seconds", "1793527200000000000": "too large", "2026-11-01 10:00:00": "no time zone",
 		"1793527200000000": "not between 1678 and 2262", "0001-01-02T00:00:00Z": "not between 1678 and 2262",
 		"2026-11-01T11:00+01:00": ten, "2026-11-01 10:00 UTC": ten, "2026-11-01 10:00": "no time zone",
-		"NaN": "not a time", "-1h": "not a time",
+		"20270108": "looks like a date", "NaN": "not a time", "-1h": "not a time",
 	} {
 		at, err := ParseTimestamp(text)
 		if got := fmt.Sprint(TimestampInJSON(at), err); !strings.Contains(got, want) {

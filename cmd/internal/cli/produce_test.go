@@ -59,7 +59,7 @@ func TestCopyThroughJSON(t *testing.T) {
 	run(t, printed, "produce", "copied-small", "-f", "json").expect(t, 0, "by its key", "does not have", "produced 4 records")
 	run(t, `{"partition":1,"value":"x"}`, "produce", "copied-small", "-f", "json").expect(t, 1, `line 1: topic "copied-small" has no partition 1`)
 	run(t, "1 a x\n1 b y\n", "produce", "copied-small", "-f", `%p %k %v\n`, "-p", "0", "-k", "c").expect(t, 0, "-p replaces", "-k replaces")
-	run(t, `{"timestamp":"20261101","value":"x"}`, "produce", "copied-small", "-f", "json").expect(t, 0, "is in 1970")
+	run(t, `{"timestamp":"86400000","value":"x"}`, "produce", "copied-small", "-f", "json").expect(t, 0, "is in 1970")
 	run(t, "{}\r\n", "produce", "copied-small", "-f", `%v{json}\n`).expect(t, 1, `-f '%v{json}\r\n'`)
 	run(t, "a:1\r\nb:2\r\n", "produce", "copied-small", "-f", `%k:%v\n`).expect(t, 0, "CRLF")
 }

@@ -165,7 +165,7 @@ func (o *topicTrimOptions) position() (client.Position, error) {
 
 	at, ok := rules.ParseTime(strings.TrimPrefix(o.before, "@"), o.app.Now(), true)
 	if !ok {
-		return client.Position{}, app.Usagef("--before: %q is no time", o.before).WithHint("2026-11-01, 2026-11-01T10:00:00Z, a Unix time, or -1h for an hour ago")
+		return client.Position{}, app.Usagef("--before: %q is no time", o.before).WithHint(position.TimeForms)
 	}
 	if err := o.app.CheckZone("--before", o.before); err != nil {
 		return client.Position{}, err

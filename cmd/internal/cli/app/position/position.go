@@ -5,6 +5,7 @@ package position
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -50,7 +51,17 @@ func Parse(text string, now time.Time) (client.Position, error) {
 	return client.Position{}, invalid(text)
 }
 
+// TimeForms is the advice about a time that cannot be read.
+const TimeForms = "write a date as 2026-11-01, a time with its date as 2026-11-01T10:30Z, " +
+	"a Unix time with 10 or 13 digits, or -1h for an hour ago"
+
+// numericTime matches a position or a range in which a time has only digits, as in @20261101 or @10:30.
+var numericTime = regexp.MustCompile(`@\d+(:|$)`)
+
 func invalid(text string) error {
+	if numericTime.MatchString(text) {
+		return fmt.Errorf("%q is no position: after @, %s", text, TimeForms)
+	}
 	return fmt.Errorf("%q is no position: use %s", text, strings.ReplaceAll(Help, "\n", " "))
 }
 
