@@ -74,12 +74,17 @@ func PlainSetting(key, value string) (string, error) {
 	return strconv.FormatInt(n, 10), nil
 }
 
+// want says which values the measure takes.
+func (m measure) want() string {
+	if m.millis > 0 {
+		return "want a time in ms, s, m, h, d or w, such as 36h, or a number of " + m.name
+	}
+	return "want a size in B, kB, MB, GB, TB (powers of 1000) or KiB, MiB, GiB, TiB (powers of 1024), or a number of " + m.name
+}
+
 // read gives the number that text stands for, or why there is none.
 func (m measure) read(text string) (n int64, why string) {
-	want := "want a size in B, kB, MB, GB, TB (powers of 1000) or KiB, MiB, GiB, TiB (powers of 1024), or a number of " + m.name
-	if m.millis > 0 {
-		want = "want a time in ms, s, m, h, d or w, such as 36h, or a number of " + m.name
-	}
+	want := m.want()
 	if m.rate {
 		text = strings.TrimSuffix(text, "/s")
 	}

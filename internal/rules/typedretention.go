@@ -24,21 +24,20 @@ func TypedSetting(key, value string) (string, error) {
 	if plain := noLimitOf(key); plain != "" && meansNoLimit(text) {
 		return plain, nil
 	}
-	if !isRetentionLimit(key) {
+	if !takesForever(key) || text == "" {
 		return PlainSetting(key, value)
 	}
 
-	if text == KeepNothing {
+	if text == KeepNothing && isRetentionLimit(key) {
 		return "0", nil
 	}
 
-	plain, err := PlainSetting(key, value)
+	n, err := readRetention(key, text)
 	if err != nil {
 		return "", err
 	}
-	n, err := strconv.ParseInt(strings.TrimSpace(plain), 10, 64)
-	if err != nil {
-		// The broker says what is wrong with a value that is no number.
+	plain := strconv.FormatInt(n, 10)
+	if !isRetentionLimit(key) {
 		return plain, nil
 	}
 
@@ -52,6 +51,27 @@ func TypedSetting(key, value string) (string, error) {
 	return plain, nil
 }
 
+// readRetention reads a number with or without a unit. Its error names all that the key takes.
+func readRetention(key, text string) (int64, error) {
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err == nil {
+		return n, nil
+	}
+
+	m, _ := measureOf(key)
+	why := m.want()
+	if HasUnit(text) {
+		n, why = m.read(text)
+	}
+	if why != "" {
+		return 0, fmt.Errorf("%s=%.80s: %s; for no limit, write forever", key, text, why)
+	}
+	return n, nil
+}
+
+// takesForever reports whether a key is a retention, local or not, for which -1 means no limit.
+func takesForever(key string) bool { return isRetentionLimit(strings.Replace(key, "local.", "", 1)) }
+
 // meansNoLimit reports whether a text is one of the words for no limit.
 func meansNoLimit(text string) bool {
 	return slices.Contains([]string{"forever", "no limit", "unlimited"}, strings.ToLower(text))
@@ -60,7 +80,7 @@ func meansNoLimit(text string) bool {
 // noLimitOf returns the plain value with which a key sets no limit, or "" if it has none.
 func noLimitOf(key string) string {
 	switch {
-	case isRetentionLimit(strings.Replace(key, "local.", "", 1)):
+	case takesForever(key):
 		return "-1"
 	case strings.HasSuffix(key, ".ms"):
 		return strconv.FormatInt(math.MaxInt64, 10)

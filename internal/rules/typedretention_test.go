@@ -53,6 +53,13 @@ func TestTypedRetentionIsRefused(t *testing.T) {
 		"retention.ms=-0":         "-1 for no limit",
 		"log.retention.hours=0":   "-1 for no limit",
 		"log.retention.minutes=0": "-1 for no limit",
+
+		"retention.ms=forver":       "d or w, such as 36h, or a number of milliseconds; for no limit, write forever",
+		"retention.ms=7days!":       "write forever",
+		"retention.ms=1GB":          "that is a size",
+		"retention.bytes=1500.5":    "want a size in B",
+		"local.retention.ms=forver": "write forever",
+		"log.retention.hours=never": "write forever",
 	} {
 		key, value, _ := strings.Cut(setting, "=")
 		_, err := TypedSetting(key, value)
