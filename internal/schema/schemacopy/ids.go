@@ -31,6 +31,10 @@ func (p *planner) checkDeletedIDs() {
 // planLastID raises the target's counter of ids to a gap above the source's, so that the target gives
 // out no id that the source's records may name, now or later.
 func (p *planner) planLastID() {
+	if p.NewIDs {
+		// No record in the target will have an id of the source.
+		return
+	}
 	if p.Added == 0 && !p.isCounterBehind() {
 		return
 	}

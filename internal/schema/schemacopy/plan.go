@@ -74,6 +74,9 @@ type Options struct {
 	// Partial says that the copy comes with only some topics, to a target that others use. It changes
 	// the latest version of no subject that the target has, and sets only the subjects that it creates.
 	Partial bool
+	// NewIDs says that the schemas get ids of the target. They keep their GUIDs, by which produce finds
+	// them. It needs ForRecords.
+	NewIDs bool
 }
 
 // New plans to add what the target lacks. It fails if the target has no room for it.
@@ -81,6 +84,13 @@ func New(ctx context.Context, source *schemas.Dump, target schemaclient.Client, 
 	there, err := Read(ctx, target)
 	if err != nil {
 		return nil, err
+	}
+
+	if o.NewIDs {
+		source, err = withTargetIDs(source, there)
+		if err != nil {
+			return nil, err
+		}
 	}
 
 	p := newPlanner(source, there, o)

@@ -55,14 +55,14 @@ const maxExport = 128 << 20
 type importing struct {
 	commands
 	user, passwordFile, caFile string
-	dryRun                     bool
+	dryRun, newIDs             bool
 	selection                  schemacopy.Selection
 }
 
 func (s commands) importCmd() *cobra.Command {
 	o := importing{commands: s}
 	c := &cobra.Command{
-		Use:   "import {FILE | URL} [--subjects A,B] [--exclude A,B] [--dry-run]",
+		Use:   "import {FILE | URL} [--subjects A,B] [--exclude A,B] [--new-ids] [--dry-run]",
 		Short: "Copy another registry, with the same ids",
 		Long: `Copy the schemas of another registry, or of an export, with their ids, GUIDs, versions and
 settings. Run it again to add what is new: this cluster's own ids then begin 100,000 above the
@@ -70,6 +70,9 @@ source's. The versions that a selected subject refers to always come with it.
 
 A schema that Millrace cannot check is kept, and listed. What it cannot store is left out and listed,
 and the command ends with 1. If an id or a version means something else here, nothing is written.
+
+--new-ids gives the schemas ids of this cluster, and another number to a version whose own is taken.
+Use it only for records that come through consume -f json and produce, which replaces their ids.
 
 The URL never gets this cluster's login. The import needs Alter on the cluster.`,
 		Example: `  millrace schema import http://localhost:8081 --dry-run
@@ -92,6 +95,7 @@ The URL never gets this cluster's login. The import needs Alter on the cluster.`
 	c.Flags().StringVar(&o.user, "from-user", "", "the user at the URL")
 	c.Flags().StringVar(&o.passwordFile, "from-password-file", "", "a `FILE` with that user's password")
 	c.Flags().StringVar(&o.caFile, "from-ca", "", "a PEM `FILE` with the CA of the URL's certificate")
+	c.Flags().BoolVar(&o.newIDs, "new-ids", false, "give the schemas ids of this cluster, for records that produce copies")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be copied")
 	return c
 }
@@ -189,7 +193,7 @@ type importResult struct {
 }
 
 func (o *importing) run(ctx context.Context, registry schemaclient.Client, selected schemacopy.Selected) error {
-	plan, err := schemacopy.New(ctx, selected.Dump, registry, schemacopy.Options{})
+	plan, err := schemacopy.New(ctx, selected.Dump, registry, schemacopy.Options{NewIDs: o.newIDs, ForRecords: o.newIDs})
 	if clashes, ok := errors.AsType[schemacopy.Clashes](err); ok {
 		o.noteLeftOut(selected.LeftOut)
 		for _, text := range clashes[1:] {
