@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/internal/rawjson"
@@ -12,13 +13,31 @@ import (
 
 var maskPath = regexp.MustCompile(`^value(\.[^.?\[\]\s]+)+$`)
 
-// ErrFieldMissing is the error for a value that lacks the field of a [Mask].
-var ErrFieldMissing = errors.New("it has no field")
+// MissingFieldError is the error for a value that lacks the field of a [Mask], or an object on the way to it.
+type MissingFieldError struct {
+	// Name is the first name in the path that is missing.
+	Name string
+	// Parent is the path of the object that lacks it, which is "value" at the top.
+	Parent string
+}
+
+// Error names the field.
+func (e *MissingFieldError) Error() string { return fmt.Sprintf("it has no field %q", e.Name) }
+
+// Schema is what a [Mask] needs to know of a value's schema.
+type Schema interface {
+	// Fits reports whether the schema takes a value.
+	Fits(value []byte) bool
+	// AreUnset reports whether the members that withNulls adds to a value are fields of the schema, which
+	// the value does not set.
+	AreUnset(value, withNulls []byte) bool
+}
 
 // Mask replaces one field in values that are JSON. All other values in them keep their spelling, so no
 // number loses a digit.
 //
-// No field may be missing, since that cannot be told from one that has another name or place in this value.
+// A field may be missing only if the value's own schema has it. Otherwise that cannot be told from a field
+// that has another name or place in this value.
 type Mask struct {
 	path        string
 	steps       []string // the names in the path
@@ -52,7 +71,7 @@ func (m *Mask) String() string { return m.path }
 
 // Apply returns a value with the field replaced, also in each item of a list. A null stays. It fails
 // rather than return a value in which it could not look.
-func (m *Mask) Apply(value []byte) ([]byte, error) {
+func (m *Mask) Apply(value []byte, schema Schema) ([]byte, error) {
 	if value == nil {
 		return nil, nil
 	}
@@ -60,63 +79,120 @@ func (m *Mask) Apply(value []byte) ([]byte, error) {
 		return nil, errors.New("it is not JSON, and no schema has decoded it")
 	}
 
-	trimmed, _ := rawjson.Cut(value)
-	return m.appendMasked(nil, trimmed, m.steps)
-}
-
-// appendMasked appends a value in which the field at the end of the steps is replaced.
-func (m *Mask) appendMasked(out, value []byte, steps []string) ([]byte, error) {
-	if len(steps) == 0 {
-		return m.appendReplacement(out, value)
+	value, _ = rawjson.Cut(value)
+	err := m.checkPath(value, schema)
+	if err != nil {
+		return nil, err
 	}
 
-	switch value[0] {
-	case 'n':
+	if m.replacement == nil {
+		return m.blank(value, schema)
+	}
+	return m.replace(value, func(out, _ []byte) []byte { return append(out, m.replacement...) }), nil
+}
+
+// checkPath fails unless the path leads to the field, to a null, or to a field that the schema shows to be unset.
+func (m *Mask) checkPath(value []byte, schema Schema) error {
+	for depth, step := range m.steps {
+		withNulls, isMissing, err := m.addMissing(value, depth, "null")
+		if err != nil {
+			return err
+		}
+		if !isMissing {
+			continue
+		}
+
+		if !schema.AreUnset(value, withNulls) || !m.canBeSet(value, depth, schema) {
+			parent := append([]string{"value"}, m.steps[:depth]...)
+			return &MissingFieldError{Name: step, Parent: strings.Join(parent, ".")}
+		}
+	}
+	return nil
+}
+
+// canBeSet reports whether the schema takes a value with its missing step set. It does not if the step is a
+// branch of a oneof and the value has another branch, which may hold what the mask is meant to hide.
+func (m *Mask) canBeSet(value []byte, depth int, schema Schema) bool {
+	fits := func(member string) bool {
+		completed, _, _ := m.addMissing(value, depth, member) // checkPath has taken the same way
+		return schema.Fits(completed)
+	}
+	return fits("{}") || slices.ContainsFunc(stringBlanks, fits) || fits("false")
+}
+
+// addMissing gives each object that lacks the step at a depth that step, with this JSON.
+func (m *Mask) addMissing(value []byte, depth int, member string) (_ []byte, isMissing bool, _ error) {
+	walk := maskWalk{
+		steps:       m.steps[:depth+1],
+		appendField: func(out, field []byte) []byte { return append(out, field...) },
+		forMissing:  member,
+	}
+	completed, err := walk.appendValue(nil, value, 0)
+	return completed, walk.hasAdded, err
+}
+
+// replace returns a value that has passed checkPath, with each occurrence of the field replaced.
+func (m *Mask) replace(value []byte, appendField func(out, field []byte) []byte) []byte {
+	walk := maskWalk{steps: m.steps, appendField: appendField}
+	replaced, _ := walk.appendValue(nil, value, 0) // checkPath has taken the same way
+	return replaced
+}
+
+// maskWalk copies a value, and follows the path of a mask through it.
+type maskWalk struct {
+	steps       []string
+	appendField func(out, field []byte) []byte // for the field at the end of the path, unless it is null
+	forMissing  string                         // unless empty, the JSON with which an object gets the last step if it lacks it
+
+	hasAdded bool
+}
+
+// appendValue appends a value to which so many steps have led.
+func (w *maskWalk) appendValue(out, value []byte, depth int) ([]byte, error) {
+	switch {
+	case isNull(value):
 		return append(out, value...), nil
-	case '[':
-		return appendChanged(out, value, func(out, _, item []byte) ([]byte, error) { return m.appendMasked(out, item, steps) })
-	case '{':
-		return m.appendObject(out, value, steps)
+	case depth == len(w.steps):
+		return w.appendField(out, value), nil
+	case value[0] == '[':
+		return appendChanged(out, value, func(out, _, item []byte) ([]byte, error) { return w.appendValue(out, item, depth) })
+	case value[0] == '{':
+		return w.appendObject(out, value, depth)
 	}
-	return nil, fmt.Errorf("it has %s in place of an object with the field %q", jsonKind(value), steps[0])
+	return nil, fmt.Errorf("it has %s in place of an object with the field %q", jsonKind(value), w.steps[depth])
 }
 
-// appendObject is appendMasked for an object. Of a name that is repeated, each member is masked.
-func (m *Mask) appendObject(out, object []byte, steps []string) ([]byte, error) {
-	hasField := false
+// appendObject is appendValue for an object. Of a name that is repeated, each member is followed.
+func (w *maskWalk) appendObject(out, object []byte, depth int) ([]byte, error) {
+	step := w.steps[depth]
+	hasStep := false
 
 	out, err := appendChanged(out, object, func(out, name, member []byte) ([]byte, error) {
-		if string(rawjson.Text(name)) != steps[0] {
+		if string(rawjson.Text(name)) != step {
 			return append(out, member...), nil
 		}
-		hasField = true
-		return m.appendMasked(out, member, steps[1:])
+		hasStep = true
+		return w.appendValue(out, member, depth+1)
 	})
-	if err != nil || hasField {
+
+	isLastStep := depth == len(w.steps)-1
+	if err != nil || hasStep || !isLastStep || w.forMissing == "" {
 		return out, err
 	}
-	return nil, fmt.Errorf("%w %q", ErrFieldMissing, steps[0])
+
+	w.hasAdded = true
+	return addMember(out, step, w.forMissing), nil
 }
 
-// appendReplacement appends what stands in for a field. A blank keeps the field's type, so that most
-// schemas still take it.
-func (m *Mask) appendReplacement(out, field []byte) ([]byte, error) {
-	if isNull(field) {
-		return append(out, field...), nil
-	}
-	if m.replacement != nil {
-		return append(out, m.replacement...), nil
+// addMember adds a member to the object with which out ends.
+func addMember(out []byte, name, value string) []byte {
+	out = out[:len(out)-len("}")]
+	if out[len(out)-1] != '{' {
+		out = append(out, ',')
 	}
 
-	switch field[0] {
-	case '{', '[':
-		return appendChanged(out, field, func(out, _, inner []byte) ([]byte, error) { return m.appendReplacement(out, inner) })
-	case '"':
-		return append(out, `"***"`...), nil
-	case 't', 'f':
-		return append(out, "false"...), nil
-	}
-	return append(out, '0'), nil
+	quoted, _ := json.Marshal(name) // a string cannot fail
+	return fmt.Appendf(out, "%s:%s}", quoted, value)
 }
 
 // change appends what becomes of a member of an object, or of an item of a list, whose name is nil.

@@ -5,6 +5,12 @@ import (
 	"testing"
 )
 
+// noSchema is the schema of a value that is plain JSON.
+type noSchema struct{}
+
+func (noSchema) Fits([]byte) bool          { return true }
+func (noSchema) AreUnset(_, _ []byte) bool { return false }
+
 func TestMaskChangesOnlyItsField(t *testing.T) {
 	for _, c := range []struct{ mask, value, want string }{
 		{"value.a", `{"n":9007199254740993,"d":1.10,"b":"\u00ff","a":"x"}`, `{"n":9007199254740993,"d":1.10,"b":"\u00ff","a":"***"}`},
@@ -19,7 +25,7 @@ func TestMaskChangesOnlyItsField(t *testing.T) {
 		{"value.a=[ ]", `{"a":["x"]}`, `{"a":[]}`},
 		{"value.a=x", `{"a":null}`, `{"a":null}`},
 	} {
-		got, err := mustParseMask(t, c.mask).Apply([]byte(c.value))
+		got, err := mustParseMask(t, c.mask).Apply([]byte(c.value), noSchema{})
 		if err != nil || string(got) != c.want {
 			t.Errorf("%s of %s is %s, %v; want %s", c.mask, c.value, got, err, c.want)
 		}
@@ -35,7 +41,7 @@ func TestMaskPassesNoValueInWhichItCannotLook(t *testing.T) {
 		{"value.a", `a=secret`, "not JSON"},
 		{"value.a", `{"b":1} {"a":"secret"}`, "not JSON"},
 	} {
-		got, err := mustParseMask(t, c.mask).Apply([]byte(c.value))
+		got, err := mustParseMask(t, c.mask).Apply([]byte(c.value), noSchema{})
 		if got != nil || err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s of %s is %s, %v; want an error with %q", c.mask, c.value, got, err, c.want)
 		}

@@ -71,14 +71,16 @@ type Decoded struct {
 	SchemaUnusable bool
 
 	shown  [2]schemas.Shown
-	inLine [2][]byte // see decodedPart
+	inLine [2][]byte               // see decodedPart
+	parsed [2]*schemaformat.Schema // nil for a part that is raw
 }
 
 // decodedPart is the result for a key or a value.
 type decodedPart struct {
 	shown  schemas.Shown
-	text   []byte // for schemas.AsJSON
-	inLine []byte // text for a line, where stored JSON keeps its spaces so that it can be stored again
+	text   []byte               // for schemas.AsJSON
+	inLine []byte               // text for a line, where stored JSON keeps its spaces so that it can be stored again
+	parsed *schemaformat.Schema // for schemas.AsJSON
 	fault  error
 	failed bool // see Decoded.Failed
 
@@ -182,7 +184,7 @@ func (d *Decoder) decodePayload(schema *schemaformat.Schema, id int32, payload [
 		return failedPart(fault)
 	}
 
-	result := decodedPart{shown: schemas.Shown{Form: schemas.AsJSON, ID: id}, text: text, inLine: text}
+	result := decodedPart{shown: schemas.Shown{Form: schemas.AsJSON, ID: id}, text: text, inLine: text, parsed: schema}
 	switch schema.Type() {
 	case schemaformat.Avro:
 		result.shown.AvroJSON = d.TagUnions
@@ -215,6 +217,7 @@ func (d *Decoded) add(part schemas.Part, result decodedPart) {
 		d.Record = new(*d.Record) // the caller's record stays as it is
 		d.IDs[part] = result.shown.ID
 		d.inLine[part] = result.inLine
+		d.parsed[part] = result.parsed
 		set(d.Record, part, result.text)
 	}
 }
