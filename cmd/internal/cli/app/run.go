@@ -84,7 +84,7 @@ func Run(args []string, env Environment, newRoot func(*App) *cobra.Command) int 
 		root.SetArgs(args)
 		help := &checkedWriter{Writer: a.Out} // cobra drops the errors of what it prints
 		root.SetOut(help)
-		err := root.ExecuteContext(ctx)
+		cmd, err := root.ExecuteContextC(ctx)
 		if a.helpErr != nil {
 			err = a.helpErr
 		}
@@ -94,7 +94,13 @@ func Run(args []string, env Environment, newRoot func(*App) *cobra.Command) int 
 		if a.settings == nil { // it did not come to reading the flags
 			a.Format = formatAsked(args, env.Environ)
 		}
-		result <- a.Report(ctx, err)
+
+		code := a.Report(ctx, err)
+		afterFailure := a.traitsOf(cmd).AfterFailure
+		if err != nil && afterFailure != nil {
+			afterFailure(ctx, args, err)
+		}
+		result <- code
 	}()
 	var first time.Time
 	for {

@@ -1,6 +1,10 @@
 package app
 
-import "github.com/spf13/cobra"
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+)
 
 // Traits are what a command declares about itself, for the help, the settings and the errors.
 type Traits struct {
@@ -17,6 +21,9 @@ type Traits struct {
 	ChangesMetadata bool
 	// UsesStore says that an error may be of an archive, about which no broker logs anything.
 	UsesStore bool
+	// AfterFailure, unless nil, is called once the command's error is printed. The command may not have
+	// begun to run, as after an unknown flag, so it gets the words of the command line too.
+	AfterFailure func(ctx context.Context, commandLine []string, err error)
 }
 
 // Needs is the operation that a command needs on each type of resource. Its first argument names the
