@@ -28,7 +28,8 @@ const (
 // code. As it is unfinished and has no line feed, a reader of JSON fails on it, and a shell's read skips it.
 const CutShort = `{"error":"millrace consume has failed, so its output is not to be used"`
 
-var errCutShort = errors.New("not JSON: the millrace consume that wrote this input has failed")
+// ErrCutShort is the error for an input that ends in [CutShort].
+var ErrCutShort = errors.New("the millrace consume that wrote this input has failed")
 
 // Input is a record that was read from JSON.
 type Input struct {
@@ -116,7 +117,7 @@ func ParseJSON(line []byte) (*Input, error) {
 // syntaxError says why line is not JSON.
 func syntaxError(line []byte) error {
 	if string(line) == CutShort {
-		return errCutShort
+		return ErrCutShort
 	}
 
 	decoder := json.NewDecoder(bytes.NewReader(line))

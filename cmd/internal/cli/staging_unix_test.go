@@ -79,7 +79,6 @@ func stagingSession(t *testing.T) string {
 func TestTheManualsCopyForStaging(t *testing.T) {
 	t.Parallel()
 	c := startTwoClusters(t)
-	c.staging.registerAvro("orders-key", `"string"`)
 
 	if output, err := c.shell(stagingSession(t)); err != nil || !strings.Contains(output, "produced 2 records") {
 		t.Fatalf("%v\n%s", err, output)
@@ -90,6 +89,90 @@ func TestTheManualsCopyForStaging(t *testing.T) {
 			`"value":{"id":9007199254740993,"email":"***","seal":"ÿ\u0000","total":1234567890123456789.01},`+
 			`"headers":[{"key":"via","value":"web"}],"key_schema_id":3,"value_schema_id":4`,
 		`"partition":2,"offset":1,"timestamp":"2026-11-01T11:00:00Z","key":"ann","value":null,"headers":[],"key_schema_id":3`)
+}
+
+func TestTheManualsCopyTakesAllVersionsAndReferences(t *testing.T) {
+	t.Parallel()
+	c := startTwoClusters(t)
+
+	const money = `{"type":"record","name":"Money","fields":[{"name":"cents","type":"long"}]}`
+	withTip := strings.TrimSuffix(stagedOrder, "]}") + `,{"name":"tip","type":["null","Money"],"default":null}]}`
+	c.prod.registerAvro("money", money)
+	c.prod.want(withTip, "schema register orders-value - --type avro --reference Money=money:1", app.ExitOK)
+	c.prod.want(`{"partition":0,"timestamp":"2026-11-01T12:00:00Z","key":"bob","value":{"id":3,"email":"b@example.com","seal":"","total":1,"tip":{"cents":5}}}`,
+		"produce orders -f json --schema latest --key-schema latest", app.ExitOK)
+
+	// Staging has a first version of its own.
+	c.staging.registerAvro("orders-value", avroRecordWith("Order", "id"))
+
+	if output, err := c.shell(stagingSession(t)); err != nil || !strings.Contains(output, "produced 3 records") {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	c.staging.want("", "consume orders -e --decode=value,key -f json", app.ExitOK,
+		`"key":"ann","value":{"id":9007199254740993,"email":"***"`,
+		`"key":"bob","value":{"id":3,"email":"***","seal":"","total":1.00,"tip":{"cents":5}}`)
+
+	// A second import adds nothing, and staging goes on with its own ids.
+	export := c.prod.run("", "schema export").out
+	c.staging.want(export, "schema import - --subjects orders-* --new-ids", app.ExitOK, "0 versions (4 there already)")
+	c.staging.want(`"int"`, "schema register next - --type avro --format json", app.ExitOK, `"id": 8`)
+}
+
+func TestACopyKeepsTheSourcesSchemaIDsOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	c := startTwoClusters(t)
+	c.staging.want("", "topic create orders -p 3", app.ExitOK)
+	c.staging.registerAvro("orders-value", stagedOrder)
+
+	masked := c.prod.run("", "consume orders -e --raw --mask value.email -f json").out
+	c.staging.want(masked, "produce orders -f json", app.ExitError, "the key has schema 2 of the cluster", "--new-ids")
+	c.staging.want(masked, "produce orders -f json --keep-schema-ids", app.ExitError, "the value is decoded")
+
+	stored := c.prod.run("", "consume orders -n 1 -f json").out
+	c.staging.want(stored, "produce orders -f json --keep-schema-ids", app.ExitOK)
+	c.staging.want("", "consume orders -e -f %k{hex}", app.ExitOK, "00000000020a6561726c79")
+}
+
+func TestTheErrorsOfACopySayWhatToDo(t *testing.T) {
+	t.Parallel()
+	b := startOwnBroker(t, t.TempDir())
+	b.want("", "topic create small -p 1", app.ExitOK)
+
+	const copied = `{"partition":2,"offset":0,"value":"x"}`
+	b.want(copied, "produce small -f json --keep-partitions", app.ExitError, "millrace topic alter small -p", "leave --keep-partitions out")
+	b.want("", "topic alter small -p 3", app.ExitOK)
+	b.want(copied, "produce small -f json --keep-partitions", app.ExitOK)
+
+	b.want("", "topic alter small -c retention.ms=forver", app.ExitError, "d or w", "write forever")
+	for _, line := range []string{"consume small -e -o @20270108", "consume small -e -o @10:30", "topic trim small -y --before 20270108103000"} {
+		b.want("", line, app.ExitUsage, "write a date as 2026-11-01, a time with its date")
+	}
+}
+
+func TestAnyFailureOfConsumeFailsProduce(t *testing.T) {
+	t.Parallel()
+	c := startTwoClusters(t)
+	c.staging.want("", "topic create orders -p 3", app.ExitOK)
+
+	for _, arguments := range []string{
+		"orders -P prdo -e -f json",
+		"orders -P prod -e --maks value.email -f json",
+		"orders -P prod -n x -ef json",
+		"orders -P prod -x --json-values",
+		"orders -P prod -x --format=json",
+		"orders -P prod -e -f jsno",
+		"orders -P prod -o -f json",
+		"-P prod -e -f json",
+		"ordres -P prod -n 5 -f json",
+		"ordres -P prod -g copier -f json",
+	} {
+		c.wantFailure("millrace consume "+arguments+" | millrace produce orders -P staging -f json", "that wrote this input has failed")
+	}
+	c.wantFailure("millrace consume orders -P prod -x -f json | millrace produce orders -P staging", "that wrote this input has failed")
+
+	if output, _ := c.shell("millrace consume orders -P prod -x 2>/dev/null | cat"); output != "" {
+		t.Errorf("a pipe that expects no JSON gets %q", output)
+	}
 }
 
 func TestAFailedCopyForStagingIsNoSuccess(t *testing.T) {

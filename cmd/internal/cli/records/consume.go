@@ -44,8 +44,7 @@ bytes as they are stored.
 ` + maskHelp + `
 
 With -f json, schema_guids names a record's schemas so that produce finds them in another cluster.
-If consume fails before the end of -e or a range, a pipe gets an unfinished line of JSON, on which the
-next program fails too.
+If consume fails, a pipe gets an unfinished line of JSON, on which the next program fails too.
 
 The records of aborted transactions are left out, and the log ends at the first record of an open
 transaction; a note says so. --read-uncommitted prints them all.
@@ -72,6 +71,7 @@ type consumeOptions struct {
 	layoutGiven bool
 	jsonValues  bool
 	printsJSON  bool
+	accepted    bool    // the command line has passed all checks
 	printed     [2]bool // whether the layout has the key, and the value
 	exit        bool
 	ends        bool            // by -e or a range
@@ -92,7 +92,8 @@ type consumeOptions struct {
 func NewConsumeCmd(a *app.App) *cobra.Command {
 	o := consumeOptions{app: a}
 	o.picker = recordPicker{app: a, selection: &o.selection}
-	c := a.Declare(app.Traits{Heading: app.WorkWithData, Needs: app.Needs{Topic: "Read"}}, &cobra.Command{
+	traits := app.Traits{Heading: app.WorkWithData, Needs: app.Needs{Topic: "Read"}, AfterFailure: o.failPipe}
+	c := a.Declare(traits, &cobra.Command{
 		Use:   "consume TOPIC... [-r] [-o OFFSET] [-n COUNT] [-g GROUP] [-f FORMAT] [-e]",
 		Short: "Print the records of topics, and wait for more",
 		Long:  consumeHelp,
@@ -137,9 +138,9 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
 		err := errors.Join(kafka.conflicts, o.name(append(kafka.topics, args...)), o.checkShare(cmd), badExec, badSubscription, badFormat,
 			o.selection.compile(a.Now), o.decoding.check(args), o.decoding.checkAvroJSON(), o.masking.check())
 		if err != nil {
-			o.failPipe()
 			return err
 		}
+		o.accepted = true
 
 		if o.masking.given() {
 			o.decoding.includeValue()
@@ -151,9 +152,6 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
 
 		o.selection.noteZones(a)
 		err = cmp.Or(o.run(cmd.Context(), subscription, format), o.checkComplete(cmd.Context()))
-		if err != nil {
-			o.failPipe()
-		}
 		return cmp.Or(err, o.decoding.finish())
 	}
 	return c
@@ -175,7 +173,7 @@ func (o *consumeOptions) run(ctx context.Context, subscription []client.Subscrib
 	defer c.Close()
 	o.decoding.connect(c, o.printed)
 	o.picker.connect(codecOf(o.app, c, o.decoding.avroJSON))
-	if o.printsJSON && !o.picker.raw {
+	if o.printsJSON {
 		o.identifier = newIdentifier(o.app, codecOf(o.app, c, false))
 	}
 	if o.exec.given {
@@ -323,8 +321,6 @@ func (o *consumeOptions) subscription() (opts []client.SubscribeOption, _ error)
 	if o.offset != "" {
 		r, err := position.ParseRange(o.offset, o.app.Now())
 		if err != nil {
-			// A range may have been meant, so the program behind a pipe must fail too.
-			o.ends = true
 			faults = append(faults, app.Usagef("-o: %s", err))
 		} else if o.group != "" && !o.share && (r.Until != nil || r.From != client.Start() && r.From != client.End()) {
 			faults = append(faults, app.Usagef("with -g, -o is start or end, for partitions without a committed position").

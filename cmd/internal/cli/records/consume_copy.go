@@ -5,6 +5,9 @@ import (
 	"errors"
 	"io"
 	"os"
+	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/protocol/schemas"
@@ -64,16 +67,48 @@ func (o *consumeOptions) checkComplete(ctx context.Context) error {
 	return nil
 }
 
-// failPipe makes the program that reads a range as JSON from a pipe fail too. A shell reports only the
-// exit code of a pipeline's last program.
-func (o *consumeOptions) failPipe() {
-	file, isFile := o.app.Out.(*os.File)
-	if !isFile || !o.printsJSON || !o.printsRange() {
+// failPipe makes the program that reads JSON from a pipe fail too. A shell reports only the exit code of
+// a pipeline's last program.
+func (o *consumeOptions) failPipe(ctx context.Context, commandLine []string, err error) {
+	// A signal or a closed pipe is the usual end of any output but a range.
+	wasStopped := ctx.Err() != nil || errors.As(err, new(*app.Silent))
+	if wasStopped && !o.printsRange() {
+		return
+	}
+	if !o.readerExpectsJSON(commandLine) || !isPipe(o.app.Out) {
 		return
 	}
 
-	info, err := file.Stat()
-	if err == nil && info.Mode()&os.ModeNamedPipe != 0 {
-		_, _ = io.WriteString(file, recordtext.CutShort) // the command has an error already
+	// If the reader is gone, SIGPIPE must not replace the exit code.
+	o.app.OutliveTerminal()
+	_, _ = io.WriteString(o.app.Out, recordtext.CutShort) // the command has an error already
+}
+
+// asksForJSON matches the word for JSON in -f json, -efjson, --format=json and --json-values.
+var asksForJSON = regexp.MustCompile(`(?i)(^|=|^-[a-z]*f)(json|jsonl|ndjson)$|^--json`)
+
+// readerExpectsJSON reports whether standard output was meant to have lines of JSON.
+func (o *consumeOptions) readerExpectsJSON(commandLine []string) bool {
+	if o.exec.given {
+		// The layout is for the input of the commands.
+		return false
 	}
+	if o.accepted {
+		return o.printsJSON
+	}
+
+	// The parser stops at the first wrong flag, so the words themselves must tell.
+	words := append([]string{o.app.Format, o.app.Getenv(app.EnvPrefix + "LAYOUT"), o.layout}, commandLine...)
+	isMisspelt := !strings.Contains(o.layout, "%") && app.Nearest(o.layout, []string{jsonLayout}) != ""
+	return isMisspelt || slices.ContainsFunc(words, asksForJSON.MatchString)
+}
+
+func isPipe(out io.Writer) bool {
+	file, isFile := out.(*os.File)
+	if !isFile {
+		return false
+	}
+
+	info, err := file.Stat()
+	return err == nil && info.Mode()&os.ModeNamedPipe != 0
 }

@@ -24,7 +24,7 @@ type recordPicker struct {
 }
 
 func (p *recordPicker) addFlag(c *cobra.Command) {
-	c.Flags().BoolVar(&p.raw, "raw", false, "with --grep, --filter or -f json: look up no more schemas than --decode says")
+	c.Flags().BoolVar(&p.raw, "raw", false, "with --grep or --filter: decode no more than --decode says")
 	app.CommandLineOnly(c, "raw")
 }
 

@@ -27,18 +27,24 @@ and key_schema_id name the schemas, and null there stores the part as it is. val
 key_message name Protobuf messages, and avro_json says that it was read with --avro-json.
 
 A line that consume has read from another cluster gets the id that its schema has in this one, by the
-line's schema_guids. If this cluster lacks the schema, produce stops.
+line's schema_guids. If this cluster lacks the schema, produce stops. --keep-schema-ids stores the
+source's ids instead, which is right only if the topic's consumers use the source's registry.
 
 ` + avroHelp
 
-const foreignSchemaHint = "copy every version of its subject, from 1 on, with: millrace schema get SUBJECT --version N -b SOURCE | millrace schema register SUBJECT - --type TYPE -b TARGET; " +
-	"or, for the latest schemas here, consume with --decode=value,key, and add --schema latest --key-schema latest"
+const (
+	foreignSchemaHint = "copy its subject with: millrace schema export -b SOURCE | millrace schema import - --subjects 'TOPIC-*' --new-ids -b TARGET; " +
+		"or, for the latest schemas here, consume with --decode=value,key, and add --schema latest --key-schema latest"
+
+	noRegistryHint = "to store the bytes as they are, with the schema ids of their source, add --keep-schema-ids"
+)
 
 func (o *produceOptions) addSchemaFlags(c *cobra.Command) {
 	c.Flags().StringVar(&o.schemas.Value, "schema", "", "encode values from JSON with this schema: latest, an id, or SUBJECT:VERSION")
 	c.Flags().StringVar(&o.schemas.Key, "key-schema", "", "like --schema, for keys")
 	c.Flags().StringVar(&o.schemas.Message, "message", "", "with --schema: the Protobuf message (default: the first)")
-	app.CommandLineOnly(c, "schema", "key-schema", "message")
+	c.Flags().BoolVar(&o.keepSchemaIDs, "keep-schema-ids", false, "store records that consume printed with the schema ids of their source")
+	app.CommandLineOnly(c, "schema", "key-schema", "message", "keep-schema-ids")
 	addAvroJSONFlag(c, &o.avroJSON)
 }
 
@@ -64,6 +70,13 @@ func (o *produceOptions) encoder(ctx context.Context, c *client.Client) (func(*i
 
 	reading := context.WithoutCancel(ctx) // ctx ends before the input does, and each lookup has --timeout
 	return func(r *inputRecord) error {
+		if o.keepSchemaIDs {
+			err := dropGUIDs(r)
+			if err != nil {
+				return err
+			}
+		}
+
 		_, err := encoder.Encode(reading, &r.Record, r.shown)
 		switch {
 		case err == nil:
@@ -71,7 +84,7 @@ func (o *produceOptions) encoder(ctx context.Context, c *client.Client) (func(*i
 		case errors.As(err, new(*schemacodec.ForeignSchemaError)):
 			return badInput(r.place, err, foreignSchemaHint)
 		case errors.Is(err, schemas.ErrNoRegistry):
-			return badInput(r.place, err, "to store the bytes as they are, with the ids of their source, read them with: millrace consume --raw -f json")
+			return badInput(r.place, err, noRegistryHint)
 		case schemas.Has(err, http.StatusBadRequest):
 			if hint := recordtext.JSONHint(r.Value); hint != "" && o.layout == linesLayout && !json.Valid(r.Value) {
 				return badInput(r.place, errors.New("the value is not JSON that ends on this line"), hint)
@@ -80,6 +93,19 @@ func (o *produceOptions) encoder(ctx context.Context, c *client.Client) (func(*i
 		}
 		return explainLatest(fmt.Errorf("%v: %w", r.place, err))
 	}, nil
+}
+
+// dropGUIDs makes a record keep the schema ids of its source. It rejects a decoded one, which would be
+// encoded with whatever schema has its id here.
+func dropGUIDs(r *inputRecord) error {
+	for _, part := range schemas.Parts {
+		if r.shown[part].Form == schemas.AsJSON {
+			err := fmt.Errorf("the %s is decoded, and --keep-schema-ids needs the stored bytes", part)
+			return badInput(r.place, err, "leave --keep-schema-ids out, or consume without --decode and --mask")
+		}
+		r.shown[part].GUID = [16]byte{}
+	}
+	return nil
 }
 
 // explainLatest says how to name another subject, if err is about a missing one.

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/protocol/schemas"
+	"github.com/millrace/millrace/internal/recordtext"
 	"github.com/millrace/millrace/internal/schema/schemaformat"
 )
 
@@ -264,6 +265,10 @@ func (in *input) chunks(terminator string, limit int, parse func(chunk) (*inputR
 			c.text, c.terminated = bytes.CutSuffix(scanner.Bytes(), []byte(terminator))
 			if !c.terminated && scanner.Err() != nil {
 				break // what came before a failed read is no whole record
+			}
+			if !c.terminated && string(c.text) == recordtext.CutShort {
+				// Any layout but json would store this line as a record.
+				return nil, badInput(c.place, recordtext.ErrCutShort, recordtext.JSONHint(c.text))
 			}
 			if lines {
 				next.number += bytes.Count(scanner.Bytes(), []byte("\n"))

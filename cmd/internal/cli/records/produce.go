@@ -91,6 +91,7 @@ type produceOptions struct {
 	transaction    produceTransaction
 	schemas        schemacodec.Choice
 	avroJSON       bool
+	keepSchemaIDs  bool
 	conditional    bool // --expect is given
 	expected       int64
 	delivery       delivery

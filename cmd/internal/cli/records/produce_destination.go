@@ -108,6 +108,8 @@ func (d *destination) choosePartition(r *inputRecord) error {
 			d.notef("%v has a partition of its own, which -p replaces", r.place)
 		}
 		r.Partition = o.partition
+	case o.keepPartitions && !exists:
+		return d.cannotKeepPartition(r)
 	case !r.consumed || o.keepPartitions:
 		if !exists {
 			return fmt.Errorf("%v: %w", r.place, app.NoPartition(o.topic, r.Partition, d.partitions))
@@ -122,6 +124,17 @@ func (d *destination) choosePartition(r *inputRecord) error {
 		r.Partition = anyPartition
 	}
 	return nil
+}
+
+// cannotKeepPartition is the error for a copy from a partition that the topic lacks.
+func (d *destination) cannotKeepPartition(r *inputRecord) error {
+	topic := d.options.topic
+	err := fmt.Errorf("%v: %w", r.place, app.NoPartition(topic, r.Partition, d.partitions))
+
+	hint := fmt.Sprintf("it has %s; give it as many as the source has, with: millrace topic alter %s -p PARTITIONS; "+
+		"or leave --keep-partitions out, so that each key chooses its partition anew",
+		app.Count(d.partitions, "partition"), app.ShellWord(topic))
+	return app.Advise(err, hint).Named(kerr.UnknownTopicOrPartition.Message)
 }
 
 // keyPartitioner hashes keys as Kafka's clients do. It has no state for records with a key.
