@@ -74,7 +74,7 @@ func (f jsonFields) readGUIDs(r *Input) error {
 	malformed := func() error {
 		return fmt.Errorf("%q is %.60s, want an object with a GUID for each id", schemas.GUIDsField, field)
 	}
-	var guids map[int32]string
+	var guids map[int32]*string
 	if json.Unmarshal(field, &guids) != nil {
 		return malformed()
 	}
@@ -86,11 +86,16 @@ func (f jsonFields) readGUIDs(r *Input) error {
 			continue
 		}
 
-		guid, isValid := schemas.ParseGUID(text)
+		r.Shown[part].ID = id
+		if text == nil {
+			r.Shown[part].GUIDUnknown = true
+			continue
+		}
+
+		guid, isValid := schemas.ParseGUID(*text)
 		if !isValid {
 			return malformed()
 		}
-		r.Shown[part].ID = id
 		r.Shown[part].GUID = guid
 	}
 	return nil

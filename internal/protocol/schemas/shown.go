@@ -17,10 +17,12 @@ type Shown struct {
 	Form Form
 
 	// ID is the schema's id in the registry from which the line was read. It is set for AsJSON, and
-	// with GUID.
+	// with GUID or GUIDUnknown.
 	ID int32
 	// GUID names that schema in any registry. It is zero if the line does not tell.
 	GUID [16]byte
+	// GUIDUnknown says that the registry could not tell what ID means, so that no writer can translate it.
+	GUIDUnknown bool
 
 	// The rest is set only for AsJSON.
 

@@ -28,30 +28,56 @@ var ErrUnusableSchema = errors.New("cannot use schema")
 
 // Identify adds the GUIDs of the parts that are not decoded, and leaves their bytes as they are. With
 // [ErrUnusableSchema] the record has its other GUID, and further calls may succeed. Any other error means
-// that the registry is unavailable. The Decoder should be Automatic, and Mixed or with Only.
+// that the registry is unavailable. Either way, the record's line says which GUIDs are unknown, unless
+// the cluster has no registry. The Decoder should be Automatic, and Mixed or with Only.
 func (d *Decoder) Identify(ctx context.Context, record Decoded) (Decoded, error) {
 	var unusable error
 	for _, part := range schemas.Parts {
-		data, header := part.In(record.Record)
-		name, _, _ := schemas.Split(data, header)
-		if data == nil || name.ID == 0 || record.shown[part].Form == schemas.AsJSON {
+		id := record.storedID(part)
+		if id == 0 {
 			continue
 		}
 
-		guid, err := d.guidOf(ctx, record.Record, part, name.ID)
-		if errors.Is(err, ErrUnusableSchema) {
+		guid, err := d.guidOf(ctx, record.Record, part, id)
+		switch {
+		case errors.Is(err, ErrUnusableSchema):
 			unusable = err
-			continue
-		}
-		if err != nil {
+			record.shown[part].ID = id
+			record.shown[part].GUIDUnknown = true
+		case errors.Is(err, schemas.ErrNoRegistry):
 			return record, err
-		}
-		if guid != [16]byte{} {
-			record.shown[part].ID = name.ID
+		case err != nil:
+			return record.Unidentified(), err
+		case guid != [16]byte{}:
+			record.shown[part].ID = id
 			record.shown[part].GUID = guid
 		}
 	}
 	return record, unusable
+}
+
+// storedID returns the id with which a part begins that is not decoded, or 0.
+func (d Decoded) storedID(part schemas.Part) int32 {
+	data, header := part.In(d.Record)
+	if data == nil || d.shown[part].Form == schemas.AsJSON {
+		return 0
+	}
+
+	name, _, _ := schemas.Split(data, header)
+	return name.ID
+}
+
+// Unidentified returns the record as it is shown while the registry is unavailable: each id that has no
+// GUID yet is listed as unknown.
+func (d Decoded) Unidentified() Decoded {
+	for _, part := range schemas.Parts {
+		id := d.storedID(part)
+		if id != 0 && d.shown[part].GUID == [16]byte{} {
+			d.shown[part].ID = id
+			d.shown[part].GUIDUnknown = true
+		}
+	}
+	return d
 }
 
 // guidOf returns the GUID of the id with which a part begins, or zero if that is no schema's id. Other
@@ -84,12 +110,15 @@ func (d *Decoder) guidOf(ctx context.Context, r *kgo.Record, part schemas.Part, 
 	return result.shown.GUID, nil
 }
 
-// appendGUIDs adds the field that has the GUIDs, if any is known.
+// appendGUIDs adds the field that has the GUIDs, with null for one that is unknown.
 func (d Decoded) appendGUIDs(out *bytes.Buffer) {
-	guids := map[int32]string{}
+	guids := map[int32]*string{}
 	for _, shown := range d.shown {
-		if shown.ID != 0 && shown.GUID != [16]byte{} {
-			guids[shown.ID] = schemas.Name{GUID: shown.GUID}.String()
+		switch {
+		case shown.GUIDUnknown:
+			guids[shown.ID] = nil
+		case shown.ID != 0 && shown.GUID != [16]byte{}:
+			guids[shown.ID] = new(schemas.Name{GUID: shown.GUID}.String())
 		}
 	}
 	if len(guids) == 0 {
@@ -103,6 +132,9 @@ func (d Decoded) appendGUIDs(out *bytes.Buffer) {
 // translate gives a part the id that its schema has in this registry, and returns shown with that id.
 // That is 0 if the registry lacks the schema, and a chosen one takes its place.
 func (e *LineEncoder) translate(ctx context.Context, r *kgo.Record, part schemas.Part, shown schemas.Shown) (schemas.Shown, error) {
+	if shown.GUIDUnknown {
+		return shown, &ForeignSchemaError{Part: part, ID: shown.ID, GUIDUnknown: true}
+	}
 	if shown.GUID == [16]byte{} {
 		return shown, nil
 	}
@@ -168,10 +200,16 @@ type ForeignSchemaError struct {
 	Part schemas.Part
 	// ID is that in the other registry.
 	ID int32
+	// GUIDUnknown says that the other registry could not tell which schema that is.
+	GUIDUnknown bool
 }
 
 // Error names the schema and the remedy.
 func (e *ForeignSchemaError) Error() string {
+	if e.GUIDUnknown {
+		return fmt.Sprintf("the %s begins like schema id %d, and the cluster that it was read from could not tell which schema that is; "+
+			"read it again once it can", e.Part, e.ID)
+	}
 	return fmt.Sprintf("the %s has schema %d of the cluster that it was read from, and this cluster lacks that schema; register it here", e.Part, e.ID)
 }
 

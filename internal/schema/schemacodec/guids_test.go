@@ -96,9 +96,35 @@ func TestIdentifyTellsOfASchemaThatItCannotUse(t *testing.T) {
 		codec := codecAnswering(func(string) (int, any) { return c.status, c.answer })
 		decoder := &Decoder{Codec: codec, Mixed: true, Automatic: true}
 
-		_, err := decoder.Identify(t.Context(), Decoded{Record: &kgo.Record{Topic: "counts", Value: framed(avroInt, []byte{2})}})
-		if !errors.Is(err, ErrUnusableSchema) {
-			t.Errorf("%s: got %v, want ErrUnusableSchema", name, err)
+		// The second record must not pass as one without a schema.
+		for range 2 {
+			record, err := decoder.Identify(t.Context(), Decoded{Record: &kgo.Record{Topic: "counts", Value: framed(avroInt, []byte{2})}})
+			if !errors.Is(err, ErrUnusableSchema) {
+				t.Errorf("%s: got %v, want ErrUnusableSchema", name, err)
+			}
+			wantLineRefused(t, record)
 		}
+	}
+}
+
+func TestNoIDIsStoredThatItsRegistryCouldNotLookUp(t *testing.T) {
+	record := Decoded{Record: &kgo.Record{Topic: "counts", Value: framed(avroInt, []byte{2})}}
+
+	wantLineRefused(t, record.Unidentified())
+}
+
+// wantLineRefused checks that a record's line is not stored, although this registry has its id.
+func wantLineRefused(t *testing.T, record Decoded) {
+	t.Helper()
+	var line bytes.Buffer
+	must(t, record.AppendLine(&line, writeLine))
+	in, err := recordtext.ParseJSON(line.Bytes())
+	must(t, err)
+
+	encoder, err := newCodecWithGUIDs().LineEncoder(t.Context(), "counts", Choice{})
+	must(t, err)
+	_, err = encoder.Encode(t.Context(), &in.Record, in.Shown)
+	if foreign, ok := errors.AsType[*ForeignSchemaError](err); !ok || !foreign.GUIDUnknown {
+		t.Errorf("%s is stored with %v", &line, err)
 	}
 }

@@ -23,6 +23,8 @@ type identifier struct {
 	decoder *schemacodec.Decoder
 	// toldOfUnusable says that the user knows of a schema without a GUID.
 	toldOfUnusable bool
+	// isUnavailable says that the registry has failed to answer.
+	isUnavailable bool
 }
 
 func newIdentifier(a *app.App, codec schemacodec.Codec) identifier {
@@ -34,23 +36,25 @@ func (i *identifier) identify(ctx context.Context, record schemacodec.Decoded) s
 	if i.decoder == nil {
 		return record
 	}
+	if i.isUnavailable {
+		return record.Unidentified()
+	}
 
 	record, err := i.decoder.Identify(ctx, record)
-	if err == nil {
-		return record
-	}
-
-	if errors.Is(err, schemacodec.ErrUnusableSchema) {
+	switch {
+	case err == nil:
+	case errors.Is(err, schemas.ErrNoRegistry):
+		i.decoder = nil
+	case errors.Is(err, schemacodec.ErrUnusableSchema):
 		if !i.toldOfUnusable {
-			i.app.Notef("some lines lack %s, so do not produce them to another cluster: %v", schemas.GUIDsField, err)
+			i.app.Notef("some lines have null in %s, so produce will refuse them: %v", schemas.GUIDsField, err)
 		}
 		i.toldOfUnusable = true
-		return record
-	}
-
-	i.decoder = nil
-	if ctx.Err() == nil && !errors.Is(err, schemas.ErrNoRegistry) {
-		i.app.Notef("the lines from here on lack %s, so do not produce them to another cluster: %v", schemas.GUIDsField, err)
+	default:
+		if ctx.Err() == nil {
+			i.app.Notef("the lines from here on have null in %s, so produce will refuse them: %v", schemas.GUIDsField, err)
+		}
+		i.isUnavailable = true
 	}
 	return record
 }

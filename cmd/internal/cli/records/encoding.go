@@ -36,7 +36,7 @@ const (
 	foreignSchemaHint = "copy its subject with: millrace schema export -b SOURCE | millrace schema import - --subjects 'TOPIC-*' --new-ids -b TARGET; " +
 		"or, for the latest schemas here, consume with --decode=value,key, and add --schema latest --key-schema latest"
 
-	noRegistryHint = "to store the bytes as they are, with the schema ids of their source, add --keep-schema-ids"
+	keepIDsHint = "to store the bytes as they are, with the schema ids of their source, add --keep-schema-ids"
 )
 
 func (o *produceOptions) addSchemaFlags(c *cobra.Command) {
@@ -78,13 +78,14 @@ func (o *produceOptions) encoder(ctx context.Context, c *client.Client) (func(*i
 		}
 
 		_, err := encoder.Encode(reading, &r.Record, r.shown)
+		foreign, isForeign := errors.AsType[*schemacodec.ForeignSchemaError](err)
 		switch {
 		case err == nil:
 			return nil
-		case errors.As(err, new(*schemacodec.ForeignSchemaError)):
+		case errors.Is(err, schemas.ErrNoRegistry), isForeign && foreign.GUIDUnknown:
+			return badInput(r.place, err, keepIDsHint)
+		case isForeign:
 			return badInput(r.place, err, foreignSchemaHint)
-		case errors.Is(err, schemas.ErrNoRegistry):
-			return badInput(r.place, err, noRegistryHint)
 		case schemas.Has(err, http.StatusBadRequest):
 			if hint := recordtext.JSONHint(r.Value); hint != "" && o.layout == linesLayout && !json.Valid(r.Value) {
 				return badInput(r.place, errors.New("the value is not JSON that ends on this line"), hint)
@@ -104,6 +105,7 @@ func dropGUIDs(r *inputRecord) error {
 			return badInput(r.place, err, "leave --keep-schema-ids out, or consume without --decode and --mask")
 		}
 		r.shown[part].GUID = [16]byte{}
+		r.shown[part].GUIDUnknown = false
 	}
 	return nil
 }

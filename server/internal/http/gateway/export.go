@@ -140,7 +140,7 @@ func (g *Gateway) beginExport(ctx context.Context, who acl.Subject, request Expo
 func identified(ctx context.Context, identifier *schemacodec.Decoder, r *kgo.Record) schemacodec.Decoded {
 	record, err := identifier.Identify(ctx, schemacodec.Decoded{Record: r})
 	if err != nil {
-		record.Fault = fmt.Sprintf("a schema's GUID is missing, so do not produce this line to another cluster: %v", err)
+		record.Fault = fmt.Sprintf("a schema's GUID is unknown: %v", err)
 	}
 	return record
 }
