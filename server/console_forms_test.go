@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace/millrace/internal/ops/schemaclient"
+	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
@@ -83,12 +85,31 @@ func TestConsoleSetsThePolicyThatARefusalAdvises(t *testing.T) {
 
 	c.want("POST", register, form(`"a":{"type":"string"}`), 200)
 	c.want("POST", register, second, 409, "LENIENT", `href="set-compatibility?subject=s" target="_blank"`)
-	c.want("POST", level, "level=default&policy=LENIENT", 200, "millrace schema config s --policy LENIENT")
+	c.want("POST", level, "level=default&policy=LENIENT", 200, "millrace schema config s --compatibility default --policy LENIENT")
 	c.want("POST", register, second, 200, "Registered as version 2")
 
 	c.want("POST", level, "level=FULL&policy=default", 200)
 	page, _ := c.want("GET", "/config/s", "", 200, "FULL")
 	c.wantNone(page, "LENIENT")
+}
+
+func TestConsoleStoresNoInheritedSettingOnASubject(t *testing.T) {
+	t.Parallel()
+	c, kafka := openAPIBroker(t, 1)
+	const form = "/ui/set-compatibility?subject=s"
+	registry := schemaclient.OverKafka(kafka)
+	configure := func(subject string, config schemas.Config) {
+		apitest.Must(t, registry.Configure(t.Context(), subject, config))
+	}
+
+	configure("", schemas.Config{Compatibility: "FORWARD", Normalize: new(true)})
+	configure("s", schemas.Config{Policy: "LENIENT"})
+	page, _ := c.want("GET", form, "", 200, `value="default" selected`, `value="LENIENT" selected`)
+	c.wantNone(page, `value="FORWARD" selected`)
+
+	c.want("POST", form, "level=default&policy=STRICT", 200)
+	configure("", schemas.Config{Compatibility: "FULL", Normalize: new(false)})
+	c.want("GET", "/config/s", "", 200, "FULL", "STRICT", `"normalize":false`)
 }
 
 func TestConsoleRefusesAnACLThatMatchesNothing(t *testing.T) {

@@ -1,9 +1,11 @@
 package schema
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,7 +29,7 @@ With BACKWARD a new version must read the records of the last one, with FORWARD 
 read those of the new, and FULL is both. With _TRANSITIVE that holds for all versions. The policy
 LENIENT lets a JSON Schema add and drop optional properties, and close an object.
 
---compatibility default removes level and policy, and --mode default the mode.`,
+The value default removes a setting. --compatibility default also removes the policy.`,
 		Example:           "  millrace schema config orders-value --compatibility FULL_TRANSITIVE\n  millrace schema config --mode READONLY",
 		Args:              subjectFirst(app.AtMostOne("subject")),
 		ValidArgsFunction: app.ByPosition(s.completeSubjects),
@@ -54,53 +56,77 @@ LENIENT lets a JSON Schema add and drop optional properties, and close an object
 }
 
 // configStep is one change of the settings of a subject, or of the registry if that is empty.
-type configStep func(ctx context.Context, registry schemaclient.Client, subject string) error
+type configStep struct {
+	// name is what it changes, for the error of a later step.
+	name  string
+	apply func(ctx context.Context, registry schemaclient.Client, subject string) error
+}
 
 // configSteps sets a mode that forbids changes last, and any other first.
 func configSteps(asked schemas.Config) ([]configStep, error) {
-	var config, mode []configStep
-
-	if strings.EqualFold(asked.Mode, inherit) {
-		asked.Mode = ""
-		mode = append(mode, resetMode)
-	}
-	if asked.Mode != "" {
-		mode = append(mode, setMode(asked.Mode))
+	changes, err := askedChanges(asked)
+	if err != nil {
+		return nil, err
 	}
 
+	mode, changesMode := changes[schemas.Mode]
+	delete(changes, schemas.Mode)
+
+	var steps []configStep
+	if changesMode {
+		steps = append(steps, modeStep(mode))
+	}
+	if len(changes) > 0 {
+		steps = append(steps, compatibilityStep(changes))
+	}
+
+	if strings.HasPrefix(mode, schemas.ReadOnly) {
+		slices.Reverse(steps)
+	}
+	return steps, nil
+}
+
+// askedChanges returns the settings that the flags name. One that is to be removed has an empty value.
+func askedChanges(asked schemas.Config) (schemas.Settings, error) {
 	if strings.EqualFold(asked.Compatibility, inherit) {
-		asked.Compatibility = ""
-		config = append(config, resetLevel)
-	}
-	if asked.Compatibility != "" || asked.Policy != "" {
-		config = append(config, setLevelAndPolicy(asked.Compatibility, asked.Policy))
+		asked.Policy = cmp.Or(asked.Policy, inherit)
 	}
 
-	settings, err := asked.Settings()
-	if strings.HasPrefix(settings[schemas.Mode], schemas.ReadOnly) {
-		return append(config, mode...), err
+	changes := asked.Supported()
+	for key, value := range changes {
+		if strings.EqualFold(value, inherit) {
+			changes[key] = ""
+		}
 	}
-	return append(mode, config...), err
+
+	toSet := schemas.Settings{}.With(changes)
+	return changes, toSet.Check()
 }
 
-func resetLevel(ctx context.Context, registry schemaclient.Client, subject string) error {
-	return registry.SetLevel(ctx, subject, schemaclient.InheritLevel)
+func compatibilityStep(changes schemas.Settings) configStep {
+	return configStep{"the compatibility", func(ctx context.Context, registry schemaclient.Client, subject string) error {
+		return registry.ChangeConfig(ctx, subject, changes)
+	}}
 }
 
-func setLevelAndPolicy(level, policy string) configStep {
-	return func(ctx context.Context, registry schemaclient.Client, subject string) error {
-		return registry.Configure(ctx, subject, schemas.Config{Compatibility: level, Policy: policy})
-	}
-}
-
-func resetMode(ctx context.Context, registry schemaclient.Client, subject string) error {
-	return registry.SetMode(ctx, subject, schemaclient.InheritMode)
-}
-
-func setMode(mode string) configStep {
-	return func(ctx context.Context, registry schemaclient.Client, subject string) error {
+func modeStep(mode string) configStep {
+	return configStep{"the mode", func(ctx context.Context, registry schemaclient.Client, subject string) error {
 		return registry.SetMode(ctx, subject, mode)
+	}}
+}
+
+// applySteps stops at the first step that fails. Its error names the step that was made before.
+func applySteps(ctx context.Context, registry schemaclient.Client, subject string, steps []configStep) error {
+	for i, step := range steps {
+		err := step.apply(ctx, registry, subject)
+		if err != nil && i > 0 {
+			return fmt.Errorf("%s is set as asked, but not %s: %w", steps[i-1].name, step.name, err)
+		}
+		if err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 // settingsInForce returns the level, policy and mode that hold for a subject.
@@ -117,10 +143,8 @@ func settingsInForce(ctx context.Context, registry schemaclient.Client, subject 
 }
 
 func (s commands) configure(ctx context.Context, registry schemaclient.Client, subject string, steps []configStep, askedMode string) error {
-	for _, step := range steps {
-		if err := step(ctx, registry, subject); err != nil {
-			return err
-		}
+	if err := applySteps(ctx, registry, subject, steps); err != nil {
+		return err
 	}
 
 	now, err := settingsInForce(ctx, registry, subject)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 
 	"github.com/millrace/millrace/cmd/internal/system/declared"
 	"github.com/millrace/millrace/cmd/internal/system/plan"
@@ -57,12 +56,7 @@ func (c *Cluster) readSubject(ctx context.Context, name string) (subject plan.Su
 		return subject, err
 	}
 
-	config, err := schemaclient.Get[schemas.Config](ctx, c.Registry, schemaclient.Path("config", name))
-	if err != nil && !isMissing(err) {
-		return subject, err
-	}
-
-	own, err := c.ownSettings(ctx, name, config)
+	config, own, err := c.Registry.ReadConfig(ctx, name)
 	if err != nil {
 		return subject, err
 	}
@@ -97,21 +91,6 @@ func (c *Cluster) latest(ctx context.Context, subject string) (schemas.Version, 
 // versionNumbers lists the versions that are not deleted.
 func (c *Cluster) versionNumbers(ctx context.Context, subject string) ([]int32, error) {
 	return schemaclient.Get[[]int32](ctx, c.Registry, schemaclient.Path("subjects", subject, "versions"))
-}
-
-// ownSettings returns what is set on a subject itself. Once it has any setting, our registry fills its
-// config up with the global ones, and only a dump tells them apart.
-func (c *Cluster) ownSettings(ctx context.Context, subject string, config schemas.Config) (schemas.Settings, error) {
-	if config.Policy == "" && config.Normalize == nil {
-		// The level is the only setting that the subject can have.
-		return config.Supported(), nil
-	}
-
-	dump, err := schemaclient.Get[schemas.Dump](ctx, c.Registry, schemas.DumpPath+"?brief=true&subjectPrefix="+url.QueryEscape(subject))
-	if lacksRoute(err) {
-		return config.Supported(), nil
-	}
-	return dump.Settings[subject], err
 }
 
 // isMissing reports whether a registry lacks what was asked for. A bare 404 is from a wrong URL instead.

@@ -2,20 +2,20 @@ package console
 
 import (
 	"cmp"
-	"context"
-	"net/http"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/server/internal/auth/acl"
 	"github.com/millrace/millrace/server/internal/http/web"
 )
 
-// ofRegistry is the choice with which a subject has no level or policy of its own.
-const ofRegistry = "default"
+const (
+	// ofRegistry is the choice with which a subject has no level or policy of its own.
+	ofRegistry = "default"
+	// configRequestTime bounds each request of a change, which goes on if the browser leaves.
+	configRequestTime = 10 * time.Second
+)
 
 func setCompatibility(p *page) (*change, error) {
 	p.Title = "Set compatibility"
@@ -24,14 +24,13 @@ func setCompatibility(p *page) (*change, error) {
 		return nil, cmp.Or[error](err, errNoSubject)
 	}
 
-	own, err := schemaclient.Get[schemas.Config](p.ctx, p.registry(), schemaclient.Path("config", subject))
-	if err != nil && !schemas.Has(err, http.StatusNotFound) {
+	_, own, err := p.registry().ReadConfig(p.ctx, subject)
+	if err != nil {
 		return nil, err
 	}
-	settings := own.Supported()
 
 	choice := func(name, label, key, help string) field {
-		f := field{Name: name, Label: label, Help: help, Value: cmp.Or(settings[key], ofRegistry), Options: options(ofRegistry, "That of the registry")}
+		f := field{Name: name, Label: label, Help: help, Value: cmp.Or(own[key], ofRegistry), Options: options(ofRegistry, "That of the registry")}
 		for _, value := range schemas.Choices[key] {
 			f.Options = append(f.Options, option{value, value})
 		}
@@ -59,11 +58,10 @@ func (p *page) postedChoice(name, key string) (string, error) {
 	return value, nil
 }
 
-// planCompatibility reads the form for a subject that has some settings of its own.
-func (p *page) planCompatibility(subject string, own schemas.Config) (*plan, error) {
-	had := own.Supported()
+// planCompatibility reads the form. own is what is set on the subject itself.
+func (p *page) planCompatibility(subject string, own schemas.Settings) (*plan, error) {
 	if !p.posted.Has("policy") {
-		p.posted.Set("policy", cmp.Or(had[schemas.Policy], ofRegistry))
+		p.posted.Set("policy", cmp.Or(own[schemas.Policy], ofRegistry))
 	}
 
 	level, badLevel := p.postedChoice("level", schemas.Compatibility)
@@ -72,63 +70,16 @@ func (p *page) planCompatibility(subject string, own schemas.Config) (*plan, err
 		return nil, err
 	}
 
-	// The registry removes a subject's settings only all together.
-	removes := level == "" && had[schemas.Compatibility] != "" || policy == "" && had[schemas.Policy] != ""
-	flags := given("--compatibility", level, "--policy", policy)
-
-	var commands []string
-	if removes || len(flags) == 0 {
-		commands = append(commands, commandOn("schema config", subject, "--compatibility", ofRegistry))
-	}
-	if len(flags) > 0 {
-		commands = append(commands, commandOn("schema config", subject, flags...))
-	}
-
 	const inherited = "that of the registry"
-	done := "The level is now " + cmp.Or(level, inherited) + ", and the policy " + cmp.Or(policy, inherited)
-	return &plan{command: strings.Join(commands, " && "), done: done, apply: func() error {
-		wanted := schemas.Config{Compatibility: level, Policy: policy, Normalize: own.Normalize}
-		if removes {
-			return replaceSettings(p.ctx, p.registry(), subject, own, wanted)
-		}
-		return addSettings(p.ctx, p.registry(), subject, wanted)
-	}}, nil
-}
-
-// addSettings sets what a config has, and leaves a subject's other settings.
-func addSettings(ctx context.Context, registry schemaclient.Client, subject string, config schemas.Config) error {
-	if len(config.Supported()) == 0 {
-		return nil
+	planned := &plan{
+		command: commandOn("schema config", subject, "--compatibility", cmp.Or(level, ofRegistry), "--policy", cmp.Or(policy, ofRegistry)),
+		done:    "The level is now " + cmp.Or(level, inherited) + ", and the policy " + cmp.Or(policy, inherited),
 	}
-	return registry.Configure(ctx, subject, config)
-}
-
-// replaceSettings removes a subject's settings and sets others. The registry takes two requests for that,
-// so the former settings are set again if the second fails.
-func replaceSettings(ctx context.Context, registry schemaclient.Client, subject string, former, wanted schemas.Config) error {
-	// A browser that leaves must not stop the change halfway, and each request gets its own time.
-	const requestTime = 10 * time.Second
-	set := func(config schemas.Config) error {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTime)
-		defer cancel()
-		return addSettings(ctx, registry, subject, config)
+	planned.apply = func() error {
+		changes := schemas.Settings{schemas.Compatibility: level, schemas.Policy: policy}
+		return p.registry().Within(configRequestTime).ChangeConfig(p.ctx, subject, changes)
 	}
-
-	if err := registry.SetLevel(ctx, subject, schemaclient.InheritLevel); err != nil {
-		return err
-	}
-	failure := set(wanted)
-	if failure == nil {
-		return nil
-	}
-
-	had := former.Supported()
-	level, policy := had[schemas.Compatibility], had[schemas.Policy]
-	if set(schemas.Config{Compatibility: level, Policy: policy, Normalize: former.Normalize}) == nil {
-		return web.Errorf(http.StatusConflict, "the change has failed, and the former settings were set again: %v", failure).WithHint("try again")
-	}
-	return web.Errorf(http.StatusConflict, "the subject's settings were removed, so those of the registry hold, and the new ones could not be set: %v", failure).
-		WithHint("try again, or set the former ones with: " + commandOn("schema config", subject, given("--compatibility", level, "--policy", policy)...))
+	return planned, nil
 }
 
 // offerCompatibility adds the way to the level and the policy that have refused a new version. It opens
